@@ -13,10 +13,7 @@ func TestMain(m *testing.M) { node.Main(m) }
 // TestFailoverKeepsAckedRecords kills a partition leader of a three-node cluster while franz-go produces and consumes. Every
 // acknowledged record has to arrive once and in order.
 func TestFailoverKeepsAckedRecords(t *testing.T) {
-	nodes := []*node.Node{node.Start(t, "min.insync.replicas=2")}
-	for range 2 {
-		nodes = append(nodes, node.Start(t, "min.insync.replicas=2", "cluster.join="+nodes[0].Addr))
-	}
+	nodes := node.StartCluster(t, 3, "min.insync.replicas=2")
 	l := ledger.Open(t, 3, nodes[0].Addr, nodes[1].Addr, nodes[2].Addr)
 	l.AwaitVoters(3)
 	l.AwaitInSync("at first")
@@ -28,7 +25,4 @@ func TestFailoverKeepsAckedRecords(t *testing.T) {
 	leader.Again()
 	l.AwaitInSync("after the restart")
 	l.Close()
-	for _, n := range nodes {
-		n.Kill() // A controlled shutdown of the last node would wait for the others.
-	}
 }

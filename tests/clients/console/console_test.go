@@ -10,7 +10,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -49,7 +48,7 @@ func TestConsole(t *testing.T) {
 	t.Run("types", func(t *testing.T) { run(t, dir, filepath.Join(dir, "node_modules/.bin/tsc")) })
 	t.Run("lint", func(t *testing.T) { run(t, dir, filepath.Join(dir, "node_modules/.bin/eslint"), "--max-warnings", "0") })
 	t.Run("browser", func(t *testing.T) {
-		httpAddress := freeAddress(t)
+		httpAddress := node.FreeAddr(t)
 		brokers := startCluster(t, httpAddress)
 		fillCluster(t, brokers)
 		run(t, dir, node.Tool(t, "node"), "tasks.js", node.Tool(t, "chromium"), "http://"+httpAddress+"/console",
@@ -68,11 +67,12 @@ func startCluster(t *testing.T, httpAddress string) string {
 		"durability=os", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
 		"controlled.shutdown.enable=false", "share.coordinator.state.topic.num.partitions=1",
 	}
-	first := node.Start(t, append(common, "node.id=1", "http.listen="+httpAddress, "dafka.enable=true", "dafka.config="+startMesh(t))...)
-	for id := 2; id <= 3; id++ {
-		node.Start(t, append(common, fmt.Sprint("node.id=", id), "cluster.join="+first.Addr)...)
-	}
-	return first.Addr
+	return node.Cluster{Size: 3, Options: common, OptionsOf: func(id int) []string {
+		if id > 1 {
+			return []string{fmt.Sprint("node.id=", id)}
+		}
+		return []string{"node.id=1", "http.listen=" + httpAddress, "dafka.enable=true", "dafka.config=" + startMesh(t)}
+	}}.Start(t)[0].Addr
 }
 
 // startMesh starts a Dafka tower and a producer on loopback, and returns a configuration file for its nodes.
@@ -111,13 +111,6 @@ func startStandalone(t *testing.T, flags ...string) string {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	must(t, err)
 	return strings.TrimSpace(line[strings.LastIndex(line, " "):])
-}
-
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func run(t *testing.T, dir, program string, args ...string) {

@@ -12,23 +12,12 @@ import (
 	"testing"
 
 	kafkaclient "github.com/barnabas-log/barnabas"
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // Kafka does not know the requests with which the commands look for the built-in registry, nor Barnabas's settings.
 func TestCommandsAndConsoleWithApacheKafka(t *testing.T) {
-	port, err1 := kafka.FreePort()
-	controller, err2 := kafka.FreePort()
-	must(t, errors.Join(err1, err2))
-	dir := t.TempDir()
-	k, err := kafka.Start(dir, port, kafka.Properties(dir, port, controller, "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
-		"share.coordinator.state.topic.num.partitions=1"))
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, "Java or Maven")
-	}
-	must(t, err)
-	t.Cleanup(func() { _ = k.Kill() })
+	k := node.StartKafka(t, t.TempDir(), "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")
 
 	barnabas := func(input string, args ...string) string {
 		t.Helper()

@@ -27,7 +27,6 @@ import (
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -285,11 +284,7 @@ func TestBridgeRejectsExistingKafkaTopics(t *testing.T) {
 
 // A producer beyond dafka.max.partitions is rejected, and the earlier ones are not.
 func TestBridgeEnforcesMaxPartitions(t *testing.T) {
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := fmt.Sprintf("127.0.0.1:%d", port)
+	at := node.FreeAddr(t)
 	b := newBridgedMesh(t, "dafka.max.partitions=2", "http.listen="+at)
 	for range 2 {
 		p := b.producer("letters")

@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +23,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -213,11 +211,7 @@ func TestMetricsAndHealthEndpoints(t *testing.T) {
 		{"dafka_beacons_total", []string{"tower", "--sub", "tcp://127.0.0.1:*", "--pub", "tcp://127.0.0.1:*"}},
 		{"dafka_stored_records_total", []string{"store", "--data-dir", t.TempDir(), "--sub", m.tower.Sub(), "--pub", m.tower.Pub(), "-o", "beacon/bind=tcp://127.0.0.1:*"}},
 	} {
-		port, err := kafka.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		at := "127.0.0.1:" + strconv.Itoa(port)
+		at := node.FreeAddr(t)
 		spawn(t, append(x.args, "--http", at)...)
 		for _, page := range []string{"live", "ready"} {
 			awaitStatus(t, "http://"+at+"/"+page, http.StatusOK)

@@ -167,7 +167,7 @@ func certificate(t *testing.T) (string, *x509.CertPool) {
 // secureKafka starts a Kafka with a SASL_SSL listener and a plaintext one.
 func secureKafka(t *testing.T, key string) (_ *testCluster, secure string) {
 	t.Helper()
-	ports := []int{freePort(t), freePort(t), freePort(t)}
+	ports := []int{node.FreePort(t), node.FreePort(t), node.FreePort(t)}
 	private, certificate, _ := strings.Cut(key, "-----BEGIN CERTIFICATE")
 	line := func(s string) string { return strings.ReplaceAll(s, "\n", `\n`) }
 	dir := t.TempDir()

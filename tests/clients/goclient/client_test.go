@@ -7,9 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net"
-	"os"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -63,25 +60,6 @@ func errorUnless(ok bool, format string, args ...any) error {
 	}
 	return fmt.Errorf(format, args...)
 }
-
-var portsTried atomic.Int32
-
-// freePort returns a port below the ephemeral range. An outgoing connection could otherwise take it while its broker
-// is down.
-func freePort(t *testing.T) (port int) {
-	t.Helper()
-	eventually(t, func() error {
-		port = 20_000 + (os.Getpid()*50+int(portsTried.Add(1)))%10_000
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
-		if err != nil {
-			return err
-		}
-		return l.Close()
-	})
-	return port
-}
-
-func freeAddress(t *testing.T) string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
 
 func dial(t *testing.T, address string) *cluster.Map {
 	t.Helper()

@@ -46,7 +46,7 @@ func likeRedpanda(t *testing.T) *testCluster {
 		l.Close()
 		all.Wait()
 	})
-	behind := freeAddress(t)
+	behind := node.FreeAddr(t)
 	n := node.Start(t, quick("listeners=PLAINTEXT://"+behind, "advertised.listeners=PLAINTEXT://"+l.Addr().String())...)
 	all.Go(func() {
 		for client, err := l.Accept(); err == nil; client, err = l.Accept() {

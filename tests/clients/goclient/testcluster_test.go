@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -64,7 +63,7 @@ func TestClientSuitePasses(t *testing.T) {
 		})
 	}
 	f("one node", func(t *testing.T) {
-		n := node.Start(t, quick(unverified, "listeners=PLAINTEXT://"+freeAddress(t))...)
+		n := node.Start(t, quick(unverified, "listeners=PLAINTEXT://"+node.FreeAddr(t))...)
 		must(t, admin.New(dial(t, n.Addr)).Downgrade(testContext(t), map[string]int16{"transaction.version": 1}))
 		runSuite(t, newTestCluster(t, n.Addr, n), with)
 	})
@@ -189,14 +188,10 @@ func (s *testCluster) create(t *testing.T, topic admin.NewTopic) {
 
 func threeNodes(t *testing.T) *testCluster {
 	t.Helper()
-	var nodes []process
-	var join []string
-	first := freeAddress(t)
-	for i, addr := range []string{first, freeAddress(t), freeAddress(t)} {
-		nodes = append(nodes, node.Start(t, slices.Concat(quick(fmt.Sprint("node.id=", i+1), "listeners=PLAINTEXT://"+addr), join)...))
-		join = []string{"cluster.join=" + first}
-	}
-	s := newTestCluster(t, first, nodes...)
+	nodes := node.Cluster{Size: 3, OptionsOf: func(id int) []string {
+		return quick(fmt.Sprint("node.id=", id), "listeners=PLAINTEXT://"+node.FreeAddr(t))
+	}}.Start(t)
+	s := newTestCluster(t, nodes[0].Addr, nodes[0], nodes[1], nodes[2])
 	a := admin.New(dial(t, s.addr))
 	eventually(t, func() error {
 		q, err := a.Quorum(testContext(t))
@@ -235,8 +230,8 @@ func (p *kafkaProcess) Kill() {
 
 func oldKafka(t *testing.T, release kafka.ClassPath) *testCluster {
 	t.Helper()
-	dir, port := t.TempDir(), freePort(t)
-	zooKeeper := startKafkaProcess(t, func() (*kafka.Broker, error) { return kafka.StartZooKeeper(t.TempDir(), freePort(t)) })
+	dir, port := t.TempDir(), node.FreePort(t)
+	zooKeeper := startKafkaProcess(t, func() (*kafka.Broker, error) { return kafka.StartZooKeeper(t.TempDir(), node.FreePort(t)) })
 	p := startKafkaProcess(t, func() (*kafka.Broker, error) {
 		return kafka.StartOld(release, dir, port, zooKeeper.broker.Addr, quick()...)
 	})

@@ -2,14 +2,12 @@
 package registry
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -24,15 +22,11 @@ func must(t *testing.T, err error) {
 
 // startCluster starts three nodes, and returns the URLs of their registries.
 func startCluster(t *testing.T) (urls []string) {
-	options := []string{"durability=os"}
-	for i := range 3 {
-		port, err := kafka.FreePort()
-		must(t, err)
-		n := node.Start(t, append([]string{fmt.Sprint("http.listen=127.0.0.1:", port)}, options...)...)
-		if urls = append(urls, fmt.Sprint("http://127.0.0.1:", port)); i == 0 {
-			options = append(options, "cluster.join="+n.Addr)
-		}
-	}
+	node.Cluster{Size: 3, OptionsOf: func(int) []string {
+		address := node.FreeAddr(t)
+		urls = append(urls, "http://"+address)
+		return []string{"durability=os", "http.listen=" + address}
+	}}.Start(t)
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		response, err := http.Get(urls[0] + "/cluster")
 		must(t, err)

@@ -38,13 +38,17 @@ func newServers(t *testing.T, s *script, useKafka bool) *servers {
 	return c
 }
 
-// begin starts all nodes concurrently, because no Kafka node becomes ready without the others.
+// begin starts all nodes. Those of Kafka start concurrently, because none becomes ready without the others.
 func (c *servers) begin() {
 	c.t.Helper()
 	errs := make([]error, len(c.nodes))
 	var all sync.WaitGroup
 	for i, n := range c.nodes {
-		all.Go(func() { errs[i] = n.start() })
+		if n.kafka {
+			all.Go(func() { errs[i] = n.start() })
+		} else {
+			errs[i] = n.start()
+		}
 	}
 	all.Wait()
 	c.t.Cleanup(func() {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -101,15 +100,6 @@ func compare(t *testing.T, s *script, want, got []outcome) {
 			t.Errorf("%s, version %d (-kafka +ours):\n%s", w.step, w.version, d)
 		}
 	}
-}
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
 }
 
 // The list of differences stays short, says who benefits from each entry, and names only steps that exist.

@@ -7,29 +7,18 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
-// builtBinary builds barnabas once; the go command's cache makes that cheap from one run to the next.
-var builtBinary = sync.OnceValues(func() (string, error) {
-	dir := filepath.Join(os.TempDir(), fmt.Sprintf("barnabas-differential-%d", os.Getuid()))
-	file := filepath.Join(dir, "barnabas")
-	build := exec.Command("go", "build", "-tags", "ranked", "-o", file, "./cmd/barnabas")
-	build.Dir = "../../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w\n%s", err, out)
-	}
-	return file, nil
-})
+func TestMain(m *testing.M) { node.Main(m) }
 
 // recordedDirs holds the data directories that this run has recorded.
 var recordedDirs sync.Map
@@ -49,17 +38,21 @@ type server struct {
 	usersPort            int
 	properties           string
 	plugin               string
+	barnabas             *node.Node // Not started if kafka is set.
 	running              process
 }
 
 func newServer(t *testing.T, s *script, useKafka bool) *server {
-	b := &server{t: t, kafka: useKafka, dir: t.TempDir(), port: freePort(t), controllerPort: freePort(t), usersPort: freePort(t), plugin: s.plugin}
+	b := &server{t: t, kafka: useKafka, dir: t.TempDir(), plugin: s.plugin}
+	b.port, b.controllerPort, b.usersPort = node.FreePort(t), node.FreePort(t), node.FreePort(t)
 	properties := strings.Join(s.properties, "\n")
 	if strings.Contains(properties, "${deaf}") {
 		properties = strings.ReplaceAll(properties, "${deaf}", strconv.Itoa(unresponsivePort(t)))
 	}
 	properties = strings.NewReplacer("${dir}", b.dir, "${port}", strconv.Itoa(b.port), "${controller}", strconv.Itoa(b.controllerPort), "${users}", strconv.Itoa(b.usersPort)).Replace(properties)
 	b.properties = kafka.Properties(b.dir, b.port, b.controllerPort, properties)
+	b.barnabas = node.New(t)
+	b.barnabas.Config = filepath.Join(b.dir, "server.properties")
 	return b
 }
 
@@ -106,8 +99,12 @@ func (b *server) start() (err error) {
 		b.running, err = kafka.Start(b.dir, b.port, b.properties, plugins...)
 		return err
 	}
-	b.running, err = startBarnabas(b.t, b.dir, b.properties)
-	return err
+	if err := os.WriteFile(b.barnabas.Config, []byte(b.properties), 0o644); err != nil {
+		return err
+	}
+	b.barnabas.Again()
+	b.running = barnabasProcess{b.barnabas}
+	return nil
 }
 
 func (b *server) address() string { return fmt.Sprintf("127.0.0.1:%d", b.port) }
@@ -156,66 +153,11 @@ func (b *server) restoreDir(dir string) error {
 	return b.start()
 }
 
-// barnabasProcess is a running Barnabas.
-type barnabasProcess struct {
-	cmd  *exec.Cmd
-	done chan error
-}
+// barnabasProcess adapts a node, which reports its failures to the test itself.
+type barnabasProcess struct{ node *node.Node }
 
-func startBarnabas(t *testing.T, dir, properties string) (*barnabasProcess, error) {
-	exe, err := builtBinary()
-	if err != nil {
-		return nil, err
-	}
-	file := filepath.Join(dir, "server.properties")
-	if err := os.WriteFile(file, []byte(properties), 0o644); err != nil {
-		return nil, err
-	}
-	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	timesReady := func() int {
-		out, _ := os.ReadFile(log.Name()) // The log has the output of all starts.
-		return strings.Count(string(out), "barnabas is ready on ")
-	}
-	before := timesReady()
-	o := &barnabasProcess{exec.Command(exe, "serve", "--config", file, "--http", ""), make(chan error, 1)}
-	o.cmd.Stdout, o.cmd.Stderr = log, log
-	if err := o.cmd.Start(); err != nil {
-		return nil, err
-	}
-	go func() { o.done <- o.cmd.Wait(); log.Close() }()
-	t.Cleanup(func() {
-		if out, err := os.ReadFile(log.Name()); t.Failed() && err == nil {
-			t.Logf("its log:\n%s", out)
-		}
-	})
-	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if timesReady() > before { // One listener may accept connections before the others are bound.
-			return o, nil
-		}
-	}
-	return o, errors.Join(errors.New("barnabas has not become ready"), o.Kill())
-}
-
-// Stop ends it cleanly. If it hangs, its stacks are in the log.
-func (o *barnabasProcess) Stop() error {
-	o.cmd.Process.Signal(syscall.SIGTERM)
-	hang := time.AfterFunc(waitTimeout, func() { o.cmd.Process.Signal(syscall.SIGQUIT) })
-	defer hang.Stop()
-	if err := <-o.done; err != nil {
-		return fmt.Errorf("barnabas exited with an error: %w", err)
-	}
-	return nil
-}
-
-// Kill ends it as kill -9 does.
-func (o *barnabasProcess) Kill() error {
-	err := o.cmd.Process.Kill()
-	<-o.done
-	return err
-}
+func (p barnabasProcess) Stop() error { p.node.Stop(); return nil }
+func (p barnabasProcess) Kill() error { p.node.Kill(); return nil }
 
 // makeData lets Kafka write a data directory for scripts to start from, once per run, as testdata/data/NAME.txt
 // describes.

@@ -28,25 +28,6 @@ import (
 // Settings with which Kafka and Barnabas compact as early as possible.
 var eager = []string{"log.cleaner.backoff.ms=100", "log.cleaner.min.cleanable.ratio=0.01"}
 
-func kafkaWith(t *testing.T, dir string, further ...string) *kafka.Broker {
-	t.Helper()
-	var ports [2]int
-	for i := range ports {
-		var err error
-		if ports[i], err = kafka.FreePort(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b, err := kafka.Start(dir, ports[0], kafka.Properties(dir, ports[0], ports[1], further...))
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, "Java or Maven")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
-
 func createCompacted(t *testing.T, addr string) {
 	t.Helper()
 	compact, size := "compact", "1048576"
@@ -262,7 +243,7 @@ func copyDataDir(t *testing.T, from, to string) {
 // segments are byte-identical, except for delete horizons.
 func TestCompactsLikeKafka(t *testing.T) {
 	dir := t.TempDir()
-	b := kafkaWith(t, dir, "log.cleaner.enable=false")
+	b := node.StartKafka(t, dir, "log.cleaner.enable=false")
 	createCompacted(t, b.Addr)
 	w := &writer{t: t, rng: rand.New(rand.NewPCG(seeds.One(t)+6, 7)), last: map[string]string{}}
 	w.write(b.Addr, kgo.NoCompression(), true, true)
@@ -276,7 +257,7 @@ func TestCompactsLikeKafka(t *testing.T) {
 
 	theirs := t.TempDir()
 	copyDataDir(t, before, filepath.Join(theirs, "data"))
-	b = kafkaWith(t, theirs, eager...)
+	b = node.StartKafka(t, theirs, eager...)
 	awaitCleaned(t, filepath.Join(theirs, "data"))
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
@@ -393,7 +374,7 @@ func TestKafkaReadsCompacted(t *testing.T) {
 	checkCompacted(t, filepath.Join(n.Data, topic+"-0"))
 
 	at := cleanedTo(t, n.Data)
-	k := kafkaWith(t, filepath.Dir(n.Data), eager...)
+	k := node.StartKafka(t, filepath.Dir(n.Data), eager...)
 	w.expect(k.Addr)
 	w.write(k.Addr, kgo.NoCompression(), true, true)
 	awaitCleaned(t, n.Data)

@@ -318,7 +318,7 @@ func TestTakeOverCoordinators(t *testing.T) {
 
 func takeOverCoordinators(t *testing.T, end func(*kafka.Broker) error) {
 	dir := t.TempDir()
-	b := startKafka(t, dir)
+	b := node.StartKafka(t, dir)
 	o := fillCoordinators(t, b.Addr)
 	if err := end(b); err != nil {
 		t.Fatal(err)
@@ -351,7 +351,7 @@ func TestKafkaTakesOverCoordinators(t *testing.T) {
 	o := fillCoordinators(t, n.Addr)
 	n.Stop()
 	dumpCoordinators(t, n.Data)
-	k := startKafka(t, filepath.Dir(n.Data))
+	k := node.StartKafka(t, filepath.Dir(n.Data))
 	wantCoordinators(t, k.Addr, true)
 	o.commit(t, k.Addr)
 	wantCoordinators(t, k.Addr, false)

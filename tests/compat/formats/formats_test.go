@@ -98,26 +98,6 @@ func consume(t *testing.T, addr string) {
 	}
 }
 
-func startKafka(t *testing.T, dir string) *kafka.Broker {
-	t.Helper()
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	controller, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := kafka.Start(dir, port, kafka.Properties(dir, port, controller))
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, "Java or Maven")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
-
 // TestKafkaReadsBarnabasLogs lets Kafka's DumpLogSegments check a partition of ours,
 // and a Kafka broker serve it after a crash, which makes it read every batch.
 func TestKafkaReadsBarnabasLogs(t *testing.T) {
@@ -166,7 +146,7 @@ func dump(t *testing.T, dir string) {
 // serve replaces the files of a Kafka topic with ours, keeping Kafka's topic ID, and consumes them.
 func serve(t *testing.T, ours string) {
 	dir := t.TempDir()
-	b := startKafka(t, dir)
+	b := node.StartKafka(t, dir)
 	create(t, b.Addr)
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
@@ -188,7 +168,7 @@ func serve(t *testing.T, ours string) {
 	if err := os.Remove(filepath.Join(dir, "data", ".kafka_cleanshutdown")); err != nil {
 		t.Fatal(err)
 	}
-	b = startKafka(t, dir)
+	b = node.StartKafka(t, dir)
 	consume(t, b.Addr)
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
@@ -204,7 +184,7 @@ func TestTakeOver(t *testing.T) {
 
 func takeOver(t *testing.T, end func(*kafka.Broker) error) {
 	dir := t.TempDir()
-	b := startKafka(t, dir)
+	b := node.StartKafka(t, dir)
 	create(t, b.Addr)
 	produce(t, b.Addr)
 	if err := end(b); err != nil {
@@ -232,7 +212,7 @@ func TestKafkaTakesOver(t *testing.T) {
 	create(t, n.Addr)
 	produce(t, n.Addr)
 	n.Stop()
-	k := startKafka(t, filepath.Dir(n.Data))
+	k := node.StartKafka(t, filepath.Dir(n.Data))
 	consume(t, k.Addr)
 	cl := client(t, k.Addr, kgo.DefaultProduceTopic(topic))
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

@@ -26,33 +26,13 @@ func TestMain(m *testing.M) { node.Main(m) }
 // joiningNode is the id of the node that joins.
 const joiningNode = 9
 
-// freePorts returns n free ports.
-func freePorts(t *testing.T, n int) []int {
-	t.Helper()
-	ports := make([]int, n)
-	for i := range ports {
-		var err error
-		if ports[i], err = kafka.FreePort(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return ports
-}
-
 // startKafka starts one that can be killed and started again.
 func startKafka(t *testing.T, dir string, port int, properties string, plugins ...string) *kafka.Broker {
 	t.Helper()
 	if node.Peer() {
 		t.Skip("needs Barnabas as well")
 	}
-	k, err := kafka.Start(dir, port, properties, plugins...)
-	if errors.Is(err, kafka.ErrMissing) {
-		node.Missing(t, "Java or Maven")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k
+	return node.StartKafkaWith(t, dir, port, properties, plugins...)
 }
 
 // controllerSASL returns the settings with which both kinds of node authenticate on the controller listener.
@@ -66,7 +46,7 @@ func controllerSASL() []string {
 
 // A Barnabas broker joins a cluster with Kafka controllers.
 func TestBarnabasJoinsKafkaCluster(t *testing.T) {
-	ports := freePorts(t, 2)
+	ports := node.FreePorts(t, 2)
 	dir := t.TempDir()
 	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], controllerSASL()...))
 	defer k.Stop()
@@ -93,7 +73,7 @@ func TestBarnabasJoinsKafkaCluster(t *testing.T) {
 
 // A Kafka broker joins a cluster with Barnabas controllers.
 func TestKafkaJoinsBarnabasCluster(t *testing.T) {
-	ports := freePorts(t, 7)
+	ports := node.FreePorts(t, 7)
 	var seeds []string
 	for i := range 3 {
 		options := append(controllerSASL(), fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]))
@@ -132,7 +112,7 @@ func TestKafkaJoinsBarnabasCluster(t *testing.T) {
 
 // A Kafka broker takes the controller's address from the voter set, which a sole voter does not otherwise store.
 func TestKafkaFindsASingleBarnabasController(t *testing.T) {
-	ports, dir := freePorts(t, 3), t.TempDir()
+	ports, dir := node.FreePorts(t, 3), t.TempDir()
 	listeners := fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[0], ports[1])
 	n := node.Start(t, append(controllerSASL(), listeners)...)
 	format(t, filepath.Join(dir, "data"), awaitNodes(t, []string{n.Addr}, 1))
@@ -151,7 +131,7 @@ func TestKafkaFindsASingleBarnabasController(t *testing.T) {
 // A cluster migrates from Kafka to Barnabas under load: Barnabas nodes join, get replicas and become voters, and the
 // Kafka node leaves.
 func TestMigratesFromKafka(t *testing.T) {
-	ports := freePorts(t, 6)
+	ports := node.FreePorts(t, 6)
 	dir := t.TempDir()
 	properties := formatDynamic(t, dir, ports[0], ports[1])
 	k := startKafka(t, dir, ports[0], properties)

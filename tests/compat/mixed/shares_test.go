@@ -23,7 +23,7 @@ import (
 // One share group works through all eight placements of its three parts on a Kafka node and a Barnabas node. Each
 // step moves one part, so each kind of node continues from state that the other has written.
 func TestShareGroupOnBothKindsOfNode(t *testing.T) {
-	ports, dir := freePorts(t, 2), t.TempDir()
+	ports, dir := node.FreePorts(t, 2), t.TempDir()
 	common := []string{
 		"controller.listener.names=CONTROLLER", "offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2",
 		"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=2", "share.coordinator.state.topic.min.isr=1",

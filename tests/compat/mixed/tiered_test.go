@@ -19,7 +19,7 @@ import (
 
 // While Kafka tiers a topic, Barnabas neither joins its cluster nor takes over its directory, and leaves no trace in either.
 func TestTopicsThatKafkaTiersAreNotMigrated(t *testing.T) {
-	ports, dir := freePorts(t, 4), t.TempDir()
+	ports, dir := node.FreePorts(t, 4), t.TempDir()
 	quorum := fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1])
 	properties := formatDynamic(t, dir, ports[0], ports[1], "remote.log.storage.system.enable=true",
 		"remote.log.storage.manager.class.name=org.apache.kafka.server.log.remote.storage.LocalTieredStorage",

@@ -4,23 +4,11 @@ package quota
 
 import (
 	"bufio"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("127.0.0.1:%d", port)
-}
 
 // metric reads one series from a broker's metrics.
 func metric(t *testing.T, addr, series string) float64 {

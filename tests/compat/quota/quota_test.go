@@ -177,7 +177,7 @@ func TestClientIsHeldToRequestPercentage(t *testing.T) {
 	if node.Peer() {
 		t.Skip("Kafka does not tell the time by the same name")
 	}
-	port := freePort(t)
+	port := node.FreeAddr(t)
 	n := node.Start(t, smooth, "http.listen="+port)
 	topic(t, n, "t")
 	const percent = 2

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -34,11 +33,7 @@ func openCluster(t *testing.T, dir string, more ...string) *cluster {
 func openClusterWith(t *testing.T, program, dir string, more ...string) *cluster {
 	addresses := make([]string, 3)
 	for i := range addresses {
-		port, err := kafka.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		addresses[i] = fmt.Sprintf("127.0.0.1:%d", port)
+		addresses[i] = node.FreeAddr(t)
 	}
 	c := &cluster{}
 	for i, address := range addresses {

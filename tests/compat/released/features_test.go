@@ -27,20 +27,11 @@ func TestGroupFeaturesAfterUpgrade(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	old := build(t, "ce34421")
-	var nodes []*node.Node
-	for i := range 3 {
-		options := []string{
-			"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300", "offsets.topic.num.partitions=3", "share.coordinator.state.topic.num.partitions=3",
-			"group.share.heartbeat.interval.ms=200", "group.share.min.heartbeat.interval.ms=200", "group.share.assignment.interval.ms=0",
-		}
-		if i > 0 {
-			options = append(options, "cluster.join="+nodes[0].Addr)
-		}
-		n := node.New(t, options...)
-		n.Program = old
-		n.Again()
-		nodes = append(nodes, n)
+	options := []string{
+		"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300", "offsets.topic.num.partitions=3", "share.coordinator.state.topic.num.partitions=3",
+		"group.share.heartbeat.interval.ms=200", "group.share.min.heartbeat.interval.ms=200", "group.share.assignment.interval.ms=0",
 	}
+	nodes := node.Cluster{Size: 3, Options: options, Program: old}.Start(t)
 	c, err := kgo.NewClient(kgo.SeedBrokers(nodes[0].Addr, nodes[1].Addr, nodes[2].Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
@@ -72,9 +63,6 @@ func TestGroupFeaturesAfterUpgrade(t *testing.T) {
 		eventually(ctx, t, "after enabling share groups", func() error { return hasLevels(ctx, n, 2, 1) })
 	}
 	useShareGroup(ctx, t, c, nodes[0].Addr)
-	for _, n := range nodes {
-		n.Kill() // The last one would wait for the others.
-	}
 }
 
 func eventually(ctx context.Context, t *testing.T, what string, try func() error) {

@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -56,11 +55,7 @@ func describeInterface(t *testing.T) []string {
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no broker to look at: %v", err)
 	}
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	http := fmt.Sprintf("127.0.0.1:%d", port)
+	http := node.FreeAddr(t)
 	n := node.Start(t, settings(unpack(t, archives[0]), "http.listen="+http, "metrics.partitions=true")...)
 	i.settings(n.Addr)
 	i.pages("http://" + http)

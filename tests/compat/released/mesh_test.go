@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -30,14 +29,7 @@ type mesh struct {
 func newMesh(t *testing.T, dir string) *mesh {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	var ports [2]int
-	for i := range ports {
-		port, err := kafka.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		ports[i] = port
-	}
+	ports := node.FreePorts(t, 2)
 	m := &mesh{t: t, dir: dir, ctx: ctx}
 	m.flags = []string{"--pub", fmt.Sprintf("tcp://127.0.0.1:%d", ports[0]), "--sub", fmt.Sprintf("tcp://127.0.0.1:%d", ports[1])}
 	m.start("tower")

@@ -26,19 +26,9 @@ func TestClusterUpgrades(t *testing.T) {
 }
 
 func upgradeAndDowngrade(t *testing.T, old string) {
-	var nodes []*node.Node
-	var seeds []string
-	for i := range 3 {
-		options := []string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}
-		if i > 0 {
-			options = append(options, "cluster.join="+seeds[0])
-		}
-		n := node.New(t, options...)
-		n.Program = old
-		n.Again()
-		nodes, seeds = append(nodes, n), append(seeds, n.Addr)
-	}
-	l := ledger.Open(t, 3, seeds...)
+	options := []string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}
+	nodes := node.Cluster{Size: 3, Options: options, Program: old}.Start(t)
+	l := ledger.Open(t, 3, node.Seeds(nodes)...)
 	l.AwaitVoters(3)
 	for _, to := range []struct{ name, program string }{{"today's release", ""}, {"the old one", old}} {
 		for i, n := range nodes {
@@ -58,9 +48,6 @@ func upgradeAndDowngrade(t *testing.T, old string) {
 	l.AwaitInSync("in the end")
 	l.CheckDefaultMinISR(1)
 	l.Close()
-	for _, n := range nodes {
-		n.Kill() // The last one would wait for the others.
-	}
 }
 
 // build builds and caches the binary of a commit from the Git history. A clone without history uses the current

@@ -4,7 +4,6 @@ package metrics
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -17,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -35,11 +33,7 @@ func start(t *testing.T, options ...string) *broker {
 	if node.Peer() {
 		t.Skip("Kafka has no /metrics")
 	}
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := fmt.Sprintf("127.0.0.1:%d", port)
+	at := node.FreeAddr(t)
 	return &broker{node.Start(t, append(options, "http.listen="+at)...), t, at}
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -50,10 +49,7 @@ func TestComposeBrokerAdvertisesReachableAddresses(t *testing.T) {
 	t.Parallel()
 	var ports [3]string
 	for i := range ports {
-		port, err := kafka.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
+		port := node.FreePort(t)
 		ports[i] = strconv.Itoa(port)
 	}
 	host, containers := "127.0.0.1:"+ports[0], "127.0.0.1:"+ports[1]

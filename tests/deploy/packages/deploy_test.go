@@ -140,9 +140,7 @@ func imageCommand(t *testing.T) []string {
 
 func TestDeployedCommandsUseExistingFlags(t *testing.T) {
 	t.Parallel()
-	help := exec.Command("go", "run", "./cmd/barnabas", "serve", "--help")
-	help.Dir = "../../.."
-	out, err := help.CombinedOutput()
+	out, err := exec.Command(node.Binary(t), "serve", "--help").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -63,10 +62,7 @@ func TestTroubleshootingPageQuotesRealMessages(t *testing.T) {
 	t.Parallel()
 	all := readMessages(t)
 	fresh := func() string { return filepath.Join(t.TempDir(), "data") }
-	port, err := kafka.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := node.FreePort(t)
 	n := node.Start(t, "auto.create.topics.enable=false")
 	all.expectFrom(t, "topic", "list", "-b", "127.0.0.1:"+strconv.Itoa(port))
 	all.expectFrom(t, "topic", "create", "letters", "--replicas", "3", "-b", n.Addr)

@@ -132,7 +132,7 @@ func TestCoordinatorMemoryIsBounded(t *testing.T) {
 	if node.Peer() {
 		t.Skip("measures Barnabas")
 	}
-	metrics := freeAddr(t)
+	metrics := node.FreeAddr(t)
 	n := node.Start(t, "coordinator.memory.max.bytes="+fmt.Sprint(coordinatorMemory), "group.initial.rebalance.delay.ms=0", "http.listen="+metrics,
 		"durability=os")
 	p := &process{t: t, node: n, http: metrics}

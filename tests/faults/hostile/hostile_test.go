@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"runtime"
 	"slices"
 	"strings"
@@ -46,7 +45,7 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 		t.Skip("measures Barnabas")
 	}
 	seed := seeds.One(t)
-	metrics := freeAddr(t)
+	metrics := node.FreeAddr(t)
 	t.Setenv("GOGC", "50") // Measure live memory, not uncollected garbage.
 	n := node.Start(t, "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "http.listen="+metrics)
 	p := &process{t: t, node: n, http: metrics}
@@ -127,16 +126,6 @@ func await(t *testing.T, what string, most int, now func() int) {
 	if n := now(); n > most {
 		t.Errorf("%d %s are left, at most %d should be", n, what, most)
 	}
-}
-
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // deleteCreatedTopics deletes the topics that valid requests of the storm created.

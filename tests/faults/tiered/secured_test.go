@@ -8,7 +8,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -75,10 +74,8 @@ func (c *securedCluster) addNode() *node.Node {
 	if len(c.nodes) > 0 {
 		options = append(options, "cluster.join="+c.nodes[0].Addrs[1])
 	} else {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(c.t, err)
-		c.http, options = l.Addr().String(), append(options, "http.listen="+l.Addr().String(), "http.tls=true")
-		must(c.t, l.Close())
+		c.http = node.FreeAddr(c.t)
+		options = append(options, "http.listen="+c.http, "http.tls=true")
 	}
 	c.nodes = append(c.nodes, node.New(c.t, options...))
 	return c.nodes[len(c.nodes)-1]

@@ -65,17 +65,13 @@ type testCluster struct {
 func startCluster(t *testing.T, store *seaweed, nodes int) *testCluster {
 	c := &testCluster{t: t, store: store, noise: make([]byte, 4<<20)}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(c.noise)
-	for id := 1; id <= nodes; id++ {
-		options := []string{
+	c.nodes = node.Cluster{Size: nodes, OptionsOf: func(id int) []string {
+		return []string{
 			fmt.Sprint("node.id=", id), "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=200", "remote.log.manager.task.interval.ms=500",
 			"remote.storage.url=s3://" + bucket + "/cluster?region=test&endpoint=" + store.endpoint,
 			"remote.storage.access.key.id=" + accessKey, "remote.storage.secret.access.key=" + secretKey,
 		}
-		if id > 1 {
-			options = append(options, "cluster.join="+c.nodes[0].Addr)
-		}
-		c.nodes = append(c.nodes, node.Start(t, options...))
-	}
+	}}.Start(t)
 	var err error
 	c.client, err = barnabas.Dial(t.Context(), c.nodes[0].Addr)
 	must(t, err)

@@ -107,9 +107,7 @@ func TestExactlyOnceSurvivesBrokerKills(t *testing.T) {
 func TestExactlyOnceSurvivesFailovers(t *testing.T) {
 	t.Parallel()
 	few := append([]string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}, settings...)
-	first := node.Start(t, few...)
-	joined := append([]string{"cluster.join=" + first.Addr}, few...)
-	exactlyOnce(t, 3, first, node.Start(t, joined...), node.Start(t, joined...))
+	exactlyOnce(t, 3, node.StartCluster(t, 3, few...)...)
 }
 
 func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {

@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
@@ -215,25 +214,4 @@ func (b *Broker) Kill() error {
 	}
 	b.done <- <-b.done
 	return nil
-}
-
-// usedPorts holds the ports that FreePort has returned.
-var usedPorts sync.Map
-
-// FreePort returns an unused port on 127.0.0.1, a different one each time. Another process may take it before it is
-// used.
-func FreePort() (int, error) {
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return 0, fmt.Errorf("kafka: %w", err)
-		}
-		port := l.Addr().(*net.TCPAddr).Port
-		if err := l.Close(); err != nil {
-			return 0, fmt.Errorf("kafka: %w", err)
-		}
-		if _, again := usedPorts.LoadOrStore(port, true); !again {
-			return port, nil
-		}
-	}
 }

@@ -1,4 +1,5 @@
-// Package node runs the broker under test as users do: the built binary in its own process, on a port of 127.0.0.1.
+// Package node starts the brokers and clusters of all black-box tests as users do: the built binary in its own process,
+// on a port of 127.0.0.1.
 // With BARNABAS_TEST_PEER=kafka it runs Apache Kafka instead, which validates the tests themselves.
 // BARNABAS_TEST_BINARY names a binary to run instead of the one built from the tree.
 //
@@ -35,6 +36,8 @@ type Node struct {
 	Data  string   // Its data directory: one directory per partition in it.
 	// Program is the binary that the next start runs; "" is the one under test.
 	Program string
+	// Config is a server.properties with the listeners and data directories, or "".
+	Config string
 
 	t       *testing.T
 	dir     string
@@ -119,10 +122,13 @@ func (n *Node) launch() io.Reader {
 	sets := func(key string) bool {
 		return slices.ContainsFunc(n.options, func(o string) bool { return strings.HasPrefix(o, key+"=") })
 	}
-	if !sets("listeners") {
+	if n.Config != "" {
+		args = append(args, "--config", n.Config)
+	}
+	if n.Config == "" && !sets("listeners") {
 		args = append(args, "--listen", listen)
 	}
-	if !sets("log.dirs") {
+	if n.Config == "" && !sets("log.dirs") {
 		args = append(args, "--data-dir", n.Data)
 	}
 	if !sets("http.listen") {
@@ -172,13 +178,7 @@ func (n *Node) awaitReady(out io.Reader) {
 
 func (n *Node) startPeer() {
 	n.t.Helper()
-	var ports [2]int
-	for i := range ports {
-		var err error
-		if ports[i], err = kafka.FreePort(); err != nil {
-			n.t.Fatal(err)
-		}
-	}
+	ports := FreePorts(n.t, 2)
 	if n.Addr != "" {
 		fmt.Sscanf(n.Addr, "127.0.0.1:%d", &ports[0])
 	}
@@ -253,90 +253,6 @@ func (n *Node) Kill() {
 		_ = n.process.Wait() // The error only reports the kill.
 		n.process = nil
 	}
-}
-
-// binary is built once per test program; the go command's cache makes that
-// cheap.
-var binary struct {
-	released bool
-	once     sync.Once
-	file     string
-	err      error
-}
-
-// AsReleased makes a package's tests run the release build, without lock checks. Tests that measure memory or CPU
-// need it. Call it from TestMain.
-func AsReleased() { binary.released = true }
-
-func built() (string, error) {
-	binary.once.Do(func() {
-		if file := os.Getenv("BARNABAS_TEST_BINARY"); file != "" {
-			binary.file = file
-			return
-		}
-		module, err := exec.Command("go", "env", "GOMOD").Output()
-		if err != nil {
-			binary.err = fmt.Errorf("go env GOMOD: %w", err)
-			return
-		}
-		root := filepath.Dir(filepath.Dir(string(module))) // The module is tests/go.mod.
-		dir, err := os.MkdirTemp("", "barnabas-tests-")
-		if err != nil {
-			binary.err = err
-			return
-		}
-		binary.file = filepath.Join(dir, "barnabas")
-		tags := "ranked"
-		if binary.released {
-			tags = ""
-		}
-		// Starting from the binary that make linked saves each package a few seconds. The go command replaces it if
-		// it is stale. Use cp, because a file written by this process could be open in another test's child, and
-		// would then fail to execute.
-		_ = exec.Command("cp", filepath.Join(root, "bin", "barnabas-ranked"), binary.file).Run()
-		build := exec.Command("go", "build", "-tags", tags, "-o", binary.file, "./cmd/barnabas")
-		build.Dir = root
-		if out, err := build.CombinedOutput(); err != nil {
-			binary.err = fmt.Errorf("go build ./cmd/barnabas: %w\n%s", err, out)
-		}
-	})
-	return binary.file, binary.err
-}
-
-// Binary returns the path of the binary, for tests that run commands other than serve.
-func Binary(t *testing.T) string {
-	t.Helper()
-	file, err := built()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
-// Main runs a package's tests and removes the binary that they built.
-func Main(m *testing.M) {
-	code := m.Run()
-	if binary.file != "" && os.Getenv("BARNABAS_TEST_BINARY") == "" {
-		_ = os.RemoveAll(filepath.Dir(binary.file))
-	}
-	os.Exit(code)
-}
-
-// Missing fails a test because a tool is missing. Build tags select the tests, so none is skipped because of the
-// machine.
-func Missing(t *testing.T, what string) {
-	t.Helper()
-	t.Fatalf("%s is missing; .ci/run installs what the integration tests need", what)
-}
-
-// Tool returns the path of a program, or fails the test.
-func Tool(t *testing.T, name string) string {
-	t.Helper()
-	file, err := exec.LookPath(name)
-	if err != nil {
-		Missing(t, name)
-	}
-	return file
 }
 
 // log keeps the tail of a broker's output.

@@ -1,0 +1,94 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+)
+
+// binary is built once per test program; the go command's cache makes that
+// cheap.
+var binary struct {
+	released bool
+	once     sync.Once
+	file     string
+	err      error
+}
+
+// AsReleased makes a package's tests run the release build, without lock checks. Tests that measure memory or CPU
+// need it. Call it from TestMain.
+func AsReleased() { binary.released = true }
+
+func built() (string, error) {
+	binary.once.Do(func() {
+		if file := os.Getenv("BARNABAS_TEST_BINARY"); file != "" {
+			binary.file = file
+			return
+		}
+		module, err := exec.Command("go", "env", "GOMOD").Output()
+		if err != nil {
+			binary.err = fmt.Errorf("go env GOMOD: %w", err)
+			return
+		}
+		root := filepath.Dir(filepath.Dir(string(module))) // The module is tests/go.mod.
+		dir, err := os.MkdirTemp("", "barnabas-tests-")
+		if err != nil {
+			binary.err = err
+			return
+		}
+		binary.file = filepath.Join(dir, "barnabas")
+		tags := "ranked"
+		if binary.released {
+			tags = ""
+		}
+		// Starting from the binary that make linked saves each package a few seconds. The go command replaces it if
+		// it is stale. Use cp, because a file written by this process could be open in another test's child, and
+		// would then fail to execute.
+		_ = exec.Command("cp", filepath.Join(root, "bin", "barnabas-ranked"), binary.file).Run()
+		build := exec.Command("go", "build", "-tags", tags, "-o", binary.file, "./cmd/barnabas")
+		build.Dir = root
+		if out, err := build.CombinedOutput(); err != nil {
+			binary.err = fmt.Errorf("go build ./cmd/barnabas: %w\n%s", err, out)
+		}
+	})
+	return binary.file, binary.err
+}
+
+// Binary returns the path of the binary, for tests that run commands other than serve.
+func Binary(t *testing.T) string {
+	t.Helper()
+	file, err := built()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// Main runs a package's tests and removes the binary that they built.
+func Main(m *testing.M) {
+	code := m.Run()
+	if binary.file != "" && os.Getenv("BARNABAS_TEST_BINARY") == "" {
+		_ = os.RemoveAll(filepath.Dir(binary.file))
+	}
+	os.Exit(code)
+}
+
+// Missing fails a test because a tool is missing. Build tags select the tests, so none is skipped because of the
+// machine.
+func Missing(t *testing.T, what string) {
+	t.Helper()
+	t.Fatalf("%s is missing; .ci/run installs what the integration tests need", what)
+}
+
+// Tool returns the path of a program, or fails the test.
+func Tool(t *testing.T, name string) string {
+	t.Helper()
+	file, err := exec.LookPath(name)
+	if err != nil {
+		Missing(t, name)
+	}
+	return file
+}

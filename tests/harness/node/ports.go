@@ -1,0 +1,33 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+)
+
+// FreePort is [kafka.FreePort] for tests.
+func FreePort(t *testing.T) int {
+	t.Helper()
+	port, err := kafka.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return port
+}
+
+// FreePorts returns n free ports.
+func FreePorts(t *testing.T, n int) (ports []int) {
+	t.Helper()
+	for range n {
+		ports = append(ports, FreePort(t))
+	}
+	return ports
+}
+
+// FreeAddr returns 127.0.0.1 with a free port.
+func FreeAddr(t *testing.T) string {
+	t.Helper()
+	return fmt.Sprint("127.0.0.1:", FreePort(t))
+}
