@@ -26,6 +26,9 @@ import (
 func TestInterface(t *testing.T) {
 	lines := describeInterface(t)
 	if *write != "" {
+		if err := os.MkdirAll(filepath.Join("testdata", *write), 0o755); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.WriteFile(filepath.Join("testdata", *write, "interface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -27,11 +27,16 @@ import (
 // archive is a copy, in which a node does not trust its recovery points. The released binary says what is expected.
 func TestDirectoriesOpenInPlace(t *testing.T) {
 	t.Parallel()
-	old, dir, copied := tieredCluster{build(t, "27af88d9")}, t.TempDir(), t.TempDir()
-	old.fill(t, dir)
-	copyDir(t, dir, copied)
-	if diff := cmp.Diff(old.describe(t, copied), tieredCluster{}.describe(t, dir)); diff != "" {
-		t.Errorf("released -, today +:\n%s", diff)
+	for _, commit := range []string{"27af88d9", "9f3d8dd8"} {
+		t.Run("of "+commit, func(t *testing.T) {
+			t.Parallel()
+			old, dir, copied := tieredCluster{build(t, commit)}, t.TempDir(), t.TempDir()
+			old.fill(t, dir)
+			copyDir(t, dir, copied)
+			if diff := cmp.Diff(old.describe(t, copied), tieredCluster{}.describe(t, dir)); diff != "" {
+				t.Errorf("released -, today +:\n%s", diff)
+			}
+		})
 	}
 }
 
@@ -77,9 +82,11 @@ func (k tieredCluster) fill(t *testing.T, dir string) {
 	c.journaled(dir)
 	c.kill()
 	c.dropLastBatches(dir)
-	if k.program != "" || *write != "" { // A clone without history fills with today's release, whose files may differ.
-		c.requireFiles(dir, "1/barnabas-marks", "1/barnabas-applied", "1/keyed-0/barnabas-compaction", "1/events-0/barnabas-remote",
-			"3/lost-0/barnabas-lost", "3/lost-0/barnabas-truncation")
+	c.requireFiles(dir, "1/barnabas-marks", "1/barnabas-applied", "1/events-0/barnabas-remote")
+	if filepath.Base(k.program) == "27af88d9" { // The last release without barnabas-state.
+		c.requireFiles(dir, "1/keyed-0/barnabas-compaction", "3/lost-0/barnabas-lost", "3/lost-0/barnabas-truncation")
+	} else {
+		c.requireFiles(dir, "1/keyed-0/barnabas-state", "3/lost-0/barnabas-state")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 
 // TestClusterUpgrades performs a rolling upgrade from each released commit, and a rolling downgrade back to it, under load.
 func TestClusterUpgrades(t *testing.T) {
-	for _, commit := range []string{"77ae142", "ce34421", "27af88d9"} {
+	for _, commit := range []string{"77ae142", "ce34421", "27af88d9", "9f3d8dd8"} {
 		t.Run("from "+commit, func(t *testing.T) {
 			t.Parallel()
 			upgradeAndDowngrade(t, build(t, commit))
@@ -50,10 +51,15 @@ func upgradeAndDowngrade(t *testing.T, old string) {
 	l.Close()
 }
 
+// building keeps parallel tests from building the same commit twice.
+var building sync.Mutex
+
 // build builds and caches the binary of a commit from the Git history. A clone without history uses the current
 // build instead, so the test is only a rolling restart.
 func build(t *testing.T, commit string) string {
 	t.Helper()
+	building.Lock()
+	defer building.Unlock()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +91,8 @@ func build(t *testing.T, commit string) string {
 	}
 	// A partial binary must never have the final name.
 	half := fmt.Sprintf("%s.%d", file, os.Getpid())
-	run(dir, "go", "build", "-buildvcs=false", "-o", half, "./cmd/barnabas")
+	const unoptimized = "-gcflags=github.com/barnabas-log/barnabas/...=-N -l -dwarf=false" // It halves the time to compile.
+	run(dir, "go", "build", "-buildvcs=false", unoptimized, "-ldflags=-w", "-o", half, "./cmd/barnabas")
 	if err := os.Rename(half, file); err != nil {
 		t.Fatal(err)
 	}
