@@ -23,14 +23,19 @@ SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.
 OBSERVERS  = observe/metrics observe/traces
-MODULES    = . tools tests examples $(OBSERVERS)
+# In a workspace, these modules share what is compiled and analyzed of the root module. Otherwise each repeats that work.
+WORKSPACE  = . tests examples $(OBSERVERS)
+SHARED     = GOWORK="$(CURDIR)/bin/go.work"
+MODULES    = $(WORKSPACE) tools
+# These tests are long and use one core, so they start first.
+SIMULATED  = ./internal/test/simulation ./internal/test/sweep
 # Tests of state machines start no goroutines, so the race detector has nothing to find in them.
 MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
 
 # Releases need this flag. Using it everywhere lets all targets share one build cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build bench bench-go bench-kafka fuzz \
+.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-go bench-kafka fuzz \
 	test-worlds test-slow test-later test-cluster cluster soak sweep record-kafka generate clean barnabas
 
 help:
@@ -84,12 +89,16 @@ bin/staticcheck bin/gofumpt: tools/go.mod
 	@cd tools && $(GO) build -o ../bin/ honnef.co/go/tools/cmd/staticcheck mvdan.cc/gofumpt
 	@touch bin/staticcheck bin/gofumpt
 
+bin/go.work: $(WORKSPACE:%=%/go.mod)
+	@mkdir -p bin && rm -f $@ && cd bin && $(SHARED) $(GO) work init $(WORKSPACE:%=../%)
+
 # Tests
 
 # One report at the end names every test that was not run.
-test: $(REPORT)
-	@{ $(TEST) -p 4 ./... $(FAILED); \
-	for m in tools $(OBSERVERS); do (cd $$m && $(TEST) ./...) $(FAILED); done; \
+test: $(REPORT) bin/go.work
+	@{ $(TEST) -p 4 $(SIMULATED) ./... $(FAILED); \
+	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
+	(cd tools && $(TEST) ./...) $(FAILED); \
 	($(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:
@@ -125,21 +134,31 @@ test-later: $(REPORT)
 # processors, virtual-time timers can crash the detector (golang/go#78156). The tests of settings start hundreds of
 # brokers in sequence, and cover no concurrency that other tests do not. The detector's one-second sleep at exit is
 # turned off, because the command tests start hundreds of processes.
-RACE_PKG = $$($(GO) list $(PKG) | grep -v -x $(MACHINES:%=-e github.com/barnabas-log/barnabas/%))
+RACE_OMIT = $(MACHINES) internal/test/lint
+RACE_PKG  = $$($(GO) list $(PKG) | grep -v -x $(RACE_OMIT:%=-e github.com/barnabas-log/barnabas/%))
+# These tests try every input or a huge one from a single goroutine, which takes minutes under the detector.
+EVERY_INPUT = CrashAtEveryOperation|AnyFlippedBit|AgreesWithFullScan|IndependentOfWindowBoundaries
+HUGE_INPUT  = BombsCostAWindow|BombsAreBounded|StreamsLargeBatches|ZstdWithLargeWindow
 
 race-build:
 	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
 
 race: $(REPORT)
-	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' -skip 'Settings$$' \
-		$(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
+		-skip '(Settings|$(EVERY_INPUT)|$(HUGE_INPUT))$$' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+
+# The two halves of race. The first runs in virtual time, so CI can run it beside other tests.
+race-simulated: PKG = $(SIMULATED)
+race-rest: RACE_OMIT += $(SIMULATED:./%=%)
+race-simulated race-rest: race
 
 # Checks
 
 check: vet cross staticcheck fmt tidy test race
 
-vet:
-	@for m in $(MODULES); do (cd $$m && $(GO) vet $(ALL_TAGS) ./...) || exit 1; done
+vet: bin/go.work
+	@$(SHARED) $(GO) vet $(ALL_TAGS) $(WORKSPACE:%=./%/...)
+	@cd tools && $(GO) vet $(ALL_TAGS) ./...
 
 # Files that only other systems build.
 cross:
@@ -147,8 +166,9 @@ cross:
 	@bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./...
 	@bin/crosscheck windows/amd64 ./cmd/barnabas
 
-staticcheck: bin/staticcheck
-	@for m in $(MODULES); do (cd $$m && $(CURDIR)/bin/staticcheck $(ALL_TAGS) ./...) || exit 1; done
+staticcheck: bin/staticcheck bin/go.work
+	@$(SHARED) bin/staticcheck $(ALL_TAGS) $(WORKSPACE:%=./%/...)
+	@cd tools && ../bin/staticcheck $(ALL_TAGS) ./...
 
 # The tables of settings have two lines per row, which gofumpt would spread over four.
 fmt: bin/gofumpt

@@ -40,16 +40,16 @@ func built() (string, error) {
 			return
 		}
 		binary.file = filepath.Join(dir, "barnabas")
-		tags := "ranked"
+		tags, env := "ranked", os.Environ()
 		if binary.released {
-			tags = ""
+			tags, env = "", append(env, "CGO_ENABLED=0")
 		}
 		// Starting from the binary that make linked saves each package a few seconds. The go command replaces it if
 		// it is stale. Use cp, because a file written by this process could be open in another test's child, and
 		// would then fail to execute.
 		_ = exec.Command("cp", filepath.Join(root, "bin", "barnabas-ranked"), binary.file).Run()
 		build := exec.Command("go", "build", "-tags", tags, "-o", binary.file, "./cmd/barnabas")
-		build.Dir = root
+		build.Dir, build.Env = root, env
 		if out, err := build.CombinedOutput(); err != nil {
 			binary.err = fmt.Errorf("go build ./cmd/barnabas: %w\n%s", err, out)
 		}
