@@ -94,10 +94,20 @@ func (c *cluster) journaled(dir string) {
 			records = append(records, &kgo.Record{Topic: "journaled", Partition: p, Value: fmt.Appendf(nil, "round %d", round)})
 		}
 		c.ok(c.kgo.ProduceSync(c.t.Context(), records...).FirstErr())
-		if journal, _ := os.ReadFile(filepath.Join(dir, "1", "barnabas-journal-0")); round >= 4 && bytes.Contains(journal, records[0].Value) {
+		if round >= 4 && bytes.Contains(readJournal(filepath.Join(dir, "1")), records[0].Value) {
 			return
 		}
 	}
+}
+
+// readJournal returns the content of all journal files of a data directory.
+func readJournal(dir string) (content []byte) {
+	files, _ := filepath.Glob(filepath.Join(dir, "barnabas-journal-*"))
+	for _, file := range files {
+		b, _ := os.ReadFile(file) // A running node may have removed the file.
+		content = append(content, b...)
+	}
+	return content
 }
 
 // dropLastBatches removes the last batch from each segment of topic "journaled" if the node's journal holds that batch.
@@ -108,7 +118,7 @@ func (c *cluster) dropLastBatches(dir string) {
 	for _, segment := range segments {
 		batches, err := os.ReadFile(segment)
 		c.ok(err)
-		journal, _ := os.ReadFile(filepath.Join(segment, "..", "..", "barnabas-journal-0"))
+		journal := readJournal(filepath.Join(segment, "..", ".."))
 		if keep := lastBatch(batches); keep > 0 && bytes.Contains(journal, batches[keep:]) {
 			c.ok(os.Truncate(segment, int64(keep)))
 			dropped++
