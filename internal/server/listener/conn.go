@@ -362,7 +362,10 @@ func (c *Conn) releaseUnsent() {
 
 // isNormalClose reports whether err is a normal end of a connection that need not be reported.
 func isNormalClose(err error) bool {
-	for _, e := range []error{io.EOF, net.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE, syscall.ECONNRESET, errIdle, errStopped, errHangup, errShed} {
+	for _, e := range []error{
+		io.EOF, io.ErrClosedPipe, net.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE, syscall.ECONNRESET,
+		errIdle, errStopped, errHangup, errShed,
+	} {
 		if errors.Is(err, e) {
 			return true
 		}
