@@ -1,9 +1,12 @@
 package cli_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/barnabas-log/barnabas/internal/cli"
+	"github.com/barnabas-log/barnabas/internal/cli/bucket"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate docs/commands.md")
@@ -20,11 +24,12 @@ var rewrite = flag.Bool("rewrite", false, "regenerate docs/commands.md")
 func TestReference(t *testing.T) {
 	t.Parallel()
 	const file = "../../docs/commands.md"
-	var want strings.Builder
+	want := reference{firstIn: map[string]string{}}
 	want.WriteString("# Commands\n\n*Generated from `--help` by a test (`go test ./internal/cli -run TestReference -rewrite`): change the commands, not this page.*\n\n" +
 		"Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage error; 130 interrupted.\n\n" +
-		"All commands that connect to a cluster also accept these flags:\n\n```\n" + sharedFlags().FlagUsages() + "```\n")
-	writeReference(&want, cli.NewRoot())
+		"Commands that connect to a cluster also accept these flags, unless they list another meaning, as `quota` does for `--user`.\n" +
+		"[The command line](command-line.md) has more ways to connect.\n\n```\n" + sharedFlags().FlagUsages() + "```\n")
+	want.add(cli.NewRoot())
 	if *rewrite {
 		if err := os.WriteFile(file, []byte(want.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -39,30 +44,81 @@ func TestReference(t *testing.T) {
 	}
 }
 
-// writeReference writes the reference entries of a command and its subcommands.
-func writeReference(out *strings.Builder, cmd *cobra.Command) {
-	if !cmd.HasSubCommands() {
-		text := cmd.Long
-		if text == "" {
-			text = cmd.Short + "."
-		}
-		fmt.Fprintf(out, "\n## %s\n\n%s\n\n```\n%s\n\n%s\n", cmd.CommandPath(), strings.TrimSpace(text), cmd.UseLine(), strings.TrimRight(cmd.Example, "\n "))
-		own := pflag.NewFlagSet("", pflag.ContinueOnError)
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if c := sharedFlags().Lookup(f.Name); f.Name != "help" && (c == nil || c.Usage != f.Usage) {
-				own.AddFlag(f)
-			}
-		})
-		if own.HasFlags() {
-			out.WriteString("\n" + own.FlagUsages())
-		}
-		out.WriteString("```\n")
+// reference prints what commands share once, and links to it from later commands.
+type reference struct {
+	strings.Builder
+	firstIn map[string]string // A link to the first command with a paragraph or a flag.
+}
+
+// add writes the entries of a command and its subcommands.
+func (r *reference) add(cmd *cobra.Command) {
+	// Most commands with subcommands only print their help.
+	if !cmd.HasSubCommands() || slices.Contains([]string{"barnabas cluster features", "barnabas cluster voters"}, cmd.CommandPath()) {
+		r.addEntry(cmd)
 	}
 	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() {
-			writeReference(out, c)
+			r.add(c)
 		}
 	}
+}
+
+func (r *reference) addEntry(cmd *cobra.Command) {
+	path := cmd.CommandPath()
+	self := fmt.Sprintf("[%s](#%s)", strings.TrimPrefix(path, "barnabas "), strings.ReplaceAll(path, " ", "-"))
+	firstWith := func(text string) string {
+		r.firstIn[text] = cmp.Or(r.firstIn[text], self)
+		return r.firstIn[text]
+	}
+	fmt.Fprintf(r, "\n## %s\n\n", path)
+	text := strings.TrimSpace(cmp.Or(cmd.Long, cmd.Short+"."))
+	if first := firstWith(text + cmd.Example); first != self {
+		fmt.Fprintf(r, "The same as %s.\n", first)
+		return
+	}
+	if strings.Contains(text, bucket.Help) && firstWith(bucket.Help) != self {
+		text = strings.Replace(text, bucket.Help, "For S3 credentials, see "+firstWith(bucket.Help)+".", 1)
+	}
+	if example := strings.TrimRight(cmd.Example, "\n "); strings.TrimSpace(example) == cmd.UseLine() {
+		fmt.Fprintf(r, "%s\n\n```\n%s\n", text, cmd.UseLine())
+	} else {
+		fmt.Fprintf(r, "%s\n\n```\n%s\n\n%s\n", text, cmd.UseLine(), example)
+	}
+
+	// A link takes as long to read as a short description.
+	const minLinkedBytes = 70
+	flags, sharedBytes := flagsOf(cmd), map[string]int{}
+	origin := func(f *pflag.Flag) string { return firstWith(f.Name + f.Shorthand + f.Usage + f.DefValue) }
+	for _, f := range flags {
+		sharedBytes[origin(f)] += len(f.Usage)
+	}
+	own, linked := pflag.NewFlagSet("", pflag.ContinueOnError), map[string][]string{}
+	for _, f := range flags {
+		if first := origin(f); first != self && sharedBytes[first] >= minLinkedBytes {
+			linked[first] = append(linked[first], "`--"+f.Name+"`")
+		} else {
+			own.AddFlag(f)
+		}
+	}
+	if own.HasFlags() {
+		r.WriteString("\n" + own.FlagUsages())
+	}
+	r.WriteString("```\n")
+	for _, first := range slices.Sorted(maps.Keys(linked)) {
+		fmt.Fprintf(r, "\nAs in %s: %s.\n", first, strings.Join(linked[first], ", "))
+	}
+}
+
+// flagsOf returns the flags in a command's help, except for the shared ones.
+func flagsOf(cmd *cobra.Command) (flags []*pflag.Flag) {
+	for _, set := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+		set.VisitAll(func(f *pflag.Flag) {
+			if shared := sharedFlags().Lookup(f.Name); !f.Hidden && f.Name != "help" && (shared == nil || shared.Usage != f.Usage) {
+				flags = append(flags, f)
+			}
+		})
+	}
+	return flags
 }
 
 // sharedFlags returns the flags of all commands that connect to a cluster.

@@ -3,59 +3,113 @@ package config
 // replicationRows declares the broker settings for replication and leader election.
 func replicationRows() []row {
 	return []row{
-		{"alter.log.dirs.replication.quota.window.num", Int, "11", atLeast(1), readOnly, notApplicable,
-			"Number of samples kept for the quota on moves between directories."},
-		{"alter.log.dirs.replication.quota.window.size.seconds", Int, "1", atLeast(1), readOnly, notApplicable,
-			"Duration of each sample window for the quota on moves between directories."},
-		{"auto.leader.rebalance.enable", Boolean, "true", nil, readOnly, works,
-			"Moves leadership back to preferred replicas in the background."},
-		{"default.replication.factor", Int, "1", nil, readOnly, works,
-			"Default replication factor of new topics."},
-		{"follower.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,
-			"Limit in bytes per second on what a follower fetches to catch up, for the partitions in follower.replication.throttled.replicas."},
-		{"leader.imbalance.check.interval.seconds", Long, "300", atLeast(1), readOnly, works,
-			"Interval between checks for partitions that are not led by their preferred replica."},
-		{"leader.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,
-			"Limit in bytes per second on the total that a leader sends to out-of-sync followers, for the partitions in leader.replication.throttled.replicas."},
-		{"min.insync.replicas", Int, "1", atLeast(1), 0, partial,
-			"Minimum ISR size for writes with acks=all."},
-		{"num.replica.alter.log.dirs.threads", Int, null, nil, readOnly, works,
-			"Number of partitions that move between log directories in parallel. If unset, the number of log directories."},
-		{"num.replica.fetchers", Int, "1", atLeast(1), 0, works,
-			"Number of replica fetchers per source broker, each with its own connection and its share of the partitions."},
-		{"replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", atLeast(0), internal, works,
-			"Maximum bytes per second that moves of partitions between data directories copy, all together; 0 halts them."},
-		{"replica.fetch.backoff.ms", Int, "1000", atLeast(0), readOnly, works,
-			"Backoff of a follower after a fetch error."},
-		{"replica.fetch.max.bytes", Int, "1048576", atLeast(0), readOnly, works,
-			"Maximum bytes that a follower fetches per partition."},
-		{"replica.fetch.min.bytes", Int, "1", nil, readOnly, works,
-			"Minimum bytes that a follower's fetch waits for."},
-		{"replica.fetch.response.max.bytes", Int, "10485760", atLeast(0), readOnly, works,
-			"Maximum bytes that a follower fetches per response."},
-		{"replica.fetch.wait.max.ms", Int, "500", nil, readOnly, works,
-			"Maximum wait of a follower's fetch at the leader."},
-		{"replica.high.watermark.checkpoint.interval.ms", Long, "5000", nil, readOnly, works,
-			"Interval between high watermark checkpoints."},
-		{"replica.lag.time.max.ms", Long, "30000", nil, readOnly, works,
-			"Time a follower may lag before it is removed from the ISR."},
-		{"replica.replacement.delay.ms", Long, "600000", atLeast(-1), readOnly | ours, works,
-			"How long a node may be down before its replicas are rebuilt on other nodes; -1 means never. Applies only if no other node is down and some node has no replica of the partition."},
-		{"replica.selector.class", String, null, nil, readOnly, works,
-			"org.apache.kafka.common.replica.RackAwareReplicaSelector sends consumers to a follower in their rack."},
-		{"replica.socket.receive.buffer.bytes", Int, "65536", nil, readOnly, later,
-			"Receive buffer of a follower's connection."},
-		{"replica.socket.timeout.ms", Int, "30000", nil, readOnly, works,
-			"Timeout of a follower's fetch request."},
-		{"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
-			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor."},
-		{"replication.quota.window.num", Int, "11", atLeast(1), readOnly, later,
-			"Number of samples kept for replication quotas."},
-		{"replication.quota.window.size.seconds", Int, "1", atLeast(1), readOnly, later,
-			"Duration of each sample window for replication quotas."},
-		{"unclean.leader.election.enable", Boolean, "false", nil, 0, works,
-			"Allows a replica outside the ISR to become leader if no other is available, which loses records."},
-		{"unclean.leader.election.interval.ms", Long, "300000", atLeast(1), readOnly | internal, works,
-			"Maximum time until an offline partition gets an unclean election, if its topic allows one."},
+		{
+			"alter.log.dirs.replication.quota.window.num", Int, "11", atLeast(1), readOnly, notApplicable,
+			"Number of samples kept for the quota on moves between directories.",
+		},
+		{
+			"alter.log.dirs.replication.quota.window.size.seconds", Int, "1", atLeast(1), readOnly, notApplicable,
+			"Duration of each sample window for the quota on moves between directories.",
+		},
+		{
+			"auto.leader.rebalance.enable", Boolean, "true", nil, readOnly, works,
+			"Moves leadership back to preferred replicas in the background.",
+		},
+		{
+			"default.replication.factor", Int, "1", nil, readOnly, works,
+			"Default replication factor of new topics. If unset, it is 3 in a cluster of three or more brokers.",
+		},
+		{
+			"follower.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,
+			"Limit in bytes per second on what a follower fetches to catch up, for the partitions in follower.replication.throttled.replicas.",
+		},
+		{
+			"leader.imbalance.check.interval.seconds", Long, "300", atLeast(1), readOnly, works,
+			"Interval between checks for partitions that are not led by their preferred replica.",
+		},
+		{
+			"leader.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,
+			"Limit in bytes per second on the total that a leader sends to out-of-sync followers, for the partitions in leader.replication.throttled.replicas.",
+		},
+		{
+			"min.insync.replicas", Int, "1", atLeast(1), 0, partial,
+			"Minimum ISR size for writes with acks=all. If unset, topics that are created with three or more replicas get 2.",
+		},
+		{
+			"num.replica.alter.log.dirs.threads", Int, null, nil, readOnly, works,
+			"Number of partitions that move between log directories in parallel. If unset, the number of log directories.",
+		},
+		{
+			"num.replica.fetchers", Int, "1", atLeast(1), 0, works,
+			"Number of replica fetchers per source broker, each with its own connection and its share of the partitions.",
+		},
+		{
+			"replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", atLeast(0), internal, works,
+			"Maximum bytes per second that moves of partitions between data directories copy, all together; 0 halts them.",
+		},
+		{
+			"replica.fetch.backoff.ms", Int, "1000", atLeast(0), readOnly, works,
+			"Backoff of a follower after a fetch error.",
+		},
+		{
+			"replica.fetch.max.bytes", Int, "1048576", atLeast(0), readOnly, works,
+			"Maximum bytes that a follower fetches per partition.",
+		},
+		{
+			"replica.fetch.min.bytes", Int, "1", nil, readOnly, works,
+			"Minimum bytes that a follower's fetch waits for.",
+		},
+		{
+			"replica.fetch.response.max.bytes", Int, "10485760", atLeast(0), readOnly, works,
+			"Maximum bytes that a follower fetches per response.",
+		},
+		{
+			"replica.fetch.wait.max.ms", Int, "500", nil, readOnly, works,
+			"Maximum wait of a follower's fetch at the leader.",
+		},
+		{
+			"replica.high.watermark.checkpoint.interval.ms", Long, "5000", nil, readOnly, works,
+			"Interval between high watermark checkpoints.",
+		},
+		{
+			"replica.lag.time.max.ms", Long, "30000", nil, readOnly, works,
+			"Time a follower may lag before it is removed from the ISR.",
+		},
+		{
+			"replica.replacement.delay.ms", Long, "600000", atLeast(-1), readOnly | ours, works,
+			"How long a node may be down before its replicas are rebuilt on other nodes; -1 means never. Applies only if no other node is down and some node has no replica of the partition.",
+		},
+		{
+			"replica.selector.class", String, null, nil, readOnly, works,
+			"org.apache.kafka.common.replica.RackAwareReplicaSelector sends consumers to a follower in their rack.",
+		},
+		{
+			"replica.socket.receive.buffer.bytes", Int, "65536", nil, readOnly, later,
+			"Receive buffer of a follower's connection.",
+		},
+		{
+			"replica.socket.timeout.ms", Int, "30000", nil, readOnly, works,
+			"Timeout of a follower's fetch request.",
+		},
+		{
+			"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
+			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor.",
+		},
+		{
+			"replication.quota.window.num", Int, "11", atLeast(1), readOnly, later,
+			"Number of samples kept for replication quotas.",
+		},
+		{
+			"replication.quota.window.size.seconds", Int, "1", atLeast(1), readOnly, later,
+			"Duration of each sample window for replication quotas.",
+		},
+		{
+			"unclean.leader.election.enable", Boolean, "false", nil, 0, works,
+			"Allows a replica outside the ISR to become leader if no other is available, which loses records.",
+		},
+		{
+			"unclean.leader.election.interval.ms", Long, "300000", atLeast(1), readOnly | internal, works,
+			"Maximum time until an offline partition gets an unclean election, if its topic allows one.",
+		},
 	}
 }

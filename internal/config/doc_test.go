@@ -14,7 +14,7 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the configuration pages in
 
 // The configuration pages are generated from the tables that the broker uses.
 func TestConfigurationPages(t *testing.T) {
-	for name, want := range map[string]string{"configuration.md": configurationPage(), "configuration-rest.md": restPage()} {
+	for name, want := range map[string]string{"configuration.md": configurationPage(), "ignored-settings.md": ignoredPage()} {
 		file := "../../docs/" + name
 		if *rewrite {
 			if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
@@ -42,14 +42,14 @@ const pageHead = `# Configuration
 
 *Generated from the tables of internal/config by its test (` + "`go test ./internal/config -rewrite`" + `): change them, not this page.*
 
-Barnabas uses Kafka's setting names, with the defaults of Apache Kafka 4.4.0. These settings are changed most often:
+Barnabas uses Kafka's setting names, and the defaults of Apache Kafka 4.4.0 unless a description says otherwise. These settings are changed most often:
 
 `
 
 const sources = `
     barnabas serve -o num.partitions=3                            # a broker's key, when it starts
     barnabas config set broker --default log.retention.ms=24h     # while it runs, where that is possible
-    barnabas topic create audit -c retention.ms=86400000          # a topic's key
+    barnabas topic create trips -c retention.ms=86400000          # a topic's key
     barnabas config describe broker                               # what is in force, and where it comes from
 
 ## Where a value comes from
@@ -63,7 +63,7 @@ Dynamic settings, changed at runtime, take precedence. Otherwise the first of th
    BARNABAS_LISTEN, BARNABAS_ADVERTISE and BARNABAS_HTTP. An empty variable counts as absent;
 4. the file of ` + "`--config`" + `: YAML if it ends in .yaml or .yml (flat, the same keys, lists as lists or with commas), else Kafka's
    server.properties. Without a file, [the variables of Kafka's images](operating/kafka-images.md);
-5. with CHAIN_NAME, [the variables of Vonnegut](operating/cluster.md#chains);
+5. with CHAIN_NAME, [the variables of Vonnegut](operating/chains.md);
 6. the default.
 
 Unknown keys are errors in YAML, in flags and in ` + "`-o`" + `. In a server.properties file, unknown keys and those that do not apply to
@@ -76,7 +76,7 @@ Times and sizes may have units, as in 7d and 64MiB, except in a server.propertie
 Values may come from files, directories and the environment, as ` + "`${file:/run/secrets/broker:key}`" + `, through Kafka's config.providers.
 
 In the tables below, keys marked † are specific to Barnabas, and those marked * are partly supported: some values or effects are missing.
-Kafka settings without effect, and the test that covers each supported setting, are on [a separate page](configuration-rest.md).
+Kafka settings without effect are on [a separate page](ignored-settings.md).
 `
 
 const brokerIntro = `*Changeable* is Kafka's update mode. For *cluster-wide* settings, ` + "`IncrementalAlterConfigs`" + ` can change the value for all brokers (the broker
@@ -87,22 +87,13 @@ change takes effect at once, unless the description says otherwise, and survives
 
 func configurationPage() string {
 	var b strings.Builder
-	b.WriteString(pageHead + "| Key | Scope | Default | What it does |\n|---|---|---|---|\n")
-	for _, name := range common() {
-		k, topic := LookupTopicKey(name)
-		of := "topics"
-		if !topic {
-			k, _ = LookupBrokerKey(name)
-			of = "brokers"
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", mark(k), of, defaultText(k), k.Doc)
-	}
+	b.WriteString(pageHead + "`" + strings.Join(common(), "`, `") + "`.\n")
 	b.WriteString(sources + "\n## Topics\n\nA topic inherits an unset setting from the first broker setting in the last column that has a value.\n\n")
 	resourceTable(&b, TopicKeys())
 	b.WriteString("\n## Broker\n\n" + brokerIntro + "| Key | Type | Default | Changeable | What it does |\n|---|---|---|---|---|\n")
 	for _, k := range byName(BrokerKeys()) {
 		if hasEffect(k) {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), k.Update, k.Doc)
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), k.Update, brokerDoc(k))
 		}
 	}
 	b.WriteString("\n## Groups\n\nA group inherits an unset setting from the broker setting in the last column.\n\n")
@@ -110,6 +101,20 @@ func configurationPage() string {
 	b.WriteString("\n## Client metrics\n\nThese settings define a subscription to client metrics (KIP-714).\n\n")
 	resourceTable(&b, ClientMetricsKeys())
 	return b.String()
+}
+
+// brokerDoc does not repeat the description of a topic or group setting that inherits k.
+func brokerDoc(k Key) string {
+	for _, heir := range slices.Concat(TopicKeys(), GroupKeys()) {
+		if hasEffect(heir) && len(heir.Synonyms) > 0 && heir.Synonyms[0].Name == k.Name &&
+			(heir.Doc == k.Doc || strings.Contains(k.Doc, "see the topic setting")) {
+			if _, isTopic := LookupTopicKey(heir.Name); isTopic {
+				return "Default for [" + heir.Name + "](#topics)."
+			}
+			return "Default for [" + heir.Name + "](#groups)."
+		}
+	}
+	return k.Doc
 }
 
 func hasEffect(k Key) bool { return k.Status == Works || k.Status == Partial }
@@ -132,43 +137,27 @@ func synonyms(k Key) string {
 	return strings.Join(from, ", ")
 }
 
-const restHead = `# The rest of the configuration
+const ignoredHead = `# Kafka settings without effect
 
 *Generated in the same way as the [configuration page](configuration.md).*
 
-## Kafka's keys without effect so far
-
-Barnabas accepts and reports these settings, but they have no effect. Most belong to features that are not implemented: Kerberos,
-OAUTHBEARER client assertions, Kafka's plugins for tiered storage and two-phase commit. The rest tune features that are
-implemented but do not read these settings, such as replica fetchers, replication quotas, connection timeouts, TLS and token refresh.
-
+Barnabas accepts and reports these settings, so that a file made for Kafka starts, unless it names a
+[security plugin](operating/access.md#java-plugins). ` + "`barnabas config describe broker 1 KEY --docs`" + ` describes a setting.
 `
 
-// restPage returns the page of settings that an administrator rarely needs.
-func restPage() string {
-	var b strings.Builder
-	b.WriteString(restHead)
-	resources := []struct {
-		of   string
-		keys []Key
-	}{{"broker", BrokerKeys()}, {"topic", TopicKeys()}, {"group", GroupKeys()}, {"client metrics", ClientMetricsKeys()}}
-	table := func(head string, has func(Key) bool, last func(Key) string) {
-		b.WriteString(head)
-		for _, r := range resources {
-			for _, k := range byName(r.keys) {
-				if has(k) {
-					fmt.Fprintf(&b, "| %s | %s | %s |\n", k.Name, r.of, last(k))
-				}
+func ignoredPage() string {
+	list := func(status Status) (text string) {
+		for _, k := range byName(slices.Concat(BrokerKeys(), TopicKeys(), GroupKeys(), ClientMetricsKeys())) {
+			if k.Status == status {
+				text += "    " + k.Name + "\n"
 			}
 		}
+		return text
 	}
-	doc := func(k Key) string { return k.Doc }
-	table("| Key | Scope | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == Later }, doc)
-	table("\n## Kafka's keys that do not apply\n\nThey configure the JVM, Java plugins, or Kafka internals that Barnabas implements differently.\n\n"+
-		"| Key | Scope | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == NotApplicable }, doc)
-	table("\n## Tests\n\nThe test that fails if a setting is ignored. Paths are relative to internal/ or to the repository root.\n\n"+
-		"| Key | Scope | Test |\n|---|---|---|\n", hasEffect, func(k Key) string { return testOf()[k.Name] })
-	return b.String()
+	return ignoredHead + "\n## Not implemented\n\n" +
+		"Most belong to Kerberos, OAUTHBEARER client assertions, Kafka's plugins for tiered storage and two-phase commit.\n" +
+		"The rest tune features that work without them.\n\n" + list(Later) +
+		"\n## Not applicable\n\nThese configure the JVM, Java plugins, or internals that Barnabas implements differently.\n\n" + list(NotApplicable)
 }
 
 func byName(keys []Key) []Key {

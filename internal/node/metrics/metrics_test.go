@@ -130,7 +130,7 @@ Each node serves these routes on ´http.listen´ (default 127.0.0.1:9644):
 | ´/ready´ | 200 while the node serves clients and has no offline replicas |
 | ´/ready/in-sync´ | 200 while ´/ready´ does, once the node [has caught up after its start](observability.md#health-checks) |
 | ´/cluster´ | the output of ´barnabas cluster status --json´ |
-| ´/cluster/gossip´ | the members of the [gossip group](cluster.md#discovery), in JSON |
+| ´/cluster/gossip´ | the members of the [gossip group](discovery.md), in JSON |
 
 [dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, and [alerts.yml](../../deploy/alerts.yml) has alerting rules for Prometheus.
 

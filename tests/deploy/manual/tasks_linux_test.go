@@ -27,23 +27,23 @@ func TestReadmeCommandsWork(t *testing.T) {
 		"make test": func(command) {}, // CI runs it before this package.
 	})
 	o.follow("README.md", "Produce and consume with curl", nil)
-	o.follow("README.md", "Everyday commands", steps{
-		"tail audit": func(c command) {
-			o.sh("seq 9 | ./barnabas produce audit")
-			_, interrupt := o.start(c.line, "9")
+	o.follow("README.md", "Everyday commands", nil)
+	o.follow("../schema-registry.md", "Register a schema and use it", nil)
+	o.follow("../share-groups.md", "Share groups", nil)
+	o.follow("../http-api.md", "HTTP API", steps{
+		"/events": func(c command) {
+			_, interrupt := o.start(c.line, "K.")
 			interrupt()
-		},
-		"consume audit": func(c command) {
-			_, interrupt := o.start(c.line, "9")
-			interrupt()
-		},
-		"--config": func(c command) {
-			stop()
-			o.sh("echo log.dirs=barnabas-data > server.properties")
-			_, stop = o.start(c.line, "is ready")
-			stop()
 		},
 	})
+	o.follow("../configuration.md", "Configuration", steps{
+		"serve": func(c command) {
+			stop()
+			_, stop = o.start(c.line, "is ready")
+		},
+	})
+	o.follow("quotas.md", "Quotas", nil)
+	stop()
 
 	var started string
 	o.follow("README.md", "Watch a failover", steps{
@@ -179,7 +179,11 @@ func TestSecuringProcedureWorks(t *testing.T) {
 		return
 	}
 	defer o.killAll()
-	o.deploy("group.initial.rebalance.delay.ms=0")
+	settings := append(o.section("deploy.md", "Serve the console and the schema registry").settings, "group.initial.rebalance.delay.ms=0")
+	o.deploy(settings...)
+	o.follow("deploy.md", "Serve the console and the schema registry", nil)
+	settings = append(settings, o.section("secure.md", "Secure a cluster").settings...)
+	settings = append(settings, o.section("secure.md", "Secure the console and the schema registry").settings...)
 	forEachNode := func(c command) {
 		for id := 1; id <= 3; id++ {
 			o.sh(strings.NewReplacer("kafka-1", fmt.Sprint("kafka-", id), "node1", fmt.Sprint("node", id)).Replace(c.line))
@@ -191,10 +195,16 @@ func TestSecuringProcedureWorks(t *testing.T) {
 		"user add":     func(c command) { o.sh("echo secret | " + c.line + " --password-stdin") },
 		"systemctl": func(command) {
 			for id := 1; id <= 3; id++ {
-				o.nodes[id].Set(o.settings(id, append(o.section("secure.md", "Secure a cluster").settings, "group.initial.rebalance.delay.ms=0")...)...)
+				o.nodes[id].Set(o.settings(id, settings...)...)
 				o.restart(id)
 			}
 			o.sh("export BARNABAS_PASSWORD=secret")
+		},
+	})
+	o.follow("secure.md", "Secure the console and the schema registry", steps{
+		"curl": func(c command) {
+			o.sh(strings.Replace(c.line, "olga", "olga:secret", 1))
+			o.sh("! " + strings.Replace(c.line, "olga", "olga:wrong", 1))
 		},
 	})
 }
