@@ -92,15 +92,25 @@ func configurationPage() string {
 	resourceTable(&b, TopicKeys())
 	b.WriteString("\n## Broker\n\n" + brokerIntro + "| Key | Type | Default | Changeable | What it does |\n|---|---|---|---|---|\n")
 	for _, k := range byName(BrokerKeys()) {
-		if hasEffect(k) {
+		if hasEffect(k) && !isGroupBound(k) {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), k.Update, brokerDoc(k))
 		}
 	}
 	b.WriteString("\n## Groups\n\nA group inherits an unset setting from the broker setting in the last column.\n\n")
 	resourceTable(&b, GroupKeys())
+	b.WriteString("\nThese read-only broker settings bound a group's own values. They are shown with their defaults.\n\n")
+	for _, k := range byName(BrokerKeys()) {
+		if hasEffect(k) && isGroupBound(k) {
+			fmt.Fprintf(&b, "    %s=%s\n", k.Name, k.Default)
+		}
+	}
 	b.WriteString("\n## Client metrics\n\nThese settings define a subscription to client metrics (KIP-714).\n\n")
 	resourceTable(&b, ClientMetricsKeys())
 	return b.String()
+}
+
+func isGroupBound(k Key) bool {
+	return strings.Contains(k.Doc, "bound of a") && strings.Contains(k.Doc, "group's own")
 }
 
 // brokerDoc does not repeat the description of a topic or group setting that inherits k.
