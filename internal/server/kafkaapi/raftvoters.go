@@ -21,7 +21,10 @@ func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Respon
 		code, text = checkVoterListeners(q.Listeners)
 	}
 	if code == wire.None && s.hasVoters() {
-		q.ClusterID, q.Listeners = nil, nil // The node reports its own endpoints.
+		// The endpoints must come from the node itself. Only a Kafka controller that asks for itself does not wait (KIP-1186).
+		if q.ClusterID = nil; q.AckWhenCommitted {
+			q.Listeners = nil
+		}
 		return s.submitToQuorum(c, q)
 	}
 	if code == wire.None {

@@ -1,0 +1,58 @@
+//go:build integration
+
+package mixed
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/ledger"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// A cluster moves back to Kafka under load, with the steps of docs/operating/migrate.md.
+func TestMovesBackToKafka(t *testing.T) {
+	ports := node.FreePorts(t, 6)
+	listeners := func(i int) string {
+		return fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[i+1])
+	}
+	n := node.Start(t, listeners(0), "controller.listener.names=CONTROLLER", "offsets.topic.num.partitions=2")
+	seeds := []string{n.Addr}
+	clusterID := awaitNodes(t, seeds, 1)
+	for _, id := range []int{2, 4} {
+		dir := t.TempDir()
+		file, properties := filepath.Join(dir, "server.properties"), strings.Join([]string{
+			"process.roles=broker,controller", fmt.Sprint("node.id=", id), listeners(id), "advertised." + listeners(id),
+			"controller.listener.names=CONTROLLER", fmt.Sprint("controller.quorum.bootstrap.servers=127.0.0.1:", ports[1]),
+			"controller.quorum.auto.join.enable=true", "log.dirs=" + filepath.Join(dir, "data"),
+		}, "\n")
+		cmd, err := kafka.Java(kafka.Server, "kafka.tools.StorageTool", "format", "--no-initial-controllers", "--cluster-id="+clusterID, "-c", file)
+		if err := cmp.Or(err, os.WriteFile(file, []byte(properties), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		mustRun(t, cmd)
+		seeds = append(seeds, startKafka(t, dir, ports[id], properties).Addr)
+	}
+	awaitNodes(t, seeds, 3)
+	l := ledger.Open(t, 2, seeds...)
+	l.AwaitVoters(3)
+	mustRun(t, exec.Command(node.Binary(t), "cluster", "drain", "1", "-b", n.Addr))
+	n.Stop()
+	l.GoesOn("Barnabas is stopped")
+	mustRun(t, exec.Command(node.Binary(t), "cluster", "remove", "1", "-b", seeds[1]))
+	l.GoesOn("Barnabas is gone")
+	l.Close()
+}
+
+func mustRun(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v\n%s", cmd.Args, err, out)
+	}
+}
