@@ -53,6 +53,7 @@ type cluster struct {
 	conns    []*conn.Conn
 	log      logBuffer
 	machines *simulation.Machines
+	source   *cluster // The cluster that this one mirrors, or nil.
 
 	// mu guards the fields below, and machines while several goroutines send requests.
 	mu        sync.Mutex
@@ -70,14 +71,21 @@ func newCluster(seed uint64, disks []*vfs.Mem, bucket *faultystore.Store, h *his
 		level = slog.LevelInfo
 	}
 	handler := slog.NewTextHandler(&c.log, &slog.HandlerOptions{Level: level})
-	c.machines = simulation.NewMachines(seed, disks, bucket, handler, slices.Concat(settings, more)...)
-	for _, address := range c.machines.Addresses() {
-		c.conns = append(c.conns, conn.New(address, conn.Options{Dial: c.machines.Dial}))
-	}
+	c.connect(simulation.NewMachines(seed, disks, bucket, handler, slices.Concat(settings, more)...))
 	return c
 }
 
+func (c *cluster) connect(machines *simulation.Machines) {
+	c.machines = machines
+	for _, address := range machines.Addresses() {
+		c.conns = append(c.conns, conn.New(address, conn.Options{Dial: machines.Dial}))
+	}
+}
+
 func (c *cluster) close() {
+	if c.source != nil {
+		defer c.source.close()
+	}
 	for _, x := range c.conns {
 		x.Close()
 	}

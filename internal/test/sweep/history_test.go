@@ -68,7 +68,12 @@ func (c *cluster) write(batches int) error {
 	c.version++
 	return inOrder(
 		func() error {
-			return c.eachTopic(func(t *topic, rng *rand.Rand) error { return c.produce(t, rng, batches) })
+			return c.eachTopic(func(t *topic, rng *rand.Rand) error {
+				if c.isMirrored(t) {
+					return c.produceAtSource(t, rng, batches)
+				}
+				return c.produce(t, rng, batches)
+			})
 		},
 		c.commitOffset, c.storeShareState,
 		func() error {

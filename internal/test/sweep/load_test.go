@@ -54,6 +54,8 @@ const (
 	secured variant = "secured"
 	// paired adds a topic with two replicas and min.insync.replicas=1. Only files that hold its records or state are damaged.
 	paired variant = "two replicas"
+	// mirroring adds two mirror topics. Only files that hold their records or state are damaged.
+	mirroring variant = "mirroring"
 )
 
 // snapshot is the files of a cluster at one moment. Nothing may change them.
@@ -82,6 +84,7 @@ type loaded struct {
 	leaders map[string]int
 	// written has the kind of every file that a node has created.
 	written sync.Map
+	source  *loaded
 }
 
 // load runs a workload on a new cluster.
@@ -110,6 +113,10 @@ func load(t *testing.T, seed uint64, workload func(*cluster, *loaded) error) *lo
 		}
 		l.killed = c.snapshot()
 		c.end(stop, allNodes...)
+		if c.source != nil {
+			c.source.end(stop, allNodes...)
+			l.source = &loaded{history: c.source.history, stopped: c.source.snapshot()}
+		}
 		l.stopped, l.endedAt = c.snapshot(), time.Now()
 	})
 	return l
@@ -125,6 +132,9 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 		}
 		for _, t := range standardTopics() {
 			steps = append(steps, func() error { return c.create(t) })
+		}
+		if v == mirroring {
+			steps = append(steps, c.mirrorTopics)
 		}
 		if v == paired {
 			pair := &topic{name: "pair", replicas: []int32{1, 2}, settings: []string{smallSegments, denseIndex, "min.insync.replicas=1"}}
@@ -170,7 +180,7 @@ func (c *cluster) shrinkInternalSegments() error {
 // trim deletes a few of the oldest records of the topics that are not compacted.
 func (c *cluster) trim() error {
 	return c.eachTopic(func(t *topic, rng *rand.Rand) error {
-		if t.isCompacted() || t.end() < 12 {
+		if t.isCompacted() || c.isMirrored(t) || t.end() < 12 {
 			return nil
 		}
 		return c.deleteRecords(t, t.start+model.Offset(1+rng.IntN(10)))
@@ -210,5 +220,10 @@ func (l *loaded) resume(seed uint64, how ending, settings ...string) *cluster {
 	for key, content := range from.bucket {
 		putObject(bucket, key, content)
 	}
-	return newCluster(seed, disks, bucket, l.history.clone(), settings...)
+	c := newCluster(seed, disks, bucket, l.history.clone(), settings...)
+	if l.source != nil {
+		disks := l.source.stopped.disks
+		c.startSource([]*vfs.Mem{disks[0].KillClone(), disks[1].KillClone(), disks[2].KillClone()}, l.source.history.clone())
+	}
+	return c
 }

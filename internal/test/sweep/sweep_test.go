@@ -78,7 +78,7 @@ type sweepCase struct {
 func newCase(seed uint64) *sweepCase {
 	rng := rand.New(rand.NewPCG(seed, 4))
 	return &sweepCase{
-		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, inSync, paired, lagging, lagging, lagging, secured}[rng.IntN(8)],
+		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, mirroring, paired, lagging, lagging, lagging, secured}[rng.IntN(8)],
 		running: rng.IntN(4) == 0, ending: [...]ending{stop, kill, powerCut}[rng.IntN(3)], late: rng.IntN(6) == 0,
 	}
 }
@@ -112,7 +112,8 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		synctest.Wait()
 	}
 	isWanted := func(kind string) bool {
-		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind))
+		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind)) &&
+			(s.variant != mirroring || mirrorKinds.MatchString(kind))
 	}
 	var ok bool
 	if s.file, ok = chooseFile(s.rng, isWanted, leaders, c.current(), l.older); !ok {
