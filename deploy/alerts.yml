@@ -294,6 +294,30 @@ groups:
           summary: "Consumers cannot read {{ $value }} partitions from remote storage on {{ $labels.instance }}."
           description: Clients retry without reporting it. barnabas cluster status shows the offset and the error, such as a corrupt object or denied access.
 
+      - alert: BarnabasMirrorFailed
+        expr: barnabas_mirror_partitions{state="failed"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions of mirror {{ $labels.mirror }} no longer follow their source."
+          description: The source has lost or deleted records. The copy is kept. barnabas mirror status shows the reason.
+
+      - alert: BarnabasMirrorLag
+        expr: barnabas_mirror_lag_seconds > 10
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source."
+          description: A failover would lose those records. Unless this is the first copy, check the source, the link and the throttle.
+
+      - alert: BarnabasMirrorErrors
+        expr: barnabas_mirror_errors > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} cannot copy new topics, settings or group offsets."
+          description: barnabas mirror status shows the error, such as a name conflict or a missing ACL on the source.
+
       - alert: BarnabasDafkaRefuses
         expr: rate(barnabas_bridge_refused_messages_total[15m]) > 0
         for: 15m

@@ -149,6 +149,7 @@ func routes() map[string]func(*request) error {
 		"POST /console/transactions/abort":  (*request).abortHangingTransaction,
 
 		"GET /console/cluster":                       (*request).showCluster,
+		"GET /console/cluster/mirrors":               (*request).showMirrors,
 		"GET /console/cluster/chains":                (*request).showChains,
 		"GET /console/cluster/dafka":                 (*request).showDafka,
 		"GET /console/cluster/events":                (*request).showEvents,

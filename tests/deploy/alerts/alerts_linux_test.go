@@ -39,6 +39,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	c.createTopic("strict", 1, map[string]string{"min.insync.replicas": "2"}, 1, 3)
 	c.createTopic("only-on-2", 1, nil, 2)
 	c.createTopic("only-on-3", 4, nil, 3)
+	breakMirror := c.startMirror()
 	healthy := newLoad(t)
 	c.write(healthy, "ordinary", 3)
 	healthy.repeat(func(ctx context.Context) {
@@ -54,6 +55,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 
 	faults := newLoad(t)
 	p.expectFiring(func() {
+		breakMirror()
 		c.write(faults, "only-on-3", 4)
 		c.faulty.slow.Store(true)
 		c.sendBadRequests(faults)
@@ -68,7 +70,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	}, at(3, "FlushSlow"), at(3, "ProduceSlow"), `ServerErrors api="ListOffsets"`, "MalformedRequests", at(1, "ConnectionsRefused"), at(1, "NobodyLetIn"),
 		`ClientsThrottled key="producer_byte_rate"`, at(2, "RequestMemoryShort"), at(1, "FilesShort"), at(1, "DafkaRefuses"),
 		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"),
-		at(2, "RemoteReadsFail"), "RemoteBackupsFail")
+		at(2, "RemoteReadsFail"), "RemoteBackupsFail", "MirrorFailed", "MirrorLag", "MirrorErrors")
 	c.faulty.slow.Store(false)
 	faults.stop()
 
@@ -118,6 +120,18 @@ func (c *testCluster) write(l *load, topic string, partitions int32) {
 		l.repeat(func(ctx context.Context) {
 			_ = producer.Produce(ctx, barnabas.Record{Topic: topic, Partition: partition, Value: make([]byte, 5000)})
 		})
+	}
+}
+
+// startMirror mirrors a topic. The function that it returns recreates that topic on the source, and adds a name conflict.
+func (c *testCluster) startMirror() (breakIt func()) {
+	address := node.Start(c.t).Addr
+	atSource := func(args ...string) { must(c.t, exec.Command(node.Binary(c.t), append(args, "-b", address)...).Run()) }
+	atSource("topic", "create", "mirrored")
+	c.run("mirror create old --source " + address)
+	return func() {
+		atSource("topic", "delete", "mirrored")
+		atSource("topic", "create", "mirrored", "ordinary")
 	}
 }
 

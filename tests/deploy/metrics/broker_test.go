@@ -5,6 +5,7 @@ package metrics
 import (
 	"context"
 	"net/http"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -84,6 +85,10 @@ func (b *broker) work() {
 	}
 	if err := c.PollFetches(ctx).Err(); err != nil {
 		t.Fatal(err)
+	}
+	create := exec.Command(node.Binary(t), "mirror", "create", "m", "--source", node.Start(t).Addr, "-b", b.Addr)
+	if out, err := create.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	var read kadm.Offsets
 	read.AddOffset("t", 0, 5, -1)
