@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -31,9 +30,11 @@ func (c *cloudCluster) start(binary string) (err error) {
 	var ports [2 * clusterSize]int
 	var advertised [2 * clusterSize]string
 	for i := range ports {
-		if ports[i], advertised[i], err = c.addLink(); err != nil {
+		port, link, err := openLink(stretched(zoneRoundTrip))
+		if err != nil {
 			return err
 		}
+		ports[i], advertised[i], c.links = port, link.Addr().String(), append(c.links, link)
 	}
 	var voters []string
 	for i, addr := range advertised[clusterSize:] {
@@ -77,48 +78,6 @@ func (c *cloudCluster) awaitHealthy() error {
 		}
 	}
 	return nil
-}
-
-// addLink returns a free port, and an address at which it is a round trip between zones away.
-func (c *cloudCluster) addLink() (port int, addr string, err error) {
-	if port, err = kafka.FreePort(); err != nil {
-		return 0, "", err
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, "", err
-	}
-	c.links = append(c.links, l)
-	go func() {
-		for near, err := l.Accept(); err == nil; near, err = l.Accept() {
-			if far, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port)); err != nil {
-				near.Close()
-			} else {
-				go relay(near, far)
-				go relay(far, near)
-			}
-		}
-	}()
-	return port, l.Addr().String(), nil
-}
-
-// relay delivers what it reads half a round trip later, and goes on reading meanwhile.
-func relay(from, to net.Conn) {
-	buf, previous := make([]byte, 256<<10), make(chan struct{})
-	close(previous)
-	for err := error(nil); err == nil; {
-		var n int
-		n, err = from.Read(buf)
-		data, turn, done := slices.Clone(buf[:n]), previous, make(chan struct{})
-		time.AfterFunc(stretched(zoneRoundTrip/2), func() {
-			<-turn
-			_, _ = to.Write(data) // The relay for the other direction sees the error too.
-			close(done)
-		})
-		previous = done
-	}
-	<-previous
-	to.Close()
 }
 
 func (c *cloudCluster) kill() {

@@ -36,6 +36,7 @@ var (
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
 	clientsMode    = flag.Bool("clients", false, "measure client libraries for Go instead")
+	mirrorMode     = flag.Bool("mirror", false, "measure a mirror beside MirrorMaker 2 instead; needs Java and Maven")
 	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
 	scale          = flag.Float64("scale", 1, "multiply the amount of data by this factor")
@@ -155,6 +156,9 @@ func run() error {
 	}
 	if *clientsMode {
 		return compareClients()
+	}
+	if *mirrorMode {
+		return compareMirrors()
 	}
 	if *sharesMode {
 		return compareShares()

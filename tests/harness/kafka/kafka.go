@@ -30,6 +30,8 @@ const (
 	Avro ClassPath = "avro"
 	// TieredStorage has LocalTieredStorage, the plugin of Kafka's own tests.
 	TieredStorage ClassPath = "tiered-storage"
+	// MirrorMaker is MirrorMaker 2, in the version of the tools.
+	MirrorMaker ClassPath = "mirror-maker"
 )
 
 // ErrMissing means that Java or Maven is not installed. The caller should skip the test, or fail in CI.

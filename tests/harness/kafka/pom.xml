@@ -94,6 +94,16 @@
       </dependencies>
     </profile>
     <profile>
+      <id>mirror-maker</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>connect-mirror</artifactId>
+          <version>${tools.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>server-2.1</id>
       <dependencies>
         <dependency>

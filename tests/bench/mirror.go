@@ -1,0 +1,157 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+)
+
+const regionRoundTrip = 50 * time.Millisecond
+
+// mirrorBench has a source and a target. The copiers reach the source through a link.
+type mirrorBench struct {
+	source, target *broker
+	distant        string
+	started        cluster
+}
+
+// compareMirrors measures a mirror beside follower replication and MirrorMaker 2, between Barnabas brokers.
+func compareMirrors() (err error) {
+	m := new(mirrorBench)
+	defer func() { m.started.stop() }()
+	port, link, err := openLink(regionRoundTrip)
+	if err != nil {
+		return err
+	}
+	defer link.Close()
+	m.distant = link.Addr().String()
+	if m.source, err = m.serve("source", port); err != nil {
+		return err
+	}
+	if m.target, err = m.serve("target", 0); err != nil {
+		return err
+	}
+	for _, part := range []struct {
+		name    string
+		measure func() error
+	}{{"partitions", m.measurePartitions}, {"copy", m.measureCopies}} {
+		if strings.Contains(part.name, *only) {
+			if err := part.measure(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// serve starts a broker. If linked is a port, the broker also listens there, behind the link.
+func (m *mirrorBench) serve(name string, linked int, flags ...string) (*broker, error) {
+	port, err := kafka.FreePort()
+	if err != nil {
+		return nil, err
+	}
+	addr := fmt.Sprint("127.0.0.1:", port)
+	flags = append(flags, "--data-dir", filepath.Join(*dir, name), "--listen", addr, "--http", "off", "-o", "log.segment.delete.delay.ms=0")
+	if linked != 0 {
+		flags = append(flags, "-o", fmt.Sprintf("listeners=PLAINTEXT://%s,FAR://127.0.0.1:%d", addr, linked),
+			"-o", fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,FAR://%s", addr, m.distant),
+			"-o", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT")
+	}
+	b, err := start(name, addr, exec.Command(*program, append([]string{"serve"}, flags...)...), true)
+	if err == nil {
+		m.started = append(m.started, b)
+	}
+	return b, err
+}
+
+// do runs commands against the broker, until one fails.
+func (b *broker) do(commands ...string) error {
+	for _, line := range commands {
+		if err := barnabas(append(strings.Fields(line), "-b", b.addr, "--timeout", "4m")...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measurePartitions times a promotion, and compares idle mirror partitions with ordinary ones.
+func (m *mirrorBench) measurePartitions() error {
+	if err := cmp.Or(m.source.do("topic create thousand -p 1000"), fill(m.source, "thousand", 1000)); err != nil {
+		return err
+	}
+	if err := cmp.Or(m.target.do("mirror create thousand --source "+m.distant), awaitRecords(m.target, "thousand", 1000)); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := m.target.do("mirror promote thousand"); err != nil {
+		return err
+	}
+	fmt.Printf("promote 1,000 partitions: %v\n", time.Since(began).Round(10*time.Millisecond))
+	var names string
+	for i := range 100 {
+		names += fmt.Sprint(" idle", i)
+	}
+	return cmp.Or(
+		m.source.do("topic delete thousand", "topic create -p 100"+names), m.target.do("topic delete thousand", "topic create -p 100"+names),
+		m.printIdle("ordinary"), m.target.do("topic delete"+names, "mirror create idle --source "+m.distant), m.printIdle("mirrored"),
+		m.target.do("mirror delete idle --delete-topics"), m.source.do("topic delete"+names),
+	)
+}
+
+func (m *mirrorBench) printIdle(kind string) error {
+	const settle, period = 30 * time.Second, time.Minute
+	time.Sleep(settle)
+	before, beforeErr := cluster{m.target}.cpu()
+	time.Sleep(period)
+	after, afterErr := cluster{m.target}.cpu()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.target.process.Process.Pid))
+	resident := strings.Fields(string(regexp.MustCompile(`VmRSS:.*`).Find(status)))
+	fmt.Printf("10,000 idle %s partitions: %.1f%% of a core, %s\n", kind, 100*float64(after-before)/float64(period), strings.Join(resident, " "))
+	return cmp.Or(beforeErr, afterErr, err)
+}
+
+// fill writes uncompressed records of 1 KiB, in batches of 16 KiB.
+func fill(b *broker, topic string, records int) error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(16<<10),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	value, result := make([]byte, 1<<10), kgo.AbortingFirstErrPromise(client)
+
+	for range records {
+		client.Produce(context.Background(), kgo.SliceRecord(value), result.Promise())
+	}
+	return result.Err()
+}
+
+// awaitRecords waits until a topic has a number of records.
+func awaitRecords(b *broker, topic string, records int) error {
+	client, err := kadm.NewOptClient(kgo.SeedBrokers(b.addr), kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	defer cancel()
+	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		total := 0
+		ends, _ := client.ListEndOffsets(ctx, topic) // The topic may not exist yet.
+		if ends.Each(func(o kadm.ListedOffset) { total += int(o.Offset) }); total >= records {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s does not reach %d records on the %s", topic, records, b.name)
+}
