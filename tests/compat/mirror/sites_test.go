@@ -1,0 +1,127 @@
+//go:build integration
+
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+func TestMain(m *testing.M) { node.Main(m) }
+
+// quick are settings that make a small test start and finish soon.
+var quick = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// site is a cluster, and a client of it.
+type site struct {
+	*barnabas.Client
+	t    *testing.T
+	ctx  context.Context
+	addr string
+}
+
+func open(t *testing.T, addr string) *site {
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	t.Cleanup(cancel)
+	s := &site{t: t, ctx: ctx, addr: addr}
+	s.until("the cluster is up", func() (err error) {
+		s.Client, err = barnabas.Dial(ctx, addr)
+		return err
+	})
+	t.Cleanup(func() { s.Close() })
+	s.until("a broker is registered", func() error {
+		if nodes, err := s.Cluster().Nodes(ctx); len(nodes) == 0 {
+			return cmp.Or(err, cluster.ErrNoBroker)
+		}
+		return nil
+	})
+	return s
+}
+
+func (s *site) until(what string, check func() error) {
+	s.t.Helper()
+	deadline := time.Now().Add(2 * time.Minute)
+	for err := check(); err != nil; err = check() {
+		if time.Sleep(200 * time.Millisecond); time.Now().After(deadline) {
+			s.t.Fatalf("waiting until %s: %v", what, err)
+		}
+	}
+}
+
+// prints runs a command of barnabas, and returns an error unless its output and exit status match the pattern.
+func (s *site) prints(pattern string, args ...string) error {
+	out, err := exec.CommandContext(s.ctx, node.Binary(s.t), append(args, "-b", s.addr)...).CombinedOutput()
+	if text := fmt.Sprintf("%s%v", out, err); !regexp.MustCompile(pattern).MatchString(text) {
+		return fmt.Errorf("%s: want %s in:\n%s", args, pattern, text)
+	}
+	return nil
+}
+
+func (s *site) await(pattern string, args ...string) {
+	s.t.Helper()
+	s.until("the output matches", func() error { return s.prints(pattern, args...) })
+}
+
+func (s *site) run(line string) {
+	s.t.Helper()
+	must(s.t, s.prints("<nil>$", strings.Fields(line)...))
+}
+
+// write writes each value as a batch of its own, with its first letter as the key.
+func (s *site) write(topic string, o produce.Options, values ...string) *produce.Producer {
+	s.t.Helper()
+	o.MustExist, o.TransactionTimeout = true, 10*time.Minute
+	p := s.Producer(o)
+	if o.TransactionalID != "" {
+		must(s.t, p.Begin(s.ctx))
+	}
+	for _, v := range values {
+		r := barnabas.Record{Topic: topic, Key: []byte(v[:1]), Value: []byte(v)}
+		if o.Acks == produce.AllAcks { // The old message formats have neither headers nor idempotence.
+			r.Headers = []record.Header{{Key: "first", Value: r.Key}}
+		}
+		must(s.t, p.Produce(s.ctx, r))
+	}
+	return p
+}
+
+// committed returns the sorted values of all committed records.
+func (s *site) committed(topic string) []string {
+	out, err := exec.CommandContext(s.ctx, node.Binary(s.t), "consume", topic, "--isolation", "read_committed", "-e", "-b", s.addr).Output()
+	must(s.t, err)
+	return slices.Sorted(strings.Lines(string(out)))
+}
+
+// program returns a function that prepares runs of java/Mirror.java.
+func program(t *testing.T) func(args ...string) *exec.Cmd {
+	classes := t.TempDir()
+	must(t, kafka.Compile(kafka.Apps, "java/Mirror.java", classes))
+	return func(args ...string) *exec.Cmd {
+		cmd, err := kafka.Java(kafka.Apps, "Mirror", args...)
+		must(t, err)
+		cmd.Args[slices.Index(cmd.Args, "-cp")+1] += ":" + classes
+		cmd.Stderr = t.Output()
+		return cmd
+	}
+}
