@@ -8,7 +8,7 @@ x-node: &node
   pull_policy: never # The first service builds the image.
   command: [serve, --data-dir, /data, --http, "0.0.0.0:9644"]
   healthcheck: # The image has no shell, so the check runs the binary.
-    test: [CMD, /barnabas, topic, list, --brokers, "127.0.0.1:19092", --timeout, 5s]
+    test: [CMD, /barnabas, node, ready, --http, "127.0.0.1:9644", --timeout, 5s]
     interval: 10s
     timeout: 10s
     start_period: 1m

@@ -27,7 +27,7 @@ services:
     volumes:
       - data:/data
     healthcheck: # The image has no shell, so the check runs the binary.
-      test: [CMD, /barnabas, node, status, --timeout, 5s]
+      test: [CMD, /barnabas, node, ready, --timeout, 5s]
       interval: 10s
       timeout: 10s
       start_period: 1m

@@ -33,7 +33,7 @@ func New() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newNodeStatusCmd(f))
+	cmd.AddCommand(newNodeStatusCmd(f), newNodeReadyCmd(f))
 	return cmd
 }
 

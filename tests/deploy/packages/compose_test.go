@@ -77,7 +77,7 @@ func TestComposeBrokerAdvertisesReachableAddresses(t *testing.T) {
 		t.Errorf("the health check is %q, and the image has only its binary", s.Healthcheck.Test)
 	}
 	healthy := func() ([]byte, error) {
-		return exec.Command(node.Binary(t), append(s.Healthcheck.Test[2:], "--brokers", host)...).CombinedOutput()
+		return exec.Command(node.Binary(t), append(s.Healthcheck.Test[2:], "--http", "127.0.0.1:"+ports[2])...).CombinedOutput()
 	}
 	if output, err := healthy(); err != nil {
 		t.Errorf("not healthy: %v\n%s", err, output)
