@@ -6,16 +6,20 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-// ImageSetup holds what the start script of a Kafka container image passes to kafka-storage format.
+// ImageSetup holds what the start script of a Kafka container image does besides configuring the broker.
 type ImageSetup struct {
-	ClusterID string // CLUSTER_ID or KAFKA_KRAFT_CLUSTER_ID; it may be empty.
-	Users     []ScramUser
+	ClusterID     string // CLUSTER_ID or KAFKA_KRAFT_CLUSTER_ID; it may be empty.
+	Users         []ScramUser
+	Topics        []ImageTopic // KAFKA_CREATE_TOPICS.
+	InvalidTopics []string     // Its entries that cannot be parsed.
+	// ZooKeeper is zookeeper.connect, if the compatible image starts a broker that has no controller quorum.
+	ZooKeeper string
+	Prefix    string // The prefix of the variables for settings: KAFKA_ or KAFKA_CFG_.
 }
 
 // ScramUser is a SCRAM credential that a new cluster starts with.
@@ -31,11 +35,12 @@ const kafkaVariablesSwitch = "BARNABAS_KAFKA_VARIABLES"
 
 // kafkaImage translates the variables and files of the apache/kafka, Confluent and Bitnami images into settings.
 type kafkaImage struct {
-	root     string
-	env      map[string]string // The variables that have not been consumed yet.
-	settings map[string]string
-	setup    ImageSetup
-	errs     []error
+	root       string
+	compatible bool              // See Sources.CompatibleImage.
+	env        map[string]string // The variables that have not been consumed yet.
+	settings   map[string]string
+	setup      ImageSetup
+	errs       []error
 }
 
 // applyKafkaImage adds the settings of a Kafka container image to static. Settings that are already in static take
@@ -47,10 +52,13 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	if mode != "" && mode != "apply" && mode != "ignore" {
 		return nil, fmt.Errorf("%w: %s=%s: it must be apply or ignore", ErrSource, kafkaVariablesSwitch, mode)
 	}
+	if s.CompatibleImage {
+		mode = cmp.Or(mode, "apply")
+	}
 	maps.DeleteFunc(all, func(name, value string) bool {
 		return name != "CLUSTER_ID" && !strings.HasPrefix(name, "KAFKA_") || isServiceLink(name, value)
 	})
-	image := &kafkaImage{root: s.Root, env: all, settings: map[string]string{}}
+	image := &kafkaImage{root: s.Root, compatible: s.CompatibleImage, env: all, settings: map[string]string{}}
 	evidence, mounted := image.brokerVariables(), ""
 	if s.Environ != nil { // An embedded broker has no environment, and must not read the container's files either.
 		mounted = image.mountedFile()
@@ -58,7 +66,22 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	if mounted != "" {
 		evidence = append(evidence, mounted)
 	}
-	if mode == "ignore" || mode == "" && len(evidence) == 0 {
+	// Outside a container, a directory of Kafka probably belongs to a Kafka that is installed on the same machine.
+	inContainer := s.Environ != nil && image.isBarnabasImage()
+	if inContainer && s.Flags["log.dirs"] == s.Root+minimalImageVolume {
+		evidence = append(evidence, image.containerEvidence()...)
+	}
+	if inContainer && mode != "ignore" {
+		defer func() { *warnings = append(*warnings, image.unusedVolumeWarnings(static)...) }()
+	}
+	if mode == "ignore" {
+		return nil, nil
+	}
+	if mode == "" && len(evidence) == 0 {
+		if names := image.settingVariables(); inContainer && len(names) > 0 {
+			*warnings = append(*warnings, fmt.Sprintf("ignoring %s, because no variable is specific to a broker: set %s to apply or ignore",
+				strings.Join(names, ", "), kafkaVariablesSwitch))
+		}
 		return nil, nil
 	}
 	if reason := ownConfiguration(static, s); mode == "" && reason != "" {
@@ -97,7 +120,41 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	merged := merge([]layer{{values: static}, {values: image.settings}})
 	clear(static)
 	maps.Copy(static, merged)
+	if image.compatible {
+		image.applyCompatibleDefaults(static, s)
+	}
 	return &image.setup, nil
+}
+
+// applyCompatibleDefaults completes the merged settings of the compatible image.
+func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Sources) {
+	if k.setup.ZooKeeper = cmp.Or(static["zookeeper.connect"], k.setup.ZooKeeper); hasQuorum(static) {
+		k.setup.ZooKeeper = ""
+	}
+	if static["broker.id"] == "-1" { // ZooKeeper would assign an id.
+		delete(static, "broker.id")
+	}
+	if static["listeners"] != "" || s.Listen != "" {
+		return
+	}
+	s.Listen = "0.0.0.0:9092"
+	// Apache's image and confluent-local serve the host by default, and Bitnami's serves other containers.
+	bitnami := k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
+	if !bitnami && static["advertised.listeners"] == "" {
+		s.Advertise = cmp.Or(s.Advertise, "localhost:9092")
+	}
+}
+
+func hasQuorum(settings map[string]string) bool {
+	return settings["controller.quorum.voters"]+settings["controller.quorum.bootstrap.servers"] != ""
+}
+
+// settingVariables returns the variables that name a setting.
+func (k *kafkaImage) settingVariables() []string {
+	return slices.DeleteFunc(sortedKeys(k.env), func(name string) bool {
+		suffix, ok := strings.CutPrefix(name, "KAFKA_")
+		return !ok || k.env[name] == "" || !known(settingOfVariable(suffix))
+	})
 }
 
 // brokerVariables returns the variables that only a Kafka broker has. Clients use the prefix KAFKA_ too, and often
@@ -198,17 +255,23 @@ func (k *kafkaImage) translate(file layer) error {
 		k.takeSettings("KAFKA_")
 	}
 	k.settings = merge([]layer{{values: k.settings}, file})
+	k.translateWurstmeister()
 	if advertised := k.settings["advertised.listeners"]; k.settings["listeners"] == "" && advertised != "" {
 		k.settings["listeners"] = listenerHost.ReplaceAllString(advertised, "://0.0.0.0:")
 	}
 	if bitnami {
+		k.setup.Prefix = bitnamiPrefix
 		k.translateBitnami()
 	} else {
+		k.setup.Prefix = "KAFKA_"
 		k.translateSecretFiles()
 	}
 	k.setup.ClusterID = cmp.Or(k.take("KAFKA_KRAFT_CLUSTER_ID"), k.take("CLUSTER_ID"), k.take("KAFKA_CLUSTER_ID"))
 	if level, ok := log4jLevels[strings.ToUpper(k.take("KAFKA_LOG4J_ROOT_LOGLEVEL"))]; ok {
 		k.setDefault("log.level", level)
+	}
+	if k.compatible && !hasQuorum(k.settings) {
+		k.setup.ZooKeeper = cmp.Or(k.take("KAFKA_CFG_ZOOKEEPER_CONNECT"), k.take("KAFKA_ZOOKEEPER_CONNECT"))
 	}
 	k.rejectUnsupported()
 	return errors.Join(k.errs...)
@@ -270,11 +333,10 @@ func (k *kafkaImage) readSecret(variable, path string) string {
 // rejectUnsupported rejects the unsupported variables that cannot be ignored, because the node would then not behave
 // as configured.
 func (k *kafkaImage) rejectUnsupported() {
-	hasQuorum := k.settings["controller.quorum.voters"]+k.settings["controller.quorum.bootstrap.servers"] != ""
 	for _, name := range sortedKeys(k.env) {
 		switch {
 		case k.env[name] == "":
-		case strings.HasSuffix(name, "_ZOOKEEPER_CONNECT") && !hasQuorum:
+		case strings.HasSuffix(name, "_ZOOKEEPER_CONNECT") && !hasQuorum(k.settings):
 			k.fail("%s: Barnabas does not use ZooKeeper: remove the variable to run a single node, and for a cluster also set %sCONTROLLER_QUORUM_VOTERS",
 				name, strings.TrimSuffix(name, "ZOOKEEPER_CONNECT"))
 		case strings.HasSuffix(name, "_COMMAND"):
@@ -290,26 +352,6 @@ func (k *kafkaImage) unusedVariables() []string {
 		value := k.env[name]
 		return value == "" || name == "KAFKA_OPTS" && len(strings.Fields(value)) == 1 && JAASFilePath([]string{name + "=" + value}) != ""
 	})
-}
-
-// defaultDataDir returns the default directory of a Kafka image if it holds data or is on a mounted volume, or else "".
-func (k *kafkaImage) defaultDataDir() string {
-	defaults := []string{bitnamiVolume + "/data", "/var/lib/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"}
-	for _, dir := range defaults {
-		if k.firstExisting(dir+"/meta.properties") != "" {
-			return k.root + dir
-		}
-	}
-	mounts, _ := os.ReadFile(k.root + "/proc/self/mountinfo") // Only Linux has this file.
-	for line := range strings.Lines(string(mounts)) {
-		fields := strings.Fields(line)
-		for _, dir := range defaults {
-			if len(fields) > 4 && (fields[4] == dir || fields[4] == filepath.Dir(dir) && fields[4] != "/tmp" || fields[4] == "/bitnami" && dir == defaults[0]) {
-				return k.root + dir
-			}
-		}
-	}
-	return ""
 }
 
 // take consumes a variable.

@@ -297,3 +297,49 @@ func TestSettingOfVariable(t *testing.T) {
 		t.Errorf("%v %q", b.ListenerLimits, warnings)
 	}
 }
+
+func TestVolumesAndLogDirsAreNotIgnoredSilently(t *testing.T) {
+	for name, c := range map[string]struct{ environment, mount, files, dir, warning string }{
+		"volume":               {mount: "/bitnami", files: "/barnabas", dir: "/bitnami/kafka/data"},
+		"variable":             {environment: "KAFKA_LOG_DIRS=ROOT/logs", files: "/barnabas", dir: "/logs"},
+		"data of its own":      {mount: "/bitnami", files: "/barnabas /data/barnabas-marks", dir: "/data", warning: "ignoring the volume /bitnami"},
+		"data on other volume": {mount: "/old", files: "/barnabas /old/meta.properties", dir: "/data", warning: "the volume /old is not used"},
+		"ambiguous variable":   {environment: "KAFKA_NUM_PARTITIONS=3", files: "/barnabas", dir: "/data", warning: "KAFKA_NUM_PARTITIONS"},
+		"outside a container":  {environment: "KAFKA_LOG_DIRS=ROOT/logs", mount: "/var/lib/kafka", dir: "/data"},
+	} {
+		files := map[string]string{"/proc/self/mountinfo": "2 1 8:1 /v " + c.mount + "\n"}
+		for file := range strings.FieldsSeq(c.files) {
+			files[file] = ""
+		}
+		s := inContainer(t, c.environment, files)
+		b, warnings := loadImage(t, s)
+		if text := strings.Join(warnings, "\n"); b.LogDirs[0] != s.Root+c.dir || !strings.Contains(text, c.warning) || c.warning == "" && text != "" {
+			t.Errorf("%s: directories %v, warnings %q", name, b.LogDirs, warnings)
+		}
+	}
+}
+
+func TestCompatibleImageDefaults(t *testing.T) {
+	for environment, want := range map[string]struct{ advertised, zooKeeper string }{
+		"":                                    {"PLAINTEXT://localhost:9092", ""},
+		"KAFKA_CFG_ZOOKEEPER_CONNECT=zk:2181": {"", "zk:2181"},
+		"KAFKA_ADVERTISED_HOST_NAME=kafka\nKAFKA_ZOOKEEPER_CONNECT=zk:2181": {"PLAINTEXT://kafka:9092", "zk:2181"},
+		composeEnvironment + "\nKAFKA_ZOOKEEPER_CONNECT=zk:2181":            {"IN://kafka-1:19092,OUT://localhost:9092", ""},
+	} {
+		s := inContainer(t, environment, nil)
+		s.CompatibleImage, s.Flags, s.Listen = true, nil, ""
+		b, _ := load(t, s)
+		if b.static["advertised.listeners"] != want.advertised || b.Image.ZooKeeper != want.zooKeeper || b.LogDirs[0] != s.Root+confluentDataDir {
+			t.Errorf("%q: %v, %+v", environment, b.static, b.Image)
+		}
+	}
+}
+
+func TestCreateTopicsVariable(t *testing.T) {
+	const environment = "KAFKA_NODE_ID=1\nKAFKA_CREATE_TOPICS_SEPARATOR=;\nKAFKA_CREATE_TOPICS=a; b:2:3:compact,delete;c:1:65537;"
+	b, _ := load(t, inContainer(t, environment, nil))
+	want := []ImageTopic{{"a", -1, -1, ""}, {"b", 2, 3, "compact,delete"}}
+	if !slices.Equal(b.Image.Topics, want) || !slices.Equal(b.Image.InvalidTopics, []string{"c:1:65537"}) {
+		t.Errorf("%+v", b.Image)
+	}
+}

@@ -32,6 +32,9 @@ type Sources struct {
 
 	// MemoryBytes is the memory of the machine or cgroup; 0 detects it.
 	MemoryBytes int64
+	// CompatibleImage is set if the program runs under the name of one of Kafka's scripts. Kafka's variables then always
+	// apply, and so do the defaults of Kafka's images.
+	CompatibleImage bool
 	// Root is prepended to the fixed paths of Kafka's container images, such as /etc/kafka/secrets. Tests set it.
 	Root string
 }
