@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/dafkacmd"
 	"github.com/barnabas-log/barnabas/internal/cli/doctorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/groupcmd"
+	"github.com/barnabas-log/barnabas/internal/cli/kafkatools"
 	"github.com/barnabas-log/barnabas/internal/cli/logcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/mirrorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/nodecmd"
@@ -47,6 +48,14 @@ const (
 	ExitUsage       = 2   // the command line is invalid
 	exitInterrupted = 130 // ended by the user
 )
+
+// Main runs the program that args[0] names, which is one of Kafka's tools or else barnabas, and returns its exit code.
+func Main(args []string) int {
+	if code, ok := kafkatools.Run(args); ok {
+		return code
+	}
+	return Run(args[1:])
+}
 
 // Run executes a command line and returns its exit code.
 func Run(args []string) int {

@@ -100,7 +100,10 @@ func (p *Properties) Set(key, value string) {
 	p.values[key] = value
 }
 
-// IsUsed reports whether [Properties.Settings] has read a property.
+// Get returns the value of a property, or "". [Properties.Settings] reports a placeholder that cannot be resolved.
+func (p *Properties) Get(key string) string { return p.get(key) }
+
+// IsUsed reports whether a property has been read.
 func (p *Properties) IsUsed(key string) bool { return p.used[key] }
 
 // synonyms lists the properties that have several names. The code uses the first name in each list.

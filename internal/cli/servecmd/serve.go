@@ -33,6 +33,7 @@ import (
 type Flags struct {
 	dataDir, listen, advertise, join, discover, expect, gossip, gossipJoin, file, http, nodeID, logLevel, logFormat string
 	pprof, dev, dafka, putAwayStrays                                                                                bool
+	compatibleImage                                                                                                 bool
 	options                                                                                                         []string
 }
 
@@ -123,7 +124,7 @@ func (f *Flags) allOptions() []string {
 func (f *Flags) Sources() config.Sources {
 	s := config.Sources{
 		Flags: map[string]string{}, Listen: f.listen, Advertise: f.advertise,
-		Options: f.allOptions(), Environ: os.Environ(), File: f.file,
+		Options: f.allOptions(), Environ: os.Environ(), File: f.file, CompatibleImage: f.compatibleImage,
 	}
 	if f.dataDir != "" {
 		s.Flags["log.dirs"] = f.dataDir
@@ -180,6 +181,11 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	for _, w := range warnings {
 		log.Warn(w)
 	}
+	conflict, release, err := claimZooKeeper(cmd.Context(), cfg, log)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if cfg.Image != nil {
 		if err := prepareAsKafkaImage(cfg); err != nil {
 			return err
@@ -210,11 +216,17 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		return err
 	}
 	warnUnreachable(log, cfg)
+	defer createImageTopics(cmd.Context(), b, cfg, log)()
 	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
+	if f.compatibleImage {
+		announceAsKafka(cmd.OutOrStdout(), b)
+	}
 	process.ReleaseStartupPages()
 	select {
 	case <-stopping:
 		return b.Stop()
+	case err := <-conflict:
+		return errors.Join(err, b.Stop())
 	case err := <-b.Fatal():
 		return err // Skip the clean shutdown; recovery uses what is on disk.
 	}
@@ -230,9 +242,13 @@ func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Durat
 	for _, l := range b.Bound() {
 		addrs = append(addrs, l.Addr.String())
 	}
-	try := fmt.Sprintf(`echo "hello, K." | %s produce letters%s`, os.Args[0], brokersFlag(addrs[0]))
+	program := os.Args[0]
+	if strings.Contains(program, "kafka-server-start") {
+		program = "barnabas"
+	}
+	try := fmt.Sprintf(`echo "hello, K." | %s produce letters%s`, program, brokersFlag(addrs[0]))
 	if cfg.Cluster.ControllerOnly { // A controller-only node accepts no records.
-		try = os.Args[0] + " cluster status" + brokersFlag(addrs[0])
+		try = program + " cluster status" + brokersFlag(addrs[0])
 	}
 	if b.Bound()[0].TLS {
 		try += " --tls"

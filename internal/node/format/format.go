@@ -89,7 +89,7 @@ func Directories(fsys vfs.FS, c *config.Broker, o Options, now time.Time) (forma
 func (o *Options) records() ([]metadata.Record, error) {
 	users := wire.NewAlterUserScramCredentialsRequest()
 	for _, u := range o.Users {
-		credential, err := u.credential()
+		credential, err := u.Credential()
 		if err != nil {
 			return nil, fmt.Errorf("user %s: %w", u.Name, err)
 		}

@@ -35,7 +35,8 @@ const (
 	maxIterations = 1 << 20
 )
 
-func (u User) credential() (c wire.AlterUserScramCredentialsRequestScramCredentialUpsertion, err error) {
+// Credential returns the user's salted password, as AlterUserScramCredentials takes it.
+func (u User) Credential() (c wire.AlterUserScramCredentialsRequestScramCredentialUpsertion, err error) {
 	c.Name, c.Salt, c.SaltedPassword, c.Iterations = u.Name, u.Salt, u.SaltedPassword, int32(min(cmp.Or(u.Iterations, defaultIterations), maxIterations))
 	hash := sha256.New
 	switch u.Mechanism {

@@ -26,6 +26,8 @@ const (
 	Tools   ClassPath = "tools"
 	Clients ClassPath = "clients"
 	Apps    ClassPath = "apps"
+	// ServerTools adds the admin and console tools of 4.4.0 to Server.
+	ServerTools ClassPath = "server-tools"
 	// Avro is Apache Avro 1.12.2 and Confluent's schema registry client 7.5.3.
 	Avro ClassPath = "avro"
 	// TieredStorage has LocalTieredStorage, the plugin of Kafka's own tests.
@@ -54,6 +56,11 @@ func Jars(c ClassPath) (string, error) {
 		cache = filepath.Join(user, "barnabas", "kafka")
 	}
 	dir := filepath.Join(cache, string(c))
+	lock, err := lockDir(cache) // The image tests run beside the others, and two Mavens would write the same files.
+	if err != nil {
+		return "", fmt.Errorf("kafka: %w", err)
+	}
+	defer lock.Close()
 	done := filepath.Join(dir, ".complete")
 	if _, err := os.Stat(done); err == nil {
 		return dir, nil
@@ -62,6 +69,21 @@ func Jars(c ClassPath) (string, error) {
 		return "", err
 	}
 	return dir, os.WriteFile(done, nil, 0o644)
+}
+
+// lockDir creates a directory, and locks it until the returned file is closed.
+func lockDir(dir string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }
 
 func fetch(c ClassPath, dir string) error {

@@ -1,0 +1,97 @@
+package kafkatools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/clientconfig"
+)
+
+const connectionFlags = "bootstrap-server= command-config= "
+
+// properties returns the client properties of --command-config and --command-property.
+func (c *call) properties() (*clientconfig.Properties, error) {
+	p, err := clientconfig.ReadProperties(c.value("command-config"))
+	if err != nil {
+		return nil, err
+	}
+	for key, value := range c.pairs("command-property") {
+		p.Set(key, value)
+	}
+	return p, nil
+}
+
+// open returns a client that has not connected yet, unless the command line has an error.
+func (c *call) open(p *clientconfig.Properties, clientID string) (*cluster.Map, error) {
+	var brokers []string
+	for address := range strings.FieldsSeq(strings.ReplaceAll(c.required("bootstrap-server"), ",", " ")) {
+		address = address[strings.LastIndex(address, "/")+1:] // Kafka ignores a listener name before the address.
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			c.fail("--bootstrap-server: %v", err)
+		}
+		brokers = append(brokers, address)
+	}
+	settings, err := p.Settings()
+	if err = cmp.Or(c.err, err); err != nil {
+		return nil, err
+	}
+	for key := range c.pairs("command-property") {
+		if !p.IsUsed(key) {
+			fmt.Fprintf(os.Stderr, "note: the client property %s has no effect here\n", key)
+		}
+	}
+	var o conn.Options
+	if err := settings.Apply(&o, nil); err != nil {
+		return nil, err
+	}
+	o.ClientID = cmp.Or(o.ClientID, clientID)
+	return cluster.New(brokers, func(address string) cluster.Conn { return conn.New(address, o) }), nil
+}
+
+// millis returns the duration that a flag or else a client property gives.
+func (c *call) millis(flag string, p *clientconfig.Properties, property string, fallback time.Duration) time.Duration {
+	text := cmp.Or(c.value(flag), p.Get(property))
+	if text == "" {
+		return fallback
+	}
+	return time.Duration(c.parseInt("--"+flag+" or "+property, text, 32)) * time.Millisecond
+}
+
+// withAdmin calls do with an admin client. Like Kafka's, it waits for a broker that is still starting, which setup scripts
+// rely on.
+func (c *call) withAdmin(ctx context.Context, do func(context.Context, *admin.Client) error) error {
+	p, err := c.properties()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.millis("timeout", p, "default.api.timeout.ms", time.Minute))
+	defer cancel()
+	m, err := c.open(p, "adminclient-1")
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	if err := checkConnection(ctx, m); err != nil {
+		return err
+	}
+	return do(ctx, admin.New(m))
+}
+
+// checkConnection returns the errors that retries cannot fix. For others, it tells the user why the tool is waiting.
+func checkConnection(ctx context.Context, m *cluster.Map) error {
+	_, err := m.Nodes(ctx)
+	if err == nil || errors.Is(err, conn.ErrTLS) || errors.Is(err, conn.ErrAuthentication) {
+		return err
+	}
+	fmt.Fprintln(os.Stderr, "waiting for a broker:", err)
+	return nil
+}

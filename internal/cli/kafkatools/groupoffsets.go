@@ -1,0 +1,180 @@
+package kafkatools
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+var resetTargets = []string{"to-earliest", "to-latest", "to-current", "to-offset", "shift-by", "to-datetime", "by-duration"}
+
+// offsetReset is kafka-consumer-groups --reset-offsets.
+type offsetReset struct {
+	*call
+	selection groups.Selection
+	target    groups.Target
+}
+
+func (c *call) offsetReset() offsetReset {
+	c.exactlyOne("topic", "all-topics")
+	if c.atMostOne("dry-run", "execute") == "" {
+		fmt.Fprintln(os.Stderr, "WARN: No action will be performed as the --execute option is missing.")
+	}
+	return offsetReset{c, c.selectedPartitions(), c.resetTarget()}
+}
+
+// selectedPartitions parses the values of --topic, which have the form TOPIC or TOPIC:0,1,2.
+func (c *call) selectedPartitions() groups.Selection {
+	selection := groups.Selection{}
+	for _, text := range c.flags["topic"] {
+		topic, indexes, _ := strings.Cut(text, ":")
+		if slices.Contains(c.flags["topic"], topic) {
+			selection[topic] = nil
+			continue
+		}
+		for index := range strings.SplitSeq(indexes, ",") {
+			selection[topic] = append(selection[topic], int32(c.parseInt("--topic", index, 32)))
+		}
+	}
+	return selection
+}
+
+func (c *call) resetTarget() groups.Target {
+	switch flag := c.exactlyOne(resetTargets...); flag {
+	case "to-earliest":
+		return groups.ToEarliest()
+	case "to-latest":
+		return groups.ToLatest()
+	case "to-offset":
+		return groups.ToOffset(c.parseInt("--to-offset", c.value(flag), 64))
+	case "shift-by":
+		return groups.ShiftBy(c.parseInt("--shift-by", c.value(flag), 63))
+	case "by-duration":
+		return groups.ToTime(max(0, time.Now().Add(-c.isoDuration(flag)).UnixMilli()))
+	case "to-datetime":
+		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07"} {
+			if at, err := time.Parse("2006-01-02T15:04:05"+zone, c.value(flag)); err == nil {
+				return groups.ToTime(max(0, at.UnixMilli()))
+			}
+		}
+		c.fail("--to-datetime %s: want YYYY-MM-DDThh:mm:ss.sss", c.value(flag))
+	}
+	return groups.ShiftBy(0)
+}
+
+var isoDuration = regexp.MustCompile(`^p(?:(\d{1,5})d)?(?:t((?:\d+h)?(?:\d+m)?(?:[\d.]+s)?))?$`)
+
+func (c *call) isoDuration(flag string) time.Duration {
+	if m := isoDuration.FindStringSubmatch(strings.ToLower(c.value(flag))); m != nil && m[1]+m[2] != "" {
+		days, _ := strconv.Atoi(m[1]) // It is empty or a small number.
+		if d, err := time.ParseDuration(fmt.Sprintf("%dh%s", 24*days, m[2])); err == nil {
+			return d
+		}
+	}
+	c.fail("--%s %s: want PnDTnHnMnS", flag, c.value(flag))
+	return 0
+}
+
+func (r offsetReset) run(ctx context.Context, a *admin.Client, names []string) error {
+	rows := [][]any{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
+	for _, name := range names {
+		offsets, err := r.plan(ctx, a, name)
+		if err == nil && r.has("execute") && len(offsets) > 0 {
+			err = groups.Commit(ctx, a, name, offsets)
+		}
+		if err != nil {
+			return err
+		}
+		for _, o := range offsets {
+			rows = append(rows, []any{name, o.Topic, o.Partition, o.Offset})
+		}
+	}
+	if !r.has("export") {
+		fmt.Println()
+		printTable([]int{15, 15, 10, 0}, rows)
+		return nil
+	}
+	for _, row := range rows[1:] {
+		if len(r.flags["group"]) != 1 {
+			fmt.Printf("%s,", row[0])
+		}
+		fmt.Printf("%s,%d,%d\n", row[1:]...)
+	}
+	fmt.Println()
+	return nil
+}
+
+func (r offsetReset) plan(ctx context.Context, a *admin.Client, name string) ([]groups.Offset, error) {
+	g, err := a.Group(ctx, name)
+	if err != nil && !errors.Is(err, wire.GroupIDNotFound) {
+		return nil, err
+	}
+	if len(g.Members) > 0 {
+		fmt.Printf("\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", name, g.State)
+		return nil, nil
+	}
+	offsets, err := groups.PlanReset(ctx, a, name, r.selection, r.target)
+	if err != nil || !r.has("to-current") && !r.has("shift-by") {
+		return offsets, err
+	}
+	committed, err := a.Committed(ctx, name, false)
+	if err != nil {
+		return nil, err
+	}
+	for i, o := range offsets {
+		p := model.Partition{Topic: o.Topic, Index: o.Partition}
+		if _, ok := committed[p]; !ok && r.has("shift-by") {
+			return nil, usage.Errorf("--shift-by: partition %s has no committed offset", p)
+		} else if !ok {
+			offsets[i].Offset = o.End
+		}
+	}
+	return offsets, nil
+}
+
+// offsetDeletion is kafka-consumer-groups --delete-offsets.
+type offsetDeletion groups.Selection
+
+func (c *call) offsetDeletion() offsetDeletion {
+	c.required("group")
+	c.exactlyOne("topic")
+	return offsetDeletion(c.selectedPartitions())
+}
+
+func (d offsetDeletion) run(ctx context.Context, a *admin.Client, names []string) error {
+	topics, err := a.Topics(ctx, slices.Sorted(maps.Keys(d))...)
+	if err != nil {
+		return err
+	}
+	rows, summary := [][]any{{"TOPIC", "PARTITION", "STATUS"}}, "Request succeeded for deleting offsets from group "+names[0]+"."
+	for _, t := range topics {
+		indexes, err := lookup.SelectPartitions(t, d[t.Name])
+		if err != nil {
+			return err
+		}
+		for _, p := range lookup.Partitions(t.Name, indexes) {
+			status := "Successful"
+			if err := a.DeleteOffsets(ctx, names[0], p); err != nil {
+				status, summary = "Error: "+javaException(err), "\nError: "+brokerMessage(err)
+			}
+			rows = append(rows, []any{p.Topic, p.Index, status})
+		}
+	}
+	fmt.Print(summary, "\n\n")
+	printTable([]int{15, 10, 15}, rows)
+	return nil
+}

@@ -1,0 +1,125 @@
+// Package kafkatools runs the binary under the names of Kafka's command-line tools, for the scripts of the compatible image.
+// Scripts parse the output and test the exit codes, so both follow Kafka 4.4, even where they are inconsistent.
+package kafkatools
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/cli/process"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+type tool struct {
+	flags string // See parseArguments.
+	run   func(ctx context.Context, c *call) error
+}
+
+var tools = map[string]tool{
+	"cub":                       {"bootstrap-server|b|bootstrap_broker_list= command-config|c|config=", runCub},
+	"kafka-acls":                {connectionFlags + aclFlags, runACLs},
+	"kafka-broker-api-versions": {connectionFlags, runAPIVersions},
+	"kafka-cluster":             {"bootstrap-server|b= command-config|c|config=", runCluster},
+	"kafka-configs":             {connectionFlags + configFlags, runConfigs},
+	"kafka-console-consumer":    {connectionFlags + consumerFlags, runConsumer},
+	"kafka-console-producer":    {connectionFlags + producerFlags, runProducer},
+	"kafka-consumer-groups":     {connectionFlags + groupFlags, runGroups},
+	"kafka-server-start":        {"override=", runServer},
+	"kafka-storage":             {storageFlags, runStorage},
+	"kafka-topics":              {connectionFlags + topicFlags, runTopics},
+}
+
+// errReported ends a tool with status 1 after it has printed the reason.
+var errReported = errors.New("reported")
+
+// Run runs the tool that args[0] names and returns its exit code. It returns false if there is no such tool.
+func Run(args []string) (code int, ok bool) {
+	name := strings.TrimSuffix(filepath.Base(args[0]), ".sh")
+	t, ok := tools[name]
+	if !ok {
+		return 0, false
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), process.StopSignals()...)
+	defer stop()
+	c, err := parseArguments(t.flags+" help|h", args[1:])
+	switch {
+	case err != nil:
+	case c.has("help"):
+		fmt.Printf("Barnabas's %s has these flags of the original:\n%s", name, listFlags(t.flags))
+	default:
+		err = t.run(ctx, c)
+	}
+	switch {
+	case err == nil:
+		return 0, true
+	case ctx.Err() != nil && errors.Is(err, context.Canceled):
+		return 130, true
+	case !errors.Is(err, errReported):
+		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
+	}
+	return 1, true
+}
+
+// report prints an error to the standard output, as several of Kafka's tools do. Usage errors are returned unchanged.
+func report(prefix string, err error) error {
+	if err == nil || usage.Is(err) {
+		return err
+	}
+	fmt.Println(prefix + brokerMessage(err))
+	if errors.As(err, new(wire.ErrorCode)) {
+		fmt.Fprintln(os.Stderr, javaException(err))
+	}
+	return errReported
+}
+
+// kafkaError is an error in the words of Kafka's tools.
+type kafkaError string
+
+func (e kafkaError) Error() string { return string(e) }
+
+// brokerMessage returns the message of an error response, without the context that the client has added.
+func brokerMessage(err error) string {
+	if code, ok := errors.AsType[wire.ErrorCode](err); ok {
+		if _, message, ok := strings.Cut(err.Error(), code.Error()+": "); ok {
+			return message
+		}
+		return code.Message()
+	}
+	return err.Error()
+}
+
+// exceptions are the Java classes that scripts look for in the output.
+var exceptions = map[wire.ErrorCode]string{
+	wire.TopicAlreadyExists: "TopicExistsException", wire.GroupIDNotFound: "GroupIdNotFoundException",
+	wire.NonEmptyGroup: "GroupNotEmptyException", wire.TopicAuthorizationFailed: "TopicAuthorizationException",
+	wire.GroupAuthorizationFailed: "GroupAuthorizationException", wire.ClusterAuthorizationFailed: "ClusterAuthorizationException",
+}
+
+func javaException(err error) string {
+	if code, _ := errors.AsType[wire.ErrorCode](err); exceptions[code] != "" {
+		return "org.apache.kafka.common.errors." + exceptions[code] + ": " + brokerMessage(err)
+	}
+	return err.Error()
+}
+
+// printTable prints rows in columns of at least the given widths.
+func printTable(widths []int, rows [][]any) {
+	for _, row := range rows {
+		for i := range widths {
+			widths[i] = max(widths[i], len(fmt.Sprint(row[i])))
+		}
+	}
+	for _, row := range rows {
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = fmt.Sprintf("%-*v", widths[i], cell)
+		}
+		fmt.Println(strings.Join(cells, " "))
+	}
+}
