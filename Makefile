@@ -36,7 +36,7 @@ MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-go bench-kafka fuzz \
-	test-worlds test-slow test-later test-cluster cluster soak sweep record-kafka generate clean barnabas
+	test-worlds test-slow test-later test-cluster test-images cluster soak sweep record-kafka generate clean barnabas
 
 help:
 	@echo 'make run           build ./barnabas and start one broker on $(LISTEN), data in $(DATA)'
@@ -55,6 +55,7 @@ help:
 	@echo 'make test-slow     the black-box tests with many more rounds'
 	@echo 'make test-cluster  fault injection on clusters of real processes; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
+	@echo 'make test-images   run the images of make release in namespaces; needs root'
 	@echo 'make sweep         damage one file of a simulated cluster in each of CASES=$(CASES)'
 	@echo 'make test-later    run every test as if it were $(DAYS) days later; needs libfaketime'
 	@echo 'make record-kafka  record the responses of a real Apache Kafka again; needs Java and Maven'
@@ -120,6 +121,9 @@ test-slow: $(REPORT)
 test-cluster: $(REPORT)
 	@{ ($(BLACK_BOX) ./faults/cluster) $(FAILED); } 2>&1 | $(REPORT)
 
+test-images:
+	@cd tests && $(GO) test -tags images -vet off -count 1 -parallel 4 ./deploy/images -dist $(abspath $(DIST)) $(ARGS)
+
 soak:
 	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./faults/cluster
 
@@ -157,7 +161,7 @@ race-simulated race-rest: race
 check: vet cross staticcheck fmt tidy test race
 
 vet: bin/go.work
-	@$(SHARED) $(GO) vet $(ALL_TAGS) $(WORKSPACE:%=./%/...)
+	@$(SHARED) $(GO) vet $(ALL_TAGS),images $(WORKSPACE:%=./%/...)
 	@cd tools && $(GO) vet $(ALL_TAGS) ./...
 
 # Files that only other systems build.
@@ -167,7 +171,7 @@ cross:
 	@bin/crosscheck windows/amd64 ./cmd/barnabas
 
 staticcheck: bin/staticcheck bin/go.work
-	@$(SHARED) bin/staticcheck $(ALL_TAGS) $(WORKSPACE:%=./%/...)
+	@$(SHARED) bin/staticcheck $(ALL_TAGS),images $(WORKSPACE:%=./%/...)
 	@cd tools && ../bin/staticcheck $(ALL_TAGS) ./...
 
 # The tables of settings have two lines per row, which gofumpt would spread over four.
@@ -211,7 +215,7 @@ fuzz:
 # Generated from Apache Kafka
 
 record-kafka:
-	@cd tests && $(GO) test -tags integration ./compat/differential -record -count 1 -timeout 30m
+	@cd tests && $(GO) test -tags integration ./compat/differential ./compat/kafkatools -record -count 1 -timeout 30m
 
 generate:
 	@$(GO) generate ./...

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -24,29 +25,21 @@ import (
 // containerUser is the user and group id of the broker in a container.
 const containerUser = 65532
 
-// rootFilesystem returns the image's only layer. It has the same paths as the image of deploy/Containerfile.
-func (r *release) rootFilesystem(program file) ([]byte, error) {
-	var b bytes.Buffer
-	w := tar.NewWriter(&b)
-	var errs []error
-	addDir := func(name string, mode int64, owner int) {
-		errs = append(errs, w.WriteHeader(&tar.Header{Name: name + "/", Typeflag: tar.TypeDir, Mode: mode, Uid: owner, Gid: owner, ModTime: r.time}))
+// minimalFiles returns the files of the minimal image. It has the same paths as the image of deploy/Containerfile.
+func minimalFiles(program file) tree {
+	files := tree{}
+	files.addDir("tmp", 0o1777, 0)
+	// A new named volume inherits the mode of its mount point, and must work with any user id. Kafka's images have their
+	// volumes at the other paths.
+	for _, name := range []string{
+		"data", "var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data",
+		"tmp/kraft-combined-logs", "tmp/kafka-logs",
+	} {
+		files.addDir(name, 0o777, containerUser)
 	}
-	for _, name := range []string{"etc", "etc/ssl", "etc/ssl/certs", "var", "var/lib"} {
-		addDir(name, 0o755, 0)
-	}
-	addDir("tmp", 0o1777, 0)
-	// A new named volume inherits the owner of its mount point. Kafka's images have their volumes at the other paths.
-	for _, name := range []string{"data", "var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data"} {
-		addDir(name, 0o755, containerUser)
-	}
-	for _, f := range []file{program, {"etc/ssl/certs/ca-certificates.crt", 0o644, rootCertificates()}} {
-		errs = append(errs, w.WriteHeader(&tar.Header{Name: f.name, Mode: f.mode, Size: int64(len(f.data)), ModTime: r.time}))
-		_, err := w.Write(f.data)
-		errs = append(errs, err)
-	}
-	errs = append(errs, w.Close())
-	return b.Bytes(), errors.Join(errs...)
+	files.addFile(program)
+	files.addFile(file{"etc/ssl/certs/ca-certificates.crt", 0o644, rootCertificates()})
+	return files
 }
 
 // rootCertificates returns Mozilla's CA certificates in PEM. They come from a Go module and not from the build machine, so
@@ -60,14 +53,24 @@ func rootCertificates() (text []byte) {
 	return text
 }
 
+// buildMinimalImage builds the image without a shell.
+func (r *release) buildMinimalImage(t target, program file) error {
+	config := v1.Config{
+		User: "65532:65532", Entrypoint: []string{"/barnabas"}, StopSignal: "SIGTERM", Volumes: map[string]struct{}{"/data": {}},
+		Cmd:          []string{"serve", "--data-dir", "/data", "--listen", "0.0.0.0:9092", "--http", "0.0.0.0:9644"},
+		ExposedPorts: map[string]struct{}{"9092/tcp": {}, "9644/tcp": {}},
+	}
+	return r.buildImage(t, ".image.tar", minimalFiles(program), config, "barnabas:"+r.version)
+}
+
 // buildImage builds a container image for "podman load -i" and "docker load -i", without a container engine.
-func (r *release) buildImage(t target, program file) error {
-	files, err := r.rootFilesystem(program)
+func (r *release) buildImage(t target, suffix string, root tree, config v1.Config, tags ...string) error {
+	files, err := root.archive(r.time)
 	if err != nil {
 		return err
 	}
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil },
-		tarball.WithMediaType(types.OCILayer))
+		tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 	if err != nil {
 		return err
 	}
@@ -81,19 +84,15 @@ func (r *release) buildImage(t target, program file) error {
 	}
 	c = c.DeepCopy()
 	c.OS, c.Architecture, c.Created = t.os, t.arch, v1.Time{Time: r.time}
-	c.Config = v1.Config{
-		User: "65532:65532", Entrypoint: []string{"/barnabas"}, StopSignal: "SIGTERM", Volumes: map[string]struct{}{"/data": {}},
-		Cmd:          []string{"serve", "--data-dir", "/data", "--listen", "0.0.0.0:9092", "--http", "0.0.0.0:9644"},
-		ExposedPorts: map[string]struct{}{"9092/tcp": {}, "9644/tcp": {}},
-	}
+	c.Config = config
 	if image, err = mutate.ConfigFile(image, c); err != nil {
 		return err
 	}
-	return r.writeImage(r.path(t, ".image.tar"), image)
+	return r.writeImage(r.path(t, suffix), image, tags)
 }
 
 // writeImage writes an image in the OCI layout, plus the manifest.json that older versions of Docker need.
-func (r *release) writeImage(to string, image v1.Image) error {
+func (r *release) writeImage(to string, image v1.Image, tags []string) error {
 	dir, err := os.MkdirTemp("", "image")
 	if err != nil {
 		return err
@@ -103,16 +102,18 @@ func (r *release) writeImage(to string, image v1.Image) error {
 	if err != nil {
 		return err
 	}
-	tag := "barnabas:" + r.version
-	names := map[string]string{"org.opencontainers.image.ref.name": r.version, "io.containerd.image.name": "docker.io/library/" + tag}
-	if err := l.AppendImage(image, layout.WithAnnotations(names)); err != nil {
-		return err
+	for _, tag := range tags {
+		_, version, _ := strings.Cut(tag, ":")
+		names := map[string]string{"org.opencontainers.image.ref.name": version, "io.containerd.image.name": "docker.io/library/" + tag}
+		if err := l.AppendImage(image, layout.WithAnnotations(names)); err != nil {
+			return err
+		}
 	}
 	m, err := image.Manifest()
 	if err != nil {
 		return err
 	}
-	descriptor := tarball.Descriptor{Config: blobPath(m.Config), RepoTags: []string{tag}}
+	descriptor := tarball.Descriptor{Config: blobPath(m.Config), RepoTags: tags}
 	for _, d := range m.Layers {
 		descriptor.Layers = append(descriptor.Layers, blobPath(d))
 	}

@@ -168,7 +168,10 @@ func (r *release) buildArtifacts(t target) error {
 	if err := r.buildPackages(t, program); err != nil {
 		return err
 	}
-	return r.buildImage(t, program)
+	if err := r.buildMinimalImage(t, program); err != nil {
+		return err
+	}
+	return r.buildCompatibleImage(t, program)
 }
 
 func (r *release) path(t target, suffix string) string {
