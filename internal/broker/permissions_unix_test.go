@@ -35,10 +35,10 @@ func TestMetadataLogIsNotWorldReadable(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if info.Mode()&0o007 != 0 {
+			if info.Mode()&0o007 != 0 || start == "second" && info.IsDir() && info.Mode()&0o040 == 0 { // The group keeps its access.
 				t.Errorf("after the %s start, %s has mode %v", start, info.Name(), info.Mode())
 			}
-			return os.Chmod(path, info.Mode()|0o004)
+			return os.Chmod(path, info.Mode()|0o044)
 		})
 		if err != nil {
 			t.Fatal(err)
