@@ -45,7 +45,7 @@ func compareMirrors() (err error) {
 	for _, part := range []struct {
 		name    string
 		measure func() error
-	}{{"partitions", m.measurePartitions}, {"copy", m.measureCopies}} {
+	}{{"promote", m.measurePromotion}, {"idle", m.measureIdle}, {"copy", m.measureCopies}} {
 		if strings.Contains(part.name, *only) {
 			if err := part.measure(); err != nil {
 				return err
@@ -85,8 +85,7 @@ func (b *broker) do(commands ...string) error {
 	return nil
 }
 
-// measurePartitions times a promotion, and compares idle mirror partitions with ordinary ones.
-func (m *mirrorBench) measurePartitions() error {
+func (m *mirrorBench) measurePromotion() error {
 	if err := cmp.Or(m.source.do("topic create thousand -p 1000"), fill(m.source, "thousand", 1000)); err != nil {
 		return err
 	}
@@ -98,26 +97,35 @@ func (m *mirrorBench) measurePartitions() error {
 		return err
 	}
 	fmt.Printf("promote 1,000 partitions: %v\n", time.Since(began).Round(10*time.Millisecond))
+	return cmp.Or(m.source.do("topic delete thousand"), m.target.do("topic delete thousand"))
+}
+
+// measureIdle compares a new broker with idle mirror partitions to one with as many ordinary partitions.
+func (m *mirrorBench) measureIdle() error {
 	var names string
 	for i := range 100 {
 		names += fmt.Sprint(" idle", i)
 	}
-	return cmp.Or(
-		m.source.do("topic delete thousand", "topic create -p 100"+names), m.target.do("topic delete thousand", "topic create -p 100"+names),
-		m.printIdle("ordinary"), m.target.do("topic delete"+names, "mirror create idle --source "+m.distant), m.printIdle("mirrored"),
-		m.target.do("mirror delete idle --delete-topics"), m.source.do("topic delete"+names),
-	)
+	ordinary, ordinaryErr := m.serve("ordinary", 0)
+	mirrored, err := m.serve("mirrored", 0)
+	create := "topic create -p 100" + names
+	if err := cmp.Or(ordinaryErr, err, m.source.do(create)); err != nil {
+		return err
+	}
+	if err := cmp.Or(ordinary.do(create), mirrored.do("mirror create idle --topics idle.* --source "+m.distant)); err != nil {
+		return err
+	}
+	time.Sleep(30 * time.Second)
+	return cmp.Or(ordinary.printIdle(), mirrored.printIdle(), mirrored.do("mirror pause idle"), m.source.do("topic delete"+names))
 }
 
-func (m *mirrorBench) printIdle(kind string) error {
-	const settle, period = 30 * time.Second, time.Minute
-	time.Sleep(settle)
-	before, beforeErr := cluster{m.target}.cpu()
-	time.Sleep(period)
-	after, afterErr := cluster{m.target}.cpu()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.target.process.Process.Pid))
-	resident := strings.Fields(string(regexp.MustCompile(`VmRSS:.*`).Find(status)))
-	fmt.Printf("10,000 idle %s partitions: %.1f%% of a core, %s\n", kind, 100*float64(after-before)/float64(period), strings.Join(resident, " "))
+func (b *broker) printIdle() error {
+	before, beforeErr := cluster{b}.cpu()
+	time.Sleep(time.Minute)
+	after, afterErr := cluster{b}.cpu()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.process.Process.Pid))
+	resident := regexp.MustCompile(`VmRSS:.*`).Find(status)
+	fmt.Printf("10,000 idle %s partitions: %.1f%% of a core, %s\n", b.name, 100*(after-before).Minutes(), resident)
 	return cmp.Or(beforeErr, afterErr, err)
 }
 
