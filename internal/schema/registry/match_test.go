@@ -28,23 +28,23 @@ func TestRegistrationParsesOnlySimilarSchemas(t *testing.T) {
 func BenchmarkFirstRegistration(b *testing.B) {
 	for _, f := range []struct{ name, kind, schema, field string }{
 		{"avro", "", `{"type":"record","name":"Letter%05d","fields":[%s{"name":"id","type":"int"}]}`, `{"name":"f%d","type":"string"},`},
-		{"protobuf", protobufType, `syntax = "proto3"; message Letter%05d { %s }`, "string f%d = %[1]d;"},
+		{"protobuf", ProtobufType, `syntax = "proto3"; message Letter%05d { %s }`, "string f%d = %[1]d;"},
 		{"json", "JSON", `{"title":"Letter%05d","properties":{%s"id":{}}}`, `"f%d":{"type":"string"},`},
 	} {
 		var fields []byte
 		for i := range 30 {
 			fields = fmt.Appendf(fields, f.field, i+1)
 		}
-		schema := func(i int32) content { return content{Type: f.kind, Text: fmt.Sprintf(f.schema, i, fields)} }
+		schema := func(i int32) Content { return Content{Type: f.kind, Text: fmt.Sprintf(f.schema, i, fields)} }
 		b.Run(f.name, func(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
 				s := newState()
 				for i := range int32(20_000) {
-					s.setVersion(&version{Subject: fmt.Sprint(i), Version: 1, ID: i, content: schema(i), derived: new(derived)})
+					s.setVersion(&Version{Subject: fmt.Sprint(i), Version: 1, ID: i, Content: schema(i), derived: new(derived)})
 				}
 				b.StartTimer()
-				if _, err := s.register("new", submission{content: schema(20_000)}); err != nil {
+				if _, err := s.Register("new", Submission{Content: schema(20_000)}); err != nil {
 					b.Fatal(err)
 				}
 			}
