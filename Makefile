@@ -36,7 +36,7 @@ MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-go bench-kafka fuzz \
-	test-worlds test-slow test-later test-cluster test-images cluster soak sweep record-kafka generate clean barnabas
+	test-worlds test-slow test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
 help:
 	@echo 'make run           build ./barnabas and start one broker on $(LISTEN), data in $(DATA)'
@@ -56,6 +56,7 @@ help:
 	@echo 'make test-cluster  fault injection on clusters of real processes; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
 	@echo 'make test-images   run the images of make release in namespaces; needs root'
+	@echo 'make test-pairs    buggy and correct applications under injected faults, 100 runs each; needs Java and Python'
 	@echo 'make sweep         damage one file of a simulated cluster in each of CASES=$(CASES)'
 	@echo 'make test-later    run every test as if it were $(DAYS) days later; needs libfaketime'
 	@echo 'make record-kafka  record the responses of a real Apache Kafka again; needs Java and Maven'
@@ -123,6 +124,9 @@ test-cluster: $(REPORT)
 
 test-images:
 	@cd tests && $(GO) test -tags images -vet off -count 1 -parallel 4 ./deploy/images -dist $(abspath $(DIST)) $(ARGS)
+
+test-pairs: $(REPORT)
+	@{ ($(BLACK_BOX) -parallel 5 ./clients/faultpairs -run Pairs -runs 100) $(FAILED); } 2>&1 | $(REPORT)
 
 soak:
 	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./faults/cluster

@@ -3,7 +3,8 @@
 //	b := barnabastest.Start(t)
 //	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
 //
-// The broker stops with the test, and its warnings go to the test's output.
+// The broker stops with the test, and its warnings go to the test's output. [StartCluster] starts brokers that a test can kill or
+// isolate, and whose responses it can delay, fail or lose.
 package barnabastest
 
 import (
@@ -11,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,19 +20,10 @@ import (
 
 	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/wire"
 )
-
-// testSettings removes the initial rebalance delay and keeps the internal topics small.
-var testSettings = map[string]string{
-	"group.initial.rebalance.delay.ms":      "0",
-	"group.consumer.assignment.interval.ms": "0",
-	"offsets.topic.num.partitions":          "1",
-	"transaction.state.log.num.partitions":  "1",
-	"log.segment.delete.delay.ms":           "0",
-	"log.level":                             "warn",
-}
 
 // Start runs a broker on a free port until the test ends. Settings are key=value pairs from docs/configuration.md.
 // "log.dirs=DIR" stores the data on disk instead of in memory.
@@ -98,7 +89,7 @@ func liveBrokerCount(t testing.TB, b *broker.Broker) int {
 
 func start(t testing.TB, join, settings []string) *broker.Broker {
 	t.Helper()
-	o := broker.Options{Join: join, Settings: maps.Clone(testSettings), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	o := broker.Options{Join: join, Settings: faultcluster.QuickSettings(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	for _, s := range settings {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {

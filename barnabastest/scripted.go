@@ -2,13 +2,12 @@ package barnabastest
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/faults/proxy"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -52,58 +51,8 @@ func (s Script) proxy(ctx context.Context, client net.Conn, address string) {
 	if err != nil {
 		return
 	}
-	defer broker.Close()
-	defer context.AfterFunc(ctx, func() {
-		_ = client.Close()
-		_ = broker.Close()
-	})()
-	for {
-		frame, err := readFrame(client)
-		if err != nil {
-			return
-		}
-		response, err := s.respond(frame, broker)
-		if err == nil {
-			_, err = client.Write(response)
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-// respond returns the script's response, or else the broker's. A Produce request with acks=0 gets none.
-func (s Script) respond(frame []byte, broker net.Conn) ([]byte, error) {
-	r := wire.NewReader(frame[wire.FrameSizeBytes:])
-	h, err := wire.ReadRequestHeader(r)
-	if err != nil {
-		return nil, err
-	}
-	req, err := wire.ReadRequest(r, h)
-	if err == nil { // A request that cannot be decoded goes to the broker, which rejects it.
+	proxy.Run(ctx, client, broker, func(_ wire.RequestHeader, req wire.Request) proxy.Plan {
 		resp, err := s(req)
-		if err != nil {
-			return nil, err
-		}
-		if resp != nil {
-			return wire.AppendResponse(nil, h.Version, h.CorrelationID, resp)
-		}
-	}
-	if _, err := broker.Write(frame); err != nil {
-		return nil, err
-	}
-	if p, ok := req.(*wire.ProduceRequest); ok && p.Acks == 0 {
-		return nil, nil
-	}
-	return readFrame(broker)
-}
-
-func readFrame(from io.Reader) ([]byte, error) {
-	frame := make([]byte, wire.FrameSizeBytes)
-	if _, err := io.ReadFull(from, frame); err != nil {
-		return nil, err
-	}
-	frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
-	_, err := io.ReadFull(from, frame[wire.FrameSizeBytes:])
-	return frame, err
+		return proxy.Plan{Withhold: resp != nil || err != nil, Response: resp, Hangup: err != nil}
+	})
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -44,6 +45,8 @@ type Options struct {
 	Now    func() time.Time
 	// Listen opens a listener; nil is net.Listen.
 	Listen func(network, address string) (net.Listener, error)
+	// ListenHTTP is Listen for http.listen.
+	ListenHTTP func(network, address string) (net.Listener, error)
 	// Dial connects to another node, HOST:PORT; nil is TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Resolver resolves the addresses of other nodes; nil means the system resolver.
@@ -126,6 +129,26 @@ func (b *Broker) NodeID() model.NodeID { return b.dirs.NodeID() }
 // Image returns the latest metadata that the node has applied.
 func (b *Broker) Image() *metadata.Image { return b.quorum.Image() }
 
+// AppliedImage is like Image, but waits until the replicas and coordinators have seen what it returns.
+func (b *Broker) AppliedImage() *metadata.Image {
+	b.publishing.Lock()
+	defer b.publishing.Unlock()
+	return cmp.Or(b.latestImage, b.Image())
+}
+
+// QuorumStatus returns this node's view of the metadata quorum.
+func (b *Broker) QuorumStatus() quorum.Status { return b.quorum.Status() }
+
+// AcceptsWrites reports whether no data directory is full or stalled, or still counts as such.
+func (b *Broker) AcceptsWrites() bool {
+	for _, d := range b.dirs.All() {
+		if d.OutOfSpace() || d.RejectsAppends() {
+			return false
+		}
+	}
+	return !b.member.MetadataMayBeStale()
+}
+
 // Replicas returns the node's replica manager.
 func (b *Broker) Replicas() *replicas.Replicas { return b.replicas.Load() }
 
@@ -151,10 +174,15 @@ func (b *Broker) Fatal() <-chan error { return b.fatal }
 
 // Stop shuts the node down: it stops reading requests, sends pending responses, syncs the logs and writes the clean
 // shutdown marker. It gives up if the node is stalled.
-func (b *Broker) Stop() error {
+func (b *Broker) Stop() error { return b.shutDown(true) }
+
+// StopWithoutHandover is Stop as with controlled.shutdown.enable=false, for a node that cannot reach the others.
+func (b *Broker) StopWithoutHandover() error { return b.shutDown(false) }
+
+func (b *Broker) shutDown(handOver bool) error {
 	b.ready.Store(false)
 	b.stopGateway()
-	b.member.Shutdown() // Shutdown waits only for other nodes, so it runs outside the stall watchdog.
+	b.member.Shutdown(handOver) // Shutdown waits only for other nodes, so it runs outside the stall watchdog.
 	return b.watchdog.AwaitStop(b.stop)
 }
 

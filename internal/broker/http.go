@@ -31,6 +31,7 @@ func (b *Broker) startHTTP() (err error) {
 func (b *Broker) httpOptions() httpapi.Options {
 	return httpapi.Options{
 		Config: b.config, Node: nodeStatus{b}, Collector: b.Collector(), Gateway: b.Gateway, Log: b.log("broker"),
+		Listen:               b.opts.ListenHTTP,
 		CertificatesReloaded: func(err error) { b.listeners.logReload(config.HTTPListener, err) },
 	}
 }

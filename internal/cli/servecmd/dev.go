@@ -22,6 +22,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/faults/control"
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
@@ -36,7 +38,7 @@ func NewDev() *cobra.Command {
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newDevClusterCmd())
+	cmd.AddCommand(newDevClusterCmd(), newDevFaultCmd())
 	return cmd
 }
 
@@ -45,38 +47,56 @@ type devFlags struct {
 	nodes           int
 	dataDir, listen string
 	options         []string
+
+	faults        bool
+	control       string
+	chaosSeed     uint64
+	chaosInterval time.Duration
 }
 
 func newDevClusterCmd() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Run a local cluster, with one process per node",
+		Short: "Run a local cluster",
 		Long: `Run a cluster on this machine. Each node has its own process, port and data directory, so you can kill one to watch a failover.
-The cluster stops with this command, and keeps its data for the next run.`,
-		Example: "  barnabas dev cluster\n  barnabas dev cluster -n 5 --data-dir /tmp/five -o num.partitions=3",
-		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+The cluster stops with this command, and keeps its data for the next run.
+
+With --faults or --chaos, the nodes share one process and keep their data in memory. "dev fault" and a JSON API then inject faults,
+and port 0 in --listen and --control chooses free ports.`,
+		Example: "  barnabas dev cluster\n  barnabas dev cluster -n 5 --data-dir /tmp/five -o num.partitions=3\n" +
+			"  barnabas dev cluster --faults\n  barnabas dev cluster --chaos 7",
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	cmd.Flags().IntVarP(&f.nodes, "nodes", "n", 3, "number of nodes")
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", config.DefaultDataDir+"-cluster", "parent directory of the nodes' data directories")
 	cmd.Flags().StringVar(&f.listen, "listen", config.DefaultListen, "HOST:PORT of the first node; the others use the following ports")
 	cmd.Flags().StringArrayVarP(&f.options, "option", "o", nil, "a setting for all nodes, `key=value`; may be repeated")
+	cmd.Flags().BoolVar(&f.faults, "faults", false, `accept faults from "dev fault" and the control API`)
+	cmd.Flags().StringVar(&f.control, "control", control.DefaultAddress, "HOST:PORT of the control API, which has no authentication")
+	cmd.Flags().Uint64Var(&f.chaosSeed, "chaos", 0, "keep injecting faults that a correct application survives, in the order of a `seed`")
+	cmdline.DurationVar(cmd.Flags(), &f.chaosInterval, "chaos-interval", 5*time.Second, "length of each fault, and of the pause after it")
 	cmdline.CompleteFlag(cmd, "option", cmdline.CompleteBrokerOption)
 	return cmd
 }
 
-// maxDevNodes is more nodes than one machine can usefully run.
-const maxDevNodes = 50
-
 func (f *devFlags) run(cmd *cobra.Command) error {
 	host, text, err := net.SplitHostPort(f.listen)
 	port, err2 := strconv.ParseUint(text, 10, 16)
+	given := cmd.Flags().Changed
+	withFaults := f.faults || given("chaos")
 	switch {
-	case f.nodes < 1 || f.nodes > maxDevNodes:
-		return usage.Errorf("-n %d: want 1 to %d", f.nodes, maxDevNodes)
-	case err != nil || err2 != nil || port == 0 || int(port)+f.nodes > 1<<16:
+	case f.nodes < 1 || f.nodes > faultcluster.MaxNodes:
+		return usage.Errorf("-n %d: want 1 to %d", f.nodes, faultcluster.MaxNodes)
+	case err != nil || err2 != nil || port == 0 && !withFaults || int(port)+f.nodes > 1<<16:
 		return usage.Errorf("--listen %s: want HOST:PORT, with ports for all nodes after it", f.listen)
+	case given("chaos-interval") && !given("chaos"):
+		return usage.Errorf("--chaos-interval needs --chaos")
+	case withFaults:
+		return f.runWithFaults(cmd)
+	case given("control"):
+		return usage.Errorf("--control needs --faults")
 	}
 	self, err := os.Executable()
 	if err != nil {

@@ -15,10 +15,12 @@ const (
 	controllerSilenceTimeout = 3 * time.Second
 )
 
-// Shutdown stops the heartbeats and moves leadership to other brokers.
-func (m *Member) Shutdown() {
+// Shutdown stops the heartbeats and, with handOver, moves leadership to other brokers.
+func (m *Member) Shutdown(handOver bool) {
 	m.stopHeartbeats()
-	m.controlledShutdown()
+	if handOver {
+		m.controlledShutdown()
+	}
 }
 
 // controlledShutdown asks the controller to move leadership away. It gives up if no controller

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/faults/machine"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -44,15 +44,7 @@ type incarnation struct {
 	started     chan struct{} // Closed when broker or err is set.
 	broker      *broker.Broker
 	err         error
-
-	mu struct {
-		sync.Mutex
-		rng   *rand.Rand
-		left  int // Durable operations until the crash; 0 means none is scheduled.
-		how   stopKind
-		ended chan struct{} // Closed when next is set.
-		next  *vfs.Mem
-	}
+	machine     *machine.Run
 }
 
 func (n *node) address() string { return n.name + ":9092" }
@@ -60,16 +52,12 @@ func (n *node) address() string { return n.name + ":9092" }
 // start begins a new incarnation without waiting for it to serve.
 func (n *node) start(seed uint64) {
 	l := &incarnation{host: n.net.host(n.name), cancelStart: make(chan struct{}), started: make(chan struct{})}
-	l.mu.rng, l.mu.ended = rand.New(rand.NewPCG(seed, 10)), make(chan struct{})
+	l.machine = machine.Start(n.disk, seed, func(how machine.Failure) { l.host.shutDown(how == machine.PowerFailure) })
 	n.current = l
 	l.host.heal()
-	disk := n.disk
 	go func() {
 		defer close(l.started)
-		l.broker, l.err = n.boot(l, vfs.NewFaulty(datedDisk{disk}, func(op vfs.Op) error {
-			if op.Durable() {
-				l.countOperation(disk)
-			}
+		l.broker, l.err = n.boot(l, l.machine.FS(func(op vfs.Op) error {
 			if fault := n.fault.Load(); fault != nil {
 				return (*fault)(op)
 			}
@@ -114,60 +102,13 @@ func (n *node) await() error {
 	return nil
 }
 
-// datedDisk gives new files the current time, as a real file system does. Retention uses that time for a segment without
-// records, so the placeholder for a lost segment would otherwise date from 1970 and expire before its repair.
-type datedDisk struct{ *vfs.Mem }
-
-func (d datedDisk) Create(name string) (vfs.File, error) {
-	f, err := d.Mem.Create(name)
-	if err == nil {
-		_ = d.SetModTime(name, time.Now().UnixMilli()) // The file may have been removed meanwhile.
-	}
-	return f, err
-}
-
-// countOperation counts a durable operation and crashes the incarnation at the chosen one.
-func (l *incarnation) countOperation(disk *vfs.Mem) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.mu.left > 0 {
-		if l.mu.left--; l.mu.left == 0 {
-			l.endLocked(disk)
-		}
-	}
-}
-
-// endLocked takes the node off the network and then snapshots its disk, so that the snapshot reflects everything
-// the node has acknowledged.
-func (l *incarnation) endLocked(disk *vfs.Mem) {
-	if l.mu.next != nil {
-		return
-	}
-	l.host.shutDown(l.mu.how == powerCut)
-	if l.mu.how == kill {
-		l.mu.next = disk.KillClone()
-	} else {
-		l.mu.next = disk.CrashClone(l.mu.rng)
-	}
-	close(l.mu.ended)
-}
-
 // crash crashes the node after the given number of durable operations or a timeout. For 0 it crashes immediately.
 func (n *node) crash(how stopKind, operations int) {
-	l := n.current
-	l.mu.Lock()
-	l.mu.how, l.mu.left = how, operations
-	l.mu.Unlock()
-	if operations > 0 {
-		select {
-		case <-l.mu.ended:
-		case <-time.After(5 * time.Second):
-		}
+	l, failure := n.current, machine.PowerFailure
+	if how == kill {
+		failure = machine.Kill
 	}
-	l.mu.Lock()
-	l.endLocked(n.disk)
-	l.mu.Unlock()
-	n.disk, n.current = l.mu.next, nil
+	n.disk, n.current = l.machine.Crash(failure, operations), nil
 	close(l.cancelStart)
 	n.zombies.Go(func() {
 		if <-l.started; l.err == nil {

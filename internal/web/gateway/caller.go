@@ -109,7 +109,7 @@ func (g *Gateway) authenticateWith(r *http.Request, credentials Credentials) (*C
 		return nil, Errorf(40101, "%v", err)
 	case err != nil:
 		return nil, Errorf(50301, "%v", err)
-	case user == Anonymous && !g.servesHost(r.Host):
+	case user == Anonymous && !servesHost(g.opts.Hosts, r.Host):
 		return nil, Errorf(40302, "the host name %q is not allowed without authentication: add it to http.api.hosts", r.Host)
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // The zero address matches only ACLs for any host.
@@ -130,7 +130,7 @@ func credentialsOf(r *http.Request) (c Credentials) {
 // servesHost guards against DNS rebinding, in which a web page points its own host name at this node so that the
 // browser treats the node as the page's origin. That attack gains nothing if credentials are required, because
 // browsers keep credentials per origin.
-func (g *Gateway) servesHost(host string) bool {
+func servesHost(hosts []string, host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -138,7 +138,15 @@ func (g *Gateway) servesHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil || strings.EqualFold(host, "localhost") {
 		return true
 	}
-	return slices.ContainsFunc(g.opts.Hosts, func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) })
+	return slices.ContainsFunc(hosts, func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) })
+}
+
+// RejectWebPages gives another server without authentication the gateway's protection against requests from web pages.
+func RejectWebPages(r *http.Request, hosts []string) error {
+	if !servesHost(hosts, r.Host) {
+		return Errorf(40303, "the host name %q is not allowed: use an IP address or localhost", r.Host)
+	}
+	return checkOrigin(r)
 }
 
 // checkOrigin rejects cross-origin requests from browsers. Unlike the standard library, it also rejects GET, because

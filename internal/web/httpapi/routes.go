@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/pprof"
 	"path"
@@ -45,6 +46,8 @@ type Options struct {
 	// CertificatesReloaded receives the result of each reload of the listener's certificates.
 	CertificatesReloaded func(error)
 	Log                  *slog.Logger
+	// Listen opens the listener; nil is net.Listen.
+	Listen func(network, address string) (net.Listener, error)
 }
 
 // NewHandler returns all routes, without authentication. It avoids the default mux, on which any package can register handlers.

@@ -35,7 +35,10 @@ func Listen(o Options) (*Server, error) {
 	if c.HTTPListen == "" {
 		return nil, nil
 	}
-	l, err := net.Listen("tcp", c.HTTPListen)
+	if o.Listen == nil {
+		o.Listen = net.Listen
+	}
+	l, err := o.Listen("tcp", c.HTTPListen)
 	if err != nil {
 		if c.HTTPListenGiven {
 			return nil, fmt.Errorf("http: %w", listener.ExplainListenError(err, "http.listen"))

@@ -1,0 +1,81 @@
+package servecmd
+
+import (
+	"context"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/faults/control"
+)
+
+func newDevFaultCmd() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "fault",
+		Short: "Inject a fault into a development cluster",
+		Long: `Inject a fault into a cluster that was started with "dev cluster --faults". Each subcommand returns when its fault is in
+effect, and prints the JSON response of the control API.`,
+		Example: "  barnabas dev fault kill --leader-of orders:0\n  barnabas dev fault heal",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	address := cmd.PersistentFlags().String("control", control.DefaultAddress, "HOST:PORT of the cluster's control API")
+	for _, a := range control.Actions() {
+		cmd.AddCommand(newActionCmd(a, address))
+	}
+	return cmd
+}
+
+// controlGrace lets the API report its own timeout, and covers a controlled shutdown, which that timeout does not end.
+const controlGrace = 30 * time.Second
+
+func newActionCmd(a control.Action, address *string) *cobra.Command {
+	var q control.Request
+	cmd := &cobra.Command{
+		Use:     a.Name,
+		Short:   a.Summary,
+		Example: strings.TrimRight("  barnabas dev fault "+a.Name+" "+a.Example, " "),
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), q.Timeout()+controlGrace)
+			defer cancel()
+			result, err := control.Call(ctx, *address, a.Name, q)
+			if err != nil {
+				return err
+			}
+			out := json.NewEncoder(cmd.OutOrStdout())
+			if result.Nodes != nil {
+				out.SetIndent("", "  ")
+			}
+			return out.Encode(result)
+		},
+	}
+	addParameterFlags(cmd.Flags(), &q, a.Parameters)
+	return cmd
+}
+
+func addParameterFlags(flags *pflag.FlagSet, q *control.Request, parameters []string) {
+	for field, value := range reflect.ValueOf(q).Elem().Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if !slices.Contains(parameters, name) {
+			continue
+		}
+		name, help := strings.ReplaceAll(name, "_", "-"), field.Tag.Get("help")
+		switch p := value.Addr().Interface().(type) {
+		case *string:
+			flags.StringVar(p, name, "", help)
+		case *int:
+			flags.IntVar(p, name, 0, help)
+		case *int32:
+			flags.Int32Var(p, name, 0, help)
+		case *bool:
+			flags.BoolVar(p, name, false, help)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package servecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/faults/control"
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/web/httpapi"
+)
+
+// runWithFaults runs the cluster of --faults and --chaos, whose nodes share this process.
+func (f *devFlags) runWithFaults(cmd *cobra.Command) error {
+	ctx, out, chaos := cmd.Context(), cmd.OutOrStdout(), cmd.Flags().Changed("chaos")
+	switch {
+	case cmd.Flags().Changed("data-dir"):
+		return usage.Errorf("--data-dir does not apply: a cluster with faults keeps its data in memory")
+	case chaos && f.nodes < control.MinChaosNodes:
+		return usage.Errorf("--chaos needs at least %d nodes", control.MinChaosNodes)
+	case f.chaosInterval <= 0:
+		return usage.Errorf("--chaos-interval must be positive")
+	}
+	socket, err := net.Listen("tcp", f.control)
+	if err != nil {
+		return fmt.Errorf("--control: %w", err)
+	}
+	defer socket.Close()
+	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+	settings := append([]string{"listeners=PLAINTEXT://" + f.listen, "http.listen=" + f.firstHTTPAddress()}, f.options...)
+	c, err := faultcluster.Start(ctx, faultcluster.Options{Nodes: f.nodes, Settings: settings, Log: log})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	controlHost, _, _ := net.SplitHostPort(f.control)
+	advertisedHost, _, _ := net.SplitHostPort(c.Brokers()[0])
+	server := httpapi.NewHTTPServer(control.Handler(c, []string{controlHost, advertisedHost}), log)
+	server.WriteTimeout = 0 // An action has a timeout of its own.
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer server.Close()
+	serving.Go(func() { _ = server.Serve(socket) })
+	printFaultCluster(out, c, socket.Addr().String())
+	if chaos {
+		f.runChaos(ctx, out, c)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// firstHTTPAddress returns the default HTTP address if all nodes can have theirs, and else asks for free ports.
+func (f *devFlags) firstHTTPAddress() string {
+	for i := range f.nodes {
+		if address := f.httpAddress(i); strings.HasSuffix(address, ":0") {
+			return address
+		}
+	}
+	return f.httpAddress(0)
+}
+
+func printFaultCluster(out io.Writer, c *faultcluster.Cluster, controlAddress string) {
+	for _, n := range c.Nodes() {
+		if fmt.Fprintf(out, "node %d at %s", n.ID, n.Address); n.HTTP != "" {
+			fmt.Fprintf(out, ", console and HTTP API at %s", n.HTTP)
+		}
+		fmt.Fprintln(out)
+	}
+	flag := ""
+	if controlAddress != control.DefaultAddress {
+		flag = " --control " + controlAddress
+	}
+	fmt.Fprintf(out, "control API at http://%s\n%s ready. Try in another terminal:\n", controlAddress, phrase.Count(len(c.Nodes()), "node"))
+	fmt.Fprintf(out, "  export BARNABAS_BROKERS=%s\n  %s dev fault kill --node 1%s\n", strings.Join(c.Brokers(), ","), os.Args[0], flag)
+}
+
+// runChaos alternates between a healthy cluster and one fault, until ctx ends.
+func (f *devFlags) runChaos(ctx context.Context, out io.Writer, c *faultcluster.Cluster) {
+	runLater := func(step control.Step) (failed bool) {
+		if backoff.Sleep(ctx, f.chaosInterval); ctx.Err() != nil {
+			return false
+		}
+		fmt.Fprintf(out, "%s chaos: %v\n", time.Now().Format("15:04:05.000"), step)
+		err := step.Run(ctx, c)
+		if err != nil && ctx.Err() == nil {
+			fmt.Fprintf(out, "%s failed: %v\n", step.Action, err)
+		}
+		return err != nil
+	}
+	for next := control.Chaos(f.chaosSeed, f.nodes, !c.Encrypted()); ctx.Err() == nil; {
+		runLater(next())
+		for failed := true; failed; { // A second fault could make the cluster unavailable.
+			failed = runLater(control.Step{Action: "heal"})
+		}
+	}
+}

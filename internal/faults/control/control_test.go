@@ -1,0 +1,78 @@
+package control
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func startCluster(t *testing.T) *faultcluster.Cluster {
+	c, err := faultcluster.Start(t.Context(), faultcluster.Options{Nodes: 1, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+func TestBadRequestsChangeNothing(t *testing.T) {
+	handler := Handler(startCluster(t), []string{"kafka"})
+	f := func(line, body, header string, status int, want string) {
+		t.Helper()
+		method, target, _ := strings.Cut(line, " ")
+		r, w := httptest.NewRequest(method, "http://"+target, strings.NewReader(body)), httptest.NewRecorder()
+		if name, value, ok := strings.Cut(header, ": "); ok {
+			r.Header.Set(name, value)
+		}
+		if handler.ServeHTTP(w, r); w.Code != status || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: got %d %s, want %d %s", line, w.Code, w.Body, status, want)
+		}
+	}
+	const post, node = "POST localhost/v1/", `{"node":1}`
+	f(post+"kill", node, "Origin: http://page.example", 403, "cross-origin")
+	f("GET localhost/v1/status", "", "Sec-Fetch-Site: cross-site", 403, "cross-origin")
+	f("POST page.example/v1/kill", node, "", 403, "host name")
+	f("GET localhost/v1/kill", node, "", 405, "use POST")
+	f(post+"explode", node, "", 404, "no such action")
+	f(post+"kill", `[`, "", 400, "not a JSON object")
+	f(post+"kill", node+strings.Repeat(" ", maxBody), "", 400, "too large")
+	f(post+"kill", `{"node":1,"times":2}`, "", 400, "no parameter")
+	f(post+"kill", `{"node":1,"leader_of":"t:0"}`, "", 400, "in one way")
+	f(post+"kill", `{"leader_of":"t"}`, "", 400, "TOPIC:PARTITION")
+	f(post+"isolate", `{"node":1,"from":"all"}`, "", 400, "its peers, its clients or both")
+	f(post+"return-error", `{"api":"Produce","error":"BROKEN"}`, "", 400, "one of Kafka's errors")
+	f(post+"delay-response", "", "", 400, "must be positive")
+	f(post+"wait-rule", `{"rule":1}`, "", 400, "no rule 1")
+	f(post+"wait-group", `{"group":"g","members":1,"timeout_ms":1}`, "", 504, "deadline")
+	f("GET kafka/v1/status", "", "", 200, `true,"isolated_from_peers":false,"isolated_from_clients":false,"disk_full":false}],"rules":[]`)
+}
+
+func TestChaosDependsOnlyOnItsSeed(t *testing.T) {
+	steps := func(seed uint64) (all []Step) {
+		for next := Chaos(seed, 3, true); len(all) < 50; {
+			all = append(all, next())
+		}
+		return all
+	}
+	if first := steps(1); !slices.Equal(first, steps(1)) || slices.Equal(first, steps(2)) {
+		t.Errorf("the seed does not decide the steps %v", first)
+	}
+}
+
+func TestChaosRulesAreValid(t *testing.T) {
+	c := startCluster(t)
+	for _, step := range requestFaults(rand.New(rand.NewPCG(1, 1))) {
+		if err := step.Run(t.Context(), c); err != nil {
+			t.Errorf("%v: %v", step, err)
+		}
+	}
+}

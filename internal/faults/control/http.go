@@ -1,0 +1,113 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+// DefaultAddress is where the API listens by default.
+const DefaultAddress = "127.0.0.1:9640"
+
+// maxBody has room for the longest names of Kafka's protocol.
+const maxBody = 128 << 10
+
+// Handler serves each action as POST /v1/NAME, and the status also as GET. It rejects requests from web pages, and those for
+// host names other than localhost and the given ones.
+func Handler(cluster *faultcluster.Cluster, hosts []string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		result, status, err := serve(cluster, hosts, r)
+		if err != nil {
+			result = Result{Error: err.Error()}
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(status)
+		_ = json.NewEncoder(w).Encode(result) // The client has left.
+	})
+}
+
+func lookUp(name string) (a Action, found bool) {
+	for _, a := range Actions() {
+		if a.Name == name {
+			return a, true
+		}
+	}
+	return a, false
+}
+
+func serve(cluster *faultcluster.Cluster, hosts []string, r *http.Request) (result Result, status int, err error) {
+	if err := gateway.RejectWebPages(r, hosts); err != nil {
+		return result, http.StatusForbidden, err
+	}
+	action, found := lookUp(strings.TrimPrefix(r.URL.Path, "/v1/"))
+	switch {
+	case !found:
+		return result, http.StatusNotFound, errors.New("no such action: the path is /v1/ and a subcommand of barnabas dev fault")
+	case r.Method != http.MethodPost && (r.Method != http.MethodGet || action.Name != "status"):
+		return result, http.StatusMethodNotAllowed, errors.New("use POST")
+	}
+	q, err := action.decode(http.MaxBytesReader(nil, r.Body, maxBody))
+	if err == nil {
+		result, err = action.do(r.Context(), cluster, q)
+	}
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return result, http.StatusGatewayTimeout, err
+	case err != nil:
+		return result, http.StatusBadRequest, err
+	}
+	return result, http.StatusOK, nil
+}
+
+// decode rejects the parameters that the action would ignore.
+func (a Action) decode(from io.Reader) (q Request, err error) {
+	body, err := io.ReadAll(from)
+	if err != nil || len(body) == 0 {
+		return q, err
+	}
+	var given map[string]json.RawMessage
+	if err := json.Unmarshal(body, &given); err != nil {
+		return q, fmt.Errorf("the body is not a JSON object: %w", err)
+	}
+	for name := range given {
+		if !slices.Contains(a.Parameters, name) {
+			return q, fmt.Errorf("%s has no parameter %q, only %s", a.Name, name, strings.Join(a.Parameters, ", "))
+		}
+	}
+	err = json.Unmarshal(body, &q)
+	return q, err
+}
+
+// Call runs an action on the API at HOST:PORT.
+func Call(ctx context.Context, address, action string, q Request) (result Result, err error) {
+	body, err := json.Marshal(q)
+	if err != nil {
+		return result, err
+	}
+	url := "http://" + strings.TrimPrefix(address, "http://") + "/v1/" + action
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	if err != nil {
+		return result, err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return result, fmt.Errorf("cannot reach the control API of barnabas dev cluster --faults: %w", err)
+	}
+	defer response.Body.Close()
+	switch err := json.NewDecoder(response.Body).Decode(&result); {
+	case result.Error != "":
+		return result, errors.New(result.Error)
+	case err != nil || response.StatusCode != http.StatusOK:
+		return result, fmt.Errorf("%s is not the control API of barnabas dev cluster --faults (%s)", address, response.Status)
+	}
+	return result, nil
+}

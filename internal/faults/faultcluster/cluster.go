@@ -1,0 +1,145 @@
+// Package faultcluster runs real brokers in one process, and injects faults around them for the tests of applications. The
+// brokers get an in-memory disk and wrappers for Listen and Dial, and have no fault code themselves. The package does not know
+// whether a Go test or the control API drives it.
+package faultcluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/faults/machine"
+	"github.com/barnabas-log/barnabas/internal/faults/rules"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+// MaxNodes is more nodes than one machine can usefully run.
+const MaxNodes = 50
+
+// Options configure a Cluster.
+type Options struct {
+	Nodes int
+	// Settings are broker settings, key=value. listeners, advertised.listeners and http.listen take one address. Its port is that
+	// of node 1, and the other nodes use the following ones; 0 chooses free ports.
+	Settings []string
+	Log      *slog.Logger
+}
+
+// Cluster is a running cluster, whose nodes have the ids 1 to Options.Nodes. It is safe for concurrent use. Methods return when
+// their fault is in effect.
+type Cluster struct {
+	nodes       []*node
+	rules       rules.Set
+	encrypted   bool           // Clients use TLS.
+	credentials sasl.Mechanism // For the admin client; nil in a cluster without security.
+	voters      atomic.Pointer[[]quorum.Member]
+
+	ctx     context.Context // Ends with Close.
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	// changing is held while a node starts, stops or changes its disk, but not during the wait for the other nodes.
+	changing sync.Mutex
+	// changed is closed and replaced when the state of a node changes.
+	changed atomic.Pointer[chan struct{}]
+}
+
+// Start returns when the cluster can survive the loss of a node. ctx cancels only the start.
+func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
+	if o.Nodes < 1 || o.Nodes > MaxNodes {
+		return nil, fmt.Errorf("%d nodes: want 1 to %d", o.Nodes, MaxNodes)
+	}
+	c := new(Cluster)
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.changed.Store(new(make(chan struct{})))
+	defer func() {
+		if err != nil {
+			c.Close()
+		}
+	}()
+	l, err := parseLayout(o.Settings)
+	if err != nil {
+		return nil, err
+	}
+	for range o.Nodes {
+		if err := c.addNode(l, o.Log); err != nil {
+			return nil, err
+		}
+	}
+	// The other nodes would back off if they found the first one still starting.
+	if err := c.Restart(ctx, 1); err != nil {
+		return nil, err
+	}
+	return c, c.Heal(ctx)
+}
+
+// Close discards the cluster. It leaves no goroutine and no port behind.
+func (c *Cluster) Close() {
+	c.cancel()
+	c.changing.Lock()
+	for _, n := range c.nodes {
+		if run := n.state.Load().run; run != nil {
+			n.disconnect(machine.Kill)
+			c.running.Go(run.discard)
+		}
+		for _, p := range n.ports {
+			p.close()
+		}
+	}
+	c.changing.Unlock()
+	c.running.Wait()
+}
+
+// NodeStatus describes a node.
+type NodeStatus struct {
+	ID                  int    `json:"id"`
+	Address             string `json:"address"`
+	HTTP                string `json:"http,omitempty"`
+	Running             bool   `json:"running"`
+	IsolatedFromPeers   bool   `json:"isolated_from_peers"`
+	IsolatedFromClients bool   `json:"isolated_from_clients"`
+	DiskFull            bool   `json:"disk_full"`
+}
+
+// Nodes describes the nodes, in the order of their ids.
+func (c *Cluster) Nodes() (all []NodeStatus) {
+	for _, n := range c.nodes {
+		s := n.state.Load()
+		all = append(all, NodeStatus{n.id, n.address, n.httpAddress, s.run != nil, s.cut&Peers != 0, s.cut&Clients != 0, s.diskFull})
+	}
+	return all
+}
+
+// Brokers returns the bootstrap addresses, in the order of the node ids.
+func (c *Cluster) Brokers() (addresses []string) {
+	for _, n := range c.nodes {
+		addresses = append(addresses, n.address)
+	}
+	return addresses
+}
+
+// Encrypted reports whether clients use TLS, which rules out request rules.
+func (c *Cluster) Encrypted() bool { return c.encrypted }
+
+// AddRule applies a rule to the requests of clients. Requests between nodes never match.
+func (c *Cluster) AddRule(spec rules.Spec) (*rules.Rule, error) {
+	if c.encrypted {
+		return nil, fmt.Errorf("cannot %s: TLS hides the requests", spec.Effect)
+	}
+	if _, err := c.node(spec.Node); err != nil && spec.Node != 0 {
+		return nil, err
+	}
+	return c.rules.Add(spec)
+}
+
+// Rules returns the rules, including those that have ended.
+func (c *Cluster) Rules() []*rules.Rule { return c.rules.All() }
+
+func (c *Cluster) node(id int) (*node, error) {
+	if id < 1 || id > len(c.nodes) {
+		return nil, fmt.Errorf("there is no node %d: want 1 to %d", id, len(c.nodes))
+	}
+	return c.nodes[id-1], nil
+}
