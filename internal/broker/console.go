@@ -17,7 +17,7 @@ import (
 func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	o := console.Options{
 		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, History: &b.chartHistory,
-		Events: b.recentEvents, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
+		Events: b.recentEvents, SeesAllNames: b.api.SeesAllNames, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
 		Registry: func(c *gateway.Caller) *serde.Registry { return serde.NewWithClient(c.HTTPClient()) },
 	}
 	if b.config.Dafka.Enable {

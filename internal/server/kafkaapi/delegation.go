@@ -78,6 +78,16 @@ func (a *API) Permits(client acl.Client, o acl.Operation, t acl.ResourceType, na
 	}
 }
 
+// SeesAllNames reports whether a client may describe every topic and group, whatever its name. It audits nothing.
+func (a *API) SeesAllNames(client acl.Client) bool {
+	for b := range a.opts.Metadata.Image().ACLs().All() { // An ACL can make an exception from the wildcard.
+		if (b.Type == acl.Topic || b.Type == acl.Group) && !a.Permits(client, acl.Describe, b.Type, b.Name) {
+			return false
+		}
+	}
+	return a.Permits(client, acl.Describe, acl.Topic, acl.Wildcard) && a.Permits(client, acl.Describe, acl.Group, acl.Wildcard)
+}
+
 // Authorize evaluates and audits the ACLs for an HTTP request that does not translate to Kafka requests.
 func (a *API) Authorize(user string, host netip.Addr, o acl.Operation, t acl.ResourceType, name string) bool {
 	s := &session{API: a, delegated: true}

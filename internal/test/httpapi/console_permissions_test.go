@@ -56,7 +56,8 @@ func TestConsoleHidesActionsUntilTheyAreAllowed(t *testing.T) {
 	}{
 		{topic, admin.ACLOperationRead, nil},
 		{topic, admin.ACLOperationDescribeConfigs, nil},
-		{group, admin.ACLOperationDescribe, nil},
+		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribe, nil},
+		{admin.ACL{Resource: admin.ACLResourceGroup, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribe, nil},
 		{whole, admin.ACLOperationDescribe, map[string]string{"Plan a rebalance": "/cluster"}},
 		{whole, admin.ACLOperationDescribeConfigs, map[string]string{">Events<": "/cluster", "Recent events": ""}},
 		{topic, admin.ACLOperationCreate, map[string]string{"New topic": "/topics"}},
@@ -102,5 +103,23 @@ func TestConsoleShowsEventsOfOtherNodes(t *testing.T) {
 		eventually(t, "the deletion and its user are shown", func() bool {
 			return len(n.page("admin", "/cluster/events?q=letters").find(`topic deleted</th>\s*(.*admin)`)) == 1
 		})
+	}
+}
+
+func TestConsoleHidesEventsFromUsersWithHiddenTopics(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, secured...)
+	for _, step := range []struct {
+		admin.ACL
+		status int
+	}{
+		{admin.ACL{Resource: admin.ACLResourceCluster, Name: admin.ACLClusterName}, 403},
+		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "*"}, 403},
+		{admin.ACL{Resource: admin.ACLResourceGroup, Name: "*"}, 200},
+		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "sal", Prefixed: true, Deny: true}, 403},
+	} {
+		step.Principal, step.Operation = "User:olga", admin.ACLOperationAll
+		must(t, c.kafka.Admin().AddACLs(t.Context(), step.ACL))
+		c.nodes[0].page("olga", "/cluster/events").expect(t, step.status, "")
 	}
 }

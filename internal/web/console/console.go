@@ -31,6 +31,8 @@ type Options struct {
 	// History and Events are those of Node, and are set if Traffic is. Events returns the oldest first.
 	History *History
 	Events  func() []Event
+	// SeesAllNames reports whether a user may describe all topics and groups. It is set if Events is.
+	SeesAllNames func(acl.Client) bool
 	// Permits evaluates the ACLs without auditing. An empty topic name stands for any topic. If it is nil, the console asks the cluster.
 	Permits func(acl.Client, acl.Operation, acl.ResourceType, string) bool
 	// TopicOfSubject returns the topic whose ACLs apply to a subject. It is nil for an external registry.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -28,7 +29,11 @@ type eventRow struct {
 
 // requireEvents asks for DESCRIBE_CONFIGS too, because events show the values of settings.
 func (r *request) requireEvents() error {
-	return cmp.Or(r.requireNode(), r.requireOnCluster(acl.Describe), r.requireOnCluster(acl.DescribeConfigs))
+	err := cmp.Or(r.requireNode(), r.requireOnCluster(acl.Describe), r.requireOnCluster(acl.DescribeConfigs))
+	if err == nil && !r.hasEvents() {
+		return gateway.Errorf(40301, "events name topics and groups, so this needs the permission DESCRIBE on all of them")
+	}
+	return err
 }
 
 func (r *request) sendNodeEvents() error {

@@ -47,7 +47,7 @@ func (v view) MayPlan() bool { return v.request.permits(acl.Describe, acl.Cluste
 func (v view) HasEvents() bool { return v.request.hasEvents() }
 
 func (r *request) hasEvents() bool {
-	return r.opts.Events != nil &&
+	return r.opts.Events != nil && r.opts.SeesAllNames(acl.Client(r.caller.Identity)) &&
 		r.permits(acl.Describe, acl.Cluster, acl.ClusterName) && r.permits(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
 }
 
