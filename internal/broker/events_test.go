@@ -145,6 +145,18 @@ func TestClientsInTroubleAreNamed(t *testing.T) {
 	})
 }
 
+func TestManualAbortIsLogged(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
+		w.createTopic("t")
+		q := wire.NewWriteTxnMarkersRequest()
+		marker := wire.Extend(&q.Markers)
+		topic := wire.Extend(&marker.Topics)
+		marker.ProducerID, topic.Name, topic.PartitionIndexes = 7, "t", []int32{0}
+		roundTrip[*wire.WriteTxnMarkersResponse](w.mainClient(), q)
+		w.expectLogged("transaction abort requested.*host=" + clientIP + " topic=t partition=0 producer=7")
+	})
+}
+
 func TestLateTransactionIsLogged(t *testing.T) {
 	for age, want := range map[time.Duration]bool{0: false, time.Hour: true} {
 		withBroker(t, nil, func(w *fixture) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
@@ -118,9 +119,12 @@ func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 				}
 				if denied {
 					done(wire.ClusterAuthorizationFailed)
-				} else {
-					s.writeMarker(in, model.Partition{Topic: t.Name, Index: index}, done)
+					continue
 				}
+				if !in.TransactionResult && !s.isNode() {
+					s.auditFrequent(c, "transaction abort requested", "topic", loglimit.Shorten(t.Name), "partition", index, "producer", in.ProducerID)
+				}
+				s.writeMarker(in, model.Partition{Topic: t.Name, Index: index}, done)
 			}
 		}
 	}
