@@ -51,11 +51,13 @@ type portableSASL struct {
 	URLEncode       bool              `json:"urlEncode,omitempty"`
 	JWTBearer       bool              `json:"jwtBearer,omitempty"`
 	Assertion       Assertion         `json:"assertion,omitzero"`
+	MSK             *MSK              `json:"msk,omitempty"`
 }
 
 var errTokenFile = errors.New("brokers cannot renew a token or an assertion from a file: use client credentials or a private key")
 
-// Portable reads the files that s names. It takes no credentials from the environment, where they are meant for another cluster.
+// Portable reads the files that s names. Apart from AWS keys, it takes no credentials from the environment, where they
+// are meant for another cluster.
 func (s *Settings) Portable() (_ *Portable, err error) {
 	p := &Portable{ClientID: s.ClientID}
 	if s.usesTLS() {
@@ -107,11 +109,12 @@ func (s *Settings) portableSASL() (*portableSASL, error) {
 	key, keyErr := fileOr(a.KeyFile, nil)
 	template, templateErr := fileOr(a.TemplateFile, nil)
 	a.Key, a.KeyFile, a.Template, a.TemplateFile = key, "", template, ""
+	msk, mskErr := s.resolveMSK()
 	return &portableSASL{
-		Mechanism: s.SASL, User: s.User, Password: s.Password, Delegated: s.Delegated, Token: s.Token,
+		Mechanism: s.SASL, User: s.User, Password: s.Password, Delegated: s.Delegated, Token: s.Token, MSK: msk,
 		Extensions: g.Extensions, UnsecuredClaims: o.UnsecuredClaims, TokenURL: g.URL, Client: g.Client, Secret: g.Secret, Scope: g.Scope,
 		Trust: truststore{trusted, g.Trust.TruststorePassword}, URLEncode: o.URLEncode, JWTBearer: o.JWTBearer, Assertion: a,
-	}, cmp.Or(trustErr, keyErr, templateErr)
+	}, cmp.Or(trustErr, keyErr, templateErr, mskErr)
 }
 
 // Apply sets the TLS and SASL options of o.
@@ -125,7 +128,7 @@ func (p *Portable) Apply(o *conn.Options) error {
 		if x.Assertion.File != "" || strings.HasPrefix(x.TokenURL, "file:") {
 			return errTokenFile
 		}
-		s.SASL, s.User, s.Password, s.Delegated, s.Token = x.Mechanism, x.User, x.Password, x.Delegated, x.Token
+		s.SASL, s.User, s.Password, s.Delegated, s.Token, s.MSK = x.Mechanism, x.User, x.Password, x.Delegated, x.Token, x.MSK
 		s.OAuth = OAuth{URLEncode: x.URLEncode, JWTBearer: x.JWTBearer, Assertion: x.Assertion, UnsecuredClaims: x.UnsecuredClaims}
 		s.OAuth.Grant = config.Grant{
 			URL: x.TokenURL, Client: x.Client, Secret: x.Secret, Scope: x.Scope, Extensions: x.Extensions,

@@ -20,12 +20,14 @@ func TestPortableTakesNothingFromTheReceiver(t *testing.T) {
 	t.Setenv("KAFKA_OPTS", "-Djava.security.auth.login.config="+file)
 	t.Setenv("BARNABAS_PASSWORD", "secret")
 	t.Setenv("BARNABAS_TOKEN", "secret")
+	setAWSEnvironment(t)
 	const bearer = `"mechanism":"OAUTHBEARER"`
 	for fields, want := range map[string]string{
-		`"mechanism":"PLAIN"`:              "needs a user",
-		`"mechanism":"PLAIN","user":"u"`:   "no password",
-		bearer:                             "requires a token",
-		bearer + `,"tokenUrl":"file:PATH"`: "from a file",
+		`"mechanism":"PLAIN"`:                    "needs a user",
+		`"mechanism":"PLAIN","user":"u"`:         "no password",
+		bearer:                                   "requires a token",
+		bearer + `,"tokenUrl":"file:PATH"`:       "from a file",
+		bearer + `,"msk":{"region":"eu-west-1"}`: "needs AWS keys",
 		bearer + `,"tokenUrl":"https://issuer.invalid","assertion":{"File":"PATH","KeyFile":"PATH"}`: "no client credentials",
 	} {
 		var p Portable

@@ -258,6 +258,9 @@ func (p *Properties) readSASL(s *Settings, defaultMechanism string) {
 	if strings.EqualFold(s.SASL, "OAUTHBEARER") {
 		s.OAuth = p.readOAuth()
 	}
+	if s.MSK = p.readMSK(s.SASL); s.MSK != nil {
+		s.SASL = "OAUTHBEARER"
+	}
 	s.useJAAS(p.get("sasl.jaas.config"))
 	if user := p.get("sasl.username"); user != "" || s.User == "" {
 		s.User, s.Password = user, p.get("sasl.password")

@@ -27,6 +27,9 @@ func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mec
 	}
 	switch name { // Validate the mechanism before prompting for a password.
 	case "OAUTHBEARER":
+		if s.MSK != nil && s.Token == "" && s.getenv("BARNABAS_TOKEN") == "" {
+			return s.mskMechanism()
+		}
 		return s.oauthMechanism()
 	case "", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
 	case "GSSAPI":

@@ -42,6 +42,8 @@ type Settings struct {
 	// Delegated makes SCRAM use User and Password as the id and secret of a delegation token.
 	Delegated bool  `yaml:"-"`
 	OAuth     OAuth `yaml:"-"`
+	// MSK, unless it is nil, signs the OAUTHBEARER tokens.
+	MSK *MSK `yaml:"-"`
 	// IgnoreEnvironment keeps environment variables and the JAAS file from supplying missing credentials.
 	IgnoreEnvironment bool `yaml:"-"`
 

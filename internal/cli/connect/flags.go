@@ -126,6 +126,7 @@ func (f *Flags) resolveSettings() (err error) {
 		}
 	}
 	f.Resolved = f.Settings.Over(s)
+	f.Resolved.Brokers = f.Brokers
 	f.Conn, f.Registry = conn.Options{}, f.Resolved.Registry
 	if f.quiet {
 		return f.Resolved.Apply(&f.Conn, nil)

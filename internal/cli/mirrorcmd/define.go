@@ -71,6 +71,7 @@ func (d *definitionFlags) readProperties() error {
 	if d.given.Source == nil {
 		d.given.Source = settings.Brokers
 	}
+	settings.Brokers = d.given.Source // Their names have the region of an MSK cluster.
 	portable, err := settings.Portable()
 	if err == nil {
 		d.command.Credentials, err = json.Marshal(portable)
