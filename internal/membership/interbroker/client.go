@@ -161,7 +161,11 @@ func (c *Client) send(ctx context.Context, pool *peers.Peers, id model.NodeID, r
 }
 
 func (c *Client) address(id model.NodeID) (string, error) {
-	return NodeAddress(c.quorum.Image(), id, c.config.Cluster.NodeListenerNames())
+	image, listeners := c.quorum.Image(), c.config.Cluster.NodeListenerNames()
+	if remote := c.config.Cluster.Remote; remote != nil && image.Broker(id) == nil { // A dedicated controller has no other listener.
+		listeners = append(listeners, remote.Name)
+	}
+	return NodeAddress(image, id, listeners)
 }
 
 // ForgetRestarted cancels requests to nodes that have re-registered, possibly at another address. The old
