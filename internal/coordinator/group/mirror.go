@@ -28,17 +28,34 @@ type MirroredOffset struct {
 	Metadata string
 }
 
+// Split returns inputs that each fit in a record batch, as a commit must. On the source, many members share that work.
+func (in MirroredOffsets) Split() (parts []MirroredOffsets) {
+	const partBytes, recordOverhead = 512 << 10, 64
+	first, size := 0, 0
+	for i, o := range in.Offsets {
+		if size += recordOverhead + len(in.Group) + len(o.Topic) + len(o.Metadata); size >= partBytes || i == len(in.Offsets)-1 {
+			part := in
+			part.Offsets = in.Offsets[first : i+1]
+			parts, first, size = append(parts, part), i+1, 0
+		}
+	}
+	return parts
+}
+
 // mirroredExpiry is the expiry time that marks an offset as mirrored. A record with an expiry time has no leader epoch,
 // which is wanted too: a consumer would wait for the local partition to reach the source's epoch.
 const mirroredExpiry = math.MaxInt64
 
 func (m *Machine) mirrorOffsets(to coordinator.Token, in *MirroredOffsets) {
-	if g := m.group(in.Group); g != nil && m.isUsedLocally(g, in) {
+	g := m.group(in.Group)
+	if g != nil && m.isUsedLocally(g, in) {
 		m.reply(to, wire.NonEmptyGroup)
 		return
 	}
 	offsets := slices.DeleteFunc(slices.Clone(in.Offsets), func(o MirroredOffset) bool {
-		return m.image.MirrorState(m.image.TopicByID(o.TopicID)) == metadata.MirrorStopped // The input was delayed.
+		state := m.image.MirrorState(m.image.TopicByID(o.TopicID))
+		isLate := state == metadata.MirrorStopping || state == metadata.MirrorSealing || state == metadata.MirrorStopped
+		return isLate || g != nil && o.isStoredAs(g.offsets.get(o.Topic, o.Index))
 	})
 	if in.IsShare {
 		q := &wire.AlterShareGroupOffsetsRequest{GroupID: in.Group}
@@ -59,6 +76,10 @@ func (m *Machine) mirrorOffsets(to coordinator.Token, in *MirroredOffsets) {
 		p.CommittedMetadata = &o.Metadata
 	}
 	m.reply(to, m.offsets.commit(&Request{Version: commitIDVersion}, q))
+}
+
+func (o MirroredOffset) isStoredAs(c *committedOffset) bool {
+	return c != nil && c.expires == mirroredExpiry && c.offset == int64(o.Offset) && c.metadata == o.Metadata
 }
 
 func (m *Machine) isUsedLocally(g *group, in *MirroredOffsets) bool {

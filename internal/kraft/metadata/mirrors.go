@@ -74,6 +74,8 @@ type MirrorTopic struct {
 	Mirror        string `json:"mirror"`
 	SourceCluster string `json:"sourceCluster"`
 	SourceID      string `json:"sourceId,omitempty"` // Kafka has topic ids from 2.8 on.
+	// Settings are the [Mirror.Settings] that the topic was created with.
+	Settings map[string]string `json:"settings,omitempty"`
 	// Attempt rises with each resume, which makes the leaders forget their failures.
 	Attempt int `json:"attempt,omitempty"`
 	// CurrentAt is a time at which no partition could have missed a tombstone yet.
@@ -228,8 +230,14 @@ func (t *MirrorTopic) PartitionRecord(index int, p MirrorPartition) Record {
 	return jsonRecord(mirrorResourceOf(t.Topic), partitionKey+strconv.Itoa(index), p)
 }
 
-// SourceSetting returns the last known value of a setting on the source. If the topic has another, the operator has set it.
+// SourceSetting returns the last known value of a setting on the source.
 func (t *MirrorTopic) SourceSetting(name string) string { return t.values[sourceSettingKey+name] }
+
+// IsLocalSetting reports whether the topic's value of a setting is the operator's choice, and not a copy of the source's.
+func (t *MirrorTopic) IsLocalSetting(name, value string) bool {
+	chosen, ok := t.Settings[name]
+	return ok && value == chosen || value != t.SourceSetting(name)
+}
 
 // SourceSettingRecord returns the record that sets [MirrorTopic.SourceSetting].
 func (t *MirrorTopic) SourceSettingRecord(name, value string) Record {

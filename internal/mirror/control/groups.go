@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -23,8 +24,6 @@ type commits = map[model.Partition]admin.GroupOffset
 // readGroups fills in the offsets that the source's groups have for the snapshot's topics. With stable it waits for
 // offsets that a transaction has not committed yet. After an error the snapshot has the groups that could be read.
 func (v *supervisor) readGroups(ctx context.Context, def *metadata.Mirror, s *offsetSnapshot, stable bool) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout/2) // This leaves time to use a partial result.
-	defer cancel()
 	wanted, err := wholeName(def.Groups)
 	if err != nil {
 		return err
@@ -32,11 +31,19 @@ func (v *supervisor) readGroups(ctx context.Context, def *metadata.Mirror, s *of
 	s.readAt = v.Now()
 	listed, listErr := v.source.Admin.Groups(ctx)
 	listed = slices.DeleteFunc(listed, func(g admin.ListedGroup) bool { return !wanted.MatchString(g.Group) })
-	found, err := v.readCommits(ctx, listed, stable)
+	// If the time does not suffice for all groups, it must not be the same ones that are left out in each round.
+	rand.Shuffle(len(listed), func(i, j int) { listed[i], listed[j] = listed[j], listed[i] })
 	topics := map[string]*metadata.MirrorTopic{}
 	for _, t := range s.topics {
 		topics[t.Name] = t
 	}
+	found, err := readEach(listed, func(g admin.ListedGroup) (commits, error) {
+		all, err := v.readGroup(ctx, g, false)
+		if stable && len(offsetsIn(topics, all)) > 0 { // The transactions of other topics' applications must not be waited for.
+			return v.readGroup(ctx, g, true)
+		}
+		return all, err
+	})
 	for i, g := range listed {
 		m := group.MirroredOffsets{Group: g.Group, IsShare: isShareGroup(g), Since: max(0, def.FailbackAt.UnixMilli())}
 		if m.Offsets = offsetsIn(topics, found[i]); len(m.Offsets) == 0 {
@@ -64,14 +71,14 @@ func offsetsIn(topics map[string]*metadata.MirrorTopic, all commits) (offsets []
 	return offsets
 }
 
-// readCommits returns the offsets of each group, or nil where that fails.
-func (v *supervisor) readCommits(ctx context.Context, groups []admin.ListedGroup, stable bool) ([]commits, error) {
+// readEach returns the offsets of each group, or nil where that fails.
+func readEach(groups []admin.ListedGroup, read func(admin.ListedGroup) (commits, error)) ([]commits, error) {
 	found, errs := make([]commits, len(groups)), make([]error, len(groups))
 	var reading sync.WaitGroup
 	for first := range min(groupReaders, len(groups)) {
 		reading.Go(func() {
 			for i := first; i < len(groups); i += groupReaders {
-				if found[i], errs[i] = v.readGroup(ctx, groups[i], stable); errs[i] != nil {
+				if found[i], errs[i] = read(groups[i]); errs[i] != nil {
 					found[i] = nil
 				}
 			}

@@ -126,20 +126,27 @@ func (s *Service) storeOffsets(ctx context.Context, groups []group.MirroredOffse
 	}
 	var results []chan wire.ErrorCode
 	for _, g := range groups {
-		result := make(chan wire.ErrorCode, 1)
+		parts := g.Split()
+		result := make(chan wire.ErrorCode, len(parts))
 		results = append(results, result)
 		done := func(response any, err error) { result <- codeOf(response, err) }
-		if err := s.Groups.Submit(coordinator.Partition(g.Group, int32(len(topic.Partitions))), g, done); err != nil {
-			done(nil, err)
+		for _, part := range parts {
+			if err := s.Groups.Submit(coordinator.Partition(g.Group, int32(len(topic.Partitions))), part, done); err != nil {
+				done(nil, err)
+			}
 		}
 	}
 	for _, result := range results {
-		select {
-		case code := <-result:
-			codes = append(codes, code)
-		case <-ctx.Done():
-			return codes
+		var first wire.ErrorCode
+		for range cap(result) {
+			select {
+			case code := <-result:
+				first = cmp.Or(first, code)
+			case <-ctx.Done():
+				return codes
+			}
 		}
+		codes = append(codes, first)
 	}
 	return codes
 }

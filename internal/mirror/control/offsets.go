@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -41,19 +40,20 @@ func (v *supervisor) withTurn(ctx context.Context, work func() error) error {
 	}
 }
 
-// takeSnapshot reads the offsets that have changed, unless earlier ones still wait for their records.
-func (v *supervisor) takeSnapshot(ctx context.Context, def *metadata.Mirror, retryLocalGroups bool) error {
+// takeSnapshot reads the offsets that have changed, unless earlier ones still wait for their records. With resend it takes
+// the unchanged ones too, because their groups may have been deleted here.
+func (v *supervisor) takeSnapshot(ctx context.Context, def *metadata.Mirror, resend bool) error {
 	return v.withTurn(ctx, func() error {
+		if resend {
+			clear(v.copied)
+		}
 		if v.pending != nil {
 			return v.dropLostTopics(ctx, v.pending)
 		}
-		if retryLocalGroups {
-			v.mu.Lock()
-			maps.DeleteFunc(v.copied, func(name string, _ []group.MirroredOffset) bool { return v.localGroups[name] })
-			v.mu.Unlock()
-		}
+		reading, cancel := context.WithTimeout(ctx, requestTimeout/2) // This leaves time to use a partial result.
+		defer cancel()
 		s := &offsetSnapshot{topics: v.topics(isRunning)}
-		readErr := v.readGroups(ctx, def, s, false) // One group that cannot be read must not hold up the others.
+		readErr := v.readGroups(reading, def, s, false) // One group that cannot be read must not hold up the others.
 		if readErr != nil {
 			s.readAt = time.Time{}
 		}
@@ -115,11 +115,11 @@ func (v *supervisor) applySnapshot(ctx context.Context) error {
 		if s == nil {
 			return nil
 		}
-		if len(v.latest(s.topics)) < len(s.topics) { // A topic was deleted here, and is copied again from its start.
+		err := v.checkReached(ctx, s, false)
+		if errors.Is(err, errDetached) {
 			v.pending = nil
 			return nil
 		}
-		err := v.checkReached(ctx, s, false)
 		if err == nil {
 			v.pending = nil // The next snapshot has the groups that fail.
 			return v.storeGroups(ctx, s)
@@ -131,9 +131,15 @@ func (v *supervisor) applySnapshot(ctx context.Context) error {
 	})
 }
 
+// errDetached means that the records that a snapshot waits for will never arrive.
+var errDetached = errors.New("a topic was failed over or deleted in the meantime")
+
 // checkReached checks that the last stable offsets have reached the snapshot's ends. With exact they must not be past them.
 func (v *supervisor) checkReached(ctx context.Context, s *offsetSnapshot, exact bool) error {
 	topics := filter(v.latest(s.topics), isAttached)
+	if len(topics) < len(s.topics) {
+		return errDetached
+	}
 	if len(topics) == 0 {
 		return nil
 	}

@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -53,6 +54,12 @@ func (v *supervisor) catchUp(ctx context.Context, def *metadata.Mirror, c *mirro
 	}
 	if err := cmp.Or(v.copySettings(ctx, topics), v.copyAccess(ctx, def), v.readGroups(ctx, def, final, true)); err != nil {
 		return nil, err
+	}
+	if topics, err = v.promotable(ctx, def, c); err != nil {
+		return nil, err
+	}
+	if !slices.Equal(partitionsOf(topics), partitionsOf(final.topics)) {
+		return nil, errors.New("topics or partitions were added or removed in the meantime: run the command again")
 	}
 	if err := v.checkIdle(ctx, final); err != nil { // The offsets must not be ahead of the records.
 		return nil, err
@@ -115,7 +122,7 @@ func (v *supervisor) promotionWarnings(ctx context.Context, final *offsetSnapsho
 	if err := v.checkIdle(ctx, final); err != nil {
 		warnings = append(warnings, "the source may have records that this cluster lacks: "+err.Error())
 	}
-	for _, name := range final.activeGroups {
+	for _, name := range slices.Sorted(slices.Values(final.activeGroups)) {
 		warnings = append(warnings, fmt.Sprintf("group %q still has members on the source, whose later commits are not copied", name))
 	}
 	v.mu.Lock()

@@ -184,11 +184,12 @@ func errNoMirror(name string) error {
 }
 
 // retry repeats an attempt until it succeeds or ctx ends, and returns the last error that the end of ctx did not cause.
+// It gives up at errDetached, which is permanent.
 func retry(ctx context.Context, attempt func() error) (last error) {
 	for ; ; backoff.Sleep(ctx, retryPause) {
 		err := attempt()
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, errDetached) {
+			return err
 		}
 		if ctx.Err() != nil {
 			return cmp.Or(last, err)

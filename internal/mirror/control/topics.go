@@ -148,6 +148,10 @@ func (s *Service) planTopics(
 			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: %v", name, err))
 		} else if described[name] != nil {
 			plan.topics = append(plan.topics, t)
+			if image.Topic(name) != nil {
+				_, kept := s.failbackRetention(image, t)
+				plan.warnings = append(plan.warnings, kept...)
+			}
 		}
 		if described[name] == nil {
 			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: the source does not grant DESCRIBE_CONFIGS", name))
@@ -184,9 +188,12 @@ func (s *Service) newTopicRecords(image *metadata.Image, def *metadata.Mirror, n
 	}
 	switch {
 	case t.Topic == nil:
+		t.Settings = def.Settings
 		t.Topic, records, err = s.createTopic(image, def, n)
 	case n.opposite != nil && n.opposite.SourceID == t.ID.String() && !image.MirrorState(t.Topic).IsReadOnly():
 		records, err = attachRecords(image, t, n.opposite)
+		retention, _ := s.failbackRetention(image, n)
+		records = append(records, retention...)
 	default:
 		err = errors.New("this cluster has a topic of that name: delete it, or leave it out with --exclude")
 	}

@@ -21,7 +21,7 @@ func applyMirroring(c *config.Topic, t *metadata.MirrorTopic, overrides map[stri
 		c.Mirror.Mode = config.MirrorHolds
 	}
 	for _, name := range []string{"retention.ms", "retention.bytes", "retention.topic.bytes"} {
-		if value, isSet := overrides[name]; isSet && value != t.SourceSetting(name) {
+		if value, isSet := overrides[name]; isSet && t.IsLocalSetting(name, value) {
 			return
 		}
 	}

@@ -200,3 +200,18 @@ func TestACLsAndQuotas(t *testing.T) {
 		await(local, nil)
 	})
 }
+
+func TestConfiguredRetentionStaysEvenIfTheSourceHadTheSame(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("orders", 1, "retention.ms=-1")
+		source.write(orders, "a")
+		c := mirrorOf(source)
+		c.Definition.Settings = map[string]string{"retention.ms": "-1"}
+		target.do(c)
+		target.awaitCopy(source, orders)
+		source.configure("orders", "retention.ms", "1000")
+		time.Sleep(80 * time.Second)
+		source.expect(orders)
+		target.expect(orders, "0:a")
+	})
+}

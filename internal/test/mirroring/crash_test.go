@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/consume"
@@ -140,4 +141,37 @@ func checkWritesOnEachNode(s *site) {
 		must(s.t, cmp.Or(differ("earlier records", got[:len(want)], want), differ("last record", string(got[len(want)].Value), "local")))
 		want = got
 	}
+}
+
+func TestFormerLeaderTruncatesItsSealingRecords(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		source.begin(orders, "open")
+		target.awaitCopy(source, orders)
+		const segment = "/data/orders-0/00000000000000000000.log"
+		writers := make(chan int, 1)
+		var first sync.Once
+		for i := range 3 {
+			target.SetFault(i, func(op vfs.Op) error {
+				if op.Kind == vfs.OpWrite && op.Path == segment {
+					first.Do(func() { writers <- i })
+				}
+				return nil
+			})
+		}
+		go func() { _ = target.try(mirror.Failover) }() // The crash interrupts it.
+		leader := <-writers
+		synctest.Wait()
+		disk := target.Disk(leader).KillClone()
+		target.CutPower(leader) // Unlike a kill, this loses the responses that are on their way to the followers.
+		target.SetDisk(leader, disk)
+		sealed, err := vfs.ReadFile(target.Disk(leader), segment, 1<<30)
+		must(t, err)
+		eventually(t, func() error { return target.try(mirror.Failover) })
+		target.start(leader)
+		checkWritesOnEachNode(target)
+		target.expect(orders, "0:a", "1:b", "2:c", "6:local", "7:local", "8:local")
+		later, err := vfs.ReadFile(target.Disk(leader), segment, 1<<30)
+		must(t, cmp.Or(err, differ("the test needs a truncation", bytes.HasPrefix(later, bytes.TrimRight(sealed, "\x00")), false)))
+	})
 }

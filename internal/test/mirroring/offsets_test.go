@@ -2,12 +2,15 @@ package mirroring
 
 import (
 	"cmp"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
 )
 
 func TestOffsetsHaveNoLeaderEpochAndDoNotExpire(t *testing.T) {
@@ -80,5 +83,46 @@ func TestShareGroupsGetTheirStartOffsets(t *testing.T) {
 		must(t, cmp.Or(err, differ("deliveries", len(deliveries), 1), c.Close(target.ctx)))
 		move(0)
 		must(t, differ("local groups", target.status().LocalGroups, "[jobs]"))
+	})
+}
+
+func TestManyGroupsAndAGroupLargerThanABatch(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		const groups, partitions = 200, 50
+		source.createTopic("results", partitions)
+		large := strings.Repeat("g", 30_000) // Each offset's record repeats the name.
+		for i := range int32(partitions) {
+			source.commit(large, model.Partition{Topic: "results", Index: i}, 0)
+		}
+		mirrorOrders(source, target)
+		for i := range groups {
+			source.commit(fmt.Sprint(i), orders, 2)
+		}
+		must(t, target.try(mirror.Promote))
+		listed, listErr := target.admin.Groups(target.ctx)
+		offsets, err := target.admin.Committed(target.ctx, large, false)
+		must(t, cmp.Or(listErr, err, differ("groups", len(listed), groups+1), differ("offsets", len(offsets), partitions)))
+	})
+}
+
+func TestGroupDeletedHereGetsItsOffsetsAgain(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		source.commit("g", orders, 2)
+		eventually(t, func() error { return target.hasCommit("g", orders, 2) })
+		must(t, target.admin.DeleteGroups(target.ctx, "g"))
+		eventually(t, func() error { return target.hasCommit("g", orders, 2) })
+	})
+}
+
+func TestPromoteWaitsOnlyForTheOffsetsOfItsOwnGroups(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("results", 1)
+		mirrorOrders(source, target)
+		source.commit("g", orders, 1)
+		p, next := source.producer("processor"), produce.GroupOffsets{Group: "g", Next: map[model.Partition]model.Offset{orders: 2}}
+		must(t, cmp.Or(p.Begin(source.ctx), p.SendOffsets(source.ctx, next)))
+		must(t, cmp.Or(target.try(mirror.Promote, "results"), lacks(target.try(mirror.Promote), "nothing was promoted")))
+		must(t, cmp.Or(p.Commit(source.ctx), target.try(mirror.Promote), target.hasCommit("g", orders, 2)))
 	})
 }

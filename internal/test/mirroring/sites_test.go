@@ -48,6 +48,9 @@ type layout struct {
 	seed                           uint64
 	sourceNodes, targetNodes       int
 	sourceSettings, targetSettings []string
+	targetBucket                   *faultystore.Store
+	// dedicatedController makes the target's first node its only controller, and no broker.
+	dedicatedController bool
 }
 
 func (l layout) run(t *testing.T, test func(t *testing.T, source, target *site)) {
@@ -62,15 +65,32 @@ func (l layout) run(t *testing.T, test func(t *testing.T, source, target *site))
 			return slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}).WithAttrs([]slog.Attr{slog.String("site", name)})
 		}
 		a := simulation.NewMachines(l.seed, disks(l.sourceNodes), faultystore.New(1), log("source"), slices.Concat(settings, l.sourceSettings)...)
-		b := a.Neighbors(disks(l.targetNodes), faultystore.New(1), log("target"), slices.Concat(settings, l.targetSettings)...)
-		test(t, startSite(t, a), startSite(t, b))
+		bucket := cmp.Or(l.targetBucket, faultystore.New(1))
+		b := a.Neighbors(disks(l.targetNodes), bucket, log("target"), slices.Concat(settings, l.targetSettings)...)
+		voters := len(b.Addresses())
+		if l.dedicatedController {
+			voters = 1
+			dedicateController(b)
+		}
+		test(t, startSite(t, a, len(a.Addresses())), startSite(t, b, voters))
 	})
 }
 
-func startSite(t *testing.T, m *simulation.Machines) *site {
+func dedicateController(m *simulation.Machines) {
+	address := strings.Replace(m.Addresses()[0], ":9092", ":9093", 1)
+	for i := range m.Addresses() {
+		m.AddSettings(i, "process.roles=broker", "cluster.join=", "controller.listener.names=CONTROLLER", "controller.quorum.voters=1@"+address)
+	}
+	m.AddSettings(0, "process.roles=controller", "listeners=CONTROLLER://"+address, "advertised.listeners=CONTROLLER://"+address)
+}
+
+func connectTo(m *simulation.Machines) *cluster.Map {
+	return cluster.New(m.Addresses(), func(address string) cluster.Conn { return conn.New(address, conn.Options{Dial: m.Dial}) })
+}
+
+func startSite(t *testing.T, m *simulation.Machines, voters int) *site {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-	s := &site{Machines: m, t: t, ctx: ctx}
-	s.brokers = cluster.New(m.Addresses(), func(address string) cluster.Conn { return conn.New(address, conn.Options{Dial: m.Dial}) })
+	s := &site{Machines: m, t: t, ctx: ctx, brokers: connectTo(m)}
 	s.admin = admin.New(s.brokers)
 	t.Cleanup(func() {
 		cancel()
@@ -82,7 +102,7 @@ func startSite(t *testing.T, m *simulation.Machines) *site {
 	}
 	eventually(t, func() error {
 		q, err := s.admin.Quorum(ctx)
-		return cmp.Or(err, differ("voters", len(q.Voters), len(m.Addresses())))
+		return cmp.Or(err, differ("voters", len(q.Voters), voters))
 	})
 	return s
 }

@@ -2,6 +2,7 @@ package mirroring
 
 import (
 	"cmp"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,5 +92,64 @@ func TestFailoverAndFailback(t *testing.T) {
 		must(t, cmp.Or(primary.try(mirror.Promote), primary.hasCommit("g", orders, 7)))
 		primary.write(orders, "e")
 		primary.expect(orders, "0:a", "1:b", "2:c", "6:d", "8:e")
+
+		again := mirrorOf(primary)
+		again.Failback = true
+		standby.do(again)
+		standby.awaitCopy(primary, orders, results)
+	})
+}
+
+// promoteSlowly starts a promotion that has to wait for throttled records.
+func promoteSlowly(source, target *site) (outcome chan error) {
+	source.createTopic("orders", 1, "compression.type=uncompressed")
+	for range 10 {
+		source.write(orders, strings.Repeat("x", 1000))
+	}
+	source.commit("g", orders, 10)
+	c := mirrorOf(source)
+	c.Definition.Throttle = 1000
+	target.do(c)
+	outcome = make(chan error, 1)
+	other := *target
+	other.brokers = connectTo(target.Machines) // A connection serves one command at a time.
+	target.t.Cleanup(func() { other.brokers.Close() })
+	go func() { outcome <- other.try(mirror.Promote) }()
+	time.Sleep(3 * time.Second)
+	return outcome
+}
+
+func TestFailoverFailsAWaitingPromote(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		outcome := promoteSlowly(source, target)
+		must(t, target.try(mirror.Failover))
+		must(t, cmp.Or(lacks(<-outcome, "nothing was promoted"), target.hasCommit("g", orders, 0)))
+	})
+}
+
+func TestPromoteNoticesATopicCreatedWhileItWaits(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		outcome := promoteSlowly(source, target)
+		source.createTopic("results", 1)
+		source.write(results, "late")
+		must(t, cmp.Or(lacks(<-outcome, "nothing was promoted"), target.try(mirror.Promote)))
+		target.expect(results, "0:late")
+	})
+}
+
+func TestFailbackKeepsThePrimarysRetention(t *testing.T) {
+	layout{sourceSettings: []string{"log.retention.ms=-1"}}.run(t, func(t *testing.T, primary, standby *site) {
+		mirrorOrders(primary, standby)
+		standby.configure("orders", "retention.ms", "60000")
+		eventually(t, func() error { return differ("start", standby.offset(orders, earliest), 3) })
+		must(t, standby.try(mirror.Failover))
+		standby.write(orders, "d")
+		back := mirrorOf(standby)
+		back.Failback = true
+		warnings := primary.do(back).Warnings
+		time.Sleep(90 * time.Second)
+		must(t, primary.try(mirror.Promote))
+		primary.expect(orders, "0:a", "1:b", "2:c", "4:d")
+		must(t, cmp.Or(primary.hasSetting("orders", "retention.ms", "-1"), lacks(warnings, "keeps retention.ms=-1")))
 	})
 }

@@ -80,6 +80,11 @@ func (m *Machines) Disk(i int) *vfs.Mem { return m.nodes[i].disk }
 // SetDisk gives a stopped machine another disk, such as an earlier clone of its own.
 func (m *Machines) SetDisk(i int, disk *vfs.Mem) { m.nodes[i].disk = disk }
 
+// AddSettings gives machine i further settings from its next start on.
+func (m *Machines) AddSettings(i int, settings ...string) {
+	m.nodes[i].options = append(m.nodes[i].options, settings...)
+}
+
 // SetFault makes machine i call a [vfs.Faulty] hook before each disk operation.
 func (m *Machines) SetFault(i int, hook func(vfs.Op) error) { m.nodes[i].fault.Store(&hook) }
 
