@@ -114,6 +114,19 @@ func pairwise(operands []any) int64 {
 	return size(operands)
 }
 
+// orderCost is for steps that order the elements of their last operand. The largest may take part in every comparison, and each
+// time gojq sorts its member names or parses its digits again.
+func orderCost(operands []any) int64 {
+	total, largest := 4*size(operands), int64(0)
+	keys, _ := operands[len(operands)-1].([]any)
+	for _, key := range keys {
+		if _, isText := key.(string); !isText && total <= recordBudget {
+			largest = max(largest, size(key))
+		}
+	}
+	return total + largest*int64(len(keys))
+}
+
 // indexCost knows that an array as an index searches for a subsequence, and that strings are indexed by code point.
 func indexCost(operands []any) int64 {
 	if _, ok := operands[1].([]any); ok {

@@ -19,7 +19,15 @@ func (r *rewriter) function(f *gojq.Func) string {
 		return call(f.Name, r.queries(f.Args))
 	case "any", "all", "map":
 		return r.paid(linear(1), "$_0 | "+call(f.Name, r.queries(f.Args)), ".")
-	case "IN", "min_by", "max_by", "sort_by", "group_by", "unique_by", "add": // They work on the results of their arguments.
+	case "min", "max", "sort", "unique":
+		return r.callWithValues(f, orderCost, 0)
+	case "min_by", "max_by", "sort_by", "group_by", "unique_by":
+		if len(f.Args) != 1 {
+			return r.rejectArity(f)
+		}
+		// This is how gojq defines them. The cost depends on all keys together.
+		return r.paid(orderCost, "$_0 | _"+f.Name+"($_1)", ".", r.paid(linear(1), "$_0 | map(["+r.query(f.Args[0])+"])", "."))
+	case "IN", "add": // They work on the results of their arguments.
 		args := r.queries(f.Args)
 		for i := range args {
 			args[i] = r.paid(linear(4), "$_0", args[i])
@@ -27,9 +35,9 @@ func (r *rewriter) function(f *gojq.Func) string {
 		return r.paid(linear(4), "$_0 | "+call(f.Name, args), ".")
 	case "has":
 		return r.callWithValues(f, indexCost, 1)
-	case "length", "utf8bytelength", "min", "max", "abs", "floor", "ceil", "round", "sqrt", "trim", "toboolean":
+	case "length", "utf8bytelength", "abs", "floor", "ceil", "round", "sqrt", "trim", "toboolean":
 		return r.callWithValues(f, linear(1), 0)
-	case "keys", "reverse", "sort", "unique", "flatten", "ascii_downcase", "ascii_upcase", "fromdate", "todate":
+	case "keys", "reverse", "flatten", "ascii_downcase", "ascii_upcase", "fromdate", "todate":
 		return r.callWithValues(f, linear(4), 0)
 	case "tostring", "tojson", "to_entries":
 		return r.callWithValues(f, linear(8), 0)
@@ -65,11 +73,15 @@ func call(name string, args []string) string {
 func (r *rewriter) callWithValues(f *gojq.Func, c cost, arity int) string {
 	switch {
 	case len(f.Args) != arity:
-		return r.reject(fmt.Sprintf("the function %s/%d", f.Name, len(f.Args)))
+		return r.rejectArity(f)
 	case arity == 0:
 		return r.paid(c, "$_0 | "+f.Name, ".")
 	}
 	return r.paid(c, "$_0 | "+f.Name+"($_1)", ".", r.query(f.Args[0]))
+}
+
+func (r *rewriter) rejectArity(f *gojq.Func) string {
+	return r.reject(fmt.Sprintf("the function %s/%d", f.Name, len(f.Args)))
 }
 
 // regexpTest accepts only constant patterns, because gojq keeps every pattern that it has compiled.
