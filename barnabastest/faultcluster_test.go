@@ -115,7 +115,7 @@ func TestPowerFailureOfAllNodes(t *testing.T) {
 	expectValues(t, client, "t", "durable")
 }
 
-func TestIsolation(t *testing.T) {
+func TestIsolationFromPeers(t *testing.T) {
 	t.Parallel()
 	c := barnabastest.StartCluster(t, 3)
 	c.CreateTopic("t", 1, "min.insync.replicas=3")
@@ -128,9 +128,15 @@ func TestIsolation(t *testing.T) {
 		}
 	}
 	c.Heal()
+	write(t, dial(t, c), "t", "healed")
+}
 
-	client := dial(t, c)
+func TestIsolationFromClients(t *testing.T) {
+	t.Parallel()
+	c := barnabastest.StartCluster(t, 3, steady) // If node 3 became the leader, the last write would never end.
+	c.CreateTopic("t", 1, "min.insync.replicas=3")
 	c.MoveLeader("t", 0, 1)
+	client := dial(t, c)
 	write(t, client, "t", "a")
 	c.Isolate(3, barnabastest.FromClients)
 	if err := ping(c.Brokers()[2], 20*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
@@ -207,34 +213,37 @@ func TestFaultsWithTLSAndSASL(t *testing.T) {
 	}
 }
 
-// This test is not parallel, because another one could take a port that was released.
 func TestPortsAreHeldUntilTheEnd(t *testing.T) {
-	var addresses []string
-	isFree := func(address string) bool {
+	var address string
+	other := barnabastest.Start(t).Address()
+	isFree := func() bool {
 		// A dialer binds without SO_REUSEADDR, so it conflicts with any socket on the port.
 		local, _ := net.ResolveTCPAddr("tcp", address)
-		c, err := (&net.Dialer{LocalAddr: local}).Dial("tcp", barnabastest.Start(t).Address())
+		c, err := (&net.Dialer{LocalAddr: local}).Dial("tcp", other)
 		if err == nil {
 			c.Close()
 		}
 		return err == nil
 	}
-	t.Run("cluster", func(t *testing.T) {
-		c := barnabastest.StartCluster(t, 1, "http.listen=127.0.0.1:0")
-		addresses = c.Brokers()
-		if c.Kill(1); isFree(addresses[0]) {
-			t.Error("the port of a killed node is free")
+	for range 3 { // Another process may take a port as soon as it is released.
+		t.Run("cluster", func(t *testing.T) {
+			c := barnabastest.StartCluster(t, 1, "http.listen=127.0.0.1:0")
+			address = c.Brokers()[0]
+			if c.Kill(1); isFree() {
+				t.Error("the port of a killed node is free")
+			}
+			c.Restart(1)
+			r, err := http.Get("http://" + c.HTTPAddresses()[0] + "/subjects")
+			must(t, err)
+			if r.Body.Close(); r.StatusCode != http.StatusOK {
+				t.Errorf("the schema registry responds with %s", r.Status)
+			}
+		})
+		if isFree() {
+			return
 		}
-		c.Restart(1)
-		r, err := http.Get("http://" + c.HTTPAddresses()[0] + "/subjects")
-		must(t, err)
-		if r.Body.Close(); r.StatusCode != http.StatusOK {
-			t.Errorf("the schema registry responds with %s", r.Status)
-		}
-	})
-	if !isFree(addresses[0]) {
-		t.Error("the port is still in use")
 	}
+	t.Error("the port is still in use")
 }
 
 // BenchmarkStartKillRecover starts three nodes, kills a leader, writes to the next one, and waits for full ISRs.
