@@ -20,6 +20,8 @@ type ImageSetup struct {
 	// ZooKeeper is zookeeper.connect, if the compatible image starts a broker that has no controller quorum.
 	ZooKeeper string
 	Prefix    string // The prefix of the variables for settings: KAFKA_ or KAFKA_CFG_.
+	// AddressWithoutID is advertised.listeners, if a broker of the compatible image leaves it to ZooKeeper to assign its id.
+	AddressWithoutID string
 }
 
 // ScramUser is a SCRAM credential that a new cluster starts with.
@@ -37,6 +39,7 @@ const kafkaVariablesSwitch = "BARNABAS_KAFKA_VARIABLES"
 type kafkaImage struct {
 	root       string
 	compatible bool              // See Sources.CompatibleImage.
+	lenient    bool              // Unsupported variables cause only a warning.
 	env        map[string]string // The variables that have not been consumed yet.
 	settings   map[string]string
 	setup      ImageSetup
@@ -69,6 +72,7 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	// Outside a container, a directory of Kafka probably belongs to a Kafka that is installed on the same machine.
 	inContainer := s.Environ != nil && image.isBarnabasImage()
 	if inContainer && s.Flags["log.dirs"] == s.Root+minimalImageVolume {
+		image.lenient = mode == "" && len(evidence) == 0 // Earlier releases started such a container, and ignored its variables.
 		evidence = append(evidence, image.containerEvidence()...)
 	}
 	if inContainer && mode != "ignore" {
@@ -133,6 +137,9 @@ func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Source
 	}
 	if static["broker.id"] == "-1" { // ZooKeeper would assign an id.
 		delete(static, "broker.id")
+	}
+	if static["broker.id"]+static["node.id"] == "" {
+		k.setup.AddressWithoutID = static["advertised.listeners"]
 	}
 	if static["listeners"] != "" || s.Listen != "" {
 		return
@@ -273,7 +280,9 @@ func (k *kafkaImage) translate(file layer) error {
 	if k.compatible && !hasQuorum(k.settings) {
 		k.setup.ZooKeeper = cmp.Or(k.take("KAFKA_CFG_ZOOKEEPER_CONNECT"), k.take("KAFKA_ZOOKEEPER_CONNECT"))
 	}
-	k.rejectUnsupported()
+	if !k.lenient {
+		k.rejectUnsupported()
+	}
 	return errors.Join(k.errs...)
 }
 

@@ -306,6 +306,15 @@ func TestVolumesAndLogDirsAreNotIgnoredSilently(t *testing.T) {
 		"data on other volume": {mount: "/old", files: "/barnabas /old/meta.properties", dir: "/data", warning: "the volume /old is not used"},
 		"ambiguous variable":   {environment: "KAFKA_NUM_PARTITIONS=3", files: "/barnabas", dir: "/data", warning: "KAFKA_NUM_PARTITIONS"},
 		"outside a container":  {environment: "KAFKA_LOG_DIRS=ROOT/logs", mount: "/var/lib/kafka", dir: "/data"},
+		"named volume at /data": {
+			environment: "KAFKA_LOG_DIRS=ROOT/logs", mount: "/data", files: "/barnabas", dir: "/logs", warning: "the volume /data is not used",
+		},
+		"upgraded with a variable": {
+			environment: "KAFKA_LOG_DIRS=ROOT/logs", files: "/barnabas /data/barnabas-marks", dir: "/data", warning: "ignoring KAFKA_LOG_DIRS",
+		},
+		"unsupported variable": {
+			environment: "KAFKA_CREATE_TOPICS=a\nKAFKA_ZOOKEEPER_CONNECT=zk", files: "/barnabas", dir: "/data", warning: "KAFKA_ZOOKEEPER_CONNECT",
+		},
 	} {
 		files := map[string]string{"/proc/self/mountinfo": "2 1 8:1 /v " + c.mount + "\n"}
 		for file := range strings.FieldsSeq(c.files) {
@@ -341,5 +350,23 @@ func TestCreateTopicsVariable(t *testing.T) {
 	want := []ImageTopic{{"a", -1, -1, ""}, {"b", 2, 3, "compact,delete"}}
 	if !slices.Equal(b.Image.Topics, want) || !slices.Equal(b.Image.InvalidTopics, []string{"c:1:65537"}) {
 		t.Errorf("%+v", b.Image)
+	}
+}
+
+func TestDeclaredVolumeOfTheCompatibleImage(t *testing.T) {
+	declared := "2 1 8:1 /volumes/" + strings.Repeat("5e", 32) + "/_data /var/lib/kafka/data\n"
+	for mount, want := range map[string]struct{ dir, warning string }{
+		"/etc/hosts":      {confluentDataDir, ""},
+		"/bitnami":        {"/bitnami/kafka/data", ""},
+		"/tmp/kafka-logs": {"/tmp/kafka-logs", ""},
+		"/var/lib/kafka":  {confluentDataDir, "mount yours at /var/lib/kafka/data"},
+	} {
+		s := inContainer(t, "", map[string]string{"/barnabas": "", "/proc/self/mountinfo": declared + "3 1 8:1 /volumes/own/_data " + mount})
+		s.CompatibleImage, s.Flags, s.Listen = true, nil, ""
+		b, warnings := loadImage(t, s)
+		text := strings.Join(warnings, "\n")
+		if b.LogDirs[0] != s.Root+want.dir || !strings.Contains(text, want.warning) || want.warning == "" && text != "" {
+			t.Errorf("%s: directories %v, warnings %q", mount, b.LogDirs, warnings)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -30,22 +31,30 @@ func (k *kafkaImage) containerEvidence() (evidence []string) {
 			evidence = append(evidence, name)
 		}
 	}
-	for _, mount := range k.mountPoints() {
-		if dataDirOn(mount) != "" {
-			evidence = append(evidence, "the volume "+mount)
+	for _, m := range k.mounts() {
+		if dataDirOn(m.point) != "" {
+			evidence = append(evidence, "the volume "+m.point)
 		}
 	}
 	return evidence
 }
 
-func (k *kafkaImage) mountPoints() (points []string) {
+type volumeMount struct {
+	point     string
+	anonymous bool // The container engine has named the volume, usually because the image declares it. Only warnings depend on this.
+}
+
+// anonymousVolume matches the directory in which Docker and Podman keep a volume without a name.
+var anonymousVolume = regexp.MustCompile(`/[0-9a-f]{64}/_data$`)
+
+func (k *kafkaImage) mounts() (all []volumeMount) {
 	mounts, _ := os.ReadFile(k.root + "/proc/self/mountinfo") // Only Linux has this file.
 	for line := range strings.Lines(string(mounts)) {
 		if fields := strings.Fields(line); len(fields) > 4 {
-			points = append(points, fields[4])
+			all = append(all, volumeMount{fields[4], anonymousVolume.MatchString(fields[3])})
 		}
 	}
-	return points
+	return all
 }
 
 // dataDirOn returns the default data directory for which users mount a volume at this path, or "".
@@ -68,8 +77,9 @@ func (k *kafkaImage) defaultDataDir() string {
 			return k.root + dir
 		}
 	}
-	for _, mount := range k.mountPoints() {
-		if dir := dataDirOn(mount); dir != "" {
+	for _, m := range k.mounts() {
+		// The compatible image always has a volume at Confluent's path, so any other is the user's choice.
+		if dir := dataDirOn(m.point); dir != "" && (!k.compatible || dir != confluentDataDir) {
 			return k.root + dir
 		}
 	}
@@ -81,18 +91,32 @@ func (k *kafkaImage) defaultDataDir() string {
 
 // unusedVolumeWarnings names the volumes that hold a broker's data, or are meant to, but have none of this node's directories.
 func (k *kafkaImage) unusedVolumeWarnings(static map[string]string) (warnings []string) {
-	dirs := cmp.Or(static["log.dirs"], static["log.dir"], DefaultDataDir)
-	for _, mount := range k.mountPoints() {
-		// The container engine always mounts /data in the minimal image. /kafka is the volume of wurstmeister/kafka.
-		forData := dataDirOn(mount) != "" || mount == "/kafka" || k.compatible && mount == minimalImageVolume ||
-			k.firstExisting(mount+"/meta.properties") != ""
-		used := slices.ContainsFunc(splitList(dirs+","+static["metadata.log.dir"]), func(dir string) bool {
-			abs, err := filepath.Abs(dir)
-			return err == nil && isWithin(abs, k.root+mount)
-		})
-		if forData && !used {
-			warnings = append(warnings, fmt.Sprintf("the volume %s is not used, because log.dirs is %s", mount, dirs))
+	dirs, used := cmp.Or(static["log.dirs"], static["log.dir"], DefaultDataDir), map[string]bool{}
+	for _, dir := range splitList(dirs + "," + static["metadata.log.dir"]) {
+		used[k.mountPointOf(dir)] = true
+	}
+	for _, m := range k.mounts() {
+		// /kafka is the volume of wurstmeister/kafka.
+		forData := !m.anonymous && (dataDirOn(m.point) != "" || m.point == "/kafka" || m.point == minimalImageVolume)
+		if used[m.point] || !forData && k.firstExisting(m.point+"/meta.properties") == "" {
+			continue
 		}
+		warning := fmt.Sprintf("the volume %s is not used, because log.dirs is %s", m.point, dirs)
+		if inner := k.mountPointOf(firstDir(dirs)); isWithin(inner, m.point) {
+			warning += ", which is on another volume: mount yours at " + inner
+		}
+		warnings = append(warnings, warning)
 	}
 	return warnings
+}
+
+// mountPointOf returns the innermost volume that contains a directory, or "".
+func (k *kafkaImage) mountPointOf(dir string) (point string) {
+	abs, err := filepath.Abs(dir)
+	for _, m := range k.mounts() {
+		if err == nil && isWithin(abs, k.root+m.point) && len(m.point) > len(point) {
+			point = m.point
+		}
+	}
+	return point
 }

@@ -71,6 +71,8 @@ func (r *release) buildCompatibleImage(t target, program file) error {
 		User: "1000:1000", Cmd: []string{"/etc/kafka/docker/run"}, WorkingDir: "/home/appuser", StopSignal: "SIGTERM",
 		Env:          []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin"},
 		ExposedPorts: map[string]struct{}{"9092/tcp": {}},
+		// Apache's and Confluent's images declare it too. Compose keeps it when it recreates a container, even with another image.
+		Volumes: map[string]struct{}{"/var/lib/kafka/data": {}},
 	}
 	return r.buildImage(t, ".kafka-image.tar", files, config, "barnabas-kafka:"+r.version, "barnabas-kafka:"+confluentTag)
 }

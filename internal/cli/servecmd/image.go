@@ -78,7 +78,11 @@ func claimZooKeeper(ctx context.Context, cfg *config.Broker, log *slog.Logger) (
 	}
 	log.Warn("starting as a single-node cluster: Barnabas keeps no metadata in ZooKeeper, and only checks there for other brokers",
 		"zookeeper.connect", cfg.Image.ZooKeeper)
-	return zkclaim.Hold(ctx, zkclaim.Options{Connect: cfg.Image.ZooKeeper, Node: int32(cfg.NodeID), Prefix: cfg.Image.Prefix, Log: log})
+	_, markerErr := vfs.OS{}.Stat(filepath.Join(cfg.LogDirs[0], config.KafkaVariablesMarker)) // A rejected broker never writes it.
+	return zkclaim.Hold(ctx, zkclaim.Options{
+		Connect: cfg.Image.ZooKeeper, Node: int32(cfg.NodeID), Address: cfg.Image.AddressWithoutID, HasRun: markerErr == nil,
+		Prefix: cfg.Image.Prefix, Log: log,
+	})
 }
 
 // imageTopicsTimeout is how long the other brokers may take to start. It is the default of wurstmeister/kafka.

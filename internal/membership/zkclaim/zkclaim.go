@@ -1,8 +1,8 @@
 // Package zkclaim keeps brokers that were configured for the same ZooKeeper from starting as separate single-node clusters.
 // It stores no cluster metadata there.
 //
-// A persistent znode has the id of the first broker, so brokers with other ids are rejected even while that one is down. An
-// ephemeral znode covers brokers that have the same id, because they left it to ZooKeeper to assign one.
+// Persistent znodes have the id of the first broker, or its address if it has no id, so others are rejected even while that one is
+// down. An ephemeral znode covers brokers that have the same configuration, such as the replicas of a compose service.
 package zkclaim
 
 import (
@@ -42,6 +42,8 @@ var (
 type Options struct {
 	Connect string // zookeeper.connect: HOST:PORT, comma-separated, and an optional chroot path.
 	Node    int32
+	Address string // Identifies a broker that has no configured id. It may be empty.
+	HasRun  bool   // The broker has run on its data directory before, so another address means that the user has changed it.
 	Prefix  string // The prefix of the environment variables that errors name.
 	Log     *slog.Logger
 }
@@ -56,7 +58,7 @@ func Hold(ctx context.Context, o Options) (conflict <-chan error, release func()
 	c := &claim{Options: o, servers: zk.FormatServers(strings.Split(servers, ",")), root: path.Join("/", chroot)}
 	if c.isLocalAndDown() {
 		o.Log.Warn("no ZooKeeper runs on localhost: other brokers are detected only once it does", "zookeeper.connect", o.Connect)
-	} else if err := c.acquire(ctx); err != nil {
+	} else if err := c.acquire(ctx, time.Now().Add(startTimeout)); err != nil {
 		c.disconnect()
 		return nil, nil, err
 	}
@@ -98,8 +100,7 @@ func (c *claim) isLocalAndDown() bool {
 	return err != nil
 }
 
-func (c *claim) acquire(ctx context.Context) error {
-	deadline := time.Now().Add(startTimeout)
+func (c *claim) acquire(ctx context.Context, deadline time.Time) error {
 	for first := true; ; first = false {
 		switch err := c.check(ctx); {
 		case err == nil || errors.Is(err, errShared):
@@ -155,6 +156,14 @@ func (c *claim) register() error {
 	}
 	if first != id {
 		return c.sharedWith("broker " + first)
+	}
+	if c.Address != "" {
+		if first, _, err = c.ensure(path.Join(c.root, "barnabas/address"), c.Address, zk.FlagPersistent); err != nil {
+			return err
+		}
+		if first != c.Address && !c.HasRun {
+			return c.sharedWith("the broker " + first)
+		}
 	}
 	_, session, err := c.ensure(path.Join(c.root, "barnabas/running"), id, zk.FlagEphemeral)
 	switch {

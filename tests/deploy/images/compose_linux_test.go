@@ -85,6 +85,17 @@ func TestVolumeKeepsDataWithAnyUser(t *testing.T) {
 	})
 }
 
+func TestRecreatedContainerKeepsDataWithoutANamedVolume(t *testing.T) {
+	t.Parallel()
+	forBothImages(t, func(t *testing.T, i image) {
+		p := newProject(t)
+		c := p.create(i, "kafka", service{}).start().ready()
+		c.run("/barnabas", "topic", "create", "kept")
+		c.stop(syscall.SIGTERM)
+		wantText(t, p.create(i, "kafka", service{}).start().ready().run("/barnabas", "topic", "list"), "kept")
+	})
+}
+
 func TestLocalHealthCheckAndCreateTopics(t *testing.T) {
 	t.Parallel()
 	forBothImages(t, func(t *testing.T, i image) {

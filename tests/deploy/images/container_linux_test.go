@@ -83,7 +83,9 @@ func (p *project) create(i image, name string, s service) *container {
 		mount -t proc proc root/proc; mount --bind /dev/null root/dev/null; mount --bind ../hosts root/etc/hosts`, c.dir, i.root))
 	volumes := slices.Clone(s.Volumes)
 	for path := range i.Config.Volumes {
-		volumes = append(volumes, "anonymous"+n+":"+path)
+		if !slices.ContainsFunc(s.Volumes, func(v string) bool { return strings.HasSuffix(v, ":"+path) }) {
+			volumes = append(volumes, "anonymous-"+name+":"+path) // Compose passes it on to the service's next container.
+		}
 	}
 	for _, volume := range volumes {
 		name, path, _ := strings.Cut(volume, ":")

@@ -32,8 +32,20 @@ func TestZooKeeper(t *testing.T) {
 	wantText(t, early.ready().log(), "starting as a single-node cluster")
 
 	for name, test := range map[string]func(*testing.T){
-		"one broker":  func(t *testing.T) { roundTrip(t, forward(t, "127.0.0.1:9092", early.ip+":9092")) },
-		"without ids": func(t *testing.T) { wantRejected(broker(t, "zk:2181", "-1"), "another running broker") },
+		"one broker": func(t *testing.T) { roundTrip(t, forward(t, "127.0.0.1:9092", early.ip+":9092")) },
+		"with the same settings": func(t *testing.T) {
+			// On a busy machine the first may lose its session, and then it is the one that exits.
+			first, second := broker(t, "zk:2181/same", "").ready(), broker(t, "zk:2181/same", "-1")
+			eventually(t, "one of them to exit", func() bool { return first.hasExited() || second.hasExited() })
+			wantText(t, first.log()+second.log(), "another running broker", "KAFKA_CONTROLLER_QUORUM_VOTERS")
+		},
+		"without ids, even while the first is down": func(t *testing.T) {
+			first := broker(t, "zk:2181/without/ids", "").ready()
+			first.stop(syscall.SIGTERM)
+			first.Environment["KAFKA_ADVERTISED_LISTENERS"] = "PLAINTEXT://localhost:9094"
+			wantRejected(newProject(t).create(compatible, "second", first.service).start(), "the broker PLAINTEXT://localhost:9092")
+			first.start().ready() // It may change its address.
+		},
 		"with ids, even while the first is down": func(t *testing.T) {
 			first := broker(t, "zk:2181/with/ids", "7").ready()
 			wantRejected(broker(t, "zk:2181/with/ids", "8"), "broker 7")
