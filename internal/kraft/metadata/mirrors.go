@@ -87,7 +87,9 @@ type MirrorTopic struct {
 
 // MirrorPartition is the stored state of a mirror topic's partition.
 type MirrorPartition struct {
-	Failure string `json:"failure,omitempty"`
+	// InitialEnd is the source's end offset when the topic was added. The mirror must not miss any later record.
+	InitialEnd model.Offset `json:"initialEnd,omitempty"`
+	Failure    string       `json:"failure,omitempty"`
 	// Diverged means that a failback found records that the source lacks. Such a failure is permanent.
 	Diverged bool `json:"diverged,omitempty"`
 	// End is the mirror end. While the topic is attaching, it is that of the opposite mirror.

@@ -74,7 +74,7 @@ func (v *supervisor) readEnds(ctx context.Context, def *metadata.Mirror, s *offs
 	if err == nil {
 		err = cmp.Or(v.addPartitions(ctx, source), v.addTopics(ctx, def, source))
 	}
-	if err != nil && !errors.As(err, new(skippedTopics)) {
+	if err != nil { // A topic that cannot be added may hold a processor's output.
 		return err
 	}
 	s.topics = v.topics(isAttached)

@@ -74,8 +74,9 @@ func (v *supervisor) advance(ctx context.Context, topics []*metadata.MirrorTopic
 func (v *supervisor) failureRecords(t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
 	var first *leaders.Report
 	for i := range t.Partitions {
-		if r := all.of(t, i); r != nil && r.Failed && t.Partition(i).Failure == "" {
-			first, records = cmp.Or(first, r), append(records, t.PartitionRecord(i, metadata.MirrorPartition{Failure: r.Error}))
+		if r, p := all.of(t, i), t.Partition(i); r != nil && r.Failed && p.Failure == "" {
+			p.Failure = r.Error
+			first, records = cmp.Or(first, r), append(records, t.PartitionRecord(i, p))
 		}
 	}
 	if first != nil {
@@ -211,7 +212,7 @@ func forgetFailures(t *metadata.MirrorTopic) (records []metadata.Record) {
 	t.Attempt++
 	for i := range t.Partitions {
 		if p := t.Partition(i); p.Failure != "" && !p.Diverged {
-			records = append(records, t.PartitionRecord(i, metadata.MirrorPartition{}))
+			records = append(records, t.PartitionRecord(i, metadata.MirrorPartition{InitialEnd: p.InitialEnd}))
 		}
 	}
 	return records

@@ -10,10 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // wholeName compiles a regular expression that must match a whole name.
@@ -24,15 +26,11 @@ func wholeName(pattern string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?:" + pattern + ")$")
 }
 
-// skippedTopics lists the reasons why some of the source's topics cannot be mirrored.
-type skippedTopics []string
-
-func (s skippedTopics) Error() string { return strings.Join(s, "; ") }
-
 // newTopic is a topic of the source that a mirror does not have yet.
 type newTopic struct {
 	*sourceclient.Topic
 	settings map[string]string
+	ends     []model.Offset // By partition.
 	// opposite is set for a failback. It is the source's account of how it mirrored the local topic.
 	opposite *mirror.TopicStatus
 }
@@ -40,7 +38,7 @@ type newTopic struct {
 // topicPlan says which topics a mirror adds.
 type topicPlan struct {
 	topics   []*newTopic
-	skipped  skippedTopics
+	skipped  []string // Why other topics cannot be mirrored.
 	warnings []string
 }
 
@@ -67,7 +65,7 @@ func (v *supervisor) addPartitions(ctx context.Context, source *sourceclient.Met
 	})
 }
 
-// addTopics returns a skippedTopics if it has added all topics that it can, but not all that match.
+// addTopics adds all topics that it can, and returns an error if others match too.
 func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source *sourceclient.Metadata) error {
 	if def.State != metadata.MirrorRunning {
 		return nil
@@ -92,7 +90,7 @@ func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source
 		}
 	}
 	if len(plan.skipped) > 0 {
-		return plan.skipped
+		return errors.New(strings.Join(plan.skipped, "; "))
 	}
 	return nil
 }
@@ -136,14 +134,17 @@ func (s *Service) planTopics(
 	if err := cmp.Or(readErr, historyErr, err); err != nil {
 		return plan, err
 	}
+	ends := initialEnds(ctx, client, source, names)
 	for _, name := range names {
-		t := &newTopic{Topic: source.Topics[name], opposite: history[name]}
+		t := &newTopic{Topic: source.Topics[name], opposite: history[name], ends: ends[name]}
 		var unsupported []string
 		if t.settings, unsupported = s.copiedSettings(described[name]); len(unsupported) > 0 {
 			plan.warnings = append(plan.warnings, fmt.Sprintf("topic %s: not copied: %s", name, strings.Join(unsupported, ", ")))
 		}
 		if _, denied := slices.BinarySearch(unreadable, name); denied {
 			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: the source does not grant READ", name))
+		} else if len(t.ends) < len(t.Partitions) {
+			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: the source does not report the end offset of every partition", name))
 		} else if _, err := s.newTopicRecords(image, def, t); err != nil {
 			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: %v", name, err))
 		} else if described[name] != nil {
@@ -158,6 +159,26 @@ func (s *Service) planTopics(
 		}
 	}
 	return plan, nil
+}
+
+// initialEnds returns the end offsets of each topic, without those of unavailable partitions.
+func initialEnds(ctx context.Context, client *sourceclient.Client, source *sourceclient.Metadata, topics []string) map[string][]model.Offset {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout/3)
+	defer cancel()
+	var partitions []model.Partition
+	for _, name := range topics {
+		for _, p := range source.Topics[name].Partitions {
+			partitions = append(partitions, model.Partition{Topic: name, Index: p.Index})
+		}
+	}
+	found, _ := client.Admin.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...) // The caller sees what is missing.
+	ends := map[string][]model.Offset{}
+	for _, p := range partitions {
+		if end, ok := found[p]; ok {
+			ends[p.Topic] = append(ends[p.Topic], end)
+		}
+	}
+	return ends
 }
 
 // failbackHistory returns the topics that the source once mirrored from this cluster.
@@ -190,6 +211,11 @@ func (s *Service) newTopicRecords(image *metadata.Image, def *metadata.Mirror, n
 	case t.Topic == nil:
 		t.Settings = def.Settings
 		t.Topic, records, err = s.createTopic(image, def, n)
+		for i, end := range n.ends {
+			if err == nil && end > 0 {
+				records = append(records, t.PartitionRecord(i, metadata.MirrorPartition{InitialEnd: end}))
+			}
+		}
 	case n.opposite != nil && n.opposite.SourceID == t.ID.String() && !image.MirrorState(t.Topic).IsReadOnly():
 		records, err = attachRecords(image, t, n.opposite)
 		retention, _ := s.failbackRetention(image, n)

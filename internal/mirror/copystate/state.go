@@ -47,10 +47,14 @@ type State struct {
 	target       model.Offset
 	targetAt     time.Time
 	suspectSince time.Time
+	initialEnd   model.Offset
 }
 
 // New returns the state of a partition whose source has not been contacted yet.
-func New(currentAt time.Time) State { return State{SourceEnd: model.NoOffset, CurrentAt: currentAt} }
+// An empty local log may begin at any offset up to initialEnd.
+func New(currentAt time.Time, initialEnd model.Offset) State {
+	return State{SourceEnd: model.NoOffset, CurrentAt: currentAt, initialEnd: initialEnd}
+}
 
 // Connect begins to fetch from a source broker into a log with the given end.
 func (s *State) Connect(end model.Offset) { s.End, s.Checked = end, false }
@@ -81,9 +85,9 @@ func (s *State) Suspect(now time.Time, reason string) {
 func (s *State) OutOfRange(now time.Time, start model.Offset) {
 	fetched := s.FetchOffset()
 	s.SourceStart, s.Checked = start, false
-	switch {
-	case start > s.End && s.End > 0:
-		s.Fail(fmt.Sprintf("the source deleted the offsets %d to %d before they were mirrored", s.End, start-1))
+	switch needed := cmp.Or(s.End, s.initialEnd); {
+	case start > needed:
+		s.Fail(fmt.Sprintf("the source deleted the offsets %d to %d before they were mirrored", needed, start-1))
 	case start <= fetched && s.End > 0:
 		s.suspectTruncation(now)
 	}
@@ -123,7 +127,7 @@ func (s *State) Fetched(now time.Time, rules Rules, r Response, last record.Batc
 	return s.newBatches(now, rules, batches)
 }
 
-// beginFirstCopy handles a response for an empty local log, which may begin at any offset.
+// beginFirstCopy handles a response for an empty local log.
 func (s *State) beginFirstCopy(r Response, batches []byte) []byte {
 	if r.End == r.Start && r.End > 0 {
 		batches = placeholder(r.End - 1)

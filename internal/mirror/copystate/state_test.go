@@ -65,7 +65,7 @@ func TestFirstResponseAfterConnecting(t *testing.T) {
 		"overdue with a gap":     {rules: overdue, fetched: slices.Concat(last, batch(t, 4, "e")), err: "tombstones"},
 		"overdue, emptied batch": {rules: overdue, fetched: slices.Concat(last, record.AppendEmptied(nil, next)), err: "tombstones"},
 	} {
-		s := New(start)
+		s := New(start, 0)
 		s.Connect(3)
 		got := s.Fetched(start.Add(time.Minute), c.rules, Response{End: 9, Records: c.fetched}, last)
 		if !bytes.Equal(got, c.appended) || s.Unverified != c.unverified || s.Checked != (c.err == "") || !strings.Contains(s.Error, c.err) {
@@ -75,7 +75,7 @@ func TestFirstResponseAfterConnecting(t *testing.T) {
 }
 
 func TestOldFormatsAreConverted(t *testing.T) {
-	s := New(start)
+	s := New(start, 0)
 	s.Connect(8)
 	got := record.Batch(s.Fetched(start, Rules{}, Response{End: 9, Records: append(formatZero(7, 'a'), formatZero(8, 'b')...)}, batch(t, 7, "a")))
 	if got.SetLeaderEpoch(0); !bytes.Equal(got, batch(t, 8, "b")) {
@@ -84,7 +84,7 @@ func TestOldFormatsAreConverted(t *testing.T) {
 }
 
 func TestShorterSourceFailsOnlyIfItLasts(t *testing.T) {
-	s, last := New(start), batch(t, 0, "abc")
+	s, last := New(start, 0), batch(t, 0, "abc")
 	for _, step := range []struct {
 		after  time.Duration
 		end    model.Offset
@@ -98,7 +98,7 @@ func TestShorterSourceFailsOnlyIfItLasts(t *testing.T) {
 }
 
 func TestSteadyLagAdvancesCurrentAt(t *testing.T) {
-	s, now := New(start), start
+	s, now := New(start, 0), start
 	for at := range model.Offset(100) {
 		now = now.Add(time.Second)
 		s.Fetched(now, Rules{}, Response{SentAt: now, End: at + 4, Records: batch(t, at, "a")}, nil)
@@ -114,7 +114,7 @@ func FuzzFetched(f *testing.F) {
 	f.Add([]byte(slices.Concat(last, batch(f, 3, "d-f"))), int64(0), int64(6), true)
 	f.Add([]byte(slices.Concat(formatZero(2, 'c'), formatZero(3, 'd'))), int64(2), int64(4), false)
 	f.Fuzz(func(t *testing.T, fetched []byte, sourceStart, sourceEnd int64, compacted bool) {
-		s := New(start)
+		s := New(start, 0)
 		s.Connect(3)
 		end, r := s.End, Response{Start: model.Offset(sourceStart), End: model.Offset(sourceEnd), Records: fetched}
 		for b := range mirror.Batches(s.Fetched(start, Rules{Compacted: compacted}, r, last)) {

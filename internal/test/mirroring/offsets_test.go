@@ -52,6 +52,19 @@ func TestOffsetsDoNotOvertakeRecords(t *testing.T) {
 	})
 }
 
+func TestOffsetsWaitForATopicThatCannotBeAdded(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		target.createTopic("results", 1)
+		source.createTopic("results", 1)
+		source.commit("processor", orders, 2)
+		time.Sleep(20 * time.Second)
+		must(t, cmp.Or(target.hasCommit("processor", orders, 0), lacks(target.status().Errors, "has a topic of that name")))
+		must(t, target.admin.DeleteTopics(target.ctx, "results"))
+		eventually(t, func() error { return target.hasCommit("processor", orders, 2) })
+	})
+}
+
 func TestLocalGroupsAreNotOverwritten(t *testing.T) {
 	layout{}.run(t, func(t *testing.T, source, target *site) {
 		mirrorOrders(source, target)

@@ -94,6 +94,18 @@ func TestSourceDeletesUnreadRecords(t *testing.T) {
 	})
 }
 
+func TestSourceDeletesUnreadRecordsOfAnEmptyPartition(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("orders", 1)
+		target.do(mirrorOf(source))
+		target.Kill(0)
+		source.write(orders, "a", "b", "c")
+		must(t, source.trim(orders, 2))
+		target.start(0)
+		target.awaitFailure(orders, "deleted the offsets 0 to 1")
+	})
+}
+
 func TestCompactedSource(t *testing.T) {
 	for _, pause := range []time.Duration{30 * time.Second, 3 * time.Minute} {
 		layout{}.run(t, func(t *testing.T, source, target *site) {
