@@ -44,6 +44,9 @@ func TestReference(t *testing.T) {
 	}
 }
 
+// aclTypes introduces the table that ends the help of several acl commands.
+const aclTypes = "TYPE is one of the following."
+
 // reference prints what commands share once, and links to it from later commands.
 type reference struct {
 	strings.Builder
@@ -79,11 +82,10 @@ func (r *reference) addEntry(cmd *cobra.Command) {
 	if strings.Contains(text, bucket.Help) && firstWith(bucket.Help) != self {
 		text = strings.Replace(text, bucket.Help, "For S3 credentials, see "+firstWith(bucket.Help)+".", 1)
 	}
-	if example := strings.TrimRight(cmd.Example, "\n "); strings.TrimSpace(example) == cmd.UseLine() {
-		fmt.Fprintf(r, "%s\n\n```\n%s\n", text, cmd.UseLine())
-	} else {
-		fmt.Fprintf(r, "%s\n\n```\n%s\n\n%s\n", text, cmd.UseLine(), example)
+	if _, table, ok := strings.Cut(text, aclTypes); ok && firstWith(table) != self {
+		text = strings.Replace(text, aclTypes+table, "TYPE and OPERATION are as in "+firstWith(table)+".", 1)
 	}
+	fmt.Fprintf(r, "%s\n\n```\n%s\n", text, synopsis(cmd))
 
 	// A link takes as long to read as a short description.
 	const minLinkedBytes = 70
@@ -107,6 +109,15 @@ func (r *reference) addEntry(cmd *cobra.Command) {
 	for _, first := range slices.Sorted(maps.Keys(linked)) {
 		fmt.Fprintf(r, "\nAs in %s: %s.\n", first, strings.Join(linked[first], ", "))
 	}
+}
+
+// synopsis returns a command's examples, after its usage line if it takes arguments.
+func synopsis(cmd *cobra.Command) string {
+	usage, examples := strings.TrimSuffix(cmd.UseLine(), " [flags]"), strings.TrimRight(cmd.Example, "\n ")
+	if usage == cmd.CommandPath() {
+		return examples
+	}
+	return usage + "\n\n" + examples
 }
 
 // flagsOf returns the flags in a command's help, except for the shared ones.

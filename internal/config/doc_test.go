@@ -83,6 +83,8 @@ const brokerIntro = `*Changeable* is Kafka's update mode. For *cluster-wide* set
 resource with an empty name) or for one broker. *Per-broker* settings can be changed only for one broker, and *read-only* ones only in the static configuration. A dynamic
 change takes effect at once, unless the description says otherwise, and survives a restart.
 
+Settings that only give the default of a [topic](#topics) or [group](#groups) setting are in those tables, with their update mode.
+
 `
 
 func configurationPage() string {
@@ -92,8 +94,8 @@ func configurationPage() string {
 	resourceTable(&b, TopicKeys())
 	b.WriteString("\n## Broker\n\n" + brokerIntro + "| Key | Type | Default | Changeable | What it does |\n|---|---|---|---|---|\n")
 	for _, k := range byName(BrokerKeys()) {
-		if hasEffect(k) && !isGroupBound(k) {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), k.Update, brokerDoc(k))
+		if hasEffect(k) && !isGroupBound(k) && !isOnlyDefault(k) {
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), k.Update, k.Doc)
 		}
 	}
 	b.WriteString("\n## Groups\n\nA group inherits an unset setting from the broker setting in the last column.\n\n")
@@ -113,18 +115,12 @@ func isGroupBound(k Key) bool {
 	return strings.Contains(k.Doc, "bound of a") && strings.Contains(k.Doc, "group's own")
 }
 
-// brokerDoc does not repeat the description of a topic or group setting that inherits k.
-func brokerDoc(k Key) string {
-	for _, heir := range slices.Concat(TopicKeys(), GroupKeys()) {
-		if hasEffect(heir) && len(heir.Synonyms) > 0 && heir.Synonyms[0].Name == k.Name &&
-			(heir.Doc == k.Doc || strings.Contains(k.Doc, "see the topic setting")) {
-			if _, isTopic := LookupTopicKey(heir.Name); isTopic {
-				return "Default for [" + heir.Name + "](#topics)."
-			}
-			return "Default for [" + heir.Name + "](#groups)."
-		}
-	}
-	return k.Doc
+// isOnlyDefault reports whether the row of a topic or group setting says everything about the broker setting k.
+func isOnlyDefault(k Key) bool {
+	return slices.ContainsFunc(slices.Concat(TopicKeys(), GroupKeys()), func(heir Key) bool {
+		return hasEffect(heir) && len(heir.Synonyms) == 1 && heir.Synonyms[0].Name == k.Name &&
+			heir.Type == k.Type && defaultText(heir) == defaultText(k)
+	})
 }
 
 func hasEffect(k Key) bool { return k.Status == Works || k.Status == Partial }
@@ -142,7 +138,11 @@ func resourceTable(b *strings.Builder, keys []Key) {
 func synonyms(k Key) string {
 	var from []string
 	for _, s := range k.Synonyms {
-		from = append(from, s.Name)
+		if parent, ok := LookupBrokerKey(s.Name); ok && isOnlyDefault(parent) {
+			from = append(from, fmt.Sprintf("%s (%s)", s.Name, parent.Update))
+		} else {
+			from = append(from, s.Name)
+		}
 	}
 	return strings.Join(from, ", ")
 }
