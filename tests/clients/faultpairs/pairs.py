@@ -5,6 +5,7 @@ Usage: pairs.py [CONTROL_URL BROKERS PAIR-VARIANT-RUN]...
 
 import json
 import sys
+from contextlib import suppress
 from typing import Any
 from urllib.request import urlopen
 
@@ -67,16 +68,15 @@ def transaction(topic: str, buggy: bool) -> None:
 
     producer = publish()
     rule = fault("lose-response", api="EndTxn")["rule"]
-    try:
-        producer.commit_transaction(0.3)
-    except KafkaException:
-        fault("wait-rule", rule=rule)
-        fault("remove-rule", rule=rule)
-        if buggy:
-            producer = publish()
-        producer.commit_transaction()
-    else:
-        sys.exit("the commit did not time out")
+    # On a busy machine, the commit can time out before the client has sent it.
+    while not fault("status")["rules"][-1]["matches"]:
+        with suppress(KafkaException):
+            producer.commit_transaction(0.3)
+            sys.exit("the commit did not time out")
+    fault("remove-rule", rule=rule)
+    if buggy:
+        producer = publish()
+    producer.commit_transaction()
 
 
 def commit(topic: str, buggy: bool) -> None:
