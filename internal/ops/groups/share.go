@@ -128,8 +128,11 @@ func IsLatest(s admin.Setting) bool { return s.Value == nil || strings.EqualFold
 // SkippedNotice explains why a share group will not get the records that the topics already have, or returns "" if
 // it will. Call it before the group's first fetch, which fixes the start offsets.
 func SkippedNotice(ctx context.Context, a *admin.Client, group string, topics []string) string {
-	a = a.Once() // The notice is not worth a delay.
-	started, err := a.ShareOffsets(ctx, group)
+	started, err := a.Once().ShareOffsets(ctx, group)
+	if errors.Is(err, wire.CoordinatorLoadInProgress) || errors.Is(err, wire.NotCoordinator) { // The consumer would wait for it too.
+		started, err = a.ShareOffsets(ctx, group)
+	}
+	a = a.Once() // The notice is not worth a further delay.
 	if err != nil && !errors.Is(err, wire.GroupIDNotFound) && !errors.Is(err, wire.CoordinatorNotAvailable) { // A new cluster has no coordinator yet.
 		return ""
 	}
