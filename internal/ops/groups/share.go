@@ -132,7 +132,8 @@ func SkippedNotice(ctx context.Context, a *admin.Client, group string, topics []
 	if errors.Is(err, wire.CoordinatorLoadInProgress) || errors.Is(err, wire.NotCoordinator) { // The consumer would wait for it too.
 		started, err = a.ShareOffsets(ctx, group)
 	}
-	a = a.Once()                                                                                              // The notice is not worth a further delay.
+	// The notice is not worth a further delay.
+	a = a.Once()
 	if err != nil && !errors.Is(err, wire.GroupIDNotFound) && !errors.Is(err, wire.CoordinatorNotAvailable) { // A new cluster has no coordinator yet.
 		return ""
 	}
