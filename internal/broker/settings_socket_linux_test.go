@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/test/testport"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -119,12 +120,7 @@ func TestSocketSettings(t *testing.T) {
 
 // During a long startup, the node is live but not ready.
 func TestHTTPDuringStartup(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := free.Addr().String()
-	free.Close()
+	at := testport.Reserve(t)
 	cfg, _, err := config.Load(config.Sources{Flags: map[string]string{"http.listen": at}, Options: []string{"log.dirs=/a"}, MemoryBytes: 1 << 30})
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/broker"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/ports"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -260,7 +261,7 @@ func consecutivePorts(t *testing.T, n int) string {
 		base, free := 20000+rand.IntN(10000), 0
 		for i := range n {
 			if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+i)); err == nil {
-				l.Close()
+				ports.ShutDown(l.(*net.TCPListener))
 				free++
 			}
 		}

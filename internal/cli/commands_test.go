@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/internal/cli"
+	"github.com/barnabas-log/barnabas/internal/test/testport"
 )
 
 // A mistyped command or flag gets a suggestion. If the command is unknown, its flags are not reported.
@@ -74,7 +75,7 @@ func TestExitCodes(t *testing.T) {
 	f(2, "topic", "list", "--timeout", "0s")
 	f(2, "consume", "letters", "--nonsense")
 	f(2, "produce", "letters", "--acks", "2")
-	f(1, "topic", "list", "--brokers", closedAddress(t))
+	f(1, "topic", "list", "--brokers", testport.Reserve(t))
 }
 
 // Every command has a summary and examples that parse. A command with subcommands must be runnable, or it would accept any

@@ -3,7 +3,6 @@ package cli_test
 import (
 	"encoding/json"
 	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,18 +15,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/doctor"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/test/testport"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // "node status" uses Barnabas's settings and metrics for the data that the Kafka protocol does not report.
 func TestNodeStatusUsesSettingsAndMetrics(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	http := l.Addr().String()
-	l.Close()
+	http := testport.Reserve(t)
 	address := serveProcess(t, t.Cleanup, t.TempDir(), "--http", http, "-o", "log.retention.disk.percent=81")
 	out, err := exec.Command("barnabas", "node", "status", "--brokers", address, "--json").Output()
 	if err != nil {

@@ -87,7 +87,8 @@ func serveProcess(t testing.TB, after func(func()), dir string, flags ...string)
 	// The default of 50 partitions for each internal topic only costs time here.
 	args = append(args, "-o", "offsets.topic.num.partitions=3", "-o", "transaction.state.log.num.partitions=3")
 	cmd := exec.Command(path, append(args, flags...)...)
-	cmd.Dir = dir
+	var log bytes.Buffer
+	cmd.Dir, cmd.Stderr = dir, &log
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +99,7 @@ func serveProcess(t testing.TB, after func(func()), dir string, flags ...string)
 	after(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("the broker ended with %v", err)
+			t.Errorf("the broker ended with %v:\n%s", err, &log)
 		}
 	})
 	address := readyAddress(t, out)

@@ -2,7 +2,6 @@ package cli_test
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -11,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/testport"
 )
 
 // tieredBroker is a broker process with the tiered topic "events" in a directory store.
@@ -20,12 +21,7 @@ type tieredBroker struct {
 }
 
 func startTieredBroker(t *testing.T) *tieredBroker {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := &tieredBroker{t: t, console: l.Addr().String(), bucket: t.TempDir()}
-	l.Close()
+	b := &tieredBroker{t: t, console: testport.Reserve(t), bucket: t.TempDir()}
 	b.address = serveProcess(t, t.Cleanup, t.TempDir(), "--http", b.console, "-o", "remote.storage.url="+b.url(),
 		"-o", "remote.log.manager.task.interval.ms=50", "-o", "broker.heartbeat.interval.ms=100", "-o", "remote.storage.backup.interval.ms=1000")
 	b.expect(true, "", "topic", "create", "events", "-c", "remote.storage.enable=true", "-c", "remote.upload.interval.ms=1")

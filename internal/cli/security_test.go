@@ -21,6 +21,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/test/testport"
 )
 
 // testCA issues certificates into a directory.
@@ -72,7 +73,7 @@ func TestSecuredListener(t *testing.T) {
 	ca := newTestCA(t)
 	server, _ := ca.issue("localhost", &x509.Certificate{})
 	_, clientKey := ca.issue("olga", &x509.Certificate{})
-	_, port, _ := net.SplitHostPort(consecutivePorts(t, 1))
+	_, port, _ := net.SplitHostPort(testport.Reserve(t))
 	address := "localhost:" + port
 	serveProcess(t, t.Cleanup, ca.dir, "--config", ca.write("server.properties", `listeners=SASL_SSL://127.0.0.1:`+port+`
 advertised.listeners=SASL_SSL://`+address+`

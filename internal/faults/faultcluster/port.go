@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/faults/proxy"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/ports"
 )
 
 // port is a TCP port for clients. It belongs to its node until the cluster is closed, or a parallel test could take it while
@@ -25,7 +26,7 @@ func (n *node) addPort(address string, hasRules bool) (number int, err error) {
 	if p.address, err = net.ResolveTCPAddr("tcp", address); err != nil {
 		return 0, err
 	}
-	if p.release, err = reserve(p.address); err != nil {
+	if p.release, err = ports.Reserve(p.address); err != nil {
 		return 0, &net.OpError{Op: "listen", Net: "tcp", Addr: p.address, Err: err}
 	}
 	n.ports = append(n.ports, p)
@@ -75,7 +76,7 @@ func (p *port) refuse() {
 
 func (p *port) stopListening() {
 	if p.socket != nil {
-		shutDown(p.socket)
+		ports.ShutDown(p.socket)
 		p.socket = nil
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -44,11 +43,9 @@ func installSchemathesis(t *testing.T, python string) string {
 func TestGeneratedRequests(t *testing.T) {
 	python := node.Tool(t, "python3")
 	packages := installSchemathesis(t, python)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	base := "http://" + free.Addr().String()
-	must(t, free.Close())
-	node.Start(t, "http.listen="+free.Addr().String(), "durability=os", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0")
+	address := node.FreeAddr(t)
+	base := "http://" + address
+	node.Start(t, "http.listen="+address, "durability=os", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0")
 	send := func(method, path, body string) []byte {
 		q, err := http.NewRequestWithContext(t.Context(), method, base+path, strings.NewReader(body))
 		must(t, err)

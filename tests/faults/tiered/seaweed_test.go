@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -82,14 +81,10 @@ func startSeaweed(t *testing.T) *seaweed {
 		"server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.electionTimeout=1s", "-master.volumeSizeLimitMB=1000",
 		"-volume.max=30", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
 	}
-	var listeners []net.Listener
-	for _, name := range []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(t, err)
-		listeners, args = append(listeners, l), append(args, fmt.Sprintf("-%s=%d", name, l.Addr().(*net.TCPAddr).Port))
-	}
-	for _, l := range listeners {
-		must(t, l.Close())
+	s3Port := node.FreePort(t)
+	args = append(args, fmt.Sprint("-s3.port=", s3Port))
+	for _, name := range []string{"s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
+		args = append(args, fmt.Sprintf("-%s=%d", name, node.FreePort(t)))
 	}
 	var log bytes.Buffer
 	cmd := exec.Command(node.Tool(t, "weed"), args...)
@@ -103,7 +98,7 @@ func startSeaweed(t *testing.T) *seaweed {
 	})
 
 	s := &seaweed{t: t, pid: cmd.Process.Pid}
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: listeners[0].Addr().String()})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: fmt.Sprint("127.0.0.1:", s3Port)})
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 32} // The default of 2 would penalize parallel requests.
 	proxy.BufferPool = &proxyBuffers{}

@@ -1,13 +1,13 @@
-package faultcluster
+package ports
 
 import (
 	"net"
 	"syscall"
 )
 
-// reserve binds a socket that never listens, and sets the port of the address if it is 0. Linux then refuses connections, and
+// Reserve binds a socket that never listens, and sets the port of the address if it is 0. Linux then refuses connections, and
 // gives the port to no process that asks for a free one. With SO_REUSEADDR, which Go sets, a listener can share it.
-func reserve(address *net.TCPAddr) (release func(), err error) {
+func Reserve(address *net.TCPAddr) (release func(), err error) {
 	v4 := &syscall.SockaddrInet4{Port: address.Port}
 	copy(v4.Addr[:], address.IP.To4())
 	family, at := syscall.AF_INET, syscall.Sockaddr(v4)
@@ -42,8 +42,8 @@ func bind(fd int, at syscall.Sockaddr, wanted int) (port int, err error) {
 	return wanted, err
 }
 
-// shutDown stops a listener at once. After Close alone, it would listen on in a child process that is just being started.
-func shutDown(l *net.TCPListener) {
+// ShutDown stops a listener at once. After Close alone, it would listen on in a child process that is just being started.
+func ShutDown(l *net.TCPListener) {
 	if raw, err := l.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RD) })
 	}
