@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -65,7 +66,7 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 	o := mesh.Options{
 		Bind: c.Beacon.Bind, Host: c.Beacon.Address, ToTowers: c.Beacon.Sub, FromTowers: c.Beacon.Pub,
 		Interval: c.Beacon.Interval, Timeout: c.Beacon.Timeout, HighWater: c.Store.HighWatermark,
-		HighWaterBytes: peerQueueBytes, Linger: linger, Security: security, Log: log,
+		HighWaterBytes: peerQueueBytes, Linger: linger, Security: security, Listen: fdreserve.ListenForClients(log), Log: log,
 	}
 	id := s.logs.Directory()
 	writes, reads := strings.ToUpper(hex.EncodeToString(id[:])), mesh.NewAddress()

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -70,6 +71,7 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	mo := mesh.Options{
 		Bind: at.Bind, Host: at.Address, ToTowers: at.Sub, FromTowers: at.Pub, Interval: at.Interval, Timeout: at.Timeout,
 		HighWater: o.Config.Store.HighWatermark, HighWaterBytes: peerQueueBytes, Linger: linger, Security: security, Sibling: o.Address, Log: o.Log,
+		Listen: fdreserve.ListenForClients(o.Log),
 	}
 	reads := mesh.NewAddress()
 	b.admission = newAdmission(b)

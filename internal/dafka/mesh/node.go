@@ -38,6 +38,8 @@ type Options struct {
 	// Bind is the publisher's listen endpoint; tcp://*:* picks a free port. Host is the advertised host. If Host is
 	// empty, a loopback address in Bind is advertised as is, and otherwise the towers derive the host.
 	Bind, Host string
+	// Listen opens the publisher's listener; nil is net.Listen.
+	Listen func(network, address string) (net.Listener, error)
 	// ToTowers and FromTowers are the endpoints on which towers receive and publish beacons.
 	ToTowers, FromTowers []string
 	Interval, Timeout    time.Duration // Beacon interval and peer timeout.
@@ -92,7 +94,9 @@ type Node struct {
 // Join creates a node, which runs until Close.
 func Join(o Options) (*Node, error) {
 	n := &Node{opts: o}
-	n.publisher = zmtp.New(o.Security.Listening(zmtp.Options{Kind: o.Publisher, SendHighWater: o.HighWater, SendHighWaterBytes: o.HighWaterBytes, Linger: o.Linger, Log: o.Log}))
+	n.publisher = zmtp.New(o.Security.Listening(zmtp.Options{
+		Kind: o.Publisher, SendHighWater: o.HighWater, SendHighWaterBytes: o.HighWaterBytes, Linger: o.Linger, Listen: o.Listen, Log: o.Log,
+	}))
 	endpoint, err := n.publisher.Bind(o.Bind)
 	if err != nil {
 		return nil, errors.Join(err, n.publisher.Close(context.Background()))

@@ -81,7 +81,7 @@ type Options struct {
 
 	Curve *Curve // Nil selects NULL: no authentication or encryption.
 
-	// Dial and Listen stand in for the network in tests.
+	// Dial and Listen replace those of package net.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Listen func(network, address string) (net.Listener, error)
 

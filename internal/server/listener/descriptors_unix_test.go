@@ -9,6 +9,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 )
 
 // A new connection is rejected when nearly all file descriptors are in use, and accepted once some are free again.
@@ -31,7 +33,7 @@ func TestDescriptorsAreReservedForLogs(t *testing.T) {
 		}
 		files = append(files, f)
 	}
-	if limit := descriptorLimit(); limit < files[0].Fd() {
+	if limit := fdreserve.ClientLimit(); limit < files[0].Fd() {
 		t.Fatalf("limit %d", limit)
 	}
 	s.descriptors = files[0].Fd() + 10 // Each connection takes two descriptors: the client's and the server's.

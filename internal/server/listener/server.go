@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/quota"
 )
@@ -95,7 +96,7 @@ func NewServer(opts Options) *Server {
 	if opts.Gate == nil {
 		opts.Gate = NewGate(quota.Window{Samples: 1, Length: time.Second}, NoLimits())
 	}
-	s := &Server{opts: opts, stopCh: make(chan struct{}), descriptors: descriptorLimit()}
+	s := &Server{opts: opts, stopCh: make(chan struct{}), descriptors: fdreserve.ClientLimit()}
 	s.mu.conns, s.mu.delayed = map[*Conn]struct{}{}, map[net.Conn]*time.Timer{}
 	return s
 }
@@ -132,7 +133,7 @@ func (s *Server) Run(l net.Listener) error {
 // Admit starts a connection, once the gate lets it in.
 func (s *Server) Admit(nc net.Conn) {
 	s.stats.Accepted.Add(1)
-	if descriptorOf(nc) >= s.descriptors {
+	if fdreserve.DescriptorOf(nc) >= s.descriptors {
 		s.opts.Dropped(nc.RemoteAddr(), errDescriptors)
 		s.reject(nc, 0)
 		return

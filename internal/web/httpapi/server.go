@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
@@ -46,6 +47,7 @@ func Listen(o Options) (*Server, error) {
 		o.Log.Warn("cannot serve metrics: the port is in use", "err", err)
 		return nil, nil
 	}
+	l = fdreserve.Guard(l, fdreserve.HTTPLimit(), o.Log)
 	if c.HTTPTLS {
 		certificates, err := keystore.Open(c.TLS(config.HTTPListener), o.CertificatesReloaded)
 		if err != nil {

@@ -5,6 +5,9 @@ package descriptors
 import (
 	"context"
 	"fmt"
+	"net"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -12,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/dafka/tower"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -25,13 +30,18 @@ const (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// All partitions accept records as soon as their creation is acknowledged, and a log of many small segments can be
-// written and read from the start. No record needs a retry.
-func TestMorePartitionsThanFileDescriptors(t *testing.T) {
+func limitOpenFiles(t *testing.T) {
+	t.Helper()
 	// The broker inherits the limit. This process does not need more either.
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: descriptors, Max: descriptors}); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// All partitions accept records as soon as their creation is acknowledged, and a log of many small segments can be
+// written and read from the start. No record needs a retry.
+func TestMorePartitionsThanFileDescriptors(t *testing.T) {
+	limitOpenFiles(t)
 	n := node.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
@@ -68,5 +78,54 @@ func TestMorePartitionsThanFileDescriptors(t *testing.T) {
 			t.Fatalf("after %d of %d records: %v", got, segments, err)
 		}
 		got += f.NumRecords()
+	}
+}
+
+// Dafka and HTTP connections are rejected while the logs still have file descriptors. HTTP is the last to be rejected.
+func TestDafkaAndHTTPConnectionsLeaveDescriptorsForLogs(t *testing.T) {
+	limitOpenFiles(t)
+	c := dafka.DefaultConfig()
+	c.Tower.Sub, c.Tower.Pub = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*"
+	w, err := tower.New(c, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close(t.Context())
+	ports := node.FreePorts(t, 2)
+	for ports[1] != ports[0]+1 { // The bridge listens on two successive ports.
+		ports = node.FreePorts(t, 2)
+	}
+	mesh, web, file := fmt.Sprint("127.0.0.1:", ports[0]), node.FreeAddr(t), filepath.Join(t.TempDir(), "mesh.zpl")
+	text := fmt.Appendf(nil, "beacon\n    sub_address = %q\n    pub_address = %q\n    bind = %q\n", w.Sub(), w.Pub(), "tcp://"+mesh)
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	node.Start(t, "http.listen="+web, "dafka.enable=true", "dafka.config="+file)
+	peers := connectUntilRejected(t, mesh, "")
+	probes := connectUntilRejected(t, web, "GET /live HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	if peers < descriptors/2 || peers > descriptors*7/8 || probes == 0 || peers+probes > descriptors*15/16 {
+		t.Errorf("the broker has accepted %d Dafka and %d HTTP connections with a limit of %d files", peers, probes, descriptors)
+	}
+}
+
+// connectUntilRejected returns the number of connections that got a response. They stay open until the test ends.
+func connectUntilRejected(t *testing.T, address, request string) (accepted int) {
+	t.Helper()
+	for ; ; accepted++ {
+		c, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatalf("after %d connections to %s: %v", accepted, address, err)
+		}
+		t.Cleanup(func() { c.Close() })
+		c.SetDeadline(time.Now().Add(time.Minute))
+		if _, err = c.Write([]byte(request)); err == nil {
+			_, err = c.Read(make([]byte, 1))
+		}
+		if os.IsTimeout(err) {
+			t.Fatalf("after %d connections, %s neither serves nor rejects another", accepted, address)
+		}
+		if err != nil {
+			return accepted
+		}
 	}
 }
