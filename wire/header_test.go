@@ -74,6 +74,7 @@ func TestResponseHeaderHasExpectedBytes(t *testing.T) {
 	f(wire.ApiVersionsKey, 0, "00000102")
 	f(wire.ApiVersionsKey, 4, "00000102")
 	f(wire.SaslHandshakeKey, 1, "00000102")
+	f(wire.OffsetDeleteKey, 0, "00000102")
 }
 
 // The helper functions encode and decode whole request and response frames.

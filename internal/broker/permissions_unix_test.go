@@ -35,10 +35,10 @@ func TestMetadataLogIsNotWorldReadable(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if info.Mode()&0o007 != 0 || start == "second" && info.IsDir() && info.Mode()&0o040 == 0 { // The group keeps its access.
+			if info.Mode()&0o007 != 0 || start == "second" && info.IsDir() && info.Mode()&0o070 != 0o070 { // The group keeps its access.
 				t.Errorf("after the %s start, %s has mode %v", start, info.Name(), info.Mode())
 			}
-			return os.Chmod(path, info.Mode()|0o044)
+			return os.Chmod(path, info.Mode()|0o074)
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -84,6 +84,7 @@ func TestKafkaVariablesConfigureACluster(t *testing.T) {
 
 func TestKafkaVariablesDoNotChangeABarnabasDeployment(t *testing.T) {
 	used := map[string]string{"/data/barnabas-marks": ""}
+	compatible := func(s *Sources) { s.CompatibleImage = true }
 	for name, c := range map[string]struct {
 		environment string
 		files       map[string]string
@@ -91,13 +92,15 @@ func TestKafkaVariablesDoNotChangeABarnabasDeployment(t *testing.T) {
 		applied     bool
 		warning     string
 	}{
-		"variables of clients": {environment: "KAFKA_BOOTSTRAP_SERVERS=a:1\nKAFKA_COMPRESSION_TYPE=zstd\nCLUSTER_ID=prod\n" + serviceLinks},
-		"used directory":       {environment: composeEnvironment, files: used, warning: "has already run"},
-		"configuration file":   {environment: composeEnvironment, change: func(s *Sources) { s.FileData = []byte{} }, warning: "KAFKA_LISTENERS"},
-		"own listeners":        {environment: composeEnvironment + "\nBARNABAS_LISTENERS=PLAINTEXT://:1", warning: "listeners is set"},
-		"switched off":         {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=ignore"},
-		"switched on":          {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=apply", files: used, applied: true},
-		"one more setting":     {environment: composeEnvironment + "\nBARNABAS_NUM_PARTITIONS=2", applied: true},
+		"variables of clients":  {environment: "KAFKA_BOOTSTRAP_SERVERS=a:1\nKAFKA_COMPRESSION_TYPE=zstd\nCLUSTER_ID=prod\n" + serviceLinks},
+		"used directory":        {environment: composeEnvironment, files: used, warning: "has already run"},
+		"configuration file":    {environment: composeEnvironment, change: func(s *Sources) { s.FileData = []byte{} }, warning: "KAFKA_LISTENERS"},
+		"own listeners":         {environment: composeEnvironment + "\nBARNABAS_LISTENERS=PLAINTEXT://:1", warning: "listeners is set"},
+		"switched off":          {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=ignore"},
+		"switched on":           {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=apply", files: used, applied: true},
+		"one more setting":      {environment: composeEnvironment + "\nBARNABAS_NUM_PARTITIONS=2", applied: true},
+		"compatible image":      {environment: composeEnvironment, files: used, change: compatible, applied: true},
+		"compatible image, off": {environment: composeEnvironment + "\nBARNABAS_KAFKA_VARIABLES=ignore", change: compatible},
 		"restart": {
 			environment: composeEnvironment, files: map[string]string{"/data/barnabas-marks": "", "/data/" + KafkaVariablesMarker: ""}, applied: true,
 		},

@@ -561,3 +561,24 @@ func TestPausedLeaderResignsFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestFollowersStoreTheLeadersBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.awaitVoters(3)
+		c.create("a")
+		c.awaitTopics("a")
+		logOf := func(m *clusterNode) []byte {
+			b, err := vfs.ReadFile(m.disk, "/data/__cluster_metadata-0/00000000000000000000.log", 1<<20)
+			if err != nil || len(b) == 0 {
+				t.Fatalf("node %d has %d bytes: %v", m.id, len(b), err)
+			}
+			return b
+		}
+		for _, m := range c.nodes {
+			if !slices.Equal(logOf(m), logOf(c.leader())) {
+				t.Errorf("the log of node %d differs from the leader's", m.id)
+			}
+		}
+	})
+}

@@ -176,3 +176,32 @@ func TestQuorumSurvivesFailureDuringDiskReplacement(t *testing.T) {
 		c.awaitTopics("a")
 	})
 }
+
+// A voter that restarts with process.roles=broker keeps its vote, because the majority may depend on it. Once it is
+// replaced, it does not become a voter again, even if the quorum lacks one.
+func TestBrokerOnlyNodeNeverBecomesAVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, nil)
+		c.awaitVoters(3)
+		isVoter := func(m *clusterNode) bool {
+			return slices.ContainsFunc(c.leader().Voters(), func(v raft.Voter) bool { return v.ID == m.id })
+		}
+		followingVoter := func() *clusterNode {
+			return c.nodes[slices.IndexFunc(c.nodes, func(m *clusterNode) bool { return m != c.leader() && isVoter(m) })]
+		}
+		broker := followingVoter()
+		c.set = func(o *Options) { o.Observer = true }
+		broker.shutDown()
+		broker.start()
+		if time.Sleep(2 * voterDeadTimeout); !isVoter(broker) {
+			t.Fatal("the node has lost its vote")
+		}
+		broker.shutDown()
+		time.Sleep(2 * voterDeadTimeout) // The fourth node replaces it.
+		broker.start()
+		followingVoter().shutDown()
+		if time.Sleep(2 * voterDeadTimeout); isVoter(broker) {
+			t.Error("the node has become a voter")
+		}
+	})
+}

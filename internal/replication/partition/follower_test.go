@@ -1,8 +1,10 @@
 package partition
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -494,4 +496,29 @@ func TestConcurrentReplicationMakesProgress(t *testing.T) {
 	appendValues(t, p.nodes[1], "the last")
 	close(work)
 	helpers.Wait()
+}
+
+// A follower stores the formats 0 and 1 as record batches.
+func TestFollowerConvertsLegacyMessages(t *testing.T) {
+	legacy, err := os.ReadFile("../../storage/commitlog/testdata/kafka/old-0/00000000000000000000.log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := newReplicaPair(t)
+	p.elect(100, 1)
+	follower := p.nodes[2]
+	at, err := follower.Position()
+	if err := errors.Join(err, follower.Replicate(at, legacy, LeaderProgress{}, now)); err != nil {
+		t.Fatal(err)
+	}
+	view, err := follower.Log().Read(0, follower.Log().End(), 1<<20, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer view.Close()
+	got, readErr := view.Bytes(nil)
+	want, err := record.UpgradeAll(legacy)
+	if err := errors.Join(readErr, err); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the follower has %d bytes that differ from the %d converted ones: %v", len(got), len(want), err)
+	}
 }

@@ -190,8 +190,8 @@ func TestEmptyNodeHasNoJournal(t *testing.T) {
 	}
 }
 
-// Under load the files are reused within the disk's share, without a sync of the file system, and a power failure loses
-// nothing. If the writeback does not keep up, the flusher does its work.
+// Under load the files are reused within the disk's share, without being read and without a sync of the file system, and a
+// power failure loses nothing. If the writeback does not keep up, the flusher does its work.
 func TestJournalIsRecycled(t *testing.T) {
 	const capacity = 256 << 20
 	for _, keepsUp := range []bool{true, false} {
@@ -199,7 +199,12 @@ func TestJournalIsRecycled(t *testing.T) {
 		mem.SetCapacity(capacity)
 		w.startOn(mem)
 		w.create("x", journalParts)
-		w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
+		w.fault = func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncFS || o.Matches(vfs.OpRead, "barnabas-journal-*") {
+				t.Errorf("unexpected %s of %s", o.Kind, o.Path)
+			}
+			return nil
+		}
 		const rounds = 7 // They fill the journal almost three times.
 		for range rounds {
 			if w.writeLarge(); w.unsyncedBytes(journalParts-1) == 0 && keepsUp {
@@ -209,11 +214,11 @@ func TestJournalIsRecycled(t *testing.T) {
 				w.pass(0)
 			}
 		}
+		w.fault = nil
 		w.ok(w.disks[0].failure())
 		if n := w.journalBytes(); n > capacity/32 || w.journaledLogs() == 0 && !keepsUp {
 			t.Errorf("the journal has %d bytes", n)
 		}
-		w.fault = nil
 		w.powerCut()
 		w.expectRecords(0, rounds)
 	}

@@ -149,3 +149,27 @@ func fixHeader(b []byte) []byte {
 	binary.BigEndian.PutUint32(b[snapshotCRC:], crc(b[snapshotBody:]))
 	return b
 }
+
+// Kafka opens a transaction for each entry that names one, and a marker ends only the last of them.
+func TestOnlyTheLastSnapshotEntryNamesTheTransaction(t *testing.T) {
+	s := New(Options{})
+	for i := range int32(3) {
+		producer := &record.Producer{ID: 1, Sequence: i}
+		b := record.NewBuilder(record.BuilderOptions{BaseOffset: model.Offset(7 + i), Producer: producer, Transactional: true})
+		if err := b.Add(record.Record{}); err != nil {
+			t.Fatal(err)
+		}
+		_, batch, err := b.Build(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Apply(batch)
+	}
+	var starts []int64
+	for entry := range slices.Chunk(s.Snapshot(nil)[snapshotHeaderSize:], entrySize) {
+		starts = append(starts, int64(binary.BigEndian.Uint64(entry[entrySize-8:])))
+	}
+	if want := []int64{-1, -1, 7}; !slices.Equal(starts, want) {
+		t.Errorf("the entries have the transaction starts %v, want %v", starts, want)
+	}
+}

@@ -1,0 +1,78 @@
+package mirroring
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// The source allows everything, and creates topics on demand. None of its logs may grow, including the metadata log.
+func TestMirrorNeverWritesToTheSource(t *testing.T) {
+	authorizer := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
+	layout{sourceSettings: authorizer, targetSettings: authorizer}.run(t, func(t *testing.T, source, target *site) {
+		leavesSourceUnchanged := func(work func()) {
+			t.Helper()
+			time.Sleep(10 * time.Second) // The source finishes what the test has asked of it.
+			before := source.segmentSizes()
+			work()
+			must(t, differ("the source's segments", source.segmentSizes(), before))
+		}
+		source.createTopic("orders", 1)
+		source.createTopic("results", 1)
+		source.write(orders, "a", "b", "c")
+		leavesSourceUnchanged(func() { // The source has no internal topics yet, which a FindCoordinator request would create.
+			c := mirrorOf(source)
+			c.Definition.ACLs, c.Definition.Quotas = true, true
+			target.do(c)
+			target.awaitCopy(source, orders, results)
+			time.Sleep(10 * time.Second)
+		})
+		source.commit("g", orders, 2)
+		must(t, source.admin.SetShareOffsets(source.ctx, "jobs", map[model.Partition]model.Offset{orders: 1}))
+		must(t, source.admin.DeleteTopics(source.ctx, "results"))
+		leavesSourceUnchanged(func() {
+			target.awaitFailure(results, "was deleted on the source")
+			equal, _ := target.verify()
+			must(t, cmp.Or(differ("equal records", equal, 3), target.try(mirror.Failover, "results"), target.try(mirror.Promote)))
+			must(t, cmp.Or(target.hasCommit("g", orders, 2), target.try(mirror.Delete)))
+		})
+	})
+}
+
+// segmentSizes returns the size of the first segment of each log that is not empty.
+func (s *site) segmentSizes() map[string]int64 {
+	sizes := map[string]int64{}
+	dirs, err := s.Disk(0).ReadDir("/data")
+	must(s.t, err)
+	for _, dir := range dirs {
+		if info, err := s.Disk(0).Stat("/data/" + dir.Name + "/00000000000000000000.log"); err == nil && info.Size > 0 {
+			sizes[dir.Name] = info.Size
+		}
+	}
+	must(s.t, lacks(sizes, "__cluster_metadata-0"))
+	return sizes
+}
+
+// The credentials are stored as configs of the mirror's resource.
+func TestDescribeConfigsNeverReturnsTheCredentials(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		c := mirrorOf(source)
+		c.Credentials = []byte(`{"clientId":"secret"}`)
+		target.do(c)
+		q := wire.NewDescribeConfigsRequest()
+		x := wire.Extend(&q.Resources)
+		x.ResourceType, x.ResourceName = int8(metadata.ResourceMirror), "m"
+		q.Resources = append(q.Resources, *x) // A request with only one such resource is a mirror command.
+		r, err := cluster.Request[*wire.DescribeConfigsResponse](target.ctx, target.brokers, q)
+		must(t, err)
+		if got := r.Results[0]; got.ErrorCode == 0 || len(got.Configs) > 0 {
+			t.Errorf("got %+v, want an error and no configs", got)
+		}
+	})
+}
