@@ -264,7 +264,7 @@ func checkRecordsAndGroups(api *documentedAPI, v3 string) {
 
 func TestStreamingProduce(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1, "http.api.max.body.bytes=100000")
+	c := startCluster(t, 1, "http.api.max.body.bytes=100000", "log.retention.ms=-1") // The first record is years old.
 	n := c.nodes[0]
 	c.createRESTTopic("letters", 1)
 	path := "/v3/clusters/" + n.ClusterID() + "/topics/letters/records"

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func TestMain(m *testing.M) { node.Main(m) }
@@ -46,6 +48,10 @@ func newServer(t *testing.T, s *script, useKafka bool) *server {
 	b := &server{t: t, kafka: useKafka, dir: t.TempDir(), plugin: s.plugin}
 	b.port, b.controllerPort, b.usersPort = node.FreePort(t), node.FreePort(t), node.FreePort(t)
 	properties := strings.Join(s.properties, "\n")
+	if slices.ContainsFunc(s.steps, func(st step) bool { return st.verb == "call" && st.api.Key == wire.ProduceKey }) {
+		// The records are years old, so the first retention check would delete them during a slow run. A script can override this.
+		properties = "log.initial.task.delay.ms=3600000\n" + properties
+	}
 	if strings.Contains(properties, "${deaf}") {
 		properties = strings.ReplaceAll(properties, "${deaf}", strconv.Itoa(unresponsivePort(t)))
 	}
