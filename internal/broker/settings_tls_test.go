@@ -43,6 +43,7 @@ func TestTLSSettings(t *testing.T) {
 		"listener.security.protocol.map=CLIENTS:SSL,PROVEN:SSL,OLD:SSL,TEXT:SSL,PLAINTEXT:PLAINTEXT",
 		"ssl.keystore.location=" + testCertificates + "server.jks", "ssl.keystore.password=castle1", "ssl.key.password=village2",
 		"ssl.keystore.type=PEM", "listener.name.proven.ssl.truststore.type=JKS", // The store types are wrong on purpose: the broker detects the type from the file.
+		"listener.name.clients.ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
 		"listener.name.proven.ssl.client.auth=required",
 		"listener.name.proven.ssl.truststore.location=" + testCertificates + "trust.p12", "listener.name.proven.ssl.truststore.password=castle1",
 		"listener.name.old.ssl.enabled.protocols=TLSv1.2", "listener.name.old.ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
@@ -66,7 +67,7 @@ func TestTLSSettings(t *testing.T) {
 			}
 			c.conn.Close()
 		}
-		f("127.0.0.1:9093", &tls.Config{}, true)
+		f("127.0.0.1:9093", &tls.Config{MinVersion: tls.VersionTLS13}, true) // The list of cipher suites does not restrict TLS 1.3.
 		f("127.0.0.1:9094", &tls.Config{}, false)
 		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{untrusted}}, false)
 		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{olga}}, true)

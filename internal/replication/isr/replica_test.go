@@ -159,8 +159,10 @@ func TestLeaderHighWatermarkAndISRChanges(t *testing.T) {
 	r.expectProposal()
 	r.advance(1)
 	r.expect(Tick{r.now}, 13, false)
-	r.expectProposal(1, 2)
+	w = r.expectProposal(1, 2)
 	r.expect(Tick{r.now}, 13, false) // The controller has not applied the change yet.
+	r.CompleteChange(w, false)
+	r.expect(Tick{r.now}, 13, false) // The controller has accepted the change, but only the metadata image shrinks the ISR.
 	r.assign(2, 14, 14, true, 1, 2)
 
 	// Below min.insync.replicas the high watermark does not advance.

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -29,5 +30,20 @@ func TestCheckpointSkipsIdlePartitions(t *testing.T) {
 	}
 	if few, many := allocations(10), allocations(1000); many > few {
 		t.Errorf("%.0f allocations with 10 partitions, %.0f with 1000", few, many)
+	}
+}
+
+func TestRetentionChecksOnlyPartitionsThatAreDue(t *testing.T) {
+	w := newFixture(t, vfs.NewMem())
+	w.start()
+	w.create("hour", 1, "retention.ms=3600000")
+	w.create("day", 2, "retention.ms=86400000")
+	w.mustAppend("hour", 0, 100, 1)
+	w.mustAppend("day", 0, 100, 1)
+	w.flush()
+	r := &w.disks[0].retention
+	w.ok(r.check()) // The first check examines every partition.
+	if due, _ := r.takeDue(w.now.Add(2*time.Hour), retentionBatch); len(due) != 1 || due[0] != w.mustPartition("hour", 0) {
+		t.Errorf("%d partitions are due after two hours, want only hour-0", len(due))
 	}
 }

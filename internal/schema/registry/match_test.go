@@ -24,6 +24,45 @@ func TestRegistrationParsesOnlySimilarSchemas(t *testing.T) {
 	}
 }
 
+func TestSpellingsOfASchemaShareAnID(t *testing.T) {
+	f := func(kind string, spellings ...string) {
+		t.Helper()
+		n := newTestNode(t, &memoryLog{})
+		for i, text := range spellings {
+			for _, subject := range []string{"shared", fmt.Sprint("own", i)} {
+				if got := n.submit(subject, Submission{Content: Content{Type: kind, Text: text}}); got != "version 1, ID 1" {
+					t.Errorf("%s in the subject %s: %s", text, subject, got)
+				}
+			}
+		}
+	}
+	f(AvroType,
+		`{"type":"record","name":"A","namespace":"n","doc":"d","fields":[{"name":"f","type":["null","A"],"default":null}]}`,
+		`{ "fields": [ {"default": null, "type": ["null", "A"], "name": "f"} ], "doc": "d", "name": "n.A", "type": "record" }`,
+		`{"type":"record","name":"n.A","doc":"d","fields":[{"name":"f","type":[{"type":"null"},"n.A"],"default":null}]}`)
+	f(AvroType,
+		`{"type":"enum","name":"n.E","aliases":["Old"],"symbols":["X"],"default":"X","custom":{"a":[1,2]}}`,
+		`{"custom": { "a": [1, 2] }, "default": "X", "symbols": ["X"], "aliases": ["n.Old"], "name": "n.E", "type": "enum"}`)
+	f(ProtobufType,
+		`syntax="proto3";package p;message A{message B{}B b=1;map<string,B> m=2;}`,
+		"syntax = 'proto3'; // A comment.\npackage p; message A { message B {} /* More. */ A.B b = 1; map<string, p.A.B> m = 2; }",
+		`syntax="proto3";package p;message A{message B{} .p.A.B b=1;map<string,.p.A.B> m=2;}`)
+	f(ProtobufType, `syntax="proto3"; message A { string to = 1; }`, "CgdhLnByb3RvIg8KAUESCgoCdG8YASABKAliBnByb3RvMw==")
+	f("JSON", `{"enum":[{"a":[1,2]}]}`, "\n{ \"enum\" :\t[ { \"a\": [1, 2] } ] }\r\n")
+}
+
+// Such a schema is stored as it was sent, and an ID stands for one text.
+func TestSpellingOfUndeclaredOptionsMattersOnlyBetweenSubjects(t *testing.T) {
+	n := newTestNode(t, &memoryLog{})
+	register := func(subject, text string) string {
+		return n.submit(subject, Submission{Content: Content{Type: ProtobufType, Text: text}})
+	}
+	const spaced = `syntax = "proto3"; /* A comment. */ message A { option (owner) = { team: "x" }; }`
+	expect(t, register("a", `syntax="proto3";message A{option(owner)={team:"x"};}`), "version 1, ID 1")
+	expect(t, register("a", spaced), "version 1, ID 1")
+	expect(t, register("b", spaced), "version 1, ID 2")
+}
+
 // BenchmarkFirstRegistration registers a new schema among 20,000 that have not been parsed yet, as after a start.
 func BenchmarkFirstRegistration(b *testing.B) {
 	for _, f := range []struct{ name, kind, schema, field string }{

@@ -191,6 +191,25 @@ func TestWaitingMemberGetsAbandonedRecords(t *testing.T) {
 	}
 }
 
+func TestWokenFetchThatNeverComesLosesItsTurn(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.opts.MaxSessions = 3
+		holder, blocked, next := f.join("holder"), f.join("blocked"), f.join("next")
+		holder.expectDelivery(1)
+		blocked.expectDelivery(0)
+		next.expectDelivery(0)
+		f.Disconnect(&holder.connection)
+		if f.completeWrite(wire.None); !blocked.woken.Load() || next.woken.Load() {
+			t.Fatalf("the first waiter is woken: %v, the second: %v", blocked.woken.Load(), next.woken.Load())
+		}
+		time.Sleep(turnTimeout)
+		if synctest.Wait(); !next.woken.Load() {
+			t.Fatal("the second waiter is not woken after the timeout")
+		}
+		next.expectDelivery(2)
+	})
+}
+
 func TestReconnectedMemberKeepsItsLocks(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
 		old := f.join("a")

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"errors"
+	"io"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -37,4 +38,23 @@ func TestFailedSyncFSIsNotTrustedAgain(t *testing.T) {
 			t.Errorf("a later SyncFS returned %v, want ENOSPC", err)
 		}
 	})
+}
+
+// pastWriteError is a file system with a write error that only the lock file's descriptor is old enough to report.
+type pastWriteError struct{ vfs.FS }
+
+func (f pastWriteError) Lock(name string) (io.Closer, error) {
+	lock, err := f.FS.Lock(name)
+	return lockWithWriteError{lock}, err
+}
+
+type lockWithWriteError struct{ io.Closer }
+
+func (lockWithWriteError) SyncFS() error { return syscall.EIO }
+
+func TestSyncFSUsesTheDescriptorOfTheLock(t *testing.T) {
+	d := mustOpen(t, vfs.Watch(pastWriteError{vfs.NewMem()}), Identity{Node: 1})
+	if err := d.SyncFS(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("SyncFS returned %v, want EIO", err)
+	}
 }

@@ -42,7 +42,12 @@ func TestKeysOutlastAFailedRenewalUntilTheyExpire(t *testing.T) {
 
 // Opening a store sends no request, and neither does a chain without sources.
 func TestRequestsToAWSAreNeverAnonymous(t *testing.T) {
-	for url, want := range map[string]error{"s3://bucket": errNoCredentials, "s3://bucket?endpoint=http://127.0.0.1:1": nil} {
+	for url, want := range map[string]error{
+		"s3://bucket": errNoCredentials,
+		"s3://bucket?endpoint=https://s3.eu-west-1.amazonaws.com:443": errNoCredentials,
+		"s3://bucket?endpoint=https://s3.cn-north-1.amazonaws.com.cn": errNoCredentials,
+		"s3://bucket?endpoint=http://127.0.0.1:1":                     nil,
+	} {
 		store, err := Open(url, Credentials{})
 		if err != nil {
 			t.Fatal(err)

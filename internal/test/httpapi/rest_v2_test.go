@@ -151,7 +151,9 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	do("POST"+k+"/offsets", `{"offsets":[{"topic":"letters","partition":0,"offset":0,"metadata":"m"}]}`).expect(t, 204, "")
 	do("GET"+k+"/offsets", partition).expect(t, 200, `"offset":1,"metadata":"m"`)
 	do("POST"+k+"/offsets", partition).expect(t, 422, `unknown field \"partitions\"`)
-	do("POST"+k+"/offsets", `{"offsets":[{"topic":"letters","partition":9,"offset":0}]}`).expect(t, 404, "40402")
+	for _, path := range []string{"/offsets", "/offsets?async=true"} { // Only a synchronous commit can return the coordinator's error.
+		do("POST"+k+path, `{"offsets":[{"topic":"letters","partition":9,"offset":0}]}`).expect(t, 404, "40402")
+	}
 	do("POST"+k+"/assignments", partition).expect(t, 409, "40903")
 
 	do("DELETE"+k+"/subscription", "").expect(t, 204, "")

@@ -172,6 +172,7 @@ func TestStaticVotersSurviveCrashes(t *testing.T) {
 				must(t, n.await())
 			}
 			c.expectFormatted(t, formattedClusterID, 1)
+			c.expectDynamicQuorum(t)
 
 			replaced := c.nodes[2]
 			must(t, replaced.stop())
@@ -249,4 +250,29 @@ func TestClusterStartsAtFormattedReleaseVersion(t *testing.T) {
 			t.Errorf("features %+v, want only metadata.version 21", features)
 		}
 	})
+}
+
+// expectDynamicQuorum checks what Kafka's tools need to replace a voter, and a static quorum of Kafka lacks.
+func (c *Cluster) expectDynamicQuorum(t *testing.T) {
+	t.Helper()
+	must(t, c.Settle())
+	isKRaft := func(f wire.ApiVersionsResponseFinalizedFeatureKey) bool {
+		return f.Name == "kraft.version" && f.MaxVersionLevel == 1
+	}
+	if features := c.finalizedFeatures(t, 0); !slices.ContainsFunc(features, isKRaft) {
+		t.Errorf("kraft.version is not finalized: %+v", features)
+	}
+	q := wire.NewDescribeQuorumRequest()
+	topic := wire.Extend(&q.Topics)
+	topic.TopicName = "__cluster_metadata"
+	wire.Extend(&topic.Partitions)
+	voters := request[*wire.DescribeQuorumResponse](t, c, 0, q).Topics[0].Partitions[0].CurrentVoters
+	if len(voters) != c.voters {
+		t.Errorf("the voters are %+v, want %d", voters, c.voters)
+	}
+	for _, v := range voters {
+		if v.ReplicaDirectoryID == (wire.UUID{}) {
+			t.Errorf("voter %d has no directory id", v.ReplicaID)
+		}
+	}
 }
