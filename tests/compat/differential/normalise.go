@@ -60,8 +60,11 @@ var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 // needsPermission matches Kafka's authorization error message, which includes a dump of the request.
 var needsPermission = regexp.MustCompile(`^Request (Request\(.*\)|\w+) (needs \w+ permission\.)$`)
 
-// isNow reports whether a timestamp was read from a clock by this broker or the one that wrote its data.
-func (n *normalizer) isNow(ms int64) bool { return ms > n.since && ms < time.Now().UnixMilli()+aDay }
+// isNow reports whether a timestamp was read from a clock by this broker or the one that wrote its data. The clock
+// of the latter may have been ahead of this host's.
+func (n *normalizer) isNow(ms int64) bool {
+	return ms > n.since && (n.since == writtenTimes || ms < time.Now().UnixMilli()+aDay)
+}
 
 // tree converts a response to normalized maps, lists and scalars, without zero values.
 func (n *normalizer) tree(response any) any { return n.value("", reflect.ValueOf(response)) }
