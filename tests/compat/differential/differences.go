@@ -48,7 +48,7 @@ func differences() []difference {
 		},
 		{
 			api: "ApiVersions", what: "kraft.version is finalized in every cluster of several nodes; in Kafka only with a dynamic quorum",
-			helps: "administrators can always replace a voter",
+			helps: "administrators replace a voter without converting the quorum",
 			edit: func(a map[string]any) {
 				keep(a, "FinalizedFeatures", func(f map[string]any) bool { return f["Name"] != "kraft.version" })
 			},
