@@ -10,18 +10,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // compareChains measures the leader's cost of additional replicas when all followers fetch from the leader, and when
 // each fetches from its predecessor in a chain. It uses one partition, so that one leader does all the work.
 func compareChains() error {
-	port, err := kafka.FreePort()
+	httpAddr, err := process.FreeAddr()
 	if err != nil {
 		return err
 	}
-	httpAddr := fmt.Sprintf("127.0.0.1:%d", port)
-	c, err := startOurCluster(5, httpAddr)
+	c, err := startBarnabasCluster(*program, 5, benchSettings, "http.listen="+httpAddr)
 	defer c.stop()
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // zoneRoundTrip is the round trip between availability zones, in real time.
@@ -51,13 +52,14 @@ func (c *cloudCluster) start(binary string) (err error) {
 			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.dirs=" + filepath.Join(v.dir, "data"),
 			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CONTROLLER://%s", advertised[i], advertised[clusterSize+i]),
 		})
+		b := newBroker("cloud", advertised[i], binary != "")
 		if err == nil {
-			err = cmd.Start()
+			err = b.Start(cmd)
 		}
 		if err != nil {
 			return err
 		}
-		c.cluster = append(c.cluster, &broker{"cloud", advertised[i], cmd, binary != ""})
+		c.cluster = append(c.cluster, b)
 	}
 	return c.awaitHealthy()
 }
@@ -68,7 +70,7 @@ func nodeCommand(binary, home string, port, controller int, settings []string) (
 	}
 	file := filepath.Join(home, "server.properties")
 	err := os.WriteFile(file, []byte(kafka.Properties(home, port, controller, settings...)), 0o644)
-	return exec.Command(binary, "serve", "--config", file, "--http", "off"), err
+	return exec.Command(binary, node.Serve{Config: file}.Args()...), err
 }
 
 func (c *cloudCluster) awaitHealthy() error {
@@ -78,13 +80,6 @@ func (c *cloudCluster) awaitHealthy() error {
 		}
 	}
 	return nil
-}
-
-func (c *cloudCluster) kill() {
-	for _, b := range c.cluster {
-		_ = b.process.Process.Kill()
-		_ = b.process.Wait()
-	}
 }
 
 // cutPower cuts the power of all nodes, and returns the time from their start until all partitions are in sync.
@@ -100,11 +95,9 @@ func (c *cloudCluster) cutPower() (time.Duration, error) {
 	}
 	began := time.Now()
 	for _, b := range c.cluster {
-		cmd := b.command()
-		if err := cmd.Start(); err != nil {
+		if err := b.Again(); err != nil {
 			return 0, err
 		}
-		b.process = cmd
 	}
 	err := c.awaitHealthy()
 	return time.Since(began), err

@@ -8,14 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // clusterSize is the number of nodes in a measured cluster, and the replication factor of its topics.
@@ -23,7 +23,7 @@ const clusterSize = 3
 
 func compareClusters() error {
 	var clusters []cluster
-	ours, err := startOurCluster(clusterSize, "off")
+	ours, err := startBarnabasCluster(*program, clusterSize, benchSettings)
 	defer ours.stop()
 	if err != nil {
 		return err
@@ -58,19 +58,22 @@ type cluster []*broker
 // stop stops all nodes at once. The last nodes of a Kafka cluster wait for a controller that is gone, so they are
 // killed after a timeout.
 func (c cluster) stop() {
+	var all sync.WaitGroup
 	for _, b := range c {
-		_ = b.process.Process.Signal(syscall.SIGTERM)
+		all.Go(func() { _ = b.Stop(10 * time.Second) })
 	}
+	all.Wait()
+}
+
+func (c cluster) kill() {
 	for _, b := range c {
-		late := time.AfterFunc(10*time.Second, func() { _ = b.process.Process.Kill() })
-		_ = b.process.Wait()
-		late.Stop()
+		_ = b.Kill()
 	}
 }
 
 func (c cluster) processes() (all processes) {
 	for _, b := range c {
-		all = append(all, b.process)
+		all = append(all, b.PID())
 	}
 	return all
 }
@@ -91,30 +94,18 @@ func barnabas(args ...string) error {
 	return nil
 }
 
-// startOurCluster starts a Barnabas cluster. The first node serves metrics at httpAddr, which may be "off".
-func startOurCluster(nodes int, httpAddr string) (cluster, error) {
-	return startBarnabasCluster(*program, nodes, httpAddr, benchSettings)
-}
-
-func startBarnabasCluster(binary string, nodes int, httpAddr string, settings []string) (c cluster, err error) {
+// startBarnabasCluster starts nodes that join the first, which has further settings of its own.
+func startBarnabasCluster(binary string, nodes int, settings []string, ofFirst ...string) (c cluster, err error) {
 	for i := range nodes {
-		port, err := kafka.FreePort()
-		if err != nil {
-			return c, err
-		}
-		addr := fmt.Sprintf("127.0.0.1:%d", port)
-		args := []string{"serve", "--data-dir", filepath.Join(*dir, fmt.Sprint("barnabas-", i)), "--listen", addr, "--http", httpAddr, "--log-level", "warn"}
+		own := ofFirst
 		if i > 0 {
-			args = append(args, "--join", c[0].addr)
+			own = []string{"cluster.join=" + c[0].addr}
 		}
-		for _, setting := range settings {
-			args = append(args, "-o", setting)
-		}
-		b, err := start("barnabas", addr, exec.Command(binary, args...), true)
+		b, err := serve(binary, fmt.Sprint("barnabas-", i), "", append(slices.Concat(settings, own), logWarnings))
 		if err != nil {
 			return c, err
 		}
-		c, httpAddr = append(c, b), "off"
+		c = append(c, b)
 	}
 	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
 }
@@ -123,33 +114,33 @@ func startKafkaCluster(further []string) (c cluster, err error) {
 	var ports [2 * clusterSize]int
 	var voters []string
 	for i := range ports {
-		if ports[i], err = kafka.FreePort(); err != nil {
+		if ports[i], err = process.FreePort(); err != nil {
 			return nil, err
 		}
 		if i >= clusterSize {
 			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i-clusterSize+1, ports[i]))
 		}
 	}
-	nodes := make([]*exec.Cmd, clusterSize)
-	for i := range nodes {
+	for i := range clusterSize {
 		settings := append([]string{
 			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.initial.task.delay.ms=100",
 		}, further...)
-		if nodes[i], err = kafkaNode(filepath.Join(*dir, fmt.Sprint("kafka-", i)), ports[i], ports[clusterSize+i], settings); err != nil {
-			return nil, err
+		cmd, err := kafkaNode(filepath.Join(*dir, fmt.Sprint("kafka-", i)), ports[i], ports[clusterSize+i], settings)
+		if err != nil {
+			return c, err
 		}
-		if i > 0 {
-			if err := nodes[i].Start(); err != nil { // They respond only once a majority is up.
-				return c, err
-			}
-			c = append(c, &broker{"kafka", fmt.Sprintf("127.0.0.1:%d", ports[i]), nodes[i], false})
+		b := newBroker("kafka", fmt.Sprint("127.0.0.1:", ports[i]), false)
+		if err := b.Start(cmd); err != nil {
+			return c, err
+		}
+		c = append(c, b)
+	}
+	for _, b := range c { // They become ready only once a majority is up.
+		if err := b.await(); err != nil {
+			return c, err
 		}
 	}
-	first, err := start("kafka", fmt.Sprintf("127.0.0.1:%d", ports[0]), nodes[0], false)
-	if err == nil {
-		c = append(cluster{first}, c...)
-	}
-	return c, err
+	return c, nil
 }
 
 // newTopic sends a CreateTopics request to one node.

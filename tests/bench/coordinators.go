@@ -64,7 +64,7 @@ func (t task) measure(ctx context.Context, b *broker) (c cost, err error) {
 		return t.run(ctx, b)
 	}
 	const maxRounds = 12
-	history, err := processes{b.process}.untilSteady(maxRounds, func() (_ float64, err error) {
+	history, err := processes{b.PID()}.untilSteady(maxRounds, func() (_ float64, err error) {
 		c, err = t.run(ctx, b)
 		return c.micros, err
 	})
@@ -347,8 +347,9 @@ func offsetLoadTime(ctx context.Context, b *broker) (cost, error) {
 	}); err != nil {
 		return cost{}, err
 	}
-	began, err := b.restart()
-	if err != nil {
+	b.stop()
+	began := time.Now()
+	if err := b.Again(); err != nil {
 		return cost{}, err
 	}
 	at := func(int) time.Duration { return time.Millisecond }
@@ -368,14 +369,6 @@ func offsetLoadTime(ctx context.Context, b *broker) (cost, error) {
 		time.Sleep(time.Millisecond)
 	}
 	return cost{summary: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
-}
-
-// restart restarts a broker and returns the time at which the new process was started.
-func (b *broker) restart() (time.Time, error) {
-	b.stop()
-	began := time.Now()
-	b.process = b.command()
-	return began, b.process.Start()
 }
 
 // cpu returns the CPU time that a broker has used.

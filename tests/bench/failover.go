@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,14 +61,9 @@ type failover struct {
 }
 
 func runFailover(durability string, victim int, after time.Duration) (*failover, error) {
-	c, err := startOurCluster(clusterSize, "off")
-	defer func() {
-		for i, b := range c {
-			_ = b.process.Process.Kill()
-			_ = b.process.Wait()
-			_ = os.RemoveAll(filepath.Join(*dir, fmt.Sprint("barnabas-", i)))
-		}
-	}()
+	c, err := startBarnabasCluster(*program, clusterSize, benchSettings)
+	defer c.stopAndRemove()
+	defer c.kill()
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +85,8 @@ func runFailover(durability string, victim int, after time.Duration) (*failover,
 	for began := time.Now(); time.Since(began) < after+3*time.Second; time.Sleep(failoverRound - time.Since(began)%failoverRound) {
 		if d.killedAt.IsZero() && time.Since(began) >= after { // Kill right before a round, so that the measurement does not include waiting for the next one.
 			d.mu.Lock()
-			d.killedAt, d.err = time.Now(), errors.Join(d.err, c[victim].process.Process.Kill())
+			d.killedAt = time.Now()
+			c[victim].Signal(os.Kill)
 			d.mu.Unlock()
 		}
 		d.round(ctx, client)

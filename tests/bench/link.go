@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // openLink returns a free port, and a listener from which it is a round trip away.
 func openLink(roundTrip time.Duration) (port int, _ net.Listener, err error) {
-	if port, err = kafka.FreePort(); err != nil {
+	if port, err = process.FreePort(); err != nil {
 		return 0, nil, err
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -9,13 +9,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
-
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
 
 var (
@@ -216,7 +212,7 @@ func compare(l load, brokers []*broker) error {
 		const maxRounds = 12
 		var r row
 		time.Sleep(settleTime)
-		history, err := processes{b.process}.untilSteady(maxRounds, func() (cost float64, err error) {
+		history, err := processes{b.PID()}.untilSteady(maxRounds, func() (cost float64, err error) {
 			r, err = b.measure(l)
 			return r.BrokerCPU, err
 		})
@@ -294,19 +290,9 @@ func bench(args ...string) ([]row, error) {
 	return rows, nil
 }
 
-// broker is a process under load.
-type broker struct {
-	name, addr string
-	process    *exec.Cmd
-	isBarnabas bool
-}
-
-// command returns a copy of the command that started the broker.
-func (b *broker) command() *exec.Cmd { return exec.Command(b.process.Path, b.process.Args[1:]...) }
-
 func (b *broker) measure(l load) (row, error) {
 	args := append([]string{}, l.args...)
-	args = append(args, "-b", b.addr, "--pid", strconv.Itoa(b.process.Process.Pid))
+	args = append(args, "-b", b.addr, "--pid", strconv.Itoa(b.PID()))
 	if l.bytes > 0 {
 		args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
 	}
@@ -326,79 +312,5 @@ func (b *broker) measure(l load) (row, error) {
 	return rows[0], nil
 }
 
-func (b *broker) stop() {
-	_ = b.process.Process.Signal(syscall.SIGTERM)
-	_ = b.process.Wait()
-}
-
-// benchSettings free disk space at once (see recyclePages), and put all groups on one coordinator.
-var benchSettings = []string{"log.segment.delete.delay.ms=0", "log.retention.check.interval.ms=100", "offsets.topic.num.partitions=1"}
-
 // settleTime is how long a broker gets to delete the data of the previous load.
 const settleTime = 3 * time.Second
-
-func startBarnabas() (*broker, error) {
-	port, err := kafka.FreePort()
-	if err != nil {
-		return nil, err
-	}
-	addr := fmt.Sprintf("127.0.0.1:%d", port)
-	args := []string{"serve", "--data-dir", filepath.Join(*dir, "barnabas"), "--listen", addr, "--http", "off", "--log-level", "warn"}
-	for _, setting := range benchSettings {
-		args = append(args, "-o", setting)
-	}
-	cmd := exec.Command(*program, args...)
-	return start("barnabas", addr, cmd, true)
-}
-
-// startKafka runs Kafka as its own scripts do: a heap of 1 GiB, G1.
-func startKafka() (*broker, error) {
-	port, err := kafka.FreePort()
-	if err != nil {
-		return nil, err
-	}
-	node, err := kafkaNode(filepath.Join(*dir, "kafka"), port, port+1, append(benchSettings, "log.initial.task.delay.ms=100"))
-	if err != nil {
-		return nil, err
-	}
-	return start("kafka", fmt.Sprintf("127.0.0.1:%d", port), node, false)
-}
-
-// kafkaNode formats a directory, and returns the command that starts Kafka there.
-func kafkaNode(dir string, port, controller int, settings []string) (*exec.Cmd, error) {
-	jars, err := kafka.Jars(kafka.Server)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	file := filepath.Join(dir, "server.properties")
-	if err := os.WriteFile(file, []byte(kafka.Properties(dir, port, controller, settings...)), 0o644); err != nil {
-		return nil, err
-	}
-	java := func(class string, args ...string) *exec.Cmd {
-		flags := []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", preTouchHeap, keepCompilerThreads, "-Dlog4j2.level=WARN", "-cp", filepath.Join(jars, "*"), class}
-		return exec.Command("java", append(flags, args...)...)
-	}
-	if out, err := java("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file).CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("format: %w\n%s", err, out)
-	}
-	return java("kafka.Kafka", file), nil
-}
-
-// start starts a broker and waits until it responds.
-func start(name, addr string, cmd *exec.Cmd, ours bool) (*broker, error) {
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	b := &broker{name, addr, cmd, ours}
-	for range 300 {
-		if exec.Command(*program, "topic", "list", "-b", addr, "--timeout", "2s").Run() == nil {
-			return b, nil
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	b.stop()
-	return nil, fmt.Errorf("%s does not respond on %s", name, addr)
-}

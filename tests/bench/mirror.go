@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -14,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 const regionRoundTrip = 50 * time.Millisecond
@@ -56,21 +54,19 @@ func compareMirrors() (err error) {
 }
 
 // serve starts a broker. If linked is a port, the broker also listens there, behind the link.
-func (m *mirrorBench) serve(name string, linked int, flags ...string) (*broker, error) {
-	port, err := kafka.FreePort()
+func (m *mirrorBench) serve(name string, linked int, settings ...string) (*broker, error) {
+	addr, err := process.FreeAddr()
 	if err != nil {
 		return nil, err
 	}
-	addr := fmt.Sprint("127.0.0.1:", port)
-	flags = append(flags, "--data-dir", filepath.Join(*dir, name), "--listen", addr, "--http", "off", "-o", "log.segment.delete.delay.ms=0")
 	if linked != 0 {
-		flags = append(flags, "-o", fmt.Sprintf("listeners=PLAINTEXT://%s,FAR://127.0.0.1:%d", addr, linked),
-			"-o", fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,FAR://%s", addr, m.distant),
-			"-o", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT")
+		settings = append(settings, fmt.Sprintf("listeners=PLAINTEXT://%s,FAR://127.0.0.1:%d", addr, linked),
+			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,FAR://%s", addr, m.distant),
+			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT")
 	}
-	b, err := start(name, addr, exec.Command(*program, append([]string{"serve"}, flags...)...), true)
+	b, err := serve(*program, name, addr, append(settings, "log.segment.delete.delay.ms=0"))
 	if err == nil {
-		m.started = append(m.started, b)
+		b.name, m.started = name, append(m.started, b)
 	}
 	return b, err
 }
@@ -123,7 +119,7 @@ func (b *broker) printIdle() error {
 	before, beforeErr := cluster{b}.cpu()
 	time.Sleep(time.Minute)
 	after, afterErr := cluster{b}.cpu()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.process.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.PID()))
 	resident := regexp.MustCompile(`VmRSS:.*`).Find(status)
 	fmt.Printf("10,000 idle %s partitions: %.1f%% of a core, %s\n", b.name, 100*(after-before).Minutes(), resident)
 	return cmp.Or(beforeErr, afterErr, err)

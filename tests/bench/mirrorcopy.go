@@ -67,19 +67,19 @@ func (m *mirrorBench) copyWithMirrorMaker(records int) (float64, error) {
 	if err := cmp.Or(err, os.WriteFile(file, []byte(strings.Join(settings, "\n")), 0o644)); err != nil {
 		return 0, err
 	}
-	cmd := exec.Command("java", "-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", preTouchHeap, "-cp", filepath.Join(jars, "*"),
-		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "b")
+	cmd := exec.Command("java", append(productionJVM, "-cp", filepath.Join(jars, "*"),
+		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "b")...)
 	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
+	maker := newBroker("MirrorMaker 2", "", false)
+	if err := maker.Start(cmd); err != nil {
 		return 0, err
 	}
-	maker := &broker{process: cmd}
 	defer maker.stop()
 	return m.printCopy("MirrorMaker 2 and its target", cluster{maker, m.target}, records)
 }
 
 func (m *mirrorBench) copyWithFollower(records int) error {
-	follower, err := m.serve("follower", 0, "--join", m.source.addr)
+	follower, err := m.serve("follower", 0, "cluster.join="+m.source.addr)
 	if err := cmp.Or(err, m.source.do("topic delete live")); err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ const backlogLiveRate = 2_000
 // systems returns the systems that the flags select.
 func systems() []system {
 	ours := func(name, binary string) system {
-		start := func() (cluster, error) { return startBarnabasCluster(binary, clusterSize, "off", nil) }
+		start := func() (cluster, error) { return startBarnabasCluster(binary, clusterSize, nil) }
 		return system{name, start, [2]string{"durability=os", "durability=fsync"}}
 	}
 	all := []system{ours("Barnabas", *program)}
@@ -109,7 +109,8 @@ func (s system) measure(client *javaClient) (curves []curve, err error) {
 			if err := shape.eachTopic("alter", c, func(int) []string { return []string{"-c", s.configs[i], "--yes"} }); err != nil {
 				return nil, err
 			}
-			x := &session{cluster: c, client: client, processes: append(c.processes(), client.process), label: s.name + ", " + durability}
+			all := append(c.processes(), client.process.Process.Pid)
+			x := &session{cluster: c, client: client, processes: all, label: s.name + ", " + durability}
 			points, err := x.measure(shape)
 			if err != nil {
 				return nil, err

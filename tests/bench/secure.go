@@ -32,7 +32,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/sasl"
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -131,29 +131,21 @@ func (b *broker) median(l load) (_ row, err error) {
 func startSecureBroker(file string, ours bool) (g secureBroker, err error) {
 	var ports [4]int
 	for i := range ports {
-		if ports[i], err = kafka.FreePort(); err != nil {
+		if ports[i], err = process.FreePort(); err != nil {
 			return g, err
 		}
 	}
 	address := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
 	listeners := fmt.Sprintf("PLAINTEXT://%s,SSL://%s,SASL_PLAINTEXT://%s", address(0), address(1), address(2))
 	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + file, "sasl.enabled.mechanisms=SCRAM-SHA-256"}, benchSettings...)
-	var cmd *exec.Cmd
 	if ours {
-		args := []string{"serve", "--data-dir", filepath.Join(*dir, "guarded"), "--http", "off", "--log-level", "warn", "-o", "listeners=" + listeners}
-		for _, s := range settings {
-			args = append(args, "-o", s)
-		}
-		cmd = exec.Command(*program, args...)
+		g.plain, err = serve(*program, "guarded", address(0), append(settings, logWarnings, "listeners="+listeners))
 	} else {
 		settings = append(settings, "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 			"listeners="+listeners+",CONTROLLER://"+address(3), "advertised.listeners="+listeners,
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
-		if cmd, err = kafkaNode(filepath.Join(*dir, "kafka"), ports[0], ports[3], settings); err != nil {
-			return g, err
-		}
+		g.plain, err = serveKafka(ports[0], ports[3], settings)
 	}
-	g.plain, err = start(map[bool]string{true: "barnabas", false: "kafka"}[ours], address(0), cmd, ours)
 	if err != nil {
 		return g, err
 	}

@@ -97,7 +97,7 @@ func measureShares(b *broker) error {
 			continue
 		}
 		var c cost
-		history, err := processes{b.process}.untilSteady(maxShareRounds, func() (_ float64, err error) {
+		history, err := processes{b.PID()}.untilSteady(maxShareRounds, func() (_ float64, err error) {
 			c, err = s.drain(l, time.Duration(2.5**scale*float64(time.Second)))
 			return c.micros, err
 		})
@@ -116,7 +116,7 @@ func measureShares(b *broker) error {
 }
 
 func (s *shareBench) warmUp() error {
-	_, err := processes{s.process}.untilSteady(maxShareRounds, func() (float64, error) {
+	_, err := processes{s.PID()}.untilSteady(maxShareRounds, func() (float64, error) {
 		c, err := s.drain(shareLoad{16, 10, true}, 2500*time.Millisecond)
 		return c.micros, err
 	})

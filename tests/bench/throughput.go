@@ -82,7 +82,7 @@ func (c cluster) produce(l produceLoad) (throughput, error) {
 	cpu, cpuErr := c.stat()
 	disk, diskErr := readDiskStat(*dir)
 	gb := r.MBps * r.Seconds / 1e3
-	user, kernel := (cpu.user - cpuBefore.user).Seconds(), (cpu.kernel - cpuBefore.kernel).Seconds()
+	user, kernel := (cpu.User - cpuBefore.User).Seconds(), (cpu.Kernel - cpuBefore.Kernel).Seconds()
 	return throughput{
 		mbps: r.MBps, cpuPerGB: (user + kernel) / gb, kernelPerGB: kernel / gb,
 		diskMBps: float64(disk.written-diskBefore.written) / 1e6 / r.Seconds, diskBusy: (disk.busy - diskBefore.busy).Seconds() / r.Seconds,

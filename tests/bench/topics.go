@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/many"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // idleTime exceeds the two minutes after which Go forces a garbage collection in an idle process.
@@ -59,18 +59,13 @@ func measureTopics(n int) error {
 }
 
 func startForTopics(n, perRequest int) (*manyTopics, error) {
-	var addrs [2]string
-	for i := range addrs {
-		port, err := kafka.FreePort()
-		if err != nil {
-			return nil, err
-		}
-		addrs[i] = fmt.Sprint("127.0.0.1:", port)
+	addr, addrErr := process.FreeAddr()
+	httpAddr, err := process.FreeAddr()
+	if err := errors.Join(addrErr, err); err != nil {
+		return nil, err
 	}
-	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), httpAddr: addrs[1]}
-	m.broker = &broker{"barnabas", addrs[0], exec.Command(*program, "serve", "--data-dir", m.dir, "--listen", addrs[0], "--http", m.httpAddr,
-		"--log-level", "warn"), true}
-	var err error
+	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), httpAddr: httpAddr}
+	m.broker = newBroker("barnabas", addr, true)
 	if m.client, err = kgo.NewClient(kgo.SeedBrokers(m.addr)); err != nil {
 		return nil, err
 	}
@@ -80,20 +75,12 @@ func startForTopics(n, perRequest int) (*manyTopics, error) {
 
 // start starts or restarts the broker, and prints how long it took to become ready.
 func (m *manyTopics) start() error {
-	m.process = m.command()
-	m.process.Stderr = os.Stderr
+	settings := []string{"http.listen=" + m.httpAddr, logWarnings}
+	cmd := exec.Command(*program, node.Serve{Addr: m.addr, Data: m.dir, Options: settings}.Args()...)
+	cmd.Stderr = os.Stderr
 	began := time.Now()
-	out, err := m.process.StdoutPipe()
-	if err == nil {
-		err = m.process.Start()
-	}
-	if err != nil {
+	if err := m.broker.start(cmd); err != nil {
 		return err
-	}
-	text, err := bufio.NewReader(out).ReadString('\n')
-	if !strings.Contains(text, "is ready") {
-		m.stop()
-		return fmt.Errorf("the broker is not ready: %q: %w", text, err)
 	}
 	fmt.Printf("  ready after %.2f s\n", time.Since(began).Seconds())
 	return nil
@@ -101,12 +88,12 @@ func (m *manyTopics) start() error {
 
 // step runs one step, and prints its duration and the broker's resource usage afterwards.
 func (m *manyTopics) step(name string, do func(context.Context) error) error {
-	process, before, began := m.process, m.cpu(), time.Now()
+	pid, before, began := m.PID(), m.cpu(), time.Now()
 	if err := do(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	took, cpu := time.Since(began), m.cpu()
-	if m.process == process { // Otherwise the broker was restarted.
+	if m.PID() == pid { // Otherwise the broker was restarted.
 		cpu -= before
 	}
 	heap, err := metric(m.httpAddr, "go_memstats_heap_alloc_bytes")
@@ -147,8 +134,7 @@ func (m *manyTopics) runSteps() error {
 	idle := func(context.Context) error { time.Sleep(idleTime); return nil }
 	last := func(ctx context.Context) error { return m.topics.Read(ctx, m.n-1) }
 	killed := func(context.Context) error {
-		_ = m.process.Process.Kill()
-		_ = m.process.Wait()
+		_ = m.Kill()
 		return m.start()
 	}
 	for _, s := range []struct {

@@ -3,11 +3,12 @@ package main
 import (
 	"fmt"
 	"math"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // keepCompilerThreads stops idle compiler threads from exiting, which would hide their CPU time from compilerCPU.
@@ -16,8 +17,8 @@ const keepCompilerThreads = "-XX:-UseDynamicNumberOfCompilerThreads"
 // preTouchHeap makes a JVM take the page faults for its heap at startup.
 const preTouchHeap = "-XX:+AlwaysPreTouch"
 
-// processes take part in a measurement. Any of them may be a JVM that is still compiling.
-type processes []*exec.Cmd
+// processes are the PIDs that take part in a measurement. Any of them may be a JVM that is still compiling.
+type processes []int
 
 // untilSteady repeats a load until its figures stop improving: a round is warm, and it improves on the best earlier one by
 // less than 10%. It gives up after maxRounds, and returns the costs of all rounds as text.
@@ -48,11 +49,11 @@ func (p processes) runRound(round func() error) (warm bool, err error) {
 
 // compilerCPU returns the CPU time of the JIT compiler threads.
 func (p processes) compilerCPU() (sum time.Duration) {
-	for _, process := range p {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", process.Process.Pid))
+	for _, pid := range p {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 		for _, path := range threads {
-			if s, err := readStat(path); err == nil && strings.Contains(s.name, "CompilerThre") { // A thread may have exited.
-				sum += s.user + s.kernel
+			if s, err := process.ReadStatFile(path); err == nil && strings.Contains(s.Name, "CompilerThre") { // A thread may have exited.
+				sum += s.CPU()
 			}
 		}
 	}

@@ -3,7 +3,6 @@
 package dafka
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -20,47 +19,38 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// process is a barnabas process that can be killed and restarted.
-type process struct {
-	t      *testing.T
-	args   []string
-	cmd    *exec.Cmd
-	stderr *bytes.Buffer
+// server is a tower or a store that can be killed and restarted.
+type server struct {
+	t       *testing.T
+	args    []string
+	process process.Process
 }
 
-// spawn starts a command and waits for its first output line, which must say that it is ready.
-func spawn(t *testing.T, args ...string) *process {
-	p := &process{t: t, args: append([]string{"dafka"}, args...)}
-	p.start()
-	t.Cleanup(p.kill)
-	return p
+// spawn starts a command and waits until it is ready.
+func spawn(t *testing.T, args ...string) *server {
+	s := &server{t: t, args: append([]string{"dafka"}, args...)}
+	s.start()
+	t.Cleanup(s.kill)
+	return s
 }
 
-func (p *process) start() {
-	p.t.Helper()
-	p.cmd, p.stderr = exec.Command(node.Binary(p.t), p.args...), new(bytes.Buffer)
-	p.cmd.Stderr = p.stderr
-	out, err := p.cmd.StdoutPipe()
+func (s *server) start() {
+	s.t.Helper()
+	err := s.process.Start(exec.Command(node.Binary(s.t), s.args...))
 	if err == nil {
-		err = p.cmd.Start()
+		_, err = s.process.AwaitReady(time.Minute)
 	}
 	if err != nil {
-		p.t.Fatal(err)
-	}
-	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil || !strings.Contains(line, "is ready") {
-		p.t.Fatalf("%v says %q: %v\n%s", p.args, line, err, p.stderr)
+		s.t.Fatalf("%v: %v", s.args, err)
 	}
 }
 
-func (p *process) kill() {
-	if p.cmd.Process.Kill() == nil {
-		_ = p.cmd.Wait()
-	}
-}
+func (s *server) kill() { _ = s.process.Kill() }
 
 // rounds returns BARNABAS_ROUNDS if it is set, and otherwise the default.
 func rounds(otherwise int) int {
@@ -73,8 +63,8 @@ func rounds(otherwise int) int {
 // processMesh has a tower and stores that are separate processes, on fixed ports.
 type processMesh struct {
 	*mesh
-	tower  *process
-	stores []*process
+	tower  *server
+	stores []*server
 	flags  []string
 }
 
@@ -145,7 +135,7 @@ func TestRecordsSurviveRandomKills(t *testing.T) {
 	done := make(chan struct{})
 	go func() { producing.Wait(); close(done) }()
 	random := rand.New(rand.NewPCG(seed, 0))
-	victims := append([]*process{m.tower}, m.stores...)
+	victims := append([]*server{m.tower}, m.stores...)
 	for going := true; going; {
 		select {
 		case <-done:

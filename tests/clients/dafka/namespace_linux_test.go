@@ -85,7 +85,7 @@ func TestCommandsWorkWithDefaults(t *testing.T) {
 	if got := consume("1"); !strings.HasSuffix(got, " one\n") || !strings.HasPrefix(got, "letters ") {
 		t.Errorf("%q", got)
 	}
-	for _, p := range []*process{tower, store} {
+	for _, p := range []*server{tower, store} {
 		p.kill()
 		p.start()
 	}

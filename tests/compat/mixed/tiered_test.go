@@ -60,8 +60,7 @@ func TestTopicsThatKafkaTiersAreNotMigrated(t *testing.T) {
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[2], ports[3]),
 	}
 	n := node.New(t, options...)
-	serve := strings.Fields("serve --http off -o " + strings.Join(options, " -o "))
-	run(false, refusal+"(archive)", append(serve, "--data-dir", n.Data)...)
+	run(false, refusal+"(archive)", node.Serve{Data: n.Data, Options: options}.Args()...)
 	await("the node is neither registered nor a voter", func() bool {
 		out, err := exec.Command(node.Binary(t), "cluster", "status", "-b", k.Addr).CombinedOutput()
 		return err == nil && !strings.Contains(string(out), fmt.Sprintf("\n%d ", joiningNode))
@@ -82,7 +81,7 @@ func TestTopicsThatKafkaTiersAreNotMigrated(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := fileVersions(t, dir)
-	run(false, refusal+"(late)", "serve", "--config", filepath.Join(dir, "server.properties"), "--http", "off")
+	run(false, refusal+"(late)", node.Serve{Config: filepath.Join(dir, "server.properties")}.Args()...)
 	if after := fileVersions(t, dir); !maps.Equal(before, after) {
 		t.Errorf("the directory has changed from %v to %v", before, after)
 	}

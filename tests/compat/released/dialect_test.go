@@ -3,13 +3,11 @@
 package released
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -17,9 +15,7 @@ import (
 func TestOnlyNewClustersGetConfluentsDialect(t *testing.T) {
 	for dir, want := range map[string]string{unpack(t, "testdata/27af88d9/broker.tar.gz"): "40401", t.TempDir(): "40403"} {
 		l := &load{t: t}
-		port, err := kafka.FreePort()
-		l.ok(err)
-		address := fmt.Sprint("127.0.0.1:", port)
+		address := node.FreeAddr(t)
 		n := node.Start(t, settings(dir, "http.listen="+address)...)
 		n.Stop()
 		n.Again()

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -62,16 +62,8 @@ func TestComposeBrokerAdvertisesReachableAddresses(t *testing.T) {
 	for _, a := range s.Command {
 		args = append(args, toLoopback.Replace(a))
 	}
-	broker := exec.Command(node.Binary(t), args...)
-	out, err := broker.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := broker.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = broker.Process.Kill() }) // Stops the broker if the test fails early.
-	awaitReady(t, out)
+	broker := start(t, exec.Command(node.Binary(t), args...))
+	awaitReady(t, broker)
 
 	if s.Healthcheck.Test[0] != "CMD" || s.Healthcheck.Test[1] != imageCommand(t)[0] {
 		t.Errorf("the health check is %q, and the image has only its binary", s.Healthcheck.Test)
@@ -100,10 +92,7 @@ func TestComposeBrokerAdvertisesReachableAddresses(t *testing.T) {
 	f(host, "localhost:"+ports[0])
 	f(containers, "barnabas:"+ports[1])
 
-	_ = broker.Process.Signal(syscall.SIGTERM)
-	if err := broker.Wait(); err != nil {
-		t.Error(err)
-	}
+	must(t, broker.Stop(time.Minute))
 	if output, err := healthy(); err == nil {
 		t.Errorf("healthy without a broker:\n%s", output)
 	}

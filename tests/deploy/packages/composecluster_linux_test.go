@@ -5,7 +5,6 @@ package packages
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // composeProject is a compose file as Docker Compose resolves it.
@@ -102,20 +102,12 @@ func TestComposeClusterBootstraps(t *testing.T) {
 	if command("barnabas-1", project.Services["barnabas-1"].Healthcheck.Test[2:]).Run() == nil {
 		t.Error("the health check succeeds without a broker")
 	}
-	var outputs []io.Reader
+	var brokers []*process.Process
 	for name, s := range project.Services {
-		broker := command(name, s.Command)
-		out, err := broker.StdoutPipe()
-		must(t, err)
-		must(t, broker.Start())
-		outputs = append(outputs, out)
-		defer func() {
-			_ = broker.Process.Kill()
-			_ = broker.Wait() // The error only reports the kill.
-		}()
+		brokers = append(brokers, start(t, command(name, s.Command)))
 	}
-	for _, out := range outputs {
-		awaitReady(t, out)
+	for _, broker := range brokers {
+		awaitReady(t, broker)
 	}
 	must(t, command("barnabas-1", []string{"cluster", "status", "--wait", "1m", "--brokers", "barnabas-1:19092"}).Run())
 	must(t, command("barnabas-1", []string{"topic", "create", "letters", "--replicas", "3", "--brokers", "barnabas-1:19092"}).Run())

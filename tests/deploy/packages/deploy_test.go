@@ -6,7 +6,6 @@
 package packages
 
 import (
-	"bufio"
 	"debug/elf"
 	"encoding/json"
 	"errors"
@@ -22,6 +21,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // The binary of "make static" needs no other file: it serves in a root that has only itself and an empty data directory.
@@ -44,23 +44,20 @@ func TestStaticBinaryServesInEmptyRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := append(imageCommand(t), "--listen", "127.0.0.1:0", "--http", "off") // The last occurrence of a flag takes precedence.
-	cmd, out := startInRoot(t, root, nil, args...)
-	address := awaitReady(t, out)
+	broker := startInRoot(t, root, nil, args...)
+	address := awaitReady(t, broker)
 	client := exec.Command(binary, "topic", "create", "letters", "--brokers", address)
 	if output, err := client.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, output)
 	}
-	_ = cmd.Process.Signal(syscall.SIGTERM)
-	if err := cmd.Wait(); err != nil {
-		t.Error(err)
-	}
+	must(t, broker.Stop(time.Minute))
 	if _, err := os.Stat(filepath.Join(root, "data", "letters-0")); err != nil {
 		t.Error(err)
 	}
 }
 
-// startInRoot starts a program with a directory as its root, and returns its standard output.
-func startInRoot(t *testing.T, root string, stderr io.Writer, args ...string) (*exec.Cmd, io.Reader) {
+// startInRoot starts a program with a directory as its root.
+func startInRoot(t *testing.T, root string, stderr io.Writer, args ...string) *process.Process {
 	t.Helper()
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Path, cmd.Dir, cmd.Env, cmd.Stderr = args[0], "/", []string{}, stderr
@@ -69,16 +66,7 @@ func startInRoot(t *testing.T, root string, stderr io.Writer, args ...string) (*
 		UidMappings: []syscall.SysProcIDMap{{ContainerID: 65532, HostID: os.Getuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: 65532, HostID: os.Getgid(), Size: 1}},
 	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) {
-		node.Missing(t, "permission to create user namespaces ("+err.Error()+")")
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	return cmd, out
+	return start(t, cmd)
 }
 
 // buildStatic does what "make static" does, without writing into the tree.
@@ -96,28 +84,25 @@ func buildStatic(t *testing.T, binary string) {
 	}
 }
 
-// awaitReady returns the address in the line that serve prints when it is ready.
-func awaitReady(t *testing.T, out io.Reader) string {
+// start runs a broker with a command line or an environment that is under test, and kills it when the test ends.
+func start(t *testing.T, cmd *exec.Cmd) *process.Process {
 	t.Helper()
-	found := make(chan string, 1)
-	go func() {
-		defer close(found)
-		for s := bufio.NewScanner(out); s.Scan(); {
-			if m := regexp.MustCompile(`ready on (\S+)`).FindStringSubmatch(s.Text()); m != nil {
-				found <- m[1]
-			}
-		}
-	}()
-	select {
-	case address, ok := <-found:
-		if !ok {
-			t.Fatal("the broker exited")
-		}
-		return address
-	case <-time.After(time.Minute):
-		t.Fatal("the broker is not ready")
-		return ""
+	broker := new(process.Process)
+	err := broker.Start(cmd)
+	if cmd.SysProcAttr != nil && (errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL)) {
+		node.Missing(t, "permission to create user namespaces ("+err.Error()+")")
 	}
+	must(t, err)
+	t.Cleanup(func() { _ = broker.Kill() })
+	return broker
+}
+
+// awaitReady returns the address of a broker's first listener.
+func awaitReady(t *testing.T, broker *process.Process) string {
+	t.Helper()
+	addrs, err := broker.AwaitReady(time.Minute)
+	must(t, err)
+	return addrs[0]
 }
 
 // imageCommand is what the image runs, with its defaults.
@@ -170,29 +155,24 @@ func TestUnitRestartsAfterPanicButNotAfterConfigurationError(t *testing.T) {
 		t.Fatal("the unit lacks RestartPreventExitStatus or Environment")
 	}
 	binary := node.Binary(t)
-	f := func(want bool, end func(*os.Process), args ...string) {
+	f := func(want bool, end func(*os.Process), options ...string) {
 		t.Helper()
+		args := node.Serve{Data: t.TempDir(), Options: options}.Args()
 		// Like the unit, prevent a core file.
-		cmd := exec.Command("sh", append([]string{"-c", `ulimit -c 0; exec "$@"`, "sh", binary, "serve", "--data-dir", t.TempDir(), "--http", "off"}, args...)...)
+		cmd := exec.Command("sh", append([]string{"-c", `ulimit -c 0; exec "$@"`, "sh", binary}, args...)...)
 		cmd.Env = append(os.Environ(), environment[1])
-		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		broker := start(t, cmd)
 		if end != nil {
-			awaitReady(t, out)
+			awaitReady(t, broker)
 			end(cmd.Process)
 		}
-		_ = cmd.Wait()
+		_ = broker.Wait()
 		if got := strconv.Itoa(cmd.ProcessState.ExitCode()) == staysDown[1]; got != want {
 			t.Errorf("%q: %v: systemd would leave it stopped: %v", args, cmd.ProcessState, got)
 		}
 	}
-	f(true, nil, "-o", "num.partitions=many")
-	f(false, func(p *os.Process) { _ = p.Signal(syscall.SIGQUIT) }, "--listen", "127.0.0.1:0")
+	f(true, nil, "num.partitions=many")
+	f(false, func(p *os.Process) { _ = p.Signal(syscall.SIGQUIT) })
 }
 
 func readRepoFile(t *testing.T, file string) string {

@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const mib = 1 << 20
@@ -76,13 +78,11 @@ func TestBrokerStaysWithinCgroupMemoryLimit(t *testing.T) {
 				t.Fatal(err)
 			}
 			var stderr bytes.Buffer
-			cmd, out := startInRoot(t, root, &stderr, "/barnabas", "serve", "--data-dir", "/data", "--listen", "127.0.0.1:0", "--http", "off", "--log-level", "debug")
-			sendLargeRequests(t, awaitReady(t, out))
-			peak := peakMemory(t, cmd.Process.Pid)
-			_ = cmd.Process.Signal(syscall.SIGTERM)
-			if err := cmd.Wait(); err != nil {
-				t.Error(err)
-			}
+			serve := node.Serve{Data: "/data", Options: []string{"log.level=debug"}}
+			broker := startInRoot(t, root, &stderr, append([]string{"/barnabas"}, serve.Args()...)...)
+			sendLargeRequests(t, awaitReady(t, broker))
+			peak := peakMemory(t, broker.PID())
+			must(t, broker.Stop(time.Minute))
 			if want := fmt.Sprintf("msg=memory usable=%d requests=%d coordinators=%d heap=%d\n", 512*mib, 128*mib, 64*mib, 512*mib/5*4); !strings.Contains(stderr.String(), want) {
 				t.Errorf("the log lacks %q:\n%s", want, stderr.String())
 			}

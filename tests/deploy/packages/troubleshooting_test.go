@@ -54,7 +54,7 @@ func (all messages) expectFrom(t *testing.T, args ...string) {
 // expectFromServe does the same for a broker that must fail to start.
 func (all messages) expectFromServe(t *testing.T, dirs string, args ...string) {
 	t.Helper()
-	all.expectFrom(t, append([]string{"serve", "--data-dir", dirs, "--listen", "127.0.0.1:0", "--http", "off"}, args...)...)
+	all.expectFrom(t, append(node.Serve{Data: dirs}.Args(), args...)...)
 }
 
 // Users search the page for the text of an error, so it must be current.

@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -42,18 +42,15 @@ func TestUnitAllowsTheAddressFamiliesInUse(t *testing.T) {
 	defer supervisor.Close()
 
 	// With -D the broker stays the child of this process.
-	broker := exec.Command(node.Tool(t, "strace"), "-D", "-f", "--seccomp-bpf", "-e", "trace=socket", "-o", trace, node.Binary(t),
+	cmd := exec.Command(node.Tool(t, "strace"), "-D", "-f", "--seccomp-bpf", "-e", "trace=socket", "-o", trace, node.Binary(t),
 		"serve", "--data-dir", filepath.Join(dir, "data"), "--listen", "0.0.0.0:9092", "--bootstrap-expect", "1",
 		"--gossip", "0.0.0.0:7946", "-o", "cluster.gossip.key=AAAAAAAAAAAAAAAAAAAAAA==")
-	broker.Env, broker.Stderr = []string{"NOTIFY_SOCKET=" + notify, "WATCHDOG_USEC=30000000"}, t.Output()
-	out, err := broker.StdoutPipe()
-	must(t, err)
-	must(t, broker.Start())
-	awaitReady(t, out)
+	cmd.Env, cmd.Stderr = []string{"NOTIFY_SOCKET=" + notify, "WATCHDOG_USEC=30000000"}, t.Output()
+	broker := start(t, cmd)
+	awaitReady(t, broker)
 	_, _, err = supervisor.ReadFrom(make([]byte, 100))
 	must(t, err)
-	must(t, broker.Process.Signal(syscall.SIGTERM))
-	must(t, broker.Wait()) // It also waits for strace, which shares the broker's standard error.
+	must(t, broker.Stop(time.Minute)) // It also waits for strace, which shares the broker's standard error.
 
 	calls, err := os.ReadFile(trace)
 	must(t, err)

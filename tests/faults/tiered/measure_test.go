@@ -19,7 +19,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 var (
@@ -77,14 +77,10 @@ func (c *testCluster) costOf(work func()) cost {
 	return cost{time.Since(began), c.nodes[0].CPU() - broker, c.cpuOf(c.store.pid) - store, c.cpuOf(os.Getpid()) - test}
 }
 
-func (c *testCluster) cpuOf(pid int) (cpu time.Duration) {
-	_, stat, _ := strings.Cut(c.procFile(pid, "stat"), ") ")
-	for _, field := range strings.Fields(stat)[11:13] { // User and system time.
-		ticks, err := strconv.Atoi(field)
-		must(c.t, err)
-		cpu += time.Duration(ticks) * time.Second / 100
-	}
-	return cpu
+func (c *testCluster) cpuOf(pid int) time.Duration {
+	stat, err := process.ReadStat(pid)
+	must(c.t, err)
+	return stat.CPU()
 }
 
 func (c *testCluster) procFile(pid int, name string) string {

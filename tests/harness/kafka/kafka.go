@@ -4,17 +4,18 @@
 package kafka
 
 import (
-	"bytes"
 	_ "embed"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // ClassPath is one of the sets of jars that pom.xml describes.
@@ -105,22 +106,26 @@ func fetch(c ClassPath, dir string) error {
 	return nil
 }
 
-// Java returns a command that runs a class. The JVM is kept small, because a test machine runs several.
+// JVM is a list of options for java.
+type JVM []string
+
+// smallJVM lets a test machine run several. A JVM names its performance data file after its process ID, which repeats
+// across PID namespaces, and would warn of the collision on standard output.
+var smallJVM = JVM{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"}
+
+// Java returns a command that runs a class in a small JVM.
 func Java(c ClassPath, class string, args ...string) (*exec.Cmd, error) {
-	return java(c, nil, class, args...)
+	return smallJVM.java(c, nil, class, args...)
 }
 
 // java is Java with directories of further classes.
-func java(c ClassPath, further []string, class string, args ...string) (*exec.Cmd, error) {
+func (j JVM) java(c ClassPath, further []string, class string, args ...string) (*exec.Cmd, error) {
 	dir, err := Jars(c)
 	if err != nil {
 		return nil, err
 	}
 	path := strings.Join(append([]string{filepath.Join(dir, "*")}, further...), ":")
-	// The JVM names its performance data file after its process ID, which repeats across PID namespaces, and would
-	// warn of the collision on standard output.
-	options := []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dlog4j2.level=WARN", "-cp", path, class}
-	return exec.Command("java", append(options, args...)...), nil
+	return exec.Command("java", slices.Concat(j, []string{"-Dlog4j2.level=WARN", "-cp", path, class}, args)...), nil
 }
 
 // Compile compiles a Java file against a class path, into a directory of classes.
@@ -162,21 +167,28 @@ const startStopTimeout = 5 * time.Minute
 
 // Broker is a running Kafka.
 type Broker struct {
-	Addr string // 127.0.0.1:port
-	cmd  *exec.Cmd
-	log  bytes.Buffer
-	done chan error
+	Addr    string // 127.0.0.1:port
+	process process.Process
 }
 
 // Start runs a broker on the port with the given server.properties, whose log.dirs is dir/data, and waits until it takes
 // connections. An empty data directory is formatted first. Plugins are directories of classes that the properties name.
 func Start(dir string, port int, properties string, plugins ...string) (*Broker, error) {
+	cmd, err := smallJVM.Prepare(dir, properties, plugins...)
+	if err != nil {
+		return nil, err
+	}
+	return run(cmd, port)
+}
+
+// Prepare writes dir/server.properties, formats an empty data directory, and returns the command that runs the broker.
+func (j JVM) Prepare(dir, properties string, plugins ...string) (*exec.Cmd, error) {
 	file := filepath.Join(dir, "server.properties")
-	if err := os.WriteFile(file, []byte(properties), 0o644); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(file, []byte(properties), 0o644)); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "data", "meta.properties")); err != nil {
-		format, err := java(Server, plugins, "kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file)
+		format, err := j.java(Server, plugins, "kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file)
 		if err != nil {
 			return nil, err
 		}
@@ -184,58 +196,25 @@ func Start(dir string, port int, properties string, plugins ...string) (*Broker,
 			return nil, fmt.Errorf("kafka: format: %w\n%s", err, out)
 		}
 	}
-	cmd, err := java(Server, plugins, "kafka.Kafka", file)
-	if err != nil {
-		return nil, err
-	}
-	return run(cmd, port)
+	return j.java(Server, plugins, "kafka.Kafka", file)
 }
 
 // run starts a server and waits until it takes connections.
 func run(cmd *exec.Cmd, port int) (*Broker, error) {
-	b := &Broker{Addr: fmt.Sprintf("127.0.0.1:%d", port), cmd: cmd, done: make(chan error, 1)}
-	cmd.Stdout, cmd.Stderr = &b.log, &b.log
-	if err := cmd.Start(); err != nil {
+	b := &Broker{Addr: fmt.Sprintf("127.0.0.1:%d", port)}
+	if err := b.process.Start(cmd); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
-	go func() { b.done <- cmd.Wait() }()
-	return b, b.await(startStopTimeout)
-}
-
-func (b *Broker) await(limit time.Duration) error {
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if c, err := net.Dial("tcp", b.Addr); err == nil {
-			return c.Close()
-		}
-		select {
-		case err := <-b.done:
-			b.done <- err
-			return fmt.Errorf("kafka: it stopped: %v\n%s", err, &b.log)
-		default:
-		}
-	}
-	return errors.Join(fmt.Errorf("kafka: not ready after %v", limit), b.Stop())
+	return b, b.process.AwaitListener(b.Addr, startStopTimeout)
 }
 
 // Stop ends the broker cleanly and waits for it.
 func (b *Broker) Stop() error {
-	if err := b.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("kafka: stop: %w", err)
+	if err := b.process.Stop(startStopTimeout); !errors.As(err, new(*exec.ExitError)) {
+		return err
 	}
-	select {
-	case err := <-b.done:
-		b.done <- err
-		return nil // Java exits with a nonzero status after SIGTERM.
-	case <-time.After(startStopTimeout):
-		return errors.Join(errors.New("kafka: did not stop"), b.cmd.Process.Kill())
-	}
+	return nil // Java exits with a nonzero status after SIGTERM.
 }
 
 // Kill ends the broker as kill -9 does and waits for it.
-func (b *Broker) Kill() error {
-	if err := b.cmd.Process.Kill(); err != nil {
-		return fmt.Errorf("kafka: kill: %w", err)
-	}
-	b.done <- <-b.done
-	return nil
-}
+func (b *Broker) Kill() error { return b.process.Kill() }

@@ -47,12 +47,12 @@ func (c Cluster) Start(t *testing.T) (nodes []*Node) {
 
 // killAfterTest fails the test if the node has crashed. It leaves a failed test's node to New, which dumps its goroutines.
 func (n *Node) killAfterTest() {
-	process := n.process
-	if process == nil || n.t.Failed() {
+	if !n.running || n.t.Failed() {
 		return
 	}
-	if n.Kill(); process.ProcessState.ExitCode() > 0 {
-		n.t.Errorf("the broker ended badly: %v", process.ProcessState)
+	n.running = false
+	if err := n.process.Kill(); err != nil {
+		n.t.Errorf("the broker ended badly: %v", err)
 	}
 }
 

@@ -7,23 +7,15 @@
 package node
 
 import (
-	"bufio"
-	"bytes"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
-	"strconv"
-	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // startStopTimeout is the timeout for a broker to start or stop on a busy machine.
@@ -42,8 +34,8 @@ type Node struct {
 	t       *testing.T
 	dir     string
 	options []string
-	process *exec.Cmd
-	log     *log
+	process process.Process
+	running bool
 	peer    *kafka.Broker
 }
 
@@ -63,20 +55,19 @@ func Start(t *testing.T, options ...string) *Node {
 func New(t *testing.T, options ...string) *Node {
 	t.Helper()
 	dir := t.TempDir()
-	n := &Node{t: t, dir: dir, Data: filepath.Join(dir, "data"), options: options, log: &log{}}
+	n := &Node{t: t, dir: dir, Data: filepath.Join(dir, "data"), options: options}
 	t.Cleanup(func() {
-		if t.Failed() && n.process != nil {
-			t.Logf("the broker's log ends with:\n%s", n.log.tail()) // The dump would displace it.
-			n.log.reset()
-			_ = n.process.Process.Signal(syscall.SIGQUIT)
-			_ = n.process.Wait()
-			n.process = nil
-			t.Logf("the broker's goroutines:\n%s", n.log.tail())
+		if t.Failed() && n.running {
+			t.Logf("the broker's log ends with:\n%s", n.Log()) // The dump would displace it.
+			n.process.Log.Reset()
+			n.process.Dump()
+			n.running = false
+			t.Logf("the broker's goroutines:\n%s", n.Log())
 			return
 		}
 		n.Stop()
 		if t.Failed() {
-			t.Logf("the broker's log ends with:\n%s", n.log.tail())
+			t.Logf("the broker's log ends with:\n%s", n.Log())
 		}
 	})
 	return n
@@ -92,88 +83,41 @@ func (n *Node) Again() {
 		n.startPeer()
 		return
 	}
-	n.awaitReady(n.launch())
+	StartAll(n)
 }
 
 // StartAll starts nodes that need each other for a quorum, and waits until all are ready.
 func StartAll(nodes ...*Node) {
-	outputs := make([]io.Reader, len(nodes))
-	for i, n := range nodes {
+	for _, n := range nodes {
 		n.t.Helper()
-		outputs[i] = n.launch()
+		n.launch()
 	}
-	for i, n := range nodes {
-		n.awaitReady(outputs[i])
+	for _, n := range nodes {
+		n.awaitReady()
 	}
 }
 
-// launch starts the process and returns its standard output.
-func (n *Node) launch() io.Reader {
+func (n *Node) launch() {
 	n.t.Helper()
 	file := n.Program
 	if file == "" {
 		file = Binary(n.t)
 	}
-	listen := n.Addr
-	if listen == "" {
-		listen = "127.0.0.1:0"
-	}
-	args := []string{"serve"}
-	sets := func(key string) bool {
-		return slices.ContainsFunc(n.options, func(o string) bool { return strings.HasPrefix(o, key+"=") })
-	}
-	if n.Config != "" {
-		args = append(args, "--config", n.Config)
-	}
-	if n.Config == "" && !sets("listeners") {
-		args = append(args, "--listen", listen)
-	}
-	if n.Config == "" && !sets("log.dirs") {
-		args = append(args, "--data-dir", n.Data)
-	}
-	if !sets("http.listen") {
-		args = append(args, "--http", "off")
-	}
-	for _, o := range n.options {
-		args = append(args, "-o", o)
-	}
-	n.process = exec.Command(file, args...)
-	n.process.Stderr = n.log
-	out, err := n.process.StdoutPipe()
-	if err != nil {
+	serve := Serve{Addr: n.Addr, Data: n.Data, Config: n.Config, Options: n.options}
+	if err := n.process.Start(exec.Command(file, serve.Args()...)); err != nil {
 		n.t.Fatal(err)
 	}
-	if err := n.process.Start(); err != nil {
-		n.t.Fatal(err)
-	}
-	return out
+	n.running = true
 }
 
-// ready matches the line that serve prints once it accepts connections.
-var ready = regexp.MustCompile(`ready on (\S+:\d+)`)
-
-func (n *Node) awaitReady(out io.Reader) {
+func (n *Node) awaitReady() {
 	n.t.Helper()
-	addr := make(chan string, 1)
-	go func() {
-		defer close(addr)
-		for lines := bufio.NewScanner(out); lines.Scan(); {
-			if m := ready.FindStringSubmatch(lines.Text()); m != nil {
-				addr <- m[1]
-			}
-		}
-	}()
-	select {
-	case a := <-addr:
-		if a == "" {
-			n.t.Fatalf("the broker ended: %v\n%s", n.process.Wait(), n.log.tail())
-		}
-		n.Addrs = strings.Split(a, ",")
-		n.Addr = n.Addrs[0]
-	case <-time.After(startStopTimeout):
-		n.Kill()
-		n.t.Fatalf("the broker is not ready after %v\n%s", startStopTimeout, n.log.tail())
+	addrs, err := n.process.AwaitReady(startStopTimeout)
+	if err != nil {
+		n.running = false
+		n.t.Fatal(err)
 	}
+	n.Addr, n.Addrs = addrs[0], addrs
 }
 
 func (n *Node) startPeer() {
@@ -190,30 +134,24 @@ func (n *Node) startPeer() {
 }
 
 // Log returns the last 64 KiB of the broker's log.
-func (n *Node) Log() string { return n.log.tail() }
+func (n *Node) Log() string { return n.process.Log.String() }
 
 // PID is the broker's process id, or 0 where Apache Kafka runs.
 func (n *Node) PID() int {
-	if n.process == nil {
+	if !n.running {
 		return 0
 	}
-	return n.process.Process.Pid
+	return n.process.PID()
 }
 
 // CPU is the processor time that the broker has used since it was started.
 func (n *Node) CPU() time.Duration {
 	n.t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID()))
+	stat, err := process.ReadStat(n.PID())
 	if err != nil {
 		n.t.Error(err)
-		return 0
 	}
-	_, rest, _ := strings.Cut(string(stat), ") ") // The process name may contain any character.
-	f := strings.Fields(rest)
-	user, _ := strconv.ParseInt(f[11], 10, 64)
-	system, _ := strconv.ParseInt(f[12], 10, 64)
-	const tick = time.Second / 100 // USER_HZ, regardless of the kernel's tick rate.
-	return time.Duration(user+system) * tick
+	return stat.CPU()
 }
 
 // Stop asks the broker to end, with SIGTERM, and waits for it.
@@ -225,17 +163,11 @@ func (n *Node) Stop() {
 			n.t.Error(err)
 		}
 		n.peer = nil
-	case n.process != nil:
-		_ = n.process.Process.Signal(syscall.SIGTERM)
-		late := time.AfterFunc(startStopTimeout, func() {
-			n.t.Errorf("the broker did not stop within %v of SIGTERM", startStopTimeout)
-			_ = n.process.Process.Signal(syscall.SIGQUIT) // Dump its goroutines.
-		})
-		if err := n.process.Wait(); err != nil {
+	case n.running:
+		if err := n.process.Stop(startStopTimeout); err != nil {
 			n.t.Errorf("the broker ended badly: %v", err)
 		}
-		late.Stop()
-		n.process = nil
+		n.running = false
 	}
 }
 
@@ -248,40 +180,8 @@ func (n *Node) Kill() {
 			n.t.Error(err)
 		}
 		n.peer = nil
-	case n.process != nil:
-		_ = n.process.Process.Kill()
-		_ = n.process.Wait() // The error only reports the kill.
-		n.process = nil
+	case n.running:
+		_ = n.process.Kill() // A fault that the test has injected may have ended it.
+		n.running = false
 	}
-}
-
-// log keeps the tail of a broker's output.
-type log struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-const keptLog = 64 << 10
-
-func (l *log) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.buf.Write(b)
-	if extra := l.buf.Len() - keptLog; extra > keptLog {
-		l.buf.Next(extra)
-	}
-	return len(b), nil
-}
-
-func (l *log) reset() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.buf.Reset()
-}
-
-func (l *log) tail() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	b := l.buf.Bytes()
-	return string(b[max(0, len(b)-keptLog):])
 }

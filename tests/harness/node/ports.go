@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
-// FreePort is [kafka.FreePort] for tests.
+// FreePort is [process.FreePort] for tests.
 func FreePort(t *testing.T) int {
 	t.Helper()
-	port, err := kafka.FreePort()
+	port, err := process.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package kafka
+package process
 
 import (
 	"fmt"
@@ -22,5 +22,11 @@ func FreePort() (int, error) {
 			return port, l.Close()
 		}
 	}
-	return 0, fmt.Errorf("kafka: no free port: %w", err)
+	return 0, fmt.Errorf("no free port: %w", err)
+}
+
+// FreeAddr returns 127.0.0.1 with a free port.
+func FreeAddr() (string, error) {
+	port, err := FreePort()
+	return fmt.Sprint("127.0.0.1:", port), err
 }
