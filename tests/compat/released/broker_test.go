@@ -91,7 +91,11 @@ func (l *load) requireFiles(dir string, patterns ...string) {
 }
 
 func begin(t *testing.T, dir string) *load {
-	l := &load{t: t, node: node.Start(t, settings(dir, "log.cleaner.backoff.ms=50", "log.dir.failure.timeout.ms=30000")...)}
+	return openBroker(t, dir, "log.cleaner.backoff.ms=50", "log.dir.failure.timeout.ms=30000")
+}
+
+func openBroker(t *testing.T, dir string, more ...string) *load {
+	l := &load{t: t, node: node.Start(t, settings(dir, more...)...)}
 	l.kgo = l.client()
 	l.adm = kadm.NewClient(l.kgo)
 	return l
@@ -291,10 +295,7 @@ func (l *load) read(topic string) (out []*kgo.Record) {
 
 // describeBroker returns everything that clients see of a broker on these directories.
 func describeBroker(t *testing.T, dir string) string {
-	l := &load{t: t, node: node.Start(t, settings(dir, "log.cleaner.enable=false")...)}
-	l.kgo = l.client()
-	l.adm = kadm.NewClient(l.kgo)
-	return l.show()
+	return openBroker(t, dir, "log.cleaner.enable=false").show()
 }
 
 // show returns the topics, records, groups, quotas and settings that clients see.

@@ -85,6 +85,7 @@ func describeInterface(t *testing.T) []string {
 	}
 	i.mesh()
 	i.cluster()
+	i.mirror()
 	var lines []string
 	for l := range i.lines {
 		lines = append(lines, l)
@@ -189,6 +190,19 @@ func (s *inventory) cluster() {
 	c := openCluster(s.t, unpack(s.t, archives[0]))
 	for _, command := range []string{"cluster status", "cluster voters", "chain list", "chain describe tail", "acl list", "user list"} {
 		s.json(c.node.Addr, strings.Fields(command))
+	}
+}
+
+// mirror notes the metrics of a mirror, and what its commands print.
+func (s *inventory) mirror() {
+	dir, http := unpack(s.t, "testdata/749bfa76/mirror.tar.gz"), node.FreeAddr(s.t)
+	target := openTarget(s.t, dir, "http.listen="+http)
+	continueMirroring(openSource(s.t, dir), target)
+	s.pages("http://" + http)
+	for _, command := range []string{
+		"status", "verify old active", "update old --throttle 0", "pause old", "resume old", "failover old --yes", "delete old",
+	} {
+		s.json(target.node.Addr, strings.Fields("mirror "+command))
 	}
 }
 

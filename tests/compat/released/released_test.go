@@ -46,6 +46,7 @@ func kinds() []kind {
 		{"cluster", fillCluster, describeCluster},
 		{"stray-broker", fillStrays, describeBroker},
 		{"tiered-cluster", tieredCluster{}.fill, tieredCluster{}.describe},
+		{"mirror", fillMirror, describeMirror},
 		{"mesh", fillMesh, describeMesh},
 	}
 }

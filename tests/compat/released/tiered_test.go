@@ -184,9 +184,7 @@ func (l *load) takeJobs(n int) (worker *kgo.Client, records []*kgo.Record) {
 
 // awaitBackups commits an offset past the end of "events", and waits until a restore would lower it and find the schemas.
 func (l *load) awaitBackups(bucket string) {
-	var at kadm.Offsets
-	at.AddOffset("events", 0, 1000, -1)
-	l.ok(l.adm.CommitAllOffsets(l.t.Context(), "keeper", at))
+	l.commit("events", 1000)
 	l.await("the backups", func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, node.Binary(l.t), "cluster", "restore", "--from", "file://"+bucket, "--dry-run").CombinedOutput()
 		for _, want := range []string{"keeper", "_schemas", "__share_group_state", "journaled"} {

@@ -1,0 +1,113 @@
+//go:build integration
+
+package released
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// sourceAddr is stored in the archives, and a mirror sends its credentials nowhere else. It is below the harness's ports.
+const sourceAddr = "127.0.0.1:19750"
+
+var sourceAddrInUse sync.Mutex
+
+// openTarget starts the broker in DIR/target, and reserves its source's address for the test.
+func openTarget(t *testing.T, dir string, more ...string) *load {
+	sourceAddrInUse.Lock()
+	t.Cleanup(sourceAddrInUse.Unlock)
+	return openBroker(t, filepath.Join(dir, "target"), more...)
+}
+
+func openSource(t *testing.T, dir string) *load {
+	return openBroker(t, filepath.Join(dir, "source"), "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://"+sourceAddr,
+		"sasl.enabled.mechanisms=SCRAM-SHA-512")
+}
+
+// fillMirror leaves a killed broker that mirrors topic "active" with credentials, and has promoted topic "transactions".
+func fillMirror(t *testing.T, dir string) {
+	target, source := openTarget(t, dir), openSource(t, dir)
+	user := kadm.UpsertSCRAM{User: "olga", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "example"}
+	_, err := source.adm.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{user})
+	source.ok(err)
+	source.barnabas("quota", "set", "--client", "loader", "producer_byte_rate=1048576")
+	source.transactions()
+	source.topic("active", 1, "max.message.bytes=500000")
+	source.produce("active", "mirrored by the released binary")
+	source.commit("active", 1)
+	source.commit("transactions", 3)
+
+	file := filepath.Join(t.TempDir(), "client.properties")
+	properties := "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=olga\nsasl.password=example\n"
+	target.ok(os.WriteFile(file, []byte(properties), 0o600))
+	target.barnabas("mirror", "create", "old", "--source", sourceAddr, "--source-config", file,
+		"--exclude", "private.*", "--throttle", "20MB", "--quotas")
+	target.awaitCommitted("active", 1)
+	target.barnabas("mirror", "promote", "old", "transactions")
+	target.produce("transactions", "written after the promotion")
+	target.node.Kill()
+	source.node.Stop()
+}
+
+// describeMirror returns what clients see of the target while the source is down, and after both have got more records.
+func describeMirror(t *testing.T, dir string) string {
+	target := openTarget(t, dir)
+	var out strings.Builder
+	out.WriteString(target.show())
+	var status []struct {
+		Name, Topics, Exclude, Groups, State string
+		Throttle                             int64
+		Quotas                               bool
+		MirrorTopics                         []struct{ Name, State, SourceCluster, SourceID string }
+	}
+	target.ok(json.Unmarshal([]byte(target.barnabas("mirror", "status", "--json")), &status))
+	fmt.Fprintf(&out, "mirrors %+v\n", status)
+
+	continueMirroring(openSource(t, dir), target)
+	target.produce("transactions", "written after the upgrade")
+	for _, topic := range []string{"active", "transactions"} {
+		records := target.read(topic)
+		last := records[len(records)-1]
+		fmt.Fprintf(&out, "%s then has %d records, and %q at offset %d\n", topic, len(records), last.Value, last.Offset)
+	}
+	return out.String()
+}
+
+// continueMirroring adds a record and a group offset, and waits until the target has them.
+// The mirror needs the stored credentials, and overwrites the stored offset only if that is still known to be a mirrored one.
+func continueMirroring(source, target *load) {
+	source.produce("active", "mirrored after the upgrade")
+	source.commit("active", 2)
+	target.awaitCommitted("active", 2)
+}
+
+func (l *load) produce(topic, value string) {
+	l.t.Helper()
+	l.ok(l.kgo.ProduceSync(l.t.Context(), &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
+}
+
+// commit stores an offset of group "keeper" for partition 0.
+func (l *load) commit(topic string, offset int64) {
+	var at kadm.Offsets
+	at.AddOffset(topic, 0, offset, -1)
+	l.ok(l.adm.CommitAllOffsets(l.t.Context(), "keeper", at))
+}
+
+func (l *load) awaitCommitted(topic string, offset int64) {
+	l.await("the mirrored group offset", func(ctx context.Context) error {
+		offsets, err := l.adm.FetchOffsets(ctx, "keeper")
+		if o, _ := offsets.Lookup(topic, 0); err == nil && o.At != offset {
+			return fmt.Errorf("it is %d, not %d", o.At, offset)
+		}
+		return err
+	})
+}
