@@ -17,7 +17,7 @@ import (
 
 const regionRoundTrip = 50 * time.Millisecond
 
-// mirrorBench has a source and a target. The copiers reach the source through a link.
+// mirrorBench has a source and a target. The mirror and MirrorMaker 2 reach the source through a link.
 type mirrorBench struct {
 	source, target *broker
 	distant        string

@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
 
-// measureCopies copies a backlog of six partitions with each copier, and then measures the mirror's lag.
+// measureCopies copies a backlog of six partitions with MirrorMaker 2, a mirror and a follower, and measures the mirror's lag.
 func (m *mirrorBench) measureCopies() error {
 	records := int(2e6 * *scale)
 	if err := cmp.Or(m.source.do("topic create backlog live -p 6"), fill(m.source, "backlog", records)); err != nil {

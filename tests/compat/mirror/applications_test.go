@@ -56,11 +56,11 @@ func (s *site) countWords(java func(...string) *exec.Cmd, want []string) {
 	s.awaitCommitted("counts", want)
 }
 
-// copyWords runs the copier of Kafka's system tests, which aborts transactions at random.
+// copyWords runs the transactional processor of Kafka's system tests, which aborts transactions at random.
 func (s *site) copyWords() {
 	cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.TransactionalMessageCopier", "--broker-list", s.addr, "--group-mode",
-		"--input-topic", "words", "--input-partition", "0", "--output-topic", "copies", "--consumer-group", "copier",
-		"--transactional-id", "copier", "--transaction-size", "20", "--enable-random-aborts", "--use-group-metadata")
+		"--input-topic", "words", "--input-partition", "0", "--output-topic", "copies", "--consumer-group", "processor",
+		"--transactional-id", "processor", "--transaction-size", "20", "--enable-random-aborts", "--use-group-metadata")
 	must(s.t, err)
 	cmd.Stderr = s.t.Output()
 	must(s.t, cmd.Start())
