@@ -44,7 +44,8 @@ type route struct {
 // newTask returns the task for a partition, which succeeds old unless that is nil.
 func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 	t := &task{id: model.Partition{Topic: topic.Name, Index: int32(index)}, epoch: topic.Partitions[index].LeaderEpoch}
-	t.state = copystate.New(topic.CurrentAt, topic.Partition(index).InitialEnd)
+	stored := topic.Partition(index)
+	t.state = copystate.New(topic.CurrentAt, stored.InitialEnd)
 	if old != nil && old.topic.Load().ID == topic.ID {
 		was := old.snapshot()
 		t.state.SourceEnd = was.SourceEnd // A failover reports the last known lag.
@@ -55,8 +56,8 @@ func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 			t.state.CurrentAt = was.CurrentAt
 		}
 	}
-	if failure := topic.Partition(index).Failure; failure != "" {
-		t.state.Fail(failure)
+	if stored.Failure != "" {
+		t.state.Fail(stored.Failure)
 	}
 	t.topic.Store(topic)
 	t.publish()
