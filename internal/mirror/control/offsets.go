@@ -41,14 +41,18 @@ func (v *supervisor) withTurn(ctx context.Context, work func() error) error {
 }
 
 // takeSnapshot reads the offsets that have changed, unless earlier ones still wait for their records. With resend it takes
-// the unchanged ones too, because their groups may have been deleted here.
-func (v *supervisor) takeSnapshot(ctx context.Context, def *metadata.Mirror, resend bool) error {
+// the unchanged ones too, because their groups may have been deleted here. The source's metadata is nil if it could not be
+// read, and otherwise newer than the snapshot that waits.
+func (v *supervisor) takeSnapshot(ctx context.Context, def *metadata.Mirror, source *sourceclient.Metadata, resend bool) error {
 	return v.withTurn(ctx, func() error {
 		if resend {
 			clear(v.copied)
 		}
 		if v.pending != nil {
-			return v.dropLostTopics(ctx, v.pending)
+			if source != nil {
+				v.pending.keepTopicsOf(source)
+			}
+			return nil
 		}
 		reading, cancel := context.WithTimeout(ctx, requestTimeout/2) // This leaves time to use a partial result.
 		defer cancel()
@@ -68,26 +72,16 @@ func (v *supervisor) takeSnapshot(ctx context.Context, def *metadata.Mirror, res
 	})
 }
 
-// readEnds completes a snapshot with all topics and partitions that the source has now.
+// readEnds completes a snapshot with all topics and partitions that the source has now. Metadata from before the
+// group offsets were read could lack a topic with a processor's output.
 func (v *supervisor) readEnds(ctx context.Context, def *metadata.Mirror, s *offsetSnapshot) error {
-	source, err := v.source.Metadata(ctx, nil)
-	if err == nil {
-		err = cmp.Or(v.addPartitions(ctx, source), v.addTopics(ctx, def, source))
-	}
+	source, err := v.copyTopics(ctx, def)
 	if err != nil { // A topic that cannot be added may hold a processor's output.
 		return err
 	}
 	s.topics = v.topics(isAttached)
 	s.keepTopicsOf(source)
 	s.ends, err = v.sourceEnds(ctx, partitionsOf(s.topics), false)
-	return err
-}
-
-func (v *supervisor) dropLostTopics(ctx context.Context, s *offsetSnapshot) error {
-	source, err := v.source.Metadata(ctx, nil)
-	if err == nil {
-		s.keepTopicsOf(source)
-	}
 	return err
 }
 

@@ -78,8 +78,12 @@ func (v *supervisor) followSource(ctx context.Context) {
 		}
 		if isDue(&readAt, sourceInterval) && (def.State == metadata.MirrorRunning || len(v.topics(isRunning)) > 0) {
 			isSlowRound := isDue(&slowAt, slowInterval)
-			v.step(ctx, "topics", func(ctx context.Context) error { return v.copyTopics(ctx, def) })
-			v.step(ctx, "reading group offsets", func(ctx context.Context) error { return v.takeSnapshot(ctx, def, isSlowRound) })
+			var source *sourceclient.Metadata
+			v.step(ctx, "topics", func(ctx context.Context) (err error) {
+				source, err = v.copyTopics(ctx, def)
+				return err
+			})
+			v.step(ctx, "reading group offsets", func(ctx context.Context) error { return v.takeSnapshot(ctx, def, source, isSlowRound) })
 			if isSlowRound {
 				v.step(ctx, "settings", func(ctx context.Context) error { return v.copySettings(ctx, v.topics(isRunning)) })
 				v.step(ctx, "ACLs and quotas", func(ctx context.Context) error { return v.copyAccess(ctx, def) })

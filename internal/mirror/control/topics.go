@@ -42,12 +42,13 @@ type topicPlan struct {
 	warnings []string
 }
 
-func (v *supervisor) copyTopics(ctx context.Context, def *metadata.Mirror) error {
+// copyTopics adds the source's new topics and partitions. It returns the source's metadata even if it cannot add them all.
+func (v *supervisor) copyTopics(ctx context.Context, def *metadata.Mirror) (*sourceclient.Metadata, error) {
 	source, err := v.source.Metadata(ctx, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return errors.Join(v.addPartitions(ctx, source), v.addTopics(ctx, def, source))
+	return source, errors.Join(v.addPartitions(ctx, source), v.addTopics(ctx, def, source))
 }
 
 func (v *supervisor) addPartitions(ctx context.Context, source *sourceclient.Metadata) error {
