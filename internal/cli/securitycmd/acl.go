@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -283,17 +284,7 @@ func fetchACLs(ctx context.Context, f *connect.Flags) (acls []acl.Binding, err e
 func listACLs(ctx context.Context, c *admin.Client) (acls []acl.Binding, err error) {
 	all, err := c.ACLs(ctx)
 	for _, a := range all {
-		r := acl.Binding{
-			Type: acl.ResourceType(a.Resource), Pattern: acl.Literal, Name: a.Name, Principal: a.Principal, Host: a.Host,
-			Operation: acl.Operation(a.Operation), Permission: acl.Allow,
-		}
-		if a.Prefixed {
-			r.Pattern = acl.Prefixed
-		}
-		if a.Deny {
-			r.Permission = acl.Deny
-		}
-		acls = append(acls, r)
+		acls = append(acls, adminacl.Binding(a))
 	}
 	slices.SortFunc(acls, func(a, b acl.Binding) int { return strings.Compare(describeACL(&a), describeACL(&b)) })
 	return acls, adviseOnMissingAuthorizer(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -74,7 +75,7 @@ func (v *supervisor) aclID(b *acl.Binding) model.UUID {
 func (v *supervisor) aclRecords(image *metadata.Image, source []admin.ACL) (records []metadata.Record, _ error) {
 	wanted := map[model.UUID]bool{}
 	for _, a := range source {
-		b := bindingOf(a)
+		b := adminacl.Binding(a)
 		created, rejections, err := controller.CreateACLs(image, []acl.Binding{b}, v.Rules.Random)
 		if err := cmp.Or(err, cmp.Or(rejections...)); err != nil {
 			return nil, fmt.Errorf("the ACL of %q for %q: %w", a.Principal, a.Name, err)
@@ -90,20 +91,6 @@ func (v *supervisor) aclRecords(image *metadata.Image, source []admin.ACL) (reco
 		}
 	}
 	return records, nil
-}
-
-func bindingOf(a admin.ACL) acl.Binding {
-	b := acl.Binding{
-		Type: acl.ResourceType(a.Resource), Pattern: acl.Literal, Name: a.Name, Principal: a.Principal, Host: cmp.Or(a.Host, acl.Wildcard),
-		Operation: acl.Operation(a.Operation), Permission: acl.Allow,
-	}
-	if a.Prefixed {
-		b.Pattern = acl.Prefixed
-	}
-	if a.Deny {
-		b.Permission = acl.Deny
-	}
-	return b
 }
 
 // quotaKey, followed by the JSON of a quotaID, holds the value that the mirror last saw on the source.

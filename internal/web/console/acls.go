@@ -13,22 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/wire"
 )
-
-func bindingOf(a admin.ACL) acl.Binding {
-	b := acl.Binding{
-		Type: acl.ResourceType(a.Resource), Pattern: acl.Literal, Name: a.Name, Principal: a.Principal, Host: cmp.Or(a.Host, acl.Wildcard),
-		Operation: acl.Operation(a.Operation), Permission: acl.Allow,
-	}
-	if a.Prefixed {
-		b.Pattern = acl.Prefixed
-	}
-	if a.Deny {
-		b.Permission = acl.Deny
-	}
-	return b
-}
 
 func describeBinding(b acl.Binding) string {
 	return fmt.Sprintf("%s %s to %s on %s %s%q, from host %s", b.Permission, phrase.Printable(b.Principal), b.Operation, b.Type,
@@ -62,7 +49,7 @@ func (r *request) bindings() (all []acl.Binding, hasAuthorizer bool, err error) 
 		return nil, false, nil
 	}
 	for _, a := range acls {
-		all = append(all, bindingOf(a))
+		all = append(all, adminacl.Binding(a))
 	}
 	return all, true, err
 }
@@ -136,7 +123,7 @@ func (r *request) addACL() error {
 	if !a.Deny {
 		return add()
 	}
-	effects := []string{describeBinding(bindingOf(a)) + ".", "It takes precedence over every ALLOW, also for clients that are running."}
+	effects := []string{describeBinding(adminacl.Binding(a)) + ".", "It takes precedence over every ALLOW, also for clients that are running."}
 	return r.confirm(confirmation{Title: "Deny this access?", Button: "Add ACL", Effects: effects}, add)
 }
 
@@ -145,7 +132,7 @@ func (r *request) deleteACL() error {
 	if err != nil {
 		return err
 	}
-	return r.confirm(confirmation{Title: "Delete this ACL?", Button: "Delete ACL", Effects: []string{describeBinding(bindingOf(a)) + "."}}, func() error {
+	return r.confirm(confirmation{Title: "Delete this ACL?", Button: "Delete ACL", Effects: []string{describeBinding(adminacl.Binding(a)) + "."}}, func() error {
 		if err := r.writer().DeleteACLs(r.ctx, a); err != nil {
 			return err
 		}
