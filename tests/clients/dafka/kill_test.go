@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -51,14 +50,6 @@ func (s *server) start() {
 }
 
 func (s *server) kill() { _ = s.process.Kill() }
-
-// rounds returns BARNABAS_ROUNDS if it is set, and otherwise the default.
-func rounds(otherwise int) int {
-	if n, err := strconv.Atoi(os.Getenv("BARNABAS_ROUNDS")); err == nil && n > 0 {
-		return n
-	}
-	return otherwise
-}
 
 // processMesh has a tower and stores that are separate processes, on fixed ports.
 type processMesh struct {
@@ -112,6 +103,7 @@ func (m *processMesh) produce(number, lines int, dir string, limit time.Duration
 // Towers, stores and producers are killed repeatedly. The records of a producer that exited successfully are stored
 // once and in order; of a killed producer, a prefix is stored.
 func TestRecordsSurviveRandomKills(t *testing.T) {
+	rounds := node.Rounds(t, 6, 6)
 	m := newProcessMesh(t, 2)
 	var mu sync.Mutex
 	runs, seed := map[int]producerRun{}, seeds.One(t)
@@ -120,9 +112,9 @@ func TestRecordsSurviveRandomKills(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), strconv.Itoa(w))
 		random := rand.New(rand.NewPCG(seed, uint64(w)+1))
 		producing.Go(func() {
-			for i := range rounds(6) {
+			for i := range rounds {
 				number, limit := w*1000+i, time.Duration(50+random.IntN(1500))*time.Millisecond
-				if i == rounds(6)-1 {
+				if i == rounds-1 {
 					limit = 2 * waitTimeout // The last run is allowed to finish.
 				}
 				l := m.produce(number, 1+random.IntN(3000), dir, limit)

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // addStalledPeer adds a node that subscribes to records and never reads them. It returns once the producer is
@@ -209,7 +210,7 @@ func TestSequencesAreNotReusedAfterKill(t *testing.T) {
 	live := m.consumer("letters")
 	dir := t.TempDir()
 	random := rand.New(rand.NewPCG(seeds.One(t), 0))
-	for i := range rounds(8) {
+	for i := range node.Rounds(t, 8, 8) {
 		m.produce(i, 3000, dir, time.Duration(30+random.IntN(300))*time.Millisecond)
 	}
 	m.stores = append(m.stores, spawn(t, append([]string{"store", "--data-dir", t.TempDir()}, m.flags...)...))

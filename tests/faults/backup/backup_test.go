@@ -39,7 +39,7 @@ func TestCopyOfLiveDirectoryKeepsAckedRecords(t *testing.T) {
 	f := func(name, durability string, copy func(t *testing.T, from, to string)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for range rounds() {
+			for range max(1, node.Rounds(t, 1, 1)/50) { // BARNABAS_ROUNDS is sized for rounds that take milliseconds.
 				copyOnce(t, durability, copy)
 			}
 		})
@@ -47,14 +47,6 @@ func TestCopyOfLiveDirectoryKeepsAckedRecords(t *testing.T) {
 	f("cp", "fsync", copyFast)
 	f("cp from the page cache", "os", copyFast)
 	f("slowly", "fsync", copySlowly)
-}
-
-func rounds() int {
-	n, err := strconv.Atoi(os.Getenv("BARNABAS_ROUNDS"))
-	if err != nil {
-		return 1
-	}
-	return max(1, n/50) // BARNABAS_ROUNDS is sized for tests whose rounds take milliseconds.
 }
 
 func copyOnce(t *testing.T, durability string, copy func(t *testing.T, from, to string)) {

@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,22 +28,6 @@ const (
 	testTimeout = 2 * time.Minute
 )
 
-// rounds returns how many times the broker is killed.
-func rounds(t *testing.T) int {
-	t.Helper()
-	if s := os.Getenv("BARNABAS_ROUNDS"); s != "" {
-		n, err := strconv.Atoi(s)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-	if os.Getenv("CI") == "true" {
-		return 50
-	}
-	return 5
-}
-
 // The broker is killed at random times while one producer per partition writes numbers. Small segments make the logs
 // roll too.
 func TestAckedRecordsSurviveKill(t *testing.T) {
@@ -63,7 +45,7 @@ func TestAckedRecordsSurviveKill(t *testing.T) {
 		writers[p] = w
 		running.Go(func() { w.run(ctx) })
 	}
-	for round := range rounds(t) {
+	for round := range node.Rounds(t, 5, 50) {
 		time.Sleep(time.Duration(r.IntN(400)) * time.Millisecond)
 		n.Kill()
 		n.Again()

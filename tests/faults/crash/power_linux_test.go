@@ -4,9 +4,7 @@ package crash
 
 import (
 	"math/rand/v2"
-	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,20 +12,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
-
-// cuts returns the number of power cuts to simulate.
-func cuts(t *testing.T) int {
-	t.Helper()
-	s := os.Getenv("BARNABAS_ROUNDS")
-	if s == "" {
-		return 4
-	}
-	n, err := strconv.Atoi(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
 
 // A broker with two disks runs under load while every write and flush is recorded. It is then started on the disk
 // contents that a power loss at a random moment would leave, and again after a second power loss during that
@@ -39,7 +23,7 @@ func TestAckedRecordsSurvivePowerLoss(t *testing.T) {
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	const loads = 20 // Cuts per recorded load.
-	for left := cuts(t); left > 0 && !t.Failed(); left -= loads {
+	for left := node.Rounds(t, 4, 4); left > 0 && !t.Failed(); left -= loads {
 		t.Run("load", func(t *testing.T) { powerCuts(t, r, min(left, loads)) })
 	}
 }

@@ -6,9 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -47,22 +45,6 @@ var settings = []string{
 
 // singleNode holds the settings for a single broker.
 var singleNode = []string{"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"}
-
-// rounds is how often the broker is killed.
-func rounds(t *testing.T) int {
-	t.Helper()
-	if s := os.Getenv("BARNABAS_ROUNDS"); s != "" {
-		n, err := strconv.Atoi(s)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-	if os.Getenv("CI") == "true" {
-		return 30
-	}
-	return 4
-}
 
 // fixture is the state that all clients share.
 type fixture struct {
@@ -129,7 +111,7 @@ func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
 		copying.Go(func() { w.runCopiers(ctx, i) })
 	}
 	r := w.random(0)
-	for round := range rounds(t) {
+	for round := range node.Rounds(t, 4, 30) {
 		w.progress(round)
 		time.Sleep(time.Duration(r.IntN(500)) * time.Millisecond)
 		if r.IntN(4) == 0 {
