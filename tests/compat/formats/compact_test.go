@@ -21,7 +21,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/record"
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -404,17 +403,7 @@ func checkCompacted(t *testing.T, dir string) {
 		files = append(files, found...)
 	}
 	for _, flags := range [][]string{{"--index-sanity-check"}, {"--verify-index-only"}, {"--deep-iteration"}} {
-		cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.DumpLogSegments", append([]string{"--files", strings.Join(files, ",")}, flags...)...)
-		if errors.Is(err, kafka.ErrMissing) {
-			node.Missing(t, "Java or Maven")
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		out := dumpLogSegments(t, files, flags...)
 		// Kafka's tool does not expect the batches without records that Kafka's
 		// cleaner leaves: see sameSegments.
 		said := strings.ReplaceAll(string(out), "Found timestamp mismatch in :", "")

@@ -371,14 +371,7 @@ func dumpCoordinators(t *testing.T, data string) {
 		if err != nil || len(files) == 0 {
 			t.Fatal(topic, err)
 		}
-		cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.DumpLogSegments", "--files", strings.Join(files, ","), decoder)
-		if err != nil {
-			t.Fatal(err)
-		}
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		out := dumpLogSegments(t, files, decoder)
 		for _, w := range want {
 			if !regexp.MustCompile(w).Match(out) {
 				t.Errorf("%s does not show %s:\n%s", decoder, w, out[max(0, len(out)-8000):])

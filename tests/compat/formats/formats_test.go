@@ -98,6 +98,24 @@ func consume(t *testing.T, addr string) {
 	}
 }
 
+// dumpLogSegments returns the output of Kafka's tool.
+func dumpLogSegments(t *testing.T, files []string, flags ...string) []byte {
+	t.Helper()
+	args := append([]string{"--files", strings.Join(files, ",")}, flags...)
+	cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.DumpLogSegments", args...)
+	if errors.Is(err, kafka.ErrMissing) {
+		node.Missing(t, "Java or Maven")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return out
+}
+
 // TestKafkaReadsBarnabasLogs lets Kafka's DumpLogSegments check a partition of ours,
 // and a Kafka broker serve it after a crash, which makes it read every batch.
 func TestKafkaReadsBarnabasLogs(t *testing.T) {
@@ -121,17 +139,7 @@ func dump(t *testing.T, dir string) {
 		files = append(files, found...)
 	}
 	for _, flags := range [][]string{{"--index-sanity-check"}, {"--verify-index-only"}, {"--deep-iteration", "--print-data-log"}} {
-		cmd, err := kafka.Java(kafka.Tools, "org.apache.kafka.tools.DumpLogSegments", append([]string{"--files", strings.Join(files, ",")}, flags...)...)
-		if errors.Is(err, kafka.ErrMissing) {
-			node.Missing(t, "Java or Maven")
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		out := dumpLogSegments(t, files, flags...)
 		for _, bad := range []string{"isvalid: false", "Index position", "mismatch", "corrupt", "Non-consecutive", "Exception", "Found timestamp"} {
 			if strings.Contains(string(out), bad) {
 				t.Errorf("%v says %q", flags, bad)
