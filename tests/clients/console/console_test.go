@@ -6,7 +6,6 @@
 package console
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -95,22 +93,11 @@ func startMesh(t *testing.T) string {
 
 // startStandalone runs barnabas console, and returns its URL.
 func startStandalone(t *testing.T, flags ...string) string {
-	cmd := exec.CommandContext(t.Context(), node.Binary(t), append([]string{"console", "--listen", "127.0.0.1:0"}, flags...)...)
-	if cmd.Stderr = t.Output(); slices.Contains(flags, "--user") {
+	cmd := exec.Command(node.Binary(t), append([]string{"console", "--listen", "127.0.0.1:0"}, flags...)...)
+	if slices.Contains(flags, "--user") {
 		cmd.Env = append(os.Environ(), "BARNABAS_PASSWORD=secret")
 	}
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
-	t.Cleanup(func() {
-		if _ = cmd.Wait(); !cmd.ProcessState.Success() {
-			t.Errorf("barnabas console after an interrupt: %v", cmd.ProcessState)
-		}
-	})
-	line, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
-	return strings.TrimSpace(line[strings.LastIndex(line, " "):])
+	return "http://" + node.StartCommand(t, cmd).After("http://")
 }
 
 func run(t *testing.T, dir, program string, args ...string) {

@@ -4,12 +4,9 @@ package dafka
 
 import (
 	"bytes"
-	"errors"
 	"net"
-	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,29 +15,16 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
-const namespaceEnv = "BARNABAS_TEST_NETWORK" // Set in the process that has its own network namespace.
-
 // inOwnNetwork reruns a test in a network namespace with only a loopback interface, and returns true only in that
 // process.
 func inOwnNetwork(t *testing.T) bool {
-	if os.Getenv(namespaceEnv) != "" {
-		if err := loopbackUp(); err != nil {
-			t.Fatal(err)
-		}
-		return true
+	if !node.OwnNetwork(t) {
+		return false
 	}
-	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), namespaceEnv+"=1", "BARNABAS_TEST_BINARY="+node.Binary(t))
-	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
-	out, err := again.CombinedOutput()
-	if errors.Is(err, syscall.EPERM) {
-		node.Missing(t, "permission to create a network namespace (root)")
-	}
-	t.Logf("%s", out)
-	if err != nil {
+	if err := loopbackUp(); err != nil {
 		t.Fatal(err)
 	}
-	return false
+	return true
 }
 
 func loopbackUp() error {

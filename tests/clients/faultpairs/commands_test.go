@@ -3,8 +3,6 @@
 package faultpairs
 
 import (
-	"bufio"
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -19,37 +17,19 @@ import (
 
 // devCluster is a process of "barnabas dev cluster".
 type devCluster struct {
+	*node.Command
 	control string
 	brokers []string
-	output  *bufio.Scanner
 }
 
 func startDevCluster(t *testing.T, flags ...string) *devCluster {
 	cmd := exec.Command(node.Binary(t), append([]string{"dev", "cluster", "--listen=127.0.0.1:0", "--control=127.0.0.1:0"}, flags...)...)
-	cmd.Stderr = t.Output()
-	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
-	t.Cleanup(func() {
-		must(t, cmd.Process.Signal(os.Interrupt))
-		must(t, cmd.Wait())
-	})
-	c := &devCluster{output: bufio.NewScanner(out)}
-	c.control = c.after("control API at ")
-	if c.brokers = strings.Split(c.after("BARNABAS_BROKERS="), ","); c.control == "" {
+	c := &devCluster{Command: node.StartCommand(t, cmd)}
+	c.control = c.After("control API at ")
+	if c.brokers = strings.Split(c.After("BARNABAS_BROKERS="), ","); c.control == "" {
 		t.Fatal("the cluster did not start")
 	}
 	return c
-}
-
-// after returns the rest of the next line that has a text, or "" once the process has ended.
-func (c *devCluster) after(text string) string {
-	for c.output.Scan() {
-		if _, rest, found := strings.Cut(c.output.Text(), text); found {
-			return rest
-		}
-	}
-	return ""
 }
 
 func TestCommands(t *testing.T) {
@@ -100,7 +80,7 @@ func TestCorrectProducerSurvivesChaos(t *testing.T) {
 	go func() {
 		var steps []string
 		for range 2 * faultsPerRound {
-			steps = append(steps, c.after("chaos: "))
+			steps = append(steps, c.After("chaos: "))
 		}
 		done <- strings.Join(steps, "\n")
 	}()

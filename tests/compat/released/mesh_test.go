@@ -3,14 +3,12 @@
 package released
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -36,30 +34,20 @@ func newMesh(t *testing.T, dir string) *mesh {
 	return m
 }
 
+func (m *mesh) args(own []string) []string { return slices.Concat([]string{"dafka"}, own, m.flags) }
+
 func (m *mesh) command(args ...string) *exec.Cmd {
-	return exec.CommandContext(m.ctx, node.Binary(m.t), slices.Concat([]string{"dafka"}, args, m.flags)...)
+	return exec.CommandContext(m.ctx, node.Binary(m.t), m.args(args)...)
 }
 
 // start starts a tower or a store, and returns what stops it.
 func (m *mesh) start(args ...string) (stop func()) {
 	m.t.Helper()
-	cmd := m.command(args...)
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
+	server := node.StartCommand(m.t, exec.Command(node.Binary(m.t), m.args(args)...))
+	if server.After("is ready") == "" {
+		m.t.Fatalf("%v did not start", args)
 	}
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	stop = func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
-	}
-	m.t.Cleanup(stop)
-	if !bufio.NewScanner(out).Scan() {
-		m.t.Fatalf("%v ended", args)
-	}
-	return stop
+	return server.Interrupt
 }
 
 func (m *mesh) startStore() (stop func()) {

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -19,12 +19,16 @@ import (
 // sourceAddr is stored in the archives, and a mirror sends its credentials nowhere else. It is below the harness's ports.
 const sourceAddr = "127.0.0.1:19750"
 
-var sourceAddrInUse sync.Mutex
-
-// openTarget starts the broker in DIR/target, and reserves its source's address for the test.
+// openTarget starts the broker in DIR/target, and reserves its source's address, also against other test runs.
 func openTarget(t *testing.T, dir string, more ...string) *load {
-	sourceAddrInUse.Lock()
-	t.Cleanup(sourceAddrInUse.Unlock)
+	lock, err := os.OpenFile(filepath.Join(os.TempDir(), "barnabas-mirror-source.lock"), os.O_CREATE|os.O_RDONLY, 0o644)
+	if err == nil {
+		t.Cleanup(func() { lock.Close() })
+		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	return openBroker(t, filepath.Join(dir, "target"), more...)
 }
 

@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"strings"
 	"sync"
 )
 
@@ -22,6 +23,17 @@ func (l *Log) Write(b []byte) (int, error) {
 		l.buf.Next(extra)
 	}
 	return len(b), nil
+}
+
+func (l *Log) consumeThrough(text string) (restOfLine string, found bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, after, _ := strings.Cut(l.buf.String(), text)
+	restOfLine, later, found := strings.Cut(after, "\n")
+	if found {
+		l.buf.Next(l.buf.Len() - len(later))
+	}
+	return restOfLine, found
 }
 
 // Reset empties the log.

@@ -5,6 +5,8 @@ import (
 	"net"
 	"os"
 	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/lib/ports"
 )
 
 var portsTried atomic.Int32
@@ -19,7 +21,8 @@ func FreePort() (int, error) {
 		port := first + (os.Getpid()%count*spacing+int(portsTried.Add(1)))%count
 		var l net.Listener
 		if l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			return port, l.Close()
+			ports.ShutDown(l.(*net.TCPListener))
+			return port, nil
 		}
 	}
 	return 0, fmt.Errorf("no free port: %w", err)

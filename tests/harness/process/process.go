@@ -82,6 +82,18 @@ func (p *Process) AwaitListener(addr string, timeout time.Duration) error {
 	return p.abortStart(timeout)
 }
 
+// AwaitOutput consumes the log through the next line that has a text, and returns the rest of that line. It returns "" if the
+// process exits or the time is over first.
+func (p *Process) AwaitOutput(text string, timeout time.Duration) string {
+	for end := time.Now().Add(timeout); time.Now().Before(end); {
+		exited := p.exitsWithin(10 * time.Millisecond)
+		if rest, found := p.Log.consumeThrough(text); found || exited {
+			return rest
+		}
+	}
+	return ""
+}
+
 func (p *Process) abortStart(timeout time.Duration) error {
 	p.Signal(os.Kill)
 	return fmt.Errorf("%s has exited, or was not ready within %v: %v\n%s", p.cmd.Path, timeout, p.Wait(), &p.Log)
@@ -109,12 +121,15 @@ func (p *Process) Wait() error {
 }
 
 // Stop sends SIGTERM and returns the result of Wait. After the timeout it calls Dump and returns another error.
-func (p *Process) Stop(timeout time.Duration) error {
-	if p.Signal(syscall.SIGTERM); p.exitsWithin(timeout) {
+func (p *Process) Stop(timeout time.Duration) error { return p.StopWith(syscall.SIGTERM, timeout) }
+
+// StopWith is Stop with another signal.
+func (p *Process) StopWith(s os.Signal, timeout time.Duration) error {
+	if p.Signal(s); p.exitsWithin(timeout) {
 		return p.Wait()
 	}
 	p.Dump()
-	return fmt.Errorf("%s did not stop within %v of SIGTERM", p.cmd.Path, timeout)
+	return fmt.Errorf("%s did not stop within %v", p.cmd.Path, timeout)
 }
 
 // Dump makes the process log its stacks, and ends it.
