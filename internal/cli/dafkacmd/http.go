@@ -3,12 +3,15 @@ package dafkacmd
 import (
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 )
 
 // metric is a metric of a brokerless node.
@@ -26,7 +29,7 @@ type httpServer struct{ server *http.Server }
 
 // serveHTTP serves metrics if configured. Any response means that the node is live. missing returns what the node
 // needs to become ready, or "".
-func (f *dafkaFlags) serveHTTP(missing func() string, metrics func() []metric) (*httpServer, error) {
+func (f *dafkaFlags) serveHTTP(log *slog.Logger, missing func() string, metrics func() []metric) (*httpServer, error) {
 	if f.http == "" {
 		return nil, nil
 	}
@@ -49,8 +52,8 @@ func (f *dafkaFlags) serveHTTP(missing func() string, metrics func() []metric) (
 			fmt.Fprintf(w, "# HELP dafka_%s %s\n# TYPE dafka_%[1]s %[3]s\ndafka_%[1]s %[4]v\n", x.name, x.help, x.kind, x.value)
 		}
 	})
-	p := &httpServer{&http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}}
-	go func() { _ = p.server.Serve(l) }()
+	p := &httpServer{&http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}}
+	go func() { _ = p.server.Serve(fdreserve.Guard(l, fdreserve.HTTPLimit(), log)) }()
 	return p, nil
 }
 

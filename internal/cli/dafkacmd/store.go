@@ -47,11 +47,13 @@ func (f *dafkaStoreFlags) run(cmd *cobra.Command) error {
 		c.Store.DB = f.dataDir
 	}
 	process.IgnoreSIGPIPE()
-	s, err := store.New(c, store.Options{Log: f.log(cmd, c.Store.Verbose)})
+	log := f.log(cmd, c.Store.Verbose)
+	s, err := store.New(c, store.Options{Log: log})
 	if err != nil {
 		return err
 	}
-	h, err := f.serveHTTP(func() string { return notReadyReason(s.Stats()) }, func() []metric { return storeMetrics(s.Stats(), len(s.Partitions())) })
+	missing := func() string { return notReadyReason(s.Stats()) }
+	h, err := f.serveHTTP(log, missing, func() []metric { return storeMetrics(s.Stats(), len(s.Partitions())) })
 	if err != nil {
 		return err
 	}

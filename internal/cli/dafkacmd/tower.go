@@ -36,11 +36,12 @@ func (f *dafkaFlags) tower(cmd *cobra.Command) error {
 		return err
 	}
 	process.IgnoreSIGPIPE()
-	t, err := tower.New(c, f.log(cmd, c.Tower.Verbose))
+	log := f.log(cmd, c.Tower.Verbose)
+	t, err := tower.New(c, log)
 	if err != nil {
 		return err
 	}
-	h, err := f.serveHTTP(func() string { return "" }, func() []metric {
+	h, err := f.serveHTTP(log, func() string { return "" }, func() []metric {
 		s := t.Stats()
 		return []metric{
 			{"nodes", "gauge", "Nodes subscribed to this tower. If fewer than expected, some cannot reach it.", float64(s.Nodes)},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -83,6 +84,20 @@ func TestMorePartitionsThanFileDescriptors(t *testing.T) {
 
 // Dafka and HTTP connections are rejected while the logs still have file descriptors. HTTP is the last to be rejected.
 func TestDafkaAndHTTPConnectionsLeaveDescriptorsForLogs(t *testing.T) {
+	t.Run("broker", func(t *testing.T) {
+		exhaustConnections(t, func(web, config string) {
+			node.Start(t, "http.listen="+web, "dafka.enable=true", "dafka.config="+config)
+		})
+	})
+	t.Run("store", func(t *testing.T) {
+		exhaustConnections(t, func(web, config string) {
+			store := exec.Command(node.Binary(t), "dafka", "store", "--data-dir", t.TempDir(), "--http", web, "--config", config)
+			node.StartCommand(t, store).After("is ready")
+		})
+	})
+}
+
+func exhaustConnections(t *testing.T, start func(web, config string)) {
 	limitOpenFiles(t)
 	c := dafka.DefaultConfig()
 	c.Tower.Sub, c.Tower.Pub = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*"
@@ -92,7 +107,7 @@ func TestDafkaAndHTTPConnectionsLeaveDescriptorsForLogs(t *testing.T) {
 	}
 	defer w.Close(t.Context())
 	ports := node.FreePorts(t, 2)
-	for ports[1] != ports[0]+1 { // The bridge listens on two successive ports.
+	for ports[1] != ports[0]+1 { // A store listens on two successive ports.
 		ports = node.FreePorts(t, 2)
 	}
 	mesh, web, file := fmt.Sprint("127.0.0.1:", ports[0]), node.FreeAddr(t), filepath.Join(t.TempDir(), "mesh.zpl")
@@ -100,11 +115,11 @@ func TestDafkaAndHTTPConnectionsLeaveDescriptorsForLogs(t *testing.T) {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node.Start(t, "http.listen="+web, "dafka.enable=true", "dafka.config="+file)
+	start(web, file)
 	peers := connectUntilRejected(t, mesh, "")
 	probes := connectUntilRejected(t, web, "GET /live HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	if peers < descriptors/2 || peers > descriptors*7/8 || probes == 0 || peers+probes > descriptors*15/16 {
-		t.Errorf("the broker has accepted %d Dafka and %d HTTP connections with a limit of %d files", peers, probes, descriptors)
+		t.Errorf("the server has accepted %d Dafka and %d HTTP connections with a limit of %d files", peers, probes, descriptors)
 	}
 }
 
