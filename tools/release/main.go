@@ -19,8 +19,6 @@ import (
 	"regexp"
 	"strings"
 	"time"
-
-	"github.com/cpuguy83/go-md2man/v2/md2man"
 )
 
 var (
@@ -132,12 +130,11 @@ func (r *release) prepare(binary string) error {
 		}
 		r.files = append(r.files, file{"completion/" + name, 0o644, script})
 	}
-	page, err := os.ReadFile(filepath.Join(r.top, "docs/commands.md"))
+	page, err := r.manPage(binary)
 	if err != nil {
 		return err
 	}
-	head := fmt.Sprintf("%% BARNABAS 1 \"%s\" \"%s\"\n", r.time.Format("January 2006"), r.version)
-	r.files = append(r.files, file{"barnabas.1", 0o644, md2man.Render(append([]byte(head), page...))})
+	r.files = append(r.files, file{"barnabas.1", 0o644, page})
 	return nil
 }
 

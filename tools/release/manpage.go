@@ -1,0 +1,34 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/cpuguy83/go-md2man/v2/md2man"
+)
+
+var commandHeading = regexp.MustCompile(`(?m)^#+ barnabas (.+)$`)
+
+// manPage returns the help of every command in docs/commands.md. That page lacks the examples, and links to pages that are
+// not installed.
+func (r *release) manPage(binary string) ([]byte, error) {
+	reference, err := os.ReadFile(filepath.Join(r.top, "docs/commands.md"))
+	if err != nil {
+		return nil, err
+	}
+	page := fmt.Appendf(nil, "%% BARNABAS 1 %q %q\n# NAME\n\nbarnabas - a Kafka-compatible broker and its command line\n\n# COMMANDS\n",
+		r.time.Format("January 2006"), r.version)
+	for _, heading := range commandHeading.FindAllStringSubmatch(string(reference), -1) {
+		help, err := output("", binary, append(strings.Fields(heading[1]), "--help")...)
+		if err != nil {
+			return nil, err
+		}
+		own, _, _ := strings.Cut(string(help), "\nGlobal Flags:") // The parent command lists those.
+		page = fmt.Appendf(page, "\n## barnabas %s\n\n```\n%s```\n", heading[1], own)
+	}
+	page = fmt.Appendf(page, "\n# EXIT STATUS\n\n%s\n", regexp.MustCompile(`Exit codes: .*`).Find(reference))
+	return md2man.Render(page), nil
+}
