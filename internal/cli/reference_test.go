@@ -26,7 +26,7 @@ const referenceHead = `# Commands
 
 Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage error; 130 interrupted.
 
-Flags in brackets are described at the start of their command's family. ´--yes´, or ´-y´, skips the confirmation.
+Flags in brackets are described under the top-level command, such as ´barnabas acl´. ´--yes´, or ´-y´, skips the confirmation.
 
 %s
 
@@ -114,10 +114,13 @@ func (r *reference) addFamily(top *cobra.Command) {
 func (r *reference) addUsage(cmd *cobra.Command, repeated *pflag.FlagSet) {
 	usage, own := strings.TrimSuffix(cmd.UseLine(), " [flags]"), pflag.NewFlagSet("", pflag.ContinueOnError)
 	for _, f := range flagsOf(cmd) {
-		if f.Name == "yes" || hasFlag(repeated, f) {
-			usage += " [--" + f.Name + "]"
-		} else {
+		switch {
+		case f.Name != "yes" && !hasFlag(repeated, f):
 			own.AddFlag(f)
+		case f.NoOptDefVal == "":
+			usage += " [--" + f.Name + "=…]"
+		default:
+			usage += " [--" + f.Name + "]"
 		}
 	}
 	if other := flagsFrom[nameOf(cmd)]; other != "" {
@@ -148,7 +151,8 @@ func description(cmd *cobra.Command) string {
 	if page := explainedAt[nameOf(cmd)]; page != "" {
 		return cmd.Short + ". See " + page + "."
 	}
-	return strings.TrimSpace(strings.Replace(cmp.Or(cmd.Long, cmd.Short+"."), "\n"+bucket.Help, "", 1))
+	text := strings.TrimSpace(strings.Replace(cmp.Or(cmd.Long, cmd.Short+"."), "\n"+bucket.Help, "", 1))
+	return strings.ReplaceAll(text, "\n  ", "\n    ") // A code block needs four spaces.
 }
 
 // repeatedFlags returns the flags that mean the same in several of the commands.

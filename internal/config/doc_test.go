@@ -103,8 +103,9 @@ func configurationPage() string {
 	resourceTable(&b, GroupKeys())
 	b.WriteString("\n## Client metrics\n\nThese settings define a subscription to client metrics (KIP-714).\n\n")
 	resourceTable(&b, ClientMetricsKeys())
-	b.WriteString("\n## Timers, bounds and internal topics\n\nThese read-only broker settings mean what they do in Kafka, and are shown with " +
-		"their defaults.\n`barnabas config describe broker 1 KEY --docs` describes one.\n\n")
+	b.WriteString("\n## Timers, bounds and internal topics\n\nThese are read-only broker settings of Kafka, with their defaults. " +
+		"`barnabas config describe broker 1 KEY --docs` describes one.\n" +
+		"Unlike in Kafka, internal topics can [start with fewer replicas](operating/cluster.md#replication-and-failover).\n\n")
 	for _, k := range byName(BrokerKeys()) {
 		if hasEffect(k) && isTuning(k) && !isOnlyDefault(k) {
 			fmt.Fprintf(&b, "    %s=%s\n", k.Name, k.Default)
