@@ -60,6 +60,11 @@ func newOperator(t *testing.T) *operator {
 	must(t, syscall.Mount(filepath.Join(o.dir, "hosts"), "/etc/hosts", "", syscall.MS_BIND, ""))
 	must(t, os.Symlink(node.Binary(t), filepath.Join(o.dir, "barnabas")))
 	o.env = []string{"PATH=" + o.dir + ":" + os.Getenv("PATH"), "HOME=" + o.dir, "TMPDIR=" + o.dir}
+	for _, variable := range os.Environ() { // With tools/later, openssl needs the same date as the nodes.
+		if strings.HasPrefix(variable, "LD_PRELOAD=") || strings.HasPrefix(variable, "FAKETIME") {
+			o.env = append(o.env, variable)
+		}
+	}
 	return o
 }
 
