@@ -61,8 +61,9 @@ type processMesh struct {
 
 func newProcessMesh(t *testing.T, stores int) *processMesh {
 	m := &processMesh{mesh: newMesh(t)}
-	_ = m.mesh.tower.Close(canceledContext()) // This frees two known ports.
-	sub, pub := m.mesh.tower.Sub(), m.mesh.tower.Pub()
+	_ = m.mesh.tower.Close(canceledContext())
+	sub, pub := "tcp://"+node.FreeAddr(t), "tcp://"+node.FreeAddr(t)
+	m.config.Beacon.Sub, m.config.Beacon.Pub = []string{sub}, []string{pub}
 	m.tower = spawn(t, "tower", "--sub", sub, "--pub", pub)
 	m.flags = []string{
 		"--sub", sub, "--pub", pub, "-o", "beacon/bind=tcp://127.0.0.1:*", "-o", "beacon/address=127.0.0.1", "-o", "beacon/interval=50",
