@@ -213,7 +213,11 @@ func (s *inventory) mesh() {
 	if err := m.produce("letters", "one\n\xff\n"); err != nil {
 		s.t.Fatal(err)
 	}
-	m.start("consume", "letters", "--from-beginning")
+	consumer := m.command("consume", "letters", "--from-beginning")
+	if err := consumer.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { _ = consumer.Wait() }) // The end of the test's context kills it.
 	s.json("", slices.Concat([]string{"dafka", "produce", "letters"}, m.flags))
 	s.json("", slices.Concat([]string{"dafka", "consume", "letters", "--from-beginning", "-n", "2"}, m.flags))
 	s.json("", []string{"dafka", "bench", "store", "--alone", "--count", "100", "--dir", s.t.TempDir()})
