@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-func openFileLimit() uintptr {
+// OpenFileLimit returns the process's limit on open file descriptors.
+func OpenFileLimit() uintptr {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil {
 		return math.MaxInt

@@ -13,14 +13,14 @@ import (
 )
 
 // size returns the number of reserved descriptors.
-func size() uintptr { return min(openFileLimit()/8, 1000) }
+func size() uintptr { return min(OpenFileLimit()/8, 1000) }
 
 // ClientLimit returns the lowest file descriptor that Kafka and Dafka connections may not use.
-func ClientLimit() uintptr { return openFileLimit() - size() }
+func ClientLimit() uintptr { return OpenFileLimit() - size() }
 
 // HTTPLimit returns the lowest file descriptor that HTTP connections may not use. They get half of the reserve, so that
 // a node with too many clients still serves its metrics and is not restarted for a failed liveness probe.
-func HTTPLimit() uintptr { return openFileLimit() - size()/2 }
+func HTTPLimit() uintptr { return OpenFileLimit() - size()/2 }
 
 // Guard returns a listener that closes each new connection whose descriptor is limit or higher.
 func Guard(l net.Listener, limit uintptr, log *slog.Logger) net.Listener {

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -34,7 +35,7 @@ type Files struct {
 // limit, which leaves the rest for connections.
 func NewFiles(fs vfs.FS, limit int) *Files {
 	if limit <= 0 {
-		limit = descriptorLimit() / 2
+		limit = int(fdreserve.OpenFileLimit() / 2)
 	}
 	return &Files{FS: fs, limit: limit}
 }
