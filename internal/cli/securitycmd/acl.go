@@ -284,7 +284,9 @@ func fetchACLs(ctx context.Context, f *connect.Flags) (acls []acl.Binding, err e
 func listACLs(ctx context.Context, c *admin.Client) (acls []acl.Binding, err error) {
 	all, err := c.ACLs(ctx)
 	for _, a := range all {
-		acls = append(acls, adminacl.Binding(a))
+		b := adminacl.Binding(a)
+		b.Host = a.Host // A stored empty host matches no client, so it must not appear as the wildcard.
+		acls = append(acls, b)
 	}
 	slices.SortFunc(acls, func(a, b acl.Binding) int { return strings.Compare(describeACL(&a), describeACL(&b)) })
 	return acls, adviseOnMissingAuthorizer(err)
