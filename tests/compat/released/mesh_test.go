@@ -44,9 +44,7 @@ func (m *mesh) command(args ...string) *exec.Cmd {
 func (m *mesh) start(args ...string) (stop func()) {
 	m.t.Helper()
 	server := node.StartCommand(m.t, exec.Command(node.Binary(m.t), m.args(args)...))
-	if server.After("is ready") == "" {
-		m.t.Fatalf("%v did not start", args)
-	}
+	server.AwaitReady(m.t)
 	return server.Interrupt
 }
 

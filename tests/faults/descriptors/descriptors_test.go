@@ -92,7 +92,7 @@ func TestDafkaAndHTTPConnectionsLeaveDescriptorsForLogs(t *testing.T) {
 	t.Run("store", func(t *testing.T) {
 		exhaustConnections(t, func(web, config string) {
 			store := exec.Command(node.Binary(t), "dafka", "store", "--data-dir", t.TempDir(), "--http", web, "--config", config)
-			node.StartCommand(t, store).After("is ready")
+			node.StartCommand(t, store).AwaitReady(t)
 		})
 	})
 }

@@ -34,5 +34,13 @@ func StartCommand(t *testing.T, cmd *exec.Cmd) *Command {
 	return c
 }
 
+// AwaitReady fails the test unless the server says that it is ready.
+func (c *Command) AwaitReady(t *testing.T) {
+	t.Helper()
+	if _, err := c.process.AwaitReady(startStopTimeout); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // After returns the rest of the next line of standard output that has a text, or "" if the command ends or hangs first.
 func (c *Command) After(text string) string { return c.process.AwaitOutput(text, startStopTimeout) }
