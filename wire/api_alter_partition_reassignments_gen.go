@@ -7,6 +7,7 @@ type AlterPartitionReassignmentsRequest struct {
 	TimeoutMs                    int32                                                 // versions 0+, default 60000
 	AllowReplicationFactorChange bool                                                  // versions 1+, default true
 	Topics                       []AlterPartitionReassignmentsRequestReassignableTopic // versions 0+
+	Origin                       int8                                                  // versions 0+, tag 10000
 }
 
 // NewAlterPartitionReassignmentsRequest returns a AlterPartitionReassignmentsRequest with Kafka's defaults.
@@ -46,6 +47,7 @@ func (m *AlterPartitionReassignmentsRequest) Reset() {
 	m.TimeoutMs = 60000
 	m.AllowReplicationFactorChange = true
 	m.Topics = m.Topics[:0]
+	m.Origin = 0
 }
 
 func (m *AlterPartitionReassignmentsRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -62,7 +64,15 @@ func (m *AlterPartitionReassignmentsRequest) appendTo(dst []byte, version int16)
 			return dst, err
 		}
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Origin != 0 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Origin != 0 {
+		dst = AppendTag(dst, 10000, 1)
+		dst = AppendInt8(dst, m.Origin)
+	}
 	return dst, nil
 }
 
@@ -80,7 +90,18 @@ func (m *AlterPartitionReassignmentsRequest) readFrom(r *Reader, version int16) 
 			return
 		}
 	}
-	r.SkipTags()
+	m.Origin = 0
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Origin = r.Int8()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // AlterPartitionReassignmentsRequestReassignableTopic is Kafka's ReassignableTopic, inside AlterPartitionReassignmentsRequest.

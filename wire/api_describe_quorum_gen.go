@@ -7,6 +7,7 @@ type DescribeQuorumRequest struct {
 	Topics               []DescribeQuorumRequestTopicData // versions 0+
 	IncludeLogDirReports bool                             // versions 0+, tag 10000
 	IncludeReplicaCounts bool                             // versions 0+, tag 10020
+	IncludeBalancer      bool                             // versions 0+, tag 10030
 }
 
 // NewDescribeQuorumRequest returns a DescribeQuorumRequest with Kafka's defaults.
@@ -44,6 +45,7 @@ func (m *DescribeQuorumRequest) Reset() {
 	m.Topics = m.Topics[:0]
 	m.IncludeLogDirReports = false
 	m.IncludeReplicaCounts = false
+	m.IncludeBalancer = false
 }
 
 func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -61,6 +63,9 @@ func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, err
 	if m.IncludeReplicaCounts {
 		tags++
 	}
+	if m.IncludeBalancer {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.IncludeLogDirReports {
 		dst = AppendTag(dst, 10000, 1)
@@ -69,6 +74,10 @@ func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, err
 	if m.IncludeReplicaCounts {
 		dst = AppendTag(dst, 10020, 1)
 		dst = AppendBool(dst, m.IncludeReplicaCounts)
+	}
+	if m.IncludeBalancer {
+		dst = AppendTag(dst, 10030, 1)
+		dst = AppendBool(dst, m.IncludeBalancer)
 	}
 	return dst, nil
 }
@@ -83,6 +92,7 @@ func (m *DescribeQuorumRequest) readFrom(r *Reader, version int16) {
 	}
 	m.IncludeLogDirReports = false
 	m.IncludeReplicaCounts = false
+	m.IncludeBalancer = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -93,6 +103,10 @@ func (m *DescribeQuorumRequest) readFrom(r *Reader, version int16) {
 		case 10020:
 			end := r.enter(size)
 			m.IncludeReplicaCounts = r.Bool()
+			r.leave(end)
+		case 10030:
+			end := r.enter(size)
+			m.IncludeBalancer = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)
@@ -167,6 +181,7 @@ type DescribeQuorumResponse struct {
 	ErrorMessage                  *string                              // versions 2+, nullable 2+, ignorable
 	Topics                        []DescribeQuorumResponseTopicData    // versions 0+
 	Nodes                         []DescribeQuorumResponseNode         // versions 2+
+	Balancer                      []byte                               // versions 0+, tag 10030
 	LogDirReports                 []DescribeQuorumResponseLogDirReport // versions 0+, tag 10000
 	PartitionCount                int32                                // versions 0+, default -1, tag 10020
 	OfflinePartitionCount         int32                                // versions 0+, tag 10021
@@ -208,6 +223,7 @@ func (m *DescribeQuorumResponse) Reset() {
 	m.ErrorMessage = new("")
 	m.Topics = m.Topics[:0]
 	m.Nodes = m.Nodes[:0]
+	m.Balancer = nil
 	m.LogDirReports = m.LogDirReports[:0]
 	m.PartitionCount = -1
 	m.OfflinePartitionCount = 0
@@ -260,6 +276,9 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 	if len(m.ReplicaCounts) != 0 {
 		tags++
 	}
+	if len(m.Balancer) != 0 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if len(m.LogDirReports) != 0 {
 		dst = openTag(dst, 10000)
@@ -306,6 +325,12 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 		}
 		dst = closeTag(dst, start)
 	}
+	if len(m.Balancer) != 0 {
+		dst = openTag(dst, 10030)
+		start := len(dst)
+		dst = appendBlob(dst, m.Balancer, true, false)
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -334,6 +359,7 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 	} else {
 		m.Nodes = m.Nodes[:0]
 	}
+	m.Balancer = nil
 	m.LogDirReports = m.LogDirReports[:0]
 	m.PartitionCount = -1
 	m.OfflinePartitionCount = 0
@@ -384,6 +410,10 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 					return
 				}
 			}
+			r.leave(end)
+		case 10030:
+			end := r.enter(size)
+			m.Balancer = r.blob(true, false)
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -40,9 +40,14 @@ const ours = `{
 	],
 	"DescribeQuorumRequest": [
 		{"name": "IncludeLogDirReports", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
-		{"name": "IncludeReplicaCounts", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10020}
+		{"name": "IncludeReplicaCounts", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10020},
+		{"name": "IncludeBalancer", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10030}
+	],
+	"AlterPartitionReassignmentsRequest": [
+		{"name": "Origin", "type": "int8", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 	],
 	"DescribeQuorumResponse": [
+		{"name": "Balancer", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10030},
 		{"name": "LogDirReports", "type": "[]LogDirReport", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
 			{"name": "NodeId", "type": "int32", "versions": "0+"},
 			{"name": "Report", "type": "bytes", "versions": "0+"}

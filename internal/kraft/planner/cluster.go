@@ -1,0 +1,161 @@
+package planner
+
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Cluster is the planner's input. The planner does not modify it.
+type Cluster struct {
+	// Nodes need not include every node that has a replica. A missing one counts as having just gone down.
+	Nodes      []Node
+	Partitions []Partition
+}
+
+// Node is a broker or a dedicated controller.
+type Node struct {
+	ID   model.NodeID
+	Rack string
+	// Down means that the node is fenced or shutting down.
+	Down bool
+	// For is how long the node has been down, or up. LastOutage is how long a node that is up was down before.
+	For, LastOutage time.Duration
+	// OfflineFor is how long the node has had replicas in a failed log directory.
+	OfflineFor time.Duration
+	// Maintenance keeps the node's replicas from being rebuilt elsewhere.
+	Maintenance bool
+	// Drained means that the node is to be emptied.
+	Drained bool
+	// Cordoned means that the node keeps its replicas, but accepts no new ones.
+	Cordoned bool
+	// Unwritable means that the node's disks are full or stalled.
+	Unwritable bool
+	// Voter means that the node votes in the metadata quorum, and MayVote that it could.
+	Voter, MayVote bool
+	// ControllerOnly means that the node is not a broker.
+	ControllerOnly bool
+	// Dirs is empty if the node's log directories are unknown.
+	Dirs []Dir
+}
+
+// Dir is a log directory that is online.
+type Dir struct {
+	Path string
+	// Total and Free are the bytes of its file system. Total is 0 if they are unknown.
+	Total, Free int64
+	// Freeing is the size of replicas that have moved away, but whose files may not have been deleted yet.
+	Freeing  int64
+	Cordoned bool
+}
+
+// Partition is a partition's placement and load.
+type Partition struct {
+	model.Partition
+	// Replicas are those that remain once a reassignment in progress completes, so they include Adding and exclude
+	// Removing. The first is the preferred leader.
+	Replicas, Adding, Removing []model.NodeID
+	// MovingFor is the reason for which the balancer started the reassignment in progress, or "".
+	MovingFor Reason
+	ISR       []model.NodeID
+	// Offline lists the replicas that are in a failed log directory of a node that is up.
+	Offline []model.NodeID
+	Leader  model.NodeID // model.NoNode if there is none.
+	Bytes   int64        // The size of the largest replica.
+	Traffic int64        // Bytes written per second.
+	// Logs are the replicas that nodes have reported.
+	Logs []Log
+	// Explicit means that an operator or a tool chose the replicas, and ExplicitDirs that one chose a log directory. Only
+	// goals 1 and 2 change such a choice.
+	Explicit, ExplicitDirs bool
+	// Chained means that a chain decides the replicas. They move only off failed and drained nodes.
+	Chained bool
+	// LeaderRacks are the racks in which the leader should be, or nil for any.
+	LeaderRacks []string
+	// Left lists the nodes that the partition has recently left for goal 4, and to which that goal does not return it.
+	Left []model.NodeID
+}
+
+// IsMoving reports whether a reassignment is in progress.
+func (p *Partition) IsMoving() bool { return len(p.Adding)+len(p.Removing) > 0 }
+
+// Log is a replica on a disk.
+type Log struct {
+	Node  model.NodeID
+	Dir   int // An index into the node's Dirs.
+	Bytes int64
+	// Future means that the replica is being moved here from another directory of the node.
+	Future bool
+}
+
+// LogOn returns the log in which a node's replica ends up, or nil if the node has reported none.
+func (p *Partition) LogOn(id model.NodeID) (found *Log) {
+	for i := range p.Logs {
+		if l := &p.Logs[i]; l.Node == id && (found == nil || l.Future) {
+			found = l
+		}
+	}
+	return found
+}
+
+// IsChangingDirs reports whether a replica is moving between the directories of its node.
+func (p *Partition) IsChangingDirs() bool {
+	return slices.ContainsFunc(p.Logs, func(l Log) bool { return l.Future })
+}
+
+// Node returns a node, or nil.
+func (c *Cluster) Node(id model.NodeID) *Node {
+	if i := slices.IndexFunc(c.Nodes, func(n Node) bool { return n.ID == id }); i >= 0 {
+		return &c.Nodes[i]
+	}
+	return nil
+}
+
+// TakesReplicas reports whether the node accepts new replicas, if it has room for them.
+func (n *Node) TakesReplicas() bool {
+	allCordoned := len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d Dir) bool { return !d.Cordoned })
+	return n.canLead() && !n.Cordoned && !allCordoned
+}
+
+func (n *Node) canLead() bool { return !n.Down && !n.Drained && !n.Unwritable && !n.ControllerOnly }
+
+// Mode selects the goals that a plan pursues.
+type Mode string
+
+// The modes.
+const (
+	Off Mode = "off"
+	// Replace only rebuilds replicas and pins leaders. It is the default of clusters that predate the other modes.
+	Replace Mode = "replace"
+	// Repair pursues goals 1 to 3.
+	Repair  Mode = "repair"
+	Balance Mode = "balance"
+)
+
+// Pursues reports whether a mode makes moves for a reason.
+func (m Mode) Pursues(r Reason) bool {
+	switch m {
+	case Balance:
+		return true
+	case Repair:
+		return r.Priority() <= 3
+	case Replace:
+		return r.Priority() == 1 || r == LeaderRack
+	}
+	return false
+}
+
+// Policy holds the settings of a plan.
+type Policy struct {
+	Mode Mode `json:"mode"`
+	// ReplacementDelay is how long a node may be down before its replicas are rebuilt; negative means forever. RackDelay
+	// applies instead, if it is longer, while all of a rack's several nodes are down.
+	ReplacementDelay time.Duration `json:"replacementDelayNs"`
+	RackDelay        time.Duration `json:"rackDelayNs"`
+	// KeepLeaders means that leaders are not evened out.
+	KeepLeaders bool `json:"keepLeaders,omitempty"`
+	// Requested means that an operator asks for this plan. It then evens out counts exactly, includes explicit placements,
+	// and does not wait for nodes that are down.
+	Requested bool `json:"-"`
+}

@@ -1,0 +1,224 @@
+package planner
+
+import (
+	"math"
+	"slices"
+)
+
+// scope is a set of partitions whose replicas or leaders are being evened out: one topic, or all.
+type scope struct {
+	*role
+	gauge *gauge
+	topic *topic // Nil for all.
+	// held lists the partitions for which each node has the role, if goal 4 may change them.
+	held [][]*part
+	// crossesRacks is false if no replica could move to another rack, which saves looking for one.
+	crossesRacks bool
+	meanBytes    float64
+}
+
+// fill sets the scope's partitions.
+func (l *layout) fill(s *scope, parts []*part) {
+	if s.held == nil {
+		s.held = make([][]*part, len(l.nodes))
+	}
+	for n := range s.held {
+		s.held[n] = s.held[n][:0]
+	}
+	openRacks := make([]bool, l.racks)
+	racks := 0
+	for _, n := range l.nodes {
+		if n.open && !openRacks[n.rack] {
+			openRacks[n.rack], racks = true, racks+1
+		}
+	}
+	s.crossesRacks, s.meanBytes = s.isLeader, 0
+	for _, p := range parts {
+		if s.meanBytes += p.bytes / float64(len(parts)); p.settled {
+			continue
+		}
+		for _, n := range s.holders(p) {
+			s.held[n] = append(s.held[n], p)
+			s.crossesRacks = s.crossesRacks || l.inRack(p, n, -1)*racks != len(p.nodes) || !openRacks[l.nodes[n].rack]
+		}
+	}
+}
+
+// eachUnevenScope calls even for every topic whose counts are uneven, and then for all partitions if their counts are.
+func (l *layout) eachUnevenScope(r *role, even func(*scope)) {
+	g := newGauge(len(l.nodes), nil)
+	s := &scope{role: r, gauge: &g}
+	for _, t := range l.topics {
+		load := r.ofTopic(t)
+		if len(load.mix) == 0 {
+			continue
+		}
+		for n, count := range load.counts {
+			g.load[n], g.share[n] = float64(count), load.share(n)
+		}
+		if r.setCountBands(&g); g.worst(nil) >= 0 {
+			s.topic = t
+			l.fill(s, t.parts)
+			even(s)
+		}
+	}
+	if s.gauge, s.topic = &r.count, nil; s.gauge.worst(nil) >= 0 {
+		l.fill(s, l.parts)
+		even(s)
+	}
+}
+
+// transfer updates a scope after the partition at an index of from's list has changed hands.
+func (s *scope) transfer(from, at, to int) {
+	list := s.held[from]
+	s.held[to] = append(s.held[to], list[at])
+	list[at], s.held[from] = list[len(list)-1], list[:len(list)-1]
+	if s.topic != nil { // The gauge of all partitions is always up to date.
+		s.gauge.load[from]--
+		s.gauge.load[to]++
+	}
+}
+
+// start returns where to begin looking in a list, so that successive moves take partitions from many topics.
+func (l *layout) start(length int) int {
+	const golden = 0x9e3779b97f4a7c15
+	return int(uint64(l.changes) * golden >> 33 % uint64(max(length, 1)))
+}
+
+// mayMove reports whether goal 4 may move a replica, apart from its effect on the loads.
+func (l *layout) mayMove(p *part, from, to int) bool {
+	if p.has(to) || !l.keepsRacks(p, from, to) {
+		return false
+	}
+	return !slices.Contains(p.Left, l.nodes[to].ID) && (l.isLeaderRack(p, to) || !l.isLeaderRack(p, from)) && l.hasRoomToBalance(p, from, to)
+}
+
+func (l *layout) hasRoomToBalance(p *part, from, to int) bool {
+	n := &l.nodes[to]
+	if n.usageWith(p.bytes) <= balancedUsage || slices.Contains(p.was, to) {
+		return true
+	}
+	return hasRoomToBalance(l.dirOf(p, from), &n.dirs[n.chooseDir(p.bytes)], p.bytes)
+}
+
+// evenReplicaCounts gives each node its share of each topic's replicas, and of all.
+func (l *layout) evenReplicaCounts() {
+	b := &countBalancer{layout: l, failed: make([]bool, len(l.nodes)*len(l.nodes)), stuck: make([]bool, len(l.nodes)), drift: make([]float64, len(l.nodes))}
+	b.measureDrift()
+	l.eachUnevenScope(&l.replicas, b.even)
+}
+
+type countBalancer struct {
+	*layout
+	failed []bool // The pairs of nodes between which no replica can move.
+	stuck  []bool
+	// drift is how many more bytes a node has than its number of replicas explains. Choosing replicas that keep it small
+	// evens out bytes too, so that they need no moves of their own.
+	drift []float64
+}
+
+func (b *countBalancer) measureDrift() {
+	r := &b.replicas
+	for n := range b.drift {
+		b.drift[n] = r.bytes.surplus(n) - r.count.surplus(n)*r.bytes.share[n]/max(r.count.share[n], 1)
+	}
+}
+
+func (b *countBalancer) even(s *scope) {
+	clear(b.failed)
+	clear(b.stuck)
+	if s.topic == nil {
+		b.measureDrift()
+	}
+	for n := s.gauge.worst(b.stuck); n >= 0; n = s.gauge.worst(b.stuck) {
+		from, to := b.bestPair(s, n)
+		if from < 0 {
+			b.stuck[n] = true
+			continue
+		}
+		at := b.bestReplica(s, from, to)
+		if at < 0 {
+			b.failed[from*len(b.nodes)+to] = true
+			continue
+		}
+		p := s.held[from][at]
+		why, subject := TopicReplicas, topicSubject(p)
+		if s.topic == nil {
+			why, subject = ReplicaCount, b.nodeSubject(n)
+		}
+		b.note(why, subject, "", p)
+		b.moveReplica(p, from, to, why)
+		s.transfer(from, at, to)
+		b.drift[from] -= p.bytes - s.meanBytes
+		b.drift[to] += p.bytes - s.meanBytes
+	}
+}
+
+// bestPair returns the two nodes between which a replica should move to bring node n closer to its band, or -1.
+func (b *countBalancer) bestPair(s *scope, n int) (bestFrom, bestTo int) {
+	g, r := s.gauge, s.role
+	bestFrom, bestTo = -1, -1
+	gives, bestChange, bestGap := g.load[n] > g.hi[n], 0.0, 0.0
+	for other := range b.nodes {
+		from, to := n, other
+		if !gives {
+			from, to = other, n
+		}
+		if other == n || !s.member[other] || !s.crossesRacks && b.nodes[other].rack != b.nodes[n].rack || b.failed[from*len(b.nodes)+to] {
+			continue
+		}
+		change := g.excessChange(from, to, 1)
+		if change >= 0 || change > bestChange {
+			continue
+		}
+		gap := g.relative(other) + r.count.relative(other) + r.bytes.relative(other)
+		if gives {
+			gap = -gap
+		}
+		if change < bestChange || gap > bestGap {
+			bestFrom, bestTo, bestChange, bestGap = from, to, change, gap
+		}
+	}
+	return bestFrom, bestTo
+}
+
+// Once it has found a partition, a search looks at no more than maxChoices suitable ones, and maxScanned in all.
+const (
+	maxChoices = 8
+	maxScanned = 64
+)
+
+// bestReplica returns the index in from's list of a replica that should move, or -1.
+func (b *countBalancer) bestReplica(s *scope, from, to int) int {
+	list, best, least, choices := s.held[from], -1, math.Inf(1), 0
+	ideal := s.meanBytes + (b.drift[from]-b.drift[to])/2
+	for i, start := 0, b.start(len(list)); i < len(list) && choices < maxChoices && (best < 0 || i < maxScanned); i++ {
+		at := (start + i) % len(list)
+		p := list[at]
+		if !b.mayMove(p, from, to) || s.topic == nil && !s.keepsTopicEven(p, from, to) {
+			continue
+		}
+		if choices++; math.Abs(p.bytes-ideal) < least {
+			best, least = at, math.Abs(p.bytes-ideal)
+		}
+	}
+	return best
+}
+
+// noteStarvedNodes reports the nodes that remain far below their share of replicas.
+func (l *layout) noteStarvedNodes() {
+	g := &l.replicas.count
+	for i, n := range l.nodes {
+		if !n.open || g.load[i]+1 >= g.share[i]/2 {
+			continue
+		}
+		obstacle := NoRoom
+		for _, p := range l.parts {
+			if o := l.obstacleToOptionalMove(p); o != "" && !p.Chained && n.usageWith(p.bytes) <= balancedUsage {
+				obstacle = o
+				break
+			}
+		}
+		l.note(ReplicaCount, l.nodeSubject(i), obstacle, nil)
+	}
+}

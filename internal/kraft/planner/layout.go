@@ -1,0 +1,234 @@
+package planner
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// layout is the working copy of a cluster: the placement that results from the moves planned so far. It identifies
+// nodes, racks and directories by index.
+type layout struct {
+	cluster *Cluster
+	policy  Policy
+	nodes   []node
+	index   map[model.NodeID]int
+	racks   int
+	parts   []*part
+	topics  []*topic
+
+	replicas, leaders role
+
+	changed      []*part // In the order of their first change.
+	changes      int
+	findings     []Finding
+	findingIndex map[findingKey]int
+}
+
+type node struct {
+	*Node
+	rack     int
+	open     bool // It accepts new replicas.
+	replicas int  // Before the plan.
+	dirs     []dir
+	// outage is why the replicas of a node that is down are not rebuilt yet, or "".
+	outage Obstacle
+}
+
+type part struct {
+	*Partition
+	// nodes are the replicas and dirs their directories, or noDir. was and wasDirs are the same before the plan.
+	nodes, dirs, was, wasDirs []int
+	bytes, traffic            float64
+	topic                     *topic
+	// settled means that goal 4 leaves the partition alone.
+	settled bool
+	reason  Reason // Of the first change.
+}
+
+const noDir = -1
+
+// formerDir returns the directory of a node's replica before the plan, or noDir.
+func (p *part) formerDir(n int) int {
+	if at := slices.Index(p.was, n); at >= 0 {
+		return p.wasDirs[at]
+	}
+	return noDir
+}
+
+func (p *part) has(n int) bool { return slices.Contains(p.nodes, n) }
+
+// isStable reports whether all replicas are in sync and none is moving.
+func (p *part) isStable() bool {
+	return p.Leader != model.NoNode && len(p.ISR) >= len(p.Replicas) && !p.IsMoving() && !p.IsChangingDirs()
+}
+
+func newLayout(c *Cluster, policy Policy) *layout {
+	l := &layout{cluster: c, policy: policy, index: map[model.NodeID]int{}, findingIndex: map[findingKey]int{}}
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; !n.ControllerOnly {
+			l.addNode(n)
+		}
+	}
+	l.addPartitions(c.Partitions)
+	racks := map[string]int{}
+	for i, n := range l.nodes {
+		if _, known := racks[n.Rack]; !known {
+			racks[n.Rack] = len(racks)
+		}
+		l.nodes[i].rack = racks[n.Rack]
+	}
+	l.racks = len(racks)
+	for i := range l.nodes {
+		if l.nodes[i].Down {
+			l.nodes[i].outage = l.rebuildObstacle(i)
+		}
+	}
+	l.measureReplicas()
+	l.measureLeaders()
+	return l
+}
+
+func (l *layout) addNode(n *Node) int {
+	l.index[n.ID] = len(l.nodes)
+	l.nodes = append(l.nodes, node{Node: n, open: n.TakesReplicas(), dirs: newDirs(n.Dirs)})
+	return len(l.nodes) - 1
+}
+
+func (l *layout) addPartitions(all []Partition) {
+	replicas := 0
+	for i := range all {
+		replicas += len(all[i].Replicas)
+	}
+	parts, indexes := make([]part, len(all)), make([]int, 4*replicas)
+	take := func(n int) (taken []int) {
+		taken, indexes = indexes[:n:n], indexes[n:]
+		return taken
+	}
+	topics := map[string]*topic{}
+	l.parts = make([]*part, 0, len(all))
+	for i := range all {
+		in, p := &all[i], &parts[i]
+		n := len(in.Replicas)
+		if n == 0 {
+			continue
+		}
+		*p = part{Partition: in, nodes: take(n), dirs: take(n), was: take(n), wasDirs: take(n), bytes: float64(in.Bytes), traffic: float64(in.Traffic)}
+		if p.topic = topics[in.Topic]; p.topic == nil {
+			p.topic = &topic{}
+			topics[in.Topic], l.topics = p.topic, append(l.topics, p.topic)
+		}
+		l.parts, p.topic.parts = append(l.parts, p), append(p.topic.parts, p)
+		p.settled = p.Chained || l.obstacleToOptionalMove(p) != ""
+		l.addReplicas(p)
+	}
+}
+
+func (l *layout) addReplicas(p *part) {
+	for at, id := range p.Replicas {
+		n, known := l.index[id]
+		if !known {
+			n = l.addNode(&Node{ID: id, Down: true})
+		}
+		l.nodes[n].replicas++
+		p.nodes[at], p.dirs[at] = n, l.nodes[n].accountFor(p)
+	}
+	copy(p.was, p.nodes)
+	copy(p.wasDirs, p.dirs)
+	for _, log := range p.Logs {
+		if slices.Contains(p.Removing, log.Node) || !log.Future && p.LogOn(log.Node).Future {
+			l.nodes[l.index[log.Node]].dirs[log.Dir].used -= float64(log.Bytes)
+		}
+	}
+}
+
+// obstacleToOptionalMove returns what keeps goals 3 and 4 from changing a partition, or "".
+func (l *layout) obstacleToOptionalMove(p *part) Obstacle {
+	switch {
+	case p.Leader == model.NoNode:
+		return NoLeader
+	case p.Chained, p.Explicit && !l.policy.Requested:
+		return IsExplicit
+	case p.IsMoving(), !p.isStable() && !l.policy.Requested:
+		return NotInSync
+	}
+	return ""
+}
+
+// inRack counts the replicas of p in the rack of node n, except the one on node without.
+func (l *layout) inRack(p *part, n, without int) (count int) {
+	for _, x := range p.nodes {
+		if x != without && l.nodes[x].rack == l.nodes[n].rack {
+			count++
+		}
+	}
+	return count
+}
+
+// keepsRacks reports whether a partition is spread over racks at least as well after a move.
+func (l *layout) keepsRacks(p *part, from, to int) bool {
+	return l.nodes[from].rack == l.nodes[to].rack || l.inRack(p, to, from) <= l.inRack(p, from, from)
+}
+
+// touch records a change to a partition.
+func (l *layout) touch(p *part, why Reason) {
+	if l.changes++; p.reason == "" {
+		p.reason, l.changed = why, append(l.changed, p)
+	}
+	// The mode may exclude goal 4, so its changes must not hide in a move that has a more urgent reason.
+	p.settled = p.settled || why.Priority() < 4 && !l.policy.Requested
+}
+
+// moveReplica moves a replica to another node, which also takes its place in the order of replicas.
+func (l *layout) moveReplica(p *part, from, to int, why Reason) {
+	at := slices.Index(p.nodes, from)
+	dir := p.formerDir(to)
+	if !slices.Contains(p.was, to) {
+		dir = l.nodes[to].chooseDir(p.bytes)
+	}
+	l.count(p, at, -1)
+	p.nodes[at], p.dirs[at] = to, dir
+	l.count(p, at, 1)
+	l.touch(p, why)
+}
+
+// moveToDir moves a node's replica to another of its directories.
+func (l *layout) moveToDir(p *part, n, dir int, why Reason) {
+	at := slices.Index(p.nodes, n)
+	l.count(p, at, -1)
+	p.dirs[at] = dir
+	l.count(p, at, 1)
+	l.touch(p, why)
+}
+
+// dropReplica removes a replica without a replacement.
+func (l *layout) dropReplica(p *part, from int, why Reason) {
+	if p.nodes[0] == from {
+		l.setLeader(p, p.nodes[1], why)
+	}
+	at := slices.Index(p.nodes, from)
+	l.count(p, at, -1)
+	p.nodes, p.dirs = slices.Delete(p.nodes, at, at+1), slices.Delete(p.dirs, at, at+1)
+	l.touch(p, why)
+}
+
+// setLeader makes one of a partition's replicas the preferred leader.
+func (l *layout) setLeader(p *part, n int, why Reason) {
+	at := slices.Index(p.nodes, n)
+	l.leaders.add(p, p.nodes[0], -1)
+	l.leaders.add(p, n, 1)
+	p.nodes[0], p.nodes[at], p.dirs[0], p.dirs[at] = n, p.nodes[0], p.dirs[at], p.dirs[0]
+	l.touch(p, why)
+}
+
+// count adds the replica at a position to the loads of its node and directory, or subtracts it if by is -1.
+func (l *layout) count(p *part, at int, by float64) {
+	n := p.nodes[at]
+	l.replicas.add(p, n, by)
+	if at == 0 {
+		l.leaders.add(p, n, by)
+	}
+	if p.dirs[at] != noDir {
+		l.nodes[n].dirs[p.dirs[at]].add(p.bytes, by, p.dirs[at] != p.formerDir(n))
+	}
+}

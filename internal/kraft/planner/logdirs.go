@@ -1,0 +1,63 @@
+package planner
+
+import (
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// LogDirsRequest returns the request whose responses [Cluster.AddLogDirs] takes.
+func LogDirsRequest() *wire.DescribeLogDirsRequest {
+	q := wire.NewDescribeLogDirsRequest()
+	q.Topics = nil // Nil requests all topics.
+	return q
+}
+
+// AddLogDirs fills in the directories of nodes, and the logs and sizes of partitions, from the nodes' responses. It
+// returns how many logs of each node belong to partitions that the cluster does not list.
+func (c *Cluster) AddLogDirs(responses map[model.NodeID]*wire.DescribeLogDirsResponse) (unlisted map[model.NodeID]int) {
+	byTopic := map[string][]*Partition{}
+	for i := range c.Partitions {
+		p := &c.Partitions[i]
+		list := byTopic[p.Topic]
+		for len(list) <= int(p.Index) {
+			list = append(list, nil)
+		}
+		list[p.Index], byTopic[p.Topic] = p, list
+		p.Logs = make([]Log, 0, len(p.Replicas)+len(p.Removing))
+	}
+	unlisted = map[model.NodeID]int{}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		r := responses[n.ID]
+		if r == nil {
+			continue
+		}
+		for j := range r.Results {
+			if d := &r.Results[j]; d.ErrorCode == 0 {
+				n.Dirs = append(n.Dirs, Dir{Path: d.LogDir, Total: max(d.TotalBytes, 0), Free: max(d.UsableBytes, 0), Cordoned: d.IsCordoned})
+				unlisted[n.ID] += addLogs(byTopic, n, d.Topics)
+			}
+		}
+	}
+	return unlisted
+}
+
+// metadataTopic is the name under which Kafka lists the metadata log.
+const metadataTopic = "__cluster_metadata"
+
+// addLogs adds the logs of a node's last directory.
+func addLogs(byTopic map[string][]*Partition, n *Node, topics []wire.DescribeLogDirsResponseDescribeLogDirsTopic) (unlisted int) {
+	for _, t := range topics {
+		list := byTopic[t.Name]
+		for _, log := range t.Partitions {
+			if i := int(log.PartitionIndex); i >= 0 && i < len(list) && list[i] != nil {
+				p := list[i]
+				p.Logs = append(p.Logs, Log{Node: n.ID, Dir: len(n.Dirs) - 1, Bytes: log.PartitionSize, Future: log.IsFutureKey})
+				p.Bytes = max(p.Bytes, log.PartitionSize)
+			} else if t.Name != metadataTopic {
+				unlisted++
+			}
+		}
+	}
+	return unlisted
+}

@@ -1,0 +1,196 @@
+package planner
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// restartTime is how long a node may be down before the balancer gives up its own moves to that node. It is also the
+// shortest grace period of a rack that is returning.
+const restartTime = time.Minute
+
+// rebuildObstacle returns why the replicas of a node that is down are not rebuilt yet, or "".
+func (l *layout) rebuildObstacle(at int) Obstacle {
+	n, delay := &l.nodes[at], l.policy.ReplacementDelay
+	if o := l.delayObstacle(n, n.For); o != "" || n.Rack == "" {
+		return o
+	}
+	neighbors, up := 0, 0
+	for i := range l.nodes {
+		other := &l.nodes[i]
+		if i == at || other.rack != n.rack || other.Down && other.replicas == 0 {
+			continue
+		}
+		if neighbors++; other.Down {
+			continue
+		}
+		// Only a long outage counts, so that a neighbor that keeps restarting cannot postpone the repair forever.
+		if up++; other.LastOutage > 0 && other.LastOutage >= delay/2 && other.For < max(delay, restartTime) {
+			return RackReturning
+		}
+	}
+	if neighbors > 0 && up == 0 && n.For < l.policy.RackDelay {
+		return RackDown
+	}
+	return ""
+}
+
+func (l *layout) delayObstacle(n *node, elapsed time.Duration) Obstacle {
+	switch {
+	case n.Maintenance:
+		return InMaintenance
+	case l.policy.ReplacementDelay < 0:
+		return NeverReplaced
+	case elapsed < l.policy.ReplacementDelay:
+		return Delay
+	}
+	return ""
+}
+
+// rebuild replaces the replicas on failed nodes and directories, first for the partitions with the fewest in sync.
+func (l *layout) rebuild() {
+	var damaged []*part
+	for _, p := range l.parts {
+		if len(p.Offline) > 0 || p.IsMoving() || slices.ContainsFunc(p.nodes, func(n int) bool { return l.nodes[n].Down }) {
+			damaged = append(damaged, p)
+		}
+	}
+	slices.SortStableFunc(damaged, func(a, b *part) int { return cmp.Compare(len(a.ISR), len(b.ISR)) })
+	for _, p := range damaged {
+		if p.reason == Revert {
+			continue
+		}
+		for _, n := range p.was {
+			switch x := &l.nodes[n]; {
+			case p.MovingFor == Rebuild && l.isStranded(p, n):
+				l.replace(p, n, Rebuild, "")
+			case x.Down:
+				l.replace(p, n, Rebuild, x.outage)
+			case slices.Contains(p.Offline, x.ID):
+				l.replace(p, n, Rebuild, l.delayObstacle(x, x.OfflineFor))
+			}
+		}
+	}
+}
+
+// replace moves a replica that has to leave its node, unless there is an obstacle already. It returns what prevented it.
+func (l *layout) replace(p *part, from int, why Reason, obstacle Obstacle) Obstacle {
+	to := -1
+	switch {
+	case obstacle != "":
+	case p.Leader == model.NoNode:
+		obstacle = NoLeader
+	default:
+		to, obstacle = l.bestTarget(p, from, func(int, float64) bool { return true })
+	}
+	if l.note(why, l.nodeSubject(from), obstacle, p); to >= 0 {
+		l.moveReplica(p, from, to, why)
+	}
+	return obstacle
+}
+
+// bestTarget returns the node that should take over a replica, or -1 and the reason. suits is called with each candidate
+// and the usage that its disk would have. The order of preference is: a disk that does not become critically full, a
+// rack with few replicas, a disk known to have ample room, and the least load.
+func (l *layout) bestTarget(p *part, from int, suits func(n int, usage float64) bool) (int, Obstacle) {
+	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
+	for i := range l.nodes {
+		n := &l.nodes[i]
+		if n.Down || n.Drained || p.has(i) || slices.Contains(p.Offline, n.ID) || slices.Contains(p.Removing, n.ID) {
+			continue
+		}
+		usage := n.usageWith(p.bytes)
+		if n.Unwritable || n.open {
+			obstacle = NoRoom
+		}
+		if !n.open || math.IsInf(usage, 1) || !suits(i, usage) {
+			continue
+		}
+		class := 2 * l.inRack(p, i, from)
+		if usage > highUsage || len(n.dirs) == 0 {
+			class++
+		}
+		if usage > criticalUsage {
+			class += 2*len(p.nodes) + 2
+		}
+		if best >= 0 && class > bestClass {
+			continue
+		}
+		if load := l.crowding(p.topic, i); best < 0 || class < bestClass || load < bestLoad {
+			best, bestClass, bestLoad = i, class, load
+		}
+	}
+	if best < 0 {
+		return -1, obstacle
+	}
+	return best, ""
+}
+
+// crowding ranks a node by how far it is above its shares of a topic, of all replicas and of bytes.
+func (l *layout) crowding(t *topic, n int) float64 {
+	load := l.replicas.count.relative(n) + l.replicas.bytes.relative(n)
+	if counts := t.replicas.counts; counts != nil {
+		share := t.replicas.share(n)
+		load += 2 * (float64(counts[n]) - share) / max(share, 1)
+	}
+	return load
+}
+
+// isStranded reports whether a reassignment waits for a replica that is not going to catch up.
+func (l *layout) isStranded(p *part, at int) bool {
+	n := &l.nodes[at]
+	if !slices.Contains(p.Adding, n.ID) || slices.Contains(p.ISR, n.ID) {
+		return false
+	}
+	d := l.dirOf(p, at)
+	return n.Down && n.For >= restartTime || n.Unwritable || n.Drained || d != nil && !d.holds(d.used)
+}
+
+// revertMoves takes back those of the balancer's own moves that cannot finish, and rebuilds whose source has returned.
+func (l *layout) revertMoves() {
+	for _, p := range l.parts {
+		if p.MovingFor == "" || len(p.Adding) != len(p.Removing) || p.Leader == model.NoNode {
+			continue
+		}
+		sourcesAreUp := !slices.ContainsFunc(p.Removing, func(id model.NodeID) bool {
+			n, known := l.index[id]
+			return !known || l.nodes[n].Down || slices.Contains(p.Offline, id)
+		})
+		sourcesAreInSync := !slices.ContainsFunc(p.Removing, func(id model.NodeID) bool { return !slices.Contains(p.ISR, id) })
+		isStranded := slices.ContainsFunc(p.nodes, func(n int) bool { return l.isStranded(p, n) })
+		if !sourcesAreUp || !(p.MovingFor == Rebuild && sourcesAreInSync || p.MovingFor != Rebuild && isStranded) {
+			continue
+		}
+		for i, id := range p.Adding {
+			l.note(Revert, Subject{Node: id}, "", p)
+			l.moveReplica(p, l.index[id], l.index[p.Removing[i]], Revert)
+			p.dirs[slices.Index(p.nodes, l.index[p.Removing[i]])] = noDir // The replica stays in the directory that it is in.
+		}
+		p.settled = true
+	}
+}
+
+// drain moves the replicas off a node.
+func (l *layout) drain(from int, dropReplicas bool) {
+	for _, p := range l.parts {
+		if !p.has(from) || p.reason != "" && p.reason.Priority() == 1 {
+			continue
+		}
+		led := p.nodes[0] == from
+		if dropReplicas && len(p.nodes) > 1 && p.Leader != model.NoNode {
+			if _, obstacle := l.bestTarget(p, from, func(int, float64) bool { return true }); obstacle == NoNode {
+				l.dropReplica(p, from, Drain)
+			}
+		}
+		if p.has(from) && l.replace(p, from, Drain, "") == NoLeader || !led {
+			continue
+		}
+		if to := l.leastLeading(p, func(int) bool { return true }); to >= 0 && to != p.nodes[0] {
+			l.setLeader(p, to, Drain)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package planner
+
+import (
+	"math"
+	"slices"
+)
+
+// The thresholds of disk usage. The gaps between them keep a replica from returning to the disk that it just left.
+const (
+	// balancedUsage is the most to which goal 4 fills a disk, unless the source is as full.
+	balancedUsage = 0.75
+	// highUsage is the usage above which replicas move off a disk.
+	highUsage = 0.80
+	// criticalUsage is the usage above which space matters more than rack awareness.
+	criticalUsage = 0.90
+)
+
+// Reserve returns the bytes that no move may take from a file system.
+func Reserve(total int64) int64 { return min(total/20, 10<<30) }
+
+// dir tracks the space of a log directory during planning.
+type dir struct {
+	*Dir
+	// used is the file system's usage after all moves. peak is its usage if all incoming replicas arrive before any leaves.
+	used, peak float64
+	// bytes and replicas count only what the partitions put there.
+	bytes, replicas float64
+}
+
+func newDirs(all []Dir) []dir {
+	dirs := make([]dir, len(all))
+	for i := range all {
+		d := &all[i]
+		dirs[i] = dir{Dir: d, used: float64(d.Total - d.Free - d.Freeing), peak: float64(d.Total - d.Free)}
+	}
+	return dirs
+}
+
+// add counts a replica in or, if by is -1, out. isNew means that the replica was not there before the plan.
+func (d *dir) add(bytes, by float64, isNew bool) {
+	d.used, d.bytes, d.replicas = d.used+by*bytes, d.bytes+by*bytes, d.replicas+by
+	if isNew {
+		d.peak += by * bytes
+	}
+}
+
+// fraction returns bytes as a fraction of the disk, or 0 if its size is unknown.
+func (d *dir) fraction(bytes float64) float64 {
+	if d.Total <= 0 {
+		return 0
+	}
+	return bytes / float64(d.Total)
+}
+
+// capacity returns the size of the disk, or less if other files take most of it. It changes only in coarse steps, so that
+// shares do not follow every change in free space.
+func (d *dir) capacity() float64 {
+	const step = 4
+	capacity, usable := float64(d.Total), max(float64(d.Total)-d.used+d.bytes, 1)
+	for capacity > step*usable {
+		capacity /= step
+	}
+	return capacity
+}
+
+func (d *dir) measuredUsage() float64 { return d.fraction(float64(d.Total - d.Free)) }
+
+func (d *dir) holds(bytes float64) bool {
+	return d.Total <= 0 || bytes <= float64(d.Total-Reserve(d.Total))
+}
+
+// usageWith returns the peak usage with one more replica, or +Inf if the directory cannot take it.
+func (d *dir) usageWith(bytes float64) float64 {
+	if d.Cordoned || !d.holds(d.peak+bytes) {
+		return math.Inf(1)
+	}
+	return d.fraction(d.peak + bytes)
+}
+
+// usageWith is like [dir.usageWith] for the node's best directory. It is 0 if the directories are unknown.
+func (n *node) usageWith(bytes float64) (least float64) {
+	for i := range n.dirs {
+		if usage := n.dirs[i].usageWith(bytes); i == 0 || usage < least {
+			least = usage
+		}
+	}
+	return least
+}
+
+// emptyReplicaBytes is the weight of a replica apart from its size, so that empty ones are spread over directories too.
+const emptyReplicaBytes = 1 << 20
+
+// chooseDir returns the directory for a new replica: of those with ample room the least loaded, or else the emptiest.
+func (n *node) chooseDir(bytes float64) int {
+	if len(n.dirs) <= 1 {
+		return len(n.dirs) - 1
+	}
+	limit, best, least := max(n.usageWith(bytes), balancedUsage), noDir, math.Inf(1)
+	for i := range n.dirs {
+		d := &n.dirs[i]
+		if load := (d.bytes + d.replicas*emptyReplicaBytes) / float64(max(d.Total, 1)); d.usageWith(bytes) <= limit && load < least {
+			best, least = i, load
+		}
+	}
+	return best
+}
+
+// accountFor counts an existing replica, reserves space for what it has yet to copy, and returns its directory.
+func (n *node) accountFor(p *part) int {
+	if len(n.dirs) == 0 || slices.Contains(p.Offline, n.ID) {
+		return noDir
+	}
+	var at int
+	missing := p.bytes
+	if log := p.LogOn(n.ID); log == nil {
+		at = n.chooseDir(p.bytes)
+	} else if at, missing = log.Dir, p.bytes-float64(log.Bytes); !log.Future && slices.Contains(p.ISR, n.ID) {
+		missing = 0 // Replicas in sync differ in size, because each deletes and compacts its own segments.
+	}
+	d := &n.dirs[at]
+	d.used, d.peak, d.bytes, d.replicas = d.used+missing, d.peak+missing, d.bytes+p.bytes, d.replicas+1
+	return at
+}
+
+// dirOf returns the directory of a node's replica, or nil if it is unknown.
+func (l *layout) dirOf(p *part, n int) *dir {
+	if at := p.dirs[slices.Index(p.nodes, n)]; at != noDir {
+		return &l.nodes[n].dirs[at]
+	}
+	return nil
+}
+
+// hasRoomToBalance reports whether goal 4 may move a replica from one directory, which may be nil, to another. Where all
+// disks are well filled, balancing continues between equally full ones, but never takes one above highUsage.
+func hasRoomToBalance(from, to *dir, bytes float64) bool {
+	const equallyFull = 0.01
+	after := to.usageWith(bytes)
+	return after <= balancedUsage || from != nil && after <= from.measuredUsage()+equallyFull && (after <= highUsage || to.measuredUsage() > highUsage)
+}

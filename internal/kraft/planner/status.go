@@ -1,0 +1,134 @@
+package planner
+
+import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Status is the state of the active controller's balancer. It travels as JSON in DescribeQuorum responses.
+type Status struct {
+	Policy
+	Paused bool  `json:"paused"`
+	Facts  Facts `json:"facts,omitzero"`
+	// PlannedAt is the time of the latest plan, which the remaining fields describe. It is zero before a controller's first.
+	PlannedAt time.Time `json:"plannedAt,omitzero"`
+	// PlannedOffset is the end of the metadata log that the plan reflects.
+	PlannedOffset model.Offset `json:"plannedOffset"`
+	// Moving counts the moves in progress, whoever started them. Moves lists at most MaxListed of them.
+	Moving int        `json:"moving"`
+	Moves  []Progress `json:"moves,omitempty"`
+	// Queued counts the planned moves that have not started. Waiting says why, unless they only wait for their turn.
+	Queued  int    `json:"queued"`
+	Waiting string `json:"waiting,omitempty"`
+	// BytesLeft covers the moves in progress and the queued ones. BytesPerSecond is their recent total rate.
+	BytesLeft      int64 `json:"bytesLeft"`
+	BytesPerSecond int64 `json:"bytesPerSecond"`
+	// Findings are at most MaxListed of the plan's findings, the most urgent first.
+	Findings []Finding `json:"findings,omitempty"`
+}
+
+// MaxListed bounds the lists in a [Status].
+const MaxListed = 200
+
+// TimeLeft estimates how long the moves will take. It returns false if nothing has been copied recently.
+func (s *Status) TimeLeft() (time.Duration, bool) {
+	if s.BytesPerSecond <= 0 {
+		return 0, false
+	}
+	const limit = 1 << 31 // In seconds, so that a trickle does not overflow the duration.
+	return time.Duration(min(s.BytesLeft/s.BytesPerSecond, limit)) * time.Second, true
+}
+
+// Progress is a move in progress.
+type Progress struct {
+	Topic     string         `json:"topic"`
+	Partition int32          `json:"partition"`
+	Reason    Reason         `json:"reason"`
+	Adding    []model.NodeID `json:"adding,omitempty"`
+	Removing  []model.NodeID `json:"removing,omitempty"`
+	// Dirs are the destinations of replicas that move between the directories of a node.
+	Dirs           []Destination `json:"dirs,omitempty"`
+	BytesLeft      int64         `json:"bytesLeft"`
+	BytesPerSecond int64         `json:"bytesPerSecond"`
+	// StalledSeconds is how long the new replicas have not grown.
+	StalledSeconds int64 `json:"stalledSeconds,omitempty"`
+}
+
+// Facts are the parts of a [Cluster] that only the controller knows.
+type Facts struct {
+	Nodes []NodeFacts `json:"nodes,omitempty"`
+	// LeaderRacks applies to the topics that have none in Topics.
+	LeaderRacks []string `json:"leaderRacks,omitempty"`
+	// Topics omits those about which there is nothing to say.
+	Topics map[string]TopicFacts `json:"topics,omitempty"`
+}
+
+// NodeFacts has the fields of a [Node] with the same names.
+type NodeFacts struct {
+	ID         model.NodeID  `json:"node"`
+	For        time.Duration `json:"forNs"`
+	LastOutage time.Duration `json:"lastOutageNs,omitempty"`
+	OfflineFor time.Duration `json:"offlineForNs,omitempty"`
+	Cordoned   bool          `json:"cordoned,omitempty"`
+	Unwritable bool          `json:"unwritable,omitempty"`
+	MayVote    bool          `json:"mayVote,omitempty"`
+}
+
+// TopicFacts has the fields of a topic's partitions with the same names.
+type TopicFacts struct {
+	Explicit     Indexes   `json:"explicit,omitempty"`
+	ExplicitDirs Indexes   `json:"explicitDirs,omitempty"`
+	Chained      bool      `json:"chained,omitempty"`
+	LeaderRacks  *[]string `json:"leaderRacks,omitempty"`
+}
+
+// Add completes a cluster with the controller's facts.
+func (c *Cluster) Add(f *Facts) {
+	for _, facts := range f.Nodes {
+		if n := c.Node(facts.ID); n != nil {
+			n.For, n.LastOutage, n.OfflineFor = facts.For, facts.LastOutage, facts.OfflineFor
+			n.Cordoned, n.Unwritable, n.MayVote = facts.Cordoned, facts.Unwritable, facts.MayVote
+		}
+	}
+	for i := range c.Partitions {
+		p := &c.Partitions[i]
+		t := f.Topics[p.Topic]
+		p.Explicit, p.ExplicitDirs, p.Chained, p.LeaderRacks = t.Explicit.Has(p.Index), t.ExplicitDirs.Has(p.Index), t.Chained, f.LeaderRacks
+		if t.LeaderRacks != nil {
+			p.LeaderRacks = *t.LeaderRacks
+		}
+	}
+}
+
+// Indexes is a set of partition indexes, as a bitmap.
+type Indexes []byte
+
+// Has reports whether an index is in the set.
+func (s Indexes) Has(i int32) bool { return int(i/8) < len(s) && s[i/8]&(1<<(i%8)) != 0 }
+
+// Set adds or removes an index. An empty set has length 0.
+func (s *Indexes) Set(i int32, member bool) {
+	for len(*s) <= int(i/8) {
+		*s = append(*s, 0)
+	}
+	if (*s)[i/8] &^= 1 << (i % 8); member {
+		(*s)[i/8] |= 1 << (i % 8)
+	}
+	for len(*s) > 0 && (*s)[len(*s)-1] == 0 {
+		*s = (*s)[:len(*s)-1]
+	}
+}
+
+// Origin says who chose the replicas in a request for a reassignment.
+type Origin int8
+
+// The origins, as numbered on the wire.
+const (
+	// Chosen is that of every request that does not say. The placement becomes explicit.
+	Chosen Origin = 0
+	// Adjusted means that the planner changed what it had to, as for a drain. An explicit placement remains one.
+	Adjusted Origin = 1
+	// Planned means that the planner chose the replicas, so the balancer may change them again.
+	Planned Origin = 2
+)
