@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/consumerlag"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -413,24 +414,52 @@ func (c *Client) RemoveMembers(ctx context.Context, group string, members ...Mem
 	return failed.orNil()
 }
 
-// Lag returns a group's consumer lag per partition, in records.
+// Lag returns a group's consumer lag per partition, in records. Deleted records do not count. In a partition that is
+// assigned to a member of a consumer group and has no committed offset, all records count.
 func (c *Client) Lag(ctx context.Context, group string) (map[model.Partition]int64, error) {
 	next, err := c.Committed(ctx, group, false)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.addAssigned(ctx, group, next); err != nil {
 		return nil, err
 	}
 	topics := map[string]bool{}
 	for p := range next {
 		topics[p.Topic] = true
 	}
+	starts, startsErr := c.Starts(ctx, slices.Sorted(maps.Keys(topics))...)
 	ends, err := c.Ends(ctx, slices.Sorted(maps.Keys(topics))...)
 	lag := make(map[model.Partition]int64, len(next))
 	for p, at := range next {
 		if end, ok := ends[p]; ok {
-			lag[p] = max(0, int64(end-at))
+			lag[p], _ = consumerlag.Of(at, starts[p], end)
 		}
 	}
-	return lag, err
+	return lag, cmp.Or(err, startsErr)
+}
+
+// addAssigned adds the assigned partitions that have no offset in next, unless their topic is deleted or the caller
+// may not describe it.
+func (c *Client) addAssigned(ctx context.Context, group string, next map[model.Partition]model.Offset) error {
+	isHidden := func(err error) bool {
+		return errors.Is(err, wire.GroupIDNotFound) || errors.Is(err, wire.TopicAuthorizationFailed) || errors.Is(err, wire.UnknownTopicOrPartition)
+	}
+	g, err := c.Group(ctx, group)
+	if err != nil && !isHidden(err) {
+		return err
+	}
+	for _, m := range g.Members {
+		for _, p := range m.Assigned {
+			if _, committed := next[p]; committed {
+				continue
+			}
+			if _, err := c.Cluster().Topic(ctx, p.Topic); !isHidden(err) {
+				next[p] = model.NoOffset
+			}
+		}
+	}
+	return nil
 }
 
 // sortedKeys returns the keys of a map, sorted by topic and partition.

@@ -71,7 +71,7 @@ func newGroupDescribeCmd(f *connect.Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if v.Offsets, err = groups.Offsets(ctx, a, group); err != nil {
+			if v.Offsets, err = groups.Lag(ctx, a, group); err != nil {
 				return err
 			}
 			return f.Print(cmd.OutOrStdout(), v, func(out io.Writer) error { return printGroup(out, &v) })
@@ -120,11 +120,22 @@ func printOffsets(out io.Writer, offsets []groups.Offset) error {
 		}
 		return fmt.Sprint(n)
 	}
-	return output.WriteTable(out, "TOPIC\tPARTITION\tOFFSET\tEND\tLAG", func(w io.Writer) {
+	missed := missedColumn(slices.ContainsFunc(offsets, func(o groups.Offset) bool { return o.Missed > 0 }))
+	return output.WriteTable(out, "TOPIC\tPARTITION\tOFFSET\tEND\tLAG"+missed.cell("MISSED"), func(w io.Writer) {
 		for _, o := range offsets {
-			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\n", o.Topic, o.Partition, number(o.Offset), o.End, number(o.Lag))
+			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s%s\n", o.Topic, o.Partition, number(o.Offset), o.End, number(o.Lag), missed.cell(o.Missed))
 		}
 	})
+}
+
+// missedColumn says whether a table has a last column for the records that were deleted before they were read.
+type missedColumn bool
+
+func (shown missedColumn) cell(value any) string {
+	if !shown {
+		return ""
+	}
+	return fmt.Sprint("\t", value)
 }
 
 func newGroupMembersCmd(f *connect.Flags) *cobra.Command {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +22,10 @@ func newGroupLagCmd(f *connect.Flags) *cobra.Command {
 		Use:   "lag {GROUP | --all}",
 		Short: "Show the consumer lag of one group or all groups",
 		Long: `Show the consumer lag of a group per partition or, with --all, of all groups per topic, largest first. The broker's /metrics also
-report the lag, in records and in seconds.`,
+report the lag, in records and in seconds.
+
+In an assigned partition without a committed offset, all records count as lag. Records that were deleted before the group read them
+are not lag; they are shown as MISSED.`,
 		Example: "  barnabas group lag payments --json\n  barnabas group lag --all",
 		Args: func(cmd *cobra.Command, a []string) error {
 			if all {
@@ -61,9 +65,10 @@ func allLags(cmd *cobra.Command, f *connect.Flags) error {
 		return err
 	}
 	return f.Print(cmd.OutOrStdout(), lags, func(out io.Writer) error {
-		return output.WriteTable(out, "GROUP\tTOPIC\tPARTITIONS\tLAG", func(w io.Writer) {
+		missed := missedColumn(slices.ContainsFunc(lags, func(l groups.TopicLag) bool { return l.Missed > 0 }))
+		return output.WriteTable(out, "GROUP\tTOPIC\tPARTITIONS\tLAG"+missed.cell("MISSED"), func(w io.Writer) {
 			for _, l := range lags {
-				fmt.Fprintf(w, "%s\t%s\t%d\t%d\n", phrase.Printable(l.Group), l.Topic, l.Partitions, l.Lag)
+				fmt.Fprintf(w, "%s\t%s\t%d\t%d%s\n", phrase.Printable(l.Group), l.Topic, l.Partitions, l.Lag, missed.cell(l.Missed))
 			}
 		})
 	})

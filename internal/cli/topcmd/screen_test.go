@@ -7,17 +7,16 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
 )
 
 // newGroupsTop returns a live view of 100 groups with long names. Group i has a lag of 100008 * i.
 func newGroupsTop(t *testing.T) *top {
-	p := model.Partition{Topic: "letters"}
-	s := &sample{ends: map[model.Partition]model.Offset{p: 100008 * 100}, committed: map[string]map[model.Partition]admin.GroupOffset{}}
+	s := &sample{offsets: map[string][]groups.Offset{}}
 	for i := range 100 {
 		name := fmt.Sprintf("%s-日本-%02d", strings.Repeat("long", 20), i)
 		s.groups = append(s.groups, admin.ListedGroup{Group: name, State: "PreparingRebalance"})
-		s.committed[name] = map[model.Partition]admin.GroupOffset{p: {Next: model.Offset(100008 * (100 - i))}}
+		s.offsets[name] = []groups.Offset{{Topic: "letters", Lag: int64(100008 * i)}}
 	}
 	view := &top{view: topViews()[1], now: s, before: s}
 	if err := view.setSort("", true); err != nil {

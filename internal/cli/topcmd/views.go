@@ -1,9 +1,9 @@
 package topcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -18,15 +18,14 @@ import (
 
 // sample is the result of one poll of the cluster.
 type sample struct {
-	at        time.Time
-	topics    []cluster.Topic
-	starts    map[model.Partition]model.Offset
-	ends      map[model.Partition]model.Offset
-	groups    []admin.ListedGroup
-	committed map[string]map[model.Partition]admin.GroupOffset
-	shared    map[string]map[model.Partition]admin.ShareOffset
-	nodes     admin.Overview
-	dirs      map[model.NodeID][]admin.LogDir
+	at      time.Time
+	topics  []cluster.Topic
+	starts  map[model.Partition]model.Offset
+	ends    map[model.Partition]model.Offset
+	groups  []admin.ListedGroup
+	offsets map[string][]groups.Offset
+	nodes   admin.Overview
+	dirs    map[model.NodeID][]admin.LogDir
 }
 
 // topView is one of the tables that top can show. Each row is a slice of cells, and numeric cells sort numerically.
@@ -118,34 +117,32 @@ func sampleGroups(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	if s.groups, err = a.Groups(ctx); err != nil {
 		return err
 	}
-	share, others := groups.SplitShare(s.groups)
-	commits, sampleErr := a.CommitsOf(ctx, others)
-	shared, shareErr := groups.ShareOffsetsOf(ctx, a, share)
-	s.committed, s.shared = commits, shared
-	topics := map[string]bool{}
-	for _, of := range commits {
-		for p := range of {
-			topics[p.Topic] = true
-		}
+	offsets, offsetsErr := groups.PositionsOfAll(ctx, a, s.groups)
+	var partitions []model.Partition
+	for _, of := range offsets {
+		partitions = append(partitions, groups.PartitionsOf(of)...)
 	}
-	s.ends, err = a.Ends(ctx, slices.Sorted(maps.Keys(topics))...)
-	return errors.Join(sampleErr, shareErr, err)
+	starts, startsErr := a.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.EarliestTimestamp}, partitions...)
+	ends, err := a.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...)
+	for _, of := range offsets {
+		groups.Measure(of, starts, ends)
+	}
+	s.offsets = offsets
+	return errors.Join(offsetsErr, cmp.Or(err, startsErr))
 }
 
 func groupRows(now, before *sample) [][]any {
 	var rows [][]any
 	for _, g := range now.groups {
-		lag, read := int64(0), int64(0)
-		for p, at := range now.committed[g.Group] {
-			lag += max(0, int64(now.ends[p]-at.Next))
-			if old, ok := before.committed[g.Group][p]; ok {
-				read += max(0, int64(at.Next-old.Next))
-			}
+		earlier := map[model.Partition]int64{}
+		for _, o := range before.offsets[g.Group] {
+			earlier[o.Of()] = o.Offset
 		}
-		for p, at := range now.shared[g.Group] {
-			lag += max(0, at.Lag)
-			if old, ok := before.shared[g.Group][p]; ok {
-				read += max(0, int64(at.Start-old.Start))
+		lag, read := int64(0), int64(0)
+		for _, o := range now.offsets[g.Group] {
+			lag += max(0, o.Lag)
+			if old, ok := earlier[o.Of()]; ok && old >= 0 {
+				read += max(0, o.Offset-old)
 			}
 		}
 		rows = append(rows, []any{nameCell(g.Group), g.State, perSecond(read, now, before), lag})

@@ -3,10 +3,12 @@ package metrics
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/lib/consumerlag"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -20,17 +22,18 @@ const MaxLagSeries = 1000
 func groupMetrics() []metric {
 	labels := []string{"group", "topic"}
 	return []metric{
-		{"group_lag_records", gauge, "Consumer lag in records: the high watermarks minus the group's committed offsets, summed over the topic's partitions whose leader responds. For a share group, it is the records that are not yet acknowledged or archived. The group's coordinator reports it. If it grows, add consumers or find out why they are slow. Delete an unused group with barnabas group delete.", labels},
+		{"group_lag_records", gauge, "Consumer lag in records: the records after the group's committed offsets, in the topic's partitions whose leader responds. In an assigned partition without a committed offset, all records count. For a share group, it is the records that are not yet acknowledged or archived. The group's coordinator reports it. If it grows, add consumers or find out why they are slow. Delete an unused group with barnabas group delete.", labels},
 		{"group_lag_seconds", gauge, "Consumer lag in seconds: the age of the oldest unread record by its timestamp, or 0 if there is none. If it grows by 1 each second, the group is stalled: check that its consumers run.", labels},
+		{"group_lag_missed_records", gauge, "Records that were deleted before the group had read them, until it commits again. If it is not 0, raise the topic's retention, or find out why the consumers are slow.", labels},
 		{"group_lags_hidden", gauge, "Pairs of group and topic whose lag is not exported, because only the 1000 with the most lag are. If it is not 0, delete unused groups; barnabas group lag --all lists all of them.", nil},
 	}
 }
 
 // lag is a group's consumer lag in one topic.
 type lag struct {
-	group, topic string
-	records      int64
-	behind       []lagProbe // The committed offsets of the partitions that have unread records.
+	group, topic    string
+	records, missed int64
+	behind          []lagProbe // The first unread offset of each partition that has unread records.
 }
 
 // position is the offset at which a group resumes reading a partition.
@@ -40,9 +43,9 @@ type position struct {
 }
 
 func (c *scrape) listGroups() map[int32]*wire.ListGroupsResponse {
-	requests := map[int32]wire.Request{}
+	requests := map[int32]any{}
 	for _, shard := range c.Coordinators.Groups.Shards() {
-		requests[shard] = wire.NewListGroupsRequest()
+		requests[shard] = group.Request{Body: wire.NewListGroupsRequest()}
 	}
 	return queryGroupShards[*wire.ListGroupsResponse](c, requests)
 }
@@ -86,14 +89,33 @@ func (c *scrape) collectGroups(s sink) {
 		}
 		s.gauge("group_lag_records", l.records, escapeLabel(l.group), escapeLabel(l.topic))
 		s.send("group_lag_seconds", c.age(oldest), escapeLabel(l.group), escapeLabel(l.topic))
+		s.gauge("group_lag_missed_records", l.missed, escapeLabel(l.group), escapeLabel(l.topic))
 	}
 	s.gauge("group_lags_hidden", int64(len(lags)-len(shown)))
 }
 
-// committedOffsets returns the offsets of the groups that this node coordinates, and the names of its share groups, which
-// commit none.
-func (c *scrape) committedOffsets(lists map[int32]*wire.ListGroupsResponse) (groups []wire.OffsetFetchResponseGroup, shareGroups []string) {
-	requests := map[int32]wire.Request{}
+// cursor is where a group is in a partition.
+type cursor struct {
+	offset model.Offset // The committed offset or a share group's start offset, or model.NoOffset.
+	// unacknowledged is a share group's lag before deleted records are subtracted.
+	unacknowledged int64
+	isShare        bool
+}
+
+// cursors are the cursors of groups, by group and partition.
+type cursors map[string]map[model.Partition]cursor
+
+func (all cursors) set(group string, p model.Partition, at cursor) {
+	if all[group] == nil {
+		all[group] = map[model.Partition]cursor{}
+	}
+	all[group][p] = at
+}
+
+// groupCursors returns the cursors of the groups that this node coordinates.
+func (c *scrape) groupCursors(lists map[int32]*wire.ListGroupsResponse) cursors {
+	var shareGroups []string
+	fetches, assignments := map[int32]any{}, map[int32]any{}
 	for shard, list := range lists {
 		req := wire.NewOffsetFetchRequest()
 		for _, g := range list.Groups {
@@ -103,52 +125,60 @@ func (c *scrape) committedOffsets(lists map[int32]*wire.ListGroupsResponse) (gro
 			}
 			req.Groups = append(req.Groups, wire.OffsetFetchRequestGroup{GroupID: g.GroupID, MemberEpoch: -1})
 		}
-		requests[shard] = req
+		fetches[shard], assignments[shard] = group.Request{Body: req, Version: offsetFetchVersion}, group.AssignedPartitions{}
 	}
-	for _, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, requests) {
-		groups = append(groups, offsets.Groups...)
-	}
-	return groups, shareGroups
-}
-
-// lags compares the offsets of the groups that this node coordinates with the high watermarks at the partitions' leaders.
-func (c *scrape) lags(lists map[int32]*wire.ListGroupsResponse) (all []lag) {
-	groups, shareGroups := c.committedOffsets(lists)
-	all = c.shareLags(shareGroups)
-	probes := map[lagProbe]bool{}
-	for _, g := range groups {
-		for _, t := range g.Topics {
-			for _, p := range t.Partitions {
-				probes[lagProbe{t.Name, p.PartitionIndex, model.NoOffset}] = true
+	all := c.shareCursors(shareGroups)
+	assigned := queryGroupShards[group.Assignments](c, assignments)
+	for shard, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, fetches) {
+		for _, g := range offsets.Groups {
+			for _, p := range assigned[shard][g.GroupID] {
+				all.set(g.GroupID, p, cursor{offset: model.NoOffset})
 			}
-		}
-	}
-	ends := c.probeLeaders(probes)
-	for _, g := range groups {
-		for i := range g.Topics {
-			if l, ok := lagIn(g.GroupID, &g.Topics[i], ends); ok {
-				all = append(all, l)
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					if p.CommittedOffset >= 0 {
+						all.set(g.GroupID, model.Partition{Topic: t.Name, Index: p.PartitionIndex}, cursor{offset: model.Offset(p.CommittedOffset)})
+					}
+				}
 			}
 		}
 	}
 	return all
 }
 
-// lagIn returns a group's lag in a topic, if the high watermark of any of its partitions is known.
-func lagIn(group string, t *wire.OffsetFetchResponseTopics, ends map[lagProbe]lagResult) (l lag, ok bool) {
-	l.group, l.topic = group, t.Name
-	for _, p := range t.Partitions {
-		end := ends[lagProbe{t.Name, p.PartitionIndex, model.NoOffset}]
-		if !end.Known || p.CommittedOffset < 0 {
-			continue
-		}
-		ok = true
-		if n := int64(end.HighWatermark) - p.CommittedOffset; n > 0 {
-			l.records += n
-			l.behind = append(l.behind, lagProbe{t.Name, p.PartitionIndex, model.Offset(p.CommittedOffset)})
+// lags compares the cursors of the groups that this node coordinates with the logs at the partitions' leaders.
+func (c *scrape) lags(lists map[int32]*wire.ListGroupsResponse) (all []lag) {
+	groups, probes := c.groupCursors(lists), map[lagProbe]bool{}
+	for _, partitions := range groups {
+		for p := range partitions {
+			probes[lagProbe{p.Topic, p.Index, model.NoOffset}] = true
 		}
 	}
-	return l, ok
+	logs := c.probeLeaders(probes)
+	for group, partitions := range groups {
+		byTopic := map[string]lag{}
+		for p, at := range partitions {
+			if log := logs[lagProbe{p.Topic, p.Index, model.NoOffset}]; log.Known {
+				l := byTopic[p.Topic]
+				l.group, l.topic = group, p.Topic
+				l.add(p, at, log)
+				byTopic[p.Topic] = l
+			}
+		}
+		all = slices.AppendSeq(all, maps.Values(byTopic))
+	}
+	return all
+}
+
+func (l *lag) add(p model.Partition, at cursor, log lagResult) {
+	records, missed := consumerlag.Of(at.offset, log.LogStart, log.HighWatermark)
+	if at.isShare { // The start offset trails the acknowledgements, so it does not show what was missed.
+		records, missed = min(records, at.unacknowledged), 0
+	}
+	l.records, l.missed = l.records+records, l.missed+missed
+	if records > 0 {
+		l.behind = append(l.behind, lagProbe{p.Topic, p.Index, max(at.offset, log.LogStart)})
+	}
 }
 
 // maxMarkers bounds the transaction markers skipped to find a record. A group that has read every record may still
@@ -201,7 +231,7 @@ const lagTimeout = time.Second
 const offsetFetchVersion = 9
 
 // queryGroupShards sends each group shard its request and returns the responses that arrive in time.
-func queryGroupShards[R wire.Response](c *scrape, requests map[int32]wire.Request) map[int32]R {
+func queryGroupShards[R any](c *scrape, requests map[int32]any) map[int32]R {
 	type shardResponse struct {
 		shard int32
 		resp  any
@@ -210,7 +240,7 @@ func queryGroupShards[R wire.Response](c *scrape, requests map[int32]wire.Reques
 	waiting := 0
 	for shard, req := range requests {
 		done := func(resp any, _ error) { responses <- shardResponse{shard, resp} }
-		if c.Coordinators.Groups.Submit(shard, group.Request{Body: req, Version: offsetFetchVersion}, done) == nil {
+		if c.Coordinators.Groups.Submit(shard, req, done) == nil {
 			waiting++
 		}
 	}

@@ -30,6 +30,7 @@ type lagProbe struct {
 type lagResult struct {
 	Known         bool         `json:"known"`
 	HighWatermark model.Offset `json:"highWatermark"`
+	LogStart      model.Offset `json:"logStart,omitempty"`    // Earlier releases do not report it.
 	UnreadSince   int64        `json:"unreadSince,omitempty"` // The timestamp of the first unread record in Unix milliseconds, or 0.
 }
 
@@ -82,7 +83,8 @@ func (c *scrape) probeLeader(ctx context.Context, leader model.NodeID, probes []
 	return results
 }
 
-// listHighWatermarks is the fallback for leaders that do not know lag queries: Kafka, and older releases. It finds no timestamps.
+// listHighWatermarks is the fallback for leaders that do not know lag queries: Kafka, and older releases. It finds
+// neither timestamps nor log start offsets.
 func (c *scrape) listHighWatermarks(ctx context.Context, leader model.NodeID, probes []lagProbe) []lagResult {
 	const latest = -1
 	req := wire.NewListOffsetsRequest()
@@ -138,7 +140,7 @@ func probeLocally(local *replicas.Replicas, probes []lagProbe) []lagResult {
 		if err != nil {
 			continue
 		}
-		results[i] = lagResult{Known: true, HighWatermark: state.HighWatermark}
+		results[i] = lagResult{Known: true, HighWatermark: state.HighWatermark, LogStart: state.Start}
 		if p.Offset != model.NoOffset {
 			results[i].UnreadSince = position{replica, max(state.Start, p.Offset)}.unreadSince()
 		}

@@ -7,25 +7,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// shareLags returns the lag of share groups that this node coordinates. Unlike the distance from the start offset, it
-// leaves out records that are already acknowledged (KIP-1226).
-func (c *scrape) shareLags(groups []string) (all []lag) {
+// shareCursors returns the cursors of share groups that this node coordinates. Unlike the distance from the start
+// offset, their lag leaves out records that are already acknowledged (KIP-1226).
+func (c *scrape) shareCursors(groups []string) cursors {
 	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
 	defer cancel()
+	all := cursors{}
 	for _, g := range c.API.ShareGroupOffsets(ctx, groups) {
 		for _, t := range g.Topics {
-			l, known := lag{group: g.GroupID, topic: t.TopicName}, false
 			for _, p := range t.Partitions {
-				if wire.ErrorCode(p.ErrorCode) != wire.None || p.StartOffset < 0 || p.Lag < 0 {
-					continue
+				if wire.ErrorCode(p.ErrorCode) == wire.None && p.StartOffset >= 0 && p.Lag >= 0 {
+					all.set(g.GroupID, model.Partition{Topic: t.TopicName, Index: p.PartitionIndex}, cursor{model.Offset(p.StartOffset), p.Lag, true})
 				}
-				if known = true; p.Lag > 0 {
-					l.records += p.Lag
-					l.behind = append(l.behind, lagProbe{t.TopicName, p.PartitionIndex, model.Offset(p.StartOffset)})
-				}
-			}
-			if known {
-				all = append(all, l)
 			}
 		}
 	}

@@ -5,14 +5,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
-	"github.com/barnabas-log/barnabas/internal/ops/lookup"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -57,28 +53,6 @@ type Member struct {
 	Partitions map[string][]int32 `json:"partitions,omitempty"` // By topic; unknown for non-consumer protocols.
 }
 
-// Offset is a group's position in one partition. For a share group, that is the start offset.
-type Offset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"` // -1 if the group has not committed an offset.
-	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"` // -1 if the group has not committed an offset.
-	Metadata  string `json:"metadata,omitempty"`
-}
-
-func (o *Offset) partition() model.Partition {
-	return model.Partition{Topic: o.Topic, Index: o.Partition}
-}
-
-func partitionsOf(offsets []Offset) []model.Partition {
-	parts := make([]model.Partition, len(offsets))
-	for i := range offsets {
-		parts[i] = offsets[i].partition()
-	}
-	return parts
-}
-
 // Describe returns a group of any type, without its offsets.
 func Describe(ctx context.Context, a *admin.Client, group string) (Group, error) {
 	g, err := Find(ctx, a, group)
@@ -96,15 +70,7 @@ func Describe(ctx context.Context, a *admin.Client, group string) (Group, error)
 	return v, nil
 }
 
-// Offsets returns a group's committed offsets, or a share group's start offsets, with the log end offsets.
-func Offsets(ctx context.Context, a *admin.Client, group string) ([]Offset, error) {
-	offsets, err := committedOffsets(ctx, a, group)
-	if err != nil {
-		return nil, err
-	}
-	return offsets, addEndOffsets(ctx, a, offsets)
-}
-
+// committedOffsets returns a group's committed offsets, or a share group's start offsets.
 func committedOffsets(ctx context.Context, a *admin.Client, group string) ([]Offset, error) {
 	found, err := a.Commits(ctx, group, false)
 	if len(found) > 0 || err != nil && !errors.Is(err, wire.GroupIDNotFound) {
@@ -115,35 +81,4 @@ func committedOffsets(ctx context.Context, a *admin.Client, group string) ([]Off
 	}
 	starts, err := a.ShareOffsets(ctx, group)
 	return sortedShareOffsets(starts), adminerr.First(err)
-}
-
-// sortedOffsets returns a group's committed offsets in partition order, without log end offsets.
-func sortedOffsets(found map[model.Partition]admin.GroupOffset) []Offset {
-	offsets := make([]Offset, 0, len(found))
-	for p, x := range found {
-		offsets = append(offsets, Offset{Topic: p.Topic, Partition: p.Index, Offset: int64(x.Next), Lag: -1, Metadata: x.Metadata})
-	}
-	return sortOffsets(offsets)
-}
-
-func sortOffsets(offsets []Offset) []Offset {
-	slices.SortFunc(offsets, func(a, b Offset) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return offsets
-}
-
-// addEndOffsets fills in the log end offsets, and the lag unless it is known.
-func addEndOffsets(ctx context.Context, a *admin.Client, offsets []Offset) error {
-	ends, err := lookup.OffsetsAt(ctx, a, partitionsOf(offsets), lookup.Latest, consume.ReadUncommitted)
-	if err != nil {
-		return err
-	}
-	for i := range offsets {
-		v := &offsets[i]
-		if v.End = int64(ends[v.partition()]); v.Offset >= 0 && v.Lag < 0 {
-			v.Lag = max(0, v.End-v.Offset)
-		}
-	}
-	return nil
 }

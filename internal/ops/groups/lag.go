@@ -6,15 +6,18 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 )
 
 // TopicLag is a group's consumer lag in one topic.
 type TopicLag struct {
 	Group      string `json:"group"`
 	Topic      string `json:"topic"`
-	Partitions int    `json:"partitions"` // The number of partitions with a committed offset.
+	Partitions int    `json:"partitions"` // The number of partitions that are assigned or have a committed offset.
 	Lag        int64  `json:"lag"`
+	Missed     int64  `json:"missed,omitempty"` // See [Offset.Missed].
 }
 
 // sumByTopic sums the lag per group and topic. The offsets of each pair must be adjacent.
@@ -30,6 +33,7 @@ func sumByTopic(groupOf []string, offsets []Offset) []TopicLag {
 		l := &lags[len(lags)-1]
 		l.Partitions++
 		l.Lag += o.Lag
+		l.Missed += o.Missed
 	}
 	slices.SortStableFunc(lags, func(a, b TopicLag) int { return cmp.Compare(b.Lag, a.Lag) })
 	return lags
@@ -37,11 +41,22 @@ func sumByTopic(groupOf []string, offsets []Offset) []TopicLag {
 
 // Lag returns a group's lag per partition. An unknown group is an error.
 func Lag(ctx context.Context, a *admin.Client, group string) ([]Offset, error) {
-	offsets, err := Offsets(ctx, a, group)
-	if err == nil && len(offsets) == 0 {
-		_, err = Describe(ctx, a, group)
+	offsets, err := committedOffsets(ctx, a, group)
+	if err != nil {
+		return nil, err
 	}
-	return offsets, err
+	if len(offsets) == 0 || !offsets[0].isShare {
+		members, err := membersOf(ctx, a, group)
+		if err != nil {
+			return nil, adminerr.First(err)
+		}
+		offsets = withAssigned(ctx, a, offsets, members)
+	}
+	if len(offsets) == 0 {
+		_, err = Describe(ctx, a, group)
+		return offsets, err
+	}
+	return offsets, lookUpLag(ctx, a, offsets)
 }
 
 // LagOfAll returns the lag of all groups per topic, largest first.
@@ -50,24 +65,29 @@ func LagOfAll(ctx context.Context, a *admin.Client) ([]TopicLag, error) {
 	if err != nil {
 		return nil, adminerr.First(err)
 	}
-	share, others := SplitShare(listed)
-	starts, err := ShareOffsetsOf(ctx, a, share)
-	if err != nil {
-		return nil, adminerr.First(err)
-	}
-	commits, err := a.CommitsOf(ctx, others)
+	positions, err := PositionsOfAll(ctx, a, listed)
 	if err != nil {
 		return nil, adminerr.First(err)
 	}
 	var offsets []Offset
 	var groupOf []string // The group of each offset.
 	for _, g := range listed {
-		committed := append(sortedOffsets(commits[g.Group]), sortedShareOffsets(starts[g.Group])...)
-		offsets = append(offsets, committed...)
-		groupOf = append(groupOf, slices.Repeat([]string{g.Group}, len(committed))...)
+		offsets = append(offsets, positions[g.Group]...)
+		groupOf = append(groupOf, slices.Repeat([]string{g.Group}, len(positions[g.Group]))...)
 	}
-	if err := addEndOffsets(ctx, a, offsets); err != nil {
+	if err := lookUpLag(ctx, a, offsets); err != nil {
 		return nil, err
 	}
 	return sumByTopic(groupOf, offsets), nil
+}
+
+// lookUpLag asks the partitions' leaders for what [Measure] needs.
+func lookUpLag(ctx context.Context, a *admin.Client, offsets []Offset) error {
+	starts, err := lookup.OffsetsAt(ctx, a, PartitionsOf(offsets), lookup.Earliest, consume.ReadUncommitted)
+	if err != nil {
+		return err
+	}
+	ends, err := lookup.OffsetsAt(ctx, a, PartitionsOf(offsets), lookup.Latest, consume.ReadUncommitted)
+	Measure(offsets, starts, ends)
+	return err
 }

@@ -65,7 +65,7 @@ func PlanReset(ctx context.Context, a *admin.Client, group string, selection Sel
 
 // PlanResetTo is like [PlanReset] for offsets that the caller has chosen.
 func PlanResetTo(ctx context.Context, a *admin.Client, offsets []Offset) ([]Offset, error) {
-	indexes := lookup.IndexesByTopic(partitionsOf(offsets))
+	indexes := lookup.IndexesByTopic(PartitionsOf(offsets))
 	topics := slices.Sorted(maps.Keys(indexes))
 	lookup.Prefetch(ctx, a, topics)
 	for _, topic := range topics { // Otherwise the offset lookup would wait for a topic that may never exist.
@@ -78,9 +78,6 @@ func PlanResetTo(ctx context.Context, a *admin.Client, offsets []Offset) ([]Offs
 		}
 	}
 	offsets = slices.Clone(offsets)
-	if err := addEndOffsets(ctx, a, offsets); err != nil {
-		return nil, err
-	}
 	return offsets, ShiftBy(0).apply(ctx, a, offsets)
 }
 
@@ -98,13 +95,13 @@ func PlanCopy(ctx context.Context, a *admin.Client, source string, selection Sel
 
 // currentOffsets returns the committed offsets, with -1 for selected partitions that have none.
 func currentOffsets(ctx context.Context, a *admin.Client, group string, selection Selection) ([]Offset, error) {
-	committed, err := Offsets(ctx, a, group)
+	committed, err := committedOffsets(ctx, a, group)
 	if err != nil || len(selection) == 0 {
 		return committed, err
 	}
 	known := map[model.Partition]Offset{}
 	for _, o := range committed {
-		known[o.partition()] = o
+		known[o.Of()] = o
 	}
 	var offsets []Offset
 	topics := slices.Sorted(maps.Keys(selection))
@@ -126,12 +123,16 @@ func currentOffsets(ctx context.Context, a *admin.Client, group string, selectio
 			offsets = append(offsets, o)
 		}
 	}
-	return offsets, addEndOffsets(ctx, a, offsets)
+	return offsets, nil
 }
 
 // apply sets the offsets to the target, clamped to each partition's range.
 func (t Target) apply(ctx context.Context, a *admin.Client, offsets []Offset) error {
-	parts := partitionsOf(offsets)
+	parts := PartitionsOf(offsets)
+	ends, err := lookup.OffsetsAt(ctx, a, parts, lookup.Latest, consume.ReadUncommitted)
+	if err != nil {
+		return err
+	}
 	starts, err := lookup.OffsetsAt(ctx, a, parts, lookup.Earliest, consume.ReadUncommitted)
 	var atTime lookup.Offsets
 	if err == nil && t.timestamp != nil {
@@ -142,6 +143,7 @@ func (t Target) apply(ctx context.Context, a *admin.Client, offsets []Offset) er
 	}
 	for i, p := range parts {
 		o, start := &offsets[i], int64(starts[p])
+		o.End = int64(ends[p])
 		o.Offset = min(max(t.offset(*o, start, int64(atTime[p])), start), o.End)
 		o.Lag, o.Metadata = o.End-o.Offset, ""
 	}
@@ -151,7 +153,7 @@ func (t Target) apply(ctx context.Context, a *admin.Client, offsets []Offset) er
 func offsetMap(offsets []Offset) map[model.Partition]model.Offset {
 	next := make(map[model.Partition]model.Offset, len(offsets))
 	for _, o := range offsets {
-		next[o.partition()] = model.Offset(o.Offset)
+		next[o.Of()] = model.Offset(o.Offset)
 	}
 	return next
 }

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/conn"
@@ -41,47 +40,6 @@ func isShareGroup(ctx context.Context, a *admin.Client, group string) (bool, err
 	default:
 		return false, adminerr.First(err)
 	}
-}
-
-// sortedShareOffsets returns a share group's start offsets in partition order, without log end offsets.
-func sortedShareOffsets(found map[model.Partition]admin.ShareOffset) []Offset {
-	offsets := make([]Offset, 0, len(found))
-	for p, x := range found {
-		offsets = append(offsets, Offset{Topic: p.Topic, Partition: p.Index, Offset: int64(x.Start), Lag: x.Lag})
-	}
-	return sortOffsets(offsets)
-}
-
-// SplitShare separates share groups from the groups that commit offsets.
-func SplitShare(listed []admin.ListedGroup) (share, others []admin.ListedGroup) {
-	for _, g := range listed {
-		if IsShare(g.Type) {
-			share = append(share, g)
-		} else {
-			others = append(others, g)
-		}
-	}
-	return share, others
-}
-
-// ShareOffsetsOf returns the start offsets of share groups, by group. After an error, it still returns what it has found.
-func ShareOffsetsOf(ctx context.Context, a *admin.Client, groups []admin.ListedGroup) (map[string]map[model.Partition]admin.ShareOffset, error) {
-	const concurrency = 8 // Coordinators respond slowly, because they have to ask other brokers.
-	offsets, errs := make([]map[model.Partition]admin.ShareOffset, len(groups)), make([]error, len(groups))
-	var asking sync.WaitGroup
-	for first := range min(concurrency, len(groups)) {
-		asking.Go(func() {
-			for i := first; i < len(groups); i += concurrency {
-				offsets[i], errs[i] = a.ShareOffsets(ctx, groups[i].Group)
-			}
-		})
-	}
-	asking.Wait()
-	found := make(map[string]map[model.Partition]admin.ShareOffset, len(groups))
-	for i, g := range groups {
-		found[g.Group] = offsets[i]
-	}
-	return found, errors.Join(errs...)
 }
 
 // SetStartOffsets sets the start offsets of a share group that has no members, and creates the group if necessary.

@@ -104,12 +104,14 @@ func (r *request) sampleEndOffsets() error {
 }
 
 func (r *request) sampleGroupLag() error {
-	offsets, err := r.groupOffsets(r.form.Get("id"), groups.IsShare(r.form.Get("type")))
+	group := admin.ListedGroup{Group: r.form.Get("id"), Type: r.form.Get("type")}
+	positions, err := groups.PositionsOfAll(r.ctx, r.reader(), []admin.ListedGroup{group})
 	if err != nil {
 		return err
 	}
+	offsets := r.withLag(positions[group.Group])
 	values := map[string]int64{}
-	if lag := totalLag(offsets); lag >= 0 {
+	if lag, _ := totalLag(offsets); lag >= 0 {
 		values["lag"] = lag
 	}
 	return r.sendSample(sample{Values: values})

@@ -56,9 +56,13 @@ func (r *request) showOffsetReset() error {
 		return err
 	}
 	g, share := found.Group, groups.IsShare(found.Type)
-	commits, _, err := r.positions(g.Group, share)
+	offsets, err := groups.Positions(r.ctx, r.reader(), g)
 	if err != nil {
 		return err
+	}
+	commits := map[model.Partition]model.Offset{}
+	for _, o := range offsets {
+		commits[o.Of()] = model.Offset(o.Offset)
 	}
 	page := resetPage{Group: g.Group, Share: share, Members: len(g.Members), Topics: slices.Sorted(maps.Keys(lookup.IndexesByTopic(slices.Collect(maps.Keys(commits)))))}
 	if r.form.Has("to") {
@@ -82,7 +86,10 @@ func (r *request) previewReset(group string, commits map[model.Partition]model.O
 	preview, rows := new(resetPreview), make([]resetRow, len(plan))
 	var lines strings.Builder
 	for i, o := range plan {
-		rows[i] = resetRow{o, offsetOrNone(commits, model.Partition{Topic: o.Topic, Index: o.Partition})}
+		rows[i] = resetRow{o, model.NoOffset}
+		if before, ok := commits[o.Of()]; ok {
+			rows[i].Before = before
+		}
 		if before := int64(rows[i].Before); before >= 0 {
 			preview.Replayed += max(before-o.Offset, 0)
 			preview.Skipped += max(o.Offset-before, 0)

@@ -16,10 +16,10 @@ import (
 
 type groupRow struct {
 	admin.ListedGroup
-	// Topics and Partitions cover only the partitions with a committed offset. Lag is -1 if it is unknown.
-	Topics     []string
-	Partitions int
-	Lag        int64
+	// Topics and Partitions cover the partitions that are assigned or have an offset. Lag is -1 if it is unknown.
+	Topics      []string
+	Partitions  int
+	Lag, Missed int64
 }
 
 func (r *request) groupRows() ([]*groupRow, error) {
@@ -41,35 +41,22 @@ func (r *request) addLag(rows []*groupRow, topic string) {
 	for _, g := range rows {
 		listed = append(listed, g.ListedGroup)
 	}
-	share, others := groups.SplitShare(listed)
-	commits, err := r.reader().CommitsOf(r.ctx, others)
-	starts, shareErr := groups.ShareOffsetsOf(r.ctx, r.reader(), share)
-	r.warn("The lag of some groups is unknown", cmp.Or(err, shareErr))
+	positions, err := groups.PositionsOfAll(r.ctx, r.reader(), listed)
+	r.warn("The lag of some groups is unknown", err)
 	var partitions []model.Partition
-	for _, offsets := range commits {
-		maps.DeleteFunc(offsets, func(p model.Partition, o admin.GroupOffset) bool {
-			return o.Next < 0 || topic != "" && p.Topic != topic
-		})
-		partitions = slices.AppendSeq(partitions, maps.Keys(offsets))
+	for group, offsets := range positions {
+		positions[group] = slices.DeleteFunc(offsets, func(o groups.Offset) bool { return topic != "" && o.Topic != topic })
+		partitions = append(partitions, groups.PartitionsOf(positions[group])...)
 	}
-	ends := r.offsets(admin.LatestTimestamp, partitions)
+	starts, ends := r.offsets(admin.EarliestTimestamp, partitions), r.offsets(admin.LatestTimestamp, partitions)
 	for _, g := range rows {
-		for p, committed := range commits[g.Group] {
-			g.Topics = append(g.Topics, p.Topic)
-			if end, ok := ends[p]; ok {
-				g.Lag = max(g.Lag, 0) + max(int64(end-committed.Next), 0)
-			}
+		offsets := positions[g.Group]
+		groups.Measure(offsets, starts, ends)
+		g.Lag, g.Missed = totalLag(offsets)
+		for _, o := range offsets {
+			g.Topics = append(g.Topics, o.Topic)
 		}
-		for p, start := range starts[g.Group] {
-			if topic != "" && p.Topic != topic {
-				continue
-			}
-			if g.Topics = append(g.Topics, p.Topic); start.Lag >= 0 {
-				g.Lag = max(g.Lag, 0) + start.Lag
-			}
-		}
-		slices.Sort(g.Topics)
-		g.Partitions, g.Topics = len(g.Topics), slices.Compact(g.Topics)
+		g.Partitions, g.Topics = len(offsets), slices.Compact(g.Topics)
 	}
 }
 
@@ -98,68 +85,28 @@ func (r *request) showGroups() error {
 	return r.show("groups", "Groups", page)
 }
 
-// offsetRow is a group's position in a partition. Unknown figures are -1.
+// offsetRow is a group's position in a partition, and the member that reads it.
 type offsetRow struct {
-	model.Partition
-	Committed, End model.Offset
-	Lag            int64
-	Owner          string
+	Position groups.Offset
+	Owner    string
 }
 
-// positions returns a group's committed offsets, or the start offsets and lags of a share group.
-func (r *request) positions(group string, share bool) (offsets map[model.Partition]model.Offset, lags map[model.Partition]int64, err error) {
-	if !share {
-		offsets, err = r.reader().Committed(r.ctx, group, false)
-		return offsets, nil, err
-	}
-	starts, err := r.reader().ShareOffsets(r.ctx, group)
-	offsets, lags = map[model.Partition]model.Offset{}, map[model.Partition]int64{}
-	for p, x := range starts {
-		if offsets[p] = x.Start; x.Lag >= 0 {
-			lags[p] = x.Lag
+// withLag fills in the lag of the partitions whose leader responds.
+func (r *request) withLag(offsets []groups.Offset) []groups.Offset {
+	partitions := groups.PartitionsOf(offsets)
+	groups.Measure(offsets, r.offsets(admin.EarliestTimestamp, partitions), r.offsets(admin.LatestTimestamp, partitions))
+	return offsets
+}
+
+// totalLag returns a lag of -1 if it is unknown in all partitions.
+func totalLag(offsets []groups.Offset) (lag, missed int64) {
+	lag = -1
+	for _, o := range offsets {
+		if o.Lag >= 0 {
+			lag, missed = max(lag, 0)+o.Lag, missed+o.Missed
 		}
 	}
-	return offsets, lags, err
-}
-
-// groupOffsets returns a group's positions in the assigned partitions and in all partitions for which it has
-// an offset.
-func (r *request) groupOffsets(group string, share bool, assigned ...model.Partition) ([]offsetRow, error) {
-	commits, lags, err := r.positions(group, share)
-	if err != nil {
-		return nil, err
-	}
-	partitions := slices.AppendSeq(assigned, maps.Keys(commits))
-	slices.SortFunc(partitions, comparePartitions)
-	partitions = slices.Compact(partitions)
-	ends, rows := r.offsets(admin.LatestTimestamp, partitions), make([]offsetRow, len(partitions))
-	for i, p := range partitions {
-		row := offsetRow{Partition: p, Committed: offsetOrNone(commits, p), End: offsetOrNone(ends, p), Lag: -1}
-		if lag, known := lags[p]; known {
-			row.Lag = lag
-		} else if row.Committed >= 0 && row.End >= 0 {
-			row.Lag = max(int64(row.End-row.Committed), 0)
-		}
-		rows[i] = row
-	}
-	return rows, nil
-}
-
-func offsetOrNone(offsets map[model.Partition]model.Offset, p model.Partition) model.Offset {
-	if o, ok := offsets[p]; ok {
-		return o
-	}
-	return model.NoOffset
-}
-
-func totalLag(rows []offsetRow) int64 {
-	total := int64(-1)
-	for _, row := range rows {
-		if row.Lag >= 0 {
-			total = max(total, 0) + row.Lag
-		}
-	}
-	return total
+	return lag, missed
 }
 
 type groupPage struct {
@@ -167,6 +114,7 @@ type groupPage struct {
 	Rows    []memberRow
 	Offsets listing[offsetRow]
 	Lag     int64
+	Missed  int64
 	Share   bool
 	// Settings are a share group's settings, if the user may see them.
 	Settings []admin.Setting
@@ -199,16 +147,19 @@ func (r *request) showGroup() error {
 			owners[p] = append(owners[p], cmp.Or(m.Client, m.ID))
 		}
 	}
-	offsets, err := r.groupOffsets(g.Group, page.Share, slices.Collect(maps.Keys(owners))...)
+	offsets, err := groups.Positions(r.ctx, r.reader(), g)
 	r.warn("The offsets are unknown", err)
-	for i := range offsets {
-		if names := owners[offsets[i].Partition]; len(names) == 1 {
-			offsets[i].Owner = names[0]
+	rows := make([]offsetRow, len(offsets))
+	for i, o := range r.withLag(offsets) {
+		rows[i].Position = o
+		if names := owners[o.Of()]; len(names) == 1 {
+			rows[i].Owner = names[0]
 		} else if len(names) > 1 {
-			offsets[i].Owner = phrase.Count(len(names), "member")
+			rows[i].Owner = phrase.Count(len(names), "member")
 		}
 	}
-	page.Offsets, page.Lag = paginate(r, offsets), totalLag(offsets)
+	page.Offsets = paginate(r, rows)
+	page.Lag, page.Missed = totalLag(offsets)
 	if page.Share {
 		r.addShareSettings(&page)
 	}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -187,16 +187,17 @@ type lagData struct {
 	CurrentOffset model.Offset `json:"current_offset"`
 	LogEndOffset  model.Offset `json:"log_end_offset"`
 	Lag           int64        `json:"lag"`
+	Missed        int64        `json:"missed,omitempty"`
 	memberIDs
 }
 
-// listLags covers the partitions with a committed offset.
+// listLags covers the partitions that are assigned or have a committed offset.
 func listLags(q *request) (l list[lagData], err error) {
 	g, err := q.group()
 	if err != nil {
 		return l, err
 	}
-	committed, err := q.admin().Committed(q.ctx, g.Group, false)
+	offsets, err := groups.Positions(q.ctx, q.admin(), g)
 	if err != nil {
 		return l, err
 	}
@@ -206,13 +207,16 @@ func listLags(q *request) (l list[lagData], err error) {
 			owners[p] = idsOf(m)
 		}
 	}
-	partitions := slices.SortedFunc(maps.Keys(committed), comparePartitions)
+	partitions := groups.PartitionsOf(offsets)
+	starts, startsErr := q.admin().ListOffsets(q.ctx, admin.OffsetQuery{Timestamp: admin.EarliestTimestamp}, partitions...)
 	ends, err := q.admin().ListOffsets(q.ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...)
-	return listOf(q, "KafkaConsumerLag", mapSlice(partitions, func(p model.Partition) lagData {
+	groups.Measure(offsets, starts, ends)
+	return listOf(q, "KafkaConsumerLag", mapSlice(offsets, func(o groups.Offset) lagData {
+		p := o.Of()
 		return lagData{
-			groupResource{q.lagLocation(p).resource("KafkaConsumerLag"), g.Group}, p.Topic, p.Index, committed[p], ends[p], int64(max(ends[p]-committed[p], 0)), owners[p],
+			groupResource{q.lagLocation(p).resource("KafkaConsumerLag"), g.Group}, p.Topic, p.Index, model.Offset(o.Offset), ends[p], o.Lag, o.Missed, owners[p],
 		}
-	})), err
+	})), cmp.Or(err, startsErr)
 }
 
 func describeLag(q *request) (lagData, error) {
