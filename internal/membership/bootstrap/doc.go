@@ -14,6 +14,12 @@
 // Two clusters cannot form, because a cluster needs every member's promise and each node gives only one. A node
 // that sees different peers than the rest may make a promise that no other node shares, and then no cluster forms.
 //
+// # More nodes than expected
+//
+// All nodes of a large cluster may start at once, with the same seeds. If the seeds name the expected number of nodes,
+// only those take part, and the others wait to join. A node cannot recognize itself in a list of names, so it learns
+// that it is a seed from a request that says so.
+//
 // # Formatted disks
 //
 // Disks that were formatted for static voters have a cluster ID but do not know each other's directory IDs, so their

@@ -37,6 +37,18 @@ func (e awaitingProposalError) Error() string {
 	return fmt.Sprintf("%s has not yet proposed the new cluster's id and voters", string(e))
 }
 
+// awaitingSeedsError is what a node waits for if it is not one of the seeds.
+type awaitingSeedsError struct{ failures error }
+
+// Error implements error.
+func (e awaitingSeedsError) Error() string {
+	text := "this node is not in cluster.join, and joins once the nodes there have bootstrapped the cluster"
+	if e.failures != nil {
+		text += "; " + e.failures.Error()
+	}
+	return text
+}
+
 // errJoining is the error recorded for a node that is waiting to join a cluster and so takes no part in
 // bootstrapping.
 var errJoining = errors.New("it is waiting to join a cluster: check that it is listed in its own controller.quorum.* settings, and was not formatted with --no-initial-controllers")
@@ -75,7 +87,7 @@ func (m *Machine) checkMembers(known []*peer) error {
 	slices.Sort(all)
 	switch {
 	case len(all) > m.self.Size:
-		return fmt.Errorf("%d nodes are trying to bootstrap a cluster of %d: %s; stop %d of them, and let them join once the cluster exists", len(all), m.self.Size, strings.Join(all, ", "), len(all)-m.self.Size)
+		return fmt.Errorf("%d nodes are trying to bootstrap a cluster of %d: %s; stop %d of them and let them join once the cluster exists, or name only %d nodes in cluster.join", len(all), m.self.Size, strings.Join(all, ", "), len(all)-m.self.Size, m.self.Size)
 	case len(all) < m.self.Size:
 		return &MissingNodesError{Known: all, Size: m.self.Size, Cause: m.failures()}
 	}

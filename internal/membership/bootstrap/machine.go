@@ -48,6 +48,8 @@ type Status struct {
 	// Joining means that the node does not take part in bootstrapping, and does not prove that a cluster exists either.
 	// An example is a formatted broker that is waiting for its controllers, even though it has a cluster ID.
 	Joining bool `json:"joining,omitempty"`
+	// ToSeed is set in a request that is sent to one of the sender's seeds.
+	ToSeed bool `json:"toSeed,omitempty"`
 	// NowMillis is the clock of a node that belongs to a cluster, in Unix milliseconds, or 0 if not reported.
 	NowMillis int64 `json:"now,omitempty"`
 }
@@ -69,6 +71,8 @@ type Machine struct {
 	clock     int // Logical clock, advanced by requests and new incarnations.
 	peers     map[string]*peer
 	duplicate string // Address of another node that advertises this node's address, if any.
+	seeds     int    // How many nodes this node's seeds name.
+	isSeed    bool   // A request has shown that this node is a seed, its own or another node's.
 }
 
 // New returns the state machine for a node. self includes the promise on its disk, if any.
@@ -87,11 +91,18 @@ func New(self Status) *Machine {
 // Status returns the status that this node reports to others.
 func (m *Machine) Status() Status {
 	s := m.self
+	s.Joining = m.isSpare()
 	for _, o := range m.responding() {
 		s.Known = append(s.Known, o.Address)
 	}
 	return s
 }
+
+// SetSeedCount records how many nodes this node's seeds name, whether or not they respond.
+func (m *Machine) SetSeedCount(n int) { m.seeds = n }
+
+// isSpare reports whether this node leaves the bootstrap to the seeds, because there are enough of them.
+func (m *Machine) isSpare() bool { return m.seeds >= m.self.Size && !m.isSeed && m.self.Promise == nil }
 
 // Addresses returns the addresses of other nodes, learned from their requests or from peers.
 func (m *Machine) Addresses() []string { return slices.Sorted(maps.Keys(m.peers)) }
@@ -108,6 +119,7 @@ func (m *Machine) responding() (all []*peer) {
 
 // HandleRequest records a request from another node. Call it before responding.
 func (m *Machine) HandleRequest(s Status) {
+	m.isSeed = m.isSeed || s.ToSeed
 	if s.Address != m.self.Address && !s.Joining {
 		m.recordIncarnation(s)
 	}
@@ -209,6 +221,9 @@ func (m *Machine) Next(random io.Reader) (Outcome, error) {
 		if p := m.adoptPromise(o); p != nil {
 			return Outcome{Promise: p}, nil
 		}
+	}
+	if m.isSpare() {
+		return Outcome{WaitingFor: awaitingSeedsError{m.failures()}}, nil
 	}
 	if cause := m.checkMembers(known); cause != nil {
 		return Outcome{WaitingFor: cause}, nil

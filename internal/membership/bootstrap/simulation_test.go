@@ -23,6 +23,7 @@ type simulation struct {
 	inFlight []message
 	faulty   bool
 	wipes    bool
+	named    bool            // Every node has the same seeds, as many as there are voters.
 	voted    map[string]bool // Directory ids that were in a cluster together with another initial voter.
 }
 
@@ -57,6 +58,14 @@ func newSimulation(seed uint64, voters, size int, wipes bool) *simulation {
 	for i := range size {
 		w.nodes = append(w.nodes, &node{address: fmt.Sprintf("10.0.0.%d:9092", i+1), down: 1 + w.rng.IntN(200)})
 	}
+	if w.named = size > voters && w.rng.IntN(2) == 0; w.named {
+		for _, i := range w.rng.Perm(size)[:voters] {
+			for _, n := range w.nodes {
+				n.seeds = append(n.seeds, w.nodes[i].address)
+			}
+		}
+		return w
+	}
 	all := w.rng.IntN(2) == 0
 	for i, n := range w.nodes {
 		for j, o := range w.nodes {
@@ -74,6 +83,7 @@ func (w *simulation) start(i, voters int) {
 	n.machine, n.hasInput = nil, true
 	if n.cluster == "" {
 		n.machine = bootstrap.New(bootstrap.Status{Incarnation: fmt.Sprint(i, "/", n.incarnation), Address: n.address, Node: model.NoNode, Size: voters, Promise: n.disk})
+		n.machine.SetSeedCount(len(n.seeds))
 	}
 }
 
@@ -176,7 +186,9 @@ func (w *simulation) advance(n *node) error {
 func (w *simulation) pollPeers(i int) {
 	n := w.nodes[i]
 	for _, to := range slices.Compact(slices.Sorted(slices.Values(append(n.machine.Addresses(), n.seeds...)))) {
-		w.send(message{from: i, to: w.indexOf(to), incarnation: n.incarnation, requestID: n.machine.NextRequest(), address: to, status: n.machine.Status()})
+		status := n.machine.Status()
+		status.ToSeed = slices.Contains(n.seeds, to)
+		w.send(message{from: i, to: w.indexOf(to), incarnation: n.incarnation, requestID: n.machine.NextRequest(), address: to, status: status})
 	}
 }
 
@@ -268,7 +280,7 @@ func TestSimulation(t *testing.T) {
 	abandoned := 0
 	for seed := range seeds.Each(t, *simulationSeeds) {
 		voters := []int{3, 3, 5}[seed%3]
-		size := voters + []int{0, 0, 0, 1, 2}[seed%5]
+		size := voters + []int{0, 0, 0, 1, 4}[seed%5]
 		w := newSimulation(seed, voters, size, seed%2 == 0 && size == voters)
 		for range 100 + w.rng.IntN(600) {
 			if err := w.step(voters); err != nil {
@@ -282,7 +294,7 @@ func TestSimulation(t *testing.T) {
 			}
 		}
 		switch {
-		case w.settled() || size > voters: // With too many nodes, bootstrapping may be rejected.
+		case w.settled() || size > voters && !w.named: // With too many seeds or too few, bootstrapping may be rejected.
 		case w.wipes && w.lostMajority():
 			abandoned++
 		default:

@@ -116,6 +116,23 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	return f.withHints(now.addresses), now.err
 }
 
+// IsSeed reports whether a seed resolved to an address in the last lookup. Hints and gossip do not count.
+func (f *Finder) IsSeed(address string) bool {
+	return slices.Contains(f.last.Load().addresses, address)
+}
+
+// SeedCount returns how many nodes the seeds name, as of the last lookup. A node can have an address of each IP
+// version, and a name that does not resolve yet stands for one node.
+func (f *Finder) SeedCount() int {
+	addresses, ipv6 := f.last.Load().addresses, 0
+	for _, a := range addresses {
+		if strings.HasPrefix(a, "[") {
+			ipv6++
+		}
+	}
+	return max(len(f.opts.Seeds), ipv6, len(addresses)-ipv6)
+}
+
 // NamesOf returns the host names that resolved to an address in the last lookup. A TLS certificate is verified against
 // them, because it rarely lists IP addresses.
 func (f *Finder) NamesOf(address string) []string { return f.last.Load().names[address] }

@@ -150,6 +150,9 @@ func (n *node) createAndLock(dir string) (interface{ Close() error }, error) {
 func (c *candidate) pollAll(ctx context.Context) (lookupErr error) {
 	all, lookupErr := c.Discovery.finder.Lookup(ctx)
 	c.mu.Lock()
+	if c.Config.Cluster.ExpectGiven { // With Kafka's settings, only the listed voters come here.
+		c.machine.SetSeedCount(c.Discovery.finder.SeedCount())
+	}
 	all = slices.Concat(all, c.machine.Addresses())
 	c.mu.Unlock()
 	slices.Sort(all)
@@ -165,6 +168,7 @@ func (c *candidate) poll(ctx context.Context, address string) {
 	c.mu.Lock()
 	request, self := c.machine.NextRequest(), c.machine.Status()
 	c.mu.Unlock()
+	self.ToSeed = c.Discovery.finder.IsSeed(address)
 	s, err := exchangeStatus(ctx, c.peers, address, self)
 	c.mu.Lock()
 	defer c.mu.Unlock()

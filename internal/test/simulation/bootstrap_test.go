@@ -127,6 +127,44 @@ func TestBootstrapWithSeveralNodes(t *testing.T) {
 	}
 }
 
+// Nine nodes start within seconds, all with the manual's settings. The three in cluster.join bootstrap the cluster,
+// whatever the order.
+func TestAllNodesStartAtOnce(t *testing.T) {
+	for seed := range seeds.Each(t, 2) {
+		synctest.Test(t, func(t *testing.T) {
+			c := &Cluster{rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed), voters: 5}
+			defer func() {
+				if err := c.Stop(); err != nil {
+					t.Error(err)
+				}
+			}()
+			for range 9 {
+				c.prepare(t, []string{"cluster.bootstrap.expect=3", "cluster.join=10.0.0.1:9092,10.0.0.2:9092,10.0.0.3:9092"})
+			}
+			for _, i := range c.rng.Perm(len(c.nodes)) {
+				c.nodes[i].start(c.rng.Uint64())
+				time.Sleep(time.Duration(c.rng.IntN(500)) * time.Millisecond)
+			}
+			for i, n := range c.nodes {
+				select {
+				case <-n.current.started:
+				case <-time.After(time.Minute):
+					t.Fatalf("seed %d: %s does not start", seed, n.name)
+				}
+				if err := n.await(); err != nil {
+					t.Fatal(seed, err)
+				}
+				if id := n.current.broker.NodeID(); (i < 3) != (id <= 3) {
+					t.Errorf("seed %d: %s has id %d", seed, n.name, id)
+				}
+			}
+			if err := errors.Join(c.AddWriter(1), c.Settle(), c.writers[0].produce(0)); err != nil {
+				t.Error(seed, err)
+			}
+		})
+	}
+}
+
 // logWatcher closes a channel when a log message starts with a given text.
 type logWatcher struct {
 	slog.Handler
