@@ -214,7 +214,8 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 	b.controller = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Disks: &b.diskReports, Elections: &b.elections, Self: b.NodeID(), ClusterID: b.ClusterID(),
 		SessionTimeout: cluster.SessionTimeout, RebalanceInterval: cluster.Rebalance, UncleanInterval: cluster.UncleanInterval, ReplacementDelay: cluster.Replacement,
-		Probe: b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
+		HeartbeatInterval: cluster.HeartbeatInterval,
+		Probe:             b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 		RequestTrust: func(ctx context.Context, id model.NodeID, request []byte) ([]byte, error) {
 			return b.member.SendTLSRequest(ctx, id, request)
 		},

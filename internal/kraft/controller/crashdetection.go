@@ -56,7 +56,7 @@ func (l *Liveness) Suspects(image *metadata.Image, now time.Time) (suspects []*m
 		return nil
 	}
 	for _, b := range image.Live() {
-		if s := l.sessionOf(b, now); b.ID != l.self && s.direct && s.disconnected && !s.stopping && now.Before(s.expiresAt) {
+		if s := l.sessionOf(b, now); b.ID != l.self && s.direct && s.disconnected && !s.stopping && now.Before(s.checkAt()) {
 			suspects = append(suspects, b)
 		}
 	}
@@ -69,7 +69,7 @@ func (l *Liveness) recordEvidence(id model.NodeID, epoch int64, now time.Time, n
 	if s == nil || s.epoch != epoch {
 		return
 	}
-	if note(&s.crashEvidence); s.direct && s.isConclusive() && now.Before(s.expiresAt) && now.Sub(l.lastCrash) >= l.timeout {
-		s.expiresAt, l.lastCrash = now, now
+	if note(&s.crashEvidence); s.direct && s.isConclusive() && now.Before(s.checkAt()) && now.Sub(l.lastCrash) >= l.timeout {
+		s.expiresAt, s.sparedUntil, s.hasCrashed, l.lastCrash = now, time.Time{}, true, now
 	}
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -19,10 +20,12 @@ import (
 // Its methods return records to propose, and responses to send once those are committed. Repeating a call on
 // another image is harmless. The caller must serialize calls.
 type Liveness struct {
-	rules    Rules
-	self     model.NodeID
-	timeout  time.Duration
-	sessions map[model.NodeID]*session // Only registered brokers have a session.
+	rules      Rules
+	self       model.NodeID
+	timeout    time.Duration
+	sessions   map[model.NodeID]*session // Only registered brokers have a session.
+	lateness   map[model.NodeID]lateness
+	extensions []Extension
 	// lastCrash is when a broker was last declared dead before its session expired.
 	lastCrash   time.Time
 	fencedSince map[model.NodeID]time.Time // When [Liveness.BrokerToReplace] first saw each broker fenced.
@@ -30,8 +33,11 @@ type Liveness struct {
 
 // session is a broker's heartbeat session.
 type session struct {
-	epoch          int64     // The broker epoch.
-	expiresAt      time.Time // Expiry time.
+	epoch     int64     // The broker epoch.
+	expiresAt time.Time // Expiry time.
+	// sparedUntil is when a broker whose session has expired is checked again, or zero; see [Liveness.grace].
+	sparedUntil    time.Time
+	hasCrashed     bool // The session was ended by the evidence of a crash.
 	metadataOffset model.Offset
 	// handoffOffset is the metadata log end offset at the time when a broker in controlled shutdown had handed off its
 	// last leadership, or 0.
@@ -41,9 +47,24 @@ type session struct {
 	crashEvidence
 }
 
+// renew makes a session last at least until the given time.
+func (s *session) renew(until time.Time) {
+	if s.sparedUntil, s.hasCrashed = (time.Time{}), false; until.After(s.expiresAt) {
+		s.expiresAt = until
+	}
+}
+
+// checkAt returns when the broker may next be fenced.
+func (s *session) checkAt() time.Time {
+	if s.sparedUntil.After(s.expiresAt) {
+		return s.sparedUntil
+	}
+	return s.expiresAt
+}
+
 // NewLiveness starts a controller term. No heartbeat has arrived yet, so every unfenced broker gets a full session.
 func NewLiveness(r Rules, image *metadata.Image, self model.NodeID, timeout time.Duration, now time.Time) *Liveness {
-	l := &Liveness{rules: r, self: self, timeout: timeout, sessions: map[model.NodeID]*session{}}
+	l := &Liveness{rules: r, self: self, timeout: timeout, sessions: map[model.NodeID]*session{}, lateness: map[model.NodeID]lateness{}}
 	for _, b := range image.Brokers() {
 		if !b.Fenced {
 			l.sessionOf(b, now)
@@ -83,7 +104,8 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	}
 	b := image.Broker(model.NodeID(q.BrokerID))
 	s := l.sessionOf(b, now)
-	s.expiresAt, s.metadataOffset = now.Add(l.timeout), model.Offset(q.CurrentMetadataOffset)+1
+	s.renew(now.Add(l.timeout))
+	s.metadataOffset = model.Offset(q.CurrentMetadataOffset) + 1
 	s.hasHeartbeat, s.crashEvidence = true, crashEvidence{stopping: q.WantShutDown}
 	l.rules.Logs.update(q, now)
 	resp.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
@@ -162,17 +184,23 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 			delete(l.sessions, id)
 		}
 	}
+	maps.DeleteFunc(l.lateness, func(id model.NodeID, _ lateness) bool { return image.Broker(id) == nil })
 	var silent []*metadata.Broker
 	for _, b := range image.Brokers() {
 		if b.Fenced || b.ID == l.self {
 			continue
 		}
 		s := l.sessionOf(b, now)
-		late := now.Sub(s.expiresAt)
+		late := now.Sub(s.checkAt())
 		switch {
 		case late < 0:
 		case late > l.timeout/2: // The check is late: this node was paused.
-			s.expiresAt = now.Add(l.timeout)
+			s.renew(now.Add(l.timeout))
+		case !s.hasCrashed && now.Before(s.expiresAt.Add(l.grace(b.ID, now))):
+			if s.sparedUntil.IsZero() {
+				l.extensions = append(l.extensions, Extension{b.ID, l.grace(b.ID, now)})
+			}
+			s.sparedUntil = now.Add(l.timeout / 8)
 		default:
 			s.expiresAt = now.Add(l.timeout / 8) // Check again shortly, in case the fencing records are not committed.
 			next := *b
@@ -203,8 +231,8 @@ func (l *Liveness) isOverdue(s *session, now time.Time) bool {
 // Deadline returns when Expire must next be called, or the zero time if never.
 func (l *Liveness) Deadline() (first time.Time) {
 	for id, s := range l.sessions {
-		if id != l.self && (first.IsZero() || s.expiresAt.Before(first)) {
-			first = s.expiresAt
+		if id != l.self && (first.IsZero() || s.checkAt().Before(first)) {
+			first = s.checkAt()
 		}
 	}
 	return first

@@ -264,3 +264,56 @@ func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 		l.advance(0)
 	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
 }
+
+// A silent broker gets more time only while most of the brokers that are heard are late.
+func TestLateHeartbeatsExtendSessions(t *testing.T) {
+	const interval, slow = 2 * time.Second, 6 * time.Second
+	// Each broker with an entry in every sends heartbeats. All others stop at the start.
+	f := func(what string, every map[model.NodeID]time.Duration, earliest, latest time.Duration) {
+		t.Helper()
+		l := newSessionCluster(t, 1, 2, 3, 4, 5)
+		for elapsed := time.Duration(0); elapsed < 2*time.Minute; elapsed += time.Second {
+			for id, gap := range every {
+				if elapsed%gap == 0 { // The heartbeat arrives, but a busy controller never processes it.
+					l.Arrived(Arrival{id, l.tracker.Image().Broker(id).Epoch, l.now}, interval)
+				}
+			}
+			if l.advance(time.Second); l.tracker.Image().Broker(5).Fenced {
+				if took := elapsed + time.Second; took < earliest || took > latest || len(l.liveBrokers()) != len(every) {
+					t.Errorf("%s: fenced after %v; live brokers: %v", what, took, l.liveBrokers())
+				}
+				return
+			}
+		}
+		t.Errorf("%s: never fenced", what)
+	}
+	f("all are punctual", map[model.NodeID]time.Duration{1: interval, 2: interval, 3: interval, 4: interval}, sessionTimeout, sessionTimeout)
+	f("most are silent", map[model.NodeID]time.Duration{1: interval, 2: interval}, sessionTimeout, sessionTimeout)
+	f("half are late", map[model.NodeID]time.Duration{1: interval, 2: interval, 3: slow, 4: slow}, sessionTimeout, sessionTimeout)
+	f("most are late", map[model.NodeID]time.Duration{1: interval, 2: slow, 3: slow, 4: slow}, 2*sessionTimeout, 4*sessionTimeout)
+}
+
+func TestCrashIsDetectedWhileHeartbeatsAreLate(t *testing.T) {
+	l := newSessionCluster(t, 1, 2, 3, 4)
+	l.restartDirect(2)
+	for range 3 {
+		for _, id := range ids(1, 3, 4) {
+			l.Arrived(Arrival{id, l.tracker.Image().Broker(id).Epoch, l.now}, time.Second)
+		}
+		l.advance(sessionTimeout / 2)
+	}
+	if got := l.TakeExtensions(); len(got) != 1 || got[0].Node != 2 || len(l.liveBrokers()) != 4 {
+		t.Fatalf("extended %v; live brokers: %v", got, l.liveBrokers())
+	}
+	epoch := l.tracker.Image().Broker(2).Epoch
+	l.Disconnected(2, epoch, l.now)
+	if len(l.Suspects(l.tracker.Image(), l.now)) != 1 {
+		t.Error("the broker is not probed")
+	}
+	for _, by := range ids(1, 1, 3) {
+		l.ProbeRefused(2, epoch, by, l.now)
+	}
+	if l.advance(0); !l.tracker.Image().Broker(2).Fenced {
+		t.Error("the crashed broker is not fenced")
+	}
+}

@@ -109,6 +109,7 @@ type Quorum struct {
 	image             atomic.Pointer[metadata.Image]
 	changed           atomic.Pointer[chan struct{}] // Closed when image changes.
 	view              atomic.Pointer[view]
+	lastLed           atomic.Pointer[view]     // The last view with a leader that AskLastLeader has seen.
 	members           atomic.Pointer[[]Member] // The quorum's members; valid only while this node leads.
 	queue             chan *proposal
 	commitTimes       histogram.Durations

@@ -128,6 +128,8 @@ func (c *Client) SendToController(ctx context.Context, req wire.Request) (wire.R
 
 func (c *Client) tryController(ctx context.Context, req wire.Request) (wire.Response, error) {
 	switch {
+	case !c.IsController() && req.Key() == wire.BrokerHeartbeatKey:
+		return c.quorum.AskLastLeader(ctx, req)
 	case !c.IsController():
 		return c.quorum.Ask(ctx, req)
 	case IsControllerRequest(req.Key()):

@@ -201,14 +201,15 @@ func As[A wire.Response](a wire.Response, err error) (resp A, _ error) {
 type lane int
 
 const (
-	controlLane lane = iota // Heartbeats, votes, and requests that wait at most for the metadata log.
-	fetchLane               // Fetches that wait for records.
-	reportLane              // Offset reports, sent while the replica fetcher waits for records.
-	forwardLane             // Requests made on behalf of clients.
-	markerLane              // Transaction markers, which wait until they are committed.
-	verifyLane              // Requests that wait for a transaction coordinator.
-	shareLane               // Requests that wait for a share coordinator.
-	produceLane             // Dead-letter records, which wait until they are committed.
+	controlLane   lane = iota // Votes, and requests that wait at most for the metadata log.
+	heartbeatLane             // Heartbeats, which must not queue behind ISR changes when the controller is busy.
+	fetchLane                 // Fetches that wait for records.
+	reportLane                // Offset reports, sent while the replica fetcher waits for records.
+	forwardLane               // Requests made on behalf of clients.
+	markerLane                // Transaction markers, which wait until they are committed.
+	verifyLane                // Requests that wait for a transaction coordinator.
+	shareLane                 // Requests that wait for a share coordinator.
+	produceLane               // Dead-letter records, which wait until they are committed.
 	laneCount
 )
 
@@ -220,6 +221,8 @@ func laneOf(req wire.Request) lane {
 			return reportLane
 		}
 		return fetchLane
+	case wire.BrokerHeartbeatKey:
+		return heartbeatLane
 	case wire.FetchSnapshotKey:
 		return fetchLane
 	case wire.EnvelopeKey, wire.MetadataKey, wire.FindCoordinatorKey:

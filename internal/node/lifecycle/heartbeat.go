@@ -50,6 +50,7 @@ func (m *Member) sendsHeartbeats() bool {
 
 // runHeartbeats sends heartbeats while there are other nodes, until ctx ends. It calls onUnfenced whenever the broker is unfenced.
 func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
+	m.heartbeatTimeout = m.Config.Cluster.SessionTimeout / 2
 	for ctx.Err() == nil {
 		if m.sendsHeartbeats() {
 			_, epoch := m.Quorum.Leader()
@@ -67,7 +68,9 @@ func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
 
 // heartbeatOnce sends one heartbeat and returns the delay until the next.
 func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Duration {
-	resp, err := m.sendHeartbeat(ctx, false)
+	began := m.Now()
+	resp, err := m.sendHeartbeat(ctx, false, m.heartbeatTimeout)
+	m.heartbeatTimeout = nextHeartbeatTimeout(m.Now().Sub(began), m.heartbeatTimeout, m.Config.Cluster.SessionTimeout)
 	switch {
 	case ctx.Err() != nil:
 	case (errors.Is(err, wire.StaleBrokerEpoch) || errors.Is(err, wire.BrokerIDNotRegistered)) && !m.isRegistered():
@@ -78,6 +81,7 @@ func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Dura
 		return 0
 	case err != nil:
 		m.Log.Warn("heartbeat to the controller failed", "err", err)
+		return max(m.Config.Cluster.HeartbeatInterval-m.Now().Sub(began), interbroker.RetryBackoff) // A timeout has used up half of the session.
 	case resp.IsFenced:
 		return min(interbroker.RetryBackoff, m.Config.Cluster.HeartbeatInterval)
 	default:
@@ -86,14 +90,21 @@ func (m *Member) heartbeatOnce(ctx context.Context, onUnfenced func()) time.Dura
 	return m.Config.Cluster.HeartbeatInterval
 }
 
+// nextHeartbeatTimeout is normally half a session, which leaves time to replace a connection that is silently broken.
+// But a timeout closes the connection, and a node that is too slow for one round trip would never complete the several
+// that a new connection takes. So the timeout follows the time that heartbeats have recently taken.
+func nextHeartbeatTimeout(took, last, session time.Duration) time.Duration {
+	return min(max(2*took, last*3/4, session/2), 2*session)
+}
+
 // sendHeartbeat sends a heartbeat to the active controller and returns the response.
-func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool) (*wire.BrokerHeartbeatResponse, error) {
+func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool, timeout time.Duration) (*wire.BrokerHeartbeatResponse, error) {
 	req := m.heartbeatRequest()
 	req.WantShutDown = wantShutDown
 	if r := m.Replicas(); r != nil && !req.DiskStalled { // A report needs the partition's lock, which a stalled disk can block.
 		req.ReplicaLogs = r.LogReports()
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout/2)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	sent := m.Now()
 	resp, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendToController(ctx, req))

@@ -55,9 +55,10 @@ type Member struct {
 	self      model.NodeID
 	clusterID string
 
-	otherNodes     chan struct{}     // Signalled when the cluster has other nodes.
-	heartbeatAfter chan model.Offset // Requests a heartbeat once the metadata is applied up to this offset.
-	stopHeartbeats context.CancelFunc
+	otherNodes       chan struct{}     // Signalled when the cluster has other nodes.
+	heartbeatAfter   chan model.Offset // Requests a heartbeat once the metadata is applied up to this offset.
+	stopHeartbeats   context.CancelFunc
+	heartbeatTimeout time.Duration // Owned by runHeartbeats.
 	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
 	lastHeartbeat atomic.Pointer[time.Time]
 	notInSync     atomic.Pointer[string] // What the node has yet to catch up on since startup.

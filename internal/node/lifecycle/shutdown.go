@@ -32,9 +32,7 @@ func (m *Member) controlledShutdown() {
 	ctx, cancel := context.WithTimeout(context.Background(), controlledShutdownTimeout)
 	defer cancel()
 	for lastResponse := m.Now(); ctx.Err() == nil && m.Now().Sub(lastResponse) < controllerSilenceTimeout; backoff.Sleep(ctx, interbroker.RetryBackoff) {
-		attempt, cancel := context.WithTimeout(ctx, time.Second)
-		resp, err := m.sendHeartbeat(attempt, true)
-		cancel()
+		resp, err := m.sendHeartbeat(ctx, true, time.Second)
 		if err == nil && resp.ShouldShutDown {
 			return
 		}

@@ -37,6 +37,8 @@ type Options struct {
 	ClusterID string
 	// SessionTimeout is how long a broker may miss heartbeats before it is fenced (broker.session.timeout.ms).
 	SessionTimeout time.Duration
+	// HeartbeatInterval is the time between the heartbeats of a broker (broker.heartbeat.interval.ms).
+	HeartbeatInterval time.Duration
 	// RebalanceInterval is the interval of preferred leader elections; 0 disables them
 	// (leader.imbalance.check.interval.seconds).
 	RebalanceInterval time.Duration
@@ -66,6 +68,7 @@ type Controller struct {
 	securing     chan struct{} // Holds a token while Secure is running.
 	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
 	deadline atomic.Int64
+	arrivals arrivals
 
 	// Owned by the quorum's event loop, which runs one proposal at a time.
 	term           model.Epoch
@@ -86,6 +89,9 @@ func New(o Options) *Controller {
 // BrokerHeartbeat, ControllerRegistration, AlterPartition, AllocateProducerIds or
 // AssignReplicasToDirs.
 func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
+	if heartbeat, ok := q.(*wire.BrokerHeartbeatRequest); ok {
+		c.recordArrival(heartbeat)
+	}
 	var resp wire.Response
 	err := c.decide(ctx, func(image *metadata.Image) (records []metadata.Record) {
 		now := c.opts.Now()
@@ -171,6 +177,7 @@ func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) [
 			c.opts.Disks.reports.Clear()
 			c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
 		}
+		c.applyArrivals()
 		records := compute(image)
 		c.deadline.Store(0)
 		if d := c.liveness.Deadline(); !d.IsZero() {
@@ -273,6 +280,9 @@ func (c *Controller) Run(ctx context.Context) {
 // expireSessions fences brokers whose sessions have expired and moves their leadership.
 func (c *Controller) expireSessions(image *metadata.Image, now time.Time) []metadata.Record {
 	records := c.liveness.Expire(image, now)
+	for _, e := range c.liveness.TakeExtensions() {
+		c.opts.Log.Warn("not fencing a broker yet, because the heartbeats of most brokers are late: check the cluster's CPU and network", "node", e.Node, "grace", e.By.Round(time.Second))
+	}
 	for _, r := range records {
 		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
 			c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", b.BrokerID)

@@ -69,7 +69,7 @@ func newCluster(ctx context.Context, t *testing.T, rules controller.Rules) *test
 		t.Fatal(err)
 	}
 	c.active = active.New(active.Options{
-		Quorum: c, Rules: rules, Self: self, ClusterID: "c", SessionTimeout: sessionTimeout, ReplacementDelay: -1, Probe: c.probe, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Quorum: c, Rules: rules, Self: self, ClusterID: "c", HeartbeatInterval: 2 * time.Second, SessionTimeout: sessionTimeout, ReplacementDelay: -1, Probe: c.probe, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 	})
 	c.run = ctx
 	c.all.Go(func() { c.active.Run(ctx) })
