@@ -220,6 +220,9 @@ func (f *Faulty) Birth(name string) (uint64, error) {
 	return f.fs.Birth(name)
 }
 
+// PageCache implements FS.
+func (f *Faulty) PageCache(name string) uint64 { return f.fs.PageCache(name) }
+
 type faultyFile struct {
 	File
 	faulty *Faulty

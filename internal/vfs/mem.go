@@ -31,6 +31,8 @@ type Mem struct {
 		now int64
 		// plain is set by SetLimitedFeatures.
 		plain bool
+		// remounts counts the times that the page cache was lost.
+		remounts uint64
 	}
 }
 
@@ -423,13 +425,27 @@ func (m *Mem) Birth(name string) (uint64, error) {
 	return 1, nil
 }
 
+// PageCache implements FS.
+func (m *Mem) PageCache(string) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.remounts + 1
+}
+
+// Remount changes the result of PageCache, as when a volume is attached again or rolled back to a snapshot.
+func (m *Mem) Remount() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.remounts++
+}
+
 // CrashClone simulates a power failure. The clone has all synced data and a random part of the rest, chosen by rng.
 // It holds no locks, and everything in it is synced. The receiver is unchanged.
 func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := NewMem()
-	c.mu.now, c.mu.plain = m.mu.now, m.mu.plain
+	c.mu.now, c.mu.plain, c.mu.remounts = m.mu.now, m.mu.plain, m.mu.remounts+1
 	// Vary the survival probability per crash. With a fixed probability, crashes that keep or lose nearly everything
 	// would never be tested.
 	keep := [...]float64{0, 0.1, 0.5, 0.9, 1}[rng.IntN(5)]
@@ -536,7 +552,7 @@ func (m *Mem) KillClone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := NewMem()
-	c.mu.now, c.mu.capacity, c.mu.plain = m.mu.now, m.mu.capacity, m.mu.plain
+	c.mu.now, c.mu.capacity, c.mu.plain, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.plain, m.mu.remounts
 	c.mu.root = m.mu.root.clone(map[*node]*node{})
 	c.mu.used = c.mu.root.size()
 	return c

@@ -52,6 +52,9 @@ type FS interface {
 	// Birth returns a number that identifies a file or directory for its lifetime. It survives renames and differs
 	// for copies. It derives from the inode number and, if available, the birth time.
 	Birth(name string) (uint64, error)
+	// PageCache returns a number that identifies the page cache of the file system that holds name, or 0 if it is
+	// unknown. It is the same for all processes, also in containers, until the file system is unmounted or the kernel stops.
+	PageCache(name string) uint64
 }
 
 // File is an open file. It has no seek position; reads and writes take an offset. Methods may be called
@@ -167,6 +170,14 @@ func WriteFile(fs FS, name string, data []byte) error {
 // and then call PlaceTemporary.
 func WriteTemporary(fs FS, name string, data []byte) error {
 	return writeTemporary(fs, name, data, func(File) error { return nil })
+}
+
+// CreateTemporary creates the temporary file that the next WriteFile of name will use, and returns its [FS.Birth].
+func CreateTemporary(fs FS, name string) (birth uint64, err error) {
+	if err := WriteTemporary(fs, name, nil); err != nil {
+		return 0, err
+	}
+	return fs.Birth(name + tempSuffix)
 }
 
 // PlaceTemporary renames a temporary file to its final name.

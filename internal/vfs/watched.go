@@ -151,6 +151,13 @@ func (w *Watched) Birth(name string) (uint64, error) {
 	return w.fs.Birth(name)
 }
 
+// PageCache implements FS.
+func (w *Watched) PageCache(name string) uint64 {
+	w.calls.begin()
+	defer w.calls.end()
+	return w.fs.PageCache(name)
+}
+
 // syncer is an optional interface of a lock; see FS.Lock.
 type syncer interface{ SyncFS() error }
 

@@ -1,6 +1,10 @@
 package commitlog
 
 import (
+	"cmp"
+	"errors"
+	"io/fs"
+
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -14,6 +18,16 @@ func (l *Log) Doubt() string { return l.state.Load().Doubt }
 // Unverifiable reports whether the log has lost what its batches cannot replace: its state, which tells the gaps that
 // compaction left from lost records, or the producer state of its evicted segments. [Log.Doubt] says which.
 func (l *Log) Unverifiable() bool { return l.state.Load().Unverifiable }
+
+// RecordDoubt durably gives the log a Doubt, unless it has one. It works on a log that has failed. A log whose directory
+// is gone needs no record.
+func (l *Log) RecordDoubt(why string) error {
+	err := l.updateState(func(s *state) { s.Doubt = cmp.Or(s.Doubt, why) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return l.wrap("record doubt", err)
+}
 
 // ClearLoss durably resets Lost, Doubt and Unverifiable, once the log has caught up or its loss has been accepted.
 func (l *Log) ClearLoss() error {

@@ -56,6 +56,7 @@ func (o *opener) open() error {
 	if err := o.loadState(ls); err != nil {
 		return err
 	}
+	o.given.Clean = o.given.Clean && o.Doubt() == "" // A log that was offline at the shutdown may end in a torn write.
 	if err := o.openSegments(ls, journal); err != nil {
 		return err
 	}

@@ -57,6 +57,9 @@ type Options struct {
 	Start model.Offset
 	// Clean is set if the previous owner shut down cleanly. It applies only if RecoveryPoint is zero.
 	Clean bool
+	// Killed is set if the previous owner's process died, but its page cache survived. A zeroed sector is then no torn
+	// write, but a write that failed in the background.
+	Killed bool
 	// KafkaRecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
 	// only if RecoveryPoint is zero.
 	KafkaRecoveryPoint model.Offset

@@ -128,3 +128,14 @@ func TestTruncatedBatchFillsNoHole(t *testing.T) {
 	f(false, 0)
 	f(true, 1)
 }
+
+// Only a power failure zeroes sectors. After a kill, they are a write that failed in the background, and was acknowledged.
+func TestZeroedTailAfterKillRaisesDoubt(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		s := plainLog(t)
+		s.edit(t, FileName(24, logSuffix), func(b []byte) []byte { return make([]byte, len(b)) })
+		if l := mustOpen(t, s.fs, Options{Killed: killed}); l.End() != 24 || (l.Doubt() != "") != killed {
+			t.Errorf("killed %v: end %d, doubt %q", killed, l.End(), l.Doubt())
+		}
+	}
+}

@@ -120,6 +120,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	defer h.release()
 	w := newWalk(h, s.base, size, from, f.end)
 	w.durable, w.sparse = v.evidence.durable, f.gapExplained || o.state.Load().Sparse || o.given.RecoveryPoint.Revision == LegacyRevision
+	w.keptPageCache = o.given.Killed
 	w.nextBase, w.mayOverlap = nextBase, o.given.WrittenByKafka // In a copy, a merged segment may reach into the next one.
 	err = w.run(func(b record.Batch, position, size int64) bool {
 		s.indexHeader(b, position, size, o.given.IndexInterval)

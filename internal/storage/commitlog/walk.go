@@ -30,6 +30,8 @@ type walk struct {
 	// nextBase is the base offset of the next segment, or model.NoOffset. mayOverlap is set if this one may reach into it.
 	nextBase   model.Offset
 	mayOverlap bool
+	// keptPageCache is [Options.Killed].
+	keptPageCache bool
 	// A batch that follows a gap is plausible if sparse is set, or if it ends at or below durable.
 	sparse  bool
 	durable model.Offset
@@ -137,7 +139,7 @@ func (w *walk) skip(pos, size int64, bad error) (end int64, err error) {
 		w.holes = append(w.holes, hole{DamagedRange: DamagedRange{Segment: w.base, From: w.offset, To: model.NoOffset, Position: pos, Err: bad}})
 		h = &w.holes[len(w.holes)-1]
 	}
-	h.End, h.torn = end, h.torn || cutOff || zeroed
+	h.End, h.torn = end, h.torn || cutOff || zeroed && !w.keptPageCache
 	return end, err
 }
 

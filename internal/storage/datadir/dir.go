@@ -26,6 +26,8 @@ type Dir struct {
 	// until MarksFile has been read.
 	recoveryPointsMu lockorder.Mutex[lockorder.RecoveryPointFile]
 	marks            *marks
+	// owner is this process as MarksFile is to name it. recoveryPointsMu guards it too.
+	owner owner
 	// noSyncFS is set if syncfs is unavailable or has failed, so that files must be synced individually.
 	noSyncFS atomic.Bool
 	// syncGuard is used for every syncfs, because they share the descriptor of the lock file.

@@ -21,6 +21,7 @@ type marks struct {
 	// valid is false if the file is missing or corrupt, the directory is a copy, or Kafka has run on it since.
 	valid       bool
 	fingerprint fingerprint
+	owner       owner
 	points      RecoveryPoints
 	// highWatermarks and cleaned replace HighWatermarkFile and CleanerFile, unless they are nil.
 	highWatermarks, cleaned Offsets
@@ -133,7 +134,13 @@ func (d *Dir) writeMarksLocked(next marks, checkpoint Offsets) (err error) {
 	if checkpoint != nil {
 		next.fingerprint.checksums[1] = crc32.Checksum(checkpoint.Format(), castagnoli)
 	}
-	if err := d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, MarksFile), next.format()) }); err != nil {
+	err = d.WithReserve(func() (err error) {
+		if next.owner, err = d.nextOwnerLocked(); err != nil {
+			return err
+		}
+		return vfs.WriteFile(d.fs, filepath.Join(d.path, MarksFile), next.format())
+	})
+	if err != nil {
 		return fmt.Errorf("datadir: marks: %w", err)
 	}
 	next.valid = true

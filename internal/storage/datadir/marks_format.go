@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -43,7 +44,7 @@ func (w fingerprint) matches(now fingerprint) bool {
 	return slices.Contains(w.checksums[:], now.checksums[0]) && w.birth == now.birth
 }
 
-// format encodes the file. It has a header line (name, version and fingerprint), a count, one line per log, and a
+// format encodes the file. It has a header line (name, version, fingerprint and owner), a count, one line per log, and a
 // hexadecimal CRC-32C of the preceding text.
 func (m *marks) format() []byte {
 	all := Offsets{}
@@ -53,7 +54,7 @@ func (m *marks) format() []byte {
 	maps.Copy(all, m.highWatermarks)
 	maps.Copy(all, m.cleaned)
 	w := m.fingerprint
-	b := fmt.Appendf(nil, "%s %08x %08x %016x%s\n%d\n", pointsFileHeader, w.checksums[0], w.checksums[1], w.birth, extendedMarks, len(all))
+	b := fmt.Appendf(nil, "%s %08x %08x %016x%s%s\n%d\n", pointsFileHeader, w.checksums[0], w.checksums[1], w.birth, m.owner, extendedMarks, len(all))
 	for _, p := range sortedPartitions(all) {
 		b = appendRecoveryPoint(b, p, m.points[p], m.highWatermarks.orNone(p), m.cleaned.orNone(p))
 	}
@@ -110,7 +111,7 @@ func parseMarks(b []byte) (*marks, error) {
 	if len(lines) < 2 || string(lines[1]) != fmt.Sprint(len(lines)-2) {
 		return nil, errDamagedPoints
 	}
-	m := &marks{points: make(RecoveryPoints, len(lines)-2)}
+	m := &marks{points: make(RecoveryPoints, len(lines)-2), owner: parseOwner(strings.Fields(string(lines[0])))}
 	w := &m.fingerprint
 	if n, err := fmt.Sscanf(string(lines[0]), pointsFileHeader+" %08x %08x %016x", &w.checksums[0], &w.checksums[1], &w.birth); n != 3 || err != nil {
 		return nil, errDamagedPoints

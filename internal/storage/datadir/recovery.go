@@ -15,6 +15,8 @@ type Recovery struct {
 	// Clean and BrokerEpoch come from the clean shutdown file.
 	Clean       bool
 	BrokerEpoch int64
+	// Killed is set if only the previous owner's process died; see [Dir.KilledEpoch].
+	Killed bool
 	// HasPoints is set if MarksFile, which holds the recovery points, is valid for this directory.
 	HasPoints bool
 	Points    RecoveryPoints
@@ -34,6 +36,7 @@ func (d *Dir) TakeRecovery() (Recovery, error) {
 	}
 	if err == nil {
 		r.BrokerEpoch, r.Clean, err = d.ConsumeCleanShutdown()
+		r.Killed = !r.Clean && d.KilledEpoch() >= 0
 	}
 	return r, err
 }
@@ -75,7 +78,7 @@ func (r *Recovery) Options(p model.Partition, o commitlog.Options) commitlog.Opt
 	o.HighWatermark = r.HighWatermarks[p]
 	if r.HasPoints {
 		// A log without a recovery point was created after the marks file was written.
-		o.RecoveryPoint = r.Points[p]
+		o.RecoveryPoint, o.Killed = r.Points[p], r.Killed
 		return o
 	}
 	o.Start = r.LogStarts[p]

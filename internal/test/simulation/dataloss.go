@@ -46,6 +46,7 @@ func (c *Cluster) loseData(n *node, how dataLoss, earlier *vfs.Mem) error {
 	case rollBackSnapshot:
 		err := keepMetadata(n.disk, earlier)
 		n.disk = earlier
+		n.disk.Remount()
 		return err
 	case wipeDisk:
 		i := slices.Index(c.nodes, n)

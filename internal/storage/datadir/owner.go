@@ -1,0 +1,93 @@
+package datadir
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// A process that is killed loses nothing that it wrote, because the kernel still has it. To tell that from a power
+// failure, MarksFile names its writer and the page cache that the writer used.
+
+// owner identifies the process that wrote MarksFile. The zero value means unknown.
+type owner struct {
+	brokerEpoch int64
+	// pageCache is [vfs.FS.PageCache]. It differs after a reboot, and after the volume was detached or rolled back.
+	pageCache uint64
+	// birth is [vfs.FS.Birth] of MarksFile itself, which is a new file after each write. It reveals a backup that was
+	// restored into the original directory.
+	birth uint64
+}
+
+const ownerFormat = "owner=%d:%x:%x"
+
+// RecordOwner names this process in MarksFile from now on, and at once if now is set. Call it only when the logs have no
+// traces of an earlier power failure, which the next process would otherwise take for damage.
+func (d *Dir) RecordOwner(brokerEpoch int64, now bool) error {
+	o := owner{brokerEpoch: brokerEpoch, pageCache: d.fs.PageCache(d.path)}
+	if o.pageCache == 0 || brokerEpoch < 0 {
+		return nil
+	}
+	return d.setOwner(o, now)
+}
+
+// ForgetOwner withdraws RecordOwner after a failed write, so that the next process does not trust the page cache.
+func (d *Dir) ForgetOwner() error { return d.setOwner(owner{}, true) }
+
+func (d *Dir) setOwner(o owner, now bool) error {
+	d.recoveryPointsMu.Lock()
+	defer d.recoveryPointsMu.Unlock()
+	changed := o != d.owner
+	if d.owner = o; !changed || !now {
+		return nil
+	}
+	if err := d.loadMarksLocked(); err != nil || !d.marks.valid {
+		return err
+	}
+	return d.writeMarksLocked(*d.marks, nil)
+}
+
+// nextOwnerLocked returns the owner for the MarksFile that is about to be written. It creates that file under its
+// temporary name, to learn its birth.
+func (d *Dir) nextOwnerLocked() (o owner, err error) {
+	if o = d.owner; o.pageCache != 0 {
+		o.birth, err = vfs.CreateTemporary(d.fs, filepath.Join(d.path, MarksFile))
+	}
+	return o, err
+}
+
+// KilledEpoch returns the broker epoch of the directory's previous owner, if every write of that process has survived it.
+// It returns -1 if that is not certain.
+func (d *Dir) KilledEpoch() int64 {
+	d.recoveryPointsMu.Lock()
+	defer d.recoveryPointsMu.Unlock()
+	if d.owner.pageCache != 0 || d.loadMarksLocked() != nil {
+		return -1
+	}
+	o := d.marks.owner
+	birth, err := d.fs.Birth(filepath.Join(d.path, MarksFile))
+	if err != nil || o.pageCache == 0 || o.pageCache != d.fs.PageCache(d.path) || o.birth != birth {
+		return -1
+	}
+	return o.brokerEpoch
+}
+
+// String returns the owner as a field of the first line of MarksFile, with its leading space.
+func (o owner) String() string {
+	if o.pageCache == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" "+ownerFormat, o.brokerEpoch, o.pageCache, o.birth)
+}
+
+// parseOwner returns the owner among the fields of that line, or the zero value.
+func parseOwner(fields []string) owner {
+	for _, field := range fields {
+		var o owner
+		if _, err := fmt.Sscanf(field, ownerFormat, &o.brokerEpoch, &o.pageCache, &o.birth); err == nil {
+			return o
+		}
+	}
+	return owner{}
+}
