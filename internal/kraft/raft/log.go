@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -30,6 +31,7 @@ func (m *Machine) endOfEpoch(e model.Epoch) Position {
 
 // Appended reports that a batch was appended. voters is non-nil if the batch changes the voter set.
 func (m *Machine) Appended(epoch model.Epoch, end model.Offset, voters []Voter) {
+	invariant.Must(m.role != Leader || epoch == m.state.Epoch, "raft: a leader appends in another epoch than its own")
 	if len(m.epochs) == 0 || m.epochs[len(m.epochs)-1].epoch != epoch {
 		m.epochs = append(m.epochs, epochStart{epoch, m.end})
 	}
@@ -53,6 +55,7 @@ func (m *Machine) UpdateHighWatermark(committed model.Offset) { m.commit(min(com
 
 // Truncated reports that the log was truncated to end.
 func (m *Machine) Truncated(end model.Offset) {
+	invariant.Must(m.role != Leader, "raft: a leader truncates its log")
 	m.end, m.synced = end, min(m.synced, end)
 	m.epochs = slices.DeleteFunc(m.epochs, func(x epochStart) bool { return x.start >= end })
 	for last := len(m.voterSets) - 1; last > 0 && m.voterSets[last].end > end; last-- {
@@ -105,6 +108,7 @@ func (m *Machine) advanceHighWatermark(now time.Time) {
 }
 
 func (m *Machine) commit(at model.Offset) {
+	invariant.Must(at <= m.end || m.disabledRule == ruleDiverging, "raft: the high watermark is above the log end offset")
 	m.highWatermark = max(m.highWatermark, at)
 	for len(m.voterSets) > 1 && m.voterSets[1].end <= m.highWatermark {
 		m.voterSets = m.voterSets[1:]

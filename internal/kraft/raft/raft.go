@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -294,6 +295,8 @@ func (m *Machine) becomeFollower(now time.Time, epoch model.Epoch, leader model.
 }
 
 func (m *Machine) transitionTo(now time.Time, role Role, epoch model.Epoch, leader model.NodeID) {
+	invariant.Must(epoch >= m.state.Epoch, "raft: the epoch decreases")
+	invariant.Must(role != Leader || m.state.Voted == m.opts.Self, "raft: a leader has not voted for itself")
 	if epoch != m.state.Epoch {
 		m.state = PersistentState{Epoch: epoch, Voted: NoReplica()}
 	}
