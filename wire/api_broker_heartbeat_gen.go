@@ -247,6 +247,7 @@ type BrokerHeartbeatRequestReplicaLog struct {
 	ConflictEpoch  int32                              // versions 0+, default -1
 	Doubt          string                             // versions 0+, tag 0
 	Repairing      bool                               // versions 0+, tag 1
+	DirectoryGone  bool                               // versions 0+, tag 2
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -264,6 +265,7 @@ func (m *BrokerHeartbeatRequestReplicaLog) Reset() {
 	m.ConflictEpoch = -1
 	m.Doubt = ""
 	m.Repairing = false
+	m.DirectoryGone = false
 }
 
 func (m *BrokerHeartbeatRequestReplicaLog) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -291,6 +293,9 @@ func (m *BrokerHeartbeatRequestReplicaLog) appendTo(dst []byte, version int16) (
 	if m.Repairing {
 		tags++
 	}
+	if m.DirectoryGone {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.Doubt != "" {
 		dst = openTag(dst, 0)
@@ -304,6 +309,10 @@ func (m *BrokerHeartbeatRequestReplicaLog) appendTo(dst []byte, version int16) (
 	if m.Repairing {
 		dst = AppendTag(dst, 1, 1)
 		dst = AppendBool(dst, m.Repairing)
+	}
+	if m.DirectoryGone {
+		dst = AppendTag(dst, 2, 1)
+		dst = AppendBool(dst, m.DirectoryGone)
 	}
 	return dst, nil
 }
@@ -328,6 +337,7 @@ func (m *BrokerHeartbeatRequestReplicaLog) readFrom(r *Reader, version int16) {
 	m.ConflictEpoch = r.Int32()
 	m.Doubt = ""
 	m.Repairing = false
+	m.DirectoryGone = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -338,6 +348,10 @@ func (m *BrokerHeartbeatRequestReplicaLog) readFrom(r *Reader, version int16) {
 		case 1:
 			end := r.enter(size)
 			m.Repairing = r.Bool()
+			r.leave(end)
+		case 2:
+			end := r.enter(size)
+			m.DirectoryGone = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -13,6 +13,7 @@ type BrokerRegistrationRequest struct {
 	IsMigratingZkBroker bool                                // versions 1+
 	LogDirs             []UUID                              // versions 2+, ignorable
 	PreviousBrokerEpoch int64                               // versions 3+, default -1, ignorable
+	CopiedLogDir        bool                                // versions 0+, tag 10000
 }
 
 // NewBrokerRegistrationRequest returns a BrokerRegistrationRequest with Kafka's defaults.
@@ -56,6 +57,7 @@ func (m *BrokerRegistrationRequest) Reset() {
 	m.IsMigratingZkBroker = false
 	m.LogDirs = m.LogDirs[:0]
 	m.PreviousBrokerEpoch = -1
+	m.CopiedLogDir = false
 }
 
 func (m *BrokerRegistrationRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -96,7 +98,15 @@ func (m *BrokerRegistrationRequest) appendTo(dst []byte, version int16) ([]byte,
 	if version >= 3 {
 		dst = AppendInt64(dst, m.PreviousBrokerEpoch)
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.CopiedLogDir {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.CopiedLogDir {
+		dst = AppendTag(dst, 10000, 1)
+		dst = AppendBool(dst, m.CopiedLogDir)
+	}
 	return dst, nil
 }
 
@@ -137,7 +147,18 @@ func (m *BrokerRegistrationRequest) readFrom(r *Reader, version int16) {
 	} else {
 		m.PreviousBrokerEpoch = -1
 	}
-	r.SkipTags()
+	m.CopiedLogDir = false
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.CopiedLogDir = r.Bool()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 func (m *BrokerRegistrationRequest) omits(version int16) bool {

@@ -6,6 +6,7 @@ package wire
 type DescribeQuorumRequest struct {
 	Topics               []DescribeQuorumRequestTopicData // versions 0+
 	IncludeLogDirReports bool                             // versions 0+, tag 10000
+	IncludeAllWaits      bool                             // versions 0+, tag 10010
 	IncludeReplicaCounts bool                             // versions 0+, tag 10020
 	IncludeBalancer      bool                             // versions 0+, tag 10030
 }
@@ -44,6 +45,7 @@ func (m *DescribeQuorumRequest) ReadFrom(r *Reader, version int16) error {
 func (m *DescribeQuorumRequest) Reset() {
 	m.Topics = m.Topics[:0]
 	m.IncludeLogDirReports = false
+	m.IncludeAllWaits = false
 	m.IncludeReplicaCounts = false
 	m.IncludeBalancer = false
 }
@@ -60,6 +62,9 @@ func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, err
 	if m.IncludeLogDirReports {
 		tags++
 	}
+	if m.IncludeAllWaits {
+		tags++
+	}
 	if m.IncludeReplicaCounts {
 		tags++
 	}
@@ -70,6 +75,10 @@ func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, err
 	if m.IncludeLogDirReports {
 		dst = AppendTag(dst, 10000, 1)
 		dst = AppendBool(dst, m.IncludeLogDirReports)
+	}
+	if m.IncludeAllWaits {
+		dst = AppendTag(dst, 10010, 1)
+		dst = AppendBool(dst, m.IncludeAllWaits)
 	}
 	if m.IncludeReplicaCounts {
 		dst = AppendTag(dst, 10020, 1)
@@ -91,6 +100,7 @@ func (m *DescribeQuorumRequest) readFrom(r *Reader, version int16) {
 		}
 	}
 	m.IncludeLogDirReports = false
+	m.IncludeAllWaits = false
 	m.IncludeReplicaCounts = false
 	m.IncludeBalancer = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
@@ -99,6 +109,10 @@ func (m *DescribeQuorumRequest) readFrom(r *Reader, version int16) {
 		case 10000:
 			end := r.enter(size)
 			m.IncludeLogDirReports = r.Bool()
+			r.leave(end)
+		case 10010:
+			end := r.enter(size)
+			m.IncludeAllWaits = r.Bool()
 			r.leave(end)
 		case 10020:
 			end := r.enter(size)
@@ -761,6 +775,8 @@ type DescribeQuorumResponseElection struct {
 	PartitionIndex int32  // versions 0+
 	LeaderID       int32  // versions 0+
 	Reason         string // versions 0+
+	Waiting        bool   // versions 0+, tag 0
+	Remedy         string // versions 0+, tag 1
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -769,6 +785,8 @@ func (m *DescribeQuorumResponseElection) Reset() {
 	m.PartitionIndex = 0
 	m.LeaderID = 0
 	m.Reason = ""
+	m.Waiting = false
+	m.Remedy = ""
 }
 
 func (m *DescribeQuorumResponseElection) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -779,7 +797,27 @@ func (m *DescribeQuorumResponseElection) appendTo(dst []byte, version int16) ([]
 		return dst, errLong("DescribeQuorumResponseElection", "Reason", version)
 	}
 	dst = AppendCompactString(dst, m.Reason)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Waiting {
+		tags++
+	}
+	if m.Remedy != "" {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Waiting {
+		dst = AppendTag(dst, 0, 1)
+		dst = AppendBool(dst, m.Waiting)
+	}
+	if m.Remedy != "" {
+		dst = openTag(dst, 1)
+		start := len(dst)
+		if len(m.Remedy) > maxTextBytes {
+			return dst, errLong("DescribeQuorumResponseElection", "Remedy", version)
+		}
+		dst = AppendCompactString(dst, m.Remedy)
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -788,5 +826,21 @@ func (m *DescribeQuorumResponseElection) readFrom(r *Reader, version int16) {
 	m.PartitionIndex = r.Int32()
 	m.LeaderID = r.Int32()
 	m.Reason = r.Text(true)
-	r.SkipTags()
+	m.Waiting = false
+	m.Remedy = ""
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 0:
+			end := r.enter(size)
+			m.Waiting = r.Bool()
+			r.leave(end)
+		case 1:
+			end := r.enter(size)
+			m.Remedy = r.Text(true)
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }

@@ -15,6 +15,7 @@ type PartitionChangeRecord struct {
 	Directories            []UUID  // versions 1+, nullable 1+, default null, tag 8
 	EligibleLeaderReplicas []int32 // versions 2+, nullable 2+, default null, tag 6
 	LastKnownElr           []int32 // versions 2+, nullable 2+, default null, tag 7
+	Unverified             []int32 // versions 0+, tag 10001
 }
 
 // NewPartitionChangeRecord returns a PartitionChangeRecord with Kafka's defaults.
@@ -59,6 +60,7 @@ func (m *PartitionChangeRecord) Reset() {
 	m.Directories = nil
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
+	m.Unverified = m.Unverified[:0]
 }
 
 func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -99,6 +101,9 @@ func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, err
 		tags++
 	}
 	if version >= 1 && m.Directories != nil {
+		tags++
+	}
+	if len(m.Unverified) != 0 {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -173,6 +178,15 @@ func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, err
 		}
 		dst = closeTag(dst, start)
 	}
+	if len(m.Unverified) != 0 {
+		dst = openTag(dst, 10001)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Unverified), true)
+		for _, v := range m.Unverified {
+			dst = AppendInt32(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -188,6 +202,7 @@ func (m *PartitionChangeRecord) readFrom(r *Reader, version int16) {
 	m.Directories = nil
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
+	m.Unverified = m.Unverified[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -286,6 +301,13 @@ func (m *PartitionChangeRecord) readFrom(r *Reader, version int16) {
 			}
 			for i := range m.Directories {
 				m.Directories[i] = r.UUID()
+			}
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.Unverified = sized(r, m.Unverified, r.arrayLen(true, false, 4))
+			for i := range m.Unverified {
+				m.Unverified[i] = r.Int32()
 			}
 			r.leave(end)
 		default:

@@ -18,6 +18,7 @@ type PartitionRecord struct {
 	EligibleLeaderReplicas []int32 // versions 2+, nullable 2+, default null, tag 1
 	LastKnownElr           []int32 // versions 2+, nullable 2+, default null, tag 2
 	UncleanEpoch           int32   // versions 0+, tag 10000
+	Unverified             []int32 // versions 0+, tag 10001
 }
 
 // NewPartitionRecord returns a PartitionRecord with Kafka's defaults.
@@ -63,6 +64,7 @@ func (m *PartitionRecord) Reset() {
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
 	m.UncleanEpoch = 0
+	m.Unverified = m.Unverified[:0]
 }
 
 func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -114,6 +116,9 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if m.UncleanEpoch != 0 {
 		tags++
 	}
+	if len(m.Unverified) != 0 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.LeaderRecoveryState != 0 {
 		dst = AppendTag(dst, 0, 1)
@@ -140,6 +145,15 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if m.UncleanEpoch != 0 {
 		dst = AppendTag(dst, 10000, 4)
 		dst = AppendInt32(dst, m.UncleanEpoch)
+	}
+	if len(m.Unverified) != 0 {
+		dst = openTag(dst, 10001)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Unverified), true)
+		for _, v := range m.Unverified {
+			dst = AppendInt32(dst, v)
+		}
+		dst = closeTag(dst, start)
 	}
 	return dst, nil
 }
@@ -178,6 +192,7 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
 	m.UncleanEpoch = 0
+	m.Unverified = m.Unverified[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -218,6 +233,13 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 		case 10000:
 			end := r.enter(size)
 			m.UncleanEpoch = r.Int32()
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.Unverified = sized(r, m.Unverified, r.arrayLen(true, false, 4))
+			for i := range m.Unverified {
+				m.Unverified[i] = r.Int32()
+			}
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -144,7 +144,7 @@ func TestStatusExplainsElections(t *testing.T) {
 	out, _ := runAt(t, at, "cluster status")
 	for _, row := range []string{
 		`PARTITION +ELECTED +REASON`,
-		`single-\d +none +no replica that has every committed record is live`,
+		`single-\d +none +no replica is live; waiting for node 3`,
 		`triple-\d +[12] +it is the first live replica that has every committed record`,
 	} {
 		if !regexp.MustCompile(`(?m)^` + row).MatchString(out) {

@@ -29,17 +29,26 @@ const ours = `{
 			{"name": "Verified", "type": "bool", "versions": "0+"},
 			{"name": "ConflictEpoch", "type": "int32", "versions": "0+", "default": "-1"},
 			{"name": "Doubt", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 0},
-			{"name": "Repairing", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 1}
+			{"name": "Repairing", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 1},
+			{"name": "DirectoryGone", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 2}
 		]}
 	],
+	"BrokerRegistrationRequest": [
+		{"name": "CopiedLogDir", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+	],
 	"PartitionRecord": [
-		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
+		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
+	],
+	"PartitionChangeRecord": [
+		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
 	],
 	"UnregisterBrokerRequest": [
 		{"name": "IfReplicasBelow", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020}
 	],
 	"DescribeQuorumRequest": [
 		{"name": "IncludeLogDirReports", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
+		{"name": "IncludeAllWaits", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10010},
 		{"name": "IncludeReplicaCounts", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10020},
 		{"name": "IncludeBalancer", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10030}
 	],
@@ -66,7 +75,9 @@ const ours = `{
 			{"name": "TopicId", "type": "uuid", "versions": "0+"},
 			{"name": "PartitionIndex", "type": "int32", "versions": "0+"},
 			{"name": "LeaderId", "type": "int32", "versions": "0+"},
-			{"name": "Reason", "type": "string", "versions": "0+"}
+			{"name": "Reason", "type": "string", "versions": "0+"},
+			{"name": "Waiting", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 0},
+			{"name": "Remedy", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 1}
 		]}
 	],
 	"DescribeLogDirsRequest": [

@@ -374,8 +374,8 @@ const minISR = "min.insync.replicas"
 // isELREnabled reports whether eligible leader replicas are on (KIP-966).
 func isELREnabled(image *metadata.Image) bool { return image.Feature(ELRVersion) > 0 }
 
-// clearELR clears the ELR of partitions whose min.insync.replicas changes. Offline partitions keep their ELR,
-// because they commit nothing while offline and need it to elect a leader.
+// clearELR clears the ELR of partitions whose min.insync.replicas changes. Offline and read-only partitions keep
+// their ELR, because they commit nothing and need it to elect a leader.
 func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Record {
 	var records []metadata.Record
 	for _, c := range changes {
@@ -399,15 +399,22 @@ func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Recor
 	return records
 }
 
-// keepELR returns the records that restore the ELR of a topic's offline partitions.
+// keepELR returns the records that restore the ELR of a topic's partitions that wait for an election. In the other
+// partitions, they clear the unverified replicas, which ClearElrRecord leaves alone.
 func keepELR(t *metadata.Topic) []metadata.Record {
 	var records []metadata.Record
 	for i, p := range t.Partitions {
-		if p.Leader == model.NoNode && len(p.ELR)+len(p.LastKnownELR) > 0 {
-			m := newPartitionChange(t, int32(i))
-			m.EligibleLeaderReplicas, m.LastKnownElr = toInt32s(p.ELR), toInt32s(p.LastKnownELR)
-			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
+		isKept := p.AwaitsElection() && len(p.ELR)+len(p.LastKnownELR) > 0
+		if !isKept && (p.AwaitsElection() || len(p.Unverified) == 0) {
+			continue
 		}
+		m := newPartitionChange(t, int32(i))
+		if isKept {
+			m.EligibleLeaderReplicas, m.LastKnownElr = toInt32s(p.ELR), toInt32s(p.LastKnownELR)
+		} else {
+			m.Unverified = nil
+		}
+		records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 	}
 	return records
 }

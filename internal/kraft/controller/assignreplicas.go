@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -62,7 +63,7 @@ func (a directoryAssigner) assign(self model.NodeID, topic model.TopicID, index 
 		if slices.Equal(v.ISR, []model.NodeID{self}) {
 			return nil, wire.EligibleLeadersNotAvailable // The last in-sync replica may still be repairable.
 		}
-		v.lost = []model.NodeID{self}
+		v.losses = map[model.NodeID]election.Loss{self: election.LogGone}
 	}
 	if !isOnline(v.original, self, a.image.Broker(self).Directories) && len(v.Replicas) > 1 {
 		v.LastKnownELR = without(v.LastKnownELR, []model.NodeID{self}) // A recreated, empty replica must not lead replicas that have data.

@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -39,9 +40,9 @@ func (r Rules) changeBrokers(image *metadata.Image, next ...*metadata.Broker) []
 }
 
 // partitionChanges returns the partition changes for broker states that are not in the image yet. An unavailable broker
-// leaves its ISRs and loses leadership; a returning one is elected for offline partitions where possible. lost, if
-// not nil, reports the partitions in which the brokers may have lost records.
-func (r Rules) partitionChanges(image *metadata.Image, lost func(*metadata.Topic, *metadata.Partition) bool, next ...*metadata.Broker) []metadata.Record {
+// leaves its ISRs and loses leadership; a returning one is elected for offline partitions where possible. loss, if
+// not nil, returns what the only broker in next may have lost of a partition.
+func (r Rules) partitionChanges(image *metadata.Image, loss func(*metadata.Topic, *metadata.Partition) election.Loss, next ...*metadata.Broker) []metadata.Record {
 	var records []metadata.Record
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
@@ -64,27 +65,13 @@ func (r Rules) partitionChanges(image *metadata.Image, lost func(*metadata.Topic
 				if !v.canLead(b.ID) {
 					v.ISR = without(v.ISR, []model.NodeID{b.ID})
 				}
-				if lost != nil && lost(t, p) {
-					v.lost = append(v.lost, b.ID)
+				if loss != nil {
+					v.losses = map[model.NodeID]election.Loss{b.ID: loss(t, p)}
 				}
 			}
-			r.dropSilentISR(v)
 			records = append(records, v.build()...)
 		}
 		return true
 	})
 	return records
-}
-
-// dropSilentISR empties a shrinking ISR if all its remaining members are probably down, as after a power failure.
-// Removing them together puts every member into the ELR. If they left one at a time, the first would not enter the
-// ELR, although no record was committed without it. A member that turns out to be up is elected again at its next
-// heartbeat.
-func (r Rules) dropSilentISR(v *partitionUpdate) {
-	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.original.ISR) || !v.allReportLogs() {
-		return
-	}
-	if !slices.ContainsFunc(v.ISR, func(n model.NodeID) bool { return !r.Silent(n) }) {
-		v.ISR = nil
-	}
 }

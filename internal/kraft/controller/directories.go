@@ -67,15 +67,19 @@ func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool 
 	return i < 0 || i >= len(p.Directories) || p.Directories[i].IsZero() || slices.Contains(online, p.Directories[i])
 }
 
+// newPartitionChange returns a record that changes nothing. It must repeat the unverified replicas for that.
 func newPartitionChange(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
 	m := wire.NewPartitionChangeRecord()
 	m.TopicID, m.PartitionID = t.ID, index
+	if unverified := t.Partitions[index].Unverified; len(unverified) > 0 {
+		m.Unverified = toInt32s(unverified)
+	}
 	return m
 }
 
 // setSoleLeader makes a partition's only replica its leader.
 func setSoleLeader(m *wire.PartitionChangeRecord, p *metadata.Partition, self model.NodeID) {
-	m.Leader, m.Isr = int32(self), []int32{int32(self)}
+	m.Leader, m.Isr, m.Unverified = int32(self), []int32{int32(self)}, nil
 	if len(p.ELR)+len(p.LastKnownELR) > 0 {
 		m.EligibleLeaderReplicas, m.LastKnownElr = []int32{}, []int32{}
 	}

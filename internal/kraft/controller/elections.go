@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"fmt"
-
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -19,26 +17,16 @@ const (
 	Unclean Election = 1
 )
 
-// LeaderDecision is the election of a leader, or the decision to leave a partition without one.
+// LeaderDecision is the election of a leader, or the decision to wait.
 type LeaderDecision struct {
 	Topic     model.TopicID
 	Partition int32
-	// Epoch is the partition's leader epoch after the decision. Leader is model.NoNode if none was elected.
-	Epoch   model.Epoch
-	Leader  model.NodeID
-	Unclean bool
-	Reason  string
-}
-
-// choice is the outcome of an election. clean means that the leader, if there is one, has every committed record.
-type choice struct {
-	leader model.NodeID
-	clean  bool
-	reason string
-}
-
-func wait(format string, args ...any) choice {
-	return choice{model.NoNode, true, fmt.Sprintf(format, args...)}
+	// Epoch is the partition's leader epoch after the decision. Leader is model.NoNode if the partition is offline.
+	Epoch            model.Epoch
+	Leader           model.NodeID
+	Unclean, Waiting bool
+	// Remedy is the command that ends a wait, or "".
+	Reason, Remedy string
 }
 
 // ElectLeaders runs leader elections. The errors are parallel to parts, with ELECTION_NOT_NEEDED where no election
@@ -65,16 +53,20 @@ func (r Rules) electLeader(
 		return nil, reject(ErrUnknownTopic, "No such partition as %s", id)
 	}
 	v := newPartitionUpdate(image, policies(t), t, id.Index)
-	v.preferred, v.unclean, v.requested = e == Preferred, e == Unclean, true
+	v.preferred, v.unclean, v.forced = e == Preferred, false, e == Unclean
 	canLead := v.canLead
 	v.canLead = func(n model.NodeID) bool {
 		return canLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
 	}
-	if v.Leader != model.NoNode && v.canLead(v.Leader) && (e == Unclean || v.Leader == v.Replicas[0]) {
+	hasLeader := !v.original.AwaitsElection() && v.canLead(v.Leader)
+	if hasLeader && e == Preferred && v.Leader == v.Replicas[0] {
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
 	}
 	records := v.build()
-	if v.Leader == model.NoNode || v.Leader == v.original.Leader {
+	switch isNewEpoch := v.LeaderEpoch != v.original.LeaderEpoch; {
+	case hasLeader && e == Unclean && !isNewEpoch: // No follower refuses to truncate either.
+		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
+	case v.AwaitsElection() || !isNewEpoch:
 		reason := wire.PreferredLeaderNotAvailable
 		if e == Unclean {
 			reason = wire.EligibleLeadersNotAvailable
@@ -114,7 +106,7 @@ func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if p.Leader == model.NoNode && len(records) < maxAlteredPartitions {
+			if p.AwaitsElection() && len(records) < maxAlteredPartitions {
 				records = append(records, newPartitionUpdate(image, policies(t), t, int32(i)).build()...)
 			}
 		}

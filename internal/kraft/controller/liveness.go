@@ -107,7 +107,7 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	s.renew(now.Add(l.timeout))
 	s.metadataOffset = model.Offset(q.CurrentMetadataOffset) + 1
 	s.hasHeartbeat, s.crashEvidence = true, crashEvidence{stopping: q.WantShutDown}
-	l.rules.Logs.update(q, now)
+	l.rules.Logs.update(q, b, now)
 	resp.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
 
 	next := *b

@@ -5,8 +5,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -16,12 +18,42 @@ import (
 // replicas of offline partitions, and its replicas that lost records.
 const LogReportsVersion = "barnabas.logreports.version"
 
+// ElectionsVersion is a feature that a broker registers if it knows read-only leaders, and reports a copied directory in its
+// registration.
+const ElectionsVersion = "barnabas.elections.version"
+
+// ComparesLogs reports whether an election can compare the logs of a partition: it has several replicas, and all their
+// brokers send log reports. Kafka brokers and earlier Barnabas releases do not.
+func ComparesLogs(image *metadata.Image, replicas []model.NodeID) bool {
+	registered := 0
+	for _, n := range replicas {
+		if image.Broker(n) != nil {
+			registered++
+		}
+	}
+	return registered > 1 && allSupport(image, replicas, LogReportsVersion)
+}
+
+// allSupport reports whether the brokers of all replicas have a feature. It ignores those that have left the cluster.
+func allSupport(image *metadata.Image, replicas []model.NodeID, feature string) bool {
+	return !slices.ContainsFunc(replicas, func(n model.NodeID) bool {
+		b := image.Broker(n)
+		return b != nil && !b.Supports(feature)
+	})
+}
+
+// maxStartWait is how long an unclean election waits for a broker that has registered and is still recovering its logs.
+// It is the default of unclean.recovery.timeout.ms in KIP-966.
+const maxStartWait = 5 * time.Minute
+
 // LogReports holds the logs that each broker described in its last heartbeat. Each report carries a broker epoch and
 // a leader epoch, and is ignored once either is outdated. Only the quorum's event loop may use a LogReports.
 type LogReports struct {
 	wait    time.Duration
 	now     time.Time
 	brokers map[model.NodeID]brokerLogs
+	// startingUntil is when elections stop expecting the reports of a broker that has returned.
+	startingUntil map[model.NodeID]time.Time
 }
 
 type brokerLogs struct {
@@ -29,50 +61,88 @@ type brokerLogs struct {
 	logs  map[partitionKey]replicaLog
 }
 
+type replicaLog struct {
+	election.Report
+	leaderEpoch     model.Epoch
+	firstReportedAt time.Time // When the broker first reported the partition in this leader epoch.
+}
+
 // NewLogReports returns an empty LogReports. wait is the maximum time that an election waits for replicas that are
 // down.
 func NewLogReports(wait time.Duration) *LogReports {
-	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}}
+	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, startingUntil: map[model.NodeID]time.Time{}}
 }
 
-// update replaces a broker's reports with those in its heartbeat.
-func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, now time.Time) {
+// Registering notes that a broker is about to register, after which it opens its logs and only then sends heartbeats. A
+// broker that keeps crashing in between does not prolong the wait.
+func (r *LogReports) Registering(id model.NodeID, now time.Time) {
 	if r == nil {
 		return
 	}
-	r.now = now
-	id := model.NodeID(q.BrokerID)
-	before := r.brokers[id].logs
+	if r.now = now; now.Sub(r.startingUntil[id]) > r.wait {
+		r.startingUntil[id] = now.Add(maxStartWait)
+	}
+}
+
+func (r *LogReports) isStarting(id model.NodeID) bool {
+	return r != nil && r.now.Before(r.startingUntil[id])
+}
+
+// update replaces a broker's reports with those in its heartbeat.
+func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, now time.Time) {
+	if r == nil {
+		return
+	}
+	if r.now = now; b.Fenced { // The broker's metadata may be outdated, and with it these reports.
+		r.startingUntil[b.ID] = now.Add(r.wait)
+	} else if !r.isStarting(b.ID) {
+		delete(r.startingUntil, b.ID)
+	}
+	before := r.brokers[b.ID].logs
 	if len(q.ReplicaLogs) == 0 {
-		delete(r.brokers, id)
+		delete(r.brokers, b.ID)
 		return
 	}
 	logs := make(map[partitionKey]replicaLog, len(q.ReplicaLogs))
-	for _, reported := range q.ReplicaLogs {
-		key, log := partitionKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reported, id, now}
-		if int64(log.lastEpoch())-int64(log.LeaderEpoch) > maxSkippedEpochs {
+	for i := range q.ReplicaLogs {
+		reported := &q.ReplicaLogs[i]
+		key, log := partitionKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reportOf(b.ID, reported), model.Epoch(reported.LeaderEpoch), now}
+		if int64(log.LastEpoch())-int64(log.leaderEpoch) > maxSkippedEpochs {
 			log.Epochs, log.Doubt = nil, "its last leader epoch was never assigned"
 		}
-		if old, ok := before[key]; ok && old.LeaderEpoch == log.LeaderEpoch {
+		if old, ok := before[key]; ok && old.leaderEpoch == log.leaderEpoch {
 			log.firstReportedAt = old.firstReportedAt
 		}
 		logs[key] = log
 	}
-	r.brokers[id] = brokerLogs{q.BrokerEpoch, logs}
+	r.brokers[b.ID] = brokerLogs{q.BrokerEpoch, logs}
 }
 
-// current returns the reports about a partition that were made in its present leader epoch.
-func (r *LogReports) current(image *metadata.Image, key partitionKey, p *metadata.Partition) (logs []replicaLog) {
+func reportOf(broker model.NodeID, l *wire.BrokerHeartbeatRequestReplicaLog) election.Report {
+	r := election.Report{
+		Node: broker, PartitionEpoch: l.PartitionEpoch, DirectoryGone: l.DirectoryGone, Crashed: !l.Verified,
+		Start: model.Offset(l.LogStartOffset), HighWatermark: model.Offset(l.HighWatermark), End: model.Offset(l.LogEndOffset),
+		Condition: election.Condition{Lost: l.LostRecords, Doubt: strings.Clone(l.Doubt), Repairing: l.Repairing, Conflict: model.Epoch(l.ConflictEpoch)},
+	}
+	for _, e := range l.Epochs {
+		r.Epochs = append(r.Epochs, election.EpochStart{Epoch: model.Epoch(e.Epoch), Start: model.Offset(e.StartOffset)})
+	}
+	return r
+}
+
+// current returns the reports about a partition that were made in its present leader epoch, and whether the time to wait
+// for further ones has passed.
+func (r *LogReports) current(image *metadata.Image, key partitionKey, p *metadata.Partition) (logs []election.Report, waited bool) {
 	if r == nil || len(r.brokers) == 0 {
-		return nil
+		return nil, false
 	}
 	for _, id := range p.Replicas {
 		of, b := r.brokers[id], image.Broker(id)
-		if log, ok := of.logs[key]; ok && b != nil && b.Epoch == of.epoch && log.LeaderEpoch == int32(p.LeaderEpoch) {
-			logs = append(logs, log)
+		if log, ok := of.logs[key]; ok && b != nil && b.Epoch == of.epoch && log.leaderEpoch == p.LeaderEpoch {
+			logs, waited = append(logs, log.Report), waited || r.now.Sub(log.firstReportedAt) >= r.wait
 		}
 	}
-	return logs
+	return logs, waited
 }
 
 // partitions returns every partition that has a report, in a fixed order.
@@ -123,8 +193,9 @@ func (v *partitionUpdate) skipUsedEpochs(limit int) (records []metadata.Record) 
 		return nil
 	}
 	newest := v.LeaderEpoch
-	for _, log := range v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original) {
-		newest = max(newest, log.lastEpoch())
+	logs, _ := v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original)
+	for _, log := range logs {
+		newest = max(newest, log.LastEpoch())
 	}
 	for range min(int(newest-v.LeaderEpoch), limit) {
 		m := newPartitionChange(v.topic, v.index)
@@ -132,62 +203,4 @@ func (v *partitionUpdate) skipUsedEpochs(limit int) (records []metadata.Record) 
 		records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 	}
 	return records
-}
-
-// replicaLog is one replica's description of its log. LogEndOffset is -1 if the log's directory is missing.
-type replicaLog struct {
-	wire.BrokerHeartbeatRequestReplicaLog
-	broker          model.NodeID
-	firstReportedAt time.Time // When the broker first reported the partition in this leader epoch.
-}
-
-func (l *replicaLog) isMissing() bool { return l.LogEndOffset < 0 }
-
-// isSure reports whether the replica knows of no reason why its log may lack records.
-func (l *replicaLog) isSure() bool { return l.doubt() == "" }
-
-func (l *replicaLog) doubt() string {
-	if l.Doubt == "" && l.Repairing {
-		return "recent records are damaged"
-	}
-	return l.Doubt
-}
-
-// epochAt returns the leader epoch of the record at an offset, or NoEpoch if the report does not reach back that far.
-func (l *replicaLog) epochAt(offset int64) model.Epoch {
-	for _, e := range slices.Backward(l.Epochs) {
-		if e.StartOffset <= offset {
-			return model.Epoch(e.Epoch)
-		}
-	}
-	return model.NoEpoch
-}
-
-func (l *replicaLog) lastEpoch() model.Epoch { return l.epochAt(l.LogEndOffset - 1) }
-
-// containsPrefix reports whether l contains all of other's records below end. Only one leader writes in an epoch, so
-// two logs with the same epoch at an offset are identical up to that offset. If either epoch is unknown, the record
-// is too old for the replicas to disagree about it.
-func (l *replicaLog) containsPrefix(other *replicaLog, end int64) bool {
-	if l.LogEndOffset < end {
-		return false
-	}
-	own, theirs := l.epochAt(end-1), other.epochAt(end-1)
-	return own == theirs || own == model.NoEpoch || theirs == model.NoEpoch
-}
-
-// compareLogs orders logs as Raft does: by the epoch of the last record, then by length. Of equal logs, an
-// undamaged one is better, and then the one that starts earlier.
-func compareLogs(a, b replicaLog) int {
-	undamaged := func(l replicaLog) int {
-		if l.LostRecords || !l.isSure() {
-			return 0
-		}
-		return 1
-	}
-	byEpoch := 0
-	if a.lastEpoch() != model.NoEpoch && b.lastEpoch() != model.NoEpoch { // Retention may have emptied a log.
-		byEpoch = cmp.Compare(a.lastEpoch(), b.lastEpoch())
-	}
-	return cmp.Or(byEpoch, cmp.Compare(a.LogEndOffset, b.LogEndOffset), cmp.Compare(undamaged(a), undamaged(b)), cmp.Compare(b.LogStartOffset, a.LogStartOffset))
 }

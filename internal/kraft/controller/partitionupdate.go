@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -22,12 +23,10 @@ type partitionUpdate struct {
 	electionPolicy
 	// canLead reports whether a replica may lead: its broker is live and its directory is online.
 	canLead func(model.NodeID) bool
-	// lost lists the brokers that may have lost records of this partition.
-	lost []model.NodeID
-	// logs are the replicas' current reports, in the order of Replicas.
-	logs []replicaLog
-	// requested is set if an administrator asked for this election, which then does not wait for log reports.
-	requested bool
+	// losses are what brokers may have lost of this partition.
+	losses map[model.NodeID]election.Loss
+	// forced is set if an administrator asked for an unclean election, which waits for nothing.
+	forced bool
 	// preferred elects the preferred replica if it is in sync.
 	preferred bool
 }
@@ -40,6 +39,7 @@ type electionPolicy struct {
 	followerFetching bool // Clients may fetch from followers.
 	synced           bool // Records are committed only after they are synced (durability=fsync).
 	reports          *LogReports
+	silent           func(model.NodeID) bool
 	onDecision       func(LeaderDecision)
 }
 
@@ -50,7 +50,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	base, nearest := b.Topic, b.Cluster.Nearest
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
-		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, onDecision: r.OnLeaderDecision}
+		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -95,9 +95,7 @@ func directoryOf(b *metadata.Broker) (d model.UUID) {
 func (v *partitionUpdate) build() []metadata.Record {
 	v.completeReassignment()
 	v.realignDirectories()
-	v.readLogReports()
-	v.updateELR()
-	v.updateLeader()
+	v.elect()
 	m, changed := v.record()
 	if !changed {
 		return nil
@@ -122,78 +120,52 @@ func (v *partitionUpdate) completeReassignment() {
 	}
 }
 
-// updateELR maintains the ELR. A replica enters the ELR if it leaves the ISR and the remaining ISR is below
-// min.insync.replicas. Nothing is committed in that state, so the replica has every committed record.
-func (v *partitionUpdate) updateELR() {
-	switch {
-	case !v.elr:
-		v.ELR, v.LastKnownELR = nil, nil
-		if len(v.ISR) == 0 {
-			v.ISR = v.original.ISR // Without ELR, keep the last ISR, which lists the replicas that have every committed record.
+// elect updates the ISR, the ELR, the leader and its epoch.
+func (v *partitionUpdate) elect() {
+	was := v.original
+	before := election.Partition{
+		Leader: was.Leader, Epoch: was.LeaderEpoch, PartitionEpoch: was.PartitionEpoch, Replicas: v.Replicas, Removing: v.Removing,
+		ISR: was.ISR, ELR: was.ELR, LastKnownELR: v.LastKnownELR, Unverified: was.Unverified,
+	}
+	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred}
+	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
+	after, d := election.Update(before, event, election.Policy{
+		MinISR: min(v.minISR, v.ReplicationFactor()), Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
+		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas),
+		ReadOnlyLeaders: allSupport(v.image, v.Replicas, ElectionsVersion),
+	})
+	v.Leader, v.LeaderEpoch = after.Leader, after.Epoch
+	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
+	if v.LeaderEpoch != was.LeaderEpoch && v.Leader != model.NoNode {
+		v.Recovery = 0 // Otherwise this election would count as unclean because an earlier one was.
+	}
+	if d.Reason.IsUnclean() {
+		v.Recovery = recovering
+		if i := slices.Index(v.Replicas, v.Leader); i < len(v.Directories) && !v.canLead(v.Leader) {
+			v.Directories = slices.Clone(v.Directories)
+			v.Directories[i] = model.UUID{} // The leader's log is missing, so it chooses a directory for an empty one.
 		}
-	case len(v.ISR) >= min(v.minISR, v.ReplicationFactor()):
-		v.ELR = nil
-	default:
-		had := slices.Concat(v.original.ELR, without(v.original.ISR, v.original.ELR))
-		v.ELR = slices.DeleteFunc(had, func(n model.NodeID) bool {
-			return slices.Contains(v.lost, n) || slices.Contains(v.ISR, n) || !slices.Contains(v.Replicas, n)
+	}
+	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
+	// fetching from a failed follower back to the leader.
+	if len(without(was.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(was.ISR, v.ISR)) > 0 {
+		v.LeaderEpoch = was.LeaderEpoch + 1
+	}
+	if v.onDecision != nil && d.Reason != election.StillLeader {
+		v.onDecision(LeaderDecision{
+			Topic: v.topic.ID, Partition: v.index, Epoch: v.LeaderEpoch, Leader: v.Leader, Unclean: d.Reason.IsUnclean(),
+			Waiting: d.Reason.IsWait(), Reason: d.String(), Remedy: d.Remedy(model.Partition{Topic: v.topic.Name, Index: v.index}),
 		})
 	}
 }
 
-// updateLeader elects the leader and updates the ISR, ELR and leader epoch.
-func (v *partitionUpdate) updateLeader() {
-	c := v.elect()
-	leader, clean := c.leader, c.clean
-	switch {
-	case leader == model.NoNode:
-		if v.elr && v.original.Leader != model.NoNode {
-			v.LastKnownELR = []model.NodeID{v.original.Leader}
-		}
-	case !clean:
-		v.ISR, v.ELR, v.LastKnownELR, v.Recovery = []model.NodeID{leader}, nil, nil, recovering
-	case !slices.Contains(v.ISR, leader):
-		v.ISR, v.ELR, v.LastKnownELR = []model.NodeID{leader}, without(v.ELR, []model.NodeID{leader}), nil
-		if min(v.minISR, v.ReplicationFactor()) <= 1 {
-			v.ELR = nil // The leader can commit alone, so the other replicas will miss committed records.
-		}
-	default:
-		v.LastKnownELR = nil
+// node describes a replica's broker to the election.
+func (v *partitionUpdate) node(n model.NodeID) election.Node {
+	live := v.canLead(n)
+	return election.Node{
+		Registered: v.image.Broker(n) != nil, Unfenced: live || isLive(v.image, n), Live: live,
+		Silent: v.silent != nil && v.silent(n), Starting: v.reports.isStarting(n),
 	}
-	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
-	// fetching from a failed follower back to the leader.
-	if v.Leader = leader; leader != v.original.Leader || len(without(v.original.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(v.original.ISR, v.ISR)) > 0 {
-		v.LeaderEpoch++
-	}
-	if v.onDecision != nil && (leader != v.original.Leader || leader == model.NoNode) {
-		v.onDecision(LeaderDecision{v.topic.ID, v.index, v.LeaderEpoch, leader, !clean, c.reason})
-	}
-}
-
-// elect chooses the leader. In order, it tries the current leader, the first replica with every committed record,
-// the last known leader if the ISR and ELR are empty (KIP-966), and any replica if unclean election is enabled.
-func (v *partitionUpdate) elect() choice {
-	if v.comparesLogs() {
-		return v.electByLogs()
-	}
-	complete := v.ISR
-	if len(complete) == 0 {
-		complete = v.ELR
-	}
-	electable := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.canLead(n) && !v.reportsLoss(n) }
-	if !(v.preferred && electable(v.Replicas[0])) && electable(v.original.Leader) {
-		return choice{v.original.Leader, true, "it is the leader"}
-	}
-	if i := slices.IndexFunc(v.Replicas, electable); i >= 0 {
-		return choice{v.Replicas[i], true, "it is the first live replica that has every committed record"}
-	}
-	if last := v.LastKnownELR; len(complete) == 0 && len(last) == 1 && slices.Contains(v.Replicas, last[0]) && v.canLead(last[0]) {
-		return choice{last[0], false, "no replica is known to be complete, and it was the last leader"}
-	}
-	if i := slices.IndexFunc(v.Replicas, v.canLead); v.unclean && i >= 0 {
-		return choice{v.Replicas[i], false, "it is the first live replica, and an unclean election was allowed"}
-	}
-	return wait("no replica that has every committed record is live")
 }
 
 // realignDirectories keeps Directories parallel to Replicas.
@@ -225,6 +197,7 @@ func (v *partitionUpdate) record() (m *wire.PartitionChangeRecord, changed bool)
 	differ(&m.AddingReplicas, v.Adding, v.original.Adding)
 	differ(&m.EligibleLeaderReplicas, v.ELR, v.original.ELR)
 	differ(&m.LastKnownElr, v.LastKnownELR, v.original.LastKnownELR)
+	differ(&m.Unverified, v.Unverified, v.original.Unverified)
 	if v.LeaderEpoch != v.original.LeaderEpoch {
 		m.Leader, changed = int32(v.Leader), true
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
@@ -23,7 +24,7 @@ const DirectVersion = "barnabas.direct.version"
 func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	out := append(featuresOf(append(Features(), KRaft())), metadata.Feature{Name: metadata.ControllerVersion, Max: 1},
 		metadata.Feature{Name: LogReportsVersion, Max: 1}, metadata.Feature{Name: metadata.GroupTypesVersion, Max: 1},
-		metadata.Feature{Name: metadata.MirrorVersion, Max: 1})
+		metadata.Feature{Name: metadata.MirrorVersion, Max: 1}, metadata.Feature{Name: ElectionsVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}
@@ -75,43 +76,10 @@ func (r Rules) BrokerRegistration(
 	if image.Controller(next.ID) != nil { // A dedicated controller has gained the broker role.
 		records = append(records, unregisteredController(next.ID))
 	}
-	lost := func(t *metadata.Topic, p *metadata.Partition) bool { return !keptAckedRecords(image, q, old, t, p) }
-	return append(records, r.partitionChanges(image, lost, next)...), resp
-}
-
-// keptAckedRecords reports whether a returning broker still has every record of a partition that it acknowledged:
-// the directory is present, and the broker shut down cleanly or had synced the records.
-func keptAckedRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) bool {
-	if old == nil {
-		return false
+	loss := func(t *metadata.Topic, p *metadata.Partition) election.Loss {
+		return lossAtRestart(image, q, old, t, p)
 	}
-	if i := slices.Index(p.Replicas, old.ID); i < len(p.Directories) && !p.Directories[i].IsZero() {
-		if !slices.Contains(q.LogDirs, p.Directories[i]) {
-			return false
-		}
-	} else if slices.ContainsFunc(old.Directories, func(d model.UUID) bool { return !slices.Contains(q.LogDirs, d) }) {
-		return false // The replica may have been in the missing directory.
-	}
-	if q.PreviousBrokerEpoch == old.Epoch {
-		return true
-	}
-	if isRestored(q, old) {
-		return false
-	}
-	own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})["durability"]
-	return own != "os" && old.Supports(SyncedVersion) &&
-		slices.ContainsFunc(q.Features, func(f wire.BrokerRegistrationRequestFeature) bool { return f.Name == SyncedVersion })
-}
-
-// isRestored reports whether a broker's directories may have been restored from a backup. It is called when they
-// lack the last incarnation's clean shutdown marker. It returns true if they have an older marker, or if that
-// incarnation was in controlled shutdown. A backup is synced but may be incomplete.
-//
-// A broker that crashed during startup or shutdown looks the same, but the mistake only costs it leadership. A
-// broker that gained or lost a directory never reports a marker.
-func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
-	return q.PreviousBrokerEpoch >= 0 || old.Stopping && len(q.LogDirs) == len(old.Directories) &&
-		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
+	return append(records, r.partitionChanges(image, loss, next)...), resp
 }
 
 // validateRegistration returns why a broker may not register, or None.

@@ -54,10 +54,19 @@ type Partition struct {
 	// truncated only if its epoch is lower. Snapshots store the value in a tagged field, so a snapshot written by Kafka
 	// loses it.
 	UncleanEpoch model.Epoch
+	// Unverified are the replicas that had every committed record, but have lost power since; see docs/elections.md. Every
+	// change record replaces the list, so that a controller that does not know it cannot leave an outdated one.
+	Unverified []model.NodeID
 	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a
 	// snapshot fetched from the leader, package quorum fills in what it knows.
 	Created model.Offset
 }
+
+// IsReadOnly reports whether the leader only serves reads while an election waits. No replica follows it.
+func (p *Partition) IsReadOnly() bool { return slices.Contains(p.Unverified, p.Leader) }
+
+// AwaitsElection reports whether the partition is offline or read-only.
+func (p *Partition) AwaitsElection() bool { return p.Leader == model.NoNode || p.IsReadOnly() }
 
 // ReplicationFactor returns the replication factor, excluding adding replicas, so that a reassignment does not raise
 // the required ISR size.

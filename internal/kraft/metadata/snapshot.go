@@ -75,6 +75,9 @@ func (p *Partition) record(topic model.TopicID, index int32) *wire.PartitionReco
 	m.RemovingReplicas, m.AddingReplicas = toInt32s(p.Removing), toInt32s(p.Adding)
 	m.LeaderRecoveryState, m.Directories = p.Recovery, p.Directories
 	m.UncleanEpoch = int32(p.UncleanEpoch)
+	if len(p.Unverified) > 0 {
+		m.Unverified = toInt32s(p.Unverified)
+	}
 	if len(p.ELR) > 0 {
 		m.EligibleLeaderReplicas = toInt32s(p.ELR)
 	}

@@ -108,7 +108,7 @@ func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID
 			m.Leader = int32(model.NoNode)
 			removeLostReplicas(m, isLost)
 			if slices.Contains(m.Isr, self) || slices.Contains(m.EligibleLeaderReplicas, self) {
-				m.Leader, m.Isr, m.EligibleLeaderReplicas, m.LastKnownElr = self, []int32{self}, nil, nil
+				m.Leader, m.Isr, m.EligibleLeaderReplicas, m.LastKnownElr, m.Unverified = self, []int32{self}, nil, nil, nil
 			}
 		case *wire.ProducerIDsRecord:
 			m.NextProducerID += recoveryGap

@@ -153,7 +153,7 @@ func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID
 	}
 	for i, d := range m.Dirs.Logs {
 		req.LogDirs = append(req.LogDirs, d.Meta().Directory)
-		if epoch := d.CleanShutdownEpoch(); i == 0 || epoch == req.PreviousBrokerEpoch {
+		if epoch := m.intactEpoch(d); i == 0 || epoch == req.PreviousBrokerEpoch {
 			req.PreviousBrokerEpoch = epoch
 		} else {
 			req.PreviousBrokerEpoch = -1 // The directories disagree about the last clean shutdown.
@@ -162,11 +162,25 @@ func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID
 	return req
 }
 
+// intactEpoch returns the broker epoch of the incarnation whose writes are all in a directory, or -1. A killed process has
+// lost as little as one that was shut down, so every controller may treat the two alike.
+func (m *Member) intactEpoch(d *datadir.Dir) int64 {
+	if epoch := d.CleanShutdownEpoch(); epoch >= 0 {
+		return epoch
+	}
+	// An earlier epoch would mean a restored backup, but a process may have died before it could record its own.
+	if self := m.Quorum.Image().Broker(m.self); self != nil && self.Epoch == d.KilledEpoch() {
+		return self.Epoch
+	}
+	return -1
+}
+
 // addFeatures adds this node's supported features to a registration.
 func addFeatures(req *wire.BrokerRegistrationRequest, c *config.Broker, dirs []*datadir.Dir) {
+	req.CopiedLogDir = slices.ContainsFunc(dirs, replicas.IsCopiedDir)
 	for _, f := range controller.SupportedFeatures(c) {
-		if f.Name == controller.SyncedVersion && slices.ContainsFunc(dirs, replicas.IsCopiedDir) {
-			continue // A backup is synced but may be incomplete.
+		if f.Name == controller.SyncedVersion && req.CopiedLogDir {
+			continue // A backup is synced but may be incomplete. Controllers of earlier releases learn it this way.
 		}
 		x := wire.Extend(&req.Features)
 		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max

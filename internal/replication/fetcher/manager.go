@@ -142,7 +142,7 @@ type leaderChange struct {
 // fetching it. The change takes effect with [Manager.Apply].
 func (m *Manager) Follow(x *partition.Partition, topic model.TopicID, p *metadata.Partition) {
 	leader := p.Leader
-	if leader == m.opts.Self || m.opts.Send == nil {
+	if leader == m.opts.Self || m.opts.Send == nil || p.IsReadOnly() {
 		leader = model.NoNode
 	}
 	change := leaderChange{partitionID{topic, x.ID.Index}, x, leader, model.NoNode}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -199,6 +200,8 @@ func (r *Replica) ProposeChange() (Change, bool) {
 			set = append(set, p.Follower)
 		}
 	}
+	invariant.Must(joining == nil || !joining.joining || r.replicatedEnd(joining.end, joining.synced) >= r.highWatermark,
+		"isr: a replica joins without every committed record")
 	r.changeCount++
 	r.pendingChange = Change{r.assigned.Epoch, r.assigned.PartitionEpoch, set, r.changeCount}
 	r.changePending = true

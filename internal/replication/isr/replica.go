@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -22,8 +23,8 @@ type Assignment struct {
 	UncleanEpoch model.Epoch
 	// OnlyReplica says that no other broker in the cluster has a replica.
 	OnlyReplica bool
-	// Eligible are the eligible leader replicas (ELR).
-	Eligible []model.NodeID
+	// ReadOnly says that the leader only serves reads while an election waits. It appends and commits nothing.
+	ReadOnly bool
 	// ComparesLogs says that the controller can repeat an election, and compare the logs of all replicas in it.
 	ComparesLogs bool
 }
@@ -168,6 +169,7 @@ func (r *Replica) updateHighWatermark() bool {
 // raiseHighWatermark raises the high watermark. Only a truncation lowers it: committed records stay committed.
 func (r *Replica) raiseHighWatermark(to model.Offset) bool {
 	rose := to > r.highWatermark
+	invariant.Must(!rose || to <= r.end, "isr: the high watermark is above the log end offset")
 	r.highWatermark = max(r.highWatermark, to)
 	return rose
 }
@@ -192,6 +194,9 @@ func (r *Replica) IsLeader() bool {
 	return r.assigned.Leader == r.self && r.assigned.Epoch != model.NoEpoch
 }
 
+// IsReadOnly returns [Assignment.ReadOnly].
+func (r *Replica) IsReadOnly() bool { return r.assigned.ReadOnly }
+
 // InSync reports whether this replica is in the ISR.
 func (r *Replica) InSync() bool { return r.inISR }
 
@@ -204,9 +209,10 @@ func (r *Replica) Leader() model.NodeID { return r.assigned.Leader }
 // HasReplicaOn reports whether a node has a replica.
 func (r *Replica) HasReplicaOn(n model.NodeID) bool { return slices.Contains(r.assigned.Replicas, n) }
 
-// UnderMinISR reports whether the ISR is smaller than min.insync.replicas, capped at the replication factor.
+// UnderMinISR reports whether the ISR is smaller than min.insync.replicas, capped at the replication factor. A
+// read-only leader does not count as a member.
 func (r *Replica) UnderMinISR() bool {
-	return len(r.assigned.ISR) < min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
+	return r.assigned.ReadOnly || len(r.assigned.ISR) < min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
 }
 
 // HighWatermark returns the high watermark: the offset after the last record that no tolerated failure can lose.

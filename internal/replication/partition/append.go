@@ -146,7 +146,7 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if p.Config().Mirror.IsReadOnly() {
 		return a, ErrReadOnly
 	}
-	if t.acksAll && p.mu.replica.UnderMinISR() {
+	if t.acksAll && p.mu.replica.UnderMinISR() || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)

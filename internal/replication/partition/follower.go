@@ -82,7 +82,8 @@ func (p *Partition) checkFollowerLocked(epoch model.Epoch) error {
 func (p *Partition) Replicate(at Position, batches []byte, leader LeaderProgress, now time.Time) error {
 	return p.applyFetched(at, batches, now, p.checkFollowerLocked, func(w *wakeList) error {
 		p.mu.alignedEpoch = at.Epoch // The leader reported no divergence, so this log is a prefix of the leader's.
-		p.mu.integrity.setConflict(model.NoEpoch)
+		p.mu.integrity.Aligned()
+		p.mu.integrity.publish()
 		return p.applyProgressLocked(leader, w)
 	})
 }
@@ -266,7 +267,7 @@ func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 func (p *Partition) afterTruncationLocked() error {
 	log := p.Log()
 	// In a mirror topic, the truncated records may be the ones that cleared the state.
-	if p.mu.producers.Len() > 0 || p.mu.integrity.repairing || p.Config().Mirror.Mode != config.NeverMirrored {
+	if p.mu.producers.Len() > 0 || p.mu.integrity.Repairing || p.Config().Mirror.Mode != config.NeverMirrored {
 		state, from, err := producersAtSnapshot(log, log.End())
 		if err == nil {
 			err = p.replayLocked(state, from)

@@ -38,8 +38,6 @@ func (p *Partition) recordFollowerFetchLocked(w *ReadRequest) (rose bool, err er
 		return false, ErrNotReplica // The follower may know a newer assignment in this epoch.
 	case w.CurrentEpoch == model.NoEpoch:
 		return false, ErrFencedEpoch // A follower's offsets are valid only within a known leader epoch.
-	case !p.mayJoinLocked(w.Follower.ID):
-		return false, nil
 	}
 	p.mu.replica.RecordLogStart(w.Follower, w.Start, w.Unordered)
 	r := isr.FollowerFetched{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now, Unordered: w.Unordered}

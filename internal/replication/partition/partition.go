@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -51,8 +52,8 @@ type Options struct {
 	Log commitlog.Options
 	// HighWatermark is the checkpointed high watermark, 0 if there is none.
 	HighWatermark model.Offset
-	// Verified is the initial value of [LogReport.Verified].
-	Verified bool
+	// Crashed says that the log's previous owner did not shut down cleanly.
+	Crashed bool
 	// Config is the topic configuration.
 	Config *config.Topic
 	// ProducerExpiry is how long the state of an idle producer is kept (producer.id.expiration.ms).
@@ -147,12 +148,12 @@ func Open(o Options) (*Partition, error) {
 		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
 	}
 	p.location.Store(newLocation(&o, log))
-	p.mu.integrity.lost, p.mu.integrity.conflict = log.Lost(), model.NoEpoch
+	p.mu.integrity.Replica = election.Opened(log.Lost(), log.Doubt(), o.Crashed)
 	if err := p.replayRecoveredLocked(); err != nil {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
 	}
-	p.mu.integrity.verified, p.mu.integrity.doubt = o.Verified, log.Doubt() // The replay may have added a doubt.
+	p.mu.integrity.Doubt = log.Doubt() // The replay may have added a doubt.
 	p.mu.integrity.publish()
 	p.admitLoadedProducersLocked()
 	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()

@@ -34,7 +34,8 @@ func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) 
 	complete, err := log.Replay(from, func(b record.Batch) error { return applyBatch(log, state, b) })
 	if err == nil {
 		p.mu.producers = state
-		p.mu.integrity.setRepairing(!complete)
+		p.mu.integrity.Repairing = !complete
+		p.mu.integrity.publish()
 	}
 	return err
 }
@@ -44,12 +45,12 @@ func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) 
 func (p *Partition) Repaired() (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.mu.integrity.repairing || p.checkOpenLocked() != nil {
+	if !p.mu.integrity.Repairing || p.checkOpenLocked() != nil {
 		return false, nil
 	}
 	err := p.replayRecoveredLocked()
 	p.refreshCommittedLocked()
-	return !p.mu.integrity.repairing, err
+	return !p.mu.integrity.Repairing, err
 }
 
 // applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry
@@ -65,7 +66,7 @@ func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) 
 // snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs. A
 // tiered log has a snapshot for every segment, because otherwise an upload would have to replay the log to find it.
 func (p *Partition) snapshotLocked() []byte {
-	if p.mu.integrity.repairing {
+	if p.mu.integrity.Repairing {
 		return commitlog.NoSnapshot()
 	}
 	if p.mu.producers.Len() == 0 && !p.Config().Tiering.IsOn() {

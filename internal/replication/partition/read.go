@@ -161,7 +161,7 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 		if err != nil {
 			return r, err
 		}
-		if (end.Epoch < w.LastEpoch || end.End < w.From) && w.Isolation == ReadToLogEnd && p.yieldsTo(w.Follower.ID, end.End == s.End && w.From > s.End) {
+		if continuesLog := end.End == s.End && w.From > s.End; continuesLog && w.Isolation == ReadToLogEnd && p.yieldsTo(w.Follower.ID) {
 			return r, ErrNotLeader
 		}
 		if end.Epoch == model.NoEpoch || end.End == model.NoOffset || w.From < s.Start {

@@ -72,9 +72,9 @@ func (p *Partition) remoteCheckLocked(a isr.Assignment) RemoteCheck {
 	isUnproven := p.mu.alignedEpoch == model.NoEpoch && !s.hasLed
 	mayBeRecreated := log.End() == 0 && r.StorageID.IsZero() && isUnproven
 	switch i := &p.mu.integrity; {
-	case a.UncleanEpoch > max(r.CheckedEpoch, last, p.mu.alignedEpoch), i.lost, i.doubt != "", mayBeRecreated:
+	case a.UncleanEpoch > max(r.CheckedEpoch, last, p.mu.alignedEpoch), i.Lost, i.Doubt != "", mayBeRecreated:
 		return RemoteRequired
-	case isUnproven && (a.OnlyReplica || !i.verified && !p.Config().FsyncAcks):
+	case isUnproven && (a.OnlyReplica || i.HasCrashed() && !p.Config().FsyncAcks):
 		return RemotePrecaution
 	}
 	return NoRemoteCheck

@@ -57,7 +57,7 @@ func (p *Partition) TieringState() (TieringState, error) {
 	r := p.mu.replica
 	return TieringState{
 		State: p.stateLocked(), Leads: r.IsLeader(), RemoteCheck: p.mu.remote.check, KnowsStart: p.knowsStartLocked(),
-		UncleanEpoch: p.mu.integrity.unclean, FullISR: r.HasFullISR(), InSync: r.InSync() && r.Leader() != model.NoNode,
+		UncleanEpoch: p.mu.integrity.UncleanEpoch(), FullISR: r.HasFullISR(), InSync: r.InSync() && r.Leader() != model.NoNode,
 	}, p.checkOpenLocked()
 }
 

@@ -223,20 +223,25 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 	return nil
 }
 
-// close stores the outstanding recovery points, closes all logs and, if nothing failed, writes the clean shutdown
-// marker.
+// recordOwner lets the next incarnation tell whether only this process died. A node that is alone does not spend a sync of
+// its start on that: it has no replica to be compared with, and any later checkpoint carries the record.
+func (d *disk) recordOwner(image *metadata.Image) {
+	d.failUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), len(image.Brokers()) > 1))
+}
+
+// close stores the outstanding recovery points, closes all logs and, unless the disk has failed, writes the clean
+// shutdown marker.
 func (d *disk) close(brokerEpoch int64) error {
 	if d.failure() != nil {
 		d.closeFailed()
 		return nil
 	}
 	var stale []*replica
-	var failed error
-	unconfirmed := false // A clean shutdown would vouch for logs that an earlier crash has left in doubt.
+	var unrecorded error
 	d.each(func(x *replica) {
-		unconfirmed = unconfirmed || x.IsUnconfirmed()
-		if err := x.Err(); err != nil {
-			failed = err
+		if x.Err() != nil {
+			// The marker vouches for every log, so the exception is recorded in the log itself.
+			unrecorded = errors.Join(unrecorded, x.Log().RecordDoubt("it was offline when the broker stopped"))
 		} else if d.recoveryPoints.isStale(x) {
 			stale = append(stale, x)
 		}
@@ -252,7 +257,7 @@ func (d *disk) close(brokerEpoch int64) error {
 	d.checkDiskError(err)
 	err = errors.Join(err, d.journal.close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
-	if err == nil && failed == nil && !unconfirmed && d.failure() == nil {
+	if err == nil && unrecorded == nil && d.failure() == nil {
 		err = d.dir.WriteCleanShutdown(brokerEpoch)
 	}
 	if err = errors.Join(err, d.dir.Close()); err != nil {
@@ -267,5 +272,6 @@ func (d *disk) closeFailed() {
 		x.Close()
 	}
 	d.journal.abandon()
+	_ = d.dir.ForgetOwner() // A disk that cannot be written any more is mounted again before its next use, which has the same effect.
 	d.dir.Close()
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// LogReports describes, for a heartbeat, the logs that the controller needs to know about: those of offline
-// partitions, and those for which [partition.Partition.HasLossOrConflict] is true. It also reports broken replicas.
+// LogReports describes, for a heartbeat, the logs that the controller needs to know about: those of offline and
+// read-only partitions, and those for which [partition.Partition.HasLossOrConflict] is true. It also reports broken replicas.
 func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog) {
 	if !r.hasReports.Swap(false) {
 		return nil
@@ -28,9 +28,9 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 				continue
 			}
 			// Once another replica leads, a broken one gives up its place in the ELR, so that it may start empty.
-			abandoned := slices.Contains(p.ELR, r.opts.Self) && p.Leader != model.NoNode &&
+			abandoned := slices.Contains(p.ELR, r.opts.Self) && !p.AwaitsElection() &&
 				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.awaitsRebuild(name))
-			if p.Leader != model.NoNode && !abandoned && (x.err != nil || !x.HasLossOrConflict()) {
+			if !p.AwaitsElection() && !abandoned && (x.err != nil || !x.HasLossOrConflict()) {
 				continue
 			}
 			r.hasReports.Store(true)
@@ -45,20 +45,21 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 }
 
 // reportOf describes one log. It reports false if the records may exist but cannot be read now, as on a disk that
-// is not mounted: the controller then keeps waiting for this replica.
+// has failed: the controller then keeps waiting for this replica.
 func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (out wire.BrokerHeartbeatRequestReplicaLog, ok bool) {
 	out.Reset()
 	if x.err != nil || abandoned {
 		d := r.diskByID(r.assignedDir(p))
 		out.LeaderEpoch, out.PartitionEpoch, out.LogEndOffset, out.LostRecords = int32(p.LeaderEpoch), p.PartitionEpoch, -1, true
-		missing := errors.Is(x.err, ErrMissing) && d != nil && d.failure() == nil && len(r.opts.Unusable) == 0
+		missing := errors.Is(x.err, ErrMissing) && (d == nil || d.failure() == nil) && len(r.opts.Unusable) == 0
+		out.DirectoryGone = missing && d == nil
 		return out, missing || abandoned && x.disk != nil
 	}
 	report, err := x.LogReport()
 	out.LeaderEpoch, out.PartitionEpoch, out.ConflictEpoch = int32(report.LeaderEpoch), report.PartitionEpoch, int32(report.Conflict)
 	out.LogStartOffset, out.HighWatermark, out.LogEndOffset = int64(report.Start), int64(report.HighWatermark), int64(report.End)
-	out.LostRecords, out.Verified = report.Lost, report.Verified
-	out.Doubt, out.Repairing = report.Doubt, report.Repairing
+	out.LostRecords, out.Doubt, out.Repairing = report.Lost, report.Doubt, report.Repairing
+	out.Verified = !report.Crashed
 	for _, e := range report.Epochs {
 		out.Epochs = append(out.Epochs, wire.BrokerHeartbeatRequestEpochStart{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
 	}
@@ -82,9 +83,7 @@ func (r *Replicas) isOnlyReplica(p *metadata.Partition) bool {
 // comparesLogs reports whether the controller can take a partition offline and compare the logs of all its replicas.
 func (r *Replicas) comparesLogs(p *metadata.Partition) bool {
 	image := r.image.Load()
-	return image.Feature(controller.ELRVersion) > 0 && !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
-		return image.Broker(n) != nil && !image.Broker(n).Supports(controller.LogReportsVersion)
-	})
+	return image.Feature(controller.ELRVersion) > 0 && controller.ComparesLogs(image, p.Replicas)
 }
 
 // logLoss logs the consequences if a log that was just opened has lost records, or may have.
@@ -119,7 +118,7 @@ func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 		if !hadConflict { // The fetcher retries, and the regular heartbeats repeat the report.
 			r.requestLogReport()
 			r.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
-				"stop this broker and move the partition's directory out of the data directory, which keeps the records and rebuilds the replica",
+				"barnabas partition elect --unclean sets them aside",
 				"topic", p.ID.Topic, "partition", p.ID.Index, "err", err)
 		}
 	case err == nil && p.End() < committed && onDisk:

@@ -160,6 +160,9 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 // that belong to no topic in the image.
 func (r *Replicas) load(image *metadata.Image) error {
 	for _, d := range r.disks {
+		if d.recovery.Clean || d.recovery.Killed { // A kill during the recovery must not look like a power failure.
+			d.recordOwner(image)
+		}
 		d.loadErr = d.journal.restore()
 	}
 	assigned := r.assignedPartitions(image)
@@ -197,6 +200,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 		if d.failure() == nil {
 			d.failUnlessTransient("marks", d.recoveryPoints.adoptLogs())
 			d.failUnlessTransient("applied", d.writeApplied(image.End()))
+			d.recordOwner(image)
 		}
 	}
 	r.fetchers.Apply()
@@ -243,6 +247,12 @@ func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *me
 func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 	return len(r.opts.Unusable) == 0 && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
+}
+
+// isElectedWithoutLog reports whether an administrator has had this replica elected although it reported its log as
+// missing. A controller that compares logs elects such a replica for no other reason.
+func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
+	return p.Leader == r.opts.Self && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0 && r.comparesLogs(p)
 }
 
 // diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
@@ -395,7 +405,7 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 		switch {
 		case !slices.Contains(p.Replicas, r.opts.Self):
 			r.removeReplica(name, to.ID)
-		case x == nil || errors.Is(x.err, ErrMissing) && r.mayStartEmpty(p):
+		case x == nil || errors.Is(x.err, ErrMissing) && (r.mayStartEmpty(p) || r.isElectedWithoutLog(p)):
 			if d := r.diskFor(name, p); d != nil {
 				add = append(add, newPartition{d, name, to.ID})
 			} else {
@@ -503,7 +513,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		options.Log = withAssignment(options.Log, t.Partitions[p.Index])
 	}
 	var x *partition.Partition
-	options.Verified = !found || d.recovery.Clean
+	options.Crashed = found && !d.recovery.Clean
 	if found {
 		options.HighWatermark = d.recovery.HighWatermarks[p]
 		err = d.journal.restoreRemaining(p)
@@ -536,7 +546,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 }
 
 func (r *Replicas) assign(x *replica, p *metadata.Partition) {
-	if len(p.Replicas) > 1 && (p.Leader == model.NoNode || x.err != nil || x.HasLossOrConflict()) {
+	if len(p.Replicas) > 1 && (p.AwaitsElection() || x.err != nil || x.HasLossOrConflict()) {
 		defer r.requestLogReport()
 	}
 	if x.err != nil {
@@ -547,7 +557,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	}
 	x.Assign(isr.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
-		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), Eligible: p.ELR, ComparesLogs: r.comparesLogs(p),
+		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)

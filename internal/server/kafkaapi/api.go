@@ -93,8 +93,8 @@ type Options struct {
 	Stalled func() bool
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
 	LogDirReport func(model.NodeID) []byte
-	// LeaderDecisions, if not nil, returns this controller's recent elections, and why partitions have no leader.
-	LeaderDecisions func(*metadata.Image) []controller.LeaderDecision
+	// LeaderDecisions, if not nil, returns this controller's recent elections, and what some or all partitions wait for.
+	LeaderDecisions func(image *metadata.Image, all bool) []controller.LeaderDecision
 	// Private serves the messages that only Barnabas nodes exchange.
 	Private PrivateHandlers
 	// ServeRegistry serves a Kafka client's serialized HTTP request to the schema registry. It is nil during startup.

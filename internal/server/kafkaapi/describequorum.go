@@ -35,7 +35,7 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 		s.describeNodes(r)
 	}
 	if q.IncludeLogDirReports && s.opts.LeaderDecisions != nil {
-		s.addElections(r)
+		s.addElections(r, q.IncludeAllWaits)
 	}
 	if q.IncludeReplicaCounts {
 		s.addReplicaCounts(c, r)
@@ -47,9 +47,11 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 }
 
 // addElections adds the controller's decisions about leaders. They name topics only by id.
-func (s *session) addElections(r *wire.DescribeQuorumResponse) {
-	for _, d := range s.opts.LeaderDecisions(s.opts.Metadata.Image()) {
-		r.Elections = append(r.Elections, wire.DescribeQuorumResponseElection{TopicID: d.Topic, PartitionIndex: d.Partition, LeaderID: int32(d.Leader), Reason: d.Reason})
+func (s *session) addElections(r *wire.DescribeQuorumResponse, allWaits bool) {
+	for _, d := range s.opts.LeaderDecisions(s.opts.Metadata.Image(), allWaits) {
+		r.Elections = append(r.Elections, wire.DescribeQuorumResponseElection{
+			TopicID: d.Topic, PartitionIndex: d.Partition, LeaderID: int32(d.Leader), Reason: d.Reason, Waiting: d.Waiting, Remedy: d.Remedy,
+		})
 	}
 }
 

@@ -213,10 +213,9 @@ func TestHighWatermarkSurvivesRestart(t *testing.T) {
 	}
 }
 
-// Five nodes lose power and three return. Every partition has a replica on one of them, and gets a leader. If that replica
-// could commit alone, the topic has to allow it.
+// Five nodes lose power and three return. Every partition has a replica on one of them, and gets a leader.
 func TestPartialReturnAfterPowerFailure(t *testing.T) {
-	for _, settings := range []map[string]string{{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}, {"min.insync.replicas": "2"}} {
+	for _, settings := range []map[string]string{{"min.insync.replicas": "1"}, {"min.insync.replicas": "2"}} {
 		withReplicatedTopic(t, 5, 10, settings, nil, func(c *Cluster, w *writer) {
 			must(t, w.produceAll(2))
 			time.Sleep(10 * time.Second)

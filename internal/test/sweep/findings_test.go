@@ -132,7 +132,8 @@ func TestMetadataTailDamagedWhileVoterLags(t *testing.T) {
 	})
 }
 
-// A whole node is rolled back, so nothing on it reveals the loss. It could commit alone, so it must not lead.
+// A whole node is rolled back, so nothing on it reveals the loss. With min.insync.replicas=1 it leads after a
+// short wait. As nothing is written meanwhile, it gives way to the intact replica when that returns.
 func TestUndetectedTailLossWithLateReplica(t *testing.T) {
 	l := load(t, 1, func(c *cluster, l *loaded) error {
 		events := &topic{name: "events", replicas: []int32{1, 2}, settings: []string{"min.insync.replicas=1"}}
@@ -144,8 +145,8 @@ func TestUndetectedTailLossWithLateReplica(t *testing.T) {
 	l.killed.disks[0] = l.older[0].disks[0]
 	example(t, l, powerCut, func(c *cluster) error {
 		c.start(0, 2)
-		if c.awaitISR() == nil {
-			return errors.New("the partition got a leader without the intact replica")
+		if err := c.awaitISR(); err != nil {
+			return fmt.Errorf("without the intact replica: %w", err)
 		}
 		c.start(1)
 		return inOrder(c.awaitISR, c.mustHeal)

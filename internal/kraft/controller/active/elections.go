@@ -22,8 +22,8 @@ type Elections struct {
 		lockorder.Mutex[lockorder.Elections]
 		// proposed are the decisions whose records may not be committed yet.
 		proposed map[proposal]controller.LeaderDecision
-		// offline holds why each partition without a leader has none.
-		offline map[partitionID]controller.LeaderDecision
+		// waiting holds what partitions wait for. An entry may be outdated; see isWaiting.
+		waiting map[partitionID]controller.LeaderDecision
 		recent  []controller.LeaderDecision
 	}
 }
@@ -43,7 +43,7 @@ func (e *Elections) Propose(d controller.LeaderDecision) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	id := partitionID{d.Topic, d.Partition}
-	if e.mu.offline[id] == d {
+	if e.mu.waiting[id] == d {
 		return
 	}
 	if e.mu.proposed == nil {
@@ -77,14 +77,14 @@ func (e *Elections) commit(image *metadata.Image) (done []controller.LeaderDecis
 		return nil
 	}
 	slices.SortFunc(done, compareDecisions)
-	if e.mu.offline == nil {
-		e.mu.offline = map[partitionID]controller.LeaderDecision{}
+	if e.mu.waiting == nil {
+		e.mu.waiting = map[partitionID]controller.LeaderDecision{}
 	}
 	for _, d := range done {
-		if id := (partitionID{d.Topic, d.Partition}); d.Leader == model.NoNode {
-			e.mu.offline[id] = d
+		if id := (partitionID{d.Topic, d.Partition}); d.Waiting {
+			e.mu.waiting[id] = d
 		} else {
-			delete(e.mu.offline, id)
+			delete(e.mu.waiting, id)
 			e.mu.recent = append(e.mu.recent, d)
 		}
 	}
@@ -96,17 +96,23 @@ func compareDecisions(a, b controller.LeaderDecision) int {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
 }
 
-// Decisions returns why partitions are without a leader in an image, for a limited number of them, and then the most
-// recent elections.
-func (e *Elections) Decisions(image *metadata.Image) []controller.LeaderDecision {
+// Decisions returns what partitions wait for in an image, and then the most recent elections. Unless all is set, it
+// returns only a limited number of waits.
+func (e *Elections) Decisions(image *metadata.Image, all bool) []controller.LeaderDecision {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	maps.DeleteFunc(e.mu.offline, func(_ partitionID, d controller.LeaderDecision) bool {
-		p := partitionOf(image, d)
-		return p == nil || p.Leader != model.NoNode
-	})
-	offline := slices.SortedFunc(maps.Values(e.mu.offline), compareDecisions)
-	return slices.Concat(offline[:min(len(offline), maxRecentElections)], e.mu.recent)
+	maps.DeleteFunc(e.mu.waiting, func(_ partitionID, d controller.LeaderDecision) bool { return !isWaiting(partitionOf(image, d), d) })
+	waiting := slices.SortedFunc(maps.Values(e.mu.waiting), compareDecisions)
+	if !all {
+		waiting = waiting[:min(len(waiting), maxRecentElections)]
+	}
+	return slices.Concat(waiting, e.mu.recent)
+}
+
+// isWaiting reports whether a decision to wait still applies to a partition, which may be nil. A partition that takes
+// records waits for a follower to truncate, which has happened once all replicas are in sync.
+func isWaiting(p *metadata.Partition, d controller.LeaderDecision) bool {
+	return p != nil && (p.AwaitsElection() || p.LeaderEpoch == d.Epoch && p.Leader == d.Leader && len(p.ISR) < len(p.Replicas))
 }
 
 // logElections logs the decisions that have taken effect, with one line for all that have the same outcome and reason.
@@ -118,7 +124,7 @@ func (c *Controller) logElections() {
 	var outcomes []controller.LeaderDecision
 	partitions := map[controller.LeaderDecision][]string{}
 	for _, d := range c.opts.Elections.commit(image) {
-		outcome := controller.LeaderDecision{Leader: d.Leader, Unclean: d.Unclean, Reason: d.Reason}
+		outcome := controller.LeaderDecision{Leader: d.Leader, Unclean: d.Unclean, Waiting: d.Waiting, Reason: d.Reason}
 		if partitions[outcome] == nil {
 			outcomes = append(outcomes, outcome)
 		}
@@ -131,6 +137,8 @@ func (c *Controller) logElections() {
 		switch {
 		case d.Leader == model.NoNode:
 			log.Info("no leader elected")
+		case d.Waiting:
+			log.Warn("partitions are waiting for replicas; barnabas cluster status shows how to continue without them", "leader", d.Leader)
 		case d.Unclean:
 			log.Warn("unclean leader election, committed records may be lost", "leader", d.Leader)
 		default:

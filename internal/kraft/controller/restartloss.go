@@ -1,0 +1,63 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// lossAtRestart returns what a returning broker may have lost of a partition. old is its previous registration, or nil.
+func lossAtRestart(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) election.Loss {
+	switch {
+	case old == nil || lostDirectory(q, old, p):
+		return election.LogGone
+	case q.PreviousBrokerEpoch == old.Epoch: // The broker was shut down cleanly, or only its process died.
+		return election.NoLoss
+	case isRestored(q, old):
+		return election.Rollback
+	case mayBeRestored(q, old) || !syncedAcks(image, q, old, t):
+		return election.UnsyncedLoss
+	}
+	return election.PowerFailure
+}
+
+// lostDirectory reports whether the data directory that held a broker's replica is not among those that it registers.
+func lostDirectory(q *wire.BrokerRegistrationRequest, old *metadata.Broker, p *metadata.Partition) bool {
+	isGone := func(d model.UUID) bool { return !slices.Contains(q.LogDirs, d) }
+	if i := slices.Index(p.Replicas, old.ID); i < len(p.Directories) && !p.Directories[i].IsZero() {
+		return isGone(p.Directories[i])
+	}
+	return slices.ContainsFunc(old.Directories, isGone) // The replica may have been in any of them.
+}
+
+// isRestored reports whether a broker's directories are a copy, or have the clean shutdown marker of an earlier
+// incarnation. A backup is synced but may be incomplete. A broker without [ElectionsVersion] reports a copy by leaving out
+// [SyncedVersion].
+func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
+	return q.CopiedLogDir || q.PreviousBrokerEpoch >= 0 ||
+		!registers(q, ElectionsVersion) && old.Supports(SyncedVersion) && !registers(q, SyncedVersion)
+}
+
+// mayBeRestored reports whether the directories lack the clean shutdown marker although the broker was in controlled
+// shutdown. Either it lost power before it had finished, or the directories were rolled back since. A broker that gained
+// or lost a directory never reports a marker.
+func mayBeRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
+	return old.Stopping && len(q.LogDirs) == len(old.Directories) &&
+		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
+}
+
+// syncedAcks reports whether a broker's previous incarnation synced a topic's records before it acknowledged them.
+func syncedAcks(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic) bool {
+	own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})["durability"]
+	byDefault := old.Supports(SyncedVersion) && registers(q, SyncedVersion)
+	// Kafka ignores the topic's setting. Without ElectionsVersion, a broker that does not sync by default cannot report a copy.
+	byTopic := own == "fsync" && old.Supports(LogReportsVersion) && registers(q, ElectionsVersion)
+	return own != "os" && byDefault || byTopic
+}
+
+func registers(q *wire.BrokerRegistrationRequest, feature string) bool {
+	return slices.ContainsFunc(q.Features, func(f wire.BrokerRegistrationRequestFeature) bool { return f.Name == feature })
+}

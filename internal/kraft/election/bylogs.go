@@ -1,0 +1,225 @@
+package election
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The ISR and ELR say which replicas once had every committed record, not which still have them: a disk can lose synced
+// data, and a data directory can be restored from a backup. So before an offline partition gets a leader, the controller
+// compares the logs that its replicas report. It looks for a base, which is a log that has every committed record, and
+// elects the live replica with the longest log that contains the base.
+
+// electByLogs chooses the leader of a partition that takes no records, or decides to keep waiting.
+func (u *update) electByLogs() Decision {
+	if u.wasWritable() {
+		u.logs = nil // The leader may have appended since.
+	}
+	if slices.ContainsFunc(u.logs, func(l Report) bool { return l.LastEpoch() > u.Epoch }) {
+		return Decision{Leader: model.NoNode, Reason: AwaitEpoch}
+	}
+	d := u.chooseByLogs()
+	if d.Leader == model.NoNode && u.before.IsReadOnly() && u.mayServeReads(u.before.Leader) {
+		d.Leader = u.before.Leader
+	}
+	return d
+}
+
+func (u *update) chooseByLogs() Decision {
+	waited := u.event.Waited || u.event.Forced
+	absent := filter(u.Replicas, u.isAbsent)
+	if !slices.ContainsFunc(u.Replicas, u.isLive) && u.emptyReplica() == model.NoNode {
+		return u.await(AwaitAnyReplica, filter(u.Replicas, u.isEligible))
+	}
+	if expected := filter(absent, u.isExpected); len(u.logs) == 0 || len(expected) > 0 && !waited {
+		return u.await(AwaitReports, expected)
+	}
+	if leader := u.leaderWithCompleteLog(); leader != model.NoNode {
+		return Decision{Leader: leader, Reason: CompleteLog}
+	}
+	// Every other base may lack records, so each further log is worth a short wait.
+	if len(absent) > 0 && !waited && !u.Unclean && u.off.allows(ruleAwaitLiveReplicas) {
+		return u.await(AwaitReports, absent)
+	}
+	base := u.bestLiveLog(u.isSynced)
+	if base != nil && u.isConfirmed(base, absent) {
+		return Decision{Leader: u.longestExtension(base, acceptsCleanElection), Reason: ConfirmedLog}
+	}
+	d := u.electUnconfirmed(base, absent)
+	if d.Leader == model.NoNode && base != nil && !u.before.IsReadOnly() && u.mayServeReads(base.Node) {
+		d.Leader = base.Node
+	}
+	return d
+}
+
+// isExpected reports whether an absent replica's log is worth a short wait even if a complete one has been reported. A
+// killed process has lost nothing, but a change to its files since then would go unnoticed without a comparison.
+func (u *update) isExpected(n model.NodeID) bool {
+	if u.isLive(n) {
+		return u.off.allows(ruleAwaitLiveReplicas)
+	}
+	wasStoppedCleanly := func(l Report) bool { return u.hadAllCommitted(&l) && !l.Crashed && u.isLive(l.Node) }
+	return u.isEligible(n) && !u.Unclean && !slices.ContainsFunc(u.logs, wasStoppedCleanly) && u.off.allows(ruleCrashedReplicaIsCompared)
+}
+
+// leaderWithCompleteLog returns the best live replica whose log contains a complete one, or NoNode. The complete log's
+// own replica may be down by now.
+func (u *update) leaderWithCompleteLog() model.NodeID {
+	leader := model.NoNode
+	for i := range u.logs {
+		base := &u.logs[i]
+		if !u.hadAllCommitted(base) || slices.Contains(u.Unverified, base.Node) {
+			continue
+		}
+		n := u.longestExtension(base, acceptsCleanElection)
+		if leader == model.NoNode || n != model.NoNode && compareLogs(u.reportOf(n), u.reportOf(leader)) > 0 {
+			leader = n
+		}
+	}
+	return leader
+}
+
+// isConfirmed reports whether the best synced log has every committed record. A disk that lost its last synced writes
+// looks like one that lost power before them. But if two replicas had every committed record, at most one disk has lost
+// some, and the better log is the other one. If no replica is absent, a better log does not exist.
+func (u *update) isConfirmed(base *Report, absent []model.NodeID) bool {
+	return len(absent) == 0 || u.bestLiveLog(func(l *Report) bool { return l.Node != base.Node && u.isInISROrELR(l.Node) }) != nil
+}
+
+// electUnconfirmed decides if no live log is known to have every committed record. It waits for the replicas that may
+// have more, or else holds an unclean election. base is the best synced log, or nil.
+func (u *update) electUnconfirmed(base *Report, absent []model.NodeID) Decision {
+	if base == nil {
+		base = u.bestLiveLog(func(l *Report) bool { return u.isEligible(l.Node) })
+	}
+	why, awaited := u.awaitedReplicas(base, absent)
+	if len(awaited) > 0 && !u.Unclean {
+		d := u.await(why, awaited)
+		if why == AwaitIntact {
+			d.Doubt = base.Doubt
+		}
+		return d
+	}
+	starting := filter(absent, func(n model.NodeID) bool { return u.event.Node(n).Starting })
+	if len(starting) > 0 && !u.event.Forced && u.off.allows(ruleAwaitStartingReplicas) {
+		return u.await(AwaitStart, starting)
+	}
+	if base == nil {
+		base = u.bestLiveLog(func(*Report) bool { return true })
+	}
+	if n := u.emptyReplica(); base == nil && u.event.Forced && n != model.NoNode {
+		return Decision{Leader: n, Reason: UncleanAllowed}
+	} else if base == nil {
+		return u.await(AwaitLog, u.Replicas)
+	}
+	switch leader := u.longestExtension(base, func(l *Report) bool { return !l.Repairing }); {
+	case leader != model.NoNode && len(awaited) == 0:
+		return Decision{Leader: leader, Reason: BestLog}
+	case leader != model.NoNode:
+		return Decision{Leader: leader, Reason: UncleanAllowed}
+	case u.Unclean:
+		return Decision{Leader: base.Node, Reason: UncleanAllowed}
+	}
+	return u.await(AwaitRepair, []model.NodeID{base.Node})
+}
+
+// awaitedReplicas returns the absent replicas without which the partition does not continue, however long they take.
+// base is the best live log of an eligible replica, or nil. The election waits longer than Kafka's only if a replica has
+// evidence of a loss, or if Kafka has forgotten a replica that is complete.
+func (u *update) awaitedReplicas(base *Report, absent []model.NodeID) (Reason, []model.NodeID) {
+	// Removing a broker from the cluster is no decision to give up its records.
+	eligible := filter(u.Replicas, func(n model.NodeID) bool {
+		return u.isEligible(n) && (slices.Contains(absent, n) || !u.event.Node(n).Registered)
+	})
+	switch {
+	case base == nil && len(eligible) > 0:
+		return AwaitComplete, eligible
+	case base == nil && u.off.allows(ruleAwaitIntactReplicas):
+		return AwaitAllReplicas, absent
+	case base != nil && base.isInDoubt() && u.off.allows(ruleAwaitIntactReplicas):
+		return AwaitIntact, eligible
+	case base == nil, u.MinISR <= 1 && u.off.allows(ruleMinISROneChoosesAvailability), !u.off.allows(ruleAwaitCompleteReplicas):
+		return AwaitComplete, nil
+	}
+	// A replica that has registered after a power failure is no better than the base, and Kafka does not wait for it either.
+	complete := without(eligible, u.Unverified)
+	if u.isSynced(base) {
+		return AwaitConfirmation, without(complete, u.Removing) // A reassignment is a recorded decision to do without a replica.
+	}
+	return AwaitComplete, complete
+}
+
+// emptyReplica returns a running replica whose log is missing, or NoNode. It starts an empty log if it is elected.
+func (u *update) emptyReplica() model.NodeID {
+	for i := range u.logs {
+		if l := &u.logs[i]; l.isMissing() && u.event.Node(l.Node).Unfenced {
+			return l.Node
+		}
+	}
+	return model.NoNode
+}
+
+// isAbsent reports whether a replica of a registered broker may have a log that the election cannot use now.
+func (u *update) isAbsent(n model.NodeID) bool {
+	l, node := u.reportOf(n), u.event.Node(n)
+	return node.Registered && (l == nil || l.DirectoryGone || !node.Live && !l.isMissing())
+}
+
+func (u *update) isInISROrELR(n model.NodeID) bool {
+	return (slices.Contains(u.ISR, n) || slices.Contains(u.ELR, n)) && !u.mayLackCommitted(n)
+}
+
+// isEligible reports whether a replica had every committed record, at least until it lost power.
+func (u *update) isEligible(n model.NodeID) bool {
+	return u.isInISROrELR(n) || slices.Contains(u.Unverified, n) && u.lossOf(n) < Rollback
+}
+
+// hadAllCommitted reports whether a replica stored every committed record, and has found no damage since.
+func (u *update) hadAllCommitted(l *Report) bool { return u.isInISROrELR(l.Node) && !l.isInDoubt() }
+
+// isSynced reports whether a log is complete unless its disk has dropped synced writes. Without an ELR, the metadata does
+// not tell the replicas that synced from those that did not, so the topic's setting decides.
+func (u *update) isSynced(l *Report) bool {
+	return u.hadAllCommitted(l) && !l.Lost && (u.HasELR || u.Synced)
+}
+
+// mayServeReads reports whether a replica may be a read-only leader.
+func (u *update) mayServeReads(n model.NodeID) bool {
+	return u.ReadOnlyLeaders && u.isLive(n) && slices.Contains(u.ELR, n) && slices.Contains(u.Unverified, n)
+}
+
+func acceptsCleanElection(l *Report) bool { return !l.Lost && !l.isInDoubt() }
+
+// bestLiveLog returns the most complete log of a live replica for which test returns true, or nil. The first replica
+// wins a tie.
+func (u *update) bestLiveLog(test func(*Report) bool) (best *Report) {
+	bestLacksCommitted := false
+	for i := range u.logs {
+		l := &u.logs[i]
+		if l.isMissing() || !u.isLive(l.Node) || !test(l) {
+			continue
+		}
+		lacksCommitted := l.lacksCommitted(u.logs)
+		if best == nil || bestLacksCommitted && !lacksCommitted || bestLacksCommitted == lacksCommitted && compareLogs(l, best) > 0 {
+			best, bestLacksCommitted = l, lacksCommitted
+		}
+	}
+	return best
+}
+
+// longestExtension returns the live replica with the longest log that contains base, of those for which test returns
+// true. It returns NoNode if there is none. Such a replica has all that base has, even if it is not in the ELR.
+func (u *update) longestExtension(base *Report, test func(*Report) bool) model.NodeID {
+	baseCanLead := u.isLive(base.Node) && test(base) && !base.isInDoubt()
+	best := u.bestLiveLog(func(l *Report) bool {
+		// A replica that is not eligible must not start earlier than base, because it may have missed a DeleteRecords request.
+		gains := l.Start >= base.Start && (l.End > base.End || !baseCanLead)
+		isCandidate := l == base || u.off.allows(ruleLongestLogLeads) && (u.isEligible(l.Node) || gains)
+		return isCandidate && test(l) && l.containsPrefix(base, base.End)
+	})
+	if best == nil {
+		return model.NoNode
+	}
+	return best.Node
+}

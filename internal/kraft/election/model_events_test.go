@@ -1,0 +1,575 @@
+package election
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+type eventKind int8
+
+// The system's own work comes first, in the order in which the check for livelocks schedules it.
+const (
+	heartbeat eventKind = iota
+	fence
+	fetch
+	syncLeader
+	expandISR
+	repair
+	tick
+	timeout
+
+	produce
+	start
+	stop
+	kill
+	powerFailure
+	isolate
+	reconnect
+	forceElection
+
+	loseTail
+	loseTailDetected
+	damageTail
+	damageMiddle
+	restoreBackup
+	deleteLog
+	replaceDisk
+	eventKinds
+)
+
+func (k eventKind) isInternal() bool { return k < produce }
+
+// event is one step of the model. variant selects what a crash or fault leaves. firstReplica rotates the order of the
+// replicas, which breaks ties, because states are compared regardless of that order.
+type event struct {
+	kind                        eventKind
+	node, variant, firstReplica int8
+}
+
+func (e event) String() string {
+	text := [eventKinds]string{
+		heartbeat: "node %d sends a heartbeat", fence: "node %d is fenced", fetch: "node %d fetches", syncLeader: "leader %d syncs",
+		expandISR: "node %d joins the ISR", repair: "node %d is repaired", tick: "the controller checks the reports%.0s",
+		timeout: "the wait for reports ends%.0s", produce: "leader %d appends", start: "node %d starts", stop: "node %d stops cleanly",
+		kill: "node %d is killed", powerFailure: "node %d loses power", isolate: "node %d loses the controller",
+		reconnect: "node %d reaches the controller", forceElection: "an administrator forces an election%.0s",
+		loseTail: "node %d loses records without a trace", loseTailDetected: "node %d loses records, detectably",
+		damageTail: "node %d is damaged at its end", damageMiddle: "node %d is damaged repairably",
+		restoreBackup: "node %d is restored from a backup", deleteLog: "node %d loses its log", replaceDisk: "node %d gets a new disk",
+	}[e.kind]
+	if e.kind == tick || e.kind == timeout || e.kind == forceElection {
+		return fmt.Sprintf(text, "")
+	}
+	return fmt.Sprintf(text, e.node)
+}
+
+// step applies one event to its copy of a state.
+type step struct {
+	state
+	*setup
+	event
+	// decision is the controller's, if the event made it decide. elected says that the leader changed.
+	decision  Decision
+	elected   bool
+	violation string
+}
+
+// variants returns how many variants an event has in a state, which is 0 if it cannot happen.
+func (s *state) variants(c *setup, kind eventKind, i int) int8 {
+	n := &s.nodes[i]
+	isOpen := n.down == up && !n.missing
+	canFail := n.down == up && !n.isolated && s.used.outages < c.outages
+	canBreak := n.down != up && s.used.faults < c.faults
+	var possible bool
+	switch kind {
+	case heartbeat:
+		possible = n.down == up && !n.isolated
+	case fence:
+		possible = (n.down != up || n.isolated) && (!n.fenced || n.starting)
+	case fetch:
+		possible = isOpen && n.follows
+	case syncLeader:
+		possible = isOpen && n.leads
+	case expandISR:
+		possible = n.roles&inISR == 0 && n.acked >= 0 && !n.fenced
+	case repair:
+		possible = isOpen && n.repairing
+	case tick, timeout:
+		possible = i == 0 && s.count(func(n *node) bool { return n.report.valid }) > 0
+	case produce:
+		possible = isOpen && n.leads && s.used.records < c.records
+	case start:
+		possible = n.down != up
+	case stop:
+		possible = canFail
+	case isolate:
+		possible = n.down == up && !n.starting && s.used.isolations < c.isolations && s.count(func(n *node) bool { return n.isolated }) == 0
+	case reconnect:
+		possible = n.isolated
+	case kill: // The checkpoint of the high watermark is current or not.
+		if canFail {
+			return 1 + min(n.highWatermark, 1)
+		}
+	case powerFailure: // Any number of unsynced records survive, too.
+		if canFail {
+			return 2 * (n.log.end - n.synced + 1)
+		}
+	case loseTail, loseTailDetected, restoreBackup: // The variant is the number of records that remain.
+		if canBreak && (kind != loseTail || n.down != stopped && !c.kafkaController) {
+			return n.log.end
+		}
+	case damageTail, damageMiddle, deleteLog, replaceDisk:
+		possible = canBreak && n.log.end > 0 && !c.kafkaController
+	}
+	if possible {
+		return 1
+	}
+	return 0
+}
+
+func (t *step) run() {
+	i := int(t.node)
+	n := &t.nodes[i]
+	switch t.kind {
+	case heartbeat:
+		t.heartbeat(i)
+	case fence:
+		n.starting = false
+		t.fence(i)
+	case fetch:
+		t.fetch(i)
+	case syncLeader:
+		t.sync(n)
+		t.commit(i)
+	case expandISR:
+		t.expandISR(i)
+	case repair:
+		t.repair(i)
+	case tick:
+		t.update(Event{})
+	case timeout:
+		t.timeout()
+	case produce:
+		t.produce(i)
+	case start:
+		t.start(i)
+	case stop, kill, powerFailure:
+		t.goDown(n)
+	case isolate:
+		t.isolate(i)
+	case reconnect:
+		t.reconnect(i)
+	case forceElection:
+		t.update(Event{Forced: true})
+	default:
+		t.breakDisk(n)
+	}
+	t.checkState()
+}
+
+// The controller
+
+func (t *step) policy() Policy {
+	return Policy{MinISR: t.minISR, Synced: t.fsync, HasELR: true, ComparesLogs: !t.kafkaController, ReadOnlyLeaders: true, off: t.off}
+}
+
+// update runs Update for an event, whose ISR defaults to the current one, and lets the connected nodes learn the result.
+func (t *step) update(e Event) {
+	before := Partition{
+		Leader: model.NodeID(t.leader(false)), Epoch: model.Epoch(t.epochs.leader), PartitionEpoch: 1, ISR: t.having(inISR, false),
+		ELR: t.having(inELR, false), LastKnownELR: t.having(isLastLeader, false), Unverified: t.having(isUnverified, false),
+	}
+	for k := range t.replicas {
+		i := (k + int(t.firstReplica)) % t.replicas
+		if before.Replicas = append(before.Replicas, model.NodeID(i)); t.nodes[i].report.valid {
+			e.Reports = append(e.Reports, t.nodes[i].report.expand(i))
+		}
+	}
+	if e.ISR == nil {
+		e.ISR = before.ISR
+	}
+	e.Waited = t.waited
+	e.Node = func(id model.NodeID) Node {
+		n := &t.nodes[id]
+		return Node{
+			Registered: true, Unfenced: !n.fenced, Live: !n.fenced && !n.directoryGone, Starting: n.starting,
+			Silent: (t.kind == fence || t.kind == start) && (n.down != up || n.isolated),
+		}
+	}
+	after, d := Update(before, e, t.policy())
+	t.decision, t.elected = d, after.Leader != before.Leader && after.Leader != model.NoNode
+	if after.Epoch != before.Epoch && after.Leader != model.NoNode && !after.IsReadOnly() {
+		t.checkElection(d)
+	}
+	t.publish(&after, d)
+}
+
+func (r *report) expand(i int) Report {
+	out := Report{
+		Node: model.NodeID(i), PartitionEpoch: 1, HighWatermark: model.Offset(r.highWatermark), End: model.Offset(r.log.end),
+		DirectoryGone: r.directoryGone, Crashed: r.crashed, Condition: r.condition.expand(),
+	}
+	if r.outdated {
+		out.PartitionEpoch = 0
+	}
+	if r.missing {
+		out.End = model.NoOffset
+	}
+	for offset, x := range r.log.records[:r.log.end] {
+		if offset == 0 || x.epoch != r.log.records[offset-1].epoch {
+			out.Epochs = append(out.Epochs, EpochStart{model.Epoch(x.epoch), model.Offset(offset)})
+		}
+	}
+	return out
+}
+
+func (c condition) expand() Condition {
+	out := Condition{Lost: c.lost, Repairing: c.repairing, Conflict: model.Epoch(c.conflict)}
+	if c.doubt {
+		out.Doubt = "damaged"
+	}
+	return out
+}
+
+// publish applies a change to the metadata, as package metadata does.
+func (t *step) publish(p *Partition, d Decision) {
+	was := t.epochs
+	changed := p.Epoch != model.Epoch(was.leader)
+	for i := range t.replicas {
+		var r roles
+		for k, list := range [...][]model.NodeID{{p.Leader}, p.ISR, p.ELR, p.LastKnownELR, p.Unverified} {
+			if slices.Contains(list, model.NodeID(i)) {
+				r |= 1 << k
+			}
+		}
+		changed, t.nodes[i].roles = changed || r != t.nodes[i].roles, r
+	}
+	if !changed {
+		return
+	}
+	t.epochs.leader = int8(p.Epoch)
+	isNewEpoch := t.epochs.leader != was.leader
+	if d.Reason.IsUnclean() {
+		t.epochs.unclean = t.epochs.leader
+	}
+	t.waited = t.waited && !isNewEpoch
+	for i := range t.replicas {
+		n := &t.nodes[i]
+		if n.report.outdated = n.report.valid && t.leader(false) >= 0 && !t.isReadOnly(false); isNewEpoch {
+			n.report, n.acked = report{}, -1
+		}
+		if n.down == up && !n.isolated {
+			t.learn(i, was)
+		}
+	}
+	t.followKafka()
+}
+
+func (t *step) heartbeat(i int) {
+	n := &t.nodes[i]
+	awaitsElection := t.leader(false) < 0 || t.isReadOnly(false)
+	r := t.replica(n)
+	switch n.report = (report{}); {
+	case t.kafkaController:
+	case n.missing && (awaitsElection || n.roles&inELR != 0):
+		n.report = report{valid: true, missing: true, directoryGone: n.directoryGone, condition: condition{lost: true, conflict: -1}}
+	case !n.missing && (awaitsElection || r.NeedsReport()):
+		n.report = report{valid: true, crashed: n.crashed, log: n.log, condition: n.condition}
+		if n.report.repairing = n.repairing && !n.leads; t.fsync {
+			n.report.log = n.log.prefix(n.synced)
+		}
+		n.report.highWatermark = min(t.protected(n), n.report.log.end)
+	}
+	wasFenced := n.fenced
+	if n.fenced, n.starting = false, false; wasFenced {
+		t.electAsKafka()
+	}
+	if wasFenced || n.report.valid {
+		t.update(Event{})
+	}
+}
+
+// isrWithout is never nil, which would select the current ISR.
+func (t *step) isrWithout(i int) []model.NodeID {
+	return append([]model.NodeID{}, without(t.having(inISR, false), []model.NodeID{model.NodeID(i)})...)
+}
+
+func (t *step) fence(i int) {
+	t.nodes[i].fenced = true
+	t.leaveAsKafka(i, false)
+	t.update(Event{ISR: t.isrWithout(i)})
+}
+
+// timeout assumes that a live node that reaches the controller sends a heartbeat within the session timeout.
+func (t *step) timeout() {
+	isDue := func(n node) bool { return n.down == up && !n.isolated && !n.fenced && !n.report.valid }
+	if (t.leader(false) < 0 || t.isReadOnly(false)) && !slices.ContainsFunc(t.nodes[:t.replicas], isDue) {
+		t.waited = true
+	}
+}
+
+// The nodes
+
+func (t *step) replica(n *node) Replica {
+	return Replica{
+		Condition: n.condition.expand(), crashed: n.crashed, uncleanEpoch: model.Epoch(t.epochsOf(n).unclean),
+		comparesLogs: !t.kafkaController, off: t.off,
+	}
+}
+
+func (n *node) store(r *Replica) {
+	n.condition, n.crashed = condition{r.Lost, r.Doubt != "", r.Repairing, int8(r.Conflict)}, r.crashed
+}
+
+// learn applies the current metadata on a node, whose previous copy had the given epochs.
+func (t *step) learn(i int, was epochs) {
+	n, leader := &t.nodes[i], t.leader(false)
+	mayStartEmpty := leader >= 0 && n.roles&(inISR|inELR) == 0 || leader == i && t.epochs.unclean == t.epochs.leader
+	if n.missing && !mayStartEmpty {
+		return
+	}
+	n.missing, n.directoryGone, n.aligned = false, false, n.aligned && was.unclean == t.epochs.unclean
+	r := t.replica(n)
+	a, hasLeader := r.Accept(Assignment{
+		Epoch: model.Epoch(t.epochs.leader), UncleanEpoch: model.Epoch(t.epochs.unclean), Elected: leader == i,
+		InSync: leader >= 0 && n.roles&inISR != 0, ReadOnly: t.isReadOnly(false), ComparesLogs: !t.kafkaController,
+	}, n.leads)
+	r.Assigned(a, false)
+	n.store(&r)
+	if was.leader != t.epochs.leader {
+		t.sync(n)
+		n.tampered = n.tampered && !n.leads
+	}
+	if was.leader != t.epochs.leader || !n.leads {
+		n.epochStart = n.log.end
+	}
+	if n.leads, n.follows = a.Elected, hasLeader && leader >= 0 && leader != i; n.leads {
+		t.commit(i)
+	} else {
+		n.epochStart = 0
+	}
+}
+
+func (t *step) sync(n *node) {
+	if t.fsync { // Otherwise no record is ever certain to be on the disk.
+		n.synced = n.log.end
+	}
+}
+
+// protected is Partition.protectedOffsetLocked.
+func (t *step) protected(n *node) int8 {
+	aligned := model.NoEpoch
+	if n.aligned {
+		aligned = model.Epoch(t.epochsOf(n).unclean)
+	}
+	if r := t.replica(n); n.highWatermark == 0 || !r.TrustsHighWatermark(model.Epoch(n.log.records[n.highWatermark-1].epoch), aligned) {
+		return 0
+	}
+	return n.highWatermark
+}
+
+func (t *step) ackOf(follower, leader int) *int8 {
+	if t.nodes[leader].isolated {
+		return &t.nodes[follower].ackedIsolated
+	}
+	return &t.nodes[follower].acked
+}
+
+// leaderMachine rebuilds a leader's isr.Replica. It knows the positions of the ISR, and that of candidate unless it is -1.
+func (t *step) leaderMachine(i, candidate int) *isr.Replica {
+	n, now := &t.nodes[i], time.Unix(1000, 0)
+	r := isr.New(model.NodeID(i), isr.Settings{Fsync: t.fsync, MinInSync: t.minISR, MaxLag: time.Minute}, model.Offset(n.highWatermark))
+	a := isr.Assignment{
+		Epoch: model.Epoch(t.epochsOf(n).leader), Leader: model.NodeID(i), ISR: t.having(inISR, n.isolated),
+		Replicas: []model.NodeID{0, 1, 2}[:t.replicas], ReadOnly: t.isReadOnly(n.isolated),
+	}
+	r.Handle(isr.Assigned{Assignment: a, End: model.Offset(n.epochStart), Synced: model.Offset(min(n.synced, n.epochStart))})
+	r.Handle(isr.Appended{End: model.Offset(n.log.end), Now: now})
+	r.Handle(isr.Synced{End: model.Offset(n.synced)})
+	for f := range t.replicas {
+		if end := model.Offset(*t.ackOf(f, i)); f != i && end >= 0 && (f == candidate || t.rolesOf(f, n.isolated)&inISR != 0) {
+			r.Handle(isr.FollowerFetched{Follower: isr.Follower{ID: model.NodeID(f)}, End: end, Synced: end, Now: now})
+		}
+	}
+	return r
+}
+
+func (t *step) commit(i int) {
+	n := &t.nodes[i]
+	if n.highWatermark == n.log.end {
+		return
+	}
+	if to := int8(t.leaderMachine(i, -1).HighWatermark()); to > n.highWatermark {
+		n.highWatermark = to
+		t.recordCommit(n)
+	}
+}
+
+func (t *step) produce(i int) {
+	n := &t.nodes[i]
+	if t.isReadOnly(n.isolated) {
+		return
+	}
+	n.log, n.tampered = n.log.with(record{t.epochsOf(n).leader, t.used.records}), false
+	t.used.records++
+	t.commit(i)
+}
+
+func (t *step) fetch(i int) {
+	f := &t.nodes[i]
+	leader, epoch := t.leader(f.isolated), t.epochsOf(f).leader
+	l := &t.nodes[leader]
+	if l.down != up || !l.leads || t.epochsOf(l).leader != epoch {
+		return
+	}
+	if f.log.end > 0 {
+		last := f.log.records[f.log.end-1].epoch
+		if shared, end := l.log.epochEnd(last); shared < last || end < f.log.end {
+			t.diverge(f, l, shared, end)
+			return
+		}
+	}
+	t.sync(f)
+	r, highWatermark := t.replica(f), l.highWatermark
+	r.Aligned()
+	f.store(&r)
+	f.aligned, f.tampered, *t.ackOf(i, leader) = t.epochsOf(f).unclean > 0, false, f.log.end
+	if f.log.end < l.log.end {
+		f.log = f.log.with(l.log.records[f.log.end])
+	}
+	f.highWatermark = max(f.highWatermark, min(highWatermark, f.log.end))
+	t.commit(leader)
+}
+
+// diverge handles a follower whose log the leader shares only up to the end of an epoch.
+func (t *step) diverge(f, l *node, sharedEpoch, end int8) {
+	epoch := model.Epoch(t.epochsOf(f).leader)
+	if end == l.log.end && f.log.end > end {
+		r := t.replica(l)
+		yields := r.FollowerContinuesLog(epoch)
+		if l.store(&r); yields {
+			return
+		}
+	}
+	_, own := f.log.epochEnd(sharedEpoch)
+	to, r := min(end, own), t.replica(f)
+	may := r.MayTruncate(epoch, model.Offset(to), model.Offset(t.protected(f)))
+	if f.store(&r); may {
+		t.checkTruncation(f, l, to)
+		f.log, f.synced, f.highWatermark = f.log.prefix(to), min(f.synced, to), min(f.highWatermark, to)
+	}
+}
+
+// expandISR is an AlterPartition request with its response. The simulation of package isr covers late ones.
+func (t *step) expandISR(i int) {
+	leader := t.leader(false)
+	if leader < 0 || !t.nodes[leader].leads || t.nodes[leader].isolated {
+		return
+	}
+	change, ok := t.leaderMachine(leader, i).ProposeChange()
+	if !ok {
+		return
+	}
+	var members []model.NodeID
+	for _, m := range change.ISR {
+		members = append(members, m.ID)
+	}
+	t.update(Event{ISR: members})
+}
+
+// repair replaces a damaged first record with that of another running replica.
+func (t *step) repair(i int) {
+	n := &t.nodes[i]
+	if n.log.end > 0 && t.count(func(o *node) bool { return o != n && o.down == up && o.log.shared(n.log) > 0 }) == 0 {
+		return
+	}
+	if n.repairing = false; !n.isolated {
+		t.learn(i, t.epochs)
+	}
+}
+
+func (t *step) goDown(n *node) {
+	t.used.outages++
+	switch t.kind {
+	case stop:
+		t.sync(n)
+		n.down = stopped
+	case kill:
+		n.down, n.highWatermark = killed, n.highWatermark*(1-t.variant)
+	case powerFailure:
+		n.down, n.highWatermark, n.log = lostPower, n.highWatermark*(1-t.variant%2), n.log.prefix(n.synced+t.variant/2)
+	}
+	n.leads, n.follows, n.crashed, n.aligned, n.conflict, n.epochStart = false, false, false, false, -1, 0
+	n.tampered, n.failedTogether = false, n.failedTogether && t.kind != powerFailure
+	n.hasLostPower = n.hasLostPower || t.kind == powerFailure
+	t.noteJointFailure()
+}
+
+func (t *step) breakDisk(n *node) {
+	t.used.faults++
+	n.damaged, n.failedTogether = true, false
+	switch t.kind {
+	case loseTail:
+		n.log, n.tampered = n.log.prefix(t.variant), n.down == killed
+		t.undetected, t.undetectedAfterKill = true, n.down == killed
+	case loseTailDetected:
+		n.log, n.lost = n.log.prefix(t.variant), true
+	case damageTail:
+		n.log, n.doubt = n.log.prefix(n.log.end-1), true
+	case damageMiddle:
+		n.repairing = true
+	case restoreBackup:
+		n.log, n.down, n.highWatermark = n.log.prefix(t.variant), restored, min(n.highWatermark, t.variant)
+	case deleteLog, replaceDisk:
+		n.log, n.highWatermark, n.condition, n.missing, n.directoryGone = log{}, 0, condition{conflict: -1}, true, t.kind == replaceDisk
+	}
+	n.synced = min(n.synced, n.log.end)
+}
+
+// start registers a node, and opens its log.
+func (t *step) start(i int) {
+	n, loss := &t.nodes[i], NoLoss
+	switch lostPower := n.down == lostPower || n.down == killed && t.distrustsKilled; {
+	case n.directoryGone:
+		loss = LogGone
+	case n.down == restored:
+		loss = Rollback
+	case lostPower && t.fsync && !t.kafkaController:
+		loss = PowerFailure
+	case lostPower:
+		loss = UnsyncedLoss
+	}
+	wasClean := n.down == stopped
+	n.fenced, n.starting, n.acked = true, true, -1
+	t.leaveAsKafka(i, !wasClean)
+	t.update(Event{ISR: t.isrWithout(i), Losses: map[model.NodeID]Loss{model.NodeID(i): loss}})
+	n.down, n.crashed, n.report = up, !wasClean, report{}
+	n.lost, n.highWatermark = n.lost || n.log.end < n.highWatermark, min(n.highWatermark, n.log.end)
+	t.sync(n)
+	t.learn(i, t.epochs)
+}
+
+func (t *step) isolate(i int) {
+	t.used.isolations++
+	t.nodes[i].isolated, t.stale = true, t.epochs
+	for f := range t.replicas {
+		n := &t.nodes[f]
+		if n.staleRoles = n.roles; t.nodes[i].leads {
+			n.acked, n.ackedIsolated = -1, n.acked
+		}
+	}
+}
+
+// reconnect drops what the followers have acknowledged to the node, because they may have restarted since.
+func (t *step) reconnect(i int) {
+	was := t.stale
+	t.nodes[i].isolated, t.stale = false, epochs{}
+	for f := range t.replicas {
+		t.nodes[f].staleRoles, t.nodes[f].ackedIsolated = 0, -1
+	}
+	t.learn(i, was)
+}

@@ -1,0 +1,280 @@
+package election
+
+import (
+	"fmt"
+	"hash/maphash"
+	"math/bits"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The model is one partition: a controller, and two or three replicas with their disks. Update, Replica and isr.Replica
+// make every decision. The model only stands in for their drivers, the network and the disks.
+
+const (
+	maxNodes   = 3
+	maxRecords = 3
+)
+
+// setup is the configuration of one exploration.
+type setup struct {
+	replicas, minISR int
+	fsync            bool
+	bound
+	off rules
+	// distrustsKilled treats the death of a process as a power failure.
+	distrustsKilled bool
+	// kafkaController ignores all reports, which leaves only the replicas' own checks.
+	kafkaController bool
+}
+
+// bound limits the events that are not the system's own work. Elections, starts and timeouts are not limited.
+type bound struct {
+	records    int8
+	outages    int8 // Clean stops, kills and power failures.
+	faults     int8 // Faults of a disk while its node is down.
+	isolations int8 // Periods in which a node reaches the other replicas, but not the controller.
+}
+
+func (c setup) String() string {
+	return fmt.Sprintf("%d replicas, min ISR %d, durability %s", c.replicas, c.minISR, map[bool]string{true: "fsync", false: "os"}[c.fsync])
+}
+
+// record is one append. Its id tells it from another record with the same offset and epoch, which must not exist.
+type record struct{ epoch, id int8 }
+
+type log struct {
+	end     int8
+	records [maxRecords]record
+}
+
+func (l log) prefix(end int8) (p log) {
+	p.end = min(end, l.end)
+	copy(p.records[:], l.records[:p.end])
+	return p
+}
+
+func (l log) with(r record) log {
+	l.records[l.end] = r
+	l.end++
+	return l
+}
+
+// shared returns the length of the common prefix.
+func (l log) shared(other log) (n int8) {
+	for n < min(l.end, other.end) && l.records[n] == other.records[n] {
+		n++
+	}
+	return n
+}
+
+// epochEnd returns the highest epoch in the log that is not above of, and its end offset.
+func (l log) epochEnd(of int8) (epoch, end int8) {
+	for epoch = of; end < l.end && l.records[end].epoch <= of; end++ {
+		epoch = l.records[end].epoch
+	}
+	return epoch, end
+}
+
+// roles are a node's places in a partition's metadata.
+type roles uint8
+
+const (
+	isLeader roles = 1 << iota
+	inISR
+	inELR
+	isLastLeader
+	isUnverified
+)
+
+// downtime is how a node went down, as far as its next start can tell.
+type downtime int8
+
+const (
+	up downtime = iota
+	stopped
+	killed
+	lostPower
+	restored
+)
+
+// condition is [Condition] in bytes.
+type condition struct {
+	lost, doubt, repairing bool
+	conflict               int8
+}
+
+// report is what the controller has last heard of a replica's log in this leader epoch.
+type report struct {
+	valid, outdated                 bool
+	missing, directoryGone, crashed bool
+	log                             log
+	highWatermark                   int8
+	condition
+}
+
+// node holds all that refers to one replica, so that states that differ only in the order of the nodes are equal as sets.
+type node struct {
+	down                    downtime
+	isolated                bool
+	missing, directoryGone  bool
+	log                     log
+	synced, highWatermark   int8
+	crashed, leads, follows bool
+	// aligned says that the log was aligned with a leader's since the last unclean election.
+	aligned bool
+	condition
+	epochStart int8
+	// acked is the end offset that this node has reported to the leader, and to an isolated leader, or -1.
+	acked, ackedIsolated int8
+
+	// These are the controller's. staleRoles are the roles that the isolated node believes this one to have.
+	roles, staleRoles roles
+	fenced, starting  bool
+	report            report
+
+	// These exist only for the properties.
+	kafkaRoles roles
+	// failedTogether is set if the node was in the ISR when the last member went down, and has lost nothing since.
+	failedTogether bool
+	// hasLostPower is set until the partition can commit again. damaged stays set after a disk fault.
+	hasLostPower, damaged bool
+	// tampered is set if the log has lost records although only its process died, and it has neither led nor followed since.
+	tampered bool
+}
+
+// epochs are a partition's leader epoch and that of its last unclean election.
+type epochs struct{ leader, unclean int8 }
+
+type state struct {
+	nodes         [maxNodes]node
+	epochs, stale epochs
+	waited        bool
+	used          bound
+
+	// committed are the records that some leader has committed, except those that an unclean election has given up.
+	committed log
+	// undetected says that a disk has lost records without a trace: after a power failure, or even after a kill.
+	undetected, undetectedAfterKill bool
+}
+
+func initialState(c *setup) (s state) {
+	s.epochs.leader = 1
+	for i := range c.replicas {
+		s.nodes[i] = node{roles: inISR, kafkaRoles: inISR, follows: i > 0, leads: i == 0, acked: -1, ackedIsolated: -1, condition: condition{conflict: -1}}
+	}
+	s.nodes[0].roles |= isLeader
+	return s
+}
+
+// renumberEpochs keeps only the order of the epochs, which makes the state space finite without a limit on elections.
+func (s *state) renumberEpochs() {
+	each := func(visit func(*int8)) {
+		inLog := func(l *log) {
+			for i := range l.end {
+				visit(&l.records[i].epoch)
+			}
+		}
+		for _, e := range [...]*int8{&s.epochs.leader, &s.epochs.unclean, &s.stale.leader, &s.stale.unclean} {
+			visit(e)
+		}
+		inLog(&s.committed)
+		for i := range s.nodes {
+			n := &s.nodes[i]
+			inLog(&n.log)
+			inLog(&n.report.log)
+			visit(&n.conflict)
+			visit(&n.report.conflict)
+		}
+	}
+	var used uint64
+	each(func(e *int8) { used |= 1 << max(*e, 0) })
+	if used |= 1; used&(used+1) != 0 {
+		each(func(e *int8) {
+			if *e > 0 {
+				*e = int8(bits.OnesCount64(used & (1<<*e - 1)))
+			}
+		})
+	}
+}
+
+// fingerprint identifies a state regardless of the order of its nodes.
+func (s state) fingerprint(seed maphash.Seed) uint64 {
+	var sums [maxNodes + 1]uint64
+	for i, n := range s.nodes {
+		sums[i] = maphash.Comparable(seed, n)
+	}
+	slices.Sort(sums[:maxNodes])
+	s.nodes = [maxNodes]node{}
+	sums[maxNodes] = maphash.Comparable(seed, s)
+	return maphash.Comparable(seed, sums)
+}
+
+// having returns the nodes with a role in the controller's metadata, or in the isolated node's copy.
+func (s *state) having(role roles, stale bool) (nodes []model.NodeID) {
+	for i := range s.nodes {
+		if s.rolesOf(i, stale)&role != 0 {
+			nodes = append(nodes, model.NodeID(i))
+		}
+	}
+	return nodes
+}
+
+func (s *state) rolesOf(i int, stale bool) roles {
+	if stale {
+		return s.nodes[i].staleRoles
+	}
+	return s.nodes[i].roles
+}
+
+func (s *state) epochsOf(n *node) epochs {
+	if n.isolated {
+		return s.stale
+	}
+	return s.epochs
+}
+
+// leader returns the index of the leader, or -1.
+func (s *state) leader(stale bool) int {
+	for i := range s.nodes {
+		if s.rolesOf(i, stale)&isLeader != 0 {
+			return i
+		}
+	}
+	return -1
+}
+
+func (s *state) isReadOnly(stale bool) bool {
+	l := s.leader(stale)
+	return l >= 0 && s.rolesOf(l, stale)&isUnverified != 0
+}
+
+func (s *state) count(test func(*node) bool) (n int) {
+	for i := range s.nodes {
+		if test(&s.nodes[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// canCommit reports whether the metadata lets the leader commit.
+func (s *state) canCommit(c *setup) bool {
+	return s.leader(false) >= 0 && !s.isReadOnly(false) && s.count(func(n *node) bool { return n.roles&inISR != 0 }) >= c.minISR
+}
+
+func (s *state) describe(c *setup) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "leader %v, ISR %v, ELR %v, unverified %v; committed %d;", s.having(isLeader, false), s.having(inISR, false),
+		s.having(inELR, false), s.having(isUnverified, false), s.committed.end)
+	for i, n := range s.nodes[:c.replicas] {
+		fmt.Fprintf(&b, " log %d: [", i)
+		for _, r := range n.log.records[:n.log.end] {
+			fmt.Fprintf(&b, "%c", 'a'+r.id)
+		}
+		fmt.Fprintf(&b, "] hw %d", n.highWatermark)
+	}
+	return b.String()
+}

@@ -1,0 +1,273 @@
+package election
+
+import (
+	"flag"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var boundFlag = flag.String("bound", "", "explore this bound instead of the quick ones: RECORDS,OUTAGES,FAULTS,ISOLATIONS")
+
+// explorer visits every reachable state breadth first, so the first violation has a shortest trace.
+type explorer struct {
+	setup
+	seed  maphash.Seed
+	index map[uint64]int32
+	// origins says how each state was first reached. next is the state after its first internal event, or -1 if it is settled.
+	origins []origin
+	next    []int32
+
+	reasons    map[Reason]bool
+	exceptions map[exception]int
+}
+
+type origin struct {
+	parent int32
+	event  event
+}
+
+// counterexample is a violated property and the events that lead to it.
+type counterexample struct {
+	property string
+	events   []event
+}
+
+type queued struct {
+	state
+	index int32
+}
+
+func newExplorer(c setup) *explorer {
+	return &explorer{setup: c, seed: maphash.MakeSeed(), index: map[uint64]int32{}, reasons: map[Reason]bool{}, exceptions: map[exception]int{}}
+}
+
+func (x *explorer) explore() *counterexample {
+	var level, following []queued
+	x.add(initialState(&x.setup), origin{parent: -1}, &level)
+	for len(level) > 0 {
+		for i := range level {
+			if found := x.expand(&level[i], &following); found != nil {
+				return found
+			}
+		}
+		level, following = following, level[:0]
+	}
+	return x.findLivelock()
+}
+
+// add queues a state unless it is known, and returns its index.
+func (x *explorer) add(s state, from origin, queue *[]queued) int32 {
+	s.renumberEpochs()
+	key := s.fingerprint(x.seed)
+	i, known := x.index[key]
+	if !known {
+		i = int32(len(x.origins))
+		x.index[key], x.origins, x.next = i, append(x.origins, from), append(x.next, -1)
+		*queue = append(*queue, queued{s, i})
+	}
+	return i
+}
+
+func (x *explorer) expand(from *queued, queue *[]queued) *counterexample {
+	t := new(step)
+	try := func(e event) *counterexample {
+		for ; int(e.firstReplica) < x.replicas; e.firstReplica++ {
+			*t = step{state: from.state, setup: &x.setup, event: e}
+			if t.run(); e.kind == forceElection {
+				t.checkWayOut()
+			}
+			if x.reasons[t.decision.Reason] = true; t.violation != "" {
+				return &counterexample{t.violation, append(x.path(from.index), e)}
+			}
+			if t.state != from.state {
+				i := x.add(t.state, origin{from.index, e}, queue)
+				if e.kind.isInternal() && x.next[from.index] < 0 {
+					x.next[from.index] = i
+				}
+			}
+			if !t.elected {
+				break
+			}
+		}
+		return nil
+	}
+	for kind := range eventKinds {
+		for i := range x.replicas {
+			for variant := range from.variants(&x.setup, kind, i) {
+				if found := try(event{kind: kind, node: int8(i), variant: variant}); found != nil {
+					return found
+				}
+			}
+		}
+	}
+	if x.next[from.index] >= 0 || x.kafkaController || from.count(func(n *node) bool { return n.isolated }) > 0 {
+		return nil
+	}
+	*t = step{state: from.state, setup: &x.setup, event: event{kind: tick}}
+	t.run()
+	if why := t.checkSettled(); why != noException {
+		x.exceptions[why]++
+	}
+	switch reason := t.decision.Reason; {
+	case t.violation != "":
+		return &counterexample{t.violation, x.path(from.index)}
+	case reason.IsWait() && reason != AwaitAnyReplica:
+		return try(event{kind: forceElection})
+	}
+	return nil
+}
+
+// findLivelock looks for a cycle of internal events. Without one, every state settles, so checkSettled speaks for all states.
+func (x *explorer) findLivelock() *counterexample {
+	walk := make([]int32, len(x.next)) // The first walk that visited each state, counted from 1.
+	for first := range int32(len(x.next)) {
+		i := first
+		for ; i >= 0 && walk[i] == 0; i = x.next[i] {
+			walk[i] = first + 1
+		}
+		if i >= 0 && walk[i] == first+1 {
+			return &counterexample{settles, x.path(i)}
+		}
+	}
+	return nil
+}
+
+func (x *explorer) path(to int32) (events []event) {
+	for o := x.origins[to]; o.parent >= 0; o = x.origins[o.parent] {
+		events = append(events, o.event)
+	}
+	slices.Reverse(events)
+	return events
+}
+
+// trace replays a counterexample.
+func (f *counterexample) trace(c setup) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%v: %s\n", c, f.property)
+	s := initialState(&c)
+	for _, e := range f.events {
+		t := step{state: s, setup: &c, event: e}
+		t.run()
+		s = t.state
+		s.renumberEpochs()
+		fmt.Fprintf(&b, "  %-40v %s", e, s.describe(&c))
+		if t.decision.Reason != StillLeader {
+			fmt.Fprintf(&b, " (%v)", t.decision)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
+}
+
+func setups(b bound) (all []setup) {
+	for _, replicas := range []int{2, 3} {
+		for _, minISR := range []int{1, 2} {
+			for _, fsync := range []bool{true, false} {
+				all = append(all, setup{replicas: replicas, minISR: minISR, fsync: fsync, bound: b})
+			}
+		}
+	}
+	return all
+}
+
+func TestModel(t *testing.T) {
+	all := slices.Concat(
+		setups(bound{outages: 3})[4:],
+		setups(bound{records: 1, outages: 2})[4:],
+		setups(bound{records: 1, outages: 2, faults: 1})[:4],
+		setups(bound{records: 2, outages: 1, isolations: 1})[:4],
+	)
+	if *boundFlag != "" {
+		var b bound
+		if _, err := fmt.Sscanf(*boundFlag, "%d,%d,%d,%d", &b.records, &b.outages, &b.faults, &b.isolations); err != nil || b.records > maxRecords {
+			t.Fatalf("-bound %s: want four numbers, and at most %d records", *boundFlag, maxRecords)
+		}
+		all = setups(b)
+	}
+	reasons, exceptions, total := map[Reason]bool{}, map[exception]int{}, 0
+	for _, c := range all {
+		x := newExplorer(c)
+		if found := x.explore(); found != nil {
+			t.Error(found.trace(c))
+		}
+		t.Logf("%v, %+v: %d states", c, c.bound, len(x.origins))
+		total += len(x.origins)
+		maps.Copy(reasons, x.reasons)
+		for why, n := range x.exceptions {
+			exceptions[why] += n
+		}
+	}
+	t.Logf("%d states in all", total)
+	for why, n := range exceptions {
+		t.Logf("in %d settled states Kafka takes records and Barnabas waits: %s", n, why)
+	}
+	for r := range AwaitLog + 1 {
+		// These need replicas that send no reports, metadata from a backup, and the loss of every log. Other tests reach them.
+		if isOutside := r == LastLeader || r == AwaitEpoch || r == AwaitLog; !reasons[r] && !isOutside && *boundFlag == "" {
+			t.Errorf("no state has the outcome %q", Decision{Leader: -1, Reason: r})
+		}
+	}
+}
+
+// With a controller that reads no reports, a replica's own checks still keep a detected loss from spreading.
+func TestModelUnderKafkaController(t *testing.T) {
+	c := setup{replicas: 2, minISR: 2, fsync: true, kafkaController: true, bound: bound{records: 1, outages: 3, faults: 1}}
+	if found := newExplorer(c).explore(); found != nil {
+		t.Error(found.trace(c))
+	}
+}
+
+// Each rule is needed: without it, the named property fails. With -v, this prints a shortest counterexample for each.
+func TestEveryRuleIsNeeded(t *testing.T) {
+	two := func(minISR int, fsync bool, b bound) setup {
+		return setup{replicas: 2, minISR: minISR, fsync: fsync, bound: b}
+	}
+	three := func(minISR int, fsync bool, b bound) setup {
+		return setup{replicas: 3, minISR: minISR, fsync: fsync, bound: b}
+	}
+	outages, withFault := bound{records: 1, outages: 2}, bound{records: 1, outages: 3, faults: 1}
+	distrusting, underKafka := three(2, false, bound{outages: 3}), two(2, true, withFault)
+	distrusting.distrustsKilled, underKafka.kafkaController = true, true
+	var covered rules
+	for _, tc := range []struct {
+		name     string
+		off      rules
+		setup    setup
+		property string
+	}{
+		{"a killed process has lost nothing", 0, distrusting, survivesKills},
+		{"a silent ISR leaves together", ruleSilentISRLeavesTogether, two(1, true, outages), survivesKills},
+		{"a loss ends eligibility", ruleLossEndsEligibility, two(1, true, withFault), leaderIsComplete},
+		{"lacking committed records ends eligibility", ruleLackingEndsEligibility, two(1, true, withFault), evidenceCounts},
+		{"a power failure needs confirmation", rulePowerFailureNeedsConfirmation, two(2, true, withFault), asSafeAsKafka},
+		{"an election waits for live replicas", ruleAwaitLiveReplicas, two(1, false, outages), keepsRunning},
+		{"a crashed replica is compared first", ruleCrashedReplicaIsCompared, two(1, true, withFault), comparesFirst},
+		{"an unclean election waits for starting replicas", ruleAwaitStartingReplicas, two(1, false, outages), keepsRunning},
+		{"an unclean election waits for complete replicas", ruleAwaitCompleteReplicas, two(2, false, outages), asSafeAsKafka},
+		{"a damaged replica waits for intact ones", ruleAwaitIntactReplicas, two(1, true, withFault), evidenceCounts},
+		{"min ISR 1 chooses availability", ruleMinISROneChoosesAvailability, two(1, true, outages), asAvailableAsKafka},
+		{"the longest log leads", ruleLongestLogLeads, two(1, false, outages), keepsRunning},
+		{"a replica that lost records does not lead", ruleLostReplicaDoesNotLead, underKafka, noTruncation},
+		{"committed records are not truncated", ruleCommittedIsNotTruncated, two(1, true, bound{records: 2, outages: 2, faults: 1}), noTruncation},
+		{"an unclean election allows truncation", ruleUncleanAllowsTruncation, two(1, false, bound{records: 2, outages: 2}), recovers},
+		{"a crashed leader yields", ruleCrashedLeaderYields, two(1, true, withFault), noTruncation},
+	} {
+		covered |= tc.off
+		tc.setup.off = tc.off
+		switch found := newExplorer(tc.setup).explore(); {
+		case found == nil:
+			t.Errorf("%s: no property fails without the rule", tc.name)
+		case found.property != tc.property:
+			t.Errorf("%s: want a violation of %q, got %s", tc.name, tc.property, found.trace(tc.setup))
+		default:
+			t.Logf("without the rule that %s, with %s", tc.name, found.trace(tc.setup))
+		}
+	}
+	if all := ruleCrashedLeaderYields<<1 - 1; covered != all {
+		t.Errorf("the rules %b are never turned off", all&^covered)
+	}
+}

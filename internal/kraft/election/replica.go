@@ -1,0 +1,116 @@
+package election
+
+import "github.com/barnabas-log/barnabas/model"
+
+// Replica is a broker's side of the protocol, for one partition. Its checks keep a damaged replica from spreading its
+// loss, whatever the controller decides. Only an unclean election that is recorded in the metadata overrides them.
+type Replica struct {
+	Condition
+	// crashed is set from a start without a clean shutdown until another replica has been compared with this one.
+	crashed bool
+	// uncleanEpoch and comparesLogs are those of the latest assignment.
+	uncleanEpoch model.Epoch
+	comparesLogs bool
+
+	off rules
+}
+
+// Assignment is a partition's metadata as it concerns one replica.
+type Assignment struct {
+	Epoch model.Epoch
+	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.
+	UncleanEpoch model.Epoch
+	// Elected says that this replica is the leader. InSync says that it is in the ISR of a partition that has a leader.
+	Elected, InSync bool
+	// ReadOnly is [Partition.IsReadOnly].
+	ReadOnly bool
+	// OnlyReplica says that no other broker in the cluster has a replica.
+	OnlyReplica bool
+	// ComparesLogs says that the controller can repeat an election, and compare the logs of all replicas in it.
+	ComparesLogs bool
+}
+
+// acceptsLoss reports whether the partition continues with this replica's log, whatever that lacks.
+func (a Assignment) acceptsLoss() bool {
+	return a.OnlyReplica || a.Elected && a.UncleanEpoch == a.Epoch && a.Epoch > 0
+}
+
+// Opened returns the state of a replica whose log was just opened. lost and doubt are what the log has on record.
+func Opened(lost bool, doubt string, crashed bool) Replica {
+	return Replica{Condition: Condition{Lost: lost, Doubt: doubt, Conflict: model.NoEpoch}, crashed: crashed}
+}
+
+// HasCrashed returns [Report.Crashed].
+func (r *Replica) HasCrashed() bool { return r.crashed }
+
+// UncleanEpoch returns the leader epoch of the latest unclean election, or 0.
+func (r *Replica) UncleanEpoch() model.Epoch { return r.uncleanEpoch }
+
+// NeedsReport reports whether the controller must learn of this replica even while the partition has a leader.
+func (r *Replica) NeedsReport() bool { return r.Condition != Condition{Conflict: model.NoEpoch} }
+
+// Accept returns the assignment on which the replica acts, and whether it recognizes the leader. If it does not, the caller
+// treats the partition as offline. isLeading says that the replica leads already.
+//
+// A replica that has lost records does not start to lead, and its report makes the controller elect another one. No
+// replica follows a read-only leader.
+func (r *Replica) Accept(a Assignment, isLeading bool) (_ Assignment, hasLeader bool) {
+	refuses := (r.Lost || r.Repairing) && !isLeading && !a.acceptsLoss() && r.off.allows(ruleLostReplicaDoesNotLead)
+	if a.Elected && refuses || !a.Elected && a.ReadOnly {
+		a.Elected, a.InSync = false, false
+		return a, false
+	}
+	return a, true
+}
+
+// Assigned applies the assignment on which the replica acts. It reports whether that resolves the log's loss or doubt,
+// which the caller then removes from the disk. keepLoss postpones that.
+func (r *Replica) Assigned(a Assignment, keepLoss bool) (resolved bool) {
+	r.uncleanEpoch, r.comparesLogs = a.UncleanEpoch, a.ComparesLogs
+	// A leader that has asked for another election keeps asking until that has happened.
+	if a.InSync && (!a.Elected || r.Conflict != a.Epoch) {
+		r.Conflict = model.NoEpoch
+	}
+	if a.InSync && !a.Elected {
+		r.crashed = false
+	}
+	resolved = (r.Lost || r.Doubt != "") && (a.InSync || a.acceptsLoss()) && !keepLoss
+	if resolved {
+		r.Lost, r.Doubt = false, ""
+	}
+	return resolved
+}
+
+// Aligned records that the leader has found no divergence in this follower's log.
+func (r *Replica) Aligned() { r.Conflict = model.NoEpoch }
+
+// TrustsHighWatermark reports whether the records below this replica's high watermark still count as committed. They do
+// not after an unclean election, until the replica has aligned its log with that leader's or a later one's. lastCommitted
+// is the leader epoch of the last such record, and aligned is the leader epoch in which the log was last aligned.
+func (r *Replica) TrustsHighWatermark(lastCommitted, aligned model.Epoch) bool {
+	return r.uncleanEpoch == 0 || max(lastCommitted, aligned) >= r.uncleanEpoch || !r.off.allows(ruleUncleanAllowsTruncation)
+}
+
+// MayTruncate reports whether a follower may drop the records from an offset on. committed is its high watermark if it
+// trusts that, or else its log start offset. A refusal is a conflict, which makes the controller compare all logs.
+func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) bool {
+	if from >= committed || !r.off.allows(ruleCommittedIsNotTruncated) {
+		return true
+	}
+	if r.Conflict == model.NoEpoch {
+		r.Conflict = epoch
+	}
+	return false
+}
+
+// FollowerContinuesLog records that a follower has all of this leader's log, and more. It reports whether the leader
+// yields, which means that it asks for another election instead of making the follower truncate.
+//
+// A leader that has crashed may lack committed records, and the follower's high watermark may be too old to show that.
+// Electing the follower loses nothing. The leader yields only once, because the controller may be unable to elect it.
+func (r *Replica) FollowerContinuesLog(epoch model.Epoch) (yields bool) {
+	if r.crashed && r.comparesLogs && epoch > 0 && r.off.allows(ruleCrashedLeaderYields) {
+		r.crashed, r.Conflict = false, epoch
+	}
+	return r.Conflict == epoch
+}

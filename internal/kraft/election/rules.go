@@ -1,0 +1,26 @@
+package election
+
+// rules is a set of the protocol's rules. Production code turns none of them off. The model checker turns off each in
+// turn, and expects a counterexample, which shows that the rule is needed and that the checker can find faults.
+type rules uint16
+
+const (
+	ruleSilentISRLeavesTogether rules = 1 << iota
+	ruleLossEndsEligibility
+	ruleLackingEndsEligibility
+	rulePowerFailureNeedsConfirmation
+	ruleAwaitLiveReplicas
+	ruleCrashedReplicaIsCompared
+	ruleAwaitStartingReplicas
+	ruleAwaitCompleteReplicas
+	ruleAwaitIntactReplicas
+	ruleMinISROneChoosesAvailability
+	ruleLongestLogLeads
+	ruleLostReplicaDoesNotLead
+	ruleCommittedIsNotTruncated
+	ruleUncleanAllowsTruncation
+	ruleCrashedLeaderYields
+)
+
+// allows reports whether a set of disabled rules leaves a rule in force.
+func (off rules) allows(r rules) bool { return off&r == 0 }

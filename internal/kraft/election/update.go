@@ -1,0 +1,257 @@
+package election
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Partition is the part of a partition's metadata that elections read and change.
+type Partition struct {
+	Leader         model.NodeID
+	Epoch          model.Epoch
+	PartitionEpoch int32
+	// Removing are the replicas that a reassignment is about to remove.
+	Replicas, Removing []model.NodeID
+	// ISR, ELR and LastKnownELR are Kafka's (KIP-966). LastKnownELR holds the last leader of an offline partition.
+	ISR, ELR, LastKnownELR []model.NodeID
+	// Unverified are the replicas that had every committed record, but have lost power since. Those that synced what they
+	// acknowledged are still in the ELR.
+	Unverified []model.NodeID
+}
+
+// IsReadOnly reports whether the leader only serves reads while the election waits. It accepts no records, and no
+// replica follows it, so all logs stay as they were reported.
+func (p *Partition) IsReadOnly() bool { return slices.Contains(p.Unverified, p.Leader) }
+
+// Policy holds the settings and features that apply to a partition.
+type Policy struct {
+	// MinISR is min.insync.replicas, capped at the replication factor.
+	MinISR int
+	// Unclean allows the election of any live replica.
+	Unclean bool
+	// Synced says that records are committed only after they are synced (durability=fsync).
+	Synced bool
+	// HasELR says that the feature of eligible leader replicas is on.
+	HasELR bool
+	// ComparesLogs says that there are several replicas, and that all of them send reports. Otherwise Kafka's rule applies.
+	ComparesLogs bool
+	// ReadOnlyLeaders says that all replicas understand [Partition.IsReadOnly].
+	ReadOnlyLeaders bool
+
+	off rules
+}
+
+// Node is the state of a replica's broker. The zero value is a broker that was removed from the cluster.
+type Node struct {
+	Registered, Unfenced bool
+	// Live says that the replica can lead: its broker is unfenced and not stopping, and its directory is online.
+	Live bool
+	// Silent says that the broker is probably down, although its session has not expired.
+	Silent bool
+	// Starting says that the broker has returned recently, and may still be opening its logs.
+	Starting bool
+}
+
+// Loss is what a replica may have lost since it was last in the ISR. Later values are worse.
+type Loss int8
+
+const (
+	// NoLoss follows a clean shutdown, or the death of the process alone.
+	NoLoss Loss = iota
+	// PowerFailure follows a power failure of a replica that had synced what it acknowledged. It has lost nothing, unless
+	// its disk dropped synced writes.
+	PowerFailure
+	// UnsyncedLoss follows a power failure of a replica that may not have synced what it acknowledged.
+	UnsyncedLoss
+	// Rollback means that the log is known to be older than it was, for example because it was restored from a copy.
+	Rollback
+	// LogGone means that the log's directory is gone.
+	LogGone
+)
+
+// Event is a reason to update a partition, with all that the controller knows besides the partition's metadata.
+type Event struct {
+	// ISR is the ISR that the leader asks for, or what remains of it without the brokers that have failed.
+	ISR []model.NodeID
+	// Losses are the replicas that have just turned out to be affected by a loss.
+	Losses map[model.NodeID]Loss
+	// Reports are those made in the current leader epoch, in the order of the replicas.
+	Reports []Report
+	Node    func(model.NodeID) Node
+	// Waited says that the time to wait for reports has passed.
+	Waited bool
+	// Forced says that an administrator has asked for an unclean election, which waits for nothing.
+	Forced bool
+	// Preferred elects the first replica if it is in sync.
+	Preferred bool
+}
+
+// update is the work of one call of Update. The embedded Partition becomes the result.
+type update struct {
+	Partition
+	Policy
+	before Partition
+	event  Event
+	// logs are the reports that are still valid.
+	logs []Report
+}
+
+// Update returns a partition's metadata after an event, and the reason for its leader or for having none. It does not
+// modify its arguments, and leaves PartitionEpoch to the caller.
+func Update(before Partition, e Event, policy Policy) (Partition, Decision) {
+	u := &update{Partition: before, Policy: policy, before: before, event: e}
+	u.Unclean = u.Unclean || e.Forced
+	u.selectReports()
+	u.shrinkISR()
+	u.updateEligible()
+	d := u.elect()
+	u.apply(d)
+	invariant.Must(u.Leader == model.NoNode || slices.Contains(u.ISR, u.Leader), "election: the leader is not in the ISR")
+	invariant.Must(!slices.ContainsFunc(u.ELR, in(u.ISR)), "election: the ISR and the ELR overlap")
+	invariant.Must(u.Epoch > before.Epoch || u.Leader == before.Leader, "election: two leaders in one epoch")
+	return u.Partition, d
+}
+
+// wasWritable reports whether the partition had a leader that may append. Reports are final only without one.
+func (u *update) wasWritable() bool { return u.before.Leader != model.NoNode && !u.before.IsReadOnly() }
+
+func (u *update) selectReports() {
+	u.logs = u.event.Reports
+	if len(u.logs) == 0 || !u.wasWritable() {
+		return
+	}
+	// A report is outdated if the follower has caught up since, and has joined the ISR or is joining it now.
+	u.logs = slices.DeleteFunc(slices.Clone(u.logs), func(l Report) bool {
+		isJoining := slices.Contains(u.event.ISR, l.Node) && !slices.Contains(u.before.ISR, l.Node)
+		return l.PartitionEpoch != u.before.PartitionEpoch || isJoining
+	})
+}
+
+// lossOf returns the worst loss that the event or the reports show for a replica.
+func (u *update) lossOf(n model.NodeID) Loss {
+	loss := u.event.Losses[n]
+	switch l := u.reportOf(n); {
+	case l == nil:
+	case l.isMissing():
+		loss = LogGone
+	case l.Lost && u.off.allows(ruleLossEndsEligibility),
+		!u.wasWritable() && l.lacksCommitted(u.logs) && u.off.allows(ruleLackingEndsEligibility):
+		loss = max(loss, Rollback)
+	}
+	if loss == Rollback && !u.Synced {
+		return UnsyncedLoss // Without fsync, a power failure has the same effect, and is much more likely.
+	}
+	return loss
+}
+
+// mayLackCommitted reports whether a replica can no longer count as having every committed record.
+func (u *update) mayLackCommitted(n model.NodeID) bool { return u.lossOf(n) > PowerFailure }
+
+// shrinkISR takes the replicas out of the ISR that the event's ISR should not have.
+func (u *update) shrinkISR() {
+	u.ISR = slices.DeleteFunc(slices.Clone(u.event.ISR), u.mayLackCommitted)
+	// If the members left one at a time after a power failure, the first would not enter the ELR, although no record was
+	// committed without it. A member that turns out to be up is elected again at its next heartbeat.
+	restIsSilent := len(u.event.ISR) < len(u.before.ISR) && u.off.allows(ruleSilentISRLeavesTogether) &&
+		!slices.ContainsFunc(u.ISR, func(n model.NodeID) bool { return !u.event.Node(n).Silent })
+	// A replica reports the epoch in which it first noticed a conflict, so each conflict repeats the election only once.
+	hasNewConflict := u.wasWritable() && slices.ContainsFunc(u.logs, func(l Report) bool { return l.Conflict == u.Epoch })
+	if u.before.IsReadOnly() || u.HasELR && u.ComparesLogs && (restIsSilent || hasNewConflict) {
+		u.ISR = nil
+	}
+}
+
+// updateEligible maintains the ELR and Unverified. A replica enters the ELR if it leaves the ISR and the remaining ISR
+// is below min.insync.replicas. Nothing is committed in that state, so the replica has every committed record.
+func (u *update) updateEligible() {
+	u.ELR, u.Unverified = nil, nil
+	switch {
+	case !u.HasELR && len(u.ISR) == 0:
+		u.ISR, u.LastKnownELR = u.before.ISR, nil // Without an ELR, the last ISR lists the replicas that have every committed record.
+	case !u.HasELR:
+		u.LastKnownELR = nil
+	case len(u.ISR) >= u.MinISR:
+		return
+	default:
+		u.ELR = slices.DeleteFunc(slices.Concat(u.before.ELR, without(u.before.ISR, u.before.ELR)), func(n model.NodeID) bool {
+			return u.mayLackCommitted(n) || slices.Contains(u.ISR, n) || !slices.Contains(u.Replicas, n)
+		})
+	}
+	if !u.ComparesLogs || !u.off.allows(rulePowerFailureNeedsConfirmation) {
+		return
+	}
+	for _, n := range u.Replicas {
+		wasUnverified, loss := slices.Contains(u.before.Unverified, n), u.lossOf(n)
+		isNew := loss != NoLoss && (slices.Contains(u.before.ISR, n) || slices.Contains(u.before.ELR, n))
+		// Without an ELR, the last ISR keeps even a replica that was rolled back, which must then not count as complete.
+		if (wasUnverified || isNew) && (loss < Rollback || slices.Contains(u.ISR, n)) {
+			u.Unverified = append(u.Unverified, n)
+		}
+	}
+}
+
+func (u *update) elect() Decision {
+	if u.ComparesLogs && (!u.wasWritable() || len(u.ISR) == 0) {
+		return u.electByLogs()
+	}
+	return u.electByISR()
+}
+
+// apply changes the partition as an election has decided.
+func (u *update) apply(d Decision) {
+	u.Leader = d.Leader
+	isReadOnly := d.Leader != model.NoNode && d.Reason.keepsLeaderReadOnly()
+	if d.Leader != u.before.Leader || d.Reason.IsUnclean() || u.before.IsReadOnly() && !isReadOnly {
+		u.Epoch++
+	}
+	if d.Leader == model.NoNode {
+		if u.HasELR && u.before.Leader != model.NoNode {
+			u.LastKnownELR = []model.NodeID{u.before.Leader}
+		}
+		return
+	}
+	if u.LastKnownELR = nil; d.Reason.IsUnclean() || !slices.Contains(u.ISR, d.Leader) {
+		u.ISR = []model.NodeID{d.Leader}
+	}
+	u.ELR = without(u.ELR, u.ISR)
+	switch {
+	case isReadOnly:
+	case d.Reason.IsUnclean() || len(u.ISR) >= u.MinISR || !u.HasELR:
+		u.ELR, u.Unverified = nil, nil // The other replicas will miss committed records.
+	default:
+		u.Unverified = without(u.Unverified, u.ISR)
+	}
+}
+
+// reportOf returns a replica's report, or nil.
+func (u *update) reportOf(n model.NodeID) *Report {
+	for i := range u.logs {
+		if u.logs[i].Node == n {
+			return &u.logs[i]
+		}
+	}
+	return nil
+}
+
+func (u *update) isLive(n model.NodeID) bool { return u.event.Node(n).Live }
+
+// in returns a function that reports whether a node is in list.
+func in(list []model.NodeID) func(model.NodeID) bool {
+	return func(n model.NodeID) bool { return slices.Contains(list, n) }
+}
+
+// filter returns the nodes for which keep returns true, or nil if there are none.
+func filter(list []model.NodeID, keep func(model.NodeID) bool) (kept []model.NodeID) {
+	for _, n := range list {
+		if keep(n) {
+			kept = append(kept, n)
+		}
+	}
+	return kept
+}
+
+func without(list, excluded []model.NodeID) []model.NodeID {
+	return filter(list, func(n model.NodeID) bool { return !slices.Contains(excluded, n) })
+}
