@@ -157,13 +157,13 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 	return err
 }
 
-// printElections explains the partitions without a leader. While the cluster has problems, it adds recent elections.
+// printElections explains what partitions wait for, and how to end the wait. While the cluster has problems, it adds recent elections.
 func printElections(out io.Writer, h *health.Cluster) error {
 	if len(h.Elections) == 0 || len(h.Problems) == 0 {
 		return nil
 	}
 	const maxRows = 10
-	elected := slices.IndexFunc(h.Elections, func(e health.Election) bool { return e.Leader != model.NoNode })
+	elected := slices.IndexFunc(h.Elections, func(e health.Election) bool { return !e.Waiting })
 	if elected < 0 {
 		elected = len(h.Elections)
 	}
@@ -178,7 +178,15 @@ func printElections(out io.Writer, h *health.Cluster) error {
 		}
 		fmt.Fprintf(w, "%s-%d\t%s\t%s\n", e.Topic, e.Partition, leader, e.Reason)
 	}
-	return w.Flush()
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	for _, e := range h.Elections[:waiting] {
+		if e.Remedy != "" {
+			fmt.Fprintf(out, "To end the wait of %s-%d: %s\n", e.Topic, e.Partition, e.Remedy)
+		}
+	}
+	return nil
 }
 
 func printRemoteStorage(out io.Writer, nodes []*health.Node) error {

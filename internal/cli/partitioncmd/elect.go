@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -32,7 +33,7 @@ func newPartitionElectCmd(f *connect.Flags) *cobra.Command {
 		Short: "Run a preferred or an unclean leader election",
 		Long: `Move leadership back to the preferred replica, for the named topics or for all.
 
-With --unclean, elect a leader for each offline partition instead. The command shows the log end offset of every replica that is up, and the controller elects the most complete one. Records that exist only on replicas that are down are lost: those replicas truncate them when they return.`,
+With --unclean, end the wait of each partition that is offline or read-only, or whose follower refuses to truncate. The command shows the log end offset of every replica that is up, and the controller elects the most complete one. Records that exist only on replicas that are down are lost: those replicas set them aside when they return.`,
 		Example: "  barnabas partition elect\n  barnabas partition elect --unclean --dry-run\n  barnabas partition elect letters -p 3 --unclean",
 		RunE:    func(cmd *cobra.Command, topics []string) error { return elect(cmd, f, &e, topics) },
 	}
@@ -110,6 +111,11 @@ func (e *election) find(ctx context.Context, a *admin.Client, names []string) ([
 	if err != nil {
 		return nil, err
 	}
+	var waiting map[model.TopicID][]int32
+	if e.unclean {
+		// Without an answer, as from a Kafka with ZooKeeper, only offline partitions are known to wait.
+		waiting, _ = health.WaitingWithLeader(ctx, a.Cluster())
+	}
 	found := []*electable{}
 	for _, t := range topics {
 		for _, index := range e.partitions {
@@ -120,7 +126,7 @@ func (e *election) find(ctx context.Context, a *admin.Client, names []string) ([
 		for _, p := range t.Partitions {
 			needed := p.Leader != p.Replicas[0]
 			if e.unclean {
-				needed = p.Leader == model.NoNode
+				needed = p.Leader == model.NoNode || slices.Contains(waiting[t.ID], p.Index)
 			}
 			if !needed || len(e.partitions) > 0 && !slices.Contains(e.partitions, p.Index) {
 				continue

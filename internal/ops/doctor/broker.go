@@ -92,6 +92,13 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 	if h.Leaderless > 0 {
 		d.change("cluster", "start the nodes that have their replicas", "%s without a leader", phrase.Count(h.Leaderless, "partition"))
 	}
+	explained := map[string]bool{} // A failed node makes many partitions wait for the same reason, so one of them stands for all.
+	for _, e := range h.Elections {
+		if e.Remedy != "" && !explained[e.Reason] {
+			explained[e.Reason] = true
+			d.change(fmt.Sprintf("partition %s-%d", e.Topic, e.Partition), "start the replicas that it waits for, or run: "+e.Remedy, "%s", e.Reason)
+		}
+	}
 }
 
 // withTimeout bounds one request by --timeout, capped at ten seconds, because a longer wait is a finding in itself.

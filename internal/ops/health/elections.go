@@ -1,6 +1,9 @@
 package health
 
 import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -9,9 +12,12 @@ import (
 type Election struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// Leader is -1 if the controller has decided to wait.
+	// Leader is -1 if the partition is offline.
 	Leader model.NodeID `json:"leader"`
 	Reason string       `json:"reason"`
+	// Waiting says that the controller has decided to wait. Remedy is the command that ends the wait, unless it is short.
+	Waiting bool   `json:"waiting,omitempty"`
+	Remedy  string `json:"remedy,omitempty"`
 }
 
 // nameElections fills in Elections, for the topics that the caller may describe.
@@ -25,7 +31,25 @@ func (h *Cluster) nameElections(meta *wire.MetadataResponse) {
 	}
 	for _, e := range h.elections {
 		if name := names[e.TopicID]; name != nil {
-			h.Elections = append(h.Elections, Election{*name, e.PartitionIndex, model.NodeID(e.LeaderID), e.Reason})
+			isWaiting := e.Waiting || e.LeaderID < 0 // Controllers of earlier releases report only offline partitions.
+			h.Elections = append(h.Elections, Election{*name, e.PartitionIndex, model.NodeID(e.LeaderID), e.Reason, isWaiting, e.Remedy})
 		}
 	}
+}
+
+// WaitingWithLeader returns the partitions that wait for an unclean election although they have a leader. Kafka has none.
+func WaitingWithLeader(ctx context.Context, b cluster.Broker) (map[model.TopicID][]int32, error) {
+	q := quorumRequest()
+	q.IncludeAllWaits = true
+	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
+	if err != nil {
+		return nil, err
+	}
+	waiting := map[model.TopicID][]int32{}
+	for _, e := range r.Elections {
+		if e.Waiting && e.LeaderID >= 0 {
+			waiting[e.TopicID] = append(waiting[e.TopicID], e.PartitionIndex)
+		}
+	}
+	return waiting, nil
 }

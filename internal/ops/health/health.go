@@ -37,7 +37,7 @@ type Cluster struct {
 	Problems    []string `json:"problems"`
 	// Secure is the step of 'cluster secure' that the queried node has reached, or "" for none.
 	Secure string `json:"secure,omitempty"`
-	// Elections says why partitions have no leader, and then lists the most recent elections. Both parts are limited.
+	// Elections says what partitions wait for, and then lists the most recent elections. Both parts are limited.
 	Elections []Election `json:"elections,omitempty"`
 	elections []wire.DescribeQuorumResponseElection
 	voters    int // Size of the quorum, including controller-only nodes.
@@ -356,12 +356,8 @@ func (h *Cluster) readQuorum(ctx context.Context, b cluster.Broker) error {
 
 // Quorum describes the metadata quorum. Quorum members that are not in h.Nodes are added to h.Controllers.
 func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponsePartitionData, error) {
-	q := wire.NewDescribeQuorumRequest()
-	q.IncludeLogDirReports = true
+	q := quorumRequest()
 	q.IncludeReplicaCounts = true
-	t := wire.Extend(&q.Topics)
-	t.TopicName = "__cluster_metadata"
-	wire.Extend(&t.Partitions).PartitionIndex = 0
 	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
 	if err == nil {
 		err = responseError("describe quorum", r.ErrorCode)
@@ -377,6 +373,16 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	h.attachCounts(r)
 	h.elections = r.Elections
 	return &r.Topics[0].Partitions[0], nil
+}
+
+// quorumRequest asks for the quorum, the log directories and the elections.
+func quorumRequest() *wire.DescribeQuorumRequest {
+	q := wire.NewDescribeQuorumRequest()
+	q.IncludeLogDirReports = true
+	t := wire.Extend(&q.Topics)
+	t.TopicName = "__cluster_metadata"
+	wire.Extend(&t.Partitions).PartitionIndex = 0
+	return q
 }
 
 // controllerFetchTimeout is how long a controller may go without fetching before it counts as down. Controllers fetch twice a
