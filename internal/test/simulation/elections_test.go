@@ -48,7 +48,7 @@ func (w *writer) hasSetAside(t *testing.T, n *node) bool {
 // With durability=os, two replicas lose their page cache. The third still has all records, and returns last, slowly.
 func TestLastReplicaToReturnKeepsItsRecords(t *testing.T) {
 	for _, end := range []stopKind{kill, powerCut} {
-		withLastInSync(t, map[string]string{"min.insync.replicas": "2", "durability": "os"}, nil, func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem) {
+		withLastInSync(t, map[string]string{"min.insync.replicas": "2", "durability": "os"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 			last := replicas[2]
 			must(t, last.disk.SyncFS("/data"), stopAll(replicas[:2], powerCut), stopAll(replicas[2:], end), c.startAll(time.Minute, replicas[:2]...))
 			if leader := w.leaderID(t, replicas[0]); leader != -1 {
@@ -77,7 +77,9 @@ func TestMinISROneChoosesAvailability(t *testing.T) {
 			earlier, kept := replicas[0].disk.KillClone(), w.parts[0]
 			must(t, w.produceAll(2))
 			time.Sleep(10 * time.Second) // The followers store the high watermark.
-			must(t, stopAll(replicas, powerCut), c.loseData(replicas[0], rollBackSnapshot, earlier), c.startAll(time.Minute, replicas[0]))
+			must(t, stopAll(replicas, powerCut), c.loseData(replicas[0], rollBackSnapshot, earlier))
+			time.Sleep(time.Minute) // The sessions expire together, so all replicas stay eligible.
+			must(t, c.startAll(time.Minute, replicas[0]))
 			if got, want := w.leaderID(t, replicas[0]), int32(replicas[0].current.broker.NodeID()); got != want {
 				t.Fatalf("the leader is %d, want %d", got, want)
 			}

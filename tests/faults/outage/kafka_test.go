@@ -62,9 +62,9 @@ type scenario struct {
 
 func scenarios() []scenario {
 	killAllRestartTwo := func(c *cluster) {
+		c.kill(3) // If another node went first, it could be fenced while node 3 still commits.
 		c.kill(1)
 		c.kill(2)
-		c.kill(3)
 		c.start(1, 2)
 	}
 	return []scenario{

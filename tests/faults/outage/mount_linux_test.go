@@ -40,6 +40,7 @@ func TestKilledNodeIsTrustedUntilItsVolumeIsDetached(t *testing.T) {
 		bind(leader)
 		t.Cleanup(func() { _ = syscall.Unmount(leader.Data, syscall.MNT_DETACH) })
 	})
+	t.Cleanup(l.leader.Stop) // Before its directory is unmounted.
 	l.second.Stop()
 	l.leader.Kill()
 	must("umount", l.leader.Data)
