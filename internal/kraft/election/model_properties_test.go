@@ -99,7 +99,7 @@ func (t *step) checkElection(d Decision) {
 	}
 	if t.kind != forceElection && !t.kafkaController && d.Reason != FirstComplete {
 		isRunning := func(n *node) bool {
-			return n.down == up && !n.isolated && !n.repairing && (n.starting || n.report.valid || !t.waited)
+			return n.down == up && !n.isolated && !n.repairing && !n.report.repairing && (n.starting || n.report.valid || !t.waited)
 		}
 		t.require(t.undetectedAfterKill || t.holders(elected, isRunning) == 0, keepsRunning)
 
@@ -121,10 +121,11 @@ func (t *step) checkElection(d Decision) {
 	}
 }
 
-// Kafka's rule (KIP-966) runs beside ours, on the same events. It starts from our ISR whenever that can commit.
+// Kafka's rule (KIP-966) runs beside ours, on the same events. It starts from our ISR whenever that can commit, and
+// after an unclean election, which begins a new history.
 
 func (t *step) followKafka() {
-	if !t.canCommit(t.setup) {
+	if !t.canCommit(t.setup) && !t.decision.Reason.IsUnclean() {
 		return
 	}
 	for i := range t.replicas {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -457,5 +458,29 @@ func TestTopicsFollowBrokerDefaults(t *testing.T) {
 	w.ok(w.disks[0].retention.check())
 	if l := w.mustPartition("later", 0).Log(); l.Start() != 1 {
 		t.Errorf("starts at %d", l.Start())
+	}
+}
+
+// A log that is offline at the shutdown is in doubt at the next start. The other logs of its disk are not.
+func TestOfflineLogDoesNotWithholdCleanShutdown(t *testing.T) {
+	w := newFixture(t, vfs.NewMem())
+	w.paths = []string{"/a"}
+	w.start()
+	w.create("x", 2)
+	w.mustAppend("x", 0, 10, 1)
+	w.flush()
+	w.mustPartition("x", 0).Fail(errors.New("unreadable"))
+	w.ok(w.Close(1))
+	w.Replicas = nil
+	if !slices.Contains(w.files("/a"), datadir.CleanFile) {
+		t.Error("no clean shutdown marker:", w.files("/a"))
+	}
+	for name, want := range map[string]bool{"/a/x-0": true, "/a/x-1": false} {
+		l, err := commitlog.Open(w.fs, name, commitlog.Options{})
+		w.ok(err)
+		if got := l.Doubt() != ""; got != want {
+			t.Errorf("%s has the doubt %q", name, l.Doubt())
+		}
+		w.ok(l.Close())
 	}
 }

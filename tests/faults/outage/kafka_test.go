@@ -121,7 +121,10 @@ func TestAtLeastAsAvailableAsKafka(t *testing.T) {
 }
 
 func recordKafka(t *testing.T) {
-	results := []string{"# Apache Kafka 4.4.0, one run: scenario, topic, partitions that take records afterwards. Kafka has no durability setting."}
+	results := []string{
+		"# Apache Kafka 4.4.0, one run: scenario, topic, partitions that take records afterwards. Kafka has no durability setting.",
+		"# After several kills, the result depends on the order in which Kafka fences the brokers.",
+	}
 	for _, s := range scenarios() {
 		t.Run(s.name, func(t *testing.T) {
 			k := &kafkaNodes{t: t, dir: t.TempDir(), ports: node.FreePorts(t, 6)}
