@@ -79,6 +79,10 @@ type (
 	Throttle [520]struct{}
 	// Scrubber guards which partitions are damaged or wait for verification.
 	Scrubber [525]struct{}
+	// Loads guards the reads in progress that bring a disk's cold records into the page cache.
+	Loads [530]struct{}
+	// DiskQueue guards the queues of a disk's I/O scheduler.
+	DiskQueue [535]struct{}
 
 	// RecoveryPointFile is held while a data directory's recovery point files are replaced.
 	RecoveryPointFile [600]struct{}

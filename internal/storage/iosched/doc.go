@@ -1,0 +1,15 @@
+// Package iosched decides when large reads and writes may go to a disk, so that the small writes that producers wait for
+// do not queue behind them. It performs no I/O itself, and knows nothing of files or logs.
+//
+// A device serves its queue in order, so priorities work only if that queue is short. A [Scheduler] therefore admits
+// a limited number of bytes at a time, the window, and keeps the rest waiting in its own queues, one for each [Class].
+//
+//   - [Live] I/O is never queued. Its owner only reports how long it took.
+//   - While there is live I/O, the window starts at one [Piece]. It grows as long as live writes take at most a third
+//     longer than beside a single piece, and shrinks when they take longer. No setting or benchmark describes the disk.
+//   - A second after the last live write, the window is [MaxWindow], which keeps any disk busy.
+//   - The classes that are waiting share the window by weight (start-time fair queueing: Goyal, Vin and Cheng, 1996). None
+//     starves, and a class that is alone gets everything.
+//
+// The decisions are made by a state machine without a clock or a lock, which Scheduler drives. It has no goroutine or timer.
+package iosched

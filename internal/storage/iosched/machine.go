@@ -1,0 +1,142 @@
+package iosched
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// Piece is the smallest window. A cloud volume transfers that many bytes in about the time that any operation takes, so
+	// one piece at a time nearly saturates it without forming a queue. Smaller operations are charged as much.
+	Piece = 128 << 10
+	// MaxWindow is twice what the fastest volumes need in flight: 4 GB/s for 0.5 ms.
+	MaxWindow = 4 << 20
+	// liveMemory is how long a disk counts as having live I/O after a live write. A producer that sends a few records a
+	// second expects the same latency as a busy one.
+	liveMemory = time.Second
+	// jitter is a delay of live writes that is always tolerated. On a local SSD it is less than the network adds.
+	jitter = 100 * time.Microsecond
+	// pageBytes divides every partial grant, so that consecutive pieces of a file share no page.
+	pageBytes = 4096
+)
+
+// request asks to read or write up to want bytes.
+type request struct {
+	class Class
+	want  int64
+	// granted is 0 until the request is admitted.
+	granted int64
+}
+
+// charge returns how much of the window an admitted request takes.
+func (r *request) charge() int64 { return max(r.granted, Piece) }
+
+// machine holds the queues and the window of one disk.
+type machine struct {
+	queues [Classes][]*request
+	// startAt is the virtual time at which each class's next request starts, relative to the last one that was admitted.
+	startAt  [Classes]int64
+	inFlight int64
+
+	// liveWindow is the window while there is live I/O.
+	liveWindow int64
+	// usualLatency estimates the median latency of live writes that had no more than the smallest window beside them.
+	usualLatency  time.Duration
+	lastLive      time.Time
+	lastLiveBytes int64
+	// Since the last live write: peak is the most bytes in flight, and limited is set if the window held a request back.
+	peak    int64
+	limited bool
+}
+
+// liveFor returns how much longer the disk counts as having live I/O.
+func (m *machine) liveFor(now time.Time) time.Duration {
+	if m.lastLive.IsZero() {
+		return 0
+	}
+	return max(0, liveMemory-now.Sub(m.lastLive).Abs())
+}
+
+// minWindow grows with the live writes, because a write that is large itself hardly notices a queue of its own size, and
+// would otherwise leave the other classes almost nothing.
+func (m *machine) minWindow() int64 { return min(max(Piece, 2*m.lastLiveBytes), MaxWindow) }
+
+func (m *machine) window(now time.Time) int64 {
+	if m.liveFor(now) == 0 {
+		return MaxWindow
+	}
+	return max(m.liveWindow, m.minWindow())
+}
+
+// observeLive adapts the window to a live write that has just completed.
+func (m *machine) observeLive(now time.Time, bytes int64, took time.Duration) {
+	undisturbed := m.peak <= m.minWindow()
+	if undisturbed {
+		m.learnLatency(took)
+	}
+	switch {
+	case !undisturbed && took > m.usualLatency+m.usualLatency/3+jitter:
+		m.liveWindow -= m.liveWindow / 4
+	case m.limited:
+		m.liveWindow += m.liveWindow / 8
+	}
+	m.liveWindow = min(max(m.liveWindow, Piece), MaxWindow)
+	m.lastLive, m.lastLiveBytes, m.peak, m.limited = now, bytes, m.inFlight, false
+}
+
+// learnLatency moves the estimate a fixed step toward a sample. An average would follow the rare very slow write, and the
+// window would then grow just when the disk is in trouble.
+func (m *machine) learnLatency(took time.Duration) {
+	step := m.usualLatency / 16
+	if step == 0 {
+		m.usualLatency = took
+	} else {
+		m.usualLatency = min(max(took, m.usualLatency-step), m.usualLatency+step)
+	}
+}
+
+func (m *machine) submit(r *request) { m.queues[r.class] = append(m.queues[r.class], r) }
+
+// finish ends a request, whether it was admitted or is still queued. It does nothing if the request has already ended.
+func (m *machine) finish(r *request) {
+	if r.granted > 0 {
+		m.inFlight -= r.charge()
+	} else if i := slices.Index(m.queues[r.class], r); i >= 0 {
+		m.queues[r.class] = slices.Delete(m.queues[r.class], i, i+1)
+	}
+	r.granted = 0
+}
+
+// admit returns the next request that may go to the disk, or nil. The caller repeats it after every other event.
+func (m *machine) admit(now time.Time) *request {
+	class, waiting := m.nextClass()
+	if !waiting {
+		return nil
+	}
+	r, room := m.queues[class][0], (m.window(now)-m.inFlight)/pageBytes*pageBytes
+	m.limited = m.limited || room < max(r.want, Piece)
+	if room < Piece {
+		return nil
+	}
+	m.queues[class] = slices.Delete(m.queues[class], 0, 1)
+	r.granted = min(r.want, room)
+	m.inFlight += r.charge()
+	m.peak = max(m.peak, m.inFlight)
+	// Virtual time advances to this request's start. A class that has not been waiting saves up no credit.
+	began := m.startAt[class]
+	for c := range m.startAt {
+		m.startAt[c] = max(0, m.startAt[c]-began)
+	}
+	m.startAt[class] = r.charge() * class.cost()
+	return r
+}
+
+// nextClass returns the waiting class with the earliest start. Priority decides a tie.
+func (m *machine) nextClass() (next Class, waiting bool) {
+	for c := range Classes {
+		if len(m.queues[c]) > 0 && (!waiting || m.startAt[c] < m.startAt[next]) {
+			next, waiting = c, true
+		}
+	}
+	return next, waiting
+}
