@@ -236,6 +236,10 @@ func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
+func (f *faultyFile) Load(off, n int64) error {
+	return f.faulty.do(OpRead, f.name, func() error { return f.File.Load(off, n) })
+}
+
 func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
 	err := f.faulty.hook(Op{OpWrite, f.name})
 	var short ShortWrite

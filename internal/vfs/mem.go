@@ -43,6 +43,9 @@ type node struct {
 	data, synced []byte
 	dirty        map[int]struct{}
 	modTime      int64
+	// evicted are the pages that are not cached. writes counts the modifications.
+	evicted map[int64]bool
+	writes  int64
 	// blank means that the file was preallocated and never written. data and synced then point into the shared zeros
 	// buffer, so creating, syncing and cloning a large reserve file copies nothing.
 	blank bool
@@ -173,7 +176,7 @@ func (m *Mem) open(name string, write bool) (File, error) {
 	if n.isDir() {
 		return nil, pathError("open", name, syscall.EISDIR)
 	}
-	return &memFile{mem: m, node: n, name: name, write: write}, nil
+	return &memFile{mem: m, node: n, name: name, write: write, knownWrites: n.writes}, nil
 }
 
 // Create implements FS.
@@ -194,7 +197,8 @@ func (m *Mem) Create(name string) (File, error) {
 	default:
 		m.resizeLocked(n, 0)
 	}
-	return &memFile{mem: m, node: n, name: name, write: true}, nil
+	n.writes++
+	return &memFile{mem: m, node: n, name: name, write: true, knownWrites: n.writes}, nil
 }
 
 // Rename implements FS.

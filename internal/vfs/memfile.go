@@ -13,8 +13,9 @@ type memFile struct {
 	node  *node
 	name  string
 	write bool
-	// closed is guarded by m.mu.
-	closed bool
+	// closed and knownWrites are guarded by m.mu. knownWrites counts the modifications before the open and through this file.
+	closed      bool
+	knownWrites int64
 }
 
 func (f *memFile) checkLocked(op string) error {
@@ -34,6 +35,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(p, f.node.data[off:])
+	f.node.cache(off, int64(n))
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -60,6 +62,8 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		f.mem.resizeLocked(f.node, max(len(f.node.data), int(off)+n))
 		copy(f.node.data[off:], p[:n])
 		f.node.touch(int(off), int(off)+n)
+		f.node.cache(off, int64(n))
+		f.countWriteLocked()
 	}
 	if n < len(p) {
 		return n, pathError("write", f.name, syscall.ENOSPC)
@@ -116,6 +120,7 @@ func (f *memFile) Truncate(size int64) error {
 		return err
 	}
 	f.mem.resizeLocked(f.node, int(size))
+	f.countWriteLocked()
 	return nil
 }
 

@@ -19,7 +19,7 @@ func open(name string, flag int) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return osFile{f, f.Fd()}, nil
+	return osFile{f, f.Fd(), new(cacheState)}, nil
 }
 
 // Stat implements FS.
@@ -28,7 +28,7 @@ func (OS) Stat(name string) (Info, error) {
 	if err := ignoringEINTR(func() error { return unix.Stat(name, &st) }); err != nil {
 		return Info{}, &os.PathError{Op: "stat", Path: name, Err: err}
 	}
-	info := Info{Name: base(name), Dir: st.Mode&unix.S_IFMT == unix.S_IFDIR}
+	info := Info{Name: base(name), Dir: st.Mode&unix.S_IFMT == unix.S_IFDIR, Device: uint64(st.Dev)}
 	if !info.Dir {
 		info.Size = st.Size
 	}
@@ -92,7 +92,8 @@ func inode(name string) (uint64, error) {
 // closure per call on the read path.
 type osFile struct {
 	*os.File
-	fd uintptr
+	fd    uintptr
+	cache *cacheState
 }
 
 func (f osFile) Size() (int64, error) {

@@ -46,3 +46,6 @@ func modMillis(st *unix.Stat_t) int64 { return st.Mtim.Sec*1000 + int64(st.Mtim.
 
 // Birth implements FS.
 func (OS) Birth(name string) (uint64, error) { return inode(name) }
+
+// cacheState is empty, because only Linux reports what is cached.
+type cacheState struct{}

@@ -63,6 +63,7 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
+	PageCache
 	// Truncate shortens the file or extends it with zeros.
 	Truncate(size int64) error
 	// Sync makes bytes and size durable (fdatasync).
@@ -116,6 +117,8 @@ type Info struct {
 	ModTime int64
 	// Dir is set for directories.
 	Dir bool
+	// Device identifies the device that holds the file; zero in listings and where it is unknown.
+	Device uint64
 }
 
 // ReadFile returns the content of a file. It fails if the file exceeds limit bytes, so that a corrupt file cannot

@@ -185,6 +185,12 @@ func (f watchedFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
+func (f watchedFile) Load(off, n int64) error {
+	f.calls.begin()
+	defer f.calls.end()
+	return f.File.Load(off, n)
+}
+
 func (f watchedFile) WriteAt(b []byte, off int64) (int, error) {
 	f.calls.begin()
 	defer f.calls.end()

@@ -1,0 +1,15 @@
+package vfs
+
+// PageCache is the part of a [File] that concerns the operating system's cache of its contents.
+type PageCache interface {
+	// Cached returns how many of the n bytes at off precede the first page that is not in the cache. known is false if the
+	// system cannot tell, or if the file system has a cache of its own.
+	Cached(off, n int64) (cached int64, known bool)
+	// Load reads n bytes at off into the cache, without the kernel's readahead, and waits for them.
+	Load(off, n int64) error
+	// Evict asks the system to drop n bytes at off from the cache.
+	Evict(off, n int64)
+	// OutsideWrite returns a value that changes when the file is modified other than through this File. On a real file
+	// system it relies on the modification time, so a write through this File hides earlier ones that no call saw.
+	OutsideWrite() int64
+}

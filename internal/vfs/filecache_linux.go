@@ -1,0 +1,112 @@
+package vfs
+
+import (
+	"io"
+	"math"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxAdvice is the size of one request to load pages. The kernel ignores what exceeds the device's readahead size, which is
+// this much by default.
+const maxAdvice = 128 << 10
+
+// cacheState is what an open file remembers for [PageCache].
+type cacheState struct {
+	identify      sync.Once
+	usesPageCache bool
+	// wroteAt is when the last write through this file ended, and outside is the last modification time that was later. Both
+	// are in Unix nanoseconds.
+	wroteAt, outside atomic.Int64
+}
+
+func (f osFile) WriteAt(b []byte, off int64) (int, error) {
+	f.cache.wroteAt.Store(math.MaxInt64)
+	n, err := f.File.WriteAt(b, off)
+	f.cache.wroteAt.Store(time.Now().UnixNano())
+	return n, err
+}
+
+func (f osFile) OutsideWrite() int64 {
+	var st unix.Stat_t
+	if unix.Fstat(int(f.fd), &st) != nil {
+		return f.cache.outside.Add(1)
+	}
+	// wroteAt is loaded second, so it covers any write through this file that the modification time includes.
+	if modified := st.Mtim.Nano(); modified > f.cache.wroteAt.Load() {
+		f.cache.outside.Store(modified)
+	}
+	return f.cache.outside.Load()
+}
+
+func (f osFile) Cached(off, n int64) (int64, bool) {
+	f.cache.identify.Do(func() {
+		var st unix.Statfs_t
+		f.cache.usesPageCache = unix.Fstatfs(int(f.fd), &st) == nil && usesPageCache(uint32(st.Type))
+	})
+	if !f.cache.usesPageCache || n <= 0 {
+		return 0, f.cache.usesPageCache
+	}
+	page := int64(os.Getpagesize())
+	first, end := off/page, (off+n+page-1)/page
+	// cachestat is the cheaper call, but it only counts. It needs Linux 6.5, and sees nothing through an overlay.
+	var stat unix.Cachestat_t
+	if unix.Cachestat(uint(f.fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0) == nil && int64(stat.Cache) >= end-first {
+		return n, true
+	}
+	missing, ok := f.firstMissingPage(first, end, page)
+	return min(max(missing*page-off, 0), n), ok
+}
+
+// usesPageCache reports whether a type of file system is known to serve reads from the page cache. ZFS, for one, does not.
+func usesPageCache(kind uint32) bool {
+	return syncsAll(kind) || kind == unix.TMPFS_MAGIC || kind == unix.OVERLAYFS_SUPER_MAGIC
+}
+
+// firstMissingPage returns the number of the first page in [from, end) that is not cached, or end.
+func (f osFile) firstMissingPage(from, end, page int64) (missing int64, ok bool) {
+	var resident [1024]byte
+	for from < end {
+		pages := min(end-from, int64(len(resident)))
+		length := uintptr(pages * page)
+		address, err := unix.MmapPtr(int(f.fd), from*page, nil, length, unix.PROT_READ, unix.MAP_SHARED)
+		if err != nil {
+			return 0, false
+		}
+		_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(address), length, uintptr(unsafe.Pointer(&resident)))
+		if unix.MunmapPtr(address, length) != nil || errno != 0 {
+			return 0, false
+		}
+		for _, flags := range resident[:pages] {
+			if flags&1 == 0 {
+				return from, true
+			}
+			from++
+		}
+	}
+	return end, true
+}
+
+func (f osFile) Load(off, n int64) error {
+	end := off + n
+	for at := off; at < end; at += maxAdvice {
+		_ = unix.Fadvise(int(f.fd), at, min(maxAdvice, end-at), unix.FADV_WILLNEED) // The reads below do not depend on it.
+	}
+	// The advice only starts the reads. Reading the last byte of each request waits for it, and copies nothing else.
+	var last [1]byte
+	for at := off; at < end; at += maxAdvice {
+		if _, err := f.ReadAt(last[:], min(at+maxAdvice, end)-1); err == io.EOF {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f osFile) Evict(off, n int64) { _ = unix.Fadvise(int(f.fd), off, n, unix.FADV_DONTNEED) }

@@ -1,0 +1,40 @@
+package vfs
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestPageCacheOfARealFile(t *testing.T) {
+	const size, mib = 16 << 20, 1 << 20
+	name := filepath.Join(t.TempDir(), "f")
+	if err := WriteFile(OS{}, name, make([]byte, size)); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OS{}.OpenWrite(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if n, known := f.Cached(100, size-100); known && n != size-100 {
+		t.Errorf("%d bytes are cached after the write", n)
+	}
+	f.Evict(0, size)
+	before, known := f.Cached(0, size) // A tmpfs cannot evict.
+	if err := f.Load(mib+100, mib-100); err != nil {
+		t.Fatal(err)
+	}
+	if n, _ := f.Cached(mib+100, 4*mib); known && before == 0 && n != mib-100 {
+		t.Errorf("%d bytes are cached, want exactly those that were loaded", n)
+	}
+
+	version := f.OutsideWrite()
+	if _, err := f.WriteAt([]byte{1}, size); err != nil || f.OutsideWrite() != version {
+		t.Errorf("a write through the file counts as one from outside (%v)", err)
+	}
+	if err := os.Chtimes(name, time.Time{}, time.Now().Add(time.Second)); err != nil || f.OutsideWrite() == version {
+		t.Errorf("a later modification was not noticed (%v)", err)
+	}
+}
