@@ -199,6 +199,9 @@ func (b *Broker) bool(name string) bool {
 
 func (b *Broker) millis(name string) time.Duration { return Millis(b.int(name)) }
 
+// MemoryBytes returns how much memory the node may use.
+func (b *Broker) MemoryBytes() int64 { return b.memoryBytes }
+
 // newBroker validates the settings and builds a Broker.
 func newBroker(static, clusterDefaults, dynamic map[string]string, memoryBytes int64) (*Broker, error) {
 	b := &Broker{static: static, clusterDefaults: clusterDefaults, dynamic: dynamic, memoryBytes: memoryBytes}

@@ -34,7 +34,9 @@ func (f *fetcher) fetchAhead() {
 	}
 	f.unsynced = nil
 	for _, x := range f.duePartitions {
-		x.fetchesAhead = f.acceptsUnsynced && !f.catchUp && !x.chained && !f.manager.replicas.HasFastDisk(x.Partition)
+		// Even a fast disk takes its time over a large append, for which the other partitions must not wait.
+		x.hasLargeAppend = x.hasLargeAppend && x.needsSync()
+		x.fetchesAhead = f.acceptsUnsynced && !f.catchUp && !x.chained && (x.hasLargeAppend || !f.manager.replicas.HasFastDisk(x.Partition))
 		if x.fetchesAhead && x.needsSync() && f.reporter.add(x) {
 			f.manager.opts.Go(f.reportSyncs)
 		}
@@ -127,11 +129,11 @@ func (m *Manager) newReport() *wire.FetchRequest {
 	return q
 }
 
-// awaitSync waits until the fetched records are on disk, for partitions that do not fetch ahead, and reports whether it
-// had to wait. A disk that takes too long delays only its own partitions.
-func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
+// awaitSync waits until the fetched records are on disk, for partitions that do not fetch ahead. A disk that takes too
+// long delays only its own partitions.
+func (f *fetcher) awaitSync(ctx context.Context) {
 	if !slices.ContainsFunc(f.duePartitions, (*partitionState).awaitsSync) {
-		return false
+		return
 	}
 	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
 	defer cancel()
@@ -141,14 +143,12 @@ func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
 			if synced == nil || !x.awaitsSync() { // The sync may have ended just before NextSync.
 				break
 			}
-			waited = true
 			select {
 			case <-synced:
 			case <-timeout.Done():
 			}
 		}
 	}
-	return waited
 }
 
 func (x *partitionState) awaitsSync() bool { return !x.fetchesAhead && x.needsSync() }

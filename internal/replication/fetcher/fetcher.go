@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -58,7 +59,7 @@ type fetcher struct {
 	sessionEpoch int32 // Fetch session epoch; 0 starts a new session.
 	failures     int
 	lastWarning  time.Time
-	pacer        catchUpPacer // Used by catch-up fetchers.
+	besideLiveIO bool // At the last response of a catch-up fetcher, this broker or the peer had live I/O.
 	// pendingStarts are the partitions whose log start offset is being written; see schedulePendingStarts.
 	pendingStarts map[*partitionState]struct{}
 	startWait     time.Duration
@@ -78,15 +79,15 @@ type assignment struct {
 // partitionState is a fetcher's state for one partition.
 type partitionState struct {
 	assignment
-	id                partitionID
-	position          partition.Position // The position last sent to the peer.
-	inSession         bool               // The partition is in the fetch session.
-	due               bool
-	fetchesAhead      bool // The next fetch need not wait until the records are synced.
-	failures          int
-	retryAt           time.Time    // When its backoff ends.
-	caughtUp          bool         // The replica has reached the high watermark.
-	lastHighWatermark model.Offset // The high watermark in the last response.
+	id             partitionID
+	position       partition.Position // The position last sent to the peer.
+	inSession      bool               // The partition is in the fetch session.
+	due            bool
+	fetchesAhead   bool // The next fetch need not wait until the records are synced.
+	failures       int
+	retryAt        time.Time // When its backoff ends.
+	caughtUp       bool      // The replica has reached the high watermark.
+	hasLargeAppend bool      // A large response may not be synced yet.
 }
 
 func newFetcher(m *Manager, s source) *fetcher {
@@ -134,7 +135,6 @@ func (f *fetcher) run(ctx context.Context) {
 			f.idle(ctx)
 			continue
 		}
-		sent := time.Now()
 		resp, err := peers.As[*wire.FetchResponse](f.send(ctx, q))
 		if err == nil && resp.ErrorCode != 0 {
 			err = wire.ErrorCode(resp.ErrorCode)
@@ -147,13 +147,13 @@ func (f *fetcher) run(ctx context.Context) {
 		f.resetOutOfRange(ctx)
 		f.restartAboveRemote(ctx)
 		f.fetchAhead()
-		f.pacer.synced = f.awaitSync(ctx)
+		f.awaitSync(ctx)
 		if len(f.toReport) > 0 {
 			f.manager.report(f.toReport)
 			f.toReport = nil
 		}
 		if f.catchUp {
-			f.yieldToProducers(ctx, sent, time.Duration(resp.BusyMs)*time.Millisecond)
+			f.paceCatchUp(resp.BusyMs > 0)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func (f *fetcher) applyUpdates() bool {
 			if x != nil {
 				f.removeFromSession(x)
 			}
-			f.partitions[id] = &partitionState{assignment: n, id: id, lastHighWatermark: model.NoOffset, caughtUp: !f.catchUp}
+			f.partitions[id] = &partitionState{assignment: n, id: id, caughtUp: !f.catchUp}
 			f.schedule(f.partitions[id])
 		case f.catchUp && n.IsInSync():
 			f.handOver(x)
@@ -293,7 +293,7 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.DurableLogStart = true
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(f.manager.opts.Self), f.manager.opts.BrokerEpoch()
-	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(f.pacer.fetchBytes(now, cfg.ResponseBytes))
+	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(f.fetchBytes(cfg.ResponseBytes))
 	q.SessionID, q.SessionEpoch = f.sessionID, f.sessionEpoch
 	topics := map[model.TopicID]int{}
 	due := f.duePartitions
@@ -436,7 +436,7 @@ func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartit
 			err = x.Replicate(x.position, p.Records, leader, f.manager.opts.Now())
 		}
 		x.caughtUp = x.Log().End() >= leader.HighWatermark
-		f.recordProgress(x, leader.HighWatermark)
+		x.hasLargeAppend = x.hasLargeAppend || len(p.Records) >= iosched.Piece
 		f.manager.throttle.charge(x, len(p.Records), time.Now())
 		moved = len(p.Records) > 0 || leader.Start > x.position.DurableStart
 	}
@@ -464,7 +464,6 @@ func (f *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponseP
 		f.manager.throttle.charge(x, len(p.Records), now)
 		f.toReport = append(f.toReport, x)
 	}
-	f.recordProgress(x, model.Offset(p.HighWatermark))
 	return err
 }
 

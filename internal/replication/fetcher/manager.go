@@ -17,8 +17,10 @@ import (
 
 // Replicas is what the fetchers need from the replica manager. Fetchers call it concurrently.
 type Replicas interface {
-	// YieldTime returns how much longer replicas that are catching up should yield to producers on this broker.
+	// YieldTime returns how much longer this broker's disks count as having live I/O.
 	YieldTime() time.Duration
+	// SyncCatchUp syncs a partition as catch-up I/O, and takes it offline if that fails.
+	SyncCatchUp(p *partition.Partition)
 	// NextSync returns a channel that is closed when the partition's disk has finished its current or next sync, which
 	// may not cover the latest appends. It returns nil if nothing syncs the partition.
 	NextSync(p *partition.Partition) <-chan struct{}

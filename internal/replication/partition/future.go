@@ -1,11 +1,13 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -112,7 +114,7 @@ func (f *Future) Size() int64 { return f.log.Size() }
 func (f *Future) Copy(atMost int) (int, error) {
 	n, err := 0, f.align()
 	if err == nil {
-		n, err = f.copy(atMost)
+		n, err = f.copy(atMost, iosched.CatchUp)
 	}
 	if err != nil {
 		return n, fmt.Errorf("partition: copy %s: %w", f.partition.ID, err)
@@ -120,7 +122,7 @@ func (f *Future) Copy(atMost int) (int, error) {
 	return n, nil
 }
 
-func (f *Future) copy(atMost int) (int, error) {
+func (f *Future) copy(atMost int, class iosched.Class) (int, error) {
 	from := f.partition.Log()
 	// Start no lower than the log start offset: the future replica may be new, or retention may have overtaken it.
 	at, end := max(f.log.End(), from.Start()), from.End()
@@ -128,12 +130,12 @@ func (f *Future) copy(atMost int) (int, error) {
 		if restarted, err := f.restartAboveRemote(at); err != nil {
 			return 0, err
 		} else if restarted {
-			return f.copy(atMost)
+			return f.copy(atMost, class)
 		}
 	}
-	v, err := from.ReadVerified(at, end, atMost, true)
+	v, err := from.ReadScheduled(context.Background(), class, at, end, atMost)
 	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
-		return f.copy(atMost) // Retention deleted the segment concurrently.
+		return f.copy(atMost, class) // Retention deleted the segment concurrently.
 	}
 	if err != nil {
 		return 0, err
@@ -142,7 +144,7 @@ func (f *Future) copy(atMost int) (int, error) {
 	if stale, err := f.restartIfStale(from); err != nil {
 		return 0, err
 	} else if stale {
-		return f.copy(atMost)
+		return f.copy(atMost, class)
 	}
 	if v.Size() == 0 && at < end {
 		return f.copyOffsetGap(at, end)
@@ -204,11 +206,14 @@ func (f *Future) applyConfig() {
 }
 
 // Sync makes the copied data durable.
-func (f *Future) Sync() error { return f.log.Sync() }
+func (f *Future) Sync() error { return f.log.SyncScheduled(iosched.CatchUp) }
 
 // Checkpoint makes the future replica durable and returns its recovery point.
 func (f *Future) Checkpoint() (commitlog.RecoveryPoint, error) {
 	if err := f.log.SetRemote(f.partition.Log().Remote()); err != nil {
+		return commitlog.RecoveryPoint{}, err
+	}
+	if err := f.Sync(); err != nil {
 		return commitlog.RecoveryPoint{}, err
 	}
 	return f.log.Checkpoint(f.snapshot())
@@ -248,7 +253,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	}
 	left = p.Log()
 	for copied := 0; f.log.End() < left.End(); {
-		n, err := f.copy(atMost)
+		n, err := f.copy(atMost, iosched.Live) // Appends are waiting.
 		if copied += n; err != nil || copied > atMost {
 			return nil, err
 		}

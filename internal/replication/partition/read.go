@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -107,6 +108,8 @@ type ReadResult struct {
 	State State
 	// View is empty when there is nothing to read yet. The reader closes it.
 	View commitlog.View
+	// Loading is set instead of View if the records are being read from the disk. See [ReadRequest.Waker].
+	Loading bool
 	// Diverged is set instead of View if the reader's last record is not in this log. The reader should truncate to
 	// the end of that epoch (KIP-595).
 	Diverged *EpochEnd
@@ -131,6 +134,8 @@ type ReadRequest struct {
 	MinOneBatch  bool        // Return one whole batch even if it exceeds MaxBytes.
 	// AllowFollower lets a follower serve the fetch, up to its own high watermark (KIP-392).
 	AllowFollower bool
+	// Waker, if not nil, is woken when records that were not in the page cache have been loaded. Without it, the read waits.
+	Waker Waker
 
 	// Follower identifies the replica that fetches with isolation ReadToLogEnd. It has all records before From, and
 	// those before Synced are on disk. Synced is NoOffset if the follower does not report it.
@@ -140,6 +145,8 @@ type ReadRequest struct {
 	Now      time.Time
 	// Unordered is [isr.FollowerFetched.Unordered].
 	Unordered bool
+	// CatchingUp says that the follower is not in the ISR.
+	CatchingUp bool
 }
 
 // Read returns whole batches, from the one that contains the fetch offset up to the limit of the isolation level. A
@@ -191,15 +198,14 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 		return r, nil
 	}
 	log := p.Log()
-	read := (*commitlog.Log).ReadVerified
-	if w.Isolation == ReadToLogEnd && w.From >= s.HighWatermark {
-		read = (*commitlog.Log).ReadUncommitted
-	}
-	view, err := read(log, w.From, limit, w.MaxBytes, w.MinOneBatch)
+	view, err := w.readFrom(log, limit, s.HighWatermark)
 	if errors.Is(err, commitlog.ErrClosed) && log != p.Log() { // The partition moved to another log directory.
-		view, err = read(p.Log(), w.From, limit, w.MaxBytes, w.MinOneBatch)
+		view, err = w.readFrom(p.Log(), limit, s.HighWatermark)
 	}
 	switch {
+	case errors.Is(err, commitlog.ErrLoading):
+		r.Loading = true
+		return r, nil
 	case errors.Is(err, commitlog.ErrOutOfRange): // The records are in remote storage, or retention deleted them concurrently.
 		r.State.Start = p.Start()
 		return r, belowLocalStart(&w, r.State.Start, p.Log().Start())
@@ -214,6 +220,19 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 	}
 	r.View = view
 	return r, nil
+}
+
+func (w *ReadRequest) readFrom(log *commitlog.Log, limit, highWatermark model.Offset) (commitlog.View, error) {
+	q := commitlog.FetchRequest{From: w.From, Limit: limit, MaxBytes: w.MaxBytes, MinOneBatch: w.MinOneBatch, Waker: w.Waker}
+	switch {
+	case w.Isolation != ReadToLogEnd:
+		q.Class = iosched.Cold
+	case w.From >= highWatermark:
+		return log.ReadUncommitted(w.From, limit, w.MaxBytes, w.MinOneBatch)
+	case w.CatchingUp:
+		q.Class = iosched.CatchUp
+	}
+	return log.Fetch(q)
 }
 
 // readFailed classifies a read error. A disk failure takes the partition offline; resource exhaustion in the

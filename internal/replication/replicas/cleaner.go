@@ -3,6 +3,7 @@ package replicas
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 
@@ -118,12 +119,8 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 		c.owner.opts.Log.Error("cannot start the log cleaner thread", "err", err)
 		return
 	}
-	yielder := producerYielder{busy: c.owner.YieldTime, appended: c.owner.compactedAppendBytes}
-	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: func(ctx context.Context, bytes int) error {
-		return c.pace(ctx, &yielder, bytes)
-	}}
+	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: c.pace}
 	for ctx.Err() == nil {
-		yielder.begin()
 		if !c.cleanOne(ctx, tools) {
 			m.Release()
 			backoff.Sleep(ctx, cfg.Backoff)
@@ -131,14 +128,11 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 	}
 }
 
-func (c *cleaner) pace(ctx context.Context, m *producerYielder, bytes int) error {
+// pace enforces log.cleaner.io.max.bytes.per.second. Below that limit, the scheduler of the log's disk sets the pace.
+func (c *cleaner) pace(ctx context.Context, bytes int) error {
 	c.stats.BytesMoved.Add(uint64(bytes))
-	ended := time.Now()
-	if err := c.limiter.wait(ctx, bytes); err != nil {
-		return err
-	}
-	m.yield(ctx, bytes, ended)
-	return ctx.Err()
+	runtime.Gosched() // A pass over cached segments never waits, and would keep requests off its processor for 10 ms at a time.
+	return c.limiter.wait(ctx, bytes)
 }
 
 // dirtyLog is a log to be cleaned.

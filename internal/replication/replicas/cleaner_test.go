@@ -559,58 +559,6 @@ func TestRateLimitIsSharedByWorkers(t *testing.T) {
 	})
 }
 
-// While records are being appended, a worker pauses three times as long as it worked, unless compaction is falling
-// behind the writes.
-func TestCleanerYieldsToProducers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		toCompact, until := int64(0), time.Now()
-		m := producerYielder{busy: func() time.Duration { return time.Until(until) }, appended: func() int64 { return toCompact }}
-		pieces := func(n int, work, rate time.Duration) time.Duration {
-			began := time.Now()
-			m.begin()
-			for range n {
-				time.Sleep(work)
-				ended := time.Now()
-				time.Sleep(rate) // Time spent in the rate limiter counts toward the pause.
-				m.yield(t.Context(), 1000, ended)
-			}
-			return time.Since(began)
-		}
-		want := func(what string, got, want time.Duration) {
-			t.Helper()
-			if got != want {
-				t.Errorf("%s: %v, want %v", what, got, want)
-			}
-		}
-		const ms = time.Millisecond
-		want("alone", pieces(10, ms, 0), 10*ms)
-		until = time.Now().Add(yieldDuration)
-		want("beside appends", pieces(100, ms, 0), 400*ms)
-		want("at a low rate", pieces(10, ms, 5*ms), 60*ms)
-		want("at a higher rate", pieces(10, 4*ms, ms), 160*ms)
-		time.Sleep(yieldDuration)
-		want("when they ended", pieces(10, ms, 0), 10*ms)
-
-		m.begin()
-		toCompact, until = 1001, time.Now().Add(yieldDuration)
-		for i := range 10 {
-			began := time.Now()
-			m.began = began.Add(-ms)
-			m.yield(t.Context(), 1000, began)
-			if rested := time.Since(began) > 0; rested != (i > 7) {
-				t.Errorf("paused %v after %d bytes for %d", rested, m.moved, toCompact)
-			}
-		}
-
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		began := time.Now()
-		m.began = began.Add(-time.Hour)
-		m.yield(ctx, 1000, began)
-		want("when the pass is to end", time.Since(began), 0)
-	})
-}
-
 // startCleaner starts the cleaner and returns a function that stops it.
 func (w *fixture) startCleaner() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -22,13 +22,13 @@ type disk struct {
 	owner           *Replicas
 	dir             *datadir.Dir
 	flusher         *flusher
-	awaitedBytes    atomic.Int64 // Total bytes of awaited appends.
-	partitionCount  atomic.Int64 // Number of partitions here.
-	planned         int64        // Partitions assigned here but not created yet; guarded by the partition table's lock.
-	needsSync       atomic.Bool  // Startup found partition directories that may not be durable.
-	reassignedLogs  atomic.Int64 // Logs that load renamed to -stray because their partitions were reassigned.
-	failureReported atomic.Bool  // The failure has been reported to the controller.
-	loggedFull      bool         // The maintenance loop has logged that the disk is full.
+	device          *commitlog.Device // Shared by the directories on one file system.
+	partitionCount  atomic.Int64      // Number of partitions here.
+	planned         int64             // Partitions assigned here but not created yet; guarded by the partition table's lock.
+	needsSync       atomic.Bool       // Startup found partition directories that may not be durable.
+	reassignedLogs  atomic.Int64      // Logs that load renamed to -stray because their partitions were reassigned.
+	failureReported atomic.Bool       // The failure has been reported to the controller.
+	loggedFull      bool              // The maintenance loop has logged that the disk is full.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// appliedTurn holds the highest offset passed to writeApplied, except during a write.
@@ -61,8 +61,8 @@ type disk struct {
 	checkpoints       checkpoints
 }
 
-func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
-	k := &disk{owner: r, dir: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
+func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, error) {
+	k := &disk{owner: r, dir: d, device: device, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
 	k.journal.init(k)
 	k.writeback.init(k)
 	k.recoveryRound = recoveryRound{disk: k, lastFull: r.opts.Now()}
@@ -133,6 +133,7 @@ func (d *disk) all() (all []*replica) {
 // partitionOptions returns the options for a partition on this disk.
 func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commitlog.Options) partition.Options {
 	r := d.owner
+	log.Device = d.device
 	return partition.Options{
 		FS: d.dir.FS(), Dir: d.dir.LogPath(p.String()), ID: p, Self: r.opts.Self,
 		Log: log, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration, MaxLag: r.config.Load().Cluster.Lag,

@@ -4,8 +4,9 @@
 //
 // # Goroutines
 //
-// Each log directory has four. The flusher makes appends durable by group commit, using the journal for small
-// ones. The writeback syncs their logs later, and prepares the journal's files.
+// Each log directory has six. The flusher makes small appends durable by group commit, using the journal. Its two lanes
+// sync the large appends of in-sync replicas and of those that catch up, as the disk's scheduler admits them.
+// The writeback syncs the journaled logs later, and prepares the journal's files.
 // The maintenance loop writes recovery points and checkpoints, applies retention and removes deleted files. The
 // trimmer keeps the file system below log.retention.disk.percent. Partitions have no goroutines of their own.
 // Movers copy partitions between log directories. One log cleaner serves all directories: its workers compact the

@@ -3,25 +3,31 @@ package replicas
 import (
 	"context"
 	"errors"
-	"math"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
 // flusher makes one disk's appends durable by group commit. It takes all dirty partitions, syncs them and releases
 // their waiters while the next group forms. There is no timer: the disk's own latency is the batch window.
+// It passes partitions with large appends on to a [pacedLane].
 type flusher struct {
 	disk *disk
 	mu   struct {
 		lockorder.Mutex[lockorder.Dirty]
 		dirty   []*partition.Partition
 		awaited chan struct{} // See nextFlush; nil if there are no waiters.
+		// paced are the partitions that a lane has. The value is true if the partition has become dirty again.
+		paced map[*partition.Partition]bool
 	}
-	wake      chan struct{}
-	heartbeat chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
+	bulk, catchUp pacedLane
+	wake          chan struct{}
+	heartbeat     chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	// Reused for the next group.
 	group              []*partition.Partition
 	syncs, unjournaled []pendingSync
@@ -33,7 +39,11 @@ type pendingSync struct {
 }
 
 func newFlusher(d *disk) *flusher {
-	return &flusher{disk: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
+	f := &flusher{disk: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
+	f.mu.paced = map[*partition.Partition]bool{}
+	f.bulk = pacedLane{flusher: f, class: iosched.Bulk, wake: make(chan struct{}, 1)}
+	f.catchUp = pacedLane{flusher: f, class: iosched.CatchUp, wake: make(chan struct{}, 1)}
+	return f
 }
 
 // add queues a dirty partition. Each partition is added once per group, so the queue is bounded by the number of
@@ -45,8 +55,8 @@ func (f *flusher) add(p *partition.Partition) {
 	f.signal()
 }
 
-// nextFlush returns a channel that is closed when the group in progress, or else the next one, has been synced or has
-// failed. The group in progress may not include the caller's appends, in which case the caller waits again.
+// nextFlush returns a channel that is closed when a group in progress, or else the next one, has been synced or has
+// failed. That group may not include the caller's appends, in which case the caller waits again.
 func (f *flusher) nextFlush() <-chan struct{} {
 	f.mu.Lock()
 	if f.mu.awaited == nil {
@@ -67,52 +77,126 @@ func (f *flusher) signal() {
 
 // run flushes until ctx ends, and then flushes once more.
 func (f *flusher) run(ctx context.Context) {
+	var lanes sync.WaitGroup
+	lanes.Go(func() { f.bulk.run(ctx) })
+	lanes.Go(func() { f.catchUp.run(ctx) })
 	for {
 		select {
 		case f.heartbeat <- struct{}{}:
 		case <-f.wake:
-			f.flush()
+			f.flushLive()
 		case <-ctx.Done():
+			lanes.Wait()
 			f.flush()
 			return
 		}
 	}
 }
 
-// flush syncs one group.
+// flush syncs everything that is dirty. The lanes must not be running.
 func (f *flusher) flush() {
-	f.mu.Lock()
-	f.group, f.mu.dirty = f.mu.dirty, f.group[:0]
-	f.mu.Unlock()
+	f.flushLive()
+	f.bulk.flush()
+	f.catchUp.flush()
+}
+
+// flushLive syncs the small appends of one group.
+func (f *flusher) flushLive() {
+	if lanesAreBusy := f.takeGroup(); len(f.group) == 0 && lanesAreBusy {
+		return // A lane notifies the waiters when it is done. If they were notified now, they would only ask again.
+	}
 	defer f.notifyWaiters()
-	if len(f.group) == 0 {
+	f.syncs = slices.DeleteFunc(f.beginSyncs(f.group, f.syncs[:0]), f.passToLane)
+	if clear(f.group); len(f.syncs) == 0 {
 		return
 	}
-	if f.disk.failure() != nil {
-		clear(f.group)
-		return
+	d, newBytes := f.disk, newBytesOf(f.syncs)
+	began := d.owner.opts.Now()
+	f.unjournaled = d.journal.sync(f.syncs, f.unjournaled[:0])
+	finishSyncs(f.unjournaled, d.flushAtOnce)
+	took := d.owner.opts.Now().Sub(began)
+	if newBytes > 0 { // A lane may have synced them already.
+		d.device.ObserveLive(newBytes, took)
 	}
-	f.syncs = f.syncs[:0]
-	newBytes := int64(0)
-	for _, p := range f.group {
-		s, err := p.BeginSyncOn(f.disk)
-		switch {
-		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved):
-			continue // The partition was deleted, or moved to another disk.
-		case err != nil:
-			p.Fail(err)
-			continue
-		}
-		newBytes += s.NewBytes
-		f.syncs = append(f.syncs, pendingSync{p, s})
-	}
-	clear(f.group)
-	began := f.disk.owner.opts.Now()
-	f.unjournaled = f.disk.journal.sync(f.syncs, f.unjournaled[:0])
-	f.syncFiles(f.unjournaled)
-	f.disk.owner.stats.recordFlush(f.disk.owner.opts.Now().Sub(began), newBytes, len(f.syncs))
+	f.recordGroup(took, newBytes, len(f.syncs))
 	clear(f.syncs)
 	clear(f.unjournaled)
+}
+
+// takeGroup moves the dirty partitions to f.group, except for those that a lane has. It reports whether there are any such.
+func (f *flusher) takeGroup() (lanesAreBusy bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.group, f.mu.dirty = f.mu.dirty, f.group[:0]
+	if len(f.mu.paced) == 0 {
+		return false
+	}
+	f.group = slices.DeleteFunc(f.group, func(p *partition.Partition) bool {
+		_, paced := f.mu.paced[p]
+		if paced {
+			f.mu.paced[p] = true
+		}
+		return paced
+	})
+	return true
+}
+
+// beginSyncs appends to syncs one for each partition that is still online on this disk.
+func (f *flusher) beginSyncs(group []*partition.Partition, syncs []pendingSync) []pendingSync {
+	if f.disk.failure() != nil {
+		return syncs
+	}
+	for _, p := range group {
+		switch s, err := p.BeginSyncOn(f.disk); {
+		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved): // The partition was deleted, or moved to another disk.
+		case err != nil:
+			p.Fail(err)
+		default:
+			syncs = append(syncs, pendingSync{p, s})
+		}
+	}
+	return syncs
+}
+
+// passToLane gives a sync to a lane unless it is live, and reports whether it did.
+func (f *flusher) passToLane(x pendingSync) bool {
+	if !f.isLarge(x) {
+		return false
+	}
+	if x.partition.IsInSync() {
+		f.bulk.add(x)
+	} else {
+		f.catchUp.add(x)
+	}
+	return true
+}
+
+// bulkMemory is how long after a paced sync a log's appends count as large from a quarter of the usual size. Otherwise the first
+// batch of each burst of a bulk producer would go to the journal, and hold up the live appends there.
+const bulkMemory = time.Second
+
+// isLarge reports whether a log's new bytes are synced by a lane. A burst on a log that already has much journaled data is not,
+// because its producers would have to wait for all that data.
+func (f *flusher) isLarge(x pendingSync) bool {
+	n := x.syncing.NewBytes
+	if n < largeAppend/4 {
+		return false
+	}
+	if r := f.disk.replicaOf(x.partition); r != nil && f.disk.owner.opts.Now().Sub(time.Unix(0, r.lastPacedSync.Load())).Abs() < bulkMemory {
+		return true
+	}
+	return n >= largeAppend && (x.syncing.Log.UnsyncedBytes() < 4*n || !f.disk.journal.suits(n))
+}
+
+func newBytesOf(syncs []pendingSync) (bytes int64) {
+	for i := range syncs {
+		bytes += syncs[i].syncing.NewBytes
+	}
+	return bytes
+}
+
+func (f *flusher) recordGroup(took time.Duration, newBytes int64, partitions int) {
+	f.disk.owner.stats.recordFlush(took, newBytes, partitions)
 	f.disk.recoveryPoints.addSyncedBytes(newBytes)
 }
 
@@ -125,8 +209,8 @@ func (f *flusher) notifyWaiters() {
 	}
 }
 
-// syncFiles syncs logs in their own files.
-func (f *flusher) syncFiles(some []pendingSync) {
+// finishSyncs syncs logs in their own files.
+func finishSyncs(some []pendingSync, flush func([]*commitlog.PendingSync) []error) {
 	if len(some) == 0 {
 		return
 	}
@@ -134,7 +218,7 @@ func (f *flusher) syncFiles(some []pendingSync) {
 	for i := range some {
 		syncs[i] = &some[i].syncing.PendingSync
 	}
-	for i, err := range f.disk.flushAtOnce(syncs) {
+	for i, err := range flush(syncs) {
 		some[i].partition.FinishSync(some[i].syncing, err)
 	}
 }
@@ -151,7 +235,7 @@ func (d *disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
 	case len(syncs) >= syncFSLogs && d.dir.HasSyncFS():
 		return slices.Repeat([]error{d.syncFS()}, len(syncs))
 	}
-	return commitlog.FlushAll(syncs, &commitlog.Pacer{Window: func() int64 { return math.MaxInt64 }})
+	return commitlog.FlushAll(syncs, &commitlog.Pacer{})
 }
 
 // syncFS syncs the whole file system. It handles an error at once, because later syncs of single files may not report it

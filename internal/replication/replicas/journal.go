@@ -34,12 +34,10 @@ type journal struct {
 		free, used []*journalFile
 		current    *journalFile
 		// writing is the file that the flusher is writing, which may have stopped being current since it began.
-		writing   *journalFile
-		lastWrite time.Time
+		writing *journalFile
 		// large are logs with at least writebackBytes that only the journal has made durable.
 		large map[*commitlog.Log]struct{}
 	}
-	lastFrameBytes atomic.Int64
 	// fast is set once a write has taken less than fastWrite. Only the best time describes the disk and not the load.
 	fast atomic.Bool
 	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
@@ -71,7 +69,7 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 	for i := range group {
 		x := &group[i]
 		r := j.disk.replicaOf(x.partition)
-		if !usable || r == nil || !j.suits(x) {
+		if !usable || r == nil || !j.suits(x.syncing.NewBytes) {
 			rest = append(rest, *x)
 			continue
 		}
@@ -90,12 +88,8 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 
 func (j *journal) isUsable() bool { return !j.incomplete && j.disk.failure() == nil }
 
-// suits reports whether a log's new bytes belong in the journal. That includes a burst on a log that already has much
-// journaled data, because a sync of its file would make the producers wait for all that data.
-func (j *journal) suits(x *pendingSync) bool {
-	n := x.syncing.NewBytes
-	return n < j.maxFileBytes()/4 && (n < largeAppend || x.syncing.Log.UnsyncedBytes() >= 4*n)
-}
+// suits reports whether a log's new bytes are few enough for the journal's files.
+func (j *journal) suits(newBytes int64) bool { return newBytes < j.maxFileBytes()/4 }
 
 // beginFrame starts a frame with room for an entry of the given size, and returns its file or nil. If the writeback has
 // fallen behind, it waits for a file, which slows the producers to what the disk can take.
@@ -123,7 +117,7 @@ func (j *journal) claimFile(size int64) *journalFile {
 			j.disk.writeback.signal()
 		}
 	}
-	j.mu.writing, j.mu.lastWrite = j.mu.current, now
+	j.mu.writing = j.mu.current
 	return j.mu.current
 }
 
@@ -137,7 +131,6 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 	if len(j.inFrame) == 0 {
 		return rest
 	}
-	j.lastFrameBytes.Store(j.frame.Size())
 	if err := j.timeWrite(func() error { return f.Write(&j.frame) }); err != nil {
 		j.disk.checkDiskError(err) // On a full disk the logs may still sync, as their space is already allocated.
 		return append(rest, j.inFrame...)

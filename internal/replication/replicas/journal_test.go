@@ -259,21 +259,38 @@ func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 	w := newJournalFixture(t)
 	d := w.disks[0]
 	w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
-	for i, wait := range []time.Duration{recoveryPointInterval, slowRecoveryPointInterval} {
+	round := func(wait time.Duration) (steps, logsWithPoint int) {
 		w.now = w.now.Add(wait)
-		w.write()
-		steps := 1
-		for w.ok(d.recoveryRound.run()); len(d.recoveryRound.pending) > 0; steps++ {
-			w.ok(d.recoveryRound.run())
+		w.mustAppend("x", 0, 100, 1)
+		w.flush()
+		for steps = 1; ; steps++ {
+			if w.ok(d.recoveryRound.run()); len(d.recoveryRound.pending) == 0 {
+				break
+			}
 		}
-		if got := d.recoveryPoints.written(model.Partition{Topic: "x"}).Offset; got != model.Offset(2*i) || (steps > 1) != (i > 0) {
-			t.Errorf("after %v and %d steps: recovery point at %d", wait, steps, got)
+		for i := range int32(journalParts) {
+			if d.recoveryPoints.written(model.Partition{Topic: "x", Index: i}).Offset > 0 {
+				logsWithPoint++
+			}
+		}
+		return steps, logsWithPoint
+	}
+	w.write()
+	w.write()
+	if _, logs := round(recoveryPointInterval); logs != 0 {
+		t.Errorf("%d logs have a recovery point after 5 s", logs)
+	}
+	// Beside live I/O on a slow disk, the logs take turns.
+	for wait, want := slowRecoveryPointInterval, 0; want < journalParts; wait = recoveryPointInterval {
+		want = min(want+rationedRecoveryPoints, journalParts)
+		if steps, logs := round(wait); logs != want || steps < 2 && want == rationedRecoveryPoints {
+			t.Fatalf("%d logs have a recovery point after a round of %d steps, want %d", logs, steps, want)
 		}
 	}
 	w.fault = nil
 	w.ok(d.dir.RemoveJournal()) // The recovery points vouch for the logs' own files.
 	w.powerCut()
-	w.expectRecords(0, 2)
+	w.expectRecords(1, 2)
 }
 
 // A large append is synced in its own file, unless that would write much journaled data too. The writeback limits that data.

@@ -51,12 +51,14 @@ func (j *journal) grow(waitingBytes int64) (bool, error) {
 	if !wanted || used+free+size > j.limit || files == datadir.MaxJournalFiles || d.dir.RejectsAppends() || d.dir.LowOnSpace() {
 		return false, nil
 	}
-	f, err := d.dir.CreateJournalFile(files, size, d.writeback.window)
+	pacer := d.writeback.pacer()
+	defer pacer.Pause()
+	f, err := d.dir.CreateJournalFile(files, size, pacer.Turn)
 	if err != nil {
 		return false, err
 	}
 	for i := 0; files == 0 && i < speedProbes && !j.fast.Load(); i++ {
-		if err := j.timeWrite(func() error { return f.Recycle(1, d.writeback.window) }); err != nil {
+		if err := j.timeWrite(func() error { return f.Recycle(1, pacer.Turn) }); err != nil {
 			f.Close()
 			return false, err
 		}
@@ -92,7 +94,9 @@ func (j *journal) oldest(now time.Time) (f *journalFile, aged bool) {
 // recycle frees the file that oldest returned.
 func (j *journal) recycle(f *journalFile) error {
 	_, _, files := j.usage()
-	if err := f.Recycle(files, j.disk.writeback.window); err != nil {
+	pacer := j.disk.writeback.pacer()
+	defer pacer.Pause()
+	if err := f.Recycle(files, pacer.Turn); err != nil {
 		return err
 	}
 	now := j.disk.owner.opts.Now()
@@ -130,12 +134,4 @@ func (j *journal) takeLargeLog() *commitlog.Log {
 		return l
 	}
 	return nil
-}
-
-// isBusy reports whether producers are using the journal, so that background writes must be paced.
-func (j *journal) isBusy() bool {
-	now := j.disk.owner.opts.Now()
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return now.Sub(j.mu.lastWrite).Abs() < time.Second
 }

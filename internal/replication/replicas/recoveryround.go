@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -13,9 +14,12 @@ const (
 	// slowRecoveryPointInterval. Each costs several writes, and saves reading a few pages at startup.
 	maxFrequentRecoveryPoints = 32
 	slowRecoveryPointInterval = time.Minute
+	// rationedRecoveryPoints is how many of those logs get one in a round while producers wait for a slow disk. Each adds a
+	// producer snapshot to its directory, and XFS writes all changed directories in one burst every 30 s, which nothing can pace.
+	rationedRecoveryPoints = 16
 )
 
-// recoveryRound schedules the periodic recovery points of a disk. While producers use the journal, a round takes them in
+// recoveryRound schedules the periodic recovery points of a disk. While the disk has live I/O, a round takes them in
 // paced batches, between which the maintenance loop does its other jobs. That loop owns it.
 type recoveryRound struct {
 	disk     *disk
@@ -32,12 +36,17 @@ func (r *recoveryRound) run() error {
 		}
 	}
 	var err error
-	if d.journal.isBusy() {
+	if d.hasLiveIO() {
 		err = m.takeWith(r.next(d.writeback.batchSize()), func(p []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
 			return commitlog.FinishAllPaced(p, d.writeback.pacer())
 		})
 	} else {
-		err = m.take(r.next(len(r.pending)), recoveryPointBatch)
+		all := r.next(len(r.pending))
+		logs := make([]*commitlog.Log, len(all))
+		for i, x := range all {
+			logs[i] = x.Log()
+		}
+		err = errors.Join(d.writeback.writeOutLarge(logs), m.take(all, recoveryPointBatch))
 	}
 	if len(r.pending) > 0 {
 		d.wakeMaintenance()
@@ -59,19 +68,37 @@ func (r *recoveryRound) next(n int) []*replica {
 func (r *recoveryRound) dueLogs() (due []*replica) {
 	m, now := &r.disk.recoveryPoints, r.disk.owner.opts.Now()
 	interval := r.disk.owner.config.Load().RecoveryCheckpoint
+	isOverdue := func(x *replica) bool { return now.Sub(time.Unix(0, x.lastRecoveryPoint.Load())) >= interval }
 	var synced []*replica
 	m.eachGrown(func(x *replica) {
-		switch {
-		case m.cleanerWaits(x) || now.Sub(time.Unix(0, x.lastRecoveryPoint.Load())) >= interval:
+		switch fsync := x.Config().FsyncAcks; {
+		case m.cleanerWaits(x) || !fsync && isOverdue(x):
 			due = append(due, x)
-		case x.Config().FsyncAcks:
+		case fsync:
 			synced = append(synced, x)
 		}
 	})
-	if len(synced) > maxFrequentRecoveryPoints && now.Sub(r.lastFull).Abs() < slowRecoveryPointInterval && !m.dueByBytes() {
-		return due
+	if len(synced) > maxFrequentRecoveryPoints && !m.dueByBytes() {
+		isRationed := r.disk.hasLiveIO() && !r.disk.journal.fast.Load()
+		if isRationed || now.Sub(r.lastFull).Abs() < slowRecoveryPointInterval {
+			synced = slices.DeleteFunc(synced, func(x *replica) bool { return !isOverdue(x) })
+			if isRationed {
+				synced = r.ration(synced)
+			}
+			return append(due, synced...)
+		}
 	}
 	r.lastFull = now
 	m.bytesSince.Store(0)
 	return append(due, synced...)
+}
+
+// ration returns the logs that have waited longest for a recovery point.
+func (r *recoveryRound) ration(logs []*replica) []*replica {
+	slices.SortFunc(logs, func(a, b *replica) int { return cmp.Compare(a.lastRecoveryPoint.Load(), b.lastRecoveryPoint.Load()) })
+	n := min(rationedRecoveryPoints, len(logs))
+	for _, x := range logs[n:] {
+		r.disk.retention.schedule(x.Partition) // Appends report their growth only once for each recovery point.
+	}
+	return logs[:n]
 }

@@ -28,13 +28,11 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	if x == nil || x.err != nil || x.Err() != nil {
 		return true
 	}
-	yield := s.yield()
-	pace := func(ctx context.Context, bytes int) error { return yield(ctx, bytes, nil) }
 	var err error
 	for round := 0; ; round++ {
 		// This also runs after a failed repair, which may have restored some of the ranges.
 		log := x.Log()
-		if serr := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{SuspectOnly: true, Pace: pace}); serr != nil {
+		if serr := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{SuspectOnly: true}); serr != nil {
 			err = serr
 			break
 		}
@@ -45,7 +43,7 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 		if err != nil || round == maxRepairRounds {
 			break
 		}
-		err = s.repair(ctx, x, pace)
+		err = s.repair(ctx, x)
 	}
 	if logErr := x.Log().Err(); errors.Is(logErr, commitlog.ErrOffline) {
 		x.Fail(logErr)
@@ -118,14 +116,14 @@ func manualRepair(x *replica) string {
 }
 
 // repair makes one attempt at all known damage of a replica.
-func (s *scrubber) repair(ctx context.Context, x *replica, pace func(context.Context, int) error) error {
+func (s *scrubber) repair(ctx context.Context, x *replica) error {
 	r := s.owner
 	ctx, release := r.cleaner.pauseFor(ctx, x)
 	defer release()
 	defer x.disk.retention.scheduleFileRemoval(x.Partition) // Remove the files that a segment rewrite replaces.
 	source := newRepairSource(r, x)
 	attempt := func() error {
-		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
+		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Now: r.opts.Now()}
 		if len(source.replicas) > 0 {
 			o.Fetch = source.fetch
 		}

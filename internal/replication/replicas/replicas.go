@@ -93,7 +93,6 @@ type Replicas struct {
 
 	moves      moves
 	fetchers   *fetcher.Manager
-	activity   produceActivity
 	isrChanges *alterisr.Sender
 	tasks      taskRunner
 	tiering    *tiering.Manager // Nil without remote storage.
@@ -123,6 +122,7 @@ type replica struct {
 	err  error // If set, Partition is nil.
 
 	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
+	lastPacedSync     atomic.Int64 // When a pacedLane last synced the log, in Unix nanoseconds.
 	offlineLogged     bool         // The replica has been logged as offline. Owned by the maintenance loop.
 }
 
@@ -142,8 +142,8 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.initTiering()
 	r.cleaner = newCleaner(r)
 	r.scrubber.init(r)
-	for _, d := range o.Dirs {
-		k, err := openDisk(r, d)
+	for i, device := range r.newDevices(o.Dirs) {
+		k, err := openDisk(r, o.Dirs[i], device)
 		if err != nil {
 			return nil, fmt.Errorf("replicas: %w", err)
 		}

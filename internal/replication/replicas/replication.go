@@ -2,10 +2,13 @@ package replicas
 
 import (
 	"context"
+	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -34,6 +37,13 @@ func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
 func (fetcherHost) HasFastDisk(p *partition.Partition) bool {
 	d, ok := p.Disk().(*disk)
 	return ok && d.journal.fast.Load()
+}
+
+func (fetcherHost) SyncCatchUp(p *partition.Partition) {
+	log := p.Log()
+	if err := log.SyncScheduled(iosched.CatchUp); err != nil && !errors.Is(err, commitlog.ErrClosed) && log == p.Log() {
+		p.Fail(err)
+	}
 }
 
 func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {

@@ -116,8 +116,8 @@ func (s *scrubber) schedule(p model.Partition) {
 	}
 }
 
-// scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. It
-// then starts a pass every log.scrub.interval.ms.
+// scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. If a pass
+// was unfinished then, it completes that one first. It then starts a pass every log.scrub.interval.ms.
 func (s *scrubber) scrubPeriodically(ctx context.Context) {
 	var began time.Time
 	for backoff.Sleep(ctx, min(scrubPoll, s.owner.config.Load().FirstTask)); ctx.Err() == nil; {
@@ -126,8 +126,10 @@ func (s *scrubber) scrubPeriodically(ctx context.Context) {
 			backoff.Sleep(ctx, scrubPoll)
 		} else if wait > 0 {
 			backoff.Sleep(ctx, min(wait, scrubPoll))
-		} else if start := time.Now(); s.scrubAll(ctx) {
-			began = start
+		} else if start, progress := time.Now(), loadScrubProgress(s.owner.disks); s.scrubAll(ctx, progress) {
+			if progress.finish(); !progress.resumed {
+				began = start
+			}
 			s.stats.Passes.Add(1)
 		}
 	}
@@ -136,34 +138,35 @@ func (s *scrubber) scrubPeriodically(ctx context.Context) {
 // errScrubOff ends a pass when log.scrub.bytes.per.second is set to 0.
 var errScrubOff = errors.New("replicas: scrubbing is turned off")
 
-// scrubAll reads every log once and reports whether it finished. The order is random, so that
-// a node that restarts more often than a pass takes still covers all logs.
-func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
+// scrubAll reads what the pass has not covered of every log, and reports whether it finished. The order is random, so that a
+// node that keeps restarting before it has stored any progress still covers all logs.
+func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finished bool) {
 	var all []*replica
 	s.owner.each(func(x *replica) { all = append(all, x) })
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	yield := s.yield()
-	throttle := func(ctx context.Context, bytes int) error {
-		rate := s.owner.config.Load().Scrub.BytesPerSecond
-		if rate == 0 {
-			return errScrubOff
-		}
-		s.limiter.setRate(float64(rate))
-		return yield(ctx, bytes, &s.limiter)
-	}
 	for _, x := range all {
-		log := x.Log()
-		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() {
+		log, from := x.Log(), progress.offsets[x.disk][x.ID]
+		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() || from == log.End() {
 			continue
 		}
+		damaged := false // Known damage is not stored, so the pass has to find it again after a restart.
 		err := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{
-			Found: func() { s.schedule(x.ID) },
+			From: from,
+			Found: func() {
+				damaged = true
+				s.schedule(x.ID)
+			},
+			Verified: func(end model.Offset) {
+				if !damaged {
+					progress.advance(x, end)
+				}
+			},
 			Pace: func(ctx context.Context, bytes int) error {
 				s.stats.Bytes.Add(uint64(bytes))
-				return throttle(ctx, bytes)
+				return s.throttle(ctx, bytes)
 			},
 		})
-		if throttle(ctx, scrubLogCost) != nil {
+		if s.throttle(ctx, scrubLogCost) != nil {
 			return false
 		}
 		if err != nil && !isInterruption(err) && x.Err() == nil {
@@ -174,19 +177,14 @@ func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
 	return true
 }
 
-// yield returns a function to call after each piece of work. That function enforces the rate limit passed to it, if
-// any, and pauses like the cleaner while producers are active.
-func (s *scrubber) yield() func(ctx context.Context, bytes int, limit *rateLimiter) error {
-	m := producerYielder{busy: s.owner.YieldTime, appended: func() int64 { return 0 }}
-	m.begin()
-	return func(ctx context.Context, bytes int, limit *rateLimiter) error {
-		ended := time.Now()
-		if limit != nil {
-			_ = limit.wait(ctx, bytes) // wait fails only if ctx has ended.
-		}
-		m.yield(ctx, bytes, ended)
-		return ctx.Err()
+// throttle enforces log.scrub.bytes.per.second. Below that limit, the scheduler of each disk sets the pace.
+func (s *scrubber) throttle(ctx context.Context, bytes int) error {
+	rate := s.owner.config.Load().Scrub.BytesPerSecond
+	if rate == 0 {
+		return errScrubOff
 	}
+	s.limiter.setRate(float64(rate))
+	return s.limiter.wait(ctx, bytes)
 }
 
 // repairPending handles the scheduled partitions, one at a time.

@@ -59,10 +59,9 @@ type trimmer struct {
 	// appends are added to its result, so none is missed.
 	begun, done, limit atomic.Int64
 	// blocked is the part of begun whose appends wait for the trimmer, and so have written nothing yet.
-	blocked              atomic.Int64
-	compactedAppendBytes atomic.Int64 // The part of begun that went to compacted logs, for the cleaner.
-	wake                 chan struct{}
-	mu                   struct {
+	blocked atomic.Int64
+	wake    chan struct{}
+	mu      struct {
 		lockorder.Mutex[lockorder.Trimmer]
 		// round is closed when the trimmer has freed space or found nothing to delete.
 		round chan struct{}
@@ -130,21 +129,10 @@ func (t *trimmer) endAppend(bytes int) {
 	}
 }
 
-// compactedAppendBytes returns the bytes of appends to compacted logs since startup, across all disks.
-func (r *Replicas) compactedAppendBytes() (sum int64) {
-	for _, d := range r.disks {
-		sum += d.trimmer.compactedAppendBytes.Load()
-	}
-	return sum
-}
-
 // beginAppend announces an append. It wakes the trimmer when usage reaches the limit, and waits for the trimmer if
 // usage exceeds the limit by more than half a segment. Appends to topics without cleanup.policy=delete never wait,
 // because the trimmer frees nothing in those topics.
 func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
-	if cfg.Compact {
-		t.compactedAppendBytes.Add(int64(bytes))
-	}
 	left := t.limit.Load() - t.begun.Add(int64(bytes))
 	t.checkHeadroom(left, cfg.SegmentBytes, int64(bytes), cfg.Delete)
 }

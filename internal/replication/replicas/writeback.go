@@ -1,12 +1,14 @@
 package replicas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
 const (
@@ -17,13 +19,12 @@ const (
 	// pacedLogs is how many logs share one commit of the file system's metadata at the smallest window. With more, the
 	// first would have grown again by the time that the last is written, and would need a commit of their own.
 	pacedLogs = 8
-	// The window doubles windowDoublings times while the second half of the journal fills.
-	windowDoublings = 5
-	maxWindow       = commitlog.MinWindow << windowDoublings
+	// urgencyDoublings is how often the size of urgent writes doubles while the second half of the journal fills.
+	urgencyDoublings = 5
 )
 
 // writeback keeps free files ready for a disk's journal. It syncs the logs that rely on the journal as late as it can, so
-// that their writes are large, and paces those writes so that acknowledgements go first.
+// that their writes are large, and as background I/O unless the journal is about to be full.
 type writeback struct {
 	disk *disk
 	wake chan struct{}
@@ -117,37 +118,60 @@ func (w *writeback) syncSomeLogs(f *journalFile) bool {
 		bytes += logs[n].UnsyncedBytes()
 	}
 	// A fast disk takes the writes of many small logs in less time than the system calls to pace them would need.
-	if !w.disk.journal.isBusy() || w.disk.journal.fast.Load() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes {
+	if !w.disk.hasLiveIO() || w.disk.journal.fast.Load() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes {
 		return n > 0 && w.succeeded(w.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))))
 	}
 	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))
 }
 
-// window returns how many bytes of background writes may be queued at the disk. They must outpace the frames, and take
-// precedence as the journal fills up.
-func (w *writeback) window() int64 {
+// urgentBytes returns how many bytes to write at a time without waiting for the scheduler, or 0. As the journal fills up, the
+// writeback becomes what acknowledgements wait for.
+func (w *writeback) urgentBytes() int64 {
 	if w.urgent.Load() {
-		return maxWindow
+		return iosched.MaxWindow
 	}
 	j := &w.disk.journal
 	used, _, _ := j.usage()
-	doublings := max(2*used-j.limit, 0) * windowDoublings / max(j.limit, 1)
-	return min(max(commitlog.MinWindow<<doublings, 2*j.lastFrameBytes.Load()), maxWindow)
+	if doublings := max(2*used-j.limit, 0) * urgencyDoublings / max(j.limit, 1); doublings > 0 {
+		return max(iosched.Piece<<doublings, w.disk.device.Window())
+	}
+	return 0
 }
 
-// batchSize returns how many logs to sync together while the journal is busy.
-func (w *writeback) batchSize() int { return pacedLogs * int(w.window()/commitlog.MinWindow) }
+// batchSize returns how many logs to sync together beside live I/O.
+func (w *writeback) batchSize() int {
+	return pacedLogs * int(max(w.urgentBytes(), w.disk.device.Window())/iosched.Piece)
+}
 
-func (w *writeback) pacer() *commitlog.Pacer { return &commitlog.Pacer{Window: w.window} }
+func (w *writeback) pacer() *commitlog.Pacer {
+	p := w.disk.device.NewPacer(iosched.Background)
+	p.Urgent = w.urgentBytes
+	return p
+}
 
 func (w *writeback) syncPaced(logs []*commitlog.Log) error {
 	return syncLogs(logs, func(syncs []*commitlog.PendingSync) []error { return commitlog.FlushAll(syncs, w.pacer()) })
 }
 
 func (w *writeback) syncAtOnce(logs []*commitlog.Log) error {
-	err := syncLogs(logs, w.disk.flushAtOnce)
+	err := cmp.Or(w.writeOutLarge(logs), syncLogs(logs, w.disk.flushAtOnce))
 	w.disk.checkDiskError(err)
 	return err
+}
+
+// writeOutLarge precedes a sync of many logs at once. It writes the logs that have much unsynced data as the scheduler admits,
+// so that the sync does not queue it all ahead of the metadata log and the next producer.
+func (w *writeback) writeOutLarge(logs []*commitlog.Log) (failure error) {
+	pacer := w.pacer()
+	defer pacer.Pause()
+	for _, l := range logs {
+		if l.Err() == nil {
+			if _, err := l.WriteOut(pacer); err != nil && !errors.Is(err, commitlog.ErrClosed) {
+				failure = err
+			}
+		}
+	}
+	return failure
 }
 
 // syncLogs syncs the logs that are online, and returns one of the errors. A log whose sync fails goes offline.

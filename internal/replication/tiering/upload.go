@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
@@ -123,7 +124,7 @@ func (t *task) uploadAgain(ctx context.Context, epoch model.Epoch, from, end mod
 
 // startTransfer reads and indexes [from, end), and starts to write it. previous is the transfer that ends at from, or nil.
 func (t *task) startTransfer(ctx context.Context, epoch model.Epoch, from, end model.Offset, previous *transfer) (*transfer, error) {
-	view, err := readRange(t.partition.Log(), from, end)
+	view, err := readRange(ctx, t.partition.Log(), from, end)
 	if errors.Is(err, commitlog.ErrDamaged) {
 		// An earlier leader's upload may have landed since the last listing. The other replicas then evict the records, so no
 		// repair will bring them back, and only a new listing finds them.
@@ -199,8 +200,8 @@ func (t *task) returnWorker() {
 
 // readRange returns the verified batches of [from, end), which lies within one segment. Damage is reported to the
 // scrubber, and the upload succeeds after the repair.
-func readRange(log *commitlog.Log, from, end model.Offset) (commitlog.View, error) {
-	view, err := log.ReadVerified(from, end, math.MaxInt32, true)
+func readRange(ctx context.Context, log *commitlog.Log, from, end model.Offset) (commitlog.View, error) {
+	view, err := log.ReadScheduled(ctx, iosched.Background, from, end, math.MaxInt32)
 	if err != nil || view.End() >= end || view.Size() == 0 {
 		return view, err
 	}

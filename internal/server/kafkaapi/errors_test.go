@@ -29,6 +29,7 @@ func TestErrorMapIsComplete(t *testing.T) {
 		"replicas.ErrBadBackup":             "met by commands on a broker that is stopped",
 		"commitlog.ErrNotNext":              "followers append with offsets, clients without",
 		"commitlog.ErrNoSpace":              "met by the cleaner",
+		"commitlog.ErrLoading":              "becomes ReadResult.Loading",
 		"commitlog.ErrNoKey":                "met by the cleaner",
 		"commitlog.ErrChanged":              "met by the cleaner",
 		"replicas.ErrNoLog":                 "met by commands on a broker that is stopped",

@@ -103,17 +103,19 @@ type fetchOp struct {
 	urgent bool           // Some partition has a result that must not wait.
 	failed wire.ErrorCode // The top-level error.
 
+	loading      bool // The records of some partition are being read from the disk.
 	awaitsRemote bool // Some partition is waiting for remote storage.
 	remoteLoads  int  // The partitions whose remote records are being loaded, or are loaded and do not fit the response.
 
-	isolated     bool          // No controller has acknowledged this node for a session timeout.
-	throttleRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
-	yield        time.Duration // For how long an out-of-sync follower should keep yielding to producers.
-	throttledFor time.Duration // The time until throttled records may be sent; 0 if none are withheld.
-	rack         string        // The rack of a consumer that may fetch from followers.
-	parked       bool
-	timer        deadlineTimer
-	dataWait     *partition.FetchWait
+	isolated      bool          // No controller has acknowledged this node for a session timeout.
+	throttleRate  int64         // The throttle rate for an out-of-sync follower, in bytes per second.
+	yield         time.Duration // For how long an out-of-sync follower should keep yielding to producers.
+	throttledFor  time.Duration // The time until throttled records may be sent; 0 if none are withheld.
+	rack          string        // The rack of a consumer that may fetch from followers.
+	parked        bool
+	timer         deadlineTimer
+	timerExtended bool // The timer was set while the fetch needed the disk.
+	dataWait      *partition.FetchWait
 
 	endpoints []wire.FetchResponseNodeEndpoint // The endpoints of the leaders named in the response.
 }
@@ -262,6 +264,7 @@ func (f *fetchOp) readAll() {
 		}
 		n := p.read.View.Size()
 		f.exist++
+		f.loading = f.loading || p.read.Loading
 		f.bytes += n
 		left = max(0, left-n)
 	}
@@ -314,7 +317,7 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		f.throttledFor = max(f.throttledFor, held)
 		want.MaxBytes, want.MinOneBatch = 0, false
 	}
-	want.Follower, want.Now = f.follower, f.session.opts.Now()
+	want.Follower, want.CatchingUp, want.Now, want.Waker = f.follower, !p.inSync, f.session.opts.Now(), f.call.response
 	if !f.durableStart && p.cached != nil && p.cached.known {
 		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
 		// again, it has applied the log start offset from the previous response.
@@ -373,7 +376,22 @@ func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 func (f *fetchOp) isSatisfied() bool {
 	// A follower waits even if none of its partitions exist, because it would otherwise fetch in a tight loop.
 	nothing := f.exist == 0 && f.watch() == nil && !f.skipsPartitions()
-	return !f.needsRemote() && (f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent)
+	return !f.needsRemote() && !f.needsDisk() && (f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent)
+}
+
+// maxDiskWait is how long a fetch waits for the disk beyond its own limit.
+const maxDiskWait = 5 * time.Second
+
+// needsDisk reports whether the fetch has nothing to return until records have been loaded. It then waits even if it asked not
+// to, as it would in Kafka. A fetch that has other records returns them, and the next one finds the loaded records cached.
+func (f *fetchOp) needsDisk() bool { return f.loading && f.bytes == 0 && !f.urgent }
+
+// expiry returns when a parked fetch is answered with whatever it has.
+func (f *fetchOp) expiry() time.Time {
+	if f.needsDisk() {
+		return f.deadline.Add(maxDiskWait)
+	}
+	return f.deadline
 }
 
 // watch returns the watch of a follower's session, or nil.
@@ -390,7 +408,7 @@ func (f *fetchOp) release() {
 		f.parts[i].read.View.Close()
 		f.parts[i].read.View = commitlog.View{}
 	}
-	f.bytes, f.exist, f.urgent, f.throttledFor, f.awaitsRemote, f.remoteLoads = 0, 0, false, 0, false, 0
+	f.bytes, f.exist, f.urgent, f.throttledFor, f.awaitsRemote, f.remoteLoads, f.loading = 0, 0, false, 0, false, 0, false
 }
 
 // park waits for more records in any partition.
@@ -406,7 +424,8 @@ func (f *fetchOp) park() {
 
 // setTimer schedules a Poll for the deadline or the end of throttling, whichever is first.
 func (f *fetchOp) setTimer(now time.Time) {
-	wait := f.deadline.Sub(now)
+	f.timerExtended = f.needsDisk()
+	wait := f.expiry().Sub(now)
 	if f.throttledFor > 0 {
 		wait = min(wait, f.throttledFor)
 	}
@@ -460,12 +479,12 @@ func (f *fetchOp) Poll(a *listener.Response) {
 	}
 	f.readAll()
 	hurried := f.watch() != nil && a.BlocksNextRequest() // The follower has sent another request.
-	if f.isSatisfied() || hurried || !f.session.opts.Now().Before(f.deadline) {
+	if f.isSatisfied() || hurried || !f.session.opts.Now().Before(f.expiry()) {
 		f.timer.stop()
 		f.send()
 		return
 	}
-	if f.throttledFor > 0 {
+	if f.throttledFor > 0 || f.timerExtended != f.needsDisk() {
 		f.setTimer(f.session.opts.Now())
 	}
 	f.await()

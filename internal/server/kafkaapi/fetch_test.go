@@ -1,10 +1,15 @@
 package kafkaapi
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -74,4 +79,40 @@ func TestFetchReturnsFirstBatchBeyondSizeLimits(t *testing.T) {
 	f("less than a batch in all", size-1, 1<<20, 0, 1, 0)
 	f("three batches in all", 3*size, 1<<20, 0, 2, 1)
 	f("three batches in all, nearly", 3*size-1, 1<<20, 0, 2, 0)
+}
+
+// Records that must come from the disk delay neither the other partitions nor the other requests of their connection. A fetch
+// that has nothing else waits for them, even if it asked not to wait.
+func TestColdPartitionDoesNotDelayOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const diskTime = 2 * time.Second
+		n := newNode(t, "durability=os")
+		n.device = commitlog.NewDevice(iosched.New(time.Now), 1<<30, func(load func(context.Context)) {
+			time.AfterFunc(diskTime, func() { load(t.Context()) })
+		})
+		n.topic("t", 2)
+		c := n.dial()
+		for index := range int32(2) {
+			roundTrip[*wire.ProduceResponse](c, produce("t", index, -1, batch(t, record.BuilderOptions{}, strings.Repeat("v", 100_000))), 9)
+		}
+		segment, err := n.fs.Open(n.parts[model.Partition{Topic: "t"}].Log().Dir() + "/" + commitlog.FileName(0, ".log"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		segment.Evict(0, 1<<20)
+		expect := func(q *wire.FetchRequest, after time.Duration, records ...bool) {
+			t.Helper()
+			began := time.Now()
+			q.MaxWaitMs = 0
+			for i, p := range roundTrip[*wire.FetchResponse](c, q, 12).Responses[0].Partitions {
+				if took := time.Since(began); p.ErrorCode != 0 || len(p.Records) > 0 != records[i] || took != after {
+					t.Errorf("partition %d: error %d and %d bytes after %v", p.PartitionIndex, p.ErrorCode, len(p.Records), took)
+				}
+			}
+		}
+		expect(fetch("t", 0, 1), 0, false, true)
+		expect(fetch("t", 1), 0, true)
+		expect(fetch("t", 0), diskTime, true)
+		expect(fetch("t", 0, 1), 0, true, true)
+	})
 }

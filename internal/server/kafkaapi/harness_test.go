@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -32,6 +33,7 @@ import (
 type node struct {
 	t      testing.TB
 	fs     *vfs.Mem
+	device *commitlog.Device // Nil unless a test sets it before it creates topics.
 	api    *API
 	server *listener.Server
 	pipes  pipes
@@ -169,7 +171,7 @@ func (n *node) open(id model.Partition, t *metadata.Topic, cfg config.Topic) *pa
 		n.t.Error(err)
 	}
 	p, err := partition.Open(partition.Options{
-		FS: n.fs, Dir: dir, ID: id, Self: 1, Config: &cfg, ProducerExpiry: time.Hour,
+		FS: n.fs, Dir: dir, ID: id, Self: 1, Config: &cfg, ProducerExpiry: time.Hour, Log: commitlog.Options{Device: n.device},
 	})
 	if err != nil {
 		n.t.Fatal(err)

@@ -42,7 +42,7 @@ func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 }
 
 // yieldTime returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync
-// follower. The follower receives the value and pauses between fetches.
+// follower. The follower then asks for less at a time.
 func (f *fetchOp) yieldTime() time.Duration {
 	if f.isolation != partition.ReadToLogEnd || f.session.opts.YieldTime == nil {
 		return 0

@@ -30,6 +30,8 @@ type batchChecker struct {
 	buf      []byte
 	at       int64
 	filled   int
+	// aheadTo, if not 0, is the position after which only the bytes that are asked for are read.
+	aheadTo int64
 }
 
 // step verifies the batch at pos and advances past it. bad reports why the data is not a valid batch, and err
@@ -120,6 +122,9 @@ func (c *batchChecker) checkOffsets() error {
 func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
 	if pos < c.at || pos+int64(n) > c.at+int64(c.filled) {
 		want := min(int64(len(c.buf)), c.end-pos)
+		if c.aheadTo > 0 {
+			want = min(want, max(int64(n), c.aheadTo-pos))
+		}
 		got, err := c.file.ReadAt(c.buf[:want], pos)
 		if got < n {
 			return nil, noEOF(err)

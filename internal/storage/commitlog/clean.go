@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -237,10 +238,11 @@ func (p *cleanPass) forEachBatch(ctx context.Context, s *segment, from model.Off
 	if err != nil {
 		return err
 	}
-	defer h.release()
 	p.l.mu.Lock()
 	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: p.generation}
 	p.l.mu.Unlock()
+	h = p.l.scheduled(ctx, iosched.Background, h, s.base, r.size)
+	defer h.release()
 	pos := int64(0)
 	if from > s.base {
 		pos = p.l.positionBefore(&r, from)
@@ -398,6 +400,7 @@ func (p *cleanPass) cleanInto(ctx context.Context, w *cleanWriter, group []*segm
 		if w.source, err = p.l.openFile(group[0]); err != nil {
 			return false, err
 		}
+		w.source = p.l.scheduled(ctx, iosched.Background, w.source, group[0].base, group[0].size)
 		defer w.source.release()
 	}
 	for _, s := range group {

@@ -7,14 +7,14 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// writebackChunk is how many bytes of a new segment are submitted for writeback at a time. At most two chunks are
-// outstanding. The limit matters because a producer's fsync waits for all earlier writeback, and for whatever the
-// file system flushes along with it.
+// writebackChunk is how many bytes of a new segment are handed to the disk at a time. The final sync would otherwise write the
+// whole segment at once.
 const writebackChunk = 1 << 20
 
 // errSegmentOverflow reports that a compacted segment would overflow the 32-bit positions of its index. Only
@@ -136,8 +136,18 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 	return w.owner.throttle(ctx, len(b))
 }
 
-// writeOut starts writeback of the new bytes and waits for the previous writeback.
+// writeOut hands the new bytes to the disk. Beside live I/O it waits for its turn and for the writes. On a disk without any, it
+// waits only for the previous chunk, so that compaction continues meanwhile.
 func (w *cleanWriter) writeOut() error {
+	if d := w.owner.l.device; d != nil && d.LiveFor() > 0 {
+		p, e := d.NewPacer(iosched.Background), extent{w.writebackStarted, w.written}
+		defer p.Pause()
+		w.writebackDone, w.writebackStarted = w.written, w.written
+		p.expect(e.size())
+		return p.write(e, w.file.WriteOut)
+	} else if d != nil {
+		d.Count(iosched.Background, w.written-w.writebackStarted)
+	}
 	if err := w.file.WriteOut(w.writebackStarted, w.written-w.writebackStarted, false); err != nil {
 		return err
 	}
@@ -163,6 +173,11 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	}
 	if err := w.flush(ctx); err != nil {
 		return false, err
+	}
+	if w.written-w.writebackStarted > iosched.Piece {
+		if err := w.writeOut(); err != nil {
+			return false, err
+		}
 	}
 	w.segment.indexMaxTime() // Every sealed segment gets a final time index entry.
 	if err := w.file.Sync(); err != nil {

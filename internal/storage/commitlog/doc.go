@@ -34,6 +34,11 @@
 // that the caller fetches from another replica. Damage does not take the log offline, or keep it from opening; see
 // planRecovery. What Kafka's files lack is in StateFile, and records are removed only with a Reason.
 //
+// # Disk scheduling
+//
+// The logs on one disk share a Device. Fetch loads cold records through its scheduler, and verifies them once. A Pacer
+// schedules large writes. A load that a fetch does not wait for runs in a goroutine of the Device's owner.
+//
 // # Locks
 //
 // There are three locks, taken in this order. `removal` is held while segments are deleted or replaced, including

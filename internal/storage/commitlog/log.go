@@ -22,8 +22,10 @@ type Log struct {
 	fs vfs.FS
 	// files limits the number of open segment files. If it is nil, there is no limit.
 	files *Files
-	dir   string
-	opts  settings
+	// device is [Options.Device].
+	device *Device
+	dir    string
+	opts   settings
 
 	// removal is held while segments are deleted or replaced, including the disk I/O.
 	removal lockorder.Mutex[lockorder.Removal]
@@ -275,7 +277,7 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	if n, err := h.WriteAt(b, s.size); err != nil {
 		return l.undoWrite(h, s, n, err)
 	}
-	l.publish(s, b, in)
+	l.publish(s, h, b, in)
 	if len(s.offsets.tail) >= indexBlock || len(s.times.tail) >= indexBlock {
 		l.flushIndexes(s) // Best effort: the entries stay in memory until it works.
 	}
@@ -296,11 +298,13 @@ func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 	return err
 }
 
-func (l *Log) publish(s *segment, b []byte, in appendInfo) {
+func (l *Log) publish(s *segment, h *handle, b []byte, in appendInfo) {
+	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	invariant.Must(in.first >= l.mu.end && in.end > in.first, "append below the log end offset")
 	l.mu.positions.add(cachedPosition{in.first, s.base, s.size})
+	l.noteAppendedLocked(h, checkedRange{s.size, s.size + int64(len(b)), in.first, in.end}, now)
 	for rest := b; len(rest) > 0; {
 		batch, tail, err := record.Next(rest)
 		if err != nil {

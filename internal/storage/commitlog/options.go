@@ -84,6 +84,9 @@ type Options struct {
 	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
 	NextEpoch model.Epoch
 
+	// Device schedules the large reads and writes of the log. If it is nil, they are not scheduled.
+	Device *Device
+
 	// Snapshot returns the encoded producer state at the log end offset, or nil if the state is empty. The log calls it
 	// when an append rolls a segment, before any of that append is written.
 	Snapshot func() []byte

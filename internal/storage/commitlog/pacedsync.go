@@ -8,29 +8,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
-
-// MinWindow is the smallest window of a Pacer, which allows one write at a time. A cloud volume transfers that many bytes
-// in about the time that any write takes, so smaller writes are charged as much.
-const MinWindow = 128 << 10
-
-// Pacer hands background writes to the disk a few at a time, because a write that producers wait for queues behind
-// everything that the disk has already been given.
-type Pacer struct {
-	// Window returns how many bytes may be queued, at least MinWindow.
-	Window func() int64
-	queued int64
-}
-
-// charge accounts for a write, and reports whether the caller must wait for it to complete.
-func (p *Pacer) charge(bytes int64) (wait bool) {
-	if p.queued += max(bytes, MinWindow); p.queued < p.Window() {
-		return false
-	}
-	p.queued = 0
-	return true
-}
 
 // maxParallelSyncs is how many logs FlushAll syncs at a time. Concurrent syncs share the flush of the disk's cache, and
 // another commit if their logs have grown meanwhile. Each takes a thread.
@@ -41,13 +21,13 @@ const maxParallelSyncs = 16
 // system, it writes nothing of other logs.
 func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 	errs := make([]error, len(syncs))
-	for i, s := range syncs {
-		s.each(func(t *syncTarget) {
-			if errs[i] == nil {
-				errs[i] = awaitDescriptor(func() error { return s.writeOut(t, p) })
-			}
-		})
+	for _, s := range syncs {
+		s.each(func(t *syncTarget) { p.expect(s.unwritten(t).size()) })
 	}
+	for i, s := range syncs {
+		errs[i] = s.writeOut(p)
+	}
+	p.Pause()
 	var workers sync.WaitGroup
 	for first := range min(len(syncs), maxParallelSyncs) {
 		workers.Go(func() {
@@ -62,24 +42,70 @@ func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 	return errs
 }
 
-// writeOut hands a segment's unsynced data to the disk.
-func (s *PendingSync) writeOut(t *syncTarget, p *Pacer) error {
+// unwritten returns the part of a segment that the sync covers and that has not been handed to the disk.
+func (s *PendingSync) unwritten(t *syncTarget) extent {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	return extent{min(max(t.segment.synced, t.segment.writtenOut), t.size), t.size}
+}
+
+// writeOut hands the data of the sync to the disk.
+func (s *PendingSync) writeOut(p *Pacer) (err error) {
+	s.each(func(t *syncTarget) {
+		if err == nil {
+			err = awaitDescriptor(func() error { return s.writeOutSegment(t, p) })
+		}
+	})
+	return err
+}
+
+func (s *PendingSync) writeOutSegment(t *syncTarget, p *Pacer) error {
+	l, e := s.log, s.unwritten(t)
+	if e.size() == 0 {
+		return nil
+	}
 	h, err := s.open(t.segment)
 	if h == nil || err != nil {
 		return err
 	}
 	defer h.release()
-	s.log.mu.Lock()
-	from := t.segment.synced
-	s.log.mu.Unlock()
-	for from < t.size {
-		n := min(t.size-from, p.Window())
-		if err := s.log.syncGuard.Do(func() error { return h.WriteOut(from, n, p.charge(n)) }); err != nil {
-			return err
-		}
-		from += n
+	err = p.write(e, func(off, n int64, wait bool) error {
+		return l.syncGuard.Do(func() error { return h.WriteOut(off, n, wait) })
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil && s.generation == l.mu.generation {
+		t.segment.writtenOut = max(t.segment.writtenOut, e.end)
 	}
-	return nil
+	return err
+}
+
+// WriteOut hands the log's unsynced data to the disk if that is at least a piece, and returns how many bytes it was. A sync
+// cannot be paced, because it writes all of a file at once, so callers leave it little to do. A write error takes the log
+// offline.
+func (l *Log) WriteOut(p *Pacer) (bytes int64, err error) {
+	s, err := l.BeginSync()
+	if err != nil {
+		return 0, l.wrap("sync", err)
+	}
+	s.each(func(t *syncTarget) { bytes += s.unwritten(t).size() })
+	if bytes < iosched.Piece {
+		return 0, nil
+	}
+	p.expect(bytes)
+	if err := s.writeOut(p); err != nil {
+		return 0, l.FinishSync(s, err)
+	}
+	return bytes, nil
+}
+
+// SyncScheduled is [Log.Sync] for much data that no producer is waiting for.
+func (l *Log) SyncScheduled(class iosched.Class) error {
+	s, err := l.BeginSync()
+	if err != nil {
+		return l.wrap("sync", err)
+	}
+	return l.FinishSync(s, FlushAll([]*PendingSync{&s}, l.device.NewPacer(class))[0])
 }
 
 // FinishAllPaced is FinishAll for a disk on which producers are waiting. Like FlushAll, it takes each step for all logs
@@ -87,9 +113,11 @@ func (s *PendingSync) writeOut(t *syncTarget, p *Pacer) error {
 func FinishAllPaced(pendingPoints []*PendingRecoveryPoint, p *Pacer) (points []RecoveryPoint, errs []error) {
 	points, errs = make([]RecoveryPoint, len(pendingPoints)), make([]error, len(pendingPoints))
 	syncs := make([]*PendingSync, len(pendingPoints))
-	writeOut := func(f vfs.File) error { return f.WriteOut(0, 0, p.charge(0)) }
 	for i, m := range pendingPoints {
-		syncs[i], errs[i] = &m.sync, cmp.Or(m.stage(), m.eachMetadataFile(writeOut))
+		syncs[i], errs[i] = &m.sync, m.stage()
+	}
+	for i, m := range pendingPoints {
+		errs[i] = cmp.Or(errs[i], m.eachMetadataFile(p.writeSmallFile))
 	}
 	syncErrs := FlushAll(syncs, p)
 	for i, m := range pendingPoints {

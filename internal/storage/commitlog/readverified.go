@@ -24,6 +24,12 @@ func (l *Log) ReadUncommitted(from, limit model.Offset, maxBytes int, minOneBatc
 // damaged, or if the read runs into new damage, it returns [ErrDamaged]; new damage also
 // raises [EventSuspect].
 func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+	return l.readIntact(from, limit, func(r readState) (View, error) { return l.readVerified(r, from, limit, maxBytes, minOneBatch) })
+}
+
+// readIntact calls read for the segment that holds an offset, and for the next ones while they have nothing to return. It turns
+// malformed data into ErrDamaged. If the view has another handle than the one that read was given, it has its own reference.
+func (l *Log) readIntact(from, limit model.Offset, read func(readState) (View, error)) (View, error) {
 	for at := from; ; {
 		r, ok, err := l.captureReadState(at, from, limit)
 		if errors.Is(err, fs.ErrNotExist) && r.segment != nil { // Without a segment, err is why the log is offline.
@@ -32,7 +38,11 @@ func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch b
 		if err != nil || !ok {
 			return View{from: from, end: from}, l.wrap("read", err)
 		}
-		v, err := l.readVerified(r, from, limit, maxBytes, minOneBatch)
+		v, err := read(r)
+		if v.file != nil && v.file != r.file {
+			r.file.release()
+			r.file = v.file
+		}
 		l.mu.Lock()
 		changed := r.segment.replaced || l.mu.generation != r.generation
 		l.mu.Unlock()
@@ -109,6 +119,9 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	buf := copyBuffers.Get().(*[]byte)
 	defer copyBuffers.Put(buf)
 	c := &batchChecker{file: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
+	if r.start >= 0 {
+		c.aheadTo = r.start + int64(max(maxBytes, 0)) + scanBlock
+	}
 	sc := newScanner(checkerReader{c}, part.position, part.end)
 	defer sc.close()
 	skipped, next := int64(-1), part.from
@@ -124,7 +137,7 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 			continue
 		}
 		if v.past {
-			v.past, v.pos = false, sc.pos
+			v.past, v.pos, c.aheadTo = false, sc.pos, sc.pos+int64(max(maxBytes, 0))+scanBlock
 			if b.BaseOffset() <= from {
 				skipped = -1
 			}

@@ -63,8 +63,6 @@ type RepairOptions struct {
 	RecoveryPoint RecoveryPoint
 	// Compacted must be set if the log is or was compacted.
 	Compacted bool
-	// Pace, if not nil, is called with the number of bytes written and may wait.
-	Pace func(ctx context.Context, bytes int) error
 	// Now starts the delay after which replaced files are deleted.
 	Now time.Time
 }
@@ -136,7 +134,7 @@ type repair struct {
 }
 
 func (p Repairer) newRepair(o RepairOptions) (*repair, error) {
-	r, err := newRewriter(p.log, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, o.Pace)
+	r, err := newRewriter(p.log, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, nil)
 	return &repair{r, o, p.log.epochHistory()}, err
 }
 

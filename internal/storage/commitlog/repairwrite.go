@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -96,6 +97,7 @@ func (x *segmentRewrite) copyIntact(ctx context.Context, s *segment, from, to in
 	if err != nil {
 		return err
 	}
+	h = x.l.scheduled(ctx, iosched.CatchUp, h, s.base, to)
 	defer h.release()
 	for x.reader.open(h, s.base, from, to); x.reader.more(); {
 		b, err := x.reader.read()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -34,6 +35,10 @@ type ScrubOptions struct {
 	Pace func(ctx context.Context, bytes int) error
 	// Found, if not nil, is called after each segment in which damage was found.
 	Found func()
+	// From skips the segments that end at or below this offset. Transaction indexes are then not verified.
+	From model.Offset
+	// Verified, if not nil, is called with the end offset of each segment in which no damage was found.
+	Verified func(end model.Offset)
 }
 
 // Scrub reads the log and verifies the length, checksum, offsets and leader epoch of every
@@ -42,16 +47,22 @@ type ScrubOptions struct {
 // operations continue meanwhile.
 func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 	var txns *txnScrub // Transactions span segments, so only a full scrub can follow them.
-	if !o.SuspectOnly {
+	at, class := model.NoOffset, iosched.Background
+	switch {
+	case o.SuspectOnly:
+		class = iosched.CatchUp // A repair, which restores redundancy, is waiting for the result.
+	case o.From > c.log.Start():
+		at = c.log.baseOf(o.From)
+	default:
 		txns = newTxnScrub(c.log)
 	}
 	buf, retries := make([]byte, scrubBlock), 0
-	for at, end := model.NoOffset, c.log.End(); at <= end; {
+	for end := c.log.End(); at <= end; {
 		x, err := c.nextScrub(at, o.SuspectOnly)
 		if x == nil {
 			return c.log.wrap("scrub", err)
 		}
-		x.ctx, x.pace, x.txns, x.checker.buf = ctx, o.Pace, txns, buf
+		x.ctx, x.class, x.pace, x.txns, x.checker.buf = ctx, class, o.Pace, txns, buf
 		err = x.run()
 		switch current := x.publish(err); {
 		case !current:
@@ -63,6 +74,8 @@ func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 			return c.log.wrap("scrub", err)
 		case len(x.damage) > 0 && o.Found != nil:
 			o.Found()
+		case len(x.damage) == 0 && o.Verified != nil:
+			o.Verified(x.end)
 		}
 		if slices.ContainsFunc(x.damage, func(d DamagedRange) bool { return d.From < d.To }) {
 			txns = nil
@@ -72,11 +85,19 @@ func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 	return nil
 }
 
+// baseOf returns the base offset of the segment that holds an offset.
+func (l *Log) baseOf(o model.Offset) model.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.segments[l.segmentIndexLocked(o)].base
+}
+
 // segmentScrub verifies one segment, as far as it was written when the scrub began.
 type segmentScrub struct {
-	log  *Log
-	ctx  context.Context
-	pace func(context.Context, int) error
+	log   *Log
+	ctx   context.Context
+	class iosched.Class
+	pace  func(context.Context, int) error
 
 	segment    *segment
 	size       int64
@@ -156,6 +177,7 @@ func (x *segmentScrub) run() error {
 	} else if err != nil {
 		return err
 	}
+	h = l.scheduled(x.ctx, x.class, h, s.base, x.size)
 	defer h.release()
 	if x.sealed && (l.isOtherVersion(s, x.size) || l.wasOverwritten(s, h, x.size)) {
 		x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}

@@ -21,6 +21,8 @@ type segment struct {
 	size int64
 	// synced is how much of size is known to be durable.
 	synced int64
+	// writtenOut is how much of size has been handed to the disk ahead of a sync. Guarded by mu.
+	writtenOut int64
 	// file is the open file, or nil. used is set if the segment was accessed since the last Idle. Both are guarded
 	// by mu.
 	file *handle
@@ -72,6 +74,11 @@ type handle struct {
 	kept, recentlyUsed atomic.Bool
 	files              *Files
 	element            *list.Element // The element in files, guarded by its lock.
+
+	// checked is guarded by the log's mu.
+	checked checkedRanges
+	// hasLoaded is set once a fetch has started a load. loadFailed makes the next fetch read without one.
+	hasLoaded, loadFailed atomic.Bool
 }
 
 func (l *Log) newHandle(f vfs.File) *handle {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -25,13 +26,13 @@ func TestWriteErrorReachesOverlappingSync(t *testing.T) {
 				return nil
 			}), Options{})
 			for range 20 {
-				mustAppend(t, l, makeBatch(1, MinWindow/10, 1, 1), 0)
+				mustAppend(t, l, makeBatch(1, iosched.Piece/10, 1, 1), 0)
 			}
 			armed.Store(true)
 			background := make(chan error, 1)
 			go func() {
 				s, _ := l.BeginSync()
-				background <- l.FinishSync(s, FlushAll([]*PendingSync{&s}, &Pacer{Window: func() int64 { return MinWindow }})[0])
+				background <- l.FinishSync(s, FlushAll([]*PendingSync{&s}, &Pacer{Urgent: func() int64 { return iosched.Piece }})[0])
 			}()
 			synctest.Wait()
 			if err := l.Sync(); !errors.Is(err, syscall.EIO) || l.SyncedEnd() != 0 {

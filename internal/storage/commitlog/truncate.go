@@ -182,7 +182,7 @@ func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 	s.timesKnown, s.maxTime, s.maxTimeOffset = false, record.NoTimestamp, s.base
 	s.sinceIndex = 0
 	s.firstKnown = s.firstKnown && pos > 0
-	s.synced = min(s.synced, pos)
+	s.synced, s.writtenOut = min(s.synced, pos), min(s.writtenOut, pos)
 	l.mu.Unlock()
 	if err := l.truncateTxns(s, end); err != nil {
 		return err

@@ -50,7 +50,7 @@ type JournalFile struct {
 }
 
 // CreateJournalFile adds a file of at least size bytes to a journal that has index files. See Recycle for writeSize.
-func (d *Dir) CreateJournalFile(index int, size int64, writeSize func() int64) (*JournalFile, error) {
+func (d *Dir) CreateJournalFile(index int, size int64, writeSize func(want int64) int64) (*JournalFile, error) {
 	j := &JournalFile{dir: d, path: d.journalPath(index), size: wholeBlocks(size), end: vfs.BlockSize}
 	if err := j.Recycle(index+1, writeSize); err != nil {
 		j.Close()
@@ -99,16 +99,16 @@ func (j *JournalFile) writeDurably(blocks []byte, at int64) error {
 
 // Recycle durably discards the file's frames, and leaves their bytes for the next frames to overwrite. It erases what is
 // left of the frames that the previous call discarded, so a second call erases the whole file. files is the number of
-// files in the journal, and writeSize returns how many bytes of zeros to write at once. After an error, the file must
-// not be written until Recycle succeeds.
-func (j *JournalFile) Recycle(files int, writeSize func() int64) error {
+// files in the journal, and writeSize is called before each write of zeros and returns how many of the wanted bytes to write.
+// After an error, the file must not be written until Recycle succeeds.
+func (j *JournalFile) Recycle(files int, writeSize func(want int64) int64) error {
 	if err := j.recycle(files, writeSize); err != nil {
 		return fmt.Errorf("datadir: journal: %w", err)
 	}
 	return nil
 }
 
-func (j *JournalFile) recycle(files int, writeSize func() int64) error {
+func (j *JournalFile) recycle(files int, writeSize func(want int64) int64) error {
 	if err := j.allocate(writeSize); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (j *JournalFile) recycle(files int, writeSize func() int64) error {
 
 // allocate creates the file, also if it was deleted or shortened while in use. The file is durable before it gets a
 // header, so a header that does not match it is never the result of a crash.
-func (j *JournalFile) allocate(writeSize func() int64) error {
+func (j *JournalFile) allocate(writeSize func(want int64) int64) error {
 	if j.file != nil {
 		if info, err := j.dir.fs.Stat(j.path); !errors.Is(err, fs.ErrNotExist) && (err != nil || info.Size == j.size) {
 			return err
@@ -147,10 +147,10 @@ func (j *JournalFile) allocate(writeSize func() int64) error {
 	return nil
 }
 
-func (j *JournalFile) writeZeros(from, to int64, writeSize func() int64) error {
+func (j *JournalFile) writeZeros(from, to int64, writeSize func(want int64) int64) error {
 	var zeros []byte
 	for from < to {
-		n := min(to-from, wholeBlocks(writeSize()), maxZeroWrite)
+		n := wholeBlocks(writeSize(min(to-from, maxZeroWrite)))
 		zeros = vfs.AlignedBuffer(zeros, int(n))
 		if _, err := j.writer.WriteAt(zeros[:n], from); err != nil {
 			return err

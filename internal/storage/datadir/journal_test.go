@@ -19,7 +19,7 @@ type testJournal struct {
 	frame Frame
 }
 
-func oneBlock() int64 { return vfs.BlockSize }
+func oneBlock(int64) int64 { return vfs.BlockSize }
 
 func (j *testJournal) ok(err error) {
 	j.t.Helper()

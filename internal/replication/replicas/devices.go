@@ -1,0 +1,59 @@
+package replicas
+
+import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+)
+
+// coldCacheShare is the inverse of the part of the node's memory that records which were read from its disks may fill. Within
+// it, consumers that replay a topic at about the same time share their reads.
+const coldCacheShare = 4
+
+// newDevices returns the device of each directory. Directories on the same file system share one, and with it a scheduler.
+func (r *Replicas) newDevices(dirs []*datadir.Dir) []*commitlog.Device {
+	devices, byID := make([]*commitlog.Device, len(dirs)), map[uint64]*commitlog.Device{}
+	coldBytes := r.opts.Config.MemoryBytes() / coldCacheShare / int64(max(len(dirs), 1))
+	for i, d := range dirs {
+		info, _ := d.FS().Stat(d.Path()) // A directory on an unknown device gets a scheduler of its own.
+		if devices[i] = byID[info.Device]; devices[i] == nil || info.Device == 0 {
+			devices[i] = commitlog.NewDevice(iosched.New(r.opts.Now), coldBytes, r.tasks.start)
+			byID[info.Device] = devices[i]
+		}
+	}
+	return devices
+}
+
+// hasLiveIO reports whether producers are waiting for the disk, or were a moment ago.
+func (d *disk) hasLiveIO() bool { return d.device.LiveFor() > 0 }
+
+// YieldTime returns how much longer any disk of this broker counts as having live I/O.
+func (r *Replicas) YieldTime() (longest time.Duration) {
+	for _, d := range r.disks {
+		longest = max(longest, d.device.LiveFor())
+	}
+	return longest
+}
+
+// DiskIO is what the scheduler of one disk has counted.
+type DiskIO struct {
+	// Path is the first data directory on the disk.
+	Path  string
+	Stats iosched.Stats
+	// Window is how many bytes the disk is currently given at a time.
+	Window int64
+}
+
+// DiskIO returns the counters of each disk.
+func (r *Replicas) DiskIO() (all []DiskIO) {
+	seen := map[*commitlog.Device]bool{}
+	for _, d := range r.disks {
+		if !seen[d.device] {
+			seen[d.device] = true
+			all = append(all, DiskIO{d.dir.Path(), d.device.Stats(), d.device.Window()})
+		}
+	}
+	return all
+}

@@ -1,0 +1,110 @@
+package replicas
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+)
+
+// maxWriteOutRounds limits how often a lane writes what was appended during its previous writes. Producers that wait for
+// acknowledgements stop appending sooner, but others never do.
+const maxWriteOutRounds = 4
+
+// pacedLane syncs the large appends of one class in their segments, as the disk's scheduler admits them. It has its own
+// goroutine, so that the flusher goes on with the small appends meanwhile.
+type pacedLane struct {
+	flusher *flusher
+	class   iosched.Class
+	wake    chan struct{}
+	// queue is guarded by the flusher's lock. Of each sync, only the partition and the size are used.
+	queue []pendingSync
+}
+
+// run syncs what is queued until ctx ends.
+func (l *pacedLane) run(ctx context.Context) {
+	for {
+		select {
+		case <-l.wake:
+			l.flush()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// add takes a partition over from the flusher, until it is synced.
+func (l *pacedLane) add(x pendingSync) {
+	f := l.flusher
+	f.mu.Lock()
+	if _, queued := f.mu.paced[x.partition]; !queued { // flush.ms can put a partition in a group twice.
+		l.queue = append(l.queue, x)
+	}
+	f.mu.paced[x.partition] = true
+	f.mu.Unlock()
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// flush syncs one group.
+func (l *pacedLane) flush() {
+	f, d := l.flusher, l.flusher.disk
+	f.mu.Lock()
+	group := l.queue
+	l.queue = nil
+	f.mu.Unlock()
+	if len(group) == 0 {
+		return
+	}
+	defer l.handBack(group)
+	began, pacer := d.owner.opts.Now(), d.device.NewPacer(l.class)
+	if d.hasLiveIO() {
+		writeOutUntilQuiet(group, pacer)
+	}
+	// The syncs begin again, so that they cover everything that has been appended by now.
+	partitions, newBytes := make([]*partition.Partition, len(group)), int64(0)
+	f.mu.Lock()
+	for i, x := range group {
+		partitions[i], newBytes, f.mu.paced[x.partition] = x.partition, newBytes+x.syncing.NewBytes, false
+	}
+	f.mu.Unlock()
+	syncs := f.beginSyncs(partitions, nil)
+	finishSyncs(syncs, func(s []*commitlog.PendingSync) []error { return commitlog.FlushAll(s, pacer) })
+	now := d.owner.opts.Now()
+	for _, x := range syncs {
+		if r := d.replicaOf(x.partition); r != nil {
+			r.lastPacedSync.Store(now.UnixNano())
+		}
+	}
+	f.recordGroup(now.Sub(began), newBytes+newBytesOf(syncs), len(syncs))
+}
+
+// writeOutUntilQuiet writes the logs' data, including what arrives meanwhile, because the sync would write that all at once.
+func writeOutUntilQuiet(group []pendingSync, pacer *commitlog.Pacer) {
+	for round, wrote := 0, true; wrote && round < maxWriteOutRounds; round++ {
+		wrote = false
+		for _, x := range group {
+			bytes, _ := x.syncing.Log.WriteOut(pacer) // After an error the log is offline, which its sync reports.
+			wrote = wrote || bytes > 0
+		}
+	}
+	pacer.Pause()
+}
+
+// handBack returns partitions to the flusher, and queues those that have become dirty again.
+func (l *pacedLane) handBack(group []pendingSync) {
+	f := l.flusher
+	f.mu.Lock()
+	for _, x := range group {
+		if f.mu.paced[x.partition] {
+			f.mu.dirty = append(f.mu.dirty, x.partition)
+			f.signal()
+		}
+		delete(f.mu.paced, x.partition)
+	}
+	f.mu.Unlock()
+	f.notifyWaiters()
+}

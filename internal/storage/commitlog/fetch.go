@@ -1,0 +1,197 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ErrLoading reports that the records of a fetch are being read from the disk. Its Waker is called when it should try again.
+var ErrLoading = errors.New("commitlog: records are being read from the disk")
+
+const (
+	// minUncheckedBytes is the smallest read that may skip verification. For fewer bytes, the two system calls that justify
+	// skipping it cost as much as they save.
+	minUncheckedBytes = 8 << 10
+	// minPartialFetch is how many cached bytes a fetch returns instead of waiting for those that follow.
+	minPartialFetch = 1 << 20
+)
+
+// Waker is a waiting fetch. Wake may be called late, and must not block.
+type Waker interface{ Wake() }
+
+// FetchRequest holds the arguments of [Log.Read], and says how to get records that are not in the page cache.
+type FetchRequest struct {
+	From, Limit model.Offset
+	MaxBytes    int
+	MinOneBatch bool
+	Class       iosched.Class
+	// Waker, if not nil, makes Fetch return ErrLoading instead of waiting for the disk. A Live fetch always waits.
+	Waker Waker
+}
+
+// Fetch is [Log.ReadVerified] for consumers and followers. It reads from the disk through the log's [Device], and does not
+// verify batches again if all of this holds:
+//
+//   - They were appended, or verified for another fetch, within checkLifetime, and the file has stayed open.
+//   - All their pages are in the page cache, and no fetch, compaction or scrub has found any of them missing since.
+//   - The log has not been truncated since, and nothing else is known to have written to the file.
+//   - The segment is neither damaged nor suspect.
+func (l *Log) Fetch(q FetchRequest) (View, error) {
+	return l.readIntact(q.From, q.Limit, func(r readState) (View, error) { return l.fetchSegment(r, q) })
+}
+
+func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
+	span, margin := l.spanOf(&r, q)
+	if span.size() < minUncheckedBytes && l.wasChecked(r, q.From) {
+		return l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
+	}
+	cached, known := l.cachedBytes(r.file, span)
+	if !known {
+		return l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
+	}
+	if cached < span.size() {
+		if cached >= minPartialFetch+margin {
+			q.MaxBytes = int(cached - margin)
+		} else if err := l.loadForFetch(r, extent{span.position + cached, span.end}, q); err != nil {
+			return View{}, err
+		}
+		span.end = span.position + cached
+	}
+	version := fileVersion{r.generation, r.file.OutsideWrite()}
+	v, ok := l.readChecked(r, q, span, version)
+	if !ok {
+		var err error
+		if v, err = l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch); err != nil || v.size == 0 {
+			return v, err
+		}
+	}
+	l.noteFetched(r, v, version, !ok)
+	if r.start >= 0 && q.Class != iosched.Live { // The fetch continues an earlier one, or begins the segment.
+		l.loadAhead(r, v, q.Class)
+	}
+	return v, nil
+}
+
+// extent is a range of bytes in a segment file.
+type extent struct{ position, end int64 }
+
+func (e extent) size() int64 { return e.end - e.position }
+
+// spanOf returns the bytes that a fetch is expected to touch, and how many of them exceed its limit: the header that follows
+// the last batch and, if the position comes from the index, the batches that precede the first.
+func (l *Log) spanOf(r *readState, q FetchRequest) (span extent, margin int64) {
+	start, margin := r.start, int64(2*scanBlock)
+	if start < 0 {
+		start, margin = l.positionBefore(r, q.From-1), margin+copyBlock
+	}
+	return extent{start, min(r.size, start+int64(max(q.MaxBytes, 0))+margin)}, margin
+}
+
+// wasChecked reports whether an offset was checked recently, in which case it is unlikely to need the disk.
+func (l *Log) wasChecked(r readState, o model.Offset) bool {
+	now := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := &r.file.checked
+	c.advance(now, c.version)
+	_, ok := c.find(o)
+	return ok
+}
+
+// readChecked returns the view for a fetch if it needs no verification. cached are bytes that were found in the page cache.
+// Any doubt, for example about a position from the index, leaves the fetch to readVerified.
+func (l *Log) readChecked(r readState, q FetchRequest, cached extent, version fileVersion) (View, bool) {
+	now := time.Now()
+	l.mu.Lock()
+	r.file.checked.advance(now, version)
+	checked, ok := r.file.checked.find(q.From)
+	ok = ok && !r.segment.health.suspect && len(r.segment.health.damage) == 0
+	l.mu.Unlock()
+	if !ok || cached.size() < minUncheckedBytes {
+		return View{}, false
+	}
+	sc := newScanner(r.file, max(cached.position, checked.position), r.size)
+	defer sc.close()
+	for sc.next() && sc.header.LastOffset() < q.From {
+	}
+	if sc.size == 0 || sc.header.BaseOffset() > q.From {
+		return View{}, false
+	}
+	stop, end, err := l.findStop(r, sc.pos, q.Limit, q.MaxBytes, q.MinOneBatch)
+	if stop == checked.end {
+		end = checked.to // What follows is not checked, so neither is a gap before it.
+	}
+	ok = err == nil && stop > sc.pos && stop <= min(checked.end, cached.end) && q.From < end && end <= q.Limit
+	return View{file: r.file, pos: sc.pos, size: int(stop - sc.pos), from: q.From, end: end}, ok
+}
+
+// noteFetched remembers where a fetch ended and, if it has verified its batches, that they are checked.
+func (l *Log) noteFetched(r readState, v View, version fileVersion, verified bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.segment.replaced || l.mu.generation != r.generation {
+		return
+	}
+	stop := v.pos + int64(v.size)
+	if stop < r.size {
+		l.mu.positions.add(cachedPosition{v.end, r.base, stop})
+	}
+	if verified && r.file.checked.version == version {
+		r.file.checked.add(checkedRange{v.pos, stop, v.from, v.end})
+	}
+}
+
+// noteAppendedLocked records that batches in a file were verified just before they were written.
+func (l *Log) noteAppendedLocked(h *handle, r checkedRange, now time.Time) {
+	h.checked.advance(now, fileVersion{l.mu.generation, h.checked.version.outsideWrite})
+	h.checked.add(r)
+}
+
+// loadForFetch gets bytes that a fetch needs into the page cache, or returns ErrLoading. If it cannot, the fetch reads them
+// itself, which reports any error.
+func (l *Log) loadForFetch(r readState, missing extent, q FetchRequest) error {
+	l.forgetChecked(r.file, missing)
+	if l.device == nil || r.file.loadFailed.Swap(false) {
+		return nil
+	}
+	missing.end = min(r.size, missing.position+min(max(missing.size(), iosched.Piece), maxLoadBytes))
+	x := &load{log: l, file: r.file, base: r.base, extent: missing, class: q.Class}
+	if q.Waker == nil || q.Class == iosched.Live {
+		x.run(context.Background())
+		return nil
+	}
+	l.device.await(x, q.Waker)
+	return ErrLoading
+}
+
+// loadAhead keeps the disk busy while a response travels to a reader that has needed the disk before. It stands in for the
+// kernel's readahead, which would fill the device's queue.
+func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
+	if !r.file.hasLoaded.Load() {
+		return
+	}
+	stop, bytes := v.pos+int64(v.size), min(max(2*int64(v.size), iosched.Piece), maxLoadBytes)
+	next := extent{stop, min(r.size, stop+bytes)}
+	if cached, known := l.cachedBytes(r.file, next); known && cached < next.size() {
+		missing := extent{stop + cached, min(r.size, stop+cached+bytes)}
+		l.device.prefetch(&load{log: l, file: r.file, base: r.base, extent: missing, class: class})
+	}
+}
+
+func (l *Log) forgetChecked(h *handle, e extent) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h.checked.forget(e.position, e.end)
+}
+
+// cachedBytes is [vfs.PageCache.Cached], except that it does not count the pages of a load in progress.
+func (l *Log) cachedBytes(h *handle, e extent) (int64, bool) {
+	if h.hasLoaded.Load() {
+		e.end = l.device.firstLoading(h, e)
+	}
+	return h.Cached(e.position, e.size())
+}

@@ -1,0 +1,239 @@
+package commitlog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// fetchFixture is a log with one record in each batch, on a disk that can rot without a change of the modification time.
+type fetchFixture struct {
+	*Log
+	t       *testing.T
+	mem     *vfs.Mem
+	content []byte // What the segment should hold.
+	// bytesRead counts the reads of the segment, and rotted the writes that the log cannot notice.
+	bytesRead, rotted atomic.Int64
+	loadErr           error
+	woken             chan struct{}
+}
+
+const (
+	fetchBatchBytes = 16 << 10
+	fetchColdBytes  = 8 << 20
+)
+
+func newFetchFixture(t *testing.T, batches int) *fetchFixture {
+	f := &fetchFixture{t: t, mem: vfs.NewMem(), woken: make(chan struct{}, 1)}
+	device := NewDevice(iosched.New(time.Now), fetchColdBytes, func(task func(context.Context)) { go task(t.Context()) })
+	f.Log = mustOpen(t, rottingFS{f.mem, f}, Options{Device: device})
+	f.grow(batches)
+	return f
+}
+
+type rottingFS struct {
+	vfs.FS
+	fixture *fetchFixture
+}
+
+func (fs rottingFS) Create(name string) (vfs.File, error) {
+	file, err := fs.FS.Create(name)
+	return rottingFile{file, fs.fixture}, err
+}
+
+type rottingFile struct {
+	vfs.File
+	fixture *fetchFixture
+}
+
+func (f rottingFile) OutsideWrite() int64 { return f.File.OutsideWrite() - f.fixture.rotted.Load() }
+
+func (f rottingFile) ReadAt(p []byte, off int64) (int, error) {
+	f.fixture.bytesRead.Add(int64(len(p)))
+	return f.File.ReadAt(p, off)
+}
+
+func (f rottingFile) Load(off, n int64) error {
+	if f.fixture.loadErr != nil {
+		return f.fixture.loadErr
+	}
+	return f.File.Load(off, n)
+}
+
+func (f *fetchFixture) Wake() {
+	select {
+	case f.woken <- struct{}{}:
+	default:
+	}
+}
+
+func (f *fetchFixture) grow(batches int) {
+	for i := range batches {
+		b := makeBatch(1, fetchBatchBytes-record.HeaderSize, 1, byte(i))
+		mustAppend(f.t, f.Log, b, 0)
+		f.content = append(f.content, b...)
+	}
+}
+
+// file opens the segment as another program would.
+func (f *fetchFixture) file(suffix string) vfs.File {
+	file, err := f.mem.OpenWrite(f.path(0, suffix))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return file
+}
+
+func (f *fetchFixture) overwrite(position int64) {
+	f.file(logSuffix).WriteAt([]byte{^f.content[position]}, position)
+}
+
+// rot damages a byte on the disk, which shows once its page has been evicted.
+func (f *fetchFixture) rot(position int64) {
+	f.rotted.Add(1)
+	f.overwrite(position)
+	f.file(logSuffix).Evict(position&^4095, 4096)
+}
+
+// fetch waits for any loads, checks the bytes that it gets, and reports whether the log has read them to verify them.
+func (f *fetchFixture) fetch(from model.Offset, maxBytes int) (end model.Offset, verified bool, err error) {
+	f.t.Helper()
+	before := f.bytesRead.Load()
+	q := FetchRequest{From: from, Limit: f.End(), MaxBytes: maxBytes, MinOneBatch: true, Class: iosched.Cold, Waker: f}
+	v, err := f.Fetch(q)
+	for ; errors.Is(err, ErrLoading); v, err = f.Fetch(q) {
+		<-f.woken
+	}
+	if err != nil {
+		return from, false, err
+	}
+	defer v.Close()
+	verified = f.bytesRead.Load()-before >= int64(v.Size())
+	if got, err := v.Bytes(nil); err != nil || v.End() <= from || !bytes.Equal(got, f.content[from*fetchBatchBytes:v.End()*fetchBatchBytes]) {
+		f.t.Fatalf("the fetch from %d to %d returned %d wrong bytes (%v)", from, v.End(), len(got), err)
+	}
+	return v.End(), verified, nil
+}
+
+func (f *fetchFixture) expectVerified(what string, want bool) {
+	f.t.Helper()
+	if end, got, err := f.fetch(10, 1<<20); err != nil || end != 74 || got != want {
+		f.t.Errorf("%s: up to %d, verified: %v, error: %v", what, end, got, err)
+	}
+}
+
+func TestFetchVerifiesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFetchFixture(t, 200)
+		f.expectVerified("just appended", false)
+		for what, event := range map[string]func(){
+			"a minute later":        func() { time.Sleep(checkLifetime) },
+			"after an eviction":     func() { f.file(logSuffix).Evict(500<<10, 4096) },
+			"after a foreign write": func() { f.file(logSuffix).WriteAt(f.content[:1], 0) },
+			"after the scrubber has read it from the disk": func() {
+				f.file(logSuffix).Evict(500<<10, 4096)
+				NewScrubber(f.Log).Scrub(t.Context(), ScrubOptions{})
+			},
+			"after a truncation": func() { f.Truncate(f.End()-1, ReasonElection) },
+		} {
+			event()
+			f.expectVerified(what, true)
+			f.expectVerified(what+", for the second consumer", false)
+		}
+		// Reads do not prolong a check, and neither do appends to the same segment.
+		verified := false
+		for range 12 {
+			time.Sleep(checkLifetime / 12)
+			f.content = f.content[:f.End()*fetchBatchBytes]
+			f.grow(1)
+			_, now, _ := f.fetch(10, 1<<20)
+			verified = verified || now
+		}
+		if !verified {
+			t.Error("a check was trusted for more than its lifetime")
+		}
+	})
+}
+
+// Whatever was checked before, no fetch returns a damaged byte or the wrong batches.
+func TestFetchNeverServesDamage(t *testing.T) {
+	for seed := range seeds.Each(t, 30) {
+		synctest.Test(t, func(t *testing.T) {
+			rng, f := rand.New(rand.NewPCG(seed, 0)), newFetchFixture(t, 64)
+			if _, err := f.Checkpoint(nil); err != nil { // Writes the index.
+				t.Fatal(err)
+			}
+			for step := range 60 {
+				batch := rng.Int64N(int64(f.End()))
+				position := batch*fetchBatchBytes + []int64{7, 11, 15, 16, 100 + rng.Int64N(16_000)}[rng.IntN(5)]
+				switch n := rng.IntN(30); {
+				case n < 3:
+					f.grow(rng.IntN(8))
+				case n < 6:
+					f.file(logSuffix).Evict(position, rng.Int64N(1<<20))
+				case n == 6 && step > 20:
+					f.rot(position)
+				case n == 7 && step > 20:
+					f.overwrite(position)
+				case n == 8:
+					f.file(indexSuffix).WriteAt([]byte{byte(rng.IntN(256))}, rng.Int64N(60*offsetWidth))
+				case n == 9:
+					NewScrubber(f.Log).Scrub(t.Context(), ScrubOptions{})
+				default:
+					if _, _, err := f.fetch(model.Offset(batch), rng.IntN(400<<10)); err != nil && !errors.Is(err, ErrDamaged) {
+						t.Fatal(err)
+					}
+				}
+				synctest.Wait()
+			}
+		})
+	}
+}
+
+// A replay of more than the page cache may hold reads each byte from the disk once, and leaves the tail cached.
+func TestReplayKeepsLittleInThePageCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog, tail = 3 * fetchColdBytes, 1 << 20
+		f := newFetchFixture(t, (backlog+tail)/fetchBatchBytes)
+		file := f.file(logSuffix)
+		file.Evict(0, backlog)
+		for at, err := model.Offset(0), error(nil); at < f.End(); {
+			if at, _, err = f.fetch(at, 1<<20); err != nil {
+				t.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		if loaded := f.device.Stats()[iosched.Cold].Bytes; loaded < backlog || loaded > backlog+tail {
+			t.Errorf("loaded %d bytes for a backlog of %d", loaded, backlog)
+		}
+		cached := int64(0)
+		for at := int64(0); at < backlog; at += 4096 {
+			n, _ := file.Cached(at, 4096)
+			cached += n
+		}
+		if n, _ := file.Cached(backlog, tail); cached > fetchColdBytes+tail || n != tail {
+			t.Errorf("%d bytes of the backlog and %d of the tail are cached", cached, n)
+		}
+	})
+}
+
+func TestFetchReadsByItselfAfterAFailedLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFetchFixture(t, 200)
+		f.file(logSuffix).Evict(0, 1<<30)
+		f.loadErr = syscall.EIO
+		f.expectVerified("after a failed load", true)
+	})
+}
