@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/oauth"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/wire"
@@ -16,7 +17,7 @@ import (
 
 func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	o := console.Options{
-		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, History: &b.chartHistory,
+		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, DiskIO: b.diskIO, History: &b.chartHistory,
 		Events: b.recentEvents, SeesAllNames: b.api.SeesAllNames, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
 		Registry: func(c *gateway.Caller) *serde.Registry { return serde.NewWithClient(c.HTTPClient()) },
 	}
@@ -70,6 +71,19 @@ func (b *Broker) traffic() console.Traffic {
 		}
 	})
 	return t
+}
+
+func (b *Broker) diskIO() (rows []console.DiskIO) {
+	r := b.replicas.Load()
+	if r == nil { // The node is starting, or is a separate controller.
+		return nil
+	}
+	for _, d := range r.DiskIO() {
+		for class := range iosched.Classes {
+			rows = append(rows, console.DiskIO{Dir: d.Path, Class: class.String(), Bytes: d.Stats[class].Bytes, Wait: d.Stats[class].Wait})
+		}
+	}
+	return rows
 }
 
 func (b *Broker) dafkaStatus() (status console.Dafka) {

@@ -98,6 +98,7 @@ func (c *scrape) collect(s sink) {
 	c.collectReplicas(s)
 	c.collectCleaner(s)
 	c.collectScrubber(s)
+	c.collectDiskIO(s)
 	c.collectTiering(s)
 	c.collectBridge(s)
 	c.collectMirrors(s)

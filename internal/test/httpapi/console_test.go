@@ -317,3 +317,15 @@ func TestConsoleDrainsAndRebalances(t *testing.T) {
 	n.page("", "/topics/letters").expect(t, 200, "Some partitions are left out").expect(t, 200, `class="record"`)
 	n.page("", "/topics/letters/export").expect(t, 503, "incomplete")
 }
+
+func TestConsoleShowsDiskIOOfEachNode(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	c.createConsoleTopic("letters", 1, 3, cluster.Record{Value: make([]byte, 500_000)})
+	for id := 1; id <= 3; id++ {
+		page := c.nodes[0].page("", fmt.Sprint("/cluster/nodes/", id))
+		if got := page.find(`>bulk</th><td class="n">([^<]*)<`); len(got) != 1 || strings.HasPrefix(got[0], "0") {
+			t.Errorf("node %d: bulk I/O %q", id, got)
+		}
+	}
+}

@@ -57,6 +57,7 @@ func (r *request) nodeID() (model.NodeID, error) {
 
 type nodePage struct {
 	nodeRow
+	DiskIO   []DiskIO
 	Settings listing[settingRow]
 }
 
@@ -77,7 +78,7 @@ func (r *request) showNode() error {
 	if !page.Fenced && page.Role == "" {
 		settings, err := r.settings(dynconfig.OfBroker(id))
 		r.warn("The settings are unknown", err)
-		page.Settings = paginate(r, settings)
+		page.Settings, page.DiskIO = paginate(r, settings), r.diskIO(id)
 	}
 	return r.show("node", fmt.Sprint("Node ", id), page)
 }

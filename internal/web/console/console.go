@@ -28,7 +28,8 @@ type Options struct {
 	// Traffic returns the counters of Node, which hosts the console. It is nil outside a broker.
 	Traffic func() Traffic
 	Node    model.NodeID
-	// History and Events are those of Node, and are set if Traffic is. Events returns the oldest first.
+	// DiskIO, History and Events are those of Node, and are set if Traffic is. Events returns the oldest first.
+	DiskIO  func() []DiskIO
 	History *History
 	Events  func() []Event
 	// SeesAllNames reports whether a user may describe all topics and groups. It is set if Events is.
@@ -111,6 +112,7 @@ func routes() map[string]func(*request) error {
 		"GET /console/":             (*request).showNotFound,
 		"GET /console/traffic":      (*request).sampleClusterTraffic,
 		"GET /console/traffic/node": (*request).sampleNodeTraffic,
+		"GET /console/disk-io/node": (*request).sendDiskIO,
 		"GET /console/offsets":      (*request).sampleEndOffsets,
 
 		"GET /console/traffic/history":        (*request).sendTrafficHistory,

@@ -38,20 +38,22 @@ func (r *request) requireNode() error {
 // fetchFromEachNode calls a route that uses sendFromNode, once for each live broker.
 func fetchFromEachNode[T any](r *request, what, path string) map[model.NodeID]T {
 	client := r.caller.HTTPClient()
-	return askEachNode(r, what, func(ctx context.Context, id model.NodeID) (result T, err error) {
-		q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+withQuery(path, "node", id), nil)
-		if err != nil {
-			return result, err
-		}
-		response, err := client.Do(q)
-		if err != nil {
-			return result, err
-		}
-		defer response.Body.Close()
-		if response.StatusCode != http.StatusOK {
-			return result, errors.New(response.Status)
-		}
-		err = json.NewDecoder(response.Body).Decode(&result)
+	return askEachNode(r, what, func(ctx context.Context, id model.NodeID) (T, error) { return fetchFromNode[T](ctx, client, path, id) })
+}
+
+func fetchFromNode[T any](ctx context.Context, client *http.Client, path string, id model.NodeID) (result T, err error) {
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+withQuery(path, "node", id), nil)
+	if err != nil {
 		return result, err
-	})
+	}
+	response, err := client.Do(q)
+	if err != nil {
+		return result, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return result, errors.New(response.Status)
+	}
+	err = json.NewDecoder(response.Body).Decode(&result)
+	return result, err
 }
