@@ -35,7 +35,7 @@ MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]
 # Releases need this flag. Using it everywhere lets all targets share one build cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-go bench-kafka fuzz \
+.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-go bench-kafka fuzz \
 	test-worlds test-slow test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
 help:
@@ -48,6 +48,7 @@ help:
 	@echo 'make golden        regenerate golden files and generated pages'
 	@echo 'make check         what a commit has to pass: vet (here and for other systems), staticcheck, gofumpt, lint, tests, race detector'
 	@echo 'make bench         measure a broker against the limits of this machine'
+	@echo 'make bench-compare run the headline loads on this tree and on the previous release in turn; half of them need root'
 	@echo 'make bench-go      benchmarks of the hot paths (PKG=./record COUNT=10)'
 	@echo 'make bench-kafka   run the same loads on Barnabas and Apache Kafka; needs Java and Maven'
 	@echo 'make fuzz          every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
@@ -201,6 +202,20 @@ golden:
 bench: barnabas
 	@cd tests && $(GO) run ./bench
 	@cd tests && BARNABAS_TEST_BINARY=$(CURDIR)/barnabas $(GO) test -tags integration ./faults/growth -count 1 -timeout 2h -measure
+
+# AGAINST is a commit, by default that of the newest release in the changelog.
+AGAINST ?= $(shell sed -n 's/^## .*(commit \([0-9a-f]*\)).*/\1/p' CHANGELOG.md | head -n 1)
+
+bin/release-%:
+	@rm -rf $@.src && mkdir -p $@.src && git archive $* | tar -x -C $@.src
+	@cd $@.src && GOWORK=off $(GO) build -buildvcs=false -o $(CURDIR)/$@ ./cmd/barnabas
+	@rm -rf $@.src
+
+bench-compare: barnabas bin/release-$(AGAINST)
+	@cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5
+	@if [ "$$(id -u)" != 0 ]; then echo 'Not run: the loads on emulated cloud volumes, which need root.'; else \
+		cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.6 -cloud ext4 \
+		-only '^(default|against)\.(few|backfill|bulk|rebuild|small|large|compaction)$$'; fi
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka

@@ -28,10 +28,11 @@ type broker struct {
 	*process.Process
 	name, addr string
 	isBarnabas bool
+	topics     int // How many topics withTopic has created.
 }
 
 func newBroker(name, addr string, isBarnabas bool) *broker {
-	return &broker{new(process.Process), name, addr, isBarnabas}
+	return &broker{Process: new(process.Process), name: name, addr: addr, isBarnabas: isBarnabas}
 }
 
 // start runs a command and waits until the broker is ready.

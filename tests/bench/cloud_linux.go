@@ -1,9 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -12,17 +15,57 @@ type cloudLoad struct {
 	produceLoad
 	rate    int     // Records per second of real time.
 	seconds float64 // Of stretched time.
+	// beside, if not nil, runs at the same time, and the load ends with it. Without a rate, it runs alone.
+	beside *heavyWork
 }
 
-// The loads with 100 or more partitions last until the journal has been recycled twice.
+// The loads with 100 or more partitions last until the journal has been recycled twice. The last load leaves work behind.
 var cloudLoads = []cloudLoad{
-	{produceLoad{name: "idle", partitions: 1}, 50, 12},
-	{produceLoad{name: "one", partitions: 1}, 2500, 20},
-	{produceLoad{name: "few", partitions: 6}, 2500, 20},
-	{produceLoad{name: "hundred", partitions: 100}, 10_000, 120},
+	{produceLoad{name: "idle", partitions: 1}, 50, 12, nil},
+	{produceLoad{name: "one", partitions: 1}, 2500, 20, nil},
+	{produceLoad{name: "few", partitions: 6}, 2500, 20, nil},
+	{produceLoad{name: "backfill", partitions: 6}, 2500, 600, backfill},
+	{produceLoad{name: "bulk", partitions: 6}, 2500, 600, bulkProduce},
+	{produceLoad{name: "rebuild", partitions: 6}, 2500, 600, rebuild},
+	{produceLoad: produceLoad{name: "backfill_alone"}, beside: backfill},
+	{produceLoad: produceLoad{name: "rebuild_alone"}, beside: rebuild},
+	{produceLoad{name: "hundred", partitions: 100}, 10_000, 120, nil},
 	{produceLoad: produceLoad{name: "small", partitions: 100, batch: 16 << 10, connections: 16, bytes: 4e8}},
 	{produceLoad: produceLoad{name: "large", partitions: 3, batch: 256 << 10, connections: 3, bytes: 3e8}},
-	{produceLoad{name: "thousand", partitions: 1000}, 5000, 170},
+	{produceLoad{name: "thousand", partitions: 1000}, 5000, 170, nil},
+	{produceLoad{name: "compaction", partitions: 6}, 2500, 600, coldCompacted},
+}
+
+// cloudResult has the latency of a load with a rate, and the throughput of a load without or of the work beside it.
+type cloudResult struct {
+	latency workloadResult
+	mbps    float64
+}
+
+func (r cloudResult) String() string {
+	switch share := r.mbps * 1e6 * float64(*stretch) / volumeBytesPerSecond; {
+	case r.mbps == 0:
+		return r.latency.String()
+	case r.latency.Records == 0:
+		return fmt.Sprintf("%.1f MB/s, %.2f of one volume's bandwidth", r.mbps, share)
+	}
+	return fmt.Sprintf("%s, beside %.1f MB/s", r.latency, r.mbps)
+}
+
+// printCloudRatios compares the loads that ran on both Barnabas binaries.
+func printCloudRatios(results map[string]cloudResult) {
+	for _, l := range cloudLoads {
+		ours, theirs, text := results["default."+l.name], results["against."+l.name], ""
+		if ours.latency.Records > 0 && theirs.latency.Records > 0 {
+			text = formatRatio("p50", ours.latency.P50, theirs.latency.P50) + formatRatio("p99", ours.latency.P99, theirs.latency.P99)
+		}
+		if ours.mbps > 0 && theirs.mbps > 0 {
+			text += formatRatio("MB/s", ours.mbps, theirs.mbps)
+		}
+		if text != "" {
+			fmt.Printf("%-24s %s\n", l.name, strings.TrimSpace(text))
+		}
+	}
 }
 
 // compareCloud measures the systems on emulated cloud volumes and links, each on a new cluster.
@@ -39,6 +82,7 @@ func compareCloud() error {
 	if *withKafka {
 		variants = append(variants, variant{name: "kafka"})
 	}
+	results := map[string]cloudResult{}
 	for _, v := range variants {
 		var loads []cloudLoad
 		for _, l := range cloudLoads {
@@ -46,14 +90,15 @@ func compareCloud() error {
 				loads = append(loads, l)
 			}
 		}
-		if err := measureCloud(v.binary, v.config, loads); err != nil {
+		if err := measureCloud(v.binary, v.config, loads, results); err != nil {
 			return fmt.Errorf("%s: %w", v.name, err)
 		}
 	}
+	printCloudRatios(results)
 	return nil
 }
 
-func measureCloud(binary, config string, loads []cloudLoad) error {
+func measureCloud(binary, config string, loads []cloudLoad, results map[string]cloudResult) error {
 	if len(loads) == 0 {
 		return nil
 	}
@@ -63,53 +108,84 @@ func measureCloud(binary, config string, loads []cloudLoad) error {
 		return err
 	}
 	if binary == "" { // The JIT compiler needs minutes.
-		loads = append([]cloudLoad{{produceLoad{name: "kafka.warm-up", partitions: 100}, 5000, 150 / *scale}}, loads...)
+		loads = append([]cloudLoad{{produceLoad{name: "kafka.warm-up", partitions: 100}, 5000, 150 / *scale, nil}}, loads...)
 	}
 	for _, l := range loads {
 		result, err := c.measure(l, config)
 		if err != nil {
 			return fmt.Errorf("%s: %w", l.name, err)
 		}
-		fmt.Printf("%-20s %s\n", l.name, result)
+		results[l.name] = result
+		fmt.Printf("%-24s %s\n", l.name, result)
 	}
-	if binary == "" || config != "" {
-		return nil // Only with fsync does a cluster survive a power failure.
+	if binary == "" || config != "" || !slices.ContainsFunc(loads, func(l cloudLoad) bool { return l.partitions >= 1000 }) {
+		return nil // Only with fsync does a cluster survive a power failure, and only many partitions make it slow.
 	}
 	took, err := c.cutPower()
 	if err == nil {
-		fmt.Printf("%-20s all partitions are in sync after %v\n", "power failure", took.Round(100*time.Millisecond))
+		fmt.Printf("%-24s all partitions are in sync after %v\n", "power failure", took.Round(100*time.Millisecond))
 	}
 	return err
 }
 
-func (c *cloudCluster) measure(l cloudLoad, config string) (string, error) {
-	addr := c.cluster[0].addr
-	create := []string{"topic", "create", l.name, "-b", addr, "--replicas", strconv.Itoa(clusterSize), "-p", strconv.Itoa(l.partitions)}
+func (c *cloudCluster) createTopic(name string, partitions, replicas int, config string) error {
+	create := []string{"topic", "create", name, "-b", c.cluster[0].addr, "--replicas", strconv.Itoa(replicas), "-p", strconv.Itoa(partitions)}
 	if config != "" {
 		create = append(create, "-c", config)
 	}
-	if err := barnabas(append(create, "-c", "min.insync.replicas=2", "--timeout", "2m")...); err != nil {
-		return "", err
+	if err := barnabas(append(create, "-c", fmt.Sprint("min.insync.replicas=", min(replicas, 2)), "--timeout", "2m")...); err != nil {
+		return err
 	}
-	for _, v := range c.volumes { // A load does not pay for the writes of the previous one.
+	return c.syncVolumes() // A load does not pay for the writes of the previous one.
+}
+
+func (c *cloudCluster) syncVolumes() error {
+	for _, v := range c.volumes {
 		if _, err := tool("sync", "--file-system", v.dir); err != nil {
-			return "", err
+			return err
 		}
 	}
+	return nil
+}
+
+func (c *cloudCluster) measure(l cloudLoad, config string) (r cloudResult, err error) {
+	addr := c.cluster[0].addr
+	if l.partitions == 0 {
+		time.Sleep(time.Second) // The volumes no longer count as having live I/O.
+		_, wait, err := l.beside.start(c, l.name, config)
+		if err == nil {
+			r.mbps, err = wait()
+		}
+		return r, err
+	}
+	if err := c.createTopic(l.name, l.partitions, clusterSize, config); err != nil {
+		return r, err
+	}
 	if l.batch > 0 {
-		r, err := l.run(addr, l.name)
-		return fmt.Sprintf("%.1f MB/s, %.2f of the volume's bandwidth", r.MBps, r.MBps*1e6*float64(*stretch)/volumeBytesPerSecond), err
+		produced, err := l.run(addr, l.name)
+		return cloudResult{mbps: produced.MBps}, err
 	}
 	client, err := endToEndClient(addr, l.name)
 	if err != nil {
-		return "", err
+		return r, err
 	}
 	defer client.Close()
 	load := endToEndLoad{rate: l.rate / *stretch, seconds: 1, keyed: true}
 	if _, err := c.runEndToEnd(client, load); err != nil { // The client connects and gets its producer id.
-		return "", err
+		return r, err
 	}
 	load.seconds = l.seconds * *scale
-	r, err := c.runEndToEnd(client, load)
-	return r.String(), err
+	if l.beside == nil {
+		r.latency, err = c.runEndToEnd(client, load)
+		return r, err
+	}
+	done, wait, err := l.beside.start(c, l.name+".work", config)
+	if err != nil {
+		return r, err
+	}
+	load.until = done
+	var latencyErr error
+	r.latency, latencyErr = c.runEndToEnd(client, load)
+	r.mbps, err = wait()
+	return r, errors.Join(latencyErr, err)
 }

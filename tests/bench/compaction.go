@@ -35,7 +35,7 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 		return cost{}, err
 	}
 	defer c.Close()
-	x := &cleanerPass{topic: topic, client: c, admin: kadm.NewClient(c)}
+	x := &cleanerPass{topic: topic, client: c, admin: kadm.NewClient(c), replicas: 1, bytes: compactedBytes, keys: compactedKeys, segmentBytes: 64 << 20}
 	if err := x.fill(ctx); err != nil {
 		return cost{}, err
 	}
@@ -96,19 +96,24 @@ type cleanerPass struct {
 	topic  string
 	client *kgo.Client
 	admin  *kadm.Client
+
+	replicas     int16
+	bytes        float64
+	keys         int64
+	segmentBytes int
 }
 
 func (x *cleanerPass) fill(ctx context.Context) error {
-	never, policy, segment, usual := "1", "compact", strconv.Itoa(64<<20), "60000" // Override the delete delay of benchSettings.
+	never, policy, segment, usual := "1", "compact", strconv.Itoa(x.segmentBytes), "60000" // Override the delete delay of benchSettings.
 	configs := map[string]*string{"cleanup.policy": &policy, "segment.bytes": &segment, "min.cleanable.dirty.ratio": &never, "file.delete.delay.ms": &usual}
-	if _, err := x.admin.CreateTopic(ctx, 1, 1, configs, x.topic); err != nil {
+	if _, err := x.admin.CreateTopic(ctx, 1, x.replicas, configs, x.topic); err != nil {
 		return err
 	}
 	var failed atomic.Pointer[error]
 	r := rand.New(rand.NewPCG(1, 2))
 	value := bytes.Repeat([]byte("x"), 1000)
-	for range int(compactedBytes * *scale / 1024) {
-		x.client.Produce(ctx, &kgo.Record{Key: strconv.AppendInt(nil, r.Int64N(compactedKeys), 10), Value: value}, func(_ *kgo.Record, err error) {
+	for range int(x.bytes * *scale / 1024) {
+		x.client.Produce(ctx, &kgo.Record{Key: strconv.AppendInt(nil, r.Int64N(x.keys), 10), Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				failed.CompareAndSwap(nil, &err)
 			}
@@ -145,11 +150,11 @@ func (x *cleanerPass) size(ctx context.Context) (int64, error) {
 
 // await waits until the log has shrunk to the given size.
 func (x *cleanerPass) await(ctx context.Context, bytes int64) error {
-	for range 600 {
+	for range 2400 {
 		if n, err := x.size(ctx); err != nil || n <= bytes {
 			return err
 		}
-		time.Sleep(time.Second)
+		time.Sleep(time.Second / 4)
 	}
 	return fmt.Errorf("%s was not compacted", x.topic)
 }

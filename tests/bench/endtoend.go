@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -66,6 +67,8 @@ type endToEndLoad struct {
 	rate    int // Records per second.
 	seconds float64
 	keyed   bool // Each record has its own key, so that all partitions are written at once.
+	// until, if not nil, ends the load early when it is closed.
+	until <-chan struct{}
 }
 
 // runEndToEnd produces records of 1 KiB and consumes them. Each carries the time at which it was due, so a stall counts for
@@ -77,9 +80,16 @@ func (c cluster) runEndToEnd(client *kgo.Client, l endToEndLoad) (r workloadResu
 	}
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer fail(nil)
-	records, began := int(l.seconds*float64(l.rate)), time.Now()
+	var total atomic.Int64
+	total.Store(int64(l.seconds * float64(l.rate)))
+	began := time.Now()
 	go func() {
-		for i := range records {
+		for i := int64(0); i < total.Load(); i++ {
+			select {
+			case <-l.until:
+				total.Store(i + 1)
+			default:
+			}
 			due := time.Duration(i) * time.Second / time.Duration(l.rate)
 			time.Sleep(due - time.Since(began))
 			value := make([]byte, 1024)
@@ -96,7 +106,7 @@ func (c cluster) runEndToEnd(client *kgo.Client, l endToEndLoad) (r workloadResu
 		}
 	}()
 	var ms []float64
-	for len(ms) < records {
+	for int64(len(ms)) < total.Load() {
 		fetches := client.PollFetches(ctx)
 		if err := cmp.Or(context.Cause(ctx), fetches.Err()); err != nil {
 			return r, err
@@ -106,6 +116,7 @@ func (c cluster) runEndToEnd(client *kgo.Client, l endToEndLoad) (r workloadResu
 			ms = append(ms, (now-time.Duration(binary.BigEndian.Uint64(x.Value))).Seconds()*1000)
 		})
 	}
+	records := len(ms)
 	r.Records, r.Rate = float64(records), float64(records)/time.Since(began).Seconds()
 	slices.Sort(ms)
 	r.P50, r.P99 = ms[records/2], ms[records*99/100]

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ var (
 	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
 	endToEnd       = flag.Int("end-to-end", 0, "measure the latency of three replicas of this many partitions with franz-go instead")
-	against        = flag.String("against", "", "with -production, -end-to-end or -cloud: another Barnabas binary to measure in turn")
+	against        = flag.String("against", "", "another Barnabas binary to measure in turn, with the loads of one node, -production, -end-to-end or -cloud")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
@@ -48,6 +49,9 @@ type load struct {
 	ourConfig, kafkaConfig string
 	baselineArgs           []string // Arguments of "bench raw".
 	baselineRow            string   // The output row that is the baseline.
+	// measure, if not nil, replaces the run of "bench" with args. It gets a topic with this many partitions.
+	measure    func(*broker, load) (row, error)
+	partitions int
 }
 
 // recyclePages returns topic configs with which retention deletes data right after it is written, so that the page
@@ -87,6 +91,8 @@ func loads() []load {
 			baselineArgs: []string{"--fsync", "--batch", "16384", "--partitions", "16"}, baselineRow: "write, one syncfs",
 		},
 		fetch(1), fetch(64),
+		{name: "first read from the disk, 1 partition", bytes: 1e9, ourConfig: "durability=os", measure: measureColdRead, partitions: 1},
+		{name: "produce with five consumers, 6 partitions", bytes: 1e9, ourConfig: "durability=os", measure: measureFanOut, partitions: 6},
 		{
 			name: "latency, 10,000/s, durable", ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
 			args:         []string{"latency", "--rate", "10000", "--seconds", "8"},
@@ -161,6 +167,9 @@ func run() error {
 	}
 	if *topics > 0 {
 		return measureTopics(*topics)
+	}
+	if *against != "" {
+		return compareReleases()
 	}
 	ours, err := startBarnabas()
 	if err != nil {
@@ -290,26 +299,37 @@ func bench(args ...string) ([]row, error) {
 	return rows, nil
 }
 
-func (b *broker) measure(l load) (row, error) {
-	args := append([]string{}, l.args...)
-	args = append(args, "-b", b.addr, "--pid", strconv.Itoa(b.PID()))
-	if l.bytes > 0 {
-		args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
-	}
-	config := l.kafkaConfig
-	if b.isBarnabas {
-		config = l.ourConfig
-	}
-	for _, c := range append([]string{config}, l.topicConfigs...) {
-		if c != "" {
-			args = append(args, "-c", c)
-		}
-	}
+// benchRow is bench for a command that prints one row.
+func benchRow(args ...string) (row, error) {
 	rows, err := bench(args...)
 	if err != nil || len(rows) != 1 {
 		return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
 	}
 	return rows[0], nil
+}
+
+func (b *broker) measure(l load) (row, error) {
+	if l.measure != nil {
+		return l.measure(b, l)
+	}
+	args := append([]string{}, l.args...)
+	args = append(args, "-b", b.addr, "--pid", strconv.Itoa(b.PID()))
+	if l.bytes > 0 {
+		args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
+	}
+	for _, c := range b.configsOf(l) {
+		args = append(args, "-c", c)
+	}
+	return benchRow(args...)
+}
+
+// configsOf returns the topic configs of a load for this broker.
+func (b *broker) configsOf(l load) []string {
+	config := l.kafkaConfig
+	if b.isBarnabas {
+		config = l.ourConfig
+	}
+	return slices.DeleteFunc(append([]string{config}, l.topicConfigs...), func(c string) bool { return c == "" })
 }
 
 // settleTime is how long a broker gets to delete the data of the previous load.

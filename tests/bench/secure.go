@@ -54,14 +54,14 @@ func compareSecure() error {
 		return err
 	}
 	fmt.Printf("AES-128-GCM alone: %.3f CPU-s/GB by openssl speed, %.3f in Go\n", openssl, cipher)
-	ours, err := startSecureBroker(file, true)
+	ours, err := startSecureBroker(file, *program, "guarded")
 	if err != nil {
 		return err
 	}
 	defer ours.plain.stop()
 	brokers := []secureBroker{ours}
 	if *withKafka {
-		theirs, err := startSecureBroker(file, false)
+		theirs, err := startSecureBroker(file, "", "")
 		if err != nil {
 			return err
 		}
@@ -127,8 +127,9 @@ func (b *broker) median(l load) (_ row, err error) {
 	return rows[1], nil
 }
 
-// startSecureBroker starts a broker with the certificate in file. Clients authenticate with SCRAM.
-func startSecureBroker(file string, ours bool) (g secureBroker, err error) {
+// startSecureBroker starts a Barnabas binary, or Kafka if binary is empty, with the certificate in file. Clients authenticate
+// with SCRAM.
+func startSecureBroker(file, binary, subdir string) (g secureBroker, err error) {
 	var ports [4]int
 	for i := range ports {
 		if ports[i], err = process.FreePort(); err != nil {
@@ -138,8 +139,8 @@ func startSecureBroker(file string, ours bool) (g secureBroker, err error) {
 	address := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
 	listeners := fmt.Sprintf("PLAINTEXT://%s,SSL://%s,SASL_PLAINTEXT://%s", address(0), address(1), address(2))
 	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + file, "sasl.enabled.mechanisms=SCRAM-SHA-256"}, benchSettings...)
-	if ours {
-		g.plain, err = serve(*program, "guarded", address(0), append(settings, logWarnings, "listeners="+listeners))
+	if binary != "" {
+		g.plain, err = serve(binary, subdir, address(0), append(settings, logWarnings, "listeners="+listeners))
 	} else {
 		settings = append(settings, "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 			"listeners="+listeners+",CONTROLLER://"+address(3), "advertised.listeners="+listeners,

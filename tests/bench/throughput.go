@@ -61,12 +61,8 @@ func (s *session) produce(l produceLoad) error {
 }
 
 func (l produceLoad) run(addr, topic string) (row, error) {
-	rows, err := bench("produce", "-b", addr, "--topic", topic, "--bytes", fmt.Sprint(l.bytes**scale),
+	return benchRow("produce", "-b", addr, "--topic", topic, "--bytes", fmt.Sprint(l.bytes**scale),
 		"--batch", strconv.Itoa(l.batch), "--connections", strconv.Itoa(l.connections))
-	if err != nil || len(rows) != 1 {
-		return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
-	}
-	return rows[0], nil
 }
 
 func (c cluster) produce(l produceLoad) (throughput, error) {
