@@ -136,6 +136,8 @@ type ReadRequest struct {
 	AllowFollower bool
 	// Waker, if not nil, is woken when records that were not in the page cache have been loaded. Without it, the read waits.
 	Waker Waker
+	// Encrypted says that the records are sent over TLS, which cannot use sendfile.
+	Encrypted bool
 
 	// Follower identifies the replica that fetches with isolation ReadToLogEnd. It has all records before From, and
 	// those before Synced are on disk. Synced is NoOffset if the follower does not report it.
@@ -223,7 +225,7 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 }
 
 func (w *ReadRequest) readFrom(log *commitlog.Log, limit, highWatermark model.Offset) (commitlog.View, error) {
-	q := commitlog.FetchRequest{From: w.From, Limit: limit, MaxBytes: w.MaxBytes, MinOneBatch: w.MinOneBatch, Waker: w.Waker}
+	q := commitlog.FetchRequest{From: w.From, Limit: limit, MaxBytes: w.MaxBytes, MinOneBatch: w.MinOneBatch, Waker: w.Waker, Copies: w.Encrypted}
 	switch {
 	case w.Isolation != ReadToLogEnd:
 		q.Class = iosched.Cold

@@ -317,7 +317,8 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		f.throttledFor = max(f.throttledFor, held)
 		want.MaxBytes, want.MinOneBatch = 0, false
 	}
-	want.Follower, want.CatchingUp, want.Now, want.Waker = f.follower, !p.inSync, f.session.opts.Now(), f.call.response
+	want.Follower, want.CatchingUp, want.Now = f.follower, !p.inSync, f.session.opts.Now()
+	want.Waker, want.Encrypted = f.call.response, f.call.response.Conn().IsEncrypted()
 	if !f.durableStart && p.cached != nil && p.cached.known {
 		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
 		// again, it has applied the log start offset from the previous response.

@@ -72,6 +72,9 @@ func (c *Conn) handshake() error {
 	return err
 }
 
+// IsEncrypted reports whether the connection uses TLS.
+func (c *Conn) IsEncrypted() bool { return c.tlsConn.Load() != nil }
+
 // Certificate returns the verified client certificate, or nil if there is none. Call it from Handle.
 func (c *Conn) Certificate() *x509.Certificate {
 	if t := c.tlsConn.Load(); t != nil {

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -25,7 +26,9 @@ type Device struct {
 	*iosched.Scheduler
 	coldBytes int64
 	start     func(task func(context.Context))
-	mu        struct {
+	// keptBuffers counts the views that hold their bytes in memory.
+	keptBuffers atomic.Int32
+	mu          struct {
 		lockorder.Mutex[lockorder.Loads]
 		// loading are the loads that run in goroutines of their own, the oldest first.
 		loading [iosched.Classes][]*load

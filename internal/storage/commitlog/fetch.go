@@ -29,6 +29,8 @@ type FetchRequest struct {
 	MaxBytes    int
 	MinOneBatch bool
 	Class       iosched.Class
+	// Copies says that the view will not be sent with sendfile.
+	Copies bool
 	// Waker, if not nil, makes Fetch return ErrLoading instead of waiting for the disk. A Live fetch always waits.
 	Waker Waker
 }
@@ -62,18 +64,24 @@ func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
 		span.end = span.position + cached
 	}
 	version := fileVersion{r.generation, r.file.OutsideWrite()}
-	v, ok := l.readChecked(r, q, span, version)
-	if !ok {
-		var err error
-		if v, err = l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch); err != nil || v.size == 0 {
-			return v, err
-		}
+	v, wasChecked := l.readChecked(r, q, span, version)
+	result, err := v, error(nil)
+	switch {
+	case wasChecked:
+	case q.Copies && l.device != nil && r.start >= 0 && span.size() >= iosched.Piece:
+		v, result, err = l.readAndKeep(r, q)
+	default:
+		v, err = l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
+		result = v
 	}
-	l.noteFetched(r, v, version, !ok)
+	if err != nil || v.size == 0 {
+		return v, err
+	}
+	l.noteFetched(r, v, version, !wasChecked)
 	if r.start >= 0 && q.Class != iosched.Live { // The fetch continues an earlier one, or begins the segment.
 		l.loadAhead(r, v, q.Class)
 	}
-	return v, nil
+	return result, nil
 }
 
 // extent is a range of bytes in a segment file.

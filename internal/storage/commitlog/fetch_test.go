@@ -27,6 +27,7 @@ type fetchFixture struct {
 	// bytesRead counts the reads of the segment, and rotted the writes that the log cannot notice.
 	bytesRead, rotted atomic.Int64
 	loadErr           error
+	copies            bool
 	woken             chan struct{}
 }
 
@@ -111,7 +112,7 @@ func (f *fetchFixture) rot(position int64) {
 func (f *fetchFixture) fetch(from model.Offset, maxBytes int) (end model.Offset, verified bool, err error) {
 	f.t.Helper()
 	before := f.bytesRead.Load()
-	q := FetchRequest{From: from, Limit: f.End(), MaxBytes: maxBytes, MinOneBatch: true, Class: iosched.Cold, Waker: f}
+	q := FetchRequest{From: from, Limit: f.End(), MaxBytes: maxBytes, MinOneBatch: true, Class: iosched.Cold, Waker: f, Copies: f.copies}
 	v, err := f.Fetch(q)
 	for ; errors.Is(err, ErrLoading); v, err = f.Fetch(q) {
 		<-f.woken
@@ -176,6 +177,7 @@ func TestFetchNeverServesDamage(t *testing.T) {
 				t.Fatal(err)
 			}
 			for step := range 60 {
+				f.copies = rng.IntN(2) == 0
 				batch := rng.Int64N(int64(f.End()))
 				position := batch*fetchBatchBytes + []int64{7, 11, 15, 16, 100 + rng.Int64N(16_000)}[rng.IntN(5)]
 				switch n := rng.IntN(30); {
@@ -235,5 +237,21 @@ func TestFetchReadsByItselfAfterAFailedLoad(t *testing.T) {
 		f.file(logSuffix).Evict(0, 1<<30)
 		f.loadErr = syscall.EIO
 		f.expectVerified("after a failed load", true)
+	})
+}
+
+func TestEncryptedFetchReadsItsBatchesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFetchFixture(t, 64*(maxKeptBuffers+2))
+		f.copies = true
+		time.Sleep(checkLifetime)
+		for at, err := model.Offset(0), error(nil); at < f.End(); {
+			if at, _, err = f.fetch(at, 1<<20); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if read, size := f.bytesRead.Load(), f.Size(); read < size || read > size*11/10 {
+			t.Errorf("read %d bytes to verify and copy %d", read, size)
+		}
 	})
 }

@@ -10,19 +10,30 @@ import (
 // MemoryView returns a view of batches that are in memory, such as those read from remote storage. The caller must not
 // change them afterwards.
 func MemoryView(batches []byte, from, end model.Offset) View {
-	h := &handle{File: memoryFile{batches: batches}}
+	return memoryFile{batches: batches}.view(from, end)
+}
+
+func (f memoryFile) view(from, end model.Offset) View {
+	h := &handle{File: f}
 	h.refs.Store(1)
-	return View{file: h, size: len(batches), from: from, end: end}
+	return View{file: h, size: len(f.batches), from: from, end: end}
 }
 
 // memoryFile has the methods of a file that a View calls.
 type memoryFile struct {
 	vfs.File
 	batches []byte
+	onClose func() // It may be nil.
 }
 
 func (f memoryFile) ReadAt(p []byte, off int64) (int, error) {
 	return bytes.NewReader(f.batches).ReadAt(p, off)
 }
 func (memoryFile) Fd() (uintptr, bool) { return 0, false }
-func (memoryFile) Close() error        { return nil }
+
+func (f memoryFile) Close() error {
+	if f.onClose != nil {
+		f.onClose()
+	}
+	return nil
+}

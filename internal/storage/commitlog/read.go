@@ -19,6 +19,8 @@ type readState struct {
 	stop       int64 // Position of the limit, -1 if not known.
 	generation int64
 	last       bool // The segment is the active one.
+	// checker, if not nil, has the buffer that readVerified reads into.
+	checker *batchChecker
 }
 
 // Read returns whole batches from one segment, starting with the batch that holds offset `from`, or the next one if

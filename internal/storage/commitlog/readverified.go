@@ -119,6 +119,10 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	buf := copyBuffers.Get().(*[]byte)
 	defer copyBuffers.Put(buf)
 	c := &batchChecker{file: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
+	if r.checker != nil {
+		c.buf = r.checker.buf
+		defer func() { r.checker.at, r.checker.filled = c.at, c.filled }()
+	}
 	if r.start >= 0 {
 		c.aheadTo = r.start + int64(max(maxBytes, 0)) + scanBlock
 	}

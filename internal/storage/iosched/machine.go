@@ -75,7 +75,7 @@ func (m *machine) observeLive(now time.Time, bytes int64, took time.Duration) {
 		m.learnLatency(took)
 	}
 	switch {
-	case !undisturbed && took > m.usualLatency+m.usualLatency/3+jitter:
+	case !undisturbed && took > m.usualLatency+m.usualLatency*2/5+jitter:
 		m.liveWindow -= m.liveWindow / 4
 	case m.limited:
 		m.liveWindow += m.liveWindow / 8
