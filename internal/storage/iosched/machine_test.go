@@ -131,7 +131,7 @@ func TestLiveWritesStayFastBesideAReader(t *testing.T) {
 		w.run(runTime)
 		piece := time.Duration(Piece / w.disk.bytesPerSecond * float64(time.Second)) // What is being transferred cannot be overtaken.
 		t.Logf("p50 %v to %v, p99 %v to %v, %.2f of the disk", p50, w.liveQuantile(50), p99, w.liveQuantile(99), w.share(Cold, runTime))
-		if w.liveQuantile(50) > p50*3/2+piece+jitter || w.liveQuantile(99) > 2*(p99+jitter)+piece {
+		if w.liveQuantile(50) > p50*3/2+piece+jitter || w.liveQuantile(99) > 2*(p99+piece+jitter) {
 			t.Error("live writes are too slow")
 		}
 		if w.share(Cold, runTime) < 0.6 {

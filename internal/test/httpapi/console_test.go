@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"crypto/rand"
 	"fmt"
 	"html"
 	"net/url"
@@ -321,7 +322,9 @@ func TestConsoleDrainsAndRebalances(t *testing.T) {
 func TestConsoleShowsDiskIOOfEachNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	c.createConsoleTopic("letters", 1, 3, cluster.Record{Value: make([]byte, 500_000)})
+	incompressible := make([]byte, 500_000)
+	rand.Read(incompressible)
+	c.createConsoleTopic("letters", 1, 3, cluster.Record{Value: incompressible})
 	for id := 1; id <= 3; id++ {
 		page := c.nodes[0].page("", fmt.Sprint("/cluster/nodes/", id))
 		if got := page.find(`>bulk</th><td class="n">([^<]*)<`); len(got) != 1 || strings.HasPrefix(got[0], "0") {
