@@ -282,7 +282,9 @@ func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 	}
 	// Beside live I/O on a slow disk, the logs take turns.
 	for wait, want := slowRecoveryPointInterval, 0; want < journalParts; wait = recoveryPointInterval {
-		want = min(want+rationedRecoveryPoints, journalParts)
+		if want += rationedRecoveryPoints; journalParts-want < maxFrequentRecoveryPoints-rationedRecoveryPoints {
+			want = journalParts // Few logs were left.
+		}
 		if steps, logs := round(wait); logs != want || steps < 2 && want == rationedRecoveryPoints {
 			t.Fatalf("%d logs have a recovery point after a round of %d steps, want %d", logs, steps, want)
 		}

@@ -321,7 +321,7 @@ func TestConsoleDrainsAndRebalances(t *testing.T) {
 
 func TestConsoleShowsDiskIOOfEachNode(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startCluster(t, 3, "durability=fsync")
 	incompressible := make([]byte, 500_000)
 	rand.Read(incompressible)
 	c.createConsoleTopic("letters", 1, 3, cluster.Record{Value: incompressible})
