@@ -1,7 +1,7 @@
 package vfs
 
-// PageCache is the part of a [File] that concerns the operating system's cache of its contents.
-type PageCache interface {
+// FileCache is the part of a [File] that concerns the operating system's cache of its contents.
+type FileCache interface {
 	// Cached returns how many of the n bytes at off precede the first page that is not in the cache. known is false if the
 	// system cannot tell, or if the file system has a cache of its own.
 	Cached(off, n int64) (cached int64, known bool)

@@ -16,7 +16,7 @@ import (
 // this much by default.
 const maxAdvice = 128 << 10
 
-// cacheState is what an open file remembers for [PageCache].
+// cacheState is what an open file remembers for [FileCache].
 type cacheState struct {
 	identify      sync.Once
 	usesPageCache bool

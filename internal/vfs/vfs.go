@@ -63,7 +63,7 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	PageCache
+	FileCache
 	// Truncate shortens the file or extends it with zeros.
 	Truncate(size int64) error
 	// Sync makes bytes and size durable (fdatasync).

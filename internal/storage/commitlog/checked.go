@@ -34,7 +34,7 @@ type checkedRanges struct {
 // fileVersion changes whenever bytes of a segment file may have changed, other than by an append.
 type fileVersion struct {
 	generation   int64 // Of the log.
-	outsideWrite int64 // See [vfs.PageCache].
+	outsideWrite int64 // See [vfs.FileCache].
 }
 
 // advance drops the ranges that are too old or belong to another version of the file.

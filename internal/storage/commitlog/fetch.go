@@ -196,7 +196,7 @@ func (l *Log) forgetChecked(h *handle, e extent) {
 	h.checked.forget(e.position, e.end)
 }
 
-// cachedBytes is [vfs.PageCache.Cached], except that it does not count the pages of a load in progress.
+// cachedBytes is [vfs.FileCache.Cached], except that it does not count the pages of a load in progress.
 func (l *Log) cachedBytes(h *handle, e extent) (int64, bool) {
 	if h.hasLoaded.Load() {
 		e.end = l.device.firstLoading(h, e)
