@@ -16,6 +16,7 @@ func (b *Broker) publish(d *metadata.Delta, i *metadata.Image) {
 	defer b.publishing.Unlock()
 	b.latestImage = i
 	b.controller.Publish(i)
+	b.balancer.Publish()
 	b.member.Publish(d, i)
 	if d.Brokers || changesBrokerConfig(d) {
 		b.logChainRoles(i)

@@ -47,7 +47,7 @@ func Start(o Options) (*Broker, error) {
 	}
 	disk := vfs.Watch(o.FS)
 	o.FS = commitlog.NewFiles(disk, 0)
-	b := &Broker{opts: o, config: o.Config, loggers: registry, disk: disk, fatal: make(chan error, 1), serving: make(chan struct{})}
+	b := &Broker{opts: o, config: o.Config, loggers: registry, disk: disk, fatal: make(chan error, 1), serving: make(chan struct{}), balancer: active.NewBalancer()}
 	b.watchdog = watchdog.New(disk, b.log("broker"), o.Alive)
 	b.localAddress.Log = b.log("broker")
 	b.listeners.init(b)
@@ -184,10 +184,11 @@ func (b *Broker) openQuorum() error {
 		IsConfiguredSize: b.isConfiguredQuorumSize,
 		CompleteFormat: func(formatted []metadata.Record) ([]metadata.Record, error) {
 			records, err := controller.CompleteFormat(formatted, b.config.Topic.MinISR)
-			return append(slices.Clip(records), controller.DialectMarker()), err
+			return append(slices.Clip(records), controller.DialectMarker(), controller.BalancerMarker()), err
 		},
-		MayVote: func(id model.NodeID) bool { return b.member.MayVote(id) },
-	}, append(controller.Bootstrap(b.config.Topic.MinISR), controller.DialectMarker()))
+		MayVote:       func(id model.NodeID) bool { return b.member.MayVote(id) },
+		SpreadsVoters: func(image *metadata.Image) bool { return b.rules().SpreadsVoters(image) },
+	}, append(controller.Bootstrap(b.config.Topic.MinISR), controller.DialectMarker(), controller.BalancerMarker()))
 	if err != nil {
 		return err
 	}
@@ -213,7 +214,7 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 	b.logReports = controller.NewLogReports(cluster.SessionTimeout)
 	b.controller = active.New(active.Options{
 		Quorum: b.quorum, Rules: b.rules(), Disks: &b.diskReports, Elections: &b.elections, Self: b.NodeID(), ClusterID: b.ClusterID(),
-		SessionTimeout: cluster.SessionTimeout, RebalanceInterval: cluster.Rebalance, UncleanInterval: cluster.UncleanInterval, ReplacementDelay: cluster.Replacement,
+		SessionTimeout: cluster.SessionTimeout, RebalanceInterval: cluster.Rebalance, UncleanInterval: cluster.UncleanInterval,
 		HeartbeatInterval: cluster.HeartbeatInterval,
 		Probe:             b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 		RequestTrust: func(ctx context.Context, id model.NodeID, request []byte) ([]byte, error) {
@@ -295,8 +296,8 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
 		Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
-		LeaderDecisions: b.elections.Decisions,
-		Groups:          b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
+		LeaderDecisions: b.elections.Decisions, BalancerReport: b.balancerReport,
+		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
@@ -328,6 +329,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	tasks := &housekeeping.Tasks{Config: b.config, Quorum: b.quorum, Rules: b.rules(), Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker")}
 	tasks.ReconcileMinISR(ctx)
 	b.running.Go(func() { tasks.RemoveExpiredTokens(ctx) })
+	b.running.Go(func() { b.runBalancer(ctx) })
 	b.member.StartBackgroundTasks(ctx)
 	b.startTieringController(ctx)
 	b.startBackups(ctx)

@@ -152,6 +152,18 @@ func nodeRows() []row {
 			"Time without heartbeat after which the controller fences a broker.",
 		},
 		{
+			"cluster.balancer", String, "auto", oneOf("auto", "off", "repair", "balance"), ours, works,
+			"What the controller moves by itself: nothing (off); replicas and votes, to restore redundancy, free disk space and spread over racks (repair); or also to even out load (balance). auto means balance, except that a cluster created before this setting only rebuilds the replicas of failed nodes.",
+		},
+		{
+			"cluster.balancer.delay.ms", Long, "60000", atLeast(0), ours, works,
+			"How long no node must have joined, left or been drained, and no tool have moved replicas, before the balancer starts moves that are not urgent.",
+		},
+		{
+			"cluster.balancer.paused", Boolean, "false", nil, ours, works,
+			"Keeps the balancer from starting moves, including repairs; barnabas cluster rebalance --pause sets it.",
+		},
+		{
 			"cluster.bootstrap.expect", Int, null, bootstrapExpect, readOnly | ours, works,
 			"Number of nodes with empty data directories that bootstrap a cluster together: at most 5, preferably 3 or 5. They wait until all are up. A node that already belongs to a cluster ignores it.",
 		},

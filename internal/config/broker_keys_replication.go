@@ -28,6 +28,10 @@ func replicationRows() []row {
 			"Interval between checks for partitions that are not led by their preferred replica.",
 		},
 		{
+			"leader.preferred.racks", List, "", nil, ours, works,
+			"Racks in which partitions should have their leaders, unless a topic overrides it. Empty means any rack.",
+		},
+		{
 			"leader.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,
 			"Limit in bytes per second on the total that a leader sends to out-of-sync followers, for the partitions in leader.replication.throttled.replicas.",
 		},
@@ -77,7 +81,11 @@ func replicationRows() []row {
 		},
 		{
 			"replica.replacement.delay.ms", Long, "600000", atLeast(-1), readOnly | ours, works,
-			"How long a node may be down before its replicas are rebuilt on other nodes; -1 means never. Applies only if no other node is down and some node has no replica of the partition.",
+			"How long a node may be down before its replicas are rebuilt on other nodes; -1 means never.",
+		},
+		{
+			"replica.replacement.rack.delay.ms", Long, "3600000", atLeast(0), readOnly | ours, works,
+			"How long all nodes of a rack with several nodes may be down before their replicas are rebuilt in other racks, if that is longer than replica.replacement.delay.ms.",
 		},
 		{
 			"replica.selector.class", String, null, nil, readOnly, works,

@@ -54,6 +54,7 @@ type Cluster struct {
 	// Replacement is how long a broker may be down before its replicas are rebuilt elsewhere
 	// (replica.replacement.delay.ms). A negative value disables rebuilding.
 	Replacement time.Duration
+	Balancer    Balancer
 
 	// Drained lists the nodes that get no new replicas (cluster.drained).
 	Drained []int32
@@ -71,6 +72,15 @@ type Cluster struct {
 	Lag time.Duration
 	// Nearest sends consumers to a follower in their rack (replica.selector.class is Kafka's RackAwareReplicaSelector).
 	Nearest bool
+}
+
+// Balancer configures the moves that the active controller makes by itself.
+type Balancer struct {
+	Mode        string        // cluster.balancer
+	Paused      bool          // cluster.balancer.paused
+	Delay       time.Duration // cluster.balancer.delay.ms
+	RackDelay   time.Duration // replica.replacement.rack.delay.ms
+	LeaderRacks []string      // leader.preferred.racks
 }
 
 // Gossip configures node discovery by gossip. It is off if Listen is empty.
@@ -120,6 +130,12 @@ func (b *Broker) fillCluster() {
 		},
 		Throttle: Throttle{Leader: b.int("leader.replication.throttled.rate"), Follower: b.int("follower.replication.throttled.rate")},
 		Lag:      b.millis("replica.lag.time.max.ms"), Replacement: b.millis("replica.replacement.delay.ms"),
+	}
+	mode, _ := b.value("cluster.balancer")
+	racks, _ := b.value("leader.preferred.racks")
+	b.Cluster.Balancer = Balancer{
+		Mode: mode.text, Paused: b.bool("cluster.balancer.paused"), Delay: b.millis("cluster.balancer.delay.ms"),
+		RackDelay: b.millis("replica.replacement.rack.delay.ms"), LeaderRacks: racks.list,
 	}
 	drained, _ := b.value("cluster.drained")
 	for _, n := range drained.list {

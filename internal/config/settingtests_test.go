@@ -106,6 +106,9 @@ func proofs() map[string]string {
 		"test/simulation.TestSessionSettings":         "broker.session.timeout.ms broker.heartbeat.interval.ms",
 		"test/simulation.TestUncleanElectionSettings": "unclean.leader.election.interval.ms",
 		"test/simulation.TestRebalanceSettings":       "auto.leader.rebalance.enable leader.imbalance.check.interval.seconds",
+		"test/simulation.TestBalancerSettings":        "cluster.balancer cluster.balancer.paused cluster.balancer.delay.ms",
+		"test/simulation.TestLeaderRackSetting":       "leader.preferred.racks",
+		"test/simulation.TestClusterSurvivesEachRack": "replica.replacement.rack.delay.ms",
 		"test/simulation.TestReplacementSettings":     "replica.replacement.delay.ms",
 		"test/simulation.TestThrottleSettings": "leader.replication.throttled.rate leader.replication.throttled.replicas " +
 			"follower.replication.throttled.rate follower.replication.throttled.replicas",

@@ -200,6 +200,10 @@ func topicRows() []row {
 			"deletion.protection", Boolean, "false", nil, ours, works,
 			"Makes the controller reject the deletion of the topic. Retention and DeleteRecords still delete records.",
 		},
+		{
+			"leader.preferred.racks", List, "", nil, ours, works,
+			"Racks in which the topic's partitions should have their leaders. Empty means any rack.",
+		},
 	}
 }
 
@@ -255,6 +259,7 @@ func topicParseOrder() []string {
 		"value.schema.validation",
 		"schema.validation.subjects",
 		"deletion.protection",
+		"leader.preferred.racks",
 	}
 }
 
@@ -296,6 +301,7 @@ func topicSynonyms() map[string][]Synonym {
 		"durability":                      {{"durability", 1}},
 		"replication.mode":                {{"replication.mode", 1}},
 		"deletion.protection":             {{"deletion.protection", 1}},
+		"leader.preferred.racks":          {{"leader.preferred.racks", 1}},
 		"retention.topic.bytes":           {{"log.retention.topic.bytes", 1}},
 	}
 }

@@ -24,6 +24,7 @@ import (
 type rebalanceFlags struct {
 	*connect.Flags
 	yes, dryRun, cancel bool
+	pause, resume       bool
 	throttle            moves.Throttle
 	traffic             time.Duration
 }
@@ -33,18 +34,23 @@ func newClusterRebalanceCmd(f *connect.Flags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Balance replicas, disk usage, leaders and traffic",
-		Long: `Balance replicas, disk usage, leaders and traffic across the nodes that are up, moving as few replicas as possible. The command
-shows its plan, and asks first on a terminal. It never reduces the number of racks that a partition spans.
+		Long: `Balance replicas, disk usage, leaders and traffic across the nodes that are up and their log directories, moving as few replicas
+as possible. The command shows its plan, and asks first on a terminal. Unlike the controller's balancer, it also moves replicas
+that were assigned explicitly, and it works with Kafka.
 
 Traffic is estimated from the timestamps of recently written records that are still retained. Nodes swap busy partitions for quiet
-ones if that keeps disk usage as balanced as before.
+ones if that keeps disk usage balanced.
 
 The command waits until all reassignments are complete. If it is interrupted, run it again to resume. --cancel cancels all
-reassignments in progress, including those started by other tools, and removes their throttle.`,
-		Example: "  barnabas cluster rebalance --dry-run\n  barnabas cluster rebalance --yes",
+reassignments in progress, including those started by other tools, and removes their throttle. The controller's balancer starts
+its own again, unless you --pause it first.`,
+		Example: "  barnabas cluster rebalance --dry-run\n  barnabas cluster rebalance --yes\n  barnabas cluster rebalance --pause",
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if r.cancel {
+			switch {
+			case r.pause || r.resume:
+				return setPaused(cmd, f, r.pause)
+			case r.cancel:
 				return cancelReassignments(cmd, f)
 			}
 			return r.run(cmd)
@@ -56,6 +62,13 @@ reassignments in progress, including those started by other tools, and removes t
 	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVar(&r.cancel, "cancel", false, "cancel the reassignments in progress")
+	flags.BoolVar(&r.pause, "pause", false, "keep the controller's balancer from starting moves, including repairs")
+	flags.BoolVar(&r.resume, "resume", false, "end a pause of the controller's balancer")
+	for _, other := range []string{"resume", "cancel", "dry-run"} {
+		cmd.MarkFlagsMutuallyExclusive("pause", other)
+	}
+	cmd.MarkFlagsMutuallyExclusive("resume", "cancel")
+	cmd.MarkFlagsMutuallyExclusive("resume", "dry-run")
 	return cmd
 }
 
@@ -68,6 +81,9 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 	}
 	if plan.TrafficUnknown {
 		cmd.PrintErrln("the traffic of some partitions is unknown: they are treated as idle")
+	}
+	for _, blocked := range plan.Blocked {
+		cmd.PrintErrln(phrase.Printable(blocked))
 	}
 	if !f.JSON || f.dryRun {
 		err = f.Print(cmd.OutOrStdout(), plan, func(out io.Writer) error { return printPlan(out, plan) })
@@ -88,6 +104,17 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 	})
 }
 
+func setPaused(cmd *cobra.Command, f *connect.Flags, paused bool) error {
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return reassign.SetPaused(ctx, a, paused) })
+	if err != nil {
+		return err
+	}
+	if paused {
+		return f.Printf(cmd, map[string]bool{"paused": true}, "the balancer is paused and rebuilds no replicas; moves in progress continue\n")
+	}
+	return f.Printf(cmd, map[string]bool{"paused": false}, "the balancer is running\n")
+}
+
 func cancelReassignments(cmd *cobra.Command, f *connect.Flags) error {
 	canceled, err := connect.Query(cmd.Context(), f, reassign.Cancel)
 	if err != nil {
@@ -98,7 +125,7 @@ func cancelReassignments(cmd *cobra.Command, f *connect.Flags) error {
 
 func printPlan(out io.Writer, r *reassign.RebalancePlan) error {
 	if r.IsBalanced() {
-		_, err := fmt.Fprintln(out, "the cluster is balanced")
+		_, err := fmt.Fprintln(out, "the cluster is balanced"+phrase.If(len(r.Blocked) > 0, " as far as possible"))
 		return err
 	}
 	w := output.NewTable(out)
@@ -117,8 +144,9 @@ func printPlan(out io.Writer, r *reassign.RebalancePlan) error {
 	if err := printTraffic(out, r); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\n%s to create, %s; %s to change leader; %d already moving\n",
-		phrase.Plural(int64(r.NewReplicas), "replica", "replicas"), units.FormatBytes(float64(r.Bytes)), phrase.Count(r.NewLeaders, "partition"), r.Moving)
+	dirChanges := phrase.If(r.DirChanges > 0, fmt.Sprintf(" and %d to move between log directories", r.DirChanges))
+	_, err := fmt.Fprintf(out, "\n%s to create%s, %s; %s to change leader; %d already moving\n",
+		phrase.Plural(int64(r.NewReplicas), "replica", "replicas"), dirChanges, units.FormatBytes(float64(r.Bytes)), phrase.Count(r.NewLeaders, "partition"), r.Moving)
 	return err
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 )
 
-// Throttle is the value of --throttle: the bytes per second that each node may fetch, and send, for replicas that are
-// catching up. Zero means unlimited.
+// Throttle is the value of --throttle: the bytes per second that each node may fetch, and send, for the replicas that
+// move. Zero means unlimited.
 type Throttle int64
 
 // Add registers the flag.

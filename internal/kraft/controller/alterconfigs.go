@@ -333,6 +333,8 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 			}
 		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set: // It would lapse when the controller changes.
 			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
+		case isBalancerSetting(key) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
+			return &config.InvalidError{Message: key + " cannot be set for one broker: set it for the cluster."}
 		case set && len(value) > maxValueLength:
 			return &config.InvalidError{Message: "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes."}
 		}

@@ -17,7 +17,7 @@ func (r Rules) AssignReplicasToDirs(image *metadata.Image, q *wire.AssignReplica
 		return nil, resp
 	}
 	var records []metadata.Record
-	a := directoryAssigner{image, r.policies(image), partitionSet{}}
+	a, marks := directoryAssigner{image, r.policies(image), partitionSet{}}, newMarks(image, explicitDirsKey)
 	for i := range q.Directories {
 		dir := &q.Directories[i]
 		inDir := wire.AssignReplicasToDirsResponseDirectoryData{ID: dir.ID}
@@ -26,6 +26,9 @@ func (r Rules) AssignReplicasToDirs(image *metadata.Image, q *wire.AssignReplica
 			for _, p := range dir.Topics[j].Partitions {
 				produced, rejected := a.assign(model.NodeID(q.BrokerID), topic.TopicID, p.PartitionIndex, dir.ID)
 				records = append(records, produced...)
+				if rejected == wire.None && r.isRequestedDirMove(image, model.NodeID(q.BrokerID), partitionKey{topic.TopicID, p.PartitionIndex}, dir.ID) {
+					marks.set(topic.TopicID, p.PartitionIndex, true)
+				}
 				topic.Partitions = append(topic.Partitions, wire.AssignReplicasToDirsResponsePartitionData{
 					PartitionIndex: p.PartitionIndex, ErrorCode: int16(rejected),
 				})
@@ -34,7 +37,7 @@ func (r Rules) AssignReplicasToDirs(image *metadata.Image, q *wire.AssignReplica
 		}
 		resp.Directories = append(resp.Directories, inDir)
 	}
-	return records, resp
+	return append(records, marks.records()...), resp
 }
 
 // directoryAssigner handles the replicas of one request.

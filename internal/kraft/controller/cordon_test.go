@@ -9,7 +9,7 @@ import (
 
 // The replicas of a failed broker are not rebuilt on a broker whose log directories are all cordoned.
 func TestReplaceAvoidsCordonedBroker(t *testing.T) {
-	l := newSessionCluster(t, 1, 2, 3)
+	l := newBalancedCluster(t, "- - -")
 	q := registrationRequest(4)
 	q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: CordonedVersion, MaxSupportedVersion: 1})
 	l.register(q, noSession)
@@ -19,7 +19,7 @@ func TestReplaceAvoidsCordonedBroker(t *testing.T) {
 	l.register(registrationRequest(5), noSession)
 	l.heartbeat(5)
 	l.setClusterConfig("cluster.drained", "3")
-	l.apply(l.testCluster.rules.ReplaceBroker(l.tracker.Image(), 2, l.now))
+	l.after(replacementDelay)
 	if p := l.partition(); !slices.Equal(p.Adding, ids(5)) {
 		t.Errorf("the replica is rebuilt on %v, want broker 5", p.Adding)
 	}

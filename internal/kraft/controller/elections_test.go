@@ -84,7 +84,7 @@ func TestReassignValidatesAndChangesReplicas(t *testing.T) {
 	ids := func(list ...model.NodeID) []model.NodeID { return list }
 	f := func(what string, to []model.NodeID, same bool, want error, after partitionState) {
 		t.Helper()
-		records, errs := c.rules.Reassign(c.tracker.Image(), []Reassignment{{model.Partition{Topic: "t"}, to}}, same)
+		records, errs := c.rules.Reassign(c.tracker.Image(), []Reassignment{{Partition: model.Partition{Topic: "t"}, Replicas: to}}, same)
 		if !errors.Is(errs[0], want) || (want == nil) != (errs[0] == nil) {
 			t.Errorf("%s: %v, want %v", what, errs[0], want)
 		}

@@ -27,8 +27,7 @@ type Liveness struct {
 	lateness   map[model.NodeID]lateness
 	extensions []Extension
 	// lastCrash is when a broker was last declared dead before its session expired.
-	lastCrash   time.Time
-	fencedSince map[model.NodeID]time.Time // When [Liveness.BrokerToReplace] first saw each broker fenced.
+	lastCrash time.Time
 }
 
 // session is a broker's heartbeat session.

@@ -66,7 +66,7 @@ func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease) ([]meta
 	for i, replicas := range assignment {
 		records = append(records, r.partitionRecord(image, t.Name, t.ID, int32(have+i), replicas))
 	}
-	return records, nil
+	return append(records, markAssigned(image, t.ID, have, len(m.Assignment))...), nil
 }
 
 // assignNewPartitions chooses or validates the replicas of new partitions, with the replication factor of the first

@@ -30,9 +30,9 @@ func TestPlacement(t *testing.T) {
 		brokers := brokersInRacks(racks)
 		const partitions = 60
 		leaders, replicas := map[model.NodeID]int{}, map[model.NodeID]int{}
-		p := newPlacer(brokers, 0)
+		p := Rules{}.newPlacer(brokers, 0)
 		for range partitions {
-			nodes := p.next(replicationFactor)
+			nodes := p.Next(replicationFactor)
 			inRack := map[string]int{}
 			for _, n := range nodes {
 				replicas[n]++
@@ -40,7 +40,7 @@ func TestPlacement(t *testing.T) {
 			}
 			leaders[nodes[0]]++
 			unique := slices.Compact(slices.Sorted(slices.Values(nodes)))
-			if len(nodes) != replicationFactor || len(unique) != replicationFactor || brokers[nodes[0]-1].Fenced || len(inRack) < min(replicationFactor, len(p.racks)) {
+			if len(nodes) != replicationFactor || len(unique) != replicationFactor || brokers[nodes[0]-1].Fenced || len(inRack) < min(replicationFactor, len(slices.Compact(slices.Sorted(slices.Values([]byte(strings.ToLower(racks))))))) {
 				t.Fatalf("%s: %v", racks, nodes)
 			}
 		}
@@ -66,9 +66,9 @@ func TestPlacement(t *testing.T) {
 func TestPlacementBalancesEachTopic(t *testing.T) {
 	for _, racks := range []string{"aaa", "abc", "aaaaa", "aabbcc"} {
 		for existing := range 60 {
-			p, leaders := newPlacer(brokersInRacks(racks), existing), map[model.NodeID]int{}
+			p, leaders := Rules{}.newPlacer(brokersInRacks(racks), existing), map[model.NodeID]int{}
 			for i := range 3 * len(racks) {
-				leader := p.next(3)[0]
+				leader := p.Next(3)[0]
 				if leaders[leader]++; leaders[leader] > i/len(racks)+1 {
 					t.Fatalf("%s with %d partitions: the leaders of a new topic are %v", racks, existing, leaders)
 				}
@@ -79,10 +79,10 @@ func TestPlacementBalancesEachTopic(t *testing.T) {
 
 // The partitions that a failed broker led fail over evenly to the other brokers.
 func TestPlacementSpreadsFailover(t *testing.T) {
-	p := newPlacer(brokersInRacks("aaaa"), 0)
+	p := Rules{}.newPlacer(brokersInRacks("aaaa"), 0)
 	next := map[model.NodeID]int{}
 	for range 120 {
-		if nodes := p.next(3); nodes[0] == 1 {
+		if nodes := p.Next(3); nodes[0] == 1 {
 			next[nodes[1]]++
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -12,6 +13,7 @@ import (
 type Reassignment struct {
 	Partition model.Partition
 	Replicas  []model.NodeID
+	Origin    planner.Origin
 }
 
 // Reassign reassigns several partitions independently. The errors are parallel to reassignments. If sameCount is
@@ -19,12 +21,15 @@ type Reassignment struct {
 func (r Rules) Reassign(image *metadata.Image, reassignments []Reassignment, sameCount bool) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(reassignments))
-	policies := r.policies(image)
+	policies, marks := r.policies(image), newMarks(image, explicitReplicasKey)
 	for i, w := range reassignments {
 		produced, err := reassign(image, policies, w, sameCount)
 		records, errs[i] = append(records, produced...), err
+		if err == nil && w.Replicas != nil && w.Origin != planner.Adjusted {
+			marks.set(image.Topic(w.Partition.Topic).ID, w.Partition.Index, w.Origin != planner.Planned)
+		}
 	}
-	return records, errs
+	return append(records, marks.records()...), errs
 }
 
 func reassign(image *metadata.Image, policies func(*metadata.Topic) electionPolicy, w Reassignment, sameCount bool) ([]metadata.Record, error) {

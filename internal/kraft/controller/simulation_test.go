@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -686,10 +687,10 @@ func (w *simulation) reassign() {
 		to = nil
 	}
 	if w.rng.IntN(4) == 0 {
-		w.apply(w.rules.ReplaceBroker(w.image(), w.nodes[w.rng.IntN(len(w.nodes))].id, time.Time{}))
+		w.rebuild(w.nodes[w.rng.IntN(len(w.nodes))].id)
 		return
 	}
-	if records, _ := w.rules.Reassign(w.image(), []Reassignment{{model.Partition{Topic: "t"}, to}}, false); len(records) > 0 {
+	if records, _ := w.rules.Reassign(w.image(), []Reassignment{{Partition: model.Partition{Topic: "t"}, Replicas: to}}, false); len(records) > 0 {
 		w.Moves++
 		w.apply(records)
 	}
@@ -744,4 +745,15 @@ func (w *simulation) healed() bool {
 		return false
 	}
 	return p.Leader != model.NoNode && len(p.ISR) == len(p.Replicas) && len(p.Adding)+len(p.Removing) == 0
+}
+
+// rebuild starts the balancer's moves for a node that has been down too long, even if the node is up.
+func (w *simulation) rebuild(failed model.NodeID) {
+	image := w.image()
+	c, _ := describePartitions(image)
+	for _, b := range image.Brokers() {
+		c.Nodes = append(c.Nodes, planner.Node{ID: b.ID, Down: b.ID == failed, Cordoned: !isLive(image, b.ID)})
+	}
+	records, _ := w.rules.StartMoves(image, image, planner.Plan(c, planner.Policy{Mode: planner.Replace}).Moves)
+	w.apply(records)
 }

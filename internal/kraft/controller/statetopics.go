@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -100,7 +101,7 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	if len(live) < minBrokersForReplication {
 		return nil
 	}
-	placer := newPlacer(live, 0)
+	placer := r.newPlacer(live, 0)
 	var records []metadata.Record
 	for _, name := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic, SchemasTopic} {
 		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication && !isKeptSmall(image, name) {
@@ -140,7 +141,7 @@ func isKeptSmall(image *metadata.Image, topic string) bool {
 	})
 }
 
-func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []metadata.Record {
+func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *planner.Placer) []metadata.Record {
 	var records []metadata.Record
 	of, growing, grown := r.policies(image)(t), 0, 0
 	for _, p := range t.Partitions {
@@ -154,7 +155,7 @@ func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []
 	for i, p := range t.Partitions {
 		if len(p.Replicas) == 1 && p.Leader != model.NoNode && growing < maxStateTopicReassignments {
 			v := newPartitionUpdate(image, of, t, int32(i))
-			v.startReassignment(placer.next(minBrokersForReplication))
+			v.startReassignment(placer.Next(minBrokersForReplication))
 			records = append(records, v.build()...)
 			growing++
 		}

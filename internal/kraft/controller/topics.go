@@ -22,6 +22,10 @@ type Rules struct {
 	Place func(model.Partition) model.UUID
 	// Cordoned, if not nil, reports whether all of this broker's log directories are cordoned.
 	Cordoned func() bool
+	// IsNearlyFull, if not nil, reports whether the balancer is moving replicas off all of a broker's disks.
+	IsNearlyFull func(model.NodeID) bool
+	// IsBalancerMove, if not nil, reports whether the balancer has asked a broker to move a replica between its directories.
+	IsBalancerMove func(model.NodeID, model.Partition) bool
 	// Storage returns the state of a broker's disks; nil means that all are healthy.
 	Storage func(model.NodeID) Storage
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
@@ -173,7 +177,8 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]me
 		return nil, err
 	}
 	c.Partitions, c.Replication, c.Configs = int32(len(assignment)), int16(len(assignment[0])), configs
-	return append(r.topicRecords(image, s.Name, c.ID, assignment, configs), tiering...), nil
+	records := append(r.topicRecords(image, s.Name, c.ID, assignment, configs), tiering...)
+	return append(records, markAssigned(image, c.ID, 0, len(s.Assignment))...), nil
 }
 
 func (r Rules) topicRecords(image *metadata.Image, name string, id model.TopicID, assignment [][]model.NodeID, configs map[string]string) []metadata.Record {

@@ -230,6 +230,7 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 	b.byID.Delete(t)
 	b.configs.Delete(&configs{resource: Resource{ResourceTopic, t.Name}})
 	b.configs.Delete(&configs{resource: mirrorResourceOf(t)})
+	b.configs.Delete(&configs{resource: Resource{ResourcePlacement, t.ID.String()}})
 	b.partitionCount -= len(t.Partitions)
 	b.delta.Removed = true
 	b.delta.addTopic(t.ID)

@@ -22,6 +22,10 @@ func LogTopicID() model.TopicID { return model.TopicID{15: 1} }
 // ResourceType is the type of a config resource, numbered as in Kafka.
 type ResourceType int8
 
+// ResourcePlacement is Barnabas's own resource type, which no request can name. It is named after a topic's id, says which
+// partitions were placed explicitly, and is removed with the topic.
+const ResourcePlacement ResourceType = 123
+
 // The resource types of Kafka's ConfigResource.
 const (
 	ResourceTopic         ResourceType = 2

@@ -12,6 +12,8 @@ type Cluster struct {
 	// Nodes need not include every node that has a replica. A missing one counts as having just gone down.
 	Nodes      []Node
 	Partitions []Partition
+	// Measured means that the nodes were asked for their log directories, so it is a finding if one has none.
+	Measured bool
 }
 
 // Node is a broker or a dedicated controller.
@@ -158,4 +160,9 @@ type Policy struct {
 	// Requested means that an operator asks for this plan. It then evens out counts exactly, includes explicit placements,
 	// and does not wait for nodes that are down.
 	Requested bool `json:"-"`
+}
+
+// IsNearlyFull reports whether all of the node's directories are known to be above the usage at which replicas move away.
+func (n *Node) IsNearlyFull() bool {
+	return len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d Dir) bool { return float64(d.Total-d.Free) <= highUsage*float64(d.Total) })
 }

@@ -110,8 +110,9 @@ func (l *layout) evenReplicaCounts() {
 
 type countBalancer struct {
 	*layout
-	failed []bool // The pairs of nodes between which no replica can move.
-	stuck  []bool
+	failed  []bool // The pairs of nodes between which no replica can move.
+	stuck   []bool
+	scratch []choice
 	// drift is how many more bytes a node has than its number of replicas explains. Choosing replicas that keep it small
 	// evens out bytes too, so that they need no moves of their own.
 	drift []float64
@@ -131,16 +132,19 @@ func (b *countBalancer) even(s *scope) {
 		b.measureDrift()
 	}
 	for n := s.gauge.worst(b.stuck); n >= 0; n = s.gauge.worst(b.stuck) {
-		from, to := b.bestPair(s, n)
-		if from < 0 {
-			b.stuck[n] = true
+		pairs := b.pairs(s, n)
+		best := choice{at: -1}
+		for _, pair := range pairs {
+			c := b.bestReplica(s, pair.from, pair.to)
+			b.failed[pair.from*len(b.nodes)+pair.to] = c.at < 0
+			if c.at >= 0 && (best.at < 0 || c.cost < best.cost) {
+				best = c
+			}
+		}
+		if b.stuck[n] = len(pairs) == 0; best.at < 0 {
 			continue
 		}
-		at := b.bestReplica(s, from, to)
-		if at < 0 {
-			b.failed[from*len(b.nodes)+to] = true
-			continue
-		}
+		from, to, at := best.from, best.to, best.at
 		p := s.held[from][at]
 		why, subject := TopicReplicas, topicSubject(p)
 		if s.topic == nil {
@@ -154,10 +158,23 @@ func (b *countBalancer) even(s *scope) {
 	}
 }
 
-// bestPair returns the two nodes between which a replica should move to bring node n closer to its band, or -1.
-func (b *countBalancer) bestPair(s *scope, n int) (bestFrom, bestTo int) {
+// choice is a move of the replica at an index of from's list.
+type choice struct {
+	from, to, at int
+	cost         float64
+}
+
+// fewReplicas is the share below which single replicas decide whether a node's bytes are even. Then it pays to compare
+// all of them. With more, the sizes average out, and comparing would be slow.
+const fewReplicas = 100
+
+func (b *countBalancer) isCoarse(n int) bool { return b.replicas.count.share[n] < fewReplicas }
+
+// pairs returns the pairs of nodes between which a move would bring node n closer to its band, and the other node too if
+// possible. Unless node n has few replicas, it returns only the pair whose loads differ most.
+func (b *countBalancer) pairs(s *scope, n int) []choice {
 	g, r := s.gauge, s.role
-	bestFrom, bestTo = -1, -1
+	b.scratch = b.scratch[:0]
 	gives, bestChange, bestGap := g.load[n] > g.hi[n], 0.0, 0.0
 	for other := range b.nodes {
 		from, to := n, other
@@ -175,34 +192,65 @@ func (b *countBalancer) bestPair(s *scope, n int) (bestFrom, bestTo int) {
 		if gives {
 			gap = -gap
 		}
-		if change < bestChange || gap > bestGap {
-			bestFrom, bestTo, bestChange, bestGap = from, to, change, gap
+		switch {
+		case change < bestChange, gap > bestGap && !b.isCoarse(n):
+			b.scratch, bestChange, bestGap = append(b.scratch[:0], choice{from: from, to: to}), change, gap
+		case b.isCoarse(n):
+			b.scratch = append(b.scratch, choice{from: from, to: to})
 		}
 	}
-	return bestFrom, bestTo
+	return b.scratch
 }
 
-// Once it has found a partition, a search looks at no more than maxChoices suitable ones, and maxScanned in all.
+// Once it has found a partition, a search among many looks at no more than maxChoices suitable ones, and maxScanned in all.
 const (
 	maxChoices = 8
 	maxScanned = 64
 )
 
-// bestReplica returns the index in from's list of a replica that should move, or -1.
-func (b *countBalancer) bestReplica(s *scope, from, to int) int {
-	list, best, least, choices := s.held[from], -1, math.Inf(1), 0
+// bestReplica returns the cheapest move between two nodes. Its index is -1 if there is none.
+func (b *countBalancer) bestReplica(s *scope, from, to int) choice {
+	list, best, choices := s.held[from], choice{from: from, to: to, at: -1}, 0
+	isCoarse := b.isCoarse(from) || b.isCoarse(to)
 	ideal := s.meanBytes + (b.drift[from]-b.drift[to])/2
-	for i, start := 0, b.start(len(list)); i < len(list) && choices < maxChoices && (best < 0 || i < maxScanned); i++ {
+	for i, start := 0, b.start(len(list)); i < len(list) && (best.at < 0 || i < maxScanned && (isCoarse || choices < maxChoices)); i++ {
 		at := (start + i) % len(list)
 		p := list[at]
 		if !b.mayMove(p, from, to) || s.topic == nil && !s.keepsTopicEven(p, from, to) {
 			continue
 		}
-		if choices++; math.Abs(p.bytes-ideal) < least {
-			best, least = at, math.Abs(p.bytes-ideal)
+		cost := math.Abs(p.bytes-ideal) / max(s.bytes.share[to], 1)
+		if isCoarse {
+			cost = b.strain(p, from, -1) + b.strain(p, to, 1)
+		}
+		if isCoarse && s.bytes.load[to] >= s.bytes.lo[to] { // The node does not need the bytes, so copying them is a waste.
+			cost += outsideBand * p.bytes / max(s.bytes.share[to], negligibleBytes)
+		}
+		if choices++; best.at < 0 || cost < best.cost {
+			best.at, best.cost = at, cost
 		}
 	}
 	return best
+}
+
+// outsideBand is the weight of a deviation that takes further moves to correct.
+const outsideBand = 10
+
+// strain returns how much more uneven a node becomes if it gains a replica or, if by is -1, loses it. It assumes that
+// replicas of average size make up for a count that is still outside its band.
+func (b *countBalancer) strain(p *part, n int, by float64) (strain float64) {
+	count := &b.replicas.count
+	missing := func(load float64) float64 { return min(max(load, count.lo[n]), count.hi[n]) - load }
+	before, after := missing(count.load[n]), missing(count.load[n]+by)
+	for _, g := range []*gauge{count, &b.replicas.bytes, &b.replicas.traffic} {
+		unit, mean := max(g.share[n], (g.hi[n]-g.share[n])/tolerance, 1), g.share[n]/max(count.share[n], 1)
+		cost := func(load float64) float64 {
+			off := (load - g.share[n]) / unit
+			return off*off/tolerance + outsideBand*distance(load, g.lo[n], g.hi[n])/unit
+		}
+		strain += cost(g.load[n]+by*g.of(p)+after*mean) - cost(g.load[n]+before*mean)
+	}
+	return strain / (1 + math.Abs(after))
 }
 
 // noteStarvedNodes reports the nodes that remain far below their share of replicas.

@@ -172,7 +172,28 @@ func (e *exchange) helps(give, take *part, limit float64) bool {
 	if amount > limit || worthwhile*min(amount, e.gap()-amount) < g.of(give) || g.excessChange(e.from, e.to, amount) > -rounding {
 		return false
 	}
+	if e.isLeader {
+		return true
+	}
+	if cost := copyCost(g, give, e.from, e.to) + copyCost(g, take, e.to, e.from); !e.isExact && cost > -maxCopyCost*g.excessChange(e.from, e.to, amount) {
+		return false
+	}
 	return e.why != Traffic || e.role.bytes.excessChange(e.from, e.to, give.bytes-take.bytes) <= 0
+}
+
+// maxCopyCost is how much the balancer may copy for each unit by which nodes come closer to their bands. A node with a few
+// large replicas may therefore stay slightly outside its band.
+const maxCopyCost = 2
+
+// copyCost returns how much more the plan copies if a replica moves. Redirecting a planned move is free.
+func copyCost(g *gauge, p *part, from, to int) (cost float64) {
+	if !slices.Contains(p.was, to) {
+		cost += g.of(p)
+	}
+	if !slices.Contains(p.was, from) {
+		cost -= g.of(p)
+	}
+	return cost
 }
 
 func (e *exchange) hand(p *part, from, to int) {

@@ -25,7 +25,7 @@ func (c *Cluster) AddLogDirs(responses map[model.NodeID]*wire.DescribeLogDirsRes
 		list[p.Index], byTopic[p.Topic] = p, list
 		p.Logs = make([]Log, 0, len(p.Replicas)+len(p.Removing))
 	}
-	unlisted = map[model.NodeID]int{}
+	c.Measured, unlisted = true, map[model.NodeID]int{}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		r := responses[n.ID]

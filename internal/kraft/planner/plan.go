@@ -35,7 +35,7 @@ func Plan(c *Cluster, p Policy) Result {
 func Findings(c *Cluster, p Policy) []Finding { return Plan(c, p).Findings }
 
 // PlanDrain plans to move all replicas off one node, and nothing else. A replica that cannot move stays and only loses
-// its leadership. With dropReplicas it is removed instead, unless it is the partition's last or merely lacks disk space.
+// its leadership. With dropReplicas it is removed instead, unless it is the partition's last.
 func PlanDrain(c *Cluster, id model.NodeID, dropReplicas bool) Result {
 	drained := *c
 	drained.Nodes = slices.Clone(c.Nodes)
@@ -55,7 +55,7 @@ func (l *layout) mayBalance() bool {
 	if l.policy.Requested {
 		return true
 	}
-	anyKnown := slices.ContainsFunc(l.nodes, func(n node) bool { return len(n.dirs) > 0 })
+	anyKnown := l.cluster.Measured || slices.ContainsFunc(l.nodes, func(n node) bool { return len(n.dirs) > 0 })
 	ok := anyKnown && !l.copiesData()
 	for i, n := range l.nodes {
 		switch {

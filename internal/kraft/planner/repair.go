@@ -13,6 +13,9 @@ import (
 // shortest grace period of a rack that is returning.
 const restartTime = time.Minute
 
+// joinTime is how long a node that has just registered may count as down without having had an outage.
+const joinTime = 3 * time.Second
+
 // rebuildObstacle returns why the replicas of a node that is down are not rebuilt yet, or "".
 func (l *layout) rebuildObstacle(at int) Obstacle {
 	n, delay := &l.nodes[at], l.policy.ReplacementDelay
@@ -29,7 +32,7 @@ func (l *layout) rebuildObstacle(at int) Obstacle {
 			continue
 		}
 		// Only a long outage counts, so that a neighbor that keeps restarting cannot postpone the repair forever.
-		if up++; other.LastOutage > 0 && other.LastOutage >= delay/2 && other.For < max(delay, restartTime) {
+		if up++; other.LastOutage >= max(delay/2, joinTime) && other.For < max(delay, restartTime) {
 			return RackReturning
 		}
 	}
@@ -85,13 +88,18 @@ func (l *layout) replace(p *part, from int, why Reason, obstacle Obstacle) Obsta
 	case p.Leader == model.NoNode:
 		obstacle = NoLeader
 	default:
-		to, obstacle = l.bestTarget(p, from, func(int, float64) bool { return true })
+		// A node that the partition is leaving is the last resort.
+		if to, obstacle = l.bestTarget(p, from, func(n int, _ float64) bool { return !slices.Contains(p.Removing, l.nodes[n].ID) }); to < 0 && p.IsMoving() {
+			to, obstacle = l.bestTarget(p, from, anyNode)
+		}
 	}
 	if l.note(why, l.nodeSubject(from), obstacle, p); to >= 0 {
 		l.moveReplica(p, from, to, why)
 	}
 	return obstacle
 }
+
+func anyNode(int, float64) bool { return true }
 
 // bestTarget returns the node that should take over a replica, or -1 and the reason. suits is called with each candidate
 // and the usage that its disk would have. The order of preference is: a disk that does not become critically full, a
@@ -100,7 +108,7 @@ func (l *layout) bestTarget(p *part, from int, suits func(n int, usage float64) 
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
 	for i := range l.nodes {
 		n := &l.nodes[i]
-		if n.Down || n.Drained || p.has(i) || slices.Contains(p.Offline, n.ID) || slices.Contains(p.Removing, n.ID) {
+		if n.Down || n.Drained || p.has(i) || slices.Contains(p.Offline, n.ID) {
 			continue
 		}
 		usage := n.usageWith(p.bytes)
@@ -182,7 +190,7 @@ func (l *layout) drain(from int, dropReplicas bool) {
 		}
 		led := p.nodes[0] == from
 		if dropReplicas && len(p.nodes) > 1 && p.Leader != model.NoNode {
-			if _, obstacle := l.bestTarget(p, from, func(int, float64) bool { return true }); obstacle == NoNode {
+			if to, _ := l.bestTarget(p, from, anyNode); to < 0 {
 				l.dropReplica(p, from, Drain)
 			}
 		}

@@ -1,6 +1,9 @@
 package planner
 
 import (
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -38,6 +41,28 @@ func (s *Status) TimeLeft() (time.Duration, bool) {
 	}
 	const limit = 1 << 31 // In seconds, so that a trickle does not overflow the duration.
 	return time.Duration(min(s.BytesLeft/s.BytesPerSecond, limit)) * time.Second, true
+}
+
+// HiddenTopic stands for the name of a topic that a client may not describe.
+const HiddenTopic = "(hidden)"
+
+// HideTopics removes the names of the topics that are not visible. It leaves the lists that s had unchanged.
+func (s *Status) HideTopics(isVisible func(topic string) bool) {
+	s.Moves, s.Findings, s.Facts.Topics = slices.Clone(s.Moves), slices.Clone(s.Findings), maps.Clone(s.Facts.Topics)
+	maps.DeleteFunc(s.Facts.Topics, func(topic string, _ TopicFacts) bool { return !isVisible(topic) })
+	for i, m := range s.Moves {
+		if !isVisible(m.Topic) {
+			s.Moves[i].Topic = HiddenTopic
+		}
+	}
+	for i, f := range s.Findings {
+		if f.Topic != "" && !isVisible(f.Topic) {
+			s.Findings[i].Topic = HiddenTopic
+		}
+		s.Findings[i].Examples = slices.DeleteFunc(slices.Clone(f.Examples), func(partition string) bool {
+			return !isVisible(partition[:strings.LastIndexByte(partition, '-')])
+		})
+	}
 }
 
 // Progress is a move in progress.

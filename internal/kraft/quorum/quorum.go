@@ -75,6 +75,9 @@ type Options struct {
 	// MayVote reports whether a non-voter, this node or another, may become a voter; nil allows all. It must not
 	// block.
 	MayVote func(model.NodeID) bool
+	// SpreadsVoters reports whether the leader may replace live voters so that no rack has a majority; nil means no. It must
+	// not block.
+	SpreadsVoters func(*metadata.Image) bool
 	// Endpoint returns the address at which other nodes reach this one. It may be nil.
 	Endpoint func() (listener, host string, port uint16)
 	// ElectionTimeout and FetchTimeout are Kafka's controller.quorum.election.timeout.ms
@@ -109,8 +112,9 @@ type Quorum struct {
 	image             atomic.Pointer[metadata.Image]
 	changed           atomic.Pointer[chan struct{}] // Closed when image changes.
 	view              atomic.Pointer[view]
-	lastLed           atomic.Pointer[view]     // The last view with a leader that AskLastLeader has seen.
-	members           atomic.Pointer[[]Member] // The quorum's members; valid only while this node leads.
+	lastLed           atomic.Pointer[view]           // The last view with a leader that AskLastLeader has seen.
+	members           atomic.Pointer[[]Member]       // The quorum's members; valid only while this node leads.
+	candidates        atomic.Pointer[[]model.NodeID] // The nodes that were ready to become voters when this node last led.
 	queue             chan *proposal
 	commitTimes       histogram.Durations
 	calls             chan loopCall

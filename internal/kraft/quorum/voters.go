@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -137,7 +138,8 @@ func (q *Quorum) recordVoterRequest(v raft.Voter) (bool, error) {
 	return q.raft.IsVoter(v.Replica), nil
 }
 
-// adjustVoters moves the number of voters towards 1, 3 or 5, and replaces failed voters with live nodes.
+// adjustVoters moves the number of voters towards 1, 3 or 5, replaces failed voters with live nodes, and spreads
+// the voters over racks.
 func (q *Quorum) adjustVoters() error {
 	now := q.opts.Now()
 	lastFetch, ready := map[raft.Replica]time.Time{q.self: now}, map[raft.Replica]bool{}
@@ -163,17 +165,14 @@ func (q *Quorum) adjustVoters() error {
 			candidates = append(candidates, w.voter)
 		}
 	}
-	voters := slices.Clone(q.raft.Voters())
-	if i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica == q.self }); i >= 0 {
-		voters[i].Endpoints = q.endpoints()
-	}
-	to := nextVoters(voters, candidates, isDead, isLeaving)
+	c := q.newVoterChoice(candidates, ready)
+	to := c.next(isDead, isLeaving)
 	shrinks := to == nil && !slices.ContainsFunc(q.voterRequests, func(w voterRequest) bool { return !q.raft.IsVoter(w.voter.Replica) && !isDown(w.voter.Replica) })
 	if shrinks {
 		// Two voters may be waiting for a replacement that has failed. Only an operator's removal leaves a sole voter,
 		// because the metadata would then depend on one disk.
-		keepEven := len(voters) == 2 && !q.isShrinking || q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(len(voters))
-		to = shrinkVoters(voters, func(v raft.Voter) bool { return isLeaving(v) && isDown(v.Replica) }, q.self, keepEven)
+		keepEven := len(c.voters) == 2 && !q.isShrinking || c.isConfigured
+		to = c.shrink(func(v raft.Voter) bool { return isLeaving(v) && isDown(v.Replica) }, keepEven)
 	}
 	if to == nil || q.raft.CheckVoterChange(to) != nil {
 		return nil
@@ -182,45 +181,103 @@ func (q *Quorum) adjustVoters() error {
 	return q.changeVoters(to)
 }
 
-// maxVoters is the largest quorum. More voters would add latency for little safety.
-const maxVoters = 5
+// voterChoice is what the leader knows when it changes the voters. The planner says which racks should gain or lose a vote.
+type voterChoice struct {
+	voters, candidates []raft.Voter
+	racks              planner.Quorum // Parallel to voters and candidates.
+	leader             int            // An index into voters.
+	size               int            // The most voters that the quorum grows to.
+	spreads            bool           // A live voter may be replaced for the sake of racks.
+	isConfigured       bool           // The configuration lists as many voters as there are.
+	lagging            int            // The index of a voter that is down or behind, or -1.
+}
 
-// nextVoters returns the voter set after the next change, or nil if none is due. An even number of voters is only
+func (q *Quorum) newVoterChoice(candidates []raft.Voter, ready map[raft.Replica]bool) *voterChoice {
+	c := &voterChoice{voters: slices.Clone(q.raft.Voters()), candidates: candidates, size: planner.MaxVoters}
+	if c.leader = slices.IndexFunc(c.voters, func(v raft.Voter) bool { return v.Replica == q.self }); c.leader >= 0 {
+		c.voters[c.leader].Endpoints = q.endpoints()
+	}
+	image := q.Image()
+	racksOf := func(all []raft.Voter) []string {
+		racks := make([]string, len(all))
+		for i, v := range all {
+			if b := image.Broker(v.ID); b != nil && b.Rack != nil {
+				racks[i] = *b.Rack
+			}
+		}
+		return racks
+	}
+	c.racks = planner.Quorum{Voters: racksOf(c.voters), Candidates: racksOf(candidates)}
+	c.lagging = slices.IndexFunc(c.voters, func(v raft.Voter) bool { return v.Replica != q.self && !ready[v.Replica] })
+	c.isConfigured = q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(len(c.voters))
+	if c.spreads = q.opts.SpreadsVoters != nil && q.opts.SpreadsVoters(image); c.spreads && !c.isConfigured {
+		c.size = c.racks.Size()
+	}
+	ids := make([]model.NodeID, len(candidates))
+	for i, v := range candidates {
+		ids[i] = v.ID
+	}
+	slices.Sort(ids)
+	q.candidates.Store(&ids)
+	return c
+}
+
+// VoterIDs returns the voters and, on the leader, the nodes that are ready to become voters.
+func (q *Quorum) VoterIDs() (voters, candidates []model.NodeID) {
+	for _, v := range q.view.Load().voters {
+		voters = append(voters, v.ID)
+	}
+	if ids := q.candidates.Load(); ids != nil {
+		candidates = slices.DeleteFunc(slices.Clone(*ids), func(id model.NodeID) bool { return slices.Contains(voters, id) })
+	}
+	return voters, candidates
+}
+
+// next returns the voter set after the next change, or nil if none is due. An even number of voters is only
 // transitional, because it tolerates no more failures than one voter fewer. A sole voter gains two voters at once,
 // because a quorum of two tolerates no failure.
 //
 // A dead voter is removed before its replacement is added. Four voters of which one is dead need all the others, so
-// a failure of the new voter would stop the quorum. A leaving voter still votes, so it is removed last.
-func nextVoters(voters, candidates []raft.Voter, isDead, isLeaving func(raft.Voter) bool) []raft.Voter {
-	dead, leaving := slices.IndexFunc(voters, isDead), slices.IndexFunc(voters, isLeaving)
-	even := len(voters)%2 == 0
+// a failure of the new voter would stop the quorum. A leaving voter still votes, so it is removed last, and so is one
+// whose rack has too many.
+func (c *voterChoice) next(isDead, isLeaving func(raft.Voter) bool) []raft.Voter {
+	voters, candidates := len(c.voters), len(c.candidates)
+	dead, leaving := slices.IndexFunc(c.voters, isDead), slices.IndexFunc(c.voters, isLeaving)
+	even, isCrowded := voters%2 == 0, c.spreads && c.lagging < 0 && c.racks.CrowdedRack() != ""
 	switch {
-	case len(voters) == 1 && len(candidates) >= 2:
-		return append(voters, candidates[:2]...)
-	case len(voters) == 1:
+	case voters == 1 && candidates >= 2:
+		return append(c.voters, c.candidates[:2]...)
+	case voters == 1:
 		return nil
-	case dead >= 0 && len(voters) > 2 && (even || len(candidates) > 0):
-		return slices.Delete(voters, dead, dead+1)
-	case leaving >= 0 && len(voters) > 2 && even:
-		return slices.Delete(voters, leaving, leaving+1)
-	case len(candidates) > 0 && (even || leaving >= 0), len(candidates) >= 2 && len(voters) < maxVoters:
-		return append(voters, candidates[0])
+	case dead >= 0 && voters > 2 && (even || candidates > 0):
+		return c.without(dead)
+	case leaving >= 0 && voters > 2 && even:
+		return c.without(leaving)
+	case voters == c.size+1 && !c.isConfigured, isCrowded && voters == planner.MaxVoters && c.size < voters && leaving < 0:
+		if c.lagging >= 0 {
+			return c.without(c.lagging)
+		}
+		return c.without(c.racks.SpareVoter(c.leader))
+	case candidates > 0 && (even || leaving >= 0 || isCrowded), candidates >= 2 && voters < c.size:
+		return append(c.voters, c.candidates[c.racks.BestCandidate()])
 	}
 	return nil
 }
 
-// shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. It first removes a
-// departing voter without a replacement. If that leaves an even number, it then removes another voter, because the
-// extra voter adds no fault tolerance. keepEven prevents that second step.
-func shrinkVoters(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica, keepEven bool) []raft.Voter {
-	at := slices.IndexFunc(voters, leaves)
-	if at < 0 && len(voters)%2 == 0 && !keepEven {
-		at = slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica != leader })
+func (c *voterChoice) without(at int) []raft.Voter { return slices.Delete(c.voters, at, at+1) }
+
+// shrink returns the next voter set of a shrinking cluster, or nil if no change is due. It first removes a departing
+// voter without a replacement. If that leaves an even number, it then removes another voter, because the extra voter
+// adds no fault tolerance. keepEven prevents that second step.
+func (c *voterChoice) shrink(leaves func(raft.Voter) bool, keepEven bool) []raft.Voter {
+	at := slices.IndexFunc(c.voters, leaves)
+	if at < 0 && len(c.voters)%2 == 0 && !keepEven {
+		at = c.racks.SpareVoter(c.leader)
 	}
-	if at < 0 || len(voters) == 1 {
+	if at < 0 || len(c.voters) == 1 {
 		return nil
 	}
-	return slices.Delete(voters, at, at+1)
+	return c.without(at)
 }
 
 // endpoints returns the endpoints at which other nodes reach this one.

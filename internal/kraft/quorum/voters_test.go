@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -27,7 +28,9 @@ func TestQuorumSettlesAtOneThreeOrFiveVoters(t *testing.T) {
 		isDead := func(v raft.Voter) bool { return strings.ContainsRune(voters, rune('A'+v.ID)) } // A capital letter marks a dead voter.
 		isLeaving := func(v raft.Voter) bool { return v.ID == 'x'-'a' }
 		got := ""
-		for _, v := range nextVoters(list(voters), list(candidates), isDead, isLeaving) {
+		c := voterChoice{voters: list(voters), candidates: list(candidates), size: planner.MaxVoters, lagging: -1}
+		c.racks = planner.Quorum{Voters: make([]string, len(voters)), Candidates: make([]string, len(candidates))}
+		for _, v := range c.next(isDead, isLeaving) {
 			got += fmt.Sprintf("%c", 'a'+v.ID)
 		}
 		if got != want {

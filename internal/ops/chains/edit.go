@@ -8,7 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/model"
@@ -38,7 +38,7 @@ func Prepare(ctx context.Context, a *admin.Client, name string, edit Edit) (*Cha
 	if err != nil {
 		return nil, err
 	}
-	c := &Change{layout: l}
+	c := &Change{layout: l, Plan: reassign.Plan{Origin: planner.Planned}} // The chain protects the placement while it exists.
 	at := slices.IndexFunc(l.Chains, func(c config.Chain) bool { return c.Name == name })
 	if at >= 0 {
 		c.Old = &l.Chains[at]
@@ -88,8 +88,7 @@ func (c *Change) planMoves() {
 	planned := map[model.Partition]bool{}
 	for _, p := range c.layout.Partitions {
 		if chain := c.after.ChainOf(p.Topic); chain != nil && !slices.Equal(p.Replicas, nodesOf(chain)) {
-			move := balance.Move{Partition: p, From: p.Replicas}
-			move.Replicas = nodesOf(chain)
+			move := planner.Move{Partition: p.Partition, From: p.Replicas, Replicas: nodesOf(chain), Bytes: p.Bytes}
 			c.Plan.Moves, planned[p.Partition] = append(c.Plan.Moves, move), true
 		}
 	}

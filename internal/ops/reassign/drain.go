@@ -10,8 +10,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
@@ -27,7 +27,7 @@ type DrainReport struct {
 	Leaderless int          `json:"leaderless"`       // No leader to replicate from.
 	Hidden     int          `json:"hidden,omitempty"` // The caller may not describe their topics.
 
-	dropReplicas bool
+	dropReplicas, lacksRoom bool
 }
 
 // remaining returns the number of replicas that cannot be moved.
@@ -43,6 +43,9 @@ func (r *DrainReport) Incomplete(dropOption string) error {
 	case r.Leaderless > 0:
 		return fmt.Errorf("node %d has replicas of %s without a leader, which cannot be moved: start the nodes that were last in the ISR",
 			r.Node, phrase.Count(r.Leaderless, "partition"))
+	case r.lacksRoom:
+		return fmt.Errorf("cannot move %s off node %d: the other nodes' disks have no room. Add a node or a disk, or delete data",
+			phrase.Count(r.Stay, "partition"), r.Node)
 	case r.Stay > 0 && r.dropReplicas:
 		return fmt.Errorf("node %d has the only replica of %s, and no other node is up to take it", r.Node, phrase.Count(r.Stay, "partition"))
 	case r.Stay > 0:
@@ -144,25 +147,28 @@ func (r *DrainReport) planRound(ctx context.Context, a *admin.Client, first bool
 
 // plan picks new nodes for the node's replicas, and counts the replicas.
 func (r *DrainReport) plan(l *Layout) (plan Plan, hosted int) {
-	countHosted := func(partitions []balance.Partition) (n int) {
-		for _, p := range partitions {
-			if slices.Contains(p.Replicas, r.Node) {
-				n++
-			}
+	result := planner.PlanDrain(l.survey.Cluster, r.Node, r.dropReplicas)
+	plan = Plan{Moves: result.Moves, Origin: planner.Adjusted}
+	r.Stay, r.Leaderless, r.lacksRoom = 0, 0, false
+	for _, f := range result.Findings {
+		switch f.Obstacle {
+		case planner.NoLeader:
+			r.Leaderless += f.Partitions
+		case planner.NoNode, planner.NoRoom:
+			r.Stay, r.lacksRoom = r.Stay+f.Partitions, r.lacksRoom || f.Obstacle == planner.NoRoom
 		}
-		return n
 	}
-	r.Leaderless = countHosted(l.RemoveLeaderless())
-	plan.Moves, r.Stay = balance.Drain(l.targets, l.Partitions, r.Node, r.dropReplicas)
+	for _, p := range l.survey.Cluster.Partitions {
+		if slices.Contains(p.Replicas, r.Node) || slices.Contains(p.Removing, r.Node) {
+			hosted++
+		}
+	}
 	for id, m := range l.Moving {
 		if slices.Contains(m.Removing, r.Node) {
 			plan.InProgress = append(plan.InProgress, id)
-			if _, listed := l.leader[id]; listed {
-				hosted++
-			}
 		}
 	}
-	return plan, hosted + r.Leaderless + r.Hidden + countHosted(l.Partitions)
+	return plan, hosted + r.Hidden
 }
 
 // EndDrain lets a drained node receive replicas again.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -27,17 +27,17 @@ func describePartitions(partitions []model.Partition) string {
 }
 
 // ShrinkingMoves returns the moves that leave a partition with fewer replicas.
-func ShrinkingMoves(plan []balance.Move) []balance.Move {
-	return slices.DeleteFunc(slices.Clone(plan), func(m balance.Move) bool { return len(m.Replicas) >= len(m.From) })
+func ShrinkingMoves(plan []planner.Move) []planner.Move {
+	return slices.DeleteFunc(slices.Clone(plan), func(m planner.Move) bool { return len(m.Replicas) >= len(m.From) })
 }
 
 // ReplicationEffects describes how a plan lowers replication factors, with one line per pair of old and new factor.
-func ReplicationEffects(plan []balance.Move) (effects []string) {
+func ReplicationEffects(plan []planner.Move) (effects []string) {
 	type change struct{ from, to int }
 	affected := map[change][]model.Partition{}
 	for _, m := range ShrinkingMoves(plan) {
 		c := change{len(m.From), len(m.Replicas)}
-		affected[c] = append(affected[c], m.Partition.Partition)
+		affected[c] = append(affected[c], m.Partition)
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(affected), func(a, b change) int { return cmp.Or(a.to-b.to, a.from-b.from) }) {
 		effect := fmt.Sprintf("this lowers the replication factor from %d to %d for %s", c.from, c.to, describePartitions(affected[c]))

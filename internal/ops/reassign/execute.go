@@ -7,15 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
-	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -25,8 +24,8 @@ import (
 type Options struct {
 	// Timeout limits each step, including its retries, but not the whole operation. Zero means one minute.
 	Timeout time.Duration
-	// Throttle is the number of bytes per second that each node may fetch, and send, for replicas that are catching
-	// up. Zero means unlimited.
+	// Throttle is the number of bytes per second that each node may fetch, and send, for the replicas that move.
+	// Zero means unlimited.
 	Throttle int64
 	// Progress, if not nil, is called every five seconds, and once more if the context ends.
 	Progress func(Progress)
@@ -67,66 +66,68 @@ func (o Options) report(p Progress) {
 
 // Plan is a set of reassignments to execute.
 type Plan struct {
-	Moves []balance.Move
+	Moves []planner.Move
 	// InProgress are reassignments that were started earlier and are only waited for.
 	InProgress []model.Partition
+	// Origin tells the controller whether its balancer may change the resulting placement.
+	Origin planner.Origin
 }
 
 func (p Plan) partitions() []model.Partition {
 	ids := make([]model.Partition, len(p.Moves))
 	for i, m := range p.Moves {
-		ids[i] = m.Partition.Partition
+		ids[i] = m.Partition
 	}
 	return ids
 }
 
-// Execute runs a plan, waits until its reassignments are complete, and elects their preferred leaders.
+// Execute runs a plan, waits until its moves are complete, and elects their preferred leaders.
 func Execute(ctx context.Context, a *admin.Client, plan Plan, o Options) error {
-	if o.Throttle == 0 {
-		return execute(ctx, a, plan, o)
+	e := &executor{admin: a, origin: plan.Origin, pending: slices.Clone(plan.Moves), inFlight: map[model.Partition]planner.Move{}}
+	for _, id := range plan.InProgress {
+		e.inFlight[id] = planner.Move{}
 	}
-	var topics []string
-	for topic := range lookup.IndexesByTopic(append(plan.partitions(), plan.InProgress...)) {
-		topics = append(topics, topic)
+	// Moves that copy nothing go first.
+	slices.SortStableFunc(e.pending, func(a, b planner.Move) int { return copies(&a) - copies(&b) })
+	if o.Throttle > 0 {
+		e.throttle = &throttle{admin: a, bytesPerSecond: o.Throttle}
 	}
-	if err := o.Step(ctx, func(ctx context.Context) error { return setThrottle(ctx, a, topics, o.Throttle) }); err != nil {
+	err := e.run(ctx, o)
+	if e.throttle != nil && ctx.Err() == nil { // If the context has ended, the moves in progress stay throttled.
+		err = errors.Join(err, o.Step(ctx, e.throttle.end))
+	}
+	if err != nil {
 		return err
 	}
-	err := execute(ctx, a, plan, o)
-	if ctx.Err() != nil {
-		return err // Ongoing reassignments stay throttled.
-	}
-	return errors.Join(err, o.Step(ctx, func(ctx context.Context) error { return setThrottle(ctx, a, topics, 0) }))
+	return errors.Join(append(e.rejected, electPreferred(ctx, a, plan.partitions(), o))...)
 }
+
+// copies returns 1 if a move copies data, and otherwise 0.
+func copies(m *planner.Move) int { return min(len(m.New())+len(m.Dirs), 1) }
 
 // executor submits a plan a few partitions at a time, so that an interrupted run settles quickly.
 type executor struct {
-	pending  []balance.Move
-	inFlight map[model.Partition]bool
+	admin    *admin.Client
+	origin   planner.Origin
+	throttle *throttle // Nil without one.
+	pending  []planner.Move
+	inFlight map[model.Partition]planner.Move // The value is empty for a move that was started earlier.
 	rejected []error
 }
 
-func execute(ctx context.Context, a *admin.Client, plan Plan, o Options) error {
-	e := &executor{pending: slices.Clone(plan.Moves), inFlight: map[model.Partition]bool{}}
-	for _, id := range plan.InProgress {
-		e.inFlight[id] = true
-	}
-	// Moves that add no replica go first.
-	slices.SortStableFunc(e.pending, func(a, b balance.Move) int { return min(len(a.New()), 1) - min(len(b.New()), 1) })
-	total, reported := len(plan.Moves)+len(plan.InProgress), time.Now()
+func (e *executor) run(ctx context.Context, o Options) error {
+	total, reported := len(e.pending)+len(e.inFlight), time.Now()
 	for interval := minPollInterval; ; interval = min(2*interval, maxPollInterval) {
 		err := o.Step(ctx, func(ctx context.Context) error {
-			return cluster.Retry(ctx, func() error { return e.step(ctx, a) })
+			return cluster.Retry(ctx, func() error { return e.step(ctx) })
 		})
 		p := Progress{Done: total - len(e.inFlight) - len(e.pending), Total: total, InFlight: len(e.inFlight), Interrupted: ctx.Err() != nil}
 		switch {
 		case p.Interrupted:
 			o.report(p)
 			return ctx.Err()
-		case err != nil:
+		case err != nil, p.Done == total:
 			return err
-		case p.Done == total:
-			return errors.Join(append(e.rejected, electPreferred(ctx, a, plan.partitions(), o))...)
 		case time.Since(reported) >= progressInterval:
 			reported = time.Now()
 			o.report(p)
@@ -135,41 +136,127 @@ func execute(ctx context.Context, a *admin.Client, plan Plan, o Options) error {
 	}
 }
 
-// step collects completed reassignments and starts the next ones.
-func (e *executor) step(ctx context.Context, a *admin.Client) error {
-	moving, err := a.Reassignments(ctx)
+// step collects completed moves and starts the next ones.
+func (e *executor) step(ctx context.Context) error {
+	moving, err := e.admin.Reassignments(ctx)
 	if err != nil {
 		return adminerr.Cause(err)
 	}
-	maps.DeleteFunc(e.inFlight, func(id model.Partition, _ bool) bool {
+	disks := &diskReader{admin: e.admin}
+	maps.DeleteFunc(e.inFlight, func(id model.Partition, m planner.Move) bool {
 		_, ok := moving[id]
-		return !ok
+		return !ok && !disks.isChangingDirs(ctx, &m)
 	})
-	next := map[model.Partition][]model.NodeID{}
-	for replicating := len(e.inFlight); len(next) < len(e.pending) && replicating < maxInFlight; {
-		m := e.pending[len(next)]
-		next[m.Partition.Partition] = m.Replicas
-		replicating += min(len(m.New()), 1)
+	next, taken, skipped, err := e.choose(ctx, disks)
+	if err == nil && e.throttle != nil {
+		err = e.throttle.update(ctx, e.throttled(moving, next))
 	}
-	rejected, err := submit(ctx, a, next)
 	if err != nil {
 		return err
 	}
-	e.rejected = append(e.rejected, rejected...) // A rejected partition does not hold up the others.
-	for id := range next {
-		e.inFlight[id] = true
+	targets := map[model.Partition][]model.NodeID{}
+	for _, m := range next {
+		if skipped = append(skipped, chooseDirs(ctx, e.admin, &m)); !slices.Equal(m.Replicas, m.From) {
+			targets[m.Partition] = m.Replicas
+		}
 	}
-	e.pending = e.pending[len(next):]
+	rejected, err := submit(ctx, e.admin, targets, e.origin)
+	if err != nil {
+		return err
+	}
+	e.rejected = slices.Concat(e.rejected, skipped, rejected) // A rejected partition does not hold up the others.
+	for _, m := range next {
+		e.inFlight[m.Partition] = m
+	}
+	e.pending = e.pending[taken:]
 	return nil
 }
 
-// submit starts reassignments and returns the per-partition errors. It ignores a topic that was deleted after the
-// plan was made, because nothing is left to move.
-func submit(ctx context.Context, a *admin.Client, replicas map[model.Partition][]model.NodeID) (rejected []error, err error) {
+// choose returns the moves to start, how many pending moves that disposes of, and why some of those cannot start. A plan
+// may be days old by now, so it checks the partitions and the target disks again.
+func (e *executor) choose(ctx context.Context, disks *diskReader) (next []planner.Move, taken int, skipped []error, err error) {
+	batch := 0
+	for copying := len(e.inFlight); batch < len(e.pending) && copying < maxInFlight; batch++ {
+		copying += copies(&e.pending[batch])
+	}
+	isOutdated, err := e.outdated(ctx, e.pending[:batch])
+	if err != nil {
+		return nil, 0, nil, err
+	}
+	incoming := map[model.NodeID]int64{}
+	expect := func(m *planner.Move) {
+		for _, to := range destinations(m) {
+			incoming[to.Node] += m.Bytes
+		}
+	}
+	for _, m := range e.inFlight {
+		expect(&m)
+	}
+	for _, m := range e.pending[:batch] {
+		switch full := disks.withoutRoom(ctx, &m, incoming); {
+		case isOutdated[m.Partition]:
+		case full == model.NoNode:
+			next = append(next, m)
+			expect(&m)
+		case incoming[full] > 0: // What those moves have copied so far is counted twice, so wait for them.
+			return next, taken, skipped, nil
+		default:
+			skipped = append(skipped, fmt.Errorf("%s: node %d has no room for its %s", m.Partition, full, units.FormatBytes(float64(m.Bytes))))
+		}
+		taken++
+	}
+	return next, taken, skipped, nil
+}
+
+// outdated returns the partitions among the planner's moves whose replicas have changed since, as by a repair.
+func (e *executor) outdated(ctx context.Context, moves []planner.Move) (map[model.Partition]bool, error) {
+	planned, outdated := map[model.Partition][]model.NodeID{}, map[model.Partition]bool{}
+	for _, m := range moves {
+		if m.Reason != "" {
+			planned[m.Partition] = m.From
+		}
+	}
+	if len(planned) == 0 {
+		return nil, nil
+	}
+	topics, err := e.admin.Topics(ctx, slices.Collect(maps.Keys(lookup.IndexesByTopic(slices.Collect(maps.Keys(planned)))))...)
+	if _, err := adminerr.Split(err); err != nil { // A topic that has been deleted has nothing to move.
+		return nil, err
+	}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			id := model.Partition{Topic: t.Name, Index: p.Index}
+			// Metadata lists the replicas that a reassignment is removing last.
+			if from, ok := planned[id]; ok && !slices.Equal(from, p.Replicas[:min(len(from), len(p.Replicas))]) {
+				outdated[id] = true
+			}
+		}
+	}
+	return outdated, nil
+}
+
+// throttled returns the reassignments of this run that are in progress or about to start.
+func (e *executor) throttled(moving map[model.Partition]admin.Reassignment, next []planner.Move) map[model.Partition]admin.Reassignment {
+	ours := maps.Clone(moving)
+	maps.DeleteFunc(ours, func(id model.Partition, _ admin.Reassignment) bool {
+		_, ok := e.inFlight[id]
+		return !ok
+	})
+	for _, m := range next {
+		if adding := m.New(); len(adding) > 0 {
+			ours[m.Partition] = admin.Reassignment{Replicas: slices.Concat(m.From, adding), Adding: adding}
+		}
+	}
+	return ours
+}
+
+// submit starts reassignments, or cancels those without replicas, and returns the per-partition errors. It ignores a
+// topic that was deleted after the plan was made, because nothing is left to move.
+func submit(ctx context.Context, a *admin.Client, replicas map[model.Partition][]model.NodeID, origin planner.Origin) (rejected []error, err error) {
 	if len(replicas) == 0 {
 		return nil, nil
 	}
-	errs, err := adminerr.Split(a.Reassign(ctx, replicas))
+	errs, err := adminerr.Split(admin.New(withOrigin{a.Cluster(), origin}).Reassign(ctx, replicas))
 	if err = cmp.Or(err, errs["reassignment"]); err != nil {
 		return nil, err
 	}
@@ -179,6 +266,30 @@ func submit(ctx context.Context, a *admin.Client, replicas map[model.Partition][
 		}
 	}
 	return rejected, nil
+}
+
+// withOrigin adds an origin to the reassignments that an admin client sends. It is not part of the public client,
+// because only the planner's moves have another origin than the default.
+type withOrigin struct {
+	admin.Cluster
+	origin planner.Origin
+}
+
+func (c withOrigin) Controller(ctx context.Context) (cluster.Broker, error) {
+	b, err := c.Cluster.Controller(ctx)
+	return originSender{b, c.origin}, err
+}
+
+type originSender struct {
+	cluster.Broker
+	origin planner.Origin
+}
+
+func (s originSender) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	if q, ok := req.(*wire.AlterPartitionReassignmentsRequest); ok {
+		q.Origin = int8(s.origin)
+	}
+	return s.Broker.Do(ctx, req)
 }
 
 // electPreferred runs a preferred leader election. Per-partition errors are ignored because the cluster also
@@ -193,13 +304,10 @@ func electPreferred(ctx context.Context, a *admin.Client, partitions []model.Par
 	})
 }
 
-// Cancel cancels all reassignments in progress and removes all throttles. It returns the number of partitions.
+// Cancel cancels all reassignments in progress and removes the throttles of reassignments. It returns the number of
+// partitions.
 func Cancel(ctx context.Context, a *admin.Client) (canceled int, err error) {
-	topics, err := lookup.TopicNames(ctx, a)
-	if err == nil {
-		err = setThrottle(ctx, a, topics, 0)
-	}
-	if err != nil {
+	if err := removeMoveThrottles(ctx, a); err != nil {
 		return 0, err
 	}
 	moving, err := a.Reassignments(ctx)
@@ -210,25 +318,8 @@ func Cancel(ctx context.Context, a *admin.Client) (canceled int, err error) {
 	for id := range moving {
 		cancellations[id] = nil
 	}
-	rejected, err := submit(ctx, a, cancellations)
+	rejected, err := submit(ctx, a, cancellations, planner.Chosen)
 	// Some may have completed meanwhile.
 	rejected = slices.DeleteFunc(rejected, func(err error) bool { return errors.Is(err, wire.NoReassignmentInProgress) })
 	return len(moving) - len(rejected), errors.Join(append(rejected, err)...)
-}
-
-// setThrottle sets replication throttles for topics, as kafka-reassign-partitions does, or removes them if the rate is
-// zero. They apply only to replicas outside the ISR.
-func setThrottle(ctx context.Context, a *admin.Client, topics []string, bytesPerSecond int64) error {
-	rates, replicas := &dynconfig.Alteration{}, &dynconfig.Alteration{}
-	for _, side := range []string{"leader", "follower"} {
-		rateKey, replicasKey := side+".replication.throttled.rate", side+".replication.throttled.replicas"
-		if bytesPerSecond > 0 {
-			rates.Set = append(rates.Set, dynconfig.Pair{Key: rateKey, Value: strconv.FormatInt(bytesPerSecond, 10)})
-			replicas.Set = append(replicas.Set, dynconfig.Pair{Key: replicasKey, Value: "*"})
-		} else {
-			rates.Unset = append(rates.Unset, rateKey)
-			replicas.Unset = append(replicas.Unset, replicasKey)
-		}
-	}
-	return errors.Join(dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), rates), dynconfig.AlterTopics(ctx, a, topics, replicas))
 }

@@ -3,12 +3,16 @@ package reassign
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/survey"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -21,6 +25,10 @@ type RebalancePlan struct {
 	NewLeaders  int           `json:"newLeaders"` // Partitions that change leader.
 	Done        bool          `json:"done"`
 	Moving      int           `json:"moving"` // Reassignments already in progress.
+	// DirChanges counts the replicas that move between the log directories of their node.
+	DirChanges int `json:"dirChanges,omitempty"`
+	// Blocked says what cannot move, and why.
+	Blocked []string `json:"blocked,omitempty"`
 	// TrafficUnknown means that the traffic of some partitions could not be measured, so they count as idle.
 	TrafficUnknown bool `json:"-"`
 
@@ -47,7 +55,7 @@ type Load struct {
 	LeaderTraffic int64 `json:"ledTraffic"`
 }
 
-func (l *Load) add(p balance.Partition, leads bool) {
+func (l *Load) add(p planner.Partition, leads bool) {
 	l.Replicas++
 	l.Bytes += p.Bytes
 	l.Traffic += p.Traffic
@@ -64,6 +72,9 @@ type PlannedMove struct {
 	From      []model.NodeID `json:"from"`
 	To        []model.NodeID `json:"to"`
 	Bytes     int64          `json:"bytes"` // Size of one replica.
+	Reason    planner.Reason `json:"reason,omitempty"`
+	// Dirs are the log directories of replicas that are new or change directory.
+	Dirs []planner.Destination `json:"dirs,omitempty"`
 }
 
 // PlanRebalance plans the moves that balance a cluster, without changing it. Traffic is measured over trafficWindow;
@@ -74,12 +85,19 @@ func PlanRebalance(ctx context.Context, a *admin.Client, trafficWindow time.Dura
 		return nil, err
 	}
 	trafficErr := l.estimateTraffic(ctx, a.Once(), trafficWindow)
-	l.RemoveLeaderless()
-	movable := slices.DeleteFunc(slices.Clone(l.Partitions), func(p balance.Partition) bool { return l.ChainOf(p.Topic) != nil })
+	policy := l.survey.Policy
+	policy.Mode, policy.Requested, policy.KeepLeaders = planner.Balance, true, false
+	result := planner.Plan(l.survey.Cluster, policy)
 	r := &RebalancePlan{
 		Moves: []PlannedMove{}, Moving: len(l.Moving), TrafficUnknown: trafficErr != nil,
-		plan: Plan{Moves: balance.Even(l.targets, movable), InProgress: slices.Collect(maps.Keys(l.Moving))},
+		plan: Plan{Moves: result.Moves, InProgress: slices.Collect(maps.Keys(l.Moving)), Origin: planner.Planned},
 	}
+	for _, f := range result.Findings {
+		if f.Obstacle != "" {
+			r.Blocked = append(r.Blocked, f.String())
+		}
+	}
+	l.RemoveLeaderless()
 	r.summarize(l)
 	return r, nil
 }
@@ -88,18 +106,19 @@ func PlanRebalance(ctx context.Context, a *admin.Client, trafficWindow time.Dura
 func (r *RebalancePlan) summarize(l *Layout) {
 	planned := map[model.Partition][]model.NodeID{}
 	for _, m := range r.plan.Moves {
-		planned[m.Partition.Partition] = m.Replicas
+		planned[m.Partition] = m.Replicas
 		r.NewReplicas += len(m.New())
-		r.Bytes += int64(len(m.New())) * m.Bytes
-		r.Moves = append(r.Moves, PlannedMove{m.Topic, m.Index, m.From, m.Replicas, m.Bytes})
+		r.DirChanges += len(m.DirChanges())
+		r.Bytes += int64(len(m.New())+len(m.DirChanges())) * m.Bytes
+		r.Moves = append(r.Moves, PlannedMove{m.Topic, m.Index, m.From, m.Replicas, m.Bytes, m.Reason, m.Dirs})
 	}
 	loads := map[model.NodeID]*NodeLoad{} // A replica's node is missing if it was removed by force.
-	for _, n := range l.targets {
+	for _, n := range l.Nodes {
 		loads[n.ID] = &NodeLoad{Node: n.ID, Rack: n.Rack}
 		r.Nodes = append(r.Nodes, loads[n.ID])
 	}
 	for _, p := range l.Partitions {
-		leader, after := l.leader[p.Partition], p.Replicas
+		leader, after := p.Leader, p.Replicas
 		if replicas, ok := planned[p.Partition]; ok {
 			after = replicas
 		}
@@ -113,7 +132,7 @@ func (r *RebalancePlan) summarize(l *Layout) {
 				load.After.add(p, n == after[0])
 			}
 		}
-		if after[0] != leader && !l.fenced[after[0]] {
+		if after[0] != leader && !l.isDown(after[0]) {
 			r.NewLeaders++
 			r.notPreferred = append(r.notPreferred, p.Partition)
 		}
@@ -160,4 +179,16 @@ func (l *Layout) estimateTraffic(ctx context.Context, a *admin.Client, window ti
 		}
 	}
 	return cmp.Or(startsErr, recentErr, endsErr)
+}
+
+// SetPaused pauses the controller's balancer or lets it continue. Moves in progress are not affected.
+func SetPaused(ctx context.Context, a *admin.Client, paused bool) error {
+	switch status, err := survey.Balancer(ctx, a.Cluster()); {
+	case err != nil:
+		return err
+	case status == nil:
+		return errors.New("the cluster has no balancer: its controller is Kafka or an earlier release")
+	}
+	change := &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: "cluster.balancer.paused", Value: strconv.FormatBool(paused)}}}
+	return dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), change)
 }

@@ -43,7 +43,7 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 		if err != nil {
 			return nil, err
 		}
-		if !l.fenced[id] {
+		if !l.isDown(id) {
 			return nil, fmt.Errorf("node %d is up, or was a few seconds ago: drain it and stop it before you remove it", id)
 		}
 		drain := &DrainReport{Node: id, dropReplicas: force}
@@ -71,7 +71,7 @@ func replicaEffects(l *Layout, d *DrainReport) []string {
 		case !slices.Contains(p.Replicas, d.Node):
 		case len(p.Replicas) == 1:
 			lost = append(lost, p.Partition)
-		case l.leader[p.Partition] == model.NoNode:
+		case p.Leader == model.NoNode:
 			offline = append(offline, p.Partition)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,16 +20,16 @@ func PlanMoves(ctx context.Context, a *admin.Client, targets map[model.Partition
 		return Plan{}, err
 	}
 	for id := range targets {
-		if _, exists := l.leader[id]; !exists {
+		if l.byID[id] == nil {
 			return Plan{}, fmt.Errorf("there is no partition %s", id)
 		}
 	}
-	return l.plan(func(p balance.Partition) ([]model.NodeID, error) {
+	return l.plan(planner.Chosen, func(p planner.Partition) ([]model.NodeID, error) {
 		return targets[p.Partition], l.checkReplicas(p, targets[p.Partition])
 	})
 }
 
-func (l *Layout) checkReplicas(p balance.Partition, replicas []model.NodeID) error {
+func (l *Layout) checkReplicas(p planner.Partition, replicas []model.NodeID) error {
 	for i, id := range replicas {
 		if err := l.CheckNode(id); err != nil {
 			return err
@@ -38,7 +38,7 @@ func (l *Layout) checkReplicas(p balance.Partition, replicas []model.NodeID) err
 			return fmt.Errorf("node %d is named twice for %s", id, p.Partition)
 		}
 		// The reassignment would never complete.
-		if !slices.Contains(p.Replicas, id) && slices.ContainsFunc(l.targets, func(n balance.Node) bool { return n.ID == id && n.Closed }) {
+		if n := l.survey.Cluster.Node(id); !slices.Contains(p.Replicas, id) && (n == nil || n.Down || n.Drained || n.Unwritable || len(n.Dirs) == 0) {
 			return fmt.Errorf("node %d cannot take a replica of %s: it is down or drained, or its disks are not writable", id, p.Partition)
 		}
 	}
@@ -56,33 +56,20 @@ func PlanReplicationFactor(ctx context.Context, a *admin.Client, topics []string
 		return Plan{}, err
 	}
 	for _, topic := range topics {
-		if _, exists := l.leader[model.Partition{Topic: topic}]; !exists {
+		if l.byID[model.Partition{Topic: topic}] == nil {
 			return Plan{}, fmt.Errorf("topic %s: %w", topic, wire.UnknownTopicOrPartition)
 		}
 	}
-	placer := newPlacer()
-	for _, n := range l.targets {
-		placer.addNode(n)
+	targets, err := planner.Resize(l.survey.Cluster, factor, func(p *planner.Partition) bool { return slices.Contains(topics, p.Topic) })
+	if err != nil {
+		return Plan{}, err
 	}
-	for _, p := range l.Partitions {
-		placer.count(p.Replicas)
-	}
-	return l.plan(func(p balance.Partition) ([]model.NodeID, error) {
-		switch {
-		case !slices.Contains(topics, p.Topic):
-			return nil, nil
-		case len(p.Replicas) >= factor:
-			return placer.shrink(p.Replicas, l.inSync[p.Partition], l.leader[p.Partition], factor), nil
-		}
-		if err := placer.checkFactor(factor); err != nil {
-			return nil, err
-		}
-		return placer.extend(p.Replicas, factor), nil
-	})
+	return l.plan(planner.Adjusted, func(p planner.Partition) ([]model.NodeID, error) { return targets[p.Partition], nil })
 }
 
 // plan calls target for each partition, which returns its new replicas, or nil to leave it alone.
-func (l *Layout) plan(target func(balance.Partition) ([]model.NodeID, error)) (plan Plan, _ error) {
+func (l *Layout) plan(origin planner.Origin, target func(planner.Partition) ([]model.NodeID, error)) (Plan, error) {
+	plan := Plan{Origin: origin}
 	for _, p := range l.Partitions {
 		replicas, err := target(p)
 		_, moving := l.Moving[p.Partition]
@@ -94,12 +81,10 @@ func (l *Layout) plan(target func(balance.Partition) ([]model.NodeID, error)) (p
 		case unchanged || replicas == nil:
 		case l.ChainOf(p.Topic) != nil:
 			return Plan{}, fmt.Errorf("topic %s belongs to chain %s, which decides its replicas: use barnabas chain", p.Topic, l.ChainOf(p.Topic).Name)
-		case l.leader[p.Partition] == model.NoNode:
+		case p.Leader == model.NoNode:
 			return Plan{}, fmt.Errorf("%s has no leader to replicate from: start the nodes that were last in its ISR", p.Partition)
 		default:
-			move := balance.Move{Partition: p, From: p.Replicas}
-			move.Replicas = replicas
-			plan.Moves = append(plan.Moves, move)
+			plan.Moves = append(plan.Moves, planner.Move{Partition: p.Partition, From: p.Replicas, Replicas: replicas, Bytes: p.Bytes})
 		}
 	}
 	return plan, nil

@@ -12,10 +12,10 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
-	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
@@ -160,28 +160,29 @@ func (r *spreadRun) addReplicas(ctx context.Context, meta admin.Metadata) error 
 		return err
 	}
 	unwritable := unwritableNodes(ctx, r.admin.Cluster(), nodes)
-	placer := newPlacer()
+	c := &planner.Cluster{}
 	for _, n := range meta.Nodes {
 		drained := slices.ContainsFunc(nodes, func(x *health.Node) bool { return x.ID == n.ID && x.Drained })
-		placer.addNode(balance.Node{ID: n.ID, Rack: n.Rack, Closed: drained || unwritable[n.ID]})
+		c.Nodes = append(c.Nodes, planner.Node{ID: n.ID, Rack: n.Rack, Drained: drained, Unwritable: unwritable[n.ID]})
 	}
-	if err := placer.checkFactor(r.factor); err != nil {
+	if err := planner.CheckFactor(c, r.factor); err != nil {
 		return err
 	}
+	grows := map[model.Partition]bool{}
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
-			placer.count(p.Replicas)
+			id := model.Partition{Topic: t.Name, Index: p.Index}
+			c.Partitions, grows[id] = append(c.Partitions, planner.Partition{Partition: id, Replicas: p.Replicas, ISR: p.InSync, Leader: p.Leader}), r.canExtend(t.Name, p)
 		}
 	}
-	extended := map[model.Partition][]model.NodeID{}
-	for _, t := range meta.Topics {
-		for _, p := range t.Partitions {
-			if id := (model.Partition{Topic: t.Name, Index: p.Index}); r.canExtend(t.Name, p) {
-				extended[id], r.reassigned[id] = placer.extend(p.Replicas, r.factor), true
-			}
-		}
+	extended, err := planner.Resize(c, r.factor, func(p *planner.Partition) bool { return grows[p.Partition] })
+	if err != nil {
+		return err
 	}
-	rejected, err := submit(ctx, r.admin, extended)
+	for id := range extended {
+		r.reassigned[id] = true
+	}
+	rejected, err := submit(ctx, r.admin, extended, planner.Adjusted)
 	return errors.Join(append(rejected, err)...)
 }
 

@@ -38,12 +38,12 @@ type Options struct {
 	// Meta is the metadata of all topics, if the caller has it. A reassignment that has completed since then looks like
 	// a partition with extra replicas, so a caller that wants to move replicas leaves it nil.
 	Meta *wire.MetadataResponse
+	// Reassignments are those in progress, if the caller has listed them.
+	Reassignments *wire.ListPartitionReassignmentsResponse
 	// Sizes, if not nil, is used to ask each broker for its log directories. Without them there are no findings about
 	// disks or balance.
 	Sizes cluster.Nodes
-	// NeedsController makes it an error if the controller does not respond. Otherwise voters and moves are left out.
-	NeedsController bool
-	Now             time.Time
+	Now   time.Time
 }
 
 // Responses are what a survey is built from. All but Brokers and Meta may be nil.
@@ -67,9 +67,9 @@ const timeout = 5 * time.Second
 
 // Read surveys a cluster.
 func Read(ctx context.Context, b cluster.Broker, o Options) (_ *Survey, err error) {
-	r := Responses{Meta: o.Meta}
+	r := Responses{Meta: o.Meta, Reassignments: o.Reassignments}
 	// Reassignments are listed before the partitions, so that one that completes between the two requests is not missed.
-	if err := r.askController(ctx, b, o.NeedsController); err != nil {
+	if err := r.askController(ctx, b); err != nil {
 		return nil, err
 	}
 	if err := r.askForNodes(ctx, b); err != nil {
@@ -85,7 +85,7 @@ func Read(ctx context.Context, b cluster.Broker, o Options) (_ *Survey, err erro
 	if r.Meta == nil {
 		q := wire.NewMetadataRequest()
 		q.Topics, q.AllowAutoTopicCreation = nil, false // Nil requests all topics.
-		if r.Meta, err = cluster.Ask[*wire.MetadataResponse](ctx, b, q); err != nil {
+		if r.Meta, err = cluster.Request[*wire.MetadataResponse](ctx, b, q); err != nil {
 			cancel()
 		}
 	}
@@ -95,21 +95,19 @@ func Read(ctx context.Context, b cluster.Broker, o Options) (_ *Survey, err erro
 	return r.Survey(o.Now), nil
 }
 
-func (r *Responses) askController(ctx context.Context, b cluster.Broker, needed bool) (err error) {
-	bounded := ctx
-	if !needed {
-		var cancel context.CancelFunc
-		bounded, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	r.Reassignments, err = cluster.Ask[*wire.ListPartitionReassignmentsResponse](bounded, b, wire.NewListPartitionReassignmentsRequest())
-	if err == nil {
-		err = cluster.ResponseError(r.Reassignments.ErrorCode, r.Reassignments.ErrorMessage)
+// askController leaves out voters and reassignments if no controller responds.
+func (r *Responses) askController(ctx context.Context, b cluster.Broker) (err error) {
+	bounded, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if r.Reassignments == nil {
+		if r.Reassignments, err = cluster.Request[*wire.ListPartitionReassignmentsResponse](bounded, b, wire.NewListPartitionReassignmentsRequest()); err == nil {
+			err = cluster.ResponseError(r.Reassignments.ErrorCode, r.Reassignments.ErrorMessage)
+		}
 	}
 	if err == nil {
 		r.Quorum, err = describeQuorum(bounded, b)
 	}
-	if err != nil && !needed && ctx.Err() == nil && (bounded.Err() != nil || cluster.Retriable(err)) {
+	if err != nil && ctx.Err() == nil && (bounded.Err() != nil || cluster.Retriable(err)) {
 		return nil
 	}
 	return err
@@ -122,7 +120,7 @@ func describeQuorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorum
 	t := wire.Extend(&q.Topics)
 	t.TopicName = metadata.LogTopic
 	wire.Extend(&t.Partitions)
-	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
+	r, err := cluster.Request[*wire.DescribeQuorumResponse](ctx, b, q)
 	switch {
 	case errors.Is(err, conn.ErrUnsupported):
 		return nil, nil
@@ -151,9 +149,9 @@ func balancerIn(r *wire.DescribeQuorumResponse) *planner.Status {
 func (r *Responses) askForNodes(ctx context.Context, b cluster.Broker) (err error) {
 	q := wire.NewDescribeClusterRequest()
 	q.IncludeFencedBrokers = true
-	r.Brokers, err = cluster.Ask[*wire.DescribeClusterResponse](ctx, b, q)
+	r.Brokers, err = cluster.Request[*wire.DescribeClusterResponse](ctx, b, q)
 	if errors.As(err, new(*wire.EncodeError)) { // Kafka lists fenced brokers only from 4.0 on.
-		r.Brokers, err = cluster.Ask[*wire.DescribeClusterResponse](ctx, b, wire.NewDescribeClusterRequest())
+		r.Brokers, err = cluster.Request[*wire.DescribeClusterResponse](ctx, b, wire.NewDescribeClusterRequest())
 	}
 	if err != nil {
 		return err
@@ -164,7 +162,7 @@ func (r *Responses) askForNodes(ctx context.Context, b cluster.Broker) (err erro
 	settings := wire.NewDescribeConfigsRequest()
 	x := wire.Extend(&settings.Resources)
 	x.ResourceType, x.ConfigurationKeys = int8(metadata.ResourceBroker), []string{drainedKey, maintenanceKey}
-	if r.Settings, err = cluster.Ask[*wire.DescribeConfigsResponse](ctx, b, settings); err != nil {
+	if r.Settings, err = cluster.Request[*wire.DescribeConfigsResponse](ctx, b, settings); err != nil {
 		return err
 	}
 	for _, of := range r.Settings.Results {

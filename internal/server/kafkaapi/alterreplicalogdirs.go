@@ -11,6 +11,10 @@ import (
 // alterReplicaLogDirs moves replicas between log directories (KIP-113). If a partition appears more than once, the
 // last directory applies.
 func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsRequest) wire.Response {
+	return s.moveBetweenLogDirs(q, func(err error) int16 { return s.codeOf(err, c) })
+}
+
+func (a *API) moveBetweenLogDirs(q *wire.AlterReplicaLogDirsRequest, codeOf func(error) int16) wire.Response {
 	moves := logDirMovesOf(q)
 	r := wire.NewAlterReplicaLogDirsResponse()
 	places := map[string]int{}
@@ -22,7 +26,7 @@ func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsReques
 			wire.Extend(&r.Results).TopicName = w.partition.Topic
 		}
 		y := wire.Extend(&r.Results[at].Partitions)
-		y.PartitionIndex, y.ErrorCode = w.partition.Index, s.codeOf(s.move(w), c)
+		y.PartitionIndex, y.ErrorCode = w.partition.Index, codeOf(a.move(w))
 	}
 	return r
 }
@@ -55,12 +59,12 @@ func logDirMovesOf(q *wire.AlterReplicaLogDirsRequest) (moves []logDirMove) {
 
 // move moves one replica. Like Kafka, it distinguishes an unknown partition from one with no replica on this
 // broker.
-func (s *session) move(w logDirMove) error {
-	err := s.opts.Disks.Move(w.partition, w.path)
+func (a *API) move(w logDirMove) error {
+	err := a.opts.Disks.Move(w.partition, w.path)
 	if !errors.Is(err, replicas.ErrUnknown) {
 		return err
 	}
-	t := s.opts.Metadata.Image().Topic(w.partition.Topic)
+	t := a.opts.Metadata.Image().Topic(w.partition.Topic)
 	if t == nil || w.partition.Index < 0 || int(w.partition.Index) >= len(t.Partitions) {
 		return wire.UnknownTopicOrPartition
 	}

@@ -95,6 +95,8 @@ type Options struct {
 	LogDirReport func(model.NodeID) []byte
 	// LeaderDecisions, if not nil, returns this controller's recent elections, and what some or all partitions wait for.
 	LeaderDecisions func(image *metadata.Image, all bool) []controller.LeaderDecision
+	// BalancerReport, if not nil, returns the state of this controller's balancer as JSON.
+	BalancerReport func(isVisible func(topic string) bool) []byte
 	// Private serves the messages that only Barnabas nodes exchange.
 	Private PrivateHandlers
 	// ServeRegistry serves a Kafka client's serialized HTTP request to the schema registry. It is nil during startup.

@@ -10,6 +10,19 @@ import (
 
 // describeLogDirs lists the replicas in each log directory (KIP-113).
 func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
+	return s.logDirsResponse(q, func(err error) int16 { return s.codeOf(err, c) })
+}
+
+// ServeLogDirs serves a DescribeLogDirs or AlterReplicaLogDirs request of this node's own balancer.
+func (a *API) ServeLogDirs(q wire.Request) wire.Response {
+	codeOf := func(err error) int16 { return int16(code(err)) }
+	if moves, ok := q.(*wire.AlterReplicaLogDirsRequest); ok {
+		return a.moveBetweenLogDirs(moves, codeOf)
+	}
+	return a.logDirsResponse(q.(*wire.DescribeLogDirsRequest), codeOf)
+}
+
+func (a *API) logDirsResponse(q *wire.DescribeLogDirsRequest, codeOf func(error) int16) wire.Response {
 	r := wire.NewDescribeLogDirsResponse()
 	var wanted map[model.Partition]bool // Nil means all partitions.
 	if q.Topics != nil {
@@ -20,9 +33,9 @@ func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.
 			}
 		}
 	}
-	for _, d := range s.opts.Disks.LogDirs(wanted) {
+	for _, d := range a.opts.Disks.LogDirs(wanted) {
 		x := wire.Extend(&r.Results)
-		x.LogDir, x.ErrorCode = d.Path, s.codeOf(d.Err, c)
+		x.LogDir, x.ErrorCode = d.Path, codeOf(d.Err)
 		if d.Err == nil {
 			x.TotalBytes, x.UsableBytes, x.IsCordoned = d.Usage.Total, d.Usage.Free, d.Cordoned
 			x.Topics = logsByTopic(d.Logs, q.IncludeRemoteSizes)

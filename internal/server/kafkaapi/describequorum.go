@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -42,6 +43,9 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 	}
 	if q.IncludeLogDirReports && s.opts.LogDirReport != nil {
 		s.addLogDirReports(r)
+	}
+	if q.IncludeBalancer && s.opts.BalancerReport != nil {
+		r.Balancer = s.opts.BalancerReport(func(topic string) bool { return s.isVisible(c, acl.Topic, topic) })
 	}
 	return r
 }

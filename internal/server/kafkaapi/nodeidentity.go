@@ -130,6 +130,8 @@ func isSentByNodes(k wire.Key, resource string) bool {
 	switch k {
 	case wire.ListOffsetsKey, wire.DescribeQuorumKey, wire.AddRaftVoterKey:
 		return true
+	case wire.DescribeLogDirsKey, wire.AlterReplicaLogDirsKey: // The balancer sends these.
+		return true
 	case wire.FindCoordinatorKey: // Nodes send this request in createStateTopic.
 		return resource == ""
 	case wire.CreateTopicsKey:

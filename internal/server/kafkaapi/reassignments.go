@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,7 +21,7 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 		topic := strings.Clone(q.Topics[i].Name)
 		for _, p := range q.Topics[i].Partitions {
 			moves = append(moves, controller.Reassignment{
-				Partition: model.Partition{Topic: topic, Index: p.PartitionIndex}, Replicas: nodeIDs(p.Replicas),
+				Partition: model.Partition{Topic: topic, Index: p.PartitionIndex}, Replicas: nodeIDs(p.Replicas), Origin: planner.Origin(q.Origin),
 			})
 		}
 	}

@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -32,13 +33,24 @@ func (f *fetchOp) rateOf(image *metadata.Image) int64 {
 func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 	p.throttled = false
 	if f.throttleRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.session.opts.Self)) ||
-		p.inSync {
+		p.inSync || f.isRecoveringBesideAMove(p) {
 		return 0
 	}
 	p.throttled = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.pace.Wait(f.throttleRate, f.session.opts.Now())
+}
+
+// isRecoveringBesideAMove reports whether the follower is an old replica of a partition that is throttled for a
+// reassignment. The list of throttled leaders cannot say which followers it is meant for.
+func (f *fetchOp) isRecoveringBesideAMove(p *fetchPart) bool {
+	t := f.session.opts.Metadata.Image().Topic(p.partition.ID.Topic)
+	if t == nil || int(p.index) >= len(t.Partitions) || p.partition.Config().ThrottledLeaders == "*" {
+		return false
+	}
+	adding := t.Partitions[p.index].Adding
+	return len(adding) > 0 && !slices.Contains(adding, f.follower.ID)
 }
 
 // yieldTime returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync

@@ -11,6 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/ledger"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
@@ -25,6 +29,13 @@ func TestMovesBackToKafka(t *testing.T) {
 	n := node.Start(t, listeners(0), "controller.listener.names=CONTROLLER", "offsets.topic.num.partitions=2")
 	seeds := []string{n.Addr}
 	clusterID := awaitNodes(t, seeds, 1)
+	// An explicit placement leaves a record of Barnabas's own in the metadata log, which Kafka must tolerate.
+	mustRun(t, exec.Command(node.Binary(t), "topic", "create", "placed", "-b", n.Addr))
+	client := cluster.New(seeds, func(address string) cluster.Conn { return conn.New(address, conn.Options{}) })
+	err := admin.New(client).Reassign(t.Context(), map[model.Partition][]model.NodeID{{Topic: "placed"}: {1}})
+	if client.Close(); err != nil {
+		t.Fatal(err)
+	}
 	for _, id := range []int{2, 4} {
 		dir := t.TempDir()
 		file, properties := filepath.Join(dir, "server.properties"), strings.Join([]string{

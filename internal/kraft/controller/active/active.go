@@ -45,9 +45,6 @@ type Options struct {
 	// UncleanInterval is how often offline partitions are checked for an unclean election
 	// (unclean.leader.election.interval.ms).
 	UncleanInterval time.Duration
-	// ReplacementDelay is how long a broker may be down before its replicas are rebuilt elsewhere. A negative value
-	// disables rebuilding.
-	ReplacementDelay time.Duration
 	// Probe tests whether the node at accepts a connection from the node by, which may be this node. ECONNREFUSED means
 	// that nothing is listening.
 	Probe func(ctx context.Context, by, at model.NodeID) error
@@ -265,15 +262,17 @@ func (c *Controller) Run(ctx context.Context) {
 			c.runTask(ctx, c.opts.Rules.ElectOffline)
 		}
 		c.runTask(ctx, c.opts.Rules.GrowStateTopics)
-		if c.opts.ReplacementDelay >= 0 {
-			c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.replaceFailedBroker(image, now) })
-		}
 		switch {
 		case balanced.IsZero():
 			balanced = now
 		case c.opts.RebalanceInterval > 0 && now.Sub(balanced) >= c.opts.RebalanceInterval:
-			balanced = now
-			c.runTask(ctx, c.opts.Rules.PreferLeaders)
+			c.runTask(ctx, func(image *metadata.Image) []metadata.Record {
+				records := c.opts.Rules.PreferLeaders(image)
+				if len(records) == 0 { // Otherwise the new image starts the next batch at once.
+					balanced = now
+				}
+				return records
+			})
 		}
 	}
 }
@@ -288,19 +287,6 @@ func (c *Controller) expireSessions(image *metadata.Image, now time.Time) []meta
 		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
 			c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", b.BrokerID)
 		}
-	}
-	return records
-}
-
-// replaceFailedBroker rebuilds the replicas of a broker that has been down too long.
-func (c *Controller) replaceFailedBroker(image *metadata.Image, now time.Time) []metadata.Record {
-	gone := c.liveness.BrokerToReplace(image, c.opts.ReplacementDelay, now)
-	if gone == model.NoNode {
-		return nil
-	}
-	records := c.opts.Rules.ReplaceBroker(image, gone, now)
-	if len(records) > 0 {
-		c.opts.Log.Info("broker has been down too long, rebuilding its replicas on other brokers", "node", gone, "changes", len(records))
 	}
 	return records
 }

@@ -23,6 +23,7 @@ import (
 const (
 	sessionTimeout    = 9 * time.Second
 	heartbeatInterval = 2 * time.Second // The heartbeat interval.
+	rebalanceInterval = 5 * time.Minute
 	self              = model.NodeID(1)
 	nodes             = 4
 )
@@ -69,7 +70,7 @@ func newCluster(ctx context.Context, t *testing.T, rules controller.Rules) *test
 		t.Fatal(err)
 	}
 	c.active = active.New(active.Options{
-		Quorum: c, Rules: rules, Self: self, ClusterID: "c", HeartbeatInterval: 2 * time.Second, SessionTimeout: sessionTimeout, ReplacementDelay: -1, Probe: c.probe, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Quorum: c, Rules: rules, Self: self, ClusterID: "c", HeartbeatInterval: 2 * time.Second, SessionTimeout: sessionTimeout, RebalanceInterval: rebalanceInterval, Probe: c.probe, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 	})
 	c.run = ctx
 	c.all.Go(func() { c.active.Run(ctx) })
@@ -275,5 +276,41 @@ func TestInconclusiveCrashWaitsForSessionTimeout(t *testing.T) {
 			c.updateBroker(id, func(b *broker) { b.dead = true })
 		}
 		c.crash(2)
+	})
+}
+
+// Leadership returns to the preferred replicas in one check, although a batch of elections is smaller.
+func TestAllLeadersReturnInOneCheck(t *testing.T) {
+	b, _, err := config.Load(config.Sources{Options: []string{"node.id=1"}, MemoryBytes: 1 << 30})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules := controller.Rules{Config: b, Random: rand.Reader}
+	runCluster(t, rules, func(t *testing.T, c *testCluster) {
+		spec := controller.TopicSpec{Name: "t", Partitions: -1, Replication: -1}
+		var reorder []controller.Reassignment
+		for i := range int32(2500) {
+			spec.Assignment = append(spec.Assignment, controller.ReplicaAssignment{Partition: i, Nodes: []model.NodeID{2, 3}})
+			reorder = append(reorder, controller.Reassignment{Partition: model.Partition{Topic: "t", Index: i}, Replicas: []model.NodeID{3, 2}})
+		}
+		err := c.Decide(t.Context(), func(image *metadata.Image) ([]metadata.Record, error) {
+			records, _, err := rules.CreateTopics(image, []controller.TopicSpec{spec})
+			return records, err
+		})
+		if err == nil {
+			err = c.Decide(t.Context(), func(image *metadata.Image) ([]metadata.Record, error) {
+				records, _ := rules.Reassign(image, reorder, true)
+				return records, nil
+			})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(rebalanceInterval + 10*time.Second)
+		for i, p := range c.Image().Topic("t").Partitions {
+			if p.Leader != 3 {
+				t.Fatalf("partition %d is led by node %d", i, p.Leader)
+			}
+		}
 	})
 }

@@ -1,0 +1,230 @@
+package controller
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// moveTracker follows the moves in progress, whoever started them. The zero value is ready for use.
+type moveTracker struct {
+	moves map[partitionKey]*trackedMove
+	// requestedAt is when a move that the balancer did not start was last seen to be alive.
+	requestedAt time.Time
+	departures  map[partitionKey][]departure
+	vacated     []vacatedSpace
+
+	measuredAt     time.Time
+	copied         int64 // Since measuredAt.
+	bytesPerSecond float64
+}
+
+type trackedMove struct {
+	planner.Progress
+	isOwn bool
+	// mayRevert is false if the move has only given another target to a reassignment that an operator requested.
+	mayRevert bool
+	targets   []model.NodeID
+	urgency   urgency
+	bytes     int64
+	// copied is the size of the new replicas at the last measurement, and grewAt is when it last increased.
+	copied int64
+	grewAt time.Time
+	// leaves is the space that the move frees when it completes.
+	leaves []vacatedSpace
+}
+
+// departure is a node that a partition has left for the sake of balance.
+type departure struct {
+	node model.NodeID
+	at   time.Time
+}
+
+// vacatedSpace is the space of a replica that has moved. Its files are deleted after a delay.
+type vacatedSpace struct {
+	planner.Destination
+	bytes int64
+	until time.Time
+}
+
+const (
+	// returnBan is how long a partition does not return to a node for the sake of balance. It spans a daily cycle of load.
+	returnBan = 24 * time.Hour
+	// stallTimeout is how long a move that makes no progress keeps other moves waiting.
+	stallTimeout = 10 * time.Minute
+)
+
+func (t *moveTracker) started(key partitionKey, m *planner.Move, now time.Time) {
+	if t.moves == nil {
+		t.moves, t.departures = map[partitionKey]*trackedMove{}, map[partitionKey][]departure{}
+	}
+	targets := receivers(m)
+	replaced := t.moves[key]
+	if delete(t.moves, key); len(targets) == 0 {
+		return
+	}
+	x := &trackedMove{isOwn: true, mayRevert: replaced == nil || replaced.mayRevert, targets: targets, bytes: m.Bytes, grewAt: now}
+	x.Reason, x.BytesLeft = m.Reason, m.Bytes*int64(len(targets))
+	t.moves[key] = x
+	for _, id := range without(m.From, m.Replicas) {
+		x.leaves = append(x.leaves, vacatedSpace{Destination: planner.Destination{Node: id}, bytes: m.Bytes})
+		if m.Reason.Priority() == 4 {
+			t.departures[key] = append(t.departures[key], departure{id, now})
+		}
+	}
+}
+
+// update compares the moves with the cluster's state, and adds what it remembers to that state.
+func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey, deleteDelay time.Duration) {
+	before, elapsed := t.moves, s.MeasuredAt.Sub(t.measuredAt)
+	if t.moves = map[partitionKey]*trackedMove{}; t.departures == nil {
+		t.departures = map[partitionKey][]departure{}
+	}
+	maps.DeleteFunc(t.departures, func(_ partitionKey, all []departure) bool { return s.Now.Sub(all[len(all)-1].at) >= returnBan })
+	for i, key := range keys {
+		p := &c.Partitions[i]
+		for _, d := range t.departures[key] {
+			if s.Now.Sub(d.at) < returnBan {
+				p.Left = append(p.Left, d.node)
+			}
+		}
+		// Only a later measurement shows whether a move between directories is still running.
+		if x := before[key]; p.IsMoving() || p.IsChangingDirs() || x != nil && x.isBetweenDirs(p) && !s.MeasuredAt.After(x.grewAt) {
+			t.moves[key] = t.follow(c, p, x, s, elapsed)
+			delete(before, key)
+		}
+	}
+	for _, x := range before {
+		t.copied += x.BytesLeft
+		for _, space := range x.leaves {
+			space.until = s.Now.Add(deleteDelay + idleInterval)
+			t.vacated = append(t.vacated, space)
+		}
+	}
+	t.addVacated(c, s.Now)
+	t.updateRate(s.MeasuredAt, elapsed)
+}
+
+func (x *trackedMove) isBetweenDirs(p *planner.Partition) bool {
+	return x.isOwn && len(x.leaves) == 0 && len(without(x.targets, p.Replicas)) == 0
+}
+
+// follow returns the tracked move for a partition that is moving, given the one from the previous round or nil.
+func (t *moveTracker) follow(c *planner.Cluster, p *planner.Partition, x *trackedMove, s *Survey, elapsed time.Duration) *trackedMove {
+	if x == nil || x.isOwn && len(without(x.targets, p.Replicas)) > 0 { // An operator may have replaced the balancer's move.
+		x, elapsed = &trackedMove{grewAt: s.Now}, 0
+		x.Reason = apparentReason(c, p)
+	}
+	if x.mayRevert {
+		p.MovingFor = x.Reason
+	}
+	if !x.isOwn {
+		if x.targets = p.Adding; s.Now.Sub(x.grewAt) < stallTimeout {
+			t.requestedAt = s.Now
+		}
+	}
+	x.Topic, x.Partition, x.Adding, x.Removing = p.Topic, p.Index, p.Adding, p.Removing
+	x.urgency, x.bytes = urgencyOf(x.Reason, len(p.ISR)), p.Bytes
+	copied := x.measure(c, p)
+	if grown := copied - x.copied; elapsed > 0 {
+		x.BytesPerSecond = int64(smooth(float64(x.BytesPerSecond), float64(max(grown, 0))/elapsed.Seconds()))
+		if t.copied += max(grown, 0); grown > 0 {
+			x.grewAt = s.MeasuredAt
+		}
+	}
+	x.copied = copied
+	return x
+}
+
+// measure updates what is left to copy and what will be freed, and returns what has been copied.
+func (x *trackedMove) measure(c *planner.Cluster, p *planner.Partition) (copied int64) {
+	x.Dirs, x.leaves, x.BytesLeft = nil, nil, p.Bytes*int64(len(p.Adding))
+	for _, log := range p.Logs {
+		place := planner.Destination{Node: log.Node, Path: c.Node(log.Node).Dirs[log.Dir].Path}
+		switch {
+		case log.Future:
+			x.Dirs, x.BytesLeft, copied = append(x.Dirs, place), x.BytesLeft+p.Bytes-log.Bytes, copied+log.Bytes
+		case slices.Contains(p.Adding, log.Node):
+			x.BytesLeft, copied = x.BytesLeft-log.Bytes, copied+log.Bytes
+		case slices.Contains(p.Removing, log.Node), p.LogOn(log.Node).Future:
+			x.leaves = append(x.leaves, vacatedSpace{Destination: place, bytes: log.Bytes})
+		}
+	}
+	return copied
+}
+
+// apparentReason names the reason for a move that an operator, a tool or an earlier controller has started.
+func apparentReason(c *planner.Cluster, p *planner.Partition) planner.Reason {
+	for _, id := range p.Removing {
+		switch n := c.Node(id); {
+		case n != nil && n.Drained:
+			return planner.Drain
+		case n == nil || n.Down:
+			return planner.Rebuild
+		}
+	}
+	return planner.Requested
+}
+
+func (t *moveTracker) addVacated(c *planner.Cluster, now time.Time) {
+	t.vacated = slices.DeleteFunc(t.vacated, func(space vacatedSpace) bool { return now.After(space.until) })
+	for _, space := range t.vacated {
+		n := c.Node(space.Node)
+		for i := 0; n != nil && i < len(n.Dirs); i++ {
+			if space.Path == n.Dirs[i].Path || space.Path == "" { // The directory is unknown if the move ended between two rounds.
+				n.Dirs[i].Freeing += space.bytes
+			}
+		}
+	}
+}
+
+func (t *moveTracker) updateRate(measuredAt time.Time, elapsed time.Duration) {
+	switch {
+	case len(t.moves) == 0 && t.copied == 0 || t.measuredAt.IsZero():
+		t.bytesPerSecond = 0
+	case elapsed > 0:
+		t.bytesPerSecond = smooth(t.bytesPerSecond, float64(t.copied)/elapsed.Seconds())
+	default:
+		return
+	}
+	t.measuredAt, t.copied = measuredAt, 0
+}
+
+// smooth returns a moving average of the last few samples.
+func smooth(average, sample float64) float64 {
+	const weight = 0.25
+	if average == 0 {
+		return sample
+	}
+	return average + weight*(sample-average)
+}
+
+// slots returns what the moves in progress occupy. Those that an operator has requested take no slots.
+func (t *moveTracker) slots(now time.Time) slots {
+	taken := slots{}
+	for _, x := range t.moves {
+		if x.Reason != planner.Requested && now.Sub(x.grewAt) < stallTimeout {
+			taken.take(x.targets, x.urgency, x.bytes)
+		}
+	}
+	return taken
+}
+
+func (t *moveTracker) report(s *planner.Status, now time.Time) {
+	s.Moving, s.BytesPerSecond = len(t.moves), int64(t.bytesPerSecond)
+	for _, x := range t.moves {
+		p := x.Progress
+		if stalled := now.Sub(x.grewAt); stalled >= idleInterval {
+			p.StalledSeconds = int64(stalled.Seconds())
+		}
+		s.Moves, s.BytesLeft = append(s.Moves, p), s.BytesLeft+p.BytesLeft
+	}
+	slices.SortFunc(s.Moves, func(a, b planner.Progress) int {
+		return cmp.Or(cmp.Compare(a.Reason.Priority(), b.Reason.Priority()), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	s.Moves = s.Moves[:min(len(s.Moves), planner.MaxListed)]
+}

@@ -1,0 +1,66 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+)
+
+// An upgrade must not start moving a cluster's data. New clusters therefore record what cluster.balancer=auto means for
+// them in a marker, like that of min.insync.replicas.
+const balancerMarkerKey = "barnabas.cluster.balancer.default"
+
+// BalancerMarker returns the bootstrap record that makes balance a cluster's default mode.
+func BalancerMarker() metadata.Record {
+	return metadata.Record{Message: metadata.ConfigRecord(markerResource, balancerMarkerKey, new(string(planner.Balance)))}
+}
+
+const leaderRacksKey = "leader.preferred.racks"
+
+func isBalancerSetting(key string) bool {
+	return key == leaderRacksKey || strings.HasPrefix(key, "cluster.balancer")
+}
+
+// BalancerPolicy returns the cluster's policy, and whether the balancer is paused.
+func (r Rules) BalancerPolicy(image *metadata.Image) (p planner.Policy, paused bool) {
+	c := &r.effective(image).Cluster
+	p = planner.Policy{Mode: planner.Mode(c.Balancer.Mode), ReplacementDelay: c.Replacement, RackDelay: c.Balancer.RackDelay, KeepLeaders: c.Rebalance == 0}
+	if p.Mode == "auto" {
+		if p.Mode = planner.Replace; image.Config(markerResource)[balancerMarkerKey] != "" {
+			p.Mode = planner.Balance
+		}
+	}
+	return p, c.Balancer.Paused
+}
+
+// SpreadsVoters reports whether the quorum's leader may move votes to other racks.
+func (r Rules) SpreadsVoters(image *metadata.Image) bool {
+	p, paused := r.BalancerPolicy(image)
+	return p.Mode.Pursues(planner.VoterRacks) && !paused
+}
+
+// TopicFacts returns what the planner needs to know about topics besides their partitions.
+func (r Rules) TopicFacts(image *metadata.Image) planner.Facts {
+	c := &r.effective(image).Cluster
+	f := planner.Facts{LeaderRacks: c.Balancer.LeaderRacks, Topics: map[string]planner.TopicFacts{}}
+	image.Topics("", func(t *metadata.Topic) bool {
+		marks := image.Config(placementResource(t.ID))
+		of := planner.TopicFacts{
+			Explicit: decodeMarks(marks[explicitReplicasKey]), ExplicitDirs: decodeMarks(marks[explicitDirsKey]), Chained: c.ChainOf(t.Name) != nil,
+		}
+		if value, isSet := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})[leaderRacksKey]; isSet {
+			racks := strings.Split(value, ",")
+			for i := range racks {
+				racks[i] = strings.TrimSpace(racks[i])
+			}
+			of.LeaderRacks = new(slices.DeleteFunc(racks, func(rack string) bool { return rack == "" }))
+		}
+		if len(marks) > 0 || of.Chained || of.LeaderRacks != nil {
+			f.Topics[t.Name] = of
+		}
+		return true
+	})
+	return f
+}

@@ -1,0 +1,76 @@
+package reassign
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// diskReader asks each node at most once for its log directories.
+type diskReader struct {
+	admin *admin.Client
+	dirs  map[model.NodeID][]admin.LogDirDetail
+}
+
+// of returns nil for a node that does not respond.
+func (r *diskReader) of(ctx context.Context, id model.NodeID) []admin.LogDirDetail {
+	if r.dirs == nil {
+		r.dirs = map[model.NodeID][]admin.LogDirDetail{}
+	}
+	if _, asked := r.dirs[id]; !asked {
+		ctx, cancel := context.WithTimeout(ctx, logDirTimeout)
+		defer cancel()
+		r.dirs[id], _ = r.admin.Once().DescribeLogDirs(ctx, id)
+	}
+	return r.dirs[id]
+}
+
+// isChangingDirs reports whether a move between the directories of a node is still copying.
+func (r *diskReader) isChangingDirs(ctx context.Context, m *planner.Move) bool {
+	return slices.ContainsFunc(m.DirChanges(), func(to planner.Destination) bool {
+		return slices.ContainsFunc(r.of(ctx, to.Node), func(d admin.LogDirDetail) bool { return d.Future[m.Partition] })
+	})
+}
+
+// destinations returns where a move copies the partition. A path is "" if the node chooses.
+func destinations(m *planner.Move) []planner.Destination {
+	all := slices.Clone(m.Dirs)
+	for _, id := range m.New() {
+		if !slices.ContainsFunc(all, func(d planner.Destination) bool { return d.Node == id }) {
+			all = append(all, planner.Destination{Node: id})
+		}
+	}
+	return all
+}
+
+// withoutRoom returns a node that is known to lack room for a move and for its incoming bytes, or model.NoNode.
+func (r *diskReader) withoutRoom(ctx context.Context, m *planner.Move, incoming map[model.NodeID]int64) model.NodeID {
+	if m.Bytes == 0 {
+		return model.NoNode
+	}
+	for _, to := range destinations(m) {
+		dirs := r.of(ctx, to.Node)
+		hasRoom := func(d admin.LogDirDetail) bool {
+			needed := m.Bytes - d.Bytes[m.Partition] + incoming[to.Node] + planner.Reserve(d.Total)
+			return d.Err == nil && (to.Path == "" || to.Path == d.Path) && (d.Total <= 0 || d.Free >= needed)
+		}
+		if len(dirs) > 0 && !slices.ContainsFunc(dirs, hasRoom) {
+			return to.Node
+		}
+	}
+	return model.NoNode
+}
+
+// chooseDirs tells nodes the directories of a move. A node remembers the choice for a replica that it does not have yet.
+func chooseDirs(ctx context.Context, a *admin.Client, m *planner.Move) (err error) {
+	for _, to := range m.Dirs {
+		err = errors.Join(err, adminerr.Except(a.MoveToDir(ctx, to.Node, to.Path, m.Partition), wire.ReplicaNotAvailable, wire.UnknownTopicOrPartition))
+	}
+	return err
+}

@@ -1,0 +1,340 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/internal/ops/survey"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// operator administers a simulated cluster with the client that the commands use.
+type operator struct {
+	*Cluster
+	t       *testing.T
+	options []string
+}
+
+// withRacks starts nodes one after the other in the given racks, where "-" is none.
+func withRacks(t *testing.T, racks string, options []string, f func(o *operator)) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		o := &operator{c, t, options}
+		for rack := range strings.FieldsSeq(racks) {
+			o.addNode(rack)
+		}
+		time.Sleep(20 * time.Second)
+		f(o)
+	})
+}
+
+func (o *operator) addNode(rack string) {
+	options, join := append(slices.Clone(o.options), fmt.Sprint("node.id=", len(o.nodes)+1)), strings.Join(o.seeds, ",")
+	if rack != "-" {
+		options = append(options, "broker.rack="+rack)
+	}
+	must(o.t, o.add(o.t, join, options))
+}
+
+// do calls f with a client of the nodes that are running.
+func (o *operator) do(f func(ctx context.Context, a *admin.Client) error) {
+	o.t.Helper()
+	must(o.t, o.try(f))
+}
+
+func (o *operator) try(f func(ctx context.Context, a *admin.Client) error) error {
+	var up []string
+	for _, n := range o.nodes {
+		if n.current != nil && slices.Contains(o.seeds, n.address()) {
+			up = append(up, n.address())
+		}
+	}
+	nodes := cluster.New(up, func(address string) cluster.Conn {
+		return conn.New(address, conn.Options{Dial: o.net.host("operator").dial})
+	})
+	defer nodes.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+	return f(ctx, admin.New(nodes))
+}
+
+func (o *operator) survey() (s *survey.Survey) {
+	o.t.Helper()
+	o.do(func(ctx context.Context, a *admin.Client) (err error) {
+		s, err = survey.Read(ctx, a.Cluster(), survey.Options{Sizes: a.Cluster(), Now: time.Now()})
+		return err
+	})
+	return s
+}
+
+func (o *operator) create(topic admin.NewTopic) {
+	o.t.Helper()
+	o.do(func(ctx context.Context, a *admin.Client) error { return a.CreateTopics(ctx, topic) })
+}
+
+func (o *operator) set(r dynconfig.Resource, key, value string) {
+	o.t.Helper()
+	o.do(func(ctx context.Context, a *admin.Client) error {
+		return dynconfig.Alter(ctx, a, r, &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: key, Value: value}}})
+	})
+}
+
+const anyCount = -1
+
+// expect waits, and then compares the replicas on each node.
+func (o *operator) expect(wait time.Duration, when string, want ...int) {
+	o.t.Helper()
+	time.Sleep(wait)
+	s, got := o.survey(), make([]int, len(o.nodes))
+	for _, p := range s.Cluster.Partitions {
+		for _, id := range slices.Concat(p.Replicas, p.Removing) {
+			got[id-1]++
+		}
+	}
+	if !slices.EqualFunc(got, want, func(n, wanted int) bool { return n == wanted || wanted == anyCount }) {
+		o.t.Fatalf("%s: the nodes have %v replicas, want %v; %+v", when, got, want, s.Balancer)
+	}
+}
+
+func (o *operator) votersByRack() string {
+	var racks []string
+	for _, n := range o.survey().Cluster.Nodes {
+		if n.Voter {
+			racks = append(racks, n.Rack)
+		}
+	}
+	return strings.Join(racks, "")
+}
+
+func (o *operator) hasNoMajority(voters string) bool {
+	return !slices.ContainsFunc([]string{"a", "b", "c"}, func(rack string) bool { return 2*strings.Count(voters, rack) > len(voters) })
+}
+
+// The quorum survives the loss of each rack, whatever the order in which the nodes started. Replicas are rebuilt only
+// after the longer delay, and return to the rack when it does.
+func TestClusterSurvivesEachRack(t *testing.T) {
+	options := []string{"replica.replacement.delay.ms=5000", "replica.replacement.rack.delay.ms=80000", "cluster.balancer.delay.ms=5000"}
+	withRacks(t, "a a a b b c c", options, func(o *operator) {
+		o.create(admin.NewTopic{Name: "t", Partitions: 6})
+		for i, rack := range [][]*node{o.nodes[:3], o.nodes[3:5], o.nodes[5:]} {
+			o.expect(20*time.Second, "with all racks", 2, 2, 2, 3, 3, 3, 3)
+			if voters := o.votersByRack(); len(voters) != 5 || !o.hasNoMajority(voters) {
+				t.Fatalf("the voters are in the racks %s", voters)
+			}
+			for _, n := range rack {
+				n.crash(powerCut, 1)
+			}
+			o.expect(30*time.Second, "during a short outage", 2, 2, 2, 3, 3, 3, 3)
+			if s := o.survey(); slices.ContainsFunc(s.Cluster.Partitions, func(p planner.Partition) bool { return len(p.ISR) != 2 }) {
+				t.Fatalf("without rack %d: %+v", i, s.Cluster.Partitions)
+			}
+			if i == 1 {
+				o.expect(70*time.Second, "after a long outage", anyCount, anyCount, anyCount, 0, 0, anyCount, anyCount)
+			}
+			for _, n := range rack {
+				n.join = strings.Join(o.seeds, ",")
+				n.start(1)
+				must(t, n.await())
+				time.Sleep(6 * time.Second)
+			}
+		}
+	})
+}
+
+func TestThreeVotersIfFiveWouldDependOnOneRack(t *testing.T) {
+	withRacks(t, "a a a b c", nil, func(o *operator) {
+		if voters := o.votersByRack(); voters != "abc" {
+			t.Errorf("the voters are in the racks %s", voters)
+		}
+		o.addNode("c")
+		if time.Sleep(20 * time.Second); o.votersByRack() != "aabcc" {
+			t.Errorf("the voters are in the racks %s", o.votersByRack())
+		}
+	})
+}
+
+func TestBalancerSettings(t *testing.T) {
+	withRacks(t, "- - -", []string{"cluster.balancer=repair", "cluster.balancer.delay.ms=10000"}, func(o *operator) {
+		o.create(admin.NewTopic{Name: "t", Partitions: 20})
+		o.addNode("-")
+		o.expect(20*time.Second, "in the mode repair", 20, 20, 20, 0)
+		if s := o.survey().Balancer; len(s.Findings) == 0 || s.Findings[0].Kind != planner.TopicReplicas {
+			t.Errorf("the status hides the empty node: %+v", s)
+		}
+		o.set(dynconfig.BrokerDefaults(), "cluster.balancer.paused", "true")
+		o.set(dynconfig.BrokerDefaults(), "cluster.balancer", "balance")
+		o.expect(20*time.Second, "while paused", 20, 20, 20, 0)
+		o.addNode("-")
+		o.do(func(ctx context.Context, a *admin.Client) error { return reassign.SetPaused(ctx, a, false) })
+		o.expect(5*time.Second, "during the delay", 20, 20, 20, 0, 0)
+		time.Sleep(15 * time.Second)
+		if s := o.survey(); len(s.Balancer.Findings)+s.Balancer.Moving > 0 || len(planner.Findings(s.Cluster, s.Policy)) > 0 {
+			t.Errorf("after the delay: %+v", s.Balancer)
+		}
+	})
+}
+
+func TestLeaderRackSetting(t *testing.T) {
+	withRacks(t, "a b c", nil, func(o *operator) {
+		o.create(admin.NewTopic{Name: "t", Partitions: 6})
+		o.create(admin.NewTopic{Name: "u", Partitions: 6, Config: map[string]string{"leader.preferred.racks": "b, c"}})
+		o.set(dynconfig.BrokerDefaults(), "leader.preferred.racks", "a")
+		time.Sleep(2 * time.Second)
+		leaders := map[string]int{}
+		for _, p := range o.survey().Cluster.Partitions {
+			leaders[fmt.Sprint(p.Topic, p.Leader)]++
+		}
+		if want := map[string]int{"t1": 6, "u2": 3, "u3": 3}; !maps.Equal(leaders, want) {
+			t.Errorf("leaders by topic and node: %v", leaders)
+		}
+	})
+}
+
+// A new log directory gets its share, by the balancer or by the command. A replica that an operator has moved stays.
+func TestNewLogDirectoryGetsItsShare(t *testing.T) {
+	for _, mode := range []string{"balance", "off"} {
+		withRacks(t, "-", []string{"cluster.balancer=" + mode}, func(o *operator) {
+			o.create(admin.NewTopic{Name: "t", Partitions: 9})
+			n := o.nodes[0]
+			must(t, n.stop())
+			n.options = append(n.options, "log.dirs=/data,/more")
+			n.start(1)
+			must(t, n.await())
+			onNewDir := func() (indexes []int32) {
+				for _, p := range o.survey().Cluster.Partitions {
+					if p.Logs[0].Dir == 1 {
+						indexes = append(indexes, p.Index)
+					}
+				}
+				return indexes
+			}
+			if time.Sleep(3 * time.Minute); mode == "off" {
+				o.do(func(ctx context.Context, a *admin.Client) error {
+					plan, err := reassign.PlanRebalance(ctx, a, 0)
+					if err != nil {
+						return err
+					}
+					return reassign.Rebalance(ctx, a, plan, reassign.Options{})
+				})
+			}
+			if got := onNewDir(); len(got) != 4 {
+				t.Fatalf("%s: the new directory has %v", mode, got)
+			}
+			for i := range int32(9) {
+				o.do(func(ctx context.Context, a *admin.Client) error {
+					return a.MoveToDir(ctx, 1, "/more", model.Partition{Topic: "t", Index: i})
+				})
+			}
+			if time.Sleep(3 * time.Minute); mode == "balance" && !slices.Contains(onNewDir(), 8) || len(onNewDir()) < 5 {
+				t.Errorf("%s: after an operator's moves, the new directory has %v", mode, onNewDir())
+			}
+		})
+	}
+}
+
+// A node that restarts catches up at full speed while a partition of the same topic, or the very same one, moves slowly.
+// Afterwards the throttle settings are as they were.
+func TestThrottleAffectsOnlyTheMove(t *testing.T) {
+	withRacks(t, "- - - -", []string{"replica.fetch.max.bytes=20000"}, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
+		defer w.close()
+		must(t, w.create(2, nil))
+		first, second := model.Partition{Topic: w.topic}, model.Partition{Topic: w.topic, Index: 1}
+		move := func(throttle int64, targets map[model.Partition][]model.NodeID) func(context.Context, *admin.Client) error {
+			return func(ctx context.Context, a *admin.Client) error {
+				plan, err := reassign.PlanMoves(ctx, a, targets)
+				if err != nil {
+					return err
+				}
+				return reassign.Execute(ctx, a, plan, reassign.Options{Throttle: throttle})
+			}
+		}
+		o.do(move(0, map[model.Partition][]model.NodeID{first: {1, 2, 3}, second: {1, 2, 3}}))
+		o.set(dynconfig.BrokerDefaults(), "leader.replication.throttled.rate", "123456789")
+		o.set(dynconfig.OfTopic(w.topic), "follower.replication.throttled.replicas", "1:4")
+		settings := func() (all string) {
+			o.do(func(ctx context.Context, a *admin.Client) error {
+				for _, r := range []dynconfig.Resource{dynconfig.BrokerDefaults(), dynconfig.OfTopic(w.topic)} {
+					found, err := dynconfig.Describe(ctx, a, r, dynconfig.DescribeOptions{})
+					must(t, err)
+					for _, s := range found {
+						if r.Overrides(s) {
+							all += fmt.Sprintln(s.Key, *s.Value)
+						}
+					}
+				}
+				return nil
+			})
+			return all
+		}
+		before := settings()
+		must(t, o.nodes[2].stop())
+		for i := range 300 { // About 750 kB.
+			must(t, w.produce(i%2))
+		}
+		done := make(chan error)
+		go func() { done <- o.try(move(4000, map[model.Partition][]model.NodeID{first: {1, 4, 3}})) }()
+		time.Sleep(5 * time.Second)
+		o.nodes[2].start(1)
+		must(t, o.nodes[2].await())
+		time.Sleep(10 * time.Second)
+		s := o.survey()
+		if p := s.Cluster.Partitions; !p[0].IsMoving() || !slices.Contains(p[0].ISR, 3) || !slices.Contains(p[1].ISR, 3) {
+			t.Errorf("during the move: adding %v, ISRs %v and %v", p[0].Adding, p[0].ISR, p[1].ISR)
+		}
+		if m := s.Balancer.Moves; len(m) != 1 || m[0].Reason != planner.Requested || m[0].BytesLeft == 0 {
+			t.Errorf("the status of the move: %+v", s.Balancer)
+		}
+		if must(t, <-done); settings() != before {
+			t.Errorf("the settings were\n%sand are\n%s", before, settings())
+		}
+	})
+}
+
+// Neither a rebuild nor a command sends replicas to a disk without room.
+func TestMovesSpareASmallDisk(t *testing.T) {
+	withRacks(t, "a b c", []string{"replica.replacement.delay.ms=5000"}, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
+		defer w.close()
+		must(t, w.create(3, nil), w.produceAll(20))
+		o.addNode("c")
+		usage, err := o.nodes[3].disk.DiskUsage("/data")
+		must(t, err)
+		o.nodes[3].disk.SetCapacity((usage.Total - usage.Free) * 102 / 100)
+		o.addNode("c")
+		o.nodes[2].crash(powerCut, 1)
+		o.expect(30*time.Second, "after the rebuild", 3, 3, 0, 0, 3)
+		err = o.try(func(ctx context.Context, a *admin.Client) error {
+			plan, err := reassign.PlanMoves(ctx, a, map[model.Partition][]model.NodeID{{Topic: w.topic}: {1, 2, 4}})
+			if err != nil {
+				return err
+			}
+			return reassign.Execute(ctx, a, plan, reassign.Options{})
+		})
+		if err == nil || !strings.Contains(err.Error(), "node 4") {
+			t.Errorf("a move to the small disk: %v", err)
+		}
+	})
+}
+
+// The controller can measure the brokers' disks, whether it is a broker itself or not.
+func TestBalancerReachesTheBrokers(t *testing.T) {
+	withBrokerSettings(t, onEveryBroker(), func(t *testing.T, c *Cluster) {
+		o := &operator{Cluster: c, t: t}
+		o.create(admin.NewTopic{Name: "t", Partitions: 3})
+		time.Sleep(5 * time.Second)
+		if s := o.survey().Balancer; s.PlannedAt.IsZero() || len(s.Findings) > 0 {
+			t.Errorf("%+v", s)
+		}
+	})
+}
