@@ -54,13 +54,17 @@ func (u *update) chooseByLogs() Decision {
 }
 
 // isExpected reports whether an absent replica's log is worth a short wait even if a complete one has been reported. A
-// killed process has lost nothing, but a change to its files since then would go unnoticed without a comparison.
+// killed process has lost nothing, but a change to its files since then would go unnoticed without a comparison. And a
+// leader that has asked for this election may have met a follower that is still starting.
 func (u *update) isExpected(n model.NodeID) bool {
 	if u.isLive(n) {
 		return u.off.allows(ruleAwaitLiveReplicas)
 	}
-	wasStoppedCleanly := func(l Report) bool { return u.hadAllCommitted(&l) && !l.Crashed && u.isLive(l.Node) }
-	return u.isEligible(n) && !u.Unclean && !slices.ContainsFunc(u.logs, wasStoppedCleanly) && u.off.allows(ruleCrashedReplicaIsCompared)
+	isUnquestioned := func(l Report) bool {
+		return u.hadAllCommitted(&l) && u.isLive(l.Node) && !l.Crashed && l.Conflict == model.NoEpoch
+	}
+	mayHaveMore := u.event.Node(n).Starting || u.isEligible(n) && !u.Unclean
+	return mayHaveMore && !slices.ContainsFunc(u.logs, isUnquestioned) && u.off.allows(ruleCrashedReplicaIsCompared)
 }
 
 // leaderWithCompleteLog returns the best live replica whose log contains a complete one, or NoNode. The complete log's

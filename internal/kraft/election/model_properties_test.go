@@ -99,7 +99,7 @@ func (t *step) checkElection(d Decision) {
 	}
 	if t.kind != forceElection && !t.kafkaController && d.Reason != FirstComplete {
 		isRunning := func(n *node) bool {
-			return n.down == up && !n.isolated && !n.repairing && !n.report.repairing && (n.starting || n.report.valid || !t.waited)
+			return n.down == up && !n.isolated && !n.repairing && !n.report.repairing && (n.starting || !n.fenced && (n.report.valid || !t.waited))
 		}
 		t.require(t.undetectedAfterKill || t.holders(elected, isRunning) == 0, keepsRunning)
 
@@ -217,7 +217,7 @@ func (t *step) checkSettled() exception {
 	switch isForgotten := func(id model.NodeID) bool { return t.nodes[id].roles&(inELR|isUnverified) == inELR }; {
 	case i < 0:
 		return noException
-	case t.nodes[i].damaged || t.decision.Reason == AwaitIntact || t.decision.Reason == AwaitRepair:
+	case t.nodes[i].damaged || slices.Contains([]Reason{AwaitIntact, AwaitRepair, AwaitTruncation}, t.decision.Reason):
 		return showsLoss
 	case t.minISR > 1 && (t.decision.Reason == AwaitComplete || t.decision.Reason == AwaitConfirmation) && slices.ContainsFunc(t.decision.Nodes, isForgotten):
 		return forgetsIntact
