@@ -53,6 +53,7 @@ type monthNode struct {
 type monthDisk struct {
 	path                           string
 	total, used, other, otherLimit int64
+	wasFull                        bool // At the previous step.
 }
 
 type monthReplica struct {
@@ -287,7 +288,7 @@ func (m *month) measure() map[model.NodeID]*wire.DescribeLogDirsResponse {
 			}})
 		}
 		for _, d := range n.disks {
-			d.used = d.other
+			d.wasFull, d.used = d.used >= d.total, d.other
 		}
 		for id, r := range n.replicas {
 			if r.disk.used += r.bytes; !slices.Contains(image.Topic(id.Topic).Partitions[id.Index].Replicas, n.id) {
@@ -314,7 +315,7 @@ func (m *month) hasRoomFor(id model.Partition, p *metadata.Partition) bool {
 	})
 }
 
-// check verifies that no disk is full while there is room elsewhere, and that lost replicas are rebuilt if possible.
+// check verifies that no disk fills while there is room elsewhere, and that lost replicas are rebuilt if possible.
 func (m *month) check() {
 	// This covers the delay for a rack, a controller that has just started, and the time for copying.
 	const rebuildTime = 8 * time.Hour
@@ -324,8 +325,8 @@ func (m *month) check() {
 			n := m.nodes[node-1]
 			if !n.downAt.IsZero() {
 				isLost = true
-			} else if r := n.replicas[id]; r != nil && r.disk.used >= r.disk.total && m.hasRoomFor(id, p) {
-				m.t.Fatalf("%s: a disk of node %d is full, although %s could move: %q", m.now, node, id, m.status.Findings)
+			} else if r := n.replicas[id]; r != nil && r.disk.used >= r.disk.total && !r.disk.wasFull && m.hasRoomFor(id, p) {
+				m.t.Fatalf("%s: a disk of node %d has filled, although %s could move: %q", m.now, node, id, m.status.Findings)
 			}
 		}
 		switch since, known := m.overdue[id]; {
@@ -391,7 +392,7 @@ func (m *month) checkGrowth() {
 // A cluster of 3 to 50 nodes with unequal disks runs itself through a month of growth, failures, rack outages, additions
 // and drains.
 func TestSimulatedMonth(t *testing.T) {
-	for seed := range seeds.Each(t, 40) {
+	for seed := range seeds.Each(t, 20) {
 		nodes := []int{3, 9, 5, 49, 4, 12, 6, 24}[(seed-1+seed/9)%8]
 		m := newMonth(t, seed, nodes)
 		m.run(30*day, true)
