@@ -212,9 +212,9 @@ bin/release-%:
 	@rm -rf $@.src
 
 bench-compare: barnabas bin/release-$(AGAINST)
-	@cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5
+	@cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.25
 	@if [ "$$(id -u)" != 0 ]; then echo 'Not run: the loads on emulated cloud volumes, which need root.'; else \
-		cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.6 -cloud ext4 \
+		cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5 -cloud ext4 \
 		-only '^(default|against)\.(few|backfill|bulk|rebuild|small|large|compaction)$$'; fi
 
 bench-kafka: barnabas

@@ -54,6 +54,11 @@ type load struct {
 	partitions int
 }
 
+// isSelected reports whether the load's name contains one of the alternatives of -only.
+func (l load) isSelected() bool {
+	return slices.ContainsFunc(strings.Split(*only, "|"), func(part string) bool { return strings.Contains(l.name, part) })
+}
+
 // recyclePages returns topic configs with which retention deletes data right after it is written, so that the page
 // cache reuses memory. On a virtual machine, the first touch of a page costs up to ten times as much for any broker,
 // and would dominate the result.
@@ -186,7 +191,7 @@ func run() error {
 		brokers = append(brokers, k)
 	}
 	for _, l := range loads() {
-		if !strings.Contains(l.name, *only) {
+		if !l.isSelected() {
 			continue
 		}
 		if err := compare(l, brokers); err != nil {

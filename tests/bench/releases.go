@@ -41,7 +41,7 @@ func compareReleases() error {
 }
 
 func compareRounds(l load, ours, theirs *broker) error {
-	if !strings.Contains(l.name, *only) {
+	if !l.isSelected() {
 		return nil
 	}
 	var rounds [releaseRounds][2]row

@@ -473,7 +473,7 @@ func (c *testCluster) read(
 		From: model.Offset(p.FetchOffset), MaxBytes: int(p.PartitionMaxBytes), MinOneBatch: p.PartitionMaxBytes > 0, Isolation: partition.ReadToLogEnd,
 		CurrentEpoch: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Start: model.Offset(p.LogStartOffset), Now: time.Now(),
 		Synced: model.Offset(p.FetchOffset - p.UnsyncedOffsets), Unordered: p.UnsyncedOffsets > 0 || p.PartitionMaxBytes == 0,
-		Follower: isr.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch},
+		Follower: isr.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch}, CatchingUp: !slices.Contains(t.Partitions[id.index].ISR, from),
 	})
 	defer func() { r.View.Close() }() // The view is empty after an error.
 	switch {

@@ -78,7 +78,10 @@ func (p *Pacer) write(e extent, writeOut func(off, n int64, wait bool) error) er
 		if p.left == 0 {
 			p.left = p.nextTurn(max(p.expected, e.size()+padding))
 		}
-		n := min(e.size(), p.left)
+		n := p.left
+		if e.size() < n+iosched.Piece/4 { // A small rest would take a whole turn.
+			n = e.size()
+		}
 		e.position, p.expected = e.position+n, max(p.expected-n-padding, 0)
 		if p.left -= n + padding; p.left < iosched.Piece {
 			p.left = 0
