@@ -36,6 +36,7 @@ var (
 	mirrorMode     = flag.Bool("mirror", false, "measure a mirror beside MirrorMaker 2 instead; needs Java and Maven")
 	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
+	fleetNodes     = flag.Int("nodes", 0, "measure a cluster of this many nodes in three racks instead, with 240 partitions for each")
 	scale          = flag.Float64("scale", 1, "multiply the amount of data by this factor")
 )
 
@@ -169,6 +170,9 @@ func run() error {
 	}
 	if *sharesMode {
 		return compareShares()
+	}
+	if *fleetNodes > 0 {
+		return measureFleet(*fleetNodes)
 	}
 	if *topics > 0 {
 		return measureTopics(*topics)
