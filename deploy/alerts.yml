@@ -51,6 +51,22 @@ groups:
           summary: "{{ $value }} voters of the metadata quorum are down or lagging."
           description: The quorum tolerates fewer failures. barnabas cluster status names the voters.
 
+      - alert: BarnabasSinglePointOfFailure
+        expr: max by (job, unit) (barnabas_survival_critical) > 0 and on (job) max by (job) (barnabas_metadata_brokers{state="live"}) >= 3
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "The cluster would not survive the loss of one {{ $labels.unit }}."
+          description: barnabas cluster status says what would become unavailable. Raise the replication factor of those topics, or add nodes or racks.
+
+      - alert: BarnabasBalancerBlocked
+        expr: sum by (job) (barnabas_balancer_unmet_goals{priority=~"1|2", state="blocked"}) > 0 or sum by (job) (barnabas_balancer_moves{state="stalled"}) > 0
+        for: 2h
+        labels: {severity: ticket}
+        annotations:
+          summary: Lost replicas cannot be rebuilt, a disk or a drained node cannot be relieved, or moves are stalled.
+          description: barnabas cluster status gives the reason. Usually the cluster needs another node or more disk space.
+
       - alert: BarnabasUncleanElection
         expr: increase(barnabas_metadata_unclean_elections_total[15m]) > 0
         labels: {severity: page}

@@ -74,6 +74,11 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 	mustRun(t, at, "partition move letters -p 0:1,2,3 -p 1:1,2,3")
 	awaitReplicas(`1 +\d+ +\[1 2 3\]`)
 	mustRun(t, at, "cluster health", "all is well")
+	mustRun(t, at, "cluster health --without 3", "Without node 3, everything would stay available.")
+	mustFail(t, at, "cluster health --without 2,3", "the metadata quorum would lose its majority")
+	mustFail(t, at, "cluster health --without 2 --without 3 --json", `{"canStop":false,"nodes":[2,3],"quorum":true,`)
+	mustFail(t, at, "cluster health --without north", `the cluster has no node or rack "north"`)
+	mustFail(t, at, "cluster health --without=", "want a node id or a rack")
 	mustFail(t, at, "partition move letters -p 2 --to 1", "no partition letters-2")
 	mustFail(t, at, "partition move letters -p 0 --to 1,9", "no node 9")
 	mustFail(t, at, "partition move letters -p 0 --to 1,1", "named twice")
@@ -83,6 +88,7 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 
 	stopNode(t, nodes[2], at)
 	mustFail(t, at, "cluster health", "cluster is not healthy")
+	mustFail(t, at, "cluster health --without 2", "node 2 cannot be stopped now")
 	mustFail(t, at, "doctor", "the node at "+nodes[2].Address()+" is down")
 	mustRun(t, at, "topic alter letters --replication-factor 2", "from 3 to 2")
 	awaitReplicas(`1 +\d+ +\[1 2\]`) // The replica outside the ISR was removed.
@@ -196,7 +202,7 @@ func TestMovesIgnoreDeletedTopic(t *testing.T) {
 func TestDevClusterIsReadyWithAllVoters(t *testing.T) {
 	t.Parallel()
 	first := consecutivePorts(t, 3)
-	cmd := exec.Command("barnabas", "dev", "cluster", "--data-dir", t.TempDir(), "--listen", first, "-o", "durability=os")
+	cmd := exec.Command("barnabas", "dev", "cluster", "--data-dir", t.TempDir(), "--listen", first, "--racks", "a,b,c", "-o", "durability=os")
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -223,13 +229,16 @@ func TestDevClusterIsReadyWithAllVoters(t *testing.T) {
 			voters = len(resp.(*wire.DescribeQuorumResponse).Topics[0].Partitions[0].CurrentVoters)
 		}
 		c.Close()
+		if out, err := runAt(t, brokers, "cluster health --without c --wait 30s"); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
 		checkFailover(t, log.String(), brokers)
 		stop()
 	}
 	if err := cmd.Wait(); err != nil || voters != 3 {
 		t.Errorf("reported ready with %d voters, exit: %v\n%s", voters, err, &log)
 	}
-	for _, want := range []string{"ready as node 1, process ", "ready as node 3, process ", "console at http://127.0.0.1:"} {
+	for _, want := range []string{"ready as node 1, process ", "ready as node 3, process ", "console at http://127.0.0.1:", "to lose rack b: kill -9 "} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the output lacks %q:\n%s", want, &log)
 		}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,8 +16,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -29,7 +30,8 @@ func newClusterStatusCmd(f *connect.Flags) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"info"},
 		Short:   "Show the nodes, the metadata quorum and any problems",
-		Long: `Show the nodes, the metadata quorum, and offline or under-replicated partitions.
+		Long: `Show the nodes, the metadata quorum, and offline or under-replicated partitions. The last lines say which loss of a node or rack
+the cluster would survive, which goals of the balancer are not met, and what is moving.
 
 VOTE is "leads" for the active controller, "yes" for the other voters, and "-" for observers. A majority of voters must be up. LAG
 is the number of metadata records that the node has not replicated yet. BEHIND is the number of the node's replicas that are not
@@ -42,7 +44,7 @@ With --wait, the command returns as soon as the cluster is healthy, or fails aft
 rolling restart.`,
 		Example: "  barnabas cluster status\n  barnabas cluster status --wait 2m",
 		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait, wait != 0) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait, judgeHealth(wait != 0)) },
 	}
 	cmdline.DurationVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
 	return cmd
@@ -50,15 +52,29 @@ rolling restart.`,
 
 func newClusterHealthCmd(f *connect.Flags) *cobra.Command {
 	var wait time.Duration
+	var without []string
 	cmd := &cobra.Command{
-		Use:     "health",
-		Short:   "Show the cluster's status, and fail if it has problems",
-		Long:    `Print the same report as "cluster status". Exit code 1 if a node is down, a partition is offline or under-replicated, or a disk needs attention.`,
-		Example: "  barnabas cluster health\n  barnabas cluster health --wait 2m",
+		Use:   "health",
+		Short: "Show the cluster's status, and fail if it has problems",
+		Long: `Print the same report as "cluster status". Exit code 1 if a node is down, a partition is offline or under-replicated, a move is
+stalled, or a disk needs attention. Warnings, such as an uneven load, do not change the exit code.
+
+With --without, report only whether those nodes and racks can be stopped now. Exit code 1 if that would stop the metadata quorum,
+or writes with acks=all to any partition. If a rack's name is also a node's id, write rack:NAME or node:ID.`,
+		Example: "  barnabas cluster health\n  barnabas cluster health --wait 2m\n  barnabas cluster health --without eu-west-1a --wait 10m",
 		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait, true) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			switch {
+			case !cmd.Flags().Changed("without"):
+				return runStatus(cmd, f, wait, judgeHealth(true))
+			case len(without) == 0: // A script has passed an empty variable.
+				return usage.Errorf("--without: want a node id or a rack")
+			}
+			return runStatus(cmd, f, wait, judgeWithout(without))
+		},
 	}
 	cmdline.DurationVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether this `NODE|RACK` can be stopped now; several are checked together")
 	for _, name := range []string{"exit-when-healthy", "e"} { // rpk waits without a limit.
 		cmdline.HiddenSwitch(cmd.Flags(), name, func() { wait = cmp.Or(wait, 365*24*time.Hour) })
 	}
@@ -68,8 +84,25 @@ func newClusterHealthCmd(f *connect.Flags) *cobra.Command {
 // pollInterval is the polling interval of --wait.
 const pollInterval = 500 * time.Millisecond
 
-// runStatus prints the cluster's health, after waiting for it to be healthy. With mustBeHealthy, problems are an error.
-func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, mustBeHealthy bool) error {
+// verdict is what a command makes of a health report.
+type verdict struct {
+	result  any // For --json.
+	print   func(io.Writer) error
+	failure string // "" if the command succeeds.
+}
+
+// judge returns an error only if waiting cannot help.
+type judge func(*health.Cluster) (verdict, error)
+
+// judgeHealth returns a judge that prints the whole report. With mustBeHealthy, problems are a failure.
+func judgeHealth(mustBeHealthy bool) judge {
+	return func(h *health.Cluster) (verdict, error) {
+		return verdict{h, func(out io.Writer) error { return printHealth(out, h) }, phrase.If(mustBeHealthy && len(h.Problems) > 0, "cluster is not healthy")}, nil
+	}
+}
+
+// runStatus prints a verdict on the cluster, after waiting for one that is not a failure.
+func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide judge) error {
 	until := time.Now().Add(wait)
 	for {
 		var h *health.Cluster
@@ -77,16 +110,21 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, mustBeH
 			h, err = health.Examine(ctx, m, time.Now())
 			return err
 		})
-		healthy := err == nil && len(h.Problems) == 0
+		var v verdict
+		if err == nil {
+			if v, err = decide(h); err != nil {
+				return err
+			}
+		}
 		switch {
-		case !healthy && time.Now().Add(pollInterval).Before(until):
+		case (err != nil || v.failure != "") && time.Now().Add(pollInterval).Before(until):
 		case err != nil:
 			return err
 		default:
-			if err := f.Print(cmd.OutOrStdout(), h, func(out io.Writer) error { return printHealth(out, h) }); err != nil || healthy || !mustBeHealthy {
+			if err := f.Print(cmd.OutOrStdout(), v.result, v.print); err != nil || v.failure == "" {
 				return err
 			}
-			return errors.New("cluster is not healthy" + phrase.If(wait != 0, " after "+wait.String()))
+			return errors.New(v.failure + phrase.If(wait != 0, " after "+wait.String()))
 		}
 		select {
 		case <-time.After(pollInterval):
@@ -149,12 +187,41 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 	if err := printElections(out, h); err != nil {
 		return err
 	}
-	verdict := "all is well"
-	if len(h.Problems) > 0 {
-		verdict = strings.Join(h.Problems, "; ")
+	fmt.Fprintf(out, "\n%s, %d moving: %s\n", phrase.Count(h.Partitions, "partition"), h.Moving, h.Verdict())
+	return printGoals(out, h)
+}
+
+// printGoals prints what the cluster would survive, the goals that are not met, and the moves that pursue them.
+func printGoals(out io.Writer, h *health.Cluster) error {
+	lines := []string{h.DescribeSurvival()}
+	for _, w := range h.Warnings {
+		lines = append(lines, "Warning: "+w+".")
 	}
-	_, err := fmt.Fprintf(out, "\n%s, %d moving: %s\n", phrase.Count(h.Partitions, "partition"), h.Moving, verdict)
-	return err
+	b := cmp.Or(h.Balancer, new(health.Balancer))
+	for _, line := range append(lines, phrase.If(len(h.Nodes) > 1, b.Advice()), b.Activity()) {
+		if line == "" {
+			continue
+		}
+		if _, err := fmt.Fprintln(out, line); err != nil {
+			return err
+		}
+	}
+	if len(b.Moves) == 0 {
+		return nil
+	}
+	const maxRows = 10
+	moves := slices.Clone(b.Moves)
+	slices.SortStableFunc(moves, func(x, y planner.Progress) int { return cmp.Compare(y.StalledSeconds/60, x.StalledSeconds/60) })
+	fmt.Fprintln(out)
+	return output.WriteTable(out, "PARTITION\tREASON\tMOVE\tLEFT\tRATE", func(w io.Writer) {
+		for _, m := range moves[:min(len(moves), maxRows)] {
+			rate := units.FormatBytes(float64(m.BytesPerSecond)) + "/s"
+			if health.IsStalled(m) {
+				rate = "stalled for " + phrase.Duration(time.Duration(m.StalledSeconds)*time.Second)
+			}
+			fmt.Fprintf(w, "%s-%d\t%s\t%s\t%s\t%s\n", m.Topic, m.Partition, m.Reason, health.DescribeMove(m), units.FormatBytes(float64(m.BytesLeft)), rate)
+		}
+	})
 }
 
 // printElections explains what partitions wait for, and how to end the wait. While the cluster has problems, it adds recent elections.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,7 +47,7 @@ func NewDev() *cobra.Command {
 type devFlags struct {
 	nodes           int
 	dataDir, listen string
-	options         []string
+	options, racks  []string
 
 	faults        bool
 	control       string
@@ -65,11 +66,12 @@ The cluster stops with this command, and keeps its data for the next run.
 With --faults or --chaos, the nodes share one process and keep their data in memory. "dev fault" and a JSON API then inject faults,
 and port 0 in --listen and --control chooses free ports.`,
 		Example: "  barnabas dev cluster\n  barnabas dev cluster -n 5 --data-dir /tmp/five -o num.partitions=3\n" +
-			"  barnabas dev cluster --faults\n  barnabas dev cluster --chaos 7",
+			"  barnabas dev cluster -n 9 --racks a,b,c\n  barnabas dev cluster --faults\n  barnabas dev cluster --chaos 7",
 		Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	cmd.Flags().IntVarP(&f.nodes, "nodes", "n", 3, "number of nodes")
+	cmd.Flags().StringSliceVar(&f.racks, "racks", nil, "racks that the nodes are assigned to in turn, such as `a,b,c`")
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", config.DefaultDataDir+"-cluster", "parent directory of the nodes' data directories")
 	cmd.Flags().StringVar(&f.listen, "listen", config.DefaultListen, "HOST:PORT of the first node; the others use the following ports")
 	cmd.Flags().StringArrayVarP(&f.options, "option", "o", nil, "a setting for all nodes, `key=value`; may be repeated")
@@ -91,6 +93,10 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 		return usage.Errorf("-n %d: want 1 to %d", f.nodes, faultcluster.MaxNodes)
 	case err != nil || err2 != nil || port == 0 && !withFaults || int(port)+f.nodes > 1<<16:
 		return usage.Errorf("--listen %s: want HOST:PORT, with ports for all nodes after it", f.listen)
+	case given("racks") && (len(f.racks) == 0 || len(f.racks) > f.nodes || slices.Contains(f.racks, "")):
+		return usage.Errorf("--racks %s: want names, at most one for each of the %d nodes", strings.Join(f.racks, ","), f.nodes)
+	case given("racks") && slices.ContainsFunc(f.options, func(o string) bool { return strings.HasPrefix(o, "broker.rack=") }):
+		return usage.Errorf("--racks sets broker.rack: remove one of them")
 	case given("chaos-interval") && !given("chaos"):
 		return usage.Errorf("--chaos-interval needs --chaos")
 	case withFaults:
@@ -102,7 +108,7 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	d := &devCluster{out: cmd.OutOrStdout(), ready: make(chan struct{}, f.nodes), exited: make(chan struct{}, f.nodes)}
+	d := &devCluster{out: cmd.OutOrStdout(), racks: f.racksOfNodes(), ready: make(chan struct{}, f.nodes), exited: make(chan struct{}, f.nodes)}
 	defer d.stop()
 	addresses := make([]string, f.nodes)
 	for i := range addresses {
@@ -113,6 +119,9 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 		if i > 0 {
 			args = append(args, "--join", addresses[0])
 		}
+		if d.racks != nil {
+			args = append(args, "-o", "broker.rack="+d.racks[i])
+		}
 		for _, o := range f.options {
 			args = append(args, "-o", o)
 		}
@@ -121,6 +130,14 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 		}
 	}
 	return d.await(cmd.Context(), addresses)
+}
+
+// racksOfNodes returns the rack of each node, or nil without --racks.
+func (f *devFlags) racksOfNodes() (racks []string) {
+	for i := 0; i < f.nodes && len(f.racks) > 0; i++ {
+		racks = append(racks, f.racks[i%len(f.racks)])
+	}
+	return racks
 }
 
 // httpAddress returns where the node with an index serves the console. Every node does, because the user may kill any of them.
@@ -141,6 +158,7 @@ type devCluster struct {
 	mu     sync.Mutex // Guards out.
 	out    io.Writer
 	nodes  []*exec.Cmd
+	racks  []string // The rack of each node, or nil.
 	all    sync.WaitGroup
 	ready  chan struct{}
 	exited chan struct{}
@@ -202,6 +220,7 @@ func (d *devCluster) await(ctx context.Context, addresses []string) error {
 				if ctx.Err() != nil {
 					return nil
 				}
+				d.printRacks()
 				// All addresses are named, so that the commands keep working after the user kills a node.
 				d.printf("%s ready. Try in another terminal:\n  export BARNABAS_BROKERS=%s\n  %s cluster status",
 					phrase.Count(nodes, "node"), strings.Join(addresses, ","), os.Args[0])
@@ -215,6 +234,18 @@ func (d *devCluster) await(ctx context.Context, addresses []string) error {
 	return errors.New("all nodes have exited")
 }
 
+func (d *devCluster) printRacks() {
+	for _, rack := range slices.Compact(slices.Sorted(slices.Values(d.racks))) {
+		command := "kill -9"
+		for i, n := range d.nodes {
+			if d.racks[i] == rack {
+				command += fmt.Sprint(" ", n.Process.Pid)
+			}
+		}
+		d.printf("to lose rack %s: %s", rack, command)
+	}
+}
+
 // quorumTimeout bounds the wait for the metadata quorum, which normally forms within a second.
 const quorumTimeout = 30 * time.Second
 
@@ -225,7 +256,7 @@ func (d *devCluster) awaitVoters(ctx context.Context, nodes int, first string) {
 	defer c.Close()
 	bounded, cancel := context.WithTimeout(ctx, quorumTimeout)
 	defer cancel()
-	if err := health.AwaitVoters(bounded, c, nodes); err != nil && ctx.Err() == nil {
+	if err := health.AwaitVoters(bounded, c, nodes, d.racks...); err != nil && ctx.Err() == nil {
 		d.printf("warning: cannot confirm that the metadata quorum is complete: %v", err)
 	}
 }

@@ -22,6 +22,7 @@ const MaxNodes = 50
 // Options configure a Cluster.
 type Options struct {
 	Nodes int
+	Racks []string // The broker.rack of each node, or nil.
 	// Settings are broker settings, key=value. listeners, advertised.listeners and http.listen take one address. Its port is that
 	// of node 1, and the other nodes use the following ones; 0 chooses free ports.
 	Settings []string
@@ -32,6 +33,7 @@ type Options struct {
 // their fault is in effect.
 type Cluster struct {
 	nodes       []*node
+	racks       []string
 	rules       rules.Set
 	encrypted   bool           // Clients use TLS.
 	credentials sasl.Mechanism // For the admin client; nil in a cluster without security.
@@ -51,7 +53,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if o.Nodes < 1 || o.Nodes > MaxNodes {
 		return nil, fmt.Errorf("%d nodes: want 1 to %d", o.Nodes, MaxNodes)
 	}
-	c := new(Cluster)
+	c := &Cluster{racks: o.Racks}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.changed.Store(new(make(chan struct{})))
 	defer func() {

@@ -125,6 +125,9 @@ func (c *Cluster) addNode(l *layout, log *slog.Logger) error {
 		return err
 	}
 	settings["node.id"] = strconv.Itoa(n.id)
+	if c.racks != nil {
+		settings["broker.rack"] = c.racks[n.id-1]
+	}
 	if n.id > 1 {
 		settings["cluster.join"] = c.nodes[0].peerAddress
 	}

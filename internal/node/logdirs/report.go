@@ -34,6 +34,7 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 	}
 	if r != nil && len(dirs) > 0 {
 		dirs[0].RemoteStorage = describeRemoteStorage(r.Tiering().RecentStatus(), m.backups)
+		addOffline(dirs, r.OfflineReplicas())
 	}
 	return dirs
 }
@@ -84,6 +85,20 @@ func addDamage(dir *health.LogDir, all []replicas.Damage) {
 		}
 		if len(dir.Damage) < health.MaxDamage {
 			dir.Damage = append(dir.Damage, damage)
+		}
+	}
+}
+
+// addOffline adds the offline replicas that the state of a directory does not explain already.
+func addOffline(dirs []health.LogDir, all []replicas.OfflineReplica) {
+	hasOfflineDir := slices.ContainsFunc(dirs, func(d health.LogDir) bool { return d.State == health.DirOffline })
+	for _, x := range all {
+		dir := &dirs[max(0, slices.IndexFunc(dirs, func(d health.LogDir) bool { return d.Path == x.Dir }))]
+		if x.Dir == "" && hasOfflineDir {
+			continue
+		}
+		if dir.OfflinePartitions++; len(dir.Offline) < health.MaxDamage {
+			dir.Offline = append(dir.Offline, x.Partition.String())
 		}
 	}
 }

@@ -84,13 +84,8 @@ type partitionCounts struct {
 func (c *scrape) countPartitions(image *metadata.Image) (h partitionCounts) {
 	byDefault := c.ConfigFor(image).Topic
 	image.Topics("", func(t *metadata.Topic) bool {
-		minISR, chained := byDefault.MinISR, byDefault.Chain
+		minISR, chained := minISROf(image, t, byDefault.MinISR), byDefault.Chain
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
-		if text, ok := own["min.insync.replicas"]; ok {
-			if n, err := config.ParseInt(text); err == nil {
-				minISR = int(n)
-			}
-		}
 		if mode, ok := own["replication.mode"]; ok {
 			chained = mode == "chain"
 		}
@@ -103,6 +98,15 @@ func (c *scrape) countPartitions(image *metadata.Image) (h partitionCounts) {
 		return true
 	})
 	return h
+}
+
+func minISROf(image *metadata.Image, t *metadata.Topic, byDefault int) int {
+	if text, ok := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})["min.insync.replicas"]; ok {
+		if n, err := config.ParseInt(text); err == nil {
+			return int(n)
+		}
+	}
+	return byDefault
 }
 
 func (h *partitionCounts) add(p *metadata.Partition, self model.NodeID, minISR int) {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
@@ -51,6 +52,8 @@ type Sources struct {
 	Mirrors    *control.Service
 	Backups    *uploader.Counters
 	Partitions *active.Counters
+	// BalancerStatus returns nil unless this node runs the balancer.
+	BalancerStatus func() *planner.Status
 }
 
 // Collector is the Prometheus collector of a node.
@@ -104,6 +107,7 @@ func (c *scrape) collect(s sink) {
 	c.collectMirrors(s)
 	c.collectDisks(s)
 	c.collectCluster(s)
+	c.collectBalancer(s)
 	c.collectActivity(s)
 }
 

@@ -89,6 +89,9 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)
 		}
 	}
+	if h.IsAtRisk() && len(h.Problems) == 0 {
+		d.note("cluster", "see barnabas cluster status", "%s", h.DescribeSurvival())
+	}
 	if h.Leaderless > 0 {
 		d.change("cluster", "start the nodes that have their replicas", "%s without a leader", phrase.Count(h.Leaderless, "partition"))
 	}

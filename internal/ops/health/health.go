@@ -16,6 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/kraft/survival"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
@@ -29,12 +31,17 @@ type Cluster struct {
 	Nodes      []*Node      `json:"nodes"`
 	// Controllers are the controller-only nodes, which are not in Nodes. They are unknown while there is no active
 	// controller.
-	Controllers []*Node  `json:"controllers,omitempty"`
-	Partitions  int      `json:"partitions"`
-	Leaderless  int      `json:"withoutLeader"`
-	Behind      int      `json:"withTooFewInSync"`
-	Moving      int      `json:"moving"`
-	Problems    []string `json:"problems"`
+	Controllers []*Node `json:"controllers,omitempty"`
+	Partitions  int     `json:"partitions"`
+	Leaderless  int     `json:"withoutLeader"`
+	Behind      int     `json:"withTooFewInSync"`
+	Moving      int     `json:"moving"`
+	// Problems make the cluster unhealthy. Warnings are the planner's goals that are not met, which do not.
+	Problems []string `json:"problems"`
+	Warnings []string `json:"warnings,omitempty"`
+	// Survival is nil without an active controller, and Balancer also with Kafka's or that of an earlier release.
+	Survival *survival.Report `json:"survival,omitempty"`
+	Balancer *Balancer        `json:"balancer,omitempty"`
 	// Secure is the step of 'cluster secure' that the queried node has reached, or "" for none.
 	Secure string `json:"secure,omitempty"`
 	// Elections says what partitions wait for, and then lists the most recent elections. Both parts are limited.
@@ -44,6 +51,9 @@ type Cluster struct {
 	// isCounted means that the counts come from the controller, and so cover all topics.
 	isCounted    bool
 	hasZooKeeper bool
+	metadataEnd  int64            // The high watermark of the metadata log.
+	layout       *planner.Cluster // Set together with Survival.
+	topics       map[string]topicSettings
 }
 
 // Node is one node in the report.
@@ -87,6 +97,9 @@ func (n *Node) State(now time.Time) string {
 	}
 	if slices.ContainsFunc(n.LogDirs, func(d LogDir) bool { return d.DamagedPartitions > 0 }) {
 		state += ", damaged logs"
+	}
+	if slices.ContainsFunc(n.LogDirs, func(d LogDir) bool { return d.OfflinePartitions > 0 }) {
+		state += ", offline replicas"
 	}
 	if n.Drained {
 		state += ", drained"
@@ -133,24 +146,18 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 	if err != nil {
 		return nil, err
 	}
-	chained, err := chainedTopics(ctx, b, meta.Topics)
-	if err != nil {
-		return nil, err
-	}
 	h, err := Summarize(ctx, b, meta, now)
 	if err != nil {
 		return nil, err
 	}
-	for i := range meta.Topics {
-		if name := meta.Topics[i].Name; name != nil && chained[*name] {
-			h.countRoles(&meta.Topics[i])
-		}
+	if err := h.Assess(ctx, b, meta, now); err != nil {
+		return nil, err
 	}
 	return h, nil
 }
 
-// Summarize is like [Examine] for a caller that has the metadata of all topics. It omits the chain roles, which
-// would require the settings of every topic.
+// Summarize is like [Examine] for a caller that has the metadata of all topics. It omits what
+// [Cluster.Assess] adds.
 func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse, now time.Time) (h *Cluster, err error) {
 	h = &Cluster{Problems: []string{}}
 	if meta.ClusterID != nil {
@@ -342,7 +349,7 @@ func (h *Cluster) readQuorum(ctx context.Context, b cluster.Broker) error {
 	}
 	h.Controller = model.NodeID(p.LeaderID)
 	end := p.HighWatermark
-	h.voters = len(p.CurrentVoters)
+	h.voters, h.metadataEnd = len(p.CurrentVoters), end
 	for _, v := range p.CurrentVoters {
 		h.Node(v.ReplicaID).Votes = true
 	}
@@ -444,31 +451,6 @@ func (h *Cluster) count(t *wire.MetadataResponseTopic) {
 			}
 		}
 	}
-}
-
-// chainedTopics returns the topics that use chain replication. Kafka has none.
-func chainedTopics(ctx context.Context, b cluster.Broker, topics []wire.MetadataResponseTopic) (map[string]bool, error) {
-	const topic = 2
-	q := wire.NewDescribeConfigsRequest()
-	for _, t := range topics {
-		if t.Name != nil {
-			x := wire.Extend(&q.Resources)
-			x.ResourceType, x.ResourceName, x.ConfigurationKeys = topic, *t.Name, []string{"replication.mode"}
-		}
-	}
-	r, err := cluster.Ask[*wire.DescribeConfigsResponse](ctx, b, q)
-	if err != nil {
-		return nil, err
-	}
-	chained := map[string]bool{}
-	for _, of := range r.Results { // Some topics may have been deleted since.
-		for _, c := range of.Configs {
-			if c.Value != nil && *c.Value == "chain" {
-				chained[of.ResourceName] = true
-			}
-		}
-	}
-	return chained, nil
 }
 
 // countRoles adds a topic's chain roles to the nodes' totals.

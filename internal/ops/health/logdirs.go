@@ -21,6 +21,10 @@ type LogDir struct {
 	// at most MaxDamage of their ranges.
 	DamagedPartitions int      `json:"damagedPartitions,omitempty"`
 	Damage            []Damage `json:"damage,omitempty"`
+	// OfflinePartitions counts the replicas that are offline although the directory is not. Offline names at most
+	// MaxDamage of them. A replica that is in no directory counts in the first.
+	OfflinePartitions int      `json:"offlinePartitions,omitempty"`
+	Offline           []string `json:"offline,omitempty"`
 	// RemoteStorage describes the whole broker. The report is a list for compatibility, so its first entry carries this.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }
@@ -80,6 +84,9 @@ func (n *Node) logDirProblems() (problems []string) {
 	for _, d := range n.LogDirs {
 		if d.State != DirOnline {
 			problems = append(problems, fmt.Sprintf("log directory %s of node %d is %s", d.Path, n.ID, d.State))
+		}
+		if d.OfflinePartitions > 0 {
+			problems = append(problems, fmt.Sprintf("node %d has %s (%s); its log says why", n.ID, phrase.Count(d.OfflinePartitions, "offline replica"), strings.Join(d.Offline, ", ")))
 		}
 		if d.DamagedPartitions > 0 {
 			ranges := make([]string, len(d.Damage))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -14,21 +15,26 @@ import (
 const voterPollInterval = 10 * time.Millisecond
 
 // AwaitVoters waits until a cluster with the given number of nodes has its full metadata quorum: three voters with
-// three or four nodes, and five with more. Nodes join as observers, so until the quorum is complete, losing the
-// first node stops the cluster.
-func AwaitVoters(ctx context.Context, b cluster.Broker, nodes int) error {
+// three or four nodes, and normally five with more. Nodes join as observers, so until the quorum is complete, losing the
+// first node stops the cluster. If racks has the rack of each node, it also waits until the voters are spread over them.
+func AwaitVoters(ctx context.Context, b cluster.Broker, nodes int, racks ...string) error {
 	if nodes < 3 {
 		return nil
 	}
 	want := 3
-	if nodes >= 5 {
-		want = 5
+	if nodes >= planner.MaxVoters {
+		want = planner.Quorum{Candidates: racks}.Size()
 	}
 	for {
 		p, err := new(Cluster).Quorum(ctx, b)
 		switch {
 		case err == nil && len(p.CurrentVoters) >= want && votersCaughtUp(p):
-			return nil
+			if len(racks) == 0 {
+				return nil
+			}
+			if err = checkVoterRacks(ctx, b, p); err == nil {
+				return nil
+			}
 		case err == nil:
 			err = fmt.Errorf("the metadata quorum has %d of %d voters, or a voter is still catching up", len(p.CurrentVoters), want)
 		case !cluster.Retriable(err):
@@ -45,4 +51,20 @@ func AwaitVoters(ctx context.Context, b cluster.Broker, nodes int) error {
 // votersCaughtUp reports whether every voter has the whole metadata log, and so knows that it is a voter.
 func votersCaughtUp(p *wire.DescribeQuorumResponsePartitionData) bool {
 	return !slices.ContainsFunc(p.CurrentVoters, func(v wire.DescribeQuorumResponseReplicaState) bool { return v.LogEndOffset != p.HighWatermark })
+}
+
+func checkVoterRacks(ctx context.Context, b cluster.Broker, p *wire.DescribeQuorumResponsePartitionData) error {
+	nodes, err := Nodes(ctx, b, time.Now())
+	var q planner.Quorum
+	for _, n := range nodes {
+		if slices.ContainsFunc(p.CurrentVoters, func(v wire.DescribeQuorumResponseReplicaState) bool { return v.ReplicaID == int32(n.ID) }) {
+			q.Voters = append(q.Voters, n.Rack)
+		} else {
+			q.Candidates = append(q.Candidates, n.Rack)
+		}
+	}
+	if rack := q.CrowdedRack(); rack != "" {
+		return fmt.Errorf("rack %s has a majority of the voters", rack)
+	}
+	return err
 }

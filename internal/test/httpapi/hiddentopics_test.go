@@ -46,6 +46,13 @@ func TestClusterCommandsCountTopicsThatTheUserMayNotDescribe(t *testing.T) {
 		t.Errorf("drain: %+v", report)
 	}
 
+	h, err := health.Examine(ctx, olga.Cluster(), time.Now())
+	must(t, err)
+	_, err = h.Without([]model.NodeID{3})
+	expect("health --without", err, hidden)
+	expect("status", []any{h.DescribeSurvival(), h.Warnings, h.Balancer}, "This leaves out the topics that you may not describe.")
+	c.nodes[0].page("admin", "").expect(t, 200, "Does not survive the loss of").expect(t, 200, "2 partitions would be offline")
+
 	c.nodes[2].stop()
 	eventually(t, "the health report has the offline partitions", func() bool {
 		h, err := health.Examine(ctx, olga.Cluster(), time.Now())

@@ -18,6 +18,9 @@ import (
 // diskWarningPercent is the disk usage from which a log directory needs attention.
 const diskWarningPercent = 85
 
+// maxAssessedTopics limits the topics whose settings are read at every refresh, to tell what the cluster would survive.
+const maxAssessedTopics = 5000
+
 // clusterStatus is what the overview and the cluster's pages show.
 type clusterStatus struct {
 	*health.Cluster
@@ -40,6 +43,11 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 		return nil, err
 	}
 	h, err := health.Summarize(r.ctx, r.caller.Cluster(), meta, time.Now())
+	if err == nil && len(meta.Topics) <= maxAssessedTopics {
+		r.warn("What the cluster would survive is unknown", h.Assess(r.ctx, r.caller.Cluster(), meta, time.Now()))
+	} else if err == nil {
+		r.warn("The state of the balancer is unknown", h.ReadGoals(r.ctx, r.caller.Cluster()))
+	}
 	s := &clusterStatus{Cluster: h, Topics: len(meta.Topics), IsComplete: err == nil}
 	if err != nil {
 		if s.Cluster = health.FromMetadata(meta); !errors.Is(err, wire.ClusterAuthorizationFailed) {
@@ -115,5 +123,6 @@ func (s *clusterStatus) sentence() (text, tone string) {
 	case len(s.Rows) == 1:
 		return "The node is up, and every partition is online.", "good"
 	}
-	return fmt.Sprintf("All %d nodes are up, and every partition is in sync.", len(s.Rows)), "good"
+	isWell := !s.IsAtRisk() && len(s.Warnings) == 0
+	return fmt.Sprintf("All %d nodes are up, and every partition is in sync.", len(s.Rows)), cmp.Or(phrase.If(isWell, "good"), "warn")
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
@@ -28,14 +29,17 @@ const (
 type reassignmentsPage struct {
 	listing[*reassignmentRow]
 	Job job
+	// Goals has only the balancer's state and warnings.
+	Goals *health.Cluster
 }
 
 type reassignmentRow struct {
 	model.Partition
 	admin.Reassignment
 	// Bytes is the size of the largest replica.
-	Bytes int64
-	sizes map[model.NodeID]int64
+	Bytes  int64
+	Reason planner.Reason // "" if it is unknown.
+	sizes  map[model.NodeID]int64
 }
 
 // Percent is how much the smallest of the new replicas has copied.
@@ -59,9 +63,15 @@ func (r *request) showReassignments() error {
 	for _, p := range slices.SortedFunc(maps.Keys(moving), comparePartitions) {
 		rows = append(rows, &reassignmentRow{Partition: p, Reassignment: moving[p], sizes: map[model.NodeID]int64{}})
 	}
-	page, byID := reassignmentsPage{paginate(r, rows), r.jobs.status()}, map[model.Partition]*reassignmentRow{}
+	page, byID := reassignmentsPage{paginate(r, rows), r.jobs.status(), new(health.Cluster)}, map[model.Partition]*reassignmentRow{}
 	for _, row := range page.Rows {
 		byID[row.Partition] = row
+	}
+	r.warn("The state of the balancer is unknown", page.Goals.ReadGoals(r.ctx, r.caller.Cluster()))
+	for _, m := range cmp.Or(page.Goals.Balancer, new(health.Balancer)).Moves {
+		if row := byID[model.Partition{Topic: m.Topic, Index: m.Partition}]; row != nil {
+			row.Reason = m.Reason
+		}
 	}
 	r.eachReplicaSize(slices.Collect(maps.Keys(byID)), func(p model.Partition, node model.NodeID, size replicaSize) {
 		if row := byID[p]; row != nil {

@@ -36,9 +36,6 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	p := startPrometheus(t, []string{metricsAddress(1), metricsAddress(2), metricsAddress(3)})
 	c := startCluster(t)
 	c.createTopic("ordinary", 3, map[string]string{"min.insync.replicas": "2"}, 1, 2, 3)
-	c.createTopic("strict", 1, map[string]string{"min.insync.replicas": "2"}, 1, 3)
-	c.createTopic("only-on-2", 1, nil, 2)
-	c.createTopic("only-on-3", 4, nil, 3)
 	breakMirror := c.startMirror()
 	healthy := newLoad(t)
 	c.write(healthy, "ordinary", 3)
@@ -53,6 +50,11 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	p.expectKafkaNames()
 	healthy.stop()
 
+	p.expectFiring(func() {
+		c.createTopic("strict", 1, map[string]string{"min.insync.replicas": "2"}, 1, 3)
+		c.createTopic("only-on-2", 1, nil, 2)
+		c.createTopic("only-on-3", 4, nil, 3)
+	}, `SinglePointOfFailure unit="node"`)
 	faults := newLoad(t)
 	p.expectFiring(func() {
 		breakMirror()
@@ -92,7 +94,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	faults.stop()
 	must(t, os.Truncate(c.dirs[2]+"/filler", 0))
 
-	p.expectFiring(c.nodes[3].Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR", "VoterLags")
+	p.expectFiring(c.nodes[3].Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR", "VoterLags", "BalancerBlocked")
 	faults = newLoad(t)
 	p.expectFiring(func() { c.electUncleanly(faults) }, "UncleanElection")
 	faults.stop()

@@ -1,0 +1,55 @@
+package clustercmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/survival"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+)
+
+// stopCheck is the result of "cluster health --without".
+type stopCheck struct {
+	CanStop bool `json:"canStop"`
+	*survival.Loss
+	// Unknown says why the consequences cannot be determined.
+	Unknown string `json:"unknown,omitempty"`
+}
+
+// judgeWithout returns a judge of whether the named nodes and racks can be stopped now.
+func judgeWithout(names []string) judge {
+	return func(h *health.Cluster) (verdict, error) {
+		nodes, err := h.Select(names)
+		if err != nil && h.Controller >= 0 { // Without a controller, the dedicated controllers are unknown.
+			return verdict{}, usage.Errorf("--without: %v", err)
+		}
+		var check stopCheck
+		what := strings.Join(names, ", ")
+		if check.Loss, err = h.Without(nodes); err != nil {
+			check.Unknown = err.Error()
+			return verdict{result: check, failure: fmt.Sprintf("cannot tell whether %s can be stopped: %v", what, err), print: func(io.Writer) error { return nil }}, nil
+		}
+		v := verdict{print: func(out io.Writer) error {
+			_, err := fmt.Fprintf(out, "Without %s, %s.\n", describeNodes(check.Loss), check.Loss)
+			if h.Survival.UnplacedVoters {
+				_, err = fmt.Fprintln(out, "The racks of the controllers are unknown. If some of them stop too, add their ids.")
+			}
+			return err
+		}}
+		if check.CanStop = check.IsHarmless(); !check.CanStop {
+			v.failure = describeNodes(check.Loss) + " cannot be stopped now"
+		}
+		v.result = check
+		return v, nil
+	}
+}
+
+func describeNodes(l *survival.Loss) string {
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(l.Nodes), "[]"), " ", ", ")
+	if len(l.Nodes) == 1 {
+		return "node " + list
+	}
+	return "nodes " + list
+}

@@ -1,0 +1,158 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/kraft/survival"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/survey"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Assess completes a report from [Summarize] with what takes the settings of every topic: the chain roles, and what
+// the cluster would survive. It also adds the planner's goals, as [Cluster.ReadGoals] does.
+func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse, now time.Time) (err error) {
+	if h.topics, err = readTopicSettings(ctx, b, meta.Topics); err != nil {
+		return err
+	}
+	for i := range meta.Topics {
+		if name := meta.Topics[i].Name; name != nil && h.topics[*name].isChained {
+			h.countRoles(&meta.Topics[i])
+		}
+	}
+	if h.Controller == model.NoNode { // The voters are unknown, and nothing can fail over anyway.
+		return nil
+	}
+	s, err := survey.Read(ctx, b, survey.Options{Meta: meta, Now: now})
+	if err != nil {
+		return err
+	}
+	if h.hasZooKeeper || slices.ContainsFunc(s.Cluster.Nodes, func(n planner.Node) bool { return n.Voter }) { // Else the controller has just failed.
+		h.layout = s.Cluster
+		a := survival.New(s.Cluster.Nodes)
+		h.addPartitionsTo(a)
+		h.Survival = a.Report()
+	}
+	if s.Balancer == nil {
+		h.Warnings = summarizeFindings(planner.Findings(s.Cluster, s.Policy))
+		return nil
+	}
+	h.attachBalancer(h.awaitCurrentPlan(ctx, b, s.Balancer))
+	return nil
+}
+
+// ReadGoals adds the balancer's state and the goals that its latest plan found unmet. It costs one small request.
+func (h *Cluster) ReadGoals(ctx context.Context, b cluster.Broker) error {
+	if h.Controller == model.NoNode {
+		return nil
+	}
+	s, err := survey.Balancer(ctx, b)
+	if s != nil {
+		h.attachBalancer(s)
+	}
+	return err
+}
+
+const (
+	// planTimeout bounds the wait for a plan that covers the latest metadata. A large cluster plans less often.
+	planTimeout      = 2 * time.Second
+	planPollInterval = 50 * time.Millisecond
+)
+
+// awaitCurrentPlan keeps a report that is made right after a change from describing the cluster as it was before.
+func (h *Cluster) awaitCurrentPlan(ctx context.Context, b cluster.Broker, s *planner.Status) *planner.Status {
+	ctx, cancel := context.WithTimeout(ctx, planTimeout)
+	defer cancel()
+	for int64(s.PlannedOffset) < h.metadataEnd && len(h.Problems) == 0 {
+		backoff.Sleep(ctx, planPollInterval)
+		next, _ := survey.Balancer(ctx, b)
+		if next == nil { // The time is up, or the controller has failed.
+			break
+		}
+		s = next
+	}
+	return s
+}
+
+func (h *Cluster) attachBalancer(s *planner.Status) {
+	h.Balancer, h.Warnings = newBalancer(s), summarizeFindings(s.Findings)
+	if s.PlannedOffset == 0 { // A single broker needs no plan, and reports the end of the log.
+		h.Warnings = append(h.Warnings, "the controller has not checked the placement of replicas yet")
+	}
+	stalled := slices.DeleteFunc(slices.Clone(s.Moves), func(m planner.Progress) bool { return !IsStalled(m) })
+	if len(stalled) > 0 {
+		h.reportIf(true, "%s stalled, such as that of %s-%d", phrase.Plural(int64(len(stalled)), "move is", "moves are"), stalled[0].Topic, stalled[0].Partition)
+	}
+}
+
+// imbalance is the priority of the goals that concern only how even the load is.
+const imbalance = 4
+
+// summarizeFindings returns one sentence for each kind of finding and obstacle, because the planner has a finding for
+// each node or topic. All kinds of imbalance share a sentence.
+func summarizeFindings(findings []planner.Finding) (sentences []string) {
+	type class struct {
+		kind     planner.Reason
+		obstacle planner.Obstacle
+	}
+	var order []class
+	groups := map[class][]planner.Finding{}
+	for _, f := range findings {
+		c := class{f.Kind, f.Obstacle}
+		if f.Priority == imbalance {
+			if c.kind = ""; f.Obstacle == planner.IsExplicit { // It is what an operator has asked for, and it risks nothing.
+				continue
+			}
+		}
+		if groups[c] == nil {
+			order = append(order, c)
+		}
+		groups[c] = append(groups[c], f)
+	}
+	for _, c := range order {
+		all := groups[c]
+		first := all[max(0, slices.IndexFunc(all, func(f planner.Finding) bool { return f.Node != model.NoNode }))]
+		more := ""
+		if len(all) > 1 {
+			more = fmt.Sprintf("; %d more like it", len(all)-1)
+		}
+		sentences = append(sentences, first.String()+more)
+	}
+	return sentences
+}
+
+// Verdict sums up the report. Problems make a cluster unhealthy. Warnings, and a loss that a cluster of three or more
+// brokers would not survive, only mean that not all is well.
+func (h *Cluster) Verdict() string {
+	switch {
+	case len(h.Problems) > 0:
+		return strings.Join(h.Problems, "; ")
+	case h.IsAtRisk():
+		return "in sync, but at risk"
+	case len(h.Warnings) > 0:
+		return "in sync, with " + phrase.Count(len(h.Warnings), "warning")
+	}
+	return "all is well"
+}
+
+// IsAtRisk reports whether the cluster has enough brokers to survive the loss of a node or rack, but would not.
+func (h *Cluster) IsAtRisk() bool {
+	return h.Survival != nil && !h.Survival.Survives() && len(h.Nodes) >= 3
+}
+
+// DescribeSurvival returns what the cluster would survive, or "" if that is unknown or it has a single node.
+func (h *Cluster) DescribeSurvival() string {
+	if h.Survival == nil || len(h.Nodes)+len(h.Controllers) < 2 {
+		return ""
+	}
+	isPartial := slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Hidden > 0 })
+	return h.Survival.String() + phrase.If(isPartial, " This leaves out the topics that you may not describe.")
+}

@@ -1,0 +1,47 @@
+package health
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// topicSettings are the settings of a topic that the report depends on.
+type topicSettings struct {
+	isChained bool // Kafka has no chains.
+	minISR    int  // 0 if it is unknown.
+}
+
+// readTopicSettings leaves out the topics that have been deleted since, or whose settings the caller may not describe.
+func readTopicSettings(ctx context.Context, b cluster.Broker, topics []wire.MetadataResponseTopic) (map[string]topicSettings, error) {
+	const modeKey, minISRKey = "replication.mode", "min.insync.replicas"
+	q, keys := wire.NewDescribeConfigsRequest(), []string{modeKey, minISRKey}
+	for _, t := range topics {
+		if t.Name != nil {
+			x := wire.Extend(&q.Resources)
+			x.ResourceType, x.ResourceName, x.ConfigurationKeys = int8(metadata.ResourceTopic), *t.Name, keys
+		}
+	}
+	r, err := cluster.Ask[*wire.DescribeConfigsResponse](ctx, b, q)
+	if err != nil {
+		return nil, err
+	}
+	all := make(map[string]topicSettings, len(r.Results))
+	for _, of := range r.Results {
+		var s topicSettings
+		for _, c := range of.Configs {
+			switch {
+			case c.Value == nil:
+			case c.Name == modeKey:
+				s.isChained = *c.Value == "chain"
+			case c.Name == minISRKey:
+				s.minISR, _ = strconv.Atoi(*c.Value)
+			}
+		}
+		all[of.ResourceName] = s
+	}
+	return all, nil
+}

@@ -1,0 +1,43 @@
+package replicas
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// OfflineReplica is a replica that cannot be used although its log directory has not failed.
+type OfflineReplica struct {
+	model.Partition
+	Dir string // "" if the replica was not found in any log directory.
+}
+
+// OfflineReplicas returns the replicas that are offline on their own, sorted by partition. The controller still names this
+// node as the leader of one that has no other replica. It waits for no disk and for no partition's lock.
+func (r *Replicas) OfflineReplicas() (all []OfflineReplica) {
+	r.mu.RLock()
+	for p, x := range r.mu.parts {
+		switch {
+		case x.err == nil:
+		case x.disk == nil:
+			all = append(all, OfflineReplica{Partition: p})
+		case x.disk.failure() == nil:
+			all = append(all, OfflineReplica{p, x.disk.dir.Path()})
+		}
+	}
+	r.mu.RUnlock()
+	for _, d := range r.disks {
+		d.mu.Lock()
+		for p, awaitsRebuild := range d.mu.broken {
+			if awaitsRebuild && d.failure() == nil {
+				all = append(all, OfflineReplica{p, d.dir.Path()})
+			}
+		}
+		d.mu.Unlock()
+	}
+	slices.SortFunc(all, func(a, b OfflineReplica) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+	return slices.Compact(all)
+}

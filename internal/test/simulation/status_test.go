@@ -1,0 +1,80 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// awaitReport waits until the verdict, the survival line and the warnings of cluster status contain all the texts.
+func (c *Cluster) awaitReport(t *testing.T, want ...string) (h *health.Cluster) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(time.Second) {
+		h = c.clusterStatus(t, c.seeds[0])
+		got := fmt.Sprintln(h.Verdict(), h.DescribeSurvival(), h.Warnings)
+		if !slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(got, w) }) {
+			return h
+		}
+		if time.Since(began) > 5*time.Minute {
+			t.Fatalf("the status is %swant %q", got, want)
+		}
+	}
+}
+
+func (w *writer) createOn(t *testing.T, topic string, replicas ...int32) {
+	t.Helper()
+	q := wire.NewCreateTopicsRequest()
+	x := wire.Extend(&q.Topics)
+	x.Name, x.NumPartitions, x.ReplicationFactor = topic, -1, -1
+	wire.Extend(&x.Assignments).BrokerIDs = replicas
+	must(t, w.succeed(w.seeds[0], q))
+}
+
+// Status does not say that all is well with an empty node, or with two replicas in one rack.
+func TestStatusNamesUnmetGoals(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		for _, rack := range []string{"a", "b", "c"} {
+			must(t, c.add(t, strings.Join(c.seeds, ","), []string{"broker.rack=" + rack}))
+		}
+		w := c.addPlainWriter(t, 12, nil)
+		c.awaitReport(t, "all is well", "Survives the loss of any one rack.")
+
+		for _, rack := range []string{"a", "b", "c"} {
+			must(t, c.add(t, c.seeds[0], []string{"broker.rack=" + rack}))
+		}
+		if h := c.awaitReport(t, "are uneven"); len(h.Problems) > 0 || h.Balancer.Queued == 0 || !strings.Contains(h.Balancer.Activity(), "Waiting: ") {
+			t.Errorf("with empty nodes: problems %q, balancer %+v", h.Problems, h.Balancer)
+		}
+		scrapeAll(t, c).expect(t, "with empty nodes", map[string]int{"survival_critical": 0, `balancer_moves "stalled"`: 0})
+		if queued := scrapeAll(t, c).sum("balancer_moves", `"queued"`); queued == 0 {
+			t.Error("the metrics show no queued moves")
+		}
+		c.awaitReport(t, "all is well", "Survives the loss of any one rack.")
+
+		w.createOn(t, "crowded", 1, 4, 2)
+		h := c.clusterStatus(t, c.seeds[0])
+		const want = "Survives the loss of any one node, but not of rack a: 1 partition would not accept acks=all (crowded)."
+		if h.Verdict() != "in sync, but at risk" || h.DescribeSurvival() != want || !strings.Contains(fmt.Sprint(h.Warnings), "topic crowded has 1 partition in too few racks") {
+			t.Errorf("with two replicas in a rack: %s. %s %q", h.Verdict(), h.DescribeSurvival(), h.Warnings)
+		}
+		scrapeAll(t, c).expect(t, "with two replicas in a rack", map[string]int{`survival_critical "rack"`: 1, `survival_critical "node"`: 0, `balancer_unmet_goals "3"`: 1})
+	})
+}
+
+// The controller does not learn that a partition's only replica is offline, and keeps naming the node as its leader.
+func TestStatusNamesAnOfflineReplicaOnALiveNode(t *testing.T) {
+	withQueue(t, nil, func(t *testing.T, c *Cluster, w *writer) {
+		w.createOn(t, "lonely", 2)
+		time.Sleep(time.Minute)
+		n := c.nodes[1]
+		must(t, n.stop(), n.disk.RemoveAll("/data/lonely-0"), c.startAll(0, n))
+		if h := c.awaitReport(t, "node 2 has 1 offline replica (lonely-0)"); h.Node(2).State(time.Now()) != "up, offline replicas" {
+			t.Errorf("the node is %s", h.Node(2).State(time.Now()))
+		}
+	})
+}
