@@ -59,6 +59,8 @@ type Options struct {
 	RenameStrays bool
 	// Alive is called about once a second, including during startup, unless the broker is stalled. It may be nil.
 	Alive func()
+	// While IsInitializing returns true, the node serves clients but does not report that it is ready. It may be nil.
+	IsInitializing func() bool
 }
 
 // drainTimeout is how long connections have to drain pending responses at shutdown.

@@ -101,6 +101,9 @@ func (b nodeStatus) NotReadyReason() string {
 	if !b.ready.Load() {
 		return "not ready"
 	}
+	if b.opts.IsInitializing != nil && b.opts.IsInitializing() {
+		return "applying --init"
+	}
 	if t := b.replicas.Load().Totals(); t.Offline > 0 {
 		return fmt.Sprintf("%d of %d partitions are offline", t.Offline, t.Partitions)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/barnabas-log/barnabas/internal/cli/applycmd"
 	"github.com/barnabas-log/barnabas/internal/cli/benchcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/chaincmd"
 	"github.com/barnabas-log/barnabas/internal/cli/clustercmd"
@@ -119,7 +120,7 @@ func addCommands(root *cobra.Command) {
 	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
 	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta(), schemacmd.New())
 	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())
-	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), mirrorcmd.New(), configcmd.New())
+	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), mirrorcmd.New(), configcmd.New(), applycmd.NewApply(), applycmd.NewExport())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
 	section("Diagnostic", consolecmd.New(), topcmd.New(), doctorcmd.New(), logcmd.New(), benchcmd.New())
 	section("Other", newVersionCmd())

@@ -50,6 +50,11 @@ auth:
   #     - {operations: [read], type: topic, name: "orders*"}
   #     - {operations: [read], type: group, name: billing}
 
+# Topics, ACLs, quotas and schemas that a Job applies after each install and upgrade. Users with passwords belong in auth.users.
+definitions:
+  file: "" # The text of a file for "barnabas apply": helm install --set-file definitions.file=cluster.yaml
+  args: [] # Further flags, such as --yes.
+
 # A listener for clients outside Kubernetes, with one Service per node and one for bootstrapping.
 external:
   type: "" # NodePort or LoadBalancer.

@@ -27,6 +27,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/faults/faultcluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
@@ -47,6 +48,8 @@ func NewDev() *cobra.Command {
 type devFlags struct {
 	nodes           int
 	dataDir, listen string
+	initFile        string
+	definitions     *apply.File // From initFile, or nil.
 	options, racks  []string
 
 	faults        bool
@@ -75,6 +78,7 @@ and port 0 in --listen and --control chooses free ports.`,
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", config.DefaultDataDir+"-cluster", "parent directory of the nodes' data directories")
 	cmd.Flags().StringVar(&f.listen, "listen", config.DefaultListen, "HOST:PORT of the first node; the others use the following ports")
 	cmd.Flags().StringArrayVarP(&f.options, "option", "o", nil, "a setting for all nodes, `key=value`; may be repeated")
+	cmd.Flags().StringVar(&f.initFile, "init", "", initUsage)
 	cmd.Flags().BoolVar(&f.faults, "faults", false, `accept faults from "dev fault" and the control API`)
 	cmd.Flags().StringVar(&f.control, "control", control.DefaultAddress, "HOST:PORT of the control API, which has no authentication")
 	cmd.Flags().Uint64Var(&f.chaosSeed, "chaos", 0, "keep injecting faults that a correct application survives, in the order of a `seed`")
@@ -83,7 +87,10 @@ and port 0 in --listen and --control chooses free ports.`,
 	return cmd
 }
 
-func (f *devFlags) run(cmd *cobra.Command) error {
+func (f *devFlags) run(cmd *cobra.Command) (err error) {
+	if f.definitions, err = loadInit(f.initFile); err != nil {
+		return err
+	}
 	host, text, err := net.SplitHostPort(f.listen)
 	port, err2 := strconv.ParseUint(text, 10, 16)
 	given := cmd.Flags().Changed
@@ -129,7 +136,7 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	return d.await(cmd.Context(), addresses)
+	return d.await(cmd.Context(), addresses, f.definitions)
 }
 
 // racksOfNodes returns the rack of each node, or nil without --racks.
@@ -210,7 +217,7 @@ func (d *devCluster) printf(format string, args ...any) {
 
 // await returns when the user stops the cluster or all nodes have exited. A single exit is expected, because users
 // kill nodes to try failover.
-func (d *devCluster) await(ctx context.Context, addresses []string) error {
+func (d *devCluster) await(ctx context.Context, addresses []string, definitions *apply.File) error {
 	nodes := len(addresses)
 	for left, up := nodes, 0; left > 0; {
 		select {
@@ -219,6 +226,9 @@ func (d *devCluster) await(ctx context.Context, addresses []string) error {
 				d.awaitVoters(ctx, nodes, addresses[0])
 				if ctx.Err() != nil {
 					return nil
+				}
+				if err := initDevCluster(ctx, addresses, definitions, d.printf); err != nil {
+					return err
 				}
 				d.printRacks()
 				// All addresses are named, so that the commands keep working after the user kills a node.

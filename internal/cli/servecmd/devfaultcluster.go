@@ -44,6 +44,9 @@ func (f *devFlags) runWithFaults(cmd *cobra.Command) error {
 		return err
 	}
 	defer c.Close()
+	if err := initDevCluster(ctx, c.Brokers(), f.definitions, func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }); err != nil {
+		return err
+	}
 	controlHost, _, _ := net.SplitHostPort(f.control)
 	advertisedHost, _, _ := net.SplitHostPort(c.Brokers()[0])
 	server := httpapi.NewHTTPServer(control.Handler(c, []string{controlHost, advertisedHost}), log)

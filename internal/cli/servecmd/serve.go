@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,6 +34,7 @@ import (
 type Flags struct {
 	dataDir, listen, advertise, join, discover, expect, gossip, gossipJoin, file, http, nodeID, logLevel, logFormat string
 	pprof, dev, dafka, putAwayStrays                                                                                bool
+	initFile                                                                                                        string
 	compatibleImage                                                                                                 bool
 	options                                                                                                         []string
 }
@@ -65,6 +67,7 @@ that order of precedence.`,
 		},
 	}
 	f.Add(cmd)
+	cmd.Flags().StringVar(&f.initFile, "init", "", initUsage)
 	return cmd
 }
 
@@ -173,6 +176,13 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	if err != nil {
 		return &usage.Error{Err: err}
 	}
+	definitions, err := loadInit(f.initFile)
+	if err != nil {
+		return err
+	}
+	if definitions != nil && cfg.Cluster.ControllerOnly {
+		return usage.Errorf("--init needs a broker, and this node is a dedicated controller")
+	}
 	handler := LogHandler(cmd.ErrOrStderr(), cfg)
 	log, err := loggers.RootLogger(handler, cfg.LogLevels)
 	if err != nil {
@@ -203,8 +213,10 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		<-again
 		os.Exit(1) // A second signal skips the clean shutdown.
 	})()
+	var initialized atomic.Bool
 	b, err := broker.Start(broker.Options{
-		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: sdnotify.Watchdog(), Abort: stopping,
+		IsInitializing: func() bool { return definitions != nil && !initialized.Load() },
+		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: sdnotify.Watchdog(), Abort: stopping,
 	})
 	if errors.Is(err, broker.ErrAborted) {
 		return nil
@@ -217,6 +229,12 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	}
 	warnUnreachable(log, cfg)
 	defer createImageTopics(cmd.Context(), b, cfg, log)()
+	stopInit, err := initialize(cmd.Context(), b, cfg, definitions, log)
+	if err != nil {
+		return errors.Join(err, b.Stop())
+	}
+	defer stopInit()
+	initialized.Store(true)
 	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
 	if f.compatibleImage {
 		announceAsKafka(cmd.OutOrStdout(), b)

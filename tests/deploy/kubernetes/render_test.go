@@ -117,3 +117,16 @@ func TestLoadBalancersHaveTheAdvertisedNames(t *testing.T) {
 		t.Errorf("the pods do not advertise those names: %v\n%s", err, out)
 	}
 }
+
+// The file arrives unchanged, at the path that the Job reads.
+func TestDefinitionsAreAppliedByAJob(t *testing.T) {
+	const values = `definitions: {file: "topics:\n  orders: {partitions: 3} # \"Größe\"\n", args: [--yes]}`
+	maps := render[struct{ Data map[string]string }](t, "kafka", "configmap.yaml", values)
+	if got := maps[0].Data["definitions.yaml"]; got != "topics:\n  orders: {partitions: 3} # \"Größe\"\n" {
+		t.Errorf("the file is %q", got)
+	}
+	out, err := helm(t, values, "template", "barnabas", chart, "--show-only", "templates/definitions.yaml")
+	if err != nil || !strings.Contains(out, `["apply","--file=/etc/barnabas/config/definitions.yaml","--timeout=2m","--yes"]`) || !strings.Contains(out, "mountPath: /etc/barnabas/config,") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}

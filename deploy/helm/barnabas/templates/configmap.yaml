@@ -16,6 +16,9 @@ data:
         acls: {{ .acls | default list | toJson }}
       {{- end }}
   {{- end }}
+  {{- with .Values.definitions.file }}
+  definitions.yaml: {{ quote . }}
+  {{- end }}
   {{- if eq .Values.external.type "NodePort" }}
   {{- range until (int .Values.replicas) }}
   node-port-{{ . }}: {{ add $.Values.external.firstNodePort 1 . | quote }}

@@ -1,0 +1,156 @@
+// Package applycmd implements the apply and export commands.
+package applycmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/moves"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
+)
+
+type applyFlags struct {
+	connect.Flags
+	apply.Options
+	file               string
+	throttle           moves.Throttle
+	dryRun, check, yes bool
+}
+
+// NewApply returns the apply command.
+func NewApply() *cobra.Command {
+	f := new(applyFlags)
+	cmd := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Make topics, users, ACLs, quotas and schemas match a file",
+		Long: `Make a cluster match a file in the format of "barnabas export". The command prints its plan and has the cluster validate it before it
+changes anything. If it is interrupted, run it again.
+
+Without --prune, nothing is deleted. A change that can delete records or lock clients out needs a confirmation, or --yes in a script.`,
+		Example: `  barnabas apply -f cluster.yaml --dry-run
+  barnabas apply -f cluster.yaml
+  barnabas apply -f billing.yaml --prune billing. --yes`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	f.Add(cmd)
+	f.AddRegistryFlag(cmd)
+	flags := cmd.Flags()
+	flags.StringVarP(&f.file, "file", "f", "", "the file, in YAML or JSON; - is standard input")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
+	flags.BoolVar(&f.check, "check", false, "change nothing, and exit with 1 if anything differs")
+	flags.StringVar(&f.Prune, "prune", "", "delete what is not in the file and has a name with this `prefix`")
+	flags.BoolVar(&f.SetPasswords, "set-passwords", false, "also set the passwords of users that exist")
+	f.throttle.Add(cmd)
+	cmdline.AddYesFlag(cmd, &f.yes)
+	return cmd
+}
+
+func (f *applyFlags) load(cmd *cobra.Command) (file *apply.File, err error) {
+	switch {
+	case f.file == "":
+		return nil, usage.Errorf("missing file: want -f FILE")
+	case cmd.Flags().Changed("prune") && f.Prune == "":
+		return nil, usage.Errorf("--prune is empty: want the prefix of the names that the file is responsible for")
+	case f.check && f.SetPasswords:
+		return nil, usage.Errorf("--check cannot compare passwords: remove --set-passwords")
+	case f.file != "-":
+		file, err = apply.Load(f.file)
+	default:
+		var text []byte
+		if text, err = io.ReadAll(cmdline.Interruptible(cmd.Context(), cmd.InOrStdin())); err == nil {
+			file, err = apply.Parse(text, ".")
+		}
+	}
+	if err != nil {
+		return nil, &usage.Error{Err: err}
+	}
+	return file, nil
+}
+
+// result is the output with --json.
+type result struct {
+	*apply.Plan
+	Done int `json:"done"` // The number of steps that were executed.
+}
+
+func (f *applyFlags) run(cmd *cobra.Command) error {
+	file, err := f.load(cmd)
+	if err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	m, err := open(ctx, &f.Flags)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	target := apply.Target{Admin: admin.New(m)}
+	if len(file.Schemas) > 0 {
+		if target.Registry, err = f.OpenRegistry(ctx, m); err != nil {
+			return err
+		}
+	}
+	f.Moves = moves.Options(cmd, &f.Flags, f.throttle)
+	plan, err := apply.NewPlan(ctx, target, file, f.Options)
+	if err == nil && !f.check { // A check needs neither secrets nor the right to change anything.
+		err = plan.Validate(ctx, target)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nnothing was changed", err)
+	}
+	if !f.JSON {
+		printPlan(cmd.OutOrStdout(), plan)
+	}
+	for _, text := range plan.Skipped {
+		cmd.PrintErrln("warning:", text)
+	}
+	r := result{Plan: plan}
+	if err = f.confirm(cmd, plan); err == nil && !f.dryRun && !f.check {
+		if r.Done, err = plan.Run(ctx, target); err != nil {
+			err = fmt.Errorf("%w\n%d of %s done; run the command again for the rest", err, r.Done, phrase.Count(len(plan.Steps), "step"))
+		}
+	}
+	return errors.Join(f.Printf(cmd, r, "%s", phrase.If(err == nil, f.summary(plan))), err)
+}
+
+func printPlan(out io.Writer, plan *apply.Plan) {
+	for _, s := range plan.Steps {
+		for _, change := range s.Changes {
+			fmt.Fprintln(out, change)
+		}
+	}
+}
+
+// confirm is stricter than other commands: a script must say --yes, because the harm is hidden in a file.
+func (f *applyFlags) confirm(cmd *cobra.Command, plan *apply.Plan) error {
+	if f.check && len(plan.Steps)+len(plan.Skipped) > 0 {
+		return errors.New("the cluster differs from the file")
+	}
+	isSettled := f.yes || f.dryRun
+	if err := cmdline.ConfirmDestructive(cmd, isSettled, plan.Risks()...); err != nil {
+		return err
+	}
+	if len(plan.Risks()) > 0 && !isSettled && !cmdline.WillAsk(cmd, false) {
+		return errors.New("nothing was changed: add --yes to accept the warnings")
+	}
+	return nil
+}
+
+func (f *applyFlags) summary(plan *apply.Plan) string {
+	switch {
+	case len(plan.Steps)+len(plan.Skipped) == 0:
+		return "the cluster matches the file\n"
+	case f.dryRun:
+		return "dry run: nothing was changed\n"
+	}
+	return "done" + phrase.If(len(plan.Skipped) > 0, ", apart from the warnings") + "\n"
+}

@@ -1,0 +1,90 @@
+package applycmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
+)
+
+// NewExport returns the export command.
+func NewExport() *cobra.Command {
+	f := new(connect.Flags)
+	var only []string
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Print topics, users, ACLs, quotas and schemas as a file",
+		Long: `Print a cluster's topics, group settings, user names, ACLs, quotas and schemas, as a file for "barnabas apply". Passwords, records,
+offsets and topics whose names begin with _ are left out.`,
+		Example: "  barnabas export > cluster.yaml\n  barnabas export --only topics,acls",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return export(cmd, f, only) },
+	}
+	f.Add(cmd)
+	f.AddRegistryFlag(cmd)
+	cmd.Flags().StringSliceVar(&only, "only", nil, "export only these `sections`: "+strings.Join(apply.Sections(), ", "))
+	cmdline.CompleteFlag(cmd, "only", cmdline.Words(apply.Sections()...))
+	return cmd
+}
+
+// open connects for a command whose requests each have their own timeout, because a file can have any size.
+func open(ctx context.Context, f *connect.Flags) (*cluster.Map, error) {
+	m := f.Open()
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	if _, err := m.Nodes(ctx); err != nil {
+		m.Close()
+		return nil, err
+	}
+	return m, nil
+}
+
+func export(cmd *cobra.Command, f *connect.Flags, only []string) error {
+	for _, section := range only {
+		if !slices.Contains(apply.Sections(), section) {
+			return usage.Errorf("--only %s: want %s", section, strings.Join(apply.Sections(), ", "))
+		}
+	}
+	m, err := open(cmd.Context(), f)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	target := apply.Target{Admin: admin.New(m)}
+	sections := slices.DeleteFunc(apply.Sections(), func(s string) bool { return len(only) > 0 && !slices.Contains(only, s) })
+	if slices.Contains(sections, "schemas") {
+		target.Registry, err = f.OpenRegistry(cmd.Context(), m)
+		switch {
+		case len(only) == 0 && (f.Registry == connect.NoRegistry || errors.Is(err, connect.ErrNoRegistry)):
+			sections = slices.DeleteFunc(sections, func(s string) bool { return s == "schemas" })
+			if f.Registry != connect.NoRegistry {
+				cmd.PrintErrln("warning: schemas are left out, because the cluster offers no registry: use --registry URL, or --registry none")
+			}
+		case err != nil:
+			return err
+		}
+	}
+	document, warnings, err := apply.Export(cmd.Context(), target, sections)
+	if err != nil {
+		return err
+	}
+	for _, w := range warnings {
+		cmd.PrintErrln("warning:", w)
+	}
+	return f.Print(cmd.OutOrStdout(), document, func(out io.Writer) error {
+		encoder := yaml.NewEncoder(out)
+		encoder.SetIndent(2)
+		return errors.Join(encoder.Encode(document), encoder.Close())
+	})
+}

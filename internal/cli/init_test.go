@@ -1,0 +1,74 @@
+package cli_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+func writeDefinitions(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "cluster.yaml")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// A single node has its definitions when it reports that it is ready, although clients may create nothing.
+func TestServeInit(t *testing.T) {
+	t.Parallel()
+	file := writeDefinitions(t, `
+topics: {orders: {partitions: 2}, hidden: {}}
+acls: [{principal: "User:ANONYMOUS", topic: orders, allow: [describe, describe-configs]}]
+schemas: {orders-value: {versions: [{schema: '"string"'}]}}`)
+	at := serveProcess(t, t.Cleanup, t.TempDir(), "--init", file, "-o", "http.api.enable=true",
+		"-o", "authorizer.class.name="+config.StandardAuthorizer, "-o", "super.users=User:admin")
+	if out := mustRun(t, at, "topic list", "orders"); strings.Contains(out, "hidden") {
+		t.Errorf("the ACLs do not apply:\n%s", out)
+	}
+	mustRun(t, at, "schema get orders-value", `"string"`)
+
+	invalid := writeDefinitions(t, "topics: {orders: {config: {retention.msec: 1}}}")
+	out, err := exec.CommandContext(t.Context(), "barnabas", "serve", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--init", invalid).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "--init: create topic orders") || strings.Contains(string(out), "is ready") {
+		t.Errorf("with an invalid setting: %v\n%s", err, out)
+	}
+}
+
+// Nodes with the same file wait for each other instead of lowering the replication factor.
+func TestServeInitWaitsForBrokers(t *testing.T) {
+	t.Parallel()
+	flags := []string{"--init", writeDefinitions(t, "topics: {orders: {replication-factor: 2}}"), "-o", "controlled.shutdown.enable=false"}
+	at := serveProcess(t, t.Cleanup, t.TempDir(), flags...)
+	mustFail(t, at, "topic describe orders", "orders")
+	serveProcess(t, t.Cleanup, t.TempDir(), append(flags, "--join", at)...)
+	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		if out, _ := runAt(t, at, "export --only topics"); strings.Contains(out, "replication-factor: 2") {
+			return
+		} else if time.Now().After(end) {
+			t.Fatal(out)
+		}
+	}
+}
+
+func TestInitChangesNothingThatExists(t *testing.T) {
+	t.Parallel()
+	at := barnabastest.Start(t).Address()
+	mustRun(t, at, "topic create orders -p 3 -c retention.ms=1000")
+	client, err := barnabas.Dial(t.Context(), at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	barnabastest.Init(t, client.Cluster(), writeDefinitions(t, `
+topics: {orders: {partitions: 1, config: {retention.ms: 5}}, notes: {}}
+acls: [{principal: "User:a", topic: orders, allow: read}]`))
+	mustRun(t, at, "export --only topics", "notes:", "partitions: 3", `retention.ms: "1000"`)
+}

@@ -1,0 +1,185 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+)
+
+// Document is a [File] in the form in which it is written, as YAML or JSON.
+type Document struct {
+	Topics  map[string]topicEntry   `json:"topics,omitempty"  yaml:"topics,omitempty"`
+	Groups  map[string]topicEntry   `json:"groups,omitempty"  yaml:"groups,omitempty"`
+	Users   map[string]userEntry    `json:"users,omitempty"   yaml:"users,omitempty"`
+	ACLs    []map[string]any        `json:"acls,omitempty"    yaml:"acls,omitempty"`
+	Quotas  []map[string]any        `json:"quotas,omitempty"  yaml:"quotas,omitempty"`
+	Schemas map[string]subjectEntry `json:"schemas,omitempty" yaml:"schemas,omitempty"`
+}
+
+type topicEntry struct {
+	Partitions        int32    `json:"partitions,omitempty"         yaml:"partitions,omitempty"`
+	ReplicationFactor int16    `json:"replication-factor,omitempty" yaml:"replication-factor,omitempty"`
+	Config            Settings `json:"config,omitempty"             yaml:"config,omitempty"`
+}
+
+type userEntry struct {
+	Mechanisms []string `json:"mechanisms" yaml:"mechanisms,flow"`
+}
+
+type subjectEntry struct {
+	Compatibility string         `json:"compatibility,omitempty" yaml:"compatibility,omitempty"`
+	Versions      []versionEntry `json:"versions"                yaml:"versions"`
+}
+
+type versionEntry struct {
+	Version    int32             `json:"version"              yaml:"version"`
+	Type       string            `json:"type"                 yaml:"type"`
+	References []serde.Reference `json:"references,omitempty" yaml:"references,omitempty"`
+	Schema     string            `json:"schema"               yaml:"schema"`
+}
+
+// Sections are the parts of a file.
+func Sections() []string { return []string{"topics", "groups", "users", "acls", "quotas", "schemas"} }
+
+// Export returns the given sections of a cluster's definitions, without internal topics and passwords. The warnings name
+// what the format cannot hold.
+func Export(ctx context.Context, t Target, sections []string) (d *Document, warnings []string, err error) {
+	s := new(state)
+	d = new(Document)
+	readers := map[string]func() error{
+		"topics":  func() error { return s.readTopics(ctx, t.Admin, func(t cluster.Topic) bool { return !isInternal(t) }) },
+		"groups":  func() error { return s.readGroups(ctx, t.Admin, nil, func(string) bool { return true }) },
+		"users":   func() error { return s.readUsers(ctx, t.Admin) },
+		"acls":    func() error { return s.readACLs(ctx, t.Admin) },
+		"quotas":  func() (err error) { s.Quotas, err = t.Admin.Quotas(ctx); return err },
+		"schemas": func() (err error) { warnings, err = d.addSchemas(ctx, t.Registry); return err },
+	}
+	for _, section := range sections {
+		if err := readers[section](); err != nil {
+			return nil, nil, fmt.Errorf("read the %s: %w", section, err)
+		}
+	}
+	d.Topics, d.Groups, d.Users = map[string]topicEntry{}, map[string]topicEntry{}, map[string]userEntry{}
+	for name, topic := range s.Topics {
+		d.Topics[name] = topicEntry(topic)
+	}
+	for name, settings := range s.Groups {
+		if len(settings) > 0 {
+			d.Groups[name] = topicEntry{Config: settings}
+		}
+	}
+	for name, u := range s.Users {
+		var entry userEntry
+		for _, m := range u.Mechanisms {
+			entry.Mechanisms = append(entry.Mechanisms, scramNames()[m])
+		}
+		d.Users[name] = entry
+	}
+	d.addACLs(s.ACLs)
+	d.addQuotas(s.Quotas)
+	return d, warnings, nil
+}
+
+// addACLs writes one item for each principal, resource and host.
+func (d *Document) addACLs(acls []admin.ACL) {
+	key := func(a admin.ACL) string {
+		return fmt.Sprintf("%q %d %q %t %q", a.Principal, a.Resource, a.Name, a.Prefixed, a.Host)
+	}
+	slices.SortFunc(acls, func(a, b admin.ACL) int {
+		return cmp.Or(cmp.Compare(key(a), key(b)), cmp.Compare(a.Operation, b.Operation))
+	})
+	for i, a := range acls {
+		if i == 0 || key(a) != key(acls[i-1]) {
+			d.ACLs = append(d.ACLs, aclEntry(a))
+		}
+		item, permission := d.ACLs[len(d.ACLs)-1], "allow"
+		if a.Deny {
+			permission = "deny"
+		}
+		operations, _ := item[permission].([]string)
+		item[permission] = append(operations, lowerName(acl.Operation(a.Operation)))
+	}
+}
+
+func aclEntry(a admin.ACL) map[string]any {
+	resource := lowerName(acl.ResourceType(a.Resource))
+	item := map[string]any{"principal": a.Principal, resource: a.Name}
+	switch isCluster := acl.ResourceType(a.Resource) == acl.Cluster; {
+	case isCluster && a.Name == acl.ClusterName && !a.Prefixed:
+		item[resource] = true
+	case isCluster || strings.HasSuffix(a.Name, "*") && (a.Prefixed || a.Name != acl.Wildcard):
+		item["prefixed"] = a.Prefixed
+	case a.Prefixed:
+		item[resource] = a.Name + "*"
+	}
+	if a.Host != acl.Wildcard {
+		item["host"] = a.Host
+	}
+	return item
+}
+
+func (d *Document) addQuotas(quotas []admin.Quotas) {
+	slices.SortFunc(quotas, func(a, b admin.Quotas) int { return cmp.Compare(entityKey(a.Entity), entityKey(b.Entity)) })
+	for _, q := range quotas {
+		limits := map[string]any{}
+		for key, v := range q.Limits {
+			limits[key] = v
+			if whole, err := strconv.ParseInt(formatLimit(v), 10, 64); err == nil { // YAML would write 1e+06.
+				limits[key] = whole
+			}
+		}
+		item := map[string]any{"limits": limits}
+		for _, kind := range sortedKeys(q.Entity) {
+			if name := q.Entity[kind]; name != nil {
+				item[kind] = *name
+			} else {
+				defaults, _ := item["default"].([]string)
+				item["default"] = append(defaults, kind)
+			}
+		}
+		d.Quotas = append(d.Quotas, item)
+	}
+}
+
+func (d *Document) addSchemas(ctx context.Context, registry *serde.Registry) (warnings []string, err error) {
+	var subjects []string
+	if err := registry.Do(ctx, http.MethodGet, "subjects", nil, &subjects); err != nil {
+		return nil, err
+	}
+	d.Schemas = map[string]subjectEntry{}
+	for _, subject := range subjects {
+		var entry subjectEntry
+		var versions []int
+		if entry.Compatibility, err = compatibilityOf(ctx, registry, subject); err != nil {
+			return nil, err
+		}
+		if err := registry.Do(ctx, http.MethodGet, serde.Path("subjects", subject, "versions"), nil, &versions); err != nil {
+			return nil, err
+		}
+		for _, version := range slices.Sorted(slices.Values(versions)) {
+			var s struct {
+				serde.Schema
+				Metadata map[string]any `json:"metadata"`
+			}
+			if err := registry.Do(ctx, http.MethodGet, serde.Path("subjects", subject, "versions", strconv.Itoa(version)), nil, &s); err != nil {
+				return nil, err
+			}
+			if s.RuleSet != nil || len(s.Metadata) > 0 {
+				warnings = append(warnings, fmt.Sprintf("the rules and metadata of version %d of subject %s are left out", version, phrase.Printable(subject)))
+			}
+			entry.Versions = append(entry.Versions, versionEntry{int32(version), strings.ToLower(cmp.Or(s.Type, "AVRO")), s.References, s.Text})
+		}
+		d.Schemas[subject] = entry
+	}
+	return warnings, nil
+}

@@ -1,0 +1,110 @@
+package apply
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+)
+
+// File is the desired state of a cluster. A section that the file lacks is nil, and is never pruned.
+type File struct {
+	Topics  map[string]Topic
+	Groups  map[string]Settings
+	Users   map[string]User
+	ACLs    []admin.ACL
+	Quotas  []admin.Quotas
+	Schemas map[string]Subject
+	// dir is what the paths in the file are relative to.
+	dir string
+}
+
+// Topic is a topic's definition. A count of 0 is the broker's default for a new topic, and leaves an existing one alone.
+type Topic struct {
+	Partitions        int32
+	ReplicationFactor int16
+	Config            Settings
+}
+
+// Settings are the settings that a resource overrides. A nil value removes the override.
+type Settings map[string]*string
+
+// User is a SCRAM user.
+type User struct {
+	// Password is as the file has it: a literal, ${env:NAME} or ${file:PATH}. It is "" if the file has none.
+	Password   string
+	Mechanisms []admin.Scram
+}
+
+// Subject is a subject of the schema registry.
+type Subject struct {
+	Compatibility string // "" leaves it alone.
+	// Versions are in ascending order. Their numbers matter only to the references within the file, because a registry
+	// assigns its own.
+	Versions []serde.Schema
+}
+
+// IsEmpty reports whether the file defines nothing.
+func (f *File) IsEmpty() bool {
+	return len(f.Topics)+len(f.Groups)+len(f.Users)+len(f.ACLs)+len(f.Quotas)+len(f.Schemas) == 0
+}
+
+// BrokersNeeded returns the largest replication factor in the file.
+func (f *File) BrokersNeeded() (n int) {
+	for _, t := range f.Topics {
+		n = max(n, int(t.ReplicationFactor))
+	}
+	return n
+}
+
+// password resolves a user's password. That happens only when it is to be set, so a check needs no secrets.
+func (f *File) password(user string) (password string, err error) {
+	text := f.Users[user].Password
+	switch kind, name := passwordSource(text); kind {
+	case "env":
+		password = os.Getenv(name)
+	case "file":
+		content, err := f.readFile(name)
+		if err != nil {
+			return "", err
+		}
+		line, _, _ := strings.Cut(content, "\n")
+		password = strings.TrimSuffix(line, "\r")
+	default:
+		return text, nil
+	}
+	if password == "" {
+		return "", fmt.Errorf("the password in %s is empty or not set", text)
+	}
+	return password, nil
+}
+
+// passwordSource splits ${KIND:NAME}. It returns no kind for a literal.
+func passwordSource(text string) (kind, name string) {
+	if inner, ok := strings.CutPrefix(text, "${"); ok && strings.HasSuffix(inner, "}") {
+		if kind, name, _ = strings.Cut(strings.TrimSuffix(inner, "}"), ":"); kind == "" {
+			kind = "?"
+		}
+	}
+	return kind, name
+}
+
+func (f *File) readFile(path string) (string, error) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(f.dir, path)
+	}
+	text, err := os.ReadFile(path)
+	if err == nil {
+		text, err = bom.Text(text)
+	}
+	return string(text), err
+}
+
+// scramNames are the names of the SCRAM mechanisms, by Kafka's number.
+func scramNames() []string {
+	return []string{admin.ScramSHA256: "SCRAM-SHA-256", admin.ScramSHA512: "SCRAM-SHA-512"}
+}

@@ -1,0 +1,130 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+)
+
+// Options select what a plan may do.
+type Options struct {
+	// Prune, unless it is "", deletes what has a name with this prefix and is not in the file.
+	Prune string
+	// OnlyCreate leaves everything that exists as it is.
+	OnlyCreate bool
+	// SetPasswords also sets the passwords of users that exist. They cannot be read, so they never count as different.
+	SetPasswords bool
+	// Moves configures the changes of replication factors.
+	Moves reassign.Options
+}
+
+func (o *Options) prunes(name string) bool { return o.Prune != "" && strings.HasPrefix(name, o.Prune) }
+
+// Step is one change, or several that take effect together.
+type Step struct {
+	// Changes describe the step, such as "create topic orders".
+	Changes []string `json:"changes"`
+	// Risks say how the step deletes records or locks clients out. [Plan.Validate] completes them.
+	Risks []string `json:"risks,omitempty"`
+	// check validates the step without changing anything, and returns further risks. It may be nil.
+	check func(context.Context, Target) ([]string, error)
+	run   func(context.Context, Target) error
+}
+
+// Plan is the difference between a file and a cluster.
+type Plan struct {
+	Steps []*Step `json:"steps"`
+	// Skipped lists the differences that cannot be removed, and that do not keep the other steps from running.
+	Skipped []string `json:"skipped,omitempty"`
+}
+
+// NewPlan reads a cluster and returns the steps that make it match a file.
+func NewPlan(ctx context.Context, t Target, f *File, o Options) (*Plan, error) {
+	if o.Prune != "" && f.IsEmpty() {
+		return nil, errors.New("the file defines nothing, so pruning would delete everything with the prefix")
+	}
+	actual, err := read(ctx, t, f, o)
+	if err != nil {
+		return nil, err
+	}
+	return diff(f, actual, o)
+}
+
+// differ computes a plan. It does no I/O.
+type differ struct {
+	Plan
+	Options
+	want *File
+	have *state
+	errs []error
+}
+
+// diff orders the steps so that an interruption leaves clients with more than they had, not less: whatever is revoked or
+// deleted comes last.
+func diff(want *File, have *state, o Options) (*Plan, error) {
+	d := &differ{Plan: Plan{Steps: []*Step{}}, Options: o, want: want, have: have}
+	d.users()
+	d.topics()
+	d.groups()
+	d.schemas()
+	d.quotas()
+	d.grantACLs()
+	d.pruneACLs()
+	d.pruneUsers()
+	d.pruneTopics()
+	return &d.Plan, errors.Join(d.errs...)
+}
+
+func (d *differ) add(run func(context.Context, Target) error, format string, args ...any) *Step {
+	s := &Step{Changes: []string{fmt.Sprintf(format, args...)}, run: run}
+	d.Steps = append(d.Steps, s)
+	return s
+}
+
+// Validate has the cluster check every step that it can, because there is no transaction to roll back. It changes
+// nothing, and returns all errors.
+func (p *Plan) Validate(ctx context.Context, t Target) error {
+	var errs []error
+	for _, s := range p.Steps {
+		if s.check == nil {
+			continue
+		}
+		risks, err := s.check(ctx, t)
+		if s.Risks = append(s.Risks, risks...); err != nil {
+			errs = append(errs, s.explain(err))
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Step) explain(err error) error {
+	if len(s.Changes) > 1 {
+		return fmt.Errorf("%s, and %d more: %w", s.Changes[0], len(s.Changes)-1, adminerr.Cause(err))
+	}
+	return fmt.Errorf("%s: %w", s.Changes[0], adminerr.Cause(err))
+}
+
+// Risks returns those of all steps.
+func (p *Plan) Risks() (all []string) {
+	for _, s := range p.Steps {
+		all = append(all, s.Risks...)
+	}
+	return all
+}
+
+// Run executes the steps in order, stops at the first that fails, and returns how many are done.
+func (p *Plan) Run(ctx context.Context, t Target) (done int, err error) {
+	for i, s := range p.Steps {
+		if err := s.run(ctx, t); err != nil {
+			return i, s.explain(err)
+		}
+	}
+	return len(p.Steps), nil
+}

@@ -1,0 +1,189 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+)
+
+func (d *differ) users() {
+	for _, name := range sortedKeys(d.want.Users) {
+		want := d.want.Users[name]
+		have, exists := d.have.Users[name]
+		mechanisms := want.Mechanisms
+		if mechanisms == nil && exists && !d.SetPasswords {
+			continue // Any mechanism will do. Adding the other one could give the user two different passwords.
+		} else if mechanisms == nil {
+			mechanisms = []admin.Scram{admin.ScramSHA256, admin.ScramSHA512}
+		}
+		if !d.SetPasswords || want.Password == "" {
+			mechanisms = slices.DeleteFunc(slices.Clone(mechanisms), func(m admin.Scram) bool { return slices.Contains(have.Mechanisms, m) })
+		}
+		switch {
+		case len(mechanisms) == 0 || exists && (d.OnlyCreate || want.Password == "" && want.Mechanisms == nil):
+		case want.Password == "":
+			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s needs a password, and the file has none", phrase.Printable(name)))
+		default:
+			d.setPassword(name, mechanisms, exists)
+		}
+	}
+}
+
+func (d *differ) setPassword(user string, mechanisms []admin.Scram, exists bool) {
+	verb := "create"
+	if exists {
+		verb = "set the password of"
+	}
+	d.add(func(ctx context.Context, t Target) error {
+		password, err := d.want.password(user)
+		for i := 0; i < len(mechanisms) && err == nil; i++ { // Kafka rejects two changes of one user in a request.
+			err = t.Admin.SetPassword(ctx, user, password, mechanisms[i])
+		}
+		return err
+	}, "%s user %s", verb, phrase.Printable(user)).check = func(context.Context, Target) ([]string, error) {
+		_, err := d.want.password(user)
+		return nil, err
+	}
+}
+
+func (d *differ) pruneUsers() {
+	for _, name := range sortedKeys(d.have.Users) {
+		if _, listed := d.want.Users[name]; listed || !d.prunes(name) {
+			continue
+		}
+		d.add(func(ctx context.Context, t Target) (err error) {
+			for _, m := range d.have.Users[name].Mechanisms {
+				err = errors.Join(err, t.Admin.RemovePassword(ctx, name, m))
+			}
+			return err
+		}, "delete user %s", phrase.Printable(name)).Risks = []string{fmt.Sprintf("user %s can no longer authenticate", phrase.Printable(name))}
+	}
+}
+
+// lowerName turns a name such as TransactionalId or DESCRIBE_CONFIGS into the file's spelling.
+func lowerName(name fmt.Stringer) string {
+	return strings.ReplaceAll(strings.ToLower(name.String()), "_", "-")
+}
+
+func describeResource(a admin.ACL) string {
+	if acl.ResourceType(a.Resource) == acl.Cluster {
+		return "the cluster"
+	}
+	return lowerName(acl.ResourceType(a.Resource)) + " " + phrase.Printable(a.Name) + phrase.If(a.Prefixed, "*")
+}
+
+func describeACL(a admin.ACL) string {
+	permission := "allow"
+	if a.Deny {
+		permission = "deny"
+	}
+	return fmt.Sprintf("ACL: %s %s %s on %s%s", permission, phrase.Printable(a.Principal), lowerName(acl.Operation(a.Operation)), describeResource(a),
+		phrase.If(a.Host != acl.Wildcard, " from "+a.Host))
+}
+
+// without returns the ACLs of all that are not in others.
+func without(all, others []admin.ACL) []admin.ACL {
+	known := make(map[admin.ACL]bool, len(others))
+	for _, a := range others {
+		known[a] = true
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(a admin.ACL) bool { return known[a] })
+}
+
+// grantACLs adds all ACLs in one request, so that a resource's first ACL does not lock out the principal of its second.
+func (d *differ) grantACLs() {
+	missing := without(d.want.ACLs, d.have.ACLs)
+	switch {
+	case len(missing) == 0:
+		return
+	case d.have.hasNoAuthorizer && d.OnlyCreate: // A test may use the file of a secured cluster.
+		d.Skipped = append(d.Skipped, "the ACLs are not created, because the cluster has no authorizer")
+		return
+	case d.have.hasNoAuthorizer:
+		d.errs = append(d.errs, errors.New("the file has ACLs, but the cluster has no authorizer: set authorizer.class.name on the brokers"))
+		return
+	}
+	s := &Step{run: func(ctx context.Context, t Target) error { return t.Admin.AddACLs(ctx, missing...) }}
+	guarded := map[string]bool{}
+	for _, a := range d.have.ACLs {
+		guarded[describeResource(a)] = true
+	}
+	for _, a := range missing {
+		s.Changes = append(s.Changes, "add "+describeACL(a))
+		if r := describeResource(a); d.have.allowsByDefault && !guarded[r] {
+			guarded[r], s.Risks = true, append(s.Risks, "the first ACL on "+r+" locks out everyone else, because of allow.everyone.if.no.acl.found")
+		}
+	}
+	d.Steps = append(d.Steps, s)
+}
+
+func (d *differ) pruneACLs() {
+	stale := slices.DeleteFunc(without(d.have.ACLs, d.want.ACLs), func(a admin.ACL) bool {
+		return !d.prunes(a.Name) || acl.ResourceType(a.Resource) == acl.Cluster
+	})
+	if len(stale) == 0 {
+		return
+	}
+	s := &Step{run: func(ctx context.Context, t Target) error { return t.Admin.DeleteACLs(ctx, stale...) }}
+	for _, a := range stale {
+		s.Changes = append(s.Changes, "delete "+describeACL(a))
+	}
+	s.Risks = []string{fmt.Sprintf("deleting %s changes what clients may do", phrase.Count(len(stale), "ACL"))}
+	d.Steps = append(d.Steps, s)
+}
+
+func (d *differ) quotas() {
+	entities, want, have := map[string]admin.Entity{}, map[string]map[string]float64{}, map[string]map[string]float64{}
+	for _, q := range d.have.Quotas {
+		entities[entityKey(q.Entity)], have[entityKey(q.Entity)] = q.Entity, q.Limits
+	}
+	for _, q := range d.want.Quotas {
+		entities[entityKey(q.Entity)], want[entityKey(q.Entity)] = q.Entity, q.Limits
+	}
+	for _, key := range sortedKeys(entities) {
+		d.changeQuotas(entities[key], want[key], have[key])
+	}
+}
+
+func formatLimit(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
+
+func (d *differ) changeQuotas(e admin.Entity, want, have map[string]float64) {
+	set := map[string]float64{}
+	var unset, details []string
+	for _, key := range sortedKeys(want) {
+		if old, exists := have[key]; !exists || old != want[key] && !d.OnlyCreate {
+			set[key], details = want[key], append(details, key+"="+formatLimit(want[key])+phrase.If(exists, " (was "+formatLimit(old)+")"))
+		}
+	}
+	// The user decides whose quota it is. Only a quota for all users belongs to its client id.
+	owner := e["user"]
+	if owner == nil {
+		owner = e["client-id"]
+	}
+	for _, key := range sortedKeys(have) {
+		if _, listed := want[key]; !listed && owner != nil && d.prunes(*owner) {
+			unset, details = append(unset, key), append(details, fmt.Sprintf("remove %s (was %s)", key, formatLimit(have[key])))
+		}
+	}
+	if details == nil {
+		return
+	}
+	d.add(func(ctx context.Context, t Target) (err error) {
+		if len(set) > 0 {
+			err = t.Admin.SetQuotas(ctx, e, set)
+		}
+		if err == nil && len(unset) > 0 {
+			err = t.Admin.UnsetQuotas(ctx, e, unset...)
+		}
+		return err
+	}, "change the quotas of %s: %s", entityKey(e), strings.Join(details, ", ")).check = func(ctx context.Context, t Target) ([]string, error) {
+		return nil, t.Admin.CheckQuotas(ctx, e, set, unset...)
+	}
+}

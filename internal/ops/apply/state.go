@@ -1,0 +1,186 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Target is a cluster to read or change.
+type Target struct {
+	Admin *admin.Client
+	// Registry is needed only for schemas.
+	Registry *serde.Registry
+}
+
+// state is what a cluster has, in the sections that were read. A topic whose partitions differ in their replication
+// factor has 0.
+type state struct {
+	File
+	// hasNoAuthorizer means that the cluster cannot store ACLs.
+	hasNoAuthorizer bool
+	// allowsByDefault is allow.everyone.if.no.acl.found.
+	allowsByDefault bool
+	registry        registryState
+}
+
+// isInternal reports whether a topic belongs to the cluster or to a tool, which by convention begins its name with "_".
+func isInternal(t cluster.Topic) bool { return t.Internal || strings.HasPrefix(t.Name, "_") }
+
+func isThrottle(key string) bool { return strings.HasSuffix(key, ".replication.throttled.replicas") }
+
+// readTopics reads the topics that wanted selects.
+func (s *state) readTopics(ctx context.Context, a *admin.Client, wanted func(cluster.Topic) bool) error {
+	topics, err := a.Topics(ctx)
+	if err != nil {
+		return err
+	}
+	topics = slices.DeleteFunc(topics, func(t cluster.Topic) bool { return !wanted(t) })
+	// A partition that is moving has extra replicas. A user who may not list the moves plans a change that has no effect.
+	moving, err := a.Reassignments(ctx)
+	if err != nil && !errors.Is(err, wire.ClusterAuthorizationFailed) {
+		return err
+	}
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	settings, err := readOverrides(ctx, a, admin.TopicResource, admin.OfTopic, names)
+	s.Topics = map[string]Topic{}
+	for _, t := range topics {
+		factors := map[int16]bool{}
+		for _, p := range t.Partitions {
+			factor := len(p.Replicas)
+			if m, ok := moving[model.Partition{Topic: t.Name, Index: p.Index}]; ok {
+				factor = len(m.Replicas) - len(m.Removing)
+			}
+			factors[int16(factor)] = true
+		}
+		x := Topic{Partitions: int32(len(t.Partitions)), Config: settings[t.Name]}
+		if len(factors) == 1 {
+			x.ReplicationFactor = slices.Collect(maps.Keys(factors))[0]
+		}
+		s.Topics[t.Name] = x
+	}
+	return err
+}
+
+// readGroups reads the settings of the named groups, and of those with settings that also selects, if it is not nil.
+func (s *state) readGroups(ctx context.Context, a *admin.Client, names []string, also func(name string) bool) (err error) {
+	if also != nil {
+		resources, err := a.Resources(ctx, admin.GroupResource)
+		if err != nil && !errors.Is(err, conn.ErrUnsupported) && !errors.Is(err, wire.UnsupportedVersion) && !errors.As(err, new(*wire.EncodeError)) { // Kafka lists them from 4.1 on.
+			return err
+		}
+		for _, r := range resources {
+			if r.Kind == admin.GroupResource && also(r.Name) && !slices.Contains(names, r.Name) {
+				names = append(names, r.Name)
+			}
+		}
+	}
+	s.Groups, err = readOverrides(ctx, a, admin.GroupResource, admin.OfGroup, names)
+	return err
+}
+
+func readOverrides(ctx context.Context, a *admin.Client, kind admin.ResourceKind, source admin.Source, names []string) (map[string]Settings, error) {
+	all := map[string]Settings{}
+	const perRequest = 500 // A response has every setting of every resource.
+	for chunk := range slices.Chunk(names, perRequest) {
+		var resources []admin.Resource
+		for _, name := range chunk {
+			resources = append(resources, admin.Resource{Kind: kind, Name: name})
+		}
+		found, err := a.Settings(ctx, resources)
+		if err != nil {
+			return nil, err
+		}
+		for r, settings := range found {
+			all[r.Name] = Settings{}
+			for _, x := range settings {
+				if x.Source == source && x.Value != nil && !isThrottle(x.Name) {
+					all[r.Name][x.Name] = x.Value
+				}
+			}
+		}
+	}
+	return all, nil
+}
+
+func (s *state) readUsers(ctx context.Context, a *admin.Client) error {
+	users, err := a.ScramUsers(ctx)
+	s.Users = map[string]User{}
+	for name, mechanisms := range users {
+		s.Users[name] = User{Mechanisms: slices.Sorted(slices.Values(mechanisms))}
+	}
+	return err
+}
+
+func (s *state) readACLs(ctx context.Context, a *admin.Client) (err error) {
+	if s.ACLs, err = a.ACLs(ctx); errors.Is(err, wire.SecurityDisabled) {
+		s.hasNoAuthorizer = true
+		return nil
+	}
+	if nodes, _ := a.Cluster().Nodes(ctx); len(nodes) > 0 { // Only a warning depends on this.
+		const key = "allow.everyone.if.no.acl.found"
+		s.allowsByDefault = strings.EqualFold(dynconfig.BrokerValues(ctx, a, nodes[0].ID, key)[key], "true")
+	}
+	return err
+}
+
+// read reads only the sections that the file has, so that a team needs no rights for the others.
+func read(ctx context.Context, t Target, f *File, o Options) (*state, error) {
+	s := new(state)
+	var inScope func(string) bool
+	if o.Prune != "" {
+		inScope = o.prunes
+	}
+	for _, section := range []struct {
+		name   string
+		isUsed bool
+		read   func() error
+	}{
+		{"topics", f.Topics != nil, func() error {
+			return s.readTopics(ctx, t.Admin, func(t cluster.Topic) bool {
+				_, listed := f.Topics[t.Name]
+				return listed || o.prunes(t.Name) && !isInternal(t)
+			})
+		}},
+		{"groups", f.Groups != nil, func() error { return s.readGroups(ctx, t.Admin, slices.Sorted(maps.Keys(f.Groups)), inScope) }},
+		{"users", f.Users != nil, func() error { return s.readUsers(ctx, t.Admin) }},
+		{"ACLs", f.ACLs != nil, func() error { return s.readACLs(ctx, t.Admin) }},
+		{"quotas", f.Quotas != nil, func() (err error) { s.Quotas, err = t.Admin.Quotas(ctx); return err }},
+		{"schemas", len(f.Schemas) > 0, func() error { return s.registry.read(ctx, t.Registry, f) }},
+	} {
+		if !section.isUsed {
+			continue
+		}
+		if err := section.read(); err != nil {
+			return nil, fmt.Errorf("read the %s: %w", section.name, err)
+		}
+	}
+	return s, nil
+}
+
+// entityKey identifies a quota entity.
+func entityKey(e admin.Entity) string {
+	var parts []string
+	for _, kind := range entityKeys() {
+		if name, ok := e[kind]; name != nil {
+			parts = append(parts, fmt.Sprintf("%s %q", kind, *name))
+		} else if ok {
+			parts = append(parts, "the default "+kind)
+		}
+	}
+	return strings.Join(parts, " with ")
+}

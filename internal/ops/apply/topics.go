@@ -1,0 +1,166 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+func (d *differ) topics() {
+	for _, name := range sortedKeys(d.want.Topics) {
+		want := d.want.Topics[name]
+		have, exists := d.have.Topics[name]
+		switch {
+		case !exists:
+			d.createTopic(name, want)
+		case !d.OnlyCreate:
+			// New partitions inherit the replication factor, and a higher min.insync.replicas needs the replicas first.
+			d.changeReplicationFactor(name, want.ReplicationFactor, have.ReplicationFactor)
+			d.addPartitions(name, want.Partitions, have.Partitions)
+			d.changeSettings(dynconfig.OfTopic(name), want.Config, have.Config)
+		}
+	}
+}
+
+func (d *differ) createTopic(name string, want Topic) {
+	topic := admin.NewTopic{Name: name, Partitions: want.Partitions, Replicas: want.ReplicationFactor, Config: map[string]string{}}
+	var details []string
+	if want.Partitions > 0 {
+		details = append(details, phrase.Count(int(want.Partitions), "partition"))
+	}
+	if want.ReplicationFactor > 0 {
+		details = append(details, fmt.Sprint("replication factor ", want.ReplicationFactor))
+	}
+	for _, key := range sortedKeys(want.Config) {
+		if value := want.Config[key]; value != nil {
+			topic.Config[key], details = *value, append(details, key+"="+*value)
+		}
+	}
+	// Other nodes may run the same file. For apply, the topic that someone else has created may not be the one in the file.
+	unlessExists := func(err error) error {
+		if d.OnlyCreate && errors.Is(err, wire.TopicAlreadyExists) {
+			return nil
+		}
+		return err
+	}
+	d.add(func(ctx context.Context, t Target) error { return unlessExists(t.Admin.CreateTopics(ctx, topic)) },
+		"create topic %s%s", phrase.Printable(name), phrase.If(details != nil, ": "+strings.Join(details, ", ")),
+	).check = func(ctx context.Context, t Target) ([]string, error) {
+		return nil, unlessExists(t.Admin.CheckTopics(ctx, topic))
+	}
+}
+
+func (d *differ) changeReplicationFactor(name string, want, have int16) {
+	if want == 0 || want == have {
+		return
+	}
+	plan := func(ctx context.Context, t Target) (reassign.Plan, error) {
+		return reassign.PlanReplicationFactor(ctx, t.Admin, []string{name}, int(want))
+	}
+	d.add(func(ctx context.Context, t Target) error {
+		p, err := plan(ctx, t)
+		if err != nil {
+			return err
+		}
+		return reassign.Execute(ctx, t.Admin, p, d.Moves)
+	}, "change the replication factor of topic %s%s to %d", name, phrase.If(have > 0, fmt.Sprint(" from ", have)), want,
+	).check = func(ctx context.Context, t Target) ([]string, error) {
+		p, err := plan(ctx, t)
+		return reassign.ReplicationEffects(p.Moves), err
+	}
+}
+
+func (d *differ) addPartitions(name string, want, have int32) {
+	switch {
+	case want == 0 || want == have:
+	case want < have:
+		d.errs = append(d.errs, fmt.Errorf("topic %s has %d partitions, and cannot be reduced to %d", name, have, want))
+	default:
+		s := d.add(func(ctx context.Context, t Target) error { return t.Admin.AddPartitions(ctx, name, want) }, "grow topic %s from %d to %d partitions", name, have, want)
+		s.Risks = []string{fmt.Sprintf("with more partitions, the keys of topic %s map to other partitions, which breaks their order", name)}
+		s.check = func(ctx context.Context, t Target) ([]string, error) {
+			return nil, t.Admin.CheckPartitions(ctx, name, want)
+		}
+	}
+}
+
+func (d *differ) groups() {
+	names := slices.Compact(slices.Sorted(slices.Values(append(sortedKeys(d.want.Groups), sortedKeys(d.have.Groups)...))))
+	for _, name := range names {
+		d.changeSettings(dynconfig.Resource{Kind: dynconfig.Group, Name: name}, d.want.Groups[name], d.have.Groups[name])
+	}
+}
+
+func (d *differ) changeSettings(r dynconfig.Resource, want, have Settings) {
+	var a dynconfig.Alteration
+	var details []string
+	for _, key := range sortedKeys(want) {
+		if value, old := want[key], have[key]; value != nil && (old == nil || !d.OnlyCreate && !isSameValue(*old, *value)) {
+			a.Set, details = append(a.Set, dynconfig.Pair{Key: key, Value: *value}), append(details, key+"="+*value)
+			if old != nil {
+				details[len(details)-1] += " (was " + *old + ")"
+			}
+		}
+	}
+	for _, key := range sortedKeys(have) {
+		if value, listed := want[key]; value == nil && !d.OnlyCreate && (listed || d.prunes(r.Name)) {
+			a.Unset, details = append(a.Unset, key), append(details, fmt.Sprintf("remove %s (was %s)", key, *have[key]))
+		}
+	}
+	if a.IsEmpty() {
+		return
+	}
+	d.add(func(ctx context.Context, t Target) error { return dynconfig.Alter(ctx, t.Admin, r, &a) }, "change %s: %s", r, strings.Join(details, ", ")).
+		check = func(ctx context.Context, t Target) ([]string, error) {
+		dryRun := a
+		dryRun.DryRun = true
+		return configeffects.Describe(ctx, t.Admin, r, &a), dynconfig.Alter(ctx, t.Admin, r, &dryRun)
+	}
+}
+
+// isSameValue compares the values of a setting as a broker parses them: as numbers, booleans or lists.
+func isSameValue(a, b string) bool {
+	canonical := func(text string) []string {
+		items := strings.Split(text, ",")
+		for i, item := range items {
+			item = strings.TrimSpace(item)
+			if n, _, err := big.ParseFloat(item, 10, 80, big.ToNearestEven); err == nil && !n.IsInf() && n.MantExp(nil) <= 64 && n.MantExp(nil) > -64 {
+				item = n.Text('g', 20) // A float64 cannot tell large limits apart.
+			} else if strings.EqualFold(item, "true") || strings.EqualFold(item, "false") {
+				item = strings.ToLower(item)
+			}
+			items[i] = item
+		}
+		return items
+	}
+	x, y := canonical(a), canonical(b)
+	isPolicy := len(x) == 2 && slices.Contains(x, "compact") // Only cleanup.policy is a list whose order is known not to matter.
+	return slices.Equal(x, y) || isPolicy && slices.Equal([]string{x[1], x[0]}, y)
+}
+
+func (d *differ) pruneTopics() {
+	for _, name := range sortedKeys(d.have.Topics) {
+		if _, listed := d.want.Topics[name]; listed || !d.prunes(name) {
+			continue
+		}
+		if protected := d.have.Topics[name].Config["deletion.protection"]; protected != nil && strings.EqualFold(*protected, "true") {
+			d.errs = append(d.errs, fmt.Errorf("topic %s is not in the file, but has deletion.protection", name))
+			continue
+		}
+		d.add(func(ctx context.Context, t Target) error { return t.Admin.DeleteTopics(ctx, name) }, "delete topic %s", name).
+			Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}
+	}
+}

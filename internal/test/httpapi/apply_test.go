@@ -1,0 +1,150 @@
+package httpapi_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+)
+
+func (c *testCluster) applyTarget() apply.Target {
+	transport, err := tunnel.Open(c.t.Context(), c.kafka.Cluster())
+	must(c.t, err)
+	return apply.Target{Admin: c.kafka.Admin(), Registry: serde.NewWithClient(&http.Client{Transport: transport})}
+}
+
+// applyFile executes at most the given number of steps, and returns how many the plan had.
+func (c *testCluster) applyFile(f *apply.File, o apply.Options, steps int) int {
+	c.t.Helper()
+	ctx, target := c.t.Context(), c.applyTarget()
+	plan, err := apply.NewPlan(ctx, target, f, o)
+	must(c.t, err)
+	must(c.t, plan.Validate(ctx, target))
+	planned := len(plan.Steps)
+	plan.Steps = plan.Steps[:min(steps, planned)]
+	_, err = plan.Run(ctx, target)
+	must(c.t, err)
+	c.awaitMetadata()
+	return planned
+}
+
+func (c *testCluster) export(sections ...string) *apply.File {
+	c.t.Helper()
+	document, _, err := apply.Export(c.t.Context(), c.applyTarget(), sections)
+	must(c.t, err)
+	text, err := yaml.Marshal(document)
+	must(c.t, err)
+	f, err := apply.Parse(text, ".")
+	must(c.t, err)
+	return f
+}
+
+// randomFile returns definitions whose names begin with "t". Topics only grow from round to round.
+func randomFile(t *testing.T, rng *rand.Rand, round int) *apply.File {
+	type object = map[string]any
+	pick := func(values ...any) any { return values[rng.IntN(len(values))] }
+	some := func(all object) object {
+		for _, key := range slices.Sorted(maps.Keys(all)) {
+			if rng.IntN(2) == 0 {
+				delete(all, key)
+			}
+		}
+		return all
+	}
+	topics, groups, users, acls, quotas := object{"t": object{"partitions": 1, "replication-factor": 1}}, object{}, object{}, []any{}, []any{}
+	for _, name := range []string{"t.1", "t2"} {
+		if rng.IntN(4) > 0 {
+			topics[name] = object{"partitions": 1 + round, "replication-factor": pick(1, 2, 3), "config": some(object{
+				"retention.ms": pick("7d", "1h", -1), "cleanup.policy": pick("compact", []string{"compact", "delete"}), "min.insync.replicas": pick(1, 2),
+			})}
+		}
+		if rng.IntN(2) == 0 {
+			groups[name] = object{"config": object{"share.auto.offset.reset": pick("earliest", "latest")}}
+			users[name] = object{"password": "secret", "mechanisms": []string{"SCRAM-SHA-256"}}
+			quotas = append(quotas, object{"user": name, "default": pick("client-id", []string{}), "limits": object{pick("producer_byte_rate", "consumer_byte_rate").(string): pick("1MiB", 5e9)}})
+		}
+		acls = append(acls, object{
+			"principal": "User:" + name, pick("topic", "group").(string): pick("t", "t*", "t**"), "host": pick("*", "10.0.0.1"), pick("allow", "deny").(string): pick("read", []string{"read", "describe"}),
+		})
+	}
+	text, err := json.Marshal(object{"topics": topics, "groups": groups, "users": users, "acls": acls, "quotas": quotas})
+	must(t, err)
+	f, err := apply.Parse(text, ".")
+	must(t, err)
+	return f
+}
+
+// From any state, apply reaches the one in the file, even if it is interrupted after every step.
+func TestApplyReachesRandomStates(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, secured...)
+	bystander := admin.ACL{Resource: admin.ACLResourceTopic, Name: "other", Principal: "User:t2", Host: "*", Operation: admin.ACLOperationRead}
+	c.allow(bystander)
+	c.createConsoleTopic("other", 1, 1)
+	rng, o := rand.New(rand.NewPCG(seeds.One(t), 1)), apply.Options{Prune: "t"}
+	for round := range 4 {
+		want := randomFile(t, rng, round)
+		for left := c.applyFile(want, o, 1); left > 0; {
+			next := c.applyFile(want, o, 1)
+			if next != left-1 {
+				t.Fatalf("round %d: after one of %d steps, %d are left", round, left, next)
+			}
+			left = next
+		}
+		want.Topics["other"], want.ACLs = apply.Topic{Partitions: 1, ReplicationFactor: 1}, append(want.ACLs, bystander)
+		byText := func(a, b any) bool { return fmt.Sprint(a) < fmt.Sprint(b) }
+		if diff := cmp.Diff(want, c.export("topics", "groups", "users", "acls", "quotas"), cmpopts.IgnoreUnexported(apply.File{}), cmpopts.EquateEmpty(),
+			cmpopts.IgnoreFields(apply.User{}, "Password"), cmpopts.SortSlices(func(a, b admin.ACL) bool { return byText(a, b) }),
+			cmpopts.SortSlices(func(a, b admin.Quotas) bool { return a.Entity.String() < b.Entity.String() })); diff != "" {
+			t.Fatalf("round %d: the export differs from the file:\n%s", round, diff)
+		}
+	}
+}
+
+// A reference names a version in the file, which another registry may number differently.
+func TestApplyRegistersReferencedSchemasFirst(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, secured...)
+	const text = `
+schemas:
+  a-value:
+    compatibility: full
+    versions:
+      - schema: '{"type": "record", "name": "A", "fields": [{"name": "z", "type": "Z"}]}'
+        references: [{name: Z, subject: z, version: 7}]
+  z:
+    versions:
+      - {version: 3, schema: '{"type": "enum", "name": "Z", "symbols": ["X"]}'}
+      - {version: 7, schema: '{"type": "enum", "name": "Z", "symbols": ["X", "Y"]}'}
+`
+	f, err := apply.Parse([]byte(text), ".")
+	must(t, err)
+	if first, second := c.applyFile(f, apply.Options{}, 9), c.applyFile(f, apply.Options{}, 9); first != 4 || second != 0 {
+		t.Errorf("%d steps, and then %d", first, second)
+	}
+	exported := c.export("schemas")
+	if a := exported.Schemas["a-value"]; a.Compatibility != "FULL" || a.Versions[0].References[0].Version != 2 || c.applyFile(exported, apply.Options{}, 0) != 0 {
+		t.Errorf("exported %+v", exported.Schemas)
+	}
+	f, err = apply.Parse([]byte(text+`      - schema: '"string"'`), ".")
+	must(t, err)
+	plan, err := apply.NewPlan(t.Context(), c.applyTarget(), f, apply.Options{})
+	must(t, err)
+	if err := plan.Validate(t.Context(), c.applyTarget()); err == nil || !strings.Contains(err.Error(), "register version 8 of subject z: it is invalid or incompatible") {
+		t.Errorf("an incompatible version: %v", err)
+	}
+}
