@@ -57,13 +57,13 @@ type Consumer struct {
 		retries           backoff.Schedule   // The retry times of failed partitions.
 		lookupFailures    int                // Consecutive failures to look up the subscribed topics.
 		lookupErr         error              // The error of the last metadata lookup.
-		interrupt         context.CancelFunc // Cancels the current request to the group coordinator.
+		interrupt         context.CancelFunc // Cancels the current request to the group coordinator, unless that leaves the group.
 		assignmentChanged bool               // The assignment may have changed.
 		initialCounts     map[string]int32   // Partition counts at the first lookup; nil before it.
 		topicErrors       map[string]string  // The error last reported for each unreadable topic.
 		identity          memberIdentity     // The last member id and epoch.
-		leaving           bool
-		polling           bool // The application is in Poll.
+		released          bool               // Close has given up all partitions, so only the request that leaves the group matters.
+		polling           bool               // The application is in Poll.
 
 		topics              []string         // The topics that are subscribed to by name.
 		subscriptionChanged bool             // The background goroutines have yet to apply a change of topics.

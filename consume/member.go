@@ -165,8 +165,9 @@ func (c *Consumer) sendToCoordinator(ctx context.Context, l *coordinatorConn, st
 	ctx, cancel := context.WithTimeout(ctx, step.Patience)
 	defer cancel()
 	c.mu.Lock()
-	c.mu.interrupt = cancel
-	if _, joins := step.Request.(*wire.JoinGroupRequest); joins && c.mu.leaving {
+	if c.mu.interrupt = cancel; leavesGroup(step.Request) {
+		c.mu.interrupt = nil
+	} else if c.mu.released {
 		cancel()
 	}
 	c.mu.Unlock()
@@ -202,6 +203,12 @@ func (c *Consumer) sendToCoordinator(ctx context.Context, l *coordinatorConn, st
 		})
 	}
 	return resp, err
+}
+
+// leavesGroup reports whether a request removes the member from its group.
+func leavesGroup(request wire.Request) bool {
+	heartbeat, ok := request.(*wire.ConsumerGroupHeartbeatRequest)
+	return ok && heartbeat.MemberEpoch < 0 || request.Key() == wire.LeaveGroupKey
 }
 
 // coordinator returns the group coordinator. The caller has checked that the cluster implements
@@ -365,10 +372,7 @@ func (c *Consumer) leave(ctx context.Context) error {
 		return nil
 	}
 	m.Leave()
-	c.mu.leaving, c.mu.assignmentChanged = true, true
-	if c.mu.interrupt != nil {
-		c.mu.interrupt() // A rebalance may take minutes.
-	}
+	c.mu.assignmentChanged = true
 	c.mu.Unlock()
 	for {
 		if err := c.rebalance(ctx); err != nil {
@@ -376,6 +380,11 @@ func (c *Consumer) leave(ctx context.Context) error {
 		}
 		wake(c.wakeMembership)
 		c.mu.Lock()
+		// A rebalance may take minutes, so its request is canceled. That must follow the last commit, which may need the new
+		// generation or member epoch in the response.
+		if c.mu.released = true; c.mu.interrupt != nil {
+			c.mu.interrupt()
+		}
 		gone := m.Gone()
 		c.mu.Unlock()
 		if gone {

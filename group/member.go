@@ -283,6 +283,8 @@ func (m *Member) Next(now time.Time) Step {
 	case m.timedOutID != "": // Repeat the request in the old format.
 		m.leaveInFlight = true
 		return m.send(&wire.LeaveGroupRequest{GroupID: m.o.Group, MemberID: m.timedOutID})
+	case m.leaving && m.mustRelease() && (m.state == stateAssigning || m.state == stateSyncing):
+		return m.nextClassic(now) // The coordinator accepts no commit until the rebalance is complete.
 	case m.leaving && m.mustRelease(): // The application commits first.
 		return m.heartbeatWhenDue(now)
 	case m.leaving:

@@ -2,6 +2,8 @@ package cli_test
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/cli"
+	"github.com/barnabas-log/barnabas/internal/cli/recordcmd"
 )
 
 // runningCommand is a command that runs concurrently with the test.
@@ -154,6 +157,39 @@ func TestGroupMembersSharePartitions(t *testing.T) {
 	t.Run("classic", func(t *testing.T) {
 		check(t, "-o", "group.coordinator.rebalance.protocols=classic", "-o", "group.initial.rebalance.delay.ms=0")
 	})
+}
+
+// interruptingWriter cancels a command when the command writes.
+type interruptingWriter struct {
+	io.Writer
+	interrupt func()
+}
+
+func (w interruptingWriter) Write(p []byte) (int, error) {
+	w.interrupt()
+	return w.Writer.Write(p)
+}
+
+// The interrupt arrives after the member has printed a record, and before it has committed it.
+func TestInterruptedMemberCommitsWhatItPrinted(t *testing.T) {
+	t.Parallel()
+	address := serveProcess(t, t.Cleanup, t.TempDir(), frequentHeartbeats...)
+	var printed strings.Builder
+	for i, limit := range []string{"0", "1", "0"} {
+		produceLines(t, address, "letters", strconv.Itoa(i)+"\n")
+		ctx, interrupt := context.WithCancel(t.Context())
+		cmd := recordcmd.NewConsume()
+		cmd.SetOut(interruptingWriter{&printed, interrupt})
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		cmd.SetArgs([]string{"letters", "-b", address, "--group", "readers", "--from-beginning", "--follow", "-n", limit})
+		err := cmd.ExecuteContext(ctx)
+		if interrupt(); err != nil && !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+	}
+	if got := printed.String(); got != "0\n1\n2\n" {
+		t.Errorf("three members in turn printed %q", got)
+	}
 }
 
 // A consumer of new records waits for its topic to be created, and gets the first record.

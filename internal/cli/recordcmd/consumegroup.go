@@ -69,10 +69,10 @@ func (g *groupMember) read() error {
 			return g.writeErr
 		}
 		if left > 0 && shown == left {
-			return g.reader.CommitRecords(g.ctx, records...)
+			return g.evenIfInterrupted(func(ctx context.Context) error { return g.reader.CommitRecords(ctx, records...) })
 		}
 		left -= shown
-		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // If the partitions were reassigned, their new owner reads the records again.
+		if err := g.evenIfInterrupted(g.reader.Commit); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // If the partitions were reassigned, their new owner reads the records again.
 			return err
 		}
 		_, _, belongs := g.reader.Membership()
@@ -88,6 +88,21 @@ func (g *groupMember) read() error {
 			return nil
 		}
 	}
+}
+
+// evenIfInterrupted runs a commit. An interrupt does not cancel it at once, because the next member would then print the
+// same records again. It only limits the commit to the request timeout.
+func (g *groupMember) evenIfInterrupted(commit func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(g.ctx))
+	defer cancel()
+	stop := context.AfterFunc(g.ctx, func() {
+		limit, release := g.flags.WithTimeout(ctx)
+		defer release()
+		<-limit.Done()
+		cancel()
+	})
+	defer stop()
+	return commit(ctx)
 }
 
 // showMatches prints the records that pass --filter, up to limit if that is positive. It returns the records that it has examined.

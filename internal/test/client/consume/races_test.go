@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/group"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
@@ -223,5 +224,63 @@ func TestRecordsLoopAllocatesPerResponse(t *testing.T) {
 	})
 	if allocations > n/2 { // The count includes the broker's allocations.
 		t.Errorf("%.0f allocations for %d records", allocations, n)
+	}
+}
+
+// slowConn delays the responses of one API by a second, and loses them if the request is canceled meanwhile.
+type slowConn struct {
+	*conn.Conn
+	key     wire.Key
+	waiting chan struct{} // A response is delayed only if the test receives from this channel.
+}
+
+func (c *slowConn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	resp, err := c.Conn.Do(ctx, req)
+	if req.Key() != c.key {
+		return resp, err
+	}
+	select {
+	case c.waiting <- struct{}{}:
+	default:
+		return resp, err
+	}
+	select {
+	case <-time.After(time.Second):
+		return resp, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// A cooperative member keeps its partitions during a rebalance. If it is closed then, it must learn the new generation
+// and, as the leader, complete the rebalance, or the coordinator rejects its last commit.
+func TestCloseDuringRebalanceCommits(t *testing.T) {
+	t.Parallel()
+	for name, key := range map[string]wire.Key{"JoinGroup": wire.JoinGroupKey, "SyncGroup": wire.SyncGroupKey} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, waiting := privateBroker(t), make(chan struct{})
+				m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return &slowConn{conn.New(a, s.options), key, waiting} })
+				defer m.Close()
+				at := model.Partition{Topic: createUniqueTopic(t, m, "a", 1)}
+				produceValues(t, m, at.Topic, 0, numbers(0, 10)...)
+				o := consume.Options{
+					Group: "g", Topics: []string{at.Topic}, CommitEvery: time.Hour,
+					Protocol: group.Classic, Strategies: []group.Strategy{group.CooperativeSticky},
+				}
+				first := &reader{t, consume.New(m, o), map[model.Partition]model.Offset{}}
+				first.readN(10)
+				first.idle(time.Second) // Now the records count as processed.
+
+				second := newReader(t, s.dial(t), o)
+				second.idle(time.Millisecond)
+				<-waiting
+				if err := first.Close(testContext(t)); err != nil {
+					t.Error(err)
+				}
+				second.wantCommitted(at, 10)
+				second.idle(30 * time.Second)
+			})
+		})
 	}
 }
