@@ -8,6 +8,8 @@ FUZZTIME  ?= 10s
 COUNT     ?= 1
 DAYS      ?= 30
 SOAK      ?= 10m
+RUNS      ?= 50
+BUSY      ?= $(shell getconf _NPROCESSORS_ONLN)
 CASES     ?= 1-2000
 JOBS      ?= 1
 BYTES     ?= 1e9
@@ -36,7 +38,7 @@ MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-go bench-kafka fuzz \
-	test-worlds test-slow test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
+	test-worlds test-slow test-stress test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
 help:
 	@echo 'make run           build ./barnabas and start one broker on $(LISTEN), data in $(DATA)'
@@ -54,6 +56,7 @@ help:
 	@echo 'make fuzz          every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
 	@echo 'make test-worlds   the seeded tests with many more seeds'
 	@echo 'make test-slow     the black-box tests with many more rounds'
+	@echo 'make test-stress   the quick tests that use real time, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
 	@echo 'make test-cluster  fault injection on clusters of real processes; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
 	@echo 'make test-images   run the images of make release in namespaces; needs root'
@@ -119,6 +122,19 @@ test-worlds: $(REPORT)
 
 test-slow: $(REPORT)
 	@{ (export $(SLOW); $(BLACK_BOX) -timeout 120m -count 1 ./...) $(FAILED); } 2>&1 | $(REPORT) $(SLOW)
+
+# Simulations and state machines are left out, because the machine's load cannot change their results. Each run is a new
+# process with a new order, so a test that panics or hangs costs only that run. A failed package prints its order as
+# "-test.shuffle SEED". The busy loops end with the shell that started them. Setting PKG leaves out tests/smoke.
+STRESS_PKG = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e github.com/barnabas-log/barnabas/,$(RACE_OMIT) $(SIMULATED:./%=%)))
+
+test-stress: $(REPORT)
+	@packages=$(STRESS_PKG) || exit 1; \
+	for i in $$(seq $(BUSY)); do while kill -0 $$$$ 2>/dev/null; do :; done & done; \
+	for i in $$(seq $(RUNS)); do \
+		$(TEST) -p 4 -count 1 -shuffle on $$packages $(FAILED); \
+		$(if $(filter ./...,$(PKG)),($(BLACK_BOX) -shuffle on ./smoke) $(FAILED);) \
+	done 2>&1 | $(REPORT)
 
 test-cluster: $(REPORT)
 	@{ ($(BLACK_BOX) ./faults/cluster) $(FAILED); } 2>&1 | $(REPORT)

@@ -31,10 +31,11 @@ type report struct {
 	passed, skipped []string
 	failures        [][2]string // Package and test. The test is empty if the package failed outside any test.
 	failed          int
+	runs            map[[2]string]int // How often each test has ended, which -count makes more than once.
 }
 
 func newReport(out io.Writer, flags ...string) *report {
-	return &report{out: out, flags: flags, output: map[[2]string]*strings.Builder{}, paused: map[[2]string]bool{}}
+	return &report{out: out, flags: flags, output: map[[2]string]*strings.Builder{}, paused: map[[2]string]bool{}, runs: map[[2]string]int{}}
 }
 
 func main() {
@@ -104,6 +105,7 @@ func (r *report) take(e event) {
 	default:
 		return
 	}
+	r.runs[at]++
 	delete(r.output, at)
 }
 
@@ -137,17 +139,26 @@ func (r *report) summary(ci bool) bool {
 	for _, s := range r.skipped {
 		fmt.Fprintln(r.out, "NOT RUN", s)
 	}
-	for _, at := range r.failures {
-		if slices.ContainsFunc(r.failures, func(f [2]string) bool { return partOf(f, at) }) {
-			continue // It failed with that.
+	for i, at := range r.failures {
+		if slices.Index(r.failures, at) < i || slices.ContainsFunc(r.failures, func(f [2]string) bool { return partOf(f, at) }) {
+			continue // It is listed already, or failed because a part of it did.
 		}
-		fmt.Fprintf(r.out, "FAILED %s\n       %s\n", name(at), r.rerunCommand(at))
+		fmt.Fprintf(r.out, "FAILED %s%s\n       %s\n", name(at), r.frequency(at), r.rerunCommand(at))
 	}
 	if ci && len(r.skipped) > 0 {
 		fmt.Fprintln(r.out, "CI runs every test: what was not run is a failure")
 		return false
 	}
 	return r.failed == 0 && len(r.passed) > 0
+}
+
+// frequency says how often a repeated test has failed.
+func (r *report) frequency(at [2]string) string {
+	failures := len(slices.DeleteFunc(slices.Clone(r.failures), func(f [2]string) bool { return f != at }))
+	if runs := max(r.runs[at], failures); runs > 1 {
+		return fmt.Sprintf(" (%d of %d runs)", failures, runs)
+	}
+	return ""
 }
 
 // partOf reports whether test f is one of package at, or a part of test at.

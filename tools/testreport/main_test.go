@@ -68,3 +68,17 @@ func TestIdenticalStacksAreShownOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestRepeatedTestIsListedOnce(t *testing.T) {
+	var in, out strings.Builder
+	for _, action := range []string{"fail", "pass", "fail", "pass", "pass"} {
+		in.WriteString(`{"Action":"` + action + `","Package":"p","Test":"TestA"}` + "\n")
+	}
+	r := newReport(&out)
+	if err := r.read(strings.NewReader(in.String())); err != nil {
+		t.Fatal(err)
+	}
+	if ok := r.summary(false); ok || strings.Count(out.String(), "FAILED") != 1 || !strings.Contains(out.String(), "FAILED p TestA (2 of 5 runs)\n") {
+		t.Errorf("ok=%v:\n%s", ok, &out)
+	}
+}
