@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
@@ -65,14 +66,15 @@ func (f *Flags) GroupCommand(cmd *cobra.Command, run func(cmd *cobra.Command, gr
 	return cmd
 }
 
-// ExpandTopics expands patterns to the matching topics. Plain names are kept even if the topic does not exist.
+// ExpandTopics expands patterns to the matching topics. Plain names are kept even if the topic does not exist. A pattern
+// matches no topic that the cluster itself uses, which includes that of the schema registry.
 func (f *Flags) ExpandTopics(ctx context.Context, words []string) (names []string, err error) {
 	var topics []string
 	if slices.ContainsFunc(words, isPattern) {
 		err = f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
 			all, err := lookup.AllTopics(ctx, a)
 			for _, t := range all {
-				if !t.Internal {
+				if !t.Internal && t.Name != controller.SchemasTopic {
 					topics = append(topics, t.Name)
 				}
 			}

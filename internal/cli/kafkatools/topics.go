@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -110,10 +111,13 @@ func (c *call) matchingTopics(ctx context.Context, a *admin.Client) ([]cluster.T
 		return nil, err
 	}
 	pattern.Longest()
+	// The schema registry's topic is changed only if it is named, because deleting it deletes every schema.
+	sparesSchemas := (c.has("delete") || c.has("alter")) && !slices.Contains(strings.Split(text, "|"), controller.SchemasTopic)
 	topics, err := a.Topics(ctx)
 	slices.SortFunc(topics, func(a, b cluster.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.DeleteFunc(topics, func(t cluster.Topic) bool {
-		return pattern.FindString(t.Name) != t.Name || t.Internal && c.has("exclude-internal")
+		return pattern.FindString(t.Name) != t.Name || t.Internal && c.has("exclude-internal") ||
+			sparesSchemas && t.Name == controller.SchemasTopic
 	}), err
 }
 

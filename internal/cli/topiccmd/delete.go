@@ -23,7 +23,7 @@ func newTopicDeleteCmd(f *connect.Flags) *cobra.Command {
 		Long: `Delete topics and all their records. On a terminal the command lists them and asks first.
 
 In a pattern, * matches any characters, ? one character, and [a-z] one from a range. Quote patterns so that the shell does not
-expand them. Patterns never match Kafka's internal topics, but they do match _schemas.`,
+expand them. Patterns never match Kafka's internal topics or _schemas.`,
 		Example: "  barnabas topic delete letters\n  barnabas topic delete letters parcels --yes\n  barnabas topic delete 'test-*'",
 	}, func(cmd *cobra.Command, words []string) error {
 		names, err := f.ExpandTopics(cmd.Context(), words)
