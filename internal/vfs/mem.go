@@ -33,6 +33,8 @@ type Mem struct {
 		plain bool
 		// remounts counts the times that the page cache was lost.
 		remounts uint64
+		// copies counts the calls of MarkAsCopy.
+		copies uint64
 	}
 }
 
@@ -421,12 +423,22 @@ func (m *Mem) DiskUsage(string) (Usage, error) {
 	return Usage{Free: max(0, size-m.mu.used), Used: m.mu.used, Total: size}, nil
 }
 
-// Birth implements FS. It returns a constant, because a crash clone is the same disk and not a copy.
+// Birth implements FS. Only MarkAsCopy changes the result, because a crash clone is the same disk and not a copy.
 func (m *Mem) Birth(name string) (uint64, error) {
 	if _, err := m.Stat(name); err != nil {
 		return 0, err
 	}
-	return 1, nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return 1 + m.mu.copies, nil
+}
+
+// MarkAsCopy gives all files another Birth, as if they had been restored from a backup.
+func (m *Mem) MarkAsCopy() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.copies++
+	m.mu.remounts++
 }
 
 // PageCache implements FS.
@@ -450,6 +462,7 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	defer m.mu.Unlock()
 	c := NewMem()
 	c.mu.now, c.mu.plain, c.mu.remounts = m.mu.now, m.mu.plain, m.mu.remounts+1
+	c.mu.copies = m.mu.copies
 	// Vary the survival probability per crash. With a fixed probability, crashes that keep or lose nearly everything
 	// would never be tested.
 	keep := [...]float64{0, 0.1, 0.5, 0.9, 1}[rng.IntN(5)]
@@ -557,6 +570,7 @@ func (m *Mem) KillClone() *Mem {
 	defer m.mu.Unlock()
 	c := NewMem()
 	c.mu.now, c.mu.capacity, c.mu.plain, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.plain, m.mu.remounts
+	c.mu.copies = m.mu.copies
 	c.mu.root = m.mu.root.clone(map[*node]*node{})
 	c.mu.used = c.mu.root.size()
 	return c

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/logtool"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 // New returns the log command.
@@ -71,7 +72,8 @@ func newLogVerifyCmd() *cobra.Command {
 		Short: "Check every checksum, index, snapshot and checkpoint of log or data directories",
 		Long: `Check log directories, or all logs of a data directory: lengths, checksums and
 order of all batches, their records, and whether indexes, snapshots, aborted
-transactions and leader epochs agree with them. Exit code 1 if anything is wrong.
+transactions and leader epochs agree with them. For a log in a data directory, also
+report the segments and records that a broker would find missing. Exit code 1 if anything is wrong.
 
 Given the URL of remote storage instead, download and check every partition's segments, and report missing offsets. Objects that
 are not part of a log are listed as orphans, and are not an error: they may be uploads in progress, and the partition's leader
@@ -89,7 +91,7 @@ deletes the others. While brokers are running, retention may delete a segment du
 				if b != nil {
 					return logtool.VerifyBucket(cmd.Context(), *b, each)
 				}
-				return logtool.Verify(dirs, each)
+				return logtool.Verify(vfs.OS{}, dirs, each)
 			})
 		},
 	}

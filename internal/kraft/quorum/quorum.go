@@ -225,8 +225,7 @@ func (q *Quorum) open() error {
 		return err
 	}
 	if q.log.Start() > s.Offset {
-		return fmt.Errorf("%s: the log starts at %d, but the newest snapshot that can be read ends at %d: restore the directory from a backup",
-			q.dir, q.log.Start(), s.Offset)
+		return q.missingSnapshotError(q.log.Start(), s)
 	}
 	last, err := q.log.LastEpoch()
 	if err != nil {

@@ -126,7 +126,7 @@ func (q *Quorum) checkVoters(state raft.PersistentState) error {
 	case q.opts.Peers == nil:
 		return otherVoterError(q.dir, voters[i].ID)
 	case state == initialState() && q.raft.IsVoter(q.self):
-		return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or rejoin the cluster with an empty data directory", q.path(stateFile))
+		return q.missingStateError()
 	}
 	return nil
 }

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
@@ -45,8 +48,8 @@ type VerifyTotals struct {
 
 // Verify checks log directories, or all logs and checkpoints of data directories. It passes every result to the
 // callback each. Damage is reported in the results, not as an error.
-func Verify(dirs []string, each func(Verified) error) (VerifyTotals, error) {
-	v := &verifier{fs: vfs.OS{}, onVerified: each}
+func Verify(fsys vfs.FS, dirs []string, each func(Verified) error) (VerifyTotals, error) {
+	v := &verifier{fs: fsys, onVerified: each}
 	for _, dir := range dirs {
 		if err := v.verifyDir(dir); err != nil {
 			return v.total, err
@@ -67,16 +70,78 @@ func (v *verifier) verifyDir(dir string) error {
 	case err != nil:
 		return err
 	case len(logs) == 0 && slices.ContainsFunc(infos, isLogFile):
-		return v.verifyLog(dir)
+		parent, err := filepath.Abs(filepath.Join(dir, ".."))
+		if err != nil {
+			return err
+		}
+		expected, _ := v.expectationsOf(parent) // Only the log was asked for.
+		return v.verifyLog(dir, expected)
 	case len(logs) == 0 && !slices.ContainsFunc(infos, isMeta):
 		return fmt.Errorf("%s: %w", dir, ErrNoLog)
 	}
+	problems := v.verifyCheckpoints(dir)
+	expected, err := v.expectationsOf(dir)
+	if err != nil {
+		problems = append(problems, err.Error())
+	} else if expected != nil {
+		problems = append(problems, v.verifyNodeFiles(dir, expected)...)
+	}
 	for _, log := range logs {
-		if err := v.verifyLog(log); err != nil {
+		if err := v.verifyLog(log, expected); err != nil {
 			return err
 		}
 	}
-	return v.report(Verified{Dir: dir, Problems: v.verifyCheckpoints(dir)})
+	return v.report(Verified{Dir: dir, Problems: problems})
+}
+
+// expectationsOf returns what the logs of a broker's data directory must hold. It returns nil for any other directory,
+// including that of a Dafka store.
+func (v *verifier) expectationsOf(dir string) (*datadir.Expectations, error) {
+	if !v.exists(dir, datadir.MetaFile) && !v.exists(dir, datadir.MarksFile) || v.exists(dir, datadir.StoreLog) {
+		return nil, nil
+	}
+	return datadir.ReadExpectations(v.fs, dir)
+}
+
+// verifyNodeFiles returns what else a starting node would find wrong with a data directory.
+func (v *verifier) verifyNodeFiles(dir string, e *datadir.Expectations) (problems []string) {
+	errs := []error{e.JournalDamage(), v.verifyMetadataLog(dir, e)}
+	if !v.exists(dir, datadir.MetaFile) {
+		errs = append(errs, errors.New(datadir.MetaFile+": missing"))
+	}
+	for _, p := range e.Partitions() {
+		if !v.exists(dir, p.String()) {
+			errs = append(errs, fmt.Errorf("%s: the log directory is missing", p))
+		}
+	}
+	if _, err := clustertls.Read(v.fs, dir); !errors.Is(err, fs.ErrPermission) { // Only the node's user may read the key.
+		errs = append(errs, err)
+	}
+	for _, err := range errs {
+		if err != nil {
+			problems = append(problems, err.Error())
+		}
+	}
+	return problems
+}
+
+// verifyMetadataLog leaves out a directory of Kafka's, which may be intact although Barnabas cannot take it over.
+func (v *verifier) verifyMetadataLog(dir string, e *datadir.Expectations) error {
+	if !v.exists(dir, datadir.MetadataLog) || !v.exists(dir, datadir.MarksFile) {
+		return nil
+	}
+	contents, err := datadir.Inspect(v.fs, dir)
+	if err != nil {
+		return nil // verifyCheckpoints reports a damaged meta.properties.
+	}
+	return quorum.Verify(v.fs, dir, quorum.Options{
+		Self: contents.Meta.Node, Synced: replicas.AppliedOffset(e.Dir()), FromBackup: replicas.IsCopiedDir(e.Dir()),
+	})
+}
+
+func (v *verifier) exists(dir, name string) bool {
+	_, err := v.fs.Stat(filepath.Join(dir, name))
+	return err == nil
 }
 
 // logsIn returns the logs of a data directory. Without meta.properties, a log-like name is not enough to identify a
@@ -131,8 +196,17 @@ func (v *verifier) verifyCheckpoints(dir string) (problems []string) {
 	return problems
 }
 
-func (v *verifier) verifyLog(dir string) error {
-	r, err := commitlog.Verify(v.fs, dir)
+// verifySegments also looks for missing records if the log is a partition of a data directory.
+func (v *verifier) verifySegments(dir string, expected *datadir.Expectations) (*commitlog.Report, error) {
+	name, ok := datadir.ParseLogDir(filepath.Base(dir))
+	if expected == nil || !ok || name.Kind != datadir.Live || filepath.Base(dir) == datadir.MetadataLog {
+		return commitlog.Verify(v.fs, dir)
+	}
+	return commitlog.VerifyComplete(v.fs, dir, expected.Options(name.Partition))
+}
+
+func (v *verifier) verifyLog(dir string, expected *datadir.Expectations) error {
+	r, err := v.verifySegments(dir, expected)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func levelOf(e commitlog.Event) slog.Level {
 	switch e.Kind {
 	case commitlog.EventOffline, commitlog.EventSyncedDataLost:
 		return slog.LevelError
-	case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventIndexRebuilt, commitlog.EventFileRebuilt:
+	case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventIndexRebuilt, commitlog.EventFileRebuilt, commitlog.EventStartRaised:
 		return slog.LevelWarn
 	case commitlog.EventTruncated, commitlog.EventDeleted, commitlog.EventAsideExpired:
 		if e.Err != nil {

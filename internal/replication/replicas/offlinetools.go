@@ -67,6 +67,7 @@ func openOffline(fsys vfs.FS, dir string, c *config.Topic, skipRecovery bool) (*
 // open opens the log as the only replica of its partition, so everything synced is committed.
 func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, skipRecovery bool) (err error) {
 	log := o.recovery.Options(p, commitlog.Options{CleanedTo: o.cleanedEnd(p)})
+	log.KeepStart = o.data != nil // Outside its data directory, a log has no recorded start offset.
 	log.Clean = log.Clean || skipRecovery
 	if log.Journal, err = o.journalEntries(p); err != nil {
 		return err

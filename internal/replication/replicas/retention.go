@@ -238,7 +238,7 @@ func (r *retention) removeSegments(atOnce bool) error {
 		if atOnce {
 			delay = math.MinInt64 // Ignore clock changes, because the trimmer loops until the files are gone.
 		}
-		waiting, err := p.Log().DeleteExpired(now, delay)
+		waiting, err := r.removeSegmentsOf(p, now, delay)
 		errs = append(errs, ignoreClosed(err))
 		if waiting == 0 {
 			r.mu.Lock()
@@ -247,6 +247,13 @@ func (r *retention) removeSegments(atOnce bool) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// removeSegmentsOf removes the files of deleted segments in such a way that they do not look lost after a crash.
+func (r *retention) removeSegmentsOf(p *partition.Partition, now time.Time, delay time.Duration) (waiting int, err error) {
+	// A failure is ignored, because a full disk needs the removal all the more.
+	p.Log().RecordDeletions(now, delay, r.disk.recoveryPoints.written(p.ID))
+	return p.Log().DeleteExpired(now, delay)
 }
 
 func (r *retention) removeDirectories(atOnce bool) error {

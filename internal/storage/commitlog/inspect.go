@@ -114,6 +114,8 @@ type Report struct {
 	Start, End model.Offset
 	// Problems are in the order of the files; at most maxProblems of them.
 	Problems []*Damage
+	// summaries holds the segments that consist of whole batches, by base offset.
+	summaries map[model.Offset]segmentSummary
 }
 
 // maxProblems limits the problems reported for one directory.
@@ -134,7 +136,7 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Report{}
+	r := &Report{summaries: map[model.Offset]segmentSummary{}}
 	v := &verifier{fs: fsys, dir: dir, report: r, maxRecords: record.DefaultMaxDecompressed}
 	if err := v.loadEpochs(); err != nil {
 		return nil, err
@@ -208,9 +210,10 @@ func (v *verifier) segment(base model.Offset) error {
 	if err := v.loadIndexes(); err != nil {
 		return err
 	}
-	end := int64(0)
+	end, summary := int64(0), segmentSummary{end: base}
 	err := EachBatch(v.fs, filepath.Join(v.dir, v.log), func(pos, size int64, b record.Batch) error {
 		v.batch(pos, b)
+		summary.add(b)
 		end = pos + size
 		return nil
 	})
@@ -219,6 +222,8 @@ func (v *verifier) segment(base model.Offset) error {
 		v.report.Problems = append(v.report.Problems, damage)
 	} else if err != nil {
 		return err
+	} else {
+		v.report.summaries[base] = summary
 	}
 	v.report.Segments++
 	v.report.Bytes += end

@@ -1,8 +1,11 @@
 package commitlog
 
 import (
+	"errors"
+	"io/fs"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -10,33 +13,83 @@ import (
 // batch that holds it.
 const maxBatchSpan = 1 << 20
 
-// handleLostFirstSegments handles a log whose first segment begins above the stored log start offset. If that were
-// treated as the result of retention, this replica's followers would delete the same records. Instead, an empty
-// placeholder segment replaces the missing segments. It counts as damaged until a repair fills it or finds that the
-// other replicas have deleted those records too. retired is the result of hasDeletedSegments.
-func (o *opener) handleLostFirstSegments(retired bool) error {
+// lostPrefix describes the records that are missing before a log's first segment.
+type lostPrefix struct {
+	// start is the recorded log start offset, and first is the base offset of the first segment.
+	start, first model.Offset
+	// uploaded is the end of the records in remote storage, or 0 if there are none.
+	uploaded model.Offset
+}
+
+// findLostPrefix reports whether the first segment begins above every recorded log start offset. It changes nothing.
+// retired is the result of hasDeletedSegments.
+func (o *opener) findLostPrefix(retired bool) (p lostPrefix, lost bool, err error) {
 	if len(o.mu.segments) == 0 {
-		return nil
+		return p, false, nil
 	}
-	first, stored := o.mu.segments[0].base, o.state.Load()
-	start, deleted, uploaded := max(o.storedStart, stored.Start), retired || !o.given.Replicated, model.Offset(0)
+	stored := o.state.Load()
+	p = lostPrefix{start: max(o.storedStart, stored.Start), first: o.mu.segments[0].base}
 	if r := stored.Remote; r != nil {
-		// Missing first segments were evicted if they are uploaded, and deleted if they are below the log start offset. Any
-		// others are lost, even without other replicas: taking them for deleted would delete all remote records too.
-		start, deleted = max(start, r.Start, r.End), false
-		// The placeholder begins no lower than the uploaded records end, because a later Open takes its base offset for the
-		// local log start offset. The end of an empty range, however, may lie inside a batch, where no segment can begin.
+		// Missing first segments were evicted if they are uploaded, and deleted if they are below the log start offset.
+		p.start = max(p.start, r.Start, r.End)
 		if r.Start < r.End {
-			uploaded = r.End
+			p.uploaded = r.End
 		}
+		return p, p.first > p.start, nil
 	}
-	if first <= start || o.given.WrittenByKafka && first > o.recoveryPoint.Segment || deleted {
+	if p.first <= p.start || retired {
+		return p, false, nil
+	}
+	if o.given.WrittenByKafka {
+		start, err := o.startOfEpochFile()
+		if err != nil {
+			return p, false, err
+		}
+		p.start = max(p.start, start)
+	}
+	return p, p.first > p.start, nil
+}
+
+// startOfEpochFile returns the offset at which the leader epoch checkpoint begins, or 0 if that is unknown. Kafka leaves
+// a log out of log-start-offset-checkpoint if it starts with its first segment. It does, however, remove the epochs of
+// deleted records whenever the log start offset rises, and all of them when it empties a log.
+func (o *opener) startOfEpochFile() (model.Offset, error) {
+	b, err := vfs.ReadFile(o.fs, o.epochFile(), maxEpochFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return 0, err
+	}
+	epochs, err := ParseEpochs(b)
+	switch {
+	case err == nil && len(epochs) > 0:
+		return epochs[0].Start, nil
+	case err == nil && o.mu.segments[0].size == 0:
+		return o.mu.segments[0].base, nil
+	}
+	return 0, nil
+}
+
+// handleLostFirstSegments keeps the log start offset from rising without a recorded reason. If missing segments were
+// treated as the result of retention, this replica's followers would delete the same records, and a tiered log would
+// delete its remote records. Instead, an empty placeholder segment replaces them. It counts as damaged until a repair
+// fills it or finds that the other replicas have deleted those records too.
+//
+// The only replica of a log that is not tiered has nothing to repair from and nothing else to harm, so it reports the
+// loss and continues.
+func (o *opener) handleLostFirstSegments(retired bool) error {
+	p, lost, err := o.findLostPrefix(retired)
+	if err != nil || !lost {
+		return err
+	}
+	if !o.given.Replicated && !o.given.KeepStart && o.state.Load().Remote == nil {
+		o.event(Event{Kind: EventStartRaised, Segment: p.first, Offset: p.start, End: p.first})
 		return nil
 	}
-	o.storedStart = start
-	base := max(uploaded, o.storedStart-maxBatchSpan)
-	err := o.updateState(func(s *state) {
-		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Base < first })
+	o.storedStart = p.start
+	// The placeholder begins no lower than the uploaded records end, because a later Open takes its base offset for the
+	// local log start offset. Any other start offset may lie inside a batch, where no segment can begin.
+	base := max(p.uploaded, p.start-maxBatchSpan)
+	err = o.updateState(func(s *state) {
+		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Base < p.first })
 		s.Segments = append(s.Segments, segmentRecord{Base: base, Next: base})
 	})
 	if err != nil {

@@ -78,6 +78,12 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	o.recoveryPoint, o.storedStart, o.snapshotOffset, o.mu.generation = t.point, t.start, t.point.Offset, t.generation
 	o.epochs.checked = t.point
 	retired := ls.hasDeletedSegments(o.state.Load())
+	// The .deleted files of an unfinished swap are those of a compaction, whose result is about to take their place.
+	if retired && !ls.swapped && o.state.Load().Remote == nil && ls.logs[0] > t.start && !t.restart {
+		// The deleted segments' files are about to be removed, and no recovery point says yet that they were deleted. A
+		// failure is ignored, because a full disk needs the removal all the more.
+		o.updateState(func(s *state) { s.Start = max(s.Start, ls.logs[0]) })
+	}
 	if ls.swapped || len(ls.stale) > 0 {
 		if ls, err = o.finishInterruptedWork(ls); err != nil {
 			return err

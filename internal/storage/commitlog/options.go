@@ -63,8 +63,8 @@ type Options struct {
 	// KafkaRecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
 	// only if RecoveryPoint is zero.
 	KafkaRecoveryPoint model.Offset
-	// WrittenByKafka is set if Kafka wrote the directory. Its compaction may have left gaps between segments above the
-	// recovery point.
+	// WrittenByKafka is set if Kafka wrote the directory, or if it is a copy. Kafka's compaction may have left gaps between
+	// segments above the recovery point, and so may a compaction during the copy.
 	WrittenByKafka bool
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
@@ -81,6 +81,8 @@ type Options struct {
 	// Replicated says that other replicas exist. Missing segments at the start of the log then
 	// count as damage to repair, and not as deleted.
 	Replicated bool
+	// KeepStart has the same effect on missing segments at the start, for a caller that does not know the replicas.
+	KeepStart bool
 	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
 	NextEpoch model.Epoch
 
@@ -204,6 +206,8 @@ const (
 	EventDropped EventKind = "segment dropped"
 	// EventSyncedDataLost: the log ends below its recovery point, so synced data was lost.
 	EventSyncedDataLost EventKind = "synced data missing"
+	// EventStartRaised: the segments from Offset to End are missing at the start of a log that has no other replica.
+	EventStartRaised EventKind = "first segments missing, log start offset raised"
 	// EventIndexRebuilt: a missing or corrupt index was rebuilt.
 	EventIndexRebuilt EventKind = "index rebuilt"
 	// EventFileRebuilt: File was damaged because of Err, and was rebuilt from the batches. The next recovery point

@@ -195,6 +195,25 @@ func (l *Log) renameFileToDeleted(s *segment, suffix string) error {
 	return nil
 }
 
+// RecordDeletions should precede a call of DeleteExpired with the same now and delay. The .deleted files tell Open that
+// their segments were not lost. If the stored recovery point does not say so yet, RecordDeletions stores it in the log's
+// state before those files are removed. A tiered log has its own record.
+func (l *Log) RecordDeletions(now time.Time, delay time.Duration, stored RecoveryPoint) error {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	first := l.mu.segments[0].base
+	removesPrefix := slices.ContainsFunc(l.mu.deleted[:l.expiredLocked(now, delay)], func(d deletedSegment) bool { return d.base < first })
+	l.mu.Unlock()
+	if !removesPrefix || first <= stored.Start || l.state.Load().Remote != nil {
+		return nil
+	}
+	return l.wrap("store log start offset", l.updateState(func(s *state) { s.Start = max(s.Start, first) }))
+}
+
 // DeleteExpired removes the files of segments that were deleted at least delay ago (file.delete.delay.ms). It
 // returns the number of segments still pending removal.
 func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, err error) {
@@ -204,10 +223,7 @@ func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, er
 		return 0, err // Another log may now own the directory.
 	}
 	l.mu.Lock()
-	due := 0
-	for due < len(l.mu.deleted) && now.Sub(l.mu.deleted[due].at) >= delay {
-		due++
-	}
+	due := l.expiredLocked(now, delay)
 	dropped := l.mu.deleted[:due]
 	l.mu.deleted = l.mu.deleted[due:]
 	l.holdLocked(dropped, now)
@@ -222,4 +238,12 @@ func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, er
 		}
 	}
 	return waiting, l.wrap("delete", err)
+}
+
+// expiredLocked returns how many of the deleted segments were deleted at least delay ago.
+func (l *Log) expiredLocked(now time.Time, delay time.Duration) (n int) {
+	for n < len(l.mu.deleted) && now.Sub(l.mu.deleted[n].at) >= delay {
+		n++
+	}
+	return n
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// StateFile holds all that Barnabas stores about a log beyond Kafka's files. A log to which nothing but appends and
-// retention has happened has none. docs/formats/log-directory.md specifies it.
+// StateFile holds all that Barnabas stores about a log beyond Kafka's files. A log that has only been appended to
+// has none. docs/formats/log-directory.md specifies it.
 const StateFile = "barnabas-state"
 
 const (
@@ -37,7 +37,7 @@ type state struct {
 	Revision int64
 	// MigratedAt identifies the recovery point of an earlier release with which that release's files were read.
 	MigratedAt [3]int64 `json:",omitzero"`
-	// Start is the log start offset that was last requested.
+	// Start is the log start offset that was last requested, or the end of deleted segments; see [Log.RecordDeletions].
 	Start model.Offset `json:",omitzero"`
 	// Truncations lists the truncations that may invalidate a stored recovery point.
 	Truncations []truncation `json:",omitempty"`

@@ -25,6 +25,8 @@ type marks struct {
 	points      RecoveryPoints
 	// highWatermarks and cleaned replace HighWatermarkFile and CleanerFile, unless they are nil.
 	highWatermarks, cleaned Offsets
+	// copiedStarts holds the log start offsets of a file that is intact, and invalid only because the directory is a copy.
+	copiedStarts Offsets
 }
 
 // offsets returns the field that replaces one of Kafka's checkpoints, or nil if there is none.
@@ -65,18 +67,33 @@ func (d *Dir) loadMarksLocked() error {
 		return err
 	}
 	m, damage := parseMarks(b)
-	if damage == nil {
-		now, err := d.fingerprint()
-		if err != nil {
-			return err
+	if damage != nil {
+		d.marks = &marks{points: RecoveryPoints{}}
+		return nil
+	}
+	now, err := d.fingerprint()
+	if err != nil {
+		return err
+	}
+	if m.valid = m.fingerprint.matches(now); m.valid {
+		d.marks = m
+		return nil
+	}
+	d.marks = &marks{points: RecoveryPoints{}}
+	if !m.fingerprint.hasKafkaRunSince(now) {
+		d.marks.copiedStarts = Offsets{}
+		for p, point := range m.points {
+			d.marks.copiedStarts[p] = point.Start
 		}
-		m.valid = m.fingerprint.matches(now)
 	}
-	if damage != nil || !m.valid {
-		m = &marks{points: RecoveryPoints{}}
-	}
-	d.marks = m
 	return nil
+}
+
+// copiedStarts returns the log start offsets in the MarksFile of a copied directory, or nil.
+func (d *Dir) copiedStarts() Offsets {
+	d.recoveryPointsMu.Lock()
+	defer d.recoveryPointsMu.Unlock()
+	return d.marks.copiedStarts
 }
 
 // fingerprint returns that of the directory as it is now.
@@ -143,7 +160,7 @@ func (d *Dir) writeMarksLocked(next marks, checkpoint Offsets) (err error) {
 	if err != nil {
 		return fmt.Errorf("datadir: marks: %w", err)
 	}
-	next.valid = true
+	next.valid, next.copiedStarts = true, nil
 	d.marks = &next
 	return nil
 }

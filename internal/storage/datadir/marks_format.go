@@ -41,7 +41,11 @@ type fingerprint struct {
 }
 
 func (w fingerprint) matches(now fingerprint) bool {
-	return slices.Contains(w.checksums[:], now.checksums[0]) && w.birth == now.birth
+	return !w.hasKafkaRunSince(now) && w.birth == now.birth
+}
+
+func (w fingerprint) hasKafkaRunSince(now fingerprint) bool {
+	return !slices.Contains(w.checksums[:], now.checksums[0])
 }
 
 // format encodes the file. It has a header line (name, version, fingerprint and owner), a count, one line per log, and a

@@ -43,7 +43,11 @@ func (d *Dir) TakeRecovery() (Recovery, error) {
 
 // PeekRecovery is like TakeRecovery, but changes nothing.
 func (d *Dir) PeekRecovery() (Recovery, error) {
-	r, err := d.readRecovery(func(*Recovery, string) bool { return false })
+	return d.peekRecovery(func(*Recovery, string) bool { return false })
+}
+
+func (d *Dir) peekRecovery(dispensable func(r *Recovery, file string) bool) (Recovery, error) {
+	r, err := d.readRecovery(dispensable)
 	if err != nil {
 		return r, err
 	}
@@ -68,6 +72,13 @@ func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r R
 			*to, r.Damaged = Offsets{}, append(r.Damaged, err)
 		default:
 			return r, err
+		}
+	}
+	// A copy may lack Kafka's checkpoint, which has no checksum either. If the two files disagree, the lower offset deletes
+	// nothing that one of them would keep.
+	for p, start := range d.copiedStarts() {
+		if listed, ok := r.LogStarts[p]; !ok || start < listed {
+			r.LogStarts[p] = start
 		}
 	}
 	return r, nil

@@ -7,9 +7,11 @@ import (
 	"hash/fnv"
 	"math"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -107,6 +109,30 @@ func (c *cluster) damage(rng *rand.Rand, f file, older []snapshot) string {
 			}
 		}
 	}
+}
+
+// copyWithout turns a node's directory into a copy that lacks a file. If the file belongs to a partition, the copy may
+// also lack the other files of its segment, or any one other file of the partition.
+func (c *cluster) copyWithout(rng *rand.Rand, f file) string {
+	c.machines.Disk(f.node).MarkAsCopy()
+	c.remove(f)
+	if f.isDir() || f.logDir() == datadir.MetadataLog {
+		return "deleted"
+	}
+	others := walk(c.machines.Disk(f.node), path.Dir(f.path))
+	switch way := rng.IntN(3); {
+	case way == 0:
+		segment := strings.TrimSuffix(f.path, path.Ext(f.path)) + "."
+		others = slices.DeleteFunc(others, func(name string) bool { return !strings.HasPrefix(name, segment) })
+	case way == 1 && len(others) > 0:
+		others = []string{others[rng.IntN(len(others))]}
+	default:
+		others = nil
+	}
+	for _, name := range others {
+		c.remove(file{f.node, name})
+	}
+	return fmt.Sprint("deleted with ", others)
 }
 
 // putBack replaces a file or directory with its version in a snapshot, if that has a different one.

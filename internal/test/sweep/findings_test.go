@@ -375,3 +375,21 @@ func TestDamageMovesBatchPastReadLimit(t *testing.T) {
 		})
 	}
 }
+
+// A copy's recovery points are not trusted, but its log start offsets must not rise for that reason.
+func TestCopyWithoutFirstSegment(t *testing.T) {
+	for _, how := range []ending{stop, kill} {
+		example(t, standardLoads.get(t, 0, inSync), how, func(c *cluster) error {
+			c.machines.Disk(0).MarkAsCopy()
+			if err := c.verify(0); err != nil {
+				return fmt.Errorf("a complete copy: %w", err)
+			}
+			c.remove(c.current().filesOf(0, "_schemas-0/N.log")[0])
+			c.remove(c.current().filesOf(0, "recent-0/N.log")[0])
+			if err := c.verify(0); err == nil || !strings.Contains(err.Error(), "missing before the first segment") {
+				return fmt.Errorf("log verify reports %v", err)
+			}
+			return c.startAndHeal()
+		})
+	}
+}

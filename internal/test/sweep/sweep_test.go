@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +71,8 @@ type sweepCase struct {
 	running bool
 	ending  ending
 	late    bool
+	// copied means that the damaged node starts from a copy of its directory, and that the damage is missing files.
+	copied bool
 
 	file         file
 	role, damage string
@@ -77,10 +80,12 @@ type sweepCase struct {
 
 func newCase(seed uint64) *sweepCase {
 	rng := rand.New(rand.NewPCG(seed, 4))
-	return &sweepCase{
+	s := &sweepCase{
 		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, mirroring, paired, lagging, lagging, lagging, secured}[rng.IntN(8)],
 		running: rng.IntN(4) == 0, ending: [...]ending{stop, kill, powerCut}[rng.IntN(3)], late: rng.IntN(6) == 0,
 	}
+	s.copied = !s.running && seed%4 == 3
+	return s
 }
 
 func (s *sweepCase) String() string {
@@ -91,6 +96,9 @@ func (s *sweepCase) circumstances() string {
 	moment := "after " + string(s.ending)
 	if s.running {
 		moment = "while running, before " + string(s.ending)
+	}
+	if s.copied {
+		moment += ", in a copy"
 	}
 	if s.late {
 		moment += ", an intact node late"
@@ -113,10 +121,14 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 	}
 	isWanted := func(kind string) bool {
 		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind)) &&
-			(s.variant != mirroring || mirrorKinds.MatchString(kind))
+			(s.variant != mirroring || mirrorKinds.MatchString(kind)) && !(s.copied && strings.HasPrefix(kind, "bucket/"))
 	}
 	var ok bool
-	if s.file, ok = chooseFile(s.rng, isWanted, leaders, c.current(), l.older); !ok {
+	older := l.older
+	if s.copied {
+		older = nil
+	}
+	if s.file, ok = chooseFile(s.rng, isWanted, leaders, c.current(), older); !ok {
 		return "", nil
 	}
 	s.role = "follower"
@@ -125,7 +137,11 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 	} else if leaders[s.file.logDir()] == s.file.node {
 		s.role = "leader"
 	}
-	s.damage = c.damage(s.rng, s.file, l.older)
+	if s.copied {
+		s.damage = c.copyWithout(s.rng, s.file)
+	} else {
+		s.damage = c.damage(s.rng, s.file, l.older)
+	}
 	c.note("%v", s)
 	c.sacrifice(s.file)
 	damaged := c.snapshot()
@@ -138,11 +154,19 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		c.end(s.ending, allNodes...)
 	}
 	c.noteFilesBeside(s.file)
+	// The directory cannot tell whether the key is missing, because it may be a setting instead.
+	passedVerify := s.copied && kindOf(s.file.path) != "barnabas-cluster.key" && c.verify(s.file.node) == nil
 	s.restart(c)
 	if (s.file.node == inBucket || s.file.logDir() == "tiered-0") && s.rng.IntN(16) == 0 {
 		time.Sleep(abandonedAfter)
 	}
-	return c.judge(s.file, damaged)
+	result, err := c.judge(s.file, damaged)
+	if err == nil && passedVerify {
+		if err := c.checkFoundNoDamage(s.file); err != nil {
+			return failed, fmt.Errorf("log verify found nothing, but the node did: %w", err)
+		}
+	}
+	return result, err
 }
 
 func (s *sweepCase) restart(c *cluster) {

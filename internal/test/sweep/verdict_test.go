@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/ops/logtool"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -90,6 +92,30 @@ func (c *cluster) checkReplicas() error {
 		}
 	}
 	return nil
+}
+
+// verify returns the first problem that "barnabas log verify" finds in a node's data directory.
+func (c *cluster) verify(node int) error {
+	_, err := logtool.Verify(c.machines.Disk(node), []string{dataDir}, func(v logtool.Verified) error {
+		if len(v.Problems) > 0 {
+			return fmt.Errorf("%s: %s", v.Dir, v.Problems[0])
+		}
+		return nil
+	})
+	c.note("log verify of node %d: %v", node+1, err)
+	return err
+}
+
+var damageReports = regexp.MustCompile(`corrupt records in log segment|synced data missing|first segments missing|lost records`)
+
+// checkFoundNoDamage fails if the node with a damaged file did not start, or if a node has reported missing records.
+func (c *cluster) checkFoundNoDamage(f file) error {
+	for line := range strings.Lines(c.log.String()) {
+		if damageReports.MatchString(line) {
+			return errors.New(line)
+		}
+	}
+	return c.failures[f.node]
 }
 
 // judge decides a case in which one file was damaged. damaged is the state right after the damage.

@@ -1,0 +1,85 @@
+package commitlog
+
+import (
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// VerifyComplete is like [Verify], but also reports what is missing from the directory, by the rules of [Open] and of
+// the scrubber. opts are the options that Open would get.
+func VerifyComplete(fsys vfs.FS, dir string, opts Options) (*Report, error) {
+	r, err := Verify(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	o := newOpener(readOnlyFS{fsys}, dir, opts)
+	ls, err := o.list()
+	if err != nil {
+		return nil, err
+	}
+	stored, current, err := o.readState(ls)
+	if err != nil {
+		r.problem(StateFile, 0, "%w", err)
+		return r, nil
+	}
+	if current.Unverifiable && !stored.Unverifiable {
+		r.problem(StateFile, 0, "%s", current.Doubt)
+	}
+	o.state.Store(current)
+	t := trustOf(opts, current)
+	if t.restart || ls.swapped {
+		return r, nil // Which segments belong to the log is known only once Open has finished the interrupted work.
+	}
+	return r, o.reportMissing(r, ls, t)
+}
+
+// reportMissing adds the records that are missing before, between and after the segments to a report.
+func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
+	journal, err := chainOf(o.given.Journal)
+	if err != nil {
+		return err
+	}
+	retired := ls.hasDeletedSegments(o.state.Load())
+	if err := o.adoptListing(ls); err != nil {
+		return err
+	}
+	if s := o.state.Load(); s.hasPendingRecords() || o.given.WrittenByKafka {
+		s.settleRecords(o.segmentSizes(), o.given.WrittenByKafka)
+	}
+	o.storedStart, o.mu.start = t.start, max(t.start, o.state.Load().Start)
+	if p, lost, err := o.findLostPrefix(retired); err != nil {
+		return err
+	} else if lost {
+		r.problem(FileName(p.first, logSuffix), 0, "offsets %d to %d are missing before the first segment", p.start, p.first-1)
+	}
+	// A power failure may have removed the records from this offset on, none of which was acknowledged.
+	held := max(t.durable, o.given.HighWatermark)
+	check := func(base model.Offset, size int64, from, to model.Offset) {
+		if _, from = journal.between(from, to); from < min(to, held) {
+			r.problem(FileName(base, logSuffix), size, "offsets %d to %d are missing", from, to-1)
+		}
+	}
+	if len(o.mu.segments) == 0 {
+		check(t.start, 0, t.start, held)
+	}
+	for i, s := range o.mu.segments {
+		summary, whole := r.summaries[s.base]
+		switch {
+		case !whole: // The report has that damage already, or the segment was created after it.
+		case i+1 == len(o.mu.segments):
+			check(s.base, s.size, summary.end, held)
+		case !o.matchesRecord(s, s.size, summary):
+			r.problem(FileName(s.base, logSuffix), 0, "%w", errOffsetSum)
+		default:
+			next := o.mu.segments[i+1].base
+			from, missing, err := o.missingTail(s, s.size, summary, next, 0)
+			if err != nil {
+				return err
+			}
+			if missing {
+				check(s.base, s.size, from, next)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package commitlog
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The log has the offsets 0 to 31, and lacks its first two segments, which end at 8 and 16.
+func TestLogStartRisesOnlyToRecordedOffset(t *testing.T) {
+	epochsFrom := func(start model.Offset) []byte {
+		return FormatEpochs(epochsBetween([]EpochStart{{2, 0}, {3, 12}, {4, 24}}, start, 32))
+	}
+	for name, c := range map[string]struct {
+		opts   Options
+		epochs []byte
+		start  model.Offset
+	}{
+		"copy":                            {Options{Replicated: true}, epochsFrom(0), 0},
+		"copy without leader epochs":      {Options{Replicated: true}, nil, 0},
+		"copy after retention":            {Options{Replicated: true, Start: 16}, epochsFrom(0), 16},
+		"copy after partial retention":    {Options{Replicated: true, Start: 8}, epochsFrom(0), 8},
+		"Kafka's after retention":         {Options{Replicated: true}, epochsFrom(16), 16},
+		"Kafka's after partial retention": {Options{Replicated: true}, epochsFrom(8), 8},
+		"offline tool":                    {Options{KeepStart: true}, epochsFrom(0), 0},
+	} {
+		s := plainLog(t)
+		s.remove(t, 0)
+		s.remove(t, 8)
+		err := s.fs.Remove("/d/" + EpochFile)
+		if c.epochs != nil {
+			err = vfs.WriteFile(s.fs, "/d/"+EpochFile, c.epochs)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.opts.WrittenByKafka, c.opts.Clean = true, true
+		isLost := c.start < 16
+		if r, err := VerifyComplete(s.fs, "/d", c.opts); err != nil || len(r.Problems) > 0 != isLost {
+			t.Errorf("%s: VerifyComplete returns %v, %v", name, r, err)
+		}
+		l := mustOpen(t, s.fs, c.opts)
+		if damage := mustScrub(t, l); l.Start() != c.start || len(damage) > 0 != isLost {
+			t.Errorf("%s: the log starts at %d, want %d; damage: %v", name, l.Start(), c.start, damage)
+		}
+	}
+}
+
+func TestOnlyReplicaReportsMissingFirstSegment(t *testing.T) {
+	s := plainLog(t)
+	s.remove(t, 0)
+	var events []Event
+	l := mustOpen(t, s.fs, Options{RecoveryPoint: s.recoveryPoint, Events: func(e Event) { events = append(events, e) }})
+	if l.Start() != 8 || !slices.ContainsFunc(events, func(e Event) bool { return e.Kind == EventStartRaised && e.End == 8 }) {
+		t.Errorf("the log starts at %d after the events %v", l.Start(), events)
+	}
+}
+
+// Whatever removes the .deleted files, the segments must not look lost to a later Open with the old recovery point.
+func TestDeletedSegmentsDoNotLookLost(t *testing.T) {
+	for _, removesFiles := range []bool{true, false} {
+		s, now := plainLog(t), time.Now()
+		l := s.open(t)
+		_, err := l.Retain(now, Retention{Oldest: 1, Limit: l.End()})
+		if err == nil && removesFiles {
+			if err = l.RecordDeletions(now, 0, s.recoveryPoint); err == nil {
+				_, err = l.DeleteExpired(now, 0)
+			}
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			s = s.clone()
+			l := mustOpen(t, s.fs, Options{RecoveryPoint: s.recoveryPoint, Replicated: true})
+			if damage := mustScrub(t, l); l.Start() != 8 || len(damage) > 0 {
+				t.Errorf("removesFiles=%v: the log starts at %d; damage: %v", removesFiles, l.Start(), damage)
+			}
+		}
+	}
+}
