@@ -156,8 +156,8 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} is above log.retention.disk.percent, and no segment is left to delete."
-          description: Other files or compacted topics are filling the disk. Free space before writes are rejected.
+          summary: "{{ $labels.dir }} of {{ $labels.instance }} is above log.retention.disk.percent, and deleting segments cannot free space."
+          description: File system snapshots, other files or compacted topics are filling the disk. Free space before writes are rejected.
 
       - alert: BarnabasCompactionFails
         expr: barnabas_replicas_cleaner_uncleanable_partitions > 0

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -88,6 +89,7 @@ type diskLimit struct {
 	holders  map[*Partition]struct{}
 	warnedAt time.Time
 	stuck    bool
+	unfreed  datadir.Unfreed
 	// errorLoggedAt is the time of the last logged deletion error, in Unix nanoseconds.
 	errorLoggedAt atomic.Int64
 }
@@ -132,6 +134,16 @@ func (l *Logs) enforceDiskLimitLocked() {
 		b.headroom = headroomWhenStuck
 		return
 	}
+	if over <= 0 {
+		b.unfreed = datadir.Unfreed{}
+	} else if pause, overdue := l.awaitsFreedSpace(now, over); pause {
+		if b.headroom = headroomWhenStuck; overdue && !b.stuck {
+			b.stuck = true
+			l.opts.Log.Error("disk usage exceeds store/retention_disk_percent, but deleting segments frees no space, so no more are deleted",
+				"dir", l.dir.Path(), "percent", l.opts.DiskPercent, "deleted_bytes", b.unfreed.Bytes())
+		}
+		return
+	}
 	if over > 0 && now.Sub(b.warnedAt) >= deletionWarnInterval {
 		b.warnedAt = now
 		l.opts.Log.Warn("disk usage exceeds store/retention_disk_percent, deleting the oldest segments", "dir", l.dir.Path(), "percent", l.opts.DiskPercent)
@@ -148,6 +160,15 @@ func (l *Logs) enforceDiskLimitLocked() {
 		b.stuck = true
 		l.opts.Log.Error("disk usage exceeds store/retention_disk_percent, but no segment can be deleted", "dir", l.dir.Path(), "percent", l.opts.DiskPercent, "bytes", over)
 	}
+}
+
+// awaitsFreedSpace returns the result of [datadir.Unfreed.Check].
+func (l *Logs) awaitsFreedSpace(now time.Time, lacking int64) (pause, overdue bool) {
+	u, err := l.dir.Usage()
+	if err != nil {
+		return true, false // The next check reports the error.
+	}
+	return l.diskLimit.unfreed.Check(lacking, u, now)
 }
 
 // bytesOverLimit returns the usage above the limit in bytes, which is negative below the limit.
@@ -202,11 +223,17 @@ func (l *Logs) dropFrom(queue *segmentHeap, now time.Time, wanted int64) (freed 
 
 func (l *Logs) drop(now time.Time, p *Partition, bytes int64) int64 {
 	log, start := p.log.Load(), p.Start()
+	before, beforeErr := l.dir.Usage()
 	err := l.delete(now, p, log, commitlog.Retention{Oldest: 1, Limit: model.Offset(p.stored.Load())})
 	l.logRetentionError(err)
 	l.diskLimit.holders[p] = struct{}{}
 	if p.Start() == start {
 		return 0
+	}
+	after, afterErr := l.dir.Usage()
+	// The space of a file that is being read is freed when the read ends.
+	if isHeld := log.HeldBytes(now.Add(-time.Nanosecond)) > 0; !isHeld && beforeErr == nil && afterErr == nil {
+		l.diskLimit.unfreed.Deleted(bytes, 0, before, after)
 	}
 	return bytes
 }

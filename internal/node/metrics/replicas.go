@@ -34,7 +34,7 @@ func replicaMetrics() []metric {
 		{"datadir_deleted_bytes_total", counter, "Bytes of segments deleted from a data directory for any reason. If the rate stays below the produce rate for longer than the retention time, the disk is filling up.", dir},
 		{"datadir_percent_limit", gauge, "The value of log.retention.disk.percent, or 0 if it is off. Set it where deleting records early is better than a full disk.", dir},
 		{"datadir_percent_deleted_bytes_total", counter, "Bytes deleted because of log.retention.disk.percent. If it rises, topics lose records before their retention ends: add space or shorten retention.", dir},
-		{"datadir_percent_stuck", gauge, "1 while disk usage exceeds log.retention.disk.percent and no segment can be deleted. Other files or compacted topics fill the disk: free some space.", dir},
+		{"datadir_percent_stuck", gauge, "1 while disk usage exceeds log.retention.disk.percent and no segment can be deleted, or deleting frees no space. Snapshots, other files or compacted topics fill the disk: free some space.", dir},
 		{"partition_log_bytes", gauge, "Size of a partition's log. If it is far larger than the topic's other partitions, the keys are skewed. Shown with metrics.partitions=true.", part},
 		{"partition_segments", gauge, "Log segments of a partition. With hundreds, raise segment.bytes or segment.ms of the topic. Shown with metrics.partitions=true.", part},
 		{"partition_start_offset", gauge, "Log start offset of a partition. If it is past a group's committed offset, that group has lost records to retention. Shown with metrics.partitions=true.", part},

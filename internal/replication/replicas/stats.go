@@ -84,7 +84,7 @@ type DirStats struct {
 	// DeletedSegments and DeletedBytes count deletions for any reason.
 	DeletedSegments, DeletedBytes uint64
 	// Percent is log.retention.disk.percent, or 0 if disabled. PercentSegments and PercentBytes count the deletions
-	// it caused. PercentStuck means that usage exceeds the limit and nothing is left to delete.
+	// it caused. PercentStuck means that usage exceeds the limit and nothing is left to delete, or deleting frees no space.
 	Percent                       int64
 	PercentSegments, PercentBytes uint64
 	PercentStuck                  bool

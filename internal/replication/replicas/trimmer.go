@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -25,6 +26,8 @@ import (
 // It checks disk usage every second, and whenever appends have used up the headroom from the last check, so a fast
 // producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file
 // that is being read is freed when the read ends.
+//
+// If deleting frees no space, as under a file system snapshot, it stops until the file system has freed some.
 //
 // Below the limit it also frees space for a segment that the cleaner is about to write.
 
@@ -71,7 +74,7 @@ type trimmer struct {
 		holders map[*partition.Partition]struct{}
 	}
 	dropped struct{ segments, bytes atomic.Int64 }
-	stuck   atomic.Bool // Above the limit, and nothing to delete.
+	stuck   atomic.Bool // Above the limit, and nothing to delete or no use in deleting.
 	// wanted is the free space, in bytes below the limit, that the cleaner is waiting for.
 	wanted atomic.Int64
 
@@ -79,6 +82,7 @@ type trimmer struct {
 	// that segment's timestamp, and is valid once queueValid is set. The rest are the totals at the last warning.
 	oldest     partitionQueue
 	queueValid bool
+	unfreed    datadir.Unfreed
 	// awaitsEviction is since when the trimmer has been able to do nothing but wait for remote storage, or zero.
 	awaitsEviction time.Time
 	evicted        int // Uploaded segments since the last warning. They do not count as dropped, because no record is lost.
@@ -252,7 +256,11 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 			t.stuck.Store(false)
 		}
 		if left >= t.wanted.Load() {
-			t.awaitsEviction = time.Time{}
+			t.awaitsEviction, t.unfreed = time.Time{}, datadir.Unfreed{}
+			return
+		}
+		if t.awaitsFreedSpace(t.wanted.Load()-left, left < 0) {
+			t.removeWaiting()
 			return
 		}
 		t.warnOverLimit()
@@ -271,10 +279,34 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 	}
 }
 
+// awaitsFreedSpace reports whether the trimmer must not delete more, because its last deletions have not freed space.
+// It then lets appends continue.
+func (t *trimmer) awaitsFreedSpace(lacking int64, overLimit bool) bool {
+	if t.unfreed.Bytes() == 0 {
+		return false
+	}
+	u, err := t.disk.dir.Usage()
+	if err != nil {
+		return true // The next round reports the error.
+	}
+	pause, overdue := t.unfreed.Check(lacking, u, t.disk.owner.opts.Now())
+	if !pause || !overLimit {
+		return pause
+	}
+	if overdue && !t.stuck.Swap(true) {
+		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but deleting segments frees no space, so no more are deleted",
+			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "deleted_bytes", t.unfreed.Bytes(),
+			"action", "remove the file system's snapshots or the hard links to the segments, or add space")
+	}
+	t.limit.Store(t.begun.Load() + trimRetryBytes)
+	t.nextRound()
+	return true
+}
+
 // disable disables the limit and releases all waiters.
 func (t *trimmer) disable() {
 	t.limit.Store(math.MaxInt64)
-	t.queueValid = false
+	t.queueValid, t.unfreed = false, datadir.Unfreed{}
 	t.stuck.Store(false)
 	t.nextRound()
 }
@@ -457,7 +489,14 @@ func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 		t.dropped.segments.Add(1)
 		t.dropped.bytes.Add(o.Bytes)
 	}
-	_, err2 := x.Log().DeleteExpired(now, 0)
+	done := t.done.Load()
+	before, beforeErr := t.disk.dir.Usage()
+	_, err2 := t.disk.retention.removeSegmentsOf(x.Partition, now, 0)
+	after, afterErr := t.disk.dir.Usage()
+	// The space of a file that is being read is freed when the read ends.
+	if isHeld := x.Log().HeldBytes(now.Add(-time.Nanosecond)) > 0; !isHeld && beforeErr == nil && afterErr == nil {
+		t.unfreed.Deleted(o.Bytes, t.done.Load()-done, before, after)
+	}
 	return true, errors.Join(err, err2)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -100,6 +101,57 @@ func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 	if got := w.logStarts("x"); !slices.Equal(got, []model.Offset{2, 3, 2}) {
 		t.Errorf("after a restart: %v", got)
 	}
+}
+
+// snapshotFS keeps the space of removed files while a snapshot exists.
+type snapshotFS struct {
+	*vfs.Mem
+	hasSnapshot bool
+	kept        int64
+}
+
+func (s *snapshotFS) Remove(name string) error {
+	if info, err := s.Stat(name); err == nil && s.hasSnapshot {
+		s.kept += info.Size
+	}
+	return s.Mem.Remove(name)
+}
+
+func (s *snapshotFS) DiskUsage(path string) (vfs.Usage, error) {
+	u, err := s.Mem.DiskUsage(path)
+	u.Used, u.Free = u.Used+s.kept, u.Free-s.kept
+	return u, err
+}
+
+func TestTrimmerStopsIfDeletingFreesNoSpace(t *testing.T) {
+	const segment = 600_000
+	w, mems := trimmerFixture(t, 50, "/a")
+	disk := &snapshotFS{Mem: mems["/a"]}
+	w.fsByPath["/a"] = disk
+	w.start()
+	w.create("x", 1, "internal.segment.bytes=700000")
+	for range 12 {
+		w.mustAppend("x", 0, segment, 1)
+	}
+	w.flush()
+	u, err := disk.DiskUsage("/")
+	w.ok(err)
+	disk.SetCapacity(2 * (u.Used - 9*segment/2))
+	f := func(when string, start model.Offset, stuck bool) {
+		t.Helper()
+		w.runTrimmers()
+		if got := w.logStarts("x")[0]; got != start || w.DirStats()[0].PercentStuck != stuck {
+			t.Errorf("%s: %d segments deleted, want %d; stuck=%v", when, got, start, w.DirStats()[0].PercentStuck)
+		}
+	}
+	disk.hasSnapshot = true
+	f("under the snapshot", 2, false)
+	w.now = w.now.Add(datadir.FreeingTimeout)
+	f("when the space is overdue", 2, true)
+	w.mustAppend("x", 0, segment, 1)
+	f("after another append", 2, true)
+	disk.hasSnapshot, disk.kept = false, 0
+	f("without the snapshot", 6, false)
 }
 
 // An append that has written its records but has not returned yet counts once.
