@@ -8,12 +8,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // sourceAddr is stored in the archives, and a mirror sends its credentials nowhere else. It is below the harness's ports.
@@ -92,6 +95,50 @@ func continueMirroring(source, target *load) {
 	source.produce("active", "mirrored after the upgrade")
 	source.commit("active", 2)
 	target.awaitCommitted("active", 2)
+}
+
+// A mirror continues through a rolling upgrade of its cluster, and a promoted topic stays writable.
+func TestMirrorUpgrades(t *testing.T) {
+	t.Parallel()
+	source, target := openBroker(t, t.TempDir()), openClusterWith(t, build(t, "c69de053"), t.TempDir())
+	source.topic("active", 1)
+	source.topic("promoted", 1)
+	want := map[string][]string{}
+	write := func(l *load, topic, value string) {
+		l.produce(topic, value)
+		want[topic] = append(want[topic], value)
+	}
+	mirrorOneRecord := func(value string) {
+		write(source, "active", value)
+		source.commit("active", int64(len(want["active"])))
+		target.awaitCommitted("active", int64(len(want["active"])))
+	}
+	write(source, "promoted", "before the promotion")
+	target.barnabas("mirror", "create", "old", "--source", source.node.Addr)
+	mirrorOneRecord("before the upgrade")
+	target.barnabas("mirror", "promote", "old", "promoted")
+	for i, n := range target.nodes {
+		n.Stop()
+		// A client that knows the stopped node as the group's coordinator would keep asking it for the offsets.
+		target.kgo = target.client(kgo.SeedBrokers(node.Seeds(target.nodes)...))
+		target.adm = kadm.NewClient(target.kgo)
+		mirrorOneRecord(fmt.Sprintf("node %d is down", i+1))
+		write(target.load, "promoted", fmt.Sprintf("node %d is down", i+1))
+		n.Program = ""
+		n.Again()
+		target.barnabas("cluster", "status", "--wait", "1m")
+	}
+	mirrorOneRecord("after the upgrade")
+	write(target.load, "promoted", "after the upgrade")
+	for topic, values := range want {
+		var got []string
+		for _, r := range target.read(topic) {
+			got = append(got, string(r.Value))
+		}
+		if !slices.Equal(got, values) {
+			t.Errorf("%s has %q, want %q", topic, got, values)
+		}
+	}
 }
 
 func (l *load) produce(topic, value string) {
