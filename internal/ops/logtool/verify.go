@@ -202,7 +202,9 @@ func (v *verifier) verifySegments(dir string, expected *datadir.Expectations) (*
 	if expected == nil || !ok || name.Kind != datadir.Live || filepath.Base(dir) == datadir.MetadataLog {
 		return commitlog.Verify(v.fs, dir)
 	}
-	return commitlog.VerifyComplete(v.fs, dir, expected.Options(name.Partition))
+	o := expected.Options(name.Partition)
+	o.Replicated = true // A replica that can be repaired has the stricter rules.
+	return commitlog.VerifyComplete(v.fs, dir, o)
 }
 
 func (v *verifier) verifyLog(dir string, expected *datadir.Expectations) error {

@@ -152,6 +152,7 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	if t := image.Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
 		cfg, err := d.owner.topicConfig(image, p.Topic)
 		o.CommittedIsSynced = err == nil && cfg.FsyncAcks
+		o.Mirrored = err == nil && cfg.Mirror.Mode != config.NeverMirrored
 		o = withAssignment(o, t.Partitions[p.Index])
 	}
 	o.CleanedTo = d.cleanerCheckpoint.atStart[p]

@@ -140,7 +140,9 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	// log's directory may be older than that checkpoint. Another replica can show whether anything is missing.
 	afterRecords := l.replicated && len(state.Segments) > 0 &&
 		!slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base > s.base })
-	if !m.compacted && size > 0 && (afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)) {
+	// In a backup, the records may be older than a compaction, so only a log that can be repaired goes by them alone.
+	looksCleaned := m.compacted && !(l.mirrored && l.replicated)
+	if !looksCleaned && size > 0 && (afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)) {
 		return m.end, true, nil
 	}
 	offsets, times, err := l.readIndexes(s)

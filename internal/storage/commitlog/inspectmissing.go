@@ -55,7 +55,8 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	// A power failure may have removed the records from this offset on, none of which was acknowledged.
 	held := max(t.durable, o.given.HighWatermark)
 	check := func(base model.Offset, size int64, from, to model.Offset) {
-		if _, from = journal.between(from, to); from < min(to, held) {
+		// Open does not cut a copy at a gap, so there every gap is damage.
+		if _, from = journal.between(from, to); from < to && (from < held || o.given.WrittenByKafka) {
 			r.problem(FileName(base, logSuffix), size, "offsets %d to %d are missing", from, to-1)
 		}
 	}

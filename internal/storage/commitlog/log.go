@@ -76,9 +76,9 @@ type Log struct {
 	rebuilt atomic.Bool
 	// cleanedAtOpen is Options.CleanedTo, and generationAtOpen is the generation of Options.RecoveryPoint.
 	cleanedAtOpen model.Offset
-	// replicated is [Options.Replicated].
-	replicated       bool
-	generationAtOpen int64
+	// replicated and mirrored are [Options.Replicated] and [Options.Mirrored].
+	replicated, mirrored bool
+	generationAtOpen     int64
 
 	epochs epochs
 	// recoveryPoint is the recovery point at open, and trustedEnd is the offset below which open did not have to recover.

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"encoding/binary"
 	"slices"
 	"testing"
 	"time"
@@ -80,5 +81,25 @@ func TestDeletedSegmentsDoNotLookLost(t *testing.T) {
 				t.Errorf("removesFiles=%v: the log starts at %d; damage: %v", removesFiles, l.Start(), damage)
 			}
 		}
+	}
+}
+
+func TestMirroredGapDoesNotHideMissingSegment(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	for _, base := range []model.Offset{3, 5, 7} {
+		b := makeBatch(2, 10, 1, 1)
+		binary.BigEndian.PutUint64(b, uint64(base))
+		if _, err := l.AppendAt(b); err != nil {
+			t.Fatal(err)
+		}
+		seal(t, l)
+	}
+	s := store(t, fs, l)
+	opts := Options{RecoveryPoint: s.recoveryPoint, Replicated: true, Mirrored: true}
+	mustBeUndamaged(t, mustOpen(t, s.clone().fs, opts), false)
+	s.remove(t, 5)
+	if damage := mustScrub(t, mustOpen(t, s.fs, opts)); len(damage) != 1 || damage[0].From != 5 || damage[0].To != 7 {
+		t.Errorf("damage: %v", damage)
 	}
 }

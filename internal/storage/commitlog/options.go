@@ -83,6 +83,9 @@ type Options struct {
 	Replicated bool
 	// KeepStart has the same effect on missing segments at the start, for a caller that does not know the replicas.
 	KeepStart bool
+	// Mirrored says that the log has got its records from another cluster, with their offset gaps. A gap inside a segment
+	// is then no sign that a cleaner has left the gap after it.
+	Mirrored bool
 	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
 	NextEpoch model.Epoch
 

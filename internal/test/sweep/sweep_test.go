@@ -106,6 +106,10 @@ func (s *sweepCase) circumstances() string {
 	return fmt.Sprintf("%s (%s)", moment, s.variant)
 }
 
+// beyondVerify matches the files whose absence only the node can judge. The key may be a setting instead, the metadata log
+// may be in another directory, and only the metadata says that a log's offset gaps come from a mirror's source.
+var beyondVerify = regexp.MustCompile(`^(barnabas-cluster\.key|__cluster_metadata-0/$|mirrored)`)
+
 var pairKinds = regexp.MustCompile(`^(pair-0/|barnabas-(journal|marks))`)
 
 // run returns no outcome if the cluster has no file of the wanted kinds.
@@ -154,8 +158,7 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		c.end(s.ending, allNodes...)
 	}
 	c.noteFilesBeside(s.file)
-	// The directory cannot tell whether the key is missing, because it may be a setting instead.
-	passedVerify := s.copied && kindOf(s.file.path) != "barnabas-cluster.key" && c.verify(s.file.node) == nil
+	passedVerify := s.copied && !beyondVerify.MatchString(kindOf(s.file.path)) && c.verify(s.file.node) == nil
 	s.restart(c)
 	if (s.file.node == inBucket || s.file.logDir() == "tiered-0") && s.rng.IntN(16) == 0 {
 		time.Sleep(abandonedAfter)
