@@ -30,7 +30,9 @@ const maxEpochFile = 64 << 20
 type epochs struct {
 	// checked is the recovery point whose checksum the file must have when it is loaded.
 	checked RecoveryPoint
-	mu      struct {
+	// required is set if the file must exist although no checksum says so, because Open has trusted records without reading them.
+	required bool
+	mu       struct {
 		lockorder.Mutex[lockorder.Epochs]
 		loaded bool
 		list   []EpochStart
@@ -93,6 +95,8 @@ func (l *Log) loadEpochsLocked() error {
 		list, damage = ParseEpochs(b)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
+	} else if l.epochs.required {
+		damage = errors.New("it is missing")
 	}
 	if p := l.epochs.checked; damage == nil && p.EpochSum != 0 && p.EpochSum != epochSum(list, p.Start, p.Offset) {
 		damage = errors.New("it differs from the recovery point's checksum")

@@ -103,3 +103,14 @@ func TestMirroredGapDoesNotHideMissingSegment(t *testing.T) {
 		t.Errorf("damage: %v", damage)
 	}
 }
+
+func TestCopyWithoutLeaderEpochsRebuildsThem(t *testing.T) {
+	s := plainLog(t)
+	if err := s.fs.Remove("/d/" + EpochFile); err != nil {
+		t.Fatal(err)
+	}
+	got, err := mustOpen(t, s.fs, Options{WrittenByKafka: true, Clean: true}).Epochs()
+	if want := []EpochStart{{2, 0}, {3, 12}, {4, 24}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}

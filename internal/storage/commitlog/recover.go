@@ -110,6 +110,7 @@ func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 	if err := o.findEnd(v); err != nil {
 		return err
 	}
+	o.epochs.required = o.given.WrittenByKafka && o.trustedEnd > o.mu.segments[0].base
 	for i, s := range o.mu.segments {
 		if err := o.adoptSegment(v, i, holes); err != nil {
 			return err
