@@ -246,6 +246,14 @@ groups:
           summary: "{{ $labels.instance }} is rejecting connections."
           description: An address has reached max.connections.per.ip or its quota. Raise the limit, or find the client that leaks connections.
 
+      - alert: BarnabasCertificateExpires
+        expr: barnabas_listener_certificate_expiring == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The TLS certificate of {{ $labels.listener }} on {{ $labels.instance }} expires soon or has expired."
+          description: Clients cannot connect once it has expired. Replace the keystore file; the node needs no restart.
+
       - alert: BarnabasNobodyLetIn
         expr: sum by (instance, listener) (rate(barnabas_listener_accept_wait_seconds_total[5m])) > 0.5
         for: 5m

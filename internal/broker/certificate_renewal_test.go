@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -121,4 +122,47 @@ func bufferedPipe(c net.Conn) net.Conn {
 	go func() { _, _ = io.Copy(c, far); c.Close() }()
 	go func() { _, _ = io.Copy(far, c); far.Close() }()
 	return near
+}
+
+func TestExpiredCertificateIsRejectedAndReported(t *testing.T) {
+	dir := t.TempDir()
+	withBroker(t, nil, func(w *fixture) {
+		write := func(name string, lifetime time.Duration) string {
+			file := filepath.Join(dir, name)
+			_, text := shortLivedCertificate(w.t, "castle", lifetime, nil)
+			if err := os.WriteFile(file, text, 0o600); err != nil {
+				w.t.Fatal(err)
+			}
+			return file
+		}
+		expectMetric := func(want string) {
+			if _, page := httpGet(t, w.b, "/metrics"); !strings.Contains(page, "\nbarnabas_listener_certificate_"+want) {
+				w.t.Errorf("there is no metric %s", want)
+			}
+		}
+		const location = "listener.name.ssl.ssl.keystore.location="
+		expired := write("expired.pem", time.Second)
+		w.alterConfigs(brokerResource, "1", location+write("broker.pem", time.Hour))
+		w.alterConfigs(brokerResource, "1", "listeners=PLAINTEXT://"+defaultListener+",SSL://127.0.0.1:9093")
+		time.Sleep(time.Minute)
+		expectMetric(`expiring{listener="SSL"} 0`)
+
+		was := w.b.listeners.tlsSettings("SSL")
+		will := *was
+		will.Keystore = expired
+		if err := keystore.CheckChange(was, &will); err == nil || !strings.Contains(err.Error(), "expired at") {
+			w.t.Errorf("a switch to an expired certificate: %v", err)
+		}
+		if err := errors.Join(os.Rename(expired, was.Keystore), os.Chtimes(was.Keystore, time.Now(), time.Now())); err != nil {
+			w.t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		expectMetric(`expiring{listener="SSL"} 0`)
+		w.expectLogged(`keeping the old ones.*expired at`)
+
+		time.Sleep(firstOutageCheck + outageCheckInterval)
+		expectMetric(`expiring{listener="SSL"} 1`)
+		expectMetric(`expiry_seconds{listener="SSL"} -`)
+		w.expectLogged(`ERROR.*certificate has expired.*listener=SSL`)
+	})
 }

@@ -23,6 +23,9 @@ import (
 // startHTTP opens the HTTP listener, if there is one.
 func (b *Broker) startHTTP() (err error) {
 	if b.http, err = httpapi.Listen(b.httpOptions()); b.http != nil {
+		if b.http.Certificates != nil {
+			b.warnOfExpiry(config.HTTPListener, b.http.Certificates.Chains())
+		}
 		b.running.Go(b.http.Run)
 	}
 	return err

@@ -119,6 +119,7 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*openListener, er
 		if d.certificates, err = keystore.Open(d.tls, func(err error) { l.logReload(w.Name, err) }); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", w.Name, err)
 		}
+		l.b.warnOfExpiry(w.Name, d.certificates.Chains())
 		for _, err := range keystore.Skipped(d.tls) {
 			l.b.log("broker").Warn("ignoring an unsupported keystore entry", "listener", w.Name, "err", err)
 		}

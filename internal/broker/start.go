@@ -338,7 +338,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
 		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups,
-		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status,
+		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status, Certificates: b.certificateChains,
 	})
 	b.recordHistory(ctx)
 	var steps []watchdog.Step

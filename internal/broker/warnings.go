@@ -2,11 +2,14 @@ package broker
 
 import (
 	"context"
+	"crypto/x509"
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -14,10 +17,7 @@ const (
 	// The node looks for coming outages once it has run for firstOutageCheck, and then every outageCheckInterval.
 	firstOutageCheck    = 5 * time.Minute
 	outageCheckInterval = time.Hour
-	// certificateNotice is how long before its expiry a certificate should have been renewed. Short-lived ones get a tenth
-	// of their lifetime.
-	certificateNotice = 14 * 24 * time.Hour
-	almostFullPercent = 90
+	almostFullPercent   = 90
 	// lateTransactionPadding is the time that Kafka allows a coordinator for aborting a transaction.
 	lateTransactionPadding = 5 * time.Minute
 )
@@ -25,7 +25,9 @@ const (
 // warnOfOutages logs what will stop the node's clients unless an operator acts, until ctx ends.
 func (b *Broker) warnOfOutages(ctx context.Context) {
 	for backoff.Sleep(ctx, firstOutageCheck); ctx.Err() == nil; backoff.Sleep(ctx, outageCheckInterval) {
-		b.listeners.warnOfExpiry()
+		for listener, chains := range b.certificateChains() {
+			b.warnOfExpiry(listener, chains)
+		}
 		b.warnOfHangingTransaction()
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
@@ -51,19 +53,30 @@ func (b *Broker) warnOfHangingTransaction() {
 	}
 }
 
-func (l *listeners) warnOfExpiry() {
-	l.mu.Lock()
-	open := slices.Clone(l.mu.open)
-	l.mu.Unlock()
+// certificateChains returns the certificates that each TLS listener presents, including the HTTP listener.
+func (b *Broker) certificateChains() map[string][]*x509.Certificate {
+	b.listeners.mu.Lock()
+	open := slices.Clone(b.listeners.mu.open)
+	b.listeners.mu.Unlock()
+	chains := map[string][]*x509.Certificate{}
 	for _, d := range open {
-		if d.certificates == nil {
-			continue
+		if d.certificates != nil {
+			chains[d.Name] = d.certificates.Chains()
 		}
-		for _, c := range d.certificates.Chains() {
-			if c.NotAfter.Sub(l.b.opts.Now()) < min(certificateNotice, c.NotAfter.Sub(c.NotBefore)/10) {
-				l.b.log("broker").Warn("TLS certificate expires soon or has expired; renew it",
-					"listener", d.Name, "subject", c.Subject.String(), "expiry", c.NotAfter)
-			}
+	}
+	if b.http != nil && b.http.Certificates != nil {
+		chains[config.HTTPListener] = b.http.Certificates.Chains()
+	}
+	return chains
+}
+
+func (b *Broker) warnOfExpiry(listener string, chains []*x509.Certificate) {
+	for _, c := range chains {
+		attrs := []any{"listener", listener, "subject", c.Subject.String(), "expiry", c.NotAfter}
+		if now := b.opts.Now(); now.After(c.NotAfter) {
+			b.log("broker").Error("TLS certificate has expired; renew it", attrs...)
+		} else if keystore.IsExpiring(c, now) {
+			b.log("broker").Warn("TLS certificate expires soon; renew it", attrs...)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"crypto/x509"
 	"iter"
 	"runtime"
 	"runtime/debug"
@@ -45,6 +46,8 @@ type Sources struct {
 	Replicas     *replicas.Replicas
 	Coordinators *shardhost.Host
 	API          *kafkaapi.API
+	// Certificates returns the certificates that each TLS listener presents.
+	Certificates func() map[string][]*x509.Certificate
 	// Listeners returns the running servers by listener name.
 	Listeners  func() iter.Seq2[string, *listener.Server]
 	Budget     *listener.Budget

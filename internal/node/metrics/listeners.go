@@ -1,5 +1,13 @@
 package metrics
 
+import (
+	"crypto/x509"
+	"math"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+)
+
 func listenerMetrics() []metric {
 	labels := []string{"listener"}
 	return []metric{
@@ -9,6 +17,8 @@ func listenerMetrics() []metric {
 		{"listener_connections_throttled_total", counter, "Refused connections that exceeded the connection_creation_rate quota of their IP address. Find the client that reconnects so often.", labels},
 		{"listener_accept_wait_seconds_total", counter, "Time that the acceptor was blocked by max.connections or max.connection.creation.rate. A rate near 1 means that no connection is accepted: raise these limits.", labels},
 		{"listener_failed_handshakes_total", counter, "Failed TLS handshakes. The log names the clients and the causes.", labels},
+		{"listener_certificate_expiry_seconds", gauge, "Time until the first certificate in a listener's chain expires, or +Inf without TLS. Below 0, clients cannot connect: renew the certificate.", labels},
+		{"listener_certificate_expiring", gauge, "1 if such a certificate has less than 28 days and less than a fifth of its lifetime left. Renew it; the log names it.", labels},
 		{"listener_sent_bytes_total", counter, "Bytes sent to clients. Compare the rate with the network bandwidth.", labels},
 		{"listener_send_seconds", secondsHistogram, "Time to write a response to the socket. If it is high, clients read slowly or the network is saturated.", labels},
 		{"listener_muted_connections", gauge, "Connections that are muted because their client exceeds a quota. If it stays high, raise the quotas or reduce the load.", labels},
@@ -20,7 +30,11 @@ func listenerMetrics() []metric {
 }
 
 func (c *scrape) collectListeners(s sink) {
+	certificates := c.Certificates()
 	for name, l := range c.Listeners() {
+		if certificates[name] == nil {
+			certificates[name] = []*x509.Certificate{} // A listener without TLS has the series too.
+		}
 		st := l.Stats()
 		s.gauge("listener_connections", st.Open.Load(), name)
 		s.counter("listener_connections_accepted_total", st.Accepted.Load(), name)
@@ -32,6 +46,14 @@ func (c *scrape) collectListeners(s sink) {
 		s.histogram("listener_send_seconds", st.Sends.Counts(), name)
 		s.gauge("listener_muted_connections", st.Muted.Load(), name)
 		s.counter("listener_mutes_total", st.Mutes.Load(), name)
+	}
+	for name, chains := range certificates {
+		left, expiring := math.Inf(1), false
+		for _, x := range chains {
+			left, expiring = min(left, time.Until(x.NotAfter).Seconds()), expiring || keystore.IsExpiring(x, time.Now())
+		}
+		s.send("listener_certificate_expiry_seconds", left, name)
+		s.gauge("listener_certificate_expiring", boolToInt(expiring), name)
 	}
 	s.gauge("listener_frame_bytes", c.Budget.InUse())
 	s.gauge("listener_frame_limit_bytes", c.Budget.Total())

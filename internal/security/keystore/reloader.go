@@ -62,6 +62,11 @@ func (k *Reloader) loadLocked(s *config.TLS) error {
 	if err != nil {
 		return err
 	}
+	if k.current != nil { // A start only warns, because the node may be needed to serve its other listeners.
+		if err := checkValidity(k.current, c); err != nil {
+			return err
+		}
+	}
 	if k.outgoing {
 		if k.roots, err = Roots(s); err != nil {
 			return err

@@ -24,6 +24,9 @@ import (
 
 // Server is a node's HTTP listener.
 type Server struct {
+	// Certificates is nil without TLS.
+	Certificates *keystore.Reloader
+
 	http     *http.Server
 	listener net.Listener
 	log      *slog.Logger
@@ -48,15 +51,16 @@ func Listen(o Options) (*Server, error) {
 		return nil, nil
 	}
 	l = fdreserve.Guard(l, fdreserve.HTTPLimit(), o.Log)
+	var certificates *keystore.Reloader
 	if c.HTTPTLS {
-		certificates, err := keystore.Open(c.TLS(config.HTTPListener), o.CertificatesReloaded)
-		if err != nil {
+		if certificates, err = keystore.Open(c.TLS(config.HTTPListener), o.CertificatesReloaded); err != nil {
 			l.Close()
 			return nil, fmt.Errorf("http.tls: %w", err)
 		}
 		l = tls.NewListener(l, certificates.Config())
 	}
-	return &Server{http: NewHTTPServer(withGateway(o, requireBasicAuth(c.HTTPLogin, NewHandler(o))), o.Log), listener: l, log: o.Log}, nil
+	server := NewHTTPServer(withGateway(o, requireBasicAuth(c.HTTPLogin, NewHandler(o))), o.Log)
+	return &Server{Certificates: certificates, http: server, listener: l, log: o.Log}, nil
 }
 
 // Run serves requests until Shutdown or Close.

@@ -58,6 +58,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	faults := newLoad(t)
 	p.expectFiring(func() {
 		breakMirror()
+		c.presentExpiringCertificate(3)
 		c.write(faults, "only-on-3", 4)
 		c.faulty.slow.Store(true)
 		c.sendBadRequests(faults)
@@ -72,7 +73,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	}, at(3, "FlushSlow"), at(3, "ProduceSlow"), `ServerErrors api="ListOffsets"`, "MalformedRequests", at(1, "ConnectionsRefused"), at(1, "NobodyLetIn"),
 		`ClientsThrottled key="producer_byte_rate"`, at(2, "RequestMemoryShort"), at(1, "FilesShort"), at(1, "DafkaRefuses"),
 		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"),
-		at(2, "RemoteReadsFail"), "RemoteBackupsFail", "MirrorFailed", "MirrorLag", "MirrorErrors")
+		at(2, "RemoteReadsFail"), at(3, "CertificateExpires"), "RemoteBackupsFail", "MirrorFailed", "MirrorLag", "MirrorErrors")
 	c.faulty.slow.Store(false)
 	faults.stop()
 
