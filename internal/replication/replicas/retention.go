@@ -23,7 +23,9 @@ type retention struct {
 	// continueNow is set when a check should continue at once. deleted counts segments deleted for any reason.
 	continueNow atomic.Bool
 	deleted     struct{ segments, bytes atomic.Int64 }
-	mu          struct {
+	// warnedOfFuture holds when each topic was last named in a warning. Only the maintenance goroutine uses it.
+	warnedOfFuture map[string]time.Time
+	mu             struct {
 		lockorder.Mutex[lockorder.Retention]
 		due      partitionQueue
 		touched  map[*partition.Partition]struct{}
@@ -42,7 +44,7 @@ type retiredDir struct {
 }
 
 func (r *retention) init(d *disk) {
-	r.disk, r.mu.due = d, newPartitionQueue()
+	r.disk, r.mu.due, r.warnedOfFuture = d, newPartitionQueue(), map[string]time.Time{}
 	r.mu.touched, r.mu.trimmed = map[*partition.Partition]struct{}{}, map[*partition.Partition]struct{}{}
 	r.mu.deleting = map[*partition.Partition]struct{}{}
 }
@@ -139,6 +141,7 @@ func (r *retention) checkPartition(x *replica, now time.Time) error {
 		at, ok = 0, true // The check is retried.
 	}
 	if ok {
+		r.warnOfFutureTimestamp(x, now)
 		// Segments that could not be deleted yet wait for the next check.
 		next := now.Add(r.disk.owner.config.Load().RetentionCheck).UnixMilli()
 		if at <= now.UnixMilli() {
@@ -158,6 +161,25 @@ func (r *retention) checkPartition(x *replica, now time.Time) error {
 		x.Log().Idle()
 	}
 	return err
+}
+
+// futureTimestampNotice is how far ahead a timestamp must be for a warning, and the interval between such warnings. By
+// default a topic accepts timestamps that are up to an hour ahead.
+const futureTimestampNotice = time.Hour
+
+// warnOfFutureTimestamp names a partition whose oldest segment does not age, which keeps all later segments too.
+func (r *retention) warnOfFutureTimestamp(x *replica, now time.Time) {
+	o, err := x.Log().Oldest()
+	if err != nil || o.Time <= now.Add(futureTimestampNotice).UnixMilli() {
+		return
+	}
+	maps.DeleteFunc(r.warnedOfFuture, func(_ string, at time.Time) bool { return now.Sub(at) >= futureTimestampNotice })
+	if _, warned := r.warnedOfFuture[x.ID.Topic]; !warned {
+		r.warnedOfFuture[x.ID.Topic] = now
+		r.disk.owner.opts.Log.Warn("the oldest segment contains future timestamps, so retention by time deletes nothing",
+			"topic", x.ID.Topic, "partition", x.ID.Index, "timestamp", o.Time,
+			"action", "delete the records with 'barnabas topic trim' or retention.bytes, and lower message.timestamp.after.max.ms")
+	}
 }
 
 // segmentsDeleted records that a partition's segments were deleted: their files must be removed, and its recovery point
