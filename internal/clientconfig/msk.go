@@ -13,9 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
-
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/awsprofile"
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
@@ -63,7 +62,7 @@ func (s *Settings) resolveMSK() (*MSK, error) {
 		return m, nil
 	}
 	profile := cmp.Or(s.MSK.profile, s.getenv("AWS_PROFILE"), "default")
-	keys, err := credentials.NewFileAWSCredentials("", profile).GetWithContext(nil)
+	keys, err := (&awsprofile.Provider{Profile: profile}).Retrieve()
 	if err != nil { // The error could quote a line with a key.
 		return nil, fmt.Errorf("cannot read the AWS profile %s: %w", quoteWord(profile), errNoAWSKeys)
 	}

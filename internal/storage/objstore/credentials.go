@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/barnabas-log/barnabas/internal/lib/awsprofile"
 )
 
 // Credentials say how to authenticate to S3. The first of these sources that has a key applies: the fields below, the
@@ -56,7 +58,7 @@ type credentialSource struct {
 }
 
 func newCredentialChain(c Credentials, mayBeAnonymous bool) *credentialChain {
-	sources := []credentialSource{{&credentials.EnvAWS{}, explainKeyPair}, {&credentials.FileAWSCredentials{}, explainProfile}}
+	sources := []credentialSource{{&credentials.EnvAWS{}, explainKeyPair}, {&awsprofile.Provider{}, explainProfile}}
 	if c.AccessKeyID != "" {
 		keys := credentials.Value{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SignerType: credentials.SignatureV4}
 		sources = []credentialSource{{&credentials.Static{Value: keys}, explainKeyPair}}
@@ -75,7 +77,7 @@ func (c *credentialChain) RetrieveWithCredContext(caller *credentials.CredContex
 	defer cancel()
 	var failure error
 	for _, s := range c.sources {
-		keys, err := s.RetrieveWithCredContext(&credentials.CredContext{Client: caller.Client, Endpoint: caller.Endpoint, Context: ctx})
+		keys, err := s.RetrieveWithCredContext(&credentials.CredContext{Client: withoutS3Check(caller.Client), Endpoint: caller.Endpoint, Context: ctx})
 		if err == nil && keys.AccessKeyID != "" && keys.SecretAccessKey != "" {
 			c.current, c.keys, c.mayBeAnonymous = s.Provider, keys, false
 			c.isAnonymous.Store(false)

@@ -21,6 +21,7 @@ import (
 type s3 struct {
 	s3Options
 	credentials *credentialChain
+	keyCache    *credentials.Credentials
 	client      *minio.Core
 	bucket      string
 	prefix      string // Empty, or ends with a slash.
@@ -44,13 +45,14 @@ func openS3(u *url.URL, c Credentials) (_ Store, err error) {
 		return nil, err
 	}
 	s.credentials = newCredentialChain(c, !s3utils.IsAmazonEndpoint(*s.endpoint))
+	s.keyCache = credentials.New(s.credentials)
 	secure := s.endpoint.Scheme == "https"
 	transport, err := minio.DefaultTransport(secure)
 	if err != nil {
 		return nil, fmt.Errorf("objstore: %w", err)
 	}
 	s.client, err = minio.NewCore(s.endpoint.Host, &minio.Options{
-		Creds: credentials.New(s.credentials), Secure: secure, Transport: transport, Region: s.region, MaxRetries: 1,
+		Creds: s.keyCache, Secure: secure, Transport: s3Only{transport}, Region: s.region, MaxRetries: 1,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("objstore: invalid endpoint: %w", err)
@@ -137,6 +139,9 @@ func (s *s3) wrap(operation, key string, err error) error {
 		err = ErrNotFound
 	case "BadDigest":
 		err = ErrChecksum
+	case "ExpiredToken", "TokenRefreshRequired": // The next attempt reads the keys again, which may have been renewed.
+		s.keyCache.Expire()
+		return fmt.Errorf("%s %q: %s: %w", operation, key, code, err)
 	default:
 		err = fmt.Errorf("%s: %w", code, err)
 	}

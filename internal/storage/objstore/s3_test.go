@@ -121,6 +121,7 @@ func TestOnlyTransientErrorsAreRetried(t *testing.T) {
 		{502, "", true},
 		{429, "", true},
 		{400, "RequestTimeout", true},
+		{400, "ExpiredToken", true},
 		{403, "AccessDenied", false},
 		{404, "NoSuchKey", false},
 		{404, "NoSuchBucket", false},
@@ -156,4 +157,57 @@ func TestRetriesAreBounded(t *testing.T) {
 			t.Errorf("after %d requests: %v", faulty.Requests()-before, err)
 		}
 	})
+}
+
+func TestResponsesOfProxiesAreErrors(t *testing.T) {
+	for _, status := range []int{http.StatusOK, http.StatusNotFound} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/html")
+			w.WriteHeader(status)
+			fmt.Fprint(w, "<html><body>Welcome</body></html>")
+		}))
+		defer server.Close()
+		s, err := objstore.Open("s3://bucket?region=test&endpoint="+server.URL, fixedKeys())
+		must(t, err)
+		_, getErr := s.Get(t.Context(), "key", 0, 1)
+		_, listErr := s.List(t.Context(), "", "")
+		for i, err := range []error{getErr, listErr, s.Put(t.Context(), "key", objstore.Bytes(nil)), s.Delete(t.Context(), "key")} {
+			if err == nil || errors.Is(err, objstore.ErrNotFound) || !strings.Contains(err.Error(), "not from an S3 server") {
+				t.Errorf("status %d, request %d: %v", status, i, err)
+			}
+		}
+	}
+}
+
+func TestProfileKeysInAnyLetterCase(t *testing.T) {
+	file := isolateCredentials(t, http.NotFound)
+	must(t, os.WriteFile(file, []byte("[default]\nAWS_ACCESS_KEY_ID = EXAMPLE\naws_secret_access_key = example\nAws_Session_Token = token\n"), 0o600))
+	var signed atomic.Value
+	url := startS3(t, func(r *http.Request) {
+		signed.Store(r.Header.Get("X-Amz-Security-Token") + " " + r.Header.Get("Authorization"))
+	})
+	s, err := objstore.Open(url, objstore.Credentials{})
+	must(t, err)
+	must(t, s.Put(t.Context(), "key", objstore.Bytes(nil)))
+	if got := fmt.Sprint(signed.Load()); !strings.HasPrefix(got, "token ") || !strings.Contains(got, "Credential=EXAMPLE/") {
+		t.Errorf("the request was signed with %q", got)
+	}
+}
+
+// The role's keys expire earlier than it has announced.
+func TestExpiredTokenIsRenewed(t *testing.T) {
+	var lookups atomic.Int32
+	isolateCredentials(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"AccessKeyId":"a","SecretAccessKey":"b","Token":"%d","Expiration":"2200-01-01T00:00:00Z"}`, lookups.Add(1))
+	})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Security-Token") == "1" {
+			w.WriteHeader(http.StatusBadRequest)
+			fmt.Fprint(w, "<Error><Code>ExpiredToken</Code></Error>")
+		}
+	}))
+	defer server.Close()
+	s, err := objstore.Open("s3://bucket?region=test&endpoint="+server.URL, objstore.Credentials{InstanceRole: true})
+	must(t, err)
+	must(t, objstore.Retry(s, func(error) {}).Put(t.Context(), "key", objstore.Bytes(nil)))
 }
