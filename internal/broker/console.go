@@ -26,6 +26,9 @@ func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	}
 	if oidc := b.config.HTTPAPI.OIDC; oidc.IssuerURL != "" {
 		o.OIDC, o.LoginFailed = oauth.NewLogin(oidc), b.api.LogFailedAuthentication
+		o.LoggedIn = func(u oauth.User) {
+			b.log("broker").Info("console login with OpenID Connect", "name", u.Name, "user", u.ActsAs)
+		}
 	}
 	return console.Register(g, o)
 }

@@ -37,8 +37,20 @@ func httpRows() []row {
 			"The console's client secret. A public client has none.",
 		},
 		{
+			"http.console.oidc.group.users", List, "", nil, readOnly | ours, works,
+			"Pairs GROUP=USER. A member of one of these groups of the issuer acts in the console as the principal User:USER of the first pair that matches.",
+		},
+		{
+			"http.console.oidc.groups.claim", String, "groups", nil, readOnly | ours, works,
+			"The claim that lists a user's groups or roles.",
+		},
+		{
 			"http.console.oidc.issuer.url", String, "", nil, readOnly | ours, works,
 			"Lets users log in to the console through this OpenID Connect issuer.",
+		},
+		{
+			"http.console.oidc.scopes", List, "profile,email", nil, readOnly | ours, works,
+			"The scopes that the console requests besides openid.",
 		},
 		{
 			"http.console.oidc.user.claim", String, "sub", nil, readOnly | ours, works,

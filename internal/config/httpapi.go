@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -22,7 +23,15 @@ type HTTPAPI struct {
 }
 
 // OIDC holds the settings http.console.oidc.*. The login is off if IssuerURL is empty.
-type OIDC struct{ IssuerURL, ClientID, ClientSecret, UserClaim string }
+type OIDC struct {
+	IssuerURL, ClientID, ClientSecret, UserClaim, GroupsClaim string
+	// Scopes are requested in addition to openid.
+	Scopes     []string
+	GroupUsers []GroupUser
+}
+
+// GroupUser is the user as whom the members of one of the issuer's groups act.
+type GroupUser struct{ Group, User string }
 
 // fillOIDC must run after the listeners are set.
 func (b *Broker) fillOIDC() error {
@@ -31,7 +40,14 @@ func (b *Broker) fillOIDC() error {
 		v, _ := b.value(prefix + name)
 		return v.text
 	}
-	o := OIDC{text("issuer.url"), text("client.id"), text("client.secret"), text("user.claim")}
+	o := OIDC{text("issuer.url"), text("client.id"), text("client.secret"), text("user.claim"), text("groups.claim"), splitList(text("scopes")), nil}
+	for _, pair := range splitList(text("group.users")) {
+		i := strings.LastIndex(pair, "=")
+		if i <= 0 || i == len(pair)-1 {
+			return invalid(prefix+"group.users", pair, "want GROUP=USER")
+		}
+		o.GroupUsers = append(o.GroupUsers, GroupUser{strings.TrimSpace(pair[:i]), strings.TrimSpace(pair[i+1:])})
+	}
 	authenticates := func(l Listener) bool {
 		return !slices.Contains(b.Cluster.Controllers, l.Name) && b.AuthenticatesClients(l)
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -65,7 +67,7 @@ func (l *Login) discover(ctx context.Context, a Attempt) (*oauth2.Config, error)
 	}
 	return &oauth2.Config{
 		ClientID: s.ClientID, ClientSecret: s.ClientSecret, Endpoint: l.provider.Load().Endpoint(), RedirectURL: a.CallbackURL,
-		Scopes: []string{oidc.ScopeOpenID, "profile", "email"},
+		Scopes: append([]string{oidc.ScopeOpenID}, s.Scopes...),
 	}, nil
 }
 
@@ -78,17 +80,23 @@ func (l *Login) Begin(ctx context.Context, a Attempt) (string, error) {
 	return flow.AuthCodeURL(a.State(), oidc.Nonce(a.nonce()), oauth2.S256ChallengeOption(a.Secret)), nil
 }
 
-// Finish redeems an authorization code, and returns the user that the ID token names. The error is for the log.
-func (l *Login) Finish(ctx context.Context, a Attempt, code string) (user string, err error) {
+// User is a person who has logged in.
+type User struct {
+	// Name is the value of the user claim. ActsAs is the principal's name, which differs if one of the person's groups is mapped.
+	Name, ActsAs string
+}
+
+// Finish redeems an authorization code, and returns the user that the issuer names. The error is for the log.
+func (l *Login) Finish(ctx context.Context, a Attempt, code string) (user User, err error) {
 	flow, err := l.discover(ctx, a)
 	if err != nil {
-		return "", err
+		return User{}, err
 	}
 	tokens, err := flow.Exchange(oidc.ClientContext(ctx, l.client), code, oauth2.VerifierOption(a.Secret))
 	if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok { // The rest of the response may echo a secret.
-		return "", fmt.Errorf("oauth: the issuer rejected the code: %s %.40s", rejection.Response.Status, rejection.ErrorCode)
+		return User{}, fmt.Errorf("oauth: the issuer rejected the code: %s %.40s", rejection.Response.Status, rejection.ErrorCode)
 	} else if err != nil {
-		return "", fmt.Errorf("oauth: %w", err)
+		return User{}, fmt.Errorf("oauth: %w", err)
 	}
 	text, _ := tokens.Extra("id_token").(string)
 	token, err := l.provider.Load().Verifier(&oidc.Config{ClientID: l.settings.ClientID}).Verify(ctx, text)
@@ -96,16 +104,82 @@ func (l *Login) Finish(ctx context.Context, a Attempt, code string) (user string
 	if err == nil {
 		err = token.Claims(&claims)
 	}
-	claim := l.settings.UserClaim
-	switch user, _ = claims[claim].(string); {
+	switch {
 	case err != nil:
-		return "", fmt.Errorf("oauth: the ID token is invalid: %w", err)
+		return User{}, fmt.Errorf("oauth: the ID token is invalid: %w", err)
 	case token.Nonce != a.nonce():
-		return "", errors.New("oauth: the ID token belongs to another login")
-	case strings.TrimSpace(user) == "" || len(user) > maxLoginUserBytes:
-		return "", fmt.Errorf("oauth: the ID token's claim %s is missing or too long", claim)
-	case claim == "email" && claims["email_verified"] != true: // Some issuers let users enter any address.
-		return "", fmt.Errorf("oauth: the issuer has not verified the email address %q", user)
+		return User{}, errors.New("oauth: the ID token belongs to another login")
+	}
+	if user, err = l.userOf(claims); err == nil && !l.lacksGroups(claims) || l.provider.Load().UserInfoEndpoint() == "" {
+		return user, err
+	}
+	// Okta and Authelia leave most claims out of the ID token.
+	more, infoErr := l.userInfo(ctx, tokens, token.Subject)
+	if infoErr != nil {
+		return User{}, errors.Join(err, infoErr)
+	}
+	return l.userOf(mergeClaims(claims, more))
+}
+
+// userInfo returns the claims of the issuer's UserInfo endpoint.
+func (l *Login) userInfo(ctx context.Context, tokens *oauth2.Token, subject string) (claims map[string]any, err error) {
+	info, err := l.provider.Load().UserInfo(oidc.ClientContext(ctx, l.client), oauth2.StaticTokenSource(tokens))
+	switch {
+	case err != nil:
+		status, _, _ := strings.Cut(err.Error(), ": ") // The rest of the response may echo the access token.
+		return nil, fmt.Errorf("oauth: the UserInfo request failed: %.100s", status)
+	case info.Subject != subject:
+		return nil, errors.New("oauth: the UserInfo response describes another user")
+	}
+	return claims, info.Claims(&claims)
+}
+
+// mergeClaims adds the claims of UserInfo that the ID token lacks. A claim that an address is verified is taken only from
+// a source that has the same address.
+func mergeClaims(token, info map[string]any) map[string]any {
+	address, _ := token["email"].(string)
+	if other, _ := info["email"].(string); other != address {
+		unrelated := info
+		if address == "" {
+			unrelated = token
+			delete(token, "email")
+		}
+		delete(unrelated, "email_verified")
+		delete(unrelated, "xms_edov")
+	}
+	maps.Copy(info, token)
+	return info
+}
+
+func (l *Login) lacksGroups(claims map[string]any) bool {
+	return len(l.settings.GroupUsers) > 0 && claims[l.settings.GroupsClaim] == nil
+}
+
+// isEmailVerified tells whether the issuer vouches for the address, because some let users enter any. Microsoft Entra ID
+// says so with xms_edov, and some issuers send a string in place of a boolean.
+func isEmailVerified(claims map[string]any) bool {
+	verified, ok := claims["email_verified"]
+	if !ok {
+		verified = claims["xms_edov"]
+	}
+	return verified == true || verified == "true" || verified == "1"
+}
+
+func (l *Login) userOf(claims map[string]any) (user User, err error) {
+	claim := l.settings.UserClaim
+	switch user.Name, _ = claims[claim].(string); {
+	case strings.TrimSpace(user.Name) == "" || len(user.Name) > maxLoginUserBytes:
+		return User{}, fmt.Errorf("oauth: the claim %s is missing or too long", claim)
+	case claim == "email" && !isEmailVerified(claims):
+		return User{}, fmt.Errorf("oauth: the issuer has not verified the email address %q", user.Name)
+	}
+	groups, isList := claims[l.settings.GroupsClaim].([]any)
+	if !isList {
+		groups = []any{claims[l.settings.GroupsClaim]}
+	}
+	user.ActsAs = user.Name
+	if i := slices.IndexFunc(l.settings.GroupUsers, func(g config.GroupUser) bool { return slices.Contains(groups, any(g.Group)) }); i >= 0 {
+		user.ActsAs = l.settings.GroupUsers[i].User
 	}
 	return user, nil
 }

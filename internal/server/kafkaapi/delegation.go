@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/private"
@@ -78,14 +79,29 @@ func (a *API) Permits(client acl.Client, o acl.Operation, t acl.ResourceType, na
 	}
 }
 
-// SeesAllNames reports whether a client may describe every topic and group, whatever its name. It audits nothing.
+// SeesAllNames reports whether a client may read all that the node's log can show of single resources: their names, and the
+// settings of topics and groups. It audits nothing.
 func (a *API) SeesAllNames(client acl.Client) bool {
+	needed := map[acl.ResourceType][]acl.Operation{
+		acl.Topic: {acl.Describe, acl.DescribeConfigs}, acl.Group: {acl.Describe, acl.DescribeConfigs}, acl.TransactionalID: {acl.Describe},
+	}
+	if a.opts.Config.TokenKey != "" {
+		needed[acl.DelegationToken] = []acl.Operation{acl.Describe}
+	}
+	isDenied := func(t acl.ResourceType, name string) bool {
+		return slices.ContainsFunc(needed[t], func(o acl.Operation) bool { return !a.Permits(client, o, t, name) })
+	}
 	for b := range a.opts.Metadata.Image().ACLs().All() { // An ACL can make an exception from the wildcard.
-		if (b.Type == acl.Topic || b.Type == acl.Group) && !a.Permits(client, acl.Describe, b.Type, b.Name) {
+		if isDenied(b.Type, b.Name) {
 			return false
 		}
 	}
-	return a.Permits(client, acl.Describe, acl.Topic, acl.Wildcard) && a.Permits(client, acl.Describe, acl.Group, acl.Wildcard)
+	for t := range needed {
+		if isDenied(t, acl.Wildcard) {
+			return false
+		}
+	}
+	return true
 }
 
 // Authorize evaluates and audits the ACLs for an HTTP request that does not translate to Kafka requests.

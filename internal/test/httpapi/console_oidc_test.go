@@ -28,7 +28,8 @@ import (
 // issuerFault is what an issuer does wrong.
 type issuerFault struct {
 	isDown, wrongKey bool
-	claims           map[string]any
+	claims           map[string]any // A nil value removes the claim.
+	userInfo         map[string]any
 	callback         url.Values
 }
 
@@ -51,8 +52,12 @@ func (s *issuer) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	case q.URL.Path == "/.well-known/openid-configuration":
 		_ = out.Encode(map[string]any{
 			"issuer": self, "authorization_endpoint": self + "/authorize", "token_endpoint": self + "/token", "jwks_uri": self + "/keys",
-			"id_token_signing_alg_values_supported": []string{"ES256"},
+			"userinfo_endpoint": self + "/userinfo", "id_token_signing_alg_values_supported": []string{"ES256"},
 		})
+	case q.URL.Path == "/userinfo" && q.Header.Get("Authorization") == "Bearer opaque":
+		info := map[string]any{"sub": "17"}
+		maps.Copy(info, s.fault.userInfo)
+		_ = out.Encode(info)
 	case q.URL.Path == "/keys":
 		_ = out.Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: s.key.Public()}}})
 	case q.URL.Path == "/authorize":
@@ -80,6 +85,7 @@ func (s *issuer) idTokenLocked(self string) string {
 		"email": "frieda@example.com", "email_verified": true,
 	}
 	maps.Copy(claims, s.fault.claims)
+	maps.DeleteFunc(claims, func(_ string, value any) bool { return value == nil })
 	signer, _ := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil) // An error fails the valid login.
 	token, _ := jwt.Signed(signer).Claims(claims).Serialize()
 	return token
@@ -98,6 +104,7 @@ func TestConsoleOIDCLogin(t *testing.T) {
 	c := startCluster(t, 3, slices.Concat(secured, []string{
 		"http.console.oidc.issuer.url=" + server.URL, "http.console.oidc.client.id=console",
 		"http.console.oidc.client.secret=sealed", "http.console.oidc.user.claim=email",
+		"http.console.oidc.group.users=clerks=clerk,staff=viewer", "http.console.oidc.scopes=email,groups", "http.console.oidc.groups.claim=roles",
 	})...)
 	n := c.nodes[1]
 	c.createConsoleTopic("letters", 3, 1)
@@ -129,6 +136,19 @@ func TestConsoleOIDCLogin(t *testing.T) {
 	for claim, value := range map[string]any{"iss": "other", "aud": "other", "exp": 1, "nonce": "other", "email": "", "email_verified": false} {
 		logIn(issuerFault{claims: map[string]any{claim: value}}).expect(t, 403, "not accepted")
 	}
+	type claims = map[string]any
+	const address = "frieda@example.com"
+	thin := claims{"email": nil, "email_verified": nil}
+	for _, unverified := range []issuerFault{
+		{claims: thin, userInfo: claims{"email": address}},
+		{claims: thin, userInfo: claims{"email": address, "email_verified": true, "sub": "18"}},
+		{claims: claims{"email": nil}, userInfo: claims{"email": address}},
+		{claims: claims{"email_verified": nil}, userInfo: claims{"email": "other@example.com", "email_verified": true}},
+		{claims: claims{"email_verified": nil, "xms_edov": false}},
+		{claims: claims{"email_verified": false, "xms_edov": true}},
+	} {
+		logIn(unverified).expect(t, 403, "not accepted")
+	}
 	visit("/console/topics").expect(t, 401, "")
 	if log := n.log.String(); !strings.Contains(log, "discovery of") || strings.Contains(log, "sealed") {
 		t.Error("the log lacks the cause, or has the client secret")
@@ -136,6 +156,21 @@ func TestConsoleOIDCLogin(t *testing.T) {
 
 	logIn(issuerFault{}).expect(t, 200, `"user">frieda@example.com<`).expect(t, 200, "<h1>letters</h1>")
 	visit("/console/users").expect(t, 403, "")
+	for _, c := range []struct {
+		issuerFault
+		user string
+	}{
+		{issuerFault{claims: claims{"roles": []string{"staff", "clerks"}}}, "clerk"},
+		{issuerFault{claims: thin, userInfo: claims{"email": address, "email_verified": true}}, address}, // Okta and Authelia.
+		{issuerFault{userInfo: claims{"roles": []string{"staff"}}}, "viewer"},
+		{issuerFault{claims: claims{"email_verified": nil, "xms_edov": true, "roles": []string{"guests"}}}, address}, // Entra ID.
+	} {
+		logIn(c.issuerFault)
+		visit("/console/topics").expect(t, 200, `"user">`+c.user+"<")
+	}
+	if scope := provider.request.Get("scope"); scope != "openid email groups" || !strings.Contains(n.log.String(), "name="+address+" user=clerk") {
+		t.Errorf("the scope is %q, or the log does not name the person", scope)
+	}
 }
 
 func TestOIDCSettingsAreChecked(t *testing.T) {

@@ -58,6 +58,9 @@ func TestConsoleHidesActionsUntilTheyAreAllowed(t *testing.T) {
 		{topic, admin.ACLOperationDescribeConfigs, nil},
 		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribe, nil},
 		{admin.ACL{Resource: admin.ACLResourceGroup, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribe, nil},
+		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribeConfigs, nil},
+		{admin.ACL{Resource: admin.ACLResourceGroup, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribeConfigs, nil},
+		{admin.ACL{Resource: admin.ACLResourceTransactionalID, Name: "*", Principal: "User:olga"}, admin.ACLOperationDescribe, nil},
 		{whole, admin.ACLOperationDescribe, map[string]string{"Plan a rebalance": "/cluster"}},
 		{whole, admin.ACLOperationDescribeConfigs, map[string]string{">Events<": "/cluster", "Recent events": ""}},
 		{topic, admin.ACLOperationCreate, map[string]string{"New topic": "/topics"}},
@@ -115,11 +118,26 @@ func TestConsoleHidesEventsFromUsersWithHiddenTopics(t *testing.T) {
 	}{
 		{admin.ACL{Resource: admin.ACLResourceCluster, Name: admin.ACLClusterName}, 403},
 		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "*"}, 403},
-		{admin.ACL{Resource: admin.ACLResourceGroup, Name: "*"}, 200},
-		{admin.ACL{Resource: admin.ACLResourceTopic, Name: "sal", Prefixed: true, Deny: true}, 403},
+		{admin.ACL{Resource: admin.ACLResourceGroup, Name: "*"}, 403},
+		{admin.ACL{Resource: admin.ACLResourceTransactionalID, Name: "*"}, 200},
 	} {
 		step.Principal, step.Operation = "User:olga", admin.ACLOperationAll
 		must(t, c.kafka.Admin().AddACLs(t.Context(), step.ACL))
 		c.nodes[0].page("olga", "/cluster/events").expect(t, step.status, "")
+	}
+	for _, denial := range []admin.ACL{
+		{Resource: admin.ACLResourceTopic, Operation: admin.ACLOperationDescribe},
+		{Resource: admin.ACLResourceTopic, Operation: admin.ACLOperationDescribeConfigs},
+		{Resource: admin.ACLResourceGroup, Operation: admin.ACLOperationDescribe},
+		{Resource: admin.ACLResourceGroup, Operation: admin.ACLOperationDescribeConfigs},
+		{Resource: admin.ACLResourceTransactionalID, Operation: admin.ACLOperationDescribe},
+	} {
+		denial.Principal, denial.Name, denial.Prefixed, denial.Deny = "User:olga", "sal", true, true
+		must(t, c.kafka.Admin().AddACLs(t.Context(), denial))
+		for _, path := range []string{"/cluster/events", "/cluster/events/node"} {
+			c.nodes[0].page("olga", path).expect(t, 403, "")
+		}
+		must(t, c.kafka.Admin().DeleteACLs(t.Context(), denial))
+		c.nodes[0].page("olga", "/cluster/events").expect(t, 200, "")
 	}
 }

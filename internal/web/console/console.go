@@ -41,6 +41,7 @@ type Options struct {
 	// OIDC, if not nil, offers a login through an identity provider. LoginFailed logs its failures.
 	OIDC        *oauth.Login
 	LoginFailed func(error)
+	LoggedIn    func(oauth.User)
 	// Dafka describes the Dafka bridge of Node. It is nil if there is no bridge.
 	Dafka func() Dafka
 }

@@ -31,7 +31,8 @@ type eventRow struct {
 func (r *request) requireEvents() error {
 	err := cmp.Or(r.requireNode(), r.requireOnCluster(acl.Describe), r.requireOnCluster(acl.DescribeConfigs))
 	if err == nil && !r.hasEvents() {
-		return gateway.Errorf(40301, "events name topics and groups, so this needs the permission DESCRIBE on all of them")
+		return gateway.Errorf(40301, "events show names and settings, so this needs the permissions DESCRIBE and DESCRIBE_CONFIGS on all topics "+
+			"and groups, and DESCRIBE on all transactional ids and delegation tokens")
 	}
 	return err
 }

@@ -17,12 +17,7 @@ const (
 )
 
 // callbackURL may trust the request's host name, because the issuer accepts only the URLs that are registered with it.
-func callbackURL(q *http.Request) string {
-	if gateway.IsHTTPS(q) {
-		return "https://" + q.Host + oidcCallbackPath
-	}
-	return "http://" + q.Host + oidcCallbackPath
-}
+func callbackURL(q *http.Request) string { return gateway.BaseURL(q) + oidcCallbackPath }
 
 func setOIDCCookie(w http.ResponseWriter, q *http.Request, value url.Values, lifetime time.Duration) {
 	setSecurityHeaders(w)
@@ -66,9 +61,10 @@ func (c *Console) finishOIDC(w http.ResponseWriter, q *http.Request) {
 		reject("The identity provider's response was not accepted. The node's log says why.")
 		return
 	}
-	if err := c.gateway.StartSession(w, q, gateway.Credentials{VerifiedUser: user}); err != nil {
+	if err := c.gateway.StartSession(w, q, gateway.Credentials{VerifiedUser: user.ActsAs}); err != nil {
 		c.showError(w, q, err)
 		return
 	}
+	c.opts.LoggedIn(user)
 	redirect(w, q, pageOrHome(saved.Get("next")))
 }

@@ -105,11 +105,6 @@ func sessionCookie(r *http.Request, secret string) *http.Cookie {
 	}
 }
 
-// IsHTTPS reports whether the browser uses TLS, to this node or to a proxy before it.
-func IsHTTPS(r *http.Request) bool {
-	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
-}
-
 func sessionSecret(r *http.Request) string {
 	cookie, err := r.Cookie(sessionCookie(r, "").Name)
 	if err != nil {

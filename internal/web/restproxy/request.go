@@ -130,14 +130,6 @@ func (q *request) queryInt(name string, fallback int64) (int64, error) {
 	return n, nil
 }
 
-// baseURL returns the URL under which the client reached the cluster, which may be that of a load balancer.
-func (q *request) baseURL() string {
-	if q.TLS != nil || q.Header.Get("X-Forwarded-Proto") == "https" {
-		return "https://" + q.Host
-	}
-	return "http://" + q.Host
-}
-
 // topic returns the current metadata of the topic in the path.
 func (q *request) topic() (cluster.Topic, error) {
 	name := q.PathValue("topic")

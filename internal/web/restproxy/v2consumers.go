@@ -170,7 +170,7 @@ func (p *Proxy) createInstance(q *request) error {
 		_ = in.close(q.ctx, false) // The instance has no consumer yet.
 		return err
 	}
-	gateway.WriteJSON(q.w, q.status, q.mediaType, createdInstance{in.key.name, q.baseURL() + in.key.path()})
+	gateway.WriteJSON(q.w, q.status, q.mediaType, createdInstance{in.key.name, gateway.BaseURL(q.Request) + in.key.path()})
 	return nil
 }
 

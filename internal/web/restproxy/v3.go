@@ -60,7 +60,7 @@ type list[T any] struct {
 // listOf returns the collection at the request's URL, whose elements are of the given kind.
 func listOf[T any](q *request, kind string, data []T) list[T] {
 	l := list[T]{Kind: kind + "List", Data: append([]T{}, data...)}
-	l.Metadata.Self = q.baseURL() + q.URL.RequestURI()
+	l.Metadata.Self = gateway.BaseURL(q.Request) + q.URL.RequestURI()
 	return l
 }
 
@@ -69,7 +69,7 @@ type location struct{ clusterID, url, name string }
 
 func (q *request) clusterLocation() location {
 	id := q.proxy.opts.ClusterID
-	return location{id, q.baseURL() + "/v3/clusters/" + id, "crn:///kafka=" + id}
+	return location{id, gateway.BaseURL(q.Request) + "/v3/clusters/" + id, "crn:///kafka=" + id}
 }
 
 // child returns the location of an element of a collection. The resource name uses the singular form of collection.

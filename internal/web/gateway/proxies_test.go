@@ -1,0 +1,25 @@
+package gateway
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestBaseURLFollowsTheFirstProxy(t *testing.T) {
+	for header, want := range map[string]string{
+		"X-Forwarded-Proto: https":                          "https",
+		"X-Forwarded-Proto: HTTPS, http":                    "https",
+		"X-Forwarded-Proto: http, https":                    "http",
+		"Forwarded: proto=https":                            "https",
+		`Forwarded: for="[::1]:4711"; Proto="https", for=b`: "https",
+		"Forwarded: for=a;proto=http, for=b;proto=https":    "http",
+		"Accept: https":                                     "http",
+	} {
+		r := httptest.NewRequest("GET", "http://kafka/", nil)
+		name, value, _ := strings.Cut(header, ": ")
+		if r.Header.Set(name, value); BaseURL(r) != want+"://kafka" {
+			t.Errorf("%s: %s", header, BaseURL(r))
+		}
+	}
+}
