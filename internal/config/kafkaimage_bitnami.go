@@ -2,7 +2,10 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 )
@@ -105,7 +108,9 @@ func (k *kafkaImage) bitnamiSASL(listeners []string) {
 	if jaasFile != "" && !strings.Contains(k.env["KAFKA_OPTS"], "java.security.auth.login.config") {
 		k.fail("%s is mounted: name it in KAFKA_OPTS=-Djava.security.auth.login.config=%[1]s", jaasFile)
 	}
-	generate := !strings.Contains(k.env["KAFKA_OPTS"], "java.security.auth.login.config")
+	// Compose files often name a JAAS file that they no longer mount. Kafka only warns of that.
+	_, err := os.Stat(JAASFilePath([]string{"KAFKA_OPTS=" + k.env["KAFKA_OPTS"]}))
+	generate := errors.Is(err, fs.ErrNotExist)
 
 	for _, listener := range listeners {
 		mechanisms, users := splitList(k.settings["sasl.enabled.mechanisms"]), clients

@@ -230,7 +230,13 @@ KAFKA_INTER_BROKER_PASSWORD_FILE=ROOT/secret`
 	files := map[string]string{"/secret": "klamm\n"}
 	wantLoadError(t, inContainer(t, environment, files), "set KAFKA_CONTROLLER_PASSWORD")
 
-	b, _ := load(t, inContainer(t, environment+"\nKAFKA_CONTROLLER_PASSWORD=sordini", files))
+	const complete = environment + "\nKAFKA_CONTROLLER_PASSWORD=sordini"
+	b, warnings := load(t, inContainer(t, complete+"\nKAFKA_OPTS=-Djava.security.auth.login.config=ROOT/missing.conf", files))
+	if len(b.SASL("SASL_PLAINTEXT").Plain) != 3 || !strings.Contains(strings.Join(warnings, "\n"), "missing.conf") {
+		t.Errorf("with a missing JAAS file: %q", warnings)
+	}
+
+	b, _ = load(t, inContainer(t, complete, files))
 	if diff := cmp.Diff(map[string]string{"olga": "castle", "amalia": `a"b`, "broker": "klamm"}, b.SASL("SASL_PLAINTEXT").Plain); diff != "" {
 		t.Error(diff)
 	}

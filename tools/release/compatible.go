@@ -32,6 +32,9 @@ var kafkaTools = []string{
 var compatibleLinks = map[string]string{
 	"usr/bin/sh": "bash", "usr/bin/awk": "mawk", "usr/bin/nc": "nc.openbsd", "usr/bin/barnabas": "/barnabas", "usr/bin/cub": "/barnabas",
 
+	// The working directory is that of Confluent's image. In Apache's it is the root, so scripts run ./opt/kafka/bin/TOOL.
+	"home/appuser/opt": "/opt",
+
 	"usr/local/bin/cub":                "/barnabas",
 	"usr/bin/start-kafka.sh":           "/etc/kafka/docker/run",
 	"opt/bitnami/scripts/kafka/run.sh": "/etc/kafka/docker/run",

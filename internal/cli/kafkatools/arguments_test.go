@@ -63,3 +63,15 @@ func FuzzArguments(f *testing.F) {
 		}
 	})
 }
+
+// Health checks use --version, with and without a broker's address.
+func TestEveryToolPrintsItsVersion(t *testing.T) {
+	for name := range tools {
+		if code, _ := Run([]string{name + ".sh", "--version"}); code != 0 {
+			t.Errorf("%s exits with %d", name, code)
+		}
+	}
+	if code, _ := Run([]string{"kafka-broker-api-versions.sh", "--bootstrap-server", "127.0.0.1:0", "--version"}); code != 0 {
+		t.Errorf("exit code %d", code)
+	}
+}

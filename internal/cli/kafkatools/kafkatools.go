@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/cli/process"
+	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -47,11 +48,13 @@ func Run(args []string) (code int, ok bool) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), process.StopSignals()...)
 	defer stop()
-	c, err := parseArguments(t.flags+" help|h", args[1:])
+	c, err := parseArguments(t.flags+" help|h version", args[1:])
 	switch {
 	case err != nil:
 	case c.has("help"):
 		fmt.Printf("Barnabas's %s has these flags of the original:\n%s", name, listFlags(t.flags))
+	case c.has("version"): // Scripts compare it with Kafka's releases.
+		fmt.Println(buildinfo.Read().Kafka)
 	default:
 		err = t.run(ctx, c)
 	}

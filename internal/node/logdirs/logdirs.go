@@ -120,7 +120,7 @@ func ExplainError(path string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		err = fmt.Errorf("data directory %s is on a read-only file system: mount it read-write, or use another directory: %w", path, err)
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("data directory %s is not writable by the user of this process: change its owner, or use another directory: %w", path, err)
+		err = fmt.Errorf("data directory %s is not writable by the user of this process: change its owner, or use another directory%s: %w", path, ownerAdvice(path), err)
 	}
 	return err
 }

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package logdirs
+
+func ownerAdvice(string) string { return "" }

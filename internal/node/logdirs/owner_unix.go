@@ -1,0 +1,22 @@
+//go:build unix
+
+package logdirs
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// ownerAdvice names the owner of a directory if that is another user, as with a volume that was prepared for another image.
+func ownerAdvice(path string) string {
+	info, err := os.Stat(path)
+	if err != nil {
+		return ""
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || int(stat.Uid) == os.Geteuid() {
+		return ""
+	}
+	return fmt.Sprintf(` (it belongs to user %d, and this process runs as user %d; in a compose file, set user: "%[1]d")`, stat.Uid, os.Geteuid())
+}
