@@ -2,12 +2,14 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -71,12 +73,20 @@ func serve(cluster *faultcluster.Cluster, hosts []string, r *http.Request) (resu
 // decode rejects the parameters that the action would ignore.
 func (a Action) decode(from io.Reader) (q Request, err error) {
 	body, err := io.ReadAll(from)
-	if err != nil || len(body) == 0 {
+	if err != nil {
 		return q, err
 	}
+	if len(body) == 0 && slices.Contains(a.Parameters, "times") { // A forgotten body must not hit every request forever.
+		return q, fmt.Errorf("%s needs a JSON object with any of %s; {} matches every request", a.Name, strings.Join(a.Parameters, ", "))
+	}
+	if len(body) == 0 {
+		return q, nil
+	}
 	var given map[string]json.RawMessage
-	if err := json.Unmarshal(body, &given); err != nil {
+	if err := json.Unmarshal(body, &given); errors.As(err, new(*json.SyntaxError)) {
 		return q, fmt.Errorf("the body is not a JSON object: %w", err)
+	} else if given == nil {
+		return q, errors.New("the body is not a JSON object")
 	}
 	for name := range given {
 		if !slices.Contains(a.Parameters, name) {
@@ -84,6 +94,10 @@ func (a Action) decode(from io.Reader) (q Request, err error) {
 		}
 	}
 	err = json.Unmarshal(body, &q)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		want := map[reflect.Kind]string{reflect.String: "a string", reflect.Bool: "true or false"}[wrong.Type.Kind()]
+		return q, fmt.Errorf("parameter %s is %s: want %s", wrong.Field, given[wrong.Field], cmp.Or(want, "a 32-bit integer"))
+	}
 	return q, err
 }
 

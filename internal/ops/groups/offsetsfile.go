@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
@@ -25,6 +26,17 @@ func separator(text *bufio.Reader) rune {
 		return ' ' // This is rpk's format.
 	}
 	return ','
+}
+
+// trimFields removes padding, and the empty columns that a spreadsheet exports after the last one.
+func trimFields(fields []string) []string {
+	for i := range fields {
+		fields[i] = strings.TrimSpace(fields[i])
+	}
+	for len(fields) > 0 && fields[len(fields)-1] == "" {
+		fields = fields[:len(fields)-1]
+	}
+	return fields
 }
 
 func parseOffset(fields []string) (o Offset, err error) {
@@ -45,6 +57,7 @@ func ParseOffsets(saved []byte, group string) (offsets []Offset, err error) {
 	if saved, err = bom.Text(saved); err != nil {
 		return nil, err
 	}
+	saved = bytes.ReplaceAll(bytes.ReplaceAll(saved, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	text := bufio.NewReader(bytes.NewReader(saved))
 	lines := csv.NewReader(text)
 	lines.FieldsPerRecord, lines.Comment, lines.TrimLeadingSpace, lines.Comma = -1, '#', true, separator(text)
@@ -56,7 +69,7 @@ func ParseOffsets(saved []byte, group string) (offsets []Offset, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(fields) == 4 && fields[0] != group {
+		if fields = trimFields(fields); len(fields) == 0 || len(fields) == 4 && fields[0] != strings.TrimSpace(group) {
 			continue
 		}
 		o, err := parseOffset(fields[max(0, len(fields)-3):])

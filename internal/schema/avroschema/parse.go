@@ -98,7 +98,7 @@ func Parse(text string, references []string, checkNames bool) (*Schema, error) {
 }
 
 func (p *parser) parseText(text string) (*Schema, error) {
-	tree, err := jsontree.Parse(text)
+	tree, err := jsontree.Parse(StripComments(text))
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func newAvro(text string, references []string) (codec, error) {
 func compileAvro(text string, references []string, keepDefaults bool) (schema *avro.Schema, err error) {
 	var named avro.SchemaCache
 	for _, source := range append(references[:len(references):len(references)], text) {
-		tree, err := parseJSON([]byte(source))
+		tree, err := parseJSON([]byte(avroschema.StripComments(source)))
 		if err != nil {
 			return nil, err
 		}
