@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -112,5 +113,26 @@ func TestCopyWithoutLeaderEpochsRebuildsThem(t *testing.T) {
 	got, err := mustOpen(t, s.fs, Options{WrittenByKafka: true, Clean: true}).Epochs()
 	if want := []EpochStart{{2, 0}, {3, 12}, {4, 24}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+// A transaction may begin in an earlier segment or in remote storage, and be aborted in a lost segment. Until that is
+// repaired, the log must not claim that nothing was aborted.
+func TestAbortsOfLostSegmentAreUnknown(t *testing.T) {
+	for _, lost := range [][]model.Offset{{0, 3}, {3}} {
+		s := transactionalLog(t)
+		intact := s.clone().open(t)
+		for _, base := range lost {
+			s.remove(t, base)
+		}
+		l := mustOpen(t, s.fs, Options{RecoveryPoint: s.recoveryPoint, Replicated: true})
+		mustScrub(t, l)
+		if got, err := l.Aborted(0, 3); !errors.Is(err, ErrDamaged) {
+			t.Errorf("without the segments %v: %v, %v", lost, got, err)
+		}
+		mustRepair(t, l, RepairOptions{Fetch: fetchFrom(intact)})
+		if got, err := l.Aborted(0, 3); err != nil || len(got) != 1 {
+			t.Errorf("after the repair of the segments %v: %v, %v", lost, got, err)
+		}
 	}
 }

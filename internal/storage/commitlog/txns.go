@@ -191,7 +191,11 @@ func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
 	segments := l.mu.segments[first:]
 	l.mu.Unlock()
 	var out []AbortedTxn
-	for s := l.nextWithTxns(&segments); s != nil; s = l.nextWithTxns(&segments) {
+	for {
+		s, lacksAborts := l.nextWithTxns(&segments)
+		if s == nil {
+			return out, nil
+		}
 		list, err := l.abortedIn(s)
 		if err != nil {
 			return nil, err
@@ -205,24 +209,39 @@ func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
 				return out, nil
 			}
 		}
+		if lacksAborts { // A transaction in the range may end among the missing records.
+			return nil, l.markSuspect(s, errMissing)
+		}
 	}
-	return out, nil
 }
 
-// nextWithTxns advances list past the first segment that has a transaction index and returns that segment, or nil.
-// It skips the others under one lock, because compaction calls Aborted for every segment and most logs have no
+// nextWithTxns advances list past the first segment that has a transaction index or lacks one, and returns that segment,
+// or nil. It skips the others under one lock, because compaction calls Aborted for every segment and most logs have no
 // aborted transactions.
-func (l *Log) nextWithTxns(list *[]*segment) *segment {
+func (l *Log) nextWithTxns(list *[]*segment) (_ *segment, lacksAborts bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(*list) > 0 {
 		s := (*list)[0]
 		*list = (*list)[1:]
-		if s.hasTxns {
-			return s
+		if lacksAborts = len(*list) > 0 && l.lacksAbortsLocked(s, (*list)[0].base); s.hasTxns || lacksAborts {
+			return s, lacksAborts
 		}
 	}
-	return nil
+	return nil, false
+}
+
+// lacksAbortsLocked reports whether a segment that had aborted transactions is missing between s and the offset next. The
+// state still has the checksum of its index.
+func (l *Log) lacksAbortsLocked(s *segment, next model.Offset) bool {
+	if s.size > 0 && len(s.health.damage) == 0 {
+		return false
+	}
+	state := l.state.Load()
+	// A placeholder begins where the uploaded records end, which may be within the lost segment.
+	isPlaceholder := s.size == 0 && slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base == s.base && r.Next == s.base })
+	lacksTail := slices.ContainsFunc(s.health.damage, func(d DamagedRange) bool { return errors.Is(d.Err, errMissing) })
+	return slices.ContainsFunc(state.TxnSums, func(x txnSum) bool { return x.Base < next && (isPlaceholder || lacksTail && x.Base > s.base) })
 }
 
 // truncateTxns durably drops the entries whose marker lies at or after an offset. It must be durable because another
