@@ -73,14 +73,18 @@ func NewLogReports(wait time.Duration) *LogReports {
 	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, startingUntil: map[model.NodeID]time.Time{}}
 }
 
-// Registering notes that a broker is about to register, after which it opens its logs and only then sends heartbeats. A
-// broker that keeps crashing in between does not prolong the wait.
-func (r *LogReports) Registering(id model.NodeID, now time.Time) {
-	if r == nil {
-		return
+// SetTime advances the clock of the waits. Heartbeats and [Rules.ActOnLogReports] do that too.
+func (r *LogReports) SetTime(now time.Time) {
+	if r != nil {
+		r.now = now
 	}
-	if r.now = now; now.Sub(r.startingUntil[id]) > r.wait {
-		r.startingUntil[id] = now.Add(maxStartWait)
+}
+
+// registered notes that a broker has registered, after which it opens its logs and only then sends heartbeats. A broker
+// that keeps crashing in between does not prolong the wait.
+func (r *LogReports) registered(id model.NodeID) {
+	if r != nil && r.now.Sub(r.startingUntil[id]) > r.wait {
+		r.startingUntil[id] = r.now.Add(maxStartWait)
 	}
 }
 

@@ -48,7 +48,7 @@ func newReportingCluster(t *testing.T, syncsByDefault bool, configs ...string) *
 }
 
 func (l *reportingCluster) start(id byte, intact bool, change ...func(*wire.BrokerRegistrationRequest)) {
-	l.testCluster.rules.Logs.Registering(model.NodeID(id), l.now)
+	l.testCluster.rules.Logs.SetTime(l.now)
 	l.restart(id, intact, append(change, func(q *wire.BrokerRegistrationRequest) {
 		for _, name := range l.features {
 			q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: name, MaxSupportedVersion: 1})
@@ -135,6 +135,21 @@ func TestUncleanElectionWaitsForStartingBroker(t *testing.T) {
 
 	l = waiting()
 	l.forceElection()
+	l.expect(2, "it has the best log")
+}
+
+// A registration that was rejected says nothing about the broker's logs.
+func TestRejectedRegistrationIsNotAwaited(t *testing.T) {
+	l := newReportingCluster(t, true, minISR, "1")
+	q := registrationRequest(3)
+	q.ClusterID = "another"
+	l.start(2, false)
+	l.pass(time.Hour)
+	if a := l.register(q, noSession); a.ErrorCode == 0 {
+		t.Fatal("the registration was accepted")
+	}
+	l.report(2, 5)
+	l.pass(sessionTimeout)
 	l.expect(2, "it has the best log")
 }
 

@@ -76,6 +76,7 @@ func (r Rules) BrokerRegistration(
 	if image.Controller(next.ID) != nil { // A dedicated controller has gained the broker role.
 		records = append(records, unregisteredController(next.ID))
 	}
+	r.Logs.registered(next.ID)
 	loss := func(t *metadata.Topic, p *metadata.Partition) election.Loss {
 		return lossAtRestart(image, q, old, t, p)
 	}

@@ -63,5 +63,5 @@ func (u *update) await(why Reason, nodes []model.NodeID) Decision {
 	if len(nodes) == 0 {
 		nodes = u.Replicas
 	}
-	return Decision{Leader: model.NoNode, Reason: why, Nodes: nodes}
+	return Decision{Leader: model.NoNode, Reason: why, Nodes: slices.Sorted(slices.Values(nodes))}
 }

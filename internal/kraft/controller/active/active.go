@@ -153,7 +153,7 @@ func (c *Controller) AwaitPropagation(ctx context.Context) error {
 func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
 	rules := c.opts.Rules
 	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
-	rules.Logs.Registering(model.NodeID(q.BrokerID), now)
+	rules.Logs.SetTime(now)
 	records, resp := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
 		return c.liveness.HasSession(id, now) || now.Sub(c.registeredAt[id]) < c.opts.SessionTimeout
 	})

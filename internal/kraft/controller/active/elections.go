@@ -122,9 +122,10 @@ func (c *Controller) logElections() {
 	}
 	image := c.opts.Quorum.Image()
 	var outcomes []controller.LeaderDecision
-	partitions := map[controller.LeaderDecision][]string{}
+	partitions, isBrief := map[controller.LeaderDecision][]string{}, map[controller.LeaderDecision]bool{}
 	for _, d := range c.opts.Elections.commit(image) {
 		outcome := controller.LeaderDecision{Leader: d.Leader, Unclean: d.Unclean, Waiting: d.Waiting, Reason: d.Reason}
+		isBrief[outcome] = d.Waiting && d.Remedy == ""
 		if partitions[outcome] == nil {
 			outcomes = append(outcomes, outcome)
 		}
@@ -135,7 +136,7 @@ func (c *Controller) logElections() {
 		names := partitions[d]
 		log := c.opts.Log.With("reason", d.Reason, "count", len(names), "partitions", strings.Join(names[:min(len(names), maxNamed)], ","))
 		switch {
-		case d.Leader == model.NoNode:
+		case d.Leader == model.NoNode || isBrief[d]:
 			log.Info("no leader elected")
 		case d.Waiting:
 			log.Warn("partitions are waiting for replicas; barnabas cluster status shows how to continue without them", "leader", d.Leader)
