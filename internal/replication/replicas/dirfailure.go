@@ -32,6 +32,7 @@ func (d *disk) fail(err error) {
 	for _, x := range d.all() {
 		x.Fail(err)
 	}
+	d.dir.Disown() // Before the node exits, which it may do without closing anything.
 	d.owner.diskFailed(d)
 }
 

@@ -484,3 +484,28 @@ func TestOfflineLogDoesNotWithholdCleanShutdown(t *testing.T) {
 		w.ok(l.Close())
 	}
 }
+
+// After a failed sync the node exits without closing its logs, which must not pass for a kill.
+func TestFailedSyncIsNoKill(t *testing.T) {
+	for _, fails := range []bool{false, true} {
+		mem, broken := vfs.NewMem(), false
+		w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+			if broken && (o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncFS || o.Kind == vfs.OpSyncDir) {
+				return syscall.EIO
+			}
+			return nil
+		}))
+		w.paths = []string{"/a"}
+		w.start()
+		w.create("x", 1)
+		w.ok(w.disks[0].dir.RecordOwner(7, true))
+		broken = fails
+		w.mustAppend("x", 0, 10, 1)
+		w.flush()
+		next, err := datadir.OpenAsIs(mem.KillClone(), "/a")
+		w.ok(err)
+		if isTrusted := next.KilledEpoch() == 7; isTrusted == fails {
+			t.Errorf("with a failed sync %v, the next start trusts the logs: %v", fails, isTrusted)
+		}
+	}
+}

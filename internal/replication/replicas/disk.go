@@ -261,6 +261,8 @@ func (d *disk) close(brokerEpoch int64) error {
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
 	if err == nil && unrecorded == nil && d.failure() == nil {
 		err = d.dir.WriteCleanShutdown(brokerEpoch)
+	} else {
+		d.dir.Disown() // Otherwise the next start would trust the logs as after a kill.
 	}
 	if err = errors.Join(err, d.dir.Close()); err != nil {
 		return fmt.Errorf("close %s: %w", d.dir.Path(), err)
@@ -274,6 +276,5 @@ func (d *disk) closeFailed() {
 		x.Close()
 	}
 	d.journal.abandon()
-	_ = d.dir.ForgetOwner() // A disk that cannot be written any more is mounted again before its next use, which has the same effect.
 	d.dir.Close()
 }

@@ -28,6 +28,8 @@ type Dir struct {
 	marks            *marks
 	// owner is this process as MarksFile is to name it. recoveryPointsMu guards it too.
 	owner owner
+	// disowned is set by Disown, which must not wait for a write of MarksFile that hangs.
+	disowned atomic.Bool
 	// noSyncFS is set if syncfs is unavailable or has failed, so that files must be synced individually.
 	noSyncFS atomic.Bool
 	// syncGuard is used for every syncfs, because they share the descriptor of the lock file.

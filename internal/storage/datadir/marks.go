@@ -157,6 +157,9 @@ func (d *Dir) writeMarksLocked(next marks, checkpoint Offsets) (err error) {
 		}
 		return vfs.WriteFile(d.fs, filepath.Join(d.path, MarksFile), next.format())
 	})
+	if d.disowned.Load() {
+		d.Disown() // The new file has a new modification time.
+	}
 	if err != nil {
 		return fmt.Errorf("datadir: marks: %w", err)
 	}

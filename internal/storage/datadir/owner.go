@@ -22,30 +22,33 @@ type owner struct {
 
 const ownerFormat = "owner=%d:%x:%x"
 
+// disownedAt is the modification time, in milliseconds since 1970, that withdraws the owner of MarksFile.
+const disownedAt = 1000
+
 // RecordOwner names this process in MarksFile from now on, and at once if now is set. Call it only when the logs have no
 // traces of an earlier power failure, which the next process would otherwise take for damage.
 func (d *Dir) RecordOwner(brokerEpoch int64, now bool) error {
 	o := owner{brokerEpoch: brokerEpoch, pageCache: d.fs.PageCache(d.path)}
-	if o.pageCache == 0 || brokerEpoch < 0 {
-		return nil
-	}
-	return d.setOwner(o, now)
-}
-
-// ForgetOwner withdraws RecordOwner after a failed write, so that the next process does not trust the page cache.
-func (d *Dir) ForgetOwner() error { return d.setOwner(owner{}, true) }
-
-func (d *Dir) setOwner(o owner, now bool) error {
 	d.recoveryPointsMu.Lock()
 	defer d.recoveryPointsMu.Unlock()
-	changed := o != d.owner
-	if d.owner = o; !changed || !now {
+	if o.pageCache == 0 || brokerEpoch < 0 || o == d.owner {
+		return nil
+	}
+	if d.owner = o; !now {
 		return nil
 	}
 	if err := d.loadMarksLocked(); err != nil || !d.marks.valid {
 		return err
 	}
 	return d.writeMarksLocked(*d.marks, nil)
+}
+
+// Disown withdraws RecordOwner after a failed write, so that the next process does not trust the page cache. It needs no
+// working disk, because it changes only the file's cached modification time: if that is lost, so is the page cache. A file
+// system that rejects even that must be mounted again before its next use.
+func (d *Dir) Disown() {
+	d.disowned.Store(true)
+	_ = d.fs.SetModTime(filepath.Join(d.path, MarksFile), disownedAt)
 }
 
 // nextOwnerLocked returns the owner for the MarksFile that is about to be written. It creates that file under its
@@ -68,6 +71,9 @@ func (d *Dir) KilledEpoch() int64 {
 	o := d.marks.owner
 	birth, err := d.fs.Birth(filepath.Join(d.path, MarksFile))
 	if err != nil || o.pageCache == 0 || o.pageCache != d.fs.PageCache(d.path) || o.birth != birth {
+		return -1
+	}
+	if info, err := d.fs.Stat(filepath.Join(d.path, MarksFile)); err != nil || info.ModTime == disownedAt {
 		return -1
 	}
 	return o.brokerEpoch

@@ -24,7 +24,12 @@ func TestKilledEpoch(t *testing.T) {
 			return fs.KillClone(), nil
 		}, -1},
 		"failed write": {func(d *Dir, fs *vfs.Mem) (*vfs.Mem, error) {
-			err := d.ForgetOwner()
+			d.Disown()
+			return fs.KillClone(), nil
+		}, -1},
+		"checkpoint after a failed write": {func(d *Dir, fs *vfs.Mem) (*vfs.Mem, error) {
+			d.Disown()
+			err := d.WriteRecoveryPoints(nil, false)
 			return fs.KillClone(), err
 		}, -1},
 		"another program wrote since": {func(_ *Dir, fs *vfs.Mem) (*vfs.Mem, error) {
