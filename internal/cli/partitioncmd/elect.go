@@ -111,7 +111,7 @@ func (e *election) find(ctx context.Context, a *admin.Client, names []string) ([
 	if err != nil {
 		return nil, err
 	}
-	var waiting map[model.TopicID][]int32
+	var waiting map[model.Partition]bool
 	if e.unclean {
 		// Without an answer, as from a Kafka with ZooKeeper, only offline partitions are known to wait.
 		waiting, _ = health.WaitingWithLeader(ctx, a.Cluster())
@@ -126,7 +126,7 @@ func (e *election) find(ctx context.Context, a *admin.Client, names []string) ([
 		for _, p := range t.Partitions {
 			needed := p.Leader != p.Replicas[0]
 			if e.unclean {
-				needed = p.Leader == model.NoNode || slices.Contains(waiting[t.ID], p.Index)
+				needed = p.Leader == model.NoNode || waiting[model.Partition{Topic: t.Name, Index: p.Index}]
 			}
 			if !needed || len(e.partitions) > 0 && !slices.Contains(e.partitions, p.Index) {
 				continue

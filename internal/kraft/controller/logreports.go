@@ -27,19 +27,15 @@ const ElectionsVersion = "barnabas.elections.version"
 func ComparesLogs(image *metadata.Image, replicas []model.NodeID) bool {
 	registered := 0
 	for _, n := range replicas {
-		if image.Broker(n) != nil {
+		switch b := image.Broker(n); {
+		case b == nil:
+		case !b.Supports(LogReportsVersion):
+			return false
+		default:
 			registered++
 		}
 	}
-	return registered > 1 && allSupport(image, replicas, LogReportsVersion)
-}
-
-// allSupport reports whether the brokers of all replicas have a feature. It ignores those that have left the cluster.
-func allSupport(image *metadata.Image, replicas []model.NodeID, feature string) bool {
-	return !slices.ContainsFunc(replicas, func(n model.NodeID) bool {
-		b := image.Broker(n)
-		return b != nil && !b.Supports(feature)
-	})
+	return registered > 1
 }
 
 // maxStartWait is how long an unclean election waits for a broker that has registered and is still recovering its logs.
@@ -80,11 +76,11 @@ func (r *LogReports) SetTime(now time.Time) {
 	}
 }
 
-// registered notes that a broker has registered, after which it opens its logs and only then sends heartbeats. A broker
+// Registered notes when a broker has registered, after which it opens its logs and only then sends heartbeats. A broker
 // that keeps crashing in between does not prolong the wait.
-func (r *LogReports) registered(id model.NodeID) {
-	if r != nil && r.now.Sub(r.startingUntil[id]) > r.wait {
-		r.startingUntil[id] = r.now.Add(maxStartWait)
+func (r *LogReports) Registered(id model.NodeID, at time.Time) {
+	if r != nil && at.Sub(r.startingUntil[id]) > r.wait {
+		r.startingUntil[id] = at.Add(maxStartWait)
 	}
 }
 

@@ -38,6 +38,7 @@ type electionPolicy struct {
 	elr              bool // The feature of eligible leader replicas is on.
 	followerFetching bool // Clients may fetch from followers.
 	synced           bool // Records are committed only after they are synced (durability=fsync).
+	readOnlyLeaders  bool // Every node knows read-only leaders. Any of them may become the controller.
 	reports          *LogReports
 	silent           func(model.NodeID) bool
 	onDecision       func(LeaderDecision)
@@ -48,9 +49,11 @@ type electionPolicy struct {
 func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionPolicy {
 	b, elr := r.effective(image), isELREnabled(image)
 	base, nearest := b.Topic, b.Cluster.Nearest
+	readOnlyLeaders := !slices.ContainsFunc(image.Nodes(), func(n *metadata.Broker) bool { return !n.Supports(ElectionsVersion) })
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
+		of.readOnlyLeaders = readOnlyLeaders
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -132,7 +135,7 @@ func (v *partitionUpdate) elect() {
 	after, d := election.Update(before, event, election.Policy{
 		MinISR: min(v.minISR, v.ReplicationFactor()), Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
 		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas),
-		ReadOnlyLeaders: allSupport(v.image, v.Replicas, ElectionsVersion),
+		ReadOnlyLeaders: v.readOnlyLeaders,
 	})
 	v.Leader, v.LeaderEpoch = after.Leader, after.Epoch
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified

@@ -76,7 +76,9 @@ func (r Rules) BrokerRegistration(
 	if image.Controller(next.ID) != nil { // A dedicated controller has gained the broker role.
 		records = append(records, unregisteredController(next.ID))
 	}
-	r.Logs.registered(next.ID)
+	if r.Logs != nil {
+		r.Logs.Registered(next.ID, r.Logs.now)
+	}
 	loss := func(t *metadata.Topic, p *metadata.Partition) election.Loss {
 		return lossAtRestart(image, q, old, t, p)
 	}

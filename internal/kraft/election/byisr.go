@@ -63,5 +63,9 @@ func (u *update) await(why Reason, nodes []model.NodeID) Decision {
 	if len(nodes) == 0 {
 		nodes = u.Replicas
 	}
+	isDown := func(n model.NodeID) bool { node := u.event.Node(n); return node.Registered && !node.Unfenced }
+	if down := filter(nodes, isDown); why == AwaitAnyReplica && len(down) > 0 {
+		nodes = down // Only these can be started.
+	}
 	return Decision{Leader: model.NoNode, Reason: why, Nodes: slices.Sorted(slices.Values(nodes))}
 }

@@ -101,7 +101,7 @@ func (d Decision) Remedy(p model.Partition) string {
 	case !d.Reason.IsWait() || d.Reason == AwaitReports || d.Reason == AwaitEpoch:
 		return ""
 	case d.Reason == AwaitAnyReplica:
-		return fmt.Sprintf("barnabas serve # on node %d", d.Nodes[0])
+		return fmt.Sprintf("barnabas serve # on node %d, with its data directory", d.Nodes[0])
 	}
 	return fmt.Sprintf("barnabas partition elect %s -p %d --unclean", p.Topic, p.Index)
 }

@@ -37,7 +37,7 @@ type Policy struct {
 	HasELR bool
 	// ComparesLogs says that there are several replicas, and that all of them send reports. Otherwise Kafka's rule applies.
 	ComparesLogs bool
-	// ReadOnlyLeaders says that all replicas understand [Partition.IsReadOnly].
+	// ReadOnlyLeaders says that all nodes understand [Partition.IsReadOnly].
 	ReadOnlyLeaders bool
 
 	off rules

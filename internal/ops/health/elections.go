@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
@@ -38,18 +39,27 @@ func (h *Cluster) nameElections(meta *wire.MetadataResponse) {
 }
 
 // WaitingWithLeader returns the partitions that wait for an unclean election although they have a leader. Kafka has none.
-func WaitingWithLeader(ctx context.Context, b cluster.Broker) (map[model.TopicID][]int32, error) {
+func WaitingWithLeader(ctx context.Context, b cluster.Broker) (map[model.Partition]bool, error) {
 	q := quorumRequest()
 	q.IncludeAllWaits = true
 	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
 	if err != nil {
 		return nil, err
 	}
-	waiting := map[model.TopicID][]int32{}
-	for _, e := range r.Elections {
-		if e.Waiting && e.LeaderID >= 0 {
-			waiting[e.TopicID] = append(waiting[e.TopicID], e.PartitionIndex)
-		}
+	h := Cluster{elections: slices.DeleteFunc(r.Elections, func(e wire.DescribeQuorumResponseElection) bool { return !e.Waiting || e.LeaderID < 0 })}
+	if len(h.elections) == 0 {
+		return nil, nil
+	}
+	all := wire.NewMetadataRequest()
+	all.Topics, all.AllowAutoTopicCreation = nil, false
+	meta, err := cluster.Ask[*wire.MetadataResponse](ctx, b, all)
+	if err != nil {
+		return nil, err
+	}
+	h.nameElections(meta)
+	waiting := map[model.Partition]bool{}
+	for _, e := range h.Elections {
+		waiting[model.Partition{Topic: e.Topic, Index: e.Partition}] = true
 	}
 	return waiting, nil
 }

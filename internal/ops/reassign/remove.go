@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/voters"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -53,7 +54,8 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 		if drain.Hidden > 0 { // Not even by force, because the caller cannot be told what would be lost.
 			return nil, fmt.Errorf("not removed: %w", drain.Incomplete(""))
 		}
-		if r.Effects = replicaEffects(l, drain); !force && drain.Incomplete("") != nil {
+		waiting, _ := health.WaitingWithLeader(ctx, a.Cluster()) // A Kafka with ZooKeeper has no answer, and no such partitions.
+		if r.Effects = replicaEffects(l, drain, waiting); !force && drain.Incomplete("") != nil {
 			r.Effects = nil // The node will not be removed.
 			return r, nil
 		}
@@ -64,8 +66,8 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 }
 
 // replicaEffects describes the replicas that are given up when a node is removed by force.
-func replicaEffects(l *Layout, d *DrainReport) []string {
-	var lost, offline []model.Partition
+func replicaEffects(l *Layout, d *DrainReport, waiting map[model.Partition]bool) []string {
+	var lost, offline, readOnly []model.Partition
 	for _, p := range l.Partitions {
 		switch {
 		case !slices.Contains(p.Replicas, d.Node):
@@ -73,6 +75,8 @@ func replicaEffects(l *Layout, d *DrainReport) []string {
 			lost = append(lost, p.Partition)
 		case p.Leader == model.NoNode:
 			offline = append(offline, p.Partition)
+		case waiting[p.Partition]:
+			readOnly = append(readOnly, p.Partition)
 		}
 	}
 	plan, _ := d.plan(l)
@@ -82,6 +86,9 @@ func replicaEffects(l *Layout, d *DrainReport) []string {
 	}
 	if len(offline) > 0 {
 		effects = append(effects, fmt.Sprintf("node %d has replicas of %s without a leader; records that only this node has are lost", d.Node, describePartitions(offline)))
+	}
+	if len(readOnly) > 0 {
+		effects = append(effects, fmt.Sprintf("node %d has replicas of %s whose election waits; records that only this node has are lost", d.Node, describePartitions(readOnly)))
 	}
 	return effects
 }

@@ -69,6 +69,41 @@ func TestLastReplicaToReturnKeepsItsRecords(t *testing.T) {
 	}
 }
 
+// The controller fails while the replica with the best log recovers. Its successor waits for that replica too.
+func TestNewControllerWaitsForStartingReplica(t *testing.T) {
+	withReplicatedTopic(t, 5, 1, map[string]string{"min.insync.replicas": "1", "durability": "os"}, nil, func(c *Cluster, w *writer) {
+		m, err := w.describe(c.seeds[0])
+		must(t, err)
+		var replicas []*node
+		for _, id := range m.Topics[0].Partitions[0].ReplicaNodes {
+			replicas = append(replicas, c.nodes[id-1])
+		}
+		last, others := replicas[2], without(c.nodes, replicas[2])
+		must(t, w.produceAll(4), last.disk.SyncFS("/data"), stopAll(c.nodes, powerCut))
+		slow := func(op vfs.Op) error {
+			if op.Kind == vfs.OpReadDir && strings.Contains(op.Path, w.topic) {
+				time.Sleep(time.Minute)
+			}
+			return nil
+		}
+		last.fault.Store(&slow)
+		last.start(c.rng.Uint64())
+		must(t, c.startAll(0, others...))
+		time.Sleep(20 * time.Second)
+		q, err := w.quorum()
+		must(t, err)
+		if controller := c.nodes[q.LeaderID-1]; controller != last {
+			controller.crash(kill, 0)
+			must(t, c.startAll(20*time.Second, controller))
+		}
+		if leader := w.leaderID(t, others[0]); leader != -1 {
+			t.Errorf("node %d leads before the last replica has reported", leader)
+		}
+		last.fault.Store(nil)
+		must(t, last.await())
+	})
+}
+
 // With min.insync.replicas=1, a replica continues alone soon after a power failure, although its disk may have lost records.
 // The replica that returns with those sets them aside, unless nothing was written meanwhile.
 func TestMinISROneChoosesAvailability(t *testing.T) {

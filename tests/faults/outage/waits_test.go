@@ -184,7 +184,7 @@ func TestEveryWaitHasAWayOut(t *testing.T) {
 			if out, _ := run(t, l.voter, "", "doctor"); !strings.Contains(out, tc.reason) || !strings.Contains(out, remedy[1]) {
 				t.Errorf("doctor lacks the reason or the command:\n%s", out)
 			}
-			if remedy[1] == "serve # on node 2" {
+			if strings.HasPrefix(remedy[1], "serve # on node 2") {
 				l.leader.Again()
 			} else {
 				l.must("", remedy[1])
@@ -211,6 +211,8 @@ func TestRemovingTheAwaitedNodeEndsTheWait(t *testing.T) {
 	if out, err := run(t, l.voter, "x\n", "produce letters --acks 1 --timeout 2s"); err == nil {
 		t.Errorf("a read-only leader took a record: %s", out)
 	}
-	l.must("", "cluster remove 3 --force")
+	if out := l.must("", "cluster remove 3 --force"); !strings.Contains(out, "records that only this node has are lost") {
+		t.Errorf("the removal gives no warning: %s", out)
+	}
 	l.requireRecords("abc")
 }

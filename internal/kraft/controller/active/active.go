@@ -66,6 +66,7 @@ type Controller struct {
 	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
 	deadline atomic.Int64
 	arrivals arrivals
+	starting startingBrokers
 
 	// Owned by the quorum's event loop, which runs one proposal at a time.
 	term           model.Epoch
@@ -173,6 +174,7 @@ func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) [
 			c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}
 			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
 			c.opts.Disks.reports.Clear()
+			c.starting.each(c.opts.Rules.Logs.Registered)
 			c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
 		}
 		c.applyArrivals()
@@ -215,6 +217,7 @@ func (c *Controller) Publish(image *metadata.Image) {
 	if !c.expectsHeartbeats(image) {
 		return
 	}
+	c.starting.observe(image, c.opts.Now())
 	select {
 	case c.imageChanged <- struct{}{}:
 	default:
