@@ -60,7 +60,7 @@ func (c cluster) catchUp(ctx context.Context) error {
 func (c cluster) measureCatchUp(ctx context.Context, admin *kadm.Client, throttle int) (idle, during float64, took time.Duration, err error) {
 	err = barnabas("topic", "create", "old", "-b", c[0].addr, "--replicas", "1", "-p", "4", "-c", "durability=os")
 	if err == nil {
-		_, err = bench("produce", "-b", c[0].addr, "--topic", "old", "--connections", "2", "--bytes", fmt.Sprint(catchUpBytes**scale))
+		_, err = bench("produce", "-b", c[0].addr, "--topic", "old", "--connections", "2", "--bytes", scaledBytes(catchUpBytes))
 	}
 	if err != nil {
 		return 0, 0, 0, err

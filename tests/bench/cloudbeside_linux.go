@@ -54,7 +54,7 @@ func (c *cloudCluster) evict(topic string) error {
 // prepareBackfill has one replica, because only the leaders read.
 func prepareBackfill(c *cloudCluster, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
-		r, err := benchRow("consume", "-b", c.cluster[0].addr, "--topic", topic, "--bytes", fmt.Sprint(bytes**scale), "--connections", strconv.Itoa(clusterSize))
+		r, err := benchRow("consume", "-b", c.cluster[0].addr, "--topic", topic, "--bytes", scaledBytes(bytes), "--connections", strconv.Itoa(clusterSize))
 		if read := r.MBps * r.Seconds * 1e6; err == nil && read < 0.95*bytes**scale {
 			err = fmt.Errorf("the consumer stopped after %.0f bytes", read)
 		}

@@ -22,7 +22,7 @@ func (b *broker) withTopic(l load, do func(topic string, args []string) error) e
 	if err := barnabas(create...); err != nil {
 		return err
 	}
-	err := do(topic, []string{"-b", b.addr, "--topic", topic, "--bytes", fmt.Sprint(l.bytes * *scale), "--pid", strconv.Itoa(b.PID())})
+	err := do(topic, []string{"-b", b.addr, "--topic", topic, "--bytes", scaledBytes(l.bytes), "--pid", strconv.Itoa(b.PID())})
 	return errors.Join(err, barnabas("topic", "delete", topic, "-b", b.addr, "--yes"))
 }
 

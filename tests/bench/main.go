@@ -212,7 +212,7 @@ func compare(l load, brokers []*broker) error {
 	if l.baselineRow != "" {
 		args := append([]string{"raw", "--dir", *dir}, l.baselineArgs...)
 		if l.bytes > 0 {
-			args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
+			args = append(args, "--bytes", scaledBytes(l.bytes))
 		}
 		rows, err := bench(args...)
 		if err != nil {
@@ -324,7 +324,7 @@ func (b *broker) measure(l load) (row, error) {
 	args := append([]string{}, l.args...)
 	args = append(args, "-b", b.addr, "--pid", strconv.Itoa(b.PID()))
 	if l.bytes > 0 {
-		args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
+		args = append(args, "--bytes", scaledBytes(l.bytes))
 	}
 	for _, c := range b.configsOf(l) {
 		args = append(args, "-c", c)
@@ -343,3 +343,6 @@ func (b *broker) configsOf(l load) []string {
 
 // settleTime is how long a broker gets to delete the data of the previous load.
 const settleTime = 3 * time.Second
+
+// scaledBytes formats an amount of data for --bytes, which takes no fractions.
+func scaledBytes(bytes float64) string { return fmt.Sprintf("%.0f", bytes**scale) }

@@ -22,7 +22,7 @@ var (
 // printDiskLimits prints how fast one thread can make batches durable, which the three replicas share.
 func printDiskLimits() error {
 	for _, l := range []produceLoad{smallBatches, largeBatches} {
-		rows, err := bench("raw", "--dir", *dir, "--fsync", "--batch", strconv.Itoa(l.batch), "--partitions", strconv.Itoa(l.partitions), "--bytes", fmt.Sprint(clusterSize*l.bytes**scale))
+		rows, err := bench("raw", "--dir", *dir, "--fsync", "--batch", strconv.Itoa(l.batch), "--partitions", strconv.Itoa(l.partitions), "--bytes", scaledBytes(clusterSize*l.bytes))
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (s *session) produce(l produceLoad) error {
 }
 
 func (l produceLoad) run(addr, topic string) (row, error) {
-	return benchRow("produce", "-b", addr, "--topic", topic, "--bytes", fmt.Sprint(l.bytes**scale),
+	return benchRow("produce", "-b", addr, "--topic", topic, "--bytes", scaledBytes(l.bytes),
 		"--batch", strconv.Itoa(l.batch), "--connections", strconv.Itoa(l.connections))
 }
 
