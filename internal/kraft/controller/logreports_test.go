@@ -138,6 +138,16 @@ func TestUncleanElectionWaitsForStartingBroker(t *testing.T) {
 	l.expect(2, "it has the best log")
 }
 
+// A broker that has returned with a new disk cannot have a better log.
+func TestBrokerWithNewDiskIsNotAwaited(t *testing.T) {
+	l := newReportingCluster(t, true, minISR, "2")
+	l.start(3, false, func(q *wire.BrokerRegistrationRequest) { q.LogDirs = []model.UUID{{33}} })
+	l.start(2, false)
+	l.report(2, 5)
+	l.pass(sessionTimeout)
+	l.expect(2, "it has the best log")
+}
+
 // A registration that was rejected says nothing about the broker's logs.
 func TestRejectedRegistrationIsNotAwaited(t *testing.T) {
 	l := newReportingCluster(t, true, minISR, "1")

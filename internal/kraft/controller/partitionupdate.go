@@ -164,10 +164,12 @@ func (v *partitionUpdate) elect() {
 
 // node describes a replica's broker to the election.
 func (v *partitionUpdate) node(n model.NodeID) election.Node {
-	live := v.canLead(n)
+	b, live := v.image.Broker(n), v.canLead(n)
+	// A broker that has returned without the replica's directory has no log to wait for.
+	isStarting := v.reports.isStarting(n) && b != nil && isOnline(&v.Partition, n, b.Directories)
 	return election.Node{
-		Registered: v.image.Broker(n) != nil, Unfenced: live || isLive(v.image, n), Live: live,
-		Silent: v.silent != nil && v.silent(n), Starting: v.reports.isStarting(n),
+		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live,
+		Silent: v.silent != nil && v.silent(n), Starting: isStarting,
 	}
 }
 

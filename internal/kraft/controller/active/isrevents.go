@@ -63,7 +63,7 @@ func (e *EventLog) count(active bool, was, is *metadata.Partition) {
 }
 
 func (c *partitionChanges) add(p model.Partition, was, is *metadata.Partition) {
-	switch had, has := was.Leader != model.NoNode, is.Leader != model.NoNode; {
+	switch had, has := !was.AwaitsElection(), !is.AwaitsElection(); {
 	case had && !has:
 		c.offline = append(c.offline, p)
 	case has && !had && is.UncleanEpoch == was.UncleanEpoch: // An unclean election has a warning of its own.
