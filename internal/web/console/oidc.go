@@ -61,7 +61,7 @@ func (c *Console) finishOIDC(w http.ResponseWriter, q *http.Request) {
 		reject("The identity provider's response was not accepted. The node's log says why.")
 		return
 	}
-	if err := c.gateway.StartSession(w, q, gateway.Credentials{VerifiedUser: user.ActsAs}); err != nil {
+	if err := c.gateway.StartSession(w, q, gateway.Credentials{VerifiedUser: user.ActsAs, Person: user.Name}); err != nil {
 		c.showError(w, q, err)
 		return
 	}

@@ -35,6 +35,8 @@ type Credentials struct {
 	Certificate    *x509.Certificate // A verified client certificate.
 	// VerifiedUser is a user whose OpenID Connect login the console has checked. It never comes from a request.
 	VerifiedUser string
+	// Person is who has logged in as VerifiedUser, which all members of a mapped group share.
+	Person string
 }
 
 // ErrUnauthenticated marks credentials that are missing or wrong.

@@ -16,8 +16,8 @@ import (
 const (
 	// sessionLifetime covers a working day.
 	sessionLifetime = 12 * time.Hour
-	// maxSessionsPerUser keeps one user from displacing the sessions of others.
-	maxSessionsPerUser = 32
+	// maxSessionsPerOwner keeps one person from displacing the sessions of others.
+	maxSessionsPerOwner = 32
 	// maxSessions bounds the memory. A session with a token takes a few kilobytes.
 	maxSessions = 4096
 	// sessionPath keeps browsers from sending the cookie to other routes.
@@ -122,8 +122,11 @@ type sessionStore struct {
 
 type sessionID [sha256.Size]byte
 
+// sessionOwner tells apart the people who act as one user.
+type sessionOwner struct{ user, person string }
+
 type session struct {
-	user    string
+	owner   sessionOwner
 	sealed  []byte
 	expires time.Time
 }
@@ -145,30 +148,31 @@ func (s *sessionStore) add(user string, c Credentials, now time.Time, lifetime t
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.sessions, func(_ sessionID, x session) bool { return !now.Before(x.expires) })
-	s.makeRoomLocked(user)
+	owner := sessionOwner{user, c.Person}
+	s.makeRoomLocked(owner)
 	if len(s.sessions) >= maxSessions {
 		return "", false
 	}
 	if s.sessions == nil {
 		s.sessions = map[sessionID]session{}
 	}
-	s.sessions[idOfSession(secret)] = session{user, sealed, now.Add(lifetime)}
+	s.sessions[idOfSession(secret)] = session{owner, sealed, now.Add(lifetime)}
 	return secret, true
 }
 
-// makeRoomLocked ends a user's oldest session if the user is at the limit.
-func (s *sessionStore) makeRoomLocked(user string) {
+// makeRoomLocked ends an owner's oldest session if the owner is at the limit.
+func (s *sessionStore) makeRoomLocked(owner sessionOwner) {
 	var oldest sessionID
 	count := 0
 	for id, x := range s.sessions {
-		if x.user != user {
+		if x.owner != owner {
 			continue
 		}
 		if count++; count == 1 || x.expires.Before(s.sessions[oldest].expires) {
 			oldest = id
 		}
 	}
-	if count >= maxSessionsPerUser {
+	if count >= maxSessionsPerOwner {
 		delete(s.sessions, oldest)
 	}
 }

@@ -56,7 +56,7 @@ func TestUserDisplacesOnlyItsOwnSessions(t *testing.T) {
 	now := time.Now()
 	other, _ := store.add("hans", Credentials{Password: "hans's password"}, now, sessionLifetime)
 	var own []string
-	for i := range maxSessionsPerUser + 1 {
+	for i := range maxSessionsPerOwner + 1 {
 		secret, _ := store.add("olga", Credentials{}, now.Add(time.Duration(i)), sessionLifetime)
 		own = append(own, secret)
 	}
@@ -66,6 +66,18 @@ func TestUserDisplacesOnlyItsOwnSessions(t *testing.T) {
 	}
 	if bytes.Contains(store.sessions[idOfSession(other)].sealed, []byte("aGFucydz")) { // The start of the password in Base64.
 		t.Error("the store holds a readable password")
+	}
+}
+
+func TestMembersOfAMappedGroupKeepTheirSessions(t *testing.T) {
+	var store sessionStore
+	now := time.Now()
+	first, _ := store.add("viewer", Credentials{VerifiedUser: "viewer", Person: "hans"}, now, sessionLifetime)
+	for range maxSessionsPerOwner + 1 {
+		store.add("viewer", Credentials{VerifiedUser: "viewer", Person: "olga"}, now.Add(time.Second), sessionLifetime)
+	}
+	if _, _, ok := store.get(first, now); !ok || len(store.sessions) != maxSessionsPerOwner+1 {
+		t.Errorf("the other person's session is valid: %t, of %d sessions", ok, len(store.sessions))
 	}
 }
 
