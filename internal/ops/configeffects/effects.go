@@ -43,6 +43,13 @@ func riskySettings() []riskySetting {
 			}
 			return phrase.If(adds("delete"), "deletes records that exceed the retention limits, including the latest record of a key")
 		}},
+		{"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", "0", func(before, after string) string {
+			ms, lowered := lowersLimit(before, after)
+			return phrase.If(lowered, "lets compaction delete overwritten records once they are older than "+formatMillis(ms))
+		}},
+		{"deletion.protection", "deletion.protection", "false", func(before, after string) string {
+			return phrase.If(strings.EqualFold(before, "true") && !strings.EqualFold(after, "true"), "removes the protection against topic deletion")
+		}},
 		{dynconfig.MinISRKey, dynconfig.MinISRKey, "1", func(before, after string) string {
 			n, lowered := lowersLimit(before, after)
 			return phrase.If(lowered, "acknowledges acks=all writes with only "+phrase.Count(int(n), "in-sync replica"))
