@@ -20,7 +20,7 @@ func Init(t testing.TB, c *cluster.Map, path string) {
 	if err != nil {
 		t.Fatal(fmt.Errorf("barnabastest: %s: %w", path, err))
 	}
-	for _, text := range plan.Skipped {
+	for _, text := range append(plan.Risks(), plan.Skipped...) {
 		t.Logf("barnabastest: %s: %s", path, text)
 	}
 }

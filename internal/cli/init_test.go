@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"bufio"
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,22 +37,49 @@ schemas: {orders-value: {versions: [{schema: '"string"'}]}}`)
 	}
 	mustRun(t, at, "schema get orders-value", `"string"`)
 
-	invalid := writeDefinitions(t, "topics: {orders: {config: {retention.msec: 1}}}")
-	out, err := exec.CommandContext(t.Context(), "barnabas", "serve", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--init", invalid).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "--init: create topic orders") || strings.Contains(string(out), "is ready") {
-		t.Errorf("with an invalid setting: %v\n%s", err, out)
+	for topic, want := range map[string]string{"{config: {retention.msec: 1}}": "--init: create topic orders", "{replication-factor: 3}": "this is a single node"} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		invalid := writeDefinitions(t, "topics: {orders: "+topic+"}")
+		out, err := exec.CommandContext(ctx, "barnabas", "serve", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off", "--init", invalid).CombinedOutput()
+		if cancel(); err == nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "is ready") {
+			t.Errorf("with %s: %v\n%s", topic, err, out)
+		}
 	}
+}
+
+func TestServeInitLogsRisks(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "barnabas", "serve", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http", "off",
+		"-o", "authorizer.class.name="+config.StandardAuthorizer, "-o", "super.users=User:admin",
+		"--init", writeDefinitions(t, `acls: [{principal: "User:a", topic: orders, deny: read}]`))
+	log, err := cmd.StderrPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { cancel(); _ = cmd.Wait() }()
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "can lock clients out") {
+			return
+		}
+	}
+	t.Error("the log does not warn of the deny ACL")
 }
 
 // Nodes with the same file wait for each other instead of lowering the replication factor.
 func TestServeInitWaitsForBrokers(t *testing.T) {
 	t.Parallel()
-	flags := []string{"--init", writeDefinitions(t, "topics: {orders: {replication-factor: 2}}"), "-o", "controlled.shutdown.enable=false"}
-	at := serveProcess(t, t.Cleanup, t.TempDir(), flags...)
+	at := serveProcess(t, t.Cleanup, t.TempDir(), "-o", "controlled.shutdown.enable=false")
+	flags := []string{"--init", writeDefinitions(t, "topics: {orders: {replication-factor: 3}}"), "--join", at, "-o", "controlled.shutdown.enable=false"}
+	serveProcess(t, t.Cleanup, t.TempDir(), flags...)
 	mustFail(t, at, "topic describe orders", "orders")
-	serveProcess(t, t.Cleanup, t.TempDir(), append(flags, "--join", at)...)
+	serveProcess(t, t.Cleanup, t.TempDir(), flags...)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if out, _ := runAt(t, at, "export --only topics"); strings.Contains(out, "replication-factor: 2") {
+		if out, _ := runAt(t, at, "export --only topics"); strings.Contains(out, "replication-factor: 3") {
 			return
 		} else if time.Now().After(end) {
 			t.Fatal(out)

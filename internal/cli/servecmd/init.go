@@ -2,6 +2,7 @@ package servecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 const initUsage = "create the topics, users, ACLs, quotas and schemas of this `file` that are missing; see \"barnabas apply\""
@@ -41,21 +43,24 @@ func initialize(ctx context.Context, b *broker.Broker, cfg *config.Broker, file 
 	}
 	attempt := func(ctx context.Context) error {
 		return b.WithLocalClient(ctx, func(m *cluster.Map) error {
-			return runInit(ctx, m, file, func(text string) { log.Info("applied --init", "change", text) }, func(text string) { log.Warn("skipped a part of --init", "reason", text) })
+			return runInit(ctx, m, file, func(text string) { log.Info("applied --init", "change", text) }, func(text string) { log.Warn("check the result of --init", "reason", text) })
 		})
 	}
-	needed := max(file.BrokersNeeded(), cfg.Cluster.BootstrapExpect, 1) // A topic without a replication factor gets that of the whole cluster.
-	if needed == 1 && !cfg.Cluster.Joins() && len(b.Image().Nodes()) == 1 {
-		return func() {}, attempt(ctx)
+	if !cfg.Cluster.Joins() && len(b.Image().Nodes()) == 1 {
+		if err = attempt(ctx); errors.Is(err, wire.InvalidReplicationFactor) {
+			err = fmt.Errorf("%w\nthis is a single node: remove replication-factor from the file, or pass --init to the nodes that join this one", err)
+		}
+		return func() {}, err
 	}
+	needed := max(file.BrokersNeeded(), cfg.Cluster.BootstrapExpect, 1) // A topic without a replication factor gets that of the whole cluster.
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	background.Go(func() {
-		if live := len(b.Image().Live()); live < needed {
-			log.Warn("--init is waiting for more brokers", "brokers", live, "needed", needed)
-		}
-		for len(b.Image().Live()) < needed && ctx.Err() == nil {
-			backoff.Sleep(ctx, 100*time.Millisecond)
+		for warned := (time.Time{}); len(b.Image().Live()) < needed && ctx.Err() == nil; backoff.Sleep(ctx, 100*time.Millisecond) {
+			if time.Since(warned) >= initRetryInterval {
+				log.Warn("--init is waiting for more brokers", "brokers", len(b.Image().Live()), "needed", needed)
+				warned = time.Now()
+			}
 		}
 		for pause := time.Second; ; pause = min(2*pause, initRetryInterval) {
 			err := attempt(ctx)
@@ -72,7 +77,7 @@ func initialize(ctx context.Context, b *broker.Broker, cfg *config.Broker, file 
 	}, nil
 }
 
-func runInit(ctx context.Context, m *cluster.Map, file *apply.File, changed, skipped func(string)) error {
+func runInit(ctx context.Context, m *cluster.Map, file *apply.File, changed, warn func(string)) error {
 	plan, err := apply.Init(ctx, m, file)
 	if err != nil {
 		return fmt.Errorf("--init: %w", err)
@@ -82,8 +87,8 @@ func runInit(ctx context.Context, m *cluster.Map, file *apply.File, changed, ski
 			changed(change)
 		}
 	}
-	for _, text := range plan.Skipped {
-		skipped(text)
+	for _, text := range append(plan.Risks(), plan.Skipped...) {
+		warn(text)
 	}
 	return nil
 }

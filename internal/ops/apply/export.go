@@ -69,10 +69,8 @@ func Export(ctx context.Context, t Target, sections []string) (d *Document, warn
 			return nil, nil, fmt.Errorf("read the %s: %w", section, err)
 		}
 	}
-	d.Topics, d.Groups, d.Users = map[string]topicEntry{}, map[string]topicEntry{}, map[string]userEntry{}
-	for name, topic := range s.Topics {
-		d.Topics[name] = topicEntry(topic)
-	}
+	warnings = append(warnings, d.addTopics(s.Topics)...)
+	d.Groups, d.Users = map[string]topicEntry{}, map[string]userEntry{}
 	for name, settings := range s.Groups {
 		if len(settings) > 0 {
 			d.Groups[name] = topicEntry{Config: settings}
@@ -88,6 +86,18 @@ func Export(ctx context.Context, t Target, sections []string) (d *Document, warn
 	d.addACLs(s.ACLs)
 	d.addQuotas(s.Quotas)
 	return d, warnings, nil
+}
+
+func (d *Document) addTopics(topics map[string]Topic) (warnings []string) {
+	d.Topics = map[string]topicEntry{}
+	for _, name := range sortedKeys(topics) {
+		if isFromDafka(topics[name]) {
+			warnings = append(warnings, fmt.Sprintf("topic %s is left out, because only Dafka producers can create it", name))
+		} else {
+			d.Topics[name] = topicEntry(topics[name])
+		}
+	}
+	return warnings
 }
 
 // addACLs writes one item for each principal, resource and host.
@@ -160,7 +170,7 @@ func (d *Document) addSchemas(ctx context.Context, registry *serde.Registry) (wa
 	for _, subject := range subjects {
 		var entry subjectEntry
 		var versions []int
-		if entry.Compatibility, err = compatibilityOf(ctx, registry, subject); err != nil {
+		if entry.Compatibility, _, err = compatibilityOf(ctx, registry, subject); err != nil {
 			return nil, err
 		}
 		if err := registry.Do(ctx, http.MethodGet, serde.Path("subjects", subject, "versions"), nil, &versions); err != nil {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -21,6 +23,8 @@ type File struct {
 	Schemas map[string]Subject
 	// dir is what the paths in the file are relative to.
 	dir string
+	// blankSection is the key of a section without a value, or nil. A file that was cut off may end with one.
+	blankSection *yaml.Node
 }
 
 // Topic is a topic's definition. A count of 0 is the broker's default for a new topic, and leaves an existing one alone.

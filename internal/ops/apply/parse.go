@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -46,7 +48,9 @@ func Parse(text []byte, dir string) (*File, error) {
 	sections := map[string]func(*yaml.Node){"topics": p.topics, "groups": p.groups, "users": p.users, "acls": p.acls, "quotas": p.quotas, "schemas": p.schemas}
 	for _, e := range p.entries(root) {
 		if parse := sections[e.key.Value]; parse != nil {
-			parse(e.value)
+			if parse(e.value); isNull(e.value) {
+				p.blankSection = e.key
+			}
 		} else if !strings.HasPrefix(e.key.Value, "x-") { // As in compose files, such a key holds anchors.
 			p.fail(e.key, "unknown key %q: want %s", e.key.Value, strings.Join(slices.Sorted(maps.Keys(sections)), ", "))
 		}
@@ -69,7 +73,7 @@ func onlyDocument(text []byte) (root *yaml.Node, err error) {
 		case err == io.EOF:
 			return root, nil
 		case err != nil:
-			return nil, errors.New(strings.TrimPrefix(err.Error(), "yaml: ") + hintAtInvisibleCause(string(text)))
+			return nil, syntaxError(err, string(text))
 		case len(document.Content) == 0 || isNull(document.Content[0]):
 		case root != nil:
 			return nil, fmt.Errorf("line %d: a second document begins: merge it into the first", document.Line)
@@ -77,6 +81,22 @@ func onlyDocument(text []byte) (root *yaml.Node, err error) {
 			root = document.Content[0]
 		}
 	}
+}
+
+// syntaxError rewords an error of the YAML parser. It omits the name of an unknown anchor, which may be a password that
+// begins with "*".
+func syntaxError(err error, text string) error {
+	message := strings.TrimPrefix(err.Error(), "yaml: ")
+	_, rest, isAlias := strings.Cut(message, "unknown anchor '")
+	if !isAlias {
+		return errors.New(message + hintAtInvisibleCause(text))
+	}
+	anchor, _, _ := strings.Cut(rest, "'")
+	message = `a value begins with "*", but names no anchor: put it in quotes`
+	if at := regexp.MustCompile(`(?m)(?:^|[ \t\[{,])\*` + regexp.QuoteMeta(anchor) + `(?:$|[^\w-])`).FindStringIndex(text); at != nil {
+		message = fmt.Sprintf("line %d: %s", 1+strings.Count(text[:at[0]], "\n"), message)
+	}
+	return errors.New(message)
 }
 
 // hintAtInvisibleCause names what editors and web pages put into a file, and what YAML's errors do not mention.
@@ -124,6 +144,8 @@ func (p *parser) settings(n *yaml.Node) Settings {
 		switch {
 		case isThrottle(key):
 			p.fail(e.key, "%s belongs to the reassignments in progress, and cannot be set here", key)
+		case key == config.DafkaProducers:
+			p.fail(e.key, "%s is maintained by the broker, and cannot be set here", key)
 		case isNull(e.value) && resolve(e.value).Value == "":
 			p.fail(e.key, "%s has no value: write null to remove the setting", key)
 		case isNull(e.value):
@@ -145,7 +167,10 @@ func (p *parser) settings(n *yaml.Node) Settings {
 
 func (p *parser) users(n *yaml.Node) {
 	p.Users = map[string]User{}
-	for _, e := range p.entries(n) {
+	users := p.entries(n)
+	p.hidesText = true
+	defer func() { p.hidesText = false }()
+	for _, e := range users {
 		x := p.fields(e.value, "password", "mechanisms")
 		u := User{Password: p.name(x["password"])}
 		if kind, name := passwordSource(u.Password); kind != "" && (name == "" || kind != "env" && kind != "file") {
@@ -154,7 +179,7 @@ func (p *parser) users(n *yaml.Node) {
 		for _, m := range p.oneOrMore(x["mechanisms"]) {
 			i := slices.Index(scramNames(), strings.ToUpper(p.name(m)))
 			if i < 1 {
-				p.fail(m, "unknown mechanism %q: want SCRAM-SHA-256 or SCRAM-SHA-512", p.text(m))
+				p.fail(m, "unknown mechanism %s: want SCRAM-SHA-256 or SCRAM-SHA-512", p.quote(p.text(m)))
 			}
 			u.Mechanisms = append(u.Mechanisms, admin.Scram(i))
 		}

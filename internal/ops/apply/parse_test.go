@@ -76,7 +76,13 @@ func TestErrorsNameTheLine(t *testing.T) {
 	f("topics: {}\n---\nusers: {}", "a second document")
 	f("topics: &a {<<: *a}", "line 1")
 	f("users: {a: {password: '${hunter2}'}}", "${env:NAME}")
-	f("users: {a: {mechanisms: [plain]}}", `unknown mechanism "plain"`)
+	f("users: {a: {mechanisms: [plain]}}", "want SCRAM-SHA-256 or")
+	f("users:\n  a: {password:hunter2}", "line 2: unknown key (not shown")
+	f("users: {a: {password: x,hunter2,hunter2}}", "already defined")
+	f("users:\n  a:\n    mechanisms: SCRAM-SHA-256\n      password:hunter2", "line 3: unknown mechanism")
+	f("users:\n  a:\n    password: *hunter2", `line 3: a value begins with "*"`)
+	f("users: {a: {}}\ntopics: {a: {partition: 3}}", `unknown key "partition"`)
+	f("topics: {a: {config: {dafka.producers: A}}}", "maintained by the broker")
 	f("acls:\n- {principal: billing, topic: a, allow: read}", `line 2: want a principal such as`)
 	f("acls:\n- {principal: 'User:a', topic: a, group: a, allow: read}", "want exactly one of")
 	f("acls:\n- {principal: 'User:a', topic: a, allow: [reed]}", `unknown operation "reed"`)
@@ -106,7 +112,7 @@ func TestSchemaForEditors(t *testing.T) {
 	must(t, json.Unmarshal(text, &schema))
 	resolved, err := schema.Resolve(nil)
 	must(t, err)
-	for file, isValid := range map[string]bool{manualExample(t): true, "topics: {a: {partition: 1}}": false, "acls: [{principal: 'User:a', allow: read}]": false} {
+	for file, isValid := range map[string]bool{manualExample(t): true, "topics: {a: {partition: 1}}": false, "acls: [{principal: 'User:a', allow: read}]": false, "topics: {a: {config: {dafka.producers: A}}}": false} {
 		var document map[string]any
 		must(t, yaml.Unmarshal([]byte(file), &document))
 		if err := resolved.Validate(document); (err == nil) != isValid {

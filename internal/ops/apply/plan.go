@@ -47,6 +47,13 @@ func NewPlan(ctx context.Context, t Target, f *File, o Options) (*Plan, error) {
 	if o.Prune != "" && f.IsEmpty() {
 		return nil, errors.New("the file defines nothing, so pruning would delete everything with the prefix")
 	}
+	if key := f.blankSection; o.Prune != "" && key != nil {
+		empty := "{}"
+		if key.Value == "acls" || key.Value == "quotas" {
+			empty = "[]"
+		}
+		return nil, fmt.Errorf("line %d: %s has no value, so the file may be truncated: to prune with an empty section, write %[2]s: %s", key.Line, key.Value, empty)
+	}
 	actual, err := read(ctx, t, f, o)
 	if err != nil {
 		return nil, err

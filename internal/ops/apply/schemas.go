@@ -62,6 +62,10 @@ type registryState struct {
 	versions map[versionID]int32
 	// compatibility is the level in effect for each subject.
 	compatibility map[string]string
+	// hasOwnLevel has the subjects that override the registry's compatibility level.
+	hasOwnLevel map[string]bool
+	// exists has the subjects with versions, even soft-deleted ones. It is read only for [Options.OnlyCreate].
+	exists map[string]bool
 }
 
 func isNotFound(err error) bool {
@@ -98,26 +102,39 @@ func (r *registryState) lookUp(ctx context.Context, registry *serde.Registry, f 
 	return nil
 }
 
-func compatibilityOf(ctx context.Context, registry *serde.Registry, subject string) (string, error) {
+func compatibilityOf(ctx context.Context, registry *serde.Registry, subject string) (level string, isOwn bool, err error) {
 	var config struct {
 		Level string `json:"compatibilityLevel"`
 	}
-	err := registry.Do(ctx, http.MethodGet, serde.Path("config", subject), nil, &config)
-	if isNotFound(err) {
+	err = registry.Do(ctx, http.MethodGet, serde.Path("config", subject), nil, &config)
+	if isOwn = err == nil; isNotFound(err) {
 		err = registry.Do(ctx, http.MethodGet, "config", nil, &config)
 	}
-	return config.Level, err
+	return config.Level, isOwn, err
 }
 
-func (r *registryState) read(ctx context.Context, registry *serde.Registry, f *File) error {
+func hasVersions(ctx context.Context, registry *serde.Registry, subject string) (bool, error) {
+	var versions []int
+	err := registry.Do(ctx, http.MethodGet, serde.Path("subjects", subject, "versions")+"?deleted=true", nil, &versions)
+	if isNotFound(err) {
+		return false, nil
+	}
+	return len(versions) > 0, err
+}
+
+func (r *registryState) read(ctx context.Context, registry *serde.Registry, f *File, o Options) error {
 	r.versions, r.compatibility = map[versionID]int32{}, map[string]string{}
+	r.hasOwnLevel, r.exists = map[string]bool{}, map[string]bool{}
 	ordered, err := f.orderSchemas()
 	for i := 0; i < len(ordered) && err == nil; i++ {
 		err = r.lookUp(ctx, registry, f, ordered[i])
 	}
 	for subject, s := range f.Schemas {
 		if err == nil && s.Compatibility != "" {
-			r.compatibility[subject], err = compatibilityOf(ctx, registry, subject)
+			r.compatibility[subject], r.hasOwnLevel[subject], err = compatibilityOf(ctx, registry, subject)
+		}
+		if err == nil && o.OnlyCreate {
+			r.exists[subject], err = hasVersions(ctx, registry, subject)
 		}
 	}
 	return err
@@ -128,8 +145,7 @@ func (d *differ) schemas() {
 	changesLevel := map[string]bool{}
 	for _, subject := range sortedKeys(d.want.Schemas) {
 		want := d.want.Schemas[subject]
-		exists := slices.ContainsFunc(want.Versions, func(s serde.Schema) bool { return r.versions[idOf(&s)] != 0 })
-		if want.Compatibility == r.compatibility[subject] || exists && d.OnlyCreate {
+		if want.Compatibility == r.compatibility[subject] || d.OnlyCreate && (r.exists[subject] || r.hasOwnLevel[subject]) {
 			continue
 		}
 		changesLevel[subject] = true
@@ -138,9 +154,14 @@ func (d *differ) schemas() {
 		}, "change the compatibility of subject %s from %s to %s", phrase.Printable(subject), r.compatibility[subject], want.Compatibility)
 	}
 	ordered, _ := d.want.orderSchemas() // Parse has rejected cycles.
-	isFollowUp := map[string]bool{}
+	isFollowUp, skipped := map[string]bool{}, map[versionID]bool{}
 	for _, s := range ordered {
 		if r.versions[idOf(s)] != 0 {
+			continue
+		}
+		if why := d.reasonToSkip(s, skipped); why != "" {
+			skipped[idOf(s)] = true
+			d.Skipped = append(d.Skipped, fmt.Sprintf("version %d of subject %s is not registered, because %s", s.Version, phrase.Printable(s.Subject), why))
 			continue
 		}
 		step := d.add(func(ctx context.Context, t Target) error {
@@ -161,6 +182,19 @@ func (d *differ) schemas() {
 		}
 		isFollowUp[s.Subject] = true
 	}
+}
+
+// reasonToSkip says why a missing version must not or cannot be registered, or returns "".
+func (d *differ) reasonToSkip(s *serde.Schema, skipped map[versionID]bool) string {
+	if d.OnlyCreate && d.have.registry.exists[s.Subject] {
+		return "the subject exists"
+	}
+	for _, r := range s.References {
+		if skipped[versionID{r.Subject, int32(r.Version)}] {
+			return "a schema that it references is missing"
+		}
+	}
+	return ""
 }
 
 func checkCompatible(ctx context.Context, registry *serde.Registry, subject string, s *serde.Schema) error {

@@ -17,37 +17,49 @@ func (d *differ) users() {
 	for _, name := range sortedKeys(d.want.Users) {
 		want := d.want.Users[name]
 		have, exists := d.have.Users[name]
-		mechanisms := want.Mechanisms
-		if mechanisms == nil && exists && !d.SetPasswords {
-			continue // Any mechanism will do. Adding the other one could give the user two different passwords.
-		} else if mechanisms == nil {
-			mechanisms = []admin.Scram{admin.ScramSHA256, admin.ScramSHA512}
-		}
-		if !d.SetPasswords || want.Password == "" {
-			mechanisms = slices.DeleteFunc(slices.Clone(mechanisms), func(m admin.Scram) bool { return slices.Contains(have.Mechanisms, m) })
+		missing, user := missingMechanisms(want, have), phrase.Printable(name)
+		var names []string
+		for _, m := range missing {
+			names = append(names, scramNames()[m])
 		}
 		switch {
-		case len(mechanisms) == 0 || exists && (d.OnlyCreate || want.Password == "" && want.Mechanisms == nil):
+		case exists && d.SetPasswords && want.Password != "":
+			// The old password would stay valid for a mechanism that the user has and the file does not list.
+			d.setPassword(name, append(missing, have.Mechanisms...), "set the password of user "+user)
+		case len(missing) == 0:
+		case exists && d.OnlyCreate: // The password may have been changed since, and a restart must not revive the file's.
+			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s exists, so %s is not added: run barnabas apply", user, strings.Join(names, " and ")))
 		case want.Password == "":
-			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s needs a password, and the file has none", phrase.Printable(name)))
+			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s needs a password, and the file has none", user))
+		case exists:
+			d.setPassword(name, missing, fmt.Sprintf("add %s to user %s", strings.Join(names, " and "), user))
 		default:
-			d.setPassword(name, mechanisms, exists)
+			d.setPassword(name, missing, "create user "+user)
 		}
 	}
 }
 
-func (d *differ) setPassword(user string, mechanisms []admin.Scram, exists bool) {
-	verb := "create"
-	if exists {
-		verb = "set the password of"
+// missingMechanisms returns those that a user lacks. If the file lists none, a new user gets both, SCRAM-SHA-512 last. A
+// user with that one is therefore complete, and a user with only the other may be left from an interrupted run.
+func missingMechanisms(want, have User) []admin.Scram {
+	wanted := slices.Clone(want.Mechanisms)
+	if wanted == nil {
+		if slices.Contains(have.Mechanisms, admin.ScramSHA512) || have.Mechanisms != nil && want.Password == "" {
+			return nil
+		}
+		wanted = []admin.Scram{admin.ScramSHA256, admin.ScramSHA512}
 	}
+	return slices.DeleteFunc(wanted, func(m admin.Scram) bool { return slices.Contains(have.Mechanisms, m) })
+}
+
+func (d *differ) setPassword(user string, mechanisms []admin.Scram, change string) {
 	d.add(func(ctx context.Context, t Target) error {
 		password, err := d.want.password(user)
 		for i := 0; i < len(mechanisms) && err == nil; i++ { // Kafka rejects two changes of one user in a request.
 			err = t.Admin.SetPassword(ctx, user, password, mechanisms[i])
 		}
 		return err
-	}, "%s user %s", verb, phrase.Printable(user)).check = func(context.Context, Target) ([]string, error) {
+	}, "%s", change).check = func(context.Context, Target) ([]string, error) {
 		_, err := d.want.password(user)
 		return nil, err
 	}
@@ -117,6 +129,9 @@ func (d *differ) grantACLs() {
 	}
 	for _, a := range missing {
 		s.Changes = append(s.Changes, "add "+describeACL(a))
+		if a.Deny {
+			s.Risks = append(s.Risks, "this can lock clients out, whatever other ACLs allow: add "+describeACL(a))
+		}
 		if r := describeResource(a); d.have.allowsByDefault && !guarded[r] {
 			guarded[r], s.Risks = true, append(s.Risks, "the first ACL on "+r+" locks out everyone else, because of allow.everyone.if.no.acl.found")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/model"
@@ -39,6 +40,18 @@ type state struct {
 func isInternal(t cluster.Topic) bool { return t.Internal || strings.HasPrefix(t.Name, "_") }
 
 func isThrottle(key string) bool { return strings.HasSuffix(key, ".replication.throttled.replicas") }
+
+// isFromDafka reports whether the broker has created a topic for Dafka producers. A file cannot create such a topic.
+func isFromDafka(t Topic) bool {
+	producers := t.Config[config.DafkaProducers]
+	return producers != nil && *producers != ""
+}
+
+// mayBeFromBroker reports whether the broker writes a setting without being asked, so that a file need not list it. The
+// controller sets the replication mode of a new topic that belongs to a chain.
+func mayBeFromBroker(key, value string) bool {
+	return key == config.DafkaProducers || key == "replication.mode" && value == "chain"
+}
 
 // readTopics reads the topics that wanted selects.
 func (s *state) readTopics(ctx context.Context, a *admin.Client, wanted func(cluster.Topic) bool) error {
@@ -160,7 +173,7 @@ func read(ctx context.Context, t Target, f *File, o Options) (*state, error) {
 		{"users", f.Users != nil, func() error { return s.readUsers(ctx, t.Admin) }},
 		{"ACLs", f.ACLs != nil, func() error { return s.readACLs(ctx, t.Admin) }},
 		{"quotas", f.Quotas != nil, func() (err error) { s.Quotas, err = t.Admin.Quotas(ctx); return err }},
-		{"schemas", len(f.Schemas) > 0, func() error { return s.registry.read(ctx, t.Registry, f) }},
+		{"schemas", len(f.Schemas) > 0, func() error { return s.registry.read(ctx, t.Registry, f, o) }},
 	} {
 		if !section.isUsed {
 			continue

@@ -116,7 +116,7 @@ func (d *differ) changeSettings(r dynconfig.Resource, want, have Settings) {
 		}
 	}
 	for _, key := range sortedKeys(have) {
-		if value, listed := want[key]; value == nil && !d.OnlyCreate && (listed || d.prunes(r.Name)) {
+		if value, listed := want[key]; value == nil && !d.OnlyCreate && (listed || d.prunes(r.Name) && !mayBeFromBroker(key, *have[key])) {
 			a.Unset, details = append(a.Unset, key), append(details, fmt.Sprintf("remove %s (was %s)", key, *have[key]))
 		}
 	}
@@ -153,7 +153,7 @@ func isSameValue(a, b string) bool {
 
 func (d *differ) pruneTopics() {
 	for _, name := range sortedKeys(d.have.Topics) {
-		if _, listed := d.want.Topics[name]; listed || !d.prunes(name) {
+		if _, listed := d.want.Topics[name]; listed || !d.prunes(name) || isFromDafka(d.have.Topics[name]) {
 			continue
 		}
 		if protected := d.have.Topics[name].Config["deletion.protection"]; protected != nil && strings.EqualFold(*protected, "true") {

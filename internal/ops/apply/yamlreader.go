@@ -11,7 +11,19 @@ import (
 
 // reader walks a YAML document, and remembers the first error with its line. It takes every scalar as it is written,
 // so that a topic named 010 or a password "no" does not become a number or a boolean.
-type reader struct{ err error }
+type reader struct {
+	err error
+	// hidesText is set where a typo can turn a password into a key or another value.
+	hidesText bool
+}
+
+// quote returns a part of the document for an error.
+func (r *reader) quote(text string) string {
+	if r.hidesText {
+		return "(not shown, because it may be a password)"
+	}
+	return strconv.Quote(text)
+}
 
 func (r *reader) fail(at *yaml.Node, format string, args ...any) {
 	if r.err == nil {
@@ -55,7 +67,7 @@ func (r *reader) mergedEntries(n *yaml.Node, depth int) (all []entry) {
 		case key.Kind != yaml.ScalarNode || key.Value == "":
 			r.fail(key, "want a name")
 		case lines[key.Value] != 0:
-			r.fail(key, "%q is already defined in line %d", key.Value, lines[key.Value])
+			r.fail(key, "%s is already defined in line %d", r.quote(key.Value), lines[key.Value])
 		default:
 			lines[key.Value], all = key.Line, append(all, entry{key, pair[1]})
 		}
@@ -73,7 +85,7 @@ func (r *reader) fields(n *yaml.Node, keys ...string) map[string]*yaml.Node {
 	found := map[string]*yaml.Node{}
 	for _, e := range r.entries(n) {
 		if !slices.Contains(keys, e.key.Value) {
-			r.fail(e.key, "unknown key %q: want %s", e.key.Value, strings.Join(keys, ", "))
+			r.fail(e.key, "unknown key %s: want %s", r.quote(e.key.Value), strings.Join(keys, ", "))
 		}
 		found[e.key.Value] = e.value
 	}

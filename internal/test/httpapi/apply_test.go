@@ -14,11 +14,13 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/sasl"
 )
 
 func (c *testCluster) applyTarget() apply.Target {
@@ -146,5 +148,65 @@ schemas:
 	must(t, err)
 	if err := plan.Validate(t.Context(), c.applyTarget()); err == nil || !strings.Contains(err.Error(), "register version 8 of subject z: it is invalid or incompatible") {
 		t.Errorf("an incompatible version: %v", err)
+	}
+}
+
+func parseDefinitions(t *testing.T, text string) *apply.File {
+	t.Helper()
+	f, err := apply.Parse([]byte(text), ".")
+	must(t, err)
+	return f
+}
+
+func TestApplyCoversBothMechanisms(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, secured...)
+	// This is what an interruption leaves of a new user.
+	must(t, c.kafka.Admin().SetPassword(t.Context(), "billing", "old", admin.ScramSHA256))
+	c.awaitMetadata()
+	f := parseDefinitions(t, "users: {billing: {password: old}}")
+	if n := c.applyFile(f, apply.Options{OnlyCreate: true}, 9); n != 0 {
+		t.Errorf("--init changes an existing user in %d steps", n)
+	}
+	if first, second := c.applyFile(f, apply.Options{}, 9), c.applyFile(f, apply.Options{}, 9); first != 1 || second != 0 || len(c.export("users").Users["billing"].Mechanisms) != 2 {
+		t.Errorf("%d steps, and then %d, leave %v", first, second, c.export("users").Users)
+	}
+	// The listener offers only the mechanism that the file does not list.
+	c.applyFile(parseDefinitions(t, "users: {billing: {password: new, mechanisms: SCRAM-SHA-512}}"), apply.Options{SetPasswords: true}, 9)
+	for password, isValid := range map[string]bool{"old": false, "new": true} {
+		client, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.ScramSHA256("billing", password)))
+		if err == nil {
+			client.Close()
+		}
+		if (err == nil) != isValid {
+			t.Errorf("the %s password: %v", password, err)
+		}
+	}
+}
+
+func TestInitLeavesExistingSubjectsAlone(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, secured...)
+	const text = `
+schemas:
+  replaced: {compatibility: full, versions: [{schema: '{"type": "enum", "name": "Z", "symbols": ["X"]}'}]}
+  deleted: {versions: [{schema: '"int"'}]}
+  bare: {compatibility: full}
+`
+	o, registry := apply.Options{OnlyCreate: true}, c.applyTarget().Registry
+	if n := c.applyFile(parseDefinitions(t, text), o, 9); n != 4 {
+		t.Fatalf("%d steps", n)
+	}
+	do := func(method, path string, body any) { must(t, registry.Do(t.Context(), method, path, body, new(any))) }
+	do(http.MethodPut, "config/replaced", map[string]string{"compatibility": "NONE"})
+	do(http.MethodPut, "config/bare", map[string]string{"compatibility": "NONE"})
+	do(http.MethodPost, "subjects/replaced/versions", map[string]string{"schema": `"long"`})
+	do(http.MethodDelete, "subjects/replaced/versions/1", nil)
+	do(http.MethodDelete, "subjects/deleted", nil)
+	f := parseDefinitions(t, text+`  user: {versions: [{schema: '["Z"]', references: [{name: Z, subject: replaced, version: 1}]}]}`)
+	plan, err := apply.NewPlan(t.Context(), c.applyTarget(), f, o)
+	must(t, err)
+	if len(plan.Steps) != 0 || len(plan.Skipped) != 3 {
+		t.Errorf("%d steps, and skipped %q", len(plan.Steps), plan.Skipped)
 	}
 }

@@ -1,0 +1,35 @@
+package apply
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestPruneKeepsWhatTheBrokerWrites(t *testing.T) {
+	have := &state{File: File{Topics: map[string]Topic{
+		"t.chained":  {Config: Settings{"replication.mode": new("chain"), "segment.ms": new("5")}},
+		"t.listed":   {Config: Settings{"dafka.producers": new("A")}},
+		"t.unlisted": {Config: Settings{"dafka.producers": new("A")}},
+		"t.unset":    {Config: Settings{"replication.mode": new("chain")}},
+	}}}
+	want, err := Parse([]byte("topics: {t.chained: {}, t.listed: {}, t.unset: {config: {replication.mode: null}}}"), ".")
+	must(t, err)
+	plan, err := diff(want, have, Options{Prune: "t."})
+	must(t, err)
+	var changes []string
+	for _, s := range plan.Steps {
+		changes = append(changes, s.Changes...)
+	}
+	if got := strings.Join(changes, "; "); got != "change topic t.chained: remove segment.ms (was 5); change topic t.unset: remove replication.mode (was chain)" {
+		t.Error(got)
+	}
+}
+
+// A topic that apply has created belongs to Kafka producers, so a copy would lock the Dafka producers out.
+func TestExportLeavesOutDafkaTopics(t *testing.T) {
+	var d Document
+	warnings := d.addTopics(map[string]Topic{"mesh": {Config: Settings{"dafka.producers": new("A")}}, "orders": {}})
+	if _, ok := d.Topics["orders"]; !ok || len(d.Topics) != 1 || len(warnings) != 1 || !strings.Contains(warnings[0], "mesh") {
+		t.Errorf("exported %v with %q", d.Topics, warnings)
+	}
+}
