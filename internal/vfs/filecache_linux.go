@@ -97,16 +97,24 @@ func (f osFile) Load(off, n int64) error {
 	for at := off; at < end; at += maxAdvice {
 		_ = unix.Fadvise(int(f.fd), at, min(maxAdvice, end-at), unix.FADV_WILLNEED) // The reads below do not depend on it.
 	}
-	// The advice only starts the reads. Reading the last byte of each request waits for it, and copies nothing else.
-	var last [1]byte
-	for at := off; at < end; at += maxAdvice {
-		if _, err := f.ReadAt(last[:], min(at+maxAdvice, end)-1); err == io.EOF {
-			return io.ErrUnexpectedEOF
-		} else if err != nil {
-			return err
-		}
+	return awaitAdvice(f, off, end)
+}
+
+// awaitAdvice waits for the reads that the advice has started, by reading the last byte of each request. It reads the first
+// byte of the range too: a failed read leaves its page in the cache without contents, and a caller that has found that page
+// missing would otherwise load it again and again without seeing the error.
+func awaitAdvice(f io.ReaderAt, off, end int64) (err error) {
+	var b [1]byte
+	if off < end {
+		_, err = f.ReadAt(b[:], off)
 	}
-	return nil
+	for at := off; at < end && err == nil; at += maxAdvice {
+		_, err = f.ReadAt(b[:], min(at+maxAdvice, end)-1)
+	}
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }
 
 func (f osFile) Evict(off, n int64) { _ = unix.Fadvise(int(f.fd), off, n, unix.FADV_DONTNEED) }

@@ -1,8 +1,10 @@
 package vfs
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -36,5 +38,21 @@ func TestPageCacheOfARealFile(t *testing.T) {
 	}
 	if err := os.Chtimes(name, time.Time{}, time.Now().Add(time.Second)); err != nil || f.OutsideWrite() == version {
 		t.Errorf("a later modification was not noticed (%v)", err)
+	}
+}
+
+// badPage is a file in which the page with this number cannot be read.
+type badPage int64
+
+func (p badPage) ReadAt(b []byte, off int64) (int, error) {
+	if off/pageSize == int64(p) {
+		return 0, syscall.EIO
+	}
+	return len(b), nil
+}
+
+func TestLoadReportsAnUnreadableFirstPage(t *testing.T) {
+	if err := awaitAdvice(badPage(3), 3*pageSize, 1<<20); !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want the page's error", err)
 	}
 }

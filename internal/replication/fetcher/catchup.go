@@ -1,6 +1,8 @@
 package fetcher
 
 import (
+	"context"
+
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
@@ -26,12 +28,40 @@ func (f *fetcher) fetchBytes(allowed int) int {
 }
 
 // paceCatchUp follows a response of a catch-up fetcher. sourceIsBusy says that the source has live I/O.
-func (f *fetcher) paceCatchUp(sourceIsBusy bool) {
+func (f *fetcher) paceCatchUp(ctx context.Context, sourceIsBusy bool) {
 	isBusy := f.manager.replicas.YieldTime() > 0
 	f.besideLiveIO = isBusy || sourceIsBusy
+	if isBusy {
+		f.syncCatchUp(ctx)
+	}
+}
+
+// syncCatchUp syncs the partitions with durability=os that have fetched enough. As in awaitSync, a disk that takes too long
+// delays only its own partitions: they back off until their syncs end.
+func (f *fetcher) syncCatchUp(ctx context.Context) {
+	var started []chan struct{}
 	for _, x := range f.duePartitions {
-		if isBusy && !x.Config().FsyncAcks && x.Log().UnsyncedBytes() >= catchUpSyncBytes {
+		if x.Config().FsyncAcks || x.syncing.Load() || x.Log().UnsyncedBytes() < catchUpSyncBytes {
+			continue
+		}
+		done := make(chan struct{})
+		started = append(started, done)
+		x.syncing.Store(true)
+		f.manager.opts.Go(func(context.Context) {
 			f.manager.replicas.SyncCatchUp(x.Partition)
+			x.syncing.Store(false)
+			close(done)
+		})
+	}
+	if len(started) == 0 {
+		return
+	}
+	timeout, cancel := context.WithTimeout(ctx, max(f.manager.opts.Config().Cluster.Fetch.Wait, initialBackoff))
+	defer cancel()
+	for _, done := range started {
+		select {
+		case <-done:
+		case <-timeout.Done():
 		}
 	}
 }

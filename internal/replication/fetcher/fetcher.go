@@ -88,6 +88,8 @@ type partitionState struct {
 	retryAt        time.Time // When its backoff ends.
 	caughtUp       bool      // The replica has reached the high watermark.
 	hasLargeAppend bool      // A large response may not be synced yet.
+	// syncing is set while a sync that syncCatchUp started is running.
+	syncing atomic.Bool
 }
 
 func newFetcher(m *Manager, s source) *fetcher {
@@ -153,7 +155,7 @@ func (f *fetcher) run(ctx context.Context) {
 			f.toReport = nil
 		}
 		if f.catchUp {
-			f.paceCatchUp(resp.BusyMs > 0)
+			f.paceCatchUp(ctx, resp.BusyMs > 0)
 		}
 	}
 }
@@ -366,7 +368,7 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 		x.retryAt = now.Add(wait)
 		f.backingOff = append(f.backingOff, x)
 		return false
-	case err != nil || at.Synced < at.End && !x.fetchesAhead:
+	case err != nil || at.Synced < at.End && !x.fetchesAhead || x.syncing.Load():
 		f.backOff(x, err)
 		return false
 	}

@@ -82,7 +82,7 @@ func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (A
 		return Appended{}, fmt.Errorf("%w: %d bytes", ErrTooLargeForSegment, len(b))
 	}
 	disk := p.Disk()
-	disk.BeginAppend(cfg, len(b))
+	disk.BeginAppend(cfg, len(b), true)
 	defer disk.EndAppend(len(b))
 	t.check.Unverified = p.unverified.Load()
 	var w wakeList

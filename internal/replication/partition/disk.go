@@ -24,8 +24,9 @@ type Disk interface {
 	Full() bool
 	// OutOfSpace reports, under the partition's lock, that an append failed for lack of space.
 	OutOfSpace()
-	// BeginAppend announces an append of the given size. It may block briefly to free disk space.
-	BeginAppend(cfg *config.Topic, bytes int)
+	// BeginAppend announces an append of the given size. awaited is true if a producer is waiting for the append, and
+	// false for a replica that is catching up. BeginAppend may block briefly to free disk space.
+	BeginAppend(cfg *config.Topic, bytes int, awaited bool)
 	// EndAppend reports the end of an append announced by BeginAppend, whether or not it succeeded.
 	EndAppend(bytes int)
 	// LogStartMoved reports that a follower has taken a new log start offset from its leader. The Disk makes it
@@ -55,7 +56,7 @@ func (NoDisk) Full() bool { return false }
 func (NoDisk) OutOfSpace() {}
 
 // BeginAppend implements [Disk].
-func (NoDisk) BeginAppend(*config.Topic, int) {}
+func (NoDisk) BeginAppend(*config.Topic, int, bool) {}
 
 // EndAppend implements [Disk].
 func (NoDisk) EndAppend(int) {}

@@ -97,7 +97,7 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may
 		return fmt.Errorf("partition: copy %s: %w", p.ID, err)
 	}
 	disk := p.Disk()
-	disk.BeginAppend(p.config.Load(), len(batches))
+	disk.BeginAppend(p.config.Load(), len(batches), p.IsInSync())
 	defer disk.EndAppend(len(batches))
 	var w wakeList
 	p.mu.Lock()

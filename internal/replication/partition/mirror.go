@@ -43,7 +43,7 @@ func (p *Partition) checkMirrorLocked(epoch model.Epoch, mode config.MirrorMode)
 // appendAsMirror calls write under the lock, and has the disk sync whatever it appended.
 func (p *Partition) appendAsMirror(size int, write func(*wakeList) error) error {
 	disk := p.Disk()
-	disk.BeginAppend(p.Config(), size)
+	disk.BeginAppend(p.Config(), size, true)
 	defer disk.EndAppend(size)
 	var w wakeList
 	p.mu.Lock()

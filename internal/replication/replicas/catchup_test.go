@@ -94,3 +94,22 @@ func TestCatchUpIsScheduledOnBothDisks(t *testing.T) {
 		})
 	}
 }
+
+// Leaders and in-sync followers count as busy also if their appends are not synced, and only for a moment.
+func TestCatchUpYieldsToProducersWithoutFsync(t *testing.T) {
+	withCluster(t, 3, func(c *testCluster) {
+		c.create("x", 1, map[string]string{"durability": "os"})
+		c.awaitConvergence("x", 10*time.Second)
+		time.Sleep(5 * time.Second)
+		c.append("x", 0, "v")
+		c.awaitConvergence("x", 10*time.Second)
+		for _, want := range []bool{true, false} {
+			for id := range model.NodeID(3) {
+				if got := c.node(id + 1).YieldTime(); (got > 0) != want {
+					t.Errorf("node %d yields for %v, want it to yield: %v", id+1, got, want)
+				}
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}

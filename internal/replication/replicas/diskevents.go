@@ -24,7 +24,12 @@ func (d *disk) Full() bool { return d.dir.ReserveSpent() }
 func (d *disk) OutOfSpace() { d.dir.NoteNoSpace() }
 
 // BeginAppend implements [partition.Disk].
-func (d *disk) BeginAppend(cfg *config.Topic, bytes int) { d.trimmer.beginAppend(cfg, bytes) }
+func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
+	if awaited && !cfg.FsyncAcks { // The flusher reports the others.
+		d.device.NoteUnsynced()
+	}
+	d.trimmer.beginAppend(cfg, bytes)
+}
 
 // EndAppend implements [partition.Disk].
 func (d *disk) EndAppend(bytes int) { d.trimmer.endAppend(bytes) }

@@ -136,10 +136,10 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 	return w.owner.throttle(ctx, len(b))
 }
 
-// writeOut hands the new bytes to the disk. Beside live I/O it waits for its turn and for the writes. On a disk without any, it
+// writeOut hands the new bytes to the disk. Beside producers it waits for its turn and for the writes. On a disk without any, it
 // waits only for the previous chunk, so that compaction continues meanwhile.
 func (w *cleanWriter) writeOut() error {
-	if d := w.owner.l.device; d != nil && d.LiveFor() > 0 {
+	if d := w.owner.l.device; d != nil && d.BusyFor() > 0 {
 		p, e := d.NewPacer(iosched.Background), extent{w.writebackStarted, w.written}
 		defer p.Pause()
 		w.writebackDone, w.writebackStarted = w.written, w.written

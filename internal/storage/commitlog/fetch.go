@@ -31,9 +31,12 @@ type FetchRequest struct {
 	Class       iosched.Class
 	// Copies says that the view will not be sent with sendfile.
 	Copies bool
-	// Waker, if not nil, makes Fetch return ErrLoading instead of waiting for the disk. A Live fetch always waits.
+	// Waker, if not nil, makes Fetch return ErrLoading instead of waiting for the disk. It is also woken when more can be
+	// returned after a result that ended at the first uncached page. A Live fetch always waits.
 	Waker Waker
 }
+
+func (q FetchRequest) waitsForDisk() bool { return q.Waker == nil || q.Class == iosched.Live }
 
 // Fetch is [Log.ReadVerified] for consumers and followers. It reads from the disk through the log's [Device], and does not
 // verify batches again if all of this holds:
@@ -56,9 +59,11 @@ func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
 		return l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
 	}
 	if cached < span.size() {
+		missing := extent{span.position + cached, span.end}
 		if cached >= minPartialFetch+margin {
 			q.MaxBytes = int(cached - margin)
-		} else if err := l.loadForFetch(r, extent{span.position + cached, span.end}, q); err != nil {
+			l.loadRest(r, missing, q)
+		} else if err := l.loadForFetch(r, missing, q); err != nil {
 			return View{}, err
 		}
 		span.end = span.position + cached
@@ -166,14 +171,27 @@ func (l *Log) loadForFetch(r readState, missing extent, q FetchRequest) error {
 	if l.device == nil || r.file.loadFailed.Swap(false) {
 		return nil
 	}
-	missing.end = min(r.size, missing.position+min(max(missing.size(), iosched.Piece), maxLoadBytes))
-	x := &load{log: l, file: r.file, base: r.base, extent: missing, class: q.Class}
-	if q.Waker == nil || q.Class == iosched.Live {
+	x := l.newLoad(r, missing, q.Class)
+	if q.waitsForDisk() {
 		x.run(context.Background())
 		return nil
 	}
 	l.device.await(x, q.Waker)
 	return ErrLoading
+}
+
+// loadRest loads what a fetch leaves out of its result, and then wakes it, because it may be waiting for fetch.min.bytes. After
+// a failed load it does nothing, or each failure would wake the fetch to start the next.
+func (l *Log) loadRest(r readState, missing extent, q FetchRequest) {
+	if l.device != nil && !q.waitsForDisk() && !r.file.loadFailed.Load() {
+		l.device.await(l.newLoad(r, missing, q.Class), q.Waker)
+	}
+}
+
+// newLoad returns a load that begins with the missing bytes.
+func (l *Log) newLoad(r readState, missing extent, class iosched.Class) *load {
+	missing.end = min(r.size, missing.position+min(max(missing.size(), iosched.Piece), maxLoadBytes))
+	return &load{log: l, file: r.file, base: r.base, extent: missing, class: class}
 }
 
 // loadAhead keeps the disk busy while a response travels to a reader that has needed the disk before. It stands in for the

@@ -255,3 +255,31 @@ func TestEncryptedFetchReadsItsBatchesOnce(t *testing.T) {
 		}
 	})
 }
+
+// A fetch with a large fetch.min.bytes does not send a partial result. It waits to be woken, and reads again.
+func TestPartialFetchIsWokenForTheRest(t *testing.T) {
+	for _, loadErr := range []error{nil, syscall.EIO} {
+		synctest.Test(t, func(t *testing.T) {
+			const size, cached = 7 << 20, 2 << 20
+			f := newFetchFixture(t, size/fetchBatchBytes)
+			f.file(logSuffix).Evict(cached, size)
+			f.loadErr = loadErr
+			got := 0
+			for reads := 1; ; reads++ {
+				v, err := f.Fetch(FetchRequest{Limit: f.End(), MaxBytes: size, Class: iosched.Cold, Waker: f})
+				if err != nil || reads > 5 {
+					t.Fatalf("read %d: %v", reads, err)
+				}
+				got = v.Size()
+				v.Close()
+				if synctest.Wait(); len(f.woken) == 0 {
+					break
+				}
+				<-f.woken
+			}
+			if got == 0 || loadErr == nil && got != size {
+				t.Errorf("the fetch sleeps with %d of %d bytes (load error: %v)", got, size, loadErr)
+			}
+		})
+	}
+}

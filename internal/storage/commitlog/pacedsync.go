@@ -53,7 +53,7 @@ func (s *PendingSync) unwritten(t *syncTarget) extent {
 func (s *PendingSync) writeOut(p *Pacer) (err error) {
 	s.each(func(t *syncTarget) {
 		if err == nil {
-			err = awaitDescriptor(func() error { return s.writeOutSegment(t, p) })
+			err = p.awaitDescriptor(func() error { return s.writeOutSegment(t, p) })
 		}
 	})
 	return err
@@ -117,11 +117,11 @@ func FinishAllPaced(pendingPoints []*PendingRecoveryPoint, p *Pacer) (points []R
 		syncs[i], errs[i] = &m.sync, m.stage()
 	}
 	for i, m := range pendingPoints {
-		errs[i] = cmp.Or(errs[i], m.eachMetadataFile(p.writeSmallFile))
+		errs[i] = cmp.Or(errs[i], m.eachMetadataFile(p, p.writeSmallFile))
 	}
 	syncErrs := FlushAll(syncs, p)
 	for i, m := range pendingPoints {
-		errs[i] = cmp.Or(syncErrs[i], errs[i], m.eachMetadataFile(vfs.File.Sync))
+		errs[i] = cmp.Or(syncErrs[i], errs[i], m.eachMetadataFile(p, vfs.File.Sync))
 	}
 	for i, m := range pendingPoints {
 		if errs[i] == nil && m.staged.hasFiles() {
@@ -138,7 +138,7 @@ func FinishAllPaced(pendingPoints []*PendingRecoveryPoint, p *Pacer) (points []R
 }
 
 // eachMetadataFile calls do for the changed indexes and the staged files, unless they were removed meanwhile.
-func (m *PendingRecoveryPoint) eachMetadataFile(do func(vfs.File) error) (err error) {
+func (m *PendingRecoveryPoint) eachMetadataFile(p *Pacer, do func(vfs.File) error) (err error) {
 	l := m.log
 	visit := func(path string) error {
 		f, err := l.fs.OpenWrite(path)
@@ -151,7 +151,7 @@ func (m *PendingRecoveryPoint) eachMetadataFile(do func(vfs.File) error) (err er
 		return errors.Join(do(f), f.Close())
 	}
 	for _, path := range m.indexes {
-		if err := awaitDescriptor(func() error { return visit(path) }); err != nil {
+		if err := p.awaitDescriptor(func() error { return visit(path) }); err != nil {
 			return l.wrap("recovery point", l.fail(fmt.Errorf("index: %w", err)))
 		}
 	}

@@ -71,6 +71,17 @@ func (p *Pacer) Pause() {
 	}
 }
 
+// awaitDescriptor is the function of that name, but ends the turn before it sleeps.
+func (p *Pacer) awaitDescriptor(do func() error) error {
+	return awaitDescriptor(func() error {
+		err := do()
+		if isOutOfDescriptors(err) {
+			p.Pause()
+		}
+		return err
+	})
+}
+
 // write passes an announced extent to writeOut, which is [vfs.File.WriteOut], in as many parts as it takes turns.
 func (p *Pacer) write(e extent, writeOut func(off, n int64, wait bool) error) error {
 	p.count(e.size())

@@ -18,6 +18,11 @@ const (
 	jitter = 100 * time.Microsecond
 	// pageBytes divides every partial grant, so that consecutive pieces of a file share no page.
 	pageBytes = 4096
+	// A probe keeps the window at its smallest for probeSamples live writes. There is one at the start, and another after
+	// probeInterval writes beside a larger window, which say nothing about the usual latency. Otherwise an estimate that is too
+	// high would open the window, and never be corrected.
+	probeSamples  = 5
+	probeInterval = 256
 )
 
 // request asks to read or write up to want bytes.
@@ -44,17 +49,23 @@ type machine struct {
 	usualLatency  time.Duration
 	lastLive      time.Time
 	lastLiveBytes int64
+	// untilProbe counts down to the next probe, and is 0 during one. probed are the latencies that it has seen.
+	untilProbe int
+	probed     []time.Duration
 	// Since the last live write: peak is the most bytes in flight, and limited is set if the window held a request back.
 	peak    int64
 	limited bool
 }
 
 // liveFor returns how much longer the disk counts as having live I/O.
-func (m *machine) liveFor(now time.Time) time.Duration {
-	if m.lastLive.IsZero() {
+func (m *machine) liveFor(now time.Time) time.Duration { return remembered(m.lastLive, now) }
+
+// remembered returns what is left of liveMemory after an event, or 0 if there was none.
+func remembered(at, now time.Time) time.Duration {
+	if at.IsZero() {
 		return 0
 	}
-	return max(0, liveMemory-now.Sub(m.lastLive).Abs())
+	return max(0, liveMemory-now.Sub(at).Abs())
 }
 
 // minWindow grows with the live writes, because a write that is large itself hardly notices a queue of its own size, and
@@ -65,19 +76,26 @@ func (m *machine) window(now time.Time) int64 {
 	if m.liveFor(now) == 0 {
 		return MaxWindow
 	}
+	if m.untilProbe == 0 {
+		return m.minWindow()
+	}
 	return max(m.liveWindow, m.minWindow())
 }
 
 // observeLive adapts the window to a live write that has just completed.
 func (m *machine) observeLive(now time.Time, bytes int64, took time.Duration) {
-	undisturbed := m.peak <= m.minWindow()
+	undisturbed, probing := m.peak <= m.minWindow(), m.untilProbe == 0
 	if undisturbed {
 		m.learnLatency(took)
+	} else if !probing {
+		m.untilProbe--
 	}
 	switch {
+	case probing && undisturbed:
+		m.probe(took)
 	case !undisturbed && took > m.usualLatency+m.usualLatency*2/5+jitter:
 		m.liveWindow -= m.liveWindow / 4
-	case m.limited:
+	case m.limited && !probing:
 		m.liveWindow += m.liveWindow / 8
 	}
 	m.liveWindow = min(max(m.liveWindow, Piece), MaxWindow)
@@ -92,6 +110,16 @@ func (m *machine) learnLatency(took time.Duration) {
 		m.usualLatency = took
 	} else {
 		m.usualLatency = min(max(took, m.usualLatency-step), m.usualLatency+step)
+	}
+}
+
+// probe adds a sample, and ends the probe with the last. It only lowers the estimate: one that is too low closes the window,
+// and learnLatency then raises it.
+func (m *machine) probe(took time.Duration) {
+	if m.probed = append(m.probed, took); len(m.probed) == probeSamples {
+		slices.Sort(m.probed)
+		m.usualLatency = min(m.usualLatency, m.probed[probeSamples/2])
+		m.probed, m.untilProbe = m.probed[:0], probeInterval
 	}
 }
 

@@ -184,3 +184,19 @@ func TestWindowFollowsADiskThatSlowsDown(t *testing.T) {
 		t.Errorf("p99 %v with a window of %d", w.liveQuantile(99), w.window(w.now))
 	}
 }
+
+// Slow writes at the start must not pass for the disk's usual latency. One is ignored, and many are corrected by a later probe.
+func TestSlowStartDoesNotOpenTheWindowForGood(t *testing.T) {
+	for slowWrites, recovery := range map[int]time.Duration{1: 0, 20: 3 * runTime} {
+		w := newWorld(diskModels[0], 1)
+		for range slowWrites {
+			w.observeLive(w.now, 8<<10, 200*time.Millisecond)
+		}
+		w.startLive()
+		w.startStream(Cold)
+		w.run(recovery)
+		if w.run(runTime); w.liveQuantile(99) > 4*time.Millisecond {
+			t.Errorf("after %d slow writes: p99 %v with a window of %d", slowWrites, w.liveQuantile(99), w.window(w.now))
+		}
+	}
+}

@@ -2,6 +2,7 @@ package iosched
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
@@ -10,12 +11,16 @@ import (
 // Scheduler schedules the I/O of one disk. It is safe for concurrent use.
 type Scheduler struct {
 	now func() time.Time
-	mu  struct {
+	// hasUnsynced is set by NoteUnsynced, and cleared by BusyFor.
+	hasUnsynced atomic.Bool
+	mu          struct {
 		lockorder.Mutex[lockorder.DiskQueue]
 		machine
 		// waiting holds the stream of each queued request.
 		waiting map[*request]*Stream
 		stats   Stats
+		// lastUnsynced is when BusyFor last found hasUnsynced set.
+		lastUnsynced time.Time
 	}
 }
 
@@ -50,6 +55,25 @@ func (s *Scheduler) LiveFor() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.liveFor(now)
+}
+
+// NoteUnsynced reports an append that a producer waits for, but that is acknowledged without a sync. It has no latency that
+// the window could adapt to, so it affects only BusyFor. It takes no lock and does not read the clock.
+func (s *Scheduler) NoteUnsynced() {
+	if !s.hasUnsynced.Load() {
+		s.hasUnsynced.Store(true)
+	}
+}
+
+// BusyFor is LiveFor, but also counts unsynced appends, from the first call that sees them.
+func (s *Scheduler) BusyFor() time.Duration {
+	now := s.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.hasUnsynced.Swap(false) {
+		s.mu.lastUnsynced = now
+	}
+	return max(s.mu.liveFor(now), remembered(s.mu.lastUnsynced, now))
 }
 
 // Window returns how many bytes the disk may currently be given at a time.
