@@ -20,6 +20,9 @@
 // only those take part, and the others wait to join. A node cannot recognize itself in a list of names, so it learns
 // that it is a seed from a request that says so.
 //
+// If the seeds name more nodes than that, any of them may take part. Twice the expected number can then form two
+// clusters, if two groups each complete their promises before they see the other.
+//
 // # Formatted disks
 //
 // Disks that were formatted for static voters have a cluster ID but do not know each other's directory IDs, so their

@@ -66,6 +66,8 @@ func newSimulation(seed uint64, voters, size int, wipes bool) *simulation {
 		}
 		return w
 	}
+	// If the seeds do not single out the voters, twice as many nodes as voters can form two clusters; see the package comment.
+	w.nodes = w.nodes[:min(size, 2*voters-1)]
 	all := w.rng.IntN(2) == 0
 	for i, n := range w.nodes {
 		for j, o := range w.nodes {
