@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -12,6 +13,7 @@ import (
 func (b *Broker) runBalancer(ctx context.Context) {
 	b.balancer.Run(ctx, active.BalancerOptions{
 		Quorum: b.quorum, Rules: b.rules(), Voters: b.quorum.VoterIDs, Ask: b.askAboutLogDirs, Now: b.opts.Now, Log: b.log("broker"),
+		DiskLimit: func(id model.NodeID) int { return health.RetentionPercentIn(b.diskReports.LogDirReport(id)) },
 	})
 }
 

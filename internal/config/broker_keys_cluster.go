@@ -208,6 +208,10 @@ func nodeRows() []row {
 			"Nodes in maintenance, whose replicas are not rebuilt until the given time, as id:Unix milliseconds; barnabas cluster maintenance sets them.",
 		},
 		{
+			"cluster.throttle.undo", List, "", nil, ours, works,
+			"Throttle settings that commands with --throttle have changed and have yet to restore; those commands set it.",
+		},
+		{
 			"config.providers", List, "", nil, 0, works,
 			"Names of the config providers that resolve ${NAME:PATH:KEY}. config.providers.NAME.class selects Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider.",
 		},

@@ -93,6 +93,7 @@ func proofs() map[string]string {
 			"replica.fetch.backoff.ms replica.socket.timeout.ms",
 		"kraft/controller.TestDrainedSetting":     "cluster.drained",
 		"kraft/controller.TestMaintenanceSetting": "cluster.maintenance",
+		"test/simulation.TestThrottleUndoSetting": "cluster.throttle.undo",
 		"kraft/controller.TestChainsSetting":      "cluster.chains",
 		"replication/replicas.TestFetcherCount":   "num.replica.fetchers",
 		"replication/replicas.TestLagSetting":     "replica.lag.time.max.ms",

@@ -41,7 +41,7 @@ unless --fewer-copies removes them. If the command is interrupted, run it again 
 		}
 		return drain(cmd, f, id, dropReplicas, throttle)
 	})
-	cmd.Flags().BoolVar(&dropReplicas, "fewer-copies", false, "lower the replication factor where no other node can take a replica")
+	cmd.Flags().BoolVar(&dropReplicas, "fewer-copies", false, "lower the replication factor where every other live node has a replica")
 	throttle.Add(cmd)
 	cmdline.AddYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&end, "end", false, "allow replicas on the node again")

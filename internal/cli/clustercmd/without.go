@@ -27,15 +27,15 @@ func judgeWithout(names []string) judge {
 		}
 		var check stopCheck
 		what := strings.Join(names, ", ")
-		if check.Loss, err = h.Without(nodes); err != nil {
-			check.Unknown = err.Error()
+		if check.Loss, err = h.Without(nodes); err == nil && check.IsHarmless() {
+			err = h.CheckControllerRacks(names, nodes)
+		}
+		if err != nil {
+			check = stopCheck{Unknown: err.Error()}
 			return verdict{result: check, failure: fmt.Sprintf("cannot tell whether %s can be stopped: %v", what, err), print: func(io.Writer) error { return nil }}, nil
 		}
 		v := verdict{print: func(out io.Writer) error {
 			_, err := fmt.Fprintf(out, "Without %s, %s.\n", describeNodes(check.Loss), check.Loss)
-			if h.Survival.UnplacedVoters {
-				_, err = fmt.Fprintln(out, "The racks of the controllers are unknown. If some of them stop too, add their ids.")
-			}
 			return err
 		}}
 		if check.CanStop = check.IsHarmless(); !check.CanStop {

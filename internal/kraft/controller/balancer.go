@@ -1,8 +1,11 @@
 package controller
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -26,6 +29,8 @@ type Balancer struct {
 	unevenSince time.Time
 	loads       loadHistory
 	moves       moveTracker
+	// logDirs has the last measurement of each live broker.
+	logDirs map[model.NodeID]*wire.DescribeLogDirsResponse
 }
 
 type nodeHistory struct {
@@ -76,7 +81,7 @@ func (b *Balancer) observeNode(id model.NodeID, state nodeState, now time.Time) 
 
 // Resign forgets the moves and measurements of a term as the active controller.
 func (b *Balancer) Resign() {
-	b.loads, b.moves, b.unevenSince = loadHistory{}, moveTracker{}, time.Time{}
+	b.loads, b.moves, b.unevenSince, b.logDirs = loadHistory{}, moveTracker{}, time.Time{}, nil
 }
 
 // Survey is what a round of the balancer is based on.
@@ -87,6 +92,8 @@ type Survey struct {
 	// LogDirs has the responses to [planner.LogDirsRequest] of the brokers that gave one at the time MeasuredAt.
 	LogDirs    map[model.NodeID]*wire.DescribeLogDirsResponse
 	MeasuredAt time.Time
+	// DiskLimits has the log.retention.disk.percent of the brokers that have reported one.
+	DiskLimits map[model.NodeID]int
 	Now        time.Time
 }
 
@@ -150,10 +157,37 @@ func (b *Balancer) describe(s *Survey) (*planner.Cluster, planner.Facts) {
 	facts := b.rules.TopicFacts(s.Image)
 	b.describeNodes(s, c, &facts)
 	c.Add(&facts)
-	c.AddLogDirs(s.LogDirs)
+	b.addLogDirs(s, c)
 	b.loads.update(c, keys, s.MeasuredAt)
 	b.moves.update(c, keys, s, b.rules.effective(s.Image).Topic.FileDeleteDelay)
 	return c, facts
+}
+
+// addLogDirs adds the measurements. A live broker that has not responded keeps its previous one, which limits rebuilds.
+func (b *Balancer) addLogDirs(s *Survey, c *planner.Cluster) {
+	latest := make(map[model.NodeID]*wire.DescribeLogDirsResponse, len(c.Nodes))
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		if r := s.LogDirs[n.ID]; r != nil && r.ErrorCode == 0 {
+			latest[n.ID] = r
+		} else if !n.Down {
+			latest[n.ID], n.Stale = b.logDirs[n.ID], true
+		}
+	}
+	b.logDirs = latest
+	c.AddLogDirs(latest)
+}
+
+// configuredDiskLimit returns a broker's log.retention.disk.percent as far as this node's settings and the metadata show
+// it, or 0. Brokers of earlier releases do not report theirs.
+func (r Rules) configuredDiskLimit(image *metadata.Image, id model.NodeID) int {
+	if id == model.NodeID(r.Config.NodeID) {
+		return r.effective(image).Disks.RetentionPercent
+	}
+	const key = "log.retention.disk.percent"
+	own, all := Dynamic(image, id)
+	percent, _ := strconv.Atoi(strings.TrimSpace(cmp.Or(own[key], all[key]))) // The controller has validated the value.
+	return max(percent, 0)
 }
 
 // describePartitions returns a cluster without nodes, and the key of each partition.
@@ -208,6 +242,7 @@ func (b *Balancer) describeNodes(s *Survey, c *planner.Cluster, facts *planner.F
 		}
 		if x := s.Image.Broker(id); x != nil {
 			f.Cordoned, f.Unwritable = b.rules.isCordoned(s.Image, x), b.rules.isUnwritable(x)
+			f.DiskLimit = cmp.Or(s.DiskLimits[id], b.rules.configuredDiskLimit(s.Image, id))
 		}
 		facts.Nodes = append(facts.Nodes, f)
 		c.Nodes = append(c.Nodes, planner.Node{

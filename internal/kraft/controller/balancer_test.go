@@ -265,6 +265,82 @@ func TestNewControllerContinuesTheMoves(t *testing.T) {
 	c.wantSettled(21, 21, 18)
 }
 
+func TestNewControllerTakesBackAMoveWhoseTargetFails(t *testing.T) {
+	c := newBalancedCluster(t, "- -")
+	c.create(TopicSpec{Name: "t", Partitions: 6, Replication: 2})
+	c.join(3, "-")
+	c.after(0)
+	if moves := c.after(time.Minute); len(moves) != 4 {
+		t.Fatalf("%+v", c.status)
+	}
+	c.balancer = NewBalancer(c.testCluster.rules)
+	c.fence(3)
+	if c.after(time.Minute); ReplicaCount(c.tracker.Image(), 3) != 0 {
+		t.Errorf("%+v", c.status)
+	}
+}
+
+// newRebuildingCluster returns a cluster whose partition is being rebuilt on broker 4, because broker 3 is down.
+func newRebuildingCluster(t *testing.T, racks string) *balancedCluster {
+	c := newBalancedCluster(t, racks)
+	c.createOn(1, 1, 2, 3)
+	c.fence(3)
+	if c.after(replacementDelay); !slices.Equal(c.partition().Adding, ids(4)) {
+		t.Fatalf("%+v", c.partition())
+	}
+	return c
+}
+
+func TestOperatorsReassignmentIsNotReverted(t *testing.T) {
+	for _, to := range [][]model.NodeID{{5, 6, 4}, {1, 2, 4}} {
+		c := newRebuildingCluster(t, "- - - - - -")
+		c.reassign(planner.Chosen, 0, 1, to...)
+		c.heartbeat(3)
+		c.addToISR(c.tracker.Image().Topic("t"), 0, 3)
+		if moves := c.after(time.Second); len(moves) > 0 {
+			t.Errorf("to %v: %+v", to, moves)
+		}
+	}
+}
+
+func TestRebuildStopsIfItsOnlyTargetRunsShort(t *testing.T) {
+	c := newRebuildingCluster(t, "- - - -")
+	dirs := c.logDirs()
+	dirs[4].Results[0].UsableBytes = 1 << 29
+	if c.round(dirs); !slices.Equal(c.partition().Replicas, ids(1, 2, 3)) || len(c.partition().Adding) > 0 {
+		t.Errorf("%+v", c.partition())
+	}
+	// The measurement still counts while the broker denies the request.
+	dirs[4] = &wire.DescribeLogDirsResponse{ErrorCode: int16(wire.ClusterAuthorizationFailed)}
+	if moves := c.round(dirs); len(moves) > 0 || c.status.Findings[0].Obstacle != planner.NoRoom {
+		t.Errorf("%+v, and %q", moves, c.status.Findings)
+	}
+	c.wantSettled(1, 1, 0, 1)
+}
+
+// The disks are half full.
+func TestRebuildHonorsTheRetentionLimitInTheMetadata(t *testing.T) {
+	c := newBalancedCluster(t, "- - - -")
+	c.createOn(1, 1, 2, 3)
+	c.setClusterConfig("log.retention.disk.percent", "50")
+	c.fence(3)
+	c.wantSettled(1, 1, 1, 0)
+	c.setClusterConfig("log.retention.disk.percent", "90")
+	c.wantSettled(1, 1, 0, 1)
+}
+
+func TestDisplacedExplicitPlacementIsSpreadAgain(t *testing.T) {
+	c := newRebuildingCluster(t, "a b c b")
+	c.wantSettled(1, 1, 0, 1)
+	c.heartbeat(3)
+	c.balancer = NewBalancer(c.testCluster.rules)
+	if c.settle(); sharedRacks(c.tracker.Image(), c.partition().Replicas) > 0 {
+		t.Errorf("%+v", c.partition())
+	}
+	c.reassign(planner.Chosen, 0, 1, 1, 2, 4)
+	c.wantSettled(1, 1, 0, 1)
+}
+
 func TestStaleMovesDoNotStart(t *testing.T) {
 	c := newBalancedCluster(t, "- - -")
 	c.createOn(2, 1, 2)

@@ -26,11 +26,11 @@ type moveTracker struct {
 type trackedMove struct {
 	planner.Progress
 	isOwn bool
-	// mayRevert is false if the move has only given another target to a reassignment that an operator requested.
-	mayRevert bool
-	targets   []model.NodeID
-	urgency   urgency
-	bytes     int64
+	// replicas is the whole list that one of the balancer's moves leads to, and targets are the nodes that receive data.
+	replicas []model.NodeID
+	targets  []model.NodeID
+	urgency  urgency
+	bytes    int64
 	// copied is the size of the new replicas at the last measurement, and grewAt is when it last increased.
 	copied int64
 	grewAt time.Time
@@ -63,11 +63,10 @@ func (t *moveTracker) started(key partitionKey, m *planner.Move, now time.Time) 
 		t.moves, t.departures = map[partitionKey]*trackedMove{}, map[partitionKey][]departure{}
 	}
 	targets := receivers(m)
-	replaced := t.moves[key]
 	if delete(t.moves, key); len(targets) == 0 {
 		return
 	}
-	x := &trackedMove{isOwn: true, mayRevert: replaced == nil || replaced.mayRevert, targets: targets, bytes: m.Bytes, grewAt: now}
+	x := &trackedMove{isOwn: true, replicas: m.Replicas, targets: targets, bytes: m.Bytes, grewAt: now}
 	x.Reason, x.BytesLeft = m.Reason, m.Bytes*int64(len(targets))
 	t.moves[key] = x
 	for _, id := range without(m.From, m.Replicas) {
@@ -85,6 +84,7 @@ func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey,
 		t.departures = map[partitionKey][]departure{}
 	}
 	maps.DeleteFunc(t.departures, func(_ partitionKey, all []departure) bool { return s.Now.Sub(all[len(all)-1].at) >= returnBan })
+	own := newMarks(s.Image, ownMovesKey)
 	for i, key := range keys {
 		p := &c.Partitions[i]
 		for _, d := range t.departures[key] {
@@ -95,6 +95,9 @@ func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey,
 		// Only a later measurement shows whether a move between directories is still running.
 		if x := before[key]; p.IsMoving() || p.IsChangingDirs() || x != nil && x.isBetweenDirs(p) && !s.MeasuredAt.After(x.grewAt) {
 			t.moves[key] = t.follow(c, p, x, s, elapsed)
+			if p.IsMoving() && own.of(key.topic).Has(key.index) {
+				p.MovingFor = t.moves[key].Reason
+			}
 			delete(before, key)
 		}
 	}
@@ -115,12 +118,9 @@ func (x *trackedMove) isBetweenDirs(p *planner.Partition) bool {
 
 // follow returns the tracked move for a partition that is moving, given the one from the previous round or nil.
 func (t *moveTracker) follow(c *planner.Cluster, p *planner.Partition, x *trackedMove, s *Survey, elapsed time.Duration) *trackedMove {
-	if x == nil || x.isOwn && len(without(x.targets, p.Replicas)) > 0 { // An operator may have replaced the balancer's move.
+	if x == nil || x.isOwn && !slices.Equal(x.replicas, p.Replicas) { // An operator may have replaced the balancer's move.
 		x, elapsed = &trackedMove{grewAt: s.Now}, 0
 		x.Reason = apparentReason(c, p)
-	}
-	if x.mayRevert {
-		p.MovingFor = x.Reason
 	}
 	if !x.isOwn {
 		if x.targets = p.Adding; s.Now.Sub(x.grewAt) < stallTimeout {

@@ -49,6 +49,7 @@ func (r Rules) TopicFacts(image *metadata.Image) planner.Facts {
 		marks := image.Config(placementResource(t.ID))
 		of := planner.TopicFacts{
 			Explicit: decodeMarks(marks[explicitReplicasKey]), ExplicitDirs: decodeMarks(marks[explicitDirsKey]), Chained: c.ChainOf(t.Name) != nil,
+			Displaced: decodeMarks(marks[displacedKey]),
 		}
 		if value, isSet := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})[leaderRacksKey]; isSet {
 			racks := strings.Split(value, ",")
@@ -57,7 +58,7 @@ func (r Rules) TopicFacts(image *metadata.Image) planner.Facts {
 			}
 			of.LeaderRacks = new(slices.DeleteFunc(racks, func(rack string) bool { return rack == "" }))
 		}
-		if len(marks) > 0 || of.Chained || of.LeaderRacks != nil {
+		if len(of.Explicit)+len(of.ExplicitDirs) > 0 || of.Chained || of.LeaderRacks != nil {
 			f.Topics[t.Name] = of
 		}
 		return true

@@ -129,6 +129,7 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 	for _, b := range r.unfencedBrokers(image) {
 		open[b.ID] = true
 	}
+	explicit, displaced, own := newMarks(image, explicitReplicasKey), newMarks(image, displacedKey), newMarks(image, ownMovesKey)
 	for _, m := range moves {
 		was := planned.Topic(m.Topic)
 		t := image.TopicByID(was.ID)
@@ -143,13 +144,19 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 			continue
 		}
 		v := newPartitionUpdate(image, policies(t), t, m.Index)
+		if len(m.New()) > 0 && len(v.Adding)+len(v.Removing) == 0 { // Another target does not change whose reassignment it is.
+			own.set(t.ID, m.Index, true)
+		}
+		if explicit.of(t.ID).Has(m.Index) && m.Reason != planner.Revert && sharedRacks(image, m.Replicas) > sharedRacks(image, m.From) {
+			displaced.set(t.ID, m.Index, true)
+		}
 		// A new replica that never caught up is dropped at once, so that canceling the reassignment cannot revert to it.
 		v.Replicas = without(v.Replicas, without(without(v.Adding, v.ISR), m.Replicas))
 		v.startReassignment(m.Replicas)
 		v.preferred = len(m.New()) == 0
 		records = append(records, v.build()...)
 	}
-	return records, started
+	return slices.Concat(records, displaced.records(), own.records()), started
 }
 
 // Started tells the balancer which moves have started.

@@ -14,6 +14,10 @@ import (
 const (
 	explicitReplicasKey = "replicas"
 	explicitDirsKey     = "directories"
+	// displacedKey has the explicit placements that the balancer has crowded into fewer racks.
+	displacedKey = "displaced"
+	// ownMovesKey has the partitions whose latest reassignment the balancer started. Only those may it revert.
+	ownMovesKey = "balancer"
 )
 
 // maxMarkedPartitions is the size of the largest bitmap that fits in a record.
@@ -44,12 +48,16 @@ func (m *marks) stored(topic model.TopicID) string {
 	return m.image.Config(placementResource(topic))[m.key]
 }
 
-func (m *marks) set(topic model.TopicID, partition int32, explicit bool) {
+func (m *marks) of(topic model.TopicID) *planner.Indexes {
 	if m.sets[topic] == nil {
 		m.sets[topic], m.topics = new(decodeMarks(m.stored(topic))), append(m.topics, topic)
 	}
+	return m.sets[topic]
+}
+
+func (m *marks) set(topic model.TopicID, partition int32, member bool) {
 	if partition < maxMarkedPartitions {
-		m.sets[topic].Set(partition, explicit)
+		m.of(topic).Set(partition, member)
 	}
 }
 
@@ -86,4 +94,16 @@ func (r Rules) isRequestedDirMove(image *metadata.Image, id model.NodeID, key pa
 		return false
 	}
 	return r.IsBalancerMove == nil || !r.IsBalancerMove(id, model.Partition{Topic: t.Name, Index: key.index})
+}
+
+// sharedRacks counts the pairs of replicas that are in the same rack.
+func sharedRacks(image *metadata.Image, replicas []model.NodeID) (pairs int) {
+	held := map[string]int{}
+	for _, id := range replicas {
+		if b := image.Broker(id); b != nil {
+			pairs += held[rackOf(b)]
+			held[rackOf(b)]++
+		}
+	}
+	return pairs
 }

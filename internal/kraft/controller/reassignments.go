@@ -21,15 +21,21 @@ type Reassignment struct {
 func (r Rules) Reassign(image *metadata.Image, reassignments []Reassignment, sameCount bool) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(reassignments))
-	policies, marks := r.policies(image), newMarks(image, explicitReplicasKey)
+	policies := r.policies(image)
+	explicit, displaced, own := newMarks(image, explicitReplicasKey), newMarks(image, displacedKey), newMarks(image, ownMovesKey)
 	for i, w := range reassignments {
 		produced, err := reassign(image, policies, w, sameCount)
 		records, errs[i] = append(records, produced...), err
-		if err == nil && w.Replicas != nil && w.Origin != planner.Adjusted {
-			marks.set(image.Topic(w.Partition.Topic).ID, w.Partition.Index, w.Origin != planner.Planned)
+		if err != nil {
+			continue
+		}
+		topic, index := image.Topic(w.Partition.Topic).ID, w.Partition.Index
+		if own.set(topic, index, false); w.Replicas != nil && w.Origin != planner.Adjusted {
+			explicit.set(topic, index, w.Origin != planner.Planned)
+			displaced.set(topic, index, false)
 		}
 	}
-	return append(records, marks.records()...), errs
+	return slices.Concat(records, explicit.records(), displaced.records(), own.records()), errs
 }
 
 func reassign(image *metadata.Image, policies func(*metadata.Topic) electionPolicy, w Reassignment, sameCount bool) ([]metadata.Record, error) {

@@ -40,6 +40,10 @@ type Node struct {
 	ControllerOnly bool
 	// Dirs is empty if the node's log directories are unknown.
 	Dirs []Dir
+	// Stale means that Dirs is an earlier measurement, because the node has not responded to the latest request.
+	Stale bool
+	// DiskLimit is the node's log.retention.disk.percent, or 0.
+	DiskLimit int
 }
 
 // Dir is a log directory that is online.
@@ -50,6 +54,16 @@ type Dir struct {
 	// Freeing is the size of replicas that have moved away, but whose files may not have been deleted yet.
 	Freeing  int64
 	Cordoned bool
+}
+
+// Within returns the part of a directory below a limit in percent, or all of it for 0. Free is negative above the limit.
+// A node deletes records to stay below log.retention.disk.percent, so for moves its disks end there.
+func (d Dir) Within(limit int) Dir {
+	if limit > 0 {
+		beyond := d.Total * int64(100-limit) / 100
+		d.Total, d.Free = d.Total-beyond, d.Free-beyond
+	}
+	return d
 }
 
 // Partition is a partition's placement and load.
@@ -71,6 +85,8 @@ type Partition struct {
 	// Explicit means that an operator or a tool chose the replicas, and ExplicitDirs that one chose a log directory. Only
 	// goals 1 and 2 change such a choice.
 	Explicit, ExplicitDirs bool
+	// Displaced means that the balancer has crowded an explicit placement into fewer racks, so goal 3 may spread it again.
+	Displaced bool
 	// Chained means that a chain decides the replicas. They move only off failed and drained nodes.
 	Chained bool
 	// LeaderRacks are the racks in which the leader should be, or nil for any.
@@ -164,5 +180,8 @@ type Policy struct {
 
 // IsNearlyFull reports whether all of the node's directories are known to be above the usage at which replicas move away.
 func (n *Node) IsNearlyFull() bool {
-	return len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d Dir) bool { return float64(d.Total-d.Free) <= highUsage*float64(d.Total) })
+	return len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d Dir) bool {
+		d = d.Within(n.DiskLimit)
+		return float64(d.Total-d.Free) <= highUsage*float64(d.Total)
+	})
 }

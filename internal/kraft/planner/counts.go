@@ -262,7 +262,7 @@ func (l *layout) noteStarvedNodes() {
 		}
 		obstacle := NoRoom
 		for _, p := range l.parts {
-			if o := l.obstacleToOptionalMove(p); o != "" && !p.Chained && n.usageWith(p.bytes) <= balancedUsage {
+			if o := l.obstacleToOptionalMove(p, p.Explicit); o != "" && !p.Chained && n.usageWith(p.bytes) <= balancedUsage {
 				obstacle = o
 				break
 			}

@@ -91,8 +91,16 @@ func newLayout(c *Cluster, policy Policy) *layout {
 
 func (l *layout) addNode(n *Node) int {
 	l.index[n.ID] = len(l.nodes)
-	l.nodes = append(l.nodes, node{Node: n, open: n.TakesReplicas(), dirs: newDirs(n.Dirs)})
+	l.nodes = append(l.nodes, node{Node: n, open: n.TakesReplicas(), dirs: newDirs(n)})
 	return len(l.nodes) - 1
+}
+
+// indexOf returns the index of a node. It adds one that the cluster does not list, as down.
+func (l *layout) indexOf(id model.NodeID) int {
+	if n, known := l.index[id]; known {
+		return n
+	}
+	return l.addNode(&Node{ID: id, Down: true})
 }
 
 func (l *layout) addPartitions(all []Partition) {
@@ -119,19 +127,19 @@ func (l *layout) addPartitions(all []Partition) {
 			topics[in.Topic], l.topics = p.topic, append(l.topics, p.topic)
 		}
 		l.parts, p.topic.parts = append(l.parts, p), append(p.topic.parts, p)
-		p.settled = p.Chained || l.obstacleToOptionalMove(p) != ""
+		p.settled = p.Chained || l.obstacleToOptionalMove(p, p.Explicit) != ""
 		l.addReplicas(p)
 	}
 }
 
 func (l *layout) addReplicas(p *part) {
 	for at, id := range p.Replicas {
-		n, known := l.index[id]
-		if !known {
-			n = l.addNode(&Node{ID: id, Down: true})
-		}
+		n := l.indexOf(id)
 		l.nodes[n].replicas++
 		p.nodes[at], p.dirs[at] = n, l.nodes[n].accountFor(p)
+	}
+	for _, id := range p.Removing {
+		l.indexOf(id) // A move that is reverted returns to this node.
 	}
 	copy(p.was, p.nodes)
 	copy(p.wasDirs, p.dirs)
@@ -143,11 +151,11 @@ func (l *layout) addReplicas(p *part) {
 }
 
 // obstacleToOptionalMove returns what keeps goals 3 and 4 from changing a partition, or "".
-func (l *layout) obstacleToOptionalMove(p *part) Obstacle {
+func (l *layout) obstacleToOptionalMove(p *part, isExplicit bool) Obstacle {
 	switch {
 	case p.Leader == model.NoNode:
 		return NoLeader
-	case p.Chained, p.Explicit && !l.policy.Requested:
+	case p.Chained, isExplicit && !l.policy.Requested:
 		return IsExplicit
 	case p.IsMoving(), !p.isStable() && !l.policy.Requested:
 		return NotInSync

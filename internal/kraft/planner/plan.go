@@ -35,7 +35,8 @@ func Plan(c *Cluster, p Policy) Result {
 func Findings(c *Cluster, p Policy) []Finding { return Plan(c, p).Findings }
 
 // PlanDrain plans to move all replicas off one node, and nothing else. A replica that cannot move stays and only loses
-// its leadership. With dropReplicas it is removed instead, unless it is the partition's last.
+// its leadership. With dropReplicas it is removed instead if every other node that is up and not drained has one,
+// unless it is the partition's last.
 func PlanDrain(c *Cluster, id model.NodeID, dropReplicas bool) Result {
 	drained := *c
 	drained.Nodes = slices.Clone(c.Nodes)
@@ -61,7 +62,7 @@ func (l *layout) mayBalance() bool {
 		switch {
 		case n.outage != "" && !n.Drained && n.replicas > 0:
 			ok = false
-		case n.open && len(n.dirs) == 0 && anyKnown:
+		case n.open && !n.isMeasured() && anyKnown:
 			l.note(Bytes, l.nodeSubject(i), UnknownDisks, nil)
 			ok = false
 		}

@@ -334,6 +334,58 @@ func TestFullDiskIsRelieved(t *testing.T) {
 	}
 }
 
+// A node deletes records above log.retention.disk.percent, so no move takes it there, and replicas leave before.
+func TestMovesStayBelowTheRetentionLimit(t *testing.T) {
+	c := newCluster(t, "- - -")
+	c.add("t", 60, tb/100, 1, 2)
+	c.Node(3).DiskLimit = 50
+	c.fail(time.Hour, 2)
+	c.settle(automatic)
+	c.wantReplicas(60, 11, 49)
+
+	c = newCluster(t, "- -")
+	c.add("t", 70, tb/100, 1)
+	c.Node(1).DiskLimit = 70
+	if f := Findings(&c.Cluster, automatic); !c.Node(1).IsNearlyFull() || !strings.Contains(f[0].String(), "56% full, and log.retention.disk.percent is 70") {
+		t.Errorf("findings: %q", f)
+	}
+	c.settle(Policy{Mode: Repair})
+	c.wantReplicas(56, 14)
+}
+
+func TestOnlyRebuildsGoToAnUnmeasuredNode(t *testing.T) {
+	for _, isStale := range []bool{false, true} {
+		c := newCluster(t, "a a b")
+		c.add("t", 2, gb, 1, 2)
+		if c.Measured, c.Node(3).Stale = true, isStale; !isStale {
+			c.Node(3).Dirs = nil
+		}
+		c.wantBlocked(RackSpread, UnknownRoom)
+		c.Node(2).Drained = true
+		c.wantBlocked(Drain, UnknownRoom)
+		c.fail(time.Hour, 2)
+		if moves := Plan(&c.Cluster, automatic).Moves; len(moves) != 2 {
+			t.Errorf("moves: %+v", moves)
+		}
+	}
+}
+
+func TestDrainDropsNoReplicaIfThereIsASpareNode(t *testing.T) {
+	for want, change := range map[Obstacle]func(*Node){
+		NoRoom:      func(n *Node) { n.Dirs[0].Free = 0 },
+		IsCordoned:  func(n *Node) { n.Cordoned = true },
+		UnknownRoom: func(n *Node) { n.Dirs, n.Cordoned = nil, true },
+	} {
+		c := newCluster(t, "- - -")
+		c.add("t", 1, gb, 1, 2)
+		c.Measured = true
+		change(c.Node(3))
+		if r := PlanDrain(&c.Cluster, 2, true); len(r.Moves) > 0 || r.Findings[0].Obstacle != want {
+			t.Errorf("%s: %+v", want, r)
+		}
+	}
+}
+
 func TestBalancingSparesASmallDisk(t *testing.T) {
 	for _, p := range []Policy{automatic, requested} {
 		c := newCluster(t, "- - -")
@@ -567,7 +619,8 @@ func TestDrainMovesReplicasOffNode(t *testing.T) {
 		before, r, stay := slices.Clone(c.Partitions), PlanDrain(&c.Cluster, 1, drop), 0
 		c.apply(r.Moves)
 		for i, p := range c.Partitions {
-			if len(p.Replicas) < len(before[i].Replicas) && !drop {
+			hasSpare := len(before[i].Replicas) < len(c.Nodes)
+			if len(p.Replicas) < len(before[i].Replicas) && (!drop || hasSpare) {
 				t.Fatalf("seed %d: %v has fewer replicas", seed, p.Partition)
 			}
 			if !slices.Contains(p.Replicas, 1) {
@@ -575,7 +628,7 @@ func TestDrainMovesReplicasOffNode(t *testing.T) {
 			}
 			stay++
 			hasTarget := slices.ContainsFunc(c.Nodes, func(n Node) bool { return !n.Cordoned && !slices.Contains(p.Replicas, n.ID) })
-			if hasTarget || len(p.Replicas) > 1 && (drop || p.Replicas[0] == 1) {
+			if hasTarget || len(p.Replicas) > 1 && (drop && !hasSpare || p.Replicas[0] == 1) {
 				t.Fatalf("seed %d: %v stays on %v", seed, p.Partition, p.Replicas)
 			}
 		}

@@ -32,10 +32,10 @@ func (l *layout) spreadOverRacks() {
 		if from < 0 || p.reason != "" && !l.policy.Requested {
 			continue
 		}
-		obstacle := l.obstacleToOptionalMove(p)
+		obstacle := l.obstacleToOptionalMove(p, p.Explicit && !p.Displaced)
 		for from >= 0 && obstacle == "" { // Each move improves the spread, so this ends.
 			var to int
-			to, obstacle = l.bestTarget(p, from, func(to int, usage float64) bool {
+			to, obstacle = l.bestTarget(p, from, RackSpread, func(to int, usage float64) bool {
 				return l.inRack(p, to, from) < l.inRack(p, from, from) && (usage <= highUsage || l.hasRoomToBalance(p, from, to))
 			})
 			if to >= 0 {
@@ -87,7 +87,7 @@ func (l *layout) pinLeaders() {
 		if l.isLeaderRack(p, p.nodes[0]) || p.reason != "" && !l.policy.Requested {
 			continue
 		}
-		obstacle := l.obstacleToOptionalMove(p)
+		obstacle := l.obstacleToOptionalMove(p, p.Explicit)
 		if obstacle == NotInSync && !p.IsMoving() {
 			obstacle = "" // Only the new leader has to be in sync.
 		}

@@ -16,7 +16,7 @@ func (l *layout) relieveDisks() {
 	var full []place
 	for n := range l.nodes {
 		for i, d := range l.nodes[n].dirs {
-			if d.fraction(d.used) > highUsage && !l.nodes[n].Down {
+			if d.fraction(d.used) > highUsage && !l.nodes[n].Down && l.nodes[n].isMeasured() {
 				full = append(full, place{n, i})
 			}
 		}
@@ -33,7 +33,7 @@ func (l *layout) relieveDisks() {
 
 func (l *layout) relieve(n, at int) {
 	d := &l.nodes[n].dirs[at]
-	subject := Subject{Node: l.nodes[n].ID, Dir: d.Path}
+	subject := Subject{Node: l.nodes[n].ID, Dir: d.Path, DiskLimit: l.nodes[n].DiskLimit}
 	isRelieved := func() bool { return d.fraction(d.used) <= highUsage }
 	// With many full disks, it would be slow to find out for each replica that nothing has room.
 	if slices.ContainsFunc(l.nodes, func(x node) bool { return x.open && x.usageWith(0) <= d.fraction(d.used)-reliefGap }) {
@@ -95,8 +95,8 @@ func (l *layout) moveOff(p *part, from int, d *dir, keepRacks bool) bool {
 	if p.Chained {
 		return false
 	}
-	to, _ := l.bestTarget(p, from, func(to int, usage float64) bool {
-		return usage <= limit && len(l.nodes[to].dirs) > 0 && (!keepRacks || l.keepsRacks(p, from, to))
+	to, _ := l.bestTarget(p, from, DiskUsage, func(to int, usage float64) bool {
+		return usage <= limit && l.nodes[to].isMeasured() && (!keepRacks || l.keepsRacks(p, from, to))
 	})
 	if to >= 0 {
 		l.moveReplica(p, from, to, DiskUsage)

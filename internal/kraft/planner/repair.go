@@ -89,8 +89,8 @@ func (l *layout) replace(p *part, from int, why Reason, obstacle Obstacle) Obsta
 		obstacle = NoLeader
 	default:
 		// A node that the partition is leaving is the last resort.
-		if to, obstacle = l.bestTarget(p, from, func(n int, _ float64) bool { return !slices.Contains(p.Removing, l.nodes[n].ID) }); to < 0 && p.IsMoving() {
-			to, obstacle = l.bestTarget(p, from, anyNode)
+		if to, obstacle = l.bestTarget(p, from, why, func(n int, _ float64) bool { return !slices.Contains(p.Removing, l.nodes[n].ID) }); to < 0 && p.IsMoving() {
+			to, obstacle = l.bestTarget(p, from, why, anyNode)
 		}
 	}
 	if l.note(why, l.nodeSubject(from), obstacle, p); to >= 0 {
@@ -103,8 +103,9 @@ func anyNode(int, float64) bool { return true }
 
 // bestTarget returns the node that should take over a replica, or -1 and the reason. suits is called with each candidate
 // and the usage that its disk would have. The order of preference is: a disk that does not become critically full, a
-// rack with few replicas, a disk known to have ample room, and the least load.
-func (l *layout) bestTarget(p *part, from int, suits func(n int, usage float64) bool) (int, Obstacle) {
+// rack with few replicas, a disk known to have ample room, and the least load. Only a rebuild is urgent enough for a
+// node whose disks could not be measured.
+func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usage float64) bool) (int, Obstacle) {
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
 	for i := range l.nodes {
 		n := &l.nodes[i]
@@ -112,14 +113,24 @@ func (l *layout) bestTarget(p *part, from int, suits func(n int, usage float64) 
 			continue
 		}
 		usage := n.usageWith(p.bytes)
-		if n.Unwritable || n.open {
+		if l.cluster.Measured && !n.isMeasured() && (why != Rebuild || !n.open) {
+			if suits(i, usage) {
+				obstacle = UnknownRoom
+			}
+			continue
+		}
+		switch {
+		case obstacle == UnknownRoom:
+		case n.Unwritable || n.open:
 			obstacle = NoRoom
+		case obstacle == NoNode:
+			obstacle = IsCordoned
 		}
 		if !n.open || math.IsInf(usage, 1) || !suits(i, usage) {
 			continue
 		}
 		class := 2 * l.inRack(p, i, from)
-		if usage > highUsage || len(n.dirs) == 0 {
+		if usage > highUsage || !n.isMeasured() {
 			class++
 		}
 		if usage > criticalUsage {
@@ -151,11 +162,21 @@ func (l *layout) crowding(t *topic, n int) float64 {
 // isStranded reports whether a reassignment waits for a replica that is not going to catch up.
 func (l *layout) isStranded(p *part, at int) bool {
 	n := &l.nodes[at]
-	if !slices.Contains(p.Adding, n.ID) || slices.Contains(p.ISR, n.ID) {
+	return p.awaits(n.ID) && (n.Down && n.For >= restartTime || n.Unwritable || n.Drained) || l.overflows(p, at)
+}
+
+// awaits reports whether a node's replica is new and has not caught up.
+func (p *part) awaits(id model.NodeID) bool {
+	return slices.Contains(p.Adding, id) && !slices.Contains(p.ISR, id)
+}
+
+// overflows reports whether a new replica is being copied to a disk that no longer has room for it.
+func (l *layout) overflows(p *part, at int) bool {
+	if !p.awaits(l.nodes[at].ID) {
 		return false
 	}
 	d := l.dirOf(p, at)
-	return n.Down && n.For >= restartTime || n.Unwritable || n.Drained || d != nil && !d.holds(d.used)
+	return d != nil && !d.holds(d.used)
 }
 
 // revertMoves takes back those of the balancer's own moves that cannot finish, and rebuilds whose source has returned.
@@ -164,22 +185,39 @@ func (l *layout) revertMoves() {
 		if p.MovingFor == "" || len(p.Adding) != len(p.Removing) || p.Leader == model.NoNode {
 			continue
 		}
-		sourcesAreUp := !slices.ContainsFunc(p.Removing, func(id model.NodeID) bool {
-			n, known := l.index[id]
-			return !known || l.nodes[n].Down || slices.Contains(p.Offline, id)
-		})
-		sourcesAreInSync := !slices.ContainsFunc(p.Removing, func(id model.NodeID) bool { return !slices.Contains(p.ISR, id) })
-		isStranded := slices.ContainsFunc(p.nodes, func(n int) bool { return l.isStranded(p, n) })
-		if !sourcesAreUp || !(p.MovingFor == Rebuild && sourcesAreInSync || p.MovingFor != Rebuild && isStranded) {
-			continue
-		}
+		revertsAll := l.sourcesTakeBack(p)
 		for i, id := range p.Adding {
+			target, source := l.index[id], l.index[p.Removing[i]]
+			if !revertsAll && !l.mustStopCopying(p, target) {
+				continue
+			}
 			l.note(Revert, Subject{Node: id}, "", p)
-			l.moveReplica(p, l.index[id], l.index[p.Removing[i]], Revert)
-			p.dirs[slices.Index(p.nodes, l.index[p.Removing[i]])] = noDir // The replica stays in the directory that it is in.
+			l.moveReplica(p, target, source, Revert)
+			p.dirs[slices.Index(p.nodes, source)] = noDir // The replica stays in the directory that it is in.
+			p.settled = true
 		}
-		p.settled = true
 	}
+}
+
+// sourcesTakeBack reports whether the nodes that a partition is leaving are the better place for it by now.
+func (l *layout) sourcesTakeBack(p *part) bool {
+	switch {
+	case slices.ContainsFunc(p.Removing, func(id model.NodeID) bool { return l.nodes[l.index[id]].Down || slices.Contains(p.Offline, id) }):
+		return false
+	case p.MovingFor == Rebuild:
+		return !slices.ContainsFunc(p.Removing, func(id model.NodeID) bool { return !slices.Contains(p.ISR, id) })
+	}
+	return slices.ContainsFunc(p.nodes, func(n int) bool { return l.isStranded(p, n) })
+}
+
+// mustStopCopying reports whether a new replica would fill its disk, and is not part of a rebuild that can go elsewhere.
+// It is given up even if its source is down, because a full disk would also take the target's other replicas.
+func (l *layout) mustStopCopying(p *part, target int) bool {
+	if !l.overflows(p, target) {
+		return false
+	}
+	to, _ := l.bestTarget(p, target, Rebuild, anyNode)
+	return to < 0 || p.MovingFor != Rebuild
 }
 
 // drain moves the replicas off a node.
@@ -189,10 +227,8 @@ func (l *layout) drain(from int, dropReplicas bool) {
 			continue
 		}
 		led := p.nodes[0] == from
-		if dropReplicas && len(p.nodes) > 1 && p.Leader != model.NoNode {
-			if to, _ := l.bestTarget(p, from, anyNode); to < 0 {
-				l.dropReplica(p, from, Drain)
-			}
+		if dropReplicas && len(p.nodes) > 1 && p.Leader != model.NoNode && !l.hasSpareNode(p) {
+			l.dropReplica(p, from, Drain)
 		}
 		if p.has(from) && l.replace(p, from, Drain, "") == NoLeader || !led {
 			continue
@@ -201,4 +237,14 @@ func (l *layout) drain(from int, dropReplicas bool) {
 			l.setLeader(p, to, Drain)
 		}
 	}
+}
+
+// hasSpareNode reports whether a node that is up and not drained lacks a replica, even if it cannot take one right now.
+func (l *layout) hasSpareNode(p *part) bool {
+	for i, n := range l.nodes {
+		if !n.Down && !n.Drained && !p.has(i) {
+			return true
+		}
+	}
+	return false
 }

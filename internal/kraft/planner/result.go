@@ -59,6 +59,8 @@ const (
 	NoLeader      Obstacle = "no-leader"
 	NoNode        Obstacle = "no-node"
 	NoRoom        Obstacle = "no-room"
+	UnknownRoom   Obstacle = "unknown-room"
+	IsCordoned    Obstacle = "cordoned"
 	IsExplicit    Obstacle = "explicit"
 	NotInSync     Obstacle = "not-in-sync"
 	MissingRack   Obstacle = "missing-rack"
@@ -85,6 +87,10 @@ func (o Obstacle) Explain() string {
 		return "every node that accepts replicas already has one"
 	case NoRoom:
 		return "no suitable disk has room"
+	case UnknownRoom:
+		return "a node that could take replicas does not report its log directories"
+	case IsCordoned:
+		return "the nodes that could take replicas are cordoned"
 	case IsExplicit:
 		return "the replicas were assigned explicitly"
 	case NotInSync:
@@ -140,6 +146,8 @@ type Subject struct {
 	Dir   string       `json:"dir,omitempty"`
 	Rack  string       `json:"rack,omitempty"`
 	Topic string       `json:"topic,omitempty"`
+	// DiskLimit is the log.retention.disk.percent that applies to Dir, or 0.
+	DiskLimit int `json:"diskLimit,omitempty"`
 }
 
 // Finding is a goal that is not met.
@@ -181,6 +189,10 @@ func (f Finding) problem() string {
 	case Revert:
 		return fmt.Sprintf("the moves of %s to node %d are no longer needed or cannot finish", partitions, f.Node)
 	case DiskUsage:
+		if f.DiskLimit > 0 {
+			return fmt.Sprintf("log directory %s of node %d is more than %.0f%% full, and log.retention.disk.percent is %d",
+				f.Dir, f.Node, highUsage*float64(f.DiskLimit), f.DiskLimit)
+		}
 		return fmt.Sprintf("log directory %s of node %d is more than %.0f%% full", f.Dir, f.Node, 100*highUsage)
 	case Drain:
 		return fmt.Sprintf("drained node %d has replicas of %s", f.Node, partitions)

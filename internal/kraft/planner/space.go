@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// The thresholds of disk usage. The gaps between them keep a replica from returning to the disk that it just left.
+// The thresholds of disk usage, as fractions of [Dir.Within]. The gaps between them keep a replica from returning to the
+// disk that it just left.
 const (
 	// balancedUsage is the most to which goal 4 fills a disk, unless the source is as full.
 	balancedUsage = 0.75
@@ -20,17 +21,17 @@ func Reserve(total int64) int64 { return min(total/20, 10<<30) }
 
 // dir tracks the space of a log directory during planning.
 type dir struct {
-	*Dir
+	Dir
 	// used is the file system's usage after all moves. peak is its usage if all incoming replicas arrive before any leaves.
 	used, peak float64
 	// bytes and replicas count only what the partitions put there.
 	bytes, replicas float64
 }
 
-func newDirs(all []Dir) []dir {
-	dirs := make([]dir, len(all))
-	for i := range all {
-		d := &all[i]
+func newDirs(n *Node) []dir {
+	dirs := make([]dir, len(n.Dirs))
+	for i, d := range n.Dirs {
+		d = d.Within(n.DiskLimit)
 		dirs[i] = dir{Dir: d, used: float64(d.Total - d.Free - d.Freeing), peak: float64(d.Total - d.Free)}
 	}
 	return dirs
@@ -76,6 +77,8 @@ func (d *dir) usageWith(bytes float64) float64 {
 	}
 	return d.fraction(d.peak + bytes)
 }
+
+func (n *node) isMeasured() bool { return len(n.dirs) > 0 && !n.Stale }
 
 // usageWith is like [dir.usageWith] for the node's best directory. It is 0 if the directories are unknown.
 func (n *node) usageWith(bytes float64) (least float64) {

@@ -98,12 +98,14 @@ type NodeFacts struct {
 	Cordoned   bool          `json:"cordoned,omitempty"`
 	Unwritable bool          `json:"unwritable,omitempty"`
 	MayVote    bool          `json:"mayVote,omitempty"`
+	DiskLimit  int           `json:"diskLimit,omitempty"`
 }
 
 // TopicFacts has the fields of a topic's partitions with the same names.
 type TopicFacts struct {
 	Explicit     Indexes   `json:"explicit,omitempty"`
 	ExplicitDirs Indexes   `json:"explicitDirs,omitempty"`
+	Displaced    Indexes   `json:"displaced,omitempty"`
 	Chained      bool      `json:"chained,omitempty"`
 	LeaderRacks  *[]string `json:"leaderRacks,omitempty"`
 }
@@ -113,13 +115,14 @@ func (c *Cluster) Add(f *Facts) {
 	for _, facts := range f.Nodes {
 		if n := c.Node(facts.ID); n != nil {
 			n.For, n.LastOutage, n.OfflineFor = facts.For, facts.LastOutage, facts.OfflineFor
-			n.Cordoned, n.Unwritable, n.MayVote = facts.Cordoned, facts.Unwritable, facts.MayVote
+			n.Cordoned, n.Unwritable, n.MayVote, n.DiskLimit = facts.Cordoned, facts.Unwritable, facts.MayVote, facts.DiskLimit
 		}
 	}
 	for i := range c.Partitions {
 		p := &c.Partitions[i]
 		t := f.Topics[p.Topic]
 		p.Explicit, p.ExplicitDirs, p.Chained, p.LeaderRacks = t.Explicit.Has(p.Index), t.ExplicitDirs.Has(p.Index), t.Chained, f.LeaderRacks
+		p.Displaced = t.Displaced.Has(p.Index)
 		if t.LeaderRacks != nil {
 			p.LeaderRacks = *t.LeaderRacks
 		}

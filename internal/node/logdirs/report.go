@@ -26,6 +26,7 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 		}
 		if r != nil {
 			addDamage(&dir, r.Damage())
+			dir.RetentionPercent = r.RetentionPercent()
 		}
 		dirs = append(dirs, dir)
 	}

@@ -108,9 +108,7 @@ func summarizeFindings(findings []planner.Finding) (sentences []string) {
 	for _, f := range findings {
 		c := class{f.Kind, f.Obstacle}
 		if f.Priority == imbalance {
-			if c.kind = ""; f.Obstacle == planner.IsExplicit { // It is what an operator has asked for, and it risks nothing.
-				continue
-			}
+			c.kind = ""
 		}
 		if groups[c] == nil {
 			order = append(order, c)

@@ -54,6 +54,8 @@ type Cluster struct {
 	metadataEnd  int64            // The high watermark of the metadata log.
 	layout       *planner.Cluster // Set together with Survival.
 	topics       map[string]topicSettings
+	// adding counts the replicas that reassignments are adding. They are not part of the replication factor.
+	adding map[model.Partition]int
 }
 
 // Node is one node in the report.
@@ -335,8 +337,12 @@ func (h *Cluster) readReassignments(ctx context.Context, b cluster.Broker) error
 	if err != nil {
 		return err
 	}
+	h.adding = map[model.Partition]int{}
 	for _, t := range moving.Topics {
 		h.Moving += len(t.Partitions)
+		for _, p := range t.Partitions {
+			h.adding[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = len(p.AddingReplicas)
+		}
 	}
 	return nil
 }
@@ -440,7 +446,11 @@ func (h *Cluster) count(t *wire.MetadataResponseTopic) {
 		} else {
 			h.Node(p.LeaderID).Leads++
 		}
-		if len(p.IsrNodes) < len(p.ReplicaNodes) {
+		factor := len(p.ReplicaNodes)
+		if t.Name != nil {
+			factor -= h.adding[model.Partition{Topic: *t.Name, Index: p.PartitionIndex}]
+		}
+		if len(p.IsrNodes) < factor {
 			h.Behind++
 		}
 		for _, id := range p.ReplicaNodes {

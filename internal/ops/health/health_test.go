@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -86,5 +87,53 @@ func TestReportOfKafkaWithZooKeeper(t *testing.T) {
 	h, err := Examine(t.Context(), zooKeeperKafka{}, time.Now())
 	if err != nil || h.Controller != 2 || len(h.Nodes) != 3 || len(h.Problems) > 0 {
 		t.Errorf("%+v, %v", h, err)
+	}
+}
+
+// movingKafka is adding a third replica to two partitions, of which the second also lacks an old one.
+type movingKafka struct{ zooKeeperKafka }
+
+func (k movingKafka) Do(ctx context.Context, q wire.Request) (wire.Response, error) {
+	r, err := k.zooKeeperKafka.Do(ctx, q)
+	switch r := r.(type) {
+	case *wire.MetadataResponse:
+		t := wire.Extend(&r.Topics)
+		t.Name = new("t")
+		for i, isr := range [][]int32{{1, 2}, {1}} {
+			p := wire.Extend(&t.Partitions)
+			p.PartitionIndex, p.LeaderID, p.ReplicaNodes, p.IsrNodes = int32(i), 1, []int32{1, 2, 3}, isr
+		}
+	case *wire.ListPartitionReassignmentsResponse:
+		t := wire.Extend(&r.Topics)
+		t.Name = "t"
+		for i := range int32(2) {
+			p := wire.Extend(&t.Partitions)
+			p.PartitionIndex, p.Replicas, p.AddingReplicas = i, []int32{1, 2, 3}, []int32{3}
+		}
+	}
+	return r, err
+}
+
+func TestReplicaThatIsBeingAddedIsNotMissing(t *testing.T) {
+	if h, err := Examine(t.Context(), movingKafka{}, time.Now()); err != nil || h.Moving != 2 || h.Behind != 1 {
+		t.Errorf("%+v, %v", h, err)
+	}
+}
+
+func TestEmptyNodeBesideExplicitPlacementsIsAWarning(t *testing.T) {
+	f := planner.Finding{Kind: planner.ReplicaCount, Priority: imbalance, Subject: planner.Subject{Node: 4}, Obstacle: planner.IsExplicit}
+	if got := summarizeFindings([]planner.Finding{f}); len(got) != 1 {
+		t.Errorf("warnings: %q", got)
+	}
+}
+
+func TestRackMayHoldDedicatedControllers(t *testing.T) {
+	h := &Cluster{Controllers: []*Node{{ID: 1, Votes: true}}, Nodes: []*Node{{ID: 2, Rack: "a"}, {ID: 3, Rack: "b"}}}
+	for list, isKnown := range map[string]bool{"a": false, "rack:a": false, "a 3": false, "a 1": true, "2": true} {
+		names := strings.Fields(list)
+		nodes, _ := h.Select(names)
+		if err := h.CheckControllerRacks(names, nodes); (err == nil) != isKnown {
+			t.Errorf("without %s: %v", list, err)
+		}
 	}
 }

@@ -25,6 +25,8 @@ type LogDir struct {
 	// MaxDamage of them. A replica that is in no directory counts in the first.
 	OfflinePartitions int      `json:"offlinePartitions,omitempty"`
 	Offline           []string `json:"offline,omitempty"`
+	// RetentionPercent is the broker's log.retention.disk.percent, or 0 if it is off.
+	RetentionPercent int `json:"retentionDiskPercent,omitempty"`
 	// RemoteStorage describes the whole broker. The report is a list for compatibility, so its first entry carries this.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }
@@ -64,6 +66,15 @@ const (
 func EncodeLogDirs(dirs []LogDir) []byte {
 	report, _ := json.Marshal(dirs) // Strings and numbers always encode.
 	return report
+}
+
+// RetentionPercentIn returns the log.retention.disk.percent in a broker's report, or 0.
+func RetentionPercentIn(report []byte) int {
+	var dirs []LogDir
+	if json.Unmarshal(report, &dirs) != nil || len(dirs) == 0 {
+		return 0
+	}
+	return dirs[0].RetentionPercent
 }
 
 // attachLogDirs adds the reported log directories to each broker. It skips fenced brokers, whose last report is

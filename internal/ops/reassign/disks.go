@@ -4,29 +4,41 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // diskReader asks each node at most once for its log directories.
 type diskReader struct {
-	admin *admin.Client
-	dirs  map[model.NodeID][]admin.LogDirDetail
+	admin  *admin.Client
+	dirs   map[model.NodeID][]admin.LogDirDetail
+	limits map[model.NodeID]int
+}
+
+// diskLimit returns a node's log.retention.disk.percent, or 0 if it is off or unknown.
+func diskLimit(ctx context.Context, a *admin.Client, id model.NodeID) int {
+	ctx, cancel := context.WithTimeout(ctx, logDirTimeout)
+	defer cancel()
+	percent, _ := strconv.Atoi(dynconfig.BrokerValues(ctx, a.Once(), id, dynconfig.DiskPercentKey)[dynconfig.DiskPercentKey]) // Kafka has none.
+	return max(percent, 0)
 }
 
 // of returns nil for a node that does not respond.
 func (r *diskReader) of(ctx context.Context, id model.NodeID) []admin.LogDirDetail {
 	if r.dirs == nil {
-		r.dirs = map[model.NodeID][]admin.LogDirDetail{}
+		r.dirs, r.limits = map[model.NodeID][]admin.LogDirDetail{}, map[model.NodeID]int{}
 	}
 	if _, asked := r.dirs[id]; !asked {
 		ctx, cancel := context.WithTimeout(ctx, logDirTimeout)
 		defer cancel()
 		r.dirs[id], _ = r.admin.Once().DescribeLogDirs(ctx, id)
+		r.limits[id] = diskLimit(ctx, r.admin, id)
 	}
 	return r.dirs[id]
 }
@@ -57,8 +69,9 @@ func (r *diskReader) withoutRoom(ctx context.Context, m *planner.Move, incoming 
 	for _, to := range destinations(m) {
 		dirs := r.of(ctx, to.Node)
 		hasRoom := func(d admin.LogDirDetail) bool {
-			needed := m.Bytes - d.Bytes[m.Partition] + incoming[to.Node] + planner.Reserve(d.Total)
-			return d.Err == nil && (to.Path == "" || to.Path == d.Path) && (d.Total <= 0 || d.Free >= needed)
+			space := planner.Dir{Total: d.Total, Free: d.Free}.Within(r.limits[to.Node])
+			needed := m.Bytes - d.Bytes[m.Partition] + incoming[to.Node] + planner.Reserve(space.Total)
+			return d.Err == nil && (to.Path == "" || to.Path == d.Path) && (d.Total <= 0 || space.Free >= needed)
 		}
 		if len(dirs) > 0 && !slices.ContainsFunc(dirs, hasRoom) {
 			return to.Node

@@ -27,7 +27,9 @@ type DrainReport struct {
 	Leaderless int          `json:"leaderless"`       // No leader to replicate from.
 	Hidden     int          `json:"hidden,omitempty"` // The caller may not describe their topics.
 
-	dropReplicas, lacksRoom bool
+	dropReplicas bool
+	// obstacle is why replicas stay although other nodes lack one, or "".
+	obstacle planner.Obstacle
 }
 
 // remaining returns the number of replicas that cannot be moved.
@@ -43,9 +45,11 @@ func (r *DrainReport) Incomplete(dropOption string) error {
 	case r.Leaderless > 0:
 		return fmt.Errorf("node %d has replicas of %s without a leader, which cannot be moved: start the nodes that were last in the ISR",
 			r.Node, phrase.Count(r.Leaderless, "partition"))
-	case r.lacksRoom:
+	case r.obstacle == planner.NoRoom:
 		return fmt.Errorf("cannot move %s off node %d: the other nodes' disks have no room. Add a node or a disk, or delete data",
 			phrase.Count(r.Stay, "partition"), r.Node)
+	case r.obstacle != "":
+		return fmt.Errorf("cannot move %s off node %d: %s", phrase.Count(r.Stay, "partition"), r.Node, r.obstacle.Explain())
 	case r.Stay > 0 && r.dropReplicas:
 		return fmt.Errorf("node %d has the only replica of %s, and no other node is up to take it", r.Node, phrase.Count(r.Stay, "partition"))
 	case r.Stay > 0:
@@ -88,8 +92,8 @@ func PlanDrain(ctx context.Context, a *admin.Client, id model.NodeID) (Plan, *Dr
 }
 
 // Drain reassigns all movable replicas off a node, including replicas of partitions created meanwhile. The node gets
-// no new replicas until [EndDrain]. If no replica can move, nothing changes. With dropReplicas, a replica that no
-// other node can take is removed, unless it is the partition's last.
+// no new replicas until [EndDrain]. If no replica can move, nothing changes. With dropReplicas, a replica is
+// removed if every other node that is up and not drained has one, unless it is the partition's last.
 func Drain(ctx context.Context, a *admin.Client, id model.NodeID, dropReplicas bool, o Options) (*DrainReport, error) {
 	r := &DrainReport{Node: id, dropReplicas: dropReplicas}
 	for first := true; ; first = false {
@@ -149,13 +153,15 @@ func (r *DrainReport) planRound(ctx context.Context, a *admin.Client, first bool
 func (r *DrainReport) plan(l *Layout) (plan Plan, hosted int) {
 	result := planner.PlanDrain(l.survey.Cluster, r.Node, r.dropReplicas)
 	plan = Plan{Moves: result.Moves, Origin: planner.Adjusted}
-	r.Stay, r.Leaderless, r.lacksRoom = 0, 0, false
+	r.Stay, r.Leaderless, r.obstacle = 0, 0, ""
 	for _, f := range result.Findings {
 		switch f.Obstacle {
 		case planner.NoLeader:
 			r.Leaderless += f.Partitions
-		case planner.NoNode, planner.NoRoom:
-			r.Stay, r.lacksRoom = r.Stay+f.Partitions, r.lacksRoom || f.Obstacle == planner.NoRoom
+		case planner.NoNode:
+			r.Stay += f.Partitions
+		case planner.NoRoom, planner.UnknownRoom, planner.IsCordoned:
+			r.Stay, r.obstacle = r.Stay+f.Partitions, f.Obstacle
 		}
 	}
 	for _, p := range l.survey.Cluster.Partitions {

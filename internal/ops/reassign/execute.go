@@ -147,7 +147,7 @@ func (e *executor) step(ctx context.Context) error {
 		_, ok := moving[id]
 		return !ok && !disks.isChangingDirs(ctx, &m)
 	})
-	next, taken, skipped, err := e.choose(ctx, disks)
+	next, taken, skipped, err := e.choose(ctx, disks, moving)
 	if err == nil && e.throttle != nil {
 		err = e.throttle.update(ctx, e.throttled(moving, next))
 	}
@@ -174,12 +174,12 @@ func (e *executor) step(ctx context.Context) error {
 
 // choose returns the moves to start, how many pending moves that disposes of, and why some of those cannot start. A plan
 // may be days old by now, so it checks the partitions and the target disks again.
-func (e *executor) choose(ctx context.Context, disks *diskReader) (next []planner.Move, taken int, skipped []error, err error) {
+func (e *executor) choose(ctx context.Context, disks *diskReader, moving reassignments) (next []planner.Move, taken int, skipped []error, err error) {
 	batch := 0
 	for copying := len(e.inFlight); batch < len(e.pending) && copying < maxInFlight; batch++ {
 		copying += copies(&e.pending[batch])
 	}
-	isOutdated, err := e.outdated(ctx, e.pending[:batch])
+	isOutdated, err := e.outdated(ctx, e.pending[:batch], moving)
 	if err != nil {
 		return nil, 0, nil, err
 	}
@@ -209,7 +209,7 @@ func (e *executor) choose(ctx context.Context, disks *diskReader) (next []planne
 }
 
 // outdated returns the partitions among the planner's moves whose replicas have changed since, as by a repair.
-func (e *executor) outdated(ctx context.Context, moves []planner.Move) (map[model.Partition]bool, error) {
+func (e *executor) outdated(ctx context.Context, moves []planner.Move, moving reassignments) (map[model.Partition]bool, error) {
 	planned, outdated := map[model.Partition][]model.NodeID{}, map[model.Partition]bool{}
 	for _, m := range moves {
 		if m.Reason != "" {
@@ -226,13 +226,24 @@ func (e *executor) outdated(ctx context.Context, moves []planner.Move) (map[mode
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			id := model.Partition{Topic: t.Name, Index: p.Index}
-			// Metadata lists the replicas that a reassignment is removing last.
-			if from, ok := planned[id]; ok && !slices.Equal(from, p.Replicas[:min(len(from), len(p.Replicas))]) {
+			if from, ok := planned[id]; ok && !slices.Equal(from, moving.target(id, p.Replicas)) {
 				outdated[id] = true
 			}
 		}
 	}
 	return outdated, nil
+}
+
+// reassignments are those in progress.
+type reassignments map[model.Partition]admin.Reassignment
+
+// target returns the replicas that a partition is moving to, or those that the metadata lists if it is not moving.
+func (r reassignments) target(id model.Partition, listed []model.NodeID) []model.NodeID {
+	m, isMoving := r[id]
+	if !isMoving {
+		return listed
+	}
+	return slices.DeleteFunc(slices.Clone(m.Replicas), func(n model.NodeID) bool { return slices.Contains(m.Removing, n) })
 }
 
 // throttled returns the reassignments of this run that are in progress or about to start.
@@ -307,12 +318,12 @@ func electPreferred(ctx context.Context, a *admin.Client, partitions []model.Par
 // Cancel cancels all reassignments in progress and removes the throttles of reassignments. It returns the number of
 // partitions.
 func Cancel(ctx context.Context, a *admin.Client) (canceled int, err error) {
-	if err := removeMoveThrottles(ctx, a); err != nil {
-		return 0, err
-	}
 	moving, err := a.Reassignments(ctx)
 	if err != nil {
 		return 0, adminerr.Cause(err)
+	}
+	if err := removeMoveThrottles(ctx, a, moving); err != nil {
+		return 0, err
 	}
 	cancellations := map[model.Partition][]model.NodeID{}
 	for id := range moving {

@@ -5,6 +5,7 @@
 package reassign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,9 @@ func ReadLayout(ctx context.Context, a *admin.Client) (*Layout, error) {
 	for i := range l.survey.Cluster.Nodes {
 		n := &l.survey.Cluster.Nodes[i]
 		n.Cordoned = n.Cordoned || len(n.Dirs) == 0 // A node that does not respond gets no new replicas.
+		if len(n.Dirs) > 0 {
+			n.DiskLimit = cmp.Or(diskLimit(ctx, a, n.ID), n.DiskLimit)
+		}
 	}
 	return l, nil
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
-	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -30,13 +29,15 @@ const (
 type throttle struct {
 	admin          *admin.Client
 	bytesPerSecond int64
-	// restore undoes the change to the rates. It is nil until they have been set.
-	restore *dynconfig.Alteration
-	listed  map[model.Partition]admin.Reassignment
+	// undo has the changes of this run, and those that an interrupted one has left. It is nil until the rates have been set.
+	undo *undoLog
+	// adoptsEntries means that this run continues an interrupted one in a cluster that has not kept its changes.
+	adoptsEntries bool
+	listed        reassignments
 }
 
 // update makes the lists name exactly the given reassignments of this run.
-func (t *throttle) update(ctx context.Context, moves map[model.Partition]admin.Reassignment) error {
+func (t *throttle) update(ctx context.Context, moves reassignments) error {
 	added, removed := maps.Clone(moves), maps.Clone(t.listed)
 	for id := range t.listed {
 		if _, continues := moves[id]; continues {
@@ -45,121 +46,192 @@ func (t *throttle) update(ctx context.Context, moves map[model.Partition]admin.R
 			moves[id] = t.listed[id]
 		}
 	}
-	if t.restore == nil {
+	if t.undo == nil {
 		if err := t.setRates(ctx, moves); err != nil {
 			return err
 		}
 	}
-	topics := lookup.IndexesByTopic(slices.Concat(slices.Collect(maps.Keys(added)), slices.Collect(maps.Keys(removed))))
-	err := editLists(ctx, t.admin, slices.Collect(maps.Keys(topics)), func(topic, key string, list []string) []string {
-		drop := slices.Concat(entries(removed, topic, key), entries(added, topic, key))
-		return append(slices.DeleteFunc(list, func(e string) bool { return slices.Contains(drop, e) }), entries(added, topic, key)...)
-	})
-	if err == nil {
-		t.listed = moves
+	found, err := listedEntries(ctx, t.admin, added)
+	if err != nil {
+		return err
 	}
-	return err
+	// An entry that an operator has listed stays theirs.
+	own := slices.DeleteFunc(entries(added), func(e listEntry) bool { return found[e] && !t.adoptsEntries })
+	if err := t.undo.addEntries(ctx, own); err != nil {
+		return err
+	}
+	if err := t.undo.removeEntries(ctx, entries(removed)); err != nil {
+		return err
+	}
+	t.listed = moves
+	return nil
 }
 
-// entries returns the entries of a topic's list for reassignments: the new replicas as followers, and the others as leaders.
-func entries(moves map[model.Partition]admin.Reassignment, topic, key string) (list []string) {
+// listEntry is one replica in one of a topic's lists.
+type listEntry struct {
+	model.Partition
+	key  string
+	node model.NodeID
+}
+
+func (e listEntry) String() string { return fmt.Sprintf("%d:%d", e.Index, e.node) }
+
+// entries returns the entries for reassignments: the new replicas as followers, and the others as leaders.
+func entries(moves reassignments) (all []listEntry) {
 	for id, m := range moves {
 		for _, n := range m.Replicas {
-			if id.Topic == topic && len(m.Adding) > 0 && slices.Contains(m.Adding, n) == (key == followersKey) {
-				list = append(list, fmt.Sprintf("%d:%d", id.Index, n))
+			if slices.Contains(m.Adding, n) {
+				all = append(all, listEntry{id, followersKey, n})
+			} else if len(m.Adding) > 0 {
+				all = append(all, listEntry{id, leadersKey, n})
 			}
 		}
 	}
-	slices.Sort(list)
-	return list
+	return all
 }
 
-// setRates sets the cluster-wide rates, and notes how to restore them. If the run's moves are throttled already, it
-// continues an interrupted run, and the rates that it finds are its own.
-func (t *throttle) setRates(ctx context.Context, moves map[model.Partition]admin.Reassignment) error {
-	keys := []string{leaderRateKey, followerRateKey}
-	found, err := dynconfig.Describe(ctx, t.admin, dynconfig.BrokerDefaults(), dynconfig.DescribeOptions{Keys: keys})
-	if err != nil {
-		return err
-	}
-	continues, err := isAnyThrottled(ctx, t.admin, moves)
-	if err != nil {
-		return err
-	}
-	set, restore := &dynconfig.Alteration{}, &dynconfig.Alteration{}
-	for _, key := range keys {
-		set.Set = append(set.Set, dynconfig.Pair{Key: key, Value: strconv.FormatInt(t.bytesPerSecond, 10)})
-		if at := slices.IndexFunc(found, func(s dynconfig.Setting) bool { return s.Key == key && s.Value != nil }); at >= 0 && !continues {
-			restore.Set = append(restore.Set, dynconfig.Pair{Key: key, Value: *found[at].Value})
-		} else {
-			restore.Unset = append(restore.Unset, key)
+// listedEntries returns those of the entries for reassignments that are in the lists.
+func listedEntries(ctx context.Context, a *admin.Client, moves reassignments) (map[listEntry]bool, error) {
+	found := map[listEntry]bool{}
+	err := editEntries(ctx, a, entries(moves), func(list []string, e listEntry) []string {
+		if slices.Contains(list, e.String()) {
+			found[e] = true
 		}
-	}
-	if err = dynconfig.Alter(ctx, t.admin, dynconfig.BrokerDefaults(), set); err == nil {
-		t.restore = restore
-	}
-	return err
-}
-
-// end removes the throttle. It keeps rates that did not exist before if other reassignments have come to rely on them.
-func (t *throttle) end(ctx context.Context) error {
-	if t.restore == nil {
-		return nil
-	}
-	if err := t.update(ctx, nil); err != nil {
-		return err
-	}
-	moving, err := t.admin.Reassignments(ctx)
-	if err != nil {
-		return adminerr.Cause(err)
-	}
-	if isInUse, err := isAnyThrottled(ctx, t.admin, moving); err != nil || isInUse && len(t.restore.Set) == 0 {
-		return err
-	}
-	return dynconfig.Alter(ctx, t.admin, dynconfig.BrokerDefaults(), t.restore)
-}
-
-// isAnyThrottled reports whether a list names a new replica of one of the reassignments.
-func isAnyThrottled(ctx context.Context, a *admin.Client, moves map[model.Partition]admin.Reassignment) (found bool, _ error) {
-	topics := slices.Collect(maps.Keys(lookup.IndexesByTopic(slices.Collect(maps.Keys(moves)))))
-	err := editLists(ctx, a, topics, func(topic, key string, list []string) []string {
-		found = found || key == followersKey && slices.ContainsFunc(entries(moves, topic, key), func(e string) bool { return slices.Contains(list, e) })
 		return list
 	})
 	return found, err
 }
 
-// removeMoveThrottles removes the lists that name single replicas, as tools set them for reassignments. It removes the
-// cluster-wide rates too, unless a topic throttles all of its replicas.
-func removeMoveThrottles(ctx context.Context, a *admin.Client) error {
-	topics, err := lookup.TopicNames(ctx, a)
-	if err != nil {
-		return err
-	}
-	lists, err := readLists(ctx, a, topics)
-	if err == nil {
-		err = writeLists(ctx, a, lists, func(string, string, []string) []string { return nil })
-	}
-	for _, of := range lists {
-		if of[leadersKey] == allReplicas || of[followersKey] == allReplicas {
-			return err
+// throttledMoves returns the reassignments of which a list names a new replica.
+func throttledMoves(ctx context.Context, a *admin.Client, moves reassignments) (reassignments, error) {
+	found, err := listedEntries(ctx, a, moves)
+	throttled := reassignments{}
+	for e := range found {
+		if e.key == followersKey {
+			throttled[e.Partition] = moves[e.Partition]
 		}
 	}
+	return throttled, err
+}
+
+// setRates sets the cluster-wide rates, after it has noted how to restore them.
+func (t *throttle) setRates(ctx context.Context, moves reassignments) error {
+	undo, err := readUndoLog(ctx, t.admin)
 	if err != nil {
 		return err
 	}
-	return dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), &dynconfig.Alteration{Unset: []string{leaderRateKey, followerRateKey}})
+	found, err := dynconfig.Describe(ctx, t.admin, dynconfig.BrokerDefaults(), dynconfig.DescribeOptions{Keys: []string{leaderRateKey, followerRateKey}})
+	if err != nil {
+		return err
+	}
+	rates, set := map[string]string{leaderRateKey: "", followerRateKey: ""}, &dynconfig.Alteration{}
+	for _, s := range found {
+		if _, isRate := rates[s.Key]; isRate && s.Value != nil {
+			rates[s.Key] = *s.Value
+		}
+	}
+	isKept, err := undo.noteRates(ctx, rates)
+	if err != nil {
+		return err
+	}
+	if !isKept { // If the moves are throttled already, this run continues an interrupted one, whose rates it has found.
+		throttled, err := throttledMoves(ctx, t.admin, moves)
+		if err != nil {
+			return err
+		}
+		if t.adoptsEntries = len(throttled) > 0; t.adoptsEntries {
+			undo.rates = map[string]string{leaderRateKey: "", followerRateKey: ""}
+		}
+	}
+	for key := range rates {
+		set.Set = append(set.Set, dynconfig.Pair{Key: key, Value: strconv.FormatInt(t.bytesPerSecond, 10)})
+	}
+	if err = dynconfig.Alter(ctx, t.admin, dynconfig.BrokerDefaults(), set); err == nil {
+		t.undo = undo
+	}
+	return err
+}
+
+// end removes the throttle, and what interrupted runs have left of theirs. It keeps the rates while the reassignments of
+// another run rely on them, and rates that did not exist before also for those of another tool.
+func (t *throttle) end(ctx context.Context) error {
+	if t.undo == nil {
+		return nil
+	}
+	if err := t.update(ctx, nil); err != nil {
+		return err
+	}
+	undo, err := readUndoLog(ctx, t.admin)
+	if err != nil {
+		return err
+	}
+	if len(undo.rates) == 0 {
+		undo.rates = t.undo.rates
+	}
+	moving, err := t.admin.Reassignments(ctx)
+	if err != nil {
+		return adminerr.Cause(err)
+	}
+	finished := slices.DeleteFunc(slices.Collect(maps.Keys(undo.entries)), func(e listEntry) bool { return len(moving[e.Partition].Adding) > 0 })
+	if err := undo.removeEntries(ctx, finished); err != nil || len(undo.entries) > 0 {
+		return err
+	}
+	throttled, err := throttledMoves(ctx, t.admin, moving)
+	if err != nil || len(throttled) > 0 && undo.rates[leaderRateKey]+undo.rates[followerRateKey] == "" {
+		return err
+	}
+	return undo.restoreRates(ctx)
+}
+
+// removeMoveThrottles undoes what throttled runs have changed. It also removes the entries of those reassignments that
+// another tool has throttled, but not its rates, which may be an operator's and limit nothing without an entry.
+func removeMoveThrottles(ctx context.Context, a *admin.Client, moving reassignments) error {
+	undo, err := readUndoLog(ctx, a)
+	if err != nil {
+		return err
+	}
+	foreign, err := throttledMoves(ctx, a, moving)
+	if err != nil {
+		return err
+	}
+	for e := range undo.entries {
+		delete(foreign, e.Partition)
+	}
+	if err := editEntries(ctx, a, entries(foreign), withoutEntry); err != nil {
+		return err
+	}
+	if err := undo.removeEntries(ctx, slices.Collect(maps.Keys(undo.entries))); err != nil {
+		return err
+	}
+	return undo.restoreRates(ctx)
+}
+
+func withoutEntry(list []string, e listEntry) []string {
+	text := e.String()
+	return slices.DeleteFunc(list, func(listed string) bool { return listed == text })
 }
 
 // listEdit returns the new entries of one of a topic's lists.
 type listEdit func(topic, key string, list []string) []string
 
-func editLists(ctx context.Context, a *admin.Client, topics []string, edit listEdit) error {
-	lists, err := readLists(ctx, a, topics)
+// editEntries calls edit for each entry with the list that it belongs in, and stores the lists that have changed.
+func editEntries(ctx context.Context, a *admin.Client, all []listEntry, edit func(list []string, e listEntry) []string) error {
+	byTopic := map[string][]listEntry{}
+	for _, e := range all {
+		byTopic[e.Topic] = append(byTopic[e.Topic], e)
+	}
+	lists, err := readLists(ctx, a, slices.Sorted(maps.Keys(byTopic)))
 	if err != nil {
 		return err
 	}
-	return writeLists(ctx, a, lists, edit)
+	return writeLists(ctx, a, lists, func(topic, key string, list []string) []string {
+		for _, e := range byTopic[topic] {
+			if e.key == key {
+				list = edit(list, e)
+			}
+		}
+		return list
+	})
 }
 
 // topicsPerRequest keeps requests below the limit on the records of one change.

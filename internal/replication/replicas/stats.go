@@ -115,3 +115,6 @@ func (r *Replicas) Online(path string) bool {
 func (r *Replicas) PartitionStats(each func(model.Partition, partition.Stats)) {
 	r.each(func(x *replica) { each(x.ID, x.Stats()) })
 }
+
+// RetentionPercent returns log.retention.disk.percent, or 0 if it is off.
+func (r *Replicas) RetentionPercent() int { return r.config.Load().Disks.RetentionPercent }

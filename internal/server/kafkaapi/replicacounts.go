@@ -21,7 +21,7 @@ func (s *session) addReplicaCounts(c *call, r *wire.DescribeQuorumResponse) {
 		for _, p := range t.Partitions {
 			r.PartitionCount++
 			r.OfflinePartitionCount += oneIf(p.Leader == model.NoNode)
-			r.UnderReplicatedPartitionCount += oneIf(len(p.ISR) < len(p.Replicas))
+			r.UnderReplicatedPartitionCount += oneIf(len(p.ISR) < p.ReplicationFactor())
 			for _, id := range p.Replicas {
 				n := nodes[id]
 				if n == nil {

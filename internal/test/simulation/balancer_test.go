@@ -242,6 +242,106 @@ func TestNewLogDirectoryGetsItsShare(t *testing.T) {
 	}
 }
 
+// overrides returns the cluster-wide settings, and those of a topic.
+func (o *operator) overrides(topic string) (all string) {
+	o.do(func(ctx context.Context, a *admin.Client) error {
+		for _, r := range []dynconfig.Resource{dynconfig.BrokerDefaults(), dynconfig.OfTopic(topic)} {
+			found, err := dynconfig.Describe(ctx, a, r, dynconfig.DescribeOptions{})
+			must(o.t, err)
+			for _, s := range found {
+				if r.Overrides(s) {
+					all += fmt.Sprintln(s.Key, *s.Value)
+				}
+			}
+		}
+		return nil
+	})
+	return all
+}
+
+// moveTo returns an operation that reassigns a partition.
+func moveTo(p model.Partition, throttle int64, replicas ...model.NodeID) func(context.Context, *admin.Client) error {
+	return func(ctx context.Context, a *admin.Client) error {
+		plan, err := reassign.PlanMoves(ctx, a, map[model.Partition][]model.NodeID{p: replicas})
+		if err != nil {
+			return err
+		}
+		return reassign.Execute(ctx, a, plan, reassign.Options{Throttle: throttle})
+	}
+}
+
+// After an interrupted move, another throttled run or a cancellation leaves the operator's settings as they were.
+func TestThrottleUndoSetting(t *testing.T) {
+	withRacks(t, "- - -", []string{"replica.fetch.max.bytes=5000"}, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
+		defer w.close()
+		must(t, w.create(2, nil))
+		p := model.Partition{Topic: w.topic}
+		o.do(moveTo(p, 0, 1))
+		for range 30 {
+			must(t, w.produce(0))
+		}
+		o.set(dynconfig.BrokerDefaults(), "leader.replication.throttled.rate", "123456789")
+		o.set(dynconfig.OfTopic(w.topic), "leader.replication.throttled.replicas", "0:1,1:2")
+		before := o.overrides(w.topic)
+		check := func(when string, interrupted model.NodeID, wait time.Duration, then func(context.Context, *admin.Client) error) {
+			t.Helper()
+			err := o.try(func(ctx context.Context, a *admin.Client) error {
+				ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+				defer cancel()
+				return moveTo(p, 4000, interrupted)(ctx, a)
+			})
+			if time.Sleep(wait); err == nil || !strings.Contains(o.overrides(w.topic), "cluster.throttle.undo") {
+				t.Fatalf("%s: the move was not interrupted while throttled: %v", when, err)
+			}
+			o.do(then)
+			if time.Sleep(time.Second); o.overrides(w.topic) != before {
+				t.Fatalf("%s: the settings were\n%sand are\n%s", when, before, o.overrides(w.topic))
+			}
+		}
+		check("canceled", 2, 0, func(ctx context.Context, a *admin.Client) error {
+			_, err := reassign.Cancel(ctx, a)
+			return err
+		})
+		check("repeated", 2, 0, moveTo(p, 8000, 2))
+		check("finished meanwhile", 3, 40*time.Second, moveTo(p, 1<<20, 1))
+	})
+}
+
+// A plan does not undo a replication factor that was raised after it was made.
+func TestOutdatedMoveIsSkipped(t *testing.T) {
+	withRacks(t, "- - -", nil, func(o *operator) {
+		o.create(admin.NewTopic{Name: "t", Partitions: 1})
+		p := model.Partition{Topic: "t"}
+		o.do(moveTo(p, 0, 1, 2, 3))
+		time.Sleep(time.Second)
+		plan := reassign.Plan{Moves: []planner.Move{{Partition: p, From: []model.NodeID{1, 2}, Replicas: []model.NodeID{2, 1}, Reason: planner.LeaderCount}}}
+		o.do(func(ctx context.Context, a *admin.Client) error {
+			return reassign.Execute(ctx, a, plan, reassign.Options{})
+		})
+		o.expect(time.Second, "after the outdated plan", 1, 1, 1)
+	})
+}
+
+// Neither a rebuild nor a command takes a disk above a log.retention.disk.percent that only the node's own file sets.
+func TestMovesHonorANodesRetentionLimit(t *testing.T) {
+	withRacks(t, "- - -", []string{"replica.replacement.delay.ms=5000"}, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
+		defer w.close()
+		must(t, w.create(1, nil), w.produceAll(20))
+		o.options = append(o.options, "log.retention.disk.percent=50")
+		o.addNode("-")
+		usage, err := o.nodes[3].disk.DiskUsage("/data")
+		must(t, err)
+		o.nodes[3].disk.SetCapacity((usage.Total - usage.Free) * 2)
+		o.nodes[2].crash(powerCut, 1)
+		o.expect(30*time.Second, "without room below the limit", 1, 1, 1, 0)
+		if err := o.try(moveTo(model.Partition{Topic: w.topic}, 0, 1, 2, 4)); err == nil || !strings.Contains(err.Error(), "node 4 has no room") {
+			t.Errorf("a move beyond the limit: %v", err)
+		}
+	})
+}
+
 // A node that restarts catches up at full speed while a partition of the same topic, or the very same one, moves slowly.
 // Afterwards the throttle settings are as they were.
 func TestThrottleAffectsOnlyTheMove(t *testing.T) {
@@ -250,40 +350,18 @@ func TestThrottleAffectsOnlyTheMove(t *testing.T) {
 		defer w.close()
 		must(t, w.create(2, nil))
 		first, second := model.Partition{Topic: w.topic}, model.Partition{Topic: w.topic, Index: 1}
-		move := func(throttle int64, targets map[model.Partition][]model.NodeID) func(context.Context, *admin.Client) error {
-			return func(ctx context.Context, a *admin.Client) error {
-				plan, err := reassign.PlanMoves(ctx, a, targets)
-				if err != nil {
-					return err
-				}
-				return reassign.Execute(ctx, a, plan, reassign.Options{Throttle: throttle})
-			}
-		}
-		o.do(move(0, map[model.Partition][]model.NodeID{first: {1, 2, 3}, second: {1, 2, 3}}))
+		o.do(moveTo(first, 0, 1, 2, 3))
+		o.do(moveTo(second, 0, 1, 2, 3))
 		o.set(dynconfig.BrokerDefaults(), "leader.replication.throttled.rate", "123456789")
 		o.set(dynconfig.OfTopic(w.topic), "follower.replication.throttled.replicas", "1:4")
-		settings := func() (all string) {
-			o.do(func(ctx context.Context, a *admin.Client) error {
-				for _, r := range []dynconfig.Resource{dynconfig.BrokerDefaults(), dynconfig.OfTopic(w.topic)} {
-					found, err := dynconfig.Describe(ctx, a, r, dynconfig.DescribeOptions{})
-					must(t, err)
-					for _, s := range found {
-						if r.Overrides(s) {
-							all += fmt.Sprintln(s.Key, *s.Value)
-						}
-					}
-				}
-				return nil
-			})
-			return all
-		}
+		settings := func() string { return o.overrides(w.topic) }
 		before := settings()
 		must(t, o.nodes[2].stop())
 		for i := range 300 { // About 750 kB.
 			must(t, w.produce(i%2))
 		}
 		done := make(chan error)
-		go func() { done <- o.try(move(4000, map[model.Partition][]model.NodeID{first: {1, 4, 3}})) }()
+		go func() { done <- o.try(moveTo(first, 4000, 1, 4, 3)) }()
 		time.Sleep(5 * time.Second)
 		o.nodes[2].start(1)
 		must(t, o.nodes[2].await())
@@ -294,6 +372,9 @@ func TestThrottleAffectsOnlyTheMove(t *testing.T) {
 		}
 		if m := s.Balancer.Moves; len(m) != 1 || m[0].Reason != planner.Requested || m[0].BytesLeft == 0 {
 			t.Errorf("the status of the move: %+v", s.Balancer)
+		}
+		if h := o.clusterStatus(t, o.seeds[0]); h.Moving != 1 || len(h.Problems) > 0 {
+			t.Errorf("with %d moving, the problems are %q", h.Moving, h.Problems)
 		}
 		if must(t, <-done); settings() != before {
 			t.Errorf("the settings were\n%sand are\n%s", before, settings())

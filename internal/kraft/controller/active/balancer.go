@@ -26,8 +26,10 @@ type BalancerOptions struct {
 	Voters func() (voters, candidates []model.NodeID)
 	// Ask sends DescribeLogDirs or AlterReplicaLogDirs to a broker, which may be this node.
 	Ask func(ctx context.Context, id model.NodeID, q wire.Request) (wire.Response, error)
-	Now func() time.Time
-	Log *slog.Logger
+	// DiskLimit returns the log.retention.disk.percent that a broker has reported, or 0.
+	DiskLimit func(id model.NodeID) int
+	Now       func() time.Time
+	Log       *slog.Logger
 }
 
 // Balancer drives a [controller.Balancer] while this node is the active controller. It has a goroutine of its own, so
@@ -181,6 +183,10 @@ func (l *balancerLoop) plan(ctx context.Context, measure bool) (_ controller.Rou
 	}
 	s.Image, s.Now = l.Quorum.Image(), l.Now()
 	l.nodesChanged = l.machine.Observe(s.Image, s.Now) || l.nodesChanged
+	s.DiskLimits = map[model.NodeID]int{}
+	for _, b := range s.Image.Live() {
+		s.DiskLimits[b.ID] = l.DiskLimit(b.ID)
+	}
 	round := l.machine.Plan(s)
 	if measure && round.Status.Moving == 0 {
 		l.dirMoves.Clear()
