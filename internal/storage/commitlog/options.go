@@ -66,6 +66,9 @@ type Options struct {
 	// WrittenByKafka is set if Kafka wrote the directory, or if it is a copy. Kafka's compaction may have left gaps between
 	// segments above the recovery point, and so may a compaction during the copy.
 	WrittenByKafka bool
+	// HadState is set if the log is a copy of one that had a StateFile. A live copy may have any revision of that file, but
+	// without it a missing segment would pass for a gap that Kafka's compaction left.
+	HadState bool
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
 	CleanedTo model.Offset

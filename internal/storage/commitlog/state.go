@@ -117,7 +117,7 @@ func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 			stored = s
 		}
 	}
-	if problem == "" && stored.Revision < point.Revision {
+	if problem == "" && (stored.Revision < point.Revision || o.given.HadState && !ls.private[StateFile]) {
 		problem = StateFile + " was missing or outdated"
 	}
 	current = stored.clone()

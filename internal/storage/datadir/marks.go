@@ -25,8 +25,8 @@ type marks struct {
 	points      RecoveryPoints
 	// highWatermarks and cleaned replace HighWatermarkFile and CleanerFile, unless they are nil.
 	highWatermarks, cleaned Offsets
-	// copiedStarts holds the log start offsets of a file that is intact, and invalid only because the directory is a copy.
-	copiedStarts Offsets
+	// copied holds the points of a file that is intact, and invalid only because the directory is a copy.
+	copied RecoveryPoints
 }
 
 // offsets returns the field that replaces one of Kafka's checkpoints, or nil if there is none.
@@ -81,19 +81,16 @@ func (d *Dir) loadMarksLocked() error {
 	}
 	d.marks = &marks{points: RecoveryPoints{}}
 	if !m.fingerprint.hasKafkaRunSince(now) {
-		d.marks.copiedStarts = Offsets{}
-		for p, point := range m.points {
-			d.marks.copiedStarts[p] = point.Start
-		}
+		d.marks.copied = m.points
 	}
 	return nil
 }
 
-// copiedStarts returns the log start offsets in the MarksFile of a copied directory, or nil.
-func (d *Dir) copiedStarts() Offsets {
+// copiedPoints returns the recovery points in the MarksFile of a copied directory, or nil.
+func (d *Dir) copiedPoints() RecoveryPoints {
 	d.recoveryPointsMu.Lock()
 	defer d.recoveryPointsMu.Unlock()
-	return d.marks.copiedStarts
+	return maps.Clone(d.marks.copied)
 }
 
 // fingerprint returns that of the directory as it is now.
@@ -163,7 +160,7 @@ func (d *Dir) writeMarksLocked(next marks, checkpoint Offsets) (err error) {
 	if err != nil {
 		return fmt.Errorf("datadir: marks: %w", err)
 	}
-	next.valid, next.copiedStarts = true, nil
+	next.valid, next.copied = true, nil
 	d.marks = &next
 	return nil
 }

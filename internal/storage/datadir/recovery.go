@@ -20,6 +20,9 @@ type Recovery struct {
 	// HasPoints is set if MarksFile, which holds the recovery points, is valid for this directory.
 	HasPoints bool
 	Points    RecoveryPoints
+	// Copied holds the points of a directory that is a copy. They may be older or newer than its logs, so they vouch for no
+	// records.
+	Copied RecoveryPoints
 	// KafkaRecoveryPoints, LogStarts and HighWatermarks are Kafka's checkpoints.
 	KafkaRecoveryPoints, LogStarts, HighWatermarks Offsets
 	// Damaged holds the errors of corrupt checkpoint files that startup does not need. The next checkpoint replaces
@@ -76,9 +79,10 @@ func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r R
 	}
 	// A copy may lack Kafka's checkpoint, which has no checksum either. If the two files disagree, the lower offset deletes
 	// nothing that one of them would keep.
-	for p, start := range d.copiedStarts() {
-		if listed, ok := r.LogStarts[p]; !ok || start < listed {
-			r.LogStarts[p] = start
+	r.Copied = d.copiedPoints()
+	for p, point := range r.Copied {
+		if listed, ok := r.LogStarts[p]; !ok || point.Start < listed {
+			r.LogStarts[p] = point.Start
 		}
 	}
 	return r, nil
@@ -96,5 +100,6 @@ func (r *Recovery) Options(p model.Partition, o commitlog.Options) commitlog.Opt
 	o.Clean = r.Clean
 	o.KafkaRecoveryPoint = r.KafkaRecoveryPoints[p]
 	o.WrittenByKafka = true
+	o.HadState = r.Copied[p].Revision > 0
 	return o
 }
