@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -204,6 +205,7 @@ func (v *verifier) verifySegments(dir string, expected *datadir.Expectations) (*
 	}
 	o := expected.Options(name.Partition)
 	o.Replicated = true // A replica that can be repaired has the stricter rules.
+	o.OpenTxns = partition.OpenTxnsOf
 	return commitlog.VerifyComplete(v.fs, dir, o)
 }
 

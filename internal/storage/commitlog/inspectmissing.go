@@ -30,7 +30,37 @@ func VerifyComplete(fsys vfs.FS, dir string, opts Options) (*Report, error) {
 	if t.restart || ls.swapped {
 		return r, nil // Which segments belong to the log is known only once Open has finished the interrupted work.
 	}
-	return r, o.reportMissing(r, ls, t)
+	if err := o.reportMissing(r, ls, t); err != nil {
+		return nil, err
+	}
+	return r, o.reportLostSnapshot(r, ls, t)
+}
+
+// reportLostSnapshot adds a problem to a report if [Log.ReplayFrom] would lack a producer snapshot after Open. It follows
+// reportMissing, which adopts the segments.
+func (o *opener) reportLostSnapshot(r *Report, ls dirListing, t trust) error {
+	remote := o.state.Load().Remote
+	if remote == nil || remote.Restarting || len(o.mu.segments) == 0 {
+		return nil
+	}
+	first := o.mu.segments[0].base
+	o.recoveryPoint, o.given.Clean = t.point, o.given.Clean && o.Doubt() == ""
+	o.mu.remote, o.mu.start, o.mu.end = &remote.Remote, max(o.mu.start, first, remote.Start), r.End
+	v := &survey{opener: o, listing: ls}
+	for i := range o.mu.segments {
+		v.from = append(v.from, v.startOf(i))
+	}
+	o.findTrustedEnd(v.from)
+	_, lost, err := o.findReplayStart(func(snapshot []byte) (err error) {
+		if o.given.OpenTxns != nil {
+			_, err = o.given.OpenTxns(snapshot)
+		}
+		return err
+	})
+	if lost {
+		r.problem(FileName(first, snapshotSuffix), 0, "%s", lostSnapshot)
+	}
+	return err
 }
 
 // reportMissing adds the records that are missing before, between and after the segments to a report.

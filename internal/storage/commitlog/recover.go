@@ -153,17 +153,8 @@ func (o *opener) findEnd(v *survey) (err error) {
 			return err
 		}
 	}
-	o.mu.start, o.mu.end, o.mu.synced, o.trustedEnd = max(o.storedStart, first.base), end, end, end
-	read := int64(0)
-	for i, s := range slices.Backward(o.mu.segments) {
-		if from := v.from[i]; from >= 0 && s.size > from {
-			read += s.size - from
-			if o.trustedEnd = s.base; from > 0 {
-				o.trustedEnd = o.recoveryPoint.Offset
-			}
-		}
-	}
-	if read > 0 {
+	o.mu.start, o.mu.end, o.mu.synced = max(o.storedStart, first.base), end, end
+	if read := o.findTrustedEnd(v.from); read > 0 {
 		o.mu.synced = min(end, max(o.recoveryPoint.Offset, first.base))
 		o.event(Event{Kind: EventRecovered, Segment: last.base, Offset: end, Bytes: read})
 	}
@@ -171,6 +162,20 @@ func (o *opener) findEnd(v *survey) (err error) {
 		o.mu.dirChanges++ // The directory entry of a file created after the recovery point may not be durable.
 	}
 	return nil
+}
+
+// findTrustedEnd sets trustedEnd, given [survey.from], and returns the number of bytes that are not trusted.
+func (o *opener) findTrustedEnd(readFrom []int64) (read int64) {
+	o.trustedEnd = o.mu.end
+	for i, s := range slices.Backward(o.mu.segments) {
+		if from := readFrom[i]; from >= 0 && s.size > from {
+			read += s.size - from
+			if o.trustedEnd = s.base; from > 0 {
+				o.trustedEnd = o.recoveryPoint.Offset
+			}
+		}
+	}
+	return read
 }
 
 // readEnd finds the end of a trusted segment from its last index entry.

@@ -63,40 +63,45 @@ func (l *Log) readSnapshot(at model.Offset) ([]byte, error) {
 // A missing or corrupt snapshot costs a longer replay. A snapshot below the log start offset is useless: the
 // records in between are gone, so a transaction that ended there would stay open forever.
 func (l *Log) ReplayFrom(load func(snapshot []byte) error) (model.Offset, error) {
+	from, lost, err := l.findReplayStart(load)
+	if err != nil || !lost {
+		return from, err
+	}
+	return from, l.wrap("snapshot", l.updateState(func(s *state) { s.Unverifiable, s.Doubt = true, lostSnapshot }))
+}
+
+// lostSnapshot is the doubt of a log whose producer state a replay cannot rebuild.
+const lostSnapshot = "the producer snapshot of its first local segment was lost"
+
+// findReplayStart is ReplayFrom, but changes nothing. lost is set if the replay needs a snapshot and has none.
+func (l *Log) findReplayStart(load func(snapshot []byte) error) (from model.Offset, lost bool, err error) {
 	from, below := l.Start(), l.RecoveredFrom()
 	at, empty := l.EmptyUntil()
 	if empty {
 		from = at
 	}
 	if empty && at >= below || below == 0 {
-		return from, nil // No producer had written anything.
+		return from, false, nil // No producer had written anything.
 	}
 	for {
 		at, b, ok, err := l.LatestSnapshot(below)
 		switch {
 		case err != nil:
-			return 0, err
-		case (!ok || at < from) && empty:
-			return from, nil
+			return 0, false, err
 		case !ok || at < from:
-			return from, l.doubtEvictedTxns(below < from)
+			return from, !empty && l.mayHaveEvictedTxns(below < from), nil
 		case load(b) == nil:
-			return at, nil
+			return at, false, nil
 		}
 		below = at - 1
 	}
 }
 
-// doubtEvictedTxns makes a tiered log without a usable producer snapshot unverifiable, because a replay cannot find the
-// transactions that began in evicted segments. Unless the snapshot is damaged or the log has had aborted transactions,
-// there may just have been no producers.
-func (l *Log) doubtEvictedTxns(damaged bool) error {
-	if l.LogStart() >= l.Start() || !damaged && l.state.Load().TxnsEnd == 0 {
-		return nil
-	}
-	return l.wrap("snapshot", l.updateState(func(s *state) {
-		s.Unverifiable, s.Doubt = true, "the producer snapshot of its first local segment was lost"
-	}))
+// mayHaveEvictedTxns reports whether transactions may have begun in the evicted segments of a log without a usable producer
+// snapshot. A replay cannot find those. Unless the snapshot is damaged or the log has had aborted transactions, there may just
+// have been no producers.
+func (l *Log) mayHaveEvictedTxns(damaged bool) bool {
+	return l.LogStart() < l.Start() && (damaged || l.state.Load().TxnsEnd > 0)
 }
 
 // RecoveredFrom returns the offset below which Open trusted the log without recovery.
