@@ -136,3 +136,22 @@ func TestAbortsOfLostSegmentAreUnknown(t *testing.T) {
 		}
 	}
 }
+
+// The first segment had the timestamps 1000 to 1003, and the second has 1004 to 1007.
+func TestMissingRecordsDoNotExpireEarly(t *testing.T) {
+	for _, batches := range []int{0, 1, 4} {
+		s := plainLog(t)
+		s.edit(t, FileName(0, logSuffix), func(b []byte) []byte { return b[:batches*batchBytes] })
+		l := s.open(t)
+		starts := map[int64]model.Offset{1003: 0, 1004: 0, 1008: 16}
+		if batches == 4 {
+			starts[1004] = 8
+		}
+		for _, before := range []int64{1003, 1004, 1008} {
+			_, err := l.Retain(time.UnixMilli(before).Add(time.Hour), Retention{Age: time.Hour, Limit: l.End()})
+			if err != nil || l.Start() != starts[before] {
+				t.Errorf("%d batches left, expiry before %d: the log starts at %d, want %d: %v", batches, before, l.Start(), starts[before], err)
+			}
+		}
+	}
+}

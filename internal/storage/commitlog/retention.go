@@ -125,8 +125,12 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 		case r.All || r.Bytes > 0 && surplus >= s.size:
 		case r.Age <= 0:
 			return i, nil
-		default:
+		case why == ReasonUploaded: // An eviction loses nothing, even if the segment is damaged.
 			if old, err := l.olderThan(s, now.Add(-r.Age)); err != nil || !old {
+				return i, err
+			}
+		default:
+			if expired, err := l.hasExpired(s, l.mu.segments[i+1], now.Add(-r.Age)); err != nil || !expired {
 				return i, err
 			}
 		}
@@ -136,6 +140,24 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 		surplus -= s.size
 	}
 	return sealed, nil
+}
+
+// hasExpired reports whether all records of a sealed segment are older than t. If its last records are missing, those that
+// remain say nothing about their age, so the next segment must be older too. Otherwise the log start offset would rise early,
+// and the intact replicas would follow once this one leads.
+func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
+	if old, err := l.olderThan(s, t); err != nil || !old {
+		return false, err
+	}
+	if old, err := l.olderThan(next, t); err == nil && old {
+		return true, nil
+	}
+	_, end, err := l.intactEndBelow(s, next.base)
+	if err != nil {
+		return false, err
+	}
+	_, missing, err := l.missingTail(s, s.size, segmentSummary{end: end}, next.base, 0)
+	return !missing, err
 }
 
 // olderThan reports whether the segment's largest timestamp is before t. If no record has a timestamp, it uses the

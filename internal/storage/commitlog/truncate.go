@@ -63,7 +63,9 @@ func (l *Log) intactEndBelow(s *segment, to model.Offset) (pos int64, end model.
 		return 0, 0, err
 	}
 	defer h.release()
+	l.mu.Lock()
 	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: l.mu.generation}
+	l.mu.Unlock()
 	for from := l.lastBefore(&r, to, s.size); ; from = 0 { // If the indexed batch is not usable, read the whole segment.
 		pos, end = 0, s.base
 		w, first := newWalk(h, s.base, s.size, from, s.base), int64(-1)
