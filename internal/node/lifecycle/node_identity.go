@@ -33,6 +33,11 @@ func Identify(ctx context.Context, o Options, dir string) (id Identity, err erro
 	switch contents, inspectErr := datadir.Inspect(o.FS, dir); {
 	case inspectErr != nil: // The error is reported when the directory is opened.
 	case contents.Meta.Cluster == "":
+		// Joining registers a new directory for this node. The controller would take the old one for lost, and wait for a start
+		// that cannot succeed.
+		if err := datadir.CheckNew(o.FS, dir); err != nil {
+			return id, err
+		}
 		id.Identity, err = n.bootstrapOrJoin(ctx, dir, id.Identity)
 		id.NewCluster = id.Cluster == ""
 	case !contents.Used && (id.Node == model.NoNode || id.Node == contents.Meta.Node):

@@ -106,7 +106,7 @@ func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
 		if err := d.meta.checkIdentity(want, path); err != nil || !d.meta.Directory.IsZero() {
 			return err
 		}
-	} else if err := d.checkNew(); err != nil {
+	} else if err := CheckNew(d.fs, d.path); err != nil {
 		return err
 	} else if d.meta, err = want.meta(random); err != nil {
 		return err
@@ -119,18 +119,18 @@ func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
 	return WriteMeta(d.fs, d.path, d.meta)
 }
 
-// checkNew rejects a directory that has a metadata log but no meta.properties. Such a directory has lost its
-// meta.properties. Writing a new one would change the cluster id, and clients would see a different cluster.
-func (d *Dir) checkNew() error {
-	if restoring, _ := exists(d.fs, filepath.Join(d.path, RestoringFile)); restoring { // The next call reports an error.
-		return fmt.Errorf("datadir: %s holds an interrupted restore: run barnabas cluster restore again", d.path)
+// CheckNew fails if a directory without meta.properties is not new. If it has a metadata log, it has lost that file. Writing
+// a new one would change the cluster id, and clients would see a different cluster.
+func CheckNew(fsys vfs.FS, path string) error {
+	if restoring, _ := exists(fsys, filepath.Join(path, RestoringFile)); restoring { // The next call reports an error.
+		return fmt.Errorf("datadir: %s holds an interrupted restore: run barnabas cluster restore again", path)
 	}
-	used, err := exists(d.fs, d.LogPath(MetadataLog))
+	used, err := exists(fsys, filepath.Join(path, MetadataLog))
 	switch {
 	case err != nil:
 		return fmt.Errorf("datadir: %w", err)
 	case used:
-		return fmt.Errorf("datadir: %s has a metadata log and no %s: restore that from a backup", d.path, MetaFile)
+		return fmt.Errorf("datadir: %s has a metadata log and no %s: restore that from a backup", path, MetaFile)
 	}
 	return nil
 }
