@@ -175,7 +175,14 @@ func (c *cluster) anyNode() (int, error) {
 func ask[R wire.Response](c *cluster, node int, q wire.Request) (r R, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	resp, err := c.conns[node].Do(ctx, q)
+	to := c.conns[node]
+	// A node handles the requests that a client has queued even after that client has given up. A late InitProducerId would
+	// fence the producer that its retry has created, so as in a real producer it never queues behind another's request.
+	if _, fences := q.(*wire.InitProducerIDRequest); fences {
+		to = conn.New(c.machines.Addresses()[node], conn.Options{Dial: c.machines.Dial})
+		defer to.Close()
+	}
+	resp, err := to.Do(ctx, q)
 	if err != nil {
 		return r, err
 	}

@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"path"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Each test in this file is a fault that the sweep has found.
@@ -392,4 +394,72 @@ func TestCopyWithoutFirstSegment(t *testing.T) {
 			return c.startAndHeal()
 		})
 	}
+}
+
+// Only the state tells a missing segment of a compacted log from a gap that compaction left.
+func TestCopyWithoutStateAndSegment(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		c.machines.Disk(0).MarkAsCopy()
+		c.remove(c.newest(0, "compacted-0/"+commitlog.StateFile))
+		segment := c.current().filesOf(0, "compacted-0/N.log")[1]
+		for _, name := range walk(c.machines.Disk(0), path.Dir(segment.path)) {
+			if strings.HasPrefix(name, strings.TrimSuffix(segment.path, "log")) {
+				c.remove(file{0, name})
+			}
+		}
+		if err := c.verify(0); err == nil || !strings.Contains(err.Error(), commitlog.StateFile+" was missing") {
+			return fmt.Errorf("log verify reports %v", err)
+		}
+		return c.startAndHeal()
+	})
+}
+
+func TestCopyWithoutProducerSnapshotsOfTieredLog(t *testing.T) {
+	for _, how := range []ending{stop, kill} {
+		example(t, standardLoads.get(t, 0, inSync), how, func(c *cluster) error {
+			c.machines.Disk(0).MarkAsCopy()
+			for _, f := range c.current().filesOf(0, "tiered-0/N.snapshot") {
+				c.remove(f)
+			}
+			if err := c.verify(0); err == nil || !strings.Contains(err.Error(), "producer snapshot") {
+				return fmt.Errorf("log verify reports %v", err)
+			}
+			return nil
+		})
+	}
+}
+
+// The node must not join as a new one first: the controller would wait for its start, and take its directory for lost.
+func TestNodeWithoutMetaPropertiesFailsAtOnce(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		c.remove(c.newest(2, datadir.MetaFile))
+		c.start(2)
+		time.Sleep(time.Second)
+		if _, err := c.machines.State(2); err == nil || !strings.Contains(err.Error(), "no "+datadir.MetaFile) {
+			return fmt.Errorf("the node reports %v", err)
+		}
+		return nil
+	})
+}
+
+// The workload's producers share their connections. An InitProducerId that timed out behind a slow request would be handled
+// after its retry, and fence the producer.
+func TestProducerStartsBesideSlowRequest(t *testing.T) {
+	load(t, 1, func(c *cluster, _ *loaded) error {
+		events := replicated("events", true, 1)
+		initProducer := func() error { return c.initProducer(events) }
+		// The first request creates the coordinator's topic, and the second waits until node 1 has loaded it.
+		if err := inOrder(func() error { return c.create(events) }, initProducer, func() error { return c.lead(0) }, initProducer); err != nil {
+			return err
+		}
+		slow, fetched := (&consumer{topic: events}).request().(*wire.FetchRequest), make(chan error, 1)
+		slow.MaxWaitMs = int32((requestTimeout + time.Second).Milliseconds())
+		c.turn = 0 // The coordinator is looked up at node 2, whose connection is idle.
+		go func() {
+			_, err := c.conns[0].Do(context.Background(), slow)
+			fetched <- err
+		}()
+		time.Sleep(time.Millisecond)
+		return errors.Join(initProducer(), <-fetched, c.write(2))
+	})
 }
