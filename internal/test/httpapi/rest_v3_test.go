@@ -257,7 +257,8 @@ func checkRecordsAndGroups(api *documentedAPI, v3 string) {
 	api.do(member+"/assignments/letters/partitions/0", "", 200, `/castle/lags/letters/partitions/0"`)
 	api.do(group+"/lags", "", 200, `"current_offset":1,"log_end_offset":3,"lag":2,"consumer_id":"`+members.Data[0].ID)
 	api.do(group+"/lags/letters/partitions/0", "", 200, `"lag":2`)
-	api.do(group+"/lags/letters/partitions/1", "", 404, "no committed offset")
+	api.do(group+"/lags/letters/partitions/1", "", 200, `"current_offset":-1`) // It is assigned, and has no commit yet.
+	api.do(group+"/lags/letters/partitions/7", "", 404, "no committed offset")
 	api.do(group+"/lag-summary", "", 200, `"max_lag_partition_id":0,"max_lag":2,"total_lag":2`)
 	api.do("DELETE"+k, "", 204, "")
 }
