@@ -274,6 +274,7 @@ func (o *opener) recoverTxns(s *segment, end model.Offset) error {
 	case list == nil:
 		return o.truncateTxns(s, end) // An entry that the checksum covers is damaged.
 	case !intact || len(kept) < len(list):
+		o.lowerTxnsEnd(s, list, end)
 		return o.replaceAborted(s, kept)
 	}
 	_, err = o.abortedIn(s)

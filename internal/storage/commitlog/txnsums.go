@@ -129,6 +129,18 @@ func (m *PendingRecoveryPoint) storeTxnSums() error {
 	return nil
 }
 
+// lowerTxnsEnd ends the checksums at an offset within s, before recovery removes the later entries of its index. The state may
+// be newer than the recovery point that the caller stored, and after another crash the shortened index would fail its
+// checksum. A failure is ignored, because that only costs a rebuild, and a full disk must not stop the recovery.
+func (o *opener) lowerTxnsEnd(s *segment, list []AbortedTxn, end model.Offset) {
+	o.updateState(func(state *state) {
+		if len(abortedBelow(list, end)) < len(abortedBelow(list, state.TxnsEnd)) {
+			state.TxnsEnd = end
+			state.setTxnSum(s.base, list)
+		}
+	})
+}
+
 // rebuildAborted derives the entries of a segment's transaction index by following the transactions from the start of
 // the log. Damage in the log can hide a marker, so it yields ErrDamaged.
 func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
