@@ -360,6 +360,13 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	defer r.fetchers.Apply()
 	r.image.Store(image)
 	r.expirePlans()
+	if len(delta.From.Brokers()) <= 1 && len(image.Brokers()) > 1 {
+		for _, d := range r.disks {
+			if d.failure() == nil {
+				d.recordOwner(image)
+			}
+		}
+	}
 	var toCreate []newPartition
 	for _, id := range slices.Compact(delta.Topics) {
 		toCreate = append(toCreate, r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)...)

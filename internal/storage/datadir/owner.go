@@ -31,14 +31,18 @@ func (d *Dir) RecordOwner(brokerEpoch int64, now bool) error {
 	o := owner{brokerEpoch: brokerEpoch, pageCache: d.fs.PageCache(d.path)}
 	d.recoveryPointsMu.Lock()
 	defer d.recoveryPointsMu.Unlock()
-	if o.pageCache == 0 || brokerEpoch < 0 || o == d.owner {
+	if o.pageCache == 0 || brokerEpoch < 0 {
 		return nil
 	}
+	wasOwner := o == d.owner
 	if d.owner = o; !now {
 		return nil
 	}
 	if err := d.loadMarksLocked(); err != nil || !d.marks.valid {
 		return err
+	}
+	if written := d.marks.owner; wasOwner && written.brokerEpoch == o.brokerEpoch && written.pageCache == o.pageCache {
+		return nil
 	}
 	return d.writeMarksLocked(*d.marks, nil)
 }

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 
@@ -18,6 +19,10 @@ func TestKilledEpoch(t *testing.T) {
 			err := d.WriteCheckpoint(HighWatermarkFile, Offsets{{Topic: "t"}: 3})
 			return fs.KillClone(), err
 		}, 7},
+		"killed after a second broker has registered": {func(d *Dir, fs *vfs.Mem) (*vfs.Mem, error) {
+			err := errors.Join(d.RecordOwner(8, false), d.RecordOwner(8, true))
+			return fs.KillClone(), err
+		}, 8},
 		"power failure": {func(_ *Dir, fs *vfs.Mem) (*vfs.Mem, error) { return fs.CrashClone(rand.New(rand.NewPCG(1, 1))), nil }, -1},
 		"detached volume": {func(_ *Dir, fs *vfs.Mem) (*vfs.Mem, error) {
 			fs.Remount()
