@@ -53,12 +53,20 @@ func (o *operator) do(f func(ctx context.Context, a *admin.Client) error) {
 }
 
 func (o *operator) try(f func(ctx context.Context, a *admin.Client) error) error {
-	var up []string
+	return o.tryAt(o.runningSeeds(), f)
+}
+
+// runningSeeds must not run beside the start or stop of a node.
+func (o *operator) runningSeeds() (up []string) {
 	for _, n := range o.nodes {
 		if n.current != nil && slices.Contains(o.seeds, n.address()) {
 			up = append(up, n.address())
 		}
 	}
+	return up
+}
+
+func (o *operator) tryAt(up []string, f func(ctx context.Context, a *admin.Client) error) error {
 	nodes := cluster.New(up, func(address string) cluster.Conn {
 		return conn.New(address, conn.Options{Dial: o.net.host("operator").dial})
 	})
@@ -360,8 +368,8 @@ func TestThrottleAffectsOnlyTheMove(t *testing.T) {
 		for i := range 300 { // About 750 kB.
 			must(t, w.produce(i%2))
 		}
-		done := make(chan error)
-		go func() { done <- o.try(moveTo(first, 4000, 1, 4, 3)) }()
+		done, up := make(chan error), o.runningSeeds()
+		go func() { done <- o.tryAt(up, moveTo(first, 4000, 1, 4, 3)) }()
 		time.Sleep(5 * time.Second)
 		o.nodes[2].start(1)
 		must(t, o.nodes[2].await())
