@@ -89,7 +89,7 @@ func (c *metadataContent) listFor(m *wire.ConfigRecord) *[]backup.Record {
 	if kind == metadata.ResourceMirror || kind == metadata.ResourceMirrorTopic { // They hold credentials, and a restore ends mirroring.
 		return nil
 	}
-	if kind == metadata.ResourcePlacement { // A restore places every partition anew.
+	if kind == metadata.ResourcePlacement { // A restore reassigns every partition.
 		return nil
 	}
 	if kind != metadata.ResourceBroker || m.ResourceName == "-1" { // See controller.MinISRMarker.

@@ -17,7 +17,7 @@ import (
 // Balancer runs the planner continuously: it describes the cluster to it, and decides which of the planned moves start
 // now. It is a state machine, and the caller must serialize calls.
 //
-// It stores no plan. Each round plans anew from the metadata, where the moves in progress are, so a new controller simply
+// It stores no plan. Each round plans again from the metadata, where the moves in progress are, so a new controller simply
 // continues. What it remembers only improves its decisions: how long nodes have been down, how fast partitions grow, and
 // why moves were started.
 type Balancer struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// moveTracker follows the moves in progress, whoever started them. The zero value is ready for use.
+// moveTracker follows all moves in progress, manual ones too. The zero value is ready for use.
 type moveTracker struct {
 	moves map[partitionKey]*trackedMove
 	// requestedAt is when a move that the balancer did not start was last seen to be alive.

@@ -18,7 +18,7 @@ type Status struct {
 	PlannedAt time.Time `json:"plannedAt,omitzero"`
 	// PlannedOffset is the end of the metadata log that the plan reflects.
 	PlannedOffset model.Offset `json:"plannedOffset"`
-	// Moving counts the moves in progress, whoever started them. Moves lists at most MaxListed of them.
+	// Moving counts all moves in progress, manual ones too. Moves lists at most MaxListed of them.
 	Moving int        `json:"moving"`
 	Moves  []Progress `json:"moves,omitempty"`
 	// Queued counts the planned moves that have not started. Waiting says why, unless they only wait for their turn.

@@ -14,7 +14,7 @@ import (
 type Balancer struct {
 	Mode   planner.Mode `json:"mode"`
 	Paused bool         `json:"paused"`
-	// Moving counts the moves in progress, whoever started them, and Queued the planned ones that have not started.
+	// Moving counts all moves in progress, manual ones too, and Queued the planned ones that have not started.
 	// Waiting says why they have not, unless they only wait for their turn.
 	Moving  int    `json:"moving"`
 	Queued  int    `json:"queued"`
