@@ -411,6 +411,31 @@ func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 	})
 }
 
+// A restarted leader does not know what is committed until a follower has fetched a record of its epoch. That follower must
+// not take the leader's first high watermark for the end of the metadata.
+func TestNodeIsNotCaughtUpBeforeNewLeaderHasCommitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.awaitVoters(3)
+		c.create("orders")
+		c.awaitTopics("orders")
+		for _, m := range c.nodes {
+			m.crash()
+		}
+		var all sync.WaitGroup
+		for _, m := range c.nodes[:2] {
+			m.start()
+			all.Go(func() {
+				err := m.AwaitCaughtUp(t.Context())
+				if offset := m.view.Load().catchUpOffset; err != nil || offset == 0 || m.Image().Topic("orders") == nil {
+					t.Errorf("node %d has caught up at offset %d with the topics %v: %v", m.id, offset, topicNames(m.Image()), err)
+				}
+			})
+		}
+		all.Wait()
+	})
+}
+
 // Nodes that all restart with new addresses, even each other's, find each other through the seeds, which do not say
 // which node has which address.
 func TestAllNodesChangeAddress(t *testing.T) {

@@ -150,7 +150,7 @@ type Quorum struct {
 	builder           *record.Builder
 	leaderAddress     address // The leader's address.
 	unreachable       map[model.NodeID]*unreachableVoter
-	catchUpOffset     model.Offset    // The first high watermark received from a leader.
+	catchUpOffset     model.Offset    // The first up-to-date high watermark received from a leader.
 	nextSeed          int             // Index of the next seed to try.
 	hints             *metadata.Image // See loadHints; nil if this node became leader at startup.
 	voterRequests     []voterRequest

@@ -155,7 +155,7 @@ func (q *Quorum) handleResponse(ctx context.Context, r raft.Request, from string
 			return err
 		}
 		q.raft.UpdateHighWatermark(a.HighWatermark)
-		if q.catchUpOffset == model.NoOffset {
+		if q.catchUpOffset == model.NoOffset && q.raft.IsUpToDate(a.HighWatermark) {
 			q.catchUpOffset = a.HighWatermark
 		}
 	case raft.Truncate:

@@ -53,6 +53,13 @@ func (m *Machine) Synced(now time.Time, end model.Offset) {
 // UpdateHighWatermark advances the high watermark to the leader's, capped at the local synced offset.
 func (m *Machine) UpdateHighWatermark(committed model.Offset) { m.commit(min(committed, m.synced)) }
 
+// IsUpToDate reports whether a high watermark from the leader includes everything that earlier leaders committed. A new
+// leader sends an outdated one until a record of its own epoch is committed: after a restart, that of its snapshot.
+func (m *Machine) IsUpToDate(highWatermark model.Offset) bool {
+	epoch := m.state.Epoch
+	return m.snapshot.Epoch == epoch || m.logEnd().Epoch == epoch && highWatermark > m.endOfEpoch(epoch-1).Offset
+}
+
 // Truncated reports that the log was truncated to end.
 func (m *Machine) Truncated(end model.Offset) {
 	invariant.Must(m.role != Leader, "raft: a leader truncates its log")
