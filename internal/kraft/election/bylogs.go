@@ -86,9 +86,13 @@ func (u *update) leaderWithCompleteLog() model.NodeID {
 
 // isConfirmed reports whether the best synced log has every committed record. A disk that lost its last synced writes
 // looks like one that lost power before them. But if two replicas had every committed record, at most one disk has lost
-// some, and the better log is the other one. If no replica is absent, a better log does not exist.
+// some, and the better log is the other one. If no replica is absent, a better log can only be a damaged one, which needs
+// an unclean election.
 func (u *update) isConfirmed(base *Report, absent []model.NodeID) bool {
-	return len(absent) == 0 || u.bestLiveLog(func(l *Report) bool { return l.Node != base.Node && u.isInISROrELR(l.Node) }) != nil
+	if u.bestLiveLog(func(l *Report) bool { return l.Node != base.Node && u.isInISROrELR(l.Node) }) != nil {
+		return true
+	}
+	return len(absent) == 0 && u.longestExtension(base, acceptsCleanElection) == u.longestExtension(base, acceptsUncleanElection)
 }
 
 // electUnconfirmed decides if no live log is known to have every committed record. It waits for the replicas that may
@@ -117,7 +121,7 @@ func (u *update) electUnconfirmed(base *Report, absent []model.NodeID) Decision 
 	} else if base == nil {
 		return u.await(AwaitLog, u.Replicas)
 	}
-	switch leader := u.longestExtension(base, func(l *Report) bool { return !l.Repairing }); {
+	switch leader := u.longestExtension(base, acceptsUncleanElection); {
 	case leader != model.NoNode && len(awaited) == 0:
 		return Decision{Leader: leader, Reason: BestLog}
 	case leader != model.NoNode:
@@ -194,6 +198,8 @@ func (u *update) mayServeReads(n model.NodeID) bool {
 }
 
 func acceptsCleanElection(l *Report) bool { return !l.Lost && !l.isInDoubt() }
+
+func acceptsUncleanElection(l *Report) bool { return !l.Repairing }
 
 // bestLiveLog returns the most complete log of a live replica for which test returns true, or nil. The first replica
 // wins a tie.

@@ -23,6 +23,8 @@ func TestUpdateOutsideTheModel(t *testing.T) {
 	}
 	ahead := logOf(1, 0, 9)
 	ahead.Epochs = []EpochStart{{8, 0}}
+	refetched := logOf(2, 0, 10)
+	refetched.Lost = true
 	for name, tc := range map[string]struct {
 		before  Partition
 		logs    []Report
@@ -37,6 +39,10 @@ func TestUpdateOutsideTheModel(t *testing.T) {
 		"but not if it missed DeleteRecords": {
 			before: Partition{ELR: ids(1)}, logs: []Report{logOf(1, 4, 9), logOf(2, 0, 10)},
 			want: Decision{Leader: 1, Reason: CompleteLog},
+		},
+		"a log that is longer despite an earlier loss leads, which the model reaches only after four outages": {
+			before: Partition{ELR: ids(1), Unverified: ids(1)}, logs: []Report{logOf(1, 0, 9), refetched, logOf(3, 0, 9)},
+			want: Decision{Leader: 2, Reason: BestLog},
 		},
 		"the metadata is older than a log": {
 			before: Partition{ELR: ids(1)}, logs: []Report{ahead},
