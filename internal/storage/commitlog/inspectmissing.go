@@ -30,22 +30,25 @@ func VerifyComplete(fsys vfs.FS, dir string, opts Options) (*Report, error) {
 	if t.restart || ls.swapped {
 		return r, nil // Which segments belong to the log is known only once Open has finished the interrupted work.
 	}
+	o.recoveryPoint, o.given.Clean = t.point, o.given.Clean && o.Doubt() == ""
 	if err := o.reportMissing(r, ls, t); err != nil {
 		return nil, err
 	}
-	return r, o.reportLostSnapshot(r, ls, t)
+	return r, o.reportLostSnapshot(r, ls)
 }
 
 // reportLostSnapshot adds a problem to a report if [Log.ReplayFrom] would lack a producer snapshot after Open. It follows
 // reportMissing, which adopts the segments.
-func (o *opener) reportLostSnapshot(r *Report, ls dirListing, t trust) error {
+func (o *opener) reportLostSnapshot(r *Report, ls dirListing) error {
 	remote := o.state.Load().Remote
-	if remote == nil || remote.Restarting || len(o.mu.segments) == 0 {
+	if remote == nil || remote.Restarting {
 		return nil
 	}
+	if len(o.mu.segments) == 0 { // Open creates this segment.
+		o.mu.segments = append(o.mu.segments, o.newSegment(o.storedStart))
+	}
 	first := o.mu.segments[0].base
-	o.recoveryPoint, o.given.Clean = t.point, o.given.Clean && o.Doubt() == ""
-	o.mu.remote, o.mu.start, o.mu.end = &remote.Remote, max(o.mu.start, first, remote.Start), r.End
+	o.mu.remote, o.mu.start, o.mu.end = &remote.Remote, max(o.mu.start, first, remote.Start), max(r.End, first)
 	v := &survey{opener: o, listing: ls}
 	for i := range o.mu.segments {
 		v.from = append(v.from, v.startOf(i))
@@ -84,21 +87,25 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	}
 	// A power failure may have removed the records from this offset on, none of which was acknowledged.
 	held := max(t.durable, o.given.HighWatermark)
-	check := func(base model.Offset, size int64, from, to model.Offset) {
-		// Open does not cut a copy at a gap, so there every gap is damage.
-		if _, from = journal.between(from, to); from < to && (from < held || o.given.WrittenByKafka) {
-			r.problem(FileName(base, logSuffix), size, "offsets %d to %d are missing", from, to-1)
+	report := func(base model.Offset, size int64, from, to model.Offset) {
+		r.problem(FileName(base, logSuffix), size, "offsets %d to %d are missing", from, to-1)
+	}
+	// checkRecovered is for the places where Open restores the journal's batches, and cuts the log if they do not suffice.
+	checkRecovered := func(base model.Offset, size int64, from, to model.Offset) {
+		if _, from = journal.between(from, to); from < min(to, held) {
+			report(base, size, from, to)
 		}
 	}
 	if len(o.mu.segments) == 0 {
-		check(t.start, 0, t.start, held)
+		checkRecovered(t.start, 0, t.start, held)
 	}
+	v := &survey{opener: o, listing: ls}
 	for i, s := range o.mu.segments {
 		summary, whole := r.summaries[s.base]
 		switch {
 		case !whole: // The report has that damage already, or the segment was created after it.
 		case i+1 == len(o.mu.segments):
-			check(s.base, s.size, summary.end, held)
+			checkRecovered(s.base, s.size, summary.end, held)
 		case !o.matchesRecord(s, s.size, summary):
 			r.problem(FileName(s.base, logSuffix), 0, "%w", errOffsetSum)
 		default:
@@ -107,8 +114,13 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 			if err != nil {
 				return err
 			}
-			if missing {
-				check(s.base, s.size, from, next)
+			switch {
+			case !missing:
+			case o.given.WrittenByKafka || v.startOf(i) < 0 && s.base != t.point.Segment:
+				// Open looks for no gaps in a copy or below the recovery point. A read or the scrubber finds them later.
+				report(s.base, s.size, from, next)
+			default:
+				checkRecovered(s.base, s.size, from, next)
 			}
 		}
 	}

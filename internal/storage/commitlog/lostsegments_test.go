@@ -51,6 +51,43 @@ func TestLogStartRisesOnlyToRecordedOffset(t *testing.T) {
 	}
 }
 
+// The journal has the records of the missing segment, but Open uses it only where a power failure may have left a gap.
+func TestVerifyReportsGapThatJournalDoesNotFill(t *testing.T) {
+	for _, isCopy := range []bool{false, true} {
+		s := plainLog(t)
+		batches, err := vfs.ReadFile(s.fs, "/d/"+FileName(8, logSuffix), 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.remove(t, 8)
+		opts := Options{Replicated: true, WrittenByKafka: isCopy, Journal: []JournalEntry{{From: 8, Epoch: 2, Batches: batches}}}
+		if !isCopy {
+			opts.RecoveryPoint = s.recoveryPoint
+		}
+		r, err := VerifyComplete(s.fs, "/d", opts)
+		if damage := mustScrub(t, mustOpen(t, s.fs, opts)); err != nil || len(r.Problems) != 1 || len(damage) != 1 {
+			t.Errorf("copy %v: VerifyComplete returns %v, %v; the scrubber finds %v", isCopy, r, err, damage)
+		}
+	}
+}
+
+// The snapshot was the only record of the transactions that began in the uploaded segments.
+func TestVerifyReportsLostSnapshotOfTieredLogWithoutSegments(t *testing.T) {
+	fs := durableDir(t)
+	l := mustOpen(t, fs, Options{})
+	err := l.updateState(func(s *state) { s.TxnsEnd, s.Remote = 20, &remoteRecord{Remote: Remote{StorageID: model.UUID{1}, Start: 4, End: 16}} })
+	if err = errors.Join(err, l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	storedLog{fs: fs}.remove(t, 0)
+	opts := Options{Replicated: true, WrittenByKafka: true, Start: 16}
+	r, err := VerifyComplete(fs, "/d", opts)
+	l = mustOpen(t, fs, opts)
+	if _, replayErr := l.ReplayFrom(func([]byte) error { return nil }); errors.Join(err, replayErr) != nil || l.Doubt() != lostSnapshot || len(r.Problems) != 1 {
+		t.Errorf("VerifyComplete returns %v, %v; the log has the doubt %q, %v", r, err, l.Doubt(), replayErr)
+	}
+}
+
 func TestOnlyReplicaReportsMissingFirstSegment(t *testing.T) {
 	s := plainLog(t)
 	s.remove(t, 0)

@@ -396,17 +396,20 @@ func TestCopyWithoutFirstSegment(t *testing.T) {
 	}
 }
 
+func (c *cluster) removeWithIndexes(segment file) {
+	for _, name := range walk(c.machines.Disk(segment.node), path.Dir(segment.path)) {
+		if strings.HasPrefix(name, strings.TrimSuffix(segment.path, "log")) {
+			c.remove(file{segment.node, name})
+		}
+	}
+}
+
 // Only the state tells a missing segment of a compacted log from a gap that compaction left.
 func TestCopyWithoutStateAndSegment(t *testing.T) {
 	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
 		c.machines.Disk(0).MarkAsCopy()
 		c.remove(c.newest(0, "compacted-0/"+commitlog.StateFile))
-		segment := c.current().filesOf(0, "compacted-0/N.log")[1]
-		for _, name := range walk(c.machines.Disk(0), path.Dir(segment.path)) {
-			if strings.HasPrefix(name, strings.TrimSuffix(segment.path, "log")) {
-				c.remove(file{0, name})
-			}
-		}
+		c.removeWithIndexes(c.current().filesOf(0, "compacted-0/N.log")[1])
 		if err := c.verify(0); err == nil || !strings.Contains(err.Error(), commitlog.StateFile+" was missing") {
 			return fmt.Errorf("log verify reports %v", err)
 		}
