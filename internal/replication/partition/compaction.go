@@ -18,10 +18,14 @@ type Dirt struct {
 	Delay time.Duration
 	// MinRatio is min.cleanable.dirty.ratio.
 	MinRatio float64
+	// removal, if not nil, is what the next pass does in place of compaction.
+	removal *Removal
 }
 
 // Due reports whether the log is to be compacted now.
-func (d Dirt) Due() bool { return d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.MinRatio }
+func (d Dirt) Due() bool {
+	return d.removal != nil || d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.MinRatio
+}
 
 // Dirt measures the uncompacted part of the log. cleaned is where the last pass ended, or model.NoOffset.
 // recoveryPoint is the last durable recovery point. ok is false if the topic is not compacted or the partition
@@ -31,6 +35,9 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 	log, scope, _, ok := p.cleanScope(cleaned, recoveryPoint)
 	if !ok {
 		return d, false, nil
+	}
+	if d, ok := p.removalDirt(log, scope); ok {
+		return d, true, nil
 	}
 	d.MinRatio = cfg.MinCleanableRatio
 	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // If max.compaction.lag.ms reaches back before 1970, no record can be overdue.
@@ -71,11 +78,19 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, recoveryPo
 		return commitlog.CleanResult{End: d.From}, ErrNotLeader
 	}
 	scope.From, scope.Limit = d.From, min(scope.Limit, d.Limit)
-	done, err := commitlog.NewCleaner(log).Clean(ctx, commitlog.CleanOptions{
+	o := commitlog.CleanOptions{
 		CleanScope: scope, HighWatermark: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
 		RemovalLimit: func() model.Offset { return p.tombstoneRemovalLimit(now) },
 		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, HasSpace: t.Space, KeysRequired: t.KeysRequired,
-	})
+	}
+	if d.removal != nil {
+		o.Remove = d.removal.ranges
+	}
+	done, err := commitlog.NewCleaner(log).Clean(ctx, o)
+	if d.removal != nil && err == nil {
+		p.CancelRemoval(d.removal)
+		d.removal.done.Store(true)
+	}
 	if lerr := log.Err(); lerr != nil && !errors.Is(lerr, commitlog.ErrClosed) && log == p.Log() {
 		p.Fail(lerr)
 	}

@@ -102,10 +102,8 @@ func (p *Partition) SealMirror(now time.Time) error {
 			b.SetBaseOffset(end)
 			batches, end = append(batches, b...), end+1
 		}
-		for _, x := range p.mu.producers.Active() {
-			if x.TxnFirst != model.NoOffset {
-				add(record.EndTxnMarker(x.ID, x.Epoch, max(0, x.CoordinatorEpoch), record.Abort, now.UnixMilli()))
-			}
+		for _, x := range p.mu.producers.InTransactions() {
+			add(x.AbortMarker(now.UnixMilli()))
 		}
 		add(reset)
 		p.mu.sealed = EpochEnd{p.mu.replica.Epoch(), end}
@@ -132,4 +130,11 @@ func (p *Partition) MirrorProgress() (MirrorProgress, error) {
 	s, mode := p.stateLocked(), p.Config().Mirror.Mode
 	complete := mode == config.MirrorHolds || mode == config.MirrorSeals && p.isSealedLocked()
 	return MirrorProgress{s, complete && s.HighWatermark == s.End, p.mu.producers.OpenTransactions()}, p.checkLeaderLocked()
+}
+
+// OpenTransactions returns the producers that have an open transaction, oldest transaction first.
+func (p *Partition) OpenTransactions() []producerstate.Producer {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.producers.InTransactions()
 }

@@ -98,6 +98,7 @@ type Partition struct {
 	// lastAppend is the time of the last append, in nanoseconds since 1970.
 	lastAppend atomic.Int64
 	eviction   eviction
+	removal    atomic.Pointer[Removal] // The one that the cleaner has yet to do, or nil.
 
 	producerBudget *ProducerBudget
 

@@ -69,6 +69,9 @@ type CleanOptions struct {
 	// KeysRequired makes the pass fail with ErrNoKey on a record without a key. Otherwise such records are removed,
 	// as in Kafka.
 	KeysRequired bool
+	// Remove, if not nil, makes the pass remove the values at these offsets and nothing else. The first dirty offset
+	// stays where it is.
+	Remove OffsetRanges
 }
 
 // LastBatch identifies the last batch of a producer. Offset is that of its last record, or model.NoOffset if only a
@@ -178,6 +181,9 @@ func (c Cleaner) newPass(o CleanOptions) (*cleanPass, error) {
 }
 
 func (p *cleanPass) run(ctx context.Context) error {
+	if p.o.Remove != nil {
+		return p.removeRanges(ctx)
+	}
 	if p.o.From >= p.o.Limit {
 		return nil
 	}
@@ -421,6 +427,9 @@ func (p *cleanPass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment
 	for _, t := range aborted {
 		if t.Last >= s.base && t.Last < p.endOf(s) {
 			w.sourceAborted++
+			if p.o.Remove != nil { // Such a pass skips segments, so it cannot tell whether a transaction has records left.
+				p.txns.retained = append(p.txns.retained, t)
+			}
 		}
 	}
 	summary := segmentSummary{end: s.base}

@@ -10,6 +10,9 @@ import (
 // filterBatch filters a batch by the rules of Kafka's Cleaner. It returns nothing, the unchanged batch (with same
 // set), or a new batch. It keeps a new batch within atMost bytes if possible.
 func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch, same bool, err error) {
+	if p.o.Remove != nil {
+		return p.withoutRanges(b)
+	}
 	obsolete, err := p.isObsolete(b)
 	if err != nil {
 		return nil, false, err
@@ -18,9 +21,8 @@ func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch,
 	due := set && horizon <= p.o.Now.UnixMilli()
 	// A marker outlives its transaction's records, because consumers may still be reading them.
 	discard := obsolete && (!b.IsControl() || due && (b.Count() == 0 || p.mayRemove(b.LastOffset())))
-	keepEmpty := p.mustKeep(b)
 	if discard {
-		if keepEmpty {
+		if p.mustKeep(b) {
 			return p.emptied(b)
 		}
 		return nil, false, nil
@@ -40,13 +42,18 @@ func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch,
 	if err != nil {
 		return nil, false, err
 	}
+	return p.sifted(b, filtered, r)
+}
+
+// sifted returns what filterBatch does for a batch that has been sifted.
+func (p *cleanPass) sifted(b, filtered record.Batch, r record.Sifted) (out record.Batch, same bool, err error) {
 	p.filtered = filtered[:0]
 	p.result.RecordsRead += int64(r.Read)
 	p.result.RecordsKept += int64(r.Kept)
 	switch {
 	case r.Same:
 		return b, true, nil
-	case r.Kept == 0 && keepEmpty:
+	case r.Kept == 0 && p.mustKeep(b):
 		return p.emptied(b)
 	}
 	return filtered, false, nil

@@ -28,3 +28,16 @@ func isReset(b record.Batch) bool {
 
 // OpenTransactions returns the number of open transactions.
 func (s *State) OpenTransactions() int { return len(s.open) }
+
+// InTransactions returns the producers that have an open transaction, oldest transaction first.
+func (s *State) InTransactions() (all []Producer) {
+	for _, t := range s.open {
+		all = append(all, s.producers[t.producer].describe())
+	}
+	return all
+}
+
+// AbortMarker returns the batch that aborts the producer's open transaction without its coordinator.
+func (p *Producer) AbortMarker(timestamp int64) record.Batch {
+	return record.EndTxnMarker(p.ID, p.Epoch, max(0, p.CoordinatorEpoch), record.Abort, timestamp)
+}

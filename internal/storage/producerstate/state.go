@@ -436,10 +436,14 @@ type Producer struct {
 func (s *State) Active() []Producer {
 	out := make([]Producer, 0, len(s.producers))
 	for p := s.oldest; p != nil; p = p.newer {
-		out = append(out, Producer{
-			ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestamp: p.lastTimestamp,
-			CoordinatorEpoch: p.coordinatorEpoch, TxnFirst: p.txnFirst, LastOffset: p.lastOffset(),
-		})
+		out = append(out, p.describe())
 	}
 	return out
+}
+
+func (p *producer) describe() Producer {
+	return Producer{
+		ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestamp: p.lastTimestamp,
+		CoordinatorEpoch: p.coordinatorEpoch, TxnFirst: p.txnFirst, LastOffset: p.lastOffset(),
+	}
 }

@@ -1,0 +1,45 @@
+package partition
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+)
+
+// Removal asks the cleaner to remove the values at some offsets from one replica of a compacted partition. A mirror
+// needs that for records whose tombstones it has missed.
+type Removal struct {
+	ranges commitlog.OffsetRanges
+	done   atomic.Bool
+}
+
+// Done reports whether the values are durably removed.
+func (r *Removal) Done() bool { return r.done.Load() }
+
+// BeginRemoval replaces any earlier Removal. The ranges must be below the high watermark.
+func (p *Partition) BeginRemoval(ranges commitlog.OffsetRanges) (*Removal, error) {
+	if ranges.End() > p.Log().ActiveBase() { // The cleaner needs a sealed segment, and a recovery point past it.
+		if err := p.Roll(); err != nil {
+			return nil, err
+		}
+	}
+	p.Disk().LogGrew(p)
+	r := &Removal{ranges: ranges}
+	p.removal.Store(r)
+	return r, nil
+}
+
+// CancelRemoval withdraws a Removal, unless the cleaner is at work on it.
+func (p *Partition) CancelRemoval(r *Removal) { p.removal.CompareAndSwap(r, nil) }
+
+// removalDirt returns the Dirt for a Removal that is possible now. min.compaction.lag.ms does not delay it, because the
+// mirror's source has applied that.
+func (p *Partition) removalDirt(log *commitlog.Log, scope commitlog.CleanScope) (d Dirt, ok bool) {
+	if d.removal = p.removal.Load(); d.removal == nil {
+		return Dirt{}, false
+	}
+	var err error
+	d.CleanStats, err = commitlog.NewCleaner(log).Stats(scope, time.Time{}, 0, false)
+	return d, err == nil && d.Limit >= d.removal.ranges.End()
+}

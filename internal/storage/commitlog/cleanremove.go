@@ -1,0 +1,63 @@
+package commitlog
+
+import (
+	"context"
+	"sort"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// OffsetRange holds the offsets from From to End-1.
+type OffsetRange struct{ From, End model.Offset }
+
+// OffsetRanges are in ascending order, and do not overlap.
+type OffsetRanges []OffsetRange
+
+// End returns the end of the last range, or 0.
+func (r OffsetRanges) End() model.Offset {
+	if len(r) == 0 {
+		return 0
+	}
+	return r[len(r)-1].End
+}
+
+func (r OffsetRanges) overlap(from, end model.Offset) bool {
+	i := sort.Search(len(r), func(i int) bool { return r[i].End > from })
+	return i < len(r) && r[i].From < end
+}
+
+// removeRanges is the pass for [CleanOptions.Remove]. It works in offset order, so that a crash never uncovers a key's
+// older value.
+func (p *cleanPass) removeRanges(ctx context.Context) error {
+	if p.o.Remove.End() > p.o.Limit {
+		return ErrChanged
+	}
+	if err := p.checkKnownDamage(); err != nil {
+		return err
+	}
+	for _, s := range p.segmentsBetween(0, p.o.Limit) {
+		if !p.o.Remove.overlap(s.base, p.endOf(s)) {
+			continue
+		}
+		p.txns = newCleanTxns()
+		if err := p.clean(ctx, []*segment{s}); err != nil {
+			return err
+		}
+	}
+	return p.storeLastRecords()
+}
+
+// withoutRanges is filterBatch for [CleanOptions.Remove]. Tombstones and markers stay, because replicas and consumers
+// that are behind need them. Ordinary compaction removes them later.
+func (p *cleanPass) withoutRanges(b record.Batch) (out record.Batch, same bool, err error) {
+	if b.IsControl() || b.Count() == 0 || !p.o.Remove.overlap(b.BaseOffset(), b.End()) {
+		return b, true, nil
+	}
+	keep := func(i record.Item) bool { return i.Tombstone || !p.o.Remove.overlap(i.Offset, i.Offset+1) }
+	filtered, r, err := p.sieve.Sift(p.filtered[:0], b, record.SiftOptions{Horizon: record.NoTimestamp}, keep)
+	if err != nil {
+		return nil, false, err
+	}
+	return p.sifted(b, filtered, r)
+}
