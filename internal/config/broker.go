@@ -26,6 +26,8 @@ type Broker struct {
 	LogDirs         []string
 	Rack            *string // broker.rack, nil for none
 
+	MirrorSecret string // mirror.credentials.secret
+
 	AutoCreateTopics      bool
 	DeleteTopics          bool
 	NumPartitions         int32
@@ -261,6 +263,8 @@ func validateAll(texts map[string]string) error {
 
 func (b *Broker) fillNumbers() {
 	b.AutoCreateTopics = b.bool("auto.create.topics.enable")
+	secret, _ := b.value("mirror.credentials.secret")
+	b.MirrorSecret = secret.text
 	b.DeleteTopics = b.bool("delete.topic.enable")
 	b.NumPartitions = int32(b.int("num.partitions"))
 	b.ReplicationFactor = int16(b.int("default.replication.factor"))

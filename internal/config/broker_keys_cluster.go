@@ -224,6 +224,10 @@ func nodeRows() []row {
 			"Time a broker tries to register before it gives up.",
 		},
 		{
+			"mirror.credentials.secret", Password, null, nil, readOnly | ours, works,
+			"Encrypts this node's keys for the credentials of mirrors, so that a copy of its data directory does not reveal them. Use the output of openssl rand -base64 32.",
+		},
+		{
 			"node.id", Int, null, atLeast(0), readOnly, works,
 			"Id of this node in its cluster.",
 		},

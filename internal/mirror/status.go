@@ -18,6 +18,8 @@ type Status struct {
 	// LocalGroups are the groups whose offsets are not copied, because they are in use on this cluster.
 	LocalGroups  []string      `json:"localGroups,omitempty"`
 	MirrorTopics []TopicStatus `json:"mirrorTopics"`
+	// Unencrypted means that the metadata log has the source's credentials in plain text.
+	Unencrypted bool `json:"unencryptedCredentials,omitempty"`
 }
 
 // OffsetsText says how current the group offsets are.
@@ -56,6 +58,10 @@ type PartitionStatus struct {
 	// Error is the last error. The leader retries, unless the partition has Failed.
 	Error  string `json:"error,omitempty"`
 	Failed bool   `json:"failed,omitempty"`
+	// Skipped are the offsets that the source deleted before they were mirrored.
+	Skipped metadata.MirrorSkips `json:"skipped,omitzero"`
+	// MissedTombstones means that the partition may have keys that the source has deleted, until it has been reconciled.
+	MissedTombstones bool `json:"missedTombstones,omitempty"`
 }
 
 // Lag returns how many of the source's offsets the mirror is known to lack.
@@ -64,8 +70,8 @@ func (p *PartitionStatus) Lag() int64 { return int64(max(0, p.SourceEnd-max(p.En
 // Summary adds up partitions.
 type Summary struct {
 	// Unknown counts the partitions whose source offsets are unknown.
-	Partitions, Failed, Retrying, Unverified, Unknown int
-	OpenTransactions                                  int
+	Partitions, Failed, Retrying, Unverified, Reconciling, Unknown int
+	OpenTransactions                                               int
 	// Lag and SourceRecords are sums of offsets, and LagSeconds is a maximum.
 	Lag, SourceRecords, LagSeconds int64
 	// Error is that of the first failed partition, or else of the first that has one.
@@ -84,6 +90,9 @@ func (s *Summary) Add(p *PartitionStatus) {
 		s.Failed++
 	} else if p.Error != "" {
 		s.Retrying++
+	}
+	if p.MissedTombstones {
+		s.Reconciling++
 	}
 	if p.Unverified {
 		s.Unverified++
@@ -122,6 +131,8 @@ func (s *Summary) StateText(state metadata.MirrorState) string {
 		return "failed"
 	case s.Retrying > 0:
 		return "retrying"
+	case s.Reconciling > 0:
+		return "reconciling"
 	case s.Unverified > 0:
 		return "unverified"
 	}

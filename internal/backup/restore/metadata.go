@@ -71,7 +71,7 @@ func (p *Plan) secretsOf(s *backup.Secrets) ([]backup.Record, error) {
 }
 
 func (p *Plan) checkFeatures() error {
-	supported := map[string]int16{controller.RemoteStorageVersion: 1, metadata.MirrorVersion: 1, clustertls.Feature: math.MaxInt16}
+	supported := map[string]int16{controller.RemoteStorageVersion: 1, metadata.MirrorVersion: metadata.LatestMirrorVersion, clustertls.Feature: math.MaxInt16}
 	for _, f := range append(controller.Features(), controller.KRaft()) {
 		supported[f.Name] = f.Max
 	}

@@ -60,6 +60,9 @@ func writeStatus(out io.Writer, m *mirror.Status, byPartition bool) error {
 	for _, text := range m.Errors {
 		line("error: %s", text)
 	}
+	for _, text := range m.Notices() {
+		line("warning: %s", text)
+	}
 	if byPartition {
 		return writePartitions(out, m.MirrorTopics)
 	}

@@ -1,8 +1,8 @@
 package metadata
 
 import (
-	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -97,16 +97,34 @@ type MirrorPartition struct {
 	// SourceEnd and Aborted are the source's last known end offset, or NoOffset, and the open transactions at the stop.
 	SourceEnd model.Offset `json:"sourceEnd,omitempty"`
 	Aborted   int          `json:"aborted,omitempty"`
+	Skipped   MirrorSkips  `json:"skipped,omitzero"`
+	// MissedTombstones means that the replicas may have records that the source has deleted by compaction.
+	MissedTombstones bool `json:"missedTombstones,omitempty"`
+	// Reconciliation identifies the replicas' present attempt to remove those. It is 0 until the leader has caught up.
+	Reconciliation int64 `json:"reconciliation,omitempty"`
+}
+
+// MirrorSkips describes the offsets that the source deleted before they were mirrored.
+type MirrorSkips struct {
+	Offsets int64 `json:"offsets"`
+	// From and End are the latest range.
+	From model.Offset `json:"from"`
+	End  model.Offset `json:"end"`
+}
+
+// With returns the skips after one more range. A new leader may skip again what its predecessor has reported.
+func (s MirrorSkips) With(from, end model.Offset) MirrorSkips {
+	if end <= s.End {
+		return s
+	}
+	return MirrorSkips{s.Offsets + int64(end-max(from, s.End)), from, end}
 }
 
 const (
 	definitionKey    = "definition"
 	stateKey         = "state"
-	credentialsKey   = "credentials."
 	partitionKey     = "partition."
 	sourceSettingKey = "source."
-	// credentialsPart is below the limit of a string in a record.
-	credentialsPart = 32_000
 )
 
 func valueRecord(r Resource, key string, value *string) Record {
@@ -149,29 +167,6 @@ func (m *Mirror) ValueRecord(key string, value *string) Record {
 	return valueRecord(m.Resource(), key, value)
 }
 
-// MirrorCredentials returns the encoded TLS and SASL settings for a mirror's source.
-func (i *Image) MirrorCredentials(m *Mirror) []byte {
-	values := i.Config(m.Resource())
-	var text strings.Builder
-	for n := 0; values[credentialsKey+strconv.Itoa(n)] != ""; n++ {
-		text.WriteString(values[credentialsKey+strconv.Itoa(n)])
-	}
-	credentials, _ := base64.StdEncoding.DecodeString(text.String()) // The caller fails to parse an incomplete result.
-	return credentials
-}
-
-// MirrorCredentialsRecords returns the records that replace [Image.MirrorCredentials].
-func (i *Image) MirrorCredentialsRecords(m *Mirror, credentials []byte) (records []Record) {
-	nextKey := func() string { return credentialsKey + strconv.Itoa(len(records)) }
-	for part := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, credentials), credentialsPart) {
-		records = append(records, m.ValueRecord(nextKey(), new(string(part))))
-	}
-	for i.Config(m.Resource())[nextKey()] != "" {
-		records = append(records, m.ValueRecord(nextKey(), nil))
-	}
-	return records
-}
-
 func mirrorResourceOf(t *Topic) Resource { return Resource{ResourceMirrorTopic, t.ID.String()} }
 
 // MirrorState returns the state of a topic, or "" if it is nil or was never mirrored.
@@ -185,6 +180,23 @@ func (i *Image) MirrorState(t *Topic) MirrorState {
 // MirrorVersion is a Barnabas feature. It is finalized while the cluster has a mirror or a topic that was mirrored, which
 // keeps out nodes that would write to mirror topics or confuse the source's producers with local ones.
 const MirrorVersion = "barnabas.mirror.version"
+
+// LatestMirrorVersion adds encrypted credentials and [MirrorPartition.MissedTombstones]. It is finalized with the first
+// of those, so that an upgrade alone does not prevent a rollback.
+const LatestMirrorVersion = 2
+
+// MirrorVersionRecords returns the records that raise MirrorVersion to a level, or an error if a node lacks that level.
+func (i *Image) MirrorVersionRecords(level int16) ([]Record, error) {
+	if i.Feature(MirrorVersion) >= level {
+		return nil, nil
+	}
+	for _, n := range i.Nodes() {
+		if !slices.ContainsFunc(n.Features, func(f Feature) bool { return f.Name == MirrorVersion && f.Max >= level }) {
+			return nil, fmt.Errorf("node %d runs Kafka or an older release: upgrade or remove it first", n.ID)
+		}
+	}
+	return []Record{{Message: FeatureRecord(MirrorVersion, level)}}, nil
+}
 
 // MirrorTopic returns nil if t is nil or was never mirrored. The caller may change the result.
 func (i *Image) MirrorTopic(t *Topic) *MirrorTopic {

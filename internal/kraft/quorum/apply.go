@@ -110,6 +110,7 @@ func (q *Quorum) queueCommitted() {
 		if s.image != nil {
 			q.lastQueued = s.image
 			q.noteRemoved(s)
+			q.noteDroppedSecrets(s)
 		}
 		if p := s.proposal; p != nil && p.skipPublishWait {
 			p.done <- p.err

@@ -168,6 +168,7 @@ type Quorum struct {
 	snapshotAt          time.Time     // When the newest snapshot was written, or when this node started.
 	bytesReadAtSnapshot int64         // The value of lastPublished.bytesRead at that time.
 	trimmed             atomic.Pointer[raft.Position]
+	eraseBefore         atomic.Int64 // If it is not 0, the log has a deleted secret below this offset.
 }
 
 // Open opens the metadata log. A sole voter starts a new epoch as leader. format holds the bootstrap records for a

@@ -168,7 +168,8 @@ func (q *Quorum) maybeSnapshot() error {
 	now := q.opts.Now()
 	since := q.lastPublished.bytesRead - q.bytesReadAtSnapshot
 	old := q.opts.SnapshotInterval > 0 && since > 0 && now.Sub(q.snapshotAt) >= q.opts.SnapshotInterval
-	if since < q.opts.SnapshotBytes && !old || q.opts.AllLogsCreated != nil && !q.opts.AllLogsCreated() {
+	due := since >= q.opts.SnapshotBytes || old
+	if !due && q.eraseBefore.Load() == 0 || q.opts.AllLogsCreated != nil && !q.opts.AllLogsCreated() || !q.takeErasure() && !due {
 		return nil
 	}
 	q.bytesReadAtSnapshot, q.snapshotAt = q.lastPublished.bytesRead, now

@@ -28,15 +28,19 @@ func (s *Service) define(ctx context.Context, c *mirror.Command, r *mirror.Resul
 	if err != nil {
 		return err
 	}
-	if _, err := definitionRecords(s.Quorum.Image(), c, def, credentials); err != nil {
+	if _, err := definitionRecords(s.Quorum.Image(), c, def, metadata.MirrorCredentials{}); err != nil {
 		return err
 	}
 	source, err := s.inspectSource(ctx, def, credentials, r)
 	if err != nil || c.DryRun || len(r.Problems) > 0 {
 		return err
 	}
+	stored, err := s.encrypt(ctx, credentials, r)
+	if err != nil {
+		return err
+	}
 	store := func(image *metadata.Image) ([]metadata.Record, error) {
-		return definitionRecords(image, c, def, credentials)
+		return definitionRecords(image, c, def, stored)
 	}
 	if err := s.Quorum.Propose(ctx, store); err != nil {
 		return err
@@ -68,14 +72,16 @@ func (s *Service) definitionOf(c *mirror.Command) (def *metadata.Mirror, credent
 	}
 	if old := s.Quorum.Image().Mirror(c.Name); old != nil {
 		if def.SourceCluster, def.FailbackAt = old.SourceCluster, old.FailbackAt; credentials == nil {
-			credentials = s.Quorum.Image().MirrorCredentials(old)
+			if credentials, err = s.Keys.Credentials(s.Quorum.Image(), old); err != nil {
+				return nil, nil, err
+			}
 		}
-		if c.Op == mirror.Update && c.Credentials == nil && !slices.Equal(old.Source, def.Source) && string(credentials) != "{}" {
+		if c.Op == mirror.Update && c.Credentials == nil && !slices.Equal(old.Source, def.Source) && string(credentials) != metadata.NoMirrorCredentials {
 			return nil, nil, errors.New("the stored credentials are not sent to a new address: add --source-config")
 		}
 	}
 	if credentials == nil {
-		credentials = []byte("{}")
+		credentials = []byte(metadata.NoMirrorCredentials)
 	}
 	return def, credentials, s.checkDefinition(def)
 }
@@ -104,7 +110,7 @@ func (s *Service) checkDefinition(def *metadata.Mirror) error {
 }
 
 // definitionRecords keeps the state of an existing mirror, and sets it in def.
-func definitionRecords(image *metadata.Image, c *mirror.Command, def *metadata.Mirror, credentials []byte) ([]metadata.Record, error) {
+func definitionRecords(image *metadata.Image, c *mirror.Command, def *metadata.Mirror, credentials metadata.MirrorCredentials) ([]metadata.Record, error) {
 	switch old := image.Mirror(def.Name); {
 	case old != nil && c.Op == mirror.Create:
 		return nil, fmt.Errorf("mirror %s already exists", def.Name)
@@ -113,13 +119,12 @@ func definitionRecords(image *metadata.Image, c *mirror.Command, def *metadata.M
 	case old != nil:
 		def.State = old.State
 	}
-	for _, n := range image.Nodes() {
-		if !n.Supports(metadata.MirrorVersion) {
-			return nil, fmt.Errorf("node %d runs Kafka or a release without mirroring: upgrade or remove it first", n.ID)
-		}
+	level := int16(1)
+	if credentials.KeyID != "" {
+		level = metadata.LatestMirrorVersion
 	}
-	records := []metadata.Record{{Message: metadata.FeatureRecord(metadata.MirrorVersion, 1)}, def.Record()}
-	return append(records, image.MirrorCredentialsRecords(def, credentials)...), nil
+	records, err := image.MirrorVersionRecords(level)
+	return slices.Concat(records, []metadata.Record{def.Record()}, image.MirrorCredentialsRecords(def, credentials)), err
 }
 
 // inspectSource sets the source's cluster id in def, and reports what the mirror would add and what prevents it.

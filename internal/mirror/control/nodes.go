@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/keyring"
 	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -29,6 +30,9 @@ type message struct {
 	Command *mirror.Command         `json:",omitempty"`
 	Query   *leaders.Query          `json:",omitempty"`
 	Offsets []group.MirroredOffsets `json:",omitempty"`
+	Key     *keyring.Key            `json:",omitempty"`
+	// Reconciling names the mirror whose reconciliations are wanted.
+	Reconciling string `json:",omitempty"`
 }
 
 // reply has the field that corresponds to its message. Result is nil if the node is not the active controller.
@@ -36,6 +40,9 @@ type reply struct {
 	Result  *mirror.Result   `json:",omitempty"`
 	Reports []leaders.Report `json:",omitempty"`
 	Codes   []wire.ErrorCode `json:",omitempty"`
+	Key     keyring.Key      `json:",omitzero"`
+
+	Reconciliations []leaders.Reconciliation `json:",omitempty"`
 }
 
 // ServeNode responds to another node's [Options.Send].
@@ -53,6 +60,10 @@ func (s *Service) serve(ctx context.Context, m message) (r reply) {
 		r.Result = s.executeHere(ctx, m.Command)
 	case m.Query != nil:
 		r.Reports = s.Leaders.Poll(*m.Query)
+	case m.Key != nil:
+		r.Key = s.serveKey(*m.Key)
+	case m.Reconciling != "":
+		r.Reconciliations = s.Leaders.Reconciliations(m.Reconciling)
 	default:
 		r.Codes = s.storeOffsets(ctx, m.Offsets)
 	}

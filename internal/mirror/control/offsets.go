@@ -148,6 +148,8 @@ func (v *supervisor) checkReached(ctx context.Context, s *offsetSnapshot, exact 
 				return fmt.Errorf("%s: %s", p, r.Error)
 			case r.LastStable < s.ends[p] || exact && r.End != s.ends[p]:
 				return fmt.Errorf("%s is at offset %d, and the source at %d", p, r.LastStable, s.ends[p])
+			case exact && r.MissedTombstones:
+				return fmt.Errorf("%s may have keys that the source has deleted, and is still being reconciled", p)
 			case !r.Checked && isRunning(t):
 				return fmt.Errorf("%s has not been compared with the source yet", p)
 			}

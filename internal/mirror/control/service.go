@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror/keyring"
 	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
@@ -50,6 +51,7 @@ type Options struct {
 	// Send passes a message to [Service.ServeNode] on another node.
 	Send    func(ctx context.Context, to model.NodeID, message []byte) ([]byte, error)
 	Leaders *leaders.Manager
+	Keys    *keyring.Ring
 	Groups  *coordinator.Runtime
 	Dial    sourceclient.Dial
 	Now     func() time.Time
@@ -118,7 +120,7 @@ func (s *Service) reconcile() map[string]*supervisor {
 		if s.supervisors[def.Name] != nil {
 			continue
 		}
-		if source, err := sourceclient.New(def, image.MirrorCredentials(def), s.Dial); err == nil { // Package leaders logs the error.
+		if source, err := sourceclient.Stored(image, def, s.Keys, s.Dial); err == nil { // Package leaders logs the error.
 			s.supervisors[def.Name] = s.startSupervisor(def.Name, source)
 		}
 	}

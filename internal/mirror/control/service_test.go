@@ -49,19 +49,29 @@ func TestFeatureEndsWithTheLastMirroredTopic(t *testing.T) {
 
 func TestLongCredentialsAreReplacedWhole(t *testing.T) {
 	q, def, op := &memoryQuorum{metadata.Empty()}, &metadata.Mirror{Name: "m"}, mirror.Create
-	for _, credentials := range []string{strings.Repeat("é", 100_000), strings.Repeat("x", 24_000), "{}"} {
-		records, err := definitionRecords(q.image, &mirror.Command{Op: op}, def, []byte(credentials))
-		if q.add(t, records...); err != nil || string(q.image.MirrorCredentials(def)) != credentials {
-			t.Fatalf("stored %d bytes, read %d, %v", len(credentials), len(q.image.MirrorCredentials(def)), err)
+	for _, want := range []metadata.MirrorCredentials{
+		{Data: []byte(strings.Repeat("é", 100_000))},
+		{Data: []byte(strings.Repeat("x", 24_000))},
+		{KeyID: "A", Data: []byte(strings.Repeat("y", 50_000))},
+		{KeyID: "B", Data: []byte("z")},
+		{Data: []byte("{}")},
+	} {
+		records, err := definitionRecords(q.image, &mirror.Command{Op: op}, def, want)
+		q.add(t, records...)
+		if got := q.image.MirrorCredentials(def); err != nil || got.KeyID != want.KeyID || string(got.Data) != string(want.Data) {
+			t.Fatalf("stored %d bytes, read %d, %v", len(want.Data), len(got.Data), err)
 		}
 		op = mirror.Update
+	}
+	if left := q.image.Config(def.Resource()); len(left) != 2 {
+		t.Errorf("the mirror has %d values, want its definition and one part", len(left))
 	}
 }
 
 func TestOlderNodePreventsAMirror(t *testing.T) {
 	q := &memoryQuorum{metadata.Empty()}
 	q.add(t, metadata.Record{Message: &wire.RegisterBrokerRecord{BrokerID: 7}, Version: metadata.RegisterBrokerVersion})
-	_, err := definitionRecords(q.image, &mirror.Command{Op: mirror.Create}, &metadata.Mirror{Name: "m"}, nil)
+	_, err := definitionRecords(q.image, &mirror.Command{Op: mirror.Create}, &metadata.Mirror{Name: "m"}, metadata.MirrorCredentials{})
 	if !strings.Contains(fmt.Sprint(err), "node 7") {
 		t.Fatalf("got %v, want an error that names node 7", err)
 	}

@@ -16,20 +16,20 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// releasedKey, followed by a topic name, marks a topic that the mirror has made writable. It is not mirrored again, even
-// if it is deleted.
-const releasedKey = "released."
+const releasedKey = mirror.ReleasedKey
 
 func (v *supervisor) followLeaders(ctx context.Context) {
 	var (
-		image  *metadata.Image
-		topics []*metadata.MirrorTopic
-		slowAt time.Time
+		image               *metadata.Image
+		topics, reconciling []*metadata.MirrorTopic
+		slowAt              time.Time
 	)
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, tick) {
 		if latest := v.Quorum.Image(); latest != image {
 			image, topics = latest, v.topics(isReadOnly)
+			reconciling = filter(topics, isReconciling)
 		}
+		v.step(ctx, "reconciliation", func(ctx context.Context) error { return v.finishReconciliations(ctx, reconciling) })
 		if len(topics) == 0 {
 			continue
 		}
@@ -58,10 +58,10 @@ func (v *supervisor) advance(ctx context.Context, topics []*metadata.MirrorTopic
 			reported[p.Topic] = image.MirrorTopic(image.Topic(p.Topic))
 		}
 	}
-	next := func(_ *metadata.Image, t *metadata.MirrorTopic) ([]metadata.Record, error) {
+	next := func(image *metadata.Image, t *metadata.MirrorTopic) ([]metadata.Record, error) {
 		switch {
 		case isAttached(t):
-			return append(v.failureRecords(t, all), currentAtRecords(t, all)...), nil
+			return slices.Concat(v.failureRecords(t, all), v.gapRecords(image, t, all), currentAtRecords(t, all)), nil
 		case all.every(t, func(r *leaders.Report) bool { return r.Settled }):
 			return v.nextStateRecords(t, all), nil
 		}
@@ -112,7 +112,7 @@ func (v *supervisor) nextStateRecords(t *metadata.MirrorTopic, all reports) (rec
 	case metadata.MirrorStopping:
 		for i := range t.Partitions {
 			r, p := all.of(t, i), t.Partition(i)
-			p.End, p.SourceEnd, p.Aborted = r.End, r.SourceEnd, r.OpenTransactions
+			p.End, p.SourceEnd, p.Aborted, p.Skipped = r.End, r.SourceEnd, r.OpenTransactions, r.Skipped
 			if r.Failed {
 				p.Failure = r.Error
 			}
@@ -212,7 +212,8 @@ func forgetFailures(t *metadata.MirrorTopic) (records []metadata.Record) {
 	t.Attempt++
 	for i := range t.Partitions {
 		if p := t.Partition(i); p.Failure != "" && !p.Diverged {
-			records = append(records, t.PartitionRecord(i, metadata.MirrorPartition{InitialEnd: p.InitialEnd}))
+			p.Failure = ""
+			records = append(records, t.PartitionRecord(i, p))
 		}
 	}
 	return records

@@ -13,6 +13,7 @@ import (
 
 func (v *supervisor) status(ctx context.Context, def *metadata.Mirror, topics []*metadata.MirrorTopic) mirror.Status {
 	s := mirror.Status{Mirror: *def, OffsetsAgeSeconds: -1, MirrorTopics: v.topicStatus(ctx, topics)}
+	s.Unencrypted = v.Quorum.Image().MirrorCredentials(def).AreExposed()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s.LocalGroups = slices.Sorted(maps.Keys(v.localGroups)); def.State != metadata.MirrorStopped {
@@ -48,6 +49,9 @@ func partitionStatus(t *metadata.MirrorTopic, index int, r *leaders.Report) mirr
 		p = r.PartitionStatus
 	} else if isReadOnly(t) {
 		p.SourceEnd, p.Error = model.NoOffset, "no report from the local leader"
+	}
+	if p.MissedTombstones = stored.MissedTombstones; stored.Skipped.End > p.Skipped.End {
+		p.Skipped = stored.Skipped
 	}
 	if stored.Failure != "" {
 		p.Error, p.Failed = stored.Failure, true

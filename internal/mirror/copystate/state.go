@@ -1,5 +1,6 @@
 // Package copystate decides, for one partition of a mirror topic, what to fetch, what to append and when to stop. It keeps
-// the local log a prefix of the source's, and never truncates it. It knows nothing of connections or logs.
+// the local log a prefix of the source's, apart from what the source has removed, and never truncates it. It knows nothing
+// of connections or logs.
 package copystate
 
 import (
@@ -7,7 +8,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -16,10 +19,20 @@ import (
 // leader's high watermark can lag until its ISR shrinks, and a broker that is starting may not know a topic.
 const Grace = 2 * time.Minute
 
-// Rules are the source's settings that the decisions depend on.
+// Rules are the settings and circumstances that the decisions depend on.
 type Rules struct {
-	Compacted       bool
-	DeleteRetention time.Duration
+	// Compacted and DeleteRetention are the source's settings. CompactedHere is the local cleanup.policy.
+	Compacted, CompactedHere bool
+	DeleteRetention          time.Duration
+	// FollowsStart means that the local log deletes what the source has deleted.
+	FollowsStart bool
+	// SameTopic means that the source has confirmed the topic's id.
+	SameTopic bool
+	// WillReconcile means that the metadata has a reconciliation ahead, so tombstones may be missed.
+	WillReconcile bool
+	// Open are the local log's open transactions, which matter until the state is Checked. Orphaned are those of which
+	// the source has no batch left, which matter while it is overdue.
+	Open, Orphaned []producerstate.Producer
 }
 
 // Response is the source's part of a Fetch response.
@@ -40,9 +53,15 @@ type State struct {
 	// CurrentAt is the last time at which the source had nothing that the local log lacks now, or when the first copy began.
 	CurrentAt time.Time
 	// Error is the last error. It is retried unless the partition has Failed.
-	Error  string
-	Failed bool
+	Error   string
+	Failed  bool
+	Skipped metadata.MirrorSkips
+	// MissesTombstones means that the partition waits for [Rules.WillReconcile]. CaughtUp means that it no longer needs that.
+	MissesTombstones, CaughtUp bool
 
+	// first and lastTimestamp are for TimeLeft.
+	first         sourceOffsets
+	lastTimestamp int64
 	// target is the source's end offset at targetAt, which becomes CurrentAt when the local log reaches it.
 	target       model.Offset
 	targetAt     time.Time
@@ -82,12 +101,12 @@ func (s *State) Suspect(now time.Time, reason string) {
 }
 
 // OutOfRange handles OFFSET_OUT_OF_RANGE, given the source's log start offset.
-func (s *State) OutOfRange(now time.Time, start model.Offset) {
+func (s *State) OutOfRange(now time.Time, rules Rules, start model.Offset) {
 	fetched := s.FetchOffset()
 	s.SourceStart, s.Checked = start, false
-	switch needed := cmp.Or(s.End, s.initialEnd); {
-	case start > needed:
-		s.Fail(fmt.Sprintf("the source deleted the offsets %d to %d before they were mirrored", needed, start-1))
+	switch {
+	case start > s.needed() && !rules.FollowsStart:
+		s.failDeleted(keepsRecords)
 	case start <= fetched && s.End > 0:
 		s.suspectTruncation(now)
 	}
@@ -103,7 +122,13 @@ func (s *State) suspectTruncation(now time.Time) {
 func (s *State) Fetched(now time.Time, rules Rules, r Response, last record.Batch) []byte {
 	from := s.FetchOffset()
 	s.SourceStart, s.SourceEnd, s.Error = max(r.Start, 0), r.End, ""
+	if s.first.at.IsZero() {
+		s.first = sourceOffsets{now, s.SourceStart, s.SourceEnd}
+	}
 	batches, err := mirror.WholeBatches(r.Records)
+	for b := range mirror.Batches(batches) {
+		s.lastTimestamp = b.MaxTimestamp()
+	}
 	switch {
 	case err != nil:
 		s.Retry("the source sent a damaged batch: " + err.Error())
@@ -112,8 +137,10 @@ func (s *State) Fetched(now time.Time, rules Rules, r Response, last record.Batc
 	case s.Checked:
 	case from != s.FetchOffset(): // The source's log start offset was not the expected one.
 		if s.SourceStart > from {
-			s.OutOfRange(now, s.SourceStart)
+			s.OutOfRange(now, rules, s.SourceStart)
 		}
+	case s.SourceStart > s.needed():
+		return s.skipDeleted(now, rules, r, batches)
 	case s.End == 0:
 		return s.beginFirstCopy(r, batches)
 	case from < s.End && len(batches) == 0: // The response had no room for this partition.
@@ -175,8 +202,7 @@ func (s *State) failDiverged(at model.Offset) {
 
 // newBatches returns the batches past the local end offset, unless they show that the partition must fail.
 func (s *State) newBatches(now time.Time, rules Rules, batches []byte) []byte {
-	mayMissTombstones := rules.Compacted && s.End > 0 && now.Sub(s.CurrentAt) > rules.DeleteRetention
-	known, end := 0, s.End
+	known, end, hasGaps := 0, s.End, false
 	for b := range mirror.Batches(batches) {
 		switch {
 		case b.End() <= s.End:
@@ -185,12 +211,14 @@ func (s *State) newBatches(now time.Time, rules Rules, batches []byte) []byte {
 		case b.BaseOffset() < s.End:
 			s.failDiverged(b.BaseOffset())
 			return nil
-		case mayMissTombstones && b.End()-end != model.Offset(b.Count()):
-			s.Fail(fmt.Sprintf("the mirror was behind for longer than delete.retention.ms, and the source has compacted the log past "+
-				"offset %d: tombstones or abort markers may be missing", end))
-			return nil
 		}
-		end = b.End()
+		end, hasGaps = b.End(), hasGaps || b.End()-end != model.Offset(b.Count())
+	}
+	s.MissesTombstones = false
+	if !s.IsOverdue(now, rules) {
+		s.CaughtUp = true
+	} else if hasGaps {
+		return s.crossGaps(now, rules, batches[known:])
 	}
 	return batches[known:]
 }
@@ -208,6 +236,6 @@ func (s *State) Appended(end model.Offset, sentAt time.Time) {
 		s.target, s.targetAt = s.SourceEnd, sentAt
 	}
 	if end >= s.SourceEnd {
-		s.CurrentAt = sentAt
+		s.CurrentAt, s.CaughtUp = sentAt, true
 	}
 }

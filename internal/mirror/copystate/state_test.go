@@ -43,7 +43,7 @@ func formatZero(offset uint64, letter byte) record.Batch {
 func TestFirstResponseAfterConnecting(t *testing.T) {
 	last, next := batch(t, 0, "abc"), batch(t, 3, "de")
 	damaged := append(slices.Clone(next[:len(next)-1]), 1)
-	compacted, overdue := Rules{true, time.Hour}, Rules{true, time.Second}
+	compacted, overdue := Rules{Compacted: true, DeleteRetention: time.Hour}, Rules{Compacted: true, DeleteRetention: time.Second}
 	for name, c := range map[string]struct {
 		rules      Rules
 		fetched    record.Batch

@@ -30,6 +30,8 @@ type fetcher struct {
 	size    responseSize
 	backlog backlog
 	sweptAt time.Time
+	// mayYield means that the fetcher has a backlog, and no partition that only has to keep up.
+	mayYield bool
 }
 
 func (f *fetcher) run(ctx context.Context) {
@@ -48,6 +50,7 @@ func (f *fetcher) fetchUntilIdle(ctx context.Context) {
 	defer f.conn.Close()
 	f.link.busyFetchers.Add(1)
 	defer f.link.busyFetchers.Add(-1)
+	defer f.link.deadlines.set(f, copystate.Never)
 	for ctx.Err() == nil {
 		for _, t := range f.inbox.take() {
 			f.session.add(t)
@@ -63,6 +66,7 @@ func (f *fetcher) fetchUntilIdle(ctx context.Context) {
 			return
 		}
 		f.backlog.awaitFollowers(ctx)
+		f.yield(ctx)
 		f.link.throttle.wait(ctx)
 	}
 }
@@ -73,11 +77,12 @@ func (f *fetcher) release(t *task) {
 }
 
 func (f *fetcher) fetch(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	maxBytes := f.size.limit(f.link.busyFetchers.Load(), f.link.throttle.rate.Load())
-	sentAt, isFull := f.link.Now(), f.session.epoch == 0
-	r, err := cluster.Request[*wire.FetchResponse](ctx, f.conn, f.session.request(maxBytes))
+	sentAt, q := f.link.Now(), f.session.request(maxBytes)
+	isFull := f.session.epoch == 0
+	r, err := cluster.Request[*wire.FetchResponse](limited, f.conn, q)
 	switch {
 	case err != nil:
 		return err
@@ -89,10 +94,9 @@ func (f *fetcher) fetch(ctx context.Context) error {
 		return nil
 	}
 	took := f.link.Now().Sub(sentAt)
-	size, outOfRange := f.applyResponse(r, sentAt)
+	size, outOfRange := f.applyResponse(ctx, r, sentAt)
 	f.size.adapt(size, took)
-	f.link.throttle.charge(size)
-	f.link.fetchedBytes.Add(int64(size))
+	f.link.charge(size)
 	if err := f.resolveOutOfRange(ctx, outOfRange); err != nil {
 		return err
 	}
@@ -102,7 +106,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	return nil
 }
 
-func (f *fetcher) applyResponse(r *wire.FetchResponse, sentAt time.Time) (size int, outOfRange []*task) {
+func (f *fetcher) applyResponse(ctx context.Context, r *wire.FetchResponse, sentAt time.Time) (size int, outOfRange []*task) {
 	for i := range r.Responses {
 		for j := range r.Responses[i].Partitions {
 			p := &r.Responses[i].Partitions[j]
@@ -117,17 +121,17 @@ func (f *fetcher) applyResponse(r *wire.FetchResponse, sentAt time.Time) (size i
 				t.state.Retry("source: " + code.Error())
 				f.release(t)
 			default:
-				f.applyPartition(t, p, sentAt)
+				f.applyPartition(ctx, t, p, sentAt)
 			}
 		}
 	}
 	return size, outOfRange
 }
 
-func (f *fetcher) applyPartition(t *task, p *wire.FetchResponsePartitionData, sentAt time.Time) {
+func (f *fetcher) applyPartition(ctx context.Context, t *task, p *wire.FetchResponsePartitionData, sentAt time.Time) {
 	r := copystate.Response{SentAt: sentAt, Start: model.Offset(p.LogStartOffset), End: model.Offset(p.HighWatermark), Records: p.Records}
-	if err := t.apply(r, f.link.Now()); err != nil {
-		t.state.Retry("local replica: " + err.Error())
+	if err := f.link.append(ctx, t, r); err != nil {
+		t.state.Retry(err.Error())
 	}
 	// A session would not repeat the response for a source that has no records, which an unchecked task needs.
 	if t.state.Error != "" || !t.state.Checked && r.Start == r.End {
@@ -139,11 +143,34 @@ func (f *fetcher) applyPartition(t *task, p *wire.FetchResponsePartitionData, se
 	f.backlog.add(t, len(p.Records))
 }
 
+// append applies a response to a task, and reports the offsets that it skips.
+func (l *link) append(ctx context.Context, t *task, r copystate.Response) (err error) {
+	now, before := l.Now(), t.state.Skipped
+	rules := t.rules(now)
+	if rules.WillReconcile && len(r.Records) > 0 {
+		if rules.Orphaned, err = l.findOrphans(ctx, t, rules.DeleteRetention); err != nil {
+			return fmt.Errorf("cannot look for an open transaction on the source: %w", err)
+		}
+	}
+	if err := t.apply(r, rules, now); err != nil {
+		t.state.Skipped = before
+		return fmt.Errorf("local replica: %w", err)
+	}
+	if s := t.state.Skipped; s != before {
+		l.skippedOffsets.Add(s.Offsets - before.Offsets)
+		l.Log.Warn("the source deleted records before they were mirrored, skipping them", "mirror", l.name, "topic", t.id.Topic,
+			"partition", t.id.Index, "from", s.From, "to", s.End-1)
+	}
+	return nil
+}
+
 // resolveOutOfRange asks for the log start offsets, which Kafka leaves out of a response with an error.
 func (f *fetcher) resolveOutOfRange(ctx context.Context, tasks []*task) error {
 	if len(tasks) == 0 {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	q := wire.NewListOffsetsRequest()
 	q.ReplicaID, q.TimeoutMs = -1, int32(requestTimeout.Milliseconds())
 	slices.SortFunc(tasks, func(a, b *task) int { return strings.Compare(a.id.Topic, b.id.Topic) })
@@ -171,7 +198,7 @@ func (f *fetcher) resolveOutOfRange(ctx context.Context, tasks []*task) error {
 			continue
 		}
 		if start, ok := starts[t.id]; ok {
-			t.state.OutOfRange(f.link.Now(), start)
+			t.state.OutOfRange(f.link.Now(), t.rules(f.link.Now()), start)
 		} else {
 			t.state.Retry("the source does not report the partition's log start offset")
 		}
@@ -188,8 +215,9 @@ func (f *fetcher) sweep(sentAt time.Time) {
 			f.release(t)
 			continue
 		}
-		t.state.Appended(t.state.End, sentAt)
+		t.appended(t.state.End, sentAt)
 		t.followStart()
 		t.publish()
 	}
+	f.rank(f.link.Now())
 }

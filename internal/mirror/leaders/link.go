@@ -35,10 +35,15 @@ type link struct {
 	running  sync.WaitGroup
 	throttle throttle
 	// tasks is replaced instead of changed.
-	tasks        atomic.Pointer[map[model.Partition]*task]
-	unrouted     *inbox
-	fetchedBytes atomic.Int64
-	busyFetchers atomic.Int32
+	tasks          atomic.Pointer[map[model.Partition]*task]
+	unrouted       *inbox
+	fetchedBytes   atomic.Int64
+	skippedOffsets atomic.Int64
+	deadlines      deadlines
+	busyFetchers   atomic.Int32
+	// jobs is replaced instead of changed.
+	jobs        atomic.Pointer[map[model.Partition]*job]
+	jobsChanged signal
 
 	// The router owns these.
 	fetchers map[string]*fetcher
@@ -49,8 +54,11 @@ type link struct {
 func startLink(ctx context.Context, o *Options, name string, source *sourceclient.Client) *link {
 	l := &link{Options: o, name: name, source: source, unrouted: newInbox(), fetchers: map[string]*fetcher{}, routes: map[*task]route{}}
 	l.tasks.Store(&map[model.Partition]*task{})
+	l.jobs.Store(&map[model.Partition]*job{})
+	l.jobsChanged = newSignal()
 	ctx, l.stop = context.WithCancel(ctx)
 	l.running.Go(func() { l.runRouter(ctx) })
+	l.running.Go(func() { l.runReconciler(ctx) })
 	return l
 }
 
@@ -72,7 +80,7 @@ func (l *link) apply(def *metadata.Mirror, topics []*metadata.MirrorTopic) {
 			}
 			t := before[model.Partition{Topic: topic.Name, Index: int32(i)}]
 			if t != nil && t.continuesIn(topic) {
-				t.topic.Store(topic)
+				t.setTopic(topic)
 			} else if t = newTask(topic, i, t); topic.State == metadata.MirrorRunning && !t.state.Failed {
 				started = append(started, t)
 			}
@@ -84,6 +92,7 @@ func (l *link) apply(def *metadata.Mirror, topics []*metadata.MirrorTopic) {
 	}
 	l.tasks.Store(&after)
 	l.unrouted.add(started...)
+	l.applyJobs(topics)
 }
 
 func (l *link) runRouter(ctx context.Context) {
@@ -164,6 +173,7 @@ func (l *link) connect(t *task, source *sourceclient.Metadata) bool {
 		t.state.Fail(fmt.Sprintf("the topic was recreated on the source: its id is %s instead of %s", remote.ID, local.SourceID))
 	case int(t.id.Index) >= len(remote.Partitions):
 		t.state.Suspect(l.Now(), "the source's topic lacks this partition")
+	case t.state.MissesTombstones && !t.willReconcile(): // A fetch would only repeat the task's error.
 	case t.route.address == "":
 		t.state.Retry("the partition has no leader on the source")
 	default:

@@ -1,5 +1,6 @@
 // Package leaders copies the mirror partitions that this broker leads. It fetches from the source as a consumer with
-// read_uncommitted, in one fetch session per source broker. It knows nothing of groups or settings, and changes no metadata.
+// read_uncommitted, in one fetch session per source broker. It also reconciles this broker's replicas of compacted
+// partitions with the source. It knows nothing of groups or settings, and changes no metadata.
 package leaders
 
 import (
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror/keyring"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -18,6 +20,7 @@ import (
 type Options struct {
 	Self    model.NodeID
 	Replica func(model.TopicID, model.Partition) (*partition.Partition, error)
+	Keys    *keyring.Ring
 	Dial    sourceclient.Dial
 	Now     func() time.Time
 	Log     *slog.Logger
@@ -47,6 +50,9 @@ func (m *Manager) Publish(d *metadata.Delta, image *metadata.Image) {
 	}
 }
 
+// KeyArrived restarts the links that lacked their credentials.
+func (m *Manager) KeyArrived() { m.changed.Wake() }
+
 // Run copies partitions until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
 	for {
@@ -71,7 +77,7 @@ func (m *Manager) apply(ctx context.Context, image *metadata.Image) {
 	}
 	for _, def := range image.Mirrors() {
 		if links[def.Name] == nil {
-			source, err := sourceclient.New(def, image.MirrorCredentials(def), m.opts.Dial)
+			source, err := sourceclient.Stored(image, def, m.opts.Keys, m.opts.Dial)
 			if err != nil {
 				m.opts.Log.Error("cannot start mirror", "mirror", def.Name, "err", err)
 				continue

@@ -44,9 +44,10 @@ func (s *responseSize) adapt(size int, took time.Duration) {
 
 // throttle limits the bytes per second of a link's fetchers.
 type throttle struct {
-	rate atomic.Int64 // 0 means no limit.
-	mu   sync.Mutex
-	pace quota.Pacer
+	rate      atomic.Int64 // 0 means no limit.
+	mu        sync.Mutex
+	pace      quota.Pacer
+	chargedAt time.Time
 }
 
 func (t *throttle) charge(size int) {
@@ -54,6 +55,23 @@ func (t *throttle) charge(size int) {
 	defer t.mu.Unlock()
 	t.pace.Wait(t.rate.Load(), time.Now()) // This sets the rate.
 	t.pace.Spend(size, time.Now())
+	if size > 0 {
+		t.chargedAt = time.Now()
+	}
+}
+
+// isBusy reports whether there is a limit, and it has been drawn on just now.
+func (t *throttle) isBusy() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rate := t.rate.Load()
+	return rate > 0 && (time.Since(t.chargedAt) < pollInterval || t.pace.Wait(rate, time.Now()) > 0)
+}
+
+// charge accounts for bytes that were fetched from the source.
+func (l *link) charge(size int) {
+	l.throttle.charge(size)
+	l.fetchedBytes.Add(int64(size))
 }
 
 func (t *throttle) wait(ctx context.Context) {

@@ -13,7 +13,7 @@ import (
 // Query asks a broker about the partitions of a mirror that it leads.
 type Query struct {
 	Mirror string
-	// Topics are the topics to report. Partitions whose failure is not in the metadata yet are reported in any case.
+	// Topics are the topics to report. Partitions with news for the metadata are reported in any case.
 	Topics []string
 }
 
@@ -29,6 +29,8 @@ type Report struct {
 	CurrentAt  time.Time
 	// Checked is [copystate.State.Checked], and Settled is [partition.MirrorProgress.Settled].
 	Checked, Settled bool
+	// MissesTombstones and CaughtUp are those of [copystate.State].
+	MissesTombstones, CaughtUp bool `json:",omitempty"`
 }
 
 // Poll responds to the active controller. It also seals the partitions that are due for it: the controller polls until
@@ -41,11 +43,18 @@ func (m *Manager) Poll(q Query) (reports []Report) {
 	slices.Sort(q.Topics)
 	for id, t := range *l.tasks.Load() {
 		_, wanted := slices.BinarySearch(q.Topics, id.Topic)
-		if wanted || t.snapshot().Failed && t.topic.Load().Partition(int(id.Index)).Failure == "" {
+		if wanted || t.hasNews() {
 			reports = append(reports, l.report(t, true))
 		}
 	}
 	return reports
+}
+
+// hasNews reports whether the task's state has something that the controller must store.
+func (t *task) hasNews() bool {
+	s := t.snapshot()
+	p := t.stored()
+	return s.MissesTombstones || s.CaughtUp && t.willReconcile() || s.Failed && p.Failure == "" || s.Skipped.End > p.Skipped.End
 }
 
 func (l *link) report(t *task, seal bool) Report {
@@ -61,9 +70,11 @@ func (l *link) report(t *task, seal bool) Report {
 	r := Report{
 		Topic: topic.Name, TopicID: topic.ID.String(), State: topic.State, Attempt: topic.Attempt,
 		LastStable: progress.LastStable, CurrentAt: s.CurrentAt, Checked: s.Checked && err == nil, Settled: progress.Settled && err == nil,
+		MissesTombstones: s.MissesTombstones && !t.willReconcile(), CaughtUp: s.CaughtUp && s.Checked,
 		PartitionStatus: mirror.PartitionStatus{
 			Index: t.id.Index, End: progress.HighWatermark, SourceStart: s.SourceStart, SourceEnd: s.SourceEnd,
 			OpenTransactions: progress.OpenTransactions, Unverified: s.Unverified, Error: s.Error, Failed: s.Failed,
+			Skipped: s.Skipped, MissedTombstones: t.stored().MissedTombstones,
 		},
 	}
 	if age := l.Now().Sub(s.CurrentAt); age > 4*pollInterval { // Even an idle partition is confirmed only once per poll.
@@ -77,8 +88,8 @@ func (l *link) report(t *task, seal bool) Report {
 
 // Stats describes this broker's part of a mirror.
 type Stats struct {
-	Mirror       string
-	FetchedBytes int64
+	Mirror                       string
+	FetchedBytes, SkippedOffsets int64
 	// Summary adds up the partitions that this broker leads, except paused ones.
 	mirror.Summary
 }
@@ -86,7 +97,7 @@ type Stats struct {
 // Stats returns the figures for metrics.
 func (m *Manager) Stats() (all []Stats) {
 	for name, l := range *m.links.Load() {
-		s := Stats{Mirror: name, FetchedBytes: l.fetchedBytes.Load()}
+		s := Stats{Mirror: name, FetchedBytes: l.fetchedBytes.Load(), SkippedOffsets: l.skippedOffsets.Load()}
 		for _, t := range *l.tasks.Load() {
 			if r := l.report(t, false); r.State == metadata.MirrorRunning {
 				s.Add(&r.PartitionStatus)

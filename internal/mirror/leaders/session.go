@@ -11,6 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// noSession is the session epoch of a request that ends its session, if it has one.
+const noSession = -1
+
 // session is the client's side of a fetch session (KIP-227). A request lists only the partitions that have changed, so
 // that idle ones cost nothing.
 type session struct {
@@ -21,6 +24,9 @@ type session struct {
 	names     map[model.TopicID]string
 	changed   []*task
 	forgotten map[model.Partition]model.TopicID
+	// isRanked means that requests list all partitions by priority, without a session. rounds counts those requests.
+	isRanked bool
+	rounds   int
 }
 
 func newSession() session {
@@ -47,17 +53,24 @@ func (s *session) taskOf(topic *wire.FetchResponseFetchableTopicResponse, index 
 
 // request returns the next request.
 func (s *session) request(maxBytes int32) wire.Request {
+	if s.isRanked {
+		s.epoch = 0
+	}
 	if s.epoch == 0 {
 		s.restart()
 	}
 	q := wire.NewFetchRequest()
 	q.SessionID, q.SessionEpoch, q.MinBytes, q.MaxBytes, q.MaxWaitMs = s.id, s.epoch, 1, maxBytes, int32(pollInterval.Milliseconds())
+	if s.isRanked {
+		q.SessionEpoch = noSession
+		s.order()
+	}
 	positions := map[string]int{}
 	for _, t := range s.changed {
 		if s.tasks[t.id] != t || s.epoch != 0 && t.sessionOffset == t.state.FetchOffset() {
 			continue
 		}
-		if _, ok := positions[t.id.Topic]; !ok {
+		if at, ok := positions[t.id.Topic]; !ok || s.isRanked && at != len(q.Topics)-1 {
 			positions[t.id.Topic] = len(q.Topics)
 			q.Topics = append(q.Topics, wire.FetchRequestFetchTopic{Topic: t.id.Topic, TopicID: t.route.topicID})
 		}

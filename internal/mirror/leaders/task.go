@@ -16,9 +16,10 @@ import (
 // task copies one partition in one local leader epoch and one state of its topic. It belongs either to its link's
 // router or to one fetcher, and only its owner changes it.
 type task struct {
-	id    model.Partition
-	epoch model.Epoch
-	topic atomic.Pointer[metadata.MirrorTopic]
+	id        model.Partition
+	epoch     model.Epoch
+	topic     atomic.Pointer[metadata.MirrorTopic]
+	partition atomic.Pointer[metadata.MirrorPartition] // It is decoded from topic.
 	// replaced tells the owner to drop the task. moved tells a fetcher that the source has a new leader.
 	replaced, moved atomic.Bool
 
@@ -29,9 +30,20 @@ type task struct {
 	sessionOffset model.Offset
 	// followedStart is the source's log start offset that the local log has applied.
 	followedStart model.Offset
+	// timeLeft orders the tasks of a request, and caughtUpAt is when the log last had all of the source's records.
+	timeLeft   time.Duration
+	caughtUpAt time.Time
+	// lastFetch and transactionsSeenAt say when the source had the open transactions, which are named by their first offset.
+	lastFetch          fetchPosition
+	transactionsSeenAt map[model.Offset]time.Time
 
 	mu        sync.Mutex
 	published copystate.State // A copy of state for other goroutines.
+}
+
+type fetchPosition struct {
+	from   model.Offset
+	sentAt time.Time
 }
 
 // route is where a partition is fetched from.
@@ -46,9 +58,13 @@ func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 	t := &task{id: model.Partition{Topic: topic.Name, Index: int32(index)}, epoch: topic.Partitions[index].LeaderEpoch}
 	stored := topic.Partition(index)
 	t.state = copystate.New(topic.CurrentAt, stored.InitialEnd)
+	t.state.Skipped = stored.Skipped
 	if old != nil && old.topic.Load().ID == topic.ID {
 		was := old.snapshot()
 		t.state.SourceEnd = was.SourceEnd // A failover reports the last known lag.
+		if was.Skipped.End > stored.Skipped.End {
+			t.state.Skipped = was.Skipped
+		}
 		if was.Failed && old.topic.Load().Attempt == topic.Attempt {
 			t.state.Fail(was.Error)
 		}
@@ -59,7 +75,7 @@ func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 	if stored.Failure != "" {
 		t.state.Fail(stored.Failure)
 	}
-	t.topic.Store(topic)
+	t.setTopic(topic)
 	t.publish()
 	return t
 }
@@ -68,7 +84,7 @@ func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 func (t *task) continuesIn(topic *metadata.MirrorTopic) bool {
 	was, index := t.topic.Load(), int(t.id.Index)
 	return was.ID == topic.ID && was.State == topic.State && was.Attempt == topic.Attempt &&
-		t.epoch == topic.Partitions[index].LeaderEpoch && was.Partition(index).Failure == topic.Partition(index).Failure
+		t.epoch == topic.Partitions[index].LeaderEpoch && t.stored().Failure == topic.Partition(index).Failure
 }
 
 func (t *task) publish() {
@@ -83,27 +99,59 @@ func (t *task) snapshot() copystate.State {
 	return t.published
 }
 
+// stored returns the partition's state in the metadata.
+func (t *task) stored() *metadata.MirrorPartition { return t.partition.Load() }
+
+func (t *task) setTopic(topic *metadata.MirrorTopic) {
+	t.partition.Store(new(topic.Partition(int(t.id.Index))))
+	t.topic.Store(topic)
+}
+
+// willReconcile is [copystate.Rules.WillReconcile]. A reconciliation that has begun does not cover later gaps.
+func (t *task) willReconcile() bool {
+	p := t.stored()
+	return p.MissedTombstones && p.Reconciliation == 0
+}
+
+// rules returns all but [copystate.Rules.Orphaned].
+func (t *task) rules(now time.Time) (r copystate.Rules) {
+	topic, local := t.topic.Load(), t.replica.Config()
+	r.DeleteRetention, r.Compacted = topic.DeleteRetention()
+	r.CompactedHere, r.FollowsStart = local.Compact, local.Mirror.FollowsLogStart
+	r.SameTopic = topic.SourceID != "" && !t.route.topicID.IsZero() // The router has compared them.
+	r.WillReconcile = t.state.IsOverdue(now, r) && t.willReconcile()
+	if !t.state.Checked {
+		r.Open = t.replica.OpenTransactions()
+	}
+	return r
+}
+
 // apply appends what the state accepts of a response. It returns an error only if the local replica fails.
-func (t *task) apply(r copystate.Response, now time.Time) (err error) {
+func (t *task) apply(r copystate.Response, rules copystate.Rules, now time.Time) (err error) {
 	var last record.Batch
 	if !t.state.Checked {
 		if last, err = t.lastBatch(); err != nil {
 			return err
 		}
 	}
-	var rules copystate.Rules
-	rules.DeleteRetention, rules.Compacted = t.topic.Load().DeleteRetention()
 	batches, end := t.state.Fetched(now, rules, r, last), t.state.End
 	if len(batches) > 0 {
 		if err := t.replica.AppendMirrored(t.epoch, end, batches, now); err != nil {
 			return err
 		}
+		t.lastFetch = fetchPosition{end, r.SentAt}
 	}
 	for b := range mirror.Batches(batches) {
 		end = b.End()
 	}
-	t.state.Appended(end, r.SentAt)
+	t.appended(end, r.SentAt)
 	return nil
+}
+
+func (t *task) appended(end model.Offset, sentAt time.Time) {
+	if t.state.Appended(end, sentAt); t.state.Checked && end >= t.state.SourceEnd {
+		t.caughtUpAt = sentAt
+	}
 }
 
 // lastBatch returns the last batch of the local log, or nil if it is no longer on this disk.

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/keyring"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -37,6 +38,7 @@ type Client struct {
 	clusterID   string
 	addresses   []string
 	credentials []byte
+	keys        *keyring.Ring
 }
 
 // New returns a client that connects on first use. credentials is the JSON of a [clientconfig.Portable].
@@ -61,6 +63,21 @@ func New(m *metadata.Mirror, credentials []byte, dial Dial) (*Client, error) {
 	return c, nil
 }
 
+// Stored returns a client with a mirror's stored credentials. If this node lacks their key, the client says so at each
+// request, so that the mirror can still be described, failed over and deleted.
+func Stored(image *metadata.Image, m *metadata.Mirror, keys *keyring.Ring, dial Dial) (*Client, error) {
+	credentials, keyErr := keys.Credentials(image, m)
+	usable := credentials
+	if keyErr != nil {
+		usable, dial = []byte(metadata.NoMirrorCredentials), func(context.Context, string) (net.Conn, error) { return nil, keyErr }
+	}
+	c, err := New(m, usable, dial)
+	if err == nil {
+		c.credentials, c.keys = credentials, keys
+	}
+	return c, err
+}
+
 func (c *Client) connect(address string, o conn.Options) *conn.Conn {
 	x := conn.New(address, o)
 	x.ExpectBroker(func() (string, model.NodeID) { return c.clusterID, model.NoNode })
@@ -74,10 +91,13 @@ func (c *Client) OpenForFetching(address string) *conn.Conn {
 	return c.connect(address, o)
 }
 
-// Serves reports whether the client has the addresses and credentials that an image has for the mirror, which may be nil.
+// Serves reports whether a Stored client has the addresses and credentials that an image has for the mirror, which may be nil.
 func (c *Client) Serves(image *metadata.Image, m *metadata.Mirror) bool {
-	return m != nil && c.clusterID == m.SourceCluster && slices.Equal(c.addresses, m.Source) &&
-		bytes.Equal(c.credentials, image.MirrorCredentials(m))
+	if m == nil || c.clusterID != m.SourceCluster || !slices.Equal(c.addresses, m.Source) {
+		return false
+	}
+	credentials, _ := c.keys.Credentials(image, m) // Without the key they are nil, as in Stored.
+	return bytes.Equal(c.credentials, credentials)
 }
 
 // Close closes the connections, except those from OpenForFetching.

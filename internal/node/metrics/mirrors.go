@@ -10,6 +10,8 @@ func mirrorMetrics() []metric {
 		{"mirror_lag_seconds", gauge, "The longest time since one of those partitions had all of the source's records. " +
 			"A failover can lose the writes of that time.", byMirror},
 		{"mirror_fetched_bytes_total", counter, "Bytes fetched from the source. Compare its rate with the throttle and the link.", byMirror},
+		{"mirror_skipped_offsets_total", counter, "Offsets that the source deleted before they were mirrored. " +
+			"If it rises, raise the throttle or the source's retention.", byMirror},
 		{"mirror_offsets_age_seconds", gauge, "On the active controller: how long ago the source had the mirrored group offsets. " +
 			"After a failover, consumers repeat the work of that time.", byMirror},
 		{"mirror_errors", gauge, "On the active controller: steps that fail, such as copying new topics or settings. " +
@@ -25,6 +27,7 @@ func (c *scrape) collectMirrors(s sink) {
 		s.gauge("mirror_lag_records", m.Lag, m.Mirror)
 		s.gauge("mirror_lag_seconds", m.LagSeconds, m.Mirror)
 		s.counter("mirror_fetched_bytes_total", uint64(m.FetchedBytes), m.Mirror)
+		s.counter("mirror_skipped_offsets_total", uint64(m.SkippedOffsets), m.Mirror)
 	}
 	for _, m := range c.Mirrors.Stats() {
 		s.gauge("mirror_offsets_age_seconds", int64(m.OffsetsAge.Seconds()), m.Mirror)

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -29,6 +30,12 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	for i := range q.Topics {
 		name := *q.Topics[i].Name
 		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.isVisible(c, acl.Topic, name) || !s.authorizeCreate(c, name) {
+			continue
+		}
+		if claimant := mirror.Claimant(image, name); claimant != "" {
+			if s.logLimit.allow() {
+				s.opts.Log.Info("topic not auto-created, because it matches a mirror", "topic", name, "mirror", claimant)
+			}
 			continue
 		}
 		if _, isNew := seen.at(name); isNew {

@@ -81,31 +81,6 @@ func TestCopyOutlivesRetentionWhileTheSourceIsAway(t *testing.T) {
 	})
 }
 
-func TestSourceDeletesUnreadRecords(t *testing.T) {
-	layout{}.run(t, func(t *testing.T, source, target *site) {
-		mirrorOrders(source, target)
-		must(t, target.try(mirror.Pause))
-		source.write(orders, "d", "e", "f")
-		must(t, cmp.Or(source.trim(orders, 5), target.try(mirror.Resume)))
-		target.awaitFailure(orders, "deleted the offsets 3 to 4")
-		target.expect(orders, "0:a", "1:b", "2:c")
-		must(t, target.admin.DeleteTopics(target.ctx, "orders")) // The manual's remedy.
-		target.awaitCopy(source, orders)
-	})
-}
-
-func TestSourceDeletesUnreadRecordsOfAnEmptyPartition(t *testing.T) {
-	layout{}.run(t, func(t *testing.T, source, target *site) {
-		source.createTopic("orders", 1)
-		target.do(mirrorOf(source))
-		target.Kill(0)
-		source.write(orders, "a", "b", "c")
-		must(t, source.trim(orders, 2))
-		target.start(0)
-		target.awaitFailure(orders, "deleted the offsets 0 to 1")
-	})
-}
-
 func TestCompactedSource(t *testing.T) {
 	for _, pause := range []time.Duration{30 * time.Second, 3 * time.Minute} {
 		layout{}.run(t, func(t *testing.T, source, target *site) {
@@ -120,12 +95,8 @@ func TestCompactedSource(t *testing.T) {
 			}
 			source.expect(orders, "4:b1", "5:c1", "6:a2", "7:z")
 			must(t, target.try(mirror.Resume))
-			if pause > 2*time.Minute {
-				target.awaitFailure(orders, "delete.retention.ms")
-				target.expect(orders, "0:a", "1:b", "2:c")
-				return
-			}
 			eventually(t, func() error { return differ("verification", fmt.Sprint(target.verify()), 4) })
+			eventually(t, func() error { return differ("reconciling", target.status().MirrorTopics[0].Summary().Reconciling, 0) })
 			must(t, differ("unverified partitions", target.status().MirrorTopics[0].Summary().Unverified, 1))
 		})
 	}

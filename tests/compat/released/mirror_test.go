@@ -3,7 +3,9 @@
 package released
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -100,7 +102,8 @@ func continueMirroring(source, target *load) {
 // A mirror continues through a rolling upgrade of its cluster, and a promoted topic stays writable.
 func TestMirrorUpgrades(t *testing.T) {
 	t.Parallel()
-	source, target := openBroker(t, t.TempDir()), openClusterWith(t, build(t, "c69de053"), t.TempDir())
+	dir := t.TempDir()
+	source, target := openBroker(t, t.TempDir()), openClusterWith(t, build(t, "c69de053"), dir)
 	source.topic("active", 1)
 	source.topic("promoted", 1)
 	want := map[string][]string{}
@@ -114,9 +117,15 @@ func TestMirrorUpgrades(t *testing.T) {
 		target.awaitCommitted("active", int64(len(want["active"])))
 	}
 	write(source, "promoted", "before the promotion")
-	target.barnabas("mirror", "create", "old", "--source", source.node.Addr)
+	file := filepath.Join(t.TempDir(), "client.properties")
+	target.ok(os.WriteFile(file, []byte("client.id=secret\n"), 0o600))
+	stored := base64.StdEncoding.AppendEncode(nil, []byte(`{"clientId":"secret"}`))
+	target.barnabas("mirror", "create", "old", "--source", source.node.Addr, "--source-config", file)
 	mirrorOneRecord("before the upgrade")
 	target.barnabas("mirror", "promote", "old", "promoted")
+	if findInFiles(dir, stored) == nil {
+		t.Fatal("the test does not find the credentials that the release has stored")
+	}
 	for i, n := range target.nodes {
 		n.Stop()
 		// A client that knows the stopped node as the group's coordinator would keep asking it for the offsets.
@@ -127,7 +136,11 @@ func TestMirrorUpgrades(t *testing.T) {
 		n.Program = ""
 		n.Again()
 		target.barnabas("cluster", "status", "--wait", "1m")
+		target.barnabas("mirror", "update", "old") // This encrypts the credentials once the last node can read that.
 	}
+	target.await("the erasure of the unencrypted credentials", func(context.Context) error {
+		return findInFiles(dir, stored)
+	})
 	mirrorOneRecord("after the upgrade")
 	write(target.load, "promoted", "after the upgrade")
 	for topic, values := range want {
@@ -139,6 +152,16 @@ func TestMirrorUpgrades(t *testing.T) {
 			t.Errorf("%s has %q, want %q", topic, got, values)
 		}
 	}
+}
+
+// findInFiles returns an error that names a file with the text.
+func findInFiles(dir string, text []byte) error {
+	return filepath.WalkDir(dir, func(path string, _ os.DirEntry, _ error) error {
+		if content, _ := os.ReadFile(path); bytes.Contains(content, text) { // It may be a directory, or just have been deleted.
+			return fmt.Errorf("%s has %s", path, text)
+		}
+		return nil
+	})
 }
 
 func (l *load) produce(topic, value string) {

@@ -1,0 +1,119 @@
+package mirroring
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func TestMirrorSkipsWhatTheSourceDeleted(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		ended, continued := source.begin(orders, "ended"), source.begin(orders, "continued")
+		target.awaitCopy(source, orders)
+		must(t, target.try(mirror.Pause))
+		must(t, ended.Commit(source.ctx)) // Its marker is skipped, which must not hold back the last stable offset.
+		eventually(t, func() error { return differ("end", source.offset(orders, latest), 6) })
+		source.write(orders, "d", "e")
+		must(t, cmp.Or(continued.Produce(source.ctx, recordsOf(orders, "f")...), continued.Commit(source.ctx)))
+		must(t, cmp.Or(source.trim(orders, 8), target.try(mirror.Resume)))
+		target.awaitCopy(source, orders)
+		target.expect(orders, "8:f")
+
+		time.Sleep(2 * time.Second)
+		target.CutPower(0, 1, 2)
+		source.write(orders, "g", "h")
+		must(t, source.trim(orders, 12))
+		target.start(0, 1, 2)
+		target.awaitCopy(source, orders)
+		source.write(orders, "i")
+		must(t, target.try(mirror.Promote))
+		target.expect(orders, "12:i")
+		must(t, differ("notices", target.status().Notices(), "[orders-0 skipped the offsets 10 to 11 and 3 before those, which the source had deleted]"))
+	})
+}
+
+func TestSkipInAnEmptyPartition(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("orders", 1)
+		target.do(mirrorOf(source))
+		target.Kill(0)
+		source.write(orders, "a", "b")
+		source.write(orders, "c")
+		must(t, source.trim(orders, 2))
+		target.start(0)
+		target.awaitCopy(source, orders)
+		must(t, lacks(target.status().Notices(), "offsets 0 to 1,"))
+	})
+}
+
+func TestTopicWithItsOwnRetentionSkipsNothing(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		target.configure("orders", "retention.ms", "-1")
+		must(t, target.try(mirror.Pause))
+		source.write(orders, "d", "e", "f")
+		must(t, cmp.Or(source.trim(orders, 5), target.try(mirror.Resume)))
+		target.awaitFailure(orders, "deleted the offsets 3 to 4")
+		target.expect(orders, "0:a", "1:b", "2:c")
+	})
+}
+
+// fill writes batches of about 1 kB.
+func (s *site) fill(p model.Partition, batches int) {
+	producer := s.producer("")
+	for range batches {
+		must(s.t, producer.Produce(s.ctx, recordsOf(p, strings.Repeat("x", 900))...))
+	}
+}
+
+// The throttle allows one batch a second. With equal shares, the short-lived topic would need over three minutes.
+func TestRecordsThatExpireFirstAreCopiedFirst(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " source brokers"), func(t *testing.T) {
+			layout{sourceNodes: brokers}.run(t, func(t *testing.T, source, target *site) {
+				source.createTopic("results", 6, "compression.type=uncompressed")
+				source.createTopic("orders", 1, "compression.type=uncompressed", "retention.ms=100000")
+				for i := range int32(6) {
+					source.fill(model.Partition{Topic: "results", Index: i}, 30)
+				}
+				source.fill(orders, 30)
+				c := mirrorOf(source)
+				c.Definition.Throttle = 1000
+				target.do(c)
+				time.Sleep(2 * time.Minute)
+				must(t, differ("the source has deleted the records", source.offset(orders, earliest), 30))
+				status := target.status()
+				must(t, cmp.Or(differ("notices", status.Notices(), "[]"), differ("copied", target.offset(orders, latest), 30)))
+				must(t, differ("the other topic is still behind", status.MirrorTopics[1].Summary().Lag > 0, true))
+			})
+		})
+	}
+}
+
+func TestMirrorTopicIsNotAutoCreated(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		isAutoCreated := func(topic string) bool {
+			r, err := target.brokers.Metadata(target.ctx, []string{topic}, true)
+			must(t, err)
+			return r.Topics[0].ErrorCode == 0
+		}
+		source.createTopic("orders", 1)
+		source.createTopic("results", 1)
+		source.write(orders, "a")
+		c := mirrorOf(source)
+		c.Definition.Exclude = "local.*"
+		target.do(c)
+		must(t, cmp.Or(target.try(mirror.Promote, "results"), target.try(mirror.Pause), target.admin.DeleteTopics(target.ctx, "orders", "results")))
+		time.Sleep(time.Second)
+		must(t, differ("auto-created", []bool{isAutoCreated("orders"), isAutoCreated("results"), isAutoCreated("local")}, "[false true true]"))
+		must(t, target.try(mirror.Resume))
+		target.awaitCopy(source, orders)
+		must(t, cmp.Or(target.try(mirror.Failover), differ("auto-created after the mirror has stopped", isAutoCreated("new"), true)))
+	})
+}

@@ -1,0 +1,132 @@
+package mirroring
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+var compactsPromptly = []string{
+	"cleanup.policy=compact", "delete.retention.ms=10000", "segment.ms=1000", "min.cleanable.dirty.ratio=0", "compression.type=uncompressed",
+}
+
+// table returns the last committed value of each key.
+func (s *site) table(p model.Partition) map[string]string {
+	values := map[string]string{}
+	for _, r := range s.read(p, consume.ReadCommitted) {
+		if values[string(r.Key)] = fmt.Sprintf("%.9s", r.Value); r.Value == nil {
+			delete(values, string(r.Key))
+		}
+	}
+	return values
+}
+
+// deleteKeys returns once compaction has removed the keys, their tombstones, and the markers of finished transactions.
+func (s *site) deleteKeys(p model.Partition, keys ...string) {
+	producer := s.producer("")
+	for _, key := range keys {
+		must(s.t, producer.Produce(s.ctx, cluster.Record{Topic: p.Topic, Partition: p.Index, Key: []byte(key)}))
+	}
+	for range 8 {
+		must(s.t, producer.Produce(s.ctx, recordsOf(p, "z")...))
+		time.Sleep(7 * time.Second)
+	}
+	for _, r := range s.read(p, consume.ReadUncommitted) {
+		must(s.t, differ("a tombstone is left", r.Value == nil, false))
+	}
+}
+
+func (s *site) awaitState(topic, want string) {
+	s.t.Helper()
+	eventually(s.t, func() error {
+		status := s.status(topic).MirrorTopics[0]
+		summary := status.Summary()
+		return cmp.Or(differ("state", strings.Replace(summary.StateText(status.State), "unverified", "mirroring", 1), want), differ("lag", summary.Lag, 0))
+	})
+}
+
+// hasKey reports whether a node's replica of orders has a value for a key.
+func (s *site) hasKey(node int, key string) bool {
+	for name, content := range s.files(node, "/data/orders-0") {
+		if !strings.HasSuffix(name, ".log") {
+			continue
+		}
+		for b := range mirror.Batches(content) {
+			found := false
+			must(s.t, new(record.Sieve).Each(b, func(i record.Item) bool {
+				found = found || string(i.Key) == key && !i.Tombstone
+				return true
+			}))
+			if found {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func TestSlowFirstCopyOfACompactedTopicIsReconciled(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("orders", 1, compactsPromptly...)
+		source.write(orders, "a", "b", "c")
+		for key := 'A'; key < 'Z'; key++ {
+			source.write(orders, string(key)+strings.Repeat("x", 900))
+		}
+		c := mirrorOf(source)
+		c.Definition.Throttle = 300
+		target.do(c)
+		eventually(t, func() error { return lacks(target.table(orders), "b:b") })
+		source.deleteKeys(orders, "b", "A")
+		must(t, lacks(target.table(orders), "b:b"))
+		target.awaitState("orders", "reconciling")
+		must(t, lacks(target.try(mirror.Promote), "reconciled"))
+		target.awaitState("orders", "mirroring")
+		must(t, cmp.Or(differ("table", target.table(orders), source.table(orders)), target.try(mirror.Promote)))
+	})
+}
+
+// The source also removes the marker of a transaction that was open when the mirror was paused.
+func TestEveryReplicaIsReconciled(t *testing.T) {
+	layout{targetNodes: 3, sourceSettings: []string{"producer.id.expiration.ms=5000", "producer.id.expiration.check.interval.ms=1000"}}.
+		run(t, func(t *testing.T, source, target *site) {
+			mirrorOrders(source, target, compactsPromptly...)
+			must(t, source.begin(orders, "kept").Commit(source.ctx))
+			must(t, source.begin(orders, "hidden").Abort(source.ctx))
+			aborted := source.begin(orders, "open")
+			eventually(t, func() error { return differ("end", target.offset(orders, latest), 8) })
+			must(t, cmp.Or(target.try(mirror.Pause), aborted.Abort(source.ctx)))
+			source.deleteKeys(orders, "b")
+			target.Kill(2)
+			must(t, target.try(mirror.Resume))
+			eventually(t, func() error { return lacks(target.status().Errors, "waits for its replica on node 3") })
+			eventually(t, func() error { return differ("table", target.table(orders), source.table(orders)) })
+			must(t, differ("the node that is down has the deleted key", target.hasKey(2, "b"), true))
+
+			target.CutPower(0, 1)
+			target.start(0, 1, 2)
+			target.awaitState("orders", "mirroring")
+			for node := range 3 {
+				must(t, differ("keys", []bool{target.hasKey(node, "a"), target.hasKey(node, "b"), target.hasKey(node, "o")}, "[true false false]"))
+			}
+			must(t, cmp.Or(target.try(mirror.Promote), differ("table", target.table(orders), "map[a:a c:c k:kept z:z]")))
+		})
+}
+
+func TestFailoverBeforeTheReconciliationIsReported(t *testing.T) {
+	layout{targetSettings: []string{"log.cleaner.backoff.ms=3600000"}}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target, compactsPromptly...)
+		must(t, target.try(mirror.Pause))
+		source.deleteKeys(orders, "b")
+		must(t, target.try(mirror.Resume))
+		target.awaitState("orders", "reconciling")
+		must(t, cmp.Or(target.try(mirror.Failover), lacks(target.status().Notices(), "may have keys that the source had deleted")))
+	})
+}
