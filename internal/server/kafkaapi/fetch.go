@@ -91,6 +91,8 @@ type fetchOp struct {
 
 	// durableStart means that the follower reports each change of its log start offset as soon as the change is durable.
 	durableStart bool
+	// hidesMirrorBatches is set for a consumer that would mishandle the batches that a mirror has added.
+	hidesMirrorBatches bool
 
 	// The fetch session, if any, and whether the response is incremental.
 	inSession   *fetchSession
@@ -159,6 +161,7 @@ func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	} else {
 		f.maxBytes = f.session.throttle.fetch.maxPerRequest(c.user, c.client, f.maxBytes)
 	}
+	f.hidesMirrorBatches = f.isolation != partition.ReadToLogEnd && mishandlesMirrorBatches(c.Version, q)
 	f.minBytes = min(int(q.MinBytes), f.maxBytes)
 	f.rack = strings.Clone(f.rackOf(q.RackID))
 	return known
@@ -329,14 +332,22 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		p.read.State, p.err = p.partition.State(want.CurrentEpoch)
 		return
 	}
+	if f.hidesMirrorBatches {
+		f.readWithoutMirrorBatches(p, want)
+	} else {
+		f.read(p, want)
+	}
+	if f.isolated && p.err == nil && p.request.From >= p.read.State.Readable(f.isolation) && f.session.mayBeLedElsewhere(t.Partitions[p.index]) {
+		p.err = wire.NotLeaderOrFollower
+	}
+}
+
+// read gets a partition's records and aborted transactions, from its log or from remote storage.
+func (f *fetchOp) read(p *fetchPart, want partition.ReadRequest) {
 	if p.read, p.err = p.partition.Read(want); p.err != nil {
 		if errors.Is(p.err, partition.ErrRemote) {
 			f.readRemote(p, want)
 		}
-		return
-	}
-	if f.isolated && p.request.From >= p.read.State.Readable(f.isolation) && f.session.mayBeLedElsewhere(t.Partitions[p.index]) {
-		p.err = wire.NotLeaderOrFollower
 		return
 	}
 	if f.isolation != partition.ReadCommitted || p.read.View.Size() == 0 {
