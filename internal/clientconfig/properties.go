@@ -3,6 +3,7 @@ package clientconfig
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -105,6 +106,14 @@ func (p *Properties) Get(key string) string { return p.get(key) }
 
 // IsUsed reports whether a property has been read.
 func (p *Properties) IsUsed(key string) bool { return p.used[key] }
+
+// Ignored returns the sorted keys that have no effect on [Properties.Settings], which must have been called. It leaves out
+// those of config providers, and the types of keystores, which are recognized by their content.
+func (p *Properties) Ignored() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.values)), func(key string) bool {
+		return p.used[key] || strings.HasPrefix(key, "config.providers") || key == "ssl.keystore.type" || key == "ssl.truststore.type"
+	})
+}
 
 // synonyms lists the properties that have several names. The code uses the first name in each list.
 var synonyms = [][]string{

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -19,16 +20,20 @@ type Op string
 
 // The commands. All but Describe and History need ALTER on the cluster.
 const (
-	Describe Op = "describe"
-	History  Op = "history" // Lists the stopped topics of present and deleted mirrors, for a failback.
-	Create   Op = "create"
-	Update   Op = "update"
-	Pause    Op = "pause"
-	Resume   Op = "resume"
-	Promote  Op = "promote"
-	Failover Op = "failover"
-	Delete   Op = "delete"
-	Read     Op = "read" // Returns the digests of a source partition's records.
+	Describe      Op = "describe"
+	History       Op = "history" // Lists the stopped topics of present and deleted mirrors, for a failback.
+	Create        Op = "create"
+	Update        Op = "update"
+	Pause         Op = "pause"
+	Resume        Op = "resume"
+	Promote       Op = "promote"
+	Failover      Op = "failover"
+	Delete        Op = "delete"
+	Read          Op = "read"           // Returns the digests of a source partition's records.
+	Inspect       Op = "inspect"        // Returns an Inspection.
+	InspectGroups Op = "inspect-groups" // Returns an Inspection with only the groups.
+	// Rehearse runs the checks of Promote. It is a command of its own, because older controllers ignore DryRun for Promote.
+	Rehearse Op = "rehearse"
 )
 
 // OnlyDescribes reports whether DESCRIBE on the cluster is enough for the command.
@@ -45,6 +50,8 @@ type Command struct {
 	Topics    []string `json:"topics,omitempty"`
 	TimeoutMs int64    `json:"timeoutMs"`
 	DryRun    bool     `json:"dryRun,omitempty"`
+	// Force makes Promote continue despite the problems that Rehearse would report.
+	Force bool `json:"force,omitempty"`
 	// Definition and Credentials are for Create and Update. Credentials is a clientconfig.Portable, which Update may omit.
 	Definition   *metadata.Mirror `json:"definition,omitempty"`
 	Credentials  json.RawMessage  `json:"credentials,omitempty"`
@@ -58,13 +65,16 @@ type Command struct {
 // Result is the outcome of a Command.
 type Result struct {
 	Error string `json:"error,omitempty"`
-	// Problems are the reasons why Create or Update changed nothing.
+	// Problems are the reasons why Create or Update changed nothing, or why Promote would be rejected.
 	Problems []string `json:"problems,omitempty"`
+	// Running names the source's clients that have to stop before Promote.
+	Running  []string `json:"running,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	Mirrors  []Status `json:"mirrors,omitempty"`
 	// Topics are the topics that the command has changed, or would change.
-	Topics []TopicStatus `json:"topics,omitempty"`
-	Chunk  *Chunk        `json:"chunk,omitempty"`
+	Topics     []TopicStatus `json:"topics,omitempty"`
+	Chunk      *Chunk        `json:"chunk,omitempty"`
+	Inspection *Inspection   `json:"inspection,omitempty"`
 }
 
 // ResourceType is the config resource type under which a DescribeConfigs request carries a Command.
@@ -73,11 +83,15 @@ const ResourceType = int8(metadata.ResourceMirror)
 // ErrNotSupported means that the broker is not a Barnabas release with mirroring.
 var ErrNotSupported = errors.New("the cluster does not support mirrors: it needs a newer release of Barnabas")
 
+// UnknownCommand begins the error of a controller that is older than a command.
+const UnknownCommand = "unknown mirror command"
+
 // Send sends a command to any broker, which forwards it to the active controller.
 func Send(ctx context.Context, b cluster.Broker, c Command) (*Result, error) {
 	if deadline, ok := ctx.Deadline(); ok { // The controller gives up first, so that its reason arrives.
 		c.TimeoutMs = time.Until(deadline).Milliseconds() * 9 / 10
 	}
+	c.DryRun = c.DryRun || c.Op == Rehearse || c.Op == Inspect || c.Op == InspectGroups // The audit log must not record them as changes.
 	text, err := json.Marshal(c)
 	if err != nil {
 		return nil, err
@@ -94,6 +108,9 @@ func Send(ctx context.Context, b cluster.Broker, c Command) (*Result, error) {
 	r := new(Result)
 	if err := json.Unmarshal(reply, r); err != nil {
 		return nil, ErrNotSupported
+	}
+	if strings.HasPrefix(r.Error, UnknownCommand) {
+		return nil, fmt.Errorf("%w for the command %s", ErrNotSupported, c.Op)
 	}
 	if r.Error != "" {
 		return nil, errors.New(r.Error)

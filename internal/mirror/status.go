@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -16,10 +17,25 @@ type Status struct {
 	// OffsetsAgeSeconds is how long ago the source had the group offsets that this cluster has, or -1 if that is unknown.
 	OffsetsAgeSeconds int64 `json:"offsetsAgeSeconds"`
 	// LocalGroups are the groups whose offsets are not copied, because they are in use on this cluster.
-	LocalGroups  []string      `json:"localGroups,omitempty"`
+	LocalGroups []string `json:"localGroups,omitempty"`
+	// Waiting lists the groups whose newer offsets wait for records.
+	Waiting []Waiting `json:"waiting,omitempty"`
+	// Notes name what needs no repair but may surprise, such as a transaction that stays open on the source.
+	Notes        []string      `json:"notes,omitempty"`
 	MirrorTopics []TopicStatus `json:"mirrorTopics"`
 	// Unencrypted means that the metadata log has the source's credentials in plain text.
 	Unencrypted bool `json:"unencryptedCredentials,omitempty"`
+}
+
+// Waiting is a set of groups whose offsets wait for the same reason.
+type Waiting struct {
+	Groups []string `json:"groups"`
+	Cause  string   `json:"cause"`
+}
+
+// String names the groups and the cause.
+func (w Waiting) String() string {
+	return fmt.Sprintf("the offsets of %s wait for %s", phrase.List(w.Groups), w.Cause)
 }
 
 // OffsetsText says how current the group offsets are.
@@ -39,6 +55,16 @@ type TopicStatus struct {
 	StoppedAt     time.Time            `json:"stoppedAt,omitzero"`
 	Compacted     bool                 `json:"compacted,omitempty"`
 	Partitions    []PartitionStatus    `json:"partitions"`
+	// Handover is set only by History.
+	Handover *Handover `json:"handover,omitempty"`
+}
+
+// Handover lets a failback tell what has changed on a cluster since a topic became writable there.
+type Handover struct {
+	// ChangedSettings has the settings that were changed since, each with the value that the topic's source had.
+	ChangedSettings map[string]string `json:"changedSettings,omitempty"`
+	// ACLs has the fingerprints of the ACLs that the topic had then.
+	ACLs []string `json:"acls,omitempty"`
 }
 
 // PartitionStatus describes a partition of a mirror topic.

@@ -21,9 +21,7 @@ func changeState(f *connect.Flags, op mirror.Op, done string) func(*cobra.Comman
 		if err != nil {
 			return err
 		}
-		if op != mirror.Promote {
-			r.Topics = readOnly(r.Topics)
-		}
+		r.Topics = readOnly(r.Topics)
 		return f.Printf(cmd, r, "mirror %s: %s %s\n", args[0], phrase.Count(len(r.Topics), "topic"), done)
 	}
 }
@@ -47,18 +45,6 @@ func newResume(f *connect.Flags) *cobra.Command {
 		Short:   "Fetch again after a pause, and retry failed partitions",
 		Example: "  barnabas mirror resume old orders",
 		RunE:    changeState(f, mirror.Resume, "resumed"),
-	})
-}
-
-func newPromote(f *connect.Flags) *cobra.Command {
-	return withNames(f, &cobra.Command{
-		Use:   "promote NAME [TOPIC...]",
-		Short: "Make mirror topics writable once they have caught up",
-		Long: `Make mirror topics writable, in a planned switch. Stop their producers and consumers on the source first. The command fails if the
-source is still written to or has an open transaction. It waits up to --timeout for the last records, and copies the group offsets
-once more. Mirroring cannot be resumed afterwards.`,
-		Example: "  barnabas mirror promote old",
-		RunE:    changeState(f, mirror.Promote, "promoted"),
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +26,7 @@ type definitionFlags struct {
 	throttle   int
 	settings   []string
 	command    mirror.Command
+	ignored    []string // The properties that have no effect.
 }
 
 func (d *definitionFlags) add(cmd *cobra.Command, defaultPattern string) {
@@ -68,6 +70,7 @@ func (d *definitionFlags) readProperties() error {
 	if err != nil {
 		return err
 	}
+	d.ignored = properties.Ignored()
 	if d.given.Source == nil {
 		d.given.Source = settings.Brokers
 	}
@@ -82,6 +85,9 @@ func (d *definitionFlags) readProperties() error {
 // submit sends the definition, and prints the topics that it adds.
 func (d *definitionFlags) submit(cmd *cobra.Command, name string, def *metadata.Mirror, done string) error {
 	d.command.Name, d.command.Definition = name, def
+	if len(d.ignored) > 0 { // This comes first, because a misspelled property may be why the source cannot be reached.
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: --source-config has unknown or unused properties:", phrase.Printable(strings.Join(d.ignored, ", ")))
+	}
 	r, err := send(cmd, d.Flags, d.command)
 	if err != nil {
 		return err

@@ -57,6 +57,12 @@ func writeStatus(out io.Writer, m *mirror.Status, byPartition bool) error {
 	if len(m.LocalGroups) > 0 {
 		line("not copied, because they are in use here: %s", strings.Join(m.LocalGroups, ", "))
 	}
+	for _, w := range m.Waiting {
+		line("waiting: %s", w)
+	}
+	for _, text := range m.Notes {
+		line("note: %s", text)
+	}
 	for _, text := range m.Errors {
 		line("error: %s", text)
 	}

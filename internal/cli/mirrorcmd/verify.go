@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,40 +10,82 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/ops/mirrors"
 )
 
+// listedExpected is how many expected differences the plain output lists.
+const listedExpected = 20
+
 func newVerify(f *connect.Flags) *cobra.Command {
-	return withNames(f, &cobra.Command{
+	var asReport bool
+	cmd := withNames(f, &cobra.Command{
 		Use:   "verify NAME [TOPIC...]",
-		Short: "Compare the mirrored records with the source's",
-		Long: `Compare the offsets, timestamps, keys, values and headers of all mirrored records that both clusters retain, and fail if any differ.
-This reads the topics on both clusters, without the mirror's throttle. You need READ on them here.`,
-		Example: "  barnabas mirror verify old",
+		Short: "Compare records, groups, settings and ACLs with the source's",
+		Long: `Compare the offsets, timestamps, keys, values and headers of all mirrored records that both clusters retain. Also compare topics,
+settings, group offsets, ACLs and quotas. The command names every difference, and fails if the mirror should have removed one.
+It reads the topics on both clusters, without the mirror's throttle. You need READ on them here, and DESCRIBE on the groups.`,
+		Example: "  barnabas mirror verify old\n  barnabas mirror verify old --report > migration.md",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			status, err := describe(cmd, f, args)
 			if err != nil {
 				return err
 			}
-			return f.WithSession(cmd.Context(), func(a *admin.Client) error {
-				return printVerdicts(cmd, f, mirrors.Verify(cmd.Context(), a, status, f.Timeout))
+			return f.WithSession(cmd.Context(), func(a *admin.Client) (err error) {
+				r := mirrors.NewReport(cmd.Context(), a, status, args[1:], f.Timeout)
+				if asReport {
+					err = f.Printf(cmd, r, "%s", markdown(r))
+				} else {
+					err = f.Printf(cmd, r.Partitions, "%s", summary(r))
+				}
+				return cmp.Or(failure(r), err)
 			})
 		},
 	})
+	cmd.Flags().BoolVar(&asReport, "report", false, "print a full report for a change request, in Markdown or with --json")
+	return cmd
 }
 
-func printVerdicts(cmd *cobra.Command, f *connect.Flags, verdicts []*mirrors.Verdict) error {
-	var problems []string
-	equal := 0
+func summary(r *mirrors.Report) string {
+	var lines []string
+	for _, v := range r.FailedPartitions() {
+		lines = append(lines, fmt.Sprintf("%s-%d: %s", v.Topic, v.Partition, v.Problem))
+	}
+	for _, d := range r.Select(false) {
+		lines = append(lines, d.String())
+	}
+	expected := r.Select(true)
+	for _, d := range expected[:min(len(expected), listedExpected)] {
+		lines = append(lines, "expected: "+d.String())
+	}
+	if len(expected) > listedExpected {
+		lines = append(lines, "--report lists "+phrase.Count(len(expected)-listedExpected, "more expected difference"))
+	}
+	var counts []string
+	for _, kind := range mirror.Kinds() {
+		counts = append(counts, phrase.Count(r.Compared[kind], string(kind)))
+	}
+	lines = append(lines, "compared "+strings.Join(counts, ", "),
+		phrase.Count(equalRecords(r.Partitions), "equal record")+" in "+phrase.Count(len(r.Partitions), "partition"))
+	for i, line := range lines {
+		lines[i] = phrase.Printable(line) + "\n"
+	}
+	return strings.Join(lines, "")
+}
+
+func equalRecords(verdicts []*mirrors.Verdict) (sum int) {
 	for _, v := range verdicts {
-		if equal += int(v.Equal); v.Problem != "" {
-			problems = append(problems, phrase.Printable(fmt.Sprintf("%s-%d: %s", v.Topic, v.Partition, v.Problem))+"\n")
-		}
+		sum += int(v.Equal)
 	}
-	total := phrase.Count(len(verdicts), "partition")
-	err := f.Printf(cmd, verdicts, "%s%s in %s\n", strings.Join(problems, ""), phrase.Count(equal, "equal record"), total)
-	if len(problems) > 0 {
-		return fmt.Errorf("verification failed for %d of %s", len(problems), total)
+	return sum
+}
+
+func failure(r *mirrors.Report) error {
+	if failed := r.FailedPartitions(); len(failed) > 0 {
+		return fmt.Errorf("verification failed for %d of %s", len(failed), phrase.Count(len(r.Partitions), "partition"))
 	}
-	return err
+	if unexpected := r.Select(false); len(unexpected) > 0 {
+		return fmt.Errorf("verification found %s, such as %s", phrase.Count(len(unexpected), "unexpected difference"), unexpected[0])
+	}
+	return nil
 }

@@ -11,13 +11,15 @@ import (
 )
 
 // MirroredOffsets is an input with a group's offsets on the source of a mirror. The reply is a [wire.Response], or
-// [wire.NonEmptyGroup] if the group is in use on this cluster, whose offsets then stay as they are.
+// [wire.NonEmptyGroup] if the group is in use on this cluster and has other offsets, which then stay as they are.
 type MirroredOffsets struct {
 	Group   string
 	IsShare bool
 	// Since is the time in Unix milliseconds from which a local commit shows that the group is in use.
 	Since   int64
 	Offsets []MirroredOffset
+	// CheckOnly asks for the reply without storing anything.
+	CheckOnly bool `json:"-"`
 }
 
 // MirroredOffset is a committed offset, or a share partition's start offset.
@@ -48,8 +50,13 @@ const mirroredExpiry = math.MaxInt64
 
 func (m *Machine) mirrorOffsets(to coordinator.Token, in *MirroredOffsets) {
 	g := m.group(in.Group)
-	if g != nil && m.isUsedLocally(g, in) {
+	isUsed := g != nil && m.isUsedLocally(g, in)
+	if isUsed && !in.isCommittedBy(g) {
 		m.reply(to, wire.NonEmptyGroup)
+		return
+	}
+	if isUsed || in.CheckOnly {
+		m.reply(to, wire.None)
 		return
 	}
 	offsets := slices.DeleteFunc(slices.Clone(in.Offsets), func(o MirroredOffset) bool {
@@ -76,6 +83,14 @@ func (m *Machine) mirrorOffsets(to coordinator.Token, in *MirroredOffsets) {
 		p.CommittedMetadata = &o.Metadata
 	}
 	m.reply(to, m.offsets.commit(&Request{Version: commitIDVersion}, q))
+}
+
+// isCommittedBy reports whether a group has these offsets already, as after the promotion of another of its topics.
+func (in *MirroredOffsets) isCommittedBy(g *group) bool {
+	return !in.IsShare && !slices.ContainsFunc(in.Offsets, func(o MirroredOffset) bool {
+		c := g.offsets.get(o.Topic, o.Index)
+		return c == nil || c.offset != int64(o.Offset)
+	})
 }
 
 func (o MirroredOffset) isStoredAs(c *committedOffset) bool {

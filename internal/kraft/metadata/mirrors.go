@@ -247,6 +247,17 @@ func (t *MirrorTopic) PartitionRecord(index int, p MirrorPartition) Record {
 // SourceSetting returns the last known value of a setting on the source.
 func (t *MirrorTopic) SourceSetting(name string) string { return t.values[sourceSettingKey+name] }
 
+// SourceSettings returns all values of [MirrorTopic.SourceSetting].
+func (t *MirrorTopic) SourceSettings() map[string]string {
+	all := map[string]string{}
+	for key, value := range t.values {
+		if name, ok := strings.CutPrefix(key, sourceSettingKey); ok {
+			all[name] = value
+		}
+	}
+	return all
+}
+
 // IsLocalSetting reports whether the topic's value of a setting is the operator's choice, and not a copy of the source's.
 func (t *MirrorTopic) IsLocalSetting(name, value string) bool {
 	chosen, ok := t.Settings[name]

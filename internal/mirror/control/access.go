@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,11 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
-	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/security/adminacl"
-	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // access holds the source's ACLs and quotas, as far as a mirror copies them.
@@ -41,7 +37,7 @@ func readAccess(ctx context.Context, client *sourceclient.Client, def *metadata.
 	return a, nil
 }
 
-// copyAccess adds what the source has, and removes what it no longer has. It leaves the operator's own entries alone.
+// copyAccess follows the changes of the source's ACLs and quotas. It leaves the operator's own changes alone.
 func (v *supervisor) copyAccess(ctx context.Context, def *metadata.Mirror) error {
 	if !def.ACLs && !def.Quotas {
 		return nil
@@ -51,46 +47,23 @@ func (v *supervisor) copyAccess(ctx context.Context, def *metadata.Mirror) error
 		return err
 	}
 	var aclErr, quotaErr error
+	var kept int
 	err = v.changeMirror(ctx, func(image *metadata.Image, latest *metadata.Mirror) ([]metadata.Record, error) {
 		var acls, quotas []metadata.Record
 		if def.ACLs && latest.State == metadata.MirrorRunning {
-			acls, aclErr = v.aclRecords(image, a.acls)
+			state := newACLState(image, def, a.acls)
+			acls, aclErr = state.records(image, v.Rules.Random)
+			kept = len(slices.DeleteFunc(state.differences(), func(d mirror.Difference) bool { return !d.Expected }))
 		}
 		if def.Quotas && latest.State == metadata.MirrorRunning {
 			quotas, quotaErr = quotaRecords(image, def, a.quotas)
 		}
 		return append(acls, quotas...), nil
 	})
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.keptACLs = kept
 	return errors.Join(err, aclErr, quotaErr)
-}
-
-// aclID derives the id of a copied ACL from its content, which is how the mirror recognizes its own.
-func (v *supervisor) aclID(b *acl.Binding) model.UUID {
-	text := fmt.Appendf(nil, "%q %d %d %q %q %q %d %d", v.name, b.Type, b.Pattern, b.Name, b.Principal, b.Host, b.Operation, b.Permission)
-	sum := sha256.Sum256(text)
-	return model.UUID(sum[:16])
-}
-
-// aclRecords returns no records if any ACL is invalid here, because leaving out a denial would widen access.
-func (v *supervisor) aclRecords(image *metadata.Image, source []admin.ACL) (records []metadata.Record, _ error) {
-	wanted := map[model.UUID]bool{}
-	for _, a := range source {
-		b := adminacl.Binding(a)
-		created, rejections, err := controller.CreateACLs(image, []acl.Binding{b}, v.Rules.Random)
-		if err := cmp.Or(err, cmp.Or(rejections...)); err != nil {
-			return nil, fmt.Errorf("the ACL of %q for %q: %w", a.Principal, a.Name, err)
-		}
-		if b.ID = v.aclID(&b); len(created) > 0 && !wanted[b.ID] {
-			records = append(records, metadata.Record{Message: metadata.ACLRecord(&b)})
-		}
-		wanted[b.ID] = true
-	}
-	for b := range image.ACLs().All() {
-		if !wanted[b.ID] && b.ID == v.aclID(b) {
-			records = append(records, metadata.Record{Message: &wire.RemoveAccessControlEntryRecord{ID: b.ID}})
-		}
-	}
-	return records, nil
 }
 
 // quotaKey, followed by the JSON of a quotaID, holds the value that the mirror last saw on the source.
@@ -99,6 +72,11 @@ const quotaKey = "quota."
 type quotaID struct {
 	Entity admin.Entity `json:"entity"`
 	Key    string       `json:"key"`
+}
+
+func (id quotaID) storedKey() string {
+	text, _ := json.Marshal(id) // Strings can always be encoded.
+	return quotaKey + string(text)
 }
 
 // quotaRecords applies the quotas that have changed on the source, and skips those that are invalid here.
@@ -111,8 +89,7 @@ func quotaRecords(image *metadata.Image, def *metadata.Mirror, source []admin.Qu
 	}
 	for _, q := range source {
 		for name, value := range q.Limits {
-			id, _ := json.Marshal(quotaID{q.Entity, name}) // Strings can always be encoded.
-			wanted[quotaKey+string(id)] = &value
+			wanted[quotaID{q.Entity, name}.storedKey()] = &value
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {

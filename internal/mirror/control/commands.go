@@ -34,7 +34,7 @@ func (s *Service) execute(ctx context.Context, c *mirror.Command, r *mirror.Resu
 	case c.Op == mirror.Create || c.Op == mirror.Update:
 		return s.define(ctx, c, r)
 	case c.Op == mirror.History:
-		r.Topics = statusOf(slices.DeleteFunc(s.Quorum.Image().MirrorTopics(""), isReadOnly), nil)
+		r.Topics = history(s.Quorum.Image())
 		return nil
 	case c.Op == mirror.Describe && c.Name == "":
 		for _, name := range slices.Sorted(maps.Keys(supervisors)) {
@@ -65,6 +65,14 @@ func (v *supervisor) execute(ctx context.Context, c *mirror.Command, r *mirror.R
 		}
 		r.Chunk, err = mirror.ReadChunk(ctx, v.source.Admin, model.Partition{Topic: topics[0].Name, Index: c.Partition}, c.Offset)
 		return err
+	case mirror.Inspect:
+		r.Inspection, err = v.inspect(ctx, def, c)
+		return err
+	case mirror.InspectGroups:
+		r.Inspection = new(mirror.Inspection)
+		return v.addGroups(ctx, def, topics, r.Inspection)
+	case mirror.Rehearse:
+		return v.rehearse(ctx, def, c, r)
 	case mirror.Delete:
 		r.Topics = statusOf(filter(topics, isReadOnly), nil)
 		return v.delete(ctx, c.DeleteTopics)
@@ -75,9 +83,12 @@ func (v *supervisor) execute(ctx context.Context, c *mirror.Command, r *mirror.R
 	case mirror.Failover:
 		topics, err = v.setState(ctx, c, metadata.MirrorStopping)
 	case mirror.Promote:
+		if c.DryRun {
+			return v.rehearse(ctx, def, c, r)
+		}
 		topics, r.Warnings, err = v.promote(ctx, def, c)
 	default:
-		return fmt.Errorf("unknown mirror command %.40q", c.Op)
+		return fmt.Errorf("%s %.40q", mirror.UnknownCommand, c.Op)
 	}
 	if err == nil {
 		r.Topics = v.topicStatus(ctx, v.latest(topics))

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // maxDefinitionBytes is below the limit of a string in a metadata record.
@@ -31,7 +32,7 @@ func (s *Service) define(ctx context.Context, c *mirror.Command, r *mirror.Resul
 	if _, err := definitionRecords(s.Quorum.Image(), c, def, metadata.MirrorCredentials{}); err != nil {
 		return err
 	}
-	source, err := s.inspectSource(ctx, def, credentials, r)
+	source, err := s.inspectSource(ctx, c.Op, def, credentials, r)
 	if err != nil || c.DryRun || len(r.Problems) > 0 {
 		return err
 	}
@@ -129,7 +130,7 @@ func definitionRecords(image *metadata.Image, c *mirror.Command, def *metadata.M
 
 // inspectSource sets the source's cluster id in def, and reports what the mirror would add and what prevents it.
 func (s *Service) inspectSource(
-	ctx context.Context, def *metadata.Mirror, credentials []byte, r *mirror.Result,
+	ctx context.Context, op mirror.Op, def *metadata.Mirror, credentials []byte, r *mirror.Result,
 ) (*sourceclient.Metadata, error) {
 	client, err := sourceclient.New(def, credentials, s.Dial)
 	if err != nil {
@@ -147,7 +148,14 @@ func (s *Service) inspectSource(
 	if err != nil {
 		return nil, err
 	}
-	r.Problems, r.Warnings = plan.skipped, append(plan.warnings, sourceWarnings(ctx, client, def, source)...)
+	r.Problems, r.Warnings = plan.skipped, slices.Concat(plan.warnings, topicPatternWarnings(def, source), scramWarnings(ctx, client))
+	denied, warnings := s.checkGroupRights(ctx, client, def)
+	if r.Warnings = append(r.Warnings, warnings...); op == mirror.Create {
+		r.Problems = append(r.Problems, denied...)
+	} else { // A new group must not prevent the renewal of a password.
+		r.Warnings = append(r.Warnings, denied...)
+	}
+	r.Warnings = append(r.Warnings, failbackACLWarnings(ctx, client, s.Quorum.Image(), def, plan.topics)...)
 	for _, t := range plan.topics {
 		status := mirror.TopicStatus{Name: t.Name, State: metadata.MirrorRunning}
 		for _, p := range t.Partitions {
@@ -161,20 +169,38 @@ func (s *Service) inspectSource(
 	return source, nil
 }
 
-// sourceWarnings lists what the operator may have overlooked. A source hides what the client may not describe.
-func sourceWarnings(ctx context.Context, client *sourceclient.Client, def *metadata.Mirror, source *sourceclient.Metadata) (all []string) {
-	if names, _ := wantedTopics(metadata.Empty(), def, source); len(names) == 0 || slices.Equal(names, []string{controller.SchemasTopic}) {
-		all = append(all, fmt.Sprintf("no topic matches the regular expression %q yet, or the source does not grant DESCRIBE on it", def.Topics))
+// checkGroupRights reads the groups' offsets. DESCRIBE on the source's cluster lists all groups, but does not allow that.
+func (s *Service) checkGroupRights(ctx context.Context, client *sourceclient.Client, def *metadata.Mirror) (denied, warnings []string) {
+	if def.Groups == "" {
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	if groups, err := client.Admin.Once().Groups(ctx); err != nil {
-		all = append(all, "cannot list the source's groups: "+err.Error())
-	} else if len(groups) == 0 && def.Groups != "" {
-		all = append(all, "the source has no groups yet, or does not grant DESCRIBE on them")
+	listing := s.readGroups(ctx, client, def.Groups)
+	var names []string
+	var failure error
+	for _, g := range listing.groups {
+		if names = append(names, g.Group); errors.Is(g.err, wire.GroupAuthorizationFailed) {
+			denied = append(denied, g.problem())
+		} else {
+			failure = cmp.Or(failure, g.err)
+		}
 	}
-	if users, _ := client.Admin.Once().ScramUsers(ctx); len(users) > 0 { // Most sources do not allow this.
-		all = append(all, "passwords cannot be copied, so create these SCRAM users here: "+strings.Join(slices.Sorted(maps.Keys(users)), ", "))
+	if err := cmp.Or(listing.err, failure); err != nil {
+		return denied, []string{"cannot read all of the source's groups: " + err.Error()}
 	}
-	return all
+	for _, part := range unmatchedParts(def.Groups, names) {
+		warnings = append(warnings, fmt.Sprintf("no group matches the regular expression %q yet, or the source does not grant DESCRIBE on it", part))
+	}
+	return denied, warnings
+}
+
+func scramWarnings(ctx context.Context, client *sourceclient.Client) []string {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	users, _ := client.Admin.Once().ScramUsers(ctx) // Most sources do not allow this.
+	if len(users) == 0 {
+		return nil
+	}
+	return []string{"passwords cannot be copied, so create these SCRAM users here: " + strings.Join(slices.Sorted(maps.Keys(users)), ", ")}
 }

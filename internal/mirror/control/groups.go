@@ -4,14 +4,21 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -19,87 +26,150 @@ import (
 // groupReaders is how many groups are read at once, which hides the round trips to a distant source.
 const groupReaders = 16
 
-type commits = map[model.Partition]admin.GroupOffset
+// allGroups is the pattern that matches any group id, even one with a line break.
+const allGroups = "(?s).*"
 
-// readGroups fills in the offsets that the source's groups have for the snapshot's topics. With stable it waits for
-// offsets that a transaction has not committed yet. After an error the snapshot has the groups that could be read.
-func (v *supervisor) readGroups(ctx context.Context, def *metadata.Mirror, s *offsetSnapshot, stable bool) error {
-	wanted, err := wholeName(def.Groups)
+// sourceGroup is a group of the source with its offsets for all topics, or the reason why they cannot be read.
+type sourceGroup struct {
+	admin.ListedGroup
+	commits map[model.Partition]admin.GroupOffset
+	err     error
+	// isActive is set by a promotion if the group has members that read its topics.
+	isActive bool
+}
+
+// groupListing is one reading of the source's groups, sorted by name. If err is set, some groups may be missing.
+type groupListing struct {
+	readAt time.Time
+	groups []*sourceGroup
+	err    error
+}
+
+// readGroups reads the source's groups whose names match a pattern.
+func (s *Service) readGroups(ctx context.Context, client *sourceclient.Client, pattern string) groupListing {
+	wanted, err := wholeName(pattern)
 	if err != nil {
-		return err
+		return groupListing{err: err}
 	}
-	s.readAt = v.Now()
-	listed, listErr := v.source.Admin.Groups(ctx)
-	listed = slices.DeleteFunc(listed, func(g admin.ListedGroup) bool { return !wanted.MatchString(g.Group) })
-	// If the time does not suffice for all groups, it must not be the same ones that are left out in each round.
-	rand.Shuffle(len(listed), func(i, j int) { listed[i], listed[j] = listed[j], listed[i] })
-	topics := map[string]*metadata.MirrorTopic{}
-	for _, t := range s.topics {
-		topics[t.Name] = t
-	}
-	found, err := readEach(listed, func(g admin.ListedGroup) (commits, error) {
-		all, err := v.readGroup(ctx, g, false)
-		if stable && len(offsetsIn(topics, all)) > 0 { // The transactions of other topics' applications must not be waited for.
-			return v.readGroup(ctx, g, true)
-		}
-		return all, err
-	})
-	for i, g := range listed {
-		m := group.MirroredOffsets{Group: g.Group, IsShare: isShareGroup(g), Since: max(0, def.FailbackAt.UnixMilli())}
-		if m.Offsets = offsetsIn(topics, found[i]); len(m.Offsets) == 0 {
-			continue
-		}
-		if s.groups = append(s.groups, m); g.State != "" && g.State != "Empty" {
-			s.activeGroups = append(s.activeGroups, g.Group)
+	l := groupListing{readAt: s.Now()}
+	listed, err := client.Admin.Groups(ctx)
+	for _, g := range slices.CompactFunc(listed, func(a, b admin.ListedGroup) bool { return a.Group == b.Group }) {
+		if wanted.MatchString(g.Group) {
+			l.groups = append(l.groups, &sourceGroup{ListedGroup: g})
 		}
 	}
-	return cmp.Or(listErr, err)
+	forEachGroup(l.groups, func(g *sourceGroup) { g.read(ctx, client, false) })
+	l.err = err
+	return l
 }
 
-func isShareGroup(g admin.ListedGroup) bool { return strings.EqualFold(g.Type, "share") }
-
-func offsetsIn(topics map[string]*metadata.MirrorTopic, all commits) (offsets []group.MirroredOffset) {
-	for p, o := range all {
-		if t := topics[p.Topic]; t != nil && int(p.Index) < len(t.Partitions) && o.Next >= 0 {
-			p.Topic = t.Name // The source's string would keep its whole response in memory.
-			offsets = append(offsets, group.MirroredOffset{Partition: p, TopicID: t.ID, Offset: o.Next, Metadata: o.Metadata})
+func (l groupListing) firstError() error {
+	for _, g := range l.groups {
+		if g.err != nil {
+			return cmp.Or(l.err, errors.New(g.problem()))
 		}
 	}
-	slices.SortFunc(offsets, func(a, b group.MirroredOffset) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
-	})
-	return offsets
+	return l.err
 }
 
-// readEach returns the offsets of each group, or nil where that fails.
-func readEach(groups []admin.ListedGroup, read func(admin.ListedGroup) (commits, error)) ([]commits, error) {
-	found, errs := make([]commits, len(groups)), make([]error, len(groups))
-	var reading sync.WaitGroup
-	for first := range min(groupReaders, len(groups)) {
-		reading.Go(func() {
-			for i := first; i < len(groups); i += groupReaders {
-				if found[i], errs[i] = read(groups[i]); errs[i] != nil {
-					found[i] = nil
-				}
+// forEachGroup works on several groups at once. If the time does not suffice for all, other ones are left out in each call.
+func forEachGroup(groups []*sourceGroup, work func(*sourceGroup)) {
+	queue := make(chan *sourceGroup, len(groups))
+	for _, i := range rand.Perm(len(groups)) {
+		queue <- groups[i]
+	}
+	close(queue)
+	var working sync.WaitGroup
+	for range min(groupReaders, len(groups)) {
+		working.Go(func() {
+			for g := range queue {
+				work(g)
 			}
 		})
 	}
-	reading.Wait()
-	return found, cmp.Or(errs...)
+	working.Wait()
 }
 
-func (v *supervisor) readGroup(ctx context.Context, g admin.ListedGroup, stable bool) (commits, error) {
-	if !isShareGroup(g) {
-		found, err := v.source.Admin.Commits(ctx, g.Group, stable)
-		if stable && errors.As(err, new(*wire.EncodeError)) { // Before Kafka 2.5.
-			return v.readGroup(ctx, g, false)
+func (g *sourceGroup) read(ctx context.Context, client *sourceclient.Client, stable bool) {
+	if g.commits, g.err = mirror.ReadOffsets(ctx, client.Admin, g.ListedGroup, stable); g.err != nil {
+		g.commits = nil
+	}
+}
+
+// problem says why the group cannot be read.
+func (g *sourceGroup) problem() string {
+	if errors.Is(g.err, wire.GroupAuthorizationFailed) {
+		return fmt.Sprintf("group %q: the source does not grant DESCRIBE: grant it, or leave the group out with --groups", g.Group)
+	}
+	return fmt.Sprintf("cannot read the offsets of group %q: %v", g.Group, g.err)
+}
+
+// topics returns the topics that the group has offsets for.
+func (g *sourceGroup) topics() map[string]bool {
+	names := map[string]bool{}
+	for p := range g.commits {
+		if !names[p.Topic] {
+			names[strings.Clone(p.Topic)] = true // The source's string would keep its whole response in memory.
 		}
-		return found, err
 	}
-	starts, err := v.source.Admin.ShareOffsets(ctx, g.Group)
-	found := commits{}
-	for p, o := range starts {
-		found[p] = admin.GroupOffset{Next: o.Start}
+	return names
+}
+
+// offsetsIn returns the group's offsets for some topics, as the coordinator takes them.
+func (g *sourceGroup) offsetsIn(def *metadata.Mirror, topics map[string]*metadata.MirrorTopic) group.MirroredOffsets {
+	m := group.MirroredOffsets{Group: strings.Clone(g.Group), IsShare: mirror.IsShareGroup(g.ListedGroup), Since: max(0, def.FailbackAt.UnixMilli())}
+	for p, o := range g.commits {
+		if t := topics[p.Topic]; t != nil && int(p.Index) < len(t.Partitions) && o.Next >= 0 {
+			p.Topic = t.Name
+			m.Offsets = append(m.Offsets, group.MirroredOffset{Partition: p, TopicID: t.ID, Offset: o.Next, Metadata: o.Metadata})
+		}
 	}
-	return found, err
+	slices.SortFunc(m.Offsets, func(a, b group.MirroredOffset) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
+	})
+	return m
+}
+
+// sendOffsets has the coordinators store offsets, or with checkOnly only say whether they would. It returns a code for each group.
+func (s *Service) sendOffsets(ctx context.Context, groups []group.MirroredOffsets, checkOnly bool) (map[string]wire.ErrorCode, error) {
+	batches, err := s.byCoordinator(ctx, groups)
+	if err != nil {
+		return nil, err
+	}
+	messages := map[model.NodeID]message{}
+	for node, batch := range batches {
+		if messages[node] = (message{Offsets: batch}); checkOnly {
+			messages[node] = message{Checks: batch}
+		}
+	}
+	codes := map[string]wire.ErrorCode{}
+	for node, r := range s.askAll(ctx, messages) {
+		for i, g := range batches[node] {
+			if codes[g.Group] = wire.CoordinatorNotAvailable; i < len(r.Codes) {
+				codes[g.Group] = r.Codes[i]
+			}
+		}
+	}
+	return codes, nil
+}
+
+func (s *Service) byCoordinator(ctx context.Context, groups []group.MirroredOffsets) (map[model.NodeID][]group.MirroredOffsets, error) {
+	if len(groups) > 0 && s.Quorum.Image().Topic(controller.OffsetsTopic) == nil {
+		create := func(image *metadata.Image) ([]metadata.Record, error) {
+			return s.Rules.StateTopic(image, controller.OffsetsTopic)
+		}
+		if err := cmp.Or(s.Quorum.Propose(ctx, create), s.AwaitPropagation(ctx)); err != nil {
+			return nil, err
+		}
+		backoff.Sleep(ctx, retryPause) // The coordinators load their empty partitions.
+	}
+	topic, batches := s.Quorum.Image().Topic(controller.OffsetsTopic), map[model.NodeID][]group.MirroredOffsets{}
+	for _, g := range groups {
+		if topic == nil {
+			return nil, wire.CoordinatorNotAvailable
+		}
+		node := topic.Partitions[coordinator.Partition(g.Group, int32(len(topic.Partitions)))].Leader
+		batches[node] = append(batches[node], g)
+	}
+	return batches, nil
 }

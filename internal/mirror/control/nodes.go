@@ -30,7 +30,9 @@ type message struct {
 	Command *mirror.Command         `json:",omitempty"`
 	Query   *leaders.Query          `json:",omitempty"`
 	Offsets []group.MirroredOffsets `json:",omitempty"`
-	Key     *keyring.Key            `json:",omitempty"`
+	// Checks are offsets that must not be stored. An older node ignores them, and replies with no codes.
+	Checks []group.MirroredOffsets `json:",omitempty"`
+	Key    *keyring.Key            `json:",omitempty"`
 	// Reconciling names the mirror whose reconciliations are wanted.
 	Reconciling string `json:",omitempty"`
 }
@@ -60,6 +62,11 @@ func (s *Service) serve(ctx context.Context, m message) (r reply) {
 		r.Result = s.executeHere(ctx, m.Command)
 	case m.Query != nil:
 		r.Reports = s.Leaders.Poll(*m.Query)
+	case m.Checks != nil:
+		for i := range m.Checks {
+			m.Checks[i].CheckOnly = true
+		}
+		r.Codes = s.storeOffsets(ctx, m.Checks)
 	case m.Key != nil:
 		r.Key = s.serveKey(*m.Key)
 	case m.Reconciling != "":

@@ -5,130 +5,243 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
-// steadyTime is how long the source's end offsets must stay the same before a promotion.
+// steadyTime is how long the source's end offsets and group offsets must stay the same before a promotion.
 const steadyTime = time.Second
 
+// promotion is one attempt to promote topics, or a rehearsal of it.
+type promotion struct {
+	*supervisor
+	def     *metadata.Mirror
+	command *mirror.Command
+
+	topics []*metadata.MirrorTopic
+	remote *sourceclient.Metadata
+	// ends and offsets are the source's, as last read. The ends are read after the offsets, so that those are never ahead.
+	ends    map[model.Partition]model.Offset
+	offsets []group.MirroredOffsets
+
+	// blockers prevent even a forced promotion. problems and running clients could lose or repeat records.
+	blockers, problems, running, warnings []string
+}
+
 // promote stops mirroring once the topics have everything that the source has.
-func (v *supervisor) promote(ctx context.Context, def *metadata.Mirror, c *mirror.Command) ([]*metadata.MirrorTopic, []string, error) {
-	var final *offsetSnapshot
-	var topics []*metadata.MirrorTopic
-	err := v.withTurn(ctx, func() (err error) {
-		if final, err = v.catchUp(ctx, def, c); err != nil {
+func (v *supervisor) promote(ctx context.Context, def *metadata.Mirror, c *mirror.Command) (topics []*metadata.MirrorTopic, warnings []string, err error) {
+	p := &promotion{supervisor: v, def: def, command: c}
+	err = v.withTurn(ctx, func() (err error) {
+		if err := p.catchUp(ctx); err != nil {
 			return fmt.Errorf("nothing was promoted: %w", err)
 		}
 		topics, err = v.setState(ctx, c, metadata.MirrorStopping)
 		return err
 	})
-	if err != nil || final == nil {
+	if err != nil || len(p.topics) == 0 {
 		return topics, nil, err
 	}
-	return topics, v.promotionWarnings(ctx, final), nil
+	warnings, p.running = slices.Concat(p.problems, p.running, p.warnings), nil
+	if err := p.checkProducers(ctx); err != nil { // Nothing stops a producer from starting on the source.
+		p.running = append(p.running, err.Error())
+	}
+	if len(p.running) > 0 {
+		warnings = append(warnings, "the source may have records that this cluster lacks: "+strings.Join(p.running, "; "))
+	}
+	return topics, warnings, nil
 }
 
-// catchUp copies everything once more, and returns the source's final offsets, or nil if no topic is left to promote.
-func (v *supervisor) catchUp(ctx context.Context, def *metadata.Mirror, c *mirror.Command) (*offsetSnapshot, error) {
-	topics, err := v.promotable(ctx, def, c)
-	if err != nil || len(topics) == 0 {
-		return nil, err
-	}
-	before, err := v.sourceEnds(ctx, partitionsOf(topics), false)
-	if err != nil {
-		return nil, err
-	}
-	backoff.Sleep(ctx, steadyTime)
-	final := &offsetSnapshot{topics: topics, ends: before}
-	if err := v.checkIdle(ctx, final); err != nil {
-		return nil, err
-	}
-	if err := retry(ctx, func() error { return v.checkReached(ctx, final, true) }); err != nil {
-		return nil, err
-	}
-	if err := cmp.Or(v.copySettings(ctx, topics), v.copyAccess(ctx, def), v.readGroups(ctx, def, final, true)); err != nil {
-		return nil, err
-	}
-	if topics, err = v.promotable(ctx, def, c); err != nil {
-		return nil, err
-	}
-	if !slices.Equal(partitionsOf(topics), partitionsOf(final.topics)) {
-		return nil, errors.New("topics or partitions were added or removed in the meantime: run the command again")
-	}
-	if err := v.checkIdle(ctx, final); err != nil { // The offsets must not be ahead of the records.
-		return nil, err
-	}
-	v.pending = nil
-	clear(v.copied)
-	return final, retry(ctx, func() error { return v.storeGroups(ctx, final) })
-}
-
-// promotable returns the topics to promote, with all partitions that the source has.
-func (v *supervisor) promotable(ctx context.Context, def *metadata.Mirror, c *mirror.Command) ([]*metadata.MirrorTopic, error) {
-	if topics, err := v.selected(c); err != nil || def.State == metadata.MirrorStopped && !slices.ContainsFunc(topics, isAttached) {
-		return nil, err
-	}
-	source, err := v.source.Metadata(ctx, nil)
-	if err != nil {
-		return nil, fmt.Errorf("%w; if it is lost, use 'barnabas mirror failover'", err)
-	}
-	if err = v.addPartitions(ctx, source); err == nil && len(c.Topics) == 0 {
-		err = v.addTopics(ctx, def, source)
-	}
-	if err != nil {
-		return nil, err
-	}
-	topics, err := v.selected(c)
-	topics = filter(topics, isAttached)
-	for _, t := range v.topicStatus(ctx, topics) {
-		switch s := t.Summary(); {
-		case t.State == metadata.MirrorPaused:
-			return nil, fmt.Errorf("topic %s is paused: resume it first", t.Name)
-		case source.Topics[t.Name] == nil:
-			return nil, fmt.Errorf("the source no longer has the topic %s: delete it here, or keep it with 'barnabas mirror failover'", t.Name)
-		case s.Failed > 0:
-			return nil, fmt.Errorf("topic %s has failed in %s", t.Name, s.Error)
-		}
-	}
-	return topics, err
-}
-
-// checkIdle checks that the source still ends where the snapshot does, and has no open transaction.
-func (v *supervisor) checkIdle(ctx context.Context, s *offsetSnapshot) error {
-	partitions := partitionsOf(s.topics)
-	stable, stableErr := v.sourceEnds(ctx, partitions, true)
-	ends, err := v.sourceEnds(ctx, partitions, false)
-	if err := cmp.Or(stableErr, err); err != nil {
+// rehearse runs the checks of a promotion. It neither waits for records nor stores offsets.
+func (v *supervisor) rehearse(ctx context.Context, def *metadata.Mirror, c *mirror.Command, r *mirror.Result) error {
+	p := &promotion{supervisor: v, def: def, command: c}
+	if err := p.selectTopics(ctx); err != nil {
 		return err
 	}
-	for _, p := range partitions {
-		if ends[p] != s.ends[p] {
-			return fmt.Errorf("%s is still written to on the source, whose end offset went from %d to %d: stop its producers", p, s.ends[p], ends[p])
+	if len(p.topics) > 0 {
+		earlier, err := p.beginWatching(ctx)
+		if err != nil {
+			return err
 		}
-		if stable[p] != ends[p] {
-			return fmt.Errorf("%s has an open transaction from offset %d on the source: wait until it ends or times out", p, stable[p])
+		if err := p.checkSource(ctx, earlier, false); err != nil {
+			return err
+		}
+	}
+	r.Topics = v.topicStatus(ctx, v.latest(p.topics))
+	for _, t := range r.Topics {
+		if s := t.Summary(); s.Retrying > 0 {
+			p.problems = append(p.problems, fmt.Sprintf("topic %s is not being copied in %s", t.Name, s.Error))
+		} else if s.Reconciling > 0 {
+			p.warnings = append(p.warnings, fmt.Sprintf("topic %s is being reconciled, and the promotion waits for that", t.Name))
+		} else if s.Lag > 0 && s.LagSeconds >= int64(stuckAfter.Seconds()) {
+			p.warnings = append(p.warnings, fmt.Sprintf("topic %s is %d s behind, and the promotion waits for its records", t.Name, s.LagSeconds))
+		}
+	}
+	r.Problems, r.Running, r.Warnings = append(p.blockers, p.problems...), p.running, p.warnings
+	return nil
+}
+
+// catchUp checks the source, and copies everything once more.
+func (p *promotion) catchUp(ctx context.Context) error {
+	if err := cmp.Or(p.selectTopics(ctx), p.verdict()); err != nil || len(p.topics) == 0 {
+		return err
+	}
+	earlier, err := p.beginWatching(ctx)
+	if err != nil {
+		return err
+	}
+	if !p.command.Force { // Running producers would make the wait below pointless.
+		if err := cmp.Or(p.checkProducers(ctx), p.verdict()); err != nil {
+			return err
+		}
+	}
+	if err := retry(ctx, func() error { return p.checkReached(ctx) }); err != nil {
+		return err
+	}
+	if err := cmp.Or(p.checkSource(ctx, earlier, !p.command.Force), p.verdict()); err != nil {
+		return err
+	}
+	if p.command.Force { // The ends may have moved.
+		if err := retry(ctx, func() error { return p.checkReached(ctx) }); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(p.storeFinalOffsets(ctx), p.verdict())
+}
+
+// verdict returns the reasons against the promotion that the checks have found so far.
+func (p *promotion) verdict() error {
+	if len(p.blockers) > 0 {
+		return errors.New(strings.Join(abridged(p.blockers), "; "))
+	}
+	if reasons := slices.Concat(p.problems, p.running); len(reasons) > 0 && !p.command.Force {
+		return fmt.Errorf("%s; --force accepts that records may be lost or repeated", strings.Join(abridged(reasons), "; "))
+	}
+	return nil
+}
+
+// abridged limits the reasons in an error. A dry run lists all.
+func abridged(reasons []string) []string {
+	const most = 10
+	if len(reasons) <= most {
+		return reasons
+	}
+	return append(reasons[:most:most], fmt.Sprintf("--dry-run lists %d more", len(reasons)-most))
+}
+
+// addOnce adds a finding that a repeated check may have added before.
+func addOnce(list *[]string, format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(*list, text) {
+		*list = append(*list, text)
+	}
+}
+
+// selectTopics finds the topics to promote, with all partitions that the source has.
+func (p *promotion) selectTopics(ctx context.Context) (err error) {
+	if topics, err := p.selected(p.command); err != nil || p.def.State == metadata.MirrorStopped && !slices.ContainsFunc(topics, isAttached) {
+		p.topics = nil
+		return err
+	}
+	if p.remote, err = p.source.Metadata(ctx, nil); err != nil {
+		return fmt.Errorf("%w; if it is lost, use 'barnabas mirror failover'", err)
+	}
+	if err := p.addPartitions(ctx, p.remote); err != nil {
+		return err
+	}
+	if len(p.command.Topics) == 0 {
+		if err := p.addTopics(ctx, p.def, p.remote); err != nil {
+			addOnce(&p.problems, "%v", err)
+		}
+	}
+	topics, err := p.selected(p.command)
+	p.topics = filter(topics, isAttached)
+	for _, t := range p.topicStatus(ctx, p.topics) {
+		switch s := t.Summary(); {
+		case t.State == metadata.MirrorPaused:
+			addOnce(&p.blockers, "topic %s is paused: resume it first", t.Name)
+		case p.remote.Topics[t.Name] == nil:
+			addOnce(&p.blockers, "the source no longer has the topic %s: delete it here, or keep it with 'barnabas mirror failover'", t.Name)
+		case s.Failed > 0:
+			addOnce(&p.blockers, "topic %s has failed in %s", t.Name, s.Error)
+		}
+	}
+	p.topics = filter(p.topics, func(t *metadata.MirrorTopic) bool { return p.remote.Topics[t.Name] != nil }) // The other checks need the source's.
+	return err
+}
+
+// beginWatching reads the group offsets and end offsets, and gives running clients the time to change them.
+func (p *promotion) beginWatching(ctx context.Context) (earlier groupListing, err error) {
+	earlier = p.readGroups(ctx, p.source, p.def.Groups)
+	if p.ends, err = p.sourceEnds(ctx, false); err == nil {
+		backoff.Sleep(ctx, steadyTime)
+	}
+	return earlier, err
+}
+
+func (p *promotion) sourceEnds(ctx context.Context, stable bool) (map[model.Partition]model.Offset, error) {
+	return p.source.Admin.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp, ReadCommitted: stable}, partitionsOf(p.topics)...)
+}
+
+// errDetached means that the records that a promotion waits for will never arrive.
+var errDetached = errors.New("a topic was failed over or deleted in the meantime")
+
+// checkReached checks that the mirror has the source's records. A forced promotion does not wait for open transactions.
+func (p *promotion) checkReached(ctx context.Context) error {
+	topics := filter(p.latest(p.topics), isAttached)
+	if len(topics) < len(p.topics) {
+		return errDetached
+	}
+	all := p.poll(ctx, p.name, topics)
+	for _, t := range topics {
+		for i := range t.Partitions {
+			a := awaited{Partition: model.Partition{Topic: t.Name, Index: int32(i)}, laterEnd: model.NoOffset}
+			if a.end = p.ends[a.Partition]; p.command.Force {
+				a.laterEnd = a.end
+			}
+			if lack, _ := a.findLack(t, all); lack != "" {
+				return errors.New(lack)
+			}
+			if all.of(t, i).MissedTombstones {
+				return fmt.Errorf("%s may have keys that the source has deleted, and is still being reconciled", a.Partition)
+			}
+			if end := all.of(t, i).End; end != a.end && !p.command.Force {
+				return fmt.Errorf("%s is at offset %d, and the source was at %d", a.Partition, end, a.end)
+			}
 		}
 	}
 	return nil
 }
 
-func (v *supervisor) promotionWarnings(ctx context.Context, final *offsetSnapshot) (warnings []string) {
-	if err := v.checkIdle(ctx, final); err != nil {
-		warnings = append(warnings, "the source may have records that this cluster lacks: "+err.Error())
+// storeFinalOffsets stores the offsets in place of any older ones that still wait.
+func (p *promotion) storeFinalOffsets(ctx context.Context) error {
+	for _, g := range p.offsets {
+		if c := p.groups[g.Group]; c != nil {
+			c.pending, c.stored = nil, nil
+		}
 	}
-	for _, name := range slices.Sorted(slices.Values(final.activeGroups)) {
-		warnings = append(warnings, fmt.Sprintf("group %q still has members on the source, whose later commits are not copied", name))
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(v.localGroups)) {
-		warnings = append(warnings, fmt.Sprintf("group %q is in use on this cluster, so its offsets were not copied", name))
-	}
-	return warnings
+	left := p.offsets
+	return retry(ctx, func() error {
+		codes, err := p.sendOffsets(ctx, left, false)
+		if err != nil {
+			return err
+		}
+		p.noteLocalGroups(codes)
+		p.rejectLocalGroups(codes)
+		left = slices.DeleteFunc(left, func(g group.MirroredOffsets) bool {
+			return codes[g.Group] == wire.None || codes[g.Group] == wire.NonEmptyGroup
+		})
+		if len(left) > 0 {
+			return fmt.Errorf("group %q: %w", left[0].Group, codes[left[0].Group])
+		}
+		return nil
+	})
 }

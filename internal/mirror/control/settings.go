@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -127,7 +126,7 @@ func (v *supervisor) copySettings(ctx context.Context, topics []*metadata.Mirror
 // settingsRecords applies the source's values to a topic, except where the operator has set another value.
 func (v *supervisor) settingsRecords(image *metadata.Image, t *metadata.MirrorTopic, wanted map[string]string) ([]metadata.Record, error) {
 	var records []metadata.Record
-	change := controller.ConfigChange{Resource: metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}}
+	change := controller.ConfigChange{Resource: topicResource(t.Name)}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		value := wanted[name]
 		if value != t.SourceSetting(name) {
@@ -142,30 +141,4 @@ func (v *supervisor) settingsRecords(image *metadata.Image, t *metadata.MirrorTo
 	}
 	altered, rejections, err := v.Rules.AlterConfigs(image, []controller.ConfigChange{change})
 	return append(records, altered...), cmp.Or(err, cmp.Or(rejections...))
-}
-
-// failbackRetention returns the records that fix a local topic's retention for a failback, and a warning for each limit that
-// then differs from the source's. A longer default becomes the topic's own setting, because following a standby that
-// retains less would delete the primary's history.
-func (s *Service) failbackRetention(image *metadata.Image, n *newTopic) (records []metadata.Record, warnings []string) {
-	resource := metadata.Resource{Type: metadata.ResourceTopic, Name: n.Name}
-	node, all := controller.Dynamic(image, s.Self)
-	defaults := controller.Effective(s.Rules.Config, node, all).Topic
-	keep := func(name string, byDefault int64) {
-		value, isSet := image.Config(resource)[name]
-		if !isSet {
-			limit, _ := strconv.ParseInt(n.settings[name], 10, 64) // An unknown limit counts as the lowest.
-			if limit >= 0 && (byDefault < 0 || byDefault > limit) {
-				limit = max(byDefault, -1)
-			}
-			value = strconv.FormatInt(limit, 10)
-			records = append(records, metadata.Record{Message: metadata.ConfigRecord(resource, name, &value)})
-		}
-		if value != n.settings[name] {
-			warnings = append(warnings, fmt.Sprintf("topic %s keeps %s=%s, and the source has %s", n.Name, name, value, n.settings[name]))
-		}
-	}
-	keep("retention.ms", defaults.Retention.Milliseconds())
-	keep("retention.bytes", defaults.RetentionBytes)
-	return records, warnings
 }

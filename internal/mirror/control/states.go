@@ -175,7 +175,8 @@ func (v *supervisor) setState(ctx context.Context, c *mirror.Command, state meta
 	if err != nil {
 		return nil, err
 	}
-	err = v.changeTopics(ctx, topics, func(_ *metadata.Image, t *metadata.MirrorTopic) (records []metadata.Record, _ error) {
+	acls := newACLIndex(localACLs(v.Quorum.Image()))
+	err = v.changeTopics(ctx, topics, func(image *metadata.Image, t *metadata.MirrorTopic) (records []metadata.Record, _ error) {
 		if t.State == metadata.MirrorAttaching {
 			return nil, errors.New("the failback is still waiting for the topic's leaders")
 		}
@@ -184,6 +185,8 @@ func (v *supervisor) setState(ctx context.Context, c *mirror.Command, state meta
 		}
 		if t.State = state; state == metadata.MirrorRunning {
 			records = forgetFailures(t)
+		} else if state == metadata.MirrorStopping {
+			records = append(records, handoverRecord(image, t, acls))
 		}
 		return append(records, t.Records()...), nil
 	})

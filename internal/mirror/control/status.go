@@ -6,18 +6,23 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 func (v *supervisor) status(ctx context.Context, def *metadata.Mirror, topics []*metadata.MirrorTopic) mirror.Status {
-	s := mirror.Status{Mirror: *def, OffsetsAgeSeconds: -1, MirrorTopics: v.topicStatus(ctx, topics)}
+	all := v.poll(ctx, v.name, filter(topics, isReadOnly))
+	s := mirror.Status{Mirror: *def, OffsetsAgeSeconds: -1, MirrorTopics: statusOf(topics, all), Notes: v.openTransactions(ctx, topics, all)}
 	s.Unencrypted = v.Quorum.Image().MirrorCredentials(def).AreExposed()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s.LocalGroups = slices.Sorted(maps.Keys(v.localGroups)); def.State != metadata.MirrorStopped {
-		s.Errors = slices.Sorted(maps.Values(v.errors))
+		s.Errors, s.Waiting = slices.Sorted(maps.Values(v.errors)), v.waiting
+		if def.ACLs && v.keptACLs > 0 {
+			s.Notes = append(s.Notes, "this cluster does not follow the source in "+phrase.Count(v.keptACLs, "ACL")+": see 'barnabas mirror verify'")
+		}
 	}
 	if !v.offsetsAt.IsZero() {
 		s.OffsetsAgeSeconds = int64(v.Now().Sub(v.offsetsAt).Seconds())

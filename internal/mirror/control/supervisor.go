@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -35,24 +35,27 @@ type supervisor struct {
 	stop      context.CancelFunc
 	startedAt time.Time
 
-	// turn holds a value while group offsets are copied, so that older ones never overwrite newer ones. It guards pending
-	// and copied.
-	turn    chan struct{}
-	pending *offsetSnapshot
-	copied  map[string][]group.MirroredOffset
+	// turn holds a value while group offsets are copied, so that older ones never overwrite newer ones. It guards groups and
+	// groupsReadAt, which is when all groups could last be read.
+	turn         chan struct{}
+	groups       map[string]*groupCopy
+	groupsReadAt time.Time
 
 	mu sync.Mutex
 	// errors holds the last error of each kind of work.
 	errors      map[string]string
 	offsetsAt   time.Time
 	localGroups map[string]bool
+	waiting     []mirror.Waiting
+	// keptACLs counts the ACLs that differ from the source's, because the operator or a promotion has made them local.
+	keptACLs int
 }
 
 func (s *Service) startSupervisor(name string, source *sourceclient.Client) *supervisor {
 	ctx, stop := context.WithCancel(s.ctx)
 	v := &supervisor{
 		Service: s, name: name, source: source, stop: stop, startedAt: s.Now(), turn: make(chan struct{}, 1),
-		copied: map[string][]group.MirroredOffset{}, errors: map[string]string{}, localGroups: map[string]bool{},
+		groups: map[string]*groupCopy{}, errors: map[string]string{}, localGroups: map[string]bool{},
 	}
 	s.running.Go(func() { v.followSource(ctx) })
 	s.running.Go(func() { v.followLeaders(ctx) })
@@ -78,19 +81,36 @@ func (v *supervisor) followSource(ctx context.Context) {
 		}
 		if isDue(&readAt, sourceInterval) && (def.State == metadata.MirrorRunning || len(v.topics(isRunning)) > 0) {
 			isSlowRound := isDue(&slowAt, slowInterval)
-			var source *sourceclient.Metadata
-			v.step(ctx, "topics", func(ctx context.Context) (err error) {
-				source, err = v.copyTopics(ctx, def)
-				return err
-			})
-			v.step(ctx, "reading group offsets", func(ctx context.Context) error { return v.takeSnapshot(ctx, def, source, isSlowRound) })
+			v.followTopicsAndGroups(ctx, def, isSlowRound)
 			if isSlowRound {
 				v.step(ctx, "settings", func(ctx context.Context) error { return v.copySettings(ctx, v.topics(isRunning)) })
 				v.step(ctx, "ACLs and quotas", func(ctx context.Context) error { return v.copyAccess(ctx, def) })
 			}
 		}
-		v.step(ctx, "storing group offsets", v.applySnapshot)
+		v.step(ctx, "storing group offsets", v.storeReady)
 	}
+}
+
+// followTopicsAndGroups reads the groups before the topics, because older metadata could lack a processor's output topic.
+func (v *supervisor) followTopicsAndGroups(ctx context.Context, def *metadata.Mirror, resend bool) {
+	var groups groupListing
+	var source *sourceclient.Metadata
+	v.step(ctx, "reading group offsets", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout/2) // A coordinator that is down delays the other groups by this.
+		defer cancel()
+		groups = v.readGroups(ctx, v.source, def.Groups)
+		return groups.firstError()
+	})
+	v.step(ctx, "topics", func(ctx context.Context) (err error) {
+		source, err = v.copyTopics(ctx, def)
+		return err
+	})
+	if source == nil { // While the source is lost, nothing may end a wait but the records themselves.
+		return
+	}
+	v.step(ctx, "checking transactions", func(ctx context.Context) error { return v.reviewWaits(ctx, source) })
+	v.step(ctx, "storing group offsets", v.storeReady)
+	v.step(ctx, "reading end offsets", func(ctx context.Context) error { return v.queueOffsets(ctx, def, groups, source, resend) })
 }
 
 // step does one kind of work, and keeps its error for the status.
@@ -133,6 +153,14 @@ func namesOf(topics []*metadata.MirrorTopic) (names []string) {
 		names = append(names, t.Name)
 	}
 	return names
+}
+
+func byName(topics []*metadata.MirrorTopic) map[string]*metadata.MirrorTopic {
+	all := make(map[string]*metadata.MirrorTopic, len(topics))
+	for _, t := range topics {
+		all[t.Name] = t
+	}
+	return all
 }
 
 func partitionsOf(topics []*metadata.MirrorTopic) (all []model.Partition) {

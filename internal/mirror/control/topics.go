@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,14 +16,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
 )
-
-// wholeName compiles a regular expression that must match a whole name.
-func wholeName(pattern string) (*regexp.Regexp, error) {
-	if _, err := regexp.Compile(pattern); err != nil {
-		return nil, err
-	}
-	return regexp.Compile("^(?:" + pattern + ")$")
-}
 
 // newTopic is a topic of the source that a mirror does not have yet.
 type newTopic struct {
@@ -102,24 +93,6 @@ func isKnown(image *metadata.Image, def *metadata.Mirror, topic string) bool {
 	return t != nil && t.Mirror == def.Name || image.Config(def.Resource())[releasedKey+topic] != ""
 }
 
-// wantedTopics returns the sorted names of the source's topics that a mirror should add.
-func wantedTopics(image *metadata.Image, def *metadata.Mirror, source *sourceclient.Metadata) (names []string, _ error) {
-	include, includeErr := wholeName(def.Topics)
-	exclude, err := wholeName(def.Exclude)
-	if err := cmp.Or(includeErr, err); err != nil {
-		return nil, err
-	}
-	for name, t := range source.Topics {
-		matches := (include.MatchString(name) || name == controller.SchemasTopic) && !exclude.MatchString(name)
-		isInternal := t.Internal || controller.IsInternalTopic(name) || name == "__remote_log_metadata"
-		if matches && !isInternal && len(t.Partitions) > 0 && !isKnown(image, def, name) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names, nil
-}
-
 // planTopics finds the topics to add, and checks that each can be read and created. It changes nothing.
 func (s *Service) planTopics(
 	ctx context.Context, client *sourceclient.Client, def *metadata.Mirror, source *sourceclient.Metadata,
@@ -151,7 +124,7 @@ func (s *Service) planTopics(
 		} else if described[name] != nil {
 			plan.topics = append(plan.topics, t)
 			if image.Topic(name) != nil {
-				_, kept := s.failbackRetention(image, t)
+				_, kept := s.failbackSettings(image, t)
 				plan.warnings = append(plan.warnings, kept...)
 			}
 		}
@@ -219,8 +192,8 @@ func (s *Service) newTopicRecords(image *metadata.Image, def *metadata.Mirror, n
 		}
 	case n.opposite != nil && n.opposite.SourceID == t.ID.String() && !image.MirrorState(t.Topic).IsReadOnly():
 		records, err = attachRecords(image, t, n.opposite)
-		retention, _ := s.failbackRetention(image, n)
-		records = append(records, retention...)
+		settings, _ := s.failbackSettings(image, n)
+		records = slices.Concat(records, settings, failbackACLRecords(image, def, t, n.opposite.Handover))
 	default:
 		err = errors.New("this cluster has a topic of that name: delete it, or leave it out with --exclude")
 	}
@@ -248,7 +221,7 @@ func (s *Service) createTopic(image *metadata.Image, def *metadata.Mirror, n *ne
 	return &metadata.Topic{Name: n.Name, ID: created[0].ID}, records, created[0].Err
 }
 
-// attachRecords prepares a failback. The topic's own settings stay, as if the operator had set them.
+// attachRecords prepares a failback. It fails if this cluster has the newer records.
 func attachRecords(image *metadata.Image, t *metadata.MirrorTopic, opposite *mirror.TopicStatus) (records []metadata.Record, _ error) {
 	if earlier := image.MirrorTopic(t.Topic); earlier != nil && earlier.StoppedAt.After(opposite.StoppedAt) {
 		return nil, errors.New("it became writable here after it did on the source, so this cluster has the newer records")

@@ -176,7 +176,6 @@ func TestDelete(t *testing.T) {
 }
 
 func TestACLsAndQuotas(t *testing.T) {
-	authorizer := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
 	layout{sourceSettings: authorizer, targetSettings: authorizer}.run(t, func(t *testing.T, source, target *site) {
 		copied := admin.ACL{
 			Resource: admin.ACLResourceTopic, Name: "ord", Prefixed: true, Principal: "User:a", Host: "*", Operation: admin.ACLOperationRead, Deny: true,

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/model"
@@ -35,34 +36,129 @@ func TestOffsetsHaveNoLeaderEpochAndDoNotExpire(t *testing.T) {
 	})
 }
 
-func TestOffsetsDoNotOvertakeRecords(t *testing.T) {
-	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+// process commits a group's offset in a transaction that writes to an output partition.
+func (s *site) process(group string, input model.Partition, next model.Offset, output model.Partition) {
+	s.t.Helper()
+	p := s.begin(output, group)
+	offsets := produce.GroupOffsets{Group: group, Next: map[model.Partition]model.Offset{input: next}}
+	must(s.t, cmp.Or(p.SendOffsets(s.ctx, offsets), p.Commit(s.ctx)))
+}
+
+func TestStuckTopicHoldsUpOnlyItsOwnGroups(t *testing.T) {
+	for cause, c := range map[string]struct{ stick, release func(source, target *site) }{
+		"results-0 is paused at offset 0": {
+			func(source, target *site) {
+				source.createTopic("results", 1)
+				target.awaitCopy(source, results)
+				must(source.t, target.try(mirror.Pause, "results"))
+			},
+			func(source, target *site) { must(source.t, target.try(mirror.Resume, "results")) },
+		},
+		"results-0 is not mirrored yet": {
+			func(source, target *site) {
+				target.createTopic("results", 1)
+				source.createTopic("results", 1)
+			},
+			func(source, target *site) { must(source.t, target.admin.DeleteTopics(target.ctx, "results")) },
+		},
+		"results-0: the source has other records": {
+			func(source, target *site) {
+				source.createTopic("results", 1)
+				time.Sleep(time.Second)
+				earlier := source.Disk(0).KillClone()
+				source.write(results, "lost")
+				target.awaitCopy(source, results)
+				source.Kill(0)
+				source.SetDisk(0, earlier)
+				source.start(0)
+			},
+			func(source, _ *site) { must(source.t, source.admin.DeleteTopics(source.ctx, "results")) }, // A lost topic holds nothing up.
+		},
+	} {
+		t.Run(cause, func(t *testing.T) {
+			layout{sourceSettings: []string{"offsets.topic.num.partitions=7"}}.run(t, func(t *testing.T, source, target *site) {
+				source.createTopic("audit", 1)
+				mirrorOrders(source, target)
+				c.stick(source, target)
+				source.process("processor", orders, 2, results)
+				source.process("auditor", orders, 2, model.Partition{Topic: "audit"})
+				must(t, source.admin.Commit(source.ctx, "both", map[model.Partition]model.Offset{orders: 2, results: 1}))
+				source.commit("reader", orders, 2)
+				time.Sleep(90 * time.Second)
+				must(t, cmp.Or(target.hasCommit("reader", orders, 2), target.hasCommit("auditor", orders, 2)))
+				must(t, cmp.Or(target.hasCommit("processor", orders, 0), target.hasCommit("both", orders, 0)))
+				status := target.status()
+				must(t, lacks(status.Waiting, "the offsets of both wait for a topic that they read: "+cause))
+				must(t, lacks(status.Waiting, "the offsets of processor wait for transactions that they may be part of: "+cause))
+				must(t, cmp.Or(lacks(status.Errors, cause), differ("the age is that of the waiting groups", status.OffsetsAgeSeconds >= 90, true)))
+				c.release(source, target)
+				eventually(t, func() error {
+					return cmp.Or(target.hasCommit("processor", orders, 2), target.hasCommit("both", orders, 2), differ("waiting", target.status().Waiting, "[]"))
+				})
+			})
+		})
+	}
+}
+
+func TestOffsetsWaitIfTheSourceHidesWhichGroupsUseTransactions(t *testing.T) {
+	layout{sourceSettings: permissive}.run(t, func(t *testing.T, source, target *site) {
 		source.createTopic("results", 1)
 		mirrorOrders(source, target)
+		source.denyAll(admin.ACLResourceTopic, "__consumer_offsets")
+		source.begin(orders, "open")
 		must(t, target.try(mirror.Pause, "results"))
-		source.write(results, "A", "B")
-		source.commit("processor", orders, 2)
-		eventually(t, func() error { return lacks(target.status().Errors, "results-0 is at offset 0, and the source at 2") })
-		must(t, cmp.Or(target.hasCommit("processor", orders, 0), target.try(mirror.Resume, "results")))
-		eventually(t, func() error { return target.hasCommit("processor", orders, 2) })
+		source.write(results, "without a transaction")
+		source.commit("g", orders, 1)
+		eventually(t, func() error { return target.hasCommit("g", orders, 1) })
 
-		must(t, source.admin.DeleteTopics(source.ctx, "results")) // A lost topic holds nothing up.
-		source.commit("processor", orders, 3)
-		eventually(t, func() error { return target.hasCommit("processor", orders, 3) })
+		source.process("g", orders, 2, results)
+		time.Sleep(time.Minute)
+		must(t, cmp.Or(target.hasCommit("g", orders, 1), lacks(target.status().Waiting, "needs Kafka 2.8 and READ on __consumer_offsets")))
 	})
 }
 
-func TestOffsetsWaitForATopicThatCannotBeAdded(t *testing.T) {
-	layout{}.run(t, func(t *testing.T, source, target *site) {
-		mirrorOrders(source, target)
-		target.createTopic("results", 1)
+func TestOpenTransactionHoldsUpNoGroup(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
 		source.createTopic("results", 1)
-		source.commit("processor", orders, 2)
+		mirrorOrders(source, target)
+		source.begin(results, "forgotten")
+		source.process("processor", orders, 2, results) // Its output follows the open transaction.
+		source.commit("reader", orders, 3)
 		time.Sleep(20 * time.Second)
-		must(t, cmp.Or(target.hasCommit("processor", orders, 0), lacks(target.status().Errors, "has a topic of that name")))
-		must(t, target.admin.DeleteTopics(target.ctx, "results"))
-		eventually(t, func() error { return target.hasCommit("processor", orders, 2) })
+		must(t, lacks(target.status().Notes, `results-0 has an open transaction from offset 0, of transactional id "forgotten"`))
+		source.Kill(0)
+		must(t, lacks(target.status().Notes, "results-0 has an open transaction from offset 0"))
+		must(t, cmp.Or(target.try(mirror.Failover), target.hasCommit("reader", orders, 3), target.hasCommit("processor", orders, 2)))
+		target.expect(results, "1:processor")
 	})
+}
+
+// The group commits without a transaction, so nothing links it to its output.
+func TestOffsetsWaitForOutputThatLags(t *testing.T) {
+	for _, isSourceLost := range []bool{false, true} {
+		layout{}.run(t, func(t *testing.T, source, target *site) {
+			source.createTopic("results", 1, "compression.type=uncompressed")
+			mirrorOrders(source, target)
+			c := mirrorOf(source)
+			c.Op, c.Definition.Throttle = mirror.Update, 1000
+			target.do(c)
+			for range 100 {
+				source.write(results, strings.Repeat("x", 1000))
+			}
+			source.commit("processor", orders, 2)
+			eventually(t, func() error {
+				return lacks(target.status().Waiting, "records that were written before them: results-0 is at offset")
+			})
+			must(t, target.hasCommit("processor", orders, 0))
+			want := model.Offset(2)
+			if isSourceLost {
+				source.Kill(0)
+				want = 0
+			}
+			time.Sleep(time.Minute)
+			must(t, cmp.Or(target.hasCommit("processor", orders, want), differ("the output still lags", target.offset(results, latest) < 100, true)))
+		})
+	}
 }
 
 func TestLocalGroupsAreNotOverwritten(t *testing.T) {
@@ -76,7 +172,9 @@ func TestLocalGroupsAreNotOverwritten(t *testing.T) {
 		for _, name := range []string{"committed", "joined", "remote"} {
 			source.commit(name, orders, 2)
 		}
-		r := target.do(mirror.Command{Op: mirror.Promote})
+		rejection := target.try(mirror.Promote)
+		must(t, cmp.Or(lacks(rejection, `nothing was promoted: group "committed" is in use`), lacks(rejection, `"joined" is in use`)))
+		r := target.do(mirror.Command{Op: mirror.Promote, Force: true})
 		must(t, cmp.Or(lacks(r.Warnings, `"committed" is in use`), lacks(r.Warnings, `"joined" is in use`)))
 		must(t, cmp.Or(target.hasCommit("committed", orders, 1), target.hasCommit("joined", orders, 0), target.hasCommit("remote", orders, 2)))
 	})

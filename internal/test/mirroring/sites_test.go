@@ -34,6 +34,9 @@ var settings = []string{
 	"offsets.retention.minutes=5", "offsets.retention.check.interval.ms=10000", "group.initial.rebalance.delay.ms=0",
 }
 
+// authorizer makes a cluster store ACLs, without applying them to the tests' clients.
+var authorizer = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
+
 // site is a cluster and a client of it.
 type site struct {
 	*simulation.Machines

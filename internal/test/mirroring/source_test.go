@@ -14,7 +14,6 @@ import (
 
 // The source allows everything, and creates topics on demand. None of its logs may grow, including the metadata log.
 func TestMirrorNeverWritesToTheSource(t *testing.T) {
-	authorizer := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
 	layout{sourceSettings: authorizer, targetSettings: authorizer}.run(t, func(t *testing.T, source, target *site) {
 		leavesSourceUnchanged := func(work func()) {
 			t.Helper()

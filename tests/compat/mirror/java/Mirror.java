@@ -55,6 +55,8 @@ public final class Mirror {
     var settings = new Properties();
     settings.putAll(Map.of("bootstrap.servers", address, "application.id", "counter", "state.dir", stateDir,
         "processing.guarantee", "exactly_once_v2", "statestore.cache.max.bytes", 0, "transaction.timeout.ms", 60000,
+        // Streams does not leave its group when it closes, and a promotion waits until the session has ended.
+        "session.timeout.ms", 6000, "heartbeat.interval.ms", 1000,
         "default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class));
     var builder = new StreamsBuilder();
     builder.<String, String>stream("words").groupBy((key, word) -> word).count().toStream()

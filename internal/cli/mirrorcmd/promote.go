@@ -1,0 +1,64 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+)
+
+func newPromote(f *connect.Flags) *cobra.Command {
+	var dryRun, force bool
+	cmd := withNames(f, &cobra.Command{
+		Use:   "promote NAME [TOPIC...]",
+		Short: "Make mirror topics writable once they have caught up",
+		Long: `Make mirror topics writable, in a planned switch. Rehearse it with --dry-run, then stop their producers and consumers on the source.
+The command changes nothing if records could be lost or repeated: if clients still run on the source, a group is in use here or
+cannot be read, or a topic, setting or ACL cannot be copied. Otherwise it waits up to --timeout for the last records, and copies the
+group offsets once more. Mirroring cannot be resumed afterwards.`,
+		Example: "  barnabas mirror promote old --dry-run\n  barnabas mirror promote old",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c := mirror.Command{Op: mirror.Promote, Name: args[0], Topics: args[1:], Force: force}
+			if dryRun {
+				c.Op = mirror.Rehearse
+			}
+			r, err := send(cmd, f, c)
+			if err != nil {
+				return err
+			}
+			if dryRun {
+				return printRehearsal(cmd, f, args[0], r)
+			}
+			return f.Printf(cmd, r, "mirror %s: %s promoted\n", args[0], phrase.Count(len(r.Topics), "topic"))
+		},
+	})
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only run the checks, even while the applications run; fail if the promotion would")
+	cmd.Flags().BoolVar(&force, "force", false, "promote even if records could be lost or repeated")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "force")
+	return cmd
+}
+
+func printRehearsal(cmd *cobra.Command, f *connect.Flags, name string, r *mirror.Result) error {
+	var text strings.Builder
+	for _, problem := range r.Problems {
+		fmt.Fprintln(&text, "problem:", phrase.Printable(problem))
+	}
+	for _, client := range r.Running {
+		fmt.Fprintln(&text, "running:", phrase.Printable(client))
+	}
+	var verdict error
+	switch topics := phrase.Count(len(r.Topics), "topic"); {
+	case len(r.Problems) > 0:
+		verdict = fmt.Errorf("found %s, and changed nothing", phrase.Count(len(r.Problems), "problem"))
+	case len(r.Running) > 0:
+		verdict = fmt.Errorf("%s can be promoted once the running clients have stopped", topics)
+	default:
+		fmt.Fprintf(&text, "mirror %s: %s can be promoted\n", name, topics)
+	}
+	return cmp.Or(f.Printf(cmd, r, "%s", text.String()), verdict)
+}

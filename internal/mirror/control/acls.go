@@ -1,0 +1,227 @@
+package control
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/adminacl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// seenACLsKey, followed by one character, holds the fingerprints that start with it, of the ACLs that the mirror last saw on
+// the source. With them the mirror can tell an ACL that is new there from one that was revoked here.
+const seenACLsKey = "acls."
+
+// aclSet holds ACLs by their fingerprints, which are the same on all clusters.
+type aclSet map[string]acl.Binding
+
+func aclText(b *acl.Binding) string {
+	return fmt.Sprintf("%d %d %q %q %q %d %d", b.Type, b.Pattern, b.Name, b.Principal, b.Host, b.Operation, b.Permission)
+}
+
+func (s aclSet) add(b acl.Binding) {
+	sum := sha256.Sum256([]byte(aclText(&b)))
+	s[base64.RawURLEncoding.EncodeToString(sum[:8])] = b
+}
+
+func localACLs(image *metadata.Image) aclSet {
+	all := aclSet{}
+	for b := range image.ACLs().All() {
+		all.add(*b)
+	}
+	return all
+}
+
+// aclID derives the id of a copied ACL from its content, which is how a mirror recognizes its own.
+func aclID(def *metadata.Mirror, b *acl.Binding) model.UUID {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %s", def.Name, aclText(b)))
+	return model.UUID(sum[:16])
+}
+
+// aclIndex finds the ACLs of a topic's applications.
+type aclIndex struct {
+	all     aclSet
+	byTopic map[string][]string
+	// patterns are the topic ACLs with a prefix or the wildcard, and others has those of other resources by principal.
+	patterns []string
+	others   map[string][]string
+}
+
+func newACLIndex(all aclSet) *aclIndex {
+	x := &aclIndex{all: all, byTopic: map[string][]string{}, others: map[string][]string{}}
+	for _, fingerprint := range slices.Sorted(maps.Keys(all)) {
+		switch b := all[fingerprint]; {
+		case b.Type != acl.Topic:
+			x.others[b.Principal] = append(x.others[b.Principal], fingerprint)
+		case b.Pattern == acl.Prefixed || b.Name == acl.Wildcard:
+			x.patterns = append(x.patterns, fingerprint)
+		default:
+			x.byTopic[b.Name] = append(x.byTopic[b.Name], fingerprint)
+		}
+	}
+	return x
+}
+
+// of returns the ACLs that apply to a topic, and then their principals' ACLs for groups, transactional ids and the cluster.
+func (x *aclIndex) of(topic string) []string {
+	found := slices.Clone(x.byTopic[topic])
+	for _, fingerprint := range x.patterns {
+		if b := x.all[fingerprint]; b.Pattern == acl.Literal || strings.HasPrefix(topic, b.Name) {
+			found = append(found, fingerprint)
+		}
+	}
+	isAdded := map[string]bool{}
+	for _, fingerprint := range found { // The loop does not visit what it appends.
+		if principal := x.all[fingerprint].Principal; !isAdded[principal] {
+			isAdded[principal], found = true, append(found, x.others[principal]...)
+		}
+	}
+	return found
+}
+
+// aclState compares the ACLs of both clusters with those that the mirror last saw on the source.
+type aclState struct {
+	def                *metadata.Mirror
+	source, local, all aclSet
+	seen               map[string]bool
+	// promoted are the ACLs of promoted topics' applications. They belong to this cluster.
+	promoted map[string]bool
+}
+
+func newACLState(image *metadata.Image, def *metadata.Mirror, source []admin.ACL) *aclState {
+	s := &aclState{def: def, source: aclSet{}, local: localACLs(image), seen: map[string]bool{}, promoted: map[string]bool{}}
+	for _, a := range source {
+		s.source.add(adminacl.Binding(a))
+	}
+	s.all = maps.Clone(s.source)
+	maps.Copy(s.all, s.local)
+	topics := namesOf(filter(image.MirrorTopics(def.Name), isReleased))
+	for key, value := range image.Config(def.Resource()) {
+		if topic, ok := strings.CutPrefix(key, releasedKey); ok { // The topic may have been deleted since.
+			topics = append(topics, topic)
+		} else if strings.HasPrefix(key, seenACLsKey) {
+			for fingerprint := range strings.FieldsSeq(value) {
+				s.seen[fingerprint] = true
+			}
+		}
+	}
+	slices.Sort(topics)
+	index := newACLIndex(s.all)
+	for _, topic := range slices.Compact(topics) {
+		for _, fingerprint := range index.of(topic) {
+			s.promoted[fingerprint] = true
+		}
+	}
+	return s
+}
+
+// isNew reports whether the source has created an ACL that this cluster should get.
+func (s *aclState) isNew(fingerprint string) bool {
+	_, onSource := s.source[fingerprint]
+	return onSource && !s.seen[fingerprint] && !s.promoted[fingerprint]
+}
+
+// isRevoked reports whether the source has deleted an ACL that this cluster should lose. In a failback the ACLs here are the
+// originals, so they do not have the mirror's ids.
+func (s *aclState) isRevoked(fingerprint string) bool {
+	_, onSource := s.source[fingerprint]
+	b, isHere := s.local[fingerprint]
+	return isHere && !onSource && !s.promoted[fingerprint] && (b.ID == aclID(s.def, &b) || s.seen[fingerprint] && !s.def.FailbackAt.IsZero())
+}
+
+// records follows the source's changes. It returns no records if a new ACL is invalid here, because leaving out a denial
+// would widen access.
+func (s *aclState) records(image *metadata.Image, random io.Reader) (records []metadata.Record, _ error) {
+	buckets := map[string][]string{}
+	for _, fingerprint := range slices.Sorted(maps.Keys(s.all)) {
+		b := s.all[fingerprint]
+		if s.isNew(fingerprint) {
+			created, rejections, err := controller.CreateACLs(image, []acl.Binding{b}, random)
+			if err := cmp.Or(err, cmp.Or(rejections...)); err != nil {
+				return nil, fmt.Errorf("the ACL of %q for %q: %w", b.Principal, b.Name, err)
+			}
+			if b.ID = aclID(s.def, &b); len(created) > 0 {
+				records = append(records, metadata.Record{Message: metadata.ACLRecord(&b)})
+			}
+		} else if s.isRevoked(fingerprint) {
+			records = append(records, metadata.Record{Message: &wire.RemoveAccessControlEntryRecord{ID: b.ID}})
+		}
+		if _, onSource := s.source[fingerprint]; onSource {
+			key := seenACLsKey + fingerprint[:1]
+			buckets[key] = append(buckets[key], fingerprint)
+		}
+	}
+	stored := image.Config(s.def.Resource())
+	for key := range stored {
+		if _, isKept := buckets[key]; strings.HasPrefix(key, seenACLsKey) && !isKept {
+			buckets[key] = nil
+		}
+	}
+	return append(records, seenACLRecords(s.def, stored, buckets)...), nil
+}
+
+// seenACLRecords returns the records that replace the stored fingerprints of some keys.
+func seenACLRecords(def *metadata.Mirror, stored map[string]string, buckets map[string][]string) (records []metadata.Record) {
+	for _, key := range slices.Sorted(maps.Keys(buckets)) {
+		switch text := strings.Join(slices.Compact(slices.Sorted(slices.Values(buckets[key]))), " "); text {
+		case stored[key]:
+		case "":
+			records = append(records, def.ValueRecord(key, nil))
+		default:
+			records = append(records, def.ValueRecord(key, &text))
+		}
+	}
+	return records
+}
+
+// differences lists the ACLs that only one cluster has.
+func (s *aclState) differences() (all []mirror.Difference) {
+	for fingerprint, b := range s.all {
+		_, onSource := s.source[fingerprint]
+		if _, isHere := s.local[fingerprint]; isHere == onSource {
+			continue
+		}
+		d := mirror.Difference{Kind: mirror.OfACL, Name: describeACL(&b), Source: phrase.If(onSource, "present"), Here: phrase.If(!onSource, "present")}
+		d.Reason, d.Expected = s.explain(fingerprint, onSource)
+		all = append(all, d)
+	}
+	slices.SortFunc(all, func(a, b mirror.Difference) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+func (s *aclState) explain(fingerprint string, onSource bool) (reason string, expected bool) {
+	isStopped := s.def.State == metadata.MirrorStopped
+	switch {
+	case s.promoted[fingerprint]:
+		return "it belongs to a promoted topic's application", true
+	case s.isRevoked(fingerprint) && !isStopped && (s.def.ACLs || !s.def.FailbackAt.IsZero()):
+		return "the source has revoked it" + phrase.If(!s.def.ACLs, ": delete it here, or add --acls with 'barnabas mirror update'"), false
+	case !s.def.ACLs:
+		return "the mirror has no --acls", true
+	case isStopped:
+		return reasonStopped, true
+	case s.isNew(fingerprint):
+		return reasonNotCopiedYet, false
+	case onSource:
+		return "it was deleted here", true
+	}
+	return "the mirror did not create it", true
+}
+
+func describeACL(b *acl.Binding) string {
+	return fmt.Sprintf("%s %s %s on %s %s%s%s", b.Permission, b.Principal, b.Operation, b.Type, phrase.If(b.Pattern == acl.Prefixed, "prefix "), b.Name,
+		phrase.If(b.Host != acl.Wildcard, " from "+b.Host))
+}

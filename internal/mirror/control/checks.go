@@ -1,0 +1,201 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// checkSource runs the checks of a promotion that follow beginWatching, and reads the source's final offsets. With stable it
+// waits for group offsets that a transaction has not committed yet.
+func (p *promotion) checkSource(ctx context.Context, earlier groupListing, stable bool) error {
+	p.noteDifferences(p.copyAndCompare(ctx, p.def, p.topics).Differences)
+	if err := p.checkGroups(ctx, earlier, stable); err != nil {
+		return err
+	}
+	before := partitionsOf(p.topics)
+	if err := p.selectTopics(ctx); err != nil {
+		return err
+	}
+	if !slices.Equal(partitionsOf(p.topics), before) {
+		return errors.New("topics or partitions were added or removed in the meantime: run the command again")
+	}
+	if len(p.command.Topics) == 0 {
+		if err := p.checkTopicsLeftOut(); err != nil {
+			return err
+		}
+	}
+	return p.checkProducers(ctx)
+}
+
+// noteDifferences makes a problem of each difference that the mirror should have removed, and sums up the others.
+func (p *promotion) noteDifferences(all []mirror.Difference) {
+	expected := map[mirror.Kind][]string{}
+	for _, d := range all {
+		if !d.Expected {
+			p.problems = append(p.problems, d.String())
+		} else if d.Source != d.Here {
+			expected[d.Kind] = append(expected[d.Kind], d.Name)
+		}
+	}
+	for _, kind := range mirror.Kinds() {
+		if names := expected[kind]; len(names) > 0 {
+			addOnce(&p.warnings, "%ss that differ from the source's, as 'barnabas mirror verify' explains: %s", kind, phrase.List(names))
+		}
+	}
+}
+
+// checkTopicsLeftOut names the source's topics that the mirror does not have.
+func (p *promotion) checkTopicsLeftOut() error {
+	image := p.Quorum.Image()
+	topics := image.MirrorTopics(p.name)
+	all, err := topicDifferences(image, p.def, p.remote, topics, true)
+	mirrored := byName(topics)
+	var names []string
+	for _, d := range all {
+		if mirrored[d.Name] != nil || p.remote.Topics[d.Name] == nil {
+			continue
+		}
+		if names = append(names, d.Name); !d.Expected && p.def.State == metadata.MirrorPaused {
+			p.problems = append(p.problems, fmt.Sprintf("topic %s is not mirrored, because the mirror is paused", d.Name))
+		}
+	}
+	if len(names) > 0 {
+		p.warnings = append(p.warnings, "topics of the source that are left out: "+phrase.List(names))
+	}
+	return err
+}
+
+// checkProducers reads the source's ends again, and names the topics where they have moved or a transaction is open.
+func (p *promotion) checkProducers(ctx context.Context) error {
+	stable, stableErr := p.sourceEnds(ctx, true)
+	ends, err := p.sourceEnds(ctx, false)
+	if err := cmp.Or(stableErr, err); err != nil {
+		return err
+	}
+	for _, t := range p.topics {
+		for _, at := range partitionsOf([]*metadata.MirrorTopic{t}) {
+			if ends[at] != p.ends[at] {
+				remedy := "stop its producers"
+				if vendorPrefix(t.Name) != "" {
+					remedy = "it is a vendor's own topic, so delete it here"
+				}
+				p.running = append(p.running,
+					fmt.Sprintf("%s is still written to on the source, whose end offset went from %d to %d: %s", at, p.ends[at], ends[at], remedy))
+				break
+			}
+			if stable[at] != ends[at] {
+				p.running = append(p.running,
+					fmt.Sprintf("%s has an open transaction from offset %d on the source: wait until it ends or times out", at, stable[at]))
+				break
+			}
+		}
+	}
+	p.ends = ends
+	return nil
+}
+
+// checkGroups reads the groups' offsets, and names the groups that would not continue here where they stop on the source.
+func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stable bool) error {
+	wanted, err := wholeName(p.def.Groups)
+	if err != nil {
+		return err
+	}
+	listing, topics := p.readGroups(ctx, p.source, allGroups), byName(p.topics)
+	if listing.err != nil && p.def.Groups != "" {
+		p.problems = append(p.problems, "cannot list the source's groups: "+listing.err.Error())
+	}
+	var groups []*sourceGroup
+	var leftOut []string
+	for _, g := range listing.groups {
+		if wanted.MatchString(g.Group) {
+			groups = append(groups, g)
+		} else if len(g.offsetsIn(p.def, topics).Offsets) > 0 {
+			leftOut = append(leftOut, g.Group)
+		}
+	}
+	if len(leftOut) > 0 {
+		addOnce(&p.warnings, "groups that read these topics but do not match --groups, so that they have no offsets here: %s", phrase.List(leftOut))
+	}
+	forEachGroup(groups, func(g *sourceGroup) {
+		hasOffsets := len(g.offsetsIn(p.def, topics).Offsets) > 0
+		if stable && hasOffsets { // The transactions of other topics' applications must not be waited for.
+			g.read(ctx, p.source, true)
+		}
+		g.isActive = g.err == nil && p.hasMembers(ctx, g, topics, hasOffsets)
+	})
+	before := map[string][]group.MirroredOffset{}
+	for _, g := range earlier.groups {
+		before[g.Group] = g.offsetsIn(p.def, topics).Offsets
+	}
+	for _, g := range groups {
+		p.checkGroup(g, topics, before[g.Group])
+	}
+	if ctx.Err() != nil {
+		return cmp.Or(p.verdict(), ctx.Err())
+	}
+	codes, err := p.sendOffsets(ctx, p.offsets, true)
+	p.rejectLocalGroups(codes)
+	return err
+}
+
+func (p *promotion) checkGroup(g *sourceGroup, topics map[string]*metadata.MirrorTopic, before []group.MirroredOffset) {
+	offsets := g.offsetsIn(p.def, topics)
+	switch {
+	case g.err != nil:
+		p.problems = append(p.problems, g.problem())
+	case g.isActive:
+		p.running = append(p.running, fmt.Sprintf("group %q still has members on the source: stop them, and wait until their sessions end", g.Group))
+	case len(before) > 0 && !slices.Equal(before, offsets.Offsets): // Consumers that assign their own partitions are no members.
+		p.running = append(p.running, fmt.Sprintf("group %q still commits offsets on the source: stop its consumers", g.Group))
+	}
+	if len(offsets.Offsets) == 0 {
+		return
+	}
+	p.offsets = append(p.offsets, offsets)
+	image := p.Quorum.Image()
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(g.topics())), func(name string) bool {
+		t := image.Topic(name)
+		return topics[name] != nil || p.remote.Topics[name] == nil || t != nil && !image.MirrorState(t).IsReadOnly()
+	})
+	if len(others) > 0 {
+		p.warnings = append(p.warnings, fmt.Sprintf("group %q also reads topics that are not promoted: %s", g.Group, phrase.List(others)))
+	}
+}
+
+// hasMembers reports whether a group has members that may read one of the topics. They need not have committed yet.
+func (p *promotion) hasMembers(ctx context.Context, g *sourceGroup, topics map[string]*metadata.MirrorTopic, hasOffsets bool) bool {
+	if g.State == "Empty" || g.State == "Dead" {
+		return false
+	}
+	if g.State != "" && hasOffsets { // Before Kafka 2.6 the listing has no states.
+		return true
+	}
+	describe := p.source.Admin.Group
+	if mirror.IsShareGroup(g.ListedGroup) {
+		describe = p.source.Admin.ShareGroup
+	}
+	described, _ := describe(ctx, g.Group) // For a group that cannot be described, the check of its commits remains.
+	return slices.ContainsFunc(described.Members, func(m admin.Member) bool {
+		return hasOffsets || slices.ContainsFunc(m.Assigned, func(at model.Partition) bool { return topics[at.Topic] != nil })
+	})
+}
+
+func (p *promotion) rejectLocalGroups(codes map[string]wire.ErrorCode) {
+	for _, name := range slices.Sorted(maps.Keys(codes)) {
+		if codes[name] == wire.NonEmptyGroup {
+			addOnce(&p.problems, "group %q is in use on this cluster, so it does not get the source's offsets: stop it, and delete it here", name)
+		}
+	}
+}

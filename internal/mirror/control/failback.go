@@ -1,0 +1,190 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	// handoverKey holds the JSON of a topic's storedHandover.
+	handoverKey = "handover"
+	// handoverACLs limits the metadata of a topic with very many ACLs. A failback only names changes of the others.
+	handoverACLs = 256
+)
+
+// storedHandover is what a topic had when the mirror began to make it writable.
+type storedHandover struct {
+	// Settings has the values that differed from the source's.
+	Settings map[string]string `json:"settings,omitempty"`
+	ACLs     []string          `json:"acls,omitempty"`
+}
+
+func topicResource(name string) metadata.Resource {
+	return metadata.Resource{Type: metadata.ResourceTopic, Name: name}
+}
+
+func handoverResource(t *metadata.MirrorTopic) metadata.Resource {
+	return metadata.Resource{Type: metadata.ResourceMirrorTopic, Name: t.ID.String()}
+}
+
+func handoverRecord(image *metadata.Image, t *metadata.MirrorTopic, acls *aclIndex) metadata.Record {
+	h := storedHandover{Settings: map[string]string{}, ACLs: acls.of(t.Name)}
+	h.ACLs = h.ACLs[:min(len(h.ACLs), handoverACLs)]
+	for name, value := range image.Config(topicResource(t.Name)) {
+		if isCopied(name) && value != t.SourceSetting(name) {
+			h.Settings[name] = value
+		}
+	}
+	text, _ := json.Marshal(h) // Strings can always be encoded.
+	return metadata.Record{Message: metadata.ConfigRecord(handoverResource(t), handoverKey, new(string(text)))}
+}
+
+// history returns the topics that mirrors have made writable, for a failback of their sources.
+func history(image *metadata.Image) []mirror.TopicStatus {
+	topics := slices.DeleteFunc(image.MirrorTopics(""), isReadOnly)
+	all := statusOf(topics, nil)
+	for i, t := range topics {
+		var h storedHandover
+		if json.Unmarshal([]byte(image.Config(handoverResource(t))[handoverKey]), &h) != nil { // An older release has stopped it.
+			continue
+		}
+		changed, own := map[string]string{}, image.Config(topicResource(t.Name))
+		for name, original := range t.SourceSettings() {
+			if own[name] != cmp.Or(h.Settings[name], original) {
+				changed[name] = original
+			}
+		}
+		all[i].Handover = &mirror.Handover{ChangedSettings: changed, ACLs: h.ACLs}
+	}
+	return all
+}
+
+// failbackSettings returns the records that prepare a local topic's settings for a failback, and a warning for each setting
+// that then differs from the source's. A change on the standby since the failover is followed, unless the setting has
+// changed here too. Other differences stay, as if the operator had set them.
+func (s *Service) failbackSettings(image *metadata.Image, n *newTopic) (records []metadata.Record, warnings []string) {
+	resource := topicResource(n.Name)
+	var changed map[string]string
+	if n.opposite.Handover != nil {
+		changed = n.opposite.Handover.ChangedSettings
+	}
+	values, defaults := map[string]string{}, s.defaultRetention(image)
+	maps.Copy(values, image.Config(resource))
+	for _, name := range slices.Sorted(maps.Keys(n.settings)) {
+		wanted := n.settings[name]
+		own, isSet := values[name]
+		original, wasChanged := changed[name]
+		value := own
+		if !isSet || wasChanged && own == original {
+			value = wanted
+		}
+		// Following a standby that retains less would delete the primary's history.
+		if byDefault, isRetention := defaults[name]; isRetention && retainsMore(cmp.Or(own, byDefault), value) {
+			value = cmp.Or(own, byDefault)
+		}
+		if values[name] = value; value != own && config.CheckTopicChange(s.Rules.Config, image.Config(resource), values) != nil {
+			if value, values[name] = own, own; !isSet {
+				delete(values, name)
+			}
+		}
+		if value != own {
+			records = append(records, metadata.Record{Message: metadata.ConfigRecord(resource, name, &value)})
+		}
+		if value != wanted {
+			warnings = append(warnings, fmt.Sprintf("topic %s keeps %s=%s, and the source has %s", n.Name, name, cmp.Or(value, "its default"), wanted))
+		}
+	}
+	return records, warnings
+}
+
+func (s *Service) defaultRetention(image *metadata.Image) map[string]string {
+	node, all := controller.Dynamic(image, s.Self)
+	defaults := controller.Effective(s.Rules.Config, node, all).Topic
+	return map[string]string{
+		"retention.ms":    strconv.FormatInt(max(defaults.Retention.Milliseconds(), -1), 10),
+		"retention.bytes": strconv.FormatInt(max(defaults.RetentionBytes, -1), 10),
+	}
+}
+
+// retainsMore compares two retention limits, of which a negative one is unlimited.
+func retainsMore(a, b string) bool {
+	x, _ := strconv.ParseInt(a, 10, 64) // Both have been validated.
+	y, _ := strconv.ParseInt(b, 10, 64)
+	return y >= 0 && (x < 0 || x > y)
+}
+
+// failbackACLRecords marks the ACLs that the standby had at the failover as seen. Those that it has revoked since are then
+// removed here, and those that were revoked here do not return. It also drops the local topic's own, outdated handover.
+func failbackACLRecords(image *metadata.Image, def *metadata.Mirror, t *metadata.MirrorTopic, h *mirror.Handover) (records []metadata.Record) {
+	if image.Config(handoverResource(t))[handoverKey] != "" {
+		records = append(records, metadata.Record{Message: metadata.ConfigRecord(handoverResource(t), handoverKey, nil)})
+	}
+	if h == nil {
+		return records
+	}
+	stored, buckets := image.Config(def.Resource()), map[string][]string{}
+	for _, fingerprint := range h.ACLs {
+		key := seenACLsKey + fingerprint[:min(1, len(fingerprint))]
+		if buckets[key] == nil {
+			buckets[key] = strings.Fields(stored[key])
+		}
+		buckets[key] = append(buckets[key], fingerprint)
+	}
+	return append(records, seenACLRecords(def, stored, buckets)...)
+}
+
+// failbackACLWarnings names the ACLs of a failback's topics that will differ from the standby's.
+func failbackACLWarnings(
+	ctx context.Context, client *sourceclient.Client, image *metadata.Image, def *metadata.Mirror, topics []*newTopic,
+) (warnings []string) {
+	if def.FailbackAt.IsZero() || len(topics) == 0 {
+		return nil
+	}
+	source, err := readACLs(ctx, client)
+	if err != nil {
+		return []string{"cannot compare the ACLs: " + err.Error()}
+	}
+	s := newACLState(image, def, source)
+	index, affected := newACLIndex(s.all), aclSet{}
+	for _, t := range topics {
+		for _, fingerprint := range index.of(t.Name) {
+			affected[fingerprint] = s.all[fingerprint]
+		}
+		if t.opposite != nil && t.opposite.Handover != nil {
+			for _, fingerprint := range t.opposite.Handover.ACLs {
+				s.seen[fingerprint] = true
+			}
+		}
+	}
+	s.all = affected
+	for _, d := range s.differences() {
+		if d.Expected || !def.ACLs {
+			warnings = append(warnings, d.String())
+		}
+	}
+	return warnings
+}
+
+// readACLs returns no ACLs and no error for a source without an authorizer.
+func readACLs(ctx context.Context, client *sourceclient.Client) ([]admin.ACL, error) {
+	acls, err := client.Admin.ACLs(ctx)
+	if errors.Is(err, wire.SecurityDisabled) {
+		return nil, nil
+	}
+	return acls, err
+}

@@ -1,0 +1,142 @@
+package control
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+)
+
+// wholeName compiles a regular expression that must match a whole name.
+func wholeName(pattern string) (*regexp.Regexp, error) {
+	if _, err := regexp.Compile(pattern); err != nil {
+		return nil, err
+	}
+	return regexp.Compile("^(?:" + pattern + ")$")
+}
+
+// vendorPrefix returns the prefix that marks a topic as a vendor's or an operator tool's own, or "". Such a topic describes
+// the source cluster, and is written to for as long as that runs.
+func vendorPrefix(topic string) string {
+	if strings.HasPrefix(topic, "_confluent-ksql-") { // These hold the state of applications.
+		return ""
+	}
+	for _, prefix := range []string{
+		"__amazon_msk", "_confluent", "__confluent", "_redpanda", "__redpanda", "__strimzi", "strimzi.cruisecontrol",
+		"__CruiseControl", "__KafkaCruiseControl",
+	} {
+		if strings.HasPrefix(topic, prefix) {
+			return prefix
+		}
+	}
+	return ""
+}
+
+func isInternal(t *sourceclient.Topic) bool {
+	return t.Internal || controller.IsInternalTopic(t.Name) || t.Name == "__remote_log_metadata"
+}
+
+// selection decides which topics a mirror's patterns select.
+type selection struct {
+	pattern          string
+	include, exclude *regexp.Regexp
+}
+
+func newSelection(def *metadata.Mirror) (selection, error) {
+	include, includeErr := wholeName(def.Topics)
+	exclude, err := wholeName(def.Exclude)
+	return selection{def.Topics, include, exclude}, cmp.Or(includeErr, err)
+}
+
+// whyLeftOut returns "" for a topic that is selected.
+func (s selection) whyLeftOut(topic string) string {
+	switch prefix := vendorPrefix(topic); {
+	case !s.include.MatchString(topic) && topic != controller.SchemasTopic:
+		return "it does not match --topics"
+	case s.exclude.MatchString(topic):
+		return "it matches --exclude"
+	case !strings.Contains(strings.ReplaceAll(s.pattern, `\`, ""), prefix):
+		return "it is a vendor's own topic"
+	}
+	return ""
+}
+
+// wantedTopics returns the sorted names of the source's topics that a mirror should add.
+func wantedTopics(image *metadata.Image, def *metadata.Mirror, source *sourceclient.Metadata) (names []string, _ error) {
+	selected, err := newSelection(def)
+	if err != nil {
+		return nil, err
+	}
+	for name, t := range source.Topics {
+		if selected.whyLeftOut(name) == "" && !isInternal(t) && len(t.Partitions) > 0 && !isKnown(image, def, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// topicPatternWarnings lists what the operator may have overlooked. A source hides the topics that the client may not describe.
+func topicPatternWarnings(def *metadata.Mirror, source *sourceclient.Metadata) (warnings []string) {
+	selected, err := newSelection(def)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	var names, ofVendors []string
+	for _, name := range slices.Sorted(maps.Keys(source.Topics)) {
+		if isInternal(source.Topics[name]) {
+			continue
+		}
+		names = append(names, name)
+		if selected.include.MatchString(name) && !selected.exclude.MatchString(name) && selected.whyLeftOut(name) != "" {
+			ofVendors = append(ofVendors, name)
+		}
+	}
+	for _, part := range unmatchedParts(def.Topics, names) {
+		warnings = append(warnings, fmt.Sprintf("no topic matches the regular expression %q yet, or the source does not grant DESCRIBE on it", part))
+	}
+	for _, part := range unmatchedParts(def.Exclude, names) {
+		warnings = append(warnings, fmt.Sprintf("no topic matches %q in --exclude", part))
+	}
+	if len(ofVendors) > 0 {
+		warnings = append(warnings, "vendors' own topics are left out unless --topics names them: "+phrase.List(ofVendors))
+	}
+	if all, _ := wantedTopics(metadata.Empty(), def, source); len(warnings) == 0 && (len(all) == 0 || slices.Equal(all, []string{controller.SchemasTopic})) {
+		warnings = append(warnings, "--topics and --exclude select no topic besides "+controller.SchemasTopic)
+	}
+	return warnings
+}
+
+// unmatchedParts returns the alternatives of a pattern that match none of the names, such as the typo in "orders|paymnets".
+func unmatchedParts(pattern string, names []string) (unmatched []string) {
+	for _, part := range alternatives(pattern) {
+		if matcher, err := wholeName(part); err == nil && part != "" && !slices.ContainsFunc(names, matcher.MatchString) {
+			unmatched = append(unmatched, part)
+		}
+	}
+	return unmatched
+}
+
+// alternatives splits a valid pattern at each | that ends a valid pattern, and so is outside parentheses and brackets.
+func alternatives(pattern string) (parts []string) {
+	if strings.Contains(pattern, "(?") || strings.Contains(pattern, `\Q`) { // Flags and quotes reach across alternatives.
+		return []string{pattern}
+	}
+	start := 0
+	for i, c := range pattern {
+		if c != '|' {
+			continue
+		}
+		if _, err := regexp.Compile(pattern[start:i]); err == nil {
+			parts, start = append(parts, pattern[start:i]), i+1
+		}
+	}
+	return append(parts, pattern[start:])
+}

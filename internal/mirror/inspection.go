@@ -1,0 +1,94 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Kind is what a Difference is about.
+type Kind string
+
+// The kinds of things that are compared besides records.
+const (
+	OfTopic   Kind = "topic"
+	OfSetting Kind = "setting"
+	OfGroup   Kind = "group"
+	OfACL     Kind = "ACL"
+	OfQuota   Kind = "quota"
+)
+
+// Kinds returns all kinds, in the order of reports.
+func Kinds() []Kind { return []Kind{OfTopic, OfSetting, OfGroup, OfACL, OfQuota} }
+
+// Difference is something that this cluster and the source do not have alike, or that could not be compared.
+type Difference struct {
+	Kind Kind   `json:"kind"`
+	Name string `json:"name"`
+	// Source and Here are the two values. They are "" on a cluster that lacks the thing.
+	Source string `json:"source,omitempty"`
+	Here   string `json:"here,omitempty"`
+	Reason string `json:"reason"`
+	// Expected means that the mirror is not meant to remove the difference.
+	Expected bool `json:"expected"`
+}
+
+// String describes the difference in one line.
+func (d Difference) String() string {
+	if d.Source == d.Here {
+		return fmt.Sprintf("%s %s: %s", d.Kind, d.Name, d.Reason)
+	}
+	return fmt.Sprintf("%s %s: %s on the source, %s here: %s", d.Kind, d.Name, cmp.Or(d.Source, "none"), cmp.Or(d.Here, "none"), d.Reason)
+}
+
+// Inspection is the controller's comparison of its metadata with the source's.
+type Inspection struct {
+	ClusterID string `json:"clusterId"` // Of the cluster that has the mirror.
+	// Compared counts what either cluster has. Differences has no groups, because the controller does not know their offsets here.
+	Compared    map[Kind]int `json:"compared"`
+	Differences []Difference `json:"differences,omitempty"`
+	// Groups are the source's groups that have offsets for the inspected topics, or that cannot be read.
+	Groups []SourceGroup `json:"groups,omitempty"`
+}
+
+// SourceGroup is a group of the source.
+type SourceGroup struct {
+	Name string `json:"name"`
+	// LeftOut means that the group does not match the mirror's pattern.
+	LeftOut bool          `json:"leftOut,omitempty"`
+	Offsets []GroupOffset `json:"offsets,omitempty"`
+	Error   string        `json:"error,omitempty"`
+}
+
+// GroupOffset is a committed offset, or a share partition's start offset.
+type GroupOffset struct {
+	model.Partition
+	Offset model.Offset
+}
+
+// ReadOffsets returns a group's committed offsets, or a share group's start offsets. With stable it waits for offsets that
+// a transaction has not committed yet.
+func ReadOffsets(ctx context.Context, a *admin.Client, g admin.ListedGroup, stable bool) (map[model.Partition]admin.GroupOffset, error) {
+	if !IsShareGroup(g) {
+		found, err := a.Commits(ctx, g.Group, stable)
+		if stable && errors.As(err, new(*wire.EncodeError)) { // Before Kafka 2.5.
+			return a.Commits(ctx, g.Group, false)
+		}
+		return found, err
+	}
+	starts, err := a.ShareOffsets(ctx, g.Group)
+	found := map[model.Partition]admin.GroupOffset{}
+	for p, o := range starts {
+		found[p] = admin.GroupOffset{Next: o.Start}
+	}
+	return found, err
+}
+
+// IsShareGroup reports whether a group is a share group.
+func IsShareGroup(g admin.ListedGroup) bool { return strings.EqualFold(g.Type, "share") }

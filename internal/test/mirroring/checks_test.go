@@ -1,0 +1,191 @@
+package mirroring
+
+import (
+	"cmp"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func (s *site) rehearse(topics ...string) *mirror.Result {
+	s.t.Helper()
+	r, err := s.send(mirror.Command{Op: mirror.Rehearse, Topics: topics})
+	must(s.t, err)
+	return r
+}
+
+// repeatedly runs an application until the returned function is called.
+func repeatedly(work func(round int)) (stop func()) {
+	done := make(chan struct{})
+	var running sync.WaitGroup
+	running.Go(func() {
+		for round := 1; ; round++ {
+			work(round)
+			select {
+			case <-done:
+				return
+			case <-time.After(300 * time.Millisecond):
+			}
+		}
+	})
+	return sync.OnceFunc(func() {
+		close(done)
+		running.Wait()
+	})
+}
+
+func TestRehearsalWhileTheApplicationsRun(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("private", 1)
+		source.createTopic("orders", 1)
+		source.write(orders, "a", "b", "c")
+		c := mirrorOf(source)
+		c.Definition.Exclude, c.Definition.Groups = "private", "member|standalone|trial"
+		target.do(c)
+		target.commit("trial", orders, 3)
+		must(t, source.admin.Commit(source.ctx, "trial", map[model.Partition]model.Offset{orders: 1, {Topic: "private"}: 0}))
+		source.commit("unmatched", orders, 1)
+		member := consume.New(source.brokers, consume.Options{Group: "member", Topics: []string{"orders"}, CommitEvery: -1})
+		_, err := member.Poll(source.ctx)
+		must(t, err)
+		producer := source.producer("")
+		stop := repeatedly(func(round int) { // The checks below fail if these do.
+			_ = producer.Produce(source.ctx, recordsOf(orders, "x")...)
+			_ = source.admin.Commit(source.ctx, "standalone", map[model.Partition]model.Offset{orders: model.Offset(round)})
+		})
+		defer stop()
+		time.Sleep(time.Second)
+
+		r := target.rehearse()
+		must(t, cmp.Or(differ("problems", len(r.Problems), 1), lacks(r.Problems, `group "trial" is in use on this cluster`)))
+		for _, want := range []string{"orders-0 is still written to", `"member" still has members`, `"standalone" still commits`} {
+			must(t, lacks(r.Running, want))
+		}
+		for _, want := range []string{"left out: private", `"trial" also reads topics that are not promoted: private`, "no offsets here: unmatched"} {
+			must(t, lacks(r.Warnings, want))
+		}
+
+		stop()
+		must(t, target.admin.DeleteGroups(target.ctx, "trial"))
+		must(t, lacks(target.try(mirror.Promote), `nothing was promoted: group "member" still has members`))
+		must(t, member.Close(source.ctx))
+		r = target.rehearse()
+		must(t, cmp.Or(differ("findings", append(r.Problems, r.Running...), "[]"), differ("state", target.status().MirrorTopics[0].State, "mirroring")))
+		must(t, cmp.Or(target.try(mirror.Promote), target.hasCommit("trial", orders, 1)))
+	})
+}
+
+func TestRehearsalStoresNoOffsets(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		must(t, target.try(mirror.Pause))
+		source.write(orders, "d")
+		source.commit("g", orders, 4)
+		must(t, cmp.Or(lacks(target.rehearse().Problems, "is paused"), target.hasCommit("g", orders, 0)))
+		_, err := target.send(mirror.Command{Op: mirror.Promote, Force: true})
+		must(t, lacks(err, "is paused"))
+	})
+}
+
+func TestForcedPromotionKeepsOffsetsBehindRecords(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("results", 1)
+		mirrorOrders(source, target)
+		source.begin(results, "open")
+		producer := source.producer("")
+		defer repeatedly(func(round int) { // The checks below fail if these do.
+			_ = producer.Produce(source.ctx, recordsOf(orders, "x")...)
+			_ = source.admin.Commit(source.ctx, "g", map[model.Partition]model.Offset{orders: model.Offset(3 + round)})
+		})()
+		r := target.do(mirror.Command{Op: mirror.Promote, Force: true})
+		must(t, cmp.Or(lacks(r.Warnings, "orders-0 is still written to"), lacks(r.Warnings, "results-0 has an open transaction")))
+		offsets, err := target.admin.Committed(target.ctx, "g", false)
+		if must(t, err); offsets[orders] <= 3 || offsets[orders] > r.Topics[0].Partitions[0].End {
+			t.Errorf("the group is at %d, and the mirror ended at %d", offsets[orders], r.Topics[0].Partitions[0].End)
+		}
+		target.expect(results)
+	})
+}
+
+// A group that has moved with its first topic loses nothing if the mirror had copied its offsets for the second.
+func TestPromoteAcceptsALocalGroupWithTheSameOffsets(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("results", 1)
+		source.write(results, "a")
+		mirrorOrders(source, target)
+		must(t, source.admin.Commit(source.ctx, "g", map[model.Partition]model.Offset{orders: 1, results: 1}))
+		eventually(t, func() error { return target.hasCommit("g", results, 1) })
+		must(t, lacks(target.do(mirror.Command{Op: mirror.Promote, Topics: []string{"orders"}}).Warnings, "not promoted: results"))
+		target.commit("g", orders, 3)
+		must(t, cmp.Or(target.try(mirror.Promote), target.hasCommit("g", orders, 3), target.hasCommit("g", results, 1)))
+	})
+}
+
+func TestVendorsTopicsAreLeftOutUnlessNamed(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		for _, name := range []string{"__amazon_msk_canary", "_confluent-metrics", "_confluent-ksql-default__command_topic"} {
+			source.createTopic(name, 1)
+		}
+		c := mirrorOf(source)
+		c.Definition.Exclude, c.Definition.Groups = "(a|b)|c", "nothing"
+		r := target.do(c)
+		must(t, cmp.Or(differ("topics", len(r.Topics), 1), lacks(r.Topics, "ksql"), lacks(r.Warnings, "__amazon_msk_canary, _confluent-metrics")))
+		must(t, cmp.Or(lacks(r.Warnings, `"(a|b)" in --exclude`), lacks(r.Warnings, `no group matches the regular expression "nothing"`)))
+		c.Op, c.Definition.Topics = mirror.Update, ".*|__amazon_msk_canary"
+		r = target.do(c)
+		must(t, cmp.Or(differ("topics", len(r.Topics), 1), lacks(r.Topics, "canary")))
+	})
+}
+
+func TestVerifyPassesWhileGroupsRun(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		producer := source.producer("")
+		stop := repeatedly(func(round int) { // The checks below fail if these do.
+			_ = producer.Produce(source.ctx, recordsOf(orders, "x")...)
+			_ = source.admin.Commit(source.ctx, "g", map[model.Partition]model.Offset{orders: model.Offset(3 + round)})
+		})
+		defer stop()
+		time.Sleep(7 * time.Second)
+		r := target.report()
+		must(t, cmp.Or(differ("differences", r.Differences, "[]"), differ("groups", r.Compared[mirror.OfGroup], 1), differ("passed", r.Passed, true)))
+		target.commit("g", orders, 1)
+		r = target.report()
+		must(t, cmp.Or(lacks(r.Select(false), "offset 1 here: it is in use on this cluster"), differ("passed", r.Passed, false)))
+	})
+}
+
+// permissive makes a cluster allow the mirror everything that no ACL names.
+var permissive = []string{authorizer[0], "allow.everyone.if.no.acl.found=true"}
+
+func (s *site) denyAll(resource int8, name string) admin.ACL {
+	denial := admin.ACL{Resource: resource, Name: name, Principal: "User:*", Operation: admin.ACLOperationAll, Deny: true}
+	must(s.t, s.admin.AddACLs(s.ctx, denial))
+	return denial
+}
+
+func TestDryRunsNameAGroupThatCannotBeRead(t *testing.T) {
+	layout{sourceSettings: permissive}.run(t, func(t *testing.T, source, target *site) {
+		const want = `group "secret": the source does not grant DESCRIBE`
+		source.createTopic("orders", 1)
+		source.write(orders, "a")
+		source.commit("secret", orders, 1)
+		source.commit("public", orders, 1)
+		denial, c := source.denyAll(admin.ACLResourceGroup, "secret"), mirrorOf(source)
+		c.DryRun = true
+		r, err := target.send(c)
+		must(t, cmp.Or(err, lacks(r.Problems, want), source.admin.DeleteACLs(source.ctx, denial)))
+
+		target.do(mirrorOf(source))
+		source.denyAll(admin.ACLResourceGroup, "secret")
+		c.Op, c.DryRun = mirror.Update, false
+		must(t, cmp.Or(lacks(target.do(c).Warnings, want), lacks(target.rehearse().Problems, want), lacks(target.try(mirror.Promote), want)))
+		must(t, lacks(target.report().Select(false), want))
+		must(t, cmp.Or(lacks(target.do(mirror.Command{Op: mirror.Promote, Force: true}).Warnings, want), target.hasCommit("public", orders, 1)))
+	})
+}
