@@ -14,9 +14,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
@@ -83,12 +85,30 @@ func describeMirror(t *testing.T, dir string) string {
 
 	continueMirroring(openSource(t, dir), target)
 	target.produce("transactions", "written after the upgrade")
+	target.checkOldClientGetsNoMirrorEnd("transactions", "written after the upgrade")
 	for _, topic := range []string{"active", "transactions"} {
 		records := target.read(topic)
 		last := records[len(records)-1]
 		fmt.Fprintf(&out, "%s then has %d records, and %q at offset %d\n", topic, len(records), last.Value, last.Offset)
 	}
 	return out.String()
+}
+
+// checkOldClientGetsNoMirrorEnd reads up to a value as kafka-go does, which returns control records.
+func (l *load) checkOldClientGetsNoMirrorEnd(topic, last string) {
+	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
+	defer cancel()
+	c := l.client(kgo.ConsumeTopics(topic), kgo.MaxVersions(kversion.V2_1_0()), kgo.DisableFetchSessions(), kgo.KeepControlRecords())
+	defer c.Close()
+	for done := false; !done; {
+		fetches := c.PollFetches(ctx)
+		l.ok(fetches.Err())
+		fetches.EachRecord(func(r *kgo.Record) {
+			if done = string(r.Value) == last; r.Attrs.IsControl() && r.ProducerID < 0 {
+				l.t.Errorf("got the promotion's control record at offset %d", r.Offset)
+			}
+		})
+	}
 }
 
 // continueMirroring adds a record and a group offset, and waits until the target has them.
