@@ -26,6 +26,8 @@ const (
 	maxGaps = 1 << 20
 	// reconcileInterval is how often reconciliations check what they wait for.
 	reconcileInterval = time.Second
+	// slowRemoval is when a removal is reported as stuck. It needs a recovery point, a turn of the cleaner, and one pass.
+	slowRemoval = 30 * time.Minute
 )
 
 // Reconciliation is the progress of one replica.
@@ -60,6 +62,7 @@ type job struct {
 	// sourceEnd is past the records that have superseded those in the gaps.
 	sourceEnd model.Offset
 	removal   *partition.Removal
+	removalAt time.Time
 }
 
 // applyJobs starts and ends jobs according to new metadata. A replica that leaves the ISR starts over, because it may be
@@ -155,10 +158,15 @@ func (l *link) reconcile(ctx context.Context, id model.Partition, j *job) (done 
 			return false, fmt.Errorf("cannot read the source: %w", err)
 		}
 	}
-	if len(j.gaps) == 0 || j.removal != nil {
-		return len(j.gaps) == 0 && j.next >= j.end, nil
+	switch {
+	case len(j.gaps) == 0:
+		return j.next >= j.end, nil
+	case j.removal == nil:
+		return false, l.beginRemoval(ctx, id, j)
+	case time.Since(j.removalAt) > slowRemoval:
+		return false, errors.New("the log cleaner has not removed the deleted keys: check its errors, and for a hanging transaction")
 	}
-	return false, l.beginRemoval(ctx, id, j)
+	return false, nil
 }
 
 // scan collects the offsets at which the source has no record.
@@ -230,6 +238,7 @@ func (l *link) beginRemoval(ctx context.Context, id model.Partition, j *job) err
 	}
 	if !j.replaced.Load() {
 		j.removal, err = j.replica.BeginRemoval(j.gaps)
+		j.removalAt = time.Now()
 	}
 	return err
 }

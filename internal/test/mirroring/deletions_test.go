@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -115,5 +117,40 @@ func TestMirrorTopicIsNotAutoCreated(t *testing.T) {
 		must(t, target.try(mirror.Resume))
 		target.awaitCopy(source, orders)
 		must(t, cmp.Or(target.try(mirror.Failover), differ("auto-created after the mirror has stopped", isAutoCreated("new"), true)))
+	})
+}
+
+// The gap is wider than a segment can address, and the records on both of its sides are uploaded.
+func TestSkipInATieredTopic(t *testing.T) {
+	tiering := []string{"remote.storage.url=s3://bucket/prefix", "remote.log.manager.task.interval.ms=1000"}
+	layout{targetNodes: 3, targetSettings: tiering}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("orders", 1, "segment.ms=1000")
+		source.write(orders, "a", "b", "c")
+		c := mirrorOf(source)
+		c.Definition.Settings = map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1000"}
+		target.do(c)
+		awaitEviction := func(end model.Offset) {
+			eventually(t, func() error {
+				source.write(orders, "more")
+				return differ("evicted", target.offset(orders, admin.OffsetQuery{Timestamp: int64(admin.LocalStart)}) >= end, true)
+			})
+		}
+		awaitEviction(3)
+		must(t, source.Stop(0))
+		for name := range source.files(0, "/data/orders-0") {
+			if strings.Contains(name, "/0000") {
+				must(t, source.Disk(0).Remove(name))
+			}
+		}
+		must(t, vfs.WriteFile(source.Disk(0), fmt.Sprintf("/data/orders-0/%020d.log", int64(5e9)), nil))
+		target.Kill(2)
+		source.start(0)
+		source.write(orders, "d")
+		target.awaitCopy(source, orders)
+		target.start(2)
+		awaitEviction(5e9 + 1)
+		target.awaitCopy(source, orders)
+		must(t, target.try(mirror.Promote))
+		checkWritesOnEachNode(target)
 	})
 }

@@ -120,13 +120,15 @@ func TestEveryReplicaIsReconciled(t *testing.T) {
 		})
 }
 
-func TestFailoverBeforeTheReconciliationIsReported(t *testing.T) {
+func TestUnfinishedReconciliationIsReported(t *testing.T) {
 	layout{targetSettings: []string{"log.cleaner.backoff.ms=3600000"}}.run(t, func(t *testing.T, source, target *site) {
 		mirrorOrders(source, target, compactsPromptly...)
 		must(t, target.try(mirror.Pause))
 		source.deleteKeys(orders, "b")
 		must(t, target.try(mirror.Resume))
 		target.awaitState("orders", "reconciling")
+		time.Sleep(31 * time.Minute)
+		must(t, lacks(target.status().Errors, "the log cleaner has not removed"))
 		must(t, cmp.Or(target.try(mirror.Failover), lacks(target.status().Notices(), "may have keys that the source had deleted")))
 	})
 }
