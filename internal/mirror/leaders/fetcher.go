@@ -30,8 +30,10 @@ type fetcher struct {
 	size    responseSize
 	backlog backlog
 	sweptAt time.Time
-	// mayYield means that the fetcher has a backlog, and no partition that only has to keep up.
-	mayYield bool
+	// isContended means that several partitions are behind, and that the source is going to delete records of one.
+	isContended bool
+	// nextTurn is the link's fetchedBytes from which the fetcher's backlog no longer waits for more urgent ones.
+	nextTurn int64
 }
 
 func (f *fetcher) run(ctx context.Context) {
@@ -58,6 +60,11 @@ func (f *fetcher) fetchUntilIdle(ctx context.Context) {
 		if len(f.session.tasks) == 0 {
 			return
 		}
+		if !f.plan() {
+			f.sweep(f.link.Now())
+			f.inbox.arrived.wait(ctx, pollInterval)
+			continue
+		}
 		if err := f.fetch(ctx); err != nil {
 			for _, t := range f.session.tasks {
 				t.state.Retry(fmt.Sprintf("cannot fetch from the source broker %s: %v", f.address, err))
@@ -66,7 +73,6 @@ func (f *fetcher) fetchUntilIdle(ctx context.Context) {
 			return
 		}
 		f.backlog.awaitFollowers(ctx)
-		f.yield(ctx)
 		f.link.throttle.wait(ctx)
 	}
 }
@@ -97,6 +103,7 @@ func (f *fetcher) fetch(ctx context.Context) error {
 	size, outOfRange := f.applyResponse(ctx, r, sentAt)
 	f.size.adapt(size, took)
 	f.link.charge(size)
+	f.tookTurn(size)
 	if err := f.resolveOutOfRange(ctx, outOfRange); err != nil {
 		return err
 	}
@@ -215,7 +222,9 @@ func (f *fetcher) sweep(sentAt time.Time) {
 			f.release(t)
 			continue
 		}
-		t.appended(t.state.End, sentAt)
+		if !f.session.defersBacklog || !t.hasBacklog { // The request has asked about the partition.
+			t.appended(t.state.End, sentAt)
+		}
 		t.followStart()
 		t.publish()
 	}

@@ -179,6 +179,7 @@ func (l *link) connect(t *task, source *sourceclient.Metadata) bool {
 	default:
 		t.state.Connect(t.replica.End())
 		t.moved.Store(false)
+		t.hasBacklog, t.timeLeft = false, -1
 		t.sessionOffset, t.followedStart = model.NoOffset, model.NoOffset
 		return true
 	}

@@ -44,10 +44,11 @@ func (s *responseSize) adapt(size int, took time.Duration) {
 
 // throttle limits the bytes per second of a link's fetchers.
 type throttle struct {
-	rate      atomic.Int64 // 0 means no limit.
-	mu        sync.Mutex
-	pace      quota.Pacer
-	chargedAt time.Time
+	rate atomic.Int64 // 0 means no limit.
+	mu   sync.Mutex
+	pace quota.Pacer
+	// pausedUntil is when the latest wait ends.
+	pausedUntil time.Time
 }
 
 func (t *throttle) charge(size int) {
@@ -55,17 +56,13 @@ func (t *throttle) charge(size int) {
 	defer t.mu.Unlock()
 	t.pace.Wait(t.rate.Load(), time.Now()) // This sets the rate.
 	t.pace.Spend(size, time.Now())
-	if size > 0 {
-		t.chargedAt = time.Now()
-	}
 }
 
-// isBusy reports whether there is a limit, and it has been drawn on just now.
+// isBusy reports whether the throttle has held up a fetch just now.
 func (t *throttle) isBusy() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	rate := t.rate.Load()
-	return rate > 0 && (time.Since(t.chargedAt) < pollInterval || t.pace.Wait(rate, time.Now()) > 0)
+	return t.rate.Load() > 0 && time.Since(t.pausedUntil) < pollInterval
 }
 
 // charge accounts for bytes that were fetched from the source.
@@ -78,6 +75,9 @@ func (t *throttle) wait(ctx context.Context) {
 	for rate := t.rate.Load(); rate > 0 && ctx.Err() == nil; rate = t.rate.Load() {
 		t.mu.Lock()
 		pause := t.pace.Wait(rate, time.Now())
+		if pause > 0 {
+			t.pausedUntil = time.Now().Add(pause)
+		}
 		t.mu.Unlock()
 		if pause == 0 {
 			return

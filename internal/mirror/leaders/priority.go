@@ -2,7 +2,6 @@ package leaders
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/mirror/copystate"
 )
 
@@ -20,12 +18,10 @@ import (
 // several partitions are behind, a fetcher therefore does without a session, and lists first what is deleted first.
 
 const (
-	// fairRound says that every eighth request is in random order, so that a wrong estimate starves no partition.
+	// fairRound says that about an eighth of the fetches ignore the estimates, so that a wrong one starves no partition.
 	fairRound = 8
 	// liveTime is how long a partition that has caught up stays ahead of those that have a backlog.
 	liveTime = 10 * time.Second
-	// maxYield leaves a fetcher about an eighth of the throttle, because a response has the bytes of a quarter second.
-	maxYield = 2 * time.Second
 )
 
 func retentionOf(t *metadata.MirrorTopic) copystate.Retention {
@@ -42,26 +38,47 @@ func retentionOf(t *metadata.MirrorTopic) copystate.Retention {
 
 // rank estimates the time left for each task, and decides whether the order of the next requests matters.
 func (f *fetcher) rank(now time.Time) {
-	behind, least, hasLive := 0, copystate.Never, false
+	behind, least := 0, copystate.Never
 	for _, t := range f.session.tasks {
-		switch {
-		case !t.state.Checked: // Nothing is known before its first batch.
-			t.timeLeft, behind = -1, behind+1
-		case t.state.End >= t.state.SourceEnd || now.Sub(t.caughtUpAt) < liveTime:
-			t.timeLeft, hasLive = -1, hasLive || t.state.End < t.state.SourceEnd
-		default:
+		t.timeLeft, t.hasBacklog = -1, t.state.Checked && t.state.End < t.state.SourceEnd && now.Sub(t.caughtUpAt) >= liveTime
+		if t.hasBacklog {
 			t.timeLeft = t.state.TimeLeft(now, retentionOf(t.topic.Load()))
-			behind, least = behind+1, min(least, t.timeLeft)
+			least = min(least, t.timeLeft)
+		}
+		if t.hasBacklog || !t.state.Checked {
+			behind++
 		}
 	}
-	f.session.isRanked = behind > 1 && least < copystate.Never
-	f.mayYield = behind > 0 && !hasLive
+	f.isContended = behind > 1 && least < copystate.Never
 	f.link.deadlines.set(f, least)
 }
 
-// order sorts the tasks of a request without a session.
+// plan decides what the next request lists, and reports whether that is anything. The fetchers of a link share its
+// throttle. So one whose backlog can wait fetches only for its other partitions while the throttle is the limit.
+func (f *fetcher) plan() bool {
+	s := &f.session
+	s.defersBacklog = f.link.fetchedBytes.Load() < f.nextTurn && f.link.throttle.isBusy() && f.link.deadlines.isOutranked(f)
+	s.isRanked = f.isContended || s.defersBacklog
+	for _, t := range s.tasks {
+		if !s.defersBacklog || !t.hasBacklog {
+			return true
+		}
+	}
+	return false
+}
+
+// tookTurn notes the size of a response.
+func (f *fetcher) tookTurn(size int) {
+	if !f.session.defersBacklog {
+		f.nextTurn = f.link.fetchedBytes.Load() + int64(size)*fairRound*int64(f.link.busyFetchers.Load()-1)
+	}
+}
+
+// order selects and sorts the tasks of a request without a session.
 func (s *session) order() {
-	if s.rounds++; s.rounds%fairRound != 0 {
+	if s.defersBacklog {
+		s.changed = slices.DeleteFunc(s.changed, func(t *task) bool { return t.hasBacklog })
+	} else if s.rounds++; s.rounds%fairRound != 0 {
 		slices.SortStableFunc(s.changed, func(a, b *task) int { return cmp.Compare(a.timeLeft, b.timeLeft) })
 	}
 }
@@ -87,14 +104,4 @@ func (d *deadlines) isOutranked(f *fetcher) bool {
 	defer d.mu.Unlock()
 	own, isRanked := d.left[f]
 	return isRanked && slices.Min(slices.Collect(maps.Values(d.left))) < own/2
-}
-
-// yield leaves the throttle to a fetcher that needs it more. It does not wait while that one leaves it unused.
-func (f *fetcher) yield(ctx context.Context) {
-	for began := time.Now(); f.mayYield && ctx.Err() == nil && time.Since(began) < maxYield; {
-		if !f.link.throttle.isBusy() || !f.link.deadlines.isOutranked(f) {
-			return
-		}
-		backoff.Sleep(ctx, pollInterval/2)
-	}
 }

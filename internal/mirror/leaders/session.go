@@ -27,6 +27,8 @@ type session struct {
 	// isRanked means that requests list all partitions by priority, without a session. rounds counts those requests.
 	isRanked bool
 	rounds   int
+	// defersBacklog means that such a request leaves out the partitions with a backlog.
+	defersBacklog bool
 }
 
 func newSession() session {

@@ -33,6 +33,8 @@ type task struct {
 	// timeLeft orders the tasks of a request, and caughtUpAt is when the log last had all of the source's records.
 	timeLeft   time.Duration
 	caughtUpAt time.Time
+	// hasBacklog means that the task is behind, and has not caught up lately.
+	hasBacklog bool
 	// lastFetch and transactionsSeenAt say when the source had the open transactions, which are named by their first offset.
 	lastFetch          fetchPosition
 	transactionsSeenAt map[model.Offset]time.Time

@@ -74,13 +74,14 @@ func (s *site) fill(p model.Partition, batches int) {
 	}
 }
 
-// The throttle allows one batch a second. With equal shares, the short-lived topic would need over three minutes.
+// The throttle allows one batch a second. With equal shares for the partitions, or for the source's brokers, the short-lived
+// topic would need at least 100 s.
 func TestRecordsThatExpireFirstAreCopiedFirst(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " source brokers"), func(t *testing.T) {
 			layout{sourceNodes: brokers}.run(t, func(t *testing.T, source, target *site) {
 				source.createTopic("results", 6, "compression.type=uncompressed")
-				source.createTopic("orders", 1, "compression.type=uncompressed", "retention.ms=100000")
+				source.createTopic("orders", 1, "compression.type=uncompressed", "retention.ms=70000")
 				for i := range int32(6) {
 					source.fill(model.Partition{Topic: "results", Index: i}, 30)
 				}
@@ -88,7 +89,7 @@ func TestRecordsThatExpireFirstAreCopiedFirst(t *testing.T) {
 				c := mirrorOf(source)
 				c.Definition.Throttle = 1000
 				target.do(c)
-				time.Sleep(2 * time.Minute)
+				time.Sleep(80 * time.Second)
 				must(t, differ("the source has deleted the records", source.offset(orders, earliest), 30))
 				status := target.status()
 				must(t, cmp.Or(differ("notices", status.Notices(), "[]"), differ("copied", target.offset(orders, latest), 30)))
