@@ -51,6 +51,12 @@ func (s *site) awaitKeys(want int) {
 	}
 }
 
+// loseNode kills a node, and waits until the others have a controller that has fenced it.
+func (s *site) loseNode(i int) {
+	s.Kill(i)
+	time.Sleep(20 * time.Second)
+}
+
 func mirrorWithCredentials(source *site) mirror.Command {
 	c := mirrorOf(source)
 	c.Credentials = []byte(secretCredentials)
@@ -62,7 +68,7 @@ func TestCredentialsAreEncryptedAndErased(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l.run(t, func(t *testing.T, source, target *site) {
 				source.createTopic("orders", 3)
-				must(t, target.Stop(2))
+				target.loseNode(2)
 				c := mirrorWithCredentials(source)
 				c.Definition.Replication = 1
 				target.do(c)
@@ -79,7 +85,7 @@ func TestCredentialsAreEncryptedAndErased(t *testing.T) {
 				source.write(orders, "a")
 				target.awaitCopy(source, orders)
 
-				must(t, target.Stop(2))
+				target.loseNode(2)
 				target.do(mirror.Command{Op: mirror.Delete, DeleteTopics: true})
 				target.start(2)
 				target.awaitKeys(0)

@@ -144,7 +144,7 @@ func TestSkipInATieredTopic(t *testing.T) {
 			}
 		}
 		must(t, vfs.WriteFile(source.Disk(0), fmt.Sprintf("/data/orders-0/%020d.log", int64(5e9)), nil))
-		target.Kill(2)
+		target.loseNode(2)
 		source.start(0)
 		source.write(orders, "d")
 		target.awaitCopy(source, orders)

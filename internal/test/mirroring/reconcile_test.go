@@ -104,7 +104,7 @@ func TestEveryReplicaIsReconciled(t *testing.T) {
 			eventually(t, func() error { return differ("end", target.offset(orders, latest), 8) })
 			must(t, cmp.Or(target.try(mirror.Pause), aborted.Abort(source.ctx)))
 			source.deleteKeys(orders, "b")
-			target.Kill(2)
+			target.loseNode(2)
 			must(t, target.try(mirror.Resume))
 			eventually(t, func() error { return lacks(target.status().Errors, "waits for its replica on node 3") })
 			eventually(t, func() error { return differ("table", target.table(orders), source.table(orders)) })
