@@ -110,7 +110,7 @@ func newACLState(image *metadata.Image, def *metadata.Mirror, source []admin.ACL
 	maps.Copy(s.all, s.local)
 	topics := namesOf(filter(image.MirrorTopics(def.Name), isReleased))
 	for key, value := range image.Config(def.Resource()) {
-		if topic, ok := strings.CutPrefix(key, releasedKey); ok { // The topic may have been deleted since.
+		if topic, ok := strings.CutPrefix(key, mirror.ReleasedKey); ok { // The topic may have been deleted since.
 			topics = append(topics, topic)
 		} else if strings.HasPrefix(key, seenACLsKey) {
 			for fingerprint := range strings.FieldsSeq(value) {

@@ -16,8 +16,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-const releasedKey = mirror.ReleasedKey
-
 func (v *supervisor) followLeaders(ctx context.Context) {
 	var (
 		image               *metadata.Image
@@ -121,7 +119,7 @@ func (v *supervisor) nextStateRecords(t *metadata.MirrorTopic, all reports) (rec
 		t.State = metadata.MirrorSealing
 	case metadata.MirrorSealing:
 		t.State, t.StoppedAt = metadata.MirrorStopped, v.Now()
-		records = append(records, (&metadata.Mirror{Name: v.name}).ValueRecord(releasedKey+t.Name, new("true")))
+		records = append(records, (&metadata.Mirror{Name: v.name}).ValueRecord(mirror.ReleasedKey+t.Name, new("true")))
 	}
 	return append(records, t.Records()...)
 }

@@ -90,7 +90,7 @@ func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source
 // isKnown reports whether a mirror has a topic, or has made it writable.
 func isKnown(image *metadata.Image, def *metadata.Mirror, topic string) bool {
 	t := image.MirrorTopic(image.Topic(topic))
-	return t != nil && t.Mirror == def.Name || image.Config(def.Resource())[releasedKey+topic] != ""
+	return t != nil && t.Mirror == def.Name || image.Config(def.Resource())[mirror.ReleasedKey+topic] != ""
 }
 
 // planTopics finds the topics to add, and checks that each can be read and created. It changes nothing.
