@@ -42,13 +42,19 @@ func (v *supervisor) copyAccess(ctx context.Context, def *metadata.Mirror) error
 	if !def.ACLs && !def.Quotas {
 		return nil
 	}
-	a, err := readAccess(ctx, v.source, def)
-	if err != nil {
-		return err
-	}
+	return v.accessTurn.take(ctx, func() error {
+		a, err := readAccess(ctx, v.source, def)
+		if err != nil {
+			return err
+		}
+		return v.storeAccess(ctx, def, a)
+	})
+}
+
+func (v *supervisor) storeAccess(ctx context.Context, def *metadata.Mirror, a access) error {
 	var aclErr, quotaErr error
 	var kept int
-	err = v.changeMirror(ctx, func(image *metadata.Image, latest *metadata.Mirror) ([]metadata.Record, error) {
+	err := v.changeMirror(ctx, func(image *metadata.Image, latest *metadata.Mirror) ([]metadata.Record, error) {
 		var acls, quotas []metadata.Record
 		if def.ACLs && latest.State == metadata.MirrorRunning {
 			state := newACLState(image, def, a.acls)

@@ -112,9 +112,9 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	if err != nil {
 		return err
 	}
-	listing, topics := p.readGroups(ctx, p.source, allGroups), byName(p.topics)
-	if listing.err != nil && p.def.Groups != "" {
-		p.problems = append(p.problems, "cannot list the source's groups: "+listing.err.Error())
+	listing, topics := p.readGroupsForCommand(ctx, allGroups), byName(p.topics)
+	if err := cmp.Or(listing.err, checkCoordinators(p.remote)); err != nil && p.def.Groups != "" {
+		p.problems = append(p.problems, "cannot list the source's groups: "+err.Error())
 	}
 	var groups []*sourceGroup
 	var leftOut []string

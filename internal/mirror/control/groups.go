@@ -63,6 +63,14 @@ func (s *Service) readGroups(ctx context.Context, client *sourceclient.Client, p
 	return l
 }
 
+// readGroupsForCommand leaves half of a command's time for the rest of it. A coordinator that is down would use it all.
+func (v *supervisor) readGroupsForCommand(ctx context.Context, pattern string) groupListing {
+	deadline, _ := ctx.Deadline() // Every command has one.
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	return v.readGroups(ctx, v.source, pattern)
+}
+
 func (l groupListing) firstError() error {
 	for _, g := range l.groups {
 		if g.err != nil {
@@ -70,6 +78,18 @@ func (l groupListing) firstError() error {
 		}
 	}
 	return l.err
+}
+
+// checkCoordinators returns an error if the source's metadata shows that a listing lacks the groups of some coordinator.
+func checkCoordinators(source *sourceclient.Metadata) error {
+	if t := source.Topics[controller.OffsetsTopic]; t != nil {
+		for _, p := range t.Partitions {
+			if p.Leader == model.NoNode {
+				return fmt.Errorf("%s-%d has no leader on the source, so its groups are missing", t.Name, p.Index)
+			}
+		}
+	}
+	return nil
 }
 
 // forEachGroup works on several groups at once. If the time does not suffice for all, other ones are left out in each call.

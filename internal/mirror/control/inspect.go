@@ -225,7 +225,7 @@ func (v *supervisor) addGroups(ctx context.Context, def *metadata.Mirror, topics
 	if err != nil {
 		return err
 	}
-	listing, inspected := v.readGroups(ctx, v.source, allGroups), byName(topics)
+	listing, inspected := v.readGroupsForCommand(ctx, allGroups), byName(topics)
 	if listing.err != nil {
 		return fmt.Errorf("cannot list the source's groups: %w", listing.err)
 	}

@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,20 +30,10 @@ type pendingOffsets struct {
 	wait  *wait
 }
 
-func (v *supervisor) withTurn(ctx context.Context, work func() error) error {
-	select {
-	case v.turn <- struct{}{}:
-		defer func() { <-v.turn }()
-		return work()
-	case <-ctx.Done():
-		return errors.New("an earlier request to the source has not ended")
-	}
-}
-
 // queueOffsets makes the offsets that have changed wait for their records. With resend it queues the unchanged ones too,
 // because their groups may have been deleted here. The source's metadata must be newer than the listing.
 func (v *supervisor) queueOffsets(ctx context.Context, def *metadata.Mirror, l groupListing, source *sourceclient.Metadata, resend bool) error {
-	return v.withTurn(ctx, func() error {
+	return v.offsetsTurn.take(ctx, func() error {
 		topics := byName(v.topics(func(t *metadata.MirrorTopic) bool { return isRunning(t) && !isLost(t, source) }))
 		changed, unchanged, present := map[*groupCopy]*pendingOffsets{}, &wait{readAt: l.readAt}, map[string]bool{}
 		for _, g := range l.groups {
@@ -98,7 +87,7 @@ func (v *supervisor) forgetGroupsExcept(present map[string]bool) {
 
 // storeReady stores the pending offsets that nothing holds up. It returns an error if others have waited for long.
 func (v *supervisor) storeReady(ctx context.Context) error {
-	return v.withTurn(ctx, func() error {
+	return v.offsetsTurn.take(ctx, func() error {
 		v.updateWaits(ctx)
 		var ready []group.MirroredOffsets
 		var overdue error

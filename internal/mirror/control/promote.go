@@ -41,7 +41,7 @@ type promotion struct {
 // promote stops mirroring once the topics have everything that the source has.
 func (v *supervisor) promote(ctx context.Context, def *metadata.Mirror, c *mirror.Command) (topics []*metadata.MirrorTopic, warnings []string, err error) {
 	p := &promotion{supervisor: v, def: def, command: c}
-	err = v.withTurn(ctx, func() (err error) {
+	err = v.offsetsTurn.take(ctx, func() (err error) {
 		if err := p.catchUp(ctx); err != nil {
 			return fmt.Errorf("nothing was promoted: %w", err)
 		}
@@ -180,7 +180,7 @@ func (p *promotion) selectTopics(ctx context.Context) (err error) {
 
 // beginWatching reads the group offsets and end offsets, and gives running clients the time to change them.
 func (p *promotion) beginWatching(ctx context.Context) (earlier groupListing, err error) {
-	earlier = p.readGroups(ctx, p.source, p.def.Groups)
+	earlier = p.readGroupsForCommand(ctx, p.def.Groups)
 	if p.ends, err = p.sourceEnds(ctx, false); err == nil {
 		backoff.Sleep(ctx, steadyTime)
 	}

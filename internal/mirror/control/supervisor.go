@@ -35,11 +35,11 @@ type supervisor struct {
 	stop      context.CancelFunc
 	startedAt time.Time
 
-	// turn holds a value while group offsets are copied, so that older ones never overwrite newer ones. It guards groups and
-	// groupsReadAt, which is when all groups could last be read.
-	turn         chan struct{}
-	groups       map[string]*groupCopy
-	groupsReadAt time.Time
+	// These turns are taken while ACLs and quotas, or group offsets, are copied, so that older ones never overwrite newer
+	// ones. offsetsTurn guards groups and groupsReadAt, which is when all groups could last be read.
+	accessTurn, offsetsTurn turn
+	groups                  map[string]*groupCopy
+	groupsReadAt            time.Time
 
 	mu sync.Mutex
 	// errors holds the last error of each kind of work.
@@ -54,12 +54,25 @@ type supervisor struct {
 func (s *Service) startSupervisor(name string, source *sourceclient.Client) *supervisor {
 	ctx, stop := context.WithCancel(s.ctx)
 	v := &supervisor{
-		Service: s, name: name, source: source, stop: stop, startedAt: s.Now(), turn: make(chan struct{}, 1),
+		Service: s, name: name, source: source, stop: stop, startedAt: s.Now(), accessTurn: make(turn, 1), offsetsTurn: make(turn, 1),
 		groups: map[string]*groupCopy{}, errors: map[string]string{}, localGroups: map[string]bool{},
 	}
 	s.running.Go(func() { v.followSource(ctx) })
 	s.running.Go(func() { v.followLeaders(ctx) })
 	return v
+}
+
+// turn admits one goroutine at a time. Unlike a lock, it may be held during requests, because the wait for it can be canceled.
+type turn chan struct{}
+
+func (t turn) take(ctx context.Context, work func() error) error {
+	select {
+	case t <- struct{}{}:
+		defer func() { <-t }()
+		return work()
+	case <-ctx.Done():
+		return errors.New("an earlier request to the source has not ended")
+	}
 }
 
 // isDue reports whether an interval has passed since the last time that it reported true.
@@ -108,6 +121,14 @@ func (v *supervisor) followTopicsAndGroups(ctx context.Context, def *metadata.Mi
 	if source == nil { // While the source is lost, nothing may end a wait but the records themselves.
 		return
 	}
+	v.step(ctx, "listing groups", func(context.Context) error {
+		if def.Groups == "" {
+			return nil
+		}
+		err := checkCoordinators(source)
+		groups.err = cmp.Or(groups.err, err)
+		return err
+	})
 	v.step(ctx, "checking transactions", func(ctx context.Context) error { return v.reviewWaits(ctx, source) })
 	v.step(ctx, "storing group offsets", v.storeReady)
 	v.step(ctx, "reading end offsets", func(ctx context.Context) error { return v.queueOffsets(ctx, def, groups, source, resend) })

@@ -150,7 +150,7 @@ func (a *awaited) findLack(t *metadata.MirrorTopic, all reports) (lack string, n
 
 // reviewWaits asks the source about the partitions that earlier rounds still wait for, and decides which of them are stuck.
 func (v *supervisor) reviewWaits(ctx context.Context, source *sourceclient.Metadata) error {
-	return v.withTurn(ctx, func() error {
+	return v.offsetsTurn.take(ctx, func() error {
 		v.dropLostTopics(source)
 		v.updateWaits(ctx)
 		waits, partitions := v.waits()

@@ -189,3 +189,23 @@ func TestDryRunsNameAGroupThatCannotBeRead(t *testing.T) {
 		must(t, cmp.Or(lacks(target.do(mirror.Command{Op: mirror.Promote, Force: true}).Warnings, want), target.hasCommit("public", orders, 1)))
 	})
 }
+
+func TestLostCoordinatorOnTheSourceHoldsUpOnlyItsGroups(t *testing.T) {
+	l := layout{sourceNodes: 3, sourceSettings: []string{"offsets.topic.num.partitions=3", "offsets.topic.replication.factor=1"}}
+	l.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		coordinators := map[string]model.NodeID{}
+		for _, name := range []string{"a", "b"} {
+			source.commit(name, orders, 1)
+			node, err := source.admin.GroupCoordinator(source.ctx, name)
+			must(t, err)
+			coordinators[name] = node.ID
+		}
+		must(t, differ("the test needs two coordinators", coordinators["a"] != coordinators["b"], true))
+		source.Kill(int(coordinators["b"]) - 1)
+		eventually(t, func() error { return source.admin.Commit(source.ctx, "a", map[model.Partition]model.Offset{orders: 2}) })
+		eventually(t, func() error { return target.hasCommit("a", orders, 2) })
+		eventually(t, func() error { return lacks(target.status().Errors, "has no leader on the source, so its groups are missing") })
+		must(t, lacks(target.try(mirror.Promote), "cannot list the source's groups"))
+	})
+}

@@ -53,9 +53,11 @@ type migration struct {
 // TestMigrationsAgainstAModel changes records, offsets, settings and ACLs on both sides, between pauses, kills, promotions
 // of single topics, failovers and failbacks.
 func TestMigrationsAgainstAModel(t *testing.T) {
-	for seed := range seeds.Each(t, 20) {
+	for seed := range seeds.Each(t, 10) {
 		l := layout{seed: seed, sourceSettings: append([]string{"offsets.retention.minutes=1000"}, authorizer...)}
-		l.targetSettings = l.sourceSettings
+		if l.targetSettings = l.sourceSettings; seed%4 == 0 { // Three nodes take several times as long.
+			l.targetNodes = 3
+		}
 		l.run(t, func(t *testing.T, source, target *site) {
 			m := &migration{t: t, rng: rand.New(rand.NewPCG(seed, 3)), source: source, target: target}
 			for i := range 3 {
@@ -111,9 +113,10 @@ func (m *migration) step(x *topicModel) {
 		m.prepareChange(m.target)
 		m.setPaused(x, !x.isPaused)
 	case n < 17:
-		[]func(...int){either.Kill, either.CutPower}[m.rng.IntN(2)](0)
+		node := m.rng.IntN(len(either.Addresses()))
+		[]func(...int){either.Kill, either.CutPower}[m.rng.IntN(2)](node)
 		time.Sleep(time.Duration(m.rng.IntN(8000)) * time.Millisecond)
-		either.start(0)
+		either.start(node)
 	case n < 18 && !x.isPromoted:
 		m.promote(x)
 	default:
@@ -289,9 +292,10 @@ func (m *migration) stop() {
 		}
 		eventually(m.t, func() error { return m.target.try(mirror.Promote) })
 	} else {
-		m.source.CutPower(0)
+		nodes := []int{0, 1, 2}[:len(m.source.Addresses())]
+		m.source.CutPower(nodes...)
 		must(m.t, m.target.try(mirror.Failover))
-		m.source.start(0)
+		m.source.start(nodes...)
 	}
 	for _, x := range left {
 		x.open = nil // A failover aborts it.
