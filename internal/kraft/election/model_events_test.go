@@ -177,12 +177,17 @@ func (t *step) policy() Policy {
 	return Policy{MinISR: t.minISR, Synced: t.fsync, HasELR: true, ComparesLogs: !t.kafkaController, ReadOnlyLeaders: true, off: t.off}
 }
 
-// update runs Update for an event, whose ISR defaults to the current one, and lets the connected nodes learn the result.
-func (t *step) update(e Event) {
-	before := Partition{
+// partition returns the current metadata, without the list of replicas.
+func (t *step) partition() Partition {
+	return Partition{
 		Leader: model.NodeID(t.leader(false)), Epoch: model.Epoch(t.epochs.leader), PartitionEpoch: 1, ISR: t.having(inISR, false),
 		ELR: t.having(inELR, false), LastKnownELR: t.having(isLastLeader, false), Unverified: t.having(isUnverified, false),
 	}
+}
+
+// update runs Update for an event, whose ISR defaults to the current one, and lets the connected nodes learn the result.
+func (t *step) update(e Event) {
+	before := t.partition()
 	for k := range t.replicas {
 		i := (k + int(t.firstReplica)) % t.replicas
 		if before.Replicas = append(before.Replicas, model.NodeID(i)); t.nodes[i].report.valid {
@@ -337,6 +342,7 @@ func (t *step) learn(i int, was epochs) {
 	a, hasLeader := r.Accept(Assignment{
 		Epoch: model.Epoch(t.epochs.leader), UncleanEpoch: model.Epoch(t.epochs.unclean), Elected: leader == i,
 		InSync: leader >= 0 && n.roles&inISR != 0, ReadOnly: t.isReadOnly(false), ComparesLogs: !t.kafkaController,
+		Replaced: n.lost && IsReplaced(new(t.partition()), model.NodeID(i), t.fsync), // It matters only after a loss, and is slow.
 	}, n.leads)
 	r.Assigned(a, false)
 	n.store(&r)

@@ -217,8 +217,6 @@ func (t *step) checkSettled() exception {
 	switch isForgotten := func(id model.NodeID) bool { return t.nodes[id].roles&(inELR|isUnverified) == inELR }; {
 	case i < 0:
 		return noException
-	case t.nodes[i].lost && t.nodes[i].roles == 0: // It has caught up, but was elected before it learned that it was in sync.
-		return showsLoss
 	case t.nodes[i].damaged || slices.Contains([]Reason{AwaitIntact, AwaitRepair, AwaitTruncation}, t.decision.Reason):
 		return showsLoss
 	case t.minISR > 1 && (t.decision.Reason == AwaitComplete || t.decision.Reason == AwaitConfirmation) && slices.ContainsFunc(t.decision.Nodes, isForgotten):

@@ -252,6 +252,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"min ISR 1 chooses availability", ruleMinISROneChoosesAvailability, two(1, true, outages), asAvailableAsKafka},
 		{"the longest log leads", ruleLongestLogLeads, two(1, false, outages), keepsRunning},
 		{"a replica that lost records does not lead", ruleLostReplicaDoesNotLead, underKafka, noTruncation},
+		{"a recorded loss is resolved", ruleRecordedLossIsResolved, two(1, true, bound{records: 1, outages: 4}), asAvailableAsKafka},
 		{"committed records are not truncated", ruleCommittedIsNotTruncated, two(1, true, bound{records: 2, outages: 2, faults: 1}), noTruncation},
 		{"an unclean election allows truncation", ruleUncleanAllowsTruncation, two(1, false, bound{records: 2, outages: 2}), recovers},
 		{"a crashed leader yields", ruleCrashedLeaderYields, two(1, true, withFault), noTruncation},

@@ -1,6 +1,10 @@
 package election
 
-import "github.com/barnabas-log/barnabas/model"
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
 
 // Replica is a broker's side of the protocol, for one partition. Its checks keep a damaged replica from spreading its
 // loss, whatever the controller decides. Only an unclean election that is recorded in the metadata overrides them.
@@ -22,12 +26,21 @@ type Assignment struct {
 	UncleanEpoch model.Epoch
 	// Elected says that this replica is the leader. InSync says that it is in the ISR of a partition that has a leader.
 	Elected, InSync bool
+	// Replaced says that another replica leads, and that the metadata no longer counts this one as complete; see [IsReplaced].
+	Replaced bool
 	// ReadOnly is [Partition.IsReadOnly].
 	ReadOnly bool
 	// OnlyReplica says that no other broker in the cluster has a replica.
 	OnlyReplica bool
 	// ComparesLogs says that the controller can repeat an election, and compare the logs of all replicas in it.
 	ComparesLogs bool
+}
+
+// IsReplaced reports whether another replica takes the partition's records, and the report of a loss could change nothing
+// more about replica n. synced is [Policy.Synced]: without it, a replica stays unverified whatever it has lost.
+func IsReplaced(p *Partition, n model.NodeID, synced bool) bool {
+	isComplete := slices.Contains(p.ISR, n) || slices.Contains(p.ELR, n) || synced && slices.Contains(p.Unverified, n)
+	return p.Leader != model.NoNode && !p.IsReadOnly() && !isComplete
 }
 
 // acceptsLoss reports whether the partition continues with this replica's log, whatever that lacks.
@@ -74,7 +87,10 @@ func (r *Replica) Assigned(a Assignment, keepLoss bool) (resolved bool) {
 	if a.InSync && !a.Elected {
 		r.crashed = false
 	}
-	resolved = (r.Lost || r.Doubt != "") && (a.InSync || a.acceptsLoss()) && !keepLoss
+	// Once the metadata has recorded a loss, only catching up makes the replica eligible again. It must not keep the loss
+	// until it sees itself in the ISR: if it stopped just before, its next report would cost it that place.
+	isRecorded := a.Replaced && a.ComparesLogs && r.Doubt == "" && r.off.allows(ruleRecordedLossIsResolved)
+	resolved = (r.Lost || r.Doubt != "") && (a.InSync || a.acceptsLoss() || isRecorded) && !keepLoss
 	if resolved {
 		r.Lost, r.Doubt = false, ""
 	}

@@ -2,7 +2,7 @@ package election
 
 // rules is a set of the protocol's rules. Production code turns none of them off. The model checker turns off each in
 // turn, and expects a counterexample, which shows that the rule is needed and that the checker can find faults.
-type rules uint16
+type rules uint32
 
 const (
 	ruleSilentISRLeavesTogether rules = 1 << iota
@@ -17,6 +17,7 @@ const (
 	ruleMinISROneChoosesAvailability
 	ruleLongestLogLeads
 	ruleLostReplicaDoesNotLead
+	ruleRecordedLossIsResolved
 	ruleCommittedIsNotTruncated
 	ruleUncleanAllowsTruncation
 	ruleCrashedLeaderYields

@@ -40,7 +40,7 @@ func TestUpdateOutsideTheModel(t *testing.T) {
 			before: Partition{ELR: ids(1)}, logs: []Report{logOf(1, 4, 9), logOf(2, 0, 10)},
 			want: Decision{Leader: 1, Reason: CompleteLog},
 		},
-		"a log that is longer despite an earlier loss leads, which the model reaches only after four outages": {
+		"a log that is longer despite a loss leads": {
 			before: Partition{ELR: ids(1), Unverified: ids(1)}, logs: []Report{logOf(1, 0, 9), refetched, logOf(3, 0, 9)},
 			want: Decision{Leader: 2, Reason: BestLog},
 		},

@@ -25,6 +25,8 @@ type Assignment struct {
 	OnlyReplica bool
 	// ReadOnly says that the leader only serves reads while an election waits. It appends and commits nothing.
 	ReadOnly bool
+	// Replaced says that another replica leads, and that the metadata no longer counts this one as complete.
+	Replaced bool
 	// ComparesLogs says that the controller can repeat an election, and compare the logs of all replicas in it.
 	ComparesLogs bool
 }

@@ -39,7 +39,7 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 	defer i.publish()
 	role := election.Assignment{
 		Epoch: a.Epoch, UncleanEpoch: a.UncleanEpoch, OnlyReplica: a.OnlyReplica, ComparesLogs: a.ComparesLogs, ReadOnly: a.ReadOnly,
-		Elected: a.Leader == p.self, InSync: a.Leader != model.NoNode && slices.Contains(a.ISR, p.self),
+		Elected: a.Leader == p.self, InSync: a.Leader != model.NoNode && slices.Contains(a.ISR, p.self), Replaced: a.Replaced,
 	}
 	role, hasLeader := i.Accept(role, p.mu.replica.IsLeader())
 	if !hasLeader {

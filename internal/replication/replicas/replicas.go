@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
@@ -562,9 +563,11 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	if r.assignedDir(p) == controller.LostDirectory { // The replica may have been rebuilt since it was reported as lost.
 		r.wakeDirReporter()
 	}
+	eligible := election.Partition{Leader: p.Leader, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
 	x.Assign(isr.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
+		Replaced: election.IsReplaced(&eligible, r.opts.Self, x.Config().FsyncAcks),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
