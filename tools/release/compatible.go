@@ -26,7 +26,7 @@ var utilities = []string{"base-files", "bash", "coreutils", "findutils", "grep",
 // kafkaTools are the names that internal/cli/kafkatools implements, except for cub.
 var kafkaTools = []string{
 	"kafka-acls", "kafka-broker-api-versions", "kafka-cluster", "kafka-configs", "kafka-console-consumer", "kafka-console-producer",
-	"kafka-consumer-groups", "kafka-server-start", "kafka-storage", "kafka-topics",
+	"kafka-consumer-groups", "kafka-get-offsets", "kafka-log-dirs", "kafka-metadata-quorum", "kafka-server-start", "kafka-storage", "kafka-topics",
 }
 
 var compatibleLinks = map[string]string{
@@ -34,6 +34,9 @@ var compatibleLinks = map[string]string{
 
 	// The working directory is that of Confluent's image. In Apache's it is the root, so scripts run ./opt/kafka/bin/TOOL.
 	"home/appuser/opt": "/opt",
+
+	// Kafka 3 has its KRaft configuration in a subdirectory.
+	"opt/kafka/config/kraft": ".",
 
 	"usr/local/bin/cub":                "/barnabas",
 	"usr/bin/start-kafka.sh":           "/etc/kafka/docker/run",
@@ -82,7 +85,7 @@ func (r *release) buildCompatibleImage(t target, program file) error {
 
 // addEntryPoints adds the scripts and their configuration. Start scripts edit some of them, under any user id.
 func addEntryPoints(files tree, source fs.FS) error {
-	for _, dir := range []string{"etc/confluent/docker", "etc/kafka", "etc/kafka/secrets", "home/appuser", "kafka"} {
+	for _, dir := range []string{"etc/confluent/docker", "etc/kafka", "etc/kafka/secrets", "home/appuser", "kafka", "opt/kafka/config"} {
 		files.addDir(dir, 0o777, kafkaUser)
 	}
 	return fs.WalkDir(source, ".", func(name string, d fs.DirEntry, err error) error {

@@ -31,6 +31,9 @@ var tools = map[string]tool{
 	"kafka-console-consumer":    {connectionFlags + consumerFlags, runConsumer},
 	"kafka-console-producer":    {connectionFlags + producerFlags, runProducer},
 	"kafka-consumer-groups":     {connectionFlags + groupFlags, runGroups},
+	"kafka-get-offsets":         {connectionFlags + offsetFlags, runGetOffsets},
+	"kafka-log-dirs":            {connectionFlags + logDirFlags, runLogDirs},
+	"kafka-metadata-quorum":     {connectionFlags + quorumFlags, runQuorum},
 	"kafka-server-start":        {"override=", runServer},
 	"kafka-storage":             {storageFlags, runStorage},
 	"kafka-topics":              {connectionFlags + topicFlags, runTopics},
@@ -113,6 +116,13 @@ func javaException(err error) string {
 
 // printTable prints rows in columns of at least the given widths.
 func printTable(widths []int, rows [][]any) {
+	for _, cells := range padCells(widths, rows) {
+		fmt.Println(strings.Join(cells, " "))
+	}
+}
+
+// padCells formats the cells of each column to one width, which is at least the given one.
+func padCells(widths []int, rows [][]any) (padded [][]string) {
 	for _, row := range rows {
 		for i := range widths {
 			widths[i] = max(widths[i], len(fmt.Sprint(row[i])))
@@ -123,6 +133,7 @@ func printTable(widths []int, rows [][]any) {
 		for i, cell := range row {
 			cells[i] = fmt.Sprintf("%-*v", widths[i], cell)
 		}
-		fmt.Println(strings.Join(cells, " "))
+		padded = append(padded, cells)
 	}
+	return padded
 }

@@ -4,8 +4,9 @@
 // Kafka 4.4 broker. "make record-kafka" records the transcripts again.
 //
 // In a transcript, "$" starts a command. "<" is a line of the next command's input, and "%" has options for that command:
-// "unordered" sorts output that Kafka prints in hash order, "only REGEXP" selects lines, "stderr" also compares the standard
-// error, and "member GROUP TOPIC" starts a consumer. "|" is standard output, "!" standard error, and "=" the exit code.
+// "unordered" sorts output that Kafka prints in hash order, "only REGEXP" selects lines, "without REGEXP" removes text
+// that differs between brokers, "stderr" also compares the standard error, and "member GROUP TOPIC" starts a consumer.
+// "|" is standard output, "!" standard error, and "=" the exit code.
 package kafkatools
 
 import (
@@ -52,7 +53,7 @@ func TestToolsMatchKafkas(t *testing.T) {
 		"num.partitions=2", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0").Addr
 	must(t, os.WriteFile(s.dir+"/server.properties", []byte(kafka.Properties(s.dir, 9092, 9093)), 0o600))
 	must(t, os.WriteFile(s.dir+"/client.properties", []byte("group.id=from-file\nauto.offset.reset=earliest\n"), 0o600))
-	for _, name := range []string{"topics", "records", "groups", "configs", "acls", "cluster"} { // Each builds on the earlier ones.
+	for _, name := range []string{"topics", "records", "groups", "configs", "acls", "cluster", "inspect"} { // Each builds on the earlier ones.
 		file := "testdata/" + name + ".txt"
 		want, err := os.ReadFile(file)
 		must(t, err)
@@ -119,7 +120,7 @@ func (s *session) step(command, stdin string, options map[string]string) string 
 	if r.code != 0 && r.stdout+r.stderr == "" && !*record {
 		s.t.Errorf("%s failed without a message", command)
 	}
-	lines := s.normalize("|", r.stdout)
+	lines := s.normalize("|", regexp.MustCompile(options["without"]).ReplaceAllString(r.stdout, ""))
 	if _, ok := options["stderr"]; ok {
 		lines = append(lines, s.normalize("!", r.stderr)...)
 	}

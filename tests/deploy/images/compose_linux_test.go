@@ -60,6 +60,23 @@ func TestIdleConsoleConsumerCommitsItsStart(t *testing.T) {
 	wantText(t, c.sh("kafka-console-consumer --topic lines --group idle --max-messages 1"+server), "between")
 }
 
+// Kafka's quickstart names the files in its configuration directory.
+func TestConfigurationDirectory(t *testing.T) {
+	t.Parallel()
+	const server = " --bootstrap-server localhost:9092"
+	newProject(t).create(compatible, "quickstart", service{}).sh(`
+		cd /opt/kafka
+		echo num.partitions=3 >>config/kraft/server.properties
+		bin/kafka-storage.sh format --standalone -t "$(bin/kafka-storage.sh random-uuid)" -c config/server.properties
+		bin/kafka-server-start.sh config/server.properties >/dev/null 2>&1 &
+		trap "kill $!" EXIT
+		bin/kafka-metadata-quorum.sh` + server + ` describe --status | grep LeaderId
+		echo one | bin/kafka-console-producer.sh --topic lines --command-config config/producer.properties` + server + `
+		bin/kafka-console-consumer.sh --topic lines --from-beginning --max-messages 1 --command-config config/consumer.properties` + server + `
+		bin/kafka-get-offsets.sh --topic lines` + server + ` | grep lines:2:
+		bin/kafka-log-dirs.sh --describe` + server + ` | grep lines-0`)
+}
+
 func TestToolsAndLicences(t *testing.T) {
 	t.Parallel()
 	newProject(t).create(compatible, "tools", service{}).sh(`
