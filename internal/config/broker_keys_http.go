@@ -61,6 +61,10 @@ func httpRows() []row {
 			"Makes this node's console reject all changes. It does not restrict the REST proxy, the schema registry or Kafka clients.",
 		},
 		{
+			"http.external.url", String, "", nil, readOnly | ours, works,
+			"The URL under which a reverse proxy serves http.listen, with any path prefix, such as https://ops.example.com/kafka.",
+		},
+		{
 			"http.listen", String, "127.0.0.1:9644", addressOrOff, readOnly | ours, works,
 			"Address of the HTTP listener, which serves metrics, health probes and the HTTP API; empty turns it off.",
 		},

@@ -14,6 +14,7 @@ type HTTPAPI struct {
 	Explicit     bool     // http.api.enable is true, so the API is not meant for this machine only
 	Hosts        []string // http.api.hosts
 	MaxBodyBytes int64    // http.api.max.body.bytes
+	ExternalURL  *url.URL // http.external.url, or nil
 
 	Dialect             string        // http.api.dialect
 	MaxConsumers        int           // http.api.max.consumers

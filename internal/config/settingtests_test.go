@@ -53,6 +53,7 @@ func proofs() map[string]string {
 		"replication/replicas.TestChainLeaderSendsEachRecordOnce": "replication.mode",
 		"kraft/quorum.TestElectionAndFetchTimeouts":               "controller.quorum.election.timeout.ms controller.quorum.fetch.timeout.ms",
 		"broker.TestSocketSettings":                               "socket.send.buffer.bytes socket.receive.buffer.bytes socket.listen.backlog.size",
+		"test/httpapi.TestBehindProxyWithPathPrefix":              "http.external.url",
 		"test/httpapi.TestGatewayGuards":                          "http.api.enable http.api.hosts http.api.max.body.bytes",
 		"test/httpapi.TestProducedRecordsAreValidated":            "key.schema.validation value.schema.validation schema.validation.subjects",
 		"test/httpapi.TestDialects":                               "http.api.dialect",

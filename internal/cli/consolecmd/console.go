@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -32,8 +33,8 @@ const (
 
 type flags struct {
 	connect.Flags
-	listen   string
-	readOnly bool
+	listen, externalURL string
+	readOnly            bool
 }
 
 // New returns the console command.
@@ -52,6 +53,7 @@ BARNABAS_CONSOLE_LOGIN to NAME:PASSWORD, which visitors must then enter.`,
 	}
 	f.Add(cmd)
 	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:9645", "`HOST:PORT` to serve the console on")
+	cmd.Flags().StringVar(&f.externalURL, "external-url", "", "`URL` under which a reverse proxy serves the console, with any path prefix")
 	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "reject all changes")
 	cmd.Flags().StringVar(&f.Settings.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry")
 	return cmd
@@ -61,6 +63,13 @@ func (f *flags) run(cmd *cobra.Command) error {
 	login := os.Getenv(loginVariable)
 	if err := checkExposure(f.listen, login); err != nil {
 		return err
+	}
+	external, err := config.ParseExternalURL(f.externalURL)
+	if err != nil {
+		return usage.Errorf("--external-url %s: %w", f.externalURL, err)
+	}
+	if external != nil && login == "" && !nodestatus.IsLoopback(external.Hostname()) {
+		return usage.Errorf("--external-url %s: every visitor would act with your credentials; set %s=NAME:PASSWORD", external, loginVariable)
 	}
 	options := console.Options{ReadOnly: f.readOnly}
 	if f.Registry != "" {
@@ -78,10 +87,10 @@ func (f *flags) run(cmd *cobra.Command) error {
 		return fmt.Errorf("%w: choose another address with --listen", err)
 	}
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-	g := gateway.New(gateway.Options{Backend: &backend{open: f.Open, login: login}, MaxBodyBytes: maxBodyBytes, Log: log})
+	g := gateway.New(gateway.Options{Backend: &backend{open: f.Open, login: login}, ExternalURL: external, MaxBodyBytes: maxBodyBytes, Log: log})
 	defer g.Close()
 	defer console.Register(g, options).Stop(context.Background())
-	server := httpapi.NewHTTPServer(g, log)
+	server := httpapi.NewHTTPServer(gateway.StripPrefix(external, g), log)
 	defer server.Close()
 	defer context.AfterFunc(cmd.Context(), func() { server.Close() })()
 	url := "http://" + l.Addr().String() + "/console"

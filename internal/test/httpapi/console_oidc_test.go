@@ -91,14 +91,18 @@ func (s *issuer) idTokenLocked(self string) string {
 	return token
 }
 
-func TestConsoleOIDCLogin(t *testing.T) {
-	t.Parallel()
+func newIssuer(t *testing.T) *issuer {
 	newKey := func() *ecdsa.PrivateKey {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		must(t, err)
 		return key
 	}
-	provider := &issuer{key: newKey(), otherKey: newKey()}
+	return &issuer{key: newKey(), otherKey: newKey()}
+}
+
+func TestConsoleOIDCLogin(t *testing.T) {
+	t.Parallel()
+	provider := newIssuer(t)
 	server := httptest.NewServer(provider)
 	defer server.Close()
 	c := startCluster(t, 3, slices.Concat(secured, []string{

@@ -92,7 +92,7 @@ func Register(g *gateway.Gateway, o Options) *Console {
 func serveRoot(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	if !strings.Contains(r.Header.Get("Accept"), "json") {
-		http.Redirect(w, r, "/console", http.StatusFound)
+		http.Redirect(w, r, gateway.Prefix(r)+"/console", http.StatusFound)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

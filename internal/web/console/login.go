@@ -23,7 +23,7 @@ func (c *Console) showLogin(w http.ResponseWriter, q *http.Request) {
 }
 
 func (c *Console) renderLogin(w http.ResponseWriter, q *http.Request, status int, page loginPage) {
-	if err := c.render(w, status, "login", "layout", c.newView(q, nil, "Log in", page)); err != nil {
+	if err := c.render(w, q, status, "login", "layout", c.newView(q, nil, "Log in", page)); err != nil {
 		gateway.WriteError(w, err)
 	}
 }
@@ -58,7 +58,10 @@ func (c *Console) logout(w http.ResponseWriter, q *http.Request) {
 func loginURL(q *http.Request) string {
 	next := q.URL.RequestURI()
 	if isPartial(q) || q.Method != http.MethodGet {
-		next = q.Referer()
+		next = ""
+		if page, err := url.Parse(q.Referer()); err == nil {
+			next = strings.TrimPrefix(page.RequestURI(), gateway.Prefix(q))
+		}
 	}
 	return withQuery("/console/login", "next", pageOrHome(next))
 }

@@ -22,7 +22,7 @@ func callbackURL(q *http.Request) string { return gateway.BaseURL(q) + oidcCallb
 func setOIDCCookie(w http.ResponseWriter, q *http.Request, value url.Values, lifetime time.Duration) {
 	setSecurityHeaders(w)
 	http.SetCookie(w, &http.Cookie{
-		Name: oidcCookie, Value: value.Encode(), Path: oidcCallbackPath, MaxAge: int(lifetime.Seconds()),
+		Name: oidcCookie, Value: value.Encode(), Path: gateway.Prefix(q) + oidcCallbackPath, MaxAge: int(lifetime.Seconds()),
 		HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: gateway.IsHTTPS(q),
 	})
 }

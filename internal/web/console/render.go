@@ -69,7 +69,7 @@ func (c *Console) newView(q *http.Request, caller *gateway.Caller, title string,
 }
 
 // render sends one block of a template. It buffers the output, so that an error can still replace it.
-func (c *Console) render(w http.ResponseWriter, status int, name, block string, v view) error {
+func (c *Console) render(w http.ResponseWriter, q *http.Request, status int, name, block string, v view) error {
 	var out bytes.Buffer
 	if err := c.assets.template(name).ExecuteTemplate(&out, block, v); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (c *Console) render(w http.ResponseWriter, status int, name, block string, 
 	setSecurityHeaders(w)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = out.WriteTo(w) // The write fails only if the browser has disconnected.
+	_, _ = w.Write(withPrefixedLinks(q, &out)) // The write fails only if the browser has disconnected.
 	return nil
 }
 
@@ -106,7 +106,7 @@ func (r *request) showForm(name, title string, data any) error {
 func (r *request) showBlock(name, block, title string, data any) error {
 	v := r.newView(r.http, r.caller, title, data)
 	v.Warnings, v.request = r.warnings, r
-	return r.render(r.w, http.StatusOK, name, block, v)
+	return r.render(r.w, r.http, http.StatusOK, name, block, v)
 }
 
 func (r *request) showNotFound() error {
@@ -128,7 +128,7 @@ func (c *Console) showErrorTo(caller *gateway.Caller, w http.ResponseWriter, q *
 		gateway.WriteError(w, e)
 	default:
 		title := cmp.Or(errorTitles[e.Status()], "That did not work")
-		if err := c.render(w, e.Status(), "error", blockFor(q), c.newView(q, caller, title, e)); err != nil {
+		if err := c.render(w, q, e.Status(), "error", blockFor(q), c.newView(q, caller, title, e)); err != nil {
 			gateway.WriteError(w, e)
 		}
 	}

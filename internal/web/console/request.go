@@ -153,14 +153,6 @@ func badInput(format string, args ...any) error { return gateway.Errorf(400, for
 // isPartial reports whether htmx sent the request, to update a part of a page.
 func isPartial(q *http.Request) bool { return q.Header.Get("HX-Request") == "true" }
 
-func redirect(w http.ResponseWriter, q *http.Request, to string) {
-	if isPartial(q) {
-		w.Header().Set("HX-Redirect", to)
-		return
-	}
-	http.Redirect(w, q, to, http.StatusSeeOther)
-}
-
 // done ends a successful change by redirecting to a page, which shows the message that doneMessages has for key.
 func (r *request) done(to, key string) error {
 	redirect(r.w, r.http, withQuery(to, "done", key))

@@ -155,7 +155,11 @@ func checkOrigin(r *http.Request) error {
 	site := r.Header.Get("Sec-Fetch-Site")
 	first, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(r.URL.Path), "/"), "/")
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "document" && (first == "" || first == "console")
-	if new(http.CrossOriginProtection).Check(r) != nil || (site == "cross-site" || site == "same-site") && !isLink {
+	var protection http.CrossOriginProtection
+	if external := externalURL(r); external != nil { // The proxy may have replaced the Host header.
+		_ = protection.AddTrustedOrigin(external.Scheme + "://" + external.Host) // The URL was validated with the settings.
+	}
+	if protection.Check(r) != nil || (site == "cross-site" || site == "same-site") && !isLink {
 		return Errorf(40303, "cross-origin requests are not allowed")
 	}
 	return nil
@@ -172,7 +176,7 @@ func RequireSameOrigin(r *http.Request) error {
 	if source == "" && !strings.Contains(r.UserAgent(), "Gecko") {
 		return nil
 	}
-	if from, err := url.Parse(source); err != nil || from.Host == "" || !strings.EqualFold(from.Host, r.Host) {
+	if from, err := url.Parse(source); err != nil || from.Host == "" || !isOwnHost(r, from.Host) {
 		return Errorf(40303, "cross-origin requests are not allowed: if this is not one, add the header X-Requested-With")
 	}
 	return nil

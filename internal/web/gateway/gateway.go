@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -63,6 +64,8 @@ type Options struct {
 	// Hosts are the host names under which anonymous requests are served, in addition to localhost and IP addresses. "*"
 	// allows any name.
 	Hosts []string
+	// ExternalURL is that of a reverse proxy before the gateway, or nil. If it has a path, the server needs [StripPrefix].
+	ExternalURL *url.URL
 	// ReauthInterval returns how often the credentials of a stream are checked again; 0 means never. It may be nil.
 	ReauthInterval func() time.Duration
 	// MaxBodyBytes limits a request body that is read whole.
@@ -83,6 +86,9 @@ type Gateway struct {
 
 // New returns a Gateway without routes.
 func New(o Options) *Gateway {
+	if o.ExternalURL != nil {
+		o.Hosts = append(slices.Clip(o.Hosts), o.ExternalURL.Hostname())
+	}
 	return &Gateway{opts: o, mux: http.NewServeMux(), clients: clientPool{backend: o.Backend}}
 }
 
@@ -111,6 +117,7 @@ func (g *Gateway) Patterns() []string { return slices.Clone(g.patterns) }
 // ServeHTTP implements [http.Handler].
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+	r = withExternalURL(r, g.opts.ExternalURL)
 	if err := checkOrigin(r); err != nil {
 		WriteError(w, err)
 		return

@@ -1,29 +1,96 @@
 package gateway
 
 import (
+	"cmp"
+	"context"
 	"net/http"
+	"net/url"
 	"strings"
 )
 
-// IsHTTPS reports whether the client uses TLS, to this node or to a proxy before it. Each proxy appends to the headers, so
-// their first element describes the client's own connection.
-func IsHTTPS(r *http.Request) bool {
-	first := func(header string) string {
-		element, _, _ := strings.Cut(r.Header.Get(header), ",")
-		return strings.ToLower(strings.TrimSpace(element))
+// externalURLKey is the context key for [Options.ExternalURL].
+type externalURLKey struct{}
+
+func withExternalURL(r *http.Request, external *url.URL) *http.Request {
+	if external == nil {
+		return r
 	}
-	for pair := range strings.SplitSeq(first("Forwarded"), ";") { // RFC 7239.
-		if pair = strings.TrimSpace(pair); pair == "proto=https" || pair == `proto="https"` {
-			return true
+	return r.WithContext(context.WithValue(r.Context(), externalURLKey{}, external))
+}
+
+// externalURL returns the [Options.ExternalURL] of the gateway that serves a request, or nil.
+func externalURL(r *http.Request) *url.URL {
+	external, _ := r.Context().Value(externalURLKey{}).(*url.URL)
+	return external
+}
+
+// StripPrefix removes the path of an external URL from the requests that have it. A proxy may thus keep or remove that
+// prefix, and links with the prefix also work without the proxy. external may be nil.
+func StripPrefix(external *url.URL, next http.Handler) http.Handler {
+	if external == nil || external.Path == "" {
+		return next
+	}
+	stripped := http.StripPrefix(external.Path, next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path := r.URL.EscapedPath(); {
+		case path == external.Path:
+			http.Redirect(w, r, path+"/", http.StatusTemporaryRedirect)
+		case strings.HasPrefix(path, external.Path+"/"):
+			stripped.ServeHTTP(w, r)
+		default:
+			next.ServeHTTP(w, r)
 		}
+	})
+}
+
+// Prefix returns what precedes a route's path in links, redirects and cookies. It is "" or starts with a slash.
+func Prefix(r *http.Request) string {
+	if external := externalURL(r); external != nil {
+		return external.Path
 	}
-	return r.TLS != nil || first("X-Forwarded-Proto") == "https"
+	return ""
 }
 
 // BaseURL returns the URL under which the client reached the cluster, which may be that of a load balancer.
 func BaseURL(r *http.Request) string {
-	if IsHTTPS(r) {
-		return "https://" + r.Host
+	if external := externalURL(r); external != nil {
+		return external.String()
 	}
-	return "http://" + r.Host
+	host := cmp.Or(forwarded(r, "host"), r.Host)
+	if IsHTTPS(r) {
+		return "https://" + host
+	}
+	return "http://" + host
+}
+
+// IsHTTPS reports whether the client uses TLS, to this node or to a proxy before it.
+func IsHTTPS(r *http.Request) bool {
+	if r.TLS != nil || strings.EqualFold(forwarded(r, "proto"), "https") || strings.EqualFold(firstElement(r, "X-Forwarded-Proto"), "https") {
+		return true
+	}
+	// A proxy need not send those headers. A browser that posts a form past the proxy names a plain origin.
+	external := externalURL(r)
+	return external != nil && external.Scheme == "https" && !strings.HasPrefix(r.Header.Get("Origin"), "http://")
+}
+
+// isOwnHost reports whether a page's host is the one under which its browser reaches this node.
+func isOwnHost(r *http.Request, host string) bool {
+	external := externalURL(r)
+	return strings.EqualFold(host, r.Host) || external != nil && strings.EqualFold(host, external.Host)
+}
+
+// forwarded returns a parameter of the Forwarded header (RFC 7239), or "".
+func forwarded(r *http.Request, parameter string) string {
+	for pair := range strings.SplitSeq(firstElement(r, "Forwarded"), ";") {
+		if name, value, _ := strings.Cut(strings.TrimSpace(pair), "="); strings.EqualFold(name, parameter) {
+			return strings.Trim(value, `"`)
+		}
+	}
+	return ""
+}
+
+// firstElement returns the part of a header that describes the client's own connection. Each further proxy appends to it.
+func firstElement(r *http.Request, header string) string {
+	element, _, _ := strings.Cut(r.Header.Get(header), ",")
+	return strings.TrimSpace(element)
 }

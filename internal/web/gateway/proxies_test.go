@@ -22,4 +22,8 @@ func TestBaseURLFollowsTheFirstProxy(t *testing.T) {
 			t.Errorf("%s: %s", header, BaseURL(r))
 		}
 	}
+	r := httptest.NewRequest("GET", "http://kafka/", nil)
+	if r.Header.Set("Forwarded", `host="ops.example.com:8443";proto=https, host=inner`); BaseURL(r) != "https://ops.example.com:8443" {
+		t.Errorf("with a forwarded host: %s", BaseURL(r))
+	}
 }

@@ -100,7 +100,7 @@ func (g *Gateway) authenticateSession(r *http.Request) (*Caller, error) {
 func sessionCookie(r *http.Request, secret string) *http.Cookie {
 	_, port, _ := net.SplitHostPort(r.Host)
 	return &http.Cookie{
-		Name: "barnabas_session" + port, Value: secret, Path: sessionPath, HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Name: "barnabas_session" + port, Value: secret, Path: Prefix(r) + sessionPath, HttpOnly: true, SameSite: http.SameSiteLaxMode,
 		Secure: IsHTTPS(r),
 	}
 }

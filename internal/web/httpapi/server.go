@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // Server is a node's HTTP listener.
@@ -59,7 +60,8 @@ func Listen(o Options) (*Server, error) {
 		}
 		l = tls.NewListener(l, certificates.Config())
 	}
-	server := NewHTTPServer(withGateway(o, requireBasicAuth(c.HTTPLogin, NewHandler(o))), o.Log)
+	routes := withGateway(o, requireBasicAuth(c.HTTPLogin, NewHandler(o)))
+	server := NewHTTPServer(gateway.StripPrefix(c.HTTPAPI.ExternalURL, routes), o.Log)
 	return &Server{Certificates: certificates, http: server, listener: l, log: o.Log}, nil
 }
 
