@@ -432,6 +432,22 @@ func TestCopyWithoutProducerSnapshotsOfTieredLog(t *testing.T) {
 	}
 }
 
+// This is the procedure of docs/operating/replace-disk.md for a node whose metadata is damaged.
+func TestSoleReplicaIsCopiedToRejoinedNode(t *testing.T) {
+	example(t, loadEvents(t, 3), stop, func(c *cluster) error {
+		old := c.snapshot()
+		c.remove(file{2, dataDir + "/"})
+		c.start(allNodes...)
+		time.Sleep(time.Minute)
+		c.end(stop, 2)
+		if !c.putBack(file{2, path.Join(dataDir, "events-0") + "/"}, old, nil, false) {
+			return errors.New("the node had no replica")
+		}
+		c.start(2)
+		return inOrder(c.awaitISR, c.check)
+	})
+}
+
 // The node must not join as a new one first: the controller would wait for its start, and take its directory for lost.
 func TestNodeWithoutMetaPropertiesFailsAtOnce(t *testing.T) {
 	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
