@@ -50,8 +50,16 @@ func TestZooKeeperSources(t *testing.T) {
 	}
 }
 
+// TestKRaftSource runs one node with tiered storage. BARNABAS_SLOW adds three nodes with TLS and SCRAM.
 func TestKRaftSource(t *testing.T) {
 	t.Parallel()
+	t.Run("tiered", migrateTieredNode)
+	if os.Getenv("BARNABAS_SLOW") != "" {
+		t.Run("secured", migrateSecuredCluster)
+	}
+}
+
+func migrateTieredNode(t *testing.T) {
 	ports, dir := node.FreePorts(t, 2), t.TempDir()
 	jars, err := kafka.Jars(kafka.TieredStorage)
 	must(t, err)
