@@ -1,5 +1,8 @@
 package vfs
 
+// HugePage is the size and the alignment of the ranges that [FileCache.Load] reads with the least CPU time.
+const HugePage = 2 << 20
+
 // FileCache is the part of a [File] that concerns the operating system's cache of its contents.
 type FileCache interface {
 	// Cached returns how many of the n bytes at off precede the first page that is not in the cache. known is false if the

@@ -18,8 +18,10 @@ const maxAdvice = 128 << 10
 
 // cacheState is what an open file remembers for [FileCache].
 type cacheState struct {
-	identify      sync.Once
-	usesPageCache bool
+	identify       sync.Once
+	usesPageCache  bool
+	checkReadahead sync.Once
+	loadsHugePages bool
 	// wroteAt is when the last write through this file ended, and outside is the last modification time that was later. Both
 	// are in Unix nanoseconds.
 	wroteAt, outside atomic.Int64
@@ -94,7 +96,8 @@ func (f osFile) firstMissingPage(from, end, page int64) (missing int64, ok bool)
 
 func (f osFile) Load(off, n int64) error {
 	end := off + n
-	for at := off; at < end; at += maxAdvice {
+	loaded := off%HugePage == 0 && n == HugePage && f.loadHugePage(off)
+	for at := off; at < end && !loaded; at += maxAdvice {
 		_ = unix.Fadvise(int(f.fd), at, min(maxAdvice, end-at), unix.FADV_WILLNEED) // The reads below do not depend on it.
 	}
 	return awaitAdvice(f, off, end)

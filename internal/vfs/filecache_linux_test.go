@@ -56,3 +56,33 @@ func TestLoadReportsAnUnreadableFirstPage(t *testing.T) {
 		t.Errorf("got %v, want the page's error", err)
 	}
 }
+
+// If a load left the kernel a reason to read ahead, fetches would get pages from the disk without knowing it.
+func TestReadsOfLoadedHugePagesStartNoReadahead(t *testing.T) {
+	const size = 8 * HugePage
+	name := filepath.Join(t.TempDir(), "f")
+	if err := WriteFile(OS{}, name, make([]byte, size)); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OS{}.Open(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	f.Evict(0, size)
+	before, known := f.Cached(0, size) // A tmpfs cannot evict.
+	for off := int64(0); off < size/2; off += HugePage {
+		if err := f.Load(off, HugePage); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.ReadAt(make([]byte, HugePage), off); err != nil {
+			t.Fatal(err)
+		}
+		if n, _ := f.Cached(off+HugePage, pageSize); known && before == 0 && n != 0 {
+			t.Errorf("the page after the load at %d is cached", off)
+		}
+	}
+	if err := f.Load(size, HugePage); err == nil {
+		t.Error("a load past the end of the file succeeded")
+	}
+}

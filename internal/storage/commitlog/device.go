@@ -19,6 +19,8 @@ const (
 	// maxLoadsToPrefetch is the number of loads from which the disk is busy without reading ahead. Reading ahead in very many
 	// partitions would only evict bytes before they are fetched.
 	maxLoadsToPrefetch = 4
+	// maxBytesAhead is how far ahead of a reader its segment is loaded. It keeps two huge pages in flight.
+	maxBytesAhead = 2 * vfs.HugePage
 )
 
 // Device is what the logs on one disk share: its scheduler, and the loads that bring cold records into the page cache.
@@ -35,6 +37,8 @@ type Device struct {
 		// loaded is what all loads have put in the page cache, the oldest first.
 		loaded      []loadedExtent
 		loadedBytes int64
+		// extentsByPath counts the elements of loaded for each file.
+		extentsByPath map[string]int
 	}
 }
 
@@ -52,8 +56,21 @@ func (e loadedExtent) charge() int64 { return max(e.size(), iosched.Piece) }
 // would otherwise make room for a long replay by evicting the tails that live consumers need. start runs a task in a new
 // goroutine, and must not block.
 func NewDevice(s *iosched.Scheduler, coldBytes int64, start func(task func(context.Context))) *Device {
-	return &Device{Scheduler: s, coldBytes: coldBytes, start: start}
+	d := &Device{Scheduler: s, coldBytes: coldBytes, start: start}
+	d.mu.extentsByPath = map[string]int{}
+	return d
 }
+
+// hasRoomAhead reports whether every file that is being replayed can have huge pages loaded before they are needed. With more
+// files, those pages would be evicted first, and read twice.
+func (d *Device) hasRoomAhead() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return int64(len(d.mu.extentsByPath))*(maxBytesAhead+vfs.HugePage) <= d.coldBytes
+}
+
+// nextHugePage returns the first multiple of [vfs.HugePage] after a position.
+func nextHugePage(position int64) int64 { return (position/vfs.HugePage + 1) * vfs.HugePage }
 
 // load reads a part of a segment into the page cache.
 type load struct {
@@ -116,6 +133,16 @@ func (d *Device) findLocked(h *handle, position int64) *load {
 	return nil
 }
 
+// skipLoading returns the first position from the given one that is not being loaded.
+func (d *Device) skipLoading(h *handle, position int64) int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for x := d.findLocked(h, position); x != nil; x = d.findLocked(h, position) {
+		position = x.end
+	}
+	return position
+}
+
 // firstLoading returns the first position in e that is being loaded, or the end of e.
 func (d *Device) firstLoading(h *handle, e extent) int64 {
 	d.mu.Lock()
@@ -151,7 +178,7 @@ func (x *load) run(ctx context.Context) {
 	var err error
 	for at := x.position; at < x.end && err == nil; {
 		var n int64
-		if n, err = stream.Next(ctx, x.end-at); err == nil {
+		if n, err = stream.Next(ctx, min(x.end, nextHugePage(at))-at); err == nil {
 			err = x.file.Load(at, n)
 			d.Count(x.class, n)
 		}
@@ -169,9 +196,14 @@ func (x *load) run(ctx context.Context) {
 func (d *Device) keepCached(e loadedExtent) {
 	d.mu.Lock()
 	d.mu.loaded, d.mu.loadedBytes = append(d.mu.loaded, e), d.mu.loadedBytes+e.charge()
+	d.mu.extentsByPath[e.path]++
 	n := 0
 	for ; d.mu.loadedBytes > d.coldBytes && n < len(d.mu.loaded)-1; n++ {
-		d.mu.loadedBytes -= d.mu.loaded[n].charge()
+		oldest := d.mu.loaded[n]
+		d.mu.loadedBytes -= oldest.charge()
+		if d.mu.extentsByPath[oldest.path]--; d.mu.extentsByPath[oldest.path] == 0 {
+			delete(d.mu.extentsByPath, oldest.path)
+		}
 	}
 	evicted := d.mu.loaded[:n]
 	d.mu.loaded = d.mu.loaded[n:]

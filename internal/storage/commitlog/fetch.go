@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // ErrLoading reports that the records of a fetch are being read from the disk. Its Waker is called when it should try again.
@@ -18,6 +20,8 @@ const (
 	minUncheckedBytes = 8 << 10
 	// minPartialFetch is how many cached bytes a fetch returns instead of waiting for those that follow.
 	minPartialFetch = 1 << 20
+	// minReplayFetch is the size from which a fetch has whole huge pages loaded ahead of it.
+	minReplayFetch = 256 << 10
 )
 
 // Waker is a waiting fetch. Wake may be called late, and must not block.
@@ -83,7 +87,8 @@ func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
 		return v, err
 	}
 	l.noteFetched(r, v, version, !wasChecked)
-	if r.start >= 0 && q.Class != iosched.Live { // The fetch continues an earlier one, or begins the segment.
+	// The fetch continues an earlier one or begins the segment, and no other reader is just ahead of it.
+	if r.start >= 0 && !wasChecked && q.Class != iosched.Live {
 		l.loadAhead(r, v, q.Class)
 	}
 	return result, nil
@@ -134,6 +139,10 @@ func (l *Log) readChecked(r readState, q FetchRequest, cached extent, version fi
 	if sc.size == 0 || sc.header.BaseOffset() > q.From {
 		return View{}, false
 	}
+	// A full response leaves each further partition too few bytes for a batch, which is no reason to read that batch.
+	if sc.size > int64(q.MaxBytes) && !q.MinOneBatch && sc.pos < min(checked.end, cached.end-record.HeaderSize) {
+		return View{from: q.From, end: q.From}, true
+	}
 	stop, end, err := l.findStop(r, sc.pos, q.Limit, q.MaxBytes, q.MinOneBatch)
 	if stop == checked.end {
 		end = checked.to // What follows is not checked, so neither is a gap before it.
@@ -171,7 +180,7 @@ func (l *Log) loadForFetch(r readState, missing extent, q FetchRequest) error {
 	if l.device == nil || r.file.loadFailed.Swap(false) {
 		return nil
 	}
-	x := l.newLoad(r, missing, q.Class)
+	x := l.newLoad(r, missing, q)
 	if q.waitsForDisk() {
 		x.run(context.Background())
 		return nil
@@ -184,14 +193,18 @@ func (l *Log) loadForFetch(r readState, missing extent, q FetchRequest) error {
 // a failed load it does nothing, or each failure would wake the fetch to start the next.
 func (l *Log) loadRest(r readState, missing extent, q FetchRequest) {
 	if l.device != nil && !q.waitsForDisk() && !r.file.loadFailed.Load() {
-		l.device.await(l.newLoad(r, missing, q.Class), q.Waker)
+		l.device.await(l.newLoad(r, missing, q), q.Waker)
 	}
 }
 
-// newLoad returns a load that begins with the missing bytes.
-func (l *Log) newLoad(r readState, missing extent, class iosched.Class) *load {
-	missing.end = min(r.size, missing.position+min(max(missing.size(), iosched.Piece), maxLoadBytes))
-	return &load{log: l, file: r.file, base: r.base, extent: missing, class: class}
+// newLoad returns a load that begins with the missing bytes. For a sequential reader it ends with a huge page if it can, so
+// that the next load can use them.
+func (l *Log) newLoad(r readState, missing extent, q FetchRequest) *load {
+	end := missing.position + min(max(missing.size(), iosched.Piece), maxLoadBytes)
+	if r.start >= 0 && !q.waitsForDisk() && l.device.Window() >= vfs.HugePage && l.device.hasRoomAhead() {
+		end = min(nextHugePage(missing.end-1), nextHugePage(missing.position)+maxLoadBytes-vfs.HugePage)
+	}
+	return &load{log: l, file: r.file, base: r.base, extent: extent{missing.position, min(end, r.size)}, class: q.Class}
 }
 
 // loadAhead keeps the disk busy while a response travels to a reader that has needed the disk before. It stands in for the
@@ -201,10 +214,25 @@ func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
 		return
 	}
 	stop, bytes := v.pos+int64(v.size), min(max(2*int64(v.size), iosched.Piece), maxLoadBytes)
-	next := extent{stop, min(r.size, stop+bytes)}
-	if cached, known := l.cachedBytes(r.file, next); known && cached < next.size() {
-		missing := extent{stop + cached, min(r.size, stop+cached+bytes)}
+	isReplay := v.size >= minReplayFetch && l.device.hasRoomAhead()
+	if isReplay {
+		bytes = maxBytesAhead
+	}
+	for at, end := stop, min(r.size, stop+bytes); at < end; {
+		cached, known := l.cachedBytes(r.file, extent{at, end})
+		if at += cached; !known || at == end {
+			return
+		}
+		if next := l.device.skipLoading(r.file, at); next > at {
+			at = next
+			continue
+		}
+		missing := extent{at, min(r.size, at+bytes)}
+		if isReplay {
+			missing.end = min(r.size, nextHugePage(at))
+		}
 		l.device.prefetch(&load{log: l, file: r.file, base: r.base, extent: missing, class: class})
+		at = missing.end
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"syscall"
@@ -26,6 +27,7 @@ type fetchFixture struct {
 	content []byte // What the segment should hold.
 	// bytesRead counts the reads of the segment, and rotted the writes that the log cannot notice.
 	bytesRead, rotted atomic.Int64
+	hugeLoads         atomic.Int64
 	loadErr           error
 	copies            bool
 	woken             chan struct{}
@@ -69,6 +71,9 @@ func (f rottingFile) ReadAt(p []byte, off int64) (int, error) {
 func (f rottingFile) Load(off, n int64) error {
 	if f.fixture.loadErr != nil {
 		return f.fixture.loadErr
+	}
+	if off%vfs.HugePage == 0 && n == vfs.HugePage {
+		f.fixture.hugeLoads.Add(1)
 	}
 	return f.File.Load(off, n)
 }
@@ -282,4 +287,41 @@ func TestPartialFetchIsWokenForTheRest(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Huge pages cost the least CPU time. Loading them for more replays than the cache has room for would read bytes twice.
+func TestReplayLoadsHugePagesIfThereIsRoom(t *testing.T) {
+	for _, others := range []int{0, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			const size = 8 * vfs.HugePage
+			f := newFetchFixture(t, size/fetchBatchBytes)
+			f.file(logSuffix).Evict(0, size)
+			for i := range others {
+				f.device.keepCached(loadedExtent{f.mem, fmt.Sprint("other", i), extent{0, 1}})
+			}
+			end := model.Offset(size / fetchBatchBytes / 4)
+			for at, err := model.Offset(0), error(nil); at < end; synctest.Wait() {
+				if at, _, err = f.fetch(at, 512<<10); err != nil {
+					t.Fatal(err)
+				}
+			}
+			want := int64(0)
+			if others == 0 {
+				want = (size/4 + maxBytesAhead) / vfs.HugePage
+			}
+			if got := f.hugeLoads.Load(); got != want {
+				t.Errorf("beside %d other replays, %d huge pages were loaded, want %d", others, got, want)
+			}
+		})
+	}
+}
+
+func TestFetchWithoutRoomForABatchReadsOnlyItsHeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFetchFixture(t, 4)
+		v, err := f.Fetch(FetchRequest{Limit: f.End(), MaxBytes: fetchBatchBytes - 1, Class: iosched.Cold, Waker: f})
+		if read := f.bytesRead.Load(); err != nil || v.Size() != 0 || v.End() != 0 || read > scanBlock {
+			t.Errorf("got %d bytes up to offset %d after reading %d (%v)", v.Size(), v.End(), read, err)
+		}
+	})
 }

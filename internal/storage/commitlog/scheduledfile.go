@@ -8,9 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// scanLoadBytes is how much a sequential reader loads when it finds a page missing.
-const scanLoadBytes = 2 << 20
-
 // scheduledFile is a segment file for a reader that may wait. What it reads from the disk goes through the scheduler.
 type scheduledFile struct {
 	vfs.File
@@ -38,7 +35,7 @@ func (f *scheduledFile) ReadAt(p []byte, off int64) (int, error) {
 	case !known:
 		return f.readInTurn(p, off)
 	case cached < wanted:
-		x.extent = extent{off + cached, min(x.end, off+max(wanted, cached+scanLoadBytes))}
+		x.extent = extent{off + cached, min(x.end, nextHugePage(off+wanted-1))}
 		x.run(f.ctx)
 	}
 	return f.File.ReadAt(p, off)

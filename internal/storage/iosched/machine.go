@@ -143,8 +143,8 @@ func (m *machine) admit(now time.Time) *request {
 	}
 	r, room := m.queues[class][0], (m.window(now)-m.inFlight)/pageBytes*pageBytes
 	m.limited = m.limited || room < max(r.want, Piece)
-	if room < Piece {
-		return nil
+	if room < Piece || room < min(r.want, MaxWindow/2) && m.liveFor(now) == 0 {
+		return nil // Half of the largest window keeps the disk busy, and splitting a request costs CPU time.
 	}
 	m.queues[class] = slices.Delete(m.queues[class], 0, 1)
 	r.granted = min(r.want, room)

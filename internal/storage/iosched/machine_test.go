@@ -200,3 +200,17 @@ func TestSlowStartDoesNotOpenTheWindowForGood(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleDiskDoesNotSplitRequestsOfHalfItsWindow(t *testing.T) {
+	var m machine
+	now := time.Unix(1e9, 0)
+	requests := []*request{{class: Cold, want: Piece}, {class: Cold, want: MaxWindow / 2}, {class: Cold, want: MaxWindow / 2}}
+	for _, r := range requests {
+		m.submit(r)
+		m.admit(now)
+	}
+	m.finish(requests[0])
+	if r := m.admit(now); r != requests[2] || r.granted != r.want {
+		t.Errorf("the last request got %d bytes, want all once there is room", requests[2].granted)
+	}
+}
