@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -56,10 +57,46 @@ func TestHungDiskStopsOnlyItsOwnCatchUp(t *testing.T) {
 				t.Errorf("the request lists %v, want %v", got, want)
 			}
 		}
-		f.paceCatchUp(t.Context(), false)
+		f.paceCatchUp(t.Context(), 0, false)
 		expectFetched("healthy")
 		close(disk.recovered)
 		time.Sleep(time.Second)
 		expectFetched("healthy", "hung")
 	})
+}
+
+// idleDisk is a broker without producers.
+type idleDisk struct{ Replicas }
+
+func (idleDisk) YieldTime() time.Duration { return 0 }
+
+func TestCatchUpPausesOnlyIfNoSyncPacesIt(t *testing.T) {
+	const took, allowed = time.Millisecond, 10 << 20
+	for name, c := range map[string]struct {
+		fsync, sourceIsBusy bool
+		produced            model.Offset
+		pause               time.Duration
+		bytes               int
+	}{
+		"alone":                {bytes: allowed},
+		"beside producers":     {sourceIsBusy: true, pause: 3 * took, bytes: yieldFetchBytes},
+		"behind the producers": {sourceIsBusy: true, produced: 1, bytes: busyFetchBytes},
+		"with fsync":           {sourceIsBusy: true, fsync: true, bytes: busyFetchBytes},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFixture(t)
+			w.opts.Config().Topic.FsyncAcks = c.fsync
+			w.follow("x")
+			f := w.fetcher()
+			f.applyUpdates()
+			w.replicas, f.wake = idleDisk{}, nil
+			f.recordProgress(f.duePartitions[0], 100)
+			f.recordProgress(f.duePartitions[0], 100+c.produced)
+			began := time.Now()
+			f.paceCatchUp(t.Context(), took, c.sourceIsBusy)
+			if pause, bytes := time.Since(began), f.fetchBytes(allowed); pause != c.pause || bytes != c.bytes {
+				t.Errorf("%s: pauses for %v and fetches %d bytes, want %v and %d", name, pause, bytes, c.pause, c.bytes)
+			}
+		})
+	}
 }

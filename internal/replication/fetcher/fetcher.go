@@ -60,6 +60,8 @@ type fetcher struct {
 	failures     int
 	lastWarning  time.Time
 	besideLiveIO bool // At the last response of a catch-up fetcher, this broker or the peer had live I/O.
+	yields       bool // It then had only partitions with durability=os.
+	yielder      iosched.Yielder
 	// pendingStarts are the partitions whose log start offset is being written; see schedulePendingStarts.
 	pendingStarts map[*partitionState]struct{}
 	startWait     time.Duration
@@ -79,15 +81,16 @@ type assignment struct {
 // partitionState is a fetcher's state for one partition.
 type partitionState struct {
 	assignment
-	id             partitionID
-	position       partition.Position // The position last sent to the peer.
-	inSession      bool               // The partition is in the fetch session.
-	due            bool
-	fetchesAhead   bool // The next fetch need not wait until the records are synced.
-	failures       int
-	retryAt        time.Time // When its backoff ends.
-	caughtUp       bool      // The replica has reached the high watermark.
-	hasLargeAppend bool      // A large response may not be synced yet.
+	id                partitionID
+	position          partition.Position // The position last sent to the peer.
+	inSession         bool               // The partition is in the fetch session.
+	due               bool
+	fetchesAhead      bool // The next fetch need not wait until the records are synced.
+	failures          int
+	retryAt           time.Time    // When its backoff ends.
+	caughtUp          bool         // The replica has reached the high watermark.
+	lastHighWatermark model.Offset // The high watermark in the last response.
+	hasLargeAppend    bool         // A large response may not be synced yet.
 	// syncing is set while a sync that syncCatchUp started is running.
 	syncing atomic.Bool
 }
@@ -137,6 +140,7 @@ func (f *fetcher) run(ctx context.Context) {
 			f.idle(ctx)
 			continue
 		}
+		sent := time.Now()
 		resp, err := peers.As[*wire.FetchResponse](f.send(ctx, q))
 		if err == nil && resp.ErrorCode != 0 {
 			err = wire.ErrorCode(resp.ErrorCode)
@@ -155,7 +159,7 @@ func (f *fetcher) run(ctx context.Context) {
 			f.toReport = nil
 		}
 		if f.catchUp {
-			f.paceCatchUp(ctx, resp.BusyMs > 0)
+			f.paceCatchUp(ctx, time.Since(sent), resp.BusyMs > 0)
 		}
 	}
 }
@@ -193,7 +197,7 @@ func (f *fetcher) applyUpdates() bool {
 			if x != nil {
 				f.removeFromSession(x)
 			}
-			f.partitions[id] = &partitionState{assignment: n, id: id, caughtUp: !f.catchUp}
+			f.partitions[id] = &partitionState{assignment: n, id: id, lastHighWatermark: model.NoOffset, caughtUp: !f.catchUp}
 			f.schedule(f.partitions[id])
 		case f.catchUp && n.IsInSync():
 			f.handOver(x)
@@ -438,6 +442,7 @@ func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartit
 			err = x.Replicate(x.position, p.Records, leader, f.manager.opts.Now())
 		}
 		x.caughtUp = x.Log().End() >= leader.HighWatermark
+		f.recordProgress(x, leader.HighWatermark)
 		x.hasLargeAppend = x.hasLargeAppend || len(p.Records) >= iosched.Piece
 		f.manager.throttle.charge(x, len(p.Records), time.Now())
 		moved = len(p.Records) > 0 || leader.Start > x.position.DurableStart
@@ -466,6 +471,7 @@ func (f *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponseP
 		f.manager.throttle.charge(x, len(p.Records), now)
 		f.toReport = append(f.toReport, x)
 	}
+	f.recordProgress(x, model.Offset(p.HighWatermark))
 	return err
 }
 

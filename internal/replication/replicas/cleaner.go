@@ -119,20 +119,19 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 		c.owner.opts.Log.Error("cannot start the log cleaner thread", "err", err)
 		return
 	}
-	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: c.pace}
+	pass := backgroundPass{limiter: &c.limiter, mustYield: c.owner.hasUnsyncedProducers, required: c.owner.requiredCompaction}
+	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: func(ctx context.Context, bytes int) error {
+		c.stats.BytesMoved.Add(uint64(bytes))
+		runtime.Gosched() // A pass over cached segments may never wait, and would keep requests off its processor for 10 ms at a time.
+		return pass.pace(ctx, bytes)
+	}}
 	for ctx.Err() == nil {
+		pass.begin()
 		if !c.cleanOne(ctx, tools) {
 			m.Release()
 			backoff.Sleep(ctx, cfg.Backoff)
 		}
 	}
-}
-
-// pace enforces log.cleaner.io.max.bytes.per.second. Below that limit, the scheduler of the log's disk sets the pace.
-func (c *cleaner) pace(ctx context.Context, bytes int) error {
-	c.stats.BytesMoved.Add(uint64(bytes))
-	runtime.Gosched() // A pass over cached segments never waits, and would keep requests off its processor for 10 ms at a time.
-	return c.limiter.wait(ctx, bytes)
 }
 
 // dirtyLog is a log to be cleaned.

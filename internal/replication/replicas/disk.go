@@ -29,6 +29,7 @@ type disk struct {
 	reassignedLogs  atomic.Int64      // Logs that load renamed to -stray because their partitions were reassigned.
 	failureReported atomic.Bool       // The failure has been reported to the controller.
 	loggedFull      bool              // The maintenance loop has logged that the disk is full.
+	compactedBytes  atomic.Int64      // Of the appends to compacted logs since startup.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// appliedTurn holds the highest offset passed to writeApplied, except during a write.

@@ -28,6 +28,9 @@ func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 	if awaited && !cfg.FsyncAcks { // The flusher reports the others.
 		d.device.NoteUnsynced()
 	}
+	if cfg.Compact {
+		d.compactedBytes.Add(int64(bytes))
+	}
 	d.trimmer.beginAppend(cfg, bytes)
 }
 

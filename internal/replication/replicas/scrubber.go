@@ -144,6 +144,8 @@ func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 	var all []*replica
 	s.owner.each(func(x *replica) { all = append(all, x) })
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	pass := &backgroundPass{limiter: &s.limiter, mustYield: s.owner.hasUnsyncedProducers}
+	pass.begin()
 	for _, x := range all {
 		log, from := x.Log(), progress.offsets[x.disk][x.ID]
 		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() || from == log.End() {
@@ -163,10 +165,10 @@ func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 			},
 			Pace: func(ctx context.Context, bytes int) error {
 				s.stats.Bytes.Add(uint64(bytes))
-				return s.throttle(ctx, bytes)
+				return s.throttle(ctx, pass, bytes)
 			},
 		})
-		if s.throttle(ctx, scrubLogCost) != nil {
+		if s.throttle(ctx, pass, scrubLogCost) != nil {
 			return false
 		}
 		if err != nil && !isInterruption(err) && x.Err() == nil {
@@ -177,14 +179,14 @@ func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 	return true
 }
 
-// throttle enforces log.scrub.bytes.per.second. Below that limit, the scheduler of each disk sets the pace.
-func (s *scrubber) throttle(ctx context.Context, bytes int) error {
+// throttle enforces log.scrub.bytes.per.second.
+func (s *scrubber) throttle(ctx context.Context, pass *backgroundPass, bytes int) error {
 	rate := s.owner.config.Load().Scrub.BytesPerSecond
 	if rate == 0 {
 		return errScrubOff
 	}
 	s.limiter.setRate(float64(rate))
-	return s.limiter.wait(ctx, bytes)
+	return pass.pace(ctx, bytes)
 }
 
 // repairPending handles the scheduled partitions, one at a time.

@@ -11,7 +11,7 @@ import (
 // Scheduler schedules the I/O of one disk. It is safe for concurrent use.
 type Scheduler struct {
 	now func() time.Time
-	// hasUnsynced is set by NoteUnsynced, and cleared by BusyFor.
+	// hasUnsynced is set by NoteUnsynced, and cleared by UnsyncedFor.
 	hasUnsynced atomic.Bool
 	mu          struct {
 		lockorder.Mutex[lockorder.DiskQueue]
@@ -19,7 +19,7 @@ type Scheduler struct {
 		// waiting holds the stream of each queued request.
 		waiting map[*request]*Stream
 		stats   Stats
-		// lastUnsynced is when BusyFor last found hasUnsynced set.
+		// lastUnsynced is when UnsyncedFor last found hasUnsynced set.
 		lastUnsynced time.Time
 	}
 }
@@ -58,22 +58,26 @@ func (s *Scheduler) LiveFor() time.Duration {
 }
 
 // NoteUnsynced reports an append that a producer waits for, but that is acknowledged without a sync. It has no latency that
-// the window could adapt to, so it affects only BusyFor. It takes no lock and does not read the clock.
+// the window could adapt to, so it affects only UnsyncedFor and BusyFor.
+// It takes no lock and does not read the clock.
 func (s *Scheduler) NoteUnsynced() {
 	if !s.hasUnsynced.Load() {
 		s.hasUnsynced.Store(true)
 	}
 }
 
-// BusyFor is LiveFor, but also counts unsynced appends, from the first call that sees them.
-func (s *Scheduler) BusyFor() time.Duration {
+// BusyFor is the longer of LiveFor and UnsyncedFor.
+func (s *Scheduler) BusyFor() time.Duration { return max(s.LiveFor(), s.UnsyncedFor()) }
+
+// UnsyncedFor is LiveFor for unsynced appends. They count from the first call that sees them.
+func (s *Scheduler) UnsyncedFor() time.Duration {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.hasUnsynced.Swap(false) {
 		s.mu.lastUnsynced = now
 	}
-	return max(s.mu.liveFor(now), remembered(s.mu.lastUnsynced, now))
+	return remembered(s.mu.lastUnsynced, now)
 }
 
 // Window returns how many bytes the disk may currently be given at a time.

@@ -1,0 +1,67 @@
+package replicas
+
+import (
+	"context"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+)
+
+// compactionLeadRatio is how many bytes a cleaner worker must read and write for each byte that is appended to compacted
+// logs. Keeping a log at dirty ratio r takes a ratio of 2/r. With less, the log would grow without bound.
+const compactionLeadRatio = 8
+
+// backgroundPass paces a pass of the cleaner or the scrubber by its rate limit, and by an [iosched.Yielder] while the broker
+// has producers with durability=os. Beside other producers, the scheduler of each disk sets the pace.
+type backgroundPass struct {
+	limiter   *rateLimiter
+	mustYield func() bool
+	// required, if not nil, returns a total of bytes that the pass has to keep up with. seen is its last result.
+	required func() int64
+	seen     int64
+	yielder  iosched.Yielder
+	began    time.Time // Of the current piece.
+}
+
+// begin is called before each pass.
+func (p *backgroundPass) begin() {
+	if p.yielder, p.began = (iosched.Yielder{}), time.Now(); p.required != nil {
+		p.seen = p.required()
+	}
+}
+
+// pace is called after each piece of work. Its only error is that of ctx.
+func (p *backgroundPass) pace(ctx context.Context, bytes int) error {
+	ended, before := time.Now(), p.seen
+	if p.required != nil {
+		p.seen = p.required()
+	}
+	p.yielder.Note(int64(bytes), p.seen-before)
+	if err := p.limiter.wait(ctx, bytes); err != nil {
+		return err
+	}
+	if rest := p.yielder.Pause(ended.Sub(p.began)) - time.Since(ended); rest > 0 && p.mustYield() {
+		backoff.Sleep(ctx, rest)
+	}
+	p.began = time.Now()
+	return ctx.Err()
+}
+
+// hasUnsyncedProducers reports whether any disk has just had an append with durability=os that a producer waited for.
+func (r *Replicas) hasUnsyncedProducers() bool {
+	for _, d := range r.disks {
+		if d.device.UnsyncedFor() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// requiredCompaction returns how many bytes the appends since startup require the cleaner to read and write.
+func (r *Replicas) requiredCompaction() (bytes int64) {
+	for _, d := range r.disks {
+		bytes += compactionLeadRatio * d.compactedBytes.Load()
+	}
+	return bytes
+}

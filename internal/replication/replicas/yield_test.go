@@ -1,0 +1,39 @@
+package replicas
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		busy, required := false, int64(5000)
+		p := backgroundPass{limiter: new(rateLimiter), mustYield: func() bool { return busy }, required: func() int64 { return required }}
+		p.limiter.setRate(1e12)
+		expect := func(what string, work, want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			for range 10 {
+				time.Sleep(work)
+				if err := p.pace(t.Context(), 1000); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := time.Since(began); got != want {
+				t.Errorf("%s: ten pieces took %v, want %v", what, got, want)
+			}
+		}
+		p.begin()
+		expect("alone", ms, 10*ms)
+		busy = true
+		expect("beside producers", ms, 40*ms)
+		expect("after waiting for the disk", 100*ms, 1500*ms)
+		required += 8500
+		expect("behind the producers for eight pieces", ms, 16*ms)
+		required += 1e6
+		p.begin()
+		expect("in a new pass", ms, 40*ms)
+	})
+}
