@@ -52,19 +52,28 @@ func (r cloudResult) String() string {
 	return fmt.Sprintf("%s, beside %.1f MB/s", r.latency, r.mbps)
 }
 
-// printCloudRatios compares the loads that ran on both Barnabas binaries.
+// printCloudRatios compares the loads that ran on both Barnabas binaries, and those beside heavy work with "few" alone.
 func printCloudRatios(results map[string]cloudResult) {
 	for _, l := range cloudLoads {
-		ours, theirs, text := results["default."+l.name], results["against."+l.name], ""
-		if ours.latency.Records > 0 && theirs.latency.Records > 0 {
-			text = formatRatio("p50", ours.latency.P50, theirs.latency.P50) + formatRatio("p99", ours.latency.P99, theirs.latency.P99)
+		for _, pair := range [][2]string{{"default.", "against."}, {"os.", "against-os."}} {
+			printCloudRatio(results, pair[0]+l.name, pair[1]+l.name)
+			if l.beside != nil {
+				printCloudRatio(results, pair[0]+l.name, pair[0]+"few")
+			}
 		}
-		if ours.mbps > 0 && theirs.mbps > 0 {
-			text += formatRatio("MB/s", ours.mbps, theirs.mbps)
-		}
-		if text != "" {
-			fmt.Printf("%-24s %s\n", l.name, strings.TrimSpace(text))
-		}
+	}
+}
+
+func printCloudRatio(results map[string]cloudResult, name, otherName string) {
+	r, other, text := results[name], results[otherName], ""
+	if r.latency.Records > 0 && other.latency.Records > 0 {
+		text = formatRatio("p50", r.latency.P50, other.latency.P50) + formatRatio("p99", r.latency.P99, other.latency.P99)
+	}
+	if r.mbps > 0 && other.mbps > 0 {
+		text += formatRatio("MB/s", r.mbps, other.mbps)
+	}
+	if text != "" {
+		fmt.Printf("%-48s %s\n", name+" / "+otherName, strings.TrimSpace(text))
 	}
 }
 

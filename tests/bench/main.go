@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -48,11 +49,28 @@ type load struct {
 	topicConfigs []string // Topic configs.
 	// Topic configs that give Barnabas and Kafka the same durability.
 	ourConfig, kafkaConfig string
-	baselineArgs           []string // Arguments of "bench raw".
-	baselineRow            string   // The output row that is the baseline.
+	baselines              []baseline
 	// measure, if not nil, replaces the run of "bench" with args. It gets a topic with this many partitions.
 	measure    func(*broker, load) (row, error)
 	partitions int
+}
+
+// baseline is a row of "bench raw" with some arguments.
+type baseline struct {
+	row  string
+	args []string
+}
+
+func (b baseline) measure(bytes float64) (row, error) {
+	args := append([]string{"raw", "--dir", *dir}, b.args...)
+	if bytes > 0 {
+		args = append(args, "--bytes", scaledBytes(bytes))
+	}
+	rows, err := bench(args...)
+	if i := slices.IndexFunc(rows, func(r row) bool { return strings.HasPrefix(r.What, b.row) }); i >= 0 {
+		return rows[i], nil
+	}
+	return row{}, cmp.Or(err, fmt.Errorf("bench raw has no row %q", b.row))
 }
 
 // isSelected reports whether the load's name contains one of the alternatives of -only.
@@ -72,14 +90,18 @@ func loads() []load {
 	produce := func(name string, size, partitions int) load {
 		return load{
 			name: name, bytes: 4e9, ourConfig: "durability=os", topicConfigs: recyclePages(partitions),
-			args:         []string{"produce", "--connections", "2", "--size", fmt.Sprint(size), "--partitions", fmt.Sprint(partitions)},
-			baselineArgs: []string{"--partitions", fmt.Sprint(partitions)}, baselineRow: "produce floor",
+			args:      []string{"produce", "--connections", "2", "--size", fmt.Sprint(size), "--partitions", fmt.Sprint(partitions)},
+			baselines: []baseline{{"produce floor", []string{"--partitions", fmt.Sprint(partitions)}}},
 		}
 	}
 	fetch := func(partitions int) load {
 		return load{
 			name: fmt.Sprintf("fetch, 1 KiB, %d partitions", partitions), bytes: 2e9, ourConfig: "durability=os",
-			args: []string{"consume", "--partitions", fmt.Sprint(partitions)}, baselineRow: "fetch floor: sendfile", baselineArgs: []string{"--batch", "1048576"},
+			args: []string{"consume", "--partitions", fmt.Sprint(partitions)},
+			baselines: []baseline{
+				{"fetch floor: sendfile", []string{"--batch", "1048576"}},
+				{"fetch floor: request", []string{"--partitions", fmt.Sprint(partitions)}},
+			},
 		}
 	}
 	return []load{
@@ -93,21 +115,21 @@ func loads() []load {
 		},
 		{
 			name: "durable 16 KiB batches, 16 partitions", bytes: 4e8, ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
-			args:         []string{"produce", "--connections", "16", "--depth", "1", "--batch", "16384", "--partitions", "16"},
-			baselineArgs: []string{"--fsync", "--batch", "16384", "--partitions", "16"}, baselineRow: "write, one syncfs",
+			args:      []string{"produce", "--connections", "16", "--depth", "1", "--batch", "16384", "--partitions", "16"},
+			baselines: []baseline{{"write, one syncfs", []string{"--fsync", "--batch", "16384", "--partitions", "16"}}},
 		},
 		fetch(1), fetch(64),
 		{name: "first read from the disk, 1 partition", bytes: 1e9, ourConfig: "durability=os", measure: measureColdRead, partitions: 1},
 		{name: "produce with five consumers, 6 partitions", bytes: 1e9, ourConfig: "durability=os", measure: measureFanOut, partitions: 6},
 		{
 			name: "latency, 10,000/s, durable", ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
-			args:         []string{"latency", "--rate", "10000", "--seconds", "8"},
-			baselineArgs: []string{"--rate", "10000", "--batch", "1024", "--fsync"}, baselineRow: "latency floor",
+			args:      []string{"latency", "--rate", "10000", "--seconds", "8"},
+			baselines: []baseline{{"latency floor", []string{"--rate", "10000", "--batch", "1024", "--fsync"}}},
 		},
 		{
 			name: "latency, 10,000/s, page cache", ourConfig: "durability=os",
-			args:         []string{"latency", "--rate", "10000", "--seconds", "8"},
-			baselineArgs: []string{"--rate", "10000", "--batch", "1024"}, baselineRow: "latency floor",
+			args:      []string{"latency", "--rate", "10000", "--seconds", "8"},
+			baselines: []baseline{{"latency floor", []string{"--rate", "10000", "--batch", "1024"}}},
 		},
 	}
 }
@@ -208,22 +230,14 @@ func run() error {
 // compare runs one load: the baseline, then each broker.
 func compare(l load, brokers []*broker) error {
 	fmt.Println(l.name)
-	var baseline row
-	if l.baselineRow != "" {
-		args := append([]string{"raw", "--dir", *dir}, l.baselineArgs...)
-		if l.bytes > 0 {
-			args = append(args, "--bytes", scaledBytes(l.bytes))
-		}
-		rows, err := bench(args...)
+	var baselines []row
+	for _, b := range l.baselines {
+		r, err := b.measure(l.bytes)
 		if err != nil {
 			return err
 		}
-		for _, r := range rows {
-			if strings.HasPrefix(r.What, l.baselineRow) {
-				baseline = r
-			}
-		}
-		fmt.Printf("  %-9s %s\n", "baseline", baseline.asBaseline())
+		baselines = append(baselines, r)
+		fmt.Printf("  %-9s %s   (%s)\n", "baseline", r.asBaseline(), r.What)
 	}
 	var first row
 	for i, b := range brokers {
@@ -238,8 +252,10 @@ func compare(l load, brokers []*broker) error {
 			return err
 		}
 		fmt.Printf("  %-9s %s", b.name, r.figures())
-		if baseline.MBps > 0 {
-			fmt.Printf("   %.2f of the baseline's speed, %.2f × its CPU", r.MBps/baseline.MBps, r.BrokerCPU/baseline.CPU)
+		for _, x := range baselines {
+			if x.MBps > 0 {
+				fmt.Printf("   %.2f of the baseline's speed, %.2f × its CPU", r.MBps/x.MBps, r.BrokerCPU/x.CPU)
+			}
 		}
 		if i == 0 {
 			first = r

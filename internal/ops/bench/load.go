@@ -29,6 +29,12 @@ const (
 	benchFetchVersion   = 12
 )
 
+// The limits of a fetch, for each partition and in all.
+const (
+	partitionFetchBytes = 1 << 20
+	fetchBytes          = 16 << 20
+)
+
 // load is a load generator. It sends prebuilt requests over its own connections, so that client cost is negligible
 // and the result measures the brokers.
 type load struct {
@@ -384,10 +390,10 @@ func (l *load) fetch(c *rawConn, q *wire.FetchRequest, r *wire.FetchResponse, pa
 
 func (l *load) fetchRequest(q *wire.FetchRequest, partitions []int, next []int64) {
 	q.Reset()
-	q.MaxWaitMs, q.MinBytes, q.MaxBytes, q.SessionEpoch = 500, 1, 16<<20, -1
+	q.MaxWaitMs, q.MinBytes, q.MaxBytes, q.SessionEpoch = 500, 1, fetchBytes, -1
 	t := wire.Extend(&q.Topics)
 	t.Topic = l.Topic
-	whole := int32(max(1, (1<<20)/len(l.batchBytes)) * len(l.batchBytes))
+	whole := int32(max(1, partitionFetchBytes/len(l.batchBytes)) * len(l.batchBytes))
 	// Start at a random partition, so that the response size limit does not starve the last partitions.
 	turn := rand.IntN(len(partitions))
 	for i := range partitions {

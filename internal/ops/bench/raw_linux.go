@@ -37,7 +37,7 @@ func Raw(f *Options, report func(Result) error) error {
 	}
 	defer os.RemoveAll(dir)
 	r := &rawBench{Options: f, report: report, dir: dir, payload: bytes.Repeat([]byte("barnabas"), f.Batch/8+1)[:f.Batch], total: int64(f.Bytes)}
-	steps := []func() error{r.receive, r.checksum, r.write, r.receiveAndWrite, r.sendfile, r.readAndSend}
+	steps := []func() error{r.receive, r.checksum, r.write, r.receiveAndWrite, r.sendfile, r.readAndSend, r.respond}
 	switch {
 	case f.Rate > 0:
 		steps = []func() error{r.relay}
