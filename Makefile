@@ -231,7 +231,7 @@ bench-compare: barnabas bin/release-$(AGAINST)
 	@cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.25
 	@if [ "$$(id -u)" != 0 ]; then echo 'Not run: the loads on emulated cloud volumes, which need root.'; else \
 		cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5 -cloud ext4 \
-		-only '^(default|against)\.(few|backfill|bulk|rebuild|small|large|compaction)$$'; fi
+		-only '^(default|against)\.(few|backfill|backfill_alone|bulk|rebuild|small|large|compaction)$$'; fi
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka

@@ -104,6 +104,7 @@ func loads() []load {
 			},
 		}
 	}
+	latencySeconds := fmt.Sprint(max(8**scale, 2))
 	return []load{
 		produce("produce, 1 KiB, 1 partition", 1024, 1),
 		produce("produce, 1 KiB, 64 partitions", 1024, 64),
@@ -123,12 +124,12 @@ func loads() []load {
 		{name: "produce with five consumers, 6 partitions", bytes: 1e9, ourConfig: "durability=os", measure: measureFanOut, partitions: 6},
 		{
 			name: "latency, 10,000/s, durable", ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
-			args:      []string{"latency", "--rate", "10000", "--seconds", "8"},
+			args:      []string{"latency", "--rate", "10000", "--seconds", latencySeconds},
 			baselines: []baseline{{"latency floor", []string{"--rate", "10000", "--batch", "1024", "--fsync"}}},
 		},
 		{
 			name: "latency, 10,000/s, page cache", ourConfig: "durability=os",
-			args:      []string{"latency", "--rate", "10000", "--seconds", "8"},
+			args:      []string{"latency", "--rate", "10000", "--seconds", latencySeconds},
 			baselines: []baseline{{"latency floor", []string{"--rate", "10000", "--batch", "1024"}}},
 		},
 	}
