@@ -222,6 +222,9 @@ func (i *Image) Brokers() []*Broker {
 	return slices.SortedFunc(maps.Values(i.brokers), func(a, b *Broker) int { return cmp.Compare(a.ID, b.ID) })
 }
 
+// BrokerCount returns the number of registered brokers.
+func (i *Image) BrokerCount() int { return len(i.brokers) }
+
 // Live returns the brokers that are neither fenced nor in controlled shutdown, sorted by id.
 func (i *Image) Live() []*Broker {
 	return slices.DeleteFunc(i.Brokers(), func(b *Broker) bool { return b.Fenced || b.Stopping })

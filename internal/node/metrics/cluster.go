@@ -40,7 +40,7 @@ func (c *scrape) collectCluster(s sink) {
 	s.gauge("metadata_partitions", int64(image.PartitionCount()))
 	live := len(image.Live())
 	s.gauge("metadata_brokers", int64(live), "live")
-	s.gauge("metadata_brokers", int64(len(image.Brokers())-live), "fenced")
+	s.gauge("metadata_brokers", int64(image.BrokerCount()-live), "fenced")
 	s.gauge("metadata_offset", int64(image.End()))
 	s.gauge("metadata_epoch", int64(c.Quorum.Epoch()))
 	s.gauge("metadata_controller", boolToInt(c.Client.IsController()), c.Dirs.ClusterID())

@@ -229,7 +229,7 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 // recordOwner lets the next incarnation tell whether only this process died. A node that is alone does not spend a sync of
 // its start on that: it has no replica to be compared with until a second broker registers.
 func (d *disk) recordOwner(image *metadata.Image) {
-	d.failUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), len(image.Brokers()) > 1))
+	d.failUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), image.BrokerCount() > 1))
 }
 
 // close stores the outstanding recovery points, closes all logs and, unless the disk has failed, writes the clean

@@ -361,7 +361,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	defer r.fetchers.Apply()
 	r.image.Store(image)
 	r.expirePlans()
-	if len(delta.From.Brokers()) <= 1 && len(image.Brokers()) > 1 {
+	if delta.From.BrokerCount() <= 1 && image.BrokerCount() > 1 {
 		for _, d := range r.disks {
 			if d.failure() == nil {
 				d.recordOwner(image)
