@@ -6,7 +6,9 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -39,6 +41,7 @@ func (c *cluster) add(racks ...string) {
 		n := node.New(c.t, fmt.Sprint("node.id=", len(c.nodes)+1), "broker.rack="+rack, "cluster.join="+strings.Join(c.seeds, ","), "cluster.bootstrap.expect=3",
 			"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500", "leader.imbalance.check.interval.seconds=2", "cluster.balancer.delay.ms=1000",
 			"replica.replacement.delay.ms=10000", "replica.replacement.rack.delay.ms=10000", "offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6")
+		c.mountDisk(filepath.Dir(n.Data))
 		c.t.Cleanup(n.Kill) // The last nodes to stop would wait for a quorum.
 		if n.Addr = node.FreeAddr(c.t); len(c.nodes) < len(c.seeds) {
 			n.Addr = c.seeds[len(c.nodes)]
@@ -55,6 +58,14 @@ func (c *cluster) add(racks ...string) {
 		c.client = client
 		c.t.Cleanup(client.Close)
 	}
+}
+
+// mountDisk gives a node a file system of its own. The balancer acts on disk usage, so it must not see the machine's.
+func (c *cluster) mountDisk(dir string) {
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=4g"); err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
 }
 
 func (c *cluster) each(rack string, do func(*node.Node)) {

@@ -12,9 +12,14 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
+func TestMain(m *testing.M) { node.Main(m) }
+
 // Nine nodes under a checked load lose each rack in turn, grow to twelve and shrink again. The only commands that
 // change anything are the drains.
 func TestClusterRunsItself(t *testing.T) {
+	if !node.OwnMounts(t) {
+		return
+	}
 	c := newCluster(t)
 	c.add("a", "a", "a", "b", "b", "b", "c", "c", "c") // The three seeds, which are the first voters, share a rack.
 	c.run("topic create ballast -p 36 -r 3")
