@@ -9,6 +9,7 @@ type ControllerRegistrationRequest struct {
 	ZkMigrationReady bool                                    // versions 0+
 	Listeners        []ControllerRegistrationRequestListener // versions 0+
 	Features         []ControllerRegistrationRequestFeature  // versions 0+
+	Rack             string                                  // versions 0+, tag 10000
 }
 
 // NewControllerRegistrationRequest returns a ControllerRegistrationRequest with Kafka's defaults.
@@ -50,6 +51,7 @@ func (m *ControllerRegistrationRequest) Reset() {
 	m.ZkMigrationReady = false
 	m.Listeners = m.Listeners[:0]
 	m.Features = m.Features[:0]
+	m.Rack = ""
 }
 
 func (m *ControllerRegistrationRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -69,7 +71,20 @@ func (m *ControllerRegistrationRequest) appendTo(dst []byte, version int16) ([]b
 			return dst, err
 		}
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Rack != "" {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Rack != "" {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		if len(m.Rack) > maxTextBytes {
+			return dst, errLong("ControllerRegistrationRequest", "Rack", version)
+		}
+		dst = AppendCompactString(dst, m.Rack)
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -91,7 +106,18 @@ func (m *ControllerRegistrationRequest) readFrom(r *Reader, version int16) {
 			return
 		}
 	}
-	r.SkipTags()
+	m.Rack = ""
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Rack = r.Text(true)
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // ControllerRegistrationRequestListener is Kafka's Listener, inside ControllerRegistrationRequest.

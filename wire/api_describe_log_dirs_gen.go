@@ -4,8 +4,9 @@ package wire
 
 // DescribeLogDirsRequest is Kafka's DescribeLogDirs request, key 35: versions 1-5, flexible from 2.
 type DescribeLogDirsRequest struct {
-	Topics             []DescribeLogDirsRequestDescribableLogDirTopic // versions 1+, nullable 1+
-	IncludeRemoteSizes bool                                           // versions 2+, tag 10000, ignorable
+	Topics               []DescribeLogDirsRequestDescribableLogDirTopic // versions 1+, nullable 1+
+	IncludeRemoteSizes   bool                                           // versions 2+, tag 10000, ignorable
+	IncludeReservedBytes bool                                           // versions 2+, tag 10001, ignorable
 }
 
 // NewDescribeLogDirsRequest returns a DescribeLogDirsRequest with Kafka's defaults.
@@ -42,6 +43,7 @@ func (m *DescribeLogDirsRequest) ReadFrom(r *Reader, version int16) error {
 func (m *DescribeLogDirsRequest) Reset() {
 	m.Topics = emptied(m.Topics)
 	m.IncludeRemoteSizes = false
+	m.IncludeReservedBytes = false
 }
 
 func (m *DescribeLogDirsRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -58,10 +60,17 @@ func (m *DescribeLogDirsRequest) appendTo(dst []byte, version int16) ([]byte, er
 		if m.IncludeRemoteSizes {
 			tags++
 		}
+		if m.IncludeReservedBytes {
+			tags++
+		}
 		dst = AppendUvarint(dst, tags)
 		if m.IncludeRemoteSizes {
 			dst = AppendTag(dst, 10000, 1)
 			dst = AppendBool(dst, m.IncludeRemoteSizes)
+		}
+		if m.IncludeReservedBytes {
+			dst = AppendTag(dst, 10001, 1)
+			dst = AppendBool(dst, m.IncludeReservedBytes)
 		}
 	}
 	return dst, nil
@@ -81,6 +90,7 @@ func (m *DescribeLogDirsRequest) readFrom(r *Reader, version int16) {
 		}
 	}
 	m.IncludeRemoteSizes = false
+	m.IncludeReservedBytes = false
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -88,6 +98,10 @@ func (m *DescribeLogDirsRequest) readFrom(r *Reader, version int16) {
 			case 10000:
 				end := r.enter(size)
 				m.IncludeRemoteSizes = r.Bool()
+				r.leave(end)
+			case 10001:
+				end := r.enter(size)
+				m.IncludeReservedBytes = r.Bool()
 				r.leave(end)
 			default:
 				r.skip(size)
@@ -98,6 +112,9 @@ func (m *DescribeLogDirsRequest) readFrom(r *Reader, version int16) {
 
 func (m *DescribeLogDirsRequest) omits(version int16) bool {
 	if !(version >= 2) && m.IncludeRemoteSizes {
+		return true
+	}
+	if !(version >= 2) && m.IncludeReservedBytes {
 		return true
 	}
 	return false
@@ -235,12 +252,13 @@ func (m *DescribeLogDirsResponse) EachError(each func(ErrorCode)) {
 
 // DescribeLogDirsResponseDescribeLogDirsResult is Kafka's DescribeLogDirsResult, inside DescribeLogDirsResponse.
 type DescribeLogDirsResponseDescribeLogDirsResult struct {
-	ErrorCode   int16                                         // versions 1+
-	LogDir      string                                        // versions 1+
-	Topics      []DescribeLogDirsResponseDescribeLogDirsTopic // versions 1+
-	TotalBytes  int64                                         // versions 4+, default -1, ignorable
-	UsableBytes int64                                         // versions 4+, default -1, ignorable
-	IsCordoned  bool                                          // versions 5+, ignorable
+	ErrorCode     int16                                         // versions 1+
+	LogDir        string                                        // versions 1+
+	Topics        []DescribeLogDirsResponseDescribeLogDirsTopic // versions 1+
+	TotalBytes    int64                                         // versions 4+, default -1, ignorable
+	UsableBytes   int64                                         // versions 4+, default -1, ignorable
+	IsCordoned    bool                                          // versions 5+, ignorable
+	ReservedBytes int64                                         // versions 2+, tag 10000, ignorable
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -251,6 +269,7 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) Reset() {
 	m.TotalBytes = -1
 	m.UsableBytes = -1
 	m.IsCordoned = false
+	m.ReservedBytes = 0
 }
 
 func (m *DescribeLogDirsResponseDescribeLogDirsResult) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -277,7 +296,15 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) appendTo(dst []byte, vers
 		dst = AppendBool(dst, m.IsCordoned)
 	}
 	if flexible {
-		dst = AppendNoTags(dst)
+		tags := uint32(0)
+		if m.ReservedBytes != 0 {
+			tags++
+		}
+		dst = AppendUvarint(dst, tags)
+		if m.ReservedBytes != 0 {
+			dst = AppendTag(dst, 10000, 8)
+			dst = AppendInt64(dst, m.ReservedBytes)
+		}
 	}
 	return dst, nil
 }
@@ -308,8 +335,19 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) readFrom(r *Reader, versi
 	} else {
 		m.IsCordoned = false
 	}
+	m.ReservedBytes = 0
 	if flexible {
-		r.SkipTags()
+		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+			tag, size := r.tag()
+			switch tag {
+			case 10000:
+				end := r.enter(size)
+				m.ReservedBytes = r.Int64()
+				r.leave(end)
+			default:
+				r.skip(size)
+			}
+		}
 	}
 }
 

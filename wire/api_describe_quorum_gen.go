@@ -639,12 +639,14 @@ func (m *DescribeQuorumResponseReplicaState) readFrom(r *Reader, version int16) 
 type DescribeQuorumResponseNode struct {
 	NodeID    int32                            // versions 2+
 	Listeners []DescribeQuorumResponseListener // versions 2+
+	Rack      string                           // versions 2+, tag 10000, ignorable
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
 func (m *DescribeQuorumResponseNode) Reset() {
 	m.NodeID = 0
 	m.Listeners = m.Listeners[:0]
+	m.Rack = ""
 }
 
 func (m *DescribeQuorumResponseNode) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -656,7 +658,20 @@ func (m *DescribeQuorumResponseNode) appendTo(dst []byte, version int16) ([]byte
 			return dst, err
 		}
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Rack != "" {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Rack != "" {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		if len(m.Rack) > maxTextBytes {
+			return dst, errLong("DescribeQuorumResponseNode", "Rack", version)
+		}
+		dst = AppendCompactString(dst, m.Rack)
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -669,7 +684,18 @@ func (m *DescribeQuorumResponseNode) readFrom(r *Reader, version int16) {
 			return
 		}
 	}
-	r.SkipTags()
+	m.Rack = ""
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Rack = r.Text(true)
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // DescribeQuorumResponseListener is Kafka's Listener, inside DescribeQuorumResponse.

@@ -9,6 +9,7 @@ type RegisterControllerRecord struct {
 	ZkMigrationReady bool                                         // versions 0+
 	EndPoints        []RegisterControllerRecordControllerEndpoint // versions 0+
 	Features         []RegisterControllerRecordControllerFeature  // versions 0+
+	Rack             string                                       // versions 0+, tag 10000
 }
 
 // NewRegisterControllerRecord returns a RegisterControllerRecord with Kafka's defaults.
@@ -47,6 +48,7 @@ func (m *RegisterControllerRecord) Reset() {
 	m.ZkMigrationReady = false
 	m.EndPoints = m.EndPoints[:0]
 	m.Features = m.Features[:0]
+	m.Rack = ""
 }
 
 func (m *RegisterControllerRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -66,7 +68,20 @@ func (m *RegisterControllerRecord) appendTo(dst []byte, version int16) ([]byte, 
 			return dst, err
 		}
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Rack != "" {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Rack != "" {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		if len(m.Rack) > maxTextBytes {
+			return dst, errLong("RegisterControllerRecord", "Rack", version)
+		}
+		dst = AppendCompactString(dst, m.Rack)
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -88,7 +103,18 @@ func (m *RegisterControllerRecord) readFrom(r *Reader, version int16) {
 			return
 		}
 	}
-	r.SkipTags()
+	m.Rack = ""
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Rack = r.Text(true)
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // RegisterControllerRecordControllerEndpoint is Kafka's ControllerEndpoint, inside RegisterControllerRecord.

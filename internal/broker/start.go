@@ -188,6 +188,7 @@ func (b *Broker) openQuorum() error {
 		},
 		MayVote:       func(id model.NodeID) bool { return b.member.MayVote(id) },
 		SpreadsVoters: func(image *metadata.Image) bool { return b.rules().SpreadsVoters(image) },
+		Drained:       func(image *metadata.Image) []int32 { return b.configs.In(image).Cluster.Drained },
 	}, append(controller.Bootstrap(b.config.Topic.MinISR), controller.DialectMarker(), controller.BalancerMarker()))
 	if err != nil {
 		return err

@@ -145,7 +145,7 @@ func nodeRows() []row {
 		},
 		{
 			"broker.rack", String, null, nil, readOnly, works,
-			"Rack of this node, as reported to clients.",
+			"Rack of this node, as reported to clients. Replicas and voters are spread over racks, so set it on dedicated controllers too.",
 		},
 		{
 			"broker.session.timeout.ms", Int, "9000", nil, readOnly, works,

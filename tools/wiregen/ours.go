@@ -36,6 +36,12 @@ const ours = `{
 	"BrokerRegistrationRequest": [
 		{"name": "CopiedLogDir", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 	],
+	"ControllerRegistrationRequest": [
+		{"name": "Rack", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+	],
+	"RegisterControllerRecord": [
+		{"name": "Rack", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+	],
 	"PartitionRecord": [
 		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
 		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
@@ -80,8 +86,15 @@ const ours = `{
 			{"name": "Remedy", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 1}
 		]}
 	],
+	"DescribeQuorumResponse.Nodes": [
+		{"name": "Rack", "type": "string", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true}
+	],
 	"DescribeLogDirsRequest": [
-		{"name": "IncludeRemoteSizes", "type": "bool", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true}
+		{"name": "IncludeRemoteSizes", "type": "bool", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true},
+		{"name": "IncludeReservedBytes", "type": "bool", "versions": "2+", "taggedVersions": "2+", "tag": 10001, "ignorable": true}
+	],
+	"DescribeLogDirsResponse.Results": [
+		{"name": "ReservedBytes", "type": "int64", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true}
 	],
 	"DescribeLogDirsResponse.Results.Topics.Partitions": [
 		{"name": "RemoteSize", "type": "int64", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true}

@@ -249,10 +249,10 @@ func (b *Balancer) describeNodes(s *Survey, c *planner.Cluster, facts *planner.F
 			ID: id, Rack: h.state.rack, Down: h.state.down, Drained: h.state.drained, Maintenance: s.Now.Before(maintenance[int32(id)]),
 		})
 	}
-	for _, id := range s.Voters {
+	for _, id := range slices.Concat(s.Voters, s.Candidates) {
 		if c.Node(id) == nil {
-			c.Nodes = append(c.Nodes, planner.Node{ID: id, ControllerOnly: true})
+			c.Nodes = append(c.Nodes, planner.Node{ID: id, Rack: s.Image.Rack(id), ControllerOnly: true, MayVote: true})
 		}
-		c.Node(id).Voter = true
+		c.Node(id).Voter = slices.Contains(s.Voters, id)
 	}
 }

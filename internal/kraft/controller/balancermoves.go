@@ -163,7 +163,7 @@ func apparentReason(c *planner.Cluster, p *planner.Partition) planner.Reason {
 		switch n := c.Node(id); {
 		case n != nil && n.Drained:
 			return planner.Drain
-		case n == nil || n.Down:
+		case n == nil || n.Down || slices.Contains(p.Offline, id):
 			return planner.Rebuild
 		}
 	}

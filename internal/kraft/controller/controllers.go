@@ -14,7 +14,7 @@ import (
 // nodes do not send this request, because their broker registration has the same information.
 func (r Rules) ControllerRegistration(image *metadata.Image, q *wire.ControllerRegistrationRequest) ([]metadata.Record, *wire.ControllerRegistrationResponse) {
 	m := wire.NewRegisterControllerRecord()
-	m.ControllerID, m.IncarnationID, m.ZkMigrationReady = q.ControllerID, q.IncarnationID, q.ZkMigrationReady
+	m.ControllerID, m.IncarnationID, m.ZkMigrationReady, m.Rack = q.ControllerID, q.IncarnationID, q.ZkMigrationReady, q.Rack
 	for _, l := range q.Listeners {
 		m.EndPoints = append(m.EndPoints, wire.RegisterControllerRecordControllerEndpoint(l))
 	}

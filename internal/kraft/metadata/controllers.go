@@ -16,7 +16,7 @@ import (
 const ControllerVersion = "barnabas.controller.version"
 
 // Controller returns a dedicated Barnabas controller, or nil. It is not a broker, but uses the Broker type for ID,
-// Endpoints and Features. Its Epoch changes with each registration, and its Incarnation is the id of its metadata
+// Rack, Endpoints and Features. Its Epoch changes with each registration, and its Incarnation is the id of its metadata
 // directory.
 func (i *Image) Controller(id model.NodeID) *Broker { return i.controllers[id] }
 
@@ -25,6 +25,14 @@ func (i *Image) HasControllers() bool { return len(i.controllers) > 0 }
 
 // Node returns a broker or a controller, or nil.
 func (i *Image) Node(id model.NodeID) *Broker { return cmp.Or(i.controllers[id], i.brokers[id]) }
+
+// Rack returns the rack of a broker or a controller, or "" if it has none or is not registered.
+func (i *Image) Rack(id model.NodeID) string {
+	if n := i.Node(id); n != nil && n.Rack != nil {
+		return *n.Rack
+	}
+	return ""
+}
 
 // Nodes returns the brokers and the controllers in the order of their ids.
 func (i *Image) Nodes() []*Broker {
@@ -38,6 +46,9 @@ func (b *builder) registerController(offset model.Offset, r Record, m *wire.Regi
 	b.removeController(m.ControllerID)
 	b.retainRecord(r)
 	n := &Broker{ID: model.NodeID(m.ControllerID), Epoch: int64(offset), Incarnation: m.IncarnationID}
+	if m.Rack != "" {
+		n.Rack = new(strings.Clone(m.Rack))
+	}
 	for _, e := range m.EndPoints {
 		n.Endpoints = append(n.Endpoints, Endpoint{strings.Clone(e.Name), strings.Clone(e.Host), e.Port, e.SecurityProtocol})
 	}

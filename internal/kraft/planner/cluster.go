@@ -51,14 +51,18 @@ type Dir struct {
 	Path string
 	// Total and Free are the bytes of its file system. Total is 0 if they are unknown.
 	Total, Free int64
+	// Reserved is the part of Total that is neither used nor free, such as ext4's blocks for the superuser.
+	Reserved int64
 	// Freeing is the size of replicas that have moved away, but whose files may not have been deleted yet.
 	Freeing  int64
 	Cordoned bool
 }
 
 // Within returns the part of a directory below a limit in percent, or all of it for 0. Free is negative above the limit.
-// A node deletes records to stay below log.retention.disk.percent, so for moves its disks end there.
+// A node deletes records to stay below log.retention.disk.percent, so for moves its disks end there. Like that setting
+// and df, the result leaves out reserved space.
 func (d Dir) Within(limit int) Dir {
+	d.Total, d.Reserved = d.Total-d.Reserved, 0
 	if limit > 0 {
 		beyond := d.Total * int64(100-limit) / 100
 		d.Total, d.Free = d.Total-beyond, d.Free-beyond

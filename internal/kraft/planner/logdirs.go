@@ -8,7 +8,7 @@ import (
 // LogDirsRequest returns the request whose responses [Cluster.AddLogDirs] takes.
 func LogDirsRequest() *wire.DescribeLogDirsRequest {
 	q := wire.NewDescribeLogDirsRequest()
-	q.Topics = nil // Nil requests all topics.
+	q.Topics, q.IncludeReservedBytes = nil, true // Nil requests all topics.
 	return q
 }
 
@@ -34,12 +34,18 @@ func (c *Cluster) AddLogDirs(responses map[model.NodeID]*wire.DescribeLogDirsRes
 		}
 		for j := range r.Results {
 			if d := &r.Results[j]; d.ErrorCode == 0 {
-				n.Dirs = append(n.Dirs, Dir{Path: d.LogDir, Total: max(d.TotalBytes, 0), Free: max(d.UsableBytes, 0), Cordoned: d.IsCordoned})
+				n.Dirs = append(n.Dirs, DirOf(d))
 				unlisted[n.ID] += addLogs(byTopic, n, d.Topics)
 			}
 		}
 	}
 	return unlisted
+}
+
+// DirOf returns the directory that a node has described.
+func DirOf(r *wire.DescribeLogDirsResponseDescribeLogDirsResult) Dir {
+	total := max(r.TotalBytes, 0)
+	return Dir{Path: r.LogDir, Total: total, Free: max(r.UsableBytes, 0), Reserved: min(max(r.ReservedBytes, 0), total), Cordoned: r.IsCordoned}
 }
 
 // metadataTopic is the name under which Kafka lists the metadata log.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 const (
@@ -334,12 +335,12 @@ func TestFullDiskIsRelieved(t *testing.T) {
 	}
 }
 
-// A node deletes records above log.retention.disk.percent, so no move takes it there, and replicas leave before.
+// A node deletes records above log.retention.disk.percent, so only a rebuild takes it there, and replicas leave before.
 func TestMovesStayBelowTheRetentionLimit(t *testing.T) {
 	c := newCluster(t, "- - -")
 	c.add("t", 60, tb/100, 1, 2)
 	c.Node(3).DiskLimit = 50
-	c.fail(time.Hour, 2)
+	c.Node(2).Drained = true
 	c.settle(automatic)
 	c.wantReplicas(60, 11, 49)
 
@@ -351,6 +352,71 @@ func TestMovesStayBelowTheRetentionLimit(t *testing.T) {
 	}
 	c.settle(Policy{Mode: Repair})
 	c.wantReplicas(56, 14)
+}
+
+// Nodes that rely on log.retention.disk.percent are always at their limit, and must still get lost replicas.
+func TestRebuildExceedsTheRetentionLimitAsTheLastResort(t *testing.T) {
+	atLimit := func() *testCluster {
+		c := newCluster(t, "a b b")
+		c.add("t", 30, tb/100, 1, 2)
+		c.add("u", 80, tb/100, 3)
+		c.Node(1).Cordoned, c.Node(3).DiskLimit = true, 80
+		c.fail(time.Hour, 2)
+		return c
+	}
+	c := atLimit()
+	c.settle(automatic)
+	c.wantReplicas(30, 11, 99) // The rest waits until the node has deleted old segments.
+	c.wantBlocked(Rebuild, NoRoom)
+
+	c = atLimit()
+	p := &c.Partitions[0]
+	p.Replicas, p.Adding, p.Removing, p.MovingFor = []model.NodeID{1, 3}, []model.NodeID{3}, []model.NodeID{2}, Rebuild
+	if moves := Plan(&c.Cluster, automatic).Moves; len(moves) != 18 || moves[0].Index == 0 {
+		t.Errorf("with a rebuild in progress: %+v", moves)
+	}
+
+	c = atLimit()
+	c.addNode("a", tb)
+	c.apply(Plan(&c.Cluster, Policy{Mode: Replace}).Moves)
+	c.wantReplicas(30, 0, 80, 30)
+
+	c = atLimit()
+	c.Partitions = c.Partitions[:30] // Other files fill the disk.
+	c.wantBlocked(Rebuild, NoRoom)
+}
+
+// Disks that are all above 80% are a warning, but stop neither rebuilds, drains nor the spread over racks.
+func TestRepairContinuesOnWellFilledDisks(t *testing.T) {
+	for reason, change := range map[Reason]func(*testCluster){
+		Rebuild:    func(c *testCluster) { c.fail(time.Hour, 2) },
+		Drain:      func(c *testCluster) { c.Node(2).Drained = true },
+		RackSpread: func(c *testCluster) { c.Node(2).Rack = "a" },
+	} {
+		c := newCluster(t, "a b b")
+		c.add("t", 5, gb, 1, 2)
+		for i, percent := range []int64{81, 81, 84} {
+			c.Nodes[i].Dirs[0].Free = tb / 100 * (100 - percent)
+		}
+		change(c)
+		if moves := Plan(&c.Cluster, automatic).Moves; len(moves) != 5 || moves[0].Reason != reason {
+			t.Errorf("%s: %+v", reason, moves)
+		}
+	}
+}
+
+// The file system is half full according to df, although only a sixth of its size is available.
+func TestReservedSpaceIsNotUsage(t *testing.T) {
+	c := Cluster{Nodes: []Node{{ID: 1}}}
+	c.AddLogDirs(map[model.NodeID]*wire.DescribeLogDirsResponse{1: {Results: []wire.DescribeLogDirsResponseDescribeLogDirsResult{
+		{TotalBytes: 6 * tb, UsableBytes: tb, ReservedBytes: 4 * tb},
+	}}})
+	if f := Findings(&c, automatic); len(f) > 0 {
+		t.Errorf("findings: %q", f)
+	}
+	if c.Nodes[0].DiskLimit = 60; len(Findings(&c, automatic)) != 1 {
+		t.Error("50% is not nearly full with a limit of 60%")
+	}
 }
 
 func TestOnlyRebuildsGoToAnUnmeasuredNode(t *testing.T) {
@@ -683,7 +749,7 @@ func TestNewNodeGetsItsShareWithFewMoves(t *testing.T) {
 func TestQuorumRacks(t *testing.T) {
 	check := func(voters, candidates, crowded string, size int) {
 		t.Helper()
-		q := Quorum{strings.Split(voters, ","), strings.Fields(candidates)}
+		q := Quorum{Voters: strings.Split(voters, ","), Candidates: strings.Fields(candidates)}
 		if q.CrowdedRack() != crowded || q.Size() != size {
 			t.Errorf("%+v: rack %q, size %d", q, q.CrowdedRack(), q.Size())
 		}

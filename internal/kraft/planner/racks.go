@@ -36,7 +36,7 @@ func (l *layout) spreadOverRacks() {
 		for from >= 0 && obstacle == "" { // Each move improves the spread, so this ends.
 			var to int
 			to, obstacle = l.bestTarget(p, from, RackSpread, func(to int, usage float64) bool {
-				return l.inRack(p, to, from) < l.inRack(p, from, from) && (usage <= highUsage || l.hasRoomToBalance(p, from, to))
+				return l.inRack(p, to, from) < l.inRack(p, from, from) && (usage <= spreadUsage || l.hasRoomToBalance(p, from, to))
 			})
 			if to >= 0 {
 				l.moveReplica(p, from, to, RackSpread)

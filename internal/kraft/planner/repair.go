@@ -104,7 +104,8 @@ func anyNode(int, float64) bool { return true }
 // bestTarget returns the node that should take over a replica, or -1 and the reason. suits is called with each candidate
 // and the usage that its disk would have. The order of preference is: a disk that does not become critically full, a
 // rack with few replicas, a disk known to have ample room, and the least load. Only a rebuild is urgent enough for a
-// node whose disks could not be measured.
+// node whose disks could not be measured and, as the last resort, for one that has to delete old segments to stay below
+// its log.retention.disk.percent. Such a node is at its limit in normal operation, so waiting for room would not help.
 func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usage float64) bool) (int, Obstacle) {
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
 	for i := range l.nodes {
@@ -126,7 +127,8 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 		case obstacle == NoNode:
 			obstacle = IsCordoned
 		}
-		if !n.open || math.IsInf(usage, 1) || !suits(i, usage) {
+		isFull := math.IsInf(usage, 1)
+		if !n.open || isFull && (why != Rebuild || !n.makesRoomFor(p.bytes)) || !suits(i, usage) {
 			continue
 		}
 		class := 2 * l.inRack(p, i, from)
@@ -134,6 +136,9 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			class++
 		}
 		if usage > criticalUsage {
+			class += 2*len(p.nodes) + 2
+		}
+		if isFull {
 			class += 2*len(p.nodes) + 2
 		}
 		if best >= 0 && class > bestClass {
@@ -176,7 +181,7 @@ func (l *layout) overflows(p *part, at int) bool {
 		return false
 	}
 	d := l.dirOf(p, at)
-	return d != nil && !d.holds(d.used)
+	return d != nil && !d.holds(d.used) && (p.MovingFor != Rebuild || !d.holdsByDeleting(d.used, d.bytes))
 }
 
 // revertMoves takes back those of the balancer's own moves that cannot finish, and rebuilds whose source has returned.

@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -12,6 +13,8 @@ const (
 	balancedUsage = 0.75
 	// highUsage is the usage above which replicas move off a disk.
 	highUsage = 0.80
+	// spreadUsage is the most to which goal 3 fills a disk, unless the source is as full.
+	spreadUsage = 0.85
 	// criticalUsage is the usage above which space matters more than rack awareness.
 	criticalUsage = 0.90
 )
@@ -21,7 +24,11 @@ func Reserve(total int64) int64 { return min(total/20, 10<<30) }
 
 // dir tracks the space of a log directory during planning.
 type dir struct {
-	Dir
+	Dir // The part below the node's limit.
+	// size is like Total, but includes reserved space, which can vary. Equal disks must have exactly equal shares.
+	size float64
+	// ceiling is the most that the whole file system may hold, whatever the node's limit.
+	ceiling float64
 	// used is the file system's usage after all moves. peak is its usage if all incoming replicas arrive before any leaves.
 	used, peak float64
 	// bytes and replicas count only what the partitions put there.
@@ -31,8 +38,11 @@ type dir struct {
 func newDirs(n *Node) []dir {
 	dirs := make([]dir, len(n.Dirs))
 	for i, d := range n.Dirs {
-		d = d.Within(n.DiskLimit)
-		dirs[i] = dir{Dir: d, used: float64(d.Total - d.Free - d.Freeing), peak: float64(d.Total - d.Free)}
+		whole, used := d.Within(0).Total, d.Within(0).Total-d.Free
+		dirs[i] = dir{
+			Dir: d.Within(n.DiskLimit), size: float64(d.Total) * float64(cmp.Or(n.DiskLimit, 100)) / 100, ceiling: float64(whole - Reserve(whole)),
+			used: float64(used - d.Freeing), peak: float64(used),
+		}
 	}
 	return dirs
 }
@@ -57,7 +67,7 @@ func (d *dir) fraction(bytes float64) float64 {
 // shares do not follow every change in free space.
 func (d *dir) capacity() float64 {
 	const step = 4
-	capacity, usable := float64(d.Total), max(float64(d.Total)-d.used+d.bytes, 1)
+	capacity, usable := d.size, max(float64(d.Total)-d.used+d.bytes, 1)
 	for capacity > step*usable {
 		capacity /= step
 	}
@@ -68,6 +78,22 @@ func (d *dir) measuredUsage() float64 { return d.fraction(float64(d.Total - d.Fr
 
 func (d *dir) holds(bytes float64) bool {
 	return d.Total <= 0 || bytes <= float64(d.Total-Reserve(d.Total))
+}
+
+// holdsByDeleting reports whether the directory can take a usage above the node's limit, which the node then restores by
+// deleting its oldest segments. That must leave it at least half of its replicas' bytes. Otherwise other files have
+// taken the space, and the node would delete the new replica along with everything else.
+func (d *dir) holdsByDeleting(usage, replicaBytes float64) bool {
+	return usage <= d.ceiling && usage-float64(d.Total) <= replicaBytes/2
+}
+
+// makesRoomFor reports whether the directory can take one more replica if the node may delete old segments for it.
+func (d *dir) makesRoomFor(bytes float64) bool {
+	return !d.Cordoned && d.holdsByDeleting(d.peak+bytes, d.bytes+bytes)
+}
+
+func (n *node) makesRoomFor(bytes float64) bool {
+	return slices.ContainsFunc(n.dirs, func(d dir) bool { return d.makesRoomFor(bytes) })
 }
 
 // usageWith returns the peak usage with one more replica, or +Inf if the directory cannot take it.
@@ -99,8 +125,12 @@ func (n *node) chooseDir(bytes float64) int {
 		return len(n.dirs) - 1
 	}
 	limit, best, least := max(n.usageWith(bytes), balancedUsage), noDir, math.Inf(1)
+	mustDelete := math.IsInf(limit, 1) && n.makesRoomFor(bytes)
 	for i := range n.dirs {
 		d := &n.dirs[i]
+		if mustDelete && !d.makesRoomFor(bytes) {
+			continue
+		}
 		if load := (d.bytes + d.replicas*emptyReplicaBytes) / float64(max(d.Total, 1)); d.usageWith(bytes) <= limit && load < least {
 			best, least = i, load
 		}

@@ -15,7 +15,41 @@ const (
 
 // Quorum lists the racks of the metadata quorum's voters, and of the nodes that are ready to become voters. An unknown
 // rack is "".
-type Quorum struct{ Voters, Candidates []string }
+type Quorum struct {
+	Voters, Candidates []string
+	// DrainedVoters and DrainedCandidates are indexes into those lists. Drained nodes are about to be stopped.
+	DrainedVoters, DrainedCandidates []int
+}
+
+// Add adds a voter or a candidate.
+func (q *Quorum) Add(rack string, isVoter, isDrained bool) {
+	racks, drained := &q.Candidates, &q.DrainedCandidates
+	if isVoter {
+		racks, drained = &q.Voters, &q.DrainedVoters
+	}
+	if isDrained {
+		*drained = append(*drained, len(*racks))
+	}
+	*racks = append(*racks, rack)
+}
+
+// staying returns the racks of the candidates that are not drained.
+func (q Quorum) staying() (racks []string) {
+	for i, rack := range q.Candidates {
+		if !slices.Contains(q.DrainedCandidates, i) {
+			racks = append(racks, rack)
+		}
+	}
+	return racks
+}
+
+// needsDrained reports whether the quorum would lose its majority if the drained nodes stopped.
+func (q Quorum) needsDrained() bool { return 2*len(q.DrainedVoters) >= len(q.Voters) }
+
+// IsImprovable reports whether a change of voters would make the quorum independent of a rack or of the drained nodes.
+func (q Quorum) IsImprovable() bool {
+	return q.CrowdedRack() != "" || len(q.Voters) >= minVoters && q.needsDrained() && len(q.staying()) > 0
+}
 
 func countRacks(racks []string) map[string]int {
 	counts := map[string]int{}
@@ -38,11 +72,15 @@ func (q Quorum) Size() int {
 	return MaxVoters
 }
 
-// BestCandidate returns the index of the first candidate in a rack with the fewest voters. There must be a candidate.
+// BestCandidate returns the index of the first candidate in a rack with the fewest voters. A drained one is the last
+// resort. There must be a candidate.
 func (q Quorum) BestCandidate() int {
-	votes, best := countRacks(q.Voters), 0
+	votes, best, anyStays := countRacks(q.Voters), -1, len(q.staying()) > 0
 	for i, rack := range q.Candidates {
-		if votes[rack] < votes[q.Candidates[best]] {
+		if anyStays && slices.Contains(q.DrainedCandidates, i) {
+			continue
+		}
+		if best < 0 || votes[rack] < votes[q.Candidates[best]] {
 			best = i
 		}
 	}
@@ -50,9 +88,13 @@ func (q Quorum) BestCandidate() int {
 }
 
 // SpareVoter returns the index of the first voter in a rack with the most voters, other than the one at index keep.
+// If the quorum depends on drained nodes, it returns one of those.
 func (q Quorum) SpareVoter(keep int) int {
-	votes, best := countRacks(q.Voters), -1
+	votes, best, onlyDrained := countRacks(q.Voters), -1, q.needsDrained() && len(q.DrainedVoters) > 1
 	for i, rack := range q.Voters {
+		if onlyDrained && !slices.Contains(q.DrainedVoters, i) {
+			continue
+		}
 		if i != keep && (best < 0 || votes[rack] > votes[q.Voters[best]]) {
 			best = i
 		}
@@ -69,7 +111,7 @@ func (q Quorum) CrowdedRack() string {
 	}
 	for _, rack := range slices.Sorted(maps.Keys(votes)) {
 		improves := func(other string) bool { return other != "" && votes[other]+1 < votes[rack] }
-		if 2*votes[rack] > len(q.Voters) && (slices.ContainsFunc(q.Candidates, improves) || len(q.Voters) > q.Size()) {
+		if 2*votes[rack] > len(q.Voters) && (slices.ContainsFunc(q.staying(), improves) || len(q.Voters) > q.Size()) {
 			return rack
 		}
 	}
@@ -80,11 +122,8 @@ func (q Quorum) CrowdedRack() string {
 func (l *layout) checkVoters() {
 	var q Quorum
 	for _, n := range l.cluster.Nodes {
-		switch {
-		case n.Voter:
-			q.Voters = append(q.Voters, n.Rack)
-		case n.MayVote && !n.Down:
-			q.Candidates = append(q.Candidates, n.Rack)
+		if n.Voter || n.MayVote && !n.Down {
+			q.Add(n.Rack, n.Voter, n.Drained)
 		}
 	}
 	if rack := q.CrowdedRack(); rack != "" {

@@ -78,6 +78,8 @@ type Options struct {
 	// SpreadsVoters reports whether the leader may replace live voters so that no rack has a majority; nil means no. It must
 	// not block.
 	SpreadsVoters func(*metadata.Image) bool
+	// Drained, if not nil, returns the drained nodes. Like a rack, they should not have a majority. It must not block.
+	Drained func(*metadata.Image) []int32
 	// Endpoint returns the address at which other nodes reach this one. It may be nil.
 	Endpoint func() (listener, host string, port uint16)
 	// ElectionTimeout and FetchTimeout are Kafka's controller.quorum.election.timeout.ms

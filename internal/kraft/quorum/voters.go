@@ -187,7 +187,7 @@ type voterChoice struct {
 	racks              planner.Quorum // Parallel to voters and candidates.
 	leader             int            // An index into voters.
 	size               int            // The most voters that the quorum grows to.
-	spreads            bool           // A live voter may be replaced for the sake of racks.
+	spreads            bool           // A live voter may be replaced for the sake of racks or drains.
 	isConfigured       bool           // The configuration lists as many voters as there are.
 	lagging            int            // The index of a voter that is down or behind, or -1.
 }
@@ -198,16 +198,14 @@ func (q *Quorum) newVoterChoice(candidates []raft.Voter, ready map[raft.Replica]
 		c.voters[c.leader].Endpoints = q.endpoints()
 	}
 	image := q.Image()
-	racksOf := func(all []raft.Voter) []string {
-		racks := make([]string, len(all))
-		for i, v := range all {
-			if b := image.Broker(v.ID); b != nil && b.Rack != nil {
-				racks[i] = *b.Rack
-			}
-		}
-		return racks
+	var drained []int32
+	if q.opts.Drained != nil {
+		drained = q.opts.Drained(image)
 	}
-	c.racks = planner.Quorum{Voters: racksOf(c.voters), Candidates: racksOf(candidates)}
+	for i, v := range slices.Concat(c.voters, candidates) {
+		// A broker is also drained to become a dedicated controller, which then stays.
+		c.racks.Add(image.Rack(v.ID), i < len(c.voters), slices.Contains(drained, int32(v.ID)) && image.Controller(v.ID) == nil)
+	}
 	c.lagging = slices.IndexFunc(c.voters, func(v raft.Voter) bool { return v.Replica != q.self && !ready[v.Replica] })
 	c.isConfigured = q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(len(c.voters))
 	if c.spreads = q.opts.SpreadsVoters != nil && q.opts.SpreadsVoters(image); c.spreads && !c.isConfigured {
@@ -243,7 +241,7 @@ func (q *Quorum) VoterIDs() (voters, candidates []model.NodeID) {
 func (c *voterChoice) next(isDead, isLeaving func(raft.Voter) bool) []raft.Voter {
 	voters, candidates := len(c.voters), len(c.candidates)
 	dead, leaving := slices.IndexFunc(c.voters, isDead), slices.IndexFunc(c.voters, isLeaving)
-	even, isCrowded := voters%2 == 0, c.spreads && c.lagging < 0 && c.racks.CrowdedRack() != ""
+	even, isCrowded := voters%2 == 0, c.spreads && c.lagging < 0 && c.racks.IsImprovable()
 	switch {
 	case voters == 1 && candidates >= 2:
 		return append(c.voters, c.candidates[:2]...)

@@ -15,7 +15,7 @@ type Report struct {
 	Racks         int    `json:"racks"`
 	CriticalNodes []Loss `json:"criticalNodes"`
 	CriticalRacks []Loss `json:"criticalRacks"`
-	// UnplacedVoters means that the racks of dedicated controllers are unknown, so the quorum was assumed to be elsewhere.
+	// UnplacedVoters means that some dedicated controllers have no rack, so they were assumed to be elsewhere.
 	UnplacedVoters bool `json:"unplacedVoters,omitempty"`
 }
 

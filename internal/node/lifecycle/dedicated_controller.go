@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -30,6 +31,7 @@ func (m *Member) registerController(ctx context.Context) error {
 	// The request has no other field for the directory id, which distinguishes this node from another with the same
 	// node id.
 	req.ControllerID, req.IncarnationID = int32(m.self), m.Dirs.Metadata.Meta().Directory
+	req.Rack = m.rack()
 	for _, e := range m.Listeners.Endpoints() {
 		x := wire.Extend(&req.Listeners)
 		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
@@ -57,6 +59,8 @@ func (m *Member) registerController(ctx context.Context) error {
 	}
 	return err
 }
+
+func (m *Member) rack() string { return *cmp.Or(m.Config.Rack, new("")) }
 
 // checkController returns an error if registering would displace another node or abandon this node's replicas, or if
 // the active controller may not support dedicated controllers.
@@ -101,12 +105,20 @@ func hasReplicasError(self model.NodeID) error {
 
 // keepControllerRegistered registers this node again if it is unregistered while running. The node may become a
 // voter again, and must then receive the cluster key.
+//
+// An active controller of Kafka or of an earlier release drops the rack from a registration. After a rolling upgrade no
+// controller would have one, so the node offers it once to each new active controller.
 func (m *Member) keepControllerRegistered(ctx context.Context) {
+	offeredIn := model.NoEpoch
 	for backoff.Sleep(ctx, waitLogInterval); ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
-		if m.Quorum.Image().Controller(m.self) != nil {
+		image := m.Quorum.Image()
+		_, epoch := m.Quorum.Leader()
+		if image.Controller(m.self) == nil {
+			m.Log.Warn("controller registration is no longer valid, registering again")
+		} else if image.Rack(m.self) == m.rack() || epoch == offeredIn {
 			continue
 		}
-		m.Log.Warn("controller registration is no longer valid, registering again")
+		offeredIn = epoch
 		if err := m.registerController(ctx); err != nil && ctx.Err() == nil {
 			m.Fail(err)
 			return

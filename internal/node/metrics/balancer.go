@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -71,11 +70,11 @@ func (c *scrape) analyzeSurvival(image *metadata.Image) *survival.Report {
 	var nodes []planner.Node
 	for _, b := range image.Brokers() {
 		isVoter := slices.ContainsFunc(voters, func(v quorum.Member) bool { return v.ID == b.ID })
-		nodes = append(nodes, planner.Node{ID: b.ID, Rack: *cmp.Or(b.Rack, new("")), Down: b.Fenced, Voter: isVoter})
+		nodes = append(nodes, planner.Node{ID: b.ID, Rack: image.Rack(b.ID), Down: b.Fenced, Voter: isVoter})
 	}
 	for _, v := range voters {
 		if image.Broker(v.ID) == nil {
-			nodes = append(nodes, planner.Node{ID: v.ID, Down: c.now().Sub(v.LastFetch) > maxVoterLag, Voter: true, ControllerOnly: true})
+			nodes = append(nodes, planner.Node{ID: v.ID, Rack: image.Rack(v.ID), Down: c.now().Sub(v.LastFetch) > maxVoterLag, Voter: true, ControllerOnly: true})
 		}
 	}
 	a, byDefault := survival.New(nodes), c.ConfigFor(image).Topic.MinISR

@@ -415,7 +415,7 @@ func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
 			continue
 		}
 		h.Controllers = append(h.Controllers, &Node{
-			ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Listeners[0].Host, strconv.Itoa(int(x.Listeners[0].Port))), Role: "controller",
+			ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Listeners[0].Host, strconv.Itoa(int(x.Listeners[0].Port))), Role: "controller", Rack: x.Rack,
 			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > controllerFetchTimeout.Milliseconds(), // Both times are from the leader's clock.
 		})
 	}

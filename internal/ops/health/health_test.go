@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -135,5 +136,9 @@ func TestRackMayHoldDedicatedControllers(t *testing.T) {
 		if err := h.CheckControllerRacks(names, nodes); (err == nil) != isKnown {
 			t.Errorf("without %s: %v", list, err)
 		}
+	}
+	h.Controllers = append(h.Controllers, &Node{ID: 4, Votes: true, Rack: "a"})
+	if h.CheckControllerRacks([]string{"a"}, []model.NodeID{2, 4}) == nil {
+		t.Error("a controller with a rack vouches for one without")
 	}
 }

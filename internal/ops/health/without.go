@@ -38,16 +38,16 @@ func (h *Cluster) Select(names []string) (ids []model.NodeID, err error) {
 	return ids, nil
 }
 
-// CheckControllerRacks returns an error if names include a rack that may hold voters. Dedicated controllers do not report
-// their racks, so the caller has to say which of them stop. nodes is the result of [Cluster.Select] for names.
+// CheckControllerRacks returns an error if names include a rack that may hold voters. If a dedicated controller has no
+// rack, the caller has to say whether it stops. nodes is the result of [Cluster.Select] for names.
 func (h *Cluster) CheckControllerRacks(names []string, nodes []model.NodeID) error {
 	namesRack := slices.ContainsFunc(h.Nodes, func(n *Node) bool {
 		return n.Rack != "" && (slices.Contains(names, n.Rack) || slices.Contains(names, "rack:"+n.Rack))
 	})
-	hasVoters := slices.ContainsFunc(h.Controllers, func(n *Node) bool { return n.Votes })
-	namesController := slices.ContainsFunc(h.Controllers, func(n *Node) bool { return slices.Contains(nodes, n.ID) })
+	hasVoters := slices.ContainsFunc(h.Controllers, func(n *Node) bool { return n.Votes && n.Rack == "" })
+	namesController := slices.ContainsFunc(h.Controllers, func(n *Node) bool { return n.Rack == "" && slices.Contains(nodes, n.ID) })
 	if namesRack && hasVoters && !namesController {
-		return errors.New("the racks of the dedicated controllers are unknown: add the ids of those that stop too, or name only node ids if none does")
+		return errors.New("the racks of the dedicated controllers are unknown: set their broker.rack, add the ids of those that stop too, or name only node ids if none does")
 	}
 	return nil
 }

@@ -10,14 +10,33 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/survey"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// logDir is a broker's description of a log directory.
+type logDir = wire.DescribeLogDirsResponseDescribeLogDirsResult
+
+// logIn returns the size of a partition's log in a directory, and whether it is being moved there from another one.
+func logIn(d *logDir, p model.Partition) (bytes int64, isFuture bool) {
+	for _, t := range d.Topics {
+		if t.Name != p.Topic {
+			continue
+		}
+		for _, log := range t.Partitions {
+			if log.PartitionIndex == p.Index {
+				return log.PartitionSize, log.IsFutureKey
+			}
+		}
+	}
+	return 0, false
+}
+
 // diskReader asks each node at most once for its log directories.
 type diskReader struct {
 	admin  *admin.Client
-	dirs   map[model.NodeID][]admin.LogDirDetail
+	dirs   map[model.NodeID][]logDir
 	limits map[model.NodeID]int
 }
 
@@ -30,14 +49,17 @@ func diskLimit(ctx context.Context, a *admin.Client, id model.NodeID) int {
 }
 
 // of returns nil for a node that does not respond.
-func (r *diskReader) of(ctx context.Context, id model.NodeID) []admin.LogDirDetail {
+func (r *diskReader) of(ctx context.Context, id model.NodeID) []logDir {
 	if r.dirs == nil {
-		r.dirs, r.limits = map[model.NodeID][]admin.LogDirDetail{}, map[model.NodeID]int{}
+		r.dirs, r.limits = map[model.NodeID][]logDir{}, map[model.NodeID]int{}
 	}
 	if _, asked := r.dirs[id]; !asked {
 		ctx, cancel := context.WithTimeout(ctx, logDirTimeout)
 		defer cancel()
-		r.dirs[id], _ = r.admin.Once().DescribeLogDirs(ctx, id)
+		r.dirs[id] = nil
+		if response := survey.LogDirs(ctx, r.admin.Cluster(), id); response != nil {
+			r.dirs[id] = response.Results
+		}
 		r.limits[id] = diskLimit(ctx, r.admin, id)
 	}
 	return r.dirs[id]
@@ -46,7 +68,10 @@ func (r *diskReader) of(ctx context.Context, id model.NodeID) []admin.LogDirDeta
 // isChangingDirs reports whether a move between the directories of a node is still copying.
 func (r *diskReader) isChangingDirs(ctx context.Context, m *planner.Move) bool {
 	return slices.ContainsFunc(m.DirChanges(), func(to planner.Destination) bool {
-		return slices.ContainsFunc(r.of(ctx, to.Node), func(d admin.LogDirDetail) bool { return d.Future[m.Partition] })
+		return slices.ContainsFunc(r.of(ctx, to.Node), func(d logDir) bool {
+			_, isFuture := logIn(&d, m.Partition)
+			return isFuture
+		})
 	})
 }
 
@@ -68,10 +93,11 @@ func (r *diskReader) withoutRoom(ctx context.Context, m *planner.Move, incoming 
 	}
 	for _, to := range destinations(m) {
 		dirs := r.of(ctx, to.Node)
-		hasRoom := func(d admin.LogDirDetail) bool {
-			space := planner.Dir{Total: d.Total, Free: d.Free}.Within(r.limits[to.Node])
-			needed := m.Bytes - d.Bytes[m.Partition] + incoming[to.Node] + planner.Reserve(space.Total)
-			return d.Err == nil && (to.Path == "" || to.Path == d.Path) && (d.Total <= 0 || space.Free >= needed)
+		hasRoom := func(d logDir) bool {
+			space := planner.DirOf(&d).Within(r.limits[to.Node])
+			copied, _ := logIn(&d, m.Partition)
+			needed := m.Bytes - copied + incoming[to.Node] + planner.Reserve(space.Total)
+			return d.ErrorCode == 0 && (to.Path == "" || to.Path == d.LogDir) && (d.TotalBytes <= 0 || space.Free >= needed)
 		}
 		if len(dirs) > 0 && !slices.ContainsFunc(dirs, hasRoom) {
 			return to.Node

@@ -183,11 +183,7 @@ func askForLogDirs(ctx context.Context, nodes cluster.Nodes, brokers []wire.Desc
 		if n.IsFenced {
 			continue
 		}
-		asking.Go(func() {
-			if b, err := nodes.Node(ctx, model.NodeID(n.BrokerID)); err == nil {
-				responses[i], _ = cluster.Request[*wire.DescribeLogDirsResponse](ctx, b, planner.LogDirsRequest())
-			}
-		})
+		asking.Go(func() { responses[i] = LogDirs(ctx, nodes, model.NodeID(n.BrokerID)) })
 	}
 	asking.Wait()
 	byNode := map[model.NodeID]*wire.DescribeLogDirsResponse{}
@@ -195,6 +191,16 @@ func askForLogDirs(ctx context.Context, nodes cluster.Nodes, brokers []wire.Desc
 		byNode[model.NodeID(n.BrokerID)] = responses[i]
 	}
 	return byNode
+}
+
+// LogDirs returns a broker's response to [planner.LogDirsRequest], or nil if it gives none.
+func LogDirs(ctx context.Context, nodes cluster.Nodes, id model.NodeID) *wire.DescribeLogDirsResponse {
+	b, err := nodes.Node(ctx, id)
+	if err != nil {
+		return nil
+	}
+	r, _ := cluster.Request[*wire.DescribeLogDirsResponse](ctx, b, planner.LogDirsRequest())
+	return r
 }
 
 // defaultReplacementDelay is the default of replica.replacement.delay.ms.
@@ -263,6 +269,11 @@ func (r *Responses) addVoters(c *planner.Cluster) {
 			c.Nodes = append(c.Nodes, planner.Node{ID: id, ControllerOnly: true, Down: latest-v.LastFetchTimestamp > voterTimeout.Milliseconds()})
 		}
 		c.Node(id).Voter = true
+	}
+	for _, x := range r.Quorum.Nodes {
+		if n := c.Node(model.NodeID(x.NodeID)); n != nil && n.ControllerOnly {
+			n.Rack = x.Rack
+		}
 	}
 }
 

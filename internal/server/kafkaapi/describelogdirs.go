@@ -39,6 +39,9 @@ func (a *API) logDirsResponse(q *wire.DescribeLogDirsRequest, codeOf func(error)
 		if d.Err == nil {
 			x.TotalBytes, x.UsableBytes, x.IsCordoned = d.Usage.Total, d.Usage.Free, d.Cordoned
 			x.Topics = logsByTopic(d.Logs, q.IncludeRemoteSizes)
+			if q.IncludeReservedBytes {
+				x.ReservedBytes = d.Usage.Total - d.Usage.Used - d.Usage.Free
+			}
 		}
 	}
 	return r

@@ -33,7 +33,7 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 		}
 	}
 	if only && c.Version >= quorumDirectories {
-		s.describeNodes(r)
+		s.describeNodes(r, q.IncludeLogDirReports || q.IncludeBalancer)
 	}
 	if q.IncludeLogDirReports && s.opts.LeaderDecisions != nil {
 		s.addElections(r, q.IncludeAllWaits)
@@ -74,8 +74,8 @@ func (s *session) addLogDirReports(r *wire.DescribeQuorumResponse) {
 	}
 }
 
-// describeNodes adds the voters' endpoints. A standalone broker reports none.
-func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
+// describeNodes adds the voters' endpoints. A standalone broker reports none. Only Barnabas's own tools get the racks.
+func (s *session) describeNodes(r *wire.DescribeQuorumResponse, withRacks bool) {
 	if s.opts.Cluster == nil {
 		wire.Extend(&r.Nodes).NodeID = int32(s.opts.Self)
 		return
@@ -83,7 +83,9 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 	status := s.opts.Cluster.Status()
 	for _, v := range s.quorumMembers(status) {
 		x := wire.Extend(&r.Nodes)
-		x.NodeID = int32(v.ID)
+		if x.NodeID = int32(v.ID); withRacks {
+			x.Rack = s.opts.Metadata.Image().Rack(v.ID)
+		}
 		if isAlone(status) && !s.opts.Config.Cluster.ControllerOnly {
 			continue
 		}

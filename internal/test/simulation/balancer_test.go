@@ -427,3 +427,57 @@ func TestBalancerReachesTheBrokers(t *testing.T) {
 		}
 	})
 }
+
+// Drained nodes are about to be stopped, so they do not keep a majority of the votes.
+func TestQuorumDoesNotDependOnDrainedNodes(t *testing.T) {
+	for _, racks := range []string{"- - - -", "a b c a b c a b"} {
+		withRacks(t, racks, nil, func(o *operator) {
+			voters := func() (all []string) {
+				for _, n := range o.survey().Cluster.Nodes {
+					if n.Voter {
+						all = append(all, fmt.Sprint(n.ID))
+					}
+				}
+				return all
+			}
+			before := voters()
+			drained := before[:len(before)/2+1]
+			o.set(dynconfig.BrokerDefaults(), "cluster.drained", strings.Join(drained, ","))
+			time.Sleep(20 * time.Second)
+			after := voters()
+			staying := slices.DeleteFunc(slices.Clone(after), func(id string) bool { return slices.Contains(drained, id) })
+			if len(after) != len(before) || 2*len(staying) <= len(after) || !o.hasNoMajority(o.votersByRack()) {
+				t.Errorf("%s: after draining %v, the voters are %v", racks, drained, after)
+			}
+			if time.Sleep(20 * time.Second); !slices.Equal(voters(), after) {
+				t.Errorf("%s: the voters keep changing, from %v to %v", racks, after, voters())
+			}
+		})
+	}
+}
+
+// Status knows the racks of dedicated controllers, and their votes are spread like any others.
+func TestRacksOfDedicatedControllers(t *testing.T) {
+	withNetwork(t, func(t *testing.T, c *Cluster) {
+		var join []string
+		addController := func(rack string) {
+			n := c.prepareController(t, len(c.nodes)+1, append(join, "broker.rack="+rack)...)
+			n.start(1)
+			must(t, n.await())
+			join = []string{"controller.quorum.bootstrap.servers=10.0.0.1:9093"}
+		}
+		for _, rack := range []string{"a", "a", "b"} {
+			addController(rack)
+		}
+		for _, rack := range []string{"a", "b"} {
+			must(t, c.add(t, "", append(join, "process.roles=broker", "controller.listener.names=CONTROLLER", "broker.rack="+rack)))
+		}
+		c.awaitReport(t, "but not of rack a: the metadata quorum would lose its majority")
+		addController("c")
+		h := c.awaitReport(t, "all is well", "Survives the loss of any one rack.")
+		nodes, err := h.Select([]string{"a"})
+		if must(t, err, h.CheckControllerRacks([]string{"a"}, nodes)); !slices.Equal(nodes, []model.NodeID{1, 2, 4}) {
+			t.Errorf("rack a has the nodes %v", nodes)
+		}
+	})
+}
