@@ -11,7 +11,7 @@
 //	    │       sees the first node's promise                                 ↑
 //	    └── finds an existing cluster: joins it like any later node        a member has bootstrapped
 //
-// Two clusters cannot form, because a cluster needs every member's promise and each node gives only one. A node
+// No node is in two clusters, because a cluster needs every member's promise and each node gives only one. A node
 // that sees different peers than the rest may make a promise that no other node shares, and then no cluster forms.
 //
 // # More nodes than expected
@@ -20,8 +20,9 @@
 // only those take part, and the others wait to join. A node cannot recognize itself in a list of names, so it learns
 // that it is a seed from a request that says so.
 //
-// If the seeds name more nodes than that, any of them may take part. Twice the expected number can then form two
-// clusters, if two groups each complete their promises before they see the other.
+// If the seeds name more nodes than that, any of them may take part, and two groups could each complete their promises
+// before they see the other. A proposal therefore needs a majority of the seeds. Of a list that is too long for that,
+// only the first entries count. Gossip has no seeds in this sense, so it lacks that protection.
 //
 // # Formatted disks
 //

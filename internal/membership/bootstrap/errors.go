@@ -38,11 +38,18 @@ func (e awaitingProposalError) Error() string {
 }
 
 // awaitingSeedsError is what a node waits for if it is not one of the seeds.
-type awaitingSeedsError struct{ failures error }
+type awaitingSeedsError struct {
+	chosen   []string // The seeds that bootstrap the cluster, if not all do.
+	failures error
+}
 
 // Error implements error.
 func (e awaitingSeedsError) Error() string {
 	text := "this node is not in cluster.join, and joins once the nodes there have bootstrapped the cluster"
+	if e.chosen != nil {
+		text = fmt.Sprintf("cluster.join names enough nodes for two clusters, so only %s bootstrap one, and this node joins it: start those, or name only %d nodes in cluster.join",
+			strings.Join(e.chosen, ", "), len(e.chosen))
+	}
 	if e.failures != nil {
 		text += "; " + e.failures.Error()
 	}
@@ -91,7 +98,7 @@ func (m *Machine) checkMembers(known []*peer) error {
 	case len(all) < m.self.Size:
 		return &MissingNodesError{Known: all, Size: m.self.Size, Cause: m.failures()}
 	}
-	return nil
+	return m.checkSeeds(known)
 }
 
 // failures returns an error that names each node that does not respond, or nil if all do.

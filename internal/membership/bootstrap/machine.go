@@ -71,13 +71,15 @@ type Machine struct {
 	clock     int // Logical clock, advanced by requests and new incarnations.
 	peers     map[string]*peer
 	duplicate string // Address of another node that advertises this node's address, if any.
-	seeds     int    // How many nodes this node's seeds name.
-	isSeed    bool   // A request has shown that this node is a seed, its own or another node's.
+	seeds     seeds
+	// responders has the incarnation that gave the latest response at each seed address, which need not be its advertised one.
+	responders map[string]string
+	isSeed     bool // A request has shown that this node is a seed, its own or another node's.
 }
 
 // New returns the state machine for a node. self includes the promise on its disk, if any.
 func New(self Status) *Machine {
-	m := &Machine{self: self, peers: map[string]*peer{}}
+	m := &Machine{self: self, peers: map[string]*peer{}, responders: map[string]string{}}
 	if self.Promise != nil {
 		for i, x := range self.Promise.Members {
 			if i != self.Promise.Self && x.Address != self.Address {
@@ -97,12 +99,6 @@ func (m *Machine) Status() Status {
 	}
 	return s
 }
-
-// SetSeedCount records how many nodes this node's seeds name, whether or not they respond.
-func (m *Machine) SetSeedCount(n int) { m.seeds = n }
-
-// isSpare reports whether this node leaves the bootstrap to the seeds, because there are enough of them.
-func (m *Machine) isSpare() bool { return m.seeds >= m.self.Size && !m.isSeed && m.self.Promise == nil }
 
 // Addresses returns the addresses of other nodes, learned from their requests or from peers.
 func (m *Machine) Addresses() []string { return slices.Sorted(maps.Keys(m.peers)) }
@@ -157,6 +153,9 @@ func (m *Machine) NextRequest() (request int) {
 // advertised address, because the node must be reachable there later.
 func (m *Machine) HandleResponse(request int, address string, s Status) {
 	m.clearDuplicate(address)
+	if m.IsSeed(address) {
+		m.responders[address] = s.Incarnation
+	}
 	switch {
 	case s.Incarnation == m.self.Incarnation:
 		return
@@ -223,7 +222,7 @@ func (m *Machine) Next(random io.Reader) (Outcome, error) {
 		}
 	}
 	if m.isSpare() {
-		return Outcome{WaitingFor: awaitingSeedsError{m.failures()}}, nil
+		return Outcome{WaitingFor: awaitingSeedsError{m.seeds.chosen, m.failures()}}, nil
 	}
 	if cause := m.checkMembers(known); cause != nil {
 		return Outcome{WaitingFor: cause}, nil

@@ -47,6 +47,42 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 	f("10.0.0.2:9092", as(2, func(s *bootstrap.Status) { s.Cluster = "x" }))
 }
 
+// Three nodes form a cluster only if the other seeds could not form a second one.
+func TestMembersMustBeAMajorityOfTheSeeds(t *testing.T) {
+	hosts := func(format string, count int) (all []string) {
+		for i := range count {
+			all = append(all, fmt.Sprintf(format, i+1))
+		}
+		return all
+	}
+	f := func(seeds map[string][]string, first int, want string) {
+		t.Helper()
+		status := func(n int) bootstrap.Status {
+			return bootstrap.Status{Incarnation: fmt.Sprint(n), Address: fmt.Sprintf("10.0.0.%d:1", n), Node: model.NoNode, Size: 3}
+		}
+		m := bootstrap.New(status(first))
+		m.SetSeeds(seeds)
+		self := status(first)
+		self.ToSeed = m.IsSeed(self.Address)
+		m.HandleRequest(self)
+		for n := first; n < first+3; n++ {
+			m.HandleResponse(m.NextRequest(), status(n).Address, status(n))
+		}
+		if out, err := m.Next(rand.Reader); err != nil || (out.Promise != nil) != (want == "") || !strings.Contains(fmt.Sprint(out.WaitingFor), want) {
+			t.Errorf("%v from %d: %+v, %v", seeds, first, out, err)
+		}
+	}
+	const ipv4 = "10.0.0.%d:1"
+	f(literalSeeds(hosts(ipv4, 5)...), 3, "")
+	f(literalSeeds(hosts(ipv4, 12)...), 1, "")
+	f(literalSeeds(hosts(ipv4, 12)...), 4, "only 10.0.0.1:1, 10.0.0.2:1, 10.0.0.3:1 bootstrap one")
+	f(literalSeeds(hosts(ipv4, 1)...), 1, "")
+	f(literalSeeds(hosts(ipv4, 1)...), 2, "only 0 of the 1 nodes")
+	f(map[string][]string{"all:1": append(hosts(ipv4, 5), hosts("[fd00::%d]:1", 5)...)}, 1, "")
+	f(map[string][]string{"all:1": hosts(ipv4, 6)}, 1, "only 3 of the 6 nodes")
+	f(nil, 1, "")
+}
+
 // A status request survives encoding, and a malformed one is rejected.
 func TestStatusRequestSurvivesEncoding(t *testing.T) {
 	me := bootstrap.Status{Incarnation: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Self: 2}}

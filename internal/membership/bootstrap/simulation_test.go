@@ -23,13 +23,14 @@ type simulation struct {
 	inFlight []message
 	faulty   bool
 	wipes    bool
-	named    bool            // Every node has the same seeds, as many as there are voters.
+	named    bool            // Every node has the same seeds, and they single out the voters.
 	voted    map[string]bool // Directory ids that were in a cluster together with another initial voter.
 }
 
 type node struct {
 	address      string
 	seeds        []string
+	side         int                // During the faults, it reaches only the nodes on the same side.
 	down         int                // The node is down until this tick.
 	incarnation  int                // The number of starts.
 	disk         *bootstrap.Promise // The promise on its disk.
@@ -58,16 +59,22 @@ func newSimulation(seed uint64, voters, size int, wipes bool) *simulation {
 	for i := range size {
 		w.nodes = append(w.nodes, &node{address: fmt.Sprintf("10.0.0.%d:9092", i+1), down: 1 + w.rng.IntN(200)})
 	}
-	if w.named = size > voters && w.rng.IntN(2) == 0; w.named {
+	if size >= 2*voters && w.rng.IntN(2) == 0 {
 		for _, i := range w.rng.Perm(size)[:voters] {
-			for _, n := range w.nodes {
-				n.seeds = append(n.seeds, w.nodes[i].address)
+			w.nodes[i].side = 1
+		}
+	}
+	if size > voters && w.rng.IntN(3) > 0 {
+		count := []int{voters, size, 1 + w.rng.IntN(size)}[w.rng.IntN(3)]
+		w.named = count == voters || count >= 2*voters
+		seeds := w.rng.Perm(size)[:count]
+		for _, n := range w.nodes {
+			for _, i := range w.rng.Perm(count) {
+				n.seeds = append(n.seeds, w.nodes[seeds[i]].address)
 			}
 		}
 		return w
 	}
-	// If the seeds do not single out the voters, twice as many nodes as voters can form two clusters; see the package comment.
-	w.nodes = w.nodes[:min(size, 2*voters-1)]
 	all := w.rng.IntN(2) == 0
 	for i, n := range w.nodes {
 		for j, o := range w.nodes {
@@ -85,8 +92,16 @@ func (w *simulation) start(i, voters int) {
 	n.machine, n.hasInput = nil, true
 	if n.cluster == "" {
 		n.machine = bootstrap.New(bootstrap.Status{Incarnation: fmt.Sprint(i, "/", n.incarnation), Address: n.address, Node: model.NoNode, Size: voters, Promise: n.disk})
-		n.machine.SetSeedCount(len(n.seeds))
+		n.machine.SetSeeds(literalSeeds(n.seeds...))
 	}
+}
+
+func literalSeeds(addresses ...string) map[string][]string {
+	resolved := map[string][]string{}
+	for _, a := range addresses {
+		resolved[a] = []string{a}
+	}
+	return resolved
 }
 
 // random is the source of generated ids.
@@ -189,7 +204,7 @@ func (w *simulation) pollPeers(i int) {
 	n := w.nodes[i]
 	for _, to := range slices.Compact(slices.Sorted(slices.Values(append(n.machine.Addresses(), n.seeds...)))) {
 		status := n.machine.Status()
-		status.ToSeed = slices.Contains(n.seeds, to)
+		status.ToSeed = n.machine.IsSeed(to)
 		w.send(message{from: i, to: w.indexOf(to), incarnation: n.incarnation, requestID: n.machine.NextRequest(), address: to, status: status})
 	}
 }
@@ -236,7 +251,7 @@ func (w *simulation) deliver(l message) {
 	}
 	to := w.nodes[l.to]
 	l.isResponse = true
-	if l.lost || to.down >= w.now {
+	if l.lost || to.down >= w.now || w.faulty && from.side != to.side {
 		l.status = bootstrap.Status{}
 		w.send(l)
 		return
@@ -282,7 +297,7 @@ func TestSimulation(t *testing.T) {
 	abandoned := 0
 	for seed := range seeds.Each(t, *simulationSeeds) {
 		voters := []int{3, 3, 5}[seed%3]
-		size := voters + []int{0, 0, 0, 1, 4}[seed%5]
+		size := voters + []int{0, 0, 0, 1, 3, 3, 4}[seed%7]
 		w := newSimulation(seed, voters, size, seed%2 == 0 && size == voters)
 		for range 100 + w.rng.IntN(600) {
 			if err := w.step(voters); err != nil {

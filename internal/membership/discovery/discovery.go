@@ -54,6 +54,7 @@ type Finder struct {
 // lookupResult is the result of a lookup.
 type lookupResult struct {
 	addresses  []string
+	bySeed     map[string][]string
 	names      map[string][]string // The host names that resolved to each address.
 	err        error               // Errors for the seeds that did not resolve.
 	resolvedAt time.Time
@@ -99,8 +100,17 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	all, err := resolveAll(f.opts.Seeds, func(seed string) ([]resolved, error) { return f.resolveSeed(ctx, seed) })
-	now := &lookupResult{names: map[string][]string{}, err: err, resolvedAt: time.Now()}
+	all, err := resolveAll(f.opts.Seeds, func(seed string) ([]resolved, error) {
+		found, err := f.resolveSeed(ctx, seed)
+		for i := range found {
+			found[i].seed = seed
+		}
+		return found, err
+	})
+	now := &lookupResult{bySeed: map[string][]string{}, names: map[string][]string{}, err: err, resolvedAt: time.Now()}
+	for _, seed := range f.opts.Seeds {
+		now.bySeed[seed] = nil
+	}
 	for _, r := range all {
 		if !slices.Contains(now.addresses, r.address) {
 			if len(now.addresses) == maxAddresses {
@@ -108,7 +118,7 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 			}
 			now.addresses = append(now.addresses, r.address)
 		}
-		if r.name != "" {
+		if now.bySeed[r.seed] = append(now.bySeed[r.seed], r.address); r.name != "" {
 			now.names[r.address] = append(now.names[r.address], r.name)
 		}
 	}
@@ -116,29 +126,16 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	return f.withHints(now.addresses), now.err
 }
 
-// IsSeed reports whether a seed resolved to an address in the last lookup. Hints and gossip do not count.
-func (f *Finder) IsSeed(address string) bool {
-	return slices.Contains(f.last.Load().addresses, address)
-}
-
-// SeedCount returns how many nodes the seeds name, as of the last lookup. A node can have an address of each IP
-// version, and a name that does not resolve yet stands for one node.
-func (f *Finder) SeedCount() int {
-	addresses, ipv6 := f.last.Load().addresses, 0
-	for _, a := range addresses {
-		if strings.HasPrefix(a, "[") {
-			ipv6++
-		}
-	}
-	return max(len(f.opts.Seeds), ipv6, len(addresses)-ipv6)
-}
+// Seeds returns the addresses of each seed as of the last lookup, which are none if it did not resolve. Hints and gossip
+// do not count. The caller must not modify the result.
+func (f *Finder) Seeds() map[string][]string { return f.last.Load().bySeed }
 
 // NamesOf returns the host names that resolved to an address in the last lookup. A TLS certificate is verified against
 // them, because it rarely lists IP addresses.
 func (f *Finder) NamesOf(address string) []string { return f.last.Load().names[address] }
 
-// resolved is an IP address with its port, and the host name that it came from, if any.
-type resolved struct{ address, name string }
+// resolved is an IP address with its port, and the host name that it came from, if any, and its seed.
+type resolved struct{ address, name, seed string }
 
 // resolveAll resolves its inputs concurrently, so that one unresponsive DNS server does not use up the timeout for
 // the other names. The results keep the order of the inputs.
@@ -183,7 +180,7 @@ func (f *Finder) resolveHost(ctx context.Context, host, port string) ([]resolved
 	}
 	all := make([]resolved, len(ips))
 	for i, ip := range ips {
-		all[i] = resolved{net.JoinHostPort(ip.Unmap().String(), port), name}
+		all[i] = resolved{address: net.JoinHostPort(ip.Unmap().String(), port), name: name}
 	}
 	return all, nil
 }

@@ -151,7 +151,7 @@ func (c *candidate) pollAll(ctx context.Context) (lookupErr error) {
 	all, lookupErr := c.Discovery.finder.Lookup(ctx)
 	c.mu.Lock()
 	if c.Config.Cluster.ExpectGiven { // With Kafka's settings, only the listed voters come here.
-		c.machine.SetSeedCount(c.Discovery.finder.SeedCount())
+		c.machine.SetSeeds(c.Discovery.finder.Seeds())
 	}
 	all = slices.Concat(all, c.machine.Addresses())
 	c.mu.Unlock()
@@ -167,8 +167,8 @@ func (c *candidate) pollAll(ctx context.Context) (lookupErr error) {
 func (c *candidate) poll(ctx context.Context, address string) {
 	c.mu.Lock()
 	request, self := c.machine.NextRequest(), c.machine.Status()
+	self.ToSeed = c.machine.IsSeed(address)
 	c.mu.Unlock()
-	self.ToSeed = c.Discovery.finder.IsSeed(address)
 	s, err := exchangeStatus(ctx, c.peers, address, self)
 	c.mu.Lock()
 	defer c.mu.Unlock()
