@@ -111,7 +111,7 @@ func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, err
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
 		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.diskReports.Storage,
-		OnLeaderDecision: b.elections.Propose, IsNearlyFull: b.balancer.IsNearlyFull, IsBalancerMove: b.balancer.IsBalancerMove,
+		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

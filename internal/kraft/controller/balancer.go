@@ -102,8 +102,8 @@ type Round struct {
 	// Start are the moves whose turn it is. Pass them to [Rules.StartMoves], and those that started to [Balancer.Started].
 	Start  []planner.Move
 	Status planner.Status
-	// NearlyFull lists the brokers whose disks are all above the usage at which replicas move away.
-	NearlyFull []model.NodeID
+	// Rooms is for the placement of new partitions.
+	Rooms map[model.NodeID]planner.Room
 	// Next is when to plan again, if the metadata does not change before.
 	Next time.Time
 }
@@ -123,13 +123,8 @@ func (b *Balancer) Plan(s *Survey) Round {
 	r := Round{Status: planner.Status{
 		Policy: policy, Paused: paused, Facts: facts, PlannedAt: s.Now, PlannedOffset: s.Image.End(),
 		Findings: slices.Clone(result.Findings[:min(len(result.Findings), planner.MaxListed)]),
-	}, Next: s.Now.Add(idleInterval)}
+	}, Rooms: result.Rooms, Next: s.Now.Add(idleInterval)}
 	b.moves.report(&r.Status, s.Now)
-	for i := range c.Nodes {
-		if c.Nodes[i].IsNearlyFull() {
-			r.NearlyFull = append(r.NearlyFull, c.Nodes[i].ID)
-		}
-	}
 	b.schedule(s, result.Moves, &r)
 	if r.Status.Moving+len(r.Start) > 0 {
 		r.wakeAt(s.Now.Add(movingInterval))
@@ -196,10 +191,7 @@ func describePartitions(image *metadata.Image) (*planner.Cluster, []partitionKey
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			x := planner.Partition{
-				Partition: model.Partition{Topic: t.Name, Index: int32(i)}, Replicas: p.Replicas, Adding: p.Adding, Removing: p.Removing, ISR: p.ISR, Leader: p.Leader,
-			}
-			if len(p.Removing) > 0 {
-				x.Replicas = without(p.Replicas, p.Removing)
+				Partition: model.Partition{Topic: t.Name, Index: int32(i)}, Replicas: targetReplicas(p), Adding: p.Adding, Removing: p.Removing, ISR: p.ISR, Leader: p.Leader,
 			}
 			for _, id := range without(p.Replicas, p.ISR) {
 				if b := image.Broker(id); b != nil && !b.Fenced && !isOnline(p, id, b.Directories) {

@@ -19,6 +19,19 @@ func BalancerMarker() metadata.Record {
 
 const leaderRacksKey = "leader.preferred.racks"
 
+// leaderRacksIn returns the racks in which a topic's own settings want its leaders.
+func leaderRacksIn(configs map[string]string) (racks []string, isSet bool) {
+	value, isSet := configs[leaderRacksKey]
+	if !isSet {
+		return nil, false
+	}
+	racks = strings.Split(value, ",")
+	for i := range racks {
+		racks[i] = strings.TrimSpace(racks[i])
+	}
+	return slices.DeleteFunc(racks, func(rack string) bool { return rack == "" }), true
+}
+
 func isBalancerSetting(key string) bool {
 	return key == leaderRacksKey || strings.HasPrefix(key, "cluster.balancer")
 }
@@ -51,12 +64,8 @@ func (r Rules) TopicFacts(image *metadata.Image) planner.Facts {
 			Explicit: decodeMarks(marks[explicitReplicasKey]), ExplicitDirs: decodeMarks(marks[explicitDirsKey]), Chained: c.ChainOf(t.Name) != nil,
 			Displaced: decodeMarks(marks[displacedKey]),
 		}
-		if value, isSet := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})[leaderRacksKey]; isSet {
-			racks := strings.Split(value, ",")
-			for i := range racks {
-				racks[i] = strings.TrimSpace(racks[i])
-			}
-			of.LeaderRacks = new(slices.DeleteFunc(racks, func(rack string) bool { return rack == "" }))
+		if racks, isSet := leaderRacksIn(image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})); isSet {
+			of.LeaderRacks = &racks
 		}
 		if len(of.Explicit)+len(of.ExplicitDirs) > 0 || of.Chained || of.LeaderRacks != nil {
 			f.Topics[t.Name] = of

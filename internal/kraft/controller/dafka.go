@@ -74,9 +74,9 @@ func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, nam
 	switch {
 	case t == nil:
 		replication := min(r.defaultReplicationFactor(image), int16(max(1, len(r.unfencedBrokers(image)))))
-		return r.create(image, TopicSpec{Name: name, Partitions: int32(count), Replication: replication}, &TopicCreated{})
+		return r.create(image, TopicSpec{Name: name, Partitions: int32(count), Replication: replication}, r.newPlacement(image), &TopicCreated{})
 	case len(t.Partitions) < count:
-		return r.addPartitions(image, PartitionIncrease{Topic: name, Count: int32(count)})
+		return r.addPartitions(image, PartitionIncrease{Topic: name, Count: int32(count)}, r.newPlacement(image))
 	}
 	return nil, nil
 }

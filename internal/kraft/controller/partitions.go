@@ -2,6 +2,7 @@ package controller
 
 import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -27,9 +28,9 @@ func (r Rules) CreatePartitions(image *metadata.Image, topics []PartitionIncreas
 		return nil, nil, reject(ErrPolicy, "Excessively large number of additional partitions per request.")
 	}
 	var records []metadata.Record
-	errs := make([]error, len(topics))
+	errs, placement := make([]error, len(topics)), r.newPlacement(image)
 	for i, m := range topics {
-		produced, err := r.addPartitions(image, m)
+		produced, err := r.addPartitions(image, m, placement)
 		if errs[i] = err; err == nil {
 			records = append(records, produced...)
 		}
@@ -37,7 +38,7 @@ func (r Rules) CreatePartitions(image *metadata.Image, topics []PartitionIncreas
 	return records, errs, nil
 }
 
-func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease) ([]metadata.Record, error) {
+func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease, placement *placement) ([]metadata.Record, error) {
 	t := image.Topic(m.Topic)
 	if t == nil {
 		return nil, reject(ErrUnknownTopic, "")
@@ -58,7 +59,7 @@ func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease) ([]meta
 	if err := r.chargeQuota(more); err != nil {
 		return nil, err
 	}
-	assignment, err := r.assignNewPartitions(image, t, m, more)
+	assignment, err := r.assignNewPartitions(image, t, m, more, placement)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease) ([]meta
 
 // assignNewPartitions chooses or validates the replicas of new partitions, with the replication factor of the first
 // partition.
-func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m PartitionIncrease, more int) ([][]model.NodeID, error) {
+func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m PartitionIncrease, more int, placement *placement) ([][]model.NodeID, error) {
 	want := len(t.Partitions[0].Replicas)
 	for i, nodes := range m.Assignment {
 		if err := checkReplicas(image, nodes, want); err != nil {
@@ -87,5 +88,9 @@ func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m P
 	if nodes, err := r.chainAssignment(image, t.Name, more); nodes != nil || err != nil {
 		return nodes, err
 	}
-	return r.place(image, image.PartitionCount(), more, want)
+	added := planner.NewPartitions{Count: more, Factor: want}
+	for _, p := range t.Partitions {
+		added.Siblings = append(added.Siblings, targetReplicas(p))
+	}
+	return placement.place(added, image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
 }

@@ -8,36 +8,66 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// place chooses the replicas of new partitions. ordinal is the cluster's partition count.
-func (r Rules) place(image *metadata.Image, ordinal, partitions, replicationFactor int) ([][]model.NodeID, error) {
-	brokers := slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return r.isCordoned(image, b) })
-	switch {
-	case !slices.ContainsFunc(brokers, func(b *metadata.Broker) bool { return !b.Fenced }):
-		return nil, reject(ErrInvalidReplication,
-			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or have all their log directories cordoned.", replicationFactor)
-	case replicationFactor > len(brokers):
-		return nil, reject(ErrInvalidReplication,
-			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because only %d broker(s) are registered or some brokers have all their log directories cordoned.",
-			replicationFactor, replicationFactor, len(brokers))
-	}
-	p := r.newPlacer(r.preferWritable(brokers, replicationFactor), ordinal)
-	out := make([][]model.NodeID, partitions)
-	for i := range out {
-		out[i] = p.Next(replicationFactor)
-	}
-	return out, nil
+// placement places the new partitions of one request.
+type placement struct {
+	rules Rules
+	image *metadata.Image
+	// ordinal is the cluster's partition count, including the topics that the request has created so far.
+	ordinal int
+	brokers []*metadata.Broker
+	placer  *planner.Placer // Nil until the first use.
 }
 
-// newPlacer returns a placer over brokers, at least one of which must be unfenced. If some have room to spare, those that
-// are nearly full are used last in their racks, like fenced ones.
-func (r Rules) newPlacer(brokers []*metadata.Broker, ordinal int) *planner.Placer {
-	isNearlyFull := func(b *metadata.Broker) bool { return r.IsNearlyFull != nil && r.IsNearlyFull(b.ID) }
-	anyHasRoom := slices.ContainsFunc(brokers, func(b *metadata.Broker) bool { return !b.Fenced && !isNearlyFull(b) })
+func (r Rules) newPlacement(image *metadata.Image) *placement {
+	brokers := slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return r.isCordoned(image, b) })
+	return &placement{rules: r, image: image, ordinal: image.PartitionCount(), brokers: brokers}
+}
+
+// place chooses the replicas of new partitions. configs are those of their topic.
+func (p *placement) place(t planner.NewPartitions, configs map[string]string) ([][]model.NodeID, error) {
+	switch {
+	case !slices.ContainsFunc(p.brokers, func(b *metadata.Broker) bool { return !b.Fenced }):
+		return nil, reject(ErrInvalidReplication,
+			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or have all their log directories cordoned.", t.Factor)
+	case t.Factor > len(p.brokers):
+		return nil, reject(ErrInvalidReplication,
+			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because only %d broker(s) are registered or some brokers have all their log directories cordoned.",
+			t.Factor, t.Factor, len(p.brokers))
+	}
+	if p.placer == nil {
+		p.placer = p.rules.newPlacer(p.image, p.brokers)
+	}
+	t.Ordinal, t.LeaderRacks = p.ordinal, p.rules.effective(p.image).Cluster.Balancer.LeaderRacks
+	if racks, isSet := leaderRacksIn(configs); isSet {
+		t.LeaderRacks = racks
+	}
+	return p.placer.Place(t), nil
+}
+
+// newPlacer returns a placer over brokers, at least one of which must be unfenced.
+func (r Rules) newPlacer(image *metadata.Image, brokers []*metadata.Broker) *planner.Placer {
 	nodes := make([]planner.Node, len(brokers))
 	for i, b := range brokers {
-		nodes[i] = planner.Node{ID: b.ID, Rack: rackOf(b), Down: b.Fenced || anyHasRoom && isNearlyFull(b)}
+		nodes[i] = planner.Node{ID: b.ID, Rack: rackOf(b), Down: b.Fenced, Unwritable: r.isUnwritable(b)}
 	}
-	return planner.NewPlacer(nodes, ordinal)
+	var rooms map[model.NodeID]planner.Room
+	if r.Rooms != nil {
+		rooms = r.Rooms()
+	}
+	policy, _ := r.BalancerPolicy(image)
+	return planner.NewPlacer(nodes, rooms, func(yield func([]model.NodeID) bool) {
+		image.Topics("", func(t *metadata.Topic) bool {
+			return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return !yield(targetReplicas(p)) })
+		})
+	}, policy)
+}
+
+// targetReplicas returns the replicas that a partition has once a reassignment in progress completes.
+func targetReplicas(p *metadata.Partition) []model.NodeID {
+	if len(p.Removing) == 0 {
+		return p.Replicas
+	}
+	return without(p.Replicas, p.Removing)
 }
 
 func rackOf(b *metadata.Broker) string {

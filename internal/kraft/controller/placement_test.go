@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -22,6 +23,15 @@ func brokersInRacks(racks string) (list []*metadata.Broker) {
 	return list
 }
 
+// stripe places partitions in a cluster without a balancer, which has ordinal partitions already.
+func stripe(racks string, ordinal, count, factor int) [][]model.NodeID {
+	var nodes []planner.Node
+	for _, b := range brokersInRacks(racks) {
+		nodes = append(nodes, planner.Node{ID: b.ID, Rack: *b.Rack, Down: b.Fenced})
+	}
+	return planner.NewPlacer(nodes, nil, nil, planner.Policy{}).Place(planner.NewPartitions{Count: count, Factor: factor, Ordinal: ordinal})
+}
+
 // For any rack layout, replicas are on distinct brokers, the leader is live, no rack repeats while another is
 // unused, and no broker gets much more than its share.
 func TestPlacement(t *testing.T) {
@@ -30,9 +40,7 @@ func TestPlacement(t *testing.T) {
 		brokers := brokersInRacks(racks)
 		const partitions = 60
 		leaders, replicas := map[model.NodeID]int{}, map[model.NodeID]int{}
-		p := Rules{}.newPlacer(brokers, 0)
-		for range partitions {
-			nodes := p.Next(replicationFactor)
+		for _, nodes := range stripe(racks, 0, partitions, replicationFactor) {
 			inRack := map[string]int{}
 			for _, n := range nodes {
 				replicas[n]++
@@ -66,9 +74,9 @@ func TestPlacement(t *testing.T) {
 func TestPlacementBalancesEachTopic(t *testing.T) {
 	for _, racks := range []string{"aaa", "abc", "aaaaa", "aabbcc"} {
 		for existing := range 60 {
-			p, leaders := Rules{}.newPlacer(brokersInRacks(racks), existing), map[model.NodeID]int{}
-			for i := range 3 * len(racks) {
-				leader := p.Next(3)[0]
+			leaders := map[model.NodeID]int{}
+			for i, nodes := range stripe(racks, existing, 3*len(racks), 3) {
+				leader := nodes[0]
 				if leaders[leader]++; leaders[leader] > i/len(racks)+1 {
 					t.Fatalf("%s with %d partitions: the leaders of a new topic are %v", racks, existing, leaders)
 				}
@@ -79,10 +87,9 @@ func TestPlacementBalancesEachTopic(t *testing.T) {
 
 // The partitions that a failed broker led fail over evenly to the other brokers.
 func TestPlacementSpreadsFailover(t *testing.T) {
-	p := Rules{}.newPlacer(brokersInRacks("aaaa"), 0)
 	next := map[model.NodeID]int{}
-	for range 120 {
-		if nodes := p.Next(3); nodes[0] == 1 {
+	for _, nodes := range stripe("aaaa", 0, 120, 3) {
+		if nodes[0] == 1 {
 			next[nodes[1]]++
 		}
 	}
@@ -91,6 +98,30 @@ func TestPlacementSpreadsFailover(t *testing.T) {
 			t.Errorf("the 30 partitions led by broker 1 fail over as %v", next)
 			break
 		}
+	}
+}
+
+// Topics and added partitions follow the capacities of the latest plan, and start with their leaders in the preferred racks.
+func TestPlacementFollowsThePlanner(t *testing.T) {
+	c := newBalancedCluster(t, "a a b b")
+	c.testCluster.rules.Rooms = func() map[model.NodeID]planner.Room {
+		return map[model.NodeID]planner.Room{1: {Capacity: 3 << 40}, 2: {Capacity: 1 << 40}, 3: {Capacity: 1 << 40}, 4: {Capacity: 1 << 40}}
+	}
+	c.create(TopicSpec{Name: "t", Partitions: 5, Replication: 2, Configs: []config.Override{{Name: leaderRacksKey, Value: new("b")}}})
+	records, errs, err := c.testCluster.rules.CreatePartitions(c.tracker.Image(), []PartitionIncrease{{Topic: "t", Count: 8}})
+	if err = errors.Join(err, errs[0]); err != nil {
+		t.Fatal(err)
+	}
+	c.apply(records)
+	replicas, leaders := make([]int, 4), make([]int, 4)
+	for _, p := range c.tracker.Image().Topic("t").Partitions {
+		leaders[p.Leader-1]++
+		for _, id := range p.Replicas {
+			replicas[id-1]++
+		}
+	}
+	if !slices.Equal(replicas, []int{6, 2, 4, 4}) || !slices.Equal(leaders, []int{0, 0, 4, 4}) {
+		t.Errorf("replicas %v, leaders %v", replicas, leaders)
 	}
 }
 

@@ -101,7 +101,7 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	if len(live) < minBrokersForReplication {
 		return nil
 	}
-	placer := r.newPlacer(live, 0)
+	placer := r.newPlacer(image, live)
 	var records []metadata.Record
 	for _, name := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic, SchemasTopic} {
 		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication && !isKeptSmall(image, name) {
@@ -152,12 +152,17 @@ func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *planner.Pl
 			grown++
 		}
 	}
+	var next []int32
 	for i, p := range t.Partitions {
-		if len(p.Replicas) == 1 && p.Leader != model.NoNode && growing < maxStateTopicReassignments {
-			v := newPartitionUpdate(image, of, t, int32(i))
-			v.startReassignment(placer.Next(minBrokersForReplication))
+		if len(p.Replicas) == 1 && p.Leader != model.NoNode && growing+len(next) < maxStateTopicReassignments {
+			next = append(next, int32(i))
+		}
+	}
+	if len(next) > 0 {
+		for i, replicas := range placer.Place(planner.NewPartitions{Count: len(next), Factor: minBrokersForReplication, Ordinal: int(next[0])}) {
+			v := newPartitionUpdate(image, of, t, next[i])
+			v.startReassignment(replicas)
 			records = append(records, v.build()...)
-			growing++
 		}
 	}
 	topic := metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}

@@ -102,27 +102,6 @@ func (r Rules) RemoveImpaired(image *metadata.Image, id model.NodeID) []metadata
 	return records
 }
 
-// preferWritable restricts the candidates for new replicas to brokers with writable disks. If there are too few for
-// the replication factor, the other brokers are treated like fenced ones: they are used last, and never as leaders.
-// If no live broker can write, all brokers remain candidates.
-func (r Rules) preferWritable(brokers []*metadata.Broker, replicationFactor int) []*metadata.Broker {
-	healthy := slices.DeleteFunc(slices.Clone(brokers), r.isUnwritable)
-	if !slices.ContainsFunc(healthy, func(b *metadata.Broker) bool { return !b.Fenced }) {
-		return brokers
-	}
-	if len(healthy) >= replicationFactor {
-		return healthy
-	}
-	for _, b := range brokers {
-		if !slices.Contains(healthy, b) {
-			fenced := *b
-			fenced.Fenced = true
-			healthy = append(healthy, &fenced)
-		}
-	}
-	return healthy
-}
-
 // initialISR is the ISR of a new partition: the live replicas with the healthiest disks.
 func (r Rules) initialISR(image *metadata.Image, replicas []model.NodeID) []int32 {
 	p := &metadata.Partition{Replicas: replicas, ISR: replicas}

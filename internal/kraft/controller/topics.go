@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -22,8 +23,8 @@ type Rules struct {
 	Place func(model.Partition) model.UUID
 	// Cordoned, if not nil, reports whether all of this broker's log directories are cordoned.
 	Cordoned func() bool
-	// IsNearlyFull, if not nil, reports whether the balancer is moving replicas off all of a broker's disks.
-	IsNearlyFull func(model.NodeID) bool
+	// Rooms, if not nil, returns what the balancer's latest plan has found out about the brokers' disks.
+	Rooms func() map[model.NodeID]planner.Room
 	// IsBalancerMove, if not nil, reports whether the balancer has asked a broker to move a replica between its directories.
 	IsBalancerMove func(model.NodeID, model.Partition) bool
 	// Storage returns the state of a broker's disks; nil means that all are healthy.
@@ -62,8 +63,6 @@ type TopicSpec struct {
 	// Assignment, if any, names the replicas of each partition.
 	Assignment []ReplicaAssignment
 	Configs    []config.Override
-
-	earlierPartitions int // Partitions created earlier in the same request.
 }
 
 // ReplicaAssignment is the replica list that a client requests for one partition.
@@ -94,20 +93,19 @@ func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadat
 	}
 	var records []metadata.Record
 	created := make([]TopicCreated, 0, len(specs))
-	before := 0
+	placement := r.newPlacement(image)
 	for _, s := range specs {
 		if count[s.Name] > 1 || s.Name == metadata.LogTopic {
 			continue
 		}
 		c := TopicCreated{Name: s.Name}
-		s.earlierPartitions = before
-		produced, err := r.create(image, s, &c)
+		produced, err := r.create(image, s, placement, &c)
 		if err == nil {
 			records = append(records, produced...)
 		}
 		c.Err = err
 		created = append(created, c)
-		before += int(c.Partitions)
+		placement.ordinal += int(c.Partitions)
 	}
 	for _, s := range specs {
 		if count[s.Name] > 1 {
@@ -141,7 +139,7 @@ func metadataTopicError() error {
 	return reject(ErrInvalidRequest, "Creation of internal topic %s is prohibited.", metadata.LogTopic)
 }
 
-func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]metadata.Record, error) {
+func (r Rules) create(image *metadata.Image, s TopicSpec, placement *placement, c *TopicCreated) ([]metadata.Record, error) {
 	if err := CheckName(s.Name); err != nil {
 		return nil, err
 	}
@@ -161,7 +159,7 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]me
 	if err != nil {
 		return nil, err
 	}
-	assignment, err := r.assignment(image, s)
+	assignment, err := r.assignment(image, s, placement, configs)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +211,7 @@ func (r Rules) partitionRecord(image *metadata.Image, topic string, id model.Top
 }
 
 // assignment chooses, or checks, the replicas of every partition.
-func (r Rules) assignment(image *metadata.Image, s TopicSpec) ([][]model.NodeID, error) {
+func (r Rules) assignment(image *metadata.Image, s TopicSpec, placement *placement, configs map[string]string) ([][]model.NodeID, error) {
 	if len(s.Assignment) > 0 {
 		return manualAssignment(image, s)
 	}
@@ -233,7 +231,7 @@ func (r Rules) assignment(image *metadata.Image, s TopicSpec) ([][]model.NodeID,
 	if replication == -1 {
 		replication = r.defaultReplicationFactor(image)
 	}
-	return r.place(image, image.PartitionCount()+s.earlierPartitions, int(partitions), int(replication))
+	return placement.place(planner.NewPartitions{Count: int(partitions), Factor: int(replication)}, configs)
 }
 
 // manualAssignment validates an assignment that the client specified.

@@ -182,8 +182,8 @@ type Policy struct {
 	Requested bool `json:"-"`
 }
 
-// IsNearlyFull reports whether all of the node's directories are known to be above the usage at which replicas move away.
-func (n *Node) IsNearlyFull() bool {
+// isNearlyFull reports whether all of the node's directories are known to be above the usage at which replicas move away.
+func (n *Node) isNearlyFull() bool {
 	return len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d Dir) bool {
 		d = d.Within(n.DiskLimit)
 		return float64(d.Total-d.Free) <= highUsage*float64(d.Total)

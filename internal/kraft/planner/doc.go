@@ -1,6 +1,6 @@
 // Package planner decides where replicas, leaders and voters belong. [Plan] takes a description of a cluster and returns
 // the next moves with their reasons. It is pure and knows neither the metadata image nor the client, so the controller
-// and the commands share it, and the commands also use it with Kafka.
+// and the commands share it, and the commands also use it with Kafka. [Placer] applies its goals to new partitions.
 //
 // The goals, in order of priority:
 //

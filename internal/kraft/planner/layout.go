@@ -16,6 +16,9 @@ type layout struct {
 	racks   int
 	parts   []*part
 	topics  []*topic
+	// partitionCount is the number of partitions that the loads cover.
+	partitionCount int
+	oddsByFactor   map[int][]float64 // The results of replicaOdds.
 
 	replicas, leaders role
 
@@ -64,7 +67,7 @@ func (p *part) isStable() bool {
 }
 
 func newLayout(c *Cluster, policy Policy) *layout {
-	l := &layout{cluster: c, policy: policy, index: map[model.NodeID]int{}, findingIndex: map[findingKey]int{}}
+	l := &layout{cluster: c, policy: policy, index: map[model.NodeID]int{}, findingIndex: map[findingKey]int{}, oddsByFactor: map[int][]float64{}}
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; !n.ControllerOnly {
 			l.addNode(n)
@@ -87,6 +90,14 @@ func newLayout(c *Cluster, policy Policy) *layout {
 	l.measureReplicas()
 	l.measureLeaders()
 	return l
+}
+
+// setPartitions replaces the partitions with empty ones on the layout's nodes.
+func (l *layout) setPartitions(all []Partition) {
+	l.topics, l.changed = nil, nil
+	l.addPartitions(all)
+	l.measureReplicas()
+	l.measureLeaders()
 }
 
 func (l *layout) addNode(n *Node) int {
@@ -130,6 +141,7 @@ func (l *layout) addPartitions(all []Partition) {
 		p.settled = p.Chained || l.obstacleToOptionalMove(p, p.Explicit) != ""
 		l.addReplicas(p)
 	}
+	l.partitionCount = len(l.parts)
 }
 
 func (l *layout) addReplicas(p *part) {

@@ -1,95 +1,219 @@
 package planner
 
 import (
-	"math/rand/v2"
+	"iter"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Placer assigns the replicas of new partitions to brokers with the goals of Kafka's StripedReplicaPlacer, in order: spread across racks,
-// balance evenly, prefer unfenced brokers. The leader is always unfenced.
-//
-// Each partition starts at the next rack and the next broker in it. After one partition per live broker, racks and
-// brokers are shuffled, so that a failed broker's partitions fail over to different brokers. The shuffle is seeded
-// from the cluster's partition count, so single-partition topics are also spread evenly. It does not look at existing
-// replicas, so that creating a topic stays fast in a large cluster. [Plan] corrects the rest while the partitions are small.
+// Room is what a plan has found out about a node's disks.
+type Room struct {
+	// Capacity is the size by which the node gets its share.
+	Capacity int64
+	// IsNearlyFull means that all its directories are above the usage at which replicas move away.
+	IsNearlyFull bool
+}
+
+// Placer assigns the replicas of new partitions. It starts from Kafka's striped placement, and then makes the moves that
+// [Plan] would make for goals 3 and 4, while they still cost nothing. It works from counts instead of a whole [Cluster],
+// so that creating a topic stays fast among many partitions.
 type Placer struct {
-	racks   []rack
-	live    int
-	ordinal int // The ordinal of the next partition to place.
-	placed  int // The partitions that this placer has placed.
-	round   int // The round of the last shuffle.
+	brokers  []Node
+	rooms    map[model.NodeID]Room
+	policy   Policy
+	existing iter.Seq[[]model.NodeID]
+
+	// layout and all are built on first use. all includes the partitions that this placer has placed.
+	layout    *layout
+	all       tally
+	isTallied bool // all includes the existing partitions.
 }
 
-// rack holds the brokers of one rack. All brokers without a rack are treated as one rack.
-type rack struct{ live, fenced []model.NodeID }
-
-// NewPlacer returns a placer over the eligible brokers, at least one of which must be unfenced. ordinal is the
-// cluster's partition count.
-func NewPlacer(brokers []Node, ordinal int) *Placer {
-	p := &Placer{ordinal: ordinal}
-	index := map[string]int{}
-	for _, b := range brokers {
-		i, known := index[b.Rack]
-		if !known {
-			i = len(p.racks)
-			index[b.Rack], p.racks = i, append(p.racks, rack{})
-		}
-		if b.Down {
-			p.racks[i].fenced = append(p.racks[i].fenced, b.ID)
-		} else {
-			p.racks[i].live = append(p.racks[i].live, b.ID)
-			p.live++
-		}
-	}
-	return p
+// NewPlacer returns a placer over the brokers that accept replicas, of which at least one must be up. rooms is from the
+// latest plan, and may be nil. existing yields the replicas of each of the cluster's partitions.
+func NewPlacer(brokers []Node, rooms map[model.NodeID]Room, existing iter.Seq[[]model.NodeID], p Policy) *Placer {
+	return &Placer{brokers: brokers, rooms: rooms, policy: p, existing: existing}
 }
 
-// shuffle reorders racks and brokers for a round. The first round is unshuffled.
-func (p *Placer) shuffle(round int) {
-	p.round = round
-	random := rand.New(rand.NewPCG(uint64(round), 0))
-	random.Shuffle(len(p.racks), func(i, j int) { p.racks[i], p.racks[j] = p.racks[j], p.racks[i] })
-	for _, r := range p.racks {
-		for _, list := range [][]model.NodeID{r.live, r.fenced} {
-			random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+// NewPartitions describes partitions of one topic that need replicas.
+type NewPartitions struct {
+	// Factor must not exceed the number of brokers.
+	Count, Factor int
+	// Ordinal is the number of partitions in the cluster before them.
+	Ordinal     int
+	LeaderRacks []string
+	// Siblings are the replicas of the partitions that the topic has already.
+	Siblings [][]model.NodeID
+}
+
+// Place returns the replicas of each new partition. The first is up.
+func (p *Placer) Place(t NewPartitions) [][]model.NodeID {
+	s, placed := newStripes(p.candidates(t.Factor), t.Ordinal), make([][]model.NodeID, t.Count)
+	for i := range placed {
+		placed[i] = s.next(t.Factor)
+	}
+	pins := len(t.LeaderRacks) > 0 && p.policy.Mode.Pursues(LeaderRack)
+	if len(p.brokers) > 1 && (pins || p.policy.Mode == Balance) {
+		p.improve(t, placed)
+	}
+	return placed
+}
+
+// candidates returns the brokers for a replication factor. Those that cannot write are left out if there are enough others.
+// Otherwise they count as down, so that they are used last in their racks and never lead, and so do those that are nearly
+// full. Neither applies if it would leave no broker up.
+func (p *Placer) candidates(factor int) []Node {
+	all := slices.DeleteFunc(slices.Clone(p.brokers), func(n Node) bool { return n.Unwritable })
+	if !slices.ContainsFunc(all, func(n Node) bool { return !n.Down }) {
+		all = slices.Clone(p.brokers)
+	} else if len(all) < factor {
+		for _, n := range p.brokers {
+			if n.Down = true; n.Unwritable {
+				all = append(all, n)
+			}
+		}
+	}
+	if slices.ContainsFunc(all, func(n Node) bool { return !n.Down && !p.rooms[n.ID].IsNearlyFull }) {
+		for i, n := range all {
+			all[i].Down = n.Down || p.rooms[n.ID].IsNearlyFull
+		}
+	}
+	return all
+}
+
+// maxTallied bounds the partitions that are counted for a request, to about a millisecond. Among more, a topic hardly
+// changes the totals.
+const maxTallied = 20_000
+
+func (p *Placer) prepare(ordinal int) {
+	c := &Cluster{Nodes: p.candidates(len(p.brokers))}
+	for i, n := range c.Nodes {
+		if size := p.rooms[n.ID].Capacity; size > 0 {
+			c.Nodes[i].Dirs = []Dir{{Total: size, Free: size}}
+		}
+	}
+	p.layout = newLayout(c, p.policy)
+	p.all = newTally(p.layout)
+	if p.isTallied = p.policy.Mode == Balance && ordinal <= maxTallied; p.isTallied {
+		for replicas := range p.existing {
+			p.all.add(p.layout, replicas)
 		}
 	}
 }
 
-// Next places one partition. replicationFactor must not exceed the number of brokers.
-func (p *Placer) Next(replicationFactor int) []model.NodeID {
-	turn := p.ordinal % p.live
-	// A topic may begin in the middle of a round. Every broker leads one of its partitions before the order changes.
-	if round := p.ordinal / p.live; round != p.round && p.placed%p.live == 0 {
-		p.shuffle(round)
+// improve changes a placement so that it meets the goals of the policy's mode.
+func (p *Placer) improve(t NewPartitions, placed [][]model.NodeID) {
+	if p.layout == nil {
+		p.prepare(t.Ordinal)
 	}
-	p.ordinal, p.placed = p.ordinal+1, p.placed+1
-	queues, first := make([][]model.NodeID, len(p.racks)), -1
-	for i := range queues {
-		r := p.racks[(turn+i)%len(p.racks)]
-		from := turn/len(p.racks) + i
-		queues[i] = append(rotated(r.live, from), rotated(r.fenced, from)...)
-		if first < 0 && len(r.live) > 0 {
-			first = i
+	l := p.layout
+	isUnavailable := func(id model.NodeID) bool {
+		n, known := l.index[id]
+		return !known || !l.nodes[n].open
+	}
+	hasUnavailable := func(replicas []model.NodeID) bool { return slices.ContainsFunc(replicas, isUnavailable) }
+	siblings, parts := newTally(l), make([]Partition, 0, len(placed)+len(t.Siblings))
+	for i, replicas := range slices.Concat(placed, slices.DeleteFunc(slices.Clone(t.Siblings), hasUnavailable)) {
+		isSibling := i >= len(placed)
+		if isSibling {
+			siblings.add(l, replicas)
 		}
+		parts = append(parts, Partition{Replicas: replicas, ISR: replicas, Leader: replicas[0], LeaderRacks: t.LeaderRacks, Explicit: isSibling})
 	}
-	queues = slices.Concat(queues[first:], queues[:first])
-	out := make([]model.NodeID, 0, replicationFactor)
-	for i := 0; len(out) < replicationFactor; i = (i + 1) % len(queues) {
-		if q := queues[i]; len(q) > 0 {
-			out, queues[i] = append(out, q[0]), q[1:]
+	l.setPartitions(parts)
+	l.pinLeaders()
+	if p.policy.Mode == Balance && !slices.ContainsFunc(placed, hasUnavailable) && l.checkRacks() {
+		for _, x := range l.parts {
+			x.settled = x.Explicit // A pinned leader may still move within its racks.
 		}
+		p.even(t, siblings)
 	}
-	return out
+	for i, replicas := range placed {
+		for at, n := range l.parts[i].nodes {
+			replicas[at] = l.nodes[n].ID
+		}
+		p.all.add(l, replicas)
+	}
 }
 
-// rotated returns list rotated left by the given count.
-func rotated(list []model.NodeID, by int) []model.NodeID {
-	if len(list) == 0 {
-		return nil
+// even gives each node its share of the topic and, if the cluster is even, keeps it so. It does not make up for an
+// imbalance, because a new node would then get all new partitions, which are usually the busiest.
+func (p *Placer) even(t NewPartitions, siblings tally) {
+	l := p.layout
+	if p.isTallied && l.replicas.includeIfEven(p.all.replicaGauge(l), siblings.replicaGauge(l)) {
+		l.partitionCount += p.all.partitions - siblings.partitions
 	}
-	by %= len(list)
-	return slices.Concat(list[by:], list[:by])
+	l.evenReplicaCounts()
+	if p.policy.KeepLeaders {
+		return
+	}
+	l.measureLeaders()
+	if p.isTallied {
+		odds := l.leaderOdds(t.LeaderRacks)
+		l.leaders.includeIfEven(p.all.leaderGauge(odds), siblings.leaderGauge(odds))
+	}
+	l.evenLeaderCounts()
+}
+
+// includeIfEven adds the counts of a whole cluster, apart from those that the role has already, unless they are uneven.
+func (r *role) includeIfEven(all, counted gauge) bool {
+	if r.setCountBands(&all); all.worst(nil) >= 0 {
+		return false
+	}
+	for n := range all.load {
+		r.count.load[n] += all.load[n] - counted.load[n]
+		r.count.share[n] += all.share[n] - counted.share[n]
+	}
+	r.setCountBands(&r.count)
+	return true
+}
+
+// tally counts partitions by the nodes of a layout.
+type tally struct {
+	replicas, leaders []float64
+	byFactor          []float64
+	partitions        int
+}
+
+func newTally(l *layout) tally {
+	return tally{replicas: make([]float64, len(l.nodes)), leaders: make([]float64, len(l.nodes)), byFactor: make([]float64, len(l.nodes)+1)}
+}
+
+func (t *tally) add(l *layout, replicas []model.NodeID) {
+	factor := 0
+	for at, id := range replicas {
+		n, known := l.index[id]
+		if !known || !l.nodes[n].open {
+			continue
+		}
+		if t.replicas[n]++; at == 0 {
+			t.leaders[n]++
+		}
+		factor++
+	}
+	t.byFactor[factor]++
+	t.partitions++
+}
+
+func (t *tally) replicaGauge(l *layout) gauge {
+	g := newGauge(len(t.replicas), nil)
+	copy(g.load, t.replicas)
+	for factor, partitions := range t.byFactor {
+		for n := 0; partitions > 0 && n < len(g.share); n++ {
+			g.share[n] += partitions * l.replicaOdds(factor)[n]
+		}
+	}
+	return g
+}
+
+func (t *tally) leaderGauge(o *odds) gauge {
+	g, sum := newGauge(len(t.leaders), nil), 0.0
+	for n, count := range t.leaders {
+		g.load[n], sum = count, sum+count
+	}
+	for n, fraction := range o.byNode {
+		g.share[n] = sum * fraction
+	}
+	return g
 }

@@ -129,7 +129,10 @@ func (l *layout) nodeSubject(n int) Subject { return Subject{Node: l.nodes[n].ID
 func topicSubject(p *part) Subject { return Subject{Node: model.NoNode, Topic: p.Topic} }
 
 func (l *layout) result() Result {
-	r := Result{Moves: make([]Move, 0, len(l.changed)), Findings: l.findings}
+	r := Result{Moves: make([]Move, 0, len(l.changed)), Findings: l.findings, Rooms: make(map[model.NodeID]Room, len(l.nodes))}
+	for _, n := range l.nodes {
+		r.Rooms[n.ID] = Room{Capacity: int64(n.capacity()), IsNearlyFull: n.isNearlyFull()}
+	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.Priority, b.Priority) })
 	for _, p := range l.changed {
 		if !l.policy.Mode.Pursues(p.reason) {

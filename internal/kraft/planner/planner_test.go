@@ -347,7 +347,7 @@ func TestMovesStayBelowTheRetentionLimit(t *testing.T) {
 	c = newCluster(t, "- -")
 	c.add("t", 70, tb/100, 1)
 	c.Node(1).DiskLimit = 70
-	if f := Findings(&c.Cluster, automatic); !c.Node(1).IsNearlyFull() || !strings.Contains(f[0].String(), "56% full, and log.retention.disk.percent is 70") {
+	if f := Findings(&c.Cluster, automatic); !c.Node(1).isNearlyFull() || !strings.Contains(f[0].String(), "56% full, and log.retention.disk.percent is 70") {
 		t.Errorf("findings: %q", f)
 	}
 	c.settle(Policy{Mode: Repair})

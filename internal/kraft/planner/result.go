@@ -112,6 +112,8 @@ type Result struct {
 	// Findings are the goals that are not met, whatever the mode, ordered by priority. Those with an obstacle say what
 	// cannot move and why.
 	Findings []Finding
+	// Rooms is for [NewPlacer].
+	Rooms map[model.NodeID]Room
 }
 
 // Move reassigns a partition, reorders its replicas, or moves replicas between the directories of their nodes.

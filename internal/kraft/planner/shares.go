@@ -184,7 +184,7 @@ func (l *layout) measureReplicas() {
 				}
 			}
 			for len(byFactor) <= factor {
-				byFactor = append(byFactor, l.replicaOdds(len(byFactor)))
+				byFactor = append(byFactor, &odds{byNode: l.replicaOdds(len(byFactor))})
 			}
 			t.replicas.include(p, byFactor[factor])
 		}
@@ -251,7 +251,7 @@ func (l *layout) leaderOdds(racks []string) *odds {
 	claims, sum := make([]claim, len(l.nodes)), 0.0
 	for i, n := range l.nodes {
 		if n.canLead() && (len(racks) == 0 || slices.Contains(racks, n.Rack)) {
-			claims[i] = claim{weight: 1, most: l.replicas.count.load[i] / float64(len(l.parts))}
+			claims[i] = claim{weight: 1, most: l.replicas.count.load[i] / float64(l.partitionCount)}
 			sum += claims[i].most
 		}
 	}
@@ -268,7 +268,10 @@ func (l *layout) leaderOdds(racks []string) *odds {
 
 // replicaOdds shares out a partition's replicas by capacity, as far as rack awareness allows: racks differ by at most one
 // replica unless they lack nodes, and a node has at most one.
-func (l *layout) replicaOdds(factor int) *odds {
+func (l *layout) replicaOdds(factor int) []float64 {
+	if known := l.oddsByFactor[factor]; known != nil {
+		return known
+	}
 	capacities := l.capacities()
 	racks, members := make([]claim, l.racks), make([]float64, l.racks)
 	for i, n := range l.nodes {
@@ -287,7 +290,7 @@ func (l *layout) replicaOdds(factor int) *odds {
 			break
 		}
 	}
-	o := &odds{byNode: make([]float64, len(l.nodes))}
+	byNode := make([]float64, len(l.nodes))
 	for r, replicas := range divide(float64(factor), racks) {
 		nodes := make([]claim, len(l.nodes))
 		for i, n := range l.nodes {
@@ -296,22 +299,18 @@ func (l *layout) replicaOdds(factor int) *odds {
 			}
 		}
 		for i, fraction := range divide(replicas, nodes) {
-			o.byNode[i] += fraction
+			byNode[i] += fraction
 		}
 	}
-	return o
+	l.oddsByFactor[factor] = byNode
+	return byNode
 }
 
 // capacities returns the size of each node's disks. They count as equal unless all are known.
 func (l *layout) capacities() []float64 {
 	all := make([]float64, len(l.nodes))
 	for i, n := range l.nodes {
-		for _, d := range n.dirs {
-			if !d.Cordoned {
-				all[i] += d.capacity()
-			}
-		}
-		if n.open && all[i] <= 0 {
+		if all[i] = n.capacity(); n.open && all[i] <= 0 {
 			return slices.Repeat([]float64{1}, len(all))
 		}
 	}

@@ -74,6 +74,15 @@ func (d *dir) capacity() float64 {
 	return capacity
 }
 
+func (n *node) capacity() (bytes float64) {
+	for i := range n.dirs {
+		if !n.dirs[i].Cordoned {
+			bytes += n.dirs[i].capacity()
+		}
+	}
+	return bytes
+}
+
 func (d *dir) measuredUsage() float64 { return d.fraction(float64(d.Total - d.Free)) }
 
 func (d *dir) holds(bytes float64) bool {

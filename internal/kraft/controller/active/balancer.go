@@ -83,10 +83,12 @@ func (b *Balancer) Report(rules controller.Rules, image *metadata.Image, isVisib
 	return report
 }
 
-// IsNearlyFull implements [controller.Rules.IsNearlyFull].
-func (b *Balancer) IsNearlyFull(id model.NodeID) bool {
-	r := b.latest.Load()
-	return r != nil && slices.Contains(r.NearlyFull, id)
+// Rooms implements [controller.Rules.Rooms].
+func (b *Balancer) Rooms() map[model.NodeID]planner.Room {
+	if r := b.latest.Load(); r != nil {
+		return r.Rooms
+	}
+	return nil
 }
 
 // IsBalancerMove implements [controller.Rules.IsBalancerMove].
@@ -97,8 +99,7 @@ func (b *Balancer) IsBalancerMove(id model.NodeID, p model.Partition) bool {
 
 // hasChoices reports whether the cluster has more than one place for a replica.
 func hasChoices(image *metadata.Image) bool {
-	all := image.Brokers()
-	return len(all) > 1 || len(all) == 1 && len(all[0].Directories) > 1
+	return image.BrokerCount() > 1 || image.BrokerCount() == 1 && len(image.Brokers()[0].Directories) > 1
 }
 
 // balancerLoop is the state of [Balancer.Run].
