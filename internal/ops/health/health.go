@@ -499,7 +499,8 @@ func (h *Cluster) findProblems() {
 	if eligible == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
 		eligible += len(h.Nodes)
 	}
-	report(h.Controller >= 0 && eligible >= 3 && !h.hasZooKeeper && h.voters < 3,
+	// Kafka, whose controller reports no counts, adds no voters by itself.
+	report(h.Controller >= 0 && eligible >= 3 && h.isCounted && h.voters < 3,
 		"the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
 	report(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
 	h.findPartitionProblems()

@@ -91,6 +91,26 @@ func TestReportOfKafkaWithZooKeeper(t *testing.T) {
 	}
 }
 
+// kraftKafka has one voter among its three brokers.
+type kraftKafka struct{ zooKeeperKafka }
+
+func (k kraftKafka) Do(ctx context.Context, q wire.Request) (wire.Response, error) {
+	if _, ok := q.(*wire.DescribeQuorumRequest); !ok {
+		return k.zooKeeperKafka.Do(ctx, q)
+	}
+	r := wire.NewDescribeQuorumResponse()
+	p := wire.Extend(&wire.Extend(&r.Topics).Partitions)
+	p.LeaderID, wire.Extend(&p.CurrentVoters).ReplicaID = 1, 1
+	return r, nil
+}
+
+func TestKafkaWithOneVoterIsHealthyButAtRisk(t *testing.T) {
+	h, err := Examine(t.Context(), kraftKafka{}, time.Now())
+	if err != nil || len(h.Problems) > 0 || !h.IsAtRisk() {
+		t.Errorf("%+v, %v", h, err)
+	}
+}
+
 // movingKafka is adding a third replica to two partitions, of which the second also lacks an old one.
 type movingKafka struct{ zooKeeperKafka }
 
