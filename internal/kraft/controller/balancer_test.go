@@ -23,6 +23,7 @@ type balancedCluster struct {
 	*sessionCluster
 	balancer *Balancer
 	status   planner.Status
+	rooms    map[model.NodeID]planner.Room
 }
 
 // newBalancedCluster returns a cluster with brokers 1, 2 and so on in the given racks, where "-" is none.
@@ -100,7 +101,7 @@ func (c *balancedCluster) round(dirs map[model.NodeID]*wire.DescribeLogDirsRespo
 	records, started := c.testCluster.rules.StartMoves(image, image, r.Start)
 	c.apply(records)
 	c.balancer.Started(image, started, c.now)
-	c.status = r.Status
+	c.status, c.rooms = r.Status, r.Rooms
 	return started
 }
 

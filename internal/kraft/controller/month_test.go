@@ -34,7 +34,11 @@ type month struct {
 	// overdue is since when a partition has lacked a replica that could have been rebuilt.
 	overdue map[model.Partition]time.Time
 	copied  int64 // Between nodes.
+	// repairs is the size of the moves for goals 1 to 3 that each node has been sent.
+	repairs map[model.NodeID]int64
 	started map[planner.Reason]int
+	// happened counts the disturbances that depend on the cluster's state, over all seeds.
+	happened map[string]int
 }
 
 type monthNode struct {
@@ -46,7 +50,10 @@ type monthNode struct {
 	preferred map[model.Partition]*monthDisk
 	// downAt is zero while the node is up. backAt is zero if it never returns.
 	downAt, backAt time.Time
+	maintenanceEnd time.Time
 	drained        bool
+	// offline has the replicas that were on a disk that has failed.
+	offline map[model.Partition]bool
 }
 
 // monthDisk has other files besides replicas, which grow up to a limit.
@@ -62,13 +69,19 @@ type monthReplica struct {
 }
 
 // monthLog is a partition's size, which grows until retention limits it.
-type monthLog struct{ bytes, limit, perHour int64 }
+type monthLog struct {
+	bytes, limit, perHour int64
+	// isExplicit means that its replicas were assigned, and wasMoved that the balancer has moved it since.
+	isExplicit, wasMoved bool
+}
 
-func newMonth(t *testing.T, seed uint64, nodes int) *month {
+func newMonth(t *testing.T, seed uint64, nodes int, happened map[string]int) *month {
 	m := &month{
 		balancedCluster: newBalancedCluster(t, ""), random: rand.New(rand.NewPCG(seed, 0)), racks: []int{1, 3, 3, 4}[seed%4],
 		logs: map[model.Partition]*monthLog{}, overdue: map[model.Partition]time.Time{}, started: map[planner.Reason]int{},
+		repairs: map[model.NodeID]int64{}, happened: happened,
 	}
+	m.testCluster.rules.Rooms = func() map[model.NodeID]planner.Room { return m.rooms }
 	for range nodes {
 		m.addNode()
 	}
@@ -81,7 +94,7 @@ func newMonth(t *testing.T, seed uint64, nodes int) *month {
 func (m *month) addNode() *monthNode {
 	n := &monthNode{
 		id: model.NodeID(len(m.nodes) + 1), rack: fmt.Sprint(len(m.nodes) % m.racks),
-		replicas: map[model.Partition]*monthReplica{}, preferred: map[model.Partition]*monthDisk{},
+		replicas: map[model.Partition]*monthReplica{}, preferred: map[model.Partition]*monthDisk{}, offline: map[model.Partition]bool{},
 	}
 	var more []model.UUID
 	for i := range 1 + m.random.IntN(4)/3 {
@@ -99,12 +112,23 @@ func (m *month) addTopic() {
 	m.topics++
 	name, limit := fmt.Sprint(m.topics), int64(gib)<<m.random.IntN(6)
 	spec := TopicSpec{Name: name, Partitions: []int32{1, 3, 6, 12}[m.random.IntN(4)], Replication: []int16{2, 3, 3, 3}[m.random.IntN(4)]}
+	partitions, usable := spec.Partitions, m.usable()
+	if m.random.IntN(8) == 0 && len(usable) >= int(spec.Replication) {
+		for i := range partitions {
+			a := ReplicaAssignment{Partition: i}
+			for _, at := range m.random.Perm(len(usable))[:spec.Replication] {
+				a.Nodes = append(a.Nodes, usable[at].id)
+			}
+			spec.Assignment = append(spec.Assignment, a)
+		}
+		spec.Partitions, spec.Replication = -1, -1
+	}
 	if m.create(spec)[0].Err != nil {
 		return
 	}
-	for i := range spec.Partitions {
+	for i := range partitions {
 		size := limit/2 + m.random.Int64N(limit)
-		m.logs[model.Partition{Topic: name, Index: i}] = &monthLog{limit: size, perHour: size / (24 + m.random.Int64N(240))}
+		m.logs[model.Partition{Topic: name, Index: i}] = &monthLog{limit: size, perHour: size / (24 + m.random.Int64N(240)), isExplicit: spec.Assignment != nil}
 	}
 }
 
@@ -135,6 +159,41 @@ func (m *month) fail(n *monthNode, outage time.Duration) {
 	m.fence(n.id)
 }
 
+// maintain takes a node down for longer than the replacement delay.
+func (m *month) maintain(n *monthNode) {
+	m.fail(n, time.Duration(1+m.random.IntN(12))*time.Hour)
+	n.maintenanceEnd = n.backAt.Add(time.Hour)
+	var entries []string
+	for _, x := range m.nodes {
+		if m.now.Before(x.maintenanceEnd) {
+			entries = append(entries, fmt.Sprint(x.id, ":", x.maintenanceEnd.UnixMilli()))
+		}
+	}
+	m.setClusterConfig("cluster.maintenance", strings.Join(entries, ","))
+	m.happened["maintenance"]++
+}
+
+// failDisk fails the second disk of a node for good.
+func (m *month) failDisk(n *monthNode) {
+	disk, dir := n.disks[1], model.UUID{byte(n.id), 1}
+	n.disks = n.disks[:1]
+	clear(n.preferred)
+	var lost []Placement
+	m.eachPartition(func(t *metadata.Topic, id model.Partition, p *metadata.Partition) {
+		r := n.replicas[id]
+		if r == nil || !slices.Contains(p.Replicas, n.id) {
+			return
+		}
+		if r.future = nil; r.disk == disk {
+			lost, n.offline[id] = append(lost, Placement{Topic: t.ID, Partition: id.Index, Directory: dir}), true
+			delete(n.replicas, id)
+		}
+	})
+	m.apply(m.assignDirectories(n.id, lost))
+	m.heartbeat(n.id, func(q *wire.BrokerHeartbeatRequest) { q.OfflineLogDirs = []model.UUID{dir} })
+	m.happened["failed directory"]++
+}
+
 // disturb makes something happen.
 func (m *month) disturb() {
 	usable := m.usable()
@@ -142,7 +201,7 @@ func (m *month) disturb() {
 		return
 	}
 	n, canShrink := usable[m.random.IntN(len(usable))], len(usable) > 3 && m.demand() < m.capacity()*2/5
-	switch m.random.IntN(10) {
+	switch m.random.IntN(12) {
 	case 0:
 		m.fail(n, time.Duration(1+m.random.IntN(180))*time.Minute)
 	case 1:
@@ -175,6 +234,12 @@ func (m *month) disturb() {
 		if canShrink {
 			n.disks[0].otherLimit = n.disks[0].total * 6 / 10
 		}
+	case 7:
+		m.maintain(n)
+	case 8:
+		if i := slices.IndexFunc(usable, func(n *monthNode) bool { return len(n.disks) > 1 }); i >= 0 && canShrink {
+			m.failDisk(usable[i])
+		}
 	default:
 		if m.demand() < m.capacity()/2 {
 			m.addTopic()
@@ -203,8 +268,15 @@ func (m *month) step(d time.Duration, grows bool) {
 	}
 	m.replicate(d)
 	m.apply(m.testCluster.rules.PreferLeaders(m.tracker.Image()))
+	before := m.tracker.Image()
 	for _, move := range m.round(m.measure()) {
+		m.checkMove(&move, before.Topic(move.Topic).Partitions[move.Index])
 		m.started[move.Reason]++
+		for _, id := range move.New() {
+			if move.Reason.Priority() < 4 {
+				m.repairs[id] += move.Bytes
+			}
+		}
 		for _, to := range move.Dirs {
 			n := m.nodes[to.Node-1]
 			disk := n.disks[slices.IndexFunc(n.disks, func(d *monthDisk) bool { return d.path == to.Path })]
@@ -216,6 +288,22 @@ func (m *month) step(d time.Duration, grows bool) {
 		}
 	}
 	m.check()
+}
+
+// checkMove verifies that a move respects maintenance and explicit placements.
+func (m *month) checkMove(move *planner.Move, p *metadata.Partition) {
+	for _, id := range without(without(move.From, move.Replicas), p.Adding) {
+		if move.Reason == planner.Rebuild && m.now.Before(m.nodes[id-1].maintenanceEnd) {
+			m.t.Fatalf("%s: node %d is in maintenance: %+v", m.now, id, move)
+		}
+	}
+	if log := m.logs[move.Partition]; log.isExplicit && !slices.Equal(move.From, move.Replicas) {
+		if move.Reason.Priority() > 2 && (move.Reason != planner.RackSpread || !log.wasMoved) {
+			m.t.Fatalf("%s: an explicit placement moves: %+v", m.now, move)
+		}
+		log.wasMoved = true
+		m.happened["repair of an explicit placement"]++
+	}
 }
 
 func (m *month) eachPartition(visit func(t *metadata.Topic, id model.Partition, p *metadata.Partition)) {
@@ -239,7 +327,7 @@ func (m *month) replicate(d time.Duration) {
 		var caughtUp []model.NodeID
 		for _, node := range p.Replicas {
 			n, size := m.nodes[node-1], m.logs[id].bytes
-			if !n.downAt.IsZero() || p.Leader == model.NoNode {
+			if !n.downAt.IsZero() || n.offline[id] || p.Leader == model.NoNode {
 				continue
 			}
 			r := n.replica(id)
@@ -290,6 +378,9 @@ func (m *month) measure() map[model.NodeID]*wire.DescribeLogDirsResponse {
 		for _, d := range n.disks {
 			d.wasFull, d.used = d.used >= d.total, d.other
 		}
+		maps.DeleteFunc(n.offline, func(id model.Partition, _ bool) bool {
+			return !slices.Contains(image.Topic(id.Topic).Partitions[id.Index].Replicas, n.id)
+		})
 		for id, r := range n.replicas {
 			if r.disk.used += r.bytes; !slices.Contains(image.Topic(id.Topic).Partitions[id.Index].Replicas, n.id) {
 				delete(n.replicas, id)
@@ -323,8 +414,8 @@ func (m *month) check() {
 		isLost := false
 		for _, node := range p.Replicas {
 			n := m.nodes[node-1]
-			if !n.downAt.IsZero() {
-				isLost = true
+			if !n.downAt.IsZero() || n.offline[id] {
+				isLost = isLost || !m.now.Before(n.maintenanceEnd)
 			} else if r := n.replicas[id]; r != nil && r.disk.used >= r.disk.total && !r.disk.wasFull && m.hasRoomFor(id, p) {
 				m.t.Fatalf("%s: a disk of node %d has filled, although %s could move: %q", m.now, node, id, m.status.Findings)
 			}
@@ -341,7 +432,9 @@ func (m *month) check() {
 }
 
 func (m *month) isBusy() bool {
-	return m.status.Moving+m.status.Queued > 0 || slices.ContainsFunc(m.nodes, func(n *monthNode) bool { return !n.backAt.IsZero() })
+	return m.status.Moving+m.status.Queued > 0 || slices.ContainsFunc(m.nodes, func(n *monthNode) bool {
+		return !n.backAt.IsZero() && n.maintenanceEnd.Before(n.backAt)
+	})
 }
 
 // run steps through a time in which topics grow and something happens about twice a day, or in which nothing changes.
@@ -367,37 +460,54 @@ func (m *month) rest() {
 		m.t.Fatalf("the moves do not stop: from %v to %v; %+v", before, m.started, m.status)
 	}
 	for _, f := range m.status.Findings {
-		if !slices.Contains([]planner.Obstacle{planner.NoRoom, planner.NoNode, planner.NoLeader}, f.Obstacle) {
+		if !slices.Contains([]planner.Obstacle{planner.NoRoom, planner.NoNode, planner.NoLeader, planner.IsExplicit}, f.Obstacle) {
 			m.t.Errorf("at rest: %s", f)
 		}
 	}
 }
 
 // checkGrowth adds a node, and compares all bytes copied with those that the node ends up with.
+//
+// If goals were blocked, the node also makes room for repairs elsewhere, which count as necessary. The other nodes are
+// then off their shares too, so one more replica may move between them.
 func (m *month) checkGrowth() {
-	if slices.ContainsFunc(m.status.Findings, func(f planner.Finding) bool { return f.Obstacle != "" }) {
-		return // The new node also makes room for moves that were blocked.
-	}
+	wasBlocked := slices.ContainsFunc(m.status.Findings, func(f planner.Finding) bool { return f.Obstacle != "" })
 	m.copied = 0
-	n, received := m.addNode(), int64(0)
+	clear(m.repairs)
+	n := m.addNode()
 	m.rest()
+	var received, repaired, largest int64
 	for _, r := range n.replicas {
 		received += r.bytes
 	}
-	if m.t.Logf("node %d received %d GiB, and %d GiB were copied", n.id, received/gib, m.copied/gib); received == 0 || m.copied > received*12/10 {
+	if delete(m.repairs, n.id); wasBlocked {
+		for _, bytes := range m.repairs {
+			repaired += bytes
+		}
+		for _, log := range m.logs {
+			largest = max(largest, log.bytes)
+		}
+	}
+	m.t.Logf("node %d received %d GiB, and %d GiB were copied; blocked before: %t", n.id, received/gib, m.copied/gib, wasBlocked)
+	if received == 0 || m.copied > (received+repaired)*12/10+largest {
 		m.t.Error("too much was copied")
 	}
 }
 
-// A cluster of 3 to 50 nodes with unequal disks runs itself through a month of growth, failures, rack outages, additions
-// and drains.
+// A cluster of 3 to 50 nodes with unequal disks and some explicit placements runs itself through a month of growth, failed
+// nodes and directories, rack outages, maintenance, additions and drains. Package quorum has the same for the voters.
 func TestSimulatedMonth(t *testing.T) {
+	happened, months := map[string]int{}, 0
 	for seed := range seeds.Each(t, 20) {
 		nodes := []int{3, 9, 5, 49, 4, 12, 6, 24}[(seed-1+seed/9)%8]
-		m := newMonth(t, seed, nodes)
+		m := newMonth(t, seed, nodes, happened)
 		m.run(30*day, true)
 		m.rest()
 		t.Logf("seed %d: %d nodes, %d partitions, moves %v", seed, len(m.usable()), len(m.logs), m.started)
 		m.checkGrowth()
+		months++
+	}
+	if t.Log(happened); months >= 20 && len(happened) < 3 {
+		t.Error("some disturbances never happened")
 	}
 }

@@ -94,8 +94,15 @@ func (l *layout) mayMove(p *part, from, to int) bool {
 }
 
 func (l *layout) hasRoomToBalance(p *part, from, to int) bool {
+	if slices.Contains(p.was, to) {
+		// The replica stays after all, so in effect a move that is planned already starts at from, whose disk may be emptier.
+		return !slices.Contains(p.was, from) || !slices.ContainsFunc(p.nodes, func(n int) bool {
+			d := l.dirOf(p, n)
+			return !slices.Contains(p.was, n) && d != nil && !hasRoomToBalance(l.dirOf(p, from), d, 0)
+		})
+	}
 	n := &l.nodes[to]
-	if n.usageWith(p.bytes) <= balancedUsage || slices.Contains(p.was, to) {
+	if n.usageWith(p.bytes) <= balancedUsage {
 		return true
 	}
 	return hasRoomToBalance(l.dirOf(p, from), &n.dirs[n.chooseDir(p.bytes)], p.bytes)

@@ -33,14 +33,11 @@ func (q *Quorum) Add(rack string, isVoter, isDrained bool) {
 	*racks = append(*racks, rack)
 }
 
-// staying returns the racks of the candidates that are not drained.
-func (q Quorum) staying() (racks []string) {
-	for i, rack := range q.Candidates {
-		if !slices.Contains(q.DrainedCandidates, i) {
-			racks = append(racks, rack)
-		}
-	}
-	return racks
+func (q Quorum) anyCandidateStays() bool { return len(q.DrainedCandidates) < len(q.Candidates) }
+
+// suits reports whether a candidate can become a voter without giving the drained nodes a majority.
+func (q Quorum) suits(candidate int) bool {
+	return !slices.Contains(q.DrainedCandidates, candidate) || 2*(len(q.DrainedVoters)+1) < len(q.Voters)
 }
 
 // needsDrained reports whether the quorum would lose its majority if the drained nodes stopped.
@@ -48,7 +45,7 @@ func (q Quorum) needsDrained() bool { return 2*len(q.DrainedVoters) >= len(q.Vot
 
 // IsImprovable reports whether a change of voters would make the quorum independent of a rack or of the drained nodes.
 func (q Quorum) IsImprovable() bool {
-	return q.CrowdedRack() != "" || len(q.Voters) >= minVoters && q.needsDrained() && len(q.staying()) > 0
+	return q.CrowdedRack() != "" || len(q.Voters) >= minVoters && q.needsDrained() && q.anyCandidateStays()
 }
 
 func countRacks(racks []string) map[string]int {
@@ -72,15 +69,22 @@ func (q Quorum) Size() int {
 	return MaxVoters
 }
 
-// BestCandidate returns the index of the first candidate in a rack with the fewest voters. A drained one is the last
-// resort. There must be a candidate.
+// BestCandidate returns the index of the first candidate in a rack with the fewest voters, preferably one that is not
+// drained. There must be a candidate.
 func (q Quorum) BestCandidate() int {
-	votes, best, anyStays := countRacks(q.Voters), -1, len(q.staying()) > 0
-	for i, rack := range q.Candidates {
-		if anyStays && slices.Contains(q.DrainedCandidates, i) {
-			continue
+	votes, best := countRacks(q.Voters), 0
+	cost := func(i int) int {
+		cost := 2 * votes[q.Candidates[i]]
+		if slices.Contains(q.DrainedCandidates, i) {
+			cost++
 		}
-		if best < 0 || votes[rack] < votes[q.Candidates[best]] {
+		if !q.suits(i) {
+			cost += 2 * len(q.Voters)
+		}
+		return cost
+	}
+	for i := range q.Candidates {
+		if cost(i) < cost(best) {
 			best = i
 		}
 	}
@@ -110,8 +114,11 @@ func (q Quorum) CrowdedRack() string {
 		return ""
 	}
 	for _, rack := range slices.Sorted(maps.Keys(votes)) {
-		improves := func(other string) bool { return other != "" && votes[other]+1 < votes[rack] }
-		if 2*votes[rack] > len(q.Voters) && (slices.ContainsFunc(q.staying(), improves) || len(q.Voters) > q.Size()) {
+		improves := false
+		for i, other := range q.Candidates {
+			improves = improves || other != "" && votes[other]+1 < votes[rack] && q.suits(i)
+		}
+		if 2*votes[rack] > len(q.Voters) && (improves || len(q.Voters) > q.Size()) {
 			return rack
 		}
 	}
