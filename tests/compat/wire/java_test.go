@@ -186,7 +186,7 @@ func compareObject(path string, v reflect.Value, tree any) error {
 		name := v.Type().Field(i).Name
 		x, present := byName[strings.ToLower(name)]
 		delete(byName, strings.ToLower(name))
-		if ourFields()[name] {
+		if ourFields()[name] && !present {
 			continue // Only Barnabas has this field, and Kafka skips it.
 		}
 		if !present {
