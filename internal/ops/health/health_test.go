@@ -162,3 +162,11 @@ func TestRackMayHoldDedicatedControllers(t *testing.T) {
 		t.Error("a controller with a rack vouches for one without")
 	}
 }
+
+func TestUpgradedClusterIsAdvisedToBalance(t *testing.T) {
+	for mode, isAdvised := range map[planner.Mode]bool{planner.Replace: true, planner.Repair: false, planner.Balance: false} {
+		if got := (&Balancer{Mode: mode}).Advice(); strings.Contains(got, "cluster.balancer=balance") != isAdvised {
+			t.Errorf("%s: %q", mode, got)
+		}
+	}
+}

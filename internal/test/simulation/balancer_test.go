@@ -316,6 +316,57 @@ func TestThrottleUndoSetting(t *testing.T) {
 	})
 }
 
+// An operator can raise the rate while a throttled command runs.
+func TestThrottleChangesDuringAMove(t *testing.T) {
+	withRacks(t, "- - -", []string{"replica.fetch.max.bytes=5000"}, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds)
+		defer w.close()
+		must(t, w.create(1, nil))
+		p := model.Partition{Topic: w.topic}
+		o.do(moveTo(p, 0, 1))
+		for range 100 { // About 250 kB, or four minutes at the first rate.
+			must(t, w.produce(0))
+		}
+		done := make(chan error)
+		go func() { done <- o.tryAt(o.seeds, moveTo(p, 1000, 2)) }()
+		o.expect(20*time.Second, "at the first rate", 1, 1, 0)
+		o.set(dynconfig.BrokerDefaults(), "leader.replication.throttled.rate", "1000000")
+		o.set(dynconfig.BrokerDefaults(), "follower.replication.throttled.rate", "1000000")
+		o.expect(20*time.Second, "at the second rate", 0, 1, 0)
+		must(t, <-done)
+	})
+}
+
+// Nodes that are kept at log.retention.disk.percent make room for lost replicas by deleting their oldest segments.
+func TestRebuildOntoANodeAtItsRetentionLimit(t *testing.T) {
+	withRacks(t, "- - -", []string{"replica.replacement.delay.ms=5000", "cluster.balancer=repair"}, func(o *operator) {
+		write := func(id, records int, replicas ...model.NodeID) {
+			w := newWriter(o.net, id, o.rng, o.seeds)
+			defer w.close()
+			must(t, w.create(1, nil))
+			o.do(moveTo(model.Partition{Topic: w.topic}, 0, replicas...))
+			for range records {
+				must(t, w.produce(0))
+			}
+		}
+		write(0, 10, 1, 2)
+		write(1, 200, 3)
+		o.set(dynconfig.BrokerDefaults(), "cluster.balancer.paused", "true")
+		time.Sleep(2 * time.Minute) // The files of the replicas that have moved are deleted.
+		usage, err := o.nodes[2].disk.DiskUsage("/data")
+		must(t, err)
+		o.nodes[2].disk.SetCapacity((usage.Used + 10_000) * 4)
+		o.set(dynconfig.BrokerDefaults(), "log.retention.disk.percent", "25")
+		o.nodes[1].crash(powerCut, 1)
+		time.Sleep(30 * time.Second)
+		o.set(dynconfig.BrokerDefaults(), "cluster.balancer.paused", "false")
+		time.Sleep(30 * time.Second)
+		if s := o.survey(); !slices.Equal(slices.Sorted(slices.Values(s.Cluster.Partitions[0].ISR)), []model.NodeID{1, 3}) {
+			t.Errorf("%+v; %+v", s.Cluster.Partitions, s.Balancer)
+		}
+	})
+}
+
 // A plan does not undo a replication factor that was raised after it was made.
 func TestOutdatedMoveIsSkipped(t *testing.T) {
 	withRacks(t, "- - -", nil, func(o *operator) {
