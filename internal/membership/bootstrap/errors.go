@@ -47,7 +47,7 @@ type awaitingSeedsError struct {
 func (e awaitingSeedsError) Error() string {
 	text := "this node is not in cluster.join, and joins once the nodes there have bootstrapped the cluster"
 	if e.chosen != nil {
-		text = fmt.Sprintf("cluster.join names enough nodes for two clusters, so only %s bootstrap one, and this node joins it: start those, or name only %d nodes in cluster.join",
+		text = fmt.Sprintf("cluster.join or cluster.discover names enough nodes for two clusters, so only %s bootstrap one, and this node joins it: start those, or name only %d nodes in cluster.join",
 			strings.Join(e.chosen, ", "), len(e.chosen))
 	}
 	if e.failures != nil {

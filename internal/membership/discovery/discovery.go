@@ -100,18 +100,13 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	all, err := resolveAll(f.opts.Seeds, func(seed string) ([]resolved, error) {
-		found, err := f.resolveSeed(ctx, seed)
-		for i := range found {
-			found[i].seed = seed
-		}
-		return found, err
-	})
+	all, err := resolveAll(f.opts.Seeds, func(seed string) ([]resolved, error) { return f.resolveSeed(ctx, seed) })
 	now := &lookupResult{bySeed: map[string][]string{}, names: map[string][]string{}, err: err, resolvedAt: time.Now()}
-	for _, seed := range f.opts.Seeds {
-		now.bySeed[seed] = nil
-	}
 	for _, r := range all {
+		if r.address == "" {
+			now.bySeed[r.seed] = nil
+			continue
+		}
 		if !slices.Contains(now.addresses, r.address) {
 			if len(now.addresses) == maxAddresses {
 				break
@@ -126,15 +121,16 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	return f.withHints(now.addresses), now.err
 }
 
-// Seeds returns the addresses of each seed as of the last lookup, which are none if it did not resolve. Hints and gossip
-// do not count. The caller must not modify the result.
+// Seeds returns the addresses of each seed as of the last lookup, which are none if it did not resolve. Each target of
+// an SRV record is a seed. Hints and gossip do not count. The caller must not modify the result.
 func (f *Finder) Seeds() map[string][]string { return f.last.Load().bySeed }
 
 // NamesOf returns the host names that resolved to an address in the last lookup. A TLS certificate is verified against
 // them, because it rarely lists IP addresses.
 func (f *Finder) NamesOf(address string) []string { return f.last.Load().names[address] }
 
-// resolved is an IP address with its port, and the host name that it came from, if any, and its seed.
+// resolved is an IP address with its port, and the host name that it came from, if any, and its seed. The address is ""
+// if the seed did not resolve.
 type resolved struct{ address, name, seed string }
 
 // resolveAll resolves its inputs concurrently, so that one unresponsive DNS server does not use up the timeout for
@@ -154,13 +150,13 @@ func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]resolved, erro
 	if !isSRV {
 		host, port, err := net.SplitHostPort(seed)
 		if err != nil {
-			return nil, err
+			return []resolved{{seed: seed}}, err
 		}
 		return f.resolveHost(ctx, host, port)
 	}
 	_, records, err := f.opts.Resolver.LookupSRV(ctx, "", "", name)
 	if err != nil && len(records) == 0 { // If some records are malformed, the resolver returns an error along with the valid records.
-		return nil, lookupError(name, err)
+		return []resolved{{seed: seed}}, lookupError(name, err)
 	}
 	// A target keeps its trailing dot. Without it, the resolver would try the search domains first.
 	return resolveAll(records[:min(len(records), maxAddresses)], func(r *net.SRV) ([]resolved, error) {
@@ -171,16 +167,17 @@ func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]resolved, erro
 // resolveHost resolves a host to HOST:PORT addresses.
 func (f *Finder) resolveHost(ctx context.Context, host, port string) ([]resolved, error) {
 	name := strings.TrimSuffix(host, ".")
+	seed := net.JoinHostPort(name, port)
 	if _, err := netip.ParseAddr(name); err == nil {
-		return []resolved{{address: net.JoinHostPort(name, port)}}, nil
+		return []resolved{{address: seed, seed: seed}}, nil
 	}
 	ips, err := f.opts.Resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, lookupError(name, err)
+		return []resolved{{seed: seed}}, lookupError(name, err)
 	}
 	all := make([]resolved, len(ips))
 	for i, ip := range ips {
-		all[i] = resolved{address: net.JoinHostPort(ip.Unmap().String(), port), name: name}
+		all[i] = resolved{address: net.JoinHostPort(ip.Unmap().String(), port), name: name, seed: seed}
 	}
 	return all, nil
 }
