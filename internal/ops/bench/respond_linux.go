@@ -19,7 +19,8 @@ const partitionHeaderBytes = 40
 func (r *rawBench) respond() error {
 	return r.withFiles(func(files []*os.File, next func([]byte) error) error {
 		batch := make([]byte, len(r.payload)+record.HeaderSize)
-		perPartition, perResponse := max(1, partitionFetchBytes/len(r.payload)), min(len(files), fetchBytes/partitionFetchBytes)
+		perPartition := max(1, min(partitionFetchBytes, int(r.total)/len(files))/len(batch))
+		perResponse := min(len(files), fetchBytes/partitionFetchBytes)
 		rounds := max(1, int(r.total)/(len(files)*perPartition*len(batch)))
 		for range rounds * len(files) * perPartition {
 			if err := next(batch); err != nil {
