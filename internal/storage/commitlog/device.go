@@ -61,7 +61,7 @@ func NewDevice(s *iosched.Scheduler, coldBytes int64, start func(task func(conte
 	return d
 }
 
-// hasRoomAhead reports whether every file that is being replayed can have huge pages loaded before they are needed. With more
+// hasRoomAhead reports whether every file that is being replayed can have pages loaded before they are needed. With more
 // files, those pages would be evicted first, and read twice.
 func (d *Device) hasRoomAhead() bool {
 	d.mu.Lock()

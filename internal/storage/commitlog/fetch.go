@@ -210,11 +210,11 @@ func (l *Log) newLoad(r readState, missing extent, q FetchRequest) *load {
 // loadAhead keeps the disk busy while a response travels to a reader that has needed the disk before. It stands in for the
 // kernel's readahead, which would fill the device's queue.
 func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
-	if !r.file.hasLoaded.Load() {
+	if !r.file.hasLoaded.Load() || !l.device.hasRoomAhead() {
 		return
 	}
 	stop, bytes := v.pos+int64(v.size), min(max(2*int64(v.size), iosched.Piece), maxLoadBytes)
-	isReplay := v.size >= minReplayFetch && l.device.hasRoomAhead()
+	isReplay := v.size >= minReplayFetch
 	if isReplay {
 		bytes = maxBytesAhead
 	}
