@@ -98,7 +98,7 @@ func prepareCompaction(c *cloudCluster, topic, _ string, bytes float64) (func() 
 	}, errors.Join(err, sizeErr, c.evict(topic))
 }
 
-// headStart lets the live load begin before the work, as it does in production.
+// headStart lets the live load begin before the work, as it does in production. It is in real time.
 const headStart = 100 * time.Millisecond
 
 // start prepares the work and starts it. done is closed when it has ended, after which wait returns its MB/s.
@@ -113,7 +113,7 @@ func (w *heavyWork) start(c *cloudCluster, topic, config string) (done <-chan st
 	var runErr error
 	go func() {
 		defer close(ended)
-		time.Sleep(headStart)
+		time.Sleep(stretched(headStart))
 		began := time.Now()
 		runErr = run()
 		mbps = w.bytes * *scale / 1e6 / time.Since(began).Seconds()
