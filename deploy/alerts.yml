@@ -326,6 +326,13 @@ groups:
           summary: "{{ $value }} partitions of mirror {{ $labels.mirror }} no longer follow their source."
           description: The source has lost or deleted records. The copy is kept. barnabas mirror status shows the reason.
 
+      - alert: BarnabasMirrorSkips
+        expr: increase(barnabas_mirror_skipped_offsets_total[15m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The source of mirror {{ $labels.mirror }} has deleted records before they were copied."
+          description: barnabas mirror status shows the offsets. Raise the throttle, or the source's retention.
+
       - alert: BarnabasMirrorLag
         expr: barnabas_mirror_lag_seconds > 10
         for: 10m

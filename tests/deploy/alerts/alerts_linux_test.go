@@ -36,7 +36,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	p := startPrometheus(t, []string{metricsAddress(1), metricsAddress(2), metricsAddress(3)})
 	c := startCluster(t)
 	c.createTopic("ordinary", 3, map[string]string{"min.insync.replicas": "2"}, 1, 2, 3)
-	breakMirror := c.startMirror()
+	outrunMirror, breakMirror := c.startMirror()
 	healthy := newLoad(t)
 	c.write(healthy, "ordinary", 3)
 	healthy.repeat(func(ctx context.Context) {
@@ -56,6 +56,11 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		c.createTopic("only-on-3", 4, nil, 3)
 	}, `SinglePointOfFailure unit="node"`)
 	faults := newLoad(t)
+	p.expectFiring(func() { faults.repeat(outrunMirror) }, "MirrorSkips")
+	faults.stop()
+	c.run("mirror resume old")
+
+	faults = newLoad(t)
 	p.expectFiring(func() {
 		breakMirror()
 		c.presentExpiringCertificate(3)
@@ -126,13 +131,25 @@ func (c *testCluster) write(l *load, topic string, partitions int32) {
 	}
 }
 
-// startMirror mirrors a topic. The function that it returns recreates that topic on the source, and adds a name conflict.
-func (c *testCluster) startMirror() (breakIt func()) {
+// startMirror mirrors a topic. outrun deletes a record on the source before it is copied. breakIt recreates the topic there,
+// and adds a name conflict.
+func (c *testCluster) startMirror() (outrun func(context.Context), breakIt func()) {
 	address := node.Start(c.t).Addr
 	atSource := func(args ...string) { must(c.t, exec.Command(node.Binary(c.t), append(args, "-b", address)...).Run()) }
 	atSource("topic", "create", "mirrored")
 	c.run("mirror create old --source " + address)
-	return func() {
+	outrun = func(ctx context.Context) {
+		here, there := " -b "+brokerAddress(1), " -b "+address
+		for _, line := range []string{
+			"mirror pause old" + here, "produce mirrored" + there, "topic trim mirrored --all --yes" + there, "mirror resume old" + here,
+		} {
+			cmd := exec.CommandContext(ctx, node.Binary(c.t), strings.Fields(line)...)
+			cmd.Stdin = strings.NewReader("lost\n")
+			_ = cmd.Run() // If it keeps failing, the alert does not fire.
+		}
+		time.Sleep(time.Second)
+	}
+	return outrun, func() {
 		atSource("topic", "delete", "mirrored")
 		atSource("topic", "create", "mirrored", "ordinary")
 	}
