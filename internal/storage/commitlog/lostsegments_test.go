@@ -75,7 +75,9 @@ func TestVerifyReportsGapThatJournalDoesNotFill(t *testing.T) {
 func TestVerifyReportsLostSnapshotOfTieredLogWithoutSegments(t *testing.T) {
 	fs := durableDir(t)
 	l := mustOpen(t, fs, Options{})
-	err := l.updateState(func(s *state) { s.TxnsEnd, s.Remote = 20, &remoteRecord{Remote: Remote{StorageID: model.UUID{1}, Start: 4, End: 16}} })
+	err := l.updateState(func(s *state) {
+		s.TxnsEnd, s.Remote = 20, &remoteRecord{Remote: Remote{StorageID: model.UUID{1}, Start: 4, End: 16}}
+	})
 	if err = errors.Join(err, l.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -205,7 +205,9 @@ func TestLostCoordinatorOnTheSourceHoldsUpOnlyItsGroups(t *testing.T) {
 		source.Kill(int(coordinators["b"]) - 1)
 		eventually(t, func() error { return source.admin.Commit(source.ctx, "a", map[model.Partition]model.Offset{orders: 2}) })
 		eventually(t, func() error { return target.hasCommit("a", orders, 2) })
-		eventually(t, func() error { return lacks(target.status().Errors, "has no leader on the source, so its groups are missing") })
+		eventually(t, func() error {
+			return lacks(target.status().Errors, "has no leader on the source, so its groups are missing")
+		})
 		must(t, lacks(target.try(mirror.Promote), "cannot list the source's groups"))
 	})
 }
