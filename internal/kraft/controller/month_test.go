@@ -468,28 +468,30 @@ func (m *month) rest() {
 
 // checkGrowth adds a node, and compares all bytes copied with those that the node ends up with.
 //
-// If goals were blocked, the node also makes room for repairs elsewhere, which count as necessary. The other nodes are
-// then off their shares too, so one more replica may move between them.
+// If goals were blocked, the node also makes room for repairs elsewhere, which count as necessary. If other files also keep
+// a disk from taking its share, the remaining nodes are above theirs, and exchange replicas when the shares shrink.
 func (m *month) checkGrowth() {
 	wasBlocked := slices.ContainsFunc(m.status.Findings, func(f planner.Finding) bool { return f.Obstacle != "" })
+	isCrowdedOut := slices.ContainsFunc(m.usable(), func(n *monthNode) bool { return n.disks[0].other > 0 && n.disks[0].used > n.disks[0].total*3/4 })
 	m.copied = 0
 	clear(m.repairs)
 	n := m.addNode()
 	m.rest()
-	var received, repaired, largest int64
+	received := int64(0)
 	for _, r := range n.replicas {
 		received += r.bytes
 	}
+	needed, factor := received, 1.2
 	if delete(m.repairs, n.id); wasBlocked {
 		for _, bytes := range m.repairs {
-			repaired += bytes
+			needed += bytes
 		}
-		for _, log := range m.logs {
-			largest = max(largest, log.bytes)
+		if isCrowdedOut {
+			factor = 2
 		}
 	}
-	m.t.Logf("node %d received %d GiB, and %d GiB were copied; blocked before: %t", n.id, received/gib, m.copied/gib, wasBlocked)
-	if received == 0 || m.copied > (received+repaired)*12/10+largest {
+	m.t.Logf("node %d received %d GiB; %d GiB were copied, and %d GiB had to be; limit %g", n.id, received/gib, m.copied/gib, needed/gib, factor)
+	if received == 0 || float64(m.copied) > factor*float64(needed) {
 		m.t.Error("too much was copied")
 	}
 }
