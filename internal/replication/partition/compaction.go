@@ -58,7 +58,9 @@ func (p *Partition) cleanScope(cleaned model.Offset, recoveryPoint commitlog.Rec
 		cleaned = model.NoOffset
 	}
 	scope = commitlog.CleanScope{From: cleaned, Limit: s.LastStable, RecoveryPoint: recoveryPoint}
-	return p.Log(), scope, s.HighWatermark, p.config.Load().Compact && p.mu.failed == nil && !p.mu.closed
+	// Until the replay that follows a repair, the transaction index may call committed records aborted.
+	isUsable := p.mu.failed == nil && !p.mu.closed && !p.mu.integrity.Repairing
+	return p.Log(), scope, s.HighWatermark, p.config.Load().Compact && isUsable
 }
 
 // CleanResources are the resources for a compaction pass. See [commitlog.CleanOptions].

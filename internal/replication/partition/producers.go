@@ -31,7 +31,7 @@ func (p *Partition) replayRecoveredLocked() error {
 // transaction markers and sequence numbers. If there are any, the replica waits for their repair before it leads.
 func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) error {
 	log := p.Log()
-	complete, err := log.Replay(from, func(b record.Batch) error { return applyBatch(log, state, b) })
+	complete, err := log.Replay(from, func(b record.Batch) error { return replayBatch(log, state, b) })
 	if err == nil {
 		p.mu.producers = state
 		p.mu.integrity.Repairing = !complete
@@ -51,6 +51,17 @@ func (p *Partition) Repaired() (bool, error) {
 	err := p.replayRecoveredLocked()
 	p.refreshCommittedLocked()
 	return !p.mu.integrity.Repairing, err
+}
+
+// replayBatch is applyBatch for a batch that may have been applied before, with an incomplete producer state.
+func replayBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {
+	switch done, endsTxn := state.Apply(b); {
+	case endsTxn && done.Aborted:
+		return log.AppendAborted(abortedTxn(done))
+	case !endsTxn && b.IsControl() && len(log.Damaged()) == 0:
+		return log.ForgetAborted(b.BaseOffset())
+	}
+	return nil
 }
 
 // applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry

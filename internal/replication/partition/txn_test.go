@@ -65,6 +65,30 @@ func TestReadCommittedWaitsForOpenTransaction(t *testing.T) {
 	}
 }
 
+// A replay that skips a damaged commit marker takes the next abort marker for the end of the committed transaction. The
+// records of the aborted one are gone, as after compaction, so the replay after the repair has no entry to put in its place.
+func TestReplayAfterRepairForgetsGuessedAbort(t *testing.T) {
+	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact"))
+	committed := keyedBatch(t, record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}, "a=1")
+	g, err := p.VerifyTransaction(record.Producer{ID: 1}, false, now)
+	if err == nil {
+		_, err = p.AppendWith(committed, AppendOptions{Guard: g}, now)
+	}
+	endTransaction(t, p, Marker{ProducerID: 1, Committed: true})
+	endTransaction(t, p, Marker{ProducerID: 1, ProducerEpoch: 1})
+	if err = errors.Join(err, p.Log().AppendAborted(commitlog.AbortedTxn{ProducerID: 1, First: 0, Last: 2, LastStable: 3})); err != nil {
+		t.Fatal(err)
+	}
+	p.mu.integrity.Repairing = true
+	if _, _, _, mayCompact := p.cleanScope(0, commitlog.RecoveryPoint{}); mayCompact {
+		t.Error("the cleaner may act on the guess")
+	}
+	repaired, err := p.Repaired()
+	if list, listErr := p.Aborted(0, 3); !repaired || len(list) > 0 || errors.Join(err, listErr) != nil {
+		t.Errorf("repaired: %v, %v; aborted transactions: %v, %v", repaired, err, list, listErr)
+	}
+}
+
 func TestAbortedTransactionsAreIndexed(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	appendInTransaction(t, p, record.Producer{ID: 1}, "a", "b")

@@ -92,6 +92,20 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 	return l.wrap("aborted", err)
 }
 
+// ForgetAborted removes the entry of a marker that ends no transaction, if there is one. A replay that skipped the damaged
+// marker before it has made that entry, which would hide the records of a committed transaction.
+func (l *Log) ForgetAborted(marker model.Offset) error {
+	l.append.Lock()
+	defer l.append.Unlock()
+	s := l.mu.segments[l.segmentIndexOf(marker)]
+	list, err := l.abortedIn(s)
+	// A replay does not see what lies below the log start offset.
+	if i := slices.IndexFunc(list, func(t AbortedTxn) bool { return t.Last == marker && t.First >= l.Start() }); i >= 0 {
+		err = l.writeAborted(s, slices.Delete(slices.Clone(list), i, i+1), 0)
+	}
+	return l.wrap("aborted", err)
+}
+
 // writeAborted writes the entries of list from index at on to the transaction index, and installs list as the
 // segment's entries. The caller holds append.
 func (l *Log) writeAborted(s *segment, list []AbortedTxn, at int) error {
