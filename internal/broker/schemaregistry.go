@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -26,7 +27,7 @@ func (b *Broker) schemas() *schemaRegistry {
 	s.once.Do(func() {
 		s.topic = schemalog.New(schemalog.Options{
 			Self: b.NodeID(), Image: b.quorum.Image, Replica: b.api.TrustedReplica, Propose: b.quorum.Propose, Rules: b.rules(),
-			Nodes: b.client, Now: b.opts.Now,
+			Nodes: b.client, Now: b.opts.Now, CheckUnclaimed: mirror.CheckUnclaimed,
 		})
 		s.registry = registry.New(registry.Options{
 			Topic: s.topic, Now: b.opts.Now, Log: b.log("api"),

@@ -1,26 +1,26 @@
 package mirror
 
 import (
-	"regexp"
+	"fmt"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// ReleasedKey, followed by a topic name, marks a topic that a mirror has made writable. It is not mirrored again, even if
-// it is deleted.
-const ReleasedKey = "released."
+const (
+	// ReleasedKey, followed by a topic name, marks a topic that a mirror has made writable. It is not mirrored again, even if
+	// it is deleted.
+	ReleasedKey = "released."
+	// ClaimedKey, followed by a topic name, marks a topic of the source that a mirror selects. It outlasts the local topic.
+	ClaimedKey = "claimed."
+)
 
-// Claimant returns the mirror that would copy a topic of the given name from its source, or "". Such a topic must not be
+// CheckUnclaimed returns an error if a mirror would copy a topic of the given name from its source. Such a topic must not be
 // auto-created, because the mirror never replaces a local topic.
-func Claimant(image *metadata.Image, topic string) string {
-	matches := func(pattern string) bool {
-		found, _ := regexp.MatchString("^(?:"+pattern+")$", topic) // The pattern was checked when it was stored.
-		return found
-	}
+func CheckUnclaimed(image *metadata.Image, topic string) error {
 	for _, m := range image.Mirrors() {
-		if m.State != metadata.MirrorStopped && matches(m.Topics) && !matches(m.Exclude) && image.Config(m.Resource())[ReleasedKey+topic] == "" {
-			return m.Name
+		if keys := image.Config(m.Resource()); m.State != metadata.MirrorStopped && keys[ClaimedKey+topic] != "" && keys[ReleasedKey+topic] == "" {
+			return fmt.Errorf("topic %s is not auto-created, because mirror %s copies it from its source", topic, m.Name)
 		}
 	}
-	return ""
+	return nil
 }

@@ -58,10 +58,13 @@ func (v *supervisor) finishReconciliations(ctx context.Context, topics []*metada
 	err := v.changeTopics(ctx, topics, func(_ *metadata.Image, t *metadata.MirrorTopic) (records []metadata.Record, _ error) {
 		for i := range t.Partitions {
 			p := t.Partition(i)
-			if p.Reconciliation == 0 {
+			if p.Reconciliation == 0 || p.Failure != "" {
 				continue
 			}
-			if done, err := progress.of(t, i); err != nil {
+			if p.Failure = progress.failure(t, i); p.Failure != "" {
+				v.Log.Error("mirroring failed, the copied records are kept", "mirror", v.name, "topic", t.Name, "partition", i, "reason", p.Failure)
+				records = append(records, t.PartitionRecord(i, p))
+			} else if done, err := progress.of(t, i); err != nil {
 				obstacles = append(obstacles, err)
 			} else if done {
 				p.MissedTombstones, p.Reconciliation = false, 0
@@ -95,6 +98,17 @@ func (v *supervisor) pollReplicas(ctx context.Context) replicaProgress {
 		}
 	}
 	return all
+}
+
+// failure returns why a replica of a partition cannot be reconciled, or "".
+func (all replicaProgress) failure(t *metadata.MirrorTopic, index int) string {
+	for _, node := range t.Partitions[index].Replicas {
+		r := all[replicaID{model.Partition{Topic: t.Name, Index: int32(index)}, node}]
+		if r.Failed && r.Attempt == t.Partition(index).Reconciliation {
+			return r.Error
+		}
+	}
+	return ""
 }
 
 // of reports whether all replicas of a partition are reconciled. One that is down counts too, because it would return

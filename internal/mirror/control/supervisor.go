@@ -86,11 +86,14 @@ func isDue(last *time.Time, interval time.Duration) bool {
 
 func (v *supervisor) followSource(ctx context.Context) {
 	defer v.source.Close()
-	var readAt, slowAt time.Time
+	var readAt, slowAt, claimedAt time.Time
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, tick) {
 		def := v.Quorum.Image().Mirror(v.name)
 		if def == nil || def.State == metadata.MirrorStopped {
 			continue
+		}
+		if isDue(&claimedAt, slowInterval) { // A mirror of an earlier release has no claims, and may be paused or have lost its source.
+			v.step(ctx, "claiming topics", func(ctx context.Context) error { return v.storeClaims(ctx, nil) })
 		}
 		if isDue(&readAt, sourceInterval) && (def.State == metadata.MirrorRunning || len(v.topics(isRunning)) > 0) {
 			isSlowRound := isDue(&slowAt, slowInterval)

@@ -59,8 +59,8 @@ func (v *supervisor) addPartitions(ctx context.Context, source *sourceclient.Met
 
 // addTopics adds all topics that it can, and returns an error if others match too.
 func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source *sourceclient.Metadata) error {
-	if def.State != metadata.MirrorRunning {
-		return nil
+	if err := v.storeClaims(ctx, source); err != nil || def.State != metadata.MirrorRunning {
+		return err
 	}
 	plan, err := v.planTopics(ctx, v.source, def, source)
 	if err != nil {

@@ -89,23 +89,32 @@ func (s *State) crossGaps(now time.Time, rules Rules, batches []byte) []byte {
 	case len(rules.Orphaned) == 0:
 		return batches
 	}
-	return s.abortOrphans(now, slices.Clone(rules.Orphaned), batches)
+	return s.abortOrphans(now, rules, batches)
 }
 
 // abortOrphans puts abort markers into the gaps between batches. A marker that the source has removed has left such a gap.
-func (s *State) abortOrphans(now time.Time, orphans []producerstate.Producer, batches []byte) (out []byte) {
-	end := s.End
+func (s *State) abortOrphans(now time.Time, rules Rules, batches []byte) (out []byte) {
+	end, orphans, isGuess := s.End, slices.Clone(rules.Orphaned), false
+	abort := func(p *producerstate.Producer, at model.Offset) record.Batch {
+		// The source's retention also deletes committed records, which a topic with its own retention must not hide.
+		isGuess = isGuess || p.TxnFirst < s.SourceStart && !rules.FollowsStart
+		return abortMarker(p, at, now)
+	}
 	for b := range mirror.Batches(batches) {
 		for ; len(orphans) > 0 && end < b.BaseOffset(); end, orphans = end+1, orphans[1:] {
-			out = append(out, abortMarker(&orphans[0], end, now)...)
+			out = append(out, abort(&orphans[0], end)...)
 		}
 		if i := slices.IndexFunc(orphans, func(p producerstate.Producer) bool { return p.ID == b.ProducerID() }); i >= 0 {
 			if b.IsControl() && b.Count() == 0 { // Compaction has kept only the marker's header.
-				b = abortMarker(&orphans[i], b.BaseOffset(), now)
+				b = abort(&orphans[i], b.BaseOffset())
 			}
 			orphans = slices.Delete(orphans, i, i+1)
 		}
 		out, end = append(out, b...), b.End()
+	}
+	if isGuess {
+		s.Fail("the source has deleted the records of a transaction that is open here, and may have removed its marker, " + keepsRecords)
+		return nil
 	}
 	return out
 }

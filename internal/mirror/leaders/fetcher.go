@@ -155,7 +155,7 @@ func (l *link) append(ctx context.Context, t *task, r copystate.Response) (err e
 	now, before := l.Now(), t.state.Skipped
 	rules := t.rules(now)
 	if rules.WillReconcile && len(r.Records) > 0 {
-		if rules.Orphaned, err = l.findOrphans(ctx, t, rules.DeleteRetention); err != nil {
+		if rules.Orphaned, err = l.findOrphans(ctx, t, r.Start, rules.DeleteRetention); err != nil {
 			return fmt.Errorf("cannot look for an open transaction on the source: %w", err)
 		}
 	}

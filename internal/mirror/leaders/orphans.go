@@ -11,8 +11,11 @@ import (
 
 // findOrphans returns the open transactions whose marker may never arrive. Compaction removes a marker
 // delete.retention.ms after the last batch of its transaction. So a transaction is safe for that long once the source
-// has been seen to have a batch of it, and otherwise has no records left that an abort could hide.
-func (l *link) findOrphans(ctx context.Context, t *task, retention time.Duration) (orphans []producerstate.Producer, _ error) {
+// has been seen to have a batch of it, and otherwise has no records left that an abort could hide. start is the source's
+// present log start offset.
+func (l *link) findOrphans(
+	ctx context.Context, t *task, start model.Offset, retention time.Duration,
+) (orphans []producerstate.Producer, _ error) {
 	now, seenAt := l.Now(), map[model.Offset]time.Time{}
 	for _, p := range t.replica.OpenTransactions() {
 		seen := t.transactionsSeenAt[p.TxnFirst]
@@ -20,7 +23,7 @@ func (l *link) findOrphans(ctx context.Context, t *task, retention time.Duration
 			seen = t.lastFetch.sentAt
 		}
 		if now.Sub(seen) > retention {
-			switch found, err := l.sourceHasTransaction(ctx, t, &p); {
+			switch found, err := l.sourceHasTransaction(ctx, t, start, &p); {
 			case err != nil:
 				return nil, err
 			case found:
@@ -36,8 +39,8 @@ func (l *link) findOrphans(ctx context.Context, t *task, retention time.Duration
 }
 
 // sourceHasTransaction reports whether the source still has one of the mirrored batches of an open transaction.
-func (l *link) sourceHasTransaction(ctx context.Context, t *task, p *producerstate.Producer) (bool, error) {
-	for at := max(p.TxnFirst, t.state.SourceStart); at < t.state.End; {
+func (l *link) sourceHasTransaction(ctx context.Context, t *task, start model.Offset, p *producerstate.Producer) (bool, error) {
+	for at := max(p.TxnFirst, start); at < t.state.End; {
 		batches, _, err := l.reread(ctx, t.id, at)
 		if err != nil {
 			return false, err
@@ -49,5 +52,5 @@ func (l *link) sourceHasTransaction(ctx context.Context, t *task, p *producersta
 			at = b.End()
 		}
 	}
-	return p.TxnFirst < t.state.SourceStart && t.state.SourceStart <= t.state.End, nil // Retention is no evidence of compaction.
+	return false, nil
 }

@@ -30,6 +30,9 @@ const (
 	slowRemoval = 30 * time.Minute
 )
 
+// errUnreconcilable means that a replica has records that cannot be compared. Removing only later values would even uncover them.
+var errUnreconcilable = errors.New("tombstones may be missing for records that the source has deleted, and the topic has its own retention here")
+
 // Reconciliation is the progress of one replica.
 type Reconciliation struct {
 	Partition model.Partition
@@ -37,6 +40,8 @@ type Reconciliation struct {
 	Attempt int64
 	Done    bool   `json:",omitempty"`
 	Error   string `json:",omitempty"`
+	// Failed means that the error is permanent.
+	Failed bool `json:",omitempty"`
 }
 
 // Reconciliations responds to the active controller.
@@ -122,6 +127,7 @@ func (l *link) runReconciler(ctx context.Context) {
 				if progress.Done, progress.Error = done, ""; err != nil {
 					progress.Error = err.Error()
 				}
+				progress.Failed = errors.Is(err, errUnreconcilable)
 				j.progress.Store(&progress)
 				heldGaps += len(j.gaps)
 			}
@@ -154,7 +160,9 @@ func (l *link) reconcile(ctx context.Context, id model.Partition, j *job) (done 
 		j.cancel()
 	}
 	if j.removal == nil && (j.end == model.NoOffset || j.next < j.end) && len(j.gaps) < maxGaps {
-		if err := l.scan(ctx, id, j); err != nil {
+		if err := l.scan(ctx, id, j); errors.Is(err, errUnreconcilable) {
+			return false, err
+		} else if err != nil {
 			return false, fmt.Errorf("cannot read the source: %w", err)
 		}
 	}
@@ -180,6 +188,11 @@ func (l *link) scan(ctx context.Context, id model.Partition, j *job) error {
 	if end < local.HighWatermark {
 		return errors.New("its log is shorter than the mirror's")
 	}
+	if !j.replica.Config().Mirror.FollowsLogStart {
+		if err := j.checkNothingBelow(min(start, local.HighWatermark)); err != nil {
+			return err
+		}
+	}
 	if j.next = max(j.next, start); j.end == model.NoOffset {
 		j.end = end
 	}
@@ -195,6 +208,21 @@ func (l *link) scan(ctx context.Context, id model.Partition, j *job) error {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+// checkNothingBelow returns errUnreconcilable if the replica has records below an offset that have not been scanned.
+func (j *job) checkNothingBelow(end model.Offset) error {
+	for at := max(j.next, j.replica.Start()); at < end; {
+		b, err := batchAt(j.replica, at, j.replica.Log().End())
+		if b == nil || b.BaseOffset() >= end {
+			return err
+		}
+		if b.Count() > 0 && !b.IsControl() {
+			return errUnreconcilable
+		}
+		at = b.End()
 	}
 	return nil
 }

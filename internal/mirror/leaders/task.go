@@ -158,11 +158,16 @@ func (t *task) appended(end model.Offset, sentAt time.Time) {
 
 // lastBatch returns the last batch of the local log, or nil if it is no longer on this disk.
 func (t *task) lastBatch() (record.Batch, error) {
-	log, end := t.replica.Log(), t.state.End
-	if end <= log.Start() {
+	end := t.state.End
+	if end <= t.replica.Log().Start() {
 		return nil, nil
 	}
-	view, err := log.ReadVerified(end-1, end, 1, true)
+	return batchAt(t.replica, end-1, end)
+}
+
+// batchAt returns the first batch between two offsets, or nil.
+func batchAt(replica *partition.Partition, from, end model.Offset) (record.Batch, error) {
+	view, err := replica.Log().ReadVerified(from, end, 1, true)
 	if err != nil {
 		return nil, err
 	}
@@ -174,8 +179,8 @@ func (t *task) lastBatch() (record.Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, _, err := record.Next(content)
-	return last, err
+	first, _, err := record.Next(content)
+	return first, err
 }
 
 // followStart deletes what the source has deleted. An unverified source may be another log, so it deletes nothing until

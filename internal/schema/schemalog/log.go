@@ -39,6 +39,8 @@ type Options struct {
 	Rules   controller.Rules
 	Nodes   *interbroker.Client
 	Now     func() time.Time
+	// CheckUnclaimed returns an error if a topic must not be created, because a mirror copies it.
+	CheckUnclaimed func(image *metadata.Image, topic string) error
 }
 
 // Log is the only partition of _schemas. It is safe for concurrent use.
@@ -90,6 +92,9 @@ func (l *Log) Create(ctx context.Context) error {
 
 func (l *Log) createHere(ctx context.Context) error {
 	return l.opts.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		if err := l.opts.CheckUnclaimed(image, controller.SchemasTopic); err != nil && image.Topic(controller.SchemasTopic) == nil {
+			return nil, err
+		}
 		return l.opts.Rules.StateTopic(image, controller.SchemasTopic)
 	})
 }

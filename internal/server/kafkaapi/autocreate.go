@@ -32,9 +32,9 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.isVisible(c, acl.Topic, name) || !s.authorizeCreate(c, name) {
 			continue
 		}
-		if claimant := mirror.Claimant(image, name); claimant != "" {
+		if err := mirror.CheckUnclaimed(image, name); err != nil {
 			if s.logLimit.allow() {
-				s.opts.Log.Info("topic not auto-created, because it matches a mirror", "topic", name, "mirror", claimant)
+				s.opts.Log.Info("topic not auto-created, because a mirror copies it", "topic", name, "err", err)
 			}
 			continue
 		}

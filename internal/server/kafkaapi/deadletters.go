@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/share/shareleader"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -55,6 +56,9 @@ func (a *API) topicSettings(image *metadata.Image, name string) (config.Topic, e
 
 func (a deadLetterTopics) create(ctx context.Context, name string) error {
 	if err := controller.CheckName(name); err != nil {
+		return unusableTopic("%v", err)
+	}
+	if err := mirror.CheckUnclaimed(a.opts.Metadata.Image(), name); err != nil {
 		return unusableTopic("%v", err)
 	}
 	s := &session{API: a.API, ctx: ctx}

@@ -4,6 +4,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -24,7 +25,7 @@ func mishandlesMirrorBatches(version int16, q *wire.FetchRequest) bool {
 // readWithoutMirrorBatches is [fetchOp.read] for such a client. Its fetch waits if nothing else follows those batches.
 func (f *fetchOp) readWithoutMirrorBatches(p *fetchPart, want partition.ReadRequest) {
 	for {
-		if f.read(p, want); p.err != nil || p.partition.Config().Mirror.Mode == config.NeverMirrored {
+		if f.read(p, want); p.err != nil || !mayHaveMirrorBatches(p, want.From) {
 			return
 		}
 		whole := p.read.View
@@ -37,6 +38,20 @@ func (f *fetchOp) readWithoutMirrorBatches(p *fetchPart, want partition.ReadRequ
 		}
 		want.From, p.aborted = whole.End(), nil
 	}
+}
+
+// mayHaveMirrorBatches spares ordinary partitions the search. A restore from a bucket forgets that a topic was mirrored, but
+// leaves a gap in the leader epochs after the restored records.
+func mayHaveMirrorBatches(p *fetchPart, from model.Offset) bool {
+	if p.partition.Config().Mirror.Mode != config.NeverMirrored {
+		return true
+	}
+	current := p.read.State.Epoch
+	if current < remote.TakeoverEpochGap || p.read.View.Size() == 0 {
+		return false
+	}
+	epoch, err := p.partition.Log().EpochAt(from)
+	return err != nil || epoch <= current-remote.TakeoverEpochGap
 }
 
 func isMirrorBatch(header record.Batch) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -123,11 +124,21 @@ func (s *session) tryCreateTopics(topics []creatableTopic) map[string]string {
 	if s.mustForward(&s.call) {
 		create = s.createTopicsAtController
 	}
-	failures, err := create(topics)
-	if err != nil {
-		failures = map[string]string{}
-		for _, topic := range topics {
+	failures := map[string]string{}
+	var unclaimed []creatableTopic
+	for _, topic := range topics {
+		if err := mirror.CheckUnclaimed(s.opts.Metadata.Image(), topic.Name); err != nil {
 			failures[topic.Name] = err.Error()
+		} else {
+			unclaimed = append(unclaimed, topic)
+		}
+	}
+	if len(unclaimed) > 0 {
+		rejected, err := create(unclaimed)
+		if maps.Copy(failures, rejected); err != nil {
+			for _, topic := range unclaimed {
+				failures[topic.Name] = err.Error()
+			}
 		}
 	}
 	image := s.opts.Metadata.Image()

@@ -108,6 +108,8 @@ func TestMirrorTopicIsNotAutoCreated(t *testing.T) {
 		}
 		source.createTopic("orders", 1)
 		source.createTopic("results", 1)
+		source.createTopic("local", 1)
+		source.createTopic("unused", 1)
 		source.write(orders, "a")
 		c := mirrorOf(source)
 		c.Definition.Exclude = "local.*"
@@ -115,9 +117,11 @@ func TestMirrorTopicIsNotAutoCreated(t *testing.T) {
 		must(t, cmp.Or(target.try(mirror.Promote, "results"), target.try(mirror.Pause), target.admin.DeleteTopics(target.ctx, "orders", "results")))
 		time.Sleep(time.Second)
 		must(t, differ("auto-created", []bool{isAutoCreated("orders"), isAutoCreated("results"), isAutoCreated("local")}, "[false true true]"))
+		must(t, differ("auto-created with a name that only matches", isAutoCreated("fresh"), true))
 		must(t, target.try(mirror.Resume))
 		target.awaitCopy(source, orders)
-		must(t, cmp.Or(target.try(mirror.Failover), differ("auto-created after the mirror has stopped", isAutoCreated("new"), true)))
+		must(t, cmp.Or(target.try(mirror.Pause), target.admin.DeleteTopics(target.ctx, "unused"), target.try(mirror.Failover)))
+		must(t, differ("auto-created after the mirror has stopped", isAutoCreated("unused"), true))
 	})
 }
 

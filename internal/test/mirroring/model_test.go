@@ -50,8 +50,8 @@ type migration struct {
 	isFailback bool
 }
 
-// TestMigrationsAgainstAModel changes records, offsets, settings and ACLs on both sides, between pauses, kills, promotions
-// of single topics, failovers and failbacks.
+// TestMigrationsAgainstAModel writes and deletes records, and changes offsets, settings and ACLs on both sides,
+// between pauses, kills, promotions of single topics, failovers and failbacks.
 func TestMigrationsAgainstAModel(t *testing.T) {
 	for seed := range seeds.Each(t, 10) {
 		l := layout{seed: seed, sourceSettings: append([]string{"offsets.retention.minutes=1000"}, authorizer...)}
@@ -119,6 +119,8 @@ func (m *migration) step(x *topicModel) {
 		either.start(node)
 	case n < 18 && !x.isPromoted:
 		m.promote(x)
+	case n == 19 && !x.isPromoted:
+		m.deleteRecords(x)
 	default:
 		time.Sleep(time.Duration(m.rng.IntN(8000)) * time.Millisecond)
 	}
@@ -147,6 +149,16 @@ func (m *migration) write(x *topicModel) {
 		owner.write(x.Partition, value)
 		x.records = append(x.records, value)
 	}
+}
+
+// deleteRecords deletes all records on the source, whether or not the mirror has copied them.
+func (m *migration) deleteRecords(x *topicModel) {
+	m.abortOpen(x)
+	m.source.write(x.Partition, "deleted")
+	time.Sleep(time.Second) // The markers of finished transactions must precede the new start.
+	must(m.t, m.source.trim(x.Partition, m.source.offset(x.Partition, latest)))
+	x.records, x.offset = nil, m.source.offset(x.Partition, latest)
+	m.source.commit(x.Topic, x.Partition, x.offset)
 }
 
 func (m *migration) abortOpen(x *topicModel) {

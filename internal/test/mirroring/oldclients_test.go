@@ -3,9 +3,13 @@ package mirroring
 import (
 	"cmp"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/backup/restore"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -43,6 +47,29 @@ func TestOldClientsDoNotGetTheControlRecord(t *testing.T) {
 		must(t, cmp.Or(
 			differ("across the record", target.fetchBatches(10, noSession, 9, all), "[9 11]"),
 			differ("with room for one batch", target.fetchBatches(10, noSession, 10, 1), "[11]"),
+		))
+	})
+}
+
+func TestOldClientsDoNotGetARestoredControlRecord(t *testing.T) {
+	bucket := faultystore.New(1)
+	backups := []string{"remote.storage.url=s3://bucket/prefix", "remote.storage.backup.interval.ms=5000"}
+	layout{targetBucket: bucket, targetSettings: backups}.run(t, func(t *testing.T, source, target *site) {
+		target.createTopic("tiered", 1, "remote.storage.enable=true") // Backups need a tiered topic.
+		mirrorOrders(source, target, "cleanup.policy=compact")
+		must(t, target.try(mirror.Promote))
+		target.write(orders, "x")
+		time.Sleep(time.Minute)
+		target.CutPower(0)
+		target.SetDisk(0, vfs.NewMem())
+		plan, err := restore.Prepare(target.ctx, restore.Options{Store: bucket, Node: 1, Now: time.Now()})
+		must(t, err)
+		must(t, plan.Write(target.ctx, target.Disk(0), "/data"))
+		restored := startSite(t, target.Machines, 1)
+		restored.write(orders, "y")
+		must(t, cmp.Or(
+			differ("kafka-go", restored.fetchBatches(10, -1, 3, 1), "[4]"),
+			differ("librdkafka", restored.fetchBatches(11, -1, 3, 1), "[3]"),
 		))
 	})
 }

@@ -3,6 +3,7 @@ package mirroring
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,4 +132,62 @@ func TestUnfinishedReconciliationIsReported(t *testing.T) {
 		must(t, lacks(target.status().Errors, "the log cleaner has not removed"))
 		must(t, cmp.Or(target.try(mirror.Failover), lacks(target.status().Notices(), "may have keys that the source had deleted")))
 	})
+}
+
+var compactsAndDeletes = append(slices.Clone(compactsPromptly), "cleanup.policy=compact,delete")
+
+func TestRecordsBelowTheSourcesStartCannotBeReconciled(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("results", 1, compactsAndDeletes...)
+		source.write(results, "a")
+		source.write(results, "b", "c")
+		must(t, source.trim(results, 1)) // This record is never copied, so it is no obstacle.
+		source.createTopic("orders", 1, compactsAndDeletes...)
+		source.write(orders, "a", "b", "c")
+		c := mirrorOf(source)
+		c.Definition.Settings = map[string]string{"retention.ms": "-1"}
+		target.do(c)
+		source.write(orders, "b2", "d")
+		eventually(t, func() error {
+			return differ("ends", []model.Offset{target.offset(orders, latest), target.offset(results, latest)}, "[5 3]")
+		})
+		must(t, target.try(mirror.Pause))
+		source.deleteKeys(orders, "b")
+		source.deleteKeys(results, "b")
+		must(t, cmp.Or(source.trim(orders, 3), target.try(mirror.Resume)))
+		target.awaitFailure(orders, "tombstones may be missing for records that the source has deleted")
+		must(t, lacks(target.table(orders), "b:b2"))
+		target.awaitState("results", "mirroring")
+		must(t, differ("table", target.table(results), source.table(results)))
+	})
+}
+
+func TestSourceDeletesAnOpenTransactionAndItsMarker(t *testing.T) {
+	expiry := []string{"producer.id.expiration.ms=5000", "producer.id.expiration.check.interval.ms=1000"}
+	for _, hasOwnRetention := range []bool{false, true} {
+		t.Run(fmt.Sprint("own retention ", hasOwnRetention), func(t *testing.T) {
+			layout{sourceSettings: expiry}.run(t, func(t *testing.T, source, target *site) {
+				mirrorOrders(source, target, compactsAndDeletes...)
+				if hasOwnRetention {
+					target.configure("orders", "retention.ms", "-1")
+				}
+				committed := source.begin(orders, "open")
+				time.Sleep(2 * time.Second) // The next records begin a segment.
+				source.write(orders, "d", "e")
+				eventually(t, func() error { return differ("end", target.offset(orders, latest), 6) })
+				must(t, cmp.Or(target.try(mirror.Pause), source.trim(orders, 4)))
+				time.Sleep(7 * time.Second) // The cleaner keeps a marker until the transaction's segment is deleted.
+				must(t, committed.Commit(source.ctx))
+				source.deleteKeys(orders, "d")
+				must(t, target.try(mirror.Resume))
+				if hasOwnRetention {
+					target.awaitFailure(orders, "a transaction that is open here")
+					return
+				}
+				eventually(t, func() error { return differ("table", target.table(orders), source.table(orders)) })
+				target.awaitState("orders", "mirroring")
+				must(t, differ("open transactions", target.status().MirrorTopics[0].Partitions[0].OpenTransactions, 0))
+			})
+		})
+	}
 }
