@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // consumerGroups is how many consumers read the topic of measureFanOut.
@@ -33,6 +34,7 @@ func measureColdRead(b *broker, l load) (r row, err error) {
 			return err
 		}
 		syscall.Sync()
+		time.Sleep(time.Second) // The disk no longer counts as having producers.
 		if err := evictTopic(*dir, topic); err != nil {
 			return err
 		}

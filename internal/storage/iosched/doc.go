@@ -11,7 +11,8 @@
 //   - A second after the last live write, the window is [MaxWindow], which keeps any disk busy.
 //   - The classes that are waiting share the window by weight (start-time fair queueing: Goyal, Vin and Cheng, 1996). None
 //     starves, and a class that is alone gets everything.
-//   - Producers that do not wait for a sync have no live I/O. Beside them, a [Yielder] makes long-running work pause.
+//   - Producers that do not wait for a sync have no live I/O. Beside them, the window is what the disk transfers in
+//     a few milliseconds, and a [Yielder] makes long-running work pause.
 //
 // The decisions are made by a state machine without a clock or a lock, which Scheduler drives. It has no goroutine or timer.
 package iosched

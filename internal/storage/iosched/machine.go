@@ -23,6 +23,10 @@ const (
 	// high would open the window, and never be corrected.
 	probeSamples  = 5
 	probeInterval = 256
+	// maxTurn is how long a request should take beside unsynced appends. They wait for the disk's queue only now and then, when
+	// the file system needs its metadata, and report no latency. minUnsyncedWindow keeps even a slow disk busy.
+	maxTurn           = 5 * time.Millisecond
+	minUnsyncedWindow = 2 * Piece
 )
 
 // request asks to read or write up to want bytes.
@@ -30,7 +34,8 @@ type request struct {
 	class Class
 	want  int64
 	// granted is 0 until the request is admitted.
-	granted int64
+	granted    int64
+	admittedAt time.Time
 }
 
 // charge returns how much of the window an admitted request takes.
@@ -55,6 +60,10 @@ type machine struct {
 	// Since the last live write: peak is the most bytes in flight, and limited is set if the window held a request back.
 	peak    int64
 	limited bool
+
+	// unsyncedWindow is the window while there are unsynced appends but no live I/O.
+	unsyncedWindow int64
+	lastUnsynced   time.Time
 }
 
 // liveFor returns how much longer the disk counts as having live I/O.
@@ -73,10 +82,12 @@ func remembered(at, now time.Time) time.Duration {
 func (m *machine) minWindow() int64 { return min(max(Piece, 2*m.lastLiveBytes), MaxWindow) }
 
 func (m *machine) window(now time.Time) int64 {
-	if m.liveFor(now) == 0 {
+	switch isLive := m.liveFor(now) > 0; {
+	case !isLive && remembered(m.lastUnsynced, now) > 0:
+		return max(m.unsyncedWindow, minUnsyncedWindow)
+	case !isLive:
 		return MaxWindow
-	}
-	if m.untilProbe == 0 {
+	case m.untilProbe == 0:
 		return m.minWindow()
 	}
 	return max(m.liveWindow, m.minWindow())
@@ -123,6 +134,18 @@ func (m *machine) probe(took time.Duration) {
 	}
 }
 
+// observeTurn adapts unsyncedWindow to a request that has just completed, if it was admitted.
+func (m *machine) observeTurn(now time.Time, r *request) {
+	switch {
+	case r.granted == 0:
+	case now.Sub(r.admittedAt) > maxTurn:
+		m.unsyncedWindow -= m.unsyncedWindow / 4
+	default:
+		m.unsyncedWindow += m.unsyncedWindow / 8
+	}
+	m.unsyncedWindow = min(max(m.unsyncedWindow, minUnsyncedWindow), MaxWindow)
+}
+
 func (m *machine) submit(r *request) { m.queues[r.class] = append(m.queues[r.class], r) }
 
 // finish ends a request, whether it was admitted or is still queued. It does nothing if the request has already ended.
@@ -143,11 +166,11 @@ func (m *machine) admit(now time.Time) *request {
 	}
 	r, room := m.queues[class][0], (m.window(now)-m.inFlight)/pageBytes*pageBytes
 	m.limited = m.limited || room < max(r.want, Piece)
-	if room < Piece || room < min(r.want, MaxWindow/2) && m.liveFor(now) == 0 {
-		return nil // Half of the largest window keeps the disk busy, and splitting a request costs CPU time.
+	if room < Piece || room < min(r.want, m.window(now)/2) && m.liveFor(now) == 0 {
+		return nil // Half of such a window keeps the disk busy, and splitting a request costs CPU time.
 	}
 	m.queues[class] = slices.Delete(m.queues[class], 0, 1)
-	r.granted = min(r.want, room)
+	r.granted, r.admittedAt = min(r.want, room), now
 	m.inFlight += r.charge()
 	m.peak = max(m.peak, m.inFlight)
 	// Virtual time advances to this request's start. A class that has not been waiting saves up no credit.

@@ -89,6 +89,7 @@ func (w *world) run(d time.Duration) {
 		for r := w.admit(w.now); r != nil; r = w.admit(w.now) {
 			w.transfer(r.granted, func() {
 				w.bytes[r.class] += r.granted
+				w.observeTurn(w.now, r)
 				w.finish(r)
 				w.submit(r)
 			})
@@ -213,4 +214,23 @@ func TestIdleDiskDoesNotSplitRequestsOfHalfItsWindow(t *testing.T) {
 	if r := m.admit(now); r != requests[2] || r.granted != r.want {
 		t.Errorf("the last request got %d bytes, want all once there is room", requests[2].granted)
 	}
+}
+
+// An unsynced append that needs the disk finds a short queue, and a reader still keeps most of the disk.
+func TestQueueIsShortBesideUnsyncedAppends(t *testing.T) {
+	eachWorld(t, func(t *testing.T, w *world) {
+		var longest time.Duration
+		var appendRecord func()
+		appendRecord = func() {
+			w.lastUnsynced, longest = w.now, max(longest, w.busyUntil.Sub(w.now))
+			w.after(time.Millisecond, appendRecord)
+		}
+		appendRecord()
+		w.startStream(Cold)
+		w.startStream(Cold)
+		w.run(time.Second)
+		if share := w.share(Cold, time.Second); longest > 2*maxTurn || share < 0.6 {
+			t.Errorf("the queue took up to %v, and the reader got %.2f of the disk", longest, share)
+		}
+	})
 }

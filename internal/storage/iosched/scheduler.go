@@ -11,16 +11,14 @@ import (
 // Scheduler schedules the I/O of one disk. It is safe for concurrent use.
 type Scheduler struct {
 	now func() time.Time
-	// hasUnsynced is set by NoteUnsynced, and cleared by UnsyncedFor.
-	hasUnsynced atomic.Bool
-	mu          struct {
+	// unsyncedAt is the time of the last NoteUnsynced in Unix milliseconds, or 0. pollUnsyncedLocked passes it to the machine.
+	unsyncedAt atomic.Int64
+	mu         struct {
 		lockorder.Mutex[lockorder.DiskQueue]
 		machine
 		// waiting holds the stream of each queued request.
 		waiting map[*request]*Stream
 		stats   Stats
-		// lastUnsynced is when UnsyncedFor last found hasUnsynced set.
-		lastUnsynced time.Time
 	}
 }
 
@@ -57,27 +55,29 @@ func (s *Scheduler) LiveFor() time.Duration {
 	return s.mu.liveFor(now)
 }
 
-// NoteUnsynced reports an append that a producer waits for, but that is acknowledged without a sync. It has no latency that
-// the window could adapt to, so it affects only UnsyncedFor and BusyFor.
-// It takes no lock and does not read the clock.
+// NoteUnsynced reports an append that a producer waits for, but that is acknowledged without a sync. It takes no lock.
 func (s *Scheduler) NoteUnsynced() {
-	if !s.hasUnsynced.Load() {
-		s.hasUnsynced.Store(true)
+	if now := s.now().UnixMilli(); s.unsyncedAt.Load() != now {
+		s.unsyncedAt.Store(now)
 	}
 }
 
 // BusyFor is the longer of LiveFor and UnsyncedFor.
 func (s *Scheduler) BusyFor() time.Duration { return max(s.LiveFor(), s.UnsyncedFor()) }
 
-// UnsyncedFor is LiveFor for unsynced appends. They count from the first call that sees them.
+// UnsyncedFor is LiveFor for unsynced appends.
 func (s *Scheduler) UnsyncedFor() time.Duration {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.hasUnsynced.Swap(false) {
-		s.mu.lastUnsynced = now
-	}
+	s.pollUnsyncedLocked()
 	return remembered(s.mu.lastUnsynced, now)
+}
+
+func (s *Scheduler) pollUnsyncedLocked() {
+	if at := s.unsyncedAt.Load(); at != 0 {
+		s.mu.lastUnsynced = time.UnixMilli(at)
+	}
 }
 
 // Window returns how many bytes the disk may currently be given at a time.
@@ -85,6 +85,7 @@ func (s *Scheduler) Window() int64 {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.pollUnsyncedLocked()
 	return s.mu.window(now)
 }
 
@@ -103,6 +104,7 @@ func (s *Scheduler) Stats() Stats {
 }
 
 func (s *Scheduler) admitLocked(now time.Time) {
+	s.pollUnsyncedLocked()
 	for r := s.mu.admit(now); r != nil; r = s.mu.admit(now) {
 		if x := s.mu.waiting[r]; x != nil {
 			delete(s.mu.waiting, r)
@@ -136,6 +138,7 @@ func (x *Stream) Next(ctx context.Context, want int64) (int64, error) {
 	}
 	now := s.now()
 	s.mu.Lock()
+	s.mu.observeTurn(now, r)
 	s.mu.finish(r)
 	r.want, x.since, s.mu.waiting[r] = want, now, x
 	s.mu.submit(r)
@@ -156,6 +159,7 @@ func (x *Stream) Pause() {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.mu.observeTurn(now, &x.request)
 	s.mu.finish(&x.request)
 	delete(s.mu.waiting, &x.request)
 	select {
