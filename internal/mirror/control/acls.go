@@ -108,7 +108,7 @@ func newACLState(image *metadata.Image, def *metadata.Mirror, source []admin.ACL
 	}
 	s.all = maps.Clone(s.source)
 	maps.Copy(s.all, s.local)
-	topics := namesOf(filter(image.MirrorTopics(def.Name), isReleased))
+	topics := namesOf(promotedTopics(image, def))
 	for key, value := range image.Config(def.Resource()) {
 		if topic, ok := strings.CutPrefix(key, mirror.ReleasedKey); ok { // The topic may have been deleted since.
 			topics = append(topics, topic)
@@ -126,6 +126,19 @@ func newACLState(image *metadata.Image, def *metadata.Mirror, source []admin.ACL
 		}
 	}
 	return s
+}
+
+// promotedTopics returns the topics of a mirror's source that any mirror has released, even one that was deleted since. The
+// topics that a failback is about to take back do not count.
+func promotedTopics(image *metadata.Image, def *metadata.Mirror) []*metadata.MirrorTopic {
+	selected, err := newSelection(def)
+	return filter(image.MirrorTopics(""), func(t *metadata.MirrorTopic) bool {
+		if !isReleased(t) || t.Mirror == def.Name {
+			return isReleased(t)
+		}
+		isTakenBack := !def.FailbackAt.IsZero() && err == nil && selected.whyLeftOut(t.Name) == ""
+		return t.SourceCluster == def.SourceCluster && !isTakenBack
+	})
 }
 
 // isNew reports whether the source has created an ACL that this cluster should get.

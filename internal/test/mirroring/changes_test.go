@@ -286,3 +286,20 @@ func TestFailbackFollowsWhatChangedDuringTheFailover(t *testing.T) {
 		})
 	}
 }
+
+func TestSecondMirrorLeavesPromotedACLsAlone(t *testing.T) {
+	layout{sourceSettings: authorizer, targetSettings: authorizer}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("orders", 1)
+		source.createTopic("payments", 1)
+		revoked, added := readRight("a", "orders"), readRight("b", "payments")
+		must(t, source.admin.AddACLs(source.ctx, revoked))
+		c := mirrorAllOf(source, false)
+		c.Definition.Topics = "orders"
+		target.do(c)
+		must(t, cmp.Or(target.try(mirror.Promote), target.hasACLs(revoked), target.try(mirror.Delete)))
+		must(t, cmp.Or(target.admin.DeleteACLs(target.ctx, revoked), source.admin.AddACLs(source.ctx, added)))
+		c.Name, c.Definition.Topics = "second", "payments"
+		target.do(c)
+		eventually(t, func() error { return target.hasACLs(added) })
+	})
+}
