@@ -104,8 +104,14 @@ func (m *Machine) isUsedLocally(g *group, in *MirroredOffsets) bool {
 	if g.share != nil {
 		return g.share.assignmentEpoch > firstEpoch // It has had members.
 	}
-	for _, topic := range g.offsets {
-		if slices.ContainsFunc(topic.list, func(c committedOffset) bool { return c.expires != mirroredExpiry && c.committedAt >= in.Since }) {
+	// Commits for other topics, such as those that were promoted earlier, are not at risk.
+	mirrored := map[string]bool{}
+	for _, o := range in.Offsets {
+		mirrored[o.Topic] = true
+	}
+	isLocal := func(c committedOffset) bool { return c.expires != mirroredExpiry && c.committedAt >= in.Since }
+	for name, topic := range g.offsets {
+		if mirrored[name] && slices.ContainsFunc(topic.list, isLocal) {
 			return true
 		}
 	}

@@ -193,9 +193,18 @@ func (p *promotion) hasMembers(ctx context.Context, g *sourceGroup, topics map[s
 }
 
 func (p *promotion) rejectLocalGroups(codes map[string]wire.ErrorCode) {
-	for _, name := range slices.Sorted(maps.Keys(codes)) {
-		if codes[name] == wire.NonEmptyGroup {
-			addOnce(&p.problems, "group %q is in use on this cluster, so it does not get the source's offsets: stop it, and delete it here", name)
+	for _, g := range p.offsets {
+		if codes[g.Group] != wire.NonEmptyGroup {
+			continue
 		}
+		remedy := "it here" // A share group that has had members stays in use.
+		if !g.IsShare {     // Deleting the group would also delete its offsets for the topics that were promoted earlier.
+			var topics []string
+			for _, o := range g.Offsets {
+				topics = append(topics, o.Topic)
+			}
+			remedy = "its offsets here for " + phrase.List(slices.Compact(topics))
+		}
+		addOnce(&p.problems, "group %q is in use on this cluster, so it does not get the source's offsets: stop it, and delete %s", g.Group, remedy)
 	}
 }

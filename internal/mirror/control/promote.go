@@ -236,7 +236,7 @@ func (p *promotion) storeFinalOffsets(ctx context.Context) error {
 		}
 		p.noteLocalGroups(codes)
 		p.rejectLocalGroups(codes)
-		left = slices.DeleteFunc(left, func(g group.MirroredOffsets) bool {
+		left = slices.DeleteFunc(slices.Clone(left), func(g group.MirroredOffsets) bool {
 			return codes[g.Group] == wire.None || codes[g.Group] == wire.NonEmptyGroup
 		})
 		if len(left) > 0 {

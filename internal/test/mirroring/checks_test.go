@@ -211,3 +211,21 @@ func TestLostCoordinatorOnTheSourceHoldsUpOnlyItsGroups(t *testing.T) {
 		must(t, lacks(target.try(mirror.Promote), "cannot list the source's groups"))
 	})
 }
+
+func TestGroupMovesTopicByTopic(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		source.createTopic("results", 1)
+		source.write(results, "a", "b")
+		mirrorOrders(source, target)
+		must(t, source.admin.Commit(source.ctx, "g", map[model.Partition]model.Offset{orders: 1, results: 1}))
+		must(t, target.try(mirror.Promote, "orders"))
+		member := consume.New(target.brokers, consume.Options{Group: "g", Topics: []string{"orders"}, CommitEvery: -1})
+		_, err := member.Poll(target.ctx)
+		must(t, err)
+		source.commit("g", results, 2)
+		rejection := target.try(mirror.Promote)
+		must(t, cmp.Or(member.Close(target.ctx), lacks(rejection, "stop it, and delete its offsets here for results;")))
+		target.commit("g", orders, 3)
+		must(t, cmp.Or(target.try(mirror.Promote), target.hasCommit("g", orders, 3), target.hasCommit("g", results, 2)))
+	})
+}
