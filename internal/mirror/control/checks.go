@@ -116,6 +116,10 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	if err := cmp.Or(listing.err, checkCoordinators(p.remote)); err != nil && p.def.Groups != "" {
 		p.problems = append(p.problems, "cannot list the source's groups: "+err.Error())
 	}
+	// Listing all groups needs the same right as reading the ACLs, but only the latter fails without it.
+	if _, err := readACLs(ctx, p.source); errors.Is(err, wire.ClusterAuthorizationFailed) && p.def.Groups != "" {
+		addOnce(&p.warnings, "the source does not grant DESCRIBE on its cluster, so it may hide groups: check that all of them have offsets here")
+	}
 	var groups []*sourceGroup
 	var leftOut []string
 	for _, g := range listing.groups {

@@ -229,3 +229,14 @@ func TestGroupMovesTopicByTopic(t *testing.T) {
 		must(t, cmp.Or(target.try(mirror.Promote), target.hasCommit("g", orders, 3), target.hasCommit("g", results, 2)))
 	})
 }
+
+func TestPromotionWarnsThatGroupsMayBeHidden(t *testing.T) {
+	layout{sourceSettings: permissive}.run(t, func(t *testing.T, source, target *site) {
+		const want = "it may hide groups"
+		mirrorOrders(source, target)
+		must(t, differ("warned with all rights", lacks(target.rehearse().Warnings, want) == nil, false))
+		denial := admin.ACL{Resource: admin.ACLResourceCluster, Name: "kafka-cluster", Principal: "User:*", Operation: admin.ACLOperationDescribe, Deny: true}
+		must(t, source.admin.AddACLs(source.ctx, denial))
+		must(t, cmp.Or(lacks(target.rehearse().Warnings, want), lacks(target.do(mirror.Command{Op: mirror.Promote}).Warnings, want)))
+	})
+}
