@@ -58,11 +58,20 @@ type aclIndex struct {
 	// patterns are the topic ACLs with a prefix or the wildcard, and others has those of other resources by principal.
 	patterns []string
 	others   map[string][]string
+	// topicless are the ACLs of principals that have none for a topic, such as operators.
+	topicless []string
 }
 
 func newACLIndex(all aclSet) *aclIndex {
 	x := &aclIndex{all: all, byTopic: map[string][]string{}, others: map[string][]string{}}
+	hasTopic := map[string]bool{}
+	for _, b := range all {
+		hasTopic[b.Principal] = hasTopic[b.Principal] || b.Type == acl.Topic
+	}
 	for _, fingerprint := range slices.Sorted(maps.Keys(all)) {
+		if !hasTopic[all[fingerprint].Principal] {
+			x.topicless = append(x.topicless, fingerprint)
+		}
 		switch b := all[fingerprint]; {
 		case b.Type != acl.Topic:
 			x.others[b.Principal] = append(x.others[b.Principal], fingerprint)

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -43,7 +44,7 @@ func handoverResource(t *metadata.MirrorTopic) metadata.Resource {
 }
 
 func handoverRecord(image *metadata.Image, t *metadata.MirrorTopic, acls *aclIndex) metadata.Record {
-	h := storedHandover{Settings: map[string]string{}, ACLs: acls.of(t.Name)}
+	h := storedHandover{Settings: map[string]string{}, ACLs: append(acls.of(t.Name), acls.topicless...)}
 	h.ACLs = h.ACLs[:min(len(h.ACLs), handoverACLs)]
 	for name, value := range image.Config(topicResource(t.Name)) {
 		if isCopied(name) && value != t.SourceSetting(name) {
@@ -148,7 +149,7 @@ func failbackACLRecords(image *metadata.Image, def *metadata.Mirror, t *metadata
 	return append(records, seenACLRecords(def, stored, buckets)...)
 }
 
-// failbackACLWarnings names the ACLs of a failback's topics that will differ from the standby's.
+// failbackACLWarnings names the ACLs that will differ from the standby's, except those for topics outside the failback.
 func failbackACLWarnings(
 	ctx context.Context, client *sourceclient.Client, image *metadata.Image, def *metadata.Mirror, topics []*newTopic,
 ) (warnings []string) {
@@ -160,7 +161,8 @@ func failbackACLWarnings(
 		return []string{"cannot compare the ACLs: " + err.Error()}
 	}
 	s := newACLState(image, def, source)
-	index, affected := newACLIndex(s.all), aclSet{}
+	index, affected := newACLIndex(s.all), maps.Clone(s.all)
+	maps.DeleteFunc(affected, func(_ string, b acl.Binding) bool { return b.Type == acl.Topic })
 	for _, t := range topics {
 		for _, fingerprint := range index.of(t.Name) {
 			affected[fingerprint] = s.all[fingerprint]

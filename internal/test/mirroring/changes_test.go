@@ -303,3 +303,22 @@ func TestSecondMirrorLeavesPromotedACLsAlone(t *testing.T) {
 		eventually(t, func() error { return target.hasACLs(added) })
 	})
 }
+
+func TestFailbackFollowsACLsOfNoTopic(t *testing.T) {
+	layout{sourceSettings: authorizer, targetSettings: authorizer}.run(t, func(t *testing.T, primary, standby *site) {
+		revoked := admin.ACL{Resource: admin.ACLResourceCluster, Name: "kafka-cluster", Principal: "User:ops", Host: "*", Operation: admin.ACLOperationAlter}
+		late := revoked
+		late.Principal = "User:late"
+		primary.createTopic("orders", 1)
+		must(t, primary.admin.AddACLs(primary.ctx, revoked))
+		standby.do(mirrorAllOf(primary, false))
+		eventually(t, func() error { return standby.hasACLs(revoked) })
+		must(t, cmp.Or(standby.try(mirror.Failover), standby.try(mirror.Delete), standby.admin.DeleteACLs(standby.ctx, revoked)))
+		must(t, primary.admin.AddACLs(primary.ctx, late))
+		back := mirrorAllOf(standby, true)
+		back.DryRun = true
+		must(t, lacks(primary.do(back).Warnings, "User:late"))
+		primary.do(mirrorAllOf(standby, true))
+		must(t, cmp.Or(primary.try(mirror.Promote), primary.hasACLs(late)))
+	})
+}
