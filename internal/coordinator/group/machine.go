@@ -157,6 +157,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 		m.offsets.endTransaction(to, in)
 	case MirroredOffsets:
 		m.mirrorOffsets(to, &in)
+	case MirroredGroups:
+		m.reply(to, m.mirroredGroups(in))
 	case AssignedPartitions:
 		m.reply(to, m.assignments())
 	case MetadataUpdate:

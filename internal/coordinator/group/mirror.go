@@ -118,6 +118,22 @@ func (m *Machine) isUsedLocally(g *group, in *MirroredOffsets) bool {
 	return false
 }
 
+// MirroredGroups is an input that asks which groups have offsets from a mirror for some topics. The reply is a
+// map[string][]string with those topics by group.
+type MirroredGroups struct{ Topics map[string]bool }
+
+func (m *Machine) mirroredGroups(in MirroredGroups) map[string][]string {
+	found := map[string][]string{}
+	for id, g := range m.groups {
+		for name, topic := range g.offsets {
+			if in.Topics[name] && slices.ContainsFunc(topic.list, func(c committedOffset) bool { return c.expires == mirroredExpiry }) {
+				found[id] = append(found[id], name)
+			}
+		}
+	}
+	return found
+}
+
 // mirroredOffsetExpired reports whether the retention has passed both since the given time and since the mirror stopped.
 func (m *offsetManager) mirroredOffsetExpired(topic string, since int64) bool {
 	t := m.image.Topic(topic)

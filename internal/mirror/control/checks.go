@@ -151,7 +151,40 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	}
 	codes, err := p.sendOffsets(ctx, p.offsets, true)
 	p.rejectLocalGroups(codes)
+	if listing.err == nil {
+		p.checkStaleOffsets(ctx, listing)
+	}
 	return err
+}
+
+// checkStaleOffsets names the mirrored offsets that the source no longer has. They may have only expired there, so they stay.
+func (p *promotion) checkStaleOffsets(ctx context.Context, source groupListing) {
+	q, queries := &group.MirroredGroups{Topics: map[string]bool{}}, map[model.NodeID]message{}
+	for _, t := range p.topics {
+		q.Topics[t.Name] = true
+	}
+	for _, b := range p.Quorum.Image().Brokers() {
+		if !b.Fenced {
+			queries[b.ID] = message{Groups: q}
+		}
+	}
+	here := map[string][]string{}
+	for _, r := range p.askAll(ctx, queries) {
+		maps.Copy(here, r.Groups)
+	}
+	for _, g := range source.groups {
+		onSource := g.topics()
+		here[g.Group] = slices.DeleteFunc(here[g.Group], func(topic string) bool { return g.err != nil || onSource[topic] })
+	}
+	var stale []string
+	for name, topics := range here {
+		for _, topic := range topics {
+			stale = append(stale, name+" in "+topic)
+		}
+	}
+	if slices.Sort(stale); len(stale) > 0 {
+		addOnce(&p.warnings, "groups that continue from mirrored offsets which the source no longer has, unless you delete those here: %s", phrase.List(stale))
+	}
 }
 
 func (p *promotion) checkGroup(g *sourceGroup, topics map[string]*metadata.MirrorTopic, before []group.MirroredOffset) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -35,6 +36,8 @@ type message struct {
 	Key    *keyring.Key            `json:",omitempty"`
 	// Reconciling names the mirror whose reconciliations are wanted.
 	Reconciling string `json:",omitempty"`
+	// Groups asks for the groups with mirrored offsets. An older node replies with none.
+	Groups *group.MirroredGroups `json:",omitempty"`
 }
 
 // reply has the field that corresponds to its message. Result is nil if the node is not the active controller.
@@ -45,6 +48,7 @@ type reply struct {
 	Key     keyring.Key      `json:",omitzero"`
 
 	Reconciliations []leaders.Reconciliation `json:",omitempty"`
+	Groups          map[string][]string      `json:",omitempty"`
 }
 
 // ServeNode responds to another node's [Options.Send].
@@ -71,6 +75,8 @@ func (s *Service) serve(ctx context.Context, m message) (r reply) {
 		r.Key = s.serveKey(*m.Key)
 	case m.Reconciling != "":
 		r.Reconciliations = s.Leaders.Reconciliations(m.Reconciling)
+	case m.Groups != nil:
+		r.Groups = s.mirroredGroups(ctx, *m.Groups)
 	default:
 		r.Codes = s.storeOffsets(ctx, m.Offsets)
 	}
@@ -167,6 +173,27 @@ func (s *Service) storeOffsets(ctx context.Context, groups []group.MirroredOffse
 		codes = append(codes, first)
 	}
 	return codes
+}
+
+// mirroredGroups asks this node's group coordinator. The groups of a partition that is still loading are missing.
+func (s *Service) mirroredGroups(ctx context.Context, q group.MirroredGroups) map[string][]string {
+	shards, all := s.Groups.Shards(), map[string][]string{}
+	results := make(chan any, len(shards))
+	for _, shard := range shards {
+		if s.Groups.Submit(shard, q, func(response any, _ error) { results <- response }) != nil {
+			results <- nil
+		}
+	}
+	for range shards {
+		select {
+		case response := <-results:
+			found, _ := response.(map[string][]string)
+			maps.Copy(all, found)
+		case <-ctx.Done():
+			return all
+		}
+	}
+	return all
 }
 
 func codeOf(response any, err error) wire.ErrorCode {

@@ -240,3 +240,16 @@ func TestPromotionWarnsThatGroupsMayBeHidden(t *testing.T) {
 		must(t, cmp.Or(lacks(target.rehearse().Warnings, want), lacks(target.do(mirror.Command{Op: mirror.Promote}).Warnings, want)))
 	})
 }
+
+func TestPromotionNamesOffsetsThatTheSourceLacks(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		const want = "unless you delete those here: gone in orders]"
+		mirrorOrders(source, target)
+		source.commit("gone", orders, 2)
+		source.commit("kept", orders, 2)
+		target.commit("trial", orders, 1)
+		eventually(t, func() error { return cmp.Or(target.hasCommit("gone", orders, 2), target.hasCommit("kept", orders, 2)) })
+		must(t, source.admin.DeleteGroups(source.ctx, "gone"))
+		must(t, cmp.Or(lacks(target.rehearse().Warnings, want), lacks(target.do(mirror.Command{Op: mirror.Promote}).Warnings, want)))
+	})
+}
