@@ -35,11 +35,15 @@ func measureColdRead(b *broker, l load) (r row, err error) {
 		}
 		syscall.Sync()
 		time.Sleep(time.Second) // The disk no longer counts as having producers.
-		if err := evictTopic(*dir, topic); err != nil {
-			return err
+		for range 2 { // The second read reuses the memory of the first; see recyclePages.
+			if err := evictTopic(*dir, topic); err != nil {
+				return err
+			}
+			if r, err = benchRow(append([]string{"consume"}, args...)...); err != nil {
+				return err
+			}
 		}
-		r, err = benchRow(append([]string{"consume"}, args...)...)
-		return err
+		return nil
 	})
 	return r, err
 }
