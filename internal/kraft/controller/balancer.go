@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
@@ -153,6 +154,7 @@ func (b *Balancer) describe(s *Survey) (*planner.Cluster, planner.Facts) {
 	b.describeNodes(s, c, &facts)
 	c.Add(&facts)
 	b.addLogDirs(s, c)
+	b.rules.markTrimmable(s.Image, c)
 	b.loads.update(c, keys, s.MeasuredAt)
 	b.moves.update(c, keys, s, b.rules.effective(s.Image).Topic.FileDeleteDelay)
 	return c, facts
@@ -171,6 +173,22 @@ func (b *Balancer) addLogDirs(s *Survey, c *planner.Cluster) {
 	}
 	b.logDirs = latest
 	c.AddLogDirs(latest)
+}
+
+// markTrimmable sets [planner.Partition.Trimmable], if any node has a disk limit.
+func (r Rules) markTrimmable(image *metadata.Image, c *planner.Cluster) {
+	if !slices.ContainsFunc(c.Nodes, func(n planner.Node) bool { return n.DiskLimit > 0 }) {
+		return
+	}
+	defaults, isTrimmable := r.effective(image), map[string]bool{}
+	image.Topics("", func(t *metadata.Topic) bool {
+		settings, err := config.ResolveTopic(defaults, image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
+		isTrimmable[t.Name] = err == nil && settings.Delete && !IsInternalTopic(t.Name)
+		return true
+	})
+	for i := range c.Partitions {
+		c.Partitions[i].Trimmable = isTrimmable[c.Partitions[i].Topic]
+	}
 }
 
 // configuredDiskLimit returns a broker's log.retention.disk.percent as far as this node's settings and the metadata show

@@ -93,6 +93,8 @@ type Partition struct {
 	Displaced bool
 	// Chained means that a chain decides the replicas. They move only off failed and drained nodes.
 	Chained bool
+	// Trimmable means that log.retention.disk.percent is known to delete the partition's old segments.
+	Trimmable bool
 	// LeaderRacks are the racks in which the leader should be, or nil for any.
 	LeaderRacks []string
 	// Left lists the nodes that the partition has recently left for goal 4, and to which that goal does not return it.

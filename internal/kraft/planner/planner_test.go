@@ -362,6 +362,9 @@ func TestRebuildExceedsTheRetentionLimitAsTheLastResort(t *testing.T) {
 		c.add("u", 80, tb/100, 3)
 		c.Node(1).Cordoned, c.Node(3).DiskLimit = true, 80
 		c.fail(time.Hour, 2)
+		for i := range c.Partitions {
+			c.Partitions[i].Trimmable = true
+		}
 		return c
 	}
 	c := atLimit()
@@ -380,6 +383,14 @@ func TestRebuildExceedsTheRetentionLimitAsTheLastResort(t *testing.T) {
 	c.addNode("a", tb)
 	c.apply(Plan(&c.Cluster, Policy{Mode: Replace}).Moves)
 	c.wantReplicas(30, 0, 80, 30)
+
+	c = atLimit()
+	for i := range c.Partitions[:100] { // Compacted topics fill the disk, apart from ten partitions.
+		c.Partitions[i].Trimmable = false
+	}
+	if moves := Plan(&c.Cluster, automatic).Moves; len(moves) != 5 {
+		t.Errorf("beside compacted topics: %d moves", len(moves))
+	}
 
 	c = atLimit()
 	c.Partitions = c.Partitions[:30] // Other files fill the disk.

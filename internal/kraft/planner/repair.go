@@ -181,7 +181,7 @@ func (l *layout) overflows(p *part, at int) bool {
 		return false
 	}
 	d := l.dirOf(p, at)
-	return d != nil && !d.holds(d.used) && (p.MovingFor != Rebuild || !d.holdsByDeleting(d.used, d.bytes))
+	return d != nil && !d.holds(d.used) && (p.MovingFor != Rebuild || !d.holdsByDeleting(d.used))
 }
 
 // revertMoves takes back those of the balancer's own moves that cannot finish, and rebuilds whose source has returned.

@@ -33,6 +33,8 @@ type dir struct {
 	used, peak float64
 	// bytes and replicas count only what the partitions put there.
 	bytes, replicas float64
+	// trimmable is the part of bytes that was there before any move, and from which the node deletes to keep its limit.
+	trimmable float64
 }
 
 func newDirs(n *Node) []dir {
@@ -90,15 +92,15 @@ func (d *dir) holds(bytes float64) bool {
 }
 
 // holdsByDeleting reports whether the directory can take a usage above the node's limit, which the node then restores by
-// deleting its oldest segments. That must leave it at least half of its replicas' bytes. Otherwise other files have
-// taken the space, and the node would delete the new replica along with everything else.
-func (d *dir) holdsByDeleting(usage, replicaBytes float64) bool {
-	return usage <= d.ceiling && usage-float64(d.Total) <= replicaBytes/2
+// deleting its oldest segments. That must leave it at least half of what it can delete. Otherwise other files or
+// compacted topics have taken the space, and the node would empty its other topics.
+func (d *dir) holdsByDeleting(usage float64) bool {
+	return usage <= d.ceiling && usage-float64(d.Total) <= d.trimmable/2
 }
 
 // makesRoomFor reports whether the directory can take one more replica if the node may delete old segments for it.
 func (d *dir) makesRoomFor(bytes float64) bool {
-	return !d.Cordoned && d.holdsByDeleting(d.peak+bytes, d.bytes+bytes)
+	return !d.Cordoned && d.holdsByDeleting(d.peak+bytes)
 }
 
 func (n *node) makesRoomFor(bytes float64) bool {
@@ -161,6 +163,9 @@ func (n *node) accountFor(p *part) int {
 	}
 	d := &n.dirs[at]
 	d.used, d.peak, d.bytes, d.replicas = d.used+missing, d.peak+missing, d.bytes+p.bytes, d.replicas+1
+	if p.Trimmable && !p.awaits(n.ID) {
+		d.trimmable += p.bytes
+	}
 	return at
 }
 
