@@ -35,7 +35,7 @@ func measureColdRead(b *broker, l load) (r row, err error) {
 		}
 		syscall.Sync()
 		time.Sleep(time.Second) // The disk no longer counts as having producers.
-		for range 2 { // The second read reuses the memory of the first; see recyclePages.
+		for range 2 {           // The second read reuses the memory of the first; see recyclePages.
 			if err := evictTopic(*dir, topic); err != nil {
 				return err
 			}
