@@ -47,6 +47,7 @@ func (q FetchRequest) waitsForDisk() bool { return q.Waker == nil || q.Class == 
 //
 //   - They were appended, or verified for another fetch, within checkLifetime, and the file has stayed open.
 //   - All their pages are in the page cache, and no fetch, compaction or scrub has found any of them missing since.
+//   - No search by timestamp has read their headers since.
 //   - The log has not been truncated since, and nothing else is known to have written to the file.
 //   - The segment is neither damaged nor suspect.
 func (l *Log) Fetch(q FetchRequest) (View, error) {

@@ -152,7 +152,8 @@ func TestFetchVerifiesOnce(t *testing.T) {
 				f.file(logSuffix).Evict(500<<10, 4096)
 				NewScrubber(f.Log).Scrub(t.Context(), ScrubOptions{})
 			},
-			"after a truncation": func() { f.Truncate(f.End()-1, ReasonElection) },
+			"after a truncation":          func() { f.Truncate(f.End()-1, ReasonElection) },
+			"after a search by timestamp": func() { f.OffsetForTime(0) },
 		} {
 			event()
 			f.expectVerified(what, true)
