@@ -25,6 +25,9 @@ type topicModel struct {
 	records              []string
 	open                 *produce.Producer
 	offset               model.Offset
+	// deleted are the records that the source has deleted. The target keeps them if it restarts before it has followed,
+	// because an empty source gives it nothing by which to tell that it is still the same log.
+	deleted []string
 	// limits and rights hold max.message.bytes and the users who may read, for each site.
 	limits map[*site]int
 	rights map[*site]map[string]bool
@@ -157,6 +160,7 @@ func (m *migration) deleteRecords(x *topicModel) {
 	m.source.write(x.Partition, "deleted")
 	time.Sleep(time.Second) // The markers of finished transactions must precede the new start.
 	must(m.t, m.source.trim(x.Partition, m.source.offset(x.Partition, latest)))
+	x.deleted = slices.Concat(x.deleted, x.records, []string{"deleted"})
 	x.records, x.offset = nil, m.source.offset(x.Partition, latest)
 	m.source.commit(x.Topic, x.Partition, x.offset)
 }
@@ -252,7 +256,7 @@ func (m *migration) checkRecords(x *topicModel) {
 	}
 	var got []string
 	for _, r := range m.target.read(x.Partition, isolation) {
-		if value := string(r.Value); x.open == nil || slices.Contains(x.records, value) {
+		if value := string(r.Value); x.open == nil && !slices.Contains(x.deleted, value) || slices.Contains(x.records, value) {
 			got = append(got, value)
 		}
 	}
