@@ -217,6 +217,9 @@ func (h epochHistory) at(o model.Offset) model.Epoch {
 // both are known.
 func (h epochHistory) matches(b record.Batch) bool {
 	want := h.at(b.BaseOffset())
+	if want == model.NoEpoch { // The history begins at the log start offset, which may lie inside the batch.
+		want = h.at(b.LastOffset())
+	}
 	return want == model.NoEpoch || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == want
 }
 

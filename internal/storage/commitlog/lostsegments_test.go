@@ -90,6 +90,19 @@ func TestVerifyReportsLostSnapshotOfTieredLogWithoutSegments(t *testing.T) {
 	}
 }
 
+func TestEpochOfBatchAroundLogStartIsChecked(t *testing.T) {
+	s := plainLog(t)
+	if err := vfs.WriteFile(s.fs, "/d/"+EpochFile, FormatEpochs([]EpochStart{{2, 3}, {3, 12}, {4, 24}})); err != nil {
+		t.Fatal(err)
+	}
+	const inLeaderEpoch = 12
+	s.flip(t, FileName(0, logSuffix), (batchBytes+inLeaderEpoch)*8+1) // The second batch has the offsets 2 and 3.
+	l := mustOpen(t, s.fs, Options{WrittenByKafka: true, Clean: true, Start: 3})
+	if damage := mustScrub(t, l); len(damage) != 1 || damage[0].From != 2 {
+		t.Errorf("damage: %+v", damage)
+	}
+}
+
 func TestOnlyReplicaReportsMissingFirstSegment(t *testing.T) {
 	s := plainLog(t)
 	s.remove(t, 0)
