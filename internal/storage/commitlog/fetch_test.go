@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -31,6 +32,9 @@ type fetchFixture struct {
 	loadErr           error
 	copies            bool
 	woken             chan struct{}
+	// fromDisk counts the bytes that loads did not find cached. A load may overlap one that has just ended.
+	fromDisk int64
+	loading  sync.Mutex
 }
 
 const (
@@ -74,6 +78,13 @@ func (f rottingFile) Load(off, n int64) error {
 	}
 	if off%vfs.HugePage == 0 && n == vfs.HugePage {
 		f.fixture.hugeLoads.Add(1)
+	}
+	f.fixture.loading.Lock()
+	defer f.fixture.loading.Unlock()
+	for page := off &^ 4095; page < off+n; page += 4096 {
+		if cached, _ := f.Cached(page, 1); cached == 0 {
+			f.fixture.fromDisk += 4096
+		}
 	}
 	return f.File.Load(off, n)
 }
@@ -223,8 +234,8 @@ func TestReplayKeepsLittleInThePageCache(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if loaded := f.device.Stats()[iosched.Cold].Bytes; loaded < backlog || loaded > backlog+tail {
-			t.Errorf("loaded %d bytes for a backlog of %d", loaded, backlog)
+		if scheduled := f.device.Stats()[iosched.Cold].Bytes; scheduled < backlog || f.fromDisk != backlog {
+			t.Errorf("scheduled %d bytes and read %d from the disk, for a backlog of %d", scheduled, f.fromDisk, backlog)
 		}
 		cached := int64(0)
 		for at := int64(0); at < backlog; at += 4096 {
