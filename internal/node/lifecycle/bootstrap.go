@@ -101,7 +101,7 @@ func (n *node) bootstrap(ctx context.Context, dir string, self bootstrap.Status)
 		n.Discovery.finder.Hint(existing)
 		return nil, nil
 	}
-	p := c.machine.Status().Promise
+	p := c.status().Promise
 	n.Log.Info("bootstrapping a new cluster", "cluster", p.Cluster, "nodes", len(p.Members))
 	return p, nil
 }
@@ -134,6 +134,13 @@ func (n *node) startCandidate(dir string, self bootstrap.Status) (c *candidate, 
 		c.peers.Close()
 		c.fallbackPeers.Close()
 	}, nil
+}
+
+// status returns what this node reports about itself.
+func (c *candidate) status() bootstrap.Status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.machine.Status()
 }
 
 // createAndLock creates and locks a data directory.

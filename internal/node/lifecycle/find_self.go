@@ -61,9 +61,7 @@ func (n *node) findSelf(ctx context.Context, dir string) (voters int, err error)
 // probeEntries returns the entry that leads to this node, if any, and whether another entry leads to a running
 // cluster. The error describes what was found at the remaining entries.
 func (c *candidate) probeEntries(ctx context.Context, entries []string) (own string, clusterExists bool, err error) {
-	c.mu.Lock()
-	self := c.machine.Status()
-	c.mu.Unlock()
+	self := c.status()
 	var mu sync.Mutex
 	err = forEach(entries, func(entry string) error {
 		s, err := exchangeStatus(ctx, c.peers, entry, self)
