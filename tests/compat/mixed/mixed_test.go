@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 	"github.com/barnabas-log/barnabas/tests/harness/ledger"
@@ -216,12 +216,13 @@ func awaitNodes(t *testing.T, seeds []string, want int) (cluster string) {
 	}
 	defer c.Close()
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		m, err := kadm.NewClient(c).BrokerMetadata(t.Context())
+		// kadm's BrokerMetadata would repeat the first response, which may come from a node that is a moment behind.
+		m, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c)
 		if err == nil && len(m.Brokers) == want {
-			return m.Cluster
+			return *m.ClusterID
 		}
 		if time.Now().After(end) {
-			t.Fatalf("%d nodes, not %d: %v", len(m.Brokers), want, err)
+			t.Fatalf("want %d nodes, got %+v, %v", want, m, err)
 		}
 	}
 }
