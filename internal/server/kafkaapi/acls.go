@@ -11,14 +11,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// securityHandler describes and alters ACLs, SCRAM credentials and delegation tokens.
+type securityHandler struct {
+	*nodeView
+	responder  *responder
+	auditor    *auditor
+	auth       *accessControl
+	controller *controllerLink
+	rules      controller.Rules
+	cluster    Cluster
+}
+
 // noAuthorizer is the message for SECURITY_DISABLED. Without an authorizer every operation is allowed, so storing
 // ACLs would mislead. Tools send ACL requests anyway and understand this error.
 const noAuthorizer = "No Authorizer is configured."
 
 // describeACLs lists the ACLs that match a filter.
-func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Response {
+func (h *securityHandler) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Response {
 	r := wire.NewDescribeAclsResponse()
-	if s.authorizer() == nil {
+	if h.auth.authorizer() == nil {
 		r.ErrorCode, r.ErrorMessage = int16(wire.SecurityDisabled), new("No Authorizer is configured on the broker") // Kafka words this message differently.
 		return r
 	}
@@ -27,7 +38,7 @@ func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Respon
 		Principal: q.PrincipalFilter, Host: q.HostFilter, Operation: acl.Operation(q.Operation), Permission: acl.Permission(q.PermissionType),
 	}
 	var last *acl.Binding
-	for binding := range s.opts.Metadata.Image().ACLs().All() {
+	for binding := range h.image().ACLs().All() {
 		if !f.Matches(binding) {
 			continue
 		}
@@ -43,7 +54,7 @@ func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Respon
 }
 
 // createACLs creates ACLs and returns a result for each.
-func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
+func (h *securityHandler) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 	r, errs := wire.NewCreateAclsResponse(), make([]error, len(q.Creations))
 	rules := make([]acl.Binding, len(q.Creations))
 	for i := range q.Creations {
@@ -53,22 +64,22 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 			Principal: strings.Clone(x.Principal), Host: strings.Clone(x.Host), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
 		}
 	}
-	decided, err := s.changeACLs(func(image *metadata.Image) (records []metadata.Record, err error) {
+	decided, err := h.changeACLs(c, func(image *metadata.Image) (records []metadata.Record, err error) {
 		var each []error
-		records, each, err = controller.CreateACLs(image, rules, s.opts.Rules.Random)
+		records, each, err = controller.CreateACLs(image, rules, h.rules.Random)
 		copy(errs, each)
 		return records, err
 	})
 	for i := range rules {
 		if decided && errs[i] == nil {
-			s.auditACL(c, "ACL added", &rules[i])
+			h.auditor.auditACL(c, "ACL added", &rules[i])
 		}
 		if err != nil {
 			errs[i] = err
 		}
 		x := wire.Extend(&r.Results)
 		if errs[i] != nil {
-			x.ErrorCode, x.ErrorMessage = s.codeOf(errs[i], c), message(errs[i])
+			x.ErrorCode, x.ErrorMessage = h.responder.codeOf(errs[i], c), message(errs[i])
 		}
 	}
 	return r
@@ -76,25 +87,25 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 
 // changeACLs writes an ACL change to the metadata log, if an authorizer is configured. It returns once every live
 // node enforces the change, so that a successful revocation is already in effect.
-func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
-	if s.authorizer() == nil {
+func (h *securityHandler) changeACLs(c *call, decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
+	if h.auth.authorizer() == nil {
 		return false, &controller.Rejection{Cause: wire.SecurityDisabled, Message: noAuthorizer}
 	}
-	if err := s.propose(configTimeoutMillis, decide); err != nil || s.opts.Cluster == nil {
+	if err := h.controller.propose(c, configTimeoutMillis, decide); err != nil || h.cluster == nil {
 		return err == nil, err
 	}
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	ctx, cancel := context.WithTimeout(s.ctx, configTimeoutMillis*time.Millisecond)
+	began := h.now()
+	defer func() { c.idle += h.now().Sub(began) }()
+	ctx, cancel := context.WithTimeout(c.conn.ctx, configTimeoutMillis*time.Millisecond)
 	defer cancel()
-	if s.opts.Cluster.Everywhere(ctx) != nil {
+	if h.cluster.Everywhere(ctx) != nil {
 		return true, wire.RequestTimedOut // Some node may not have applied the change yet.
 	}
 	return true, nil
 }
 
 // deleteACLs deletes and returns the ACLs that match the filters.
-func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
+func (h *securityHandler) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 	r := wire.NewDeleteAclsResponse()
 	filters := make([]acl.Filter, len(q.Filters))
 	for i := range q.Filters {
@@ -105,7 +116,7 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 		}
 	}
 	gone, errs := make([][]*acl.Binding, len(filters)), make([]error, len(filters))
-	decided, err := s.changeACLs(func(image *metadata.Image) ([]metadata.Record, error) {
+	decided, err := h.changeACLs(c, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each, rejected := controller.DeleteACLs(image, filters)
 		copy(gone, each)
 		copy(errs, rejected)
@@ -114,7 +125,7 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 	for i := range filters {
 		if decided {
 			for _, binding := range gone[i] {
-				s.auditACL(c, "ACL removed", binding)
+				h.auditor.auditACL(c, "ACL removed", binding)
 			}
 		}
 		if err != nil {
@@ -122,7 +133,7 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 		}
 		x := wire.Extend(&r.FilterResults)
 		if x.ErrorMessage = nil; errs[i] != nil {
-			x.ErrorCode, x.ErrorMessage = s.codeOf(errs[i], c), message(errs[i])
+			x.ErrorCode, x.ErrorMessage = h.responder.codeOf(errs[i], c), message(errs[i])
 			continue
 		}
 		for _, binding := range gone[i] {

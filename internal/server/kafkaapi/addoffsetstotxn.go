@@ -8,26 +8,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (s *session) addOffsetsToTxn(c *call, q *wire.AddOffsetsToTxnRequest) {
+func (h *txnHandler) addOffsetsToTxn(c *call, q *wire.AddOffsetsToTxnRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewAddOffsetsToTxnResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
 	switch {
-	case !s.authorize(c, acl.Write, acl.TransactionalID, q.TransactionalID):
-		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+	case !h.auth.authorize(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		h.responder.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
 		return
-	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
-		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+	case !h.auth.authorize(c, acl.Read, acl.Group, q.GroupID):
+		h.responder.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
-	t, err := s.stateTopic(controller.OffsetsTopic)
+	t, err := h.stateTopics.stateTopic(c, controller.OffsetsTopic)
 	if err != nil {
-		s.reply(c, rejected(code(err)))
+		h.responder.reply(c, rejected(code(err)))
 		return
 	}
 	in := txnInput(c, q)
 	in.Partition = model.Partition{Topic: t.Name, Index: coordinator.Partition(q.GroupID, int32(len(t.Partitions)))}
-	s.submitToTxn(c, q.TransactionalID, in, rejected)
+	h.submitToTxn(c, q.TransactionalID, in, rejected)
 }

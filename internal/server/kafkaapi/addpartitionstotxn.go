@@ -11,9 +11,9 @@ import (
 // several transactions at once (KIP-890).
 const firstBatchedAdd = 4
 
-func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest) {
+func (h *txnHandler) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest) {
 	if c.Version >= firstBatchedAdd {
-		s.addForBrokers(c, q)
+		h.addForBrokers(c, q)
 		return
 	}
 	rejected := func(e wire.ErrorCode) wire.Response {
@@ -21,26 +21,26 @@ func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest)
 		r.ResultsByTopicV3AndBelow = addResults(q.V3AndBelowTopics, func(string, int32) wire.ErrorCode { return e })
 		return r
 	}
-	if !s.authorize(c, acl.Write, acl.TransactionalID, q.V3AndBelowTransactionalID) {
-		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+	if !h.auth.authorize(c, acl.Write, acl.TransactionalID, q.V3AndBelowTransactionalID) {
+		h.responder.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
 		return
 	}
-	if unknown := s.unknownPartitions(c, q.V3AndBelowTopics); unknown != nil {
+	if unknown := h.unknownPartitions(c, q.V3AndBelowTopics); unknown != nil {
 		r := wire.NewAddPartitionsToTxnResponse()
 		r.ResultsByTopicV3AndBelow = addResults(q.V3AndBelowTopics, unknown)
-		s.reply(c, r)
+		h.responder.reply(c, r)
 		return
 	}
-	s.submitToTxn(c, q.V3AndBelowTransactionalID, txnInput(c, q), rejected)
+	h.submitToTxn(c, q.V3AndBelowTransactionalID, txnInput(c, q), rejected)
 }
 
 // unknownPartitions returns per-partition errors if any partition is unknown, unauthorized or read-only, in which case none is
 // attempted. Otherwise it returns nil.
-func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) func(string, int32) wire.ErrorCode {
-	image := s.opts.Metadata.Image()
+func (h *txnHandler) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) func(string, int32) wire.ErrorCode {
+	image := h.image()
 	denied, missing := map[string]wire.ErrorCode{}, false
 	for i := range topics {
-		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !s.authorizeTopic(c, acl.Write, name)) {
+		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !h.auth.authorizeTopic(c, acl.Write, name)) {
 			denied[name] = wire.TopicAuthorizationFailed
 			continue
 		} else if image.MirrorState(image.Topic(name)).IsReadOnly() {
@@ -83,11 +83,11 @@ func addResults(topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, 
 }
 
 // addForBrokers handles a broker's request, which adds partitions to several transactions or verifies them.
-func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
-	if !s.actsForCluster(c) && !s.authorizeCluster(c, acl.ClusterAction) {
+func (h *txnHandler) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
+	if !h.auth.actsForCluster(c) && !h.auth.authorizeCluster(c, acl.ClusterAction) {
 		r := wire.NewAddPartitionsToTxnResponse()
 		r.ErrorCode = int16(wire.ClusterAuthorizationFailed)
-		s.reply(c, r)
+		h.responder.reply(c, r)
 		return
 	}
 	results := make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnResult, len(q.Transactions))
@@ -96,8 +96,8 @@ func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
 	for i := range q.Transactions {
 		t := &q.Transactions[i]
 		results[i].TransactionalID = t.TransactionalID
-		shard := s.txnShard(t.TransactionalID)
-		switch unknown := s.unknownPartitions(c, t.Topics); {
+		shard := h.txnShard(t.TransactionalID)
+		switch unknown := h.unknownPartitions(c, t.Topics); {
 		case unknown != nil:
 			results[i].TopicResults = addResults(t.Topics, unknown)
 		case shard < 0:
@@ -108,7 +108,7 @@ func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
 			inputs, requested = append(inputs, shardInput{shard, txnInput(c, one)}), append(requested, i)
 		}
 	}
-	s.submitAll(c, s.opts.Transactions, inputs, func(got []any, errs []error) wire.Response {
+	h.responder.submitAll(c, h.txnCoordinator, inputs, func(got []any, errs []error) wire.Response {
 		for n, i := range requested {
 			if errs[n] != nil {
 				results[i].TopicResults = addResults(q.Transactions[i].Topics, func(string, int32) wire.ErrorCode { return code(errs[n]) })

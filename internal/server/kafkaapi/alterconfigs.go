@@ -26,7 +26,7 @@ type configChange struct {
 }
 
 // alterConfigs replaces all configs of resources. The API is deprecated but still in use.
-func (s *session) alterConfigs(c *call, q *wire.AlterConfigsRequest) wire.Response {
+func (h *configHandler) alterConfigs(c *call, q *wire.AlterConfigsRequest) wire.Response {
 	changes := make([]configChange, len(q.Resources))
 	for i := range q.Resources {
 		in := &q.Resources[i]
@@ -35,18 +35,18 @@ func (s *session) alterConfigs(c *call, q *wire.AlterConfigsRequest) wire.Respon
 			changes[i].add(controller.SetConfig, k.Name, k.Value)
 		}
 	}
-	s.changeConfigs(c, changes, true, q.ValidateOnly)
+	h.changeConfigs(c, changes, true, q.ValidateOnly)
 	r := wire.NewAlterConfigsResponse()
 	for i := range changes {
 		x := wire.Extend(&r.Responses)
 		x.ResourceType, x.ResourceName = changes[i].kind, changes[i].name
-		x.ErrorCode, x.ErrorMessage = s.codeOf(changes[i].err, c), message(changes[i].err)
+		x.ErrorCode, x.ErrorMessage = h.responder.codeOf(changes[i].err, c), message(changes[i].err)
 	}
 	return r
 }
 
 // incrementalAlterConfigs changes single configs of resources (KIP-339).
-func (s *session) incrementalAlterConfigs(c *call, q *wire.IncrementalAlterConfigsRequest) wire.Response {
+func (h *configHandler) incrementalAlterConfigs(c *call, q *wire.IncrementalAlterConfigsRequest) wire.Response {
 	changes := make([]configChange, len(q.Resources))
 	for i := range q.Resources {
 		in := &q.Resources[i]
@@ -55,12 +55,12 @@ func (s *session) incrementalAlterConfigs(c *call, q *wire.IncrementalAlterConfi
 			changes[i].add(controller.ConfigOp(k.ConfigOperation), k.Name, k.Value)
 		}
 	}
-	s.changeConfigs(c, changes, false, q.ValidateOnly)
+	h.changeConfigs(c, changes, false, q.ValidateOnly)
 	r := wire.NewIncrementalAlterConfigsResponse()
 	for i := range changes {
 		x := wire.Extend(&r.Responses)
 		x.ResourceType, x.ResourceName = changes[i].kind, changes[i].name
-		x.ErrorCode, x.ErrorMessage = s.codeOf(changes[i].err, c), message(changes[i].err)
+		x.ErrorCode, x.ErrorMessage = h.responder.codeOf(changes[i].err, c), message(changes[i].err)
 	}
 	return r
 }
@@ -80,7 +80,7 @@ func (a *configChange) add(op controller.ConfigOp, name string, value *string) {
 // changeConfigs applies all valid changes in one write to the metadata log. Log levels are changed locally. A broker
 // first validates changes to its own configuration, because no other node can. The remaining changes go to the
 // active controller.
-func (s *session) changeConfigs(c *call, requested []configChange, replace, validateOnly bool) {
+func (h *configHandler) changeConfigs(c *call, requested []configChange, replace, validateOnly bool) {
 	rejectDuplicates(requested)
 	var (
 		changes []controller.ConfigChange
@@ -91,18 +91,18 @@ func (s *session) changeConfigs(c *call, requested []configChange, replace, vali
 		if a.done {
 			continue
 		}
-		if a.err = s.authorizeConfigs(c, acl.AlterConfigs, a.kind, a.name); a.err != nil {
+		if a.err = h.auth.authorizeConfigs(c, acl.AlterConfigs, a.kind, a.name); a.err != nil {
 			continue
 		}
-		if a.err = s.preprocess(a, replace, validateOnly); a.err != nil || a.done {
+		if a.err = h.preprocess(c, a, replace, validateOnly); a.err != nil || a.done {
 			continue
 		}
 		change := controller.ConfigChange{
 			Resource: metadata.Resource{Type: metadata.ResourceType(a.kind), Name: a.name}, Keys: a.keys, Replace: replace,
-			Forwarded: c.envelope != nil || s.altersOtherNode(a),
+			Forwarded: c.envelope != nil || h.altersOtherNode(c, a),
 		}
-		if a.err = s.checkKeystores(&change); a.err == nil && s.mustForward(c) && !change.Forwarded {
-			a.err = s.opts.Rules.CheckNode(s.opts.Metadata.Image(), &change)
+		if a.err = h.checkKeystores(&change); a.err == nil && h.controller.mustForward(c) && !change.Forwarded {
+			a.err = h.rules.CheckNode(h.image(), &change)
 		}
 		if a.err == nil {
 			changes, at = append(changes, change), append(at, i)
@@ -111,8 +111,8 @@ func (s *session) changeConfigs(c *call, requested []configChange, replace, vali
 	if len(changes) == 0 {
 		return
 	}
-	if s.mustForward(c) {
-		if errs, ok := s.forwardConfigs(c, changes, validateOnly); ok {
+	if h.controller.mustForward(c) {
+		if errs, ok := h.forwardConfigs(c, changes, validateOnly); ok {
 			for i, n := range at {
 				requested[n].err = errs[i]
 			}
@@ -120,8 +120,8 @@ func (s *session) changeConfigs(c *call, requested []configChange, replace, vali
 		} // With no controller, the local proposal below produces the error.
 	}
 	errs := make([]error, len(changes))
-	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
-		records, each, err := s.opts.Rules.AlterConfigs(image, changes)
+	err := h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		records, each, err := h.rules.AlterConfigs(image, changes)
 		if validateOnly {
 			records = nil
 		}
@@ -137,10 +137,10 @@ func (s *session) changeConfigs(c *call, requested []configChange, replace, vali
 
 // altersOtherNode reports whether a client on a controller listener is changing another node's configuration
 // (KIP-919). That node has not validated the change, so the change is checked like a forwarded one.
-func (s *session) altersOtherNode(a *configChange) bool {
+func (h *configHandler) altersOtherNode(c *call, a *configChange) bool {
 	id, err := parseNode(a.name)
-	return metadata.ResourceType(a.kind) == metadata.ResourceBroker && err == nil && id != s.opts.Self &&
-		slices.Contains(s.opts.Config.Cluster.Controllers, s.listener)
+	return metadata.ResourceType(a.kind) == metadata.ResourceBroker && err == nil && id != h.self &&
+		slices.Contains(h.config.Cluster.Controllers, c.conn.listener)
 }
 
 // rejectDuplicates rejects resources that appear more than once, which would be ambiguous.
@@ -161,7 +161,7 @@ func rejectDuplicates(changes []configChange) {
 }
 
 // preprocess runs the checks that need no metadata image, and changes log levels, which are not in the image.
-func (s *session) preprocess(a *configChange, replace, validateOnly bool) error {
+func (h *configHandler) preprocess(c *call, a *configChange, replace, validateOnly bool) error {
 	var seen keyIndex[string]
 	for i := range a.keys {
 		if _, isNew := seen.at(a.keys[i].Name); !isNew {
@@ -174,7 +174,7 @@ func (s *session) preprocess(a *configChange, replace, validateOnly bool) error 
 	switch kind := metadata.ResourceType(a.kind); {
 	case kind == metadata.ResourceBrokerLogger && !replace:
 		a.done = true
-		return s.changeLoggers(a, validateOnly)
+		return h.changeLoggers(c, a, validateOnly)
 	case kind == metadata.ResourceTopic, kind == metadata.ResourceBroker, kind == metadata.ResourceClientMetrics, kind == metadata.ResourceGroup:
 		return nil
 	}
@@ -182,11 +182,11 @@ func (s *session) preprocess(a *configChange, replace, validateOnly bool) error 
 }
 
 // changeLoggers sets the levels of loggers atomically (KIP-412).
-func (s *session) changeLoggers(a *configChange, validateOnly bool) error {
-	if err := s.checkNode(a.name); err != nil {
+func (h *configHandler) changeLoggers(c *call, a *configChange, validateOnly bool) error {
+	if err := h.checkNode(a.name); err != nil {
 		return err
 	}
-	levels := s.levels()
+	levels := h.levels()
 	for i := range a.keys {
 		if err := checkLogger(levels, &a.keys[i]); err != nil {
 			return err
@@ -200,30 +200,30 @@ func (s *session) changeLoggers(a *configChange, validateOnly bool) error {
 		if k.Op == controller.DeleteConfig {
 			level = ""
 		}
-		if err := s.opts.Loggers.Set(k.Name, level); err != nil {
+		if err := h.loggers.Set(k.Name, level); err != nil {
 			return &config.InvalidError{Message: err.Error()}
 		}
-		s.opts.Log.Warn("log level changed", "logger", k.Name, "level", level, "peer", s.conn.RemoteAddr())
+		h.log.Warn("log level changed", "logger", k.Name, "level", level, "peer", c.conn.socket.RemoteAddr())
 	}
 	return nil
 }
 
 // levels returns the level of each logger.
-func (s *session) levels() map[string]string {
-	if s.opts.Loggers == nil {
+func (h *configHandler) levels() map[string]string {
+	if h.loggers == nil {
 		return nil
 	}
-	return s.opts.Loggers.Levels()
+	return h.loggers.Levels()
 }
 
 // checkNode rejects a logger resource that names another node.
-func (s *session) checkNode(name string) error {
+func (h *configHandler) checkNode(name string) error {
 	id, err := parseNode(name)
 	switch {
 	case err != nil:
 		return invalidRequest("Node id must be an integer, but it is: %s", name)
-	case id != s.opts.Self:
-		return invalidRequest("Unexpected node id. Expected %d, but received %d", s.opts.Self, id)
+	case id != h.self:
+		return invalidRequest("Unexpected node id. Expected %d, but received %d", h.self, id)
 	}
 	return nil
 }

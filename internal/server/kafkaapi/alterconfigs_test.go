@@ -93,7 +93,7 @@ func (l *loggers) Set(name, level string) error {
 func TestLoggerLevelsChangeAtomically(t *testing.T) {
 	n := newNode(t)
 	have := &loggers{levels: map[string]string{RootLogger: "INFO", "api": "WARN", "stubborn": "WARN"}}
-	n.api.opts.Loggers = have
+	n.replace(func(o *Options) { o.Loggers = have })
 	c := n.dial()
 	f := func(want wire.ErrorCode, changed map[string]string, keys ...string) {
 		t.Helper()
@@ -188,7 +188,7 @@ func TestControllerUsesDynamicConfigs(t *testing.T) {
 		t.Error(r)
 	}
 	var invalid *config.InvalidError
-	_, err := config.CheckTopic(n.api.configs.In(n.Image()), []config.Override{{Name: "max.compaction.lag.ms", Value: new("99")}})
+	_, err := config.CheckTopic(n.api.view.configs.In(n.Image()), []config.Override{{Name: "max.compaction.lag.ms", Value: new("99")}})
 	if !errors.As(err, &invalid) {
 		t.Error(err)
 	}

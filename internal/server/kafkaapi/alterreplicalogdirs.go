@@ -10,11 +10,11 @@ import (
 
 // alterReplicaLogDirs moves replicas between log directories (KIP-113). If a partition appears more than once, the
 // last directory applies.
-func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsRequest) wire.Response {
-	return s.moveBetweenLogDirs(q, func(err error) int16 { return s.codeOf(err, c) })
+func (h *logDirHandler) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsRequest) wire.Response {
+	return h.moveBetweenLogDirs(q, func(err error) int16 { return h.responder.codeOf(err, c) })
 }
 
-func (a *API) moveBetweenLogDirs(q *wire.AlterReplicaLogDirsRequest, codeOf func(error) int16) wire.Response {
+func (h *logDirHandler) moveBetweenLogDirs(q *wire.AlterReplicaLogDirsRequest, codeOf func(error) int16) wire.Response {
 	moves := logDirMovesOf(q)
 	r := wire.NewAlterReplicaLogDirsResponse()
 	places := map[string]int{}
@@ -26,7 +26,7 @@ func (a *API) moveBetweenLogDirs(q *wire.AlterReplicaLogDirsRequest, codeOf func
 			wire.Extend(&r.Results).TopicName = w.partition.Topic
 		}
 		y := wire.Extend(&r.Results[at].Partitions)
-		y.PartitionIndex, y.ErrorCode = w.partition.Index, codeOf(a.move(w))
+		y.PartitionIndex, y.ErrorCode = w.partition.Index, codeOf(h.move(w))
 	}
 	return r
 }
@@ -59,12 +59,12 @@ func logDirMovesOf(q *wire.AlterReplicaLogDirsRequest) (moves []logDirMove) {
 
 // move moves one replica. Like Kafka, it distinguishes an unknown partition from one with no replica on this
 // broker.
-func (a *API) move(w logDirMove) error {
-	err := a.opts.Disks.Move(w.partition, w.path)
+func (h *logDirHandler) move(w logDirMove) error {
+	err := h.disks.Move(w.partition, w.path)
 	if !errors.Is(err, replicas.ErrUnknown) {
 		return err
 	}
-	t := a.opts.Metadata.Image().Topic(w.partition.Topic)
+	t := h.image().Topic(w.partition.Topic)
 	if t == nil || w.partition.Index < 0 || int(w.partition.Index) >= len(t.Partitions) {
 		return wire.UnknownTopicOrPartition
 	}

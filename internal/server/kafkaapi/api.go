@@ -20,7 +20,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -118,46 +117,36 @@ type Address struct {
 
 // API handles Kafka requests. One instance serves all connections of a node.
 type API struct {
-	opts                Options
-	operations          *table
-	privateMessages     []privateMessage
-	configs             *Configs
-	interBrokerListener config.Listener // The listener for inter-broker connections.
-	topicCreations      topicCreations
-	fetchSessions       *fetchSessionCache
-	shareState          *stateclient.Client
-	shareLeader         *shareleader.Manager
-	producers           producerIDs
-	throttle            throttle
-	replicationThrottle replicationThrottle
-	followers           followerActivity
-	metrics             clientMetrics
-	logLimit            *logLimit
-	stats               Stats
-	secret              []byte                         // The random secret that is passed to [authn.Users].
-	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // The authorizer for the current ACLs.
-	denials, changes    loglimit.PerKey
-	clientEvents        loglimit.PerKey
-	passwords           authn.PasswordVerifier
-	httpAuthCache       atomic.Pointer[httpAuth]
-	tokens              sync.Map // Maps a listener name to its *issuer.
+	opts            Options
+	operations      *table
+	privateMessages []privateMessage
+	shareState      *stateclient.Client
+	shareLeader     *shareleader.Manager
+	throttle        throttle
+	stats           Stats
+	services
+	handlers
 }
 
 // New returns the API of a node.
 func New(o Options) *API {
-	a := &API{opts: o, operations: newTable(), logLimit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
-	a.privateMessages = privateMessages(o.Private)
-	a.interBrokerListener = o.Config.InterBrokerListener()
-	a.opts.Rules.Effective = a.configs.In
-	a.opts.Replicas = stallGuard{o.Replicas, a}
-	a.opts.Groups = leaseGuard{o.Groups, a, controller.OffsetsTopic}
-	a.opts.Transactions = leaseGuard{o.Transactions, a, controller.TransactionsTopic}
-	a.opts.Shares = leaseGuard{o.Shares, a, controller.ShareStateTopic}
+	a := &API{opts: o}
+	a.view = nodeView{
+		self: o.Self, clusterID: o.ClusterID, config: o.Config, configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self)),
+		image: o.Metadata.Image, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
+	}
+	a.opts.Rules.Effective = a.view.configs.In
+	a.opts.Replicas = stallGuard{o.Replicas, &a.leadership}
+	a.opts.Groups = leaseGuard{o.Groups, &a.leadership, controller.OffsetsTopic}
+	a.opts.Transactions = leaseGuard{o.Transactions, &a.leadership, controller.TransactionsTopic}
+	a.opts.Shares = leaseGuard{o.Shares, &a.leadership, controller.ShareStateTopic}
 	a.shareState = a.newShareStateClient()
 	a.shareLeader = a.newShareLeader()
-	a.fetchSessions = newFetchSessionCache(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
-	a.metrics.init(o.Config.TelemetryMaxBytes)
+	a.initServices()
+	a.initHandlers()
+	a.operations = newTable(&a.handlers)
+	a.privateMessages = privateMessages(o.Private, &a.handlers)
 	a.Publish(nil, o.Metadata.Image())
 	return a
 }
@@ -170,7 +159,7 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 	}
 	isMetrics := func(r metadata.Resource) bool { return r.Type == metadata.ResourceClientMetrics }
 	if d == nil || slices.ContainsFunc(d.Configs, isMetrics) {
-		a.subscribe(image)
+		a.telemetry.subscribe(image)
 	}
 	if d != nil && d.Removed {
 		a.stats.topics.forgetDeleted(image)
@@ -181,7 +170,7 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 // Close ends the work that outlives requests. Call it after the connections have closed.
 func (a *API) Close() {
 	a.shareLeader.Close()
-	a.topicCreations.close()
+	a.streamsGroups.topicCreations.close()
 	a.shareState.Close()
 }
 
@@ -189,27 +178,27 @@ func (a *API) Close() {
 func (a *API) Stats() *Stats { return &a.stats }
 
 // FetchSessions is the number of fetch sessions that are cached.
-func (a *API) FetchSessions() int { return a.fetchSessions.len() }
+func (a *API) FetchSessions() int { return a.fetch.fetchSessions.len() }
 
 // SessionFactory returns a function that creates the session for each connection on a listener. at is the advertised
 // address; an empty host stands for the connection's local address. ctx ends when the node stops.
 func (a *API) SessionFactory(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
-	names := a.principalMappingOf(by)
+	names := a.authn.principalMappingOf(by)
 	var own *authn.InterBrokerUser
 	if by.Authenticated() {
 		own = a.opts.InterBrokerUsers[by.Name]
 	}
 	return func(c *listener.Conn) listener.Session {
 		ctx, cancel := context.WithCancelCause(ctx)
-		s := &session{
-			API: a, conn: c, listener: by.Name, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware}, user: anonymous, host: addressOf(c.RemoteAddr()),
-			interBrokerUser: own, tlsUndecided: by.Plain(),
-		}
-		if s.names = names(); by.Authenticated() {
-			s.sasl = a.newSASLState(c, by.Name)
+		s := &session{api: a, conn: connection{
+			socket: c, listener: by.Name, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware},
+			user: anonymous, host: addressOf(c.RemoteAddr()), interBrokerUser: own, tlsUndecided: by.Plain(),
+		}}
+		if s.conn.names = names(); by.Authenticated() {
+			s.conn.sasl = a.authn.newSASLState(c, by.Name)
 		}
 		if own != nil {
-			own.AddTo(&s.sasl.users)
+			own.AddTo(&s.conn.sasl.users)
 		}
 		return s
 	}
@@ -222,7 +211,7 @@ func (a *API) InternalSessionFactory(ctx context.Context, by string, at Address)
 	return func(c *listener.Conn) listener.Session {
 		s := open(c).(*session)
 		if x := a.opts.Config.Authorizer; x != nil && len(x.Super) > 0 {
-			s.user = strings.TrimPrefix(x.Super[0], "User:")
+			s.conn.user = strings.TrimPrefix(x.Super[0], "User:")
 		}
 		return s
 	}
@@ -253,11 +242,21 @@ func Lane(head []byte) listener.Lane {
 	return listener.NoPipelining
 }
 
-// session is the state of one connection. Handle and the Polls of its responses may run concurrently; shared fields
-// have their own synchronization.
+// session dispatches the requests of one connection to the handlers, and holds the state that they keep for it.
 type session struct {
-	*API
-	conn            *listener.Conn
+	api  *API
+	conn connection
+	call call // The request that Handle is handling.
+
+	produce    produceState
+	fetch      fetchState
+	shareFetch shareFetchState
+}
+
+// connection is what handlers know of a client's connection. Handle and the Polls of its responses may run
+// concurrently; shared fields have their own synchronization.
+type connection struct {
+	socket          *listener.Conn
 	listener        string
 	sasl            *saslState               // Nil on listeners without SASL.
 	interBrokerUser *authn.InterBrokerUser   // The SASL identity of nodes; nil if nodes do not authenticate here.
@@ -273,26 +272,14 @@ type session struct {
 	cancel          context.CancelCauseFunc
 	serving         sync.WaitGroup // Tracks background work such as serveNode's.
 
-	lastSessionlessResponse atomic.Int64 // See fetchOp.lastResponse.
-
 	// Used by Handle only.
 	client   string     // The last client ID that quotaClientID copied.
 	software software   // The client's reported software name and version.
 	instance model.UUID // The client metrics instance that was created on this connection (KIP-714).
 
 	// Used by Handle only. These fields point into the request buffer, so they are cleared between requests.
-	frame   []byte
-	reader  wire.Reader
-	call    call
-	produce produceScratch
-	fetch   wire.FetchRequest
-	parts   keyIndex[partKey]
-
-	shareSessions shareleader.Connection // The share sessions that end with this connection.
-	shareTimer    deadlineTimer          // The deadline of the parked ShareFetch, of which there is at most one.
-
-	produces freeList[produceOp]
-	fetches  freeList[fetchOp]
+	frame  []byte
+	reader wire.Reader
 
 	// wasThrottled means that the log has named this connection as throttled.
 	wasThrottled atomic.Bool
@@ -302,15 +289,19 @@ var errConnectionClosed = errors.New("api: connection closed")
 
 // Close cancels the connection's outstanding work.
 func (s *session) Close() {
-	s.cancel(errConnectionClosed)
-	s.forgetInstance()
-	s.shareLeader.Disconnect(&s.shareSessions)
-	s.serving.Wait()
+	s.conn.cancel(errConnectionClosed)
+	s.api.telemetry.forgetInstance(&s.conn)
+	s.api.shareLeader.Disconnect(&s.shareFetch.sessions)
+	s.conn.serving.Wait()
 }
 
-// call is one request in progress.
+// call is one request in progress. The session reuses it for the next request, so code that runs after Handle has
+// returned must use a copy.
 type call struct {
 	wire.RequestHeader
+	// conn is the connection on which the request arrived. For a forwarded request it is that of the forwarding node, so
+	// the caller is identified by user and host below.
+	conn   *connection
 	client string // Client id.
 	user   string
 	host   netip.Addr
@@ -331,6 +322,10 @@ type call struct {
 	// envelope is the header of the Envelope request that forwarded this one, or nil.
 	envelope *wire.RequestHeader
 }
+
+// internalCall returns the call for work that the node does on its own behalf, such as creating an internal topic. It has
+// no client and no response.
+func internalCall(ctx context.Context) *call { return &call{conn: &connection{ctx: ctx}} }
 
 // park records that the response is delayed. Later time does not count as processing time.
 func (c *call) park(now time.Time) {
@@ -358,8 +353,8 @@ type operation struct {
 	needs acl.Operation
 }
 
-// operations returns all APIs that the broker serves and advertises.
-func operations() []operation {
+// operations returns all APIs that the broker serves and advertises, each with its handler in h.
+func operations(h *handlers) []operation {
 	op := func(k wire.Key, serve func(*session, *call)) operation {
 		api, _ := wire.LookupAPI(k)
 		return operation{key: k, min: api.MinVersion, max: api.MaxVersion, serve: serve}
@@ -379,107 +374,117 @@ func operations() []operation {
 		return o
 	}
 	return []operation{
-		op(wire.ProduceKey, (*session).serveProduce),
-		op(wire.FetchKey, (*session).serveFetch),
-		op(wire.ListOffsetsKey, (*session).serveListOffsets),
-		op(wire.MetadataKey, syncHandler((*session).metadata)),
-		op(wire.FindCoordinatorKey, syncHandler((*session).findCoordinator)),
-		op(wire.OffsetCommitKey, withOwnedRequest((*session).offsetCommit)),
-		op(wire.OffsetFetchKey, withOwnedRequest((*session).offsetFetch)),
-		op(wire.JoinGroupKey, withOwnedRequest((*session).joinGroup)),
-		op(wire.HeartbeatKey, withOwnedRequest((*session).heartbeat)),
-		op(wire.LeaveGroupKey, withOwnedRequest((*session).leaveGroup)),
-		op(wire.SyncGroupKey, withOwnedRequest((*session).syncGroup)),
-		op(wire.DescribeGroupsKey, withOwnedRequest((*session).describeGroups)),
-		op(wire.ListGroupsKey, withOwnedRequest((*session).listGroups)),
-		op(wire.DeleteGroupsKey, withOwnedRequest((*session).deleteGroups)),
-		op(wire.OffsetDeleteKey, withOwnedRequest((*session).offsetDelete)),
-		op(wire.ConsumerGroupHeartbeatKey, withOwnedRequest((*session).consumerGroupHeartbeat)),
-		op(wire.ConsumerGroupDescribeKey, withOwnedRequest((*session).consumerGroupDescribe)),
-		op(wire.ShareGroupHeartbeatKey, withOwnedRequest((*session).shareGroupHeartbeat)),
-		op(wire.ShareGroupDescribeKey, withOwnedRequest((*session).shareGroupDescribe)),
-		op(wire.DescribeShareGroupOffsetsKey, withOwnedRequest((*session).describeShareGroupOffsets)),
-		op(wire.AlterShareGroupOffsetsKey, withOwnedRequest((*session).alterShareGroupOffsets)),
-		op(wire.DeleteShareGroupOffsetsKey, withOwnedRequest((*session).deleteShareGroupOffsets)),
-		op(wire.StreamsGroupHeartbeatKey, withOwnedRequest((*session).streamsGroupHeartbeat)),
-		op(wire.StreamsGroupDescribeKey, withOwnedRequest((*session).streamsGroupDescribe)),
-		op(wire.StreamsGroupTopologyDescriptionUpdateKey, syncHandler((*session).updateTopologyDescription)),
-		op(wire.AddPartitionsToTxnKey, withOwnedRequest((*session).addPartitionsToTxn)),
-		op(wire.AddOffsetsToTxnKey, withOwnedRequest((*session).addOffsetsToTxn)),
-		op(wire.EndTxnKey, withOwnedRequest((*session).endTxn)),
-		op(wire.TxnOffsetCommitKey, withOwnedRequest((*session).txnOffsetCommit)),
-		op(wire.WriteTxnMarkersKey, withOwnedRequest((*session).writeTxnMarkers)),
-		op(wire.ListTransactionsKey, withOwnedRequest((*session).listTransactions)),
-		op(wire.DescribeTransactionsKey, withOwnedRequest((*session).describeTransactions)),
-		op(wire.ShareFetchKey, (*session).serveShareFetch),
-		op(wire.ShareAcknowledgeKey, (*session).serveShareAcknowledge),
-		op(wire.InitializeShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
-		op(wire.ReadShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
-		op(wire.WriteShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
-		op(wire.DeleteShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
-		op(wire.ReadShareGroupStateSummaryKey, withOwnedRequest((*session).serveShareState)),
-		op(wire.ApiVersionsKey, (*session).serveApiVersions),
-		controller(wire.CreateTopicsKey, onController((*session).createTopics)),
-		controller(wire.DeleteTopicsKey, onController((*session).deleteTopics)),
-		op(wire.DeleteRecordsKey, syncHandler((*session).deleteRecords)),
-		op(wire.InitProducerIDKey, withOwnedRequest((*session).initProducerID)),
-		op(wire.OffsetForLeaderEpochKey, syncHandler((*session).offsetForLeaderEpoch)),
-		op(wire.DescribeConfigsKey, syncHandler((*session).describeConfigs)),
-		to(acl.Alter, op(wire.AlterReplicaLogDirsKey, syncHandler((*session).alterReplicaLogDirs))),
-		to(acl.Describe, op(wire.DescribeLogDirsKey, syncHandler((*session).describeLogDirs))),
-		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, syncHandler((*session).describeClientQuotas))),
-		to(acl.AlterConfigs, controller(wire.AlterClientQuotasKey, onController((*session).alterClientQuotas))),
-		op(wire.DescribeClusterKey, syncHandler((*session).describeCluster)),
-		op(wire.GetTelemetrySubscriptionsKey, syncHandler((*session).getTelemetrySubscriptions)),
-		op(wire.PushTelemetryKey, syncHandler((*session).pushTelemetry)),
-		op(wire.DescribeTopicPartitionsKey, syncHandler((*session).describeTopicPartitions)),
-		controller(wire.AlterConfigsKey, syncHandler((*session).alterConfigs)),
-		controller(wire.IncrementalAlterConfigsKey, syncHandler((*session).incrementalAlterConfigs)),
-		to(acl.DescribeConfigs, op(wire.ListConfigResourcesKey, syncHandler((*session).listConfigResources))),
-		controller(wire.CreatePartitionsKey, onController((*session).createPartitions)),
-		to(acl.Alter, controller(wire.ElectLeadersKey, onController((*session).electLeaders))),
-		to(acl.Alter, controller(wire.AlterPartitionReassignmentsKey, onController((*session).alterPartitionReassignments))),
-		to(acl.Describe, controller(wire.ListPartitionReassignmentsKey, onController((*session).listPartitionReassignments))),
-		op(wire.DescribeProducersKey, syncHandler((*session).describeProducers)),
-		to(acl.Describe, controller(wire.DescribeQuorumKey, onController((*session).describeQuorum))),
-		to(acl.Alter, controller(wire.UpdateFeaturesKey, onControllerUnless((*session).checkFeatureUpdates, (*session).updateFeatures))),
-		to(acl.Alter, controller(wire.UnregisterBrokerKey, onController((*session).unregisterBroker))),
-		to(acl.Alter, controller(wire.AddRaftVoterKey, nodeOrClient((*session).serveNodes, onController((*session).addRaftVoter)))),
-		to(acl.Alter, controller(wire.RemoveRaftVoterKey, onController((*session).removeRaftVoter))),
-		to(acl.Alter, controller(wire.UnregisterControllerKey, onController((*session).unregisterController))),
-		to(acl.Describe, op(wire.DescribeAclsKey, syncHandler((*session).describeACLs))),
-		to(acl.Alter, controller(wire.CreateAclsKey, onController((*session).createACLs))),
-		to(acl.Alter, controller(wire.DeleteAclsKey, onController((*session).deleteACLs))),
-		to(acl.Describe, op(wire.DescribeUserScramCredentialsKey, syncHandler((*session).describeScram))),
-		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onController((*session).alterScram))),
-		controller(wire.CreateDelegationTokenKey, onController((*session).createToken)),
-		controller(wire.RenewDelegationTokenKey, onController((*session).renewToken)),
-		controller(wire.ExpireDelegationTokenKey, onController((*session).expireToken)),
-		op(wire.DescribeDelegationTokenKey, syncHandler((*session).describeTokens)),
-		op(wire.SaslHandshakeKey, syncHandler((*session).saslHandshake)),
-		op(wire.SaslAuthenticateKey, syncHandler((*session).saslAuthenticate)),
+		op(wire.ProduceKey, func(s *session, c *call) { h.produce.serveProduce(c, &s.produce) }),
+		op(wire.FetchKey, func(s *session, c *call) { h.fetch.serveFetch(c, &s.fetch) }),
+		op(wire.ListOffsetsKey, undecoded(h.partitions.serveListOffsets)),
+		op(wire.MetadataKey, syncHandler(h.metadata.metadata)),
+		op(wire.FindCoordinatorKey, syncHandler(h.metadata.findCoordinator)),
+		op(wire.OffsetCommitKey, withOwnedRequest(h.groups.offsetCommit)),
+		op(wire.OffsetFetchKey, withOwnedRequest(h.groups.offsetFetch)),
+		op(wire.JoinGroupKey, withOwnedRequest(h.groups.joinGroup)),
+		op(wire.HeartbeatKey, withOwnedRequest(h.groups.heartbeat)),
+		op(wire.LeaveGroupKey, withOwnedRequest(h.groups.leaveGroup)),
+		op(wire.SyncGroupKey, withOwnedRequest(h.groups.syncGroup)),
+		op(wire.DescribeGroupsKey, withOwnedRequest(h.groups.describeGroups)),
+		op(wire.ListGroupsKey, withOwnedRequest(h.groups.listGroups)),
+		op(wire.DeleteGroupsKey, withOwnedRequest(h.groups.deleteGroups)),
+		op(wire.OffsetDeleteKey, withOwnedRequest(h.groups.offsetDelete)),
+		op(wire.ConsumerGroupHeartbeatKey, withOwnedRequest(h.groups.consumerGroupHeartbeat)),
+		op(wire.ConsumerGroupDescribeKey, withOwnedRequest(h.groups.consumerGroupDescribe)),
+		op(wire.ShareGroupHeartbeatKey, withOwnedRequest(h.shareGroups.shareGroupHeartbeat)),
+		op(wire.ShareGroupDescribeKey, withOwnedRequest(h.shareGroups.shareGroupDescribe)),
+		op(wire.DescribeShareGroupOffsetsKey, withOwnedRequest(h.shareGroups.describeShareGroupOffsets)),
+		op(wire.AlterShareGroupOffsetsKey, withOwnedRequest(h.shareGroups.alterShareGroupOffsets)),
+		op(wire.DeleteShareGroupOffsetsKey, withOwnedRequest(h.shareGroups.deleteShareGroupOffsets)),
+		op(wire.StreamsGroupHeartbeatKey, withOwnedRequest(h.streamsGroups.streamsGroupHeartbeat)),
+		op(wire.StreamsGroupDescribeKey, withOwnedRequest(h.streamsGroups.streamsGroupDescribe)),
+		op(wire.StreamsGroupTopologyDescriptionUpdateKey, syncHandler(h.streamsGroups.updateTopologyDescription)),
+		op(wire.AddPartitionsToTxnKey, withOwnedRequest(h.transactions.addPartitionsToTxn)),
+		op(wire.AddOffsetsToTxnKey, withOwnedRequest(h.transactions.addOffsetsToTxn)),
+		op(wire.EndTxnKey, withOwnedRequest(h.transactions.endTxn)),
+		op(wire.TxnOffsetCommitKey, withOwnedRequest(h.transactions.txnOffsetCommit)),
+		op(wire.WriteTxnMarkersKey, withOwnedRequest(h.transactions.writeTxnMarkers)),
+		op(wire.ListTransactionsKey, withOwnedRequest(h.transactions.listTransactions)),
+		op(wire.DescribeTransactionsKey, withOwnedRequest(h.transactions.describeTransactions)),
+		op(wire.ShareFetchKey, func(s *session, c *call) { h.shareFetch.serveShareFetch(c, &s.shareFetch) }),
+		op(wire.ShareAcknowledgeKey, func(s *session, c *call) { h.shareFetch.serveShareAcknowledge(c, &s.shareFetch) }),
+		op(wire.InitializeShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
+		op(wire.ReadShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
+		op(wire.WriteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
+		op(wire.DeleteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
+		op(wire.ReadShareGroupStateSummaryKey, withOwnedRequest(h.shareStates.serveShareState)),
+		op(wire.ApiVersionsKey, undecoded(h.versions.serveApiVersions)),
+		controller(wire.CreateTopicsKey, onController(h.topics.createTopics)),
+		controller(wire.DeleteTopicsKey, onController(h.topics.deleteTopics)),
+		op(wire.DeleteRecordsKey, syncHandler(h.partitions.deleteRecords)),
+		op(wire.InitProducerIDKey, withOwnedRequest(h.transactions.initProducerID)),
+		op(wire.OffsetForLeaderEpochKey, syncHandler(h.partitions.offsetForLeaderEpoch)),
+		op(wire.DescribeConfigsKey, syncHandler(h.configs.describeConfigs)),
+		to(acl.Alter, op(wire.AlterReplicaLogDirsKey, syncHandler(h.logDirs.alterReplicaLogDirs))),
+		to(acl.Describe, op(wire.DescribeLogDirsKey, syncHandler(h.logDirs.describeLogDirs))),
+		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, syncHandler(h.quotas.describeClientQuotas))),
+		to(acl.AlterConfigs, controller(wire.AlterClientQuotasKey, onController(h.quotas.alterClientQuotas))),
+		op(wire.DescribeClusterKey, syncHandler(h.metadata.describeCluster)),
+		op(wire.GetTelemetrySubscriptionsKey, syncHandler(h.telemetry.getTelemetrySubscriptions)),
+		op(wire.PushTelemetryKey, syncHandler(h.telemetry.pushTelemetry)),
+		op(wire.DescribeTopicPartitionsKey, syncHandler(h.metadata.describeTopicPartitions)),
+		controller(wire.AlterConfigsKey, syncHandler(h.configs.alterConfigs)),
+		controller(wire.IncrementalAlterConfigsKey, syncHandler(h.configs.incrementalAlterConfigs)),
+		to(acl.DescribeConfigs, op(wire.ListConfigResourcesKey, syncHandler(h.configs.listConfigResources))),
+		controller(wire.CreatePartitionsKey, onController(h.topics.createPartitions)),
+		to(acl.Alter, controller(wire.ElectLeadersKey, onController(h.topics.electLeaders))),
+		to(acl.Alter, controller(wire.AlterPartitionReassignmentsKey, onController(h.topics.alterPartitionReassignments))),
+		to(acl.Describe, controller(wire.ListPartitionReassignmentsKey, onController(h.topics.listPartitionReassignments))),
+		op(wire.DescribeProducersKey, syncHandler(h.partitions.describeProducers)),
+		to(acl.Describe, controller(wire.DescribeQuorumKey, onController(h.quorum.describeQuorum))),
+		to(acl.Alter, controller(wire.UpdateFeaturesKey, onControllerUnless(h.quorum.checkFeatureUpdates, h.quorum.updateFeatures))),
+		to(acl.Alter, controller(wire.UnregisterBrokerKey, onController(h.quorum.unregisterBroker))),
+		to(acl.Alter, controller(wire.AddRaftVoterKey, nodeOrClient(undecoded(h.nodes.serveNodes), onController(h.quorum.addRaftVoter)))),
+		to(acl.Alter, controller(wire.RemoveRaftVoterKey, onController(h.quorum.removeRaftVoter))),
+		to(acl.Alter, controller(wire.UnregisterControllerKey, onController(h.quorum.unregisterController))),
+		to(acl.Describe, op(wire.DescribeAclsKey, syncHandler(h.security.describeACLs))),
+		to(acl.Alter, controller(wire.CreateAclsKey, onController(h.security.createACLs))),
+		to(acl.Alter, controller(wire.DeleteAclsKey, onController(h.security.deleteACLs))),
+		to(acl.Describe, op(wire.DescribeUserScramCredentialsKey, syncHandler(h.security.describeScram))),
+		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onController(h.security.alterScram))),
+		controller(wire.CreateDelegationTokenKey, onController(h.security.createToken)),
+		controller(wire.RenewDelegationTokenKey, onController(h.security.renewToken)),
+		controller(wire.ExpireDelegationTokenKey, onController(h.security.expireToken)),
+		op(wire.DescribeDelegationTokenKey, syncHandler(h.security.describeTokens)),
+		op(wire.SaslHandshakeKey, syncHandler(h.authn.saslHandshake)),
+		op(wire.SaslAuthenticateKey, syncHandler(h.authn.saslAuthenticate)),
 
 		nodes(wire.EnvelopeKey, (*session).serveEnvelope),
-		nodes(wire.VoteKey, (*session).serveNodes),
-		nodes(wire.BeginQuorumEpochKey, (*session).serveNodes),
-		nodes(wire.EndQuorumEpochKey, (*session).serveNodes),
-		nodes(wire.FetchSnapshotKey, (*session).serveNodes),
-		nodes(wire.UpdateRaftVoterKey, (*session).serveNodes),
-		nodes(wire.BrokerRegistrationKey, (*session).serveNodes),
-		nodes(wire.BrokerHeartbeatKey, (*session).serveNodes),
-		nodes(wire.ControllerRegistrationKey, (*session).serveNodes),
-		nodes(wire.AlterPartitionKey, (*session).serveNodes),
-		nodes(wire.AllocateProducerIDsKey, (*session).serveNodes),
-		nodes(wire.AssignReplicasToDirsKey, (*session).serveNodes),
+		nodes(wire.VoteKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.BeginQuorumEpochKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.EndQuorumEpochKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.FetchSnapshotKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.UpdateRaftVoterKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.BrokerRegistrationKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.BrokerHeartbeatKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.ControllerRegistrationKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.AlterPartitionKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.AllocateProducerIDsKey, undecoded(h.nodes.serveNodes)),
+		nodes(wire.AssignReplicasToDirsKey, undecoded(h.nodes.serveNodes)),
 	}
+}
+
+// supportedAPIs describes the operations, in the order of their keys. The results have no serve function.
+func supportedAPIs() []operation {
+	all := operations(new(handlers))
+	for i := range all {
+		all[i].serve = nil
+	}
+	slices.SortFunc(all, func(a, b operation) int { return cmp.Compare(a.key, b.key) })
+	return all
 }
 
 // table has the operations by key, for dispatch.
 type table [128]*operation
 
-func newTable() *table {
+func newTable(h *handlers) *table {
 	var t table
-	for _, op := range operations() {
+	for _, op := range operations(h) {
 		t[op.key] = &op
 	}
 	return &t
@@ -499,48 +504,48 @@ func (t *table) find(h wire.RequestHeader) *operation {
 // Handle handles one request. Like Kafka, it closes the connection if it cannot parse the request, and ignores
 // trailing bytes, which some old clients send.
 func (s *session) Handle(frame []byte, a *listener.Response) {
-	if s.sasl != nil && s.sasl.rawToken {
-		s.authenticateRaw(frame, a)
+	if s.conn.sasl != nil && s.conn.sasl.rawToken {
+		s.api.authn.authenticateRaw(&s.conn, frame, a)
 		return
 	}
-	if s.names != nil && !s.identify() {
+	if s.conn.names != nil && !s.api.authn.identify(&s.conn) {
 		a.Hangup()
 		return
 	}
-	if s.tlsUndecided {
-		s.tlsUndecided, s.clusterCert = false, s.conn.Certificate()
+	if s.conn.tlsUndecided {
+		s.conn.tlsUndecided, s.conn.clusterCert = false, s.conn.socket.Certificate()
 	}
-	s.frame = frame
-	s.reader.Reset(frame)
+	s.conn.frame = frame
+	s.conn.reader.Reset(frame)
 	defer func() {
-		s.frame = nil
-		s.reader.Reset(nil)
+		s.conn.frame = nil
+		s.conn.reader.Reset(nil)
 	}()
-	h, err := wire.ReadRequestHeader(&s.reader)
+	h, err := wire.ReadRequestHeader(&s.conn.reader)
 	if err != nil && (h.Key != wire.ApiVersionsKey || h.Version >= 0 || !errors.Is(err, wire.ErrVersion)) {
-		s.malformed(a, h, err)
+		s.api.responder.malformed(a, h, err)
 		return
 	}
 	c := &s.call
-	*c = call{RequestHeader: h, response: a, user: s.user, host: s.host, byToken: s.byToken, began: s.opts.Now(), bytes: len(frame)}
+	*c = call{RequestHeader: h, conn: &s.conn, response: a, user: s.conn.user, host: s.conn.host, byToken: s.conn.byToken, began: s.api.opts.Now(), bytes: len(frame)}
 	if h.ClientID != nil {
 		c.client = *h.ClientID
 	}
-	c.quotaExempt = s.sasl != nil && !s.sasl.authenticated
-	s.stats.received(h.Key, len(frame))
-	if s.sasl != nil && !s.sasl.admits(h.Key, c.began) {
-		s.malformed(a, h, s.sasl.rejection())
-	} else if h.Key != wire.ApiVersionsKey && s.lacksClusterKey() {
-		s.malformed(a, h, errClusterKeyRequired)
-	} else if op := s.operations.find(h); op != nil && s.isStalled() && !servedWhileStalled(op) {
-		s.stats.unanswered(h.Key)
+	c.quotaExempt = s.conn.sasl != nil && !s.conn.sasl.authenticated
+	s.api.stats.received(h.Key, len(frame))
+	if s.conn.sasl != nil && !s.conn.sasl.admits(h.Key, c.began) {
+		s.api.responder.malformed(a, h, s.conn.sasl.rejection())
+	} else if h.Key != wire.ApiVersionsKey && s.api.peers.lacksClusterKey(&s.conn) {
+		s.api.responder.malformed(a, h, errClusterKeyRequired)
+	} else if op := s.api.operations.find(h); op != nil && s.api.leadership.isStalled() && !servedWhileStalled(op) {
+		s.api.stats.unanswered(h.Key)
 		a.Hangup()
-	} else if op != nil && (!op.nodesOnly || s.isPeer()) {
+	} else if op != nil && (!op.nodesOnly || s.api.peers.isPeer(&s.conn)) {
 		s.run(op, c)
-	} else if op != nil && s.software.name == peers.SoftwareName {
-		s.malformed(a, h, fmt.Errorf("%w: %s may not act as a node: see super.users", errNotServed, c.user))
+	} else if op != nil && s.conn.software.name == peers.SoftwareName {
+		s.api.responder.malformed(a, h, fmt.Errorf("%w: %s may not act as a node: see super.users", errNotServed, c.user))
 	} else {
-		s.malformed(a, h, errNotServed)
+		s.api.responder.malformed(a, h, errNotServed)
 	}
 	*c = call{}
 }
@@ -548,40 +553,45 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 var errNotServed = errors.New("api: unsupported API key or version")
 
 // malformed closes the connection of a client that cannot be understood.
-func (s *session) malformed(a *listener.Response, h wire.RequestHeader, err error) {
-	s.stats.Malformed.Add(1)
-	s.stats.unanswered(h.Key)
-	if s.logLimit.allow() {
-		s.opts.Log.Warn("invalid request, closing the connection", "peer", s.conn.RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
+func (x *responder) malformed(a *listener.Response, h wire.RequestHeader, err error) {
+	x.stats.Malformed.Add(1)
+	x.stats.unanswered(h.Key)
+	if x.logLimit.allow() {
+		x.log.Warn("invalid request, closing the connection", "peer", a.Conn().RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
 	}
 	a.Hangup()
 }
 
+// undecoded wraps a handler that decodes its request itself.
+func undecoded(serve func(*call)) func(*session, *call) {
+	return func(_ *session, c *call) { serve(c) }
+}
+
 // syncHandler wraps a handler that returns its response directly, possibly after waiting for the metadata log.
-func syncHandler[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
+func syncHandler[Q wire.Request](serve func(*call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
-		if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-			s.malformed(c.response, c.RequestHeader, err)
+		if err := q.ReadFrom(&s.conn.reader, c.Version); err != nil {
+			s.api.responder.malformed(c.response, c.RequestHeader, err)
 			return
 		}
-		s.reply(c, serve(s, c, q))
+		s.api.responder.reply(c, serve(c, q))
 	}
 }
 
 // reply sends a response.
-func (s *session) reply(c *call, r wire.Response) { s.replyIn(c, c.Version, r) }
+func (x *responder) reply(c *call, r wire.Response) { x.replyIn(c, c.Version, r) }
 
-func (s *session) replyIn(c *call, version int16, r wire.Response) {
-	now := s.opts.Now()
-	s.chargeTime(c, now)
+func (x *responder) replyIn(c *call, version int16, r wire.Response) {
+	now := x.now()
+	x.chargeTime(c, now)
 	if c.amend != nil {
 		c.amend(r)
 	}
 	c.setThrottleTime(r)
 	if c.Key != wire.ProduceKey { // Produce counts its errors where they occur.
-		r.EachError(func(e wire.ErrorCode) { s.stats.failed(c.Key, e) })
+		r.EachError(func(e wire.ErrorCode) { x.stats.failed(c.Key, e) })
 	}
 	correlation, err := c.CorrelationID, error(nil)
 	if c.envelope != nil {
@@ -593,33 +603,33 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 		out, err = wire.AppendResponse(c.response.Buffer(), version, correlation, r)
 	}
 	if err != nil { // A broker bug: the response cannot be encoded in this version.
-		s.opts.Log.Error("cannot encode response", "api", c.Key, "version", version, "err", err)
-		s.stats.unanswered(c.Key)
+		x.log.Error("cannot encode response", "api", c.Key, "version", version, "err", err)
+		x.stats.unanswered(c.Key)
 		c.response.Hangup()
 		return
 	}
-	s.stats.responded(c, now, len(out))
+	x.stats.responded(c, now, len(out))
 	c.response.Send(out)
 }
 
 // address returns the address at which this client reaches a broker.
-func (s *session) address(b *metadata.Broker) (Address, bool) {
-	if s.delegated {
-		return DelegatedAddress(b, s.listener), true
+func (v *nodeView) address(conn *connection, b *metadata.Broker) (Address, bool) {
+	if conn.delegated {
+		return DelegatedAddress(b, conn.listener), true
 	}
-	if b.ID == s.opts.Self {
-		at := s.advertised
+	if b.ID == v.self {
+		at := conn.advertised
 		if at.Host == "" {
-			at = localAddress(s.conn.LocalAddr(), at.Port)
+			at = localAddress(conn.socket.LocalAddr(), at.Port)
 		}
 		return at, true
 	}
 	for _, e := range b.Endpoints {
-		if e.Listener == s.listener {
+		if e.Listener == conn.listener {
 			return Address{e.Host, int32(e.Port)}, true
 		}
 	}
-	if len(b.Endpoints) > 0 && s.opts.Config.Cluster.IsForNodes(s.listener) {
+	if len(b.Endpoints) > 0 && v.config.Cluster.IsForNodes(conn.listener) {
 		return Address{b.Endpoints[0].Host, int32(b.Endpoints[0].Port)}, true // A joining node must learn that this broker exists.
 	}
 	return Address{}, false
@@ -639,7 +649,7 @@ func localAddress(a net.Addr, port int32) Address {
 
 // Dropped logs a connection that ended with an error.
 func (a *API) Dropped(remote net.Addr, err error) {
-	if a.logLimit.allow() {
+	if a.view.logLimit.allow() {
 		a.opts.Log.Info("connection dropped", "peer", remote, "err", err)
 	}
 }

@@ -1,58 +1,66 @@
 package kafkaapi
 
 import (
-	"cmp"
 	"regexp"
-	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// versionsHandler serves ApiVersions.
+type versionsHandler struct {
+	*nodeView
+	responder  *responder
+	peers      *peerPolicy
+	clusterTLS *clustertls.Manager
+	cluster    Cluster
+	apis       []operation // See supportedAPIs.
+}
+
 // softwareName is what KIP-511 allows as a client's name and version.
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
 // serveApiVersions returns the supported API versions. An unsupported request version gets a version 0 response, so
 // that the client can retry.
-func (s *session) serveApiVersions(c *call) {
+func (h *versionsHandler) serveApiVersions(c *call) {
 	api, _ := wire.LookupAPI(c.Key)
 	if !api.Supports(c.Version) {
 		r := wire.NewApiVersionsResponse()
 		r.ErrorCode = int16(wire.UnsupportedVersion)
 		v := wire.Extend(&r.ApiKeys)
 		v.ApiKey, v.MinVersion, v.MaxVersion = int16(c.Key), api.MinVersion, api.MaxVersion
-		s.replyIn(c, 0, r)
+		h.responder.replyIn(c, 0, r)
 		return
 	}
 	q := wire.NewApiVersionsRequest()
-	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+	if err := q.ReadFrom(&c.conn.reader, c.Version); err != nil {
+		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	// As in Kafka, a client that has to authenticate gets one response before the handshake, and none during the exchange.
-	switch l := s.sasl; {
+	switch l := c.conn.sasl; {
 	case l != nil && l.exchange != nil:
 		l.failed = true
-		s.reply(c, &wire.ApiVersionsResponse{ErrorCode: int16(wire.IllegalSaslState), FinalizedFeaturesEpoch: -1})
+		h.responder.reply(c, &wire.ApiVersionsResponse{ErrorCode: int16(wire.IllegalSaslState), FinalizedFeaturesEpoch: -1})
 	case l != nil && !l.authenticated && l.sentVersions:
-		s.malformed(c.response, c.RequestHeader, errUnknownClient)
+		h.responder.malformed(c.response, c.RequestHeader, errUnknownClient)
 	default:
-		s.reply(c, s.apiVersions(c, q))
+		h.responder.reply(c, h.apiVersions(c, q))
 	}
 }
 
-func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response {
+func (h *versionsHandler) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response {
 	r := wire.NewApiVersionsResponse()
-	if rejected := s.checkClientSoftware(c, q); rejected != wire.None {
+	if rejected := h.checkClientSoftware(c, q); rejected != wire.None {
 		r.ErrorCode = int16(rejected)
 		return r
 	}
-	if s.sasl != nil {
-		s.sasl.sentVersions = true
+	if c.conn.sasl != nil {
+		c.conn.sasl.sentVersions = true
 	}
-	for _, op := range slices.SortedFunc(slices.Values(operations()), byKey) {
-		if !s.isAdvertised(&op) {
+	for _, op := range h.apis {
+		if !h.peers.isAdvertised(c.conn, &op) {
 			continue
 		}
 		v := wire.Extend(&r.ApiKeys)
@@ -63,47 +71,45 @@ func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response
 		}
 	}
 	if c.Version >= 3 {
-		s.features(c, r)
+		h.features(c, r)
 	}
 	return r
 }
 
-func byKey(a, b operation) int { return cmp.Compare(a.key, b.key) }
-
 // checkClientSoftware validates the client's software name and version, and then the cluster and node that it expects.
-func (s *session) checkClientSoftware(c *call, q *wire.ApiVersionsRequest) wire.ErrorCode {
+func (h *versionsHandler) checkClientSoftware(c *call, q *wire.ApiVersionsRequest) wire.ErrorCode {
 	if c.Version < 3 {
 		return wire.None
 	}
 	if !softwareName.MatchString(q.ClientSoftwareName) || !softwareName.MatchString(q.ClientSoftwareVersion) {
 		return wire.InvalidRequest
 	}
-	s.setSoftware(q)
+	c.conn.setSoftware(q)
 	if c.Version < 5 {
 		return wire.None
 	}
-	return s.checkExpectedBroker(q)
+	return h.checkExpectedBroker(q)
 }
 
 // checkExpectedBroker checks that this is the broker that the client expects to have reached (KIP-1242).
-func (s *session) checkExpectedBroker(q *wire.ApiVersionsRequest) wire.ErrorCode {
+func (h *versionsHandler) checkExpectedBroker(q *wire.ApiVersionsRequest) wire.ErrorCode {
 	switch {
 	case q.ClusterID == nil && q.NodeID == -1:
 		return wire.None
 	case q.ClusterID == nil || q.NodeID == -1:
 		return wire.InvalidRequest
-	case *q.ClusterID != s.opts.ClusterID || q.NodeID != int32(s.opts.Self):
+	case *q.ClusterID != h.clusterID || q.NodeID != int32(h.self):
 		return wire.RebootstrapRequired
 	}
 	return wire.None
 }
 
-func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
-	image := s.opts.Metadata.Image()
+func (h *versionsHandler) features(c *call, r *wire.ApiVersionsResponse) {
+	image := h.image()
 	r.FinalizedFeaturesEpoch = int64(image.End()) - 1
 	kraft := controller.KRaft()
 	features := append(controller.Features(), kraft)
-	step := s.opts.ClusterTLS.Step()
+	step := h.clusterTLS.Step()
 	if step > clustertls.Plain {
 		features = append(features, controller.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
 	}
@@ -116,7 +122,7 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 		if f.Name == clustertls.Feature { // Report the effective level: cluster.key takes precedence over the metadata.
 			level = int16(step)
 		}
-		if f.Name == kraft.Name && s.hasVoters() { // The level of kraft.version is in the quorum's control records, not in the image.
+		if f.Name == kraft.Name && hasVoters(h.cluster) { // The level of kraft.version is in the quorum's control records, not in the image.
 			level = kraft.Max
 		}
 		if level > 0 {

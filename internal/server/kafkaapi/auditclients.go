@@ -9,12 +9,12 @@ import (
 )
 
 // logClient logs what has happened to a client's request. It limits each host's lines of each kind.
-func (s *session) logClient(c *call, what string, attributes ...any) {
+func (a *auditor) logClient(c *call, what string, attributes ...any) {
 	who := []any{"user", c.user, "host", c.host}
 	if c.client != "" {
 		who = append(who, "client", loglimit.Shorten(c.client))
 	}
-	s.clientEvents.Log(what+c.host.String(), s.opts.Now(), s.opts.Log.Info, what, append(who, attributes...)...)
+	a.clientEvents.Log(what+c.host.String(), a.now(), a.log.Info, what, append(who, attributes...)...)
 }
 
 // needsAttention reports whether an error points to a fault of an application, or to a limit that it has reached. The errors
@@ -33,7 +33,7 @@ func needsAttention(e wire.ErrorCode) bool {
 }
 
 // auditCoordinated logs the outcome of a request for a group or a transactional id, if an operator may ask about it.
-func (s *session) auditCoordinated(c *call, of coordinatorKey, r wire.Response) {
+func (a *auditor) auditCoordinated(c *call, of coordinatorKey, r wire.Response) {
 	failure := wire.None
 	r.EachError(func(e wire.ErrorCode) {
 		if e != wire.None && !needsAttention(failure) {
@@ -42,12 +42,12 @@ func (s *session) auditCoordinated(c *call, of coordinatorKey, r wire.Response) 
 	})
 	switch {
 	case needsAttention(failure):
-		s.logClient(c, "coordinator rejected a request", of.kind, of.id, "api", c.Key, "err", failure)
+		a.logClient(c, "coordinator rejected a request", of.kind, of.id, "api", c.Key, "err", failure)
 	case failure != wire.None:
 	case c.Key == wire.OffsetDeleteKey, c.Key == wire.DeleteShareGroupOffsetsKey:
-		s.auditFrequent(c, "group offsets deleted", of.kind, of.id)
+		a.auditFrequent(c, "group offsets deleted", of.kind, of.id)
 	case c.Key == wire.AlterShareGroupOffsetsKey:
-		s.auditFrequent(c, "share group offsets reset", of.kind, of.id)
+		a.auditFrequent(c, "share group offsets reset", of.kind, of.id)
 	}
 }
 
@@ -61,13 +61,13 @@ func (p *coordinatorCall) auditAs(key coordinatorKey, client string) {
 }
 
 // logOutOfRange logs a fetch after which a consumer resets its position, and so skips or repeats records.
-func (s *session) logOutOfRange(c *call, p *partition.Partition, read *partition.ReadRequest) {
-	s.logClient(c, "fetch offset is out of range", "topic", p.ID.Topic, "partition", p.ID.Index, "offset", read.From, "start", p.Start())
+func (a *auditor) logOutOfRange(c *call, p *partition.Partition, read *partition.ReadRequest) {
+	a.logClient(c, "fetch offset is out of range", "topic", p.ID.Topic, "partition", p.ID.Index, "offset", read.From, "start", p.Start())
 }
 
 // logThrottled names a client that exceeds a quota, once for each connection.
-func (s *session) logThrottled(c *call) {
-	if c.throttleTime > 0 && !s.wasThrottled.Swap(true) {
-		s.logClient(c, "client is throttled by a quota", "api", c.Key, "delay", c.throttleTime)
+func (a *auditor) logThrottled(c *call) {
+	if c.throttleTime > 0 && !c.conn.wasThrottled.Swap(true) {
+		a.logClient(c, "client is throttled by a quota", "api", c.Key, "delay", c.throttleTime)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // auditMetadata logs the records that a request has committed on top of an image. ACLs and credentials are logged by their
 // handlers, and elections by the controller.
-func (s *session) auditMetadata(c *call, before *metadata.Image, records []metadata.Record) {
+func (a *auditor) auditMetadata(c *call, before *metadata.Image, records []metadata.Record) {
 	newPartitions := map[model.TopicID]int{}
 	for _, r := range records {
 		if p, ok := r.Message.(*wire.PartitionRecord); ok {
@@ -22,35 +22,35 @@ func (s *session) auditMetadata(c *call, before *metadata.Image, records []metad
 	for _, r := range records {
 		switch m := r.Message.(type) {
 		case *wire.TopicRecord:
-			s.auditFrequent(c, "topic created", "topic", m.Name, "partitions", newPartitions[m.TopicID])
+			a.auditFrequent(c, "topic created", "topic", m.Name, "partitions", newPartitions[m.TopicID])
 		case *wire.RemoveTopicRecord:
 			if t := before.TopicByID(m.TopicID); t != nil { // Never omitted: there are no more lines than topics.
-				s.auditChange(c, "topic deleted", "topic", t.Name, "partitions", len(t.Partitions))
+				a.auditChange(c, "topic deleted", "topic", t.Name, "partitions", len(t.Partitions))
 			}
 		case *wire.PartitionRecord:
 			if t := before.TopicByID(m.TopicID); t != nil && int(m.PartitionID) == len(t.Partitions) {
-				s.auditFrequent(c, "partitions added", "topic", t.Name, "from", len(t.Partitions), "to", len(t.Partitions)+newPartitions[t.ID])
+				a.auditFrequent(c, "partitions added", "topic", t.Name, "from", len(t.Partitions), "to", len(t.Partitions)+newPartitions[t.ID])
 			}
 		case *wire.PartitionChangeRecord:
 			if t := before.TopicByID(m.TopicID); t != nil && c.Key == wire.AlterPartitionReassignmentsKey {
-				s.auditFrequent(c, "partition reassignment changed", "topic", t.Name, "partition", m.PartitionID,
+				a.auditFrequent(c, "partition reassignment changed", "topic", t.Name, "partition", m.PartitionID,
 					"replicas", t.Partitions[m.PartitionID].Replicas, "adding", m.AddingReplicas, "removing", m.RemovingReplicas)
 			}
 		case *wire.ConfigRecord:
 			if c.Key == wire.AlterConfigsKey || c.Key == wire.IncrementalAlterConfigsKey {
-				s.auditConfig(c, before, m)
+				a.auditConfig(c, before, m)
 			}
 		case *wire.ClientQuotaRecord:
-			s.auditQuota(c, m)
+			a.auditQuota(c, m)
 		case *wire.FeatureLevelRecord:
-			s.auditFrequent(c, "feature level changed", "feature", m.Name, "from", before.Feature(m.Name), "to", m.FeatureLevel)
+			a.auditFrequent(c, "feature level changed", "feature", m.Name, "from", before.Feature(m.Name), "to", m.FeatureLevel)
 		case *wire.UnregisterBrokerRecord:
-			s.auditChange(c, "broker unregistered", "node", m.BrokerID)
+			a.auditChange(c, "broker unregistered", "node", m.BrokerID)
 		}
 	}
 }
 
-func (s *session) auditConfig(c *call, before *metadata.Image, m *wire.ConfigRecord) {
+func (a *auditor) auditConfig(c *call, before *metadata.Image, m *wire.ConfigRecord) {
 	resource := metadata.Resource{Type: metadata.ResourceType(m.ResourceType), Name: m.ResourceName}
 	kind, named := map[metadata.ResourceType]string{
 		metadata.ResourceTopic: "topic", metadata.ResourceBroker: "broker", metadata.ResourceGroup: "group",
@@ -73,10 +73,10 @@ func (s *session) auditConfig(c *call, before *metadata.Image, m *wire.ConfigRec
 	if m.Value != nil {
 		to = shown(*m.Value)
 	}
-	s.auditFrequent(c, "setting changed", kind, loglimit.Shorten(m.ResourceName), "setting", loglimit.Shorten(m.Name), "from", from, "to", to)
+	a.auditFrequent(c, "setting changed", kind, loglimit.Shorten(m.ResourceName), "setting", loglimit.Shorten(m.Name), "from", from, "to", to)
 }
 
-func (s *session) auditQuota(c *call, m *wire.ClientQuotaRecord) {
+func (a *auditor) auditQuota(c *call, m *wire.ClientQuotaRecord) {
 	var entity []string
 	for _, e := range m.Entity {
 		name := "(default)"
@@ -89,5 +89,5 @@ func (s *session) auditQuota(c *call, m *wire.ClientQuotaRecord) {
 	if m.Remove {
 		to = "(none)"
 	}
-	s.auditFrequent(c, "quota changed", "entity", entity, "quota", m.Key, "to", to)
+	a.auditFrequent(c, "quota changed", "entity", entity, "quota", m.Key, "to", to)
 }

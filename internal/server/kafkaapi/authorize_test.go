@@ -17,7 +17,7 @@ import (
 // Every version of each cluster-level API has a response for an unauthorized client.
 func TestClusterAuthorizationFailedResponses(t *testing.T) {
 	t.Parallel()
-	for _, op := range operations() {
+	for _, op := range supportedAPIs() {
 		if op.needs == 0 {
 			continue
 		}
@@ -49,7 +49,7 @@ func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 		wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey, wire.GetTelemetrySubscriptionsKey, wire.PushTelemetryKey,
 		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
 	}
-	for _, op := range operations() {
+	for _, op := range supportedAPIs() {
 		if !op.nodesOnly && !slices.Contains(open, op.key) && !requested[op.key.String()] {
 			t.Errorf("%s is missing from the authorization script", op.key)
 		}

@@ -15,26 +15,26 @@ import (
 )
 
 // createsTopics reports whether a request auto-creates the unknown topics that it names.
-func (s *session) createsTopics(c *call, q *wire.MetadataRequest) bool {
-	return s.opts.Config.AutoCreateTopics && (c.Version < 4 || q.AllowAutoTopicCreation)
+func (h *metadataHandler) createsTopics(c *call, q *wire.MetadataRequest) bool {
+	return h.config.AutoCreateTopics && (c.Version < 4 || q.AllowAutoTopicCreation)
 }
 
 // autoCreate creates the requested topics that do not exist, with the broker's defaults
 // (auto.create.topics.enable). A topic that cannot be created is reported as unknown. The response includes new
 // topics at once, whereas Kafka makes the client retry.
-func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
-	image := s.opts.Metadata.Image()
-	partitions, replication := s.opts.Config.AutoTopicDefaults()
+func (h *metadataHandler) autoCreate(c *call, q *wire.MetadataRequest) {
+	image := h.image()
+	partitions, replication := h.config.AutoTopicDefaults()
 	var specs []controller.TopicSpec
 	var seen keyIndex[string]
 	for i := range q.Topics {
 		name := *q.Topics[i].Name
-		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.isVisible(c, acl.Topic, name) || !s.authorizeCreate(c, name) {
+		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !h.auth.isVisible(c, acl.Topic, name) || !h.auth.authorizeCreate(c, name) {
 			continue
 		}
 		if err := mirror.CheckUnclaimed(image, name); err != nil {
-			if s.logLimit.allow() {
-				s.opts.Log.Info("topic not auto-created, because a mirror copies it", "topic", name, "err", err)
+			if h.logLimit.allow() {
+				h.log.Info("topic not auto-created, because a mirror copies it", "topic", name, "err", err)
 			}
 			continue
 		}
@@ -45,19 +45,19 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	if len(specs) == 0 {
 		return
 	}
-	create := s.autoCreateHere
-	if s.mustForward(c) {
-		create = s.autoCreateElsewhere
+	create := h.autoCreateHere
+	if h.controller.mustForward(c) {
+		create = h.autoCreateElsewhere
 	}
-	if err := create(c, specs); err != nil && s.logLimit.allow() { // The client only sees an unknown topic.
-		s.opts.Log.Warn("cannot auto-create topics", "peer", s.conn.RemoteAddr(), "err", err)
+	if err := create(c, specs); err != nil && h.logLimit.allow() { // The client only sees an unknown topic.
+		h.log.Warn("cannot auto-create topics", "peer", c.conn.socket.RemoteAddr(), "err", err)
 	}
 }
 
-func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
-	changes := s.mutations(c, 0) // The mutation quota is always strict here, as it is for the request version that Kafka sends to its controller.
+func (h *metadataHandler) autoCreateHere(c *call, specs []controller.TopicSpec) error {
+	changes := h.controller.mutations(c, 0) // The mutation quota is always strict here, as it is for the request version that Kafka sends to its controller.
 	var rejected error
-	err := s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := h.controller.propose(c, autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, created, err := changes.rules().CreateTopics(image, specs)
 		rejected = nil
 		for _, t := range created {
@@ -73,14 +73,14 @@ func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
 
 // autoCreateElsewhere forwards topic creation to the controller on the client's behalf, so that it counts toward
 // the client's quota.
-func (s *session) autoCreateElsewhere(c *call, specs []controller.TopicSpec) error {
+func (h *metadataHandler) autoCreateElsewhere(c *call, specs []controller.TopicSpec) error {
 	q := wire.NewCreateTopicsRequest()
 	q.TimeoutMs = autoCreateMillis
 	for _, t := range specs {
 		x := wire.Extend(&q.Topics)
 		x.Name, x.NumPartitions, x.ReplicationFactor = t.Name, t.Partitions, t.Replication
 	}
-	r, ok := s.forwardOwn(wire.RequestHeader{Key: q.Key(), Version: strictCreate, ClientID: c.ClientID}, q, autoCreateMillis*time.Millisecond)
+	r, ok := h.controller.forwardOwn(c, wire.RequestHeader{Key: q.Key(), Version: strictCreate, ClientID: c.ClientID}, q, autoCreateMillis*time.Millisecond)
 	if !ok {
 		return quorum.ErrNoLeader
 	}

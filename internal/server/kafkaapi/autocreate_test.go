@@ -18,13 +18,12 @@ func TestGroupsDoNotCreateTheTopicsOfAMirror(t *testing.T) {
 		return []metadata.Record{m.Record(), m.ValueRecord(mirror.ClaimedKey+"copied", new("true"))}, nil
 	})
 
-	_, err := deadLetterTopics{n.api}.Prepare(t.Context(), config.DeadLetters{Topic: "copied", AutoCreate: true})
+	_, err := n.api.deadLetters.Prepare(t.Context(), config.DeadLetters{Topic: "copied", AutoCreate: true})
 	if !errors.Is(err, shareleader.ErrUnusableTopic) || n.Image().Topic("copied") != nil {
 		t.Errorf("dead-letter topic: %v", err)
 	}
 
-	s := &session{API: n.api, ctx: t.Context()}
-	failures := s.tryCreateTopics([]creatableTopic{
+	failures := n.api.streamsGroups.tryCreateTopics(internalCall(t.Context()), []creatableTopic{
 		{Name: "copied", NumPartitions: 1, ReplicationFactor: 1}, {Name: "fresh", NumPartitions: 1, ReplicationFactor: 1},
 	})
 	if len(failures) != 1 || !strings.Contains(failures["copied"], "mirror old") || n.Image().Topic("copied") != nil || n.Image().Topic("fresh") == nil {

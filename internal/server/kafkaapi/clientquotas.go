@@ -13,17 +13,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// quotaHandler describes and alters client quotas.
+type quotaHandler struct {
+	*nodeView
+	responder  *responder
+	controller *controllerLink
+	isHost     func(ctx context.Context, name string) bool
+}
+
 // describeClientQuotas returns the quotas of the entities that match a filter (KIP-546).
-func (s *session) describeClientQuotas(c *call, q *wire.DescribeClientQuotasRequest) wire.Response {
+func (h *quotaHandler) describeClientQuotas(c *call, q *wire.DescribeClientQuotasRequest) wire.Response {
 	r := wire.NewDescribeClientQuotasResponse()
 	filter := controller.QuotaFilter{Strict: q.Strict}
 	err := filterOf(q, &filter)
 	if err != nil {
-		r.ErrorCode, r.ErrorMessage, r.Entries = s.codeOf(err, c), message(err), nil
+		r.ErrorCode, r.ErrorMessage, r.Entries = h.responder.codeOf(err, c), message(err), nil
 		return r
 	}
 	r.Entries = []wire.DescribeClientQuotasResponseEntryData{}
-	s.opts.Metadata.Image().Quotas(func(x *metadata.Quota) bool {
+	h.image().Quotas(func(x *metadata.Quota) bool {
 		if filter.Matches(x.Entity) {
 			describeQuota(x, wire.Extend(&r.Entries))
 		}
@@ -64,16 +72,16 @@ func describeQuota(q *metadata.Quota, out *wire.DescribeClientQuotasResponseEntr
 const alterQuotasMillis = 30_000
 
 // alterClientQuotas changes quotas, or only validates the request.
-func (s *session) alterClientQuotas(c *call, q *wire.AlterClientQuotasRequest) wire.Response {
+func (h *quotaHandler) alterClientQuotas(c *call, q *wire.AlterClientQuotasRequest) wire.Response {
 	r := wire.NewAlterClientQuotasResponse()
 	changes := make([]controller.QuotaChange, len(q.Entries))
 	hosts := map[string]bool{}
 	for i := range q.Entries {
 		changes[i] = quotaChange(&q.Entries[i])
-		s.lookUpHosts(changes[i], hosts)
+		h.lookUpHosts(c, changes[i], hosts)
 	}
 	var errs []error
-	err := s.propose(alterQuotasMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+	err := h.controller.propose(c, alterQuotasMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, errs, err = controller.AlterQuotas(image, changes, func(name string) bool { return hosts[name] })
 		if q.ValidateOnly {
 			records = nil
@@ -91,15 +99,15 @@ func (s *session) alterClientQuotas(c *call, q *wire.AlterClientQuotasRequest) w
 		if err == nil {
 			failed = errs[i]
 		}
-		s.quotaAltered(c, &changes[i], failed, wire.Extend(&r.Entries))
+		h.quotaAltered(c, &changes[i], failed, wire.Extend(&r.Entries))
 	}
 	return r
 }
 
-func (s *session) quotaAltered(c *call, change *controller.QuotaChange, err error, out *wire.AlterClientQuotasResponseEntryData) {
+func (h *quotaHandler) quotaAltered(c *call, change *controller.QuotaChange, err error, out *wire.AlterClientQuotasResponseEntryData) {
 	out.ErrorMessage = nil
 	if err != nil {
-		out.ErrorCode, out.ErrorMessage = s.codeOf(err, c), message(err)
+		out.ErrorCode, out.ErrorMessage = h.responder.codeOf(err, c), message(err)
 	}
 	for _, n := range change.Sorted() {
 		x := wire.Extend(&out.Entity)
@@ -141,8 +149,8 @@ const (
 )
 
 // lookUpHosts records which IP entities of a change are valid addresses or host names.
-func (s *session) lookUpHosts(c controller.QuotaChange, hosts map[string]bool) {
-	for _, n := range c.Entity {
+func (h *quotaHandler) lookUpHosts(c *call, change controller.QuotaChange, hosts map[string]bool) {
+	for _, n := range change.Entity {
 		if n.Type != metadata.QuotaIP || n.Name == nil {
 			continue
 		}
@@ -150,11 +158,11 @@ func (s *session) lookUpHosts(c controller.QuotaChange, hosts map[string]bool) {
 			hosts[*n.Name] = true
 			continue
 		}
-		if _, known := hosts[*n.Name]; known || s.opts.IsHost == nil || *n.Name == "" || len(hosts) >= maxHosts {
+		if _, known := hosts[*n.Name]; known || h.isHost == nil || *n.Name == "" || len(hosts) >= maxHosts {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(s.ctx, hostTime)
-		hosts[*n.Name] = s.opts.IsHost(ctx, *n.Name)
+		ctx, cancel := context.WithTimeout(c.conn.ctx, hostTime)
+		hosts[*n.Name] = h.isHost(ctx, *n.Name)
 		cancel()
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/server/clientmetrics"
@@ -16,6 +17,15 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
+
+// telemetryHandler serves client metrics (KIP-714).
+type telemetryHandler struct {
+	*nodeView
+	responder *responder
+	rules     controller.Rules
+
+	metrics clientMetrics
+}
 
 // clientMetrics is the state for the metrics that clients push (KIP-714).
 type clientMetrics struct {
@@ -46,8 +56,8 @@ func (m *clientMetrics) init(maxBytes int) {
 
 // subscribe applies an image's subscriptions, unless a newer image was already applied. Invalid subscriptions are
 // ignored.
-func (a *API) subscribe(image *metadata.Image) {
-	m := &a.metrics
+func (h *telemetryHandler) subscribe(image *metadata.Image) {
+	m := &h.metrics
 	m.clients.Lock()
 	defer m.clients.Unlock()
 	if image.End() <= m.clients.end {
@@ -58,7 +68,7 @@ func (a *API) subscribe(image *metadata.Image) {
 	image.Configs(metadata.ResourceClientMetrics, func(name string, values map[string]string) bool {
 		s, err := clientmetrics.ParseSubscription(name, values)
 		if err != nil {
-			a.opts.Log.Warn("ignoring invalid client metrics subscription", "err", err)
+			h.log.Warn("ignoring invalid client metrics subscription", "err", err)
 			return true
 		}
 		all = append(all, s)
@@ -68,9 +78,9 @@ func (a *API) subscribe(image *metadata.Image) {
 }
 
 // identity returns the client attributes that subscription selectors match against.
-func (s *session) identity(c *call, id model.UUID) clientmetrics.Identity {
-	waker := clientmetrics.Identity{Instance: id.String(), ClientID: c.client, Software: s.software.name, Version: s.software.version}
-	if tcp, ok := s.conn.RemoteAddr().(*net.TCPAddr); ok {
+func (conn *connection) identity(c *call, id model.UUID) clientmetrics.Identity {
+	waker := clientmetrics.Identity{Instance: id.String(), ClientID: c.client, Software: conn.software.name, Version: conn.software.version}
+	if tcp, ok := conn.socket.RemoteAddr().(*net.TCPAddr); ok {
 		waker.Address, waker.Port = tcp.AddrPort().Addr().Unmap().String(), strconv.Itoa(tcp.Port)
 	}
 	return waker
@@ -82,30 +92,30 @@ type software struct{ name, version string }
 // unknownSoftware stands for a client that has not reported its software.
 const unknownSoftware = "unknown"
 
-func (s *session) setSoftware(q *wire.ApiVersionsRequest) {
-	if s.software.name != q.ClientSoftwareName || s.software.version != q.ClientSoftwareVersion {
-		s.software = software{strings.Clone(q.ClientSoftwareName), strings.Clone(q.ClientSoftwareVersion)}
+func (conn *connection) setSoftware(q *wire.ApiVersionsRequest) {
+	if conn.software.name != q.ClientSoftwareName || conn.software.version != q.ClientSoftwareVersion {
+		conn.software = software{strings.Clone(q.ClientSoftwareName), strings.Clone(q.ClientSoftwareVersion)}
 	}
 }
 
 // getTelemetrySubscriptions tells a client which metrics to push.
-func (s *session) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscriptionsRequest) wire.Response {
+func (h *telemetryHandler) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscriptionsRequest) wire.Response {
 	r := wire.NewGetTelemetrySubscriptionsResponse()
-	m := &s.metrics
+	m := &h.metrics
 	m.clients.Lock()
 	defer m.clients.Unlock()
 	id := q.ClientInstanceID
 	for id.IsZero() || q.ClientInstanceID.IsZero() && m.clients.Known(id) {
 		var err error
-		if id, err = model.NewUUID(s.opts.Rules.Random); err != nil {
-			r.ErrorCode = s.codeOf(err, c)
+		if id, err = model.NewUUID(h.rules.Random); err != nil {
+			r.ErrorCode = h.responder.codeOf(err, c)
 			return r
 		}
 	}
-	s.bindInstance(id)
-	w, err := m.clients.Get(s.opts.Now(), id, s.identity(c, id))
+	h.bindInstance(c.conn, id)
+	w, err := m.clients.Get(h.now(), id, c.conn.identity(c, id))
 	if err != nil {
-		r.ErrorCode = s.rejectTelemetry(err, c)
+		r.ErrorCode = h.rejectTelemetry(err, c)
 		return r
 	}
 	r.ClientInstanceID, r.SubscriptionID, r.RequestedMetrics = id, w.Subscription, w.Metrics
@@ -115,54 +125,54 @@ func (s *session) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscri
 }
 
 // bindInstance ties a new client instance to this connection, so that it is evicted when the connection ends.
-func (s *session) bindInstance(id model.UUID) {
-	if !s.metrics.clients.Known(id) {
-		s.instance = id
+func (h *telemetryHandler) bindInstance(conn *connection, id model.UUID) {
+	if !h.metrics.clients.Known(id) {
+		conn.instance = id
 	}
 }
 
 // forgetInstance evicts the client instance that was created on this connection.
-func (s *session) forgetInstance() {
-	if s.instance.IsZero() {
+func (h *telemetryHandler) forgetInstance(conn *connection) {
+	if conn.instance.IsZero() {
 		return
 	}
-	s.metrics.clients.Lock()
-	s.metrics.clients.Forget(s.instance)
-	s.metrics.clients.Unlock()
+	h.metrics.clients.Lock()
+	h.metrics.clients.Forget(conn.instance)
+	h.metrics.clients.Unlock()
 }
 
 // pushTelemetry receives a client's metrics.
-func (s *session) pushTelemetry(c *call, q *wire.PushTelemetryRequest) wire.Response {
+func (h *telemetryHandler) pushTelemetry(c *call, q *wire.PushTelemetryRequest) wire.Response {
 	r := wire.NewPushTelemetryResponse()
-	m := &s.metrics
+	m := &h.metrics
 	id := q.ClientInstanceID
-	waker := s.identity(c, id)
+	waker := c.conn.identity(c, id)
 	m.clients.Lock()
-	s.bindInstance(id)
-	has, err := m.clients.Push(s.opts.Now(), id, waker, clientmetrics.Push{
+	h.bindInstance(c.conn, id)
+	has, err := m.clients.Push(h.now(), id, waker, clientmetrics.Push{
 		Subscription: q.SubscriptionID, Codec: q.CompressionType, Bytes: len(q.Metrics), Last: q.Terminating,
 	})
 	m.clients.Unlock()
 	if err == nil && len(q.Metrics) > 0 {
-		err = s.addMetrics(q, &waker, has)
+		err = h.addMetrics(q, &waker, has)
 	}
 	if err != nil {
-		r.ErrorCode = s.rejectTelemetry(err, c)
+		r.ErrorCode = h.rejectTelemetry(err, c)
 	}
 	return r
 }
 
 // addMetrics decodes a push and adds it to the totals. As in Kafka, the size limit also applies after
 // decompression.
-func (s *session) addMetrics(q *wire.PushTelemetryRequest, waker *clientmetrics.Identity, has func(string) bool) error {
-	m := &s.metrics
-	now := s.opts.Now()
-	defer func() { m.stats.Reads.Observe(s.opts.Now().Sub(now)) }()
+func (h *telemetryHandler) addMetrics(q *wire.PushTelemetryRequest, waker *clientmetrics.Identity, has func(string) bool) error {
+	m := &h.metrics
+	now := h.now()
+	defer func() { m.stats.Reads.Observe(h.now().Sub(now)) }()
 	m.stats.Pushes.Add(1)
 	m.stats.Bytes.Add(uint64(len(q.Metrics)))
 	data := q.Metrics
 	if codec := record.Codec(q.CompressionType); codec != record.None {
-		unpacked, err := record.Decompress(codec, data, s.opts.Config.TelemetryMaxBytes)
+		unpacked, err := record.Decompress(codec, data, h.config.TelemetryMaxBytes)
 		if err != nil {
 			return errors.Join(clientmetrics.ErrMalformed, err)
 		}
@@ -191,32 +201,32 @@ func (s *session) addMetrics(q *wire.PushTelemetryRequest, waker *clientmetrics.
 }
 
 // rejectTelemetry counts a rejected request and returns its error code.
-func (s *session) rejectTelemetry(err error, c *call) int16 {
+func (h *telemetryHandler) rejectTelemetry(err error, c *call) int16 {
 	switch {
 	case errors.Is(err, clientmetrics.ErrThrottled):
-		s.metrics.stats.Throttled.Add(1)
+		h.metrics.stats.Throttled.Add(1)
 	case errors.Is(err, clientmetrics.ErrUnknownSubscription):
-		s.metrics.stats.UnknownSubscription.Add(1)
+		h.metrics.stats.UnknownSubscription.Add(1)
 	case errors.Is(err, clientmetrics.ErrMalformed):
-		s.metrics.stats.Malformed.Add(1)
+		h.metrics.stats.Malformed.Add(1)
 	}
-	return s.codeOf(err, c)
+	return h.responder.codeOf(err, c)
 }
 
 // ClientMetricsStats returns the counters of pushes.
-func (a *API) ClientMetricsStats() *ClientMetricsStats { return &a.metrics.stats }
+func (a *API) ClientMetricsStats() *ClientMetricsStats { return &a.telemetry.metrics.stats }
 
 // ClientInstances returns the number of client instances that recently requested subscriptions.
 func (a *API) ClientInstances() int {
-	a.metrics.clients.Lock()
-	defer a.metrics.clients.Unlock()
-	return a.metrics.clients.Len()
+	a.telemetry.metrics.clients.Lock()
+	defer a.telemetry.metrics.clients.Unlock()
+	return a.telemetry.metrics.clients.Len()
 }
 
 // ClientMetrics returns the aggregated client metrics, and the numbers of points that were dropped or not
 // requested.
 func (a *API) ClientMetrics(now time.Time) (all []clientmetrics.Total, dropped, unrequested uint64) {
-	a.metrics.totals.Lock()
-	defer a.metrics.totals.Unlock()
-	return a.metrics.totals.All(now), a.metrics.totals.Dropped, a.metrics.totals.Unrequested
+	a.telemetry.metrics.totals.Lock()
+	defer a.telemetry.metrics.totals.Unlock()
+	return a.telemetry.metrics.totals.All(now), a.telemetry.metrics.totals.Dropped, a.telemetry.metrics.totals.Unrequested
 }

@@ -8,7 +8,7 @@ import (
 
 // docs/compatibility.md promises every API of a Kafka broker, in the same versions.
 func TestEveryBrokerAPIIsServed(t *testing.T) {
-	served := newTable()
+	served := newTable(new(handlers))
 	for key := range wire.Key(95) {
 		api, exists := wire.LookupAPI(key)
 		switch ours := served[key]; {

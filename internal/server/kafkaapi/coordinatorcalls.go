@@ -24,24 +24,24 @@ type Coordinator interface {
 
 // coordinatorCall is a delayed response that waits for a coordinator.
 type coordinatorCall struct {
-	key     coordinatorKey // Zero unless the request is for one group or transactional id.
-	session *session
-	call    call
-	mu      sync.Mutex
-	build   func() wire.Response
+	key       coordinatorKey // Zero unless the request is for one group or transactional id.
+	responder *responder
+	call      call
+	mu        sync.Mutex
+	build     func() wire.Response
 }
 
 // newCoordinatorCall prepares to wait for a coordinator. Its copy of the call does not point into the request
 // buffer.
-func (s *session) newCoordinatorCall(c *call) *coordinatorCall {
-	p := &coordinatorCall{session: s, call: *c}
-	p.call.client, p.call.ClientID = s.quotaClientID(c.client), nil
+func (x *responder) newCoordinatorCall(c *call) *coordinatorCall {
+	p := &coordinatorCall{responder: x, call: *c}
+	p.call.client, p.call.ClientID = x.quotaClientID(c), nil
 	return p
 }
 
 // park waits for the response. The wait does not count toward the request time quota.
 func (p *coordinatorCall) park() {
-	p.call.park(p.session.opts.Now())
+	p.call.park(p.responder.now())
 	p.call.response.Park(p)
 }
 
@@ -67,18 +67,18 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 	if resp != nil {
 		r := resp()
 		if p.key.kind != "" {
-			p.session.auditCoordinated(&p.call, p.key, r)
+			p.responder.auditor.auditCoordinated(&p.call, p.key, r)
 		}
-		p.session.reply(&p.call, r)
+		p.responder.reply(&p.call, r)
 	}
 }
 
 // Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
-func (p *coordinatorCall) Cancel() { p.session.stats.unanswered(p.call.Key) }
+func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 
 // submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
-func (s *session) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
-	p := s.newCoordinatorCall(c)
+func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
+	p := x.newCoordinatorCall(c)
 	p.auditAs(key, c.client)
 	err := of.Submit(shard, in, func(resp any, err error) {
 		if err != nil {
@@ -88,7 +88,7 @@ func (s *session) submit(c *call, of Coordinator, key coordinatorKey, shard int3
 		p.complete(resp.(wire.Response))
 	})
 	if err != nil {
-		s.reply(c, rejected(code(err)))
+		x.reply(c, rejected(code(err)))
 		return
 	}
 	p.park()
@@ -102,8 +102,8 @@ type shardInput struct {
 
 // submitAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
 // errs[i] are the result of inputs[i].
-func (s *session) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
-	p := s.newCoordinatorCall(c)
+func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
+	p := x.newCoordinatorCall(c)
 	got, errs := make([]any, len(inputs)), make([]error, len(inputs))
 	var mu sync.Mutex
 	left := len(inputs) + 1 // This function holds one extra count until all inputs are submitted.
@@ -142,18 +142,18 @@ func splitMemoryCharge(inputs []shardInput) {
 }
 
 // withOwnedRequest wraps a handler whose request outlives the frame. It copies the request and the client ID.
-func withOwnedRequest[Q wire.Request](serve func(*session, *call, Q)) func(*session, *call) {
+func withOwnedRequest[Q wire.Request](serve func(*call, Q)) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
 		var r wire.Reader
-		r.Reset(bytes.Clone(s.frame[s.reader.Offset():]))
+		r.Reset(bytes.Clone(s.conn.frame[s.conn.reader.Offset():]))
 		if err := q.ReadFrom(&r, c.Version); err != nil {
-			s.malformed(c.response, c.RequestHeader, err)
+			s.api.responder.malformed(c.response, c.RequestHeader, err)
 			return
 		}
 		c.client = strings.Clone(c.client)
-		serve(s, c, q)
+		serve(c, q)
 	}
 }
 

@@ -12,26 +12,26 @@ import (
 )
 
 // createPartitions adds partitions to topics (KIP-195). Duplicate topic names are rejected.
-func (s *session) createPartitions(c *call, q *wire.CreatePartitionsRequest) wire.Response {
+func (h *topicHandler) createPartitions(c *call, q *wire.CreatePartitionsRequest) wire.Response {
 	r := wire.NewCreatePartitionsResponse()
 	wants, repeated := morePartitions(q)
 	for _, name := range repeated {
-		createdPartitions(r, s, c, name, invalidRequest("Duplicate topic name."))
+		h.createdPartitions(r, c, name, invalidRequest("Duplicate topic name."))
 	}
 	wants = slices.DeleteFunc(wants, func(w controller.PartitionIncrease) bool {
-		if s.authorizeTopic(c, acl.Alter, w.Topic) {
+		if h.auth.authorizeTopic(c, acl.Alter, w.Topic) {
 			return false
 		}
-		createdPartitions(r, s, c, w.Topic, wire.TopicAuthorizationFailed)
+		h.createdPartitions(r, c, w.Topic, wire.TopicAuthorizationFailed)
 		return true
 	})
 	if len(wants) == 0 {
 		return r
 	}
 	errs := make([]error, len(wants))
-	changes := s.mutations(c, strictCreatePartitions)
+	changes := h.controller.mutations(c, strictCreatePartitions)
 	defer changes.end(c)
-	err := s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := h.controller.propose(c, q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each, err := changes.rules().CreatePartitions(image, wants)
 		if q.ValidateOnly {
 			records = nil
@@ -43,14 +43,14 @@ func (s *session) createPartitions(c *call, q *wire.CreatePartitionsRequest) wir
 		if err != nil {
 			errs[i] = err
 		}
-		createdPartitions(r, s, c, w.Topic, errs[i])
+		h.createdPartitions(r, c, w.Topic, errs[i])
 	}
 	return r
 }
 
-func createdPartitions(r *wire.CreatePartitionsResponse, s *session, c *call, topic string, err error) {
+func (h *topicHandler) createdPartitions(r *wire.CreatePartitionsResponse, c *call, topic string, err error) {
 	x := wire.Extend(&r.Results)
-	x.Name, x.ErrorCode, x.ErrorMessage = topic, s.codeOf(err, c), message(err)
+	x.Name, x.ErrorCode, x.ErrorMessage = topic, h.responder.codeOf(err, c), message(err)
 }
 
 // morePartitions converts the request. The result does not alias the frame.

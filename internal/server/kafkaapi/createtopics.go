@@ -11,8 +11,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// topicHandler creates and deletes topics, adds and reassigns partitions, and elects leaders.
+type topicHandler struct {
+	*nodeView
+	responder  *responder
+	peers      *peerPolicy
+	auth       *accessControl
+	controller *controllerLink
+	replicas   localReplicas
+	rules      controller.Rules
+}
+
 // createTopics creates topics, or only validates the request.
-func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Response {
+func (h *topicHandler) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Response {
 	r := wire.NewCreateTopicsResponse()
 	specs := make([]controller.TopicSpec, 0, len(q.Topics))
 	named := make(map[string]int, len(q.Topics))
@@ -20,7 +31,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 		named[q.Topics[i].Name]++
 	}
 	for i := range q.Topics {
-		if named[q.Topics[i].Name] == 1 && !s.authorizeCreate(c, q.Topics[i].Name) { // The controller rejects duplicates regardless of authorization.
+		if named[q.Topics[i].Name] == 1 && !h.auth.authorizeCreate(c, q.Topics[i].Name) { // The controller rejects duplicates regardless of authorization.
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode, x.ErrorMessage = q.Topics[i].Name, int16(wire.TopicAuthorizationFailed), new("Authorization failed.")
 			continue
@@ -31,13 +42,13 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 		return r
 	}
 	var created []controller.TopicCreated
-	changes := s.mutations(c, strictCreate)
+	changes := h.controller.mutations(c, strictCreate)
 	defer changes.end(c)
 	rules := changes.rules()
-	if len(specs) == 1 && controller.IsInternalTopic(specs[0].Name) && c.envelope == nil && s.isNode() {
-		rules = s.opts.Rules // Skip the quota, which could mute the connection that carries the requesting node's heartbeats.
+	if len(specs) == 1 && controller.IsInternalTopic(specs[0].Name) && c.envelope == nil && h.peers.isNode(c.conn) {
+		rules = h.rules // Skip the quota, which could mute the connection that carries the requesting node's heartbeats.
 	}
-	err := s.propose(q.TimeoutMs, func(image *metadata.Image) (records []metadata.Record, err error) {
+	err := h.controller.propose(c, q.TimeoutMs, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, created, err = rules.CreateTopics(image, specs)
 		if q.ValidateOnly {
 			records = nil
@@ -47,12 +58,12 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 	if err != nil { // No topic was created.
 		for i := range specs {
 			x := wire.Extend(&r.Topics)
-			x.Name, x.ErrorCode, x.ErrorMessage = specs[i].Name, s.codeOf(err, c), message(err)
+			x.Name, x.ErrorCode, x.ErrorMessage = specs[i].Name, h.responder.codeOf(err, c), message(err)
 		}
 		return r
 	}
 	for i := range created {
-		s.topicCreated(c, &created[i], wire.Extend(&r.Topics))
+		h.topicCreated(c, &created[i], wire.Extend(&r.Topics))
 	}
 	return r
 }
@@ -84,22 +95,22 @@ func topicSpec(t *wire.CreateTopicsRequestCreatableTopic) controller.TopicSpec {
 	return spec
 }
 
-func (s *session) topicCreated(c *call, t *controller.TopicCreated, out *wire.CreateTopicsResponseCreatableTopicResult) {
+func (h *topicHandler) topicCreated(c *call, t *controller.TopicCreated, out *wire.CreateTopicsResponseCreatableTopicResult) {
 	out.Name = t.Name
 	if t.Err != nil {
-		out.ErrorCode, out.ErrorMessage = s.codeOf(t.Err, c), message(t.Err)
+		out.ErrorCode, out.ErrorMessage = h.responder.codeOf(t.Err, c), message(t.Err)
 		return
 	}
 	out.ErrorMessage, out.TopicID = nil, t.ID
 	if c.Version < 5 {
 		return
 	}
-	if !s.evaluateACLs(c, acl.DescribeConfigs, acl.Topic, t.Name).Allowed {
+	if !h.auth.evaluateACLs(c, acl.DescribeConfigs, acl.Topic, t.Name).Allowed {
 		out.TopicConfigErrorCode = int16(wire.TopicAuthorizationFailed)
 		return
 	}
 	out.NumPartitions, out.ReplicationFactor = t.Partitions, t.Replication
-	for _, e := range config.DescribeTopic(s.configs.In(s.opts.Metadata.Image()), t.Configs) {
+	for _, e := range config.DescribeTopic(h.configs.In(h.image()), t.Configs) {
 		x := wire.Extend(&out.Configs)
 		x.Name, x.Value, x.ReadOnly, x.IsSensitive, x.ConfigSource = e.Name, e.Value, e.ReadOnly, e.Sensitive, int8(e.Source)
 		if text, ok := t.Configs[e.Name]; ok && e.Source == config.DynamicTopic {

@@ -29,7 +29,7 @@ func (p *produceOp) nameLeaders() {
 	if !p.failed || p.call.Version < produceNamesLeaders {
 		return
 	}
-	image := p.session.opts.Metadata.Image()
+	image := p.handler.image()
 	var named []int32
 	for i := range p.response.Responses {
 		t := &p.response.Responses[i]
@@ -43,7 +43,7 @@ func (p *produceOp) nameLeaders() {
 			named = append(named, int32(id))
 		}
 	}
-	for _, e := range p.session.endpointsOf(image, named) {
+	for _, e := range p.handler.endpointsOf(p.call.conn, image, named) {
 		p.response.NodeEndpoints = append(p.response.NodeEndpoints, wire.ProduceResponseNodeEndpoint(e))
 	}
 }
@@ -68,26 +68,26 @@ func (f *fetchOp) nameLeaders() {
 			continue
 		}
 		if image == nil {
-			image = f.session.opts.Metadata.Image()
+			image = f.handler.image()
 		}
 		id, epoch := leaderOf(image, p.topic, p.index)
 		p.leader.LeaderID, p.leader.LeaderEpoch = int32(id), int32(epoch)
 		named = append(named, int32(id))
 	}
 	if named != nil {
-		f.endpoints = f.session.endpointsOf(image, named)
+		f.endpoints = f.handler.endpointsOf(f.call.conn, image, named)
 	}
 }
 
 // endpointsOf returns the endpoints of the live brokers among nodes, without duplicates.
-func (s *session) endpointsOf(image *metadata.Image, nodes []int32) (out []wire.FetchResponseNodeEndpoint) {
+func (v *nodeView) endpointsOf(conn *connection, image *metadata.Image, nodes []int32) (out []wire.FetchResponseNodeEndpoint) {
 	slices.Sort(nodes)
 	for _, id := range slices.Compact(nodes) {
 		b := image.Broker(model.NodeID(id))
 		if b == nil || b.Fenced {
 			continue
 		}
-		if at, ok := s.address(b); ok {
+		if at, ok := v.address(conn, b); ok {
 			out = append(out, wire.FetchResponseNodeEndpoint{NodeID: id, Host: at.Host, Port: at.Port, Rack: b.Rack})
 		}
 	}

@@ -18,15 +18,22 @@ import (
 
 // deadLetterTopics implements [shareleader.DeadLetterTopics]. The node writes with its own identity, so the topic
 // itself has to allow it (KIP-1191).
-type deadLetterTopics struct{ *API }
+type deadLetterTopics struct {
+	*nodeView
+	controller  *controllerLink
+	stateTopics *stateTopics
+	replicas    localReplicas
+	rules       controller.Rules
+	cluster     Cluster
+}
 
 func unusableTopic(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", shareleader.ErrUnusableTopic, fmt.Sprintf(format, args...))
 }
 
 // Prepare implements [shareleader.DeadLetterTopics].
-func (a deadLetterTopics) Prepare(ctx context.Context, d config.DeadLetters) (maxBatchBytes int, err error) {
-	exists := a.opts.Metadata.Image().Topic(d.Topic) != nil
+func (a *deadLetterTopics) Prepare(ctx context.Context, d config.DeadLetters) (maxBatchBytes int, err error) {
+	exists := a.image().Topic(d.Topic) != nil
 	switch {
 	case d.Topic == "":
 		return 0, unusableTopic("the group no longer sets errors.deadletterqueue.topic.name")
@@ -39,7 +46,7 @@ func (a deadLetterTopics) Prepare(ctx context.Context, d config.DeadLetters) (ma
 			return 0, err
 		}
 	}
-	image := a.opts.Metadata.Image()
+	image := a.image()
 	if image.Topic(d.Topic) == nil {
 		return 0, wire.UnknownTopicOrPartition
 	}
@@ -50,30 +57,30 @@ func (a deadLetterTopics) Prepare(ctx context.Context, d config.DeadLetters) (ma
 	return int(min(topic.MaxMessageBytes, topic.SegmentBytes)), err
 }
 
-func (a *API) topicSettings(image *metadata.Image, name string) (config.Topic, error) {
-	return config.ResolveTopic(a.configs.In(image), image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name}))
+func (v *nodeView) topicSettings(image *metadata.Image, name string) (config.Topic, error) {
+	return config.ResolveTopic(v.configs.In(image), image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name}))
 }
 
-func (a deadLetterTopics) create(ctx context.Context, name string) error {
+func (a *deadLetterTopics) create(ctx context.Context, name string) error {
 	if err := controller.CheckName(name); err != nil {
 		return unusableTopic("%v", err)
 	}
-	if err := mirror.CheckUnclaimed(a.opts.Metadata.Image(), name); err != nil {
+	if err := mirror.CheckUnclaimed(a.image(), name); err != nil {
 		return unusableTopic("%v", err)
 	}
-	s := &session{API: a.API, ctx: ctx}
+	c := internalCall(ctx)
 	spec := controller.TopicSpec{Name: name, Partitions: -1, Replication: -1, Configs: []config.Override{
 		{Name: "errors.deadletterqueue.group.enable", Value: new("true")},
 		{Name: "message.timestamp.type", Value: new("CreateTime")},
 	}}
-	if s.mustForward(&s.call) {
-		return s.requestTopic(spec)
+	if a.controller.mustForward(c) {
+		return a.stateTopics.requestTopic(c, spec)
 	}
-	return s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+	return a.controller.propose(c, autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		if image.Topic(name) != nil {
 			return nil, nil
 		}
-		records, created, err := a.opts.Rules.CreateTopics(image, []controller.TopicSpec{spec})
+		records, created, err := a.rules.CreateTopics(image, []controller.TopicSpec{spec})
 		if err != nil {
 			return nil, err
 		}
@@ -82,8 +89,8 @@ func (a deadLetterTopics) create(ctx context.Context, name string) error {
 }
 
 // Produce implements [shareleader.DeadLetterTopics].
-func (a deadLetterTopics) Produce(ctx context.Context, topic string, source int32, b record.Batch) (err error) {
-	t := a.opts.Metadata.Image().Topic(topic)
+func (a *deadLetterTopics) Produce(ctx context.Context, topic string, source int32, b record.Batch) (err error) {
+	t := a.image().Topic(topic)
 	if t == nil {
 		return wire.UnknownTopicOrPartition
 	}
@@ -91,7 +98,7 @@ func (a deadLetterTopics) Produce(ctx context.Context, topic string, source int3
 	switch leader := t.Partitions[index].Leader; leader {
 	case model.NoNode:
 		return wire.LeaderNotAvailable
-	case a.opts.Self:
+	case a.self:
 		err = a.produceHere(ctx, model.Partition{Topic: topic, Index: index}, b)
 	default:
 		err = a.produceAt(ctx, leader, t, index, b)
@@ -103,12 +110,12 @@ func (a deadLetterTopics) Produce(ctx context.Context, topic string, source int3
 	return err
 }
 
-func (a deadLetterTopics) produceHere(ctx context.Context, id model.Partition, b record.Batch) error {
-	replica, err := a.opts.Replicas.Partition(id)
+func (a *deadLetterTopics) produceHere(ctx context.Context, id model.Partition, b record.Batch) error {
+	replica, err := a.replicas.Partition(id)
 	if err != nil {
 		return err
 	}
-	appended, err := replica.Append(b, true, a.opts.Now())
+	appended, err := replica.Append(b, true, a.now())
 	if err != nil {
 		return err
 	}
@@ -143,14 +150,14 @@ func (c channelWaker) Wake() {
 // deadLetterCommitMillis is how long another node may wait for the replicas of dead letters.
 const deadLetterCommitMillis = 5000
 
-func (a deadLetterTopics) produceAt(ctx context.Context, leader model.NodeID, t *metadata.Topic, index int32, b record.Batch) error {
+func (a *deadLetterTopics) produceAt(ctx context.Context, leader model.NodeID, t *metadata.Topic, index int32, b record.Batch) error {
 	q := wire.NewProduceRequest()
 	q.Acks, q.TimeoutMs = -1, deadLetterCommitMillis
 	topic := wire.Extend(&q.TopicData)
 	topic.Name, topic.TopicID = t.Name, t.ID
 	p := wire.Extend(&topic.PartitionData)
 	p.Index, p.Records = index, b
-	r, err := peers.As[*wire.ProduceResponse](a.opts.Cluster.AskNode(ctx, leader, q))
+	r, err := peers.As[*wire.ProduceResponse](a.cluster.AskNode(ctx, leader, q))
 	switch {
 	case err != nil:
 		return err
@@ -163,10 +170,10 @@ func (a deadLetterTopics) produceAt(ctx context.Context, leader model.NodeID, t 
 
 // isWritingDeadLetters reports whether the client is another node and the topic accepts dead letters. A node that is
 // identified by the cluster key need not be a super user.
-func (s *session) isWritingDeadLetters(topic string) bool {
-	if !s.isNode() {
+func (h *produceHandler) isWritingDeadLetters(c *call, topic string) bool {
+	if !h.peers.isNode(c.conn) {
 		return false
 	}
-	settings, err := s.topicSettings(s.opts.Metadata.Image(), topic)
+	settings, err := h.topicSettings(h.image(), topic)
 	return err == nil && settings.DeadLetters
 }

@@ -30,19 +30,19 @@ func clientEnvelope(m private.Message, client acl.Client, body []byte) *wire.Env
 }
 
 // serveActAs makes the connection permanently act as the client, on the listener that the body names.
-func (s *session) serveActAs(c *call, q privateRequest) {
-	s.actAs(q.client, string(q.body))
-	s.reply(c, wire.NewEnvelopeResponse())
+func (h *nodeHandler) serveActAs(c *call, q privateRequest) {
+	c.conn.actAs(q.client, string(q.body))
+	h.responder.reply(c, wire.NewEnvelopeResponse())
 }
 
-func (s *session) serveForwardedHTTP(c *call, q privateRequest) {
-	s.reply(c, &wire.EnvelopeResponse{ResponseData: s.opts.Private.HTTP(s.ctx, q.client, q.body)})
+func (h *nodeHandler) serveForwardedHTTP(c *call, q privateRequest) {
+	h.responder.reply(c, &wire.EnvelopeResponse{ResponseData: h.serveHTTP(c.conn.ctx, q.client, q.body)})
 }
 
-// actAs makes the session act as client, and drops everything that identifies the peer as a node.
-func (s *session) actAs(client acl.Client, listenerName string) {
-	s.user, s.host, s.listener, s.delegated = client.User, client.Host, listenerName, true
-	s.sasl, s.interBrokerUser, s.clusterCert, s.names, s.tlsUndecided = nil, nil, nil, nil, false
+// actAs makes the connection act as client, and drops everything that identifies the peer as a node.
+func (conn *connection) actAs(client acl.Client, listenerName string) {
+	conn.user, conn.host, conn.listener, conn.delegated = client.User, client.Host, listenerName, true
+	conn.sasl, conn.interBrokerUser, conn.clusterCert, conn.names, conn.tlsUndecided = nil, nil, nil, nil, false
 }
 
 // DelegatedSessionFactory is SessionFactory for the in-process connections of an HTTP client. They are already
@@ -51,7 +51,7 @@ func (a *API) DelegatedSessionFactory(ctx context.Context, listenerName string, 
 	open := a.InternalSessionFactory(ctx, listenerName, Address{})
 	return func(c *listener.Conn) listener.Session {
 		s := open(c).(*session)
-		s.actAs(clientOf(c), listenerName)
+		s.conn.actAs(clientOf(c), listenerName)
 		return s
 	}
 }
@@ -69,7 +69,7 @@ func DelegatedAddress(b *metadata.Broker, listenerName string) Address {
 
 // Permits is like Authorize, but audits nothing. An empty topic name stands for any topic.
 func (a *API) Permits(client acl.Client, o acl.Operation, t acl.ResourceType, name string) bool {
-	switch authorizer := a.authorizer(); {
+	switch authorizer := a.auth.authorizer(); {
 	case authorizer == nil:
 		return true
 	case t == acl.Topic && name == "":
@@ -106,6 +106,6 @@ func (a *API) SeesAllNames(client acl.Client) bool {
 
 // Authorize evaluates and audits the ACLs for an HTTP request that does not translate to Kafka requests.
 func (a *API) Authorize(user string, host netip.Addr, o acl.Operation, t acl.ResourceType, name string) bool {
-	s := &session{API: a, delegated: true}
-	return s.authorize(&call{RequestHeader: wire.RequestHeader{Key: wire.EnvelopeKey}, user: user, host: host}, o, t, name)
+	conn := &connection{delegated: true}
+	return a.auth.authorize(&call{RequestHeader: wire.RequestHeader{Key: wire.EnvelopeKey}, conn: conn, user: user, host: host}, o, t, name)
 }

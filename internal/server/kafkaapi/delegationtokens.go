@@ -14,26 +14,26 @@ import (
 )
 
 // tokenSecret returns a delegation token's HMAC. All nodes derive it from the same key.
-func (a *API) tokenSecret(id string) []byte {
-	m := hmac.New(sha512.New, []byte(a.opts.Config.TokenKey))
+func (v *nodeView) tokenSecret(id string) []byte {
+	m := hmac.New(sha512.New, []byte(v.config.TokenKey))
 	m.Write([]byte(id))
 	return m.Sum(nil)
 }
 
 // checkTokenRequest returns an error if delegation tokens are disabled, or if the client is anonymous or has itself
 // authenticated with a token.
-func (s *session) checkTokenRequest(c *call) wire.ErrorCode {
+func (h *securityHandler) checkTokenRequest(c *call) wire.ErrorCode {
 	switch {
 	case c.user == anonymous || c.byToken:
 		return wire.DelegationTokenRequestNotAllowed
-	case s.opts.Config.TokenKey == "":
+	case h.config.TokenKey == "":
 		return wire.DelegationTokenAuthDisabled
 	}
 	return wire.None
 }
 
-func (s *session) tokenLifetime() controller.TokenLifetime {
-	return controller.TokenLifetime{Renewal: s.opts.Config.TokenRenewal, Max: s.opts.Config.TokenMaxLifetime}
+func (h *securityHandler) tokenLifetime() controller.TokenLifetime {
+	return controller.TokenLifetime{Renewal: h.config.TokenRenewal, Max: h.config.TokenMaxLifetime}
 }
 
 // period converts a request's milliseconds without overflow. Clients send the maximum value to mean "forever".
@@ -42,7 +42,7 @@ func period(ms int64) time.Duration {
 }
 
 // createToken creates a delegation token for the client or for another owner.
-func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wire.Response {
+func (h *securityHandler) createToken(c *call, q *wire.CreateDelegationTokenRequest) wire.Response {
 	r, requester := wire.NewCreateDelegationTokenResponse(), acl.Principal(strings.Clone(c.user))
 	owner := requester
 	if q.OwnerPrincipalName != nil && *q.OwnerPrincipalName != "" && q.OwnerPrincipalType != nil {
@@ -53,10 +53,10 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 		r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName, _ = strings.Cut(requester, ":")
 	}
 	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.Hmac = -1, -1, -1, []byte{}
-	if r.ErrorCode = int16(s.checkTokenRequest(c)); r.ErrorCode != 0 {
+	if r.ErrorCode = int16(h.checkTokenRequest(c)); r.ErrorCode != 0 {
 		return r
 	}
-	if owner != requester && !s.authorize(c, acl.CreateTokens, acl.User, owner) {
+	if owner != requester && !h.auth.authorize(c, acl.CreateTokens, acl.User, owner) {
 		r.ErrorCode = int16(wire.DelegationTokenAuthorizationFailed)
 		return r
 	}
@@ -66,67 +66,67 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 	}
 	lifetime := period(q.MaxLifetimeMs)
 	var t *wire.DelegationTokenRecord
-	err := s.propose(configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, lifetime, s.tokenLifetime(), s.opts.Now(), s.opts.Rules.Random)
+	err := h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, lifetime, h.tokenLifetime(), h.now(), h.rules.Random)
 		return records, err
 	})
 	if err != nil {
-		r.ErrorCode = s.codeOf(err, c)
+		r.ErrorCode = h.responder.codeOf(err, c)
 		return r
 	}
-	s.auditChange(c, "delegation token created", "token", t.TokenID, "owner", t.Owner, "until", time.UnixMilli(t.ExpirationTimestamp))
-	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.TokenID, r.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, s.tokenSecret(t.TokenID)
+	h.auditor.auditChange(c, "delegation token created", "token", t.TokenID, "owner", t.Owner, "until", time.UnixMilli(t.ExpirationTimestamp))
+	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.TokenID, r.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, h.tokenSecret(t.TokenID)
 	return r
 }
 
 // renewToken and expireToken change a token's expiry time.
-func (s *session) renewToken(c *call, q *wire.RenewDelegationTokenRequest) wire.Response {
+func (h *securityHandler) renewToken(c *call, q *wire.RenewDelegationTokenRequest) wire.Response {
 	r := wire.NewRenewDelegationTokenResponse()
-	d := s.opts.Config.TokenRenewal
+	d := h.config.TokenRenewal
 	if q.RenewPeriodMs > 0 {
 		d = min(d, period(q.RenewPeriodMs))
 	}
-	r.ExpiryTimestampMs, r.ErrorCode = s.changeToken(c, q.Hmac, true, d)
+	r.ExpiryTimestampMs, r.ErrorCode = h.changeToken(c, q.Hmac, true, d)
 	return r
 }
 
-func (s *session) expireToken(c *call, q *wire.ExpireDelegationTokenRequest) wire.Response {
+func (h *securityHandler) expireToken(c *call, q *wire.ExpireDelegationTokenRequest) wire.Response {
 	r := wire.NewExpireDelegationTokenResponse()
-	r.ExpiryTimestampMs, r.ErrorCode = s.changeToken(c, q.Hmac, false, period(q.ExpiryTimePeriodMs))
+	r.ExpiryTimestampMs, r.ErrorCode = h.changeToken(c, q.Hmac, false, period(q.ExpiryTimePeriodMs))
 	return r
 }
 
-func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duration) (ends int64, e int16) {
-	if rejected := s.checkTokenRequest(c); rejected != wire.None {
+func (h *securityHandler) changeToken(c *call, secret []byte, renew bool, d time.Duration) (ends int64, e int16) {
+	if rejected := h.checkTokenRequest(c); rejected != wire.None {
 		return -1, int16(rejected)
 	}
-	image, err := s.controllerImage(configTimeoutMillis)
+	image, err := h.controller.controllerImage(c, configTimeoutMillis)
 	if err != nil {
-		return 0, s.codeOf(err, c)
+		return 0, h.responder.codeOf(err, c)
 	}
 	id := ""
 	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
-		if hmac.Equal(s.tokenSecret(t.TokenID), secret) {
+		if hmac.Equal(h.tokenSecret(t.TokenID), secret) {
 			id = t.TokenID
 		}
 		return id == ""
 	})
 	by := acl.Principal(strings.Clone(c.user))
-	err = s.propose(configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, ends, err = controller.ChangeToken(image, id, by, renew, d, s.tokenLifetime(), s.opts.Now())
+	err = h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+		records, ends, err = controller.ChangeToken(image, id, by, renew, d, h.tokenLifetime(), h.now())
 		return records, err
 	})
 	if err != nil {
-		return 0, s.codeOf(err, c)
+		return 0, h.responder.codeOf(err, c)
 	}
-	s.auditChange(c, "delegation token changed", "token", id, "until", time.UnixMilli(ends))
+	h.auditor.auditChange(c, "delegation token changed", "token", id, "until", time.UnixMilli(ends))
 	return ends, 0
 }
 
 // describeTokens lists the tokens that the client may see, optionally filtered by owner.
-func (s *session) describeTokens(c *call, q *wire.DescribeDelegationTokenRequest) wire.Response {
+func (h *securityHandler) describeTokens(c *call, q *wire.DescribeDelegationTokenRequest) wire.Response {
 	r := wire.NewDescribeDelegationTokenResponse()
-	if r.ErrorCode = int16(s.checkTokenRequest(c)); r.ErrorCode != 0 {
+	if r.ErrorCode = int16(h.checkTokenRequest(c)); r.ErrorCode != 0 {
 		return r
 	}
 	requested := func(t *wire.DelegationTokenRecord) bool {
@@ -137,24 +137,24 @@ func (s *session) describeTokens(c *call, q *wire.DescribeDelegationTokenRequest
 		}
 		return q.Owners == nil
 	}
-	now := s.opts.Now().UnixMilli()
-	s.opts.Metadata.Image().Tokens(func(t *wire.DelegationTokenRecord) bool {
-		isKnown := controller.OwnsToken(t, acl.Principal(c.user)) || s.authorizer() != nil &&
-			(s.evaluateACLs(c, acl.Describe, acl.DelegationToken, t.TokenID).Allowed || s.evaluateACLs(c, acl.DescribeTokens, acl.User, t.Owner).Allowed)
+	now := h.now().UnixMilli()
+	h.image().Tokens(func(t *wire.DelegationTokenRecord) bool {
+		isKnown := controller.OwnsToken(t, acl.Principal(c.user)) || h.auth.authorizer() != nil &&
+			(h.auth.evaluateACLs(c, acl.Describe, acl.DelegationToken, t.TokenID).Allowed || h.auth.evaluateACLs(c, acl.DescribeTokens, acl.User, t.Owner).Allowed)
 		if t.ExpirationTimestamp >= now && requested(t) && isKnown {
-			s.describeToken(c, t, wire.Extend(&r.Tokens))
+			h.describeToken(c, t, wire.Extend(&r.Tokens))
 		}
 		return true
 	})
 	return r
 }
 
-func (s *session) describeToken(c *call, t *wire.DelegationTokenRecord, out *wire.DescribeDelegationTokenResponseDescribedDelegationToken) {
+func (h *securityHandler) describeToken(c *call, t *wire.DelegationTokenRecord, out *wire.DescribeDelegationTokenResponseDescribedDelegationToken) {
 	out.PrincipalType, out.PrincipalName, _ = strings.Cut(t.Owner, ":")
 	if c.Version >= 3 {
 		out.TokenRequesterPrincipalType, out.TokenRequesterPrincipalName, _ = strings.Cut(t.Requester, ":")
 	}
-	out.IssueTimestamp, out.ExpiryTimestamp, out.MaxTimestamp, out.TokenID, out.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, s.tokenSecret(t.TokenID)
+	out.IssueTimestamp, out.ExpiryTimestamp, out.MaxTimestamp, out.TokenID, out.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, h.tokenSecret(t.TokenID)
 	for _, renewer := range t.Renewers {
 		x := wire.Extend(&out.Renewers)
 		x.PrincipalType, x.PrincipalName, _ = strings.Cut(renewer, ":")

@@ -6,29 +6,29 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (s *session) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
+func (h *groupHandler) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
 	q.GroupsNames = unique(q.GroupsNames)
 	r := wire.NewDeleteGroupsResponse()
 	for i := range q.GroupsNames {
 		x := wire.Extend(&r.Results)
 		x.GroupID, x.ErrorCode = q.GroupsNames[i], int16(wire.NotCoordinator)
 	}
-	parts := s.byShard(c, acl.Delete, len(q.GroupsNames), func(i int) (string, *int16) { return q.GroupsNames[i], &r.Results[i].ErrorCode })
+	parts := h.router.byShard(c, acl.Delete, len(q.GroupsNames), func(i int) (string, *int16) { return q.GroupsNames[i], &r.Results[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewDeleteGroupsRequest()
 		for _, at := range parts[i].groupIndexes {
 			one.GroupsNames = append(one.GroupsNames, q.GroupsNames[at])
 		}
-		parts[i].in = s.groupInput(c, one)
+		parts[i].in = h.router.groupInput(c, one)
 	}
 	sender := &call{user: c.user, host: c.host} // c is reused before the shards respond.
-	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			if r.Results[at].ErrorCode = int16(e); e == wire.None {
 				r.Results[at] = got.(*wire.DeleteGroupsResponse).Results[n]
 			}
 			if r.Results[at].ErrorCode == 0 {
-				s.auditFrequent(sender, "group deleted", "group", loglimit.Shorten(r.Results[at].GroupID))
+				h.auditor.auditFrequent(sender, "group deleted", "group", loglimit.Shorten(r.Results[at].GroupID))
 			}
 		}
 	}, func() wire.Response { return r })

@@ -27,29 +27,29 @@ type recordDeletion struct {
 
 // deleteRecords advances log start offsets (KIP-107). It responds once they are durable on the leader and the
 // followers. If a partition appears more than once, the last offset applies.
-func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Response {
+func (h *partitionHandler) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Response {
 	deletions, topics := recordDeletionsOf(q)
-	image := s.opts.Metadata.Image()
+	image := h.image()
 	timeout := min(max(minCommitWait, time.Duration(q.TimeoutMs)*time.Millisecond), adminTimeout)
 	for i := range deletions {
-		if !s.authorizeTopic(c, acl.Delete, deletions[i].partition.Topic) {
+		if !h.auth.authorizeTopic(c, acl.Delete, deletions[i].partition.Topic) {
 			deletions[i].err = wire.TopicAuthorizationFailed
 		}
 	}
-	late := s.awaitCommitted(s.uncommittedDeletions(image, deletions), timeout)
+	late := h.awaitCommitted(c, h.uncommittedDeletions(image, deletions), timeout)
 	var moved []model.Partition
 	for i := range deletions {
 		t := &deletions[i]
 		if t.err != nil {
 			continue
 		}
-		if t.start, t.err = s.deletePartitionRecords(image.Topic(t.partition.Topic), t, late); t.err == nil {
+		if t.start, t.err = h.deletePartitionRecords(image.Topic(t.partition.Topic), t, late); t.err == nil {
 			moved = append(moved, t.partition)
-			s.auditFrequent(c, "records deleted", "topic", t.replica.ID.Topic, "partition", t.partition.Index, "before", t.start)
+			h.auditor.auditFrequent(c, "records deleted", "topic", t.replica.ID.Topic, "partition", t.partition.Index, "before", t.start)
 		}
 	}
-	s.persistLogStarts(deletions, moved)
-	s.awaitFollowerStarts(deletions, timeout-s.opts.Now().Sub(c.began))
+	h.persistLogStarts(deletions, moved)
+	h.awaitFollowerStarts(c, deletions, timeout-h.now().Sub(c.began))
 	r := wire.NewDeleteRecordsResponse()
 	responses := make([]int, topics) // For each topic, its index in the response plus one.
 	for i := range deletions {
@@ -59,7 +59,7 @@ func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Resp
 			responses[t.topic] = len(r.Topics)
 		}
 		x := wire.Extend(&r.Topics[responses[t.topic]-1].Partitions)
-		x.PartitionIndex, x.LowWatermark, x.ErrorCode = t.partition.Index, int64(t.start), s.codeOf(t.err, c)
+		x.PartitionIndex, x.LowWatermark, x.ErrorCode = t.partition.Index, int64(t.start), h.responder.codeOf(t.err, c)
 		if t.err != nil {
 			x.LowWatermark = invalidLowWatermark
 		}
@@ -86,21 +86,21 @@ func recordDeletionsOf(q *wire.DeleteRecordsRequest) (deletions []recordDeletion
 }
 
 // uncommittedDeletions lists the partitions in which the requested offset is beyond the high watermark.
-func (s *session) uncommittedDeletions(image *metadata.Image, deletions []recordDeletion) (all []uncommitted) {
+func (h *partitionHandler) uncommittedDeletions(image *metadata.Image, deletions []recordDeletion) (all []uncommitted) {
 	for i := range deletions {
 		t := &deletions[i]
 		if t.err != nil {
 			continue
 		}
-		if replica, err := s.replicaOf(image.Topic(t.partition.Topic), t.partition.Index); err == nil {
+		if replica, err := h.replicas.replicaOf(image.Topic(t.partition.Topic), t.partition.Index); err == nil {
 			all = addUncommitted(all, replica, t.to)
 		}
 	}
 	return all
 }
 
-func (s *session) deletePartitionRecords(topic *metadata.Topic, t *recordDeletion, late map[*partition.Partition]bool) (model.Offset, error) {
-	replica, err := s.replicaOf(topic, t.partition.Index)
+func (h *partitionHandler) deletePartitionRecords(topic *metadata.Topic, t *recordDeletion, late map[*partition.Partition]bool) (model.Offset, error) {
+	replica, err := h.replicas.replicaOf(topic, t.partition.Index)
 	switch {
 	case err != nil:
 		return model.NoOffset, err
@@ -118,10 +118,10 @@ const startPoll = 5 * time.Millisecond
 
 // awaitFollowerStarts waits until no failover can bring the deleted records back. A partition for
 // which that takes too long gets an error; its deletion still takes effect, so that it can free a full disk.
-func (s *session) awaitFollowerStarts(deletions []recordDeletion, timeout time.Duration) {
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+func (h *partitionHandler) awaitFollowerStarts(c *call, deletions []recordDeletion, timeout time.Duration) {
+	began := h.now()
+	defer func() { c.idle += h.now().Sub(began) }()
+	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
 	poll := time.NewTicker(startPoll)
 	defer poll.Stop()
@@ -149,11 +149,11 @@ func deletionTimeout(replica *partition.Partition) error {
 }
 
 // persistLogStarts makes the new log start offsets durable.
-func (s *session) persistLogStarts(deletions []recordDeletion, moved []model.Partition) {
+func (h *partitionHandler) persistLogStarts(deletions []recordDeletion, moved []model.Partition) {
 	if len(moved) == 0 {
 		return
 	}
-	errs := s.opts.Disks.PersistLogStarts(moved)
+	errs := h.disks.PersistLogStarts(moved)
 	for i := range deletions {
 		if deletions[i].err == nil {
 			deletions[i].err, errs = errs[0], errs[1:]

@@ -65,7 +65,7 @@ func TestDeleteRecordsFailsIfNotDurable(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("good", 1)
 	n.topic("bad", 1)
-	n.api.opts.Disks = badDisk{n}
+	n.replace(func(o *Options) { o.Disks = badDisk{n} })
 	c := n.dial()
 	r := roundTrip[*wire.DeleteRecordsResponse](c, deleteRecords(0, "bad", "unknown", "good"), 2)
 	for i, want := range []wire.ErrorCode{wire.KafkaStorageError, wire.UnknownTopicOrPartition, wire.None} {

@@ -21,7 +21,7 @@ type deletion struct {
 }
 
 // deleteTopics deletes topics by name or, from version 6 on, by ID. All valid deletions are one metadata change.
-func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Response {
+func (h *topicHandler) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Response {
 	var requested []deletion
 	for i := range q.TopicNames {
 		requested = append(requested, deletion{name: &q.TopicNames[i]})
@@ -29,17 +29,17 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 	for i := range q.Topics {
 		requested = append(requested, deletion{name: q.Topics[i].Name, id: q.Topics[i].TopicID})
 	}
-	if !s.opts.Config.DeleteTopics {
-		return s.deleted(c, requested, deletionDisabled(c.Version))
+	if !h.config.DeleteTopics {
+		return h.deleted(c, requested, deletionDisabled(c.Version))
 	}
 	if q.TimeoutMs <= 0 {
-		return s.deleted(c, requested, wire.RequestTimedOut) // Kafka times out before it looks up any topic.
+		return h.deleted(c, requested, wire.RequestTimedOut) // Kafka times out before it looks up any topic.
 	}
-	image, err := s.controllerImage(q.TimeoutMs)
+	image, err := h.controller.controllerImage(c, q.TimeoutMs)
 	if err != nil {
-		return s.deleted(c, requested, err)
+		return h.deleted(c, requested, err)
 	}
-	requested = s.resolveDeletions(c, requested, image)
+	requested = h.resolveDeletions(c, requested, image)
 	var ids []model.TopicID
 	for i := range requested {
 		if requested[i].err == nil {
@@ -47,12 +47,12 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 		}
 	}
 	if len(ids) == 0 {
-		return s.deleted(c, requested, nil)
+		return h.deleted(c, requested, nil)
 	}
-	changes := s.mutations(c, strictDelete)
+	changes := h.controller.mutations(c, strictDelete)
 	defer changes.end(c)
 	rejected := map[model.TopicID]error{}
-	err = s.propose(s.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
+	err = h.controller.propose(c, h.controller.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
 		records, errs := changes.rules().DeleteTopics(image, ids)
 		for i, id := range ids {
 			rejected[id] = errs[i]
@@ -66,7 +66,7 @@ func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Respon
 			}
 		}
 	}
-	return s.deleted(c, requested, err)
+	return h.deleted(c, requested, err)
 }
 
 // deletionDisabled returns TOPIC_DELETION_DISABLED, or INVALID_REQUEST for versions that predate it.
@@ -78,7 +78,7 @@ func deletionDisabled(version int16) error {
 }
 
 // deleted builds the response. err applies to all topics without their own error.
-func (s *session) deleted(c *call, requested []deletion, err error) wire.Response {
+func (h *topicHandler) deleted(c *call, requested []deletion, err error) wire.Response {
 	r := wire.NewDeleteTopicsResponse()
 	for i := range requested {
 		d := &requested[i]
@@ -88,14 +88,14 @@ func (s *session) deleted(c *call, requested []deletion, err error) wire.Respons
 		x := wire.Extend(&r.Responses)
 		x.Name, x.TopicID = d.name, d.id
 		if d.err != nil {
-			x.ErrorCode, x.ErrorMessage = s.codeOf(d.err, c), message(d.err)
+			x.ErrorCode, x.ErrorMessage = h.responder.codeOf(d.err, c), message(d.err)
 		}
 	}
 	return r
 }
 
 // resolveDeletions resolves the topics and rejects unknown and duplicate ones, which are not deleted.
-func (s *session) resolveDeletions(c *call, requested []deletion, image *metadata.Image) []deletion {
+func (h *topicHandler) resolveDeletions(c *call, requested []deletion, image *metadata.Image) []deletion {
 	var (
 		rejected, byID, byName []deletion
 		ids                    keyIndex[model.TopicID]
@@ -124,11 +124,11 @@ func (s *session) resolveDeletions(c *call, requested []deletion, image *metadat
 		}
 	}
 	for i := range byID {
-		s.resolveTopicID(c, &byID[i], image)
+		h.resolveTopicID(c, &byID[i], image)
 	}
 	for i := range byName {
 		d := &byName[i]
-		if s.resolveTopicName(c, d, image); d.err != nil {
+		if h.resolveTopicName(c, d, image); d.err != nil {
 			continue
 		}
 		if at, isNew := ids.at(d.id); !isNew {
@@ -141,7 +141,7 @@ func (s *session) resolveDeletions(c *call, requested []deletion, image *metadat
 }
 
 // resolveTopicID resolves a topic ID. It withholds the name if the caller may not describe the topic.
-func (s *session) resolveTopicID(c *call, d *deletion, image *metadata.Image) {
+func (h *topicHandler) resolveTopicID(c *call, d *deletion, image *metadata.Image) {
 	if d.err != nil {
 		return
 	}
@@ -150,12 +150,12 @@ func (s *session) resolveTopicID(c *call, d *deletion, image *metadata.Image) {
 		d.err = &controller.Rejection{Cause: controller.ErrUnknownTopicID, Message: wire.UnknownTopicID.Message()}
 		return
 	}
-	all := s.authorizeAllTopics(c, acl.Delete, t.Name)
-	if !all && !s.authorizeTopic(c, acl.Describe, t.Name) {
+	all := h.auth.authorizeAllTopics(c, acl.Delete, t.Name)
+	if !all && !h.auth.authorizeTopic(c, acl.Describe, t.Name) {
 		d.err = deniedTopic()
 		return
 	}
-	if d.name = &t.Name; !all && !s.authorizeTopic(c, acl.Delete, t.Name) {
+	if d.name = &t.Name; !all && !h.auth.authorizeTopic(c, acl.Delete, t.Name) {
 		d.err = deniedTopic()
 	}
 }
@@ -168,13 +168,13 @@ func deniedTopic() error {
 	return &controller.Rejection{Cause: wire.TopicAuthorizationFailed, Message: wire.TopicAuthorizationFailed.Message()}
 }
 
-func (s *session) resolveTopicName(c *call, d *deletion, image *metadata.Image) {
+func (h *topicHandler) resolveTopicName(c *call, d *deletion, image *metadata.Image) {
 	if d.err != nil {
 		return
 	}
-	t, all := image.Topic(*d.name), s.authorizeAllTopics(c, acl.Delete, *d.name)
+	t, all := image.Topic(*d.name), h.auth.authorizeAllTopics(c, acl.Delete, *d.name)
 	switch {
-	case !all && (!s.authorizeTopic(c, acl.Describe, *d.name) || t != nil && !s.authorizeTopic(c, acl.Delete, t.Name)):
+	case !all && (!h.auth.authorizeTopic(c, acl.Describe, *d.name) || t != nil && !h.auth.authorizeTopic(c, acl.Delete, t.Name)):
 		d.err = deniedTopic()
 	case t == nil:
 		d.err = unknownTopic()

@@ -18,17 +18,17 @@ const (
 )
 
 // describeCluster lists the brokers or the controllers.
-func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
+func (h *metadataHandler) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
 	r := wire.NewDescribeClusterResponse()
-	if q.EndpointType == tunnel.EndpointType && s.offersRegistry(c) {
+	if q.EndpointType == tunnel.EndpointType && h.offersRegistry(c) {
 		r.EndpointType = tunnel.EndpointType
 		return r
 	}
 	switch q.EndpointType {
 	case brokerEndpoints:
 	case controllerEndpoints:
-		if slices.Contains(s.opts.Config.Cluster.Controllers, s.listener) && s.opts.Cluster != nil {
-			return s.describeControllers(c, q)
+		if slices.Contains(h.config.Cluster.Controllers, c.conn.listener) && h.cluster != nil {
+			return h.describeControllers(c, q)
 		}
 		r.ErrorCode = int16(wire.MismatchedEndpointType)
 		r.ErrorMessage = new("The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER")
@@ -38,12 +38,12 @@ func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.
 		r.ErrorMessage = new(fmt.Sprintf("Unsupported endpoint type %d", q.EndpointType))
 		return r
 	}
-	r.ClusterID, r.ControllerID = s.opts.ClusterID, s.reportedControllerID(s.opts.Metadata.Image())
+	r.ClusterID, r.ControllerID = h.clusterID, h.reportedControllerID(h.image())
 	if q.IncludeClusterAuthorizedOperations {
-		r.ClusterAuthorizedOperations = s.clusterOperations(c)
+		r.ClusterAuthorizedOperations = h.auth.clusterOperations(c)
 	}
-	for _, b := range s.opts.Metadata.Image().Brokers() {
-		if at, ok := s.address(b); ok && (!b.Fenced || q.IncludeFencedBrokers) {
+	for _, b := range h.image().Brokers() {
+		if at, ok := h.address(c.conn, b); ok && (!b.Fenced || q.IncludeFencedBrokers) {
 			x := wire.Extend(&r.Brokers)
 			x.BrokerID, x.Host, x.Port, x.Rack, x.IsFenced = int32(b.ID), at.Host, at.Port, b.Rack, b.Fenced
 		}
@@ -53,9 +53,9 @@ func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.
 
 // reportedControllerID returns the controller ID to report to clients. Any live broker will do, because all of them forward
 // requests. A controller-only node is not a broker.
-func (s *session) reportedControllerID(image *metadata.Image) int32 {
-	if !s.opts.Config.Cluster.ControllerOnly {
-		return int32(s.opts.Self)
+func (h *metadataHandler) reportedControllerID(image *metadata.Image) int32 {
+	if !h.config.Cluster.ControllerOnly {
+		return int32(h.self)
 	}
 	if live := image.Live(); len(live) > 0 {
 		return int32(live[0].ID)
@@ -64,14 +64,14 @@ func (s *session) reportedControllerID(image *metadata.Image) int32 {
 }
 
 // describeControllers lists the controllers for a client on a controller listener (KIP-919).
-func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) wire.Response {
-	r, status := wire.NewDescribeClusterResponse(), s.opts.Cluster.Status()
-	r.EndpointType, r.ClusterID, r.ControllerID = controllerEndpoints, s.opts.ClusterID, int32(status.Leader)
+func (h *metadataHandler) describeControllers(c *call, q *wire.DescribeClusterRequest) wire.Response {
+	r, status := wire.NewDescribeClusterResponse(), h.cluster.Status()
+	r.EndpointType, r.ClusterID, r.ControllerID = controllerEndpoints, h.clusterID, int32(status.Leader)
 	if q.IncludeClusterAuthorizedOperations {
-		r.ClusterAuthorizedOperations = s.clusterOperations(c)
+		r.ClusterAuthorizedOperations = h.auth.clusterOperations(c)
 	}
-	for _, k := range s.quorumMembers(status) {
-		if at, ok := s.controllerAddress(k); ok {
+	for _, k := range h.quorumMembers(status) {
+		if at, ok := h.controllerAddress(c, k); ok {
 			x := wire.Extend(&r.Brokers)
 			x.BrokerID, x.Host, x.Port = int32(k.ID), at.Host, at.Port
 		}
@@ -81,9 +81,9 @@ func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) w
 
 // controllerAddress returns a controller's address on the listener that this client uses. The quorum knows only the
 // listener that nodes use; the other listeners are in the controller's registration.
-func (s *session) controllerAddress(m quorum.Member) (Address, bool) {
-	if n := s.opts.Metadata.Image().Node(m.ID); n != nil {
-		if i := slices.IndexFunc(n.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == s.listener }); i >= 0 {
+func (h *metadataHandler) controllerAddress(c *call, m quorum.Member) (Address, bool) {
+	if n := h.image().Node(m.ID); n != nil {
+		if i := slices.IndexFunc(n.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == c.conn.listener }); i >= 0 {
 			return Address{n.Endpoints[i].Host, int32(n.Endpoints[i].Port)}, true
 		}
 	}

@@ -13,35 +13,46 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// configHandler lists, describes and alters configurations and log levels.
+type configHandler struct {
+	*nodeView
+	responder  *responder
+	auth       *accessControl
+	controller *controllerLink
+	tunnels    *tunnelHandler
+	rules      controller.Rules
+	loggers    Loggers
+}
+
 // maxDescribed limits the configs in one response to those of about 15,000 topics. Each config costs a client a few
 // bytes to request, but costs the broker about 200 bytes to return, not counting documentation.
 const maxDescribed = 1 << 19
 
 // describeConfigs returns configs with their sources.
-func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if r := s.serveMirrorCommand(c, q); r != nil {
+func (h *configHandler) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if r := h.tunnels.serveMirrorCommand(c, q); r != nil {
 		return r
 	}
-	if r := s.serveRegistryTunnel(c, q); r != nil {
+	if r := h.tunnels.serveRegistryTunnel(c, q); r != nil {
 		return r
 	}
 	r := wire.NewDescribeConfigsResponse()
-	image := s.opts.Metadata.Image()
+	image := h.image()
 	described := 0
 	for i := range q.Resources {
 		in := &q.Resources[i]
 		x := wire.Extend(&r.Results)
 		x.ResourceType, x.ResourceName = in.ResourceType, in.ResourceName
 		var entries []config.Entry
-		err := s.authorizeConfigs(c, acl.DescribeConfigs, in.ResourceType, in.ResourceName)
+		err := h.auth.authorizeConfigs(c, acl.DescribeConfigs, in.ResourceType, in.ResourceName)
 		if err == nil {
-			entries, err = s.configsOf(image, in)
+			entries, err = h.configsOf(image, in)
 		}
 		if described += len(entries); described > maxDescribed {
 			err = &controller.Rejection{Cause: controller.ErrPolicy, Message: "Too many resources in one request."}
 		}
 		if err != nil {
-			x.ErrorCode = s.codeOf(err, c)
+			x.ErrorCode = h.responder.codeOf(err, c)
 			if text := message(err); text != nil {
 				x.ErrorMessage = text
 			}
@@ -56,19 +67,19 @@ func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.
 }
 
 // authorizeConfigs returns an error if the caller may not describe or alter a resource's configs.
-func (s *session) authorizeConfigs(c *call, o acl.Operation, kind int8, name string) error {
+func (a *accessControl) authorizeConfigs(c *call, o acl.Operation, kind int8, name string) error {
 	e := wire.None
 	switch metadata.ResourceType(kind) {
 	case metadata.ResourceTopic:
-		if !s.authorizeTopic(c, o, name) {
+		if !a.authorizeTopic(c, o, name) {
 			e = wire.TopicAuthorizationFailed
 		}
 	case metadata.ResourceGroup:
-		if !s.authorize(c, o, acl.Group, name) {
+		if !a.authorize(c, o, acl.Group, name) {
 			e = wire.GroupAuthorizationFailed
 		}
 	case metadata.ResourceBroker, metadata.ResourceBrokerLogger, metadata.ResourceClientMetrics:
-		if !s.authorizeCluster(c, o) {
+		if !a.authorizeCluster(c, o) {
 			e = wire.ClusterAuthorizationFailed
 		}
 	}
@@ -105,15 +116,15 @@ func filterByKeys(entries []config.Entry, keys []string) []config.Entry {
 	return out
 }
 
-func (s *session) configsOf(image *metadata.Image, in *wire.DescribeConfigsRequestDescribeConfigsResource) ([]config.Entry, error) {
+func (h *configHandler) configsOf(image *metadata.Image, in *wire.DescribeConfigsRequestDescribeConfigsResource) ([]config.Entry, error) {
 	resource := metadata.Resource{Type: metadata.ResourceType(in.ResourceType), Name: in.ResourceName}
 	switch resource.Type {
 	case metadata.ResourceTopic:
-		return s.topicConfigs(image, in.ResourceName, in.ConfigurationKeys)
+		return h.topicConfigs(image, in.ResourceName, in.ConfigurationKeys)
 	case metadata.ResourceBroker:
-		return s.brokerConfigs(image, in.ResourceName)
+		return h.brokerConfigs(image, in.ResourceName)
 	case metadata.ResourceBrokerLogger:
-		return s.loggerConfigs(in.ResourceName)
+		return h.loggerConfigs(in.ResourceName)
 	case metadata.ResourceClientMetrics:
 		if in.ResourceName == "" {
 			return nil, invalidRequest("Client metrics subscription name must not be empty")
@@ -123,12 +134,12 @@ func (s *session) configsOf(image *metadata.Image, in *wire.DescribeConfigsReque
 		if in.ResourceName == "" {
 			return nil, invalidRequest("Group name must not be empty")
 		}
-		return config.DescribeGroup(s.configs.In(image), image.Config(resource)), nil
+		return config.DescribeGroup(h.configs.In(image), image.Config(resource)), nil
 	}
 	return nil, invalidRequest("%s", wire.InvalidRequest.Message())
 }
 
-func (s *session) topicConfigs(image *metadata.Image, name string, requested []string) ([]config.Entry, error) {
+func (h *configHandler) topicConfigs(image *metadata.Image, name string, requested []string) ([]config.Entry, error) {
 	if err := controller.CheckName(name); err != nil {
 		return nil, err
 	}
@@ -136,25 +147,25 @@ func (s *session) topicConfigs(image *metadata.Image, name string, requested []s
 		return nil, &controller.Rejection{Cause: controller.ErrUnknownTopic}
 	}
 	overrides := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})
-	entries := config.DescribeTopic(s.configs.In(image), overrides, requested...)
-	if own := overrides["min.insync.replicas"]; own != "" && own != config.StoredDefaultMinISR && s.opts.Rules.HasDefaultMinISR(image, image.Topic(name)) {
+	entries := config.DescribeTopic(h.configs.In(image), overrides, requested...)
+	if own := overrides["min.insync.replicas"]; own != "" && own != config.StoredDefaultMinISR && h.rules.HasDefaultMinISR(image, image.Topic(name)) {
 		config.ShowDefaultMinISR(entries, true)
 	}
 	return entries, nil
 }
 
-func (s *session) brokerConfigs(image *metadata.Image, name string) ([]config.Entry, error) {
+func (h *configHandler) brokerConfigs(image *metadata.Image, name string) ([]config.Entry, error) {
 	if name == "" {
-		return config.DescribeClusterDefaults(s.configs.In(image)), nil
+		return config.DescribeClusterDefaults(h.configs.In(image)), nil
 	}
 	id, err := parseNode(name)
 	if err != nil {
 		return nil, invalidRequest("Broker id must be an integer, but it is: %s", name)
 	}
-	if id != s.opts.Self {
-		return nil, invalidRequest("Unexpected broker id, expected %d or empty string, but received %s", s.opts.Self, name)
+	if id != h.self {
+		return nil, invalidRequest("Unexpected broker id, expected %d or empty string, but received %s", h.self, name)
 	}
-	return config.DescribeBroker(s.configs.In(image)), nil
+	return config.DescribeBroker(h.configs.In(image)), nil
 }
 
 // parseNode parses the node ID in a resource name.
@@ -164,7 +175,7 @@ func parseNode(name string) (model.NodeID, error) {
 }
 
 // loggerConfigs shows the level of every logger.
-func (s *session) loggerConfigs(name string) ([]config.Entry, error) {
+func (h *configHandler) loggerConfigs(name string) ([]config.Entry, error) {
 	if name == "" {
 		return nil, invalidRequest("Broker id must not be empty")
 	}
@@ -172,10 +183,10 @@ func (s *session) loggerConfigs(name string) ([]config.Entry, error) {
 	if err != nil {
 		return nil, invalidRequest("Broker id must be an integer, but it is: %s", name)
 	}
-	if id != s.opts.Self {
-		return nil, invalidRequest("Unexpected broker id, expected %d but received %s", s.opts.Self, name)
+	if id != h.self {
+		return nil, invalidRequest("Unexpected broker id, expected %d but received %s", h.self, name)
 	}
-	levels := s.levels()
+	levels := h.levels()
 	var entries []config.Entry
 	for _, logger := range slices.Sorted(maps.Keys(levels)) {
 		entries = append(entries, config.Entry{Name: logger, Value: new(levels[logger]), Source: config.DynamicLogger})

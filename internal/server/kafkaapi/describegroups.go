@@ -5,21 +5,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
+func (h *groupHandler) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
 	q.Groups = unique(q.Groups)
 	r := wire.NewDescribeGroupsResponse()
 	for i := range q.Groups {
 		x := wire.Extend(&r.Groups)
 		x.GroupID, x.ErrorCode = q.Groups[i], int16(wire.NotCoordinator)
 	}
-	parts := s.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i], &r.Groups[i].ErrorCode })
+	parts := h.router.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewDescribeGroupsRequest()
 		one.Groups = parts[i].pick(q.Groups)
-		parts[i].in = s.groupInput(c, one)
+		parts[i].in = h.router.groupInput(c, one)
 	}
-	rights := s.groupOperations(c)
-	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	rights := h.auth.groupOperations(c)
+	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
 				continue
@@ -32,10 +32,10 @@ func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
 	}, func() wire.Response { return r })
 }
 
-func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRequest) {
+func (h *groupHandler) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRequest) {
 	q.GroupIDs = unique(q.GroupIDs)
 	r, missing := wire.NewConsumerGroupDescribeResponse(), wire.NotCoordinator
-	if !s.consumerProtocolEnabled() {
+	if !h.consumerProtocolEnabled() {
 		missing = wire.UnsupportedVersion
 	}
 	for i := range q.GroupIDs {
@@ -43,17 +43,17 @@ func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRe
 		x.GroupID, x.ErrorCode = q.GroupIDs[i], int16(missing)
 	}
 	if missing == wire.UnsupportedVersion {
-		s.reply(c, r)
+		h.responder.reply(c, r)
 		return
 	}
-	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
+	parts := h.router.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewConsumerGroupDescribeRequest()
 		one.GroupIDs = parts[i].pick(q.GroupIDs)
-		parts[i].in = s.groupInput(c, one)
+		parts[i].in = h.router.groupInput(c, one)
 	}
-	rights, sees := s.groupOperations(c), s.topicFilter(c)
-	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	rights, sees := h.auth.groupOperations(c), h.auth.topicFilter(c)
+	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
 				continue

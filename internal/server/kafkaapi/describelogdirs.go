@@ -8,21 +8,28 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// logDirHandler describes the log directories and moves replicas between them.
+type logDirHandler struct {
+	*nodeView
+	responder *responder
+	disks     Disks
+}
+
 // describeLogDirs lists the replicas in each log directory (KIP-113).
-func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
-	return s.logDirsResponse(q, func(err error) int16 { return s.codeOf(err, c) })
+func (h *logDirHandler) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
+	return h.logDirsResponse(q, func(err error) int16 { return h.responder.codeOf(err, c) })
 }
 
 // ServeLogDirs serves a DescribeLogDirs or AlterReplicaLogDirs request of this node's own balancer.
 func (a *API) ServeLogDirs(q wire.Request) wire.Response {
 	codeOf := func(err error) int16 { return int16(code(err)) }
 	if moves, ok := q.(*wire.AlterReplicaLogDirsRequest); ok {
-		return a.moveBetweenLogDirs(moves, codeOf)
+		return a.logDirs.moveBetweenLogDirs(moves, codeOf)
 	}
-	return a.logDirsResponse(q.(*wire.DescribeLogDirsRequest), codeOf)
+	return a.logDirs.logDirsResponse(q.(*wire.DescribeLogDirsRequest), codeOf)
 }
 
-func (a *API) logDirsResponse(q *wire.DescribeLogDirsRequest, codeOf func(error) int16) wire.Response {
+func (h *logDirHandler) logDirsResponse(q *wire.DescribeLogDirsRequest, codeOf func(error) int16) wire.Response {
 	r := wire.NewDescribeLogDirsResponse()
 	var wanted map[model.Partition]bool // Nil means all partitions.
 	if q.Topics != nil {
@@ -33,7 +40,7 @@ func (a *API) logDirsResponse(q *wire.DescribeLogDirsRequest, codeOf func(error)
 			}
 		}
 	}
-	for _, d := range a.opts.Disks.LogDirs(wanted) {
+	for _, d := range h.disks.LogDirs(wanted) {
 		x := wire.Extend(&r.Results)
 		x.LogDir, x.ErrorCode = d.Path, codeOf(d.Err)
 		if d.Err == nil {

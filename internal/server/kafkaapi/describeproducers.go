@@ -13,23 +13,23 @@ import (
 const maxProducersDescribed = 1 << 20
 
 // describeProducers returns the active producers of partitions (KIP-664).
-func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) wire.Response {
+func (h *partitionHandler) describeProducers(c *call, q *wire.DescribeProducersRequest) wire.Response {
 	r := wire.NewDescribeProducersResponse()
-	image := s.opts.Metadata.Image()
+	image := h.image()
 	left := maxProducersDescribed
 	for i := range q.Topics {
 		x := wire.Extend(&r.Topics)
 		x.Name = q.Topics[i].Name
-		rejected := s.checkReadableTopic(c, image, x.Name)
+		rejected := h.checkReadableTopic(c, image, x.Name)
 		for _, index := range q.Topics[i].PartitionIndexes {
 			y := wire.Extend(&x.Partitions)
 			y.PartitionIndex, y.ErrorMessage = index, nil
 			err := rejected
 			if err == nil {
-				err = s.describeProducersOf(image.Topic(x.Name), index, y, &left)
+				err = h.describeProducersOf(image.Topic(x.Name), index, y, &left)
 			}
 			if err != nil {
-				y.ErrorCode, y.ErrorMessage = s.codeOf(err, c), message(err)
+				y.ErrorCode, y.ErrorMessage = h.responder.codeOf(err, c), message(err)
 			}
 		}
 	}
@@ -37,11 +37,11 @@ func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) w
 }
 
 // checkReadableTopic returns an error if a topic name is invalid, unauthorized for reading, or unknown.
-func (s *session) checkReadableTopic(c *call, image *metadata.Image, name string) error {
+func (h *partitionHandler) checkReadableTopic(c *call, image *metadata.Image, name string) error {
 	if err := controller.CheckName(name); err != nil {
 		return err
 	}
-	if !s.authorizeTopic(c, acl.Read, name) {
+	if !h.auth.authorizeTopic(c, acl.Read, name) {
 		return deniedTopic()
 	}
 	if image.Topic(name) == nil {
@@ -50,11 +50,11 @@ func (s *session) checkReadableTopic(c *call, image *metadata.Image, name string
 	return nil
 }
 
-func (s *session) describeProducersOf(t *metadata.Topic, index int32, out *wire.DescribeProducersResponsePartitionResponse, left *int) error {
+func (h *partitionHandler) describeProducersOf(t *metadata.Topic, index int32, out *wire.DescribeProducersResponsePartitionResponse, left *int) error {
 	if index < 0 || int(index) >= len(t.Partitions) {
 		return wire.UnknownTopicOrPartition
 	}
-	p, err := s.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: index})
+	p, err := h.replicas.Partition(model.Partition{Topic: t.Name, Index: index})
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
@@ -12,8 +13,24 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// quorumHandler serves the administration of the cluster itself: the quorum's state and voters, feature levels, and
+// unregistering nodes.
+type quorumHandler struct {
+	*nodeView
+	responder       *responder
+	peers           *peerPolicy
+	auth            *accessControl
+	controller      *controllerLink
+	leaderDecisions func(image *metadata.Image, all bool) []controller.LeaderDecision
+	logDirReport    func(model.NodeID) []byte
+	balancerReport  func(isVisible func(topic string) bool) []byte
+	cluster         Cluster
+	metadataEpoch   func() model.Epoch
+	rules           controller.Rules
+}
+
 // describeQuorum describes the metadata quorum (KIP-595).
-func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Response {
+func (h *quorumHandler) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Response {
 	r := wire.NewDescribeQuorumResponse()
 	only := len(q.Topics) == 1 && q.Topics[0].TopicName == metadata.LogTopic &&
 		len(q.Topics[0].Partitions) == 1 && q.Topics[0].Partitions[0].PartitionIndex == 0
@@ -23,7 +40,7 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 		for _, p := range q.Topics[i].Partitions {
 			y := wire.Extend(&x.Partitions)
 			if y.PartitionIndex = p.PartitionIndex; only {
-				s.describeVoters(c, y)
+				h.describeVoters(c, y)
 				continue
 			}
 			y.ErrorCode = int16(wire.UnknownTopicOrPartition)
@@ -33,26 +50,26 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 		}
 	}
 	if only && c.Version >= quorumDirectories {
-		s.describeNodes(r, q.IncludeLogDirReports || q.IncludeBalancer)
+		h.describeNodes(r, q.IncludeLogDirReports || q.IncludeBalancer)
 	}
-	if q.IncludeLogDirReports && s.opts.LeaderDecisions != nil {
-		s.addElections(r, q.IncludeAllWaits)
+	if q.IncludeLogDirReports && h.leaderDecisions != nil {
+		h.addElections(r, q.IncludeAllWaits)
 	}
 	if q.IncludeReplicaCounts {
-		s.addReplicaCounts(c, r)
+		h.addReplicaCounts(c, r)
 	}
-	if q.IncludeLogDirReports && s.opts.LogDirReport != nil {
-		s.addLogDirReports(r)
+	if q.IncludeLogDirReports && h.logDirReport != nil {
+		h.addLogDirReports(r)
 	}
-	if q.IncludeBalancer && s.opts.BalancerReport != nil {
-		r.Balancer = s.opts.BalancerReport(func(topic string) bool { return s.isVisible(c, acl.Topic, topic) })
+	if q.IncludeBalancer && h.balancerReport != nil {
+		r.Balancer = h.balancerReport(func(topic string) bool { return h.auth.isVisible(c, acl.Topic, topic) })
 	}
 	return r
 }
 
 // addElections adds the controller's decisions about leaders. They name topics only by id.
-func (s *session) addElections(r *wire.DescribeQuorumResponse, allWaits bool) {
-	for _, d := range s.opts.LeaderDecisions(s.opts.Metadata.Image(), allWaits) {
+func (h *quorumHandler) addElections(r *wire.DescribeQuorumResponse, allWaits bool) {
+	for _, d := range h.leaderDecisions(h.image(), allWaits) {
 		r.Elections = append(r.Elections, wire.DescribeQuorumResponseElection{
 			TopicID: d.Topic, PartitionIndex: d.Partition, LeaderID: int32(d.Leader), Reason: d.Reason, Waiting: d.Waiting, Remedy: d.Remedy,
 		})
@@ -60,33 +77,33 @@ func (s *session) addElections(r *wire.DescribeQuorumResponse, allWaits bool) {
 }
 
 // addLogDirReports adds the reports of the brokers. A dedicated controller adds its own, because it makes the metadata backups.
-func (s *session) addLogDirReports(r *wire.DescribeQuorumResponse) {
+func (h *quorumHandler) addLogDirReports(r *wire.DescribeQuorumResponse) {
 	add := func(id model.NodeID) {
-		if report := s.opts.LogDirReport(id); report != nil {
+		if report := h.logDirReport(id); report != nil {
 			r.LogDirReports = append(r.LogDirReports, wire.DescribeQuorumResponseLogDirReport{NodeID: int32(id), Report: report})
 		}
 	}
-	for _, b := range s.opts.Metadata.Image().Brokers() {
+	for _, b := range h.image().Brokers() {
 		add(b.ID)
 	}
-	if s.opts.Config.Cluster.ControllerOnly {
-		add(s.opts.Self)
+	if h.config.Cluster.ControllerOnly {
+		add(h.self)
 	}
 }
 
 // describeNodes adds the voters' endpoints. A standalone broker reports none. Only Barnabas's own tools get the racks.
-func (s *session) describeNodes(r *wire.DescribeQuorumResponse, withRacks bool) {
-	if s.opts.Cluster == nil {
-		wire.Extend(&r.Nodes).NodeID = int32(s.opts.Self)
+func (h *quorumHandler) describeNodes(r *wire.DescribeQuorumResponse, withRacks bool) {
+	if h.cluster == nil {
+		wire.Extend(&r.Nodes).NodeID = int32(h.self)
 		return
 	}
-	status := s.opts.Cluster.Status()
-	for _, v := range s.quorumMembers(status) {
+	status := h.cluster.Status()
+	for _, v := range h.quorumMembers(status) {
 		x := wire.Extend(&r.Nodes)
 		if x.NodeID = int32(v.ID); withRacks {
-			x.Rack = s.opts.Metadata.Image().Rack(v.ID)
+			x.Rack = h.image().Rack(v.ID)
 		}
-		if isAlone(status) && !s.opts.Config.Cluster.ControllerOnly {
+		if isAlone(status) && !h.config.Cluster.ControllerOnly {
 			continue
 		}
 		for _, e := range v.Endpoints {
@@ -97,8 +114,8 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse, withRacks bool) 
 }
 
 // quorumMembers returns the voters, plus the controller-only nodes that are not currently voters.
-func (s *session) quorumMembers(status quorum.Status) []quorum.Member {
-	all, image := status.Voters, s.opts.Metadata.Image()
+func (v *nodeView) quorumMembers(status quorum.Status) []quorum.Member {
+	all, image := status.Voters, v.image()
 	for _, n := range image.Nodes() {
 		if image.Controller(n.ID) == nil || slices.ContainsFunc(all, func(m quorum.Member) bool { return m.ID == n.ID }) {
 			continue
@@ -115,21 +132,21 @@ func (s *session) quorumMembers(status quorum.Status) []quorum.Member {
 // quorumDirectories is the first DescribeQuorum version with directory IDs and nodes (KIP-853).
 const quorumDirectories = 2
 
-func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartitionData) {
-	if s.opts.Cluster != nil {
-		status := s.opts.Cluster.Status()
+func (h *quorumHandler) describeVoters(c *call, out *wire.DescribeQuorumResponsePartitionData) {
+	if h.cluster != nil {
+		status := h.cluster.Status()
 		named := c.Version >= quorumDirectories
 		// A change may be acknowledged just before the status reflects it, and the forwarding node uses this offset
 		// to catch up.
-		committed := max(status.HighWatermark, s.opts.Metadata.Image().End())
+		committed := max(status.HighWatermark, h.image().End())
 		out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(status.Leader), int32(status.Epoch), int64(committed)
 		out.CurrentVoters, out.Observers = replicaStates(status.Voters, named && !isAlone(status)), replicaStates(status.Observers, named)
 		return
 	}
-	end, now := int64(s.opts.Metadata.Image().End()), s.opts.Now().UnixMilli()
-	out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(s.opts.Self), int32(s.opts.Metadata.Epoch()), end
+	end, now := int64(h.image().End()), h.now().UnixMilli()
+	out.LeaderID, out.LeaderEpoch, out.HighWatermark = int32(h.self), int32(h.metadataEpoch()), end
 	v := wire.Extend(&out.CurrentVoters)
-	v.ReplicaID, v.LogEndOffset, v.LastFetchTimestamp, v.LastCaughtUpTimestamp = int32(s.opts.Self), end, now, now
+	v.ReplicaID, v.LogEndOffset, v.LastFetchTimestamp, v.LastCaughtUpTimestamp = int32(h.self), end, now, now
 }
 
 // isAlone reports whether the quorum is a single node. In that case no listeners or directory ID are reported, as in

@@ -24,7 +24,7 @@ type (
 // describeShareGroupOffsets asks three parties: the group coordinator for the partitions, unless the request names
 // them; the share coordinator for the start offsets; and the partitions' leaders for the high watermarks, to compute
 // the lag (KIP-1226). That can be slow, so it runs in its own goroutine.
-func (s *session) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupOffsetsRequest) {
+func (h *shareGroupHandler) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupOffsetsRequest) {
 	r := wire.NewDescribeShareGroupOffsetsResponse()
 	var wantsAll []bool
 	var seen keyIndex[string]
@@ -35,24 +35,24 @@ func (s *session) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupO
 			}
 		}
 		out := wire.Extend(&r.Groups)
-		out.GroupID, out.ErrorCode = in.GroupID, int16(s.checkShareGroup(c, acl.Describe, in.GroupID))
+		out.GroupID, out.ErrorCode = in.GroupID, int16(h.checkShareGroup(c, acl.Describe, in.GroupID))
 		if wantsAll = append(wantsAll, in.Topics == nil); out.ErrorCode == 0 {
-			s.addRequestedPartitions(c, in.Topics, out)
+			h.addRequestedPartitions(c, in.Topics, out)
 		}
 	}
-	p, sees := s.newCoordinatorCall(c), s.topicFilter(c)
-	s.serving.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, group.ShareStateTimeout)
+	p, sees := h.responder.newCoordinatorCall(c), h.auth.topicFilter(c)
+	c.conn.serving.Go(func() {
+		ctx, cancel := context.WithTimeout(p.call.conn.ctx, group.ShareStateTimeout)
 		defer cancel()
 		lags := lagQuery{}
 		for i := range r.Groups {
 			g := &r.Groups[i]
 			if g.ErrorCode == 0 && wantsAll[i] {
-				s.addInitializedPartitions(ctx, g, sees)
+				h.addInitializedPartitions(ctx, g, sees)
 			}
-			s.readStartOffsets(ctx, g, lags)
+			h.readStartOffsets(ctx, g, lags)
 		}
-		s.computeLags(ctx, lags)
+		h.computeLags(ctx, lags)
 		p.complete(r)
 	})
 	p.park()
@@ -63,7 +63,7 @@ func (s *session) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupO
 // would make a group on a quiet topic look stalled.
 func (a *API) ShareGroupOffsets(ctx context.Context, groups []string) []shareGroupOffsets {
 	const concurrency = 16 // Each group takes a round trip to the share coordinators.
-	s, all := &session{API: a}, make([]shareGroupOffsets, len(groups))
+	all := make([]shareGroupOffsets, len(groups))
 	parts := make([]lagQuery, min(concurrency, len(groups)))
 	var reading sync.WaitGroup
 	for first := range parts {
@@ -71,8 +71,8 @@ func (a *API) ShareGroupOffsets(ctx context.Context, groups []string) []shareGro
 		reading.Go(func() {
 			for i := first; i < len(groups) && ctx.Err() == nil; i += concurrency {
 				all[i].GroupID = groups[i]
-				s.addInitializedPartitions(ctx, &all[i], nil)
-				s.readStartOffsets(ctx, &all[i], parts[first])
+				a.shareGroups.addInitializedPartitions(ctx, &all[i], nil)
+				a.shareGroups.readStartOffsets(ctx, &all[i], parts[first])
 			}
 		})
 	}
@@ -89,17 +89,17 @@ func (a *API) ShareGroupOffsets(ctx context.Context, groups []string) []shareGro
 	// One share coordinator that uses up the time must not hide the lag of all groups.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	s.computeLags(ctx, lags)
+	a.shareGroups.computeLags(ctx, lags)
 	return all
 }
 
 // addRequestedPartitions adds the partitions that a request names to the response. Only the topics that exist and that
 // the caller may describe get an ID.
-func (s *session) addRequestedPartitions(c *call, topics []wire.DescribeShareGroupOffsetsRequestTopic, out *shareGroupOffsets) {
+func (h *shareGroupHandler) addRequestedPartitions(c *call, topics []wire.DescribeShareGroupOffsetsRequestTopic, out *shareGroupOffsets) {
 	for _, in := range topics {
-		t, allowed := wire.Extend(&out.Topics), s.authorizeTopic(c, acl.Describe, in.TopicName)
+		t, allowed := wire.Extend(&out.Topics), h.auth.authorizeTopic(c, acl.Describe, in.TopicName)
 		t.TopicName = in.TopicName
-		if topic := s.opts.Metadata.Image().Topic(in.TopicName); topic != nil && allowed {
+		if topic := h.image().Topic(in.TopicName); topic != nil && allowed {
 			t.TopicID = topic.ID
 		}
 		for _, index := range in.Partitions {
@@ -112,7 +112,7 @@ func (s *session) addRequestedPartitions(c *call, topics []wire.DescribeShareGro
 }
 
 // addInitializedPartitions adds all of a group's partitions to the response, except those that the caller may not see.
-func (s *session) addInitializedPartitions(ctx context.Context, g *shareGroupOffsets, sees func(topic string) bool) {
+func (h *shareGroupHandler) addInitializedPartitions(ctx context.Context, g *shareGroupOffsets, sees func(topic string) bool) {
 	type result struct {
 		reply any
 		err   error
@@ -120,8 +120,8 @@ func (s *session) addInitializedPartitions(ctx context.Context, g *shareGroupOff
 	done := make(chan result, 1)
 	q := &wire.DescribeShareGroupOffsetsRequest{Groups: []wire.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.GroupID}}}
 	got := result{err: coordinator.ErrNotCoordinator}
-	if shard := s.groupShard(g.GroupID); shard >= 0 {
-		got.err = s.opts.Groups.Submit(shard, group.Request{Body: q}, func(reply any, err error) { done <- result{reply, err} })
+	if shard := h.groupShard(g.GroupID); shard >= 0 {
+		got.err = h.groupCoordinator.Submit(shard, group.Request{Body: q}, func(reply any, err error) { done <- result{reply, err} })
 	}
 	if got.err == nil {
 		select {
@@ -143,8 +143,8 @@ type lagQuery map[model.Partition][]*sharePartitionOffsets
 
 // readStartOffsets fills in the start offsets of a group's partitions, and adds those with a lag to lags. Until
 // computeLags runs, the field Lag holds the number of records after the start offset that need no more delivery.
-func (s *session) readStartOffsets(ctx context.Context, g *shareGroupOffsets, lags lagQuery) {
-	results := share.Results(g.GroupID, s.shareState.ReadSummary(ctx, s.summaryRequest(g)))
+func (h *shareGroupHandler) readStartOffsets(ctx context.Context, g *shareGroupOffsets, lags lagQuery) {
+	results := share.Results(g.GroupID, h.shareState.ReadSummary(ctx, h.summaryRequest(g)))
 	for _, t := range g.Topics {
 		for i := range t.Partitions {
 			out := &t.Partitions[i]
@@ -166,9 +166,9 @@ func (s *session) readStartOffsets(ctx context.Context, g *shareGroupOffsets, la
 }
 
 // summaryRequest asks for each existing partition of g once, however many partitions the client has named.
-func (s *session) summaryRequest(g *shareGroupOffsets) *wire.ReadShareGroupStateSummaryRequest {
+func (h *shareGroupHandler) summaryRequest(g *shareGroupOffsets) *wire.ReadShareGroupStateSummaryRequest {
 	q := &wire.ReadShareGroupStateSummaryRequest{GroupID: g.GroupID}
-	image, asked := s.opts.Metadata.Image(), map[model.Partition]bool{}
+	image, asked := h.image(), map[model.Partition]bool{}
 	for _, t := range g.Topics {
 		topic := image.TopicByID(t.TopicID)
 		if topic == nil {
@@ -186,8 +186,8 @@ func (s *session) summaryRequest(g *shareGroupOffsets) *wire.ReadShareGroupState
 }
 
 // computeLags asks each leader once for its high watermarks, and completes the entries of lags.
-func (s *session) computeLags(ctx context.Context, lags lagQuery) {
-	image, byLeader := s.opts.Metadata.Image(), map[model.NodeID][]model.Partition{}
+func (h *shareGroupHandler) computeLags(ctx context.Context, lags lagQuery) {
+	image, byLeader := h.image(), map[model.NodeID][]model.Partition{}
 	for p := range lags {
 		leader := model.NoNode
 		if t := image.Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
@@ -198,7 +198,7 @@ func (s *session) computeLags(ctx context.Context, lags lagQuery) {
 	var asking sync.WaitGroup
 	for leader, partitions := range byLeader {
 		asking.Go(func() {
-			ends := s.highWatermarks(ctx, leader, partitions)
+			ends := h.highWatermarks(ctx, leader, partitions)
 			for _, p := range partitions {
 				end, ok := ends[p]
 				if !ok {
@@ -225,14 +225,14 @@ func setLag(out *sharePartitionOffsets, end listedOffset) {
 }
 
 // highWatermarks returns a leader's results for its partitions. The result is empty if the leader cannot be reached.
-func (s *session) highWatermarks(ctx context.Context, leader model.NodeID, partitions []model.Partition) map[model.Partition]listedOffset {
+func (h *shareGroupHandler) highWatermarks(ctx context.Context, leader model.NodeID, partitions []model.Partition) map[model.Partition]listedOffset {
 	ends := map[model.Partition]listedOffset{}
-	if leader == s.opts.Self {
+	if leader == h.self {
 		for _, p := range partitions {
-			ends[p] = s.localHighWatermark(p)
+			ends[p] = h.localHighWatermark(p)
 		}
 	}
-	if leader == s.opts.Self || leader == model.NoNode || s.opts.Cluster == nil {
+	if leader == h.self || leader == model.NoNode || h.cluster == nil {
 		return ends
 	}
 	q := wire.NewListOffsetsRequest()
@@ -246,7 +246,7 @@ func (s *session) highWatermarks(ctx context.Context, leader model.NodeID, parti
 		x := wire.Extend(&q.Topics[at].Partitions)
 		x.PartitionIndex, x.Timestamp = p.Index, latestOffset
 	}
-	r, err := peers.As[*wire.ListOffsetsResponse](s.opts.Cluster.AskNode(ctx, leader, q))
+	r, err := peers.As[*wire.ListOffsetsResponse](h.cluster.AskNode(ctx, leader, q))
 	if err != nil {
 		return ends
 	}
@@ -258,8 +258,8 @@ func (s *session) highWatermarks(ctx context.Context, leader model.NodeID, parti
 	return ends
 }
 
-func (s *session) localHighWatermark(p model.Partition) listedOffset {
-	replica, err := s.opts.Replicas.Partition(p)
+func (h *shareGroupHandler) localHighWatermark(p model.Partition) listedOffset {
+	replica, err := h.replicas.Partition(p)
 	if err != nil {
 		return listedOffset{ErrorCode: int16(code(err))}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // describeTopicPartitions pages through topics in name order, including requested topics that do not exist.
-func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitionsRequest) wire.Response {
+func (h *metadataHandler) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitionsRequest) wire.Response {
 	r := wire.NewDescribeTopicPartitionsResponse()
 	if rejected := validatePaging(q); rejected != wire.None {
 		for i := range q.Topics {
@@ -19,10 +19,10 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 		}
 		return r
 	}
-	image := s.opts.Metadata.Image()
-	left := max(1, min(int(q.ResponsePartitionLimit), s.opts.Config.MaxDescribePartitions))
-	for _, name := range s.namesToDescribe(c, image, q, left) {
-		if !s.authorizeTopic(c, acl.Describe, name) {
+	image := h.image()
+	left := max(1, min(int(q.ResponsePartitionLimit), h.config.MaxDescribePartitions))
+	for _, name := range h.namesToDescribe(c, image, q, left) {
+		if !h.auth.authorizeTopic(c, acl.Describe, name) {
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode = &name, int16(wire.TopicAuthorizationFailed)
 			continue
@@ -33,7 +33,7 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 		}
 		t := image.Topic(name)
 		if t == nil {
-			s.describeNoTopic(c, r, name)
+			h.describeNoTopic(c, r, name)
 			continue
 		}
 		first := 0
@@ -41,7 +41,7 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 			first = int(q.Cursor.PartitionIndex)
 		}
 		end := min(len(t.Partitions), first+left)
-		s.describePartitions(c, r, t, first, end)
+		h.describePartitions(c, r, t, first, end)
 		left -= max(0, end-first)
 		if end < len(t.Partitions) {
 			r.NextCursor = &wire.DescribeTopicPartitionsResponseCursor{TopicName: name, PartitionIndex: int32(end)}
@@ -52,9 +52,9 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 }
 
 // describeNoTopic adds the result for an unknown or invalid topic name.
-func (s *session) describeNoTopic(c *call, r *wire.DescribeTopicPartitionsResponse, name string) {
+func (h *metadataHandler) describeNoTopic(c *call, r *wire.DescribeTopicPartitionsResponse, name string) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.ErrorCode, x.TopicAuthorizedOperations = &name, int16(wire.UnknownTopicOrPartition), s.authorizedOperations(c, acl.Topic, name)
+	x.Name, x.ErrorCode, x.TopicAuthorizedOperations = &name, int16(wire.UnknownTopicOrPartition), h.auth.authorizedOperations(c, acl.Topic, name)
 	if controller.CheckName(name) != nil {
 		x.ErrorCode = int16(wire.InvalidTopicException)
 	}
@@ -77,7 +77,7 @@ func validatePaging(q *wire.DescribeTopicPartitionsRequest) wire.ErrorCode {
 
 // namesToDescribe returns the requested topics, or all topics, starting at the cursor. For all topics it stops
 // after enough to fill the page and set the next cursor.
-func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.DescribeTopicPartitionsRequest, limit int) []string {
+func (h *metadataHandler) namesToDescribe(c *call, image *metadata.Image, q *wire.DescribeTopicPartitionsRequest, limit int) []string {
 	if q.Cursor != nil && q.Cursor.PartitionIndex < 0 {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.Descri
 	var names []string
 	if len(q.Topics) == 0 {
 		image.Topics(from, func(t *metadata.Topic) bool {
-			if s.isVisible(c, acl.Topic, t.Name) {
+			if h.auth.isVisible(c, acl.Topic, t.Name) {
 				names = append(names, t.Name)
 			}
 			// A cursor past a topic's last partition returns that topic empty.
@@ -105,16 +105,16 @@ func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.Descri
 	return slices.Compact(names)
 }
 
-func (s *session) describePartitions(c *call, r *wire.DescribeTopicPartitionsResponse, t *metadata.Topic, first, end int) {
+func (h *metadataHandler) describePartitions(c *call, r *wire.DescribeTopicPartitionsResponse, t *metadata.Topic, first, end int) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, controller.IsInternalTopic(t.Name), s.authorizedOperations(c, acl.Topic, t.Name)
+	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, controller.IsInternalTopic(t.Name), h.auth.authorizedOperations(c, acl.Topic, t.Name)
 	for i := first; i < end; i++ {
 		p := t.Partitions[i]
 		y := wire.Extend(&x.Partitions)
-		leader, _ := s.leader(t, i) // Kafka returns no error here; the leader ID shows that there is none.
+		leader, _ := h.leader(c, t, i) // Kafka returns no error here; the leader ID shows that there is none.
 		y.PartitionIndex, y.LeaderID, y.LeaderEpoch = int32(i), int32(leader), int32(p.LeaderEpoch)
 		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
 		y.EligibleLeaderReplicas, y.LastKnownElr = ints(p.ELR), ints(p.LastKnownELR)
-		y.OfflineReplicas = s.offline(t, i)
+		y.OfflineReplicas = h.offline(t, i)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // describeTransactions queries the coordinator shard of each transactional id.
-func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequest) {
+func (h *txnHandler) describeTransactions(c *call, q *wire.DescribeTransactionsRequest) {
 	q.TransactionalIDs = unique(q.TransactionalIDs)
 	r := wire.NewDescribeTransactionsResponse()
 	var inputs []shardInput
@@ -16,9 +16,9 @@ func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequ
 	for i, id := range q.TransactionalIDs {
 		x := wire.Extend(&r.TransactionStates)
 		x.TransactionalID = id
-		shard := s.txnShard(id)
+		shard := h.txnShard(id)
 		switch {
-		case !s.authorize(c, acl.Describe, acl.TransactionalID, id):
+		case !h.auth.authorize(c, acl.Describe, acl.TransactionalID, id):
 			x.ErrorCode = int16(wire.TransactionalIDAuthorizationFailed)
 		case id == "":
 			x.ErrorCode = int16(wire.InvalidRequest)
@@ -30,8 +30,8 @@ func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequ
 			inputs, requested = append(inputs, shardInput{shard, txnInput(c, one)}), append(requested, i)
 		}
 	}
-	sees := s.topicFilter(c)
-	s.submitAll(c, s.opts.Transactions, inputs, func(got []any, errs []error) wire.Response {
+	sees := h.auth.topicFilter(c)
+	h.responder.submitAll(c, h.txnCoordinator, inputs, func(got []any, errs []error) wire.Response {
 		for n, i := range requested {
 			if errs[n] != nil {
 				r.TransactionStates[i].ErrorCode = int16(code(errs[n]))

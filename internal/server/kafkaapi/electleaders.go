@@ -13,7 +13,7 @@ import (
 
 // electLeaders runs leader elections for the named partitions, or for all. In the latter case, partitions that need
 // no election are omitted from the response.
-func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Response {
+func (h *topicHandler) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Response {
 	r := wire.NewElectLeadersResponse()
 	how := controller.Election(q.ElectionType)
 	if how != controller.Preferred && how != controller.Unclean {
@@ -22,27 +22,27 @@ func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Respon
 	if q.TopicPartitions != nil && len(q.TopicPartitions) == 0 {
 		return r
 	}
-	image, err := s.controllerImage(q.TimeoutMs)
+	image, err := h.controller.controllerImage(c, q.TimeoutMs)
 	if err != nil {
-		return electionErrors(c, q, s.codeOf(err, c))
+		return electionErrors(c, q, h.responder.codeOf(err, c))
 	}
 	parts := electionParts(q, image)
 	broken := map[model.Partition]bool{}
 	for _, p := range parts {
-		if s.brokenPartition(p) {
+		if h.brokenPartition(p) {
 			broken[p] = true
 		}
 	}
 	errs := make([]error, len(parts))
-	err = s.propose(s.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
-		records, each := s.opts.Rules.ElectLeaders(image, how, parts, func(p model.Partition) bool { return broken[p] })
+	err = h.controller.propose(c, h.controller.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
+		records, each := h.rules.ElectLeaders(image, how, parts, func(p model.Partition) bool { return broken[p] })
 		copy(errs, each)
 		return records, nil
 	})
 	if err != nil {
-		return electionErrors(c, q, s.codeOf(err, c))
+		return electionErrors(c, q, h.responder.codeOf(err, c))
 	}
-	s.addElectionResults(c, q, r, parts, errs)
+	h.addElectionResults(c, q, r, parts, errs)
 	return r
 }
 
@@ -104,13 +104,13 @@ func everyPartition(image *metadata.Image) []model.Partition {
 }
 
 // brokenPartition reports whether this node's replica cannot serve.
-func (s *session) brokenPartition(p model.Partition) bool {
-	replica, err := s.opts.Replicas.Partition(p)
+func (h *topicHandler) brokenPartition(p model.Partition) bool {
+	replica, err := h.replicas.Partition(p)
 	return err != nil || replica.Err() != nil
 }
 
 // addElectionResults adds the results in request order, or in topic order if the request was for all partitions.
-func (s *session) addElectionResults(c *call, q *wire.ElectLeadersRequest, r *wire.ElectLeadersResponse, parts []model.Partition, errs []error) {
+func (h *topicHandler) addElectionResults(c *call, q *wire.ElectLeadersRequest, r *wire.ElectLeadersResponse, parts []model.Partition, errs []error) {
 	next := 0
 	add := func(topic string, count int) {
 		x := wire.Extend(&r.ReplicaElectionResults)
@@ -119,7 +119,7 @@ func (s *session) addElectionResults(c *call, q *wire.ElectLeadersRequest, r *wi
 			err := errs[next]
 			if q.TopicPartitions != nil || !errors.Is(err, wire.ElectionNotNeeded) {
 				y := wire.Extend(&x.PartitionResult)
-				y.PartitionID, y.ErrorCode, y.ErrorMessage = parts[next].Index, s.codeOf(err, c), message(err)
+				y.PartitionID, y.ErrorCode, y.ErrorMessage = parts[next].Index, h.responder.codeOf(err, c), message(err)
 			}
 			next++
 		}

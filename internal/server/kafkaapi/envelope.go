@@ -9,36 +9,36 @@ import (
 // serveEnvelope handles a private message, or a client request that another node forwarded (KIP-590).
 func (s *session) serveEnvelope(c *call) {
 	q := wire.NewEnvelopeRequest()
-	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+	if err := q.ReadFrom(&s.conn.reader, c.Version); err != nil {
+		s.api.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	for _, m := range s.privateMessages {
+	for _, m := range s.api.privateMessages {
 		if body, ok := m.message.Body(q); ok {
 			s.servePrivate(c, m, q, body)
 			return
 		}
 	}
-	if !s.opts.Cluster.Leads() || s.awaitsACLs() {
-		s.rejectEnvelope(c, wire.NotController)
+	if !s.api.opts.Cluster.Leads() || s.api.auth.awaitsACLs() {
+		s.api.responder.rejectEnvelope(c, wire.NotController)
 		return
 	}
-	s.frame = q.RequestData
-	s.reader.Reset(s.frame)
-	h, err := wire.ReadRequestHeader(&s.reader)
-	op := s.operations.find(h)
+	s.conn.frame = q.RequestData
+	s.conn.reader.Reset(s.conn.frame)
+	h, err := wire.ReadRequestHeader(&s.conn.reader)
+	op := s.api.operations.find(h)
 	if err != nil || op == nil || !op.onController {
-		s.rejectEnvelope(c, wire.InvalidRequest)
+		s.api.responder.rejectEnvelope(c, wire.InvalidRequest)
 		return
 	}
 	user, byToken, ok := userOf(q.RequestPrincipal)
 	if !ok {
-		s.rejectEnvelope(c, wire.PrincipalDeserializationFailure)
+		s.api.responder.rejectEnvelope(c, wire.PrincipalDeserializationFailure)
 		return
 	}
 	outer := c.RequestHeader
 	outer.ClientID = nil
-	*c = call{RequestHeader: h, response: c.response, began: c.began, user: user, byToken: byToken, host: decodeHost(q.ClientHostAddress), bytes: len(s.frame), envelope: &outer}
+	*c = call{RequestHeader: h, conn: c.conn, response: c.response, began: c.began, user: user, byToken: byToken, host: decodeHost(q.ClientHostAddress), bytes: len(s.conn.frame), envelope: &outer}
 	if h.ClientID != nil {
 		c.client = *h.ClientID
 	}
@@ -51,10 +51,10 @@ func decodeHost(b []byte) netip.Addr {
 	return a.Unmap()
 }
 
-func (s *session) rejectEnvelope(c *call, e wire.ErrorCode) {
+func (x *responder) rejectEnvelope(c *call, e wire.ErrorCode) {
 	r := wire.NewEnvelopeResponse()
 	r.ErrorCode = int16(e)
-	s.reply(c, r)
+	x.reply(c, r)
 }
 
 // wrapInEnvelope wraps a response in an Envelope response. NOT_CONTROLLER goes on the envelope itself, so that the

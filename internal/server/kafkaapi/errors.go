@@ -149,10 +149,10 @@ func code(err error) wire.ErrorCode {
 }
 
 // codeOf is code for use in responses. It also logs unexpected errors with the request, subject to a rate limit.
-func (s *session) codeOf(err error, c *call) int16 {
+func (x *responder) codeOf(err error, c *call) int16 {
 	k := code(err)
-	if k == wire.UnknownServerError && !isExpectedUnknownError(err) && s.logLimit.allow() {
-		s.opts.Log.Error("unexpected error", "api", c.Key, "version", c.Version, "peer", s.conn.RemoteAddr(), "err", err)
+	if k == wire.UnknownServerError && !isExpectedUnknownError(err) && x.logLimit.allow() {
+		x.log.Error("unexpected error", "api", c.Key, "version", c.Version, "peer", c.conn.socket.RemoteAddr(), "err", err)
 	}
 	return int16(k)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -17,6 +18,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// fetchHandler serves Fetch to consumers and followers. It passes a fetch of the metadata log to the nodeHandler.
+type fetchHandler struct {
+	*nodeView
+	responder  *responder
+	auditor    *auditor
+	peers      *peerPolicy
+	auth       *accessControl
+	leadership *leadership
+	nodes      *nodeHandler
+	replicas   localReplicas
+	throttle   *throttle
+	stats      *Stats
+	starting   bool
+	tiering    *tiering.Manager
+	yieldTime  func() time.Duration
+
+	fetchSessions       *fetchSessionCache
+	replicationThrottle replicationThrottle
+}
+
 // Versions of Fetch that change the request's meaning.
 const (
 	fetchByID       = 13 // The first Fetch version that names topics by id (KIP-516).
@@ -25,24 +46,24 @@ const (
 )
 
 // serveFetch returns the available records, or waits until there are enough.
-func (s *session) serveFetch(c *call) {
-	q, body := &s.fetch, s.reader.Offset()
-	defer s.resetFetch()
-	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+func (h *fetchHandler) serveFetch(c *call, state *fetchState) {
+	q, body := &state.request, c.conn.reader.Offset()
+	defer state.reset()
+	if err := q.ReadFrom(&c.conn.reader, c.Version); err != nil {
+		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	if isOfMetadataLog(q) && s.isPeer() {
-		s.serveNode(c, body)
+	if isOfMetadataLog(q) && h.peers.isPeer(c.conn) {
+		h.nodes.serveNode(c, body)
 		return
 	}
-	if q.Repair && s.isPeer() {
-		s.serveRepairFetch(c, q)
+	if q.Repair && h.peers.isPeer(c.conn) {
+		h.serveRepairFetch(c, q)
 		return
 	}
-	f := s.fetches.get()
+	f := state.ops.get()
 	if f == nil {
-		f = &fetchOp{session: s}
+		f = &fetchOp{handler: h, state: state}
 	}
 	known := f.begin(c, q)
 	if !known {
@@ -54,7 +75,7 @@ func (s *session) serveFetch(c *call) {
 		return
 	}
 	if last := f.lastResponse(); last != nil {
-		s.followers.recordFetch(f.follower, s.opts.Metadata.Image(), last.Load())
+		h.leadership.followers.recordFetch(f.follower, h.image(), last.Load())
 	}
 	f.readAll()
 	if f.isSatisfied() {
@@ -64,23 +85,34 @@ func (s *session) serveFetch(c *call) {
 	f.park()
 }
 
-// resetFetch resets the request and frees the memory of a large one.
-func (s *session) resetFetch() {
-	s.parts.reset()
+// fetchState is what a connection keeps between its Fetch requests.
+type fetchState struct {
+	// Used by Handle only. These fields point into the request buffer, so they are cleared between requests.
+	request wire.FetchRequest
+	parts   keyIndex[partKey]
+
+	ops                     freeList[fetchOp]
+	lastSessionlessResponse atomic.Int64 // See fetchOp.lastResponse.
+}
+
+// reset resets the request and frees the memory of a large one.
+func (state *fetchState) reset() {
+	state.parts.reset()
 	n := 0
-	for i := range s.fetch.Topics {
-		n += len(s.fetch.Topics[i].Partitions)
-		s.fetch.Topics[i].Topic = ""
+	for i := range state.request.Topics {
+		n += len(state.request.Topics[i].Partitions)
+		state.request.Topics[i].Topic = ""
 	}
-	if n > maxReusedParts || cap(s.fetch.Topics) > maxReusedTopics || cap(s.fetch.ForgottenTopicsData) > 0 {
-		s.fetch = wire.FetchRequest{}
+	if n > maxReusedParts || cap(state.request.Topics) > maxReusedTopics || cap(state.request.ForgottenTopicsData) > 0 {
+		state.request = wire.FetchRequest{}
 	}
-	s.fetch.Reset()
+	state.request.Reset()
 }
 
 // fetchOp is a Fetch response under construction.
 type fetchOp struct {
-	session   *session
+	handler   *fetchHandler
+	state     *fetchState
 	call      call
 	maxBytes  int
 	minBytes  int
@@ -149,17 +181,17 @@ func (p *fetchPart) hasResult() bool {
 // begin reads the request's top-level fields. It returns false for an unknown isolation level.
 func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
-	f.call.client, f.call.ClientID = f.session.quotaClientID(c.client), nil // Both strings aliased the request frame, which is reused.
-	f.maxBytes = min(int(q.MaxBytes), int(f.session.opts.Config.FetchMaxBytes))
+	f.call.client, f.call.ClientID = f.handler.responder.quotaClientID(c), nil // Both strings aliased the request frame, which is reused.
+	f.maxBytes = min(int(q.MaxBytes), int(f.handler.config.FetchMaxBytes))
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
 	f.follower, f.durableStart = followerOf(q), q.DurableLogStart
 	f.inSession, f.sessionID, f.incremental = nil, 0, false
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
-	if f.follower.ID != model.NoNode && f.session.isPeer() {
+	if f.follower.ID != model.NoNode && f.handler.peers.isPeer(c.conn) {
 		f.isolation, f.call.quotaExempt = partition.ReadToLogEnd, true
 	} else {
-		f.maxBytes = f.session.throttle.fetch.maxPerRequest(c.user, c.client, f.maxBytes)
+		f.maxBytes = f.handler.throttle.fetch.maxPerRequest(c.user, c.client, f.maxBytes)
 	}
 	f.hidesMirrorBatches = f.isolation != partition.ReadToLogEnd && mishandlesMirrorBatches(c.Version, q)
 	f.minBytes = min(int(q.MinBytes), f.maxBytes)
@@ -175,7 +207,7 @@ func followerOf(q *wire.FetchRequest) isr.Follower {
 
 // resolvePartitions determines the partitions to fetch, from the request or from its fetch session.
 func (f *fetchOp) resolvePartitions(q *wire.FetchRequest) wire.ErrorCode {
-	sessions := f.session.fetchSessions
+	sessions := f.handler.fetchSessions
 	switch {
 	case f.call.Version < fetchInSessions || q.SessionEpoch == finalEpoch:
 		sessions.remove(q.SessionID)
@@ -194,8 +226,8 @@ func (f *fetchOp) resolvePartitions(q *wire.FetchRequest) wire.ErrorCode {
 
 // addAll adds each partition of a request once. If a partition appears twice, the last offset applies, as in Kafka.
 func (f *fetchOp) addAll(q *wire.FetchRequest) {
-	image := f.session.opts.Metadata.Image()
-	seen := &f.session.parts
+	image := f.handler.image()
+	seen := &f.state.parts
 	seen.reset()
 	for i := range q.Topics {
 		t := &q.Topics[i]
@@ -242,9 +274,9 @@ func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartit
 func (f *fetchOp) readAll() {
 	f.release()
 	left := f.maxBytes
-	image := f.session.opts.Metadata.Image()
+	image := f.handler.image()
 	f.throttleRate = f.rateOf(image)
-	f.isolated = f.isolation != partition.ReadToLogEnd && f.session.isIsolated()
+	f.isolated = f.isolation != partition.ReadToLogEnd && f.handler.leadership.isIsolated()
 	var t *metadata.Topic // The previous partition's topic, which is usually the same.
 	var denied error
 	for i := range f.parts {
@@ -278,16 +310,16 @@ func (f *fetchOp) readAll() {
 
 // authorize returns an error if the caller may not read a topic. A follower must be a node or have CLUSTER_ACTION.
 func (f *fetchOp) authorize(p *fetchPart, t *metadata.Topic) error {
-	s, name := f.session, p.topic
+	h, name := f.handler, p.topic
 	if t != nil {
 		name = t.Name // The topic may have been created since the session began.
 	}
 	switch {
 	case t == nil && f.byID(), f.isolation == partition.ReadToLogEnd:
 		return nil
-	case f.follower.ID != model.NoNode && s.authorizeCluster(&f.call, acl.ClusterAction):
+	case f.follower.ID != model.NoNode && h.auth.authorizeCluster(&f.call, acl.ClusterAction):
 		return nil
-	case f.follower.ID == model.NoNode && s.authorizeTopic(&f.call, acl.Read, name):
+	case f.follower.ID == model.NoNode && h.auth.authorizeTopic(&f.call, acl.Read, name):
 		return nil
 	}
 	return wire.TopicAuthorizationFailed
@@ -316,11 +348,11 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 	// A follower that requests no bytes is only reporting its position: see partition.Held.
 	want.MinOneBatch = f.bytes == 0 && (want.MaxBytes > 0 || f.isolation != partition.ReadToLogEnd)
 	want.MaxBytes = min(want.MaxBytes, left)
-	if held := f.session.replicationThrottle.wait(f, p); held > 0 {
+	if held := f.handler.replicationThrottle.wait(f, p); held > 0 {
 		f.throttledFor = max(f.throttledFor, held)
 		want.MaxBytes, want.MinOneBatch = 0, false
 	}
-	want.Follower, want.CatchingUp, want.Now = f.follower, !p.inSync, f.session.opts.Now()
+	want.Follower, want.CatchingUp, want.Now = f.follower, !p.inSync, f.handler.now()
 	want.Waker, want.Encrypted = f.call.response, f.call.response.Conn().IsEncrypted()
 	if !f.durableStart && p.cached != nil && p.cached.known {
 		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
@@ -337,7 +369,7 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 	} else {
 		f.read(p, want)
 	}
-	if f.isolated && p.err == nil && p.request.From >= p.read.State.Readable(f.isolation) && f.session.mayBeLedElsewhere(t.Partitions[p.index]) {
+	if f.isolated && p.err == nil && p.request.From >= p.read.State.Readable(f.isolation) && f.handler.leadership.mayBeLedElsewhere(t.Partitions[p.index]) {
 		p.err = wire.NotLeaderOrFollower
 	}
 }
@@ -370,7 +402,7 @@ func (f *fetchOp) topic(image *metadata.Image, p *fetchPart) *metadata.Topic {
 // find looks up the local replica, and distinguishes an unknown topic ID from an unknown partition.
 func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 	switch {
-	case f.session.opts.Starting: // The topic may exist, and a client would take an unknown one for deleted.
+	case f.handler.starting: // The topic may exist, and a client would take an unknown one for deleted.
 		return ErrNoReplica
 	case t == nil && f.byID():
 		p.missing = true
@@ -380,7 +412,7 @@ func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 		return wire.UnknownTopicOrPartition
 	}
 	var err error
-	p.partition, err = f.session.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: p.index})
+	p.partition, err = f.handler.replicas.Partition(model.Partition{Topic: t.Name, Index: p.index})
 	return err
 }
 
@@ -425,7 +457,7 @@ func (f *fetchOp) release() {
 
 // park waits for more records in any partition.
 func (f *fetchOp) park() {
-	now := f.session.opts.Now()
+	now := f.handler.now()
 	f.call.park(now)
 	f.deadline = now.Add(f.maxWait())
 	f.parked = true
@@ -449,7 +481,7 @@ func (f *fetchOp) setTimer(now time.Time) {
 func (f *fetchOp) await() {
 	if w := f.watch(); w != nil {
 		late := w.setWaker(f.call.response)
-		if w.rewatch(f.parts, f.session.opts.Now()) || late {
+		if w.rewatch(f.parts, f.handler.now()) || late {
 			f.call.response.Wake()
 		}
 		f.release()
@@ -491,20 +523,20 @@ func (f *fetchOp) Poll(a *listener.Response) {
 	}
 	f.readAll()
 	hurried := f.watch() != nil && a.BlocksNextRequest() // The follower has sent another request.
-	if f.isSatisfied() || hurried || !f.session.opts.Now().Before(f.expiry()) {
+	if f.isSatisfied() || hurried || !f.handler.now().Before(f.expiry()) {
 		f.timer.stop()
 		f.send()
 		return
 	}
 	if f.throttledFor > 0 || f.timerExtended != f.needsDisk() {
-		f.setTimer(f.session.opts.Now())
+		f.setTimer(f.handler.now())
 	}
 	f.await()
 }
 
 // Cancel cancels the waits when the connection has ended.
 func (f *fetchOp) Cancel() {
-	f.session.stats.unanswered(f.call.Key)
+	f.handler.stats.unanswered(f.call.Key)
 	f.timer.stop()
 	f.cancelWaits()
 	f.markUnsent()
@@ -522,10 +554,10 @@ func (f *fetchOp) markUnsent() {
 
 // reject responds with a top-level error.
 func (f *fetchOp) reject(e wire.ErrorCode) {
-	f.session.stats.FetchErrors.Add(1)
+	f.handler.stats.FetchErrors.Add(1)
 	r := wire.NewFetchResponse()
 	r.ErrorCode = int16(e)
-	f.session.reply(&f.call, r)
+	f.handler.responder.reply(&f.call, r)
 	f.free()
 }
 
@@ -542,8 +574,8 @@ func (f *fetchOp) rejectAll(q *wire.FetchRequest) {
 
 // send sends the response. The [listener.Response] takes ownership of the views.
 func (f *fetchOp) send() {
-	s, a := f.session, f.call.response
-	now := s.opts.Now()
+	h, a := f.handler, f.call.response
+	now := h.now()
 	if f.charge(now); f.call.throttleTime > 0 {
 		f.sendThrottled(now)
 		return
@@ -552,7 +584,7 @@ func (f *fetchOp) send() {
 		last.Store(now.UnixNano())
 	}
 	f.yield = f.yieldTime()
-	s.replicationThrottle.charge(f, now)
+	h.replicationThrottle.charge(f, now)
 	if w := f.watch(); w != nil {
 		w.rewatch(f.parts, now)
 	}
@@ -563,7 +595,7 @@ func (f *fetchOp) send() {
 	f.nameLeaders()
 	f.countSent()
 	out := f.encode(a.Buffer())
-	s.stats.responded(&f.call, now, len(out)+f.bytes)
+	h.stats.responded(&f.call, now, len(out)+f.bytes)
 	f.releaseSession()
 	a.Send(out)
 	f.free()
@@ -572,15 +604,15 @@ func (f *fetchOp) send() {
 // charge charges the response's bytes and processing time to the quotas. A throttled client gets no records, so its
 // bytes are refunded.
 func (f *fetchOp) charge(now time.Time) {
-	s, c := f.session, &f.call
-	s.chargeTime(c, now)
-	if f.follower.ID != model.NoNode || !s.throttle.fetch.enabled.Load() {
+	h, c := f.handler, &f.call
+	h.responder.chargeTime(c, now)
+	if f.follower.ID != model.NoNode || !h.throttle.fetch.enabled.Load() {
 		return
 	}
 	size := float64(f.size())
-	c.mute(s.throttle.fetch.charge(now, c.user, c.client, size))
+	c.mute(h.throttle.fetch.charge(now, c.user, c.client, size))
 	if c.throttleTime > 0 {
-		s.throttle.fetch.refund(now, c.user, c.client, size)
+		h.throttle.fetch.refund(now, c.user, c.client, size)
 	}
 }
 
@@ -607,7 +639,7 @@ func (f *fetchOp) sendThrottled(now time.Time) {
 	f.markUnsent()
 	f.release()
 	if f.inSession != nil && !f.incremental {
-		f.session.fetchSessions.remove(f.sessionID)
+		f.handler.fetchSessions.remove(f.sessionID)
 		f.sessionID = 0
 	}
 	r := wire.NewFetchResponse()
@@ -615,10 +647,10 @@ func (f *fetchOp) sendThrottled(now time.Time) {
 	f.call.setThrottleTime(r)
 	out, err := wire.AppendResponse(f.call.response.Buffer(), f.call.Version, f.call.CorrelationID, r)
 	if err != nil {
-		f.session.opts.Log.Error("cannot encode response", "api", f.call.Key, "version", f.call.Version, "err", err)
+		f.handler.log.Error("cannot encode response", "api", f.call.Key, "version", f.call.Version, "err", err)
 	}
 	f.releaseSession()
-	f.session.stats.responded(&f.call, now, len(out))
+	f.handler.stats.responded(&f.call, now, len(out))
 	f.call.response.Send(out)
 	f.free()
 }
@@ -653,7 +685,7 @@ func (f *fetchOp) free() {
 	f.parts = f.parts[:0]
 	f.dataWait = nil
 	if cap(f.parts) <= maxReusedParts {
-		f.session.fetches.put(f)
+		f.state.ops.put(f)
 	}
 }
 

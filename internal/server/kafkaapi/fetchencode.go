@@ -167,15 +167,15 @@ func (f *fetchOp) partCode(p *fetchPart) int16 {
 	if p.err == nil {
 		return 0
 	}
-	f.session.stats.FetchErrors.Add(1)
-	code := f.session.codeOf(p.err, &f.call)
+	f.handler.stats.FetchErrors.Add(1)
+	code := f.handler.responder.codeOf(p.err, &f.call)
 	if code == int16(wire.KafkaStorageError) && f.call.Version < firstFetchStorageError {
 		code = int16(wire.NotLeaderOrFollower)
 	}
 	if code == int16(wire.OffsetOutOfRange) && f.follower.ID < 0 && p.partition != nil {
-		f.session.logOutOfRange(&f.call, p.partition, &p.request)
+		f.handler.auditor.logOutOfRange(&f.call, p.partition, &p.request)
 	}
-	f.session.stats.failed(f.call.Key, wire.ErrorCode(code))
+	f.handler.stats.failed(f.call.Key, wire.ErrorCode(code))
 	return code
 }
 

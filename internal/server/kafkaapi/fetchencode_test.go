@@ -20,11 +20,12 @@ import (
 // The hand-written encoder produces the same bytes as the generated one in every version, for any response without
 // records: with and without sessions, errors, aborted transactions and diverging epochs.
 func TestFetchEncoderMatchesGeneratedCode(t *testing.T) {
-	s := &session{API: &API{opts: Options{Log: slog.New(slog.DiscardHandler)}, logLimit: newLogLimit(time.Now)}}
+	view := &nodeView{log: slog.New(slog.DiscardHandler), now: time.Now, logLimit: newLogLimit(time.Now)}
+	h := &fetchHandler{nodeView: view, responder: &responder{nodeView: view}, auditor: &auditor{nodeView: view}, stats: new(Stats)}
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		for v := int16(4); v <= 18; v++ {
-			f := randomFetchOp(r, s, v)
+			f := randomFetchOp(r, h, v)
 			want, err := wire.AppendResponse(nil, v, f.call.CorrelationID, generated(f))
 			if err != nil {
 				t.Fatal(err)
@@ -36,8 +37,8 @@ func TestFetchEncoderMatchesGeneratedCode(t *testing.T) {
 	}
 }
 
-func randomFetchOp(r *rand.Rand, s *session, v int16) *fetchOp {
-	f := &fetchOp{session: s, isolation: partition.Isolation(r.IntN(2))}
+func randomFetchOp(r *rand.Rand, h *fetchHandler, v int16) *fetchOp {
+	f := &fetchOp{handler: h, isolation: partition.Isolation(r.IntN(2))}
 	f.call = call{RequestHeader: wire.RequestHeader{Key: wire.FetchKey, Version: v, CorrelationID: int32(r.Uint32())}, response: new(listener.Response)}
 	if v >= fetchDiverging {
 		f.yield = time.Duration(r.IntN(2)) * time.Second

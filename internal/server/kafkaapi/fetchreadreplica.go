@@ -24,8 +24,8 @@ func (f *fetchOp) preferredReadReplica(p *fetchPart, t *metadata.Topic) model.No
 	if f.rack == "" {
 		return model.NoNode
 	}
-	if f.session.opts.Config.Cluster.Nearest {
-		image := f.session.opts.Metadata.Image()
+	if f.handler.config.Cluster.Nearest {
+		image := f.handler.image()
 		near := func(id model.NodeID) bool {
 			b := image.Broker(id)
 			return b != nil && !b.Fenced && b.Rack != nil && *b.Rack == f.rack

@@ -25,7 +25,7 @@ func (f *fetchOp) readRemote(p *fetchPart, want partition.ReadRequest) {
 	if f.remoteLoads < max(minRemoteLoads, f.maxBytes/remote.ChunkBytes) {
 		waker = f.call.response
 	}
-	p.read.View, p.aborted, p.err = f.session.opts.Tiering.Read(p.partition, want, p.read.State, waker)
+	p.read.View, p.aborted, p.err = f.handler.tiering.Read(p.partition, want, p.read.State, waker)
 	if errors.Is(p.err, tiering.ErrPending) || p.err == nil && p.read.View.Size() == 0 && want.From < p.read.State.Readable(want.Isolation) {
 		f.remoteLoads++
 	}
@@ -44,23 +44,23 @@ func (f *fetchOp) needsRemote() bool { return f.awaitsRemote && f.bytes == 0 && 
 
 // maxWait returns how long a parked fetch waits. As in Kafka, remote.fetch.max.wait.ms replaces the request's wait.
 func (f *fetchOp) maxWait() time.Duration {
-	if s := f.session; f.needsRemote() {
-		return s.configs.In(s.opts.Metadata.Image()).RemoteStorage.FetchWait
+	if h := f.handler; f.needsRemote() {
+		return h.configs.In(h.image()).RemoteStorage.FetchWait
 	}
 	return f.wait
 }
 
 // serveRemotePrefix responds to a follower that has got OFFSET_MOVED_TO_TIERED_STORAGE.
-func (s *session) serveRemotePrefix(c *call, request privateRequest) {
+func (h *fetchHandler) serveRemotePrefix(c *call, request privateRequest) {
 	q, ok := fetcher.ParsePrefixQuery(request.body)
 	if !ok {
-		s.rejectEnvelope(c, wire.InvalidRequest)
+		h.responder.rejectEnvelope(c, wire.InvalidRequest)
 		return
 	}
-	p := s.newCoordinatorCall(c)
-	s.serving.Go(func() { // The leader syncs a producer snapshot, and may have to rebuild it.
+	p := h.responder.newCoordinatorCall(c)
+	c.conn.serving.Go(func() { // The leader syncs a producer snapshot, and may have to rebuild it.
 		r := wire.NewEnvelopeResponse()
-		replica, err := s.replicaOf(s.opts.Metadata.Image().TopicByID(q.Topic), q.Partition)
+		replica, err := h.replicas.replicaOf(h.image().TopicByID(q.Topic), q.Partition)
 		var prefix partition.RemotePrefix
 		if err == nil {
 			prefix, err = replica.RemotePrefix(q.LeaderEpoch, q.LastTiered)

@@ -7,32 +7,32 @@ import (
 
 // serveRepairFetch returns verified batches of one partition to a node that repairs its own
 // replica. Unlike a follower's fetch, any replica serves it and it does not affect the ISR.
-func (s *session) serveRepairFetch(c *call, q *wire.FetchRequest) {
+func (h *fetchHandler) serveRepairFetch(c *call, q *wire.FetchRequest) {
 	c.quotaExempt = true
 	r := wire.NewFetchResponse()
 	if len(q.Topics) != 1 || len(q.Topics[0].Partitions) != 1 {
 		r.ErrorCode = int16(wire.InvalidRequest)
-		s.reply(c, r)
+		h.responder.reply(c, r)
 		return
 	}
 	in, t := &q.Topics[0].Partitions[0], wire.Extend(&r.Responses)
 	t.TopicID = q.Topics[0].TopicID
 	out := wire.Extend(&t.Partitions)
 	out.PartitionIndex = in.Partition
-	out.ErrorCode = s.codeOf(s.readForRepair(t.TopicID, in, out), c)
-	s.reply(c, r)
+	out.ErrorCode = h.responder.codeOf(h.readForRepair(t.TopicID, in, out), c)
+	h.responder.reply(c, r)
 }
 
-func (s *session) readForRepair(topic model.TopicID, in *wire.FetchRequestFetchPartition, out *wire.FetchResponsePartitionData) error {
-	replica, err := s.replicaOf(s.opts.Metadata.Image().TopicByID(topic), in.Partition)
+func (h *fetchHandler) readForRepair(topic model.TopicID, in *wire.FetchRequestFetchPartition, out *wire.FetchResponsePartitionData) error {
+	replica, err := h.replicas.replicaOf(h.image().TopicByID(topic), in.Partition)
 	if err != nil {
 		return err
 	}
 	out.LogStartOffset = int64(replica.Log().Start())
 	// Read cleanedEnd before the batches and removedEnd after them, so that both offsets are valid for the batches even
 	// if the log cleaner runs meanwhile.
-	cleanedEnd := s.opts.Replicas.CleanedEnd(replica.ID)
-	got, removedEnd, err := replica.ReadForRepair(model.Offset(in.FetchOffset), int(min(in.PartitionMaxBytes, int32(s.opts.Config.FetchMaxBytes))))
+	cleanedEnd := h.replicas.CleanedEnd(replica.ID)
+	got, removedEnd, err := replica.ReadForRepair(model.Offset(in.FetchOffset), int(min(in.PartitionMaxBytes, int32(h.config.FetchMaxBytes))))
 	if err != nil {
 		return err
 	}

@@ -248,12 +248,12 @@ func (f *fetchOp) loadSessionPartitions() {
 	parts := x.parts
 	if x.watch != nil {
 		// The response that creates a session must list all of its partitions.
-		if due := x.watch.take(parts, f.session.opts.Now()); f.incremental {
+		if due := x.watch.take(parts, f.handler.now()); f.incremental {
 			parts = due
 		}
 	}
 	w := f.idleWatch()
-	skipIdle := w != nil && !w.beginSelection(f.session.opts.Metadata.Image().End(), f.session.opts.Now())
+	skipIdle := w != nil && !w.beginSelection(f.handler.image().End(), f.handler.now())
 	f.parts = f.parts[:0]
 	for _, c := range parts {
 		if c.forgotten || skipIdle && c.isIdle() {
@@ -276,7 +276,7 @@ func (x *fetchSession) update(f *fetchOp, q *wire.FetchRequest) {
 	f.addAll(q)
 	x.put(f.parts)
 	f.parts = f.parts[:0]
-	image := f.session.opts.Metadata.Image()
+	image := f.handler.image()
 	gone := false
 	for i := range q.ForgottenTopicsData {
 		t := &q.ForgottenTopicsData[i]

@@ -17,13 +17,14 @@ import (
 
 // sessionSimulation runs random fetches against the cache and against a simple model.
 type sessionSimulation struct {
-	t     *testing.T
-	r     *rand.Rand
-	now   time.Time
-	cache *fetchSessionCache
-	conn  *session
-	model []*modelSession // The least recently used first.
-	busy  []*busyFetch
+	t       *testing.T
+	r       *rand.Rand
+	now     time.Time
+	cache   *fetchSessionCache
+	handler *fetchHandler
+	state   fetchState
+	model   []*modelSession // The least recently used first.
+	busy    []*busyFetch
 }
 
 type modelSession struct {
@@ -56,9 +57,9 @@ func TestFetchSessionCacheMatchesModel(t *testing.T) {
 	for seed := range uint64(60) {
 		w := &sessionSimulation{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
 		w.cache = newFetchSessionCache(modelSlots, func() time.Time { return w.now })
-		w.conn = &session{API: &API{fetchSessions: w.cache, opts: Options{
-			Config: &config.Broker{FetchMaxBytes: 1 << 20}, Now: func() time.Time { return w.now }, Metadata: noTopics{},
-		}}}
+		view := &nodeView{config: &config.Broker{FetchMaxBytes: 1 << 20}, now: func() time.Time { return w.now }, image: metadata.Empty}
+		noQuotas := new(throttle)
+		w.handler = &fetchHandler{nodeView: view, responder: &responder{throttle: noQuotas}, peers: new(peerPolicy), throttle: noQuotas, fetchSessions: w.cache}
 		for range 400 {
 			w.step(fmt.Sprintf("seed %d", seed))
 			if t.Failed() {
@@ -67,10 +68,6 @@ func TestFetchSessionCacheMatchesModel(t *testing.T) {
 		}
 	}
 }
-
-type noTopics struct{ Metadata }
-
-func (noTopics) Image() *metadata.Image { return metadata.Empty() }
 
 func (w *sessionSimulation) step(where string) {
 	w.now = w.now.Add(time.Duration(w.r.IntN(40)) * time.Second)
@@ -110,8 +107,8 @@ func (w *sessionSimulation) request(byID bool) (*fetchOp, *wire.FetchRequest, []
 			parts = putModel(parts, modelPart{key, model.Offset(y.FetchOffset)})
 		}
 	}
-	f := &fetchOp{session: w.conn}
-	f.begin(&call{RequestHeader: wire.RequestHeader{Key: wire.FetchKey, Version: version}}, q)
+	f := &fetchOp{handler: w.handler, state: &w.state}
+	f.begin(&call{RequestHeader: wire.RequestHeader{Key: wire.FetchKey, Version: version}, conn: new(connection)}, q)
 	return f, q, parts
 }
 

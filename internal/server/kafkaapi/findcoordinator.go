@@ -17,10 +17,10 @@ type coordinatorLocation struct {
 }
 
 // findCoordinator returns the coordinator for each key. The first request creates the coordinator's internal topic.
-func (s *session) findCoordinator(c *call, q *wire.FindCoordinatorRequest) wire.Response {
+func (h *metadataHandler) findCoordinator(c *call, q *wire.FindCoordinatorRequest) wire.Response {
 	r := wire.NewFindCoordinatorResponse()
 	if c.Version < 4 {
-		f := s.coordinatorOf(c, q.KeyType, q.CoordinatorKey)
+		f := h.coordinatorOf(c, q.KeyType, q.CoordinatorKey)
 		message := "NONE"
 		if f.code != wire.None {
 			message = f.code.Message()
@@ -29,7 +29,7 @@ func (s *session) findCoordinator(c *call, q *wire.FindCoordinatorRequest) wire.
 		return r
 	}
 	for _, key := range q.CoordinatorKeys {
-		f := s.coordinatorOf(c, q.KeyType, key)
+		f := h.coordinatorOf(c, q.KeyType, key)
 		x := wire.Extend(&r.Coordinators)
 		x.Key, x.ErrorCode, x.NodeID, x.Host, x.Port = key, int16(f.code), int32(f.node), f.address.Host, f.address.Port
 		if q.KeyType < groupCoordinator || q.KeyType > shareCoordinator || f.code == wire.ClusterAuthorizationFailed {
@@ -50,17 +50,17 @@ func noCoordinator(e wire.ErrorCode) coordinatorLocation {
 	return coordinatorLocation{code: e, node: model.NoNode, address: Address{Port: -1}}
 }
 
-func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLocation {
+func (h *metadataHandler) coordinatorOf(c *call, keyType int8, key string) coordinatorLocation {
 	topic := controller.OffsetsTopic
 	sharePartition, isShareKey := share.ParseKey(key)
 	switch {
 	case keyType < groupCoordinator || keyType > shareCoordinator:
 		return noCoordinator(wire.InvalidRequest)
-	case keyType == groupCoordinator && !s.authorize(c, acl.Describe, acl.Group, key):
+	case keyType == groupCoordinator && !h.auth.authorize(c, acl.Describe, acl.Group, key):
 		return noCoordinator(wire.GroupAuthorizationFailed)
-	case keyType == txnCoordinator && !s.authorize(c, acl.Describe, acl.TransactionalID, key):
+	case keyType == txnCoordinator && !h.auth.authorize(c, acl.Describe, acl.TransactionalID, key):
 		return noCoordinator(wire.TransactionalIDAuthorizationFailed)
-	case keyType == shareCoordinator && !s.authorizeCluster(c, acl.ClusterAction):
+	case keyType == shareCoordinator && !h.auth.authorizeCluster(c, acl.ClusterAction):
 		return noCoordinator(wire.ClusterAuthorizationFailed)
 	case keyType == shareCoordinator && (c.Version < 6 || !isShareKey):
 		return noCoordinator(wire.InvalidRequest)
@@ -69,15 +69,15 @@ func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLo
 	case keyType == txnCoordinator:
 		topic = controller.TransactionsTopic
 	}
-	t, err := s.stateTopic(topic)
+	t, err := h.stateTopics.stateTopic(c, topic)
 	if err != nil {
 		return noCoordinator(code(err))
 	}
-	leader, e := s.leader(t, int(coordinator.Partition(key, int32(len(t.Partitions)))))
+	leader, e := h.leader(c, t, int(coordinator.Partition(key, int32(len(t.Partitions)))))
 	if e != wire.None {
 		return noCoordinator(wire.CoordinatorNotAvailable)
 	}
-	at, ok := s.address(s.opts.Metadata.Image().Broker(leader))
+	at, ok := h.address(c.conn, h.image().Broker(leader))
 	if !ok {
 		return noCoordinator(wire.CoordinatorNotAvailable)
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -46,48 +47,60 @@ type Cluster interface {
 	CertificatePrincipal(listener string) string
 }
 
+// controllerLink changes the cluster metadata. It proposes a change if this node is the active controller, and forwards
+// the request otherwise.
+type controllerLink struct {
+	*nodeView
+	auditor     *auditor
+	stats       *Stats
+	throttle    *throttle
+	cluster     Cluster
+	metadataLog Metadata
+	rules       controller.Rules
+}
+
 // forwardTimeout is how long a forwarded request waits for a controller. It is below the request timeout of
 // Kafka's clients. Requests that can succeed without a controller wait less.
 const forwardTimeout = 25 * time.Second
 
 // onController wraps a handler that runs on the active controller, forwarding the request if needed. The handler may
 // return nil and respond later.
-func onController[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
-	return onControllerUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
+func onController[Q wire.Request](serve func(*call, Q) wire.Response) func(*session, *call) {
+	return onControllerUnless(func(*call, Q) wire.Response { return nil }, serve)
 }
 
 // onControllerUnless is like onController, but first calls reject, a check that only the receiving node can make. If
 // reject returns a response, that response is sent.
-func onControllerUnless[Q wire.Request](reject, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
+func onControllerUnless[Q wire.Request](reject, serve func(*call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
-		if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-			s.malformed(c.response, c.RequestHeader, err)
+		if err := q.ReadFrom(&s.conn.reader, c.Version); err != nil {
+			s.api.responder.malformed(c.response, c.RequestHeader, err)
 			return
 		}
-		if r := reject(s, c, q); r != nil {
-			s.reply(c, r)
+		if r := reject(c, q); r != nil {
+			s.api.responder.reply(c, r)
 			return
 		}
-		if s.mustForward(c) && s.forward(c) {
+		if s.api.controller.mustForward(c) && s.api.controller.forward(c) {
 			return
 		}
-		if r := serve(s, c, q); r != nil { // With no controller, the handler itself produces the error.
-			s.reply(c, r)
+		if r := serve(c, q); r != nil { // With no controller, the handler itself produces the error.
+			s.api.responder.reply(c, r)
 		}
 	}
 }
 
 // mustForward reports whether a request must be forwarded to the controller. A forwarded request is never forwarded
 // again.
-func (s *session) mustForward(c *call) bool {
-	return s.opts.Cluster != nil && c.envelope == nil && !s.opts.Cluster.Leads()
+func (l *controllerLink) mustForward(c *call) bool {
+	return l.cluster != nil && c.envelope == nil && !l.cluster.Leads()
 }
 
 // forward forwards a request unchanged and relays the response. It returns false if there is no controller.
-func (s *session) forward(c *call) bool {
-	resp, ok := s.runOnController(bytes.Clone(s.frame), forwardTimeout)
+func (l *controllerLink) forward(c *call) bool {
+	resp, ok := l.runOnController(c, bytes.Clone(c.conn.frame), forwardTimeout)
 	if !ok {
 		return false
 	}
@@ -96,17 +109,17 @@ func (s *session) forward(c *call) bool {
 	}
 	out, start := wire.BeginFrame(c.response.Buffer())
 	out = wire.EndFrame(append(out, resp...), start)
-	s.stats.responded(c, s.opts.Now(), len(out))
+	l.stats.responded(c, l.now(), len(out))
 	c.response.Send(out)
 	return true
 }
 
 // runOnController runs a client's request on the active controller and returns the response. Neither the request nor
 // the response has a size prefix. It returns false if there is no controller.
-func (s *session) runOnController(request []byte, timeout time.Duration) (resp []byte, ok bool) {
+func (l *controllerLink) runOnController(c *call, request []byte, timeout time.Duration) (resp []byte, ok bool) {
 	q := wire.NewEnvelopeRequest()
-	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(s.user, s.byToken), encodeHost(s.conn.RemoteAddr())
-	r, err := s.sendToController(q, timeout)
+	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(c.conn.user, c.conn.byToken), encodeHost(c.conn.socket.RemoteAddr())
+	r, err := l.sendToController(c, q, timeout)
 	if err != nil {
 		return nil, false
 	}
@@ -118,12 +131,12 @@ func (s *session) runOnController(request []byte, timeout time.Duration) (resp [
 }
 
 // forwardOwn is runOnController for a request that this node built on its client's behalf.
-func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, timeout time.Duration) (wire.Response, bool) {
+func (l *controllerLink) forwardOwn(c *call, h wire.RequestHeader, q wire.Request, timeout time.Duration) (wire.Response, bool) {
 	request, err := wire.AppendRequest(nil, h, q)
 	if err != nil {
 		return nil, false
 	}
-	resp, ok := s.runOnController(request[wire.FrameSizeBytes:], timeout)
+	resp, ok := l.runOnController(c, request[wire.FrameSizeBytes:], timeout)
 	if !ok {
 		return nil, false
 	}
@@ -140,17 +153,17 @@ func decodeForwardedResponse(to wire.RequestHeader, resp []byte) (wire.Response,
 
 // sendToController sends a request to the active controller on another node, and waits until this node has applied the
 // result.
-func (s *session) sendToController(q wire.Request, timeout time.Duration) (wire.Response, error) {
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+func (l *controllerLink) sendToController(c *call, q wire.Request, timeout time.Duration) (wire.Response, error) {
+	began := l.now()
+	defer func() { c.idle += l.now().Sub(began) }()
+	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
-	resp, err := s.opts.Cluster.Ask(ctx, q)
+	resp, err := l.cluster.Ask(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	// The change is committed even if this node does not catch up in time.
-	_ = s.opts.Cluster.CatchUp(ctx)
+	_ = l.cluster.CatchUp(ctx)
 	return resp, nil
 }
 

@@ -9,8 +9,8 @@ import (
 
 // forwardConfigs forwards the config changes of one request, each for a distinct resource, to the active controller
 // and returns their results. It returns false if there is no controller.
-func (s *session) forwardConfigs(c *call, changes []controller.ConfigChange, validateOnly bool) ([]error, bool) {
-	resp, ok := s.forwardOwn(c.RequestHeader, configsRequest(changes, validateOnly), forwardTimeout)
+func (h *configHandler) forwardConfigs(c *call, changes []controller.ConfigChange, validateOnly bool) ([]error, bool) {
+	resp, ok := h.controller.forwardOwn(c, c.RequestHeader, configsRequest(changes, validateOnly), forwardTimeout)
 	if !ok {
 		return nil, false
 	}

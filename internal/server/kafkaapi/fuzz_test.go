@@ -19,7 +19,7 @@ func maxFuzzAlloc(frame int) uint64 { return uint64(frame)*1024 + 4<<20 }
 // silent. The next request must get a response unless the connection is closed. Nothing may panic, and memory is
 // bounded by the request's size.
 func FuzzHandle(f *testing.F) {
-	for _, op := range operations() {
+	for _, op := range supportedAPIs() {
 		api, _ := wire.LookupAPI(op.key)
 		for _, v := range []int16{op.min, op.max} {
 			f.Add(seedRequest(f, api, v))

@@ -11,27 +11,27 @@ import (
 // The functions returned here outlive the call, because coordinators respond from other goroutines.
 
 // groupOperations returns authorizedOperations for groups.
-func (s *session) groupOperations(c *call) func(group string) int32 {
+func (a *accessControl) groupOperations(c *call) func(group string) int32 {
 	of := *c
-	return func(group string) int32 { return s.authorizedOperations(&of, acl.Group, group) }
+	return func(group string) int32 { return a.authorizedOperations(&of, acl.Group, group) }
 }
 
 // groupFilter returns the filter for group listings. A caller that may describe the cluster sees all groups.
-func (s *session) groupFilter(c *call) func(group string) bool {
-	if s.isVisible(c, acl.Cluster, acl.ClusterName) {
+func (a *accessControl) groupFilter(c *call) func(group string) bool {
+	if a.isVisible(c, acl.Cluster, acl.ClusterName) {
 		return func(string) bool { return true }
 	}
 	of := *c
-	return func(group string) bool { return s.isVisible(&of, acl.Group, group) }
+	return func(group string) bool { return a.isVisible(&of, acl.Group, group) }
 }
 
 // splitByAuthorization splits a request's topics into authorized and denied. Unknown topic IDs count as authorized and are
 // rejected later.
-func splitByAuthorization[T any](s *session, c *call, o acl.Operation, topics []T, named func(*T) (string, model.TopicID)) (allowed, denied []T) {
-	if s.authorizer() == nil {
+func splitByAuthorization[T any](a *accessControl, c *call, o acl.Operation, topics []T, named func(*T) (string, model.TopicID)) (allowed, denied []T) {
+	if a.authorizer() == nil {
 		return topics, nil
 	}
-	image := s.opts.Metadata.Image()
+	image := a.image()
 	for i := range topics {
 		name, id := named(&topics[i])
 		known := id.IsZero()
@@ -40,7 +40,7 @@ func splitByAuthorization[T any](s *session, c *call, o acl.Operation, topics []
 				name, known = t.Name, true
 			}
 		}
-		if known && !s.authorizeTopic(c, o, name) {
+		if known && !a.authorizeTopic(c, o, name) {
 			denied = append(denied, topics[i])
 		} else {
 			allowed = append(allowed, topics[i])
@@ -51,11 +51,11 @@ func splitByAuthorization[T any](s *session, c *call, o acl.Operation, topics []
 
 // hideOffsets removes unauthorized topics from an OffsetFetch. Topics that the request names get
 // TOPIC_AUTHORIZATION_FAILED.
-func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
-	if s.authorizer() == nil {
+func (h *groupHandler) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
+	if h.auth.authorizer() == nil {
 		return
 	}
-	sees := s.topicFilter(c)
+	sees := h.auth.topicFilter(c)
 	if q.Topics == nil {
 		c.amend = func(r wire.Response) {
 			of := r.(*wire.OffsetFetchResponse)
@@ -63,7 +63,7 @@ func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
 		}
 		return
 	}
-	allowed, denied := splitByAuthorization(s, c, acl.Describe, q.Topics, func(t *wire.OffsetFetchRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
+	allowed, denied := splitByAuthorization(h.auth, c, acl.Describe, q.Topics, func(t *wire.OffsetFetchRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
 	if len(denied) == 0 {
 		return
 	}
@@ -85,22 +85,22 @@ func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
 }
 
 // hideGroupOffsets is hideOffsets for a request of several groups.
-func (s *session) hideGroupOffsets(c *call, groups []wire.OffsetFetchRequestGroup) {
-	if s.authorizer() == nil {
+func (h *groupHandler) hideGroupOffsets(c *call, groups []wire.OffsetFetchRequestGroup) {
+	if h.auth.authorizer() == nil {
 		return
 	}
-	sees, denied := s.topicFilter(c), map[string][]wire.OffsetFetchRequestTopics{}
+	sees, denied := h.auth.topicFilter(c), map[string][]wire.OffsetFetchRequestTopics{}
 	all := map[string]bool{}
 	for i := range groups {
 		g := &groups[i]
 		if all[g.GroupID] = g.Topics == nil; g.Topics == nil {
 			continue
 		}
-		allowed, not := splitByAuthorization(s, c, acl.Describe, g.Topics, func(t *wire.OffsetFetchRequestTopics) (string, model.TopicID) { return t.Name, t.TopicID })
+		allowed, not := splitByAuthorization(h.auth, c, acl.Describe, g.Topics, func(t *wire.OffsetFetchRequestTopics) (string, model.TopicID) { return t.Name, t.TopicID })
 		g.Topics, denied[g.GroupID] = append([]wire.OffsetFetchRequestTopics{}, allowed...), not
 	}
 	c.amend = func(r wire.Response) {
-		of, image := r.(*wire.OffsetFetchResponse), s.opts.Metadata.Image()
+		of, image := r.(*wire.OffsetFetchResponse), h.image()
 		for i := range of.Groups {
 			g := &of.Groups[i]
 			if g.ErrorCode != 0 {

@@ -8,9 +8,20 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (s *session) joinGroup(c *call, q *wire.JoinGroupRequest) {
+// groupHandler serves classic and consumer groups and their committed offsets. It also lists and deletes groups of all
+// types.
+type groupHandler struct {
+	*nodeView
+	responder        *responder
+	auditor          *auditor
+	auth             *accessControl
+	router           *groupRouter
+	groupCoordinator Coordinator
+}
+
+func (h *groupHandler) joinGroup(c *call, q *wire.JoinGroupRequest) {
 	member, version := strings.Clone(q.MemberID), c.Version // A join may wait a long time and must not retain the frame.
-	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+	h.router.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewJoinGroupResponse()
 		r.ErrorCode, r.MemberID = int16(e), member
 		if e == wire.GroupAuthorizationFailed {
@@ -23,55 +34,55 @@ func (s *session) joinGroup(c *call, q *wire.JoinGroupRequest) {
 	})
 }
 
-func (s *session) syncGroup(c *call, q *wire.SyncGroupRequest) {
-	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+func (h *groupHandler) syncGroup(c *call, q *wire.SyncGroupRequest) {
+	h.router.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewSyncGroupResponse()
 		r.ErrorCode = int16(e)
 		return r
 	})
 }
 
-func (s *session) heartbeat(c *call, q *wire.HeartbeatRequest) {
-	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+func (h *groupHandler) heartbeat(c *call, q *wire.HeartbeatRequest) {
+	h.router.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewHeartbeatResponse()
 		r.ErrorCode = int16(e)
 		return r
 	})
 }
 
-func (s *session) leaveGroup(c *call, q *wire.LeaveGroupRequest) {
-	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+func (h *groupHandler) leaveGroup(c *call, q *wire.LeaveGroupRequest) {
+	h.router.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewLeaveGroupResponse()
 		r.ErrorCode = int16(e)
 		return r
 	})
 }
 
-func (s *session) consumerGroupHeartbeat(c *call, q *wire.ConsumerGroupHeartbeatRequest) {
+func (h *groupHandler) consumerGroupHeartbeat(c *call, q *wire.ConsumerGroupHeartbeatRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewConsumerGroupHeartbeatResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
-	if !s.consumerProtocolEnabled() {
-		s.reply(c, rejected(wire.UnsupportedVersion))
+	if !h.consumerProtocolEnabled() {
+		h.responder.reply(c, rejected(wire.UnsupportedVersion))
 		return
 	}
-	if !s.authorize(c, acl.Read, acl.Group, q.GroupID) {
-		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+	if !h.auth.authorize(c, acl.Read, acl.Group, q.GroupID) {
+		h.responder.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
 	for _, topic := range q.SubscribedTopicNames {
-		if !s.authorizeTopic(c, acl.Describe, topic) {
-			s.reply(c, rejected(wire.TopicAuthorizationFailed))
+		if !h.auth.authorizeTopic(c, acl.Describe, topic) {
+			h.responder.reply(c, rejected(wire.TopicAuthorizationFailed))
 			return
 		}
 	}
-	s.submitToGroup(c, q.GroupID, q, rejected)
+	h.router.submitToGroup(c, q.GroupID, q, rejected)
 }
 
 // consumerProtocolEnabled reports whether the consumer group protocol is enabled. If not, clients get that error whether or
 // not a coordinator exists.
-func (s *session) consumerProtocolEnabled() bool {
-	return group.ConsumerProtocolEnabled(&s.opts.Config.Coordinators.Groups, s.opts.Metadata.Image())
+func (h *groupHandler) consumerProtocolEnabled() bool {
+	return group.ConsumerProtocolEnabled(&h.config.Coordinators.Groups, h.image())
 }

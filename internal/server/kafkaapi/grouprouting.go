@@ -9,9 +9,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// groupRouter passes the requests of all group types to the shards of the group coordinator.
+type groupRouter struct {
+	*nodeView
+	responder        *responder
+	auth             *accessControl
+	groupCoordinator Coordinator
+}
+
 // groupInput builds the input for a group's shard.
-func (s *session) groupInput(c *call, body wire.Request) group.Request {
-	return group.Request{Body: body, Version: c.Version, ClientID: c.client, ClientHost: clientHost(s.conn.RemoteAddr()), Bytes: readBytes * c.bytes, CanDescribe: s.topicFilter(c)}
+func (gr *groupRouter) groupInput(c *call, body wire.Request) group.Request {
+	return group.Request{Body: body, Version: c.Version, ClientID: c.client, ClientHost: clientHost(c.conn.socket.RemoteAddr()), Bytes: readBytes * c.bytes, CanDescribe: gr.auth.topicFilter(c)}
 }
 
 // clientHost formats a client's address as Kafka does.
@@ -23,22 +31,22 @@ func clientHost(a net.Addr) string {
 }
 
 // submitAsMember is submitToGroup after checking READ on the group.
-func (s *session) submitAsMember(c *call, id string, body wire.Request, rejected func(wire.ErrorCode) wire.Response) {
-	if !s.authorize(c, acl.Read, acl.Group, id) {
-		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+func (gr *groupRouter) submitAsMember(c *call, id string, body wire.Request, rejected func(wire.ErrorCode) wire.Response) {
+	if !gr.auth.authorize(c, acl.Read, acl.Group, id) {
+		gr.responder.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
-	s.submitToGroup(c, id, body, rejected)
+	gr.submitToGroup(c, id, body, rejected)
 }
 
 // submitToGroup submits a request to a group's shard. rejected builds the response for an error.
-func (s *session) submitToGroup(c *call, id string, body wire.Request, rejected func(wire.ErrorCode) wire.Response) {
-	shard := s.groupShard(id)
+func (gr *groupRouter) submitToGroup(c *call, id string, body wire.Request, rejected func(wire.ErrorCode) wire.Response) {
+	shard := gr.groupShard(id)
 	if shard < 0 {
-		s.reply(c, rejected(wire.NotCoordinator))
+		gr.responder.reply(c, rejected(wire.NotCoordinator))
 		return
 	}
-	s.submit(c, s.opts.Groups, coordinatorKey{"group", id}, shard, s.groupInput(c, body), rejected)
+	gr.responder.submit(c, gr.groupCoordinator, coordinatorKey{"group", id}, shard, gr.groupInput(c, body), rejected)
 }
 
 // shardPart is one shard's part of a request for several groups.
@@ -59,15 +67,15 @@ func (p *shardPart) pick(all []string) []string {
 
 // byShard splits a request's groups by shard. It sets an error for each unauthorized group and leaves that group
 // out. If the offsets topic does not exist, it leaves out all groups.
-func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id string, e *int16)) (parts []shardPart) {
+func (gr *groupRouter) byShard(c *call, o acl.Operation, n int, group func(i int) (id string, e *int16)) (parts []shardPart) {
 	var seen keyIndex[int32]
 	for i := range n {
 		id, e := group(i)
-		if !s.authorize(c, o, acl.Group, id) {
+		if !gr.auth.authorize(c, o, acl.Group, id) {
 			*e = int16(wire.GroupAuthorizationFailed)
 			continue
 		}
-		shard := s.groupShard(id)
+		shard := gr.groupShard(id)
 		if shard < 0 {
 			continue
 		}
@@ -81,12 +89,12 @@ func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id
 }
 
 // gather submits all parts, passes each result to take, and responds.
-func (s *session) gather(c *call, parts []shardPart, take func(p shardPart, got any, e wire.ErrorCode), whole func() wire.Response) {
+func (gr *groupRouter) gather(c *call, parts []shardPart, take func(p shardPart, got any, e wire.ErrorCode), whole func() wire.Response) {
 	inputs := make([]shardInput, 0, len(parts))
 	for _, p := range parts {
 		inputs = append(inputs, shardInput{p.shard, p.in})
 	}
-	s.submitAll(c, s.opts.Groups, inputs, func(got []any, errs []error) wire.Response {
+	gr.responder.submitAll(c, gr.groupCoordinator, inputs, func(got []any, errs []error) wire.Response {
 		for i, p := range parts {
 			take(p, got[i], code(errs[i]))
 		}

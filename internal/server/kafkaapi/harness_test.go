@@ -391,3 +391,10 @@ func fetch(topic string, indexes ...int32) *wire.FetchRequest {
 	q.Topics = []wire.FetchRequestFetchTopic{t}
 	return q
 }
+
+// replace changes some dependencies of the handlers. It resets their state, so call it before the requests of the test.
+func (n *node) replace(change func(*Options)) {
+	change(&n.api.opts)
+	n.api.initServices()
+	n.api.initHandlers()
+}

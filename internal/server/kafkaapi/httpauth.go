@@ -29,38 +29,40 @@ type listenerSASL struct {
 	*config.SASL
 }
 
-func (a *API) httpAuth() *httpAuth {
-	c := a.configs.In(a.opts.Metadata.Image())
-	if cached := a.httpAuthCache.Load(); cached != nil && cached.config == c {
+func (h *authnHandler) httpAuth() *httpAuth {
+	c := h.configs.In(h.image())
+	if cached := h.httpAuthCache.Load(); cached != nil && cached.config == c {
 		return cached
 	}
-	h := &httpAuth{config: c, acceptsCertificates: c.HasOwnClientAuth(config.HTTPListener), principalRules: sync.OnceValues(a.parseHTTPPrincipalRules)}
+	x := &httpAuth{config: c, acceptsCertificates: c.HasOwnClientAuth(config.HTTPListener), principalRules: sync.OnceValues(h.parseHTTPPrincipalRules)}
 	for _, l := range c.Listeners {
 		if slices.Contains(c.Cluster.Controllers, l.Name) {
 			continue
 		}
-		h.required = h.required || c.AuthenticatesClients(l)
+		x.required = x.required || c.AuthenticatesClients(l)
 		if l.Authenticated() {
-			h.sasl = append(h.sasl, listenerSASL{l.Name, c.SASL(l.Name)})
+			x.sasl = append(x.sasl, listenerSASL{l.Name, c.SASL(l.Name)})
 		} else if c.AuthenticatesClients(l) {
-			h.acceptsCertificates = true
+			x.acceptsCertificates = true
 		}
 	}
-	a.httpAuthCache.Store(h)
-	return h
+	h.httpAuthCache.Store(x)
+	return x
 }
 
 // RequiresAuthentication reports whether any listener that clients can use authenticates them.
-func (a *API) RequiresAuthentication() bool { return a.httpAuth().required }
+func (a *API) RequiresAuthentication() bool { return a.authn.requiresAuthentication() }
+
+func (h *authnHandler) requiresAuthentication() bool { return h.httpAuth().required }
 
 // AcceptsCertificates reports whether a client certificate alone authenticates an HTTP client. If all Kafka clients
 // must authenticate with SASL, an inherited ssl.client.auth is not enough, because HTTP would then be a way around
 // SASL.
-func (a *API) AcceptsCertificates() bool { return a.httpAuth().acceptsCertificates }
+func (a *API) AcceptsCertificates() bool { return a.authn.httpAuth().acceptsCertificates }
 
 // ReauthInterval returns the shortest connections.max.reauth.ms of the client listeners, or 0 if none has one.
 func (a *API) ReauthInterval() (shortest time.Duration) {
-	for _, l := range a.httpAuth().sasl {
+	for _, l := range a.authn.httpAuth().sasl {
 		for _, lifetime := range l.SessionLifetime {
 			if lifetime > 0 && (shortest == 0 || lifetime < shortest) {
 				shortest = lifetime
@@ -72,10 +74,10 @@ func (a *API) ReauthInterval() (shortest time.Duration) {
 
 // CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
 func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
-	listeners := a.httpAuth().sasl
-	for _, check := range []func(*authn.Users, []string, string, string) bool{a.passwords.Knows, a.passwords.Verify} {
+	listeners := a.authn.httpAuth().sasl
+	for _, check := range []func(*authn.Users, []string, string, string) bool{a.authn.passwords.Knows, a.authn.passwords.Verify} {
 		for _, settings := range listeners {
-			users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
+			users := authn.Users{Plain: settings.Plain, Scram: a.authn.scramKeysOf}
 			if checkUser(user) == nil && check(&users, settings.Mechanisms, user, password) {
 				return true, 0
 			}
@@ -88,9 +90,9 @@ func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.D
 // CheckToken returns the user and expiry of a token that some listener would accept by OAUTHBEARER.
 func (a *API) CheckToken(ctx context.Context, token string) (user string, until time.Time, err error) {
 	err = errors.New("no listener enables OAUTHBEARER")
-	for _, l := range a.httpAuth().sasl {
+	for _, l := range a.authn.httpAuth().sasl {
 		if l.Tokens != nil {
-			if user, until, err = a.validatorFor(l.name, l.Tokens).User(ctx, token); err == nil {
+			if user, until, err = a.authn.validatorFor(l.name, l.Tokens).User(ctx, token); err == nil {
 				return user, until, checkUser(user)
 			}
 		}
@@ -98,8 +100,8 @@ func (a *API) CheckToken(ctx context.Context, token string) (user string, until 
 	return "", time.Time{}, err
 }
 
-func (a *API) parseHTTPPrincipalRules() (none keystore.PrincipalMapper, err error) {
-	settings := a.opts.Config.TLS(config.HTTPListener)
+func (h *authnHandler) parseHTTPPrincipalRules() (none keystore.PrincipalMapper, err error) {
+	settings := h.config.TLS(config.HTTPListener)
 	if settings.Truststore == "" && settings.Trusted == "" { // Without a truststore, a certificate from any public CA could claim a principal.
 		return none, errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
 	}
@@ -108,7 +110,7 @@ func (a *API) parseHTTPPrincipalRules() (none keystore.PrincipalMapper, err erro
 
 // CertificateUser returns the user of a client certificate that the HTTP listener has verified.
 func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
-	names, err := a.httpAuth().principalRules()
+	names, err := a.authn.httpAuth().principalRules()
 	if err != nil {
 		return "", err
 	}
@@ -122,7 +124,7 @@ func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
 // LogFailedAuthentication logs the failure of an HTTP client, at a limited rate.
 func (a *API) LogFailedAuthentication(err error) {
 	a.stats.FailedAuthentications.Add(1)
-	if a.logLimit.allow() {
+	if a.view.logLimit.allow() {
 		a.opts.Log.Warn("HTTP authentication failed", "err", err)
 	}
 }

@@ -7,34 +7,34 @@ import (
 
 // initProducerID assigns a producer ID: directly for an idempotent producer, through the coordinator for a
 // transactional one.
-func (s *session) initProducerID(c *call, q *wire.InitProducerIDRequest) {
+func (h *txnHandler) initProducerID(c *call, q *wire.InitProducerIDRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewInitProducerIDResponse()
 		r.ErrorCode, r.ProducerEpoch = int16(e), -1
 		return r
 	}
 	switch {
-	case q.TransactionalID != nil && !s.authorize(c, acl.Write, acl.TransactionalID, *q.TransactionalID):
-		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
-	case q.TransactionalID != nil && q.Enable2Pc && !s.authorize(c, acl.TwoPhaseCommit, acl.TransactionalID, *q.TransactionalID):
-		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
-	case q.TransactionalID == nil && !s.authorizeProducerID(c):
-		s.reply(c, rejected(wire.ClusterAuthorizationFailed))
+	case q.TransactionalID != nil && !h.auth.authorize(c, acl.Write, acl.TransactionalID, *q.TransactionalID):
+		h.responder.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+	case q.TransactionalID != nil && q.Enable2Pc && !h.auth.authorize(c, acl.TwoPhaseCommit, acl.TransactionalID, *q.TransactionalID):
+		h.responder.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+	case q.TransactionalID == nil && !h.auth.authorizeProducerID(c):
+		h.responder.reply(c, rejected(wire.ClusterAuthorizationFailed))
 	case (q.ProducerID == -1) != (q.ProducerEpoch == -1): // The producer id and epoch must be given together.
-		s.reply(c, rejected(wire.InvalidRequest))
+		h.responder.reply(c, rejected(wire.InvalidRequest))
 	case q.TransactionalID == nil:
-		s.reply(c, s.idempotentProducer(c, rejected))
+		h.responder.reply(c, h.idempotentProducer(c, rejected))
 	case *q.TransactionalID == "":
-		s.reply(c, rejected(wire.InvalidRequest))
+		h.responder.reply(c, rejected(wire.InvalidRequest))
 	default:
-		s.submitToTxn(c, *q.TransactionalID, txnInput(c, q), rejected)
+		h.submitToTxn(c, *q.TransactionalID, txnInput(c, q), rejected)
 	}
 }
 
-func (s *session) idempotentProducer(c *call, rejected func(wire.ErrorCode) wire.Response) wire.Response {
-	id, err := s.newProducerID()
+func (h *txnHandler) idempotentProducer(c *call, rejected func(wire.ErrorCode) wire.Response) wire.Response {
+	id, err := h.newProducerID(c)
 	if err != nil {
-		return rejected(wire.ErrorCode(s.codeOf(err, c)))
+		return rejected(wire.ErrorCode(h.responder.codeOf(err, c)))
 	}
 	r := wire.NewInitProducerIDResponse()
 	r.ProducerID, r.ProducerEpoch = int64(id), 0

@@ -21,6 +21,16 @@ import (
 // writes, which would be lost or never acknowledged. It still serves committed records, which remain committed. A
 // consumer that has read all of them is told to look for another leader.
 
+// leadership reports whether this node may have lost the leadership of a partition without learning of it, because the
+// node is isolated or stalled.
+type leadership struct {
+	*nodeView
+	isolated func() bool
+	stalled  func() bool
+
+	followers followerActivity
+}
+
 // followerActivity tracks the latest time at which each follower is known to have followed this node.
 //
 // The arrival of a fetch proves nothing: it may have waited in a socket while this process was paused. But a follower
@@ -54,7 +64,7 @@ func (f *fetchOp) lastResponse() *atomic.Int64 {
 	case f.inSession != nil:
 		return &f.inSession.lastResponse
 	case len(f.parts) > 0:
-		return &f.session.lastSessionlessResponse
+		return &f.state.lastSessionlessResponse
 	}
 	return nil
 }
@@ -66,23 +76,23 @@ func (c *followerActivity) fetchedSince(id model.NodeID, t time.Time) bool {
 }
 
 // isIsolated reports whether no controller has acknowledged this node for a session timeout.
-func (a *API) isIsolated() bool { return a.opts.Isolated != nil && a.opts.Isolated() }
+func (l *leadership) isIsolated() bool { return l.isolated != nil && l.isolated() }
 
 // mayBeLedElsewhere reports whether a partition may have a new leader that an isolated node would not know of.
-func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
-	return a.lacksFollower(p, a.opts.Now().Add(-a.opts.Config.Cluster.SessionTimeout))
+func (l *leadership) mayBeLedElsewhere(p *metadata.Partition) bool {
+	return l.lacksFollower(p, l.now().Add(-l.config.Cluster.SessionTimeout))
 }
 
 // mayHaveStaleState is mayBeLedElsewhere for state that a new leader can overwrite, such as committed offsets and
 // acknowledgements. Followers keep fetching until there is a new leader, and any response after that point is wrong,
 // so the timeout is shorter than for records.
-func (a *API) mayHaveStaleState(p *metadata.Partition) bool {
-	return a.lacksFollower(p, a.opts.Now().Add(-a.followerTimeout()))
+func (l *leadership) mayHaveStaleState(p *metadata.Partition) bool {
+	return l.lacksFollower(p, l.now().Add(-l.followerTimeout()))
 }
 
 // followerTimeout is how long a follower may go without fetching: two fetch waits, but at least a second.
-func (a *API) followerTimeout() time.Duration {
-	c := &a.opts.Config.Cluster
+func (l *leadership) followerTimeout() time.Duration {
+	c := &l.config.Cluster
 	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
 }
 
@@ -91,9 +101,9 @@ const followerPoll = 10 * time.Millisecond
 
 // awaitFollowers waits until all electable replicas have fetched again, which proves that the partition had no other
 // leader at the time of the call. It returns false if one has stopped fetching.
-func (a *API) awaitFollowers(p *metadata.Partition) bool {
-	for began := a.opts.Now(); a.lacksFollower(p, began); time.Sleep(followerPoll) {
-		if a.mayHaveStaleState(p) {
+func (l *leadership) awaitFollowers(p *metadata.Partition) bool {
+	for began := l.now(); l.lacksFollower(p, began); time.Sleep(followerPoll) {
+		if l.mayHaveStaleState(p) {
 			return false
 		}
 	}
@@ -101,10 +111,10 @@ func (a *API) awaitFollowers(p *metadata.Partition) bool {
 }
 
 // lacksFollower reports whether an electable replica has not fetched from this node since the given time.
-func (a *API) lacksFollower(p *metadata.Partition, since time.Time) bool {
+func (l *leadership) lacksFollower(p *metadata.Partition, since time.Time) bool {
 	for _, members := range [][]model.NodeID{p.ISR, p.ELR} {
 		for _, id := range members {
-			if id != a.opts.Self && !a.followers.fetchedSince(id, since) {
+			if id != l.self && !l.followers.fetchedSince(id, since) {
 				return true
 			}
 		}
@@ -117,8 +127,8 @@ func (a *API) lacksFollower(p *metadata.Partition, since time.Time) bool {
 // committed offsets.
 type leaseGuard struct {
 	Coordinator
-	api   *API
-	topic string // The coordinator's internal topic.
+	leadership *leadership
+	topic      string // The coordinator's internal topic.
 }
 
 // Submit implements [Coordinator].
@@ -126,7 +136,7 @@ func (d leaseGuard) Submit(shard int32, in any, done coordinator.Done) error {
 	if d.mayBeLedElsewhere(shard) {
 		return coordinator.ErrNotCoordinator
 	}
-	if d.api.isIsolated() && readsOffsets(in) {
+	if d.leadership.isIsolated() && readsOffsets(in) {
 		done = d.confirmLeadership(shard, done)
 	}
 	return d.Coordinator.Submit(shard, in, done)
@@ -134,11 +144,11 @@ func (d leaseGuard) Submit(shard int32, in any, done coordinator.Done) error {
 
 // mayBeLedElsewhere reports whether a shard may be led elsewhere.
 func (d leaseGuard) mayBeLedElsewhere(shard int32) bool {
-	if !d.api.isIsolated() {
+	if !d.leadership.isIsolated() {
 		return false
 	}
-	t := d.api.opts.Metadata.Image().Topic(d.topic)
-	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.mayHaveStaleState(t.Partitions[shard])
+	t := d.leadership.image().Topic(d.topic)
+	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.leadership.mayHaveStaleState(t.Partitions[shard])
 }
 
 // confirmLeadership delays a response until the followers have fetched again. That proves that no follower had
@@ -149,8 +159,8 @@ func (d leaseGuard) confirmLeadership(shard int32, done coordinator.Done) coordi
 			done(nil, err)
 			return
 		}
-		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.api.followerTimeout(), func() {
-			if !d.api.isIsolated() || d.mayBeLedElsewhere(shard) { // A node that has reconnected may have learned of another leader.
+		time.AfterFunc(d.leadership.config.Cluster.Fetch.Wait+d.leadership.followerTimeout(), func() {
+			if !d.leadership.isIsolated() || d.mayBeLedElsewhere(shard) { // A node that has reconnected may have learned of another leader.
 				done(nil, coordinator.ErrNotCoordinator)
 				return
 			}

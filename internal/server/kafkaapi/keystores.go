@@ -11,13 +11,13 @@ import (
 
 // checkKeystores rejects a change to this node's configuration that would leave a listener without usable TLS
 // settings. It reads files, which the controller does not have and must not block on.
-func (s *session) checkKeystores(c *controller.ConfigChange) error {
-	image := s.opts.Metadata.Image()
-	will := s.opts.Rules.ConfigAfter(image, c)
+func (h *configHandler) checkKeystores(c *controller.ConfigChange) error {
+	image := h.image()
+	will := h.rules.ConfigAfter(image, c)
 	if will == nil {
 		return nil
 	}
-	was, open := s.configs.In(image), map[string]*config.TLS{}
+	was, open := h.configs.In(image), map[string]*config.TLS{}
 	for _, l := range was.AllListeners() {
 		open[l.Name] = was.TLS(l.Name)
 	}
@@ -26,7 +26,7 @@ func (s *session) checkKeystores(c *controller.ConfigChange) error {
 		if !l.Encrypted() || reflect.DeepEqual(open[l.Name], next) {
 			continue
 		}
-		started := s.opts.Config.TLS(l.Name) // Take these flags from the static configuration, so that a change cannot relax its own validation.
+		started := h.config.TLS(l.Name) // Take these flags from the static configuration, so that a change cannot relax its own validation.
 		next.AllowDNChanges, next.AllowSANChanges = started.AllowDNChanges, started.AllowSANChanges
 		if err := keystore.CheckChange(open[l.Name], next); err != nil {
 			return config.NotDynamic(fmt.Errorf("listener %s: %w", l.Name, err))

@@ -21,7 +21,7 @@ func configResources(version int16) []int8 {
 }
 
 // listConfigResources lists configurable resources. Groups and client metrics are listed only if they have configs.
-func (s *session) listConfigResources(c *call, q *wire.ListConfigResourcesRequest) wire.Response {
+func (h *configHandler) listConfigResources(c *call, q *wire.ListConfigResourcesRequest) wire.Response {
 	r := wire.NewListConfigResourcesResponse()
 	kinds := configResources(c.Version)
 	for _, k := range q.ResourceTypes {
@@ -30,16 +30,16 @@ func (s *session) listConfigResources(c *call, q *wire.ListConfigResourcesReques
 			return r
 		}
 	}
-	image := s.opts.Metadata.Image()
+	image := h.image()
 	for _, k := range kinds {
 		if len(q.ResourceTypes) == 0 || slices.Contains(q.ResourceTypes, k) {
-			s.listResources(r, image, k)
+			h.listResources(c, r, image, k)
 		}
 	}
 	return r
 }
 
-func (s *session) listResources(r *wire.ListConfigResourcesResponse, image *metadata.Image, kind int8) {
+func (h *configHandler) listResources(c *call, r *wire.ListConfigResourcesResponse, image *metadata.Image, kind int8) {
 	add := func(name string) {
 		x := wire.Extend(&r.ConfigResources)
 		x.ResourceName, x.ResourceType = name, kind
@@ -52,7 +52,7 @@ func (s *session) listResources(r *wire.ListConfigResourcesResponse, image *meta
 		})
 	case metadata.ResourceBroker, metadata.ResourceBrokerLogger:
 		for _, b := range image.Brokers() {
-			if _, ok := s.address(b); ok {
+			if _, ok := h.address(c.conn, b); ok {
 				add(strconv.Itoa(int(b.ID)))
 			}
 		}

@@ -5,13 +5,13 @@ import (
 )
 
 // listGroups queries all shards. If one is loading, the response has an error and the groups of the others.
-func (s *session) listGroups(c *call, q *wire.ListGroupsRequest) {
+func (h *groupHandler) listGroups(c *call, q *wire.ListGroupsRequest) {
 	var parts []shardPart
-	for _, shard := range s.opts.Groups.Shards() {
-		parts = append(parts, shardPart{shard: shard, in: s.groupInput(c, q)})
+	for _, shard := range h.groupCoordinator.Shards() {
+		parts = append(parts, shardPart{shard: shard, in: h.router.groupInput(c, q)})
 	}
-	r, sees := wire.NewListGroupsResponse(), s.groupFilter(c)
-	s.gather(c, parts, func(_ shardPart, got any, e wire.ErrorCode) {
+	r, sees := wire.NewListGroupsResponse(), h.auth.groupFilter(c)
+	h.router.gather(c, parts, func(_ shardPart, got any, e wire.ErrorCode) {
 		if e == wire.NotCoordinator {
 			return // The shard has moved, and another broker lists its groups.
 		}

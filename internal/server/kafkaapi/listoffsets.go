@@ -12,6 +12,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// partitionHandler serves the other requests to a partition's leader: ListOffsets, OffsetForLeaderEpoch, DeleteRecords
+// and DescribeProducers.
+type partitionHandler struct {
+	*nodeView
+	responder *responder
+	auditor   *auditor
+	auth      *accessControl
+	replicas  localReplicas
+	stats     *Stats
+	disks     Disks
+	tiering   *tiering.Manager
+}
+
 // Special timestamps of ListOffsets.
 const (
 	latestOffset          = -1
@@ -29,19 +42,19 @@ const (
 )
 
 // replicaOf returns this node's replica of a partition of t. t is nil if the topic does not exist.
-func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partition, error) {
+func (l localReplicas) replicaOf(t *metadata.Topic, index int32) (*partition.Partition, error) {
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
 		return nil, wire.UnknownTopicOrPartition
 	}
-	return s.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: index})
+	return l.Partition(model.Partition{Topic: t.Name, Index: index})
 }
 
 // listOffsets looks up offsets by timestamp, after waiting for earlier writes to be committed. A duplicate
 // partition gets one error result. pending lists the lookups that are waiting for remote storage.
-func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.ListOffsetsResponse, pending []pendingLookup) {
+func (h *partitionHandler) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.ListOffsetsResponse, pending []pendingLookup) {
 	r = wire.NewListOffsetsResponse()
-	image := s.opts.Metadata.Image()
-	late := s.awaitCommitted(s.uncommittedLookups(c, image, q), minCommitWait)
+	image := h.image()
+	late := h.awaitCommitted(c, h.uncommittedLookups(c, image, q), minCommitWait)
 	var topics keyIndex[string]
 	refs := countPartitionRefs(&topics, q)
 	responses := make([]int, topics.n) // For each topic, its index in the response plus one.
@@ -49,7 +62,7 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.List
 		t := &q.Topics[i]
 		at, _ := topics.at(t.Name)
 		topic := image.Topic(t.Name)
-		denied := !s.authorizeTopic(c, acl.Describe, t.Name)
+		denied := !h.auth.authorizeTopic(c, acl.Describe, t.Name)
 		for j := range t.Partitions {
 			in := &t.Partitions[j]
 			n := refs[partitionRef{int32(at), in.PartitionIndex}]
@@ -68,9 +81,9 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.List
 			case denied:
 				err = wire.TopicAuthorizationFailed
 			case n == 1:
-				err = s.listOffset(c, topic, q, in, y, late)
+				err = h.listOffset(c, topic, q, in, y, late)
 			}
-			if y.ErrorCode = s.codeOf(err, c); errors.Is(err, tiering.ErrPending) {
+			if y.ErrorCode = h.responder.codeOf(err, c); errors.Is(err, tiering.ErrPending) {
 				pending = append(pending, pendingLookup{in, responses[at] - 1, len(r.Topics[responses[at]-1].Partitions) - 1})
 			}
 		}
@@ -79,20 +92,20 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.List
 }
 
 // uncommittedLookups lists the partitions whose result depends on records that are not committed yet.
-func (s *session) uncommittedLookups(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
+func (h *partitionHandler) uncommittedLookups(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
 	if q.ReplicaID != consumerReplica {
 		return nil
 	}
 	for i := range q.Topics {
 		topic := image.Topic(q.Topics[i].Name)
-		if !s.isVisible(c, acl.Topic, q.Topics[i].Name) {
+		if !h.auth.isVisible(c, acl.Topic, q.Topics[i].Name) {
 			continue
 		}
 		for _, p := range q.Topics[i].Partitions {
 			if !dependsOnEnd(p.Timestamp) {
 				continue
 			}
-			if replica, err := s.replicaOf(topic, p.PartitionIndex); err == nil {
+			if replica, err := h.replicas.replicaOf(topic, p.PartitionIndex); err == nil {
 				all = addUncommitted(all, replica, logEnd)
 			}
 		}
@@ -127,7 +140,7 @@ func countPartitionRefs(topics *keyIndex[string], q *wire.ListOffsetsRequest) ma
 	return counts
 }
 
-func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsetsRequest, in *wire.ListOffsetsRequestListOffsetsPartition, out *wire.ListOffsetsResponseListOffsetsPartitionResponse, late map[*partition.Partition]bool) error {
+func (h *partitionHandler) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsetsRequest, in *wire.ListOffsetsRequestListOffsetsPartition, out *wire.ListOffsetsResponseListOffsetsPartitionResponse, late map[*partition.Partition]bool) error {
 	if !timestampAllowed(in.Timestamp, c.Version) {
 		return wire.UnsupportedVersion
 	}
@@ -135,7 +148,7 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	if !ok {
 		return wire.UnknownServerError
 	}
-	replica, err := s.replicaOf(topic, in.PartitionIndex)
+	replica, err := h.replicas.replicaOf(topic, in.PartitionIndex)
 	if err != nil {
 		return err
 	}
@@ -153,7 +166,7 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	if q.ReplicaID != consumerReplica {
 		isolation = partition.ReadToLogEnd
 	}
-	at, err := s.findOffset(c, replica, state, in.Timestamp, state.Readable(isolation))
+	at, err := h.findOffset(c, replica, state, in.Timestamp, state.Readable(isolation))
 	if err != nil {
 		return err
 	}
@@ -206,7 +219,7 @@ type offsetResult struct {
 }
 
 // findOffset looks up an offset, considering only records below readable.
-func (s *session) findOffset(c *call, p *partition.Partition, state partition.State, timestamp int64, readable model.Offset) (offsetResult, error) {
+func (h *partitionHandler) findOffset(c *call, p *partition.Partition, state partition.State, timestamp int64, readable model.Offset) (offsetResult, error) {
 	nothing := offsetResult{model.NoOffset, -1, model.NoEpoch}
 	switch timestamp {
 	case latestOffset:
@@ -223,9 +236,9 @@ func (s *session) findOffset(c *call, p *partition.Partition, state partition.St
 	}
 	at, err := func() (commitlog.TimePoint, error) {
 		if timestamp == maxTimestampOffset {
-			return s.opts.Tiering.MaxTimestamp(p, c.response)
+			return h.tiering.MaxTimestamp(p, c.response)
 		}
-		return s.opts.Tiering.OffsetForTime(p, timestamp, c.response)
+		return h.tiering.OffsetForTime(p, timestamp, c.response)
 	}()
 	if err != nil || at.Offset == model.NoOffset || at.Offset >= readable {
 		return nothing, err

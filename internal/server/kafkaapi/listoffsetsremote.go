@@ -18,7 +18,7 @@ const remoteLookupRetry = 100 * time.Millisecond
 
 // listOffsetsOp is a ListOffsets response that may have to wait for remote storage (KIP-1075).
 type listOffsetsOp struct {
-	session  *session
+	handler  *partitionHandler
 	call     call
 	request  *wire.ListOffsetsRequest
 	response *wire.ListOffsetsResponse
@@ -33,29 +33,29 @@ type pendingLookup struct {
 	topic, partition int
 }
 
-func (s *session) serveListOffsets(c *call) {
-	q, body := wire.NewListOffsetsRequest(), s.frame[s.reader.Offset():]
-	if s.opts.Tiering != nil { // A parked request outlives the frame.
+func (h *partitionHandler) serveListOffsets(c *call) {
+	q, body := wire.NewListOffsetsRequest(), c.conn.frame[c.conn.reader.Offset():]
+	if h.tiering != nil { // A parked request outlives the frame.
 		body = bytes.Clone(body)
 	}
 	var r wire.Reader
 	r.Reset(body)
 	if err := q.ReadFrom(&r, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	response, pending := s.listOffsets(c, q)
+	response, pending := h.listOffsets(c, q)
 	if len(pending) == 0 {
-		s.reply(c, response)
+		h.responder.reply(c, response)
 		return
 	}
 	timeout := time.Duration(q.TimeoutMs) * time.Millisecond
 	if timeout <= 0 {
-		timeout = s.configs.In(s.opts.Metadata.Image()).RemoteStorage.ListOffsetsTimeout
+		timeout = h.configs.In(h.image()).RemoteStorage.ListOffsetsTimeout
 	}
-	now := s.opts.Now()
-	op := &listOffsetsOp{session: s, call: *c, request: q, response: response, pending: pending, deadline: now.Add(timeout)}
-	op.call.client, op.call.ClientID = s.quotaClientID(c.client), nil
+	now := h.now()
+	op := &listOffsetsOp{handler: h, call: *c, request: q, response: response, pending: pending, deadline: now.Add(timeout)}
+	op.call.client, op.call.ClientID = h.responder.quotaClientID(c), nil
 	op.call.park(now)
 	op.timer.set(min(timeout, remoteLookupRetry), c.response)
 	c.response.Park(op)
@@ -63,16 +63,16 @@ func (s *session) serveListOffsets(c *call) {
 
 // Poll repeats the lookups that are waiting. See [listener.Pending].
 func (op *listOffsetsOp) Poll(a *listener.Response) {
-	s := op.session
-	image, left := s.opts.Metadata.Image(), op.deadline.Sub(s.opts.Now())
+	h := op.handler
+	image, left := h.image(), op.deadline.Sub(h.now())
 	op.pending = slices.DeleteFunc(op.pending, func(l pendingLookup) bool {
 		topic := &op.response.Topics[l.topic]
 		out := &topic.Partitions[l.partition]
-		err := s.listOffset(&op.call, image.Topic(topic.Name), op.request, l.in, out, nil)
+		err := h.listOffset(&op.call, image.Topic(topic.Name), op.request, l.in, out, nil)
 		if errors.Is(err, tiering.ErrPending) && left > 0 {
 			return false
 		}
-		out.ErrorCode = s.codeOf(err, &op.call)
+		out.ErrorCode = h.responder.codeOf(err, &op.call)
 		return true
 	})
 	if len(op.pending) > 0 {
@@ -80,13 +80,13 @@ func (op *listOffsetsOp) Poll(a *listener.Response) {
 		return
 	}
 	op.timer.stop()
-	s.reply(&op.call, op.response)
+	h.responder.reply(&op.call, op.response)
 }
 
 // Cancel ends the wait when the connection has ended.
 func (op *listOffsetsOp) Cancel() {
 	op.timer.stop()
-	op.session.stats.unanswered(op.call.Key)
+	op.handler.stats.unanswered(op.call.Key)
 }
 
 // tieredOffset returns the last offset in remote storage (KIP-1005) or the first that is not there yet (KIP-1023).

@@ -8,22 +8,22 @@ import (
 
 // listTransactions queries all shards. It applies the transactional ID pattern itself, because matching many long
 // IDs would block a shard.
-func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
+func (h *txnHandler) listTransactions(c *call, q *wire.ListTransactionsRequest) {
 	// An empty state machine validates the filters.
-	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnInput(c, q)).Replies[0].Response.(*wire.ListTransactionsResponse)
+	whole := txn.New(txn.Options{}).Handle(h.now(), 1, txnInput(c, q)).Replies[0].Response.(*wire.ListTransactionsResponse)
 	matches, err := txn.Matcher(q)
 	if whole.ErrorCode != 0 || err != nil {
-		s.reply(c, whole)
+		h.responder.reply(c, whole)
 		return
 	}
 	of := *c
 	all := *q
 	all.TransactionalIDPattern = nil
 	var inputs []shardInput
-	for _, shard := range s.opts.Transactions.Shards() {
+	for _, shard := range h.txnCoordinator.Shards() {
 		inputs = append(inputs, shardInput{shard, txnInput(c, &all)})
 	}
-	s.submitAll(c, s.opts.Transactions, inputs, func(got []any, errs []error) wire.Response {
+	h.responder.submitAll(c, h.txnCoordinator, inputs, func(got []any, errs []error) wire.Response {
 		for i := range got {
 			if errs[i] != nil {
 				whole.ErrorCode = int16(code(errs[i]))
@@ -31,7 +31,7 @@ func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
 				return whole
 			}
 			for _, x := range got[i].(*wire.ListTransactionsResponse).TransactionStates {
-				if matches(x.TransactionalID) && s.isVisible(&of, acl.TransactionalID, x.TransactionalID) {
+				if matches(x.TransactionalID) && h.auth.isVisible(&of, acl.TransactionalID, x.TransactionalID) {
 					whole.TransactionStates = append(whole.TransactionStates, x)
 				}
 			}

@@ -10,37 +10,49 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// metadataHandler tells clients where brokers, partitions and coordinators are. It needs the controller because
+// Metadata and FindCoordinator may create topics.
+type metadataHandler struct {
+	*nodeView
+	auth           *accessControl
+	controller     *controllerLink
+	stateTopics    *stateTopics
+	replicas       localReplicas
+	offersRegistry func(*call) bool
+	cluster        Cluster
+}
+
 // metadata returns the brokers and topics.
-func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
+func (h *metadataHandler) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 	if rejected := validateMetadataRequest(c.Version, q); rejected != wire.None {
 		return metadataError(q, rejected)
 	}
 	r := wire.NewMetadataResponse()
 	all := q.Topics == nil || c.Version == 0 && len(q.Topics) == 0
 	byID := slices.ContainsFunc(q.Topics, func(t wire.MetadataRequestTopic) bool { return !t.TopicID.IsZero() })
-	if !all && !byID && s.createsTopics(c, q) {
-		s.autoCreate(c, q)
+	if !all && !byID && h.createsTopics(c, q) {
+		h.autoCreate(c, q)
 	}
-	image := s.opts.Metadata.Image()
-	s.listBrokers(r, image)
-	r.ClusterID = &s.opts.ClusterID
-	r.ControllerID = s.reportedControllerID(image)
+	image := h.image()
+	h.listBrokers(c, r, image)
+	r.ClusterID = &h.clusterID
+	r.ControllerID = h.reportedControllerID(image)
 	if q.IncludeClusterAuthorizedOperations {
-		r.ClusterAuthorizedOperations = s.clusterOperations(c)
+		r.ClusterAuthorizedOperations = h.auth.clusterOperations(c)
 	}
 	switch {
 	case all:
 		r.Topics = slices.Grow(r.Topics, image.TopicCount())
 		image.Topics("", func(t *metadata.Topic) bool {
-			if s.isVisible(c, acl.Topic, t.Name) {
-				s.topicMetadata(r, c, q, t)
+			if h.auth.isVisible(c, acl.Topic, t.Name) {
+				h.topicMetadata(r, c, q, t)
 			}
 			return true
 		})
 	case byID:
-		s.topicsByID(image, r, c, q)
+		h.topicsByID(image, r, c, q)
 	default:
-		s.topicsByName(image, r, c, q)
+		h.topicsByName(image, r, c, q)
 	}
 	return r
 }
@@ -48,9 +60,9 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 // listBrokers adds the unfenced brokers to a response. If there are none, as after a crash of all nodes, it adds this
 // broker. librdkafka 2.11 drops every broker that is not listed, and its bootstrap servers too, so it would stall until
 // metadata.recovery.rebootstrap.trigger.ms (five minutes) has passed.
-func (s *session) listBrokers(r *wire.MetadataResponse, image *metadata.Image) {
+func (h *metadataHandler) listBrokers(c *call, r *wire.MetadataResponse, image *metadata.Image) {
 	add := func(b *metadata.Broker) {
-		if at, ok := s.address(b); ok {
+		if at, ok := h.address(c.conn, b); ok {
 			x := wire.Extend(&r.Brokers)
 			x.NodeID, x.Host, x.Port, x.Rack = int32(b.ID), at.Host, at.Port, b.Rack
 		}
@@ -60,7 +72,7 @@ func (s *session) listBrokers(r *wire.MetadataResponse, image *metadata.Image) {
 			add(b)
 		}
 	}
-	if self := image.Broker(s.opts.Self); len(r.Brokers) == 0 && self != nil {
+	if self := image.Broker(h.self); len(r.Brokers) == 0 && self != nil {
 		add(self)
 	}
 }
@@ -97,7 +109,7 @@ func metadataError(q *wire.MetadataRequest, e wire.ErrorCode) wire.Response {
 }
 
 // topicsByID handles a request with topic IDs. Any names in it are ignored.
-func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
+func (h *metadataHandler) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
 	var seen keyIndex[model.TopicID]
 	for i := range q.Topics {
 		id := q.Topics[i].TopicID
@@ -108,8 +120,8 @@ func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c 
 			continue
 		}
 		t, e := image.TopicByID(id), wire.UnknownTopicID
-		if t != nil && s.authorizeTopic(c, acl.Describe, t.Name) {
-			s.topicMetadata(r, c, q, t)
+		if t != nil && h.auth.authorizeTopic(c, acl.Describe, t.Name) {
+			h.topicMetadata(r, c, q, t)
 			continue
 		}
 		if t != nil {
@@ -120,68 +132,68 @@ func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c 
 	}
 }
 
-func (s *session) topicsByName(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
+func (h *metadataHandler) topicsByName(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
 	var seen keyIndex[string]
 	for i := range q.Topics {
 		name := q.Topics[i].Name
 		if _, isNew := seen.at(*name); !isNew {
 			continue
 		}
-		if !s.authorizeTopic(c, acl.Describe, *name) {
+		if !h.auth.authorizeTopic(c, acl.Describe, *name) {
 			x := wire.Extend(&r.Topics)
 			x.ErrorCode, x.Name = int16(wire.TopicAuthorizationFailed), name
 			continue
 		}
 		if t := image.Topic(*name); t != nil {
-			s.topicMetadata(r, c, q, t)
+			h.topicMetadata(r, c, q, t)
 			continue
 		}
 		x := wire.Extend(&r.Topics)
 		x.ErrorCode, x.Name = int16(wire.UnknownTopicOrPartition), name
 		switch {
-		case s.createsTopics(c, q) && !s.authorizeCreate(c, *name):
+		case h.createsTopics(c, q) && !h.auth.authorizeCreate(c, *name):
 			x.ErrorCode = int16(wire.TopicAuthorizationFailed)
 			continue
 		case controller.CheckName(*name) != nil:
 			x.ErrorCode = int16(wire.InvalidTopicException)
 		}
 		if q.IncludeTopicAuthorizedOperations {
-			x.TopicAuthorizedOperations = s.authorizedOperations(c, acl.Topic, *name)
+			x.TopicAuthorizedOperations = h.auth.authorizedOperations(c, acl.Topic, *name)
 		}
 	}
 }
 
-func (s *session) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.MetadataRequest, t *metadata.Topic) {
+func (h *metadataHandler) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.MetadataRequest, t *metadata.Topic) {
 	x := wire.Extend(&r.Topics)
 	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, controller.IsInternalTopic(t.Name)
 	if q.IncludeTopicAuthorizedOperations {
-		x.TopicAuthorizedOperations = s.authorizedOperations(c, acl.Topic, t.Name)
+		x.TopicAuthorizedOperations = h.auth.authorizedOperations(c, acl.Topic, t.Name)
 	}
 	x.Partitions = slices.Grow(x.Partitions, len(t.Partitions))
 	for i, p := range t.Partitions {
 		y := wire.Extend(&x.Partitions)
-		leader, e := s.leader(t, i)
+		leader, e := h.leader(c, t, i)
 		if e == wire.ListenerNotFound && c.Version < 6 {
 			e = wire.LeaderNotAvailable
 		}
 		y.ErrorCode, y.PartitionIndex = int16(e), int32(i)
 		y.LeaderID, y.LeaderEpoch = int32(leader), int32(p.LeaderEpoch)
 		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
-		y.OfflineReplicas = s.offline(t, i)
+		y.OfflineReplicas = h.offline(t, i)
 		if c.Version == 0 {
-			s.omitUnreachableReplicas(y)
+			h.omitUnreachableReplicas(c, y)
 		}
 	}
 }
 
 // omitUnreachableReplicas is for version 0, whose clients expect every replica to be among the response's brokers.
-func (s *session) omitUnreachableReplicas(p *wire.MetadataResponsePartition) {
+func (h *metadataHandler) omitUnreachableReplicas(c *call, p *wire.MetadataResponsePartition) {
 	isUnreachable := func(id int32) bool {
-		b := s.opts.Metadata.Image().Broker(model.NodeID(id))
+		b := h.image().Broker(model.NodeID(id))
 		if b == nil || b.Fenced {
 			return true
 		}
-		_, ok := s.address(b)
+		_, ok := h.address(c.conn, b)
 		return !ok
 	}
 	if p.ErrorCode == 0 && slices.ContainsFunc(p.ReplicaNodes, isUnreachable) {
@@ -191,34 +203,34 @@ func (s *session) omitUnreachableReplicas(p *wire.MetadataResponsePartition) {
 }
 
 // leader returns the leader to report for a partition, or an error code.
-func (s *session) leader(t *metadata.Topic, index int) (model.NodeID, wire.ErrorCode) {
+func (h *metadataHandler) leader(c *call, t *metadata.Topic, index int) (model.NodeID, wire.ErrorCode) {
 	p := t.Partitions[index]
 	if p.Leader == model.NoNode {
 		return model.NoNode, wire.LeaderNotAvailable
 	}
-	if b := s.opts.Metadata.Image().Broker(p.Leader); b == nil {
+	if b := h.image().Broker(p.Leader); b == nil {
 		return model.NoNode, wire.LeaderNotAvailable
-	} else if _, ok := s.address(b); !ok {
+	} else if _, ok := h.address(c.conn, b); !ok {
 		return model.NoNode, wire.ListenerNotFound
 	}
-	if p.Leader == s.opts.Self && s.brokenHere(t, index) {
+	if p.Leader == h.self && h.brokenHere(t, index) {
 		return model.NoNode, wire.LeaderNotAvailable
 	}
 	return p.Leader, wire.None
 }
 
 // brokenHere reports whether this node's replica is on a failed disk.
-func (s *session) brokenHere(t *metadata.Topic, index int) bool {
-	replica, err := s.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: int32(index)})
+func (h *metadataHandler) brokenHere(t *metadata.Topic, index int) bool {
+	replica, err := h.replicas.Partition(model.Partition{Topic: t.Name, Index: int32(index)})
 	return err != nil || replica.Err() != nil
 }
 
 // offline returns a partition's offline replicas.
-func (s *session) offline(t *metadata.Topic, index int) []int32 {
-	image := s.opts.Metadata.Image()
+func (h *metadataHandler) offline(t *metadata.Topic, index int) []int32 {
+	image := h.image()
 	var out []int32
 	for _, n := range t.Partitions[index].Replicas {
-		if b := image.Broker(n); b == nil || b.Fenced || n == s.opts.Self && s.brokenHere(t, index) {
+		if b := image.Broker(n); b == nil || b.Fenced || n == h.self && h.brokenHere(t, index) {
 			out = append(out, int32(n))
 		}
 	}

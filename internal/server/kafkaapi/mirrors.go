@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -10,13 +11,23 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// tunnelHandler serves the mirror commands and schema registry requests that clients send inside DescribeConfigs.
+type tunnelHandler struct {
+	*nodeView
+	auditor                *auditor
+	auth                   *accessControl
+	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
+	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte
+	requiresAuthentication func() bool
+}
+
 // serveMirrorCommand responds to the command in a DescribeConfigs request, or returns nil if there is none. A mirror
 // makes the brokers connect to any address, so changing one needs ALTER on the cluster.
-func (s *session) serveMirrorCommand(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if len(q.Resources) != 1 || q.Resources[0].ResourceType != mirror.ResourceType || s.opts.ExecuteMirrorCommand == nil {
+func (h *tunnelHandler) serveMirrorCommand(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if len(q.Resources) != 1 || q.Resources[0].ResourceType != mirror.ResourceType || h.executeMirrorCommand == nil {
 		return nil
 	}
-	if !s.authorizeCluster(c, acl.Describe) {
+	if !h.auth.authorizeCluster(c, acl.Describe) {
 		return mirrorDenial()
 	}
 	var command mirror.Command
@@ -26,14 +37,14 @@ func (s *session) serveMirrorCommand(c *call, q *wire.DescribeConfigsRequest) wi
 		return mirrorReply(&mirror.Result{Error: fmt.Sprintf("the command and its certificates exceed %d bytes", mirror.MaxCommandBytes)})
 	case err != nil || json.Unmarshal(text, &command) != nil:
 		return mirrorReply(&mirror.Result{Error: "the mirror command cannot be decoded"})
-	case !command.Op.OnlyDescribes() && !s.authorizeCluster(c, acl.Alter):
+	case !command.Op.OnlyDescribes() && !h.auth.authorizeCluster(c, acl.Alter):
 		return mirrorDenial()
 	}
-	began := s.opts.Now()
-	result := s.opts.ExecuteMirrorCommand(s.ctx, &command)
-	c.idle += s.opts.Now().Sub(began)
+	began := h.now()
+	result := h.executeMirrorCommand(c.conn.ctx, &command)
+	c.idle += h.now().Sub(began)
 	if !command.Op.OnlyDescribes() && command.Op != mirror.Read && !command.DryRun && result.Error == "" && result.Problems == nil {
-		s.auditChange(c, "mirror changed", "mirror", command.Name, "command", command.Op, "topics", len(result.Topics))
+		h.auditor.auditChange(c, "mirror changed", "mirror", command.Name, "command", command.Op, "topics", len(result.Topics))
 	}
 	return mirrorReply(result)
 }

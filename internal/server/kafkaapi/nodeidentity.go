@@ -8,67 +8,77 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
+
+// peerPolicy decides whether a connection comes from another node of the cluster.
+type peerPolicy struct {
+	*nodeView
+	cluster    Cluster
+	clusterTLS *clustertls.Manager
+
+	interBrokerListener config.Listener // The listener for inter-broker connections.
+}
 
 // authorizesAsNode reports whether the authorizer lets this connection send node requests.
 //
 // Nodes must reach each other before they can load the current ACLs, so this check uses the ACLs in the local
 // metadata log. Being a super user or having an ALLOW ACL for CLUSTER_ACTION is enough.
 // allow.everyone.if.no.acl.found alone is not enough, because it would expose the metadata log to every client.
-func (s *session) authorizesAsNode(a *config.Authorizer) bool {
-	image, loaded := s.opts.Cluster.LocalImage(), s.opts.Cluster.MetadataLoaded()
+func (p *peerPolicy) authorizesAsNode(conn *connection, a *config.Authorizer) bool {
+	image, loaded := p.cluster.LocalImage(), p.cluster.MetadataLoaded()
 	allows := func(user string, open bool) bool {
 		j := acl.Authorizer{ACLs: image.ACLs(), SuperUsers: a.Super, AllowIfNoACL: open}
-		return j.Authorize(acl.Client{User: user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+		return j.Authorize(acl.Client{User: user, Host: conn.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 	}
-	dedicated := s.isOnDedicatedListener()
+	dedicated := p.isOnDedicatedListener(conn)
 	switch {
-	case allows(s.user, false):
+	case allows(conn.user, false):
 		return true
-	case !allows(s.user, a.Open):
+	case !allows(conn.user, a.Open):
 		return false
-	case s.hasOwnPrincipal(), dedicated && loaded:
+	case p.hasOwnPrincipal(conn), dedicated && loaded:
 		return true
-	case s.sasl != nil || allows(s.opts.Cluster.CertificatePrincipal(s.listener), false):
+	case conn.sasl != nil || allows(p.cluster.CertificatePrincipal(conn.listener), false):
 		return false // On this listener, credentials distinguish nodes from clients, and this is a client.
 	}
 	// Even the nodes are authorized only through allow.everyone.if.no.acl.found, so decide by the listener.
-	return dedicated || SharesListenerWithNodes(s.opts.Config, image, s.opts.Self)
+	return dedicated || SharesListenerWithNodes(p.config, image, p.self)
 }
 
 // isNodeByAddress reports whether the peer counts as a node. It is used for a listener without SASL, on a node
 // without an authorizer.
-func (s *session) isNodeByAddress(isWay bool) bool {
-	c := &s.opts.Config.Cluster
+func (p *peerPolicy) isNodeByAddress(conn *connection, isWay bool) bool {
+	c := &p.config.Cluster
 	switch {
-	case s.isOnDedicatedListener():
+	case p.isOnDedicatedListener(conn):
 		return true
-	case len(c.Controllers) > 0 && s.listener == c.Listener && SharesListenerWithNodes(s.opts.Config, s.opts.Cluster.LocalImage(), s.opts.Self):
+	case len(c.Controllers) > 0 && conn.listener == c.Listener && SharesListenerWithNodes(p.config, p.cluster.LocalImage(), p.self):
 		return true // A broker without a controller listener replicates here, from any machine: see isForControllersOnly.
-	case !s.restrictsAccess():
-		return (isWay || s.interBrokerListener.Plain()) && IsNode(c, s.conn, s.listener)
+	case !p.restrictsAccess():
+		return (isWay || p.interBrokerListener.Plain()) && IsNode(c, conn.socket, conn.listener)
 	}
-	return isWay && (s.hasOwnPrincipal() ||
-		IsNode(c, s.conn, s.listener) && SharesListenerWithNodes(s.opts.Config, s.opts.Cluster.LocalImage(), s.opts.Self))
+	return isWay && (p.hasOwnPrincipal(conn) ||
+		IsNode(c, conn.socket, conn.listener) && SharesListenerWithNodes(p.config, p.cluster.LocalImage(), p.self))
 }
 
 // isOnDedicatedListener reports whether the connection arrived on a listener that only nodes are expected to use.
 //
 // Clients often use the inter-broker listener too. If every node has a controller listener, all node traffic goes
 // there, so on a node that restricts access the inter-broker listener is a client listener like any other.
-func (s *session) isOnDedicatedListener() bool {
-	c := s.opts.Config
-	if !c.Cluster.IsForNodes(s.listener) {
+func (p *peerPolicy) isOnDedicatedListener(conn *connection) bool {
+	c := p.config
+	if !c.Cluster.IsForNodes(conn.listener) {
 		return false
 	}
-	return len(c.ControllerListeners) == 0 || slices.Contains(c.Cluster.Controllers, s.listener) || !s.restrictsAccess() ||
-		needsInterBrokerListener(c, s.opts.Cluster.LocalImage(), s.opts.Self)
+	return len(c.ControllerListeners) == 0 || slices.Contains(c.Cluster.Controllers, conn.listener) || !p.restrictsAccess() ||
+		needsInterBrokerListener(c, p.cluster.LocalImage(), p.self)
 }
 
-func (s *session) restrictsAccess() bool {
-	return s.configs.In(s.opts.Metadata.Image()).RestrictsAccess()
+func (p *peerPolicy) restrictsAccess() bool {
+	return p.configs.In(p.image()).RestrictsAccess()
 }
 
 var errForControllersOnly = errors.New("api: without node credentials, quorum requests and registrations must be sent to a controller listener")
@@ -79,30 +89,30 @@ var errForControllersOnly = errors.New("api: without node credentials, quorum re
 // In Kafka's usual listener layouts, a broker may have to replicate with peers that have no credentials. Those peers
 // reach the controller listeners directly. So the broker need not accept their quorum requests, or forward their
 // registrations with its own credentials.
-func (s *session) isForControllersOnly(k wire.Key) bool {
-	c := s.opts.Config
+func (p *peerPolicy) isForControllersOnly(conn *connection, k wire.Key) bool {
+	c := p.config
 	switch {
 	case k == wire.EnvelopeKey, k == wire.BrokerHeartbeatKey: // Brokers also query each other with these.
 		return false
-	case s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || s.hasOwnPrincipal():
+	case p.clusterTLS.IsNodeCertificate(conn.clusterCert) || p.hasOwnPrincipal(conn):
 		return false
-	case c.Authorizer == nil && !c.Cluster.IsForNodes(s.listener) && !isLocal(s.conn.RemoteAddr(), s.conn.LocalAddr()):
+	case c.Authorizer == nil && !c.Cluster.IsForNodes(conn.listener) && !isLocal(conn.socket.RemoteAddr(), conn.socket.LocalAddr()):
 		return true // The sender may be any client, and must not get the metadata log.
-	case !c.Cluster.Observer || c.Cluster.Remote == nil || !s.restrictsAccess():
+	case !c.Cluster.Observer || c.Cluster.Remote == nil || !p.restrictsAccess():
 		return false
 	case c.Authorizer == nil:
 		return true
 	}
-	granted := acl.Authorizer{ACLs: s.opts.Cluster.LocalImage().ACLs(), SuperUsers: c.Authorizer.Super}
-	return !granted.Authorize(acl.Client{User: s.user, Host: s.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	granted := acl.Authorizer{ACLs: p.cluster.LocalImage().ACLs(), SuperUsers: c.Authorizer.Super}
+	return !granted.Authorize(acl.Client{User: conn.user, Host: conn.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
 // hasOwnPrincipal reports whether the client has authenticated as the principal that this node uses on this listener.
-func (s *session) hasOwnPrincipal() bool {
-	if s.sasl != nil {
-		return s.interBrokerUser.Is(s.user)
+func (p *peerPolicy) hasOwnPrincipal(conn *connection) bool {
+	if conn.sasl != nil {
+		return conn.interBrokerUser.Is(conn.user)
 	}
-	return s.user != anonymous && s.user == s.opts.Cluster.CertificatePrincipal(s.listener)
+	return conn.user != anonymous && conn.user == p.cluster.CertificatePrincipal(conn.listener)
 }
 
 // SharesListenerWithNodes reports whether some registered node can reach this node only through a listener that

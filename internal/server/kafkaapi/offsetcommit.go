@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
+func (h *groupHandler) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
 	rejected := func(topics []wire.OffsetCommitRequestTopic, e wire.ErrorCode) *wire.OffsetCommitResponse {
 		r := wire.NewOffsetCommitResponse()
 		for i := range topics {
@@ -19,15 +19,15 @@ func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
 		}
 		return r
 	}
-	if !s.authorize(c, acl.Read, acl.Group, q.GroupID) {
-		s.reply(c, rejected(q.Topics, wire.GroupAuthorizationFailed))
+	if !h.auth.authorize(c, acl.Read, acl.Group, q.GroupID) {
+		h.responder.reply(c, rejected(q.Topics, wire.GroupAuthorizationFailed))
 		return
 	}
-	allowed, denied := splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.OffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
+	allowed, denied := splitByAuthorization(h.auth, c, acl.Read, q.Topics, func(t *wire.OffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
 	if len(denied) > 0 {
 		none := rejected(denied, wire.TopicAuthorizationFailed)
 		if len(allowed) == 0 {
-			s.reply(c, none)
+			h.responder.reply(c, none)
 			return
 		}
 		c.amend = func(r wire.Response) {
@@ -36,5 +36,5 @@ func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
 		}
 	}
 	q.Topics = allowed
-	s.submitToGroup(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response { return rejected(q.Topics, e) })
+	h.router.submitToGroup(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response { return rejected(q.Topics, e) })
 }

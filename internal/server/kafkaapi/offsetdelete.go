@@ -6,17 +6,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func (s *session) offsetDelete(c *call, q *wire.OffsetDeleteRequest) {
+func (h *groupHandler) offsetDelete(c *call, q *wire.OffsetDeleteRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewOffsetDeleteResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
-	if !s.authorize(c, acl.Delete, acl.Group, q.GroupID) {
-		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+	if !h.auth.authorize(c, acl.Delete, acl.Group, q.GroupID) {
+		h.responder.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
-	allowed, denied := splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.OffsetDeleteRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
+	allowed, denied := splitByAuthorization(h.auth, c, acl.Read, q.Topics, func(t *wire.OffsetDeleteRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
 	if q.Topics = allowed; len(denied) > 0 {
 		c.amend = func(r wire.Response) {
 			of := r.(*wire.OffsetDeleteResponse)
@@ -33,5 +33,5 @@ func (s *session) offsetDelete(c *call, q *wire.OffsetDeleteRequest) {
 			}
 		}
 	}
-	s.submitToGroup(c, q.GroupID, q, rejected)
+	h.router.submitToGroup(c, q.GroupID, q, rejected)
 }

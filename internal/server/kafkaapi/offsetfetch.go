@@ -10,9 +10,9 @@ import (
 // firstBatchedFetch is the first OffsetFetch version that can query several groups.
 const firstBatchedFetch = 8
 
-func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
+func (h *groupHandler) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 	if c.Version >= firstBatchedFetch {
-		s.offsetFetches(c, q)
+		h.offsetFetches(c, q)
 		return
 	}
 	var seen keyIndex[offsetKey]
@@ -37,12 +37,12 @@ func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 		}
 		return r
 	}
-	if !s.authorize(c, acl.Describe, acl.Group, q.GroupID) {
-		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+	if !h.auth.authorize(c, acl.Describe, acl.Group, q.GroupID) {
+		h.responder.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
-	s.hideOffsets(c, q)
-	s.submitToGroup(c, q.GroupID, q, rejected)
+	h.hideOffsets(c, q)
+	h.router.submitToGroup(c, q.GroupID, q, rejected)
 }
 
 // offsetKey identifies a partition in an OffsetFetch request.
@@ -80,24 +80,24 @@ func dedupeGroups(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchReque
 }
 
 // offsetFetches queries the coordinator shard of each group.
-func (s *session) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
+func (h *groupHandler) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
 	q.Groups = dedupeGroups(q.Groups)
 	r := wire.NewOffsetFetchResponse()
 	for i := range q.Groups {
 		x := wire.Extend(&r.Groups)
 		x.GroupID, x.ErrorCode = q.Groups[i].GroupID, int16(wire.NotCoordinator)
 	}
-	parts := s.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i].GroupID, &r.Groups[i].ErrorCode })
-	s.hideGroupOffsets(c, q.Groups)
+	parts := h.router.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i].GroupID, &r.Groups[i].ErrorCode })
+	h.hideGroupOffsets(c, q.Groups)
 	for i := range parts {
 		one := wire.NewOffsetFetchRequest()
 		one.RequireStable = q.RequireStable
 		for _, at := range parts[i].groupIndexes {
 			one.Groups = append(one.Groups, q.Groups[at])
 		}
-		parts[i].in = s.groupInput(c, one)
+		parts[i].in = h.router.groupInput(c, one)
 	}
-	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			if r.Groups[at].ErrorCode = int16(e); e == wire.None {
 				r.Groups[at] = got.(*wire.OffsetFetchResponse).Groups[n]

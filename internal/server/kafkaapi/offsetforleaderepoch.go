@@ -10,16 +10,16 @@ import (
 
 // offsetForLeaderEpoch returns the end offsets of leader epochs, so that consumers can detect log truncation
 // (KIP-320).
-func (s *session) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequest) wire.Response {
+func (h *partitionHandler) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequest) wire.Response {
 	r := wire.NewOffsetForLeaderEpochResponse()
-	image := s.opts.Metadata.Image()
-	copies := s.actsForCluster(c)
+	image := h.image()
+	copies := h.auth.actsForCluster(c)
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		x := wire.Extend(&r.Topics)
 		x.Topic = t.Topic
 		topic := image.Topic(t.Topic)
-		denied := !copies && !s.authorizeTopic(c, acl.Describe, t.Topic)
+		denied := !copies && !h.auth.authorizeTopic(c, acl.Describe, t.Topic)
 		for j := range t.Partitions {
 			in := &t.Partitions[j]
 			y := wire.Extend(&x.Partitions)
@@ -27,10 +27,10 @@ func (s *session) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequ
 			var end partition.EpochEnd
 			var err error = wire.TopicAuthorizationFailed
 			if !denied {
-				end, err = s.epochEnd(topic, in)
+				end, err = h.epochEnd(topic, in)
 			}
 			if err != nil {
-				y.ErrorCode = s.codeOf(err, c)
+				y.ErrorCode = h.responder.codeOf(err, c)
 				continue
 			}
 			y.LeaderEpoch, y.EndOffset = int32(end.Epoch), int64(end.End)
@@ -39,8 +39,8 @@ func (s *session) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequ
 	return r
 }
 
-func (s *session) epochEnd(topic *metadata.Topic, in *wire.OffsetForLeaderEpochRequestOffsetForLeaderPartition) (partition.EpochEnd, error) {
-	replica, err := s.replicaOf(topic, in.Partition)
+func (h *partitionHandler) epochEnd(topic *metadata.Topic, in *wire.OffsetForLeaderEpochRequestOffsetForLeaderPartition) (partition.EpochEnd, error) {
+	replica, err := h.replicas.replicaOf(topic, in.Partition)
 	if err != nil {
 		return partition.EpochEnd{}, err
 	}

@@ -23,7 +23,7 @@ type privateMessage struct {
 	message private.Message
 	rights  privateRights
 	flags   privateFlags
-	serve   func(*session, *call, privateRequest)
+	serve   func(*call, privateRequest)
 }
 
 // privateRights says whose permissions apply to a private message.
@@ -51,40 +51,44 @@ type privateRequest struct {
 }
 
 // privateMessages returns all private messages that the node serves.
-func privateMessages(h PrivateHandlers) []privateMessage {
+func privateMessages(h PrivateHandlers, own *handlers) []privateMessage {
+	delegate := own.nodes.delegateTo
 	return []privateMessage{
-		{private.Bootstrap, asNode, 0, h.Bootstrap.serve},
-		{private.ClusterTLS, asNode, 0, h.ClusterTLS.serve},
-		{private.Lag, asNode, 0, h.Lag.serve},
-		{private.BackupAges, asNode, 0, h.BackupAges.serve},
-		{private.RemotePrefix, asNode, unmetered, (*session).serveRemotePrefix},
-		{private.SchemaLog, asNode, afterStartup | unmetered, h.SchemaLog.serve},
-		{private.Mirror, asNode, afterStartup | unmetered, h.Mirror.serve},
+		{private.Bootstrap, asNode, 0, delegate(h.Bootstrap)},
+		{private.ClusterTLS, asNode, 0, delegate(h.ClusterTLS)},
+		{private.Lag, asNode, 0, delegate(h.Lag)},
+		{private.BackupAges, asNode, 0, delegate(h.BackupAges)},
+		{private.RemotePrefix, asNode, unmetered, own.fetch.serveRemotePrefix},
+		{private.SchemaLog, asNode, afterStartup | unmetered, delegate(h.SchemaLog)},
+		{private.Mirror, asNode, afterStartup | unmetered, delegate(h.Mirror)},
 		// A startup session is replaced later, which would give the connection a node's permissions again.
-		{private.ActAs, asClient, afterStartup | unmetered, (*session).serveActAs},
-		{private.HTTP, asClient, afterStartup | unmetered, (*session).serveForwardedHTTP},
+		{private.ActAs, asClient, afterStartup | unmetered, own.nodes.serveActAs},
+		{private.HTTP, asClient, afterStartup | unmetered, own.nodes.serveForwardedHTTP},
 	}
 }
 
 func (s *session) servePrivate(c *call, m privateMessage, q *wire.EnvelopeRequest, body []byte) {
 	c.quotaExempt = c.quotaExempt || m.flags&unmetered != 0
-	if s.opts.Starting && m.flags&afterStartup != 0 {
-		s.rejectEnvelope(c, wire.BrokerNotAvailable)
+	if s.api.opts.Starting && m.flags&afterStartup != 0 {
+		s.api.responder.rejectEnvelope(c, wire.BrokerNotAvailable)
 		return
 	}
 	request := privateRequest{body: body}
 	if m.rights == asClient {
 		user, _, ok := userOf(q.RequestPrincipal)
 		if !ok {
-			s.rejectEnvelope(c, wire.PrincipalDeserializationFailure)
+			s.api.responder.rejectEnvelope(c, wire.PrincipalDeserializationFailure)
 			return
 		}
 		request.client = acl.Client{User: user, Host: decodeHost(q.ClientHostAddress)}
 	}
-	m.serve(s, c, request)
+	m.serve(c, request)
 }
 
-func (h PrivateHandler) serve(s *session, c *call, q privateRequest) {
-	data, err := h(s.ctx, q.body)
-	s.reply(c, &wire.EnvelopeResponse{ResponseData: data, ErrorCode: int16(code(err))})
+// delegateTo returns a function that responds to a private message with the result of serve.
+func (h *nodeHandler) delegateTo(serve PrivateHandler) func(*call, privateRequest) {
+	return func(c *call, q privateRequest) {
+		data, err := serve(c.conn.ctx, q.body)
+		h.responder.reply(c, &wire.EnvelopeResponse{ResponseData: data, ErrorCode: int16(code(err))})
+	}
 }

@@ -16,7 +16,7 @@ func TestPrivateMessagesAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range privateMessages(PrivateHandlers{}) {
+	for _, m := range privateMessages(PrivateHandlers{}, new(handlers)) {
 		rights := map[privateRights]string{asNode: "node", asClient: "client"}[m.rights]
 		atStartup := map[bool]string{true: "yes", false: "no"}[m.flags&afterStartup == 0]
 		if row := fmt.Sprintf("| `%q` | %s | %s |", m.message, rights, atStartup); !strings.Contains(string(page), row) {
@@ -26,7 +26,7 @@ func TestPrivateMessagesAreDocumented(t *testing.T) {
 }
 
 func TestPrivateMessagesAreUnambiguous(t *testing.T) {
-	all := privateMessages(PrivateHandlers{})
+	all := privateMessages(PrivateHandlers{}, new(handlers))
 	for i, m := range all {
 		q := m.message.Envelope(nil)
 		if api, ok := wire.LookupAPI(wire.Key(binary.BigEndian.Uint16(q.RequestData))); ok {

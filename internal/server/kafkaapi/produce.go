@@ -1,10 +1,12 @@
 package kafkaapi
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -15,27 +17,42 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// produceHandler serves Produce.
+type produceHandler struct {
+	*nodeView
+	responder    *responder
+	auditor      *auditor
+	peers        *peerPolicy
+	auth         *accessControl
+	leadership   *leadership
+	verifier     *txnVerifier
+	replicas     localReplicas
+	stats        *Stats
+	throttle     *throttle
+	checkSchemas func(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error
+}
+
 // acksAll requests a response once the records are committed.
 const acksAll = -1
 
 // serveProduce appends batches in arrival order and responds once acks is satisfied.
-func (s *session) serveProduce(c *call) {
-	x := &s.produce
+func (h *produceHandler) serveProduce(c *call, state *produceState) {
+	x := &state.scratch
 	defer x.reset()
-	if err := x.request.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+	if err := x.request.ReadFrom(&c.conn.reader, c.Version); err != nil {
+		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	p := s.produces.get()
+	p := state.ops.get()
 	if p == nil {
-		p = &produceOp{session: s}
+		p = &produceOp{handler: h, state: state}
 	}
-	s.chargeProduce(c)
+	h.chargeProduce(c)
 	p.begin(c, &x.request)
 	x.collect()
 	switch id := x.request.TransactionalID; {
 	case id == nil:
-	case x.transactional && !s.authorize(c, acl.Write, acl.TransactionalID, *id):
+	case x.transactional && !h.auth.authorize(c, acl.Write, acl.TransactionalID, *id):
 		x.txnDenied = true
 	default:
 		x.verdicts = p.verify(c, x)
@@ -46,17 +63,23 @@ func (s *session) serveProduce(c *call) {
 	switch {
 	case p.acks == 0 && p.failed:
 		p.free()
-		s.stats.unanswered(c.Key)
+		h.stats.unanswered(c.Key)
 		c.response.Hangup() // With acks=0, this is the only way to signal an error.
 	case p.acks == 0:
 		p.free()
-		s.stats.unanswered(c.Key)
+		h.stats.unanswered(c.Key)
 		c.response.Skip()
 	case len(p.waits) == 0:
 		p.send()
 	default:
 		p.park(x.request.TimeoutMs)
 	}
+}
+
+// produceState is what a connection keeps between its Produce requests, so that they allocate nothing.
+type produceState struct {
+	scratch produceScratch // Used by Handle only. It points into the request buffer, so it is cleared between requests.
+	ops     freeList[produceOp]
 }
 
 // produceScratch holds the working state of a Produce request while it is handled.
@@ -130,7 +153,8 @@ func (x *produceScratch) reset() {
 
 // produceOp is a Produce response under construction.
 type produceOp struct {
-	session      *session
+	handler      *produceHandler
+	state        *produceState
 	call         call
 	acks         int16
 	response     wire.ProduceResponse
@@ -153,7 +177,7 @@ type produceWait struct {
 
 func (p *produceOp) begin(c *call, q *wire.ProduceRequest) {
 	p.call, p.acks, p.failed = *c, q.Acks, false
-	p.call.client = p.session.quotaClientID(c.client)
+	p.call.client = p.handler.responder.quotaClientID(c)
 	p.call.ClientID = nil // Both client and ClientID pointed into the request buffer.
 	p.response.Reset()
 	p.waits, p.count = p.waits[:0], 0
@@ -185,16 +209,16 @@ func (p *produceOp) partition(c *call, x *produceScratch, w *requestedBatch) {
 	}
 	if err != nil {
 		p.reject(c, out, err)
-		p.session.stats.RejectedBytes.Add(uint64(len(w.in.Records)))
+		p.handler.stats.RejectedBytes.Add(uint64(len(w.in.Records)))
 		if e := wire.ErrorCode(out.ErrorCode); needsAttention(e) { // Only the code is logged, because a message may quote a record.
-			p.session.logClient(c, "records rejected", "topic", t.Name, "partition", out.Index, "bytes", len(w.in.Records), "err", e)
+			p.handler.auditor.logClient(c, "records rejected", "topic", t.Name, "partition", out.Index, "bytes", len(w.in.Records), "err", e)
 		}
 	}
 }
 
 // beginTopic adds a topic to the response.
 func (p *produceOp) beginTopic(c *call, x *produceScratch, requested *wire.ProduceRequestTopicProduceData) {
-	image := p.session.opts.Metadata.Image()
+	image := p.handler.image()
 	out := wire.Extend(&p.response.Responses)
 	out.TopicID = requested.TopicID
 	var t *metadata.Topic
@@ -208,7 +232,7 @@ func (p *produceOp) beginTopic(c *call, x *produceScratch, requested *wire.Produ
 	} else {
 		out.Name = strings.Clone(requested.Name)
 	}
-	x.denied = append(x.denied, (t != nil || c.Version < produceByID) && !p.session.isWritingDeadLetters(out.Name) && !p.session.authorizeTopic(c, acl.Write, out.Name))
+	x.denied = append(x.denied, (t != nil || c.Version < produceByID) && !p.handler.isWritingDeadLetters(c, out.Name) && !p.handler.auth.authorizeTopic(c, acl.Write, out.Name))
 }
 
 // produceByID is the first Produce that names topics by id (KIP-516).
@@ -216,7 +240,7 @@ const produceByID = 13
 
 // append appends one partition's batch.
 func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wire.ProduceRequestPartitionProduceData, topic int, out *wire.ProduceResponsePartitionProduceResponse) error {
-	s := p.session
+	h := p.handler
 	if p.acks < acksAll || p.acks > 1 {
 		return wire.InvalidRequiredAcks
 	}
@@ -226,11 +250,11 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 	if in.Index < 0 || int(in.Index) >= len(t.Partitions) {
 		return wire.UnknownTopicOrPartition
 	}
-	replica, err := s.opts.Replicas.Partition(model.Partition{Topic: t.Name, Index: in.Index})
+	replica, err := h.replicas.Partition(model.Partition{Topic: t.Name, Index: in.Index})
 	if err != nil {
 		return err
 	}
-	if s.isIsolated() && s.mayBeLedElsewhere(t.Partitions[in.Index]) {
+	if h.leadership.isIsolated() && h.leadership.mayBeLedElsewhere(t.Partitions[in.Index]) {
 		return wire.NotLeaderOrFollower
 	}
 	batch, err := record.Single(in.Records)
@@ -241,7 +265,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 		return wire.UnsupportedCompressionType
 	}
 	if rules := &replica.Config().Schemas; rules.IsEnabled() {
-		if err := s.validateSchemas(replica, *rules, batch); err != nil {
+		if err := h.validateSchemas(c, replica, *rules, batch); err != nil {
 			return err
 		}
 	}
@@ -252,7 +276,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 		}
 	}
 	size := len(batch)
-	at, err := replica.AppendWith(batch, o, s.opts.Now())
+	at, err := replica.AppendWith(batch, o, h.now())
 	if err != nil {
 		err = leaderFirst(replica, err)
 		if reportsLogStart(code(err)) {
@@ -261,10 +285,10 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 		return err
 	}
 	out.BaseOffset, out.LogAppendTimeMs, out.LogStartOffset = int64(at.Base), at.LogAppendTime, int64(at.LogStart)
-	s.stats.ProducedBatches.Add(1)
-	s.stats.ProducedBytes.Add(uint64(size))
-	s.stats.ProducedRecords.Add(uint64(at.End - at.Base))
-	traffic := s.stats.topics.of(t.Name)
+	h.stats.ProducedBatches.Add(1)
+	h.stats.ProducedBytes.Add(uint64(size))
+	h.stats.ProducedRecords.Add(uint64(at.End - at.Base))
+	traffic := h.stats.topics.of(t.Name)
 	traffic.ProducedBytes.Add(uint64(size))
 	traffic.ProducedRecords.Add(uint64(at.End - at.Base))
 	if p.acks == 0 || p.acks != acksAll && !replica.Config().SyncEach {
@@ -308,9 +332,9 @@ const adminClient = "__admin_client"
 // reject sets a partition's error in the response.
 func (p *produceOp) reject(c *call, out *wire.ProduceResponsePartitionProduceResponse, err error) {
 	p.failed = true
-	p.session.stats.ProduceErrors.Add(1)
-	out.ErrorCode = p.session.codeOf(err, c)
-	p.session.stats.failed(c.Key, wire.ErrorCode(out.ErrorCode))
+	p.handler.stats.ProduceErrors.Add(1)
+	out.ErrorCode = p.handler.responder.codeOf(err, c)
+	p.handler.stats.failed(c.Key, wire.ErrorCode(out.ErrorCode))
 	out.BaseOffset, out.LogAppendTimeMs = -1, -1
 	var (
 		r *record.Error
@@ -347,7 +371,7 @@ const minDiskWait = 5 * time.Second
 // park waits for the high watermarks to pass the appended batches.
 func (p *produceOp) park(timeoutMs int32) {
 	d := time.Duration(max(0, timeoutMs)) * time.Millisecond
-	now := p.session.opts.Now()
+	now := p.handler.now()
 	p.call.park(now)
 	p.deadline, p.diskDeadline = now.Add(d), now.Add(max(d, minDiskWait))
 	p.timer.set(d, p.call.response)
@@ -365,7 +389,7 @@ func (p *produceOp) park(timeoutMs int32) {
 
 // Poll checks which waits have ended. See [listener.Pending].
 func (p *produceOp) Poll(*listener.Response) {
-	now := p.session.opts.Now()
+	now := p.handler.now()
 	overdue, ends := !now.Before(p.deadline), !now.Before(p.diskDeadline)
 	left := p.waits[:0]
 	for _, w := range p.waits {
@@ -381,9 +405,9 @@ func (p *produceOp) Poll(*listener.Response) {
 		if err != nil {
 			out := &p.response.Responses[w.topic].PartitionResponses[w.index]
 			p.failed = true
-			out.ErrorCode = p.session.codeOf(err, &p.call)
-			p.session.stats.ProduceErrors.Add(1)
-			p.session.stats.failed(p.call.Key, wire.ErrorCode(out.ErrorCode))
+			out.ErrorCode = p.handler.responder.codeOf(err, &p.call)
+			p.handler.stats.ProduceErrors.Add(1)
+			p.handler.stats.failed(p.call.Key, wire.ErrorCode(out.ErrorCode))
 		}
 	}
 	p.waits = left
@@ -397,7 +421,7 @@ func (p *produceOp) Poll(*listener.Response) {
 
 // Cancel cancels the waits when the connection has ended.
 func (p *produceOp) Cancel() {
-	p.session.stats.unanswered(p.call.Key)
+	p.handler.stats.unanswered(p.call.Key)
 	p.timer.stop()
 	for _, w := range p.waits {
 		w.partition.CancelAwaitCommitted(p.call.response)
@@ -405,9 +429,9 @@ func (p *produceOp) Cancel() {
 }
 
 func (p *produceOp) send() {
-	s := p.session
+	h := p.handler
 	p.nameLeaders()
-	s.reply(&p.call, &p.response)
+	h.responder.reply(&p.call, &p.response)
 	p.free()
 }
 
@@ -415,7 +439,7 @@ func (p *produceOp) free() {
 	clear(p.waits)
 	p.waits = p.waits[:0]
 	if len(p.response.Responses) <= maxReusedTopics && p.count <= maxReusedParts {
-		p.session.produces.put(p)
+		p.state.ops.put(p)
 	}
 }
 

@@ -48,33 +48,33 @@ func (p *producerIDs) refill(first, end model.ProducerID) {
 // producerIDMillis is how long a producer waits for a new block of ids.
 const producerIDMillis = 10_000
 
-func (s *session) newProducerID() (model.ProducerID, error) {
+func (h *txnHandler) newProducerID(c *call) (model.ProducerID, error) {
 	for {
-		if id, ok := s.producers.take(); ok {
+		if id, ok := h.producers.take(); ok {
 			return id, nil
 		}
-		first, end, err := s.newBlock()
+		first, end, err := h.newBlock(c)
 		if err != nil {
 			return 0, err
 		}
-		s.producers.refill(first, end)
+		h.producers.refill(first, end)
 	}
 }
 
 // newBlock gets producer ids that no other node will hand out.
-func (s *session) newBlock() (first, end model.ProducerID, err error) {
-	if !s.mustForward(&s.call) {
-		err = s.propose(producerIDMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-			records, first, end = s.opts.Rules.ProducerIDs(image, s.opts.Self)
+func (h *txnHandler) newBlock(c *call) (first, end model.ProducerID, err error) {
+	if !h.controller.mustForward(c) {
+		err = h.controller.propose(c, producerIDMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+			records, first, end = h.rules.ProducerIDs(image, h.self)
 			return records, nil
 		})
 		return first, end, err
 	}
 	q := wire.NewAllocateProducerIDsRequest()
-	q.BrokerID, q.BrokerEpoch = int32(s.opts.Self), s.opts.Cluster.BrokerEpoch()
-	ctx, cancel := context.WithTimeout(s.ctx, producerIDMillis*time.Millisecond)
+	q.BrokerID, q.BrokerEpoch = int32(h.self), h.cluster.BrokerEpoch()
+	ctx, cancel := context.WithTimeout(c.conn.ctx, producerIDMillis*time.Millisecond)
 	defer cancel()
-	resp, err := s.opts.Cluster.Ask(ctx, q)
+	resp, err := h.cluster.Ask(ctx, q)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -88,10 +88,9 @@ func (s *session) newBlock() (first, end model.ProducerID, err error) {
 
 // ProducerIDs allocates up to n producer IDs for a coordinator. The range is empty if none are available now.
 func (a *API) ProducerIDs(ctx context.Context, n int) (first, end model.ProducerID) {
-	s := &session{API: a, ctx: ctx}
-	first, err := s.newProducerID()
+	first, err := a.transactions.newProducerID(internalCall(ctx))
 	if err != nil {
 		return 0, 0
 	}
-	return first, a.producers.more(first, n)
+	return first, a.transactions.producers.more(first, n)
 }

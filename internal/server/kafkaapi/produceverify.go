@@ -50,7 +50,7 @@ const verifyTimeout = 30 * time.Second
 // late batch cannot start a hanging transaction. It blocks, because later requests on the connection must not
 // overtake this one. This happens once per transaction and partition.
 func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
-	s, out := p.session, verdicts{}
+	h, out := p.handler, verdicts{}
 	by := supportOf(c.Version, firstAbortableProduce, firstImplicitProduce)
 	var ask []model.Partition
 	var changes record.Producer
@@ -64,7 +64,7 @@ func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
 			out[at] = verdict{err: wire.InvalidProducerIDMapping}
 			continue
 		}
-		v := s.verification(at, of, by)
+		v := h.verifier.verification(at, of, by)
 		if out[at] = v; v.err == nil && v.guard != producerstate.NoGuard {
 			ask, changes = append(ask, at), of
 		}
@@ -72,7 +72,7 @@ func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
 	if len(ask) == 0 {
 		return out
 	}
-	codes := s.addWithRetries(addPartitionsInput(*x.request.TransactionalID, int64(changes.ID), changes.Epoch, by, ask), *x.request.TransactionalID, by)
+	codes := h.verifier.addWithRetries(c, addPartitionsInput(*x.request.TransactionalID, int64(changes.ID), changes.Epoch, by, ask), *x.request.TransactionalID, by)
 	p.call.idle = c.idle // Waiting for the coordinator does not count as processing time.
 	for i, at := range ask {
 		e := codes[min(i, len(codes)-1)]
@@ -86,70 +86,70 @@ func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
 // transactionalPartition returns the partition for a batch of the request, if the batch is transactional and its
 // topic exists.
 func (p *produceOp) transactionalPartition(c *call, w *requestedBatch) (model.Partition, record.Batch, bool) {
-	image := p.session.opts.Metadata.Image()
+	image := p.handler.image()
 	t := image.Topic(w.topic.Name)
 	if c.Version >= produceByID {
 		t = image.TopicByID(w.topic.TopicID)
 	}
-	if t == nil || !transactional(w.in.Records) || !p.session.evaluateACLs(c, acl.Write, acl.Topic, t.Name).Allowed {
+	if t == nil || !transactional(w.in.Records) || !p.handler.auth.evaluateACLs(c, acl.Write, acl.Topic, t.Name).Allowed {
 		return model.Partition{}, nil, false
 	}
 	b := record.Batch(w.in.Records)
 	return model.Partition{Topic: t.Name, Index: w.in.Index}, b, !b.IsControl()
 }
 
-func (s *session) verification(at model.Partition, of record.Producer, by txnClientSupport) verdict {
-	replica, err := s.opts.Replicas.Partition(at)
+func (tv *txnVerifier) verification(at model.Partition, of record.Producer, by txnClientSupport) verdict {
+	replica, err := tv.replicas.Partition(at)
 	if err != nil {
 		return verdict{err: err}
 	}
-	guard, err := replica.VerifyTransaction(of, by == addsImplicitly, s.opts.Now())
+	guard, err := replica.VerifyTransaction(of, by == addsImplicitly, tv.now())
 	return verdict{guard, err}
 }
 
 // addWithRetries is addAndWait with retries while the previous transaction is still completing. Only clients that
 // add partitions implicitly need retries, because they continue as soon as EndTxn returns, before the markers are
 // written. The backoff starts at a millisecond, which is enough for most transactions to complete.
-func (s *session) addWithRetries(input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
-	codes := s.addAndWait(input, id, by)
+func (tv *txnVerifier) addWithRetries(c *call, input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
+	codes := tv.addAndWait(c, input, id, by)
 	if by != addsImplicitly {
 		return codes
 	}
-	settings := &s.opts.Config.Coordinators.Txn
-	until := s.opts.Now().Add(settings.AddRetryTimeout)
+	settings := &tv.config.Coordinators.Txn
+	until := tv.now().Add(settings.AddRetryTimeout)
 	for pause := time.Millisecond; slices.Contains(codes, wire.ConcurrentTransactions); pause *= 2 {
 		pause = min(pause, settings.AddRetryBackoff)
-		if s.opts.Now().Add(pause).After(until) || !s.pause(pause) {
+		if tv.now().Add(pause).After(until) || !tv.pause(c, pause) {
 			break
 		}
-		codes = s.addAndWait(input, id, by)
+		codes = tv.addAndWait(c, input, id, by)
 	}
 	return codes
 }
 
 // pause sleeps without charging the request time quota, and reports whether the connection is still open.
-func (s *session) pause(d time.Duration) bool {
+func (tv *txnVerifier) pause(c *call, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
-		s.call.idle += d
+		c.idle += d
 		return true
-	case <-s.ctx.Done():
+	case <-c.conn.ctx.Done():
 		return false
 	}
 }
 
 // addAndWait sends input to the transaction's coordinator and waits for the result.
-func (s *session) addAndWait(input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
-	shard := s.txnShard(id)
+func (tv *txnVerifier) addAndWait(c *call, input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
+	shard := tv.txnShard(id)
 	if shard < 0 {
 		return []wire.ErrorCode{wire.CoordinatorNotAvailable}
 	}
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+	began := tv.now()
+	defer func() { c.idle += tv.now().Sub(began) }()
 	got := make(chan []wire.ErrorCode, 1)
-	err := s.submitAdd(shard, input, func(resp any, err error) { got <- addedCodes(resp, err, by) })
+	err := tv.submitAdd(c.conn, shard, input, func(resp any, err error) { got <- addedCodes(resp, err, by) })
 	if err != nil {
 		return addedCodes(nil, err, by)
 	}
@@ -163,7 +163,7 @@ func (s *session) addAndWait(input txn.Request, id string, by txnClientSupport) 
 		return codes
 	case <-timeout.C:
 		return []wire.ErrorCode{wire.NetworkException}
-	case <-s.ctx.Done():
+	case <-c.conn.ctx.Done():
 		return []wire.ErrorCode{wire.NetworkException}
 	}
 }

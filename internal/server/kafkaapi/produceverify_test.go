@@ -65,7 +65,7 @@ func TestAddPartitionRetrySettings(t *testing.T) {
 				n.topic("__transaction_state", 1)
 				n.topic("t", 1)
 				busy := &busyCoordinator{until: time.Now().Add(x.busy)}
-				n.api.opts.Transactions = busy
+				n.replace(func(o *Options) { o.Transactions = busy })
 				q := produce("t", 0, -1, batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}, "v"))
 				q.TransactionalID = new("x")
 				var r *wire.ProduceResponse

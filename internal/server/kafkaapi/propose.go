@@ -9,21 +9,21 @@ import (
 
 // propose commits a metadata change within the client's timeout. The records that decide returns outlive the
 // response and must not alias the frame.
-func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+func (l *controllerLink) propose(c *call, timeoutMs int32, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	began := l.now()
+	defer func() { c.idle += l.now().Sub(began) }()
 	timeout := min(time.Duration(timeoutMs)*time.Millisecond, adminTimeout)
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
 	var before *metadata.Image
 	var records []metadata.Record
-	err := s.opts.Metadata.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {
+	err := l.metadataLog.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {
 		before = image
 		records, err = decide(image)
 		return records, err
 	})
 	if err == nil {
-		s.auditMetadata(&s.call, before, records)
+		l.auditor.auditMetadata(c, before, records)
 	}
 	return err
 }
@@ -31,8 +31,8 @@ func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metad
 // controllerImage returns the controller's latest image, for reads before a proposal or response. The applied image
 // may be too old: a new controller may still be opening logs for earlier changes, and would then contradict what the
 // previous controller told clients.
-func (s *session) controllerImage(timeoutMs int32) (image *metadata.Image, err error) {
-	err = s.propose(timeoutMs, func(newest *metadata.Image) ([]metadata.Record, error) {
+func (l *controllerLink) controllerImage(c *call, timeoutMs int32) (image *metadata.Image, err error) {
+	err = l.propose(c, timeoutMs, func(newest *metadata.Image) ([]metadata.Record, error) {
 		image = newest
 		return nil, nil
 	})
@@ -40,8 +40,8 @@ func (s *session) controllerImage(timeoutMs int32) (image *metadata.Image, err e
 }
 
 // remainingTimeout returns the remainder of a request's timeout.
-func (s *session) remainingTimeout(c *call, timeoutMs int32) int32 {
-	return int32(max(0, int64(timeoutMs)-s.opts.Now().Sub(c.began).Milliseconds()))
+func (l *controllerLink) remainingTimeout(c *call, timeoutMs int32) int32 {
+	return int32(max(0, int64(timeoutMs)-l.now().Sub(c.began).Milliseconds()))
 }
 
 // adminTimeout bounds how long an admin request waits for the metadata log,

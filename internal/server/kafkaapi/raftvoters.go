@@ -14,18 +14,18 @@ const controllerListener = "CONTROLLER"
 // addRaftVoter and removeRaftVoter change the voters of the metadata quorum (KIP-853). They need kraft.version 1; a
 // standalone node has 0. As in Kafka, an invalid request is reported before an unsupported kraft.version. Nodes that
 // have caught up ask to become voters on their own, but a node added by this request takes precedence over them.
-func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Response {
+func (h *quorumHandler) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Response {
 	r := wire.NewAddRaftVoterResponse()
-	code, text := s.checkVoter("Add", q.ClusterID, q.VoterID, q.VoterDirectoryID)
+	code, text := h.checkVoter("Add", q.ClusterID, q.VoterID, q.VoterDirectoryID)
 	if code == wire.None {
 		code, text = checkVoterListeners(q.Listeners)
 	}
-	if code == wire.None && s.hasVoters() {
+	if code == wire.None && hasVoters(h.cluster) {
 		// The endpoints must come from the node itself. Only a Kafka controller that asks for itself does not wait (KIP-1186).
 		if q.ClusterID = nil; q.AckWhenCommitted {
 			q.Listeners = nil
 		}
-		return s.submitToQuorum(c, q)
+		return h.submitToQuorum(c, q)
 	}
 	if code == wire.None {
 		code, text = wire.UnsupportedVersion, "Cluster doesn't support adding voter because the kraft.version feature is 0"
@@ -34,12 +34,12 @@ func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Respon
 	return r
 }
 
-func (s *session) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.Response {
+func (h *quorumHandler) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.Response {
 	r := wire.NewRemoveRaftVoterResponse()
-	code, text := s.checkVoter("Remove", q.ClusterID, q.VoterID, q.VoterDirectoryID)
-	if code == wire.None && s.hasVoters() {
+	code, text := h.checkVoter("Remove", q.ClusterID, q.VoterID, q.VoterDirectoryID)
+	if code == wire.None && hasVoters(h.cluster) {
 		q.ClusterID = nil
-		return s.submitToQuorum(c, q)
+		return h.submitToQuorum(c, q)
 	}
 	if code == wire.None {
 		code, text = wire.UnsupportedVersion, "Cluster doesn't support removing voter because the kraft.version feature is 0"
@@ -48,21 +48,21 @@ func (s *session) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.
 	return r
 }
 
-func (s *session) hasVoters() bool { return s.opts.Cluster != nil && !isAlone(s.opts.Cluster.Status()) }
+func hasVoters(cluster Cluster) bool { return cluster != nil && !isAlone(cluster.Status()) }
 
 // submitToQuorum passes a request to the quorum in the background, because it may take several elections.
-func (s *session) submitToQuorum(c *call, q wire.Request) wire.Response {
-	p := s.newCoordinatorCall(c)
-	s.serving.Go(func() { p.complete(s.opts.Cluster.Serve(s.ctx, q)) })
+func (h *quorumHandler) submitToQuorum(c *call, q wire.Request) wire.Response {
+	p := h.responder.newCoordinatorCall(c)
+	c.conn.serving.Go(func() { p.complete(h.cluster.Serve(p.call.conn.ctx, q)) })
 	p.park()
 	return nil
 }
 
 // checkVoter checks that a request is for this cluster and identifies a voter.
-func (s *session) checkVoter(what string, cluster *string, id int32, directory model.UUID) (wire.ErrorCode, string) {
+func (h *quorumHandler) checkVoter(what string, cluster *string, id int32, directory model.UUID) (wire.ErrorCode, string) {
 	switch {
-	case cluster != nil && *cluster != s.opts.ClusterID:
-		return wire.InconsistentClusterID, `The given id "` + *cluster + `" doesn't match the cluster id "` + s.opts.ClusterID + `"`
+	case cluster != nil && *cluster != h.clusterID:
+		return wire.InconsistentClusterID, `The given id "` + *cluster + `" doesn't match the cluster id "` + h.clusterID + `"`
 	case id < 0 || directory.IsZero():
 		return wire.InvalidRequest, what + " voter request didn't include a valid voter"
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // alterPartitionReassignments starts or cancels partition reassignments (KIP-455).
-func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionReassignmentsRequest) wire.Response {
+func (h *topicHandler) alterPartitionReassignments(c *call, q *wire.AlterPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewAlterPartitionReassignmentsResponse()
 	if len(q.Topics) == 0 {
 		return r
@@ -26,8 +26,8 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 		}
 	}
 	errs := make([]error, len(moves))
-	err := s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
-		records, each := s.opts.Rules.Reassign(image, moves, !q.AllowReplicationFactorChange)
+	err := h.controller.propose(c, q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
+		records, each := h.rules.Reassign(image, moves, !q.AllowReplicationFactorChange)
 		copy(errs, each)
 		return records, nil
 	})
@@ -36,13 +36,13 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 			errs[i] = err
 		}
 	}
-	r.ErrorCode, r.ErrorMessage, r.AllowReplicationFactorChange = s.codeOf(err, c), message(err), q.AllowReplicationFactorChange
+	r.ErrorCode, r.ErrorMessage, r.AllowReplicationFactorChange = h.responder.codeOf(err, c), message(err), q.AllowReplicationFactorChange
 	for i := range q.Topics {
 		x := wire.Extend(&r.Responses)
 		x.Name = q.Topics[i].Name
 		for _, p := range q.Topics[i].Partitions {
 			y := wire.Extend(&x.Partitions)
-			y.PartitionIndex, y.ErrorCode, y.ErrorMessage = p.PartitionIndex, s.codeOf(errs[0], c), message(errs[0])
+			y.PartitionIndex, y.ErrorCode, y.ErrorMessage = p.PartitionIndex, h.responder.codeOf(errs[0], c), message(errs[0])
 			errs = errs[1:]
 		}
 	}
@@ -50,10 +50,10 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 }
 
 // listPartitionReassignments lists the reassignments in progress.
-func (s *session) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
+func (h *topicHandler) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewListPartitionReassignmentsResponse()
-	image, err := s.controllerImage(max(q.TimeoutMs, 1000)) // A request without a timeout should normally succeed too.
-	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	image, err := h.controller.controllerImage(c, max(q.TimeoutMs, 1000)) // A request without a timeout should normally succeed too.
+	r.ErrorCode, r.ErrorMessage = h.responder.codeOf(err, c), message(err)
 	if err != nil {
 		return r
 	}

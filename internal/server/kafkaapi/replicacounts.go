@@ -13,11 +13,11 @@ import (
 // addReplicaCounts counts the partitions and replicas of all topics. Metadata omits the topics that the caller may
 // not describe, so a client cannot tell from it whether a cluster is healthy or a node is empty. The counts name no
 // topic.
-func (s *session) addReplicaCounts(c *call, r *wire.DescribeQuorumResponse) {
+func (h *quorumHandler) addReplicaCounts(c *call, r *wire.DescribeQuorumResponse) {
 	nodes := map[model.NodeID]*wire.DescribeQuorumResponseReplicaCount{}
 	r.PartitionCount = 0
-	s.opts.Metadata.Image().Topics("", func(t *metadata.Topic) bool {
-		hidden := !s.isVisible(c, acl.Topic, t.Name)
+	h.image().Topics("", func(t *metadata.Topic) bool {
+		hidden := !h.auth.isVisible(c, acl.Topic, t.Name)
 		for _, p := range t.Partitions {
 			r.PartitionCount++
 			r.OfflinePartitionCount += oneIf(p.Leader == model.NoNode)

@@ -26,26 +26,26 @@ func (f *fetchOp) rateOf(image *metadata.Image) int64 {
 	if f.follower.ID == model.NoNode {
 		return config.Unlimited
 	}
-	return f.session.configs.In(image).Cluster.Throttle.Leader
+	return f.handler.configs.In(image).Cluster.Throttle.Leader
 }
 
 // wait returns how long replication throttling withholds a partition's records from this fetch.
 func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 	p.throttled = false
-	if f.throttleRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.session.opts.Self)) ||
+	if f.throttleRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.handler.self)) ||
 		p.inSync || f.isRecoveringBesideAMove(p) {
 		return 0
 	}
 	p.throttled = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.pace.Wait(f.throttleRate, f.session.opts.Now())
+	return c.mu.pace.Wait(f.throttleRate, f.handler.now())
 }
 
 // isRecoveringBesideAMove reports whether the follower is an old replica of a partition that is throttled for a
 // reassignment. The list of throttled leaders cannot say which followers it is meant for.
 func (f *fetchOp) isRecoveringBesideAMove(p *fetchPart) bool {
-	t := f.session.opts.Metadata.Image().Topic(p.partition.ID.Topic)
+	t := f.handler.image().Topic(p.partition.ID.Topic)
 	if t == nil || int(p.index) >= len(t.Partitions) || p.partition.Config().ThrottledLeaders == "*" {
 		return false
 	}
@@ -56,12 +56,12 @@ func (f *fetchOp) isRecoveringBesideAMove(p *fetchPart) bool {
 // yieldTime returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync
 // follower. The follower then asks for less at a time.
 func (f *fetchOp) yieldTime() time.Duration {
-	if f.isolation != partition.ReadToLogEnd || f.session.opts.YieldTime == nil {
+	if f.isolation != partition.ReadToLogEnd || f.handler.yieldTime == nil {
 		return 0
 	}
 	for i := range f.parts {
 		if p := &f.parts[i]; !p.inSync && p.read.View.Size() > 0 {
-			return f.session.opts.YieldTime()
+			return f.handler.yieldTime()
 		}
 	}
 	return 0

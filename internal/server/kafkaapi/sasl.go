@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +20,18 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
+
+// authnHandler authenticates Kafka clients by SASL or certificate, and holds the credential caches that HTTP
+// authentication shares.
+type authnHandler struct {
+	*nodeView
+	stats *Stats
+
+	secret        []byte // The random secret that is passed to [authn.Users].
+	passwords     authn.PasswordVerifier
+	httpAuthCache atomic.Pointer[httpAuth]
+	tokens        sync.Map // Maps a listener name to its *issuer.
+}
 
 // authTimeout is how long a client may take to authenticate.
 const authTimeout = 30 * time.Second
@@ -41,27 +54,27 @@ type saslState struct {
 }
 
 // newSASLState restricts a connection to SASL authentication.
-func (a *API) newSASLState(c *listener.Conn, name string) *saslState {
-	image := a.opts.Metadata.Image()
-	l := &saslState{settings: a.configs.In(image).SASL(name), began: a.opts.Now()}
+func (h *authnHandler) newSASLState(c *listener.Conn, name string) *saslState {
+	image := h.image()
+	l := &saslState{settings: h.configs.In(image).SASL(name), began: h.now()}
 	l.users = authn.Users{
-		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
-		Scram: a.scramKeysOf, DelegationToken: a.delegationToken, ForEachScramUser: a.eachScramUser,
+		Plain: l.settings.Plain, Secret: h.secret, Cluster: h.clusterID,
+		Scram: h.scramKeysOf, DelegationToken: h.delegationToken, ForEachScramUser: h.eachScramUser,
 	}
 	c.LimitUnauthenticated(l.settings.MaxBytes, authTimeout)
 	return l
 }
 
 // eachScramUser calls each for every user of a mechanism.
-func (a *API) eachScramUser(mechanism string, each func(user string, k authn.Keys)) {
-	a.opts.Metadata.Image().ScramCredentials(scramNumber(mechanism), func(k *wire.UserScramCredentialRecord) {
+func (h *authnHandler) eachScramUser(mechanism string, each func(user string, k authn.Keys)) {
+	h.image().ScramCredentials(scramNumber(mechanism), func(k *wire.UserScramCredentialRecord) {
 		each(k.Name, authn.Keys{Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int(k.Iterations)})
 	})
 }
 
 // scramKeysOf scans all users even after a match, so that timing does not reveal whether the user exists.
-func (a *API) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) {
-	a.eachScramUser(mechanism, func(name string, k authn.Keys) {
+func (h *authnHandler) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) {
+	h.eachScramUser(mechanism, func(name string, k authn.Keys) {
 		if name == user {
 			keys, found = k, true
 		}
@@ -70,12 +83,12 @@ func (a *API) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) 
 }
 
 // delegationToken returns the secret, owner and expiry time of a valid delegation token.
-func (a *API) delegationToken(id string) (secret []byte, owner string, until time.Time) {
-	t := a.opts.Metadata.Image().Token(id)
-	if t == nil || a.opts.Config.TokenKey == "" || t.ExpirationTimestamp <= a.opts.Now().UnixMilli() {
+func (h *authnHandler) delegationToken(id string) (secret []byte, owner string, until time.Time) {
+	t := h.image().Token(id)
+	if t == nil || h.config.TokenKey == "" || t.ExpirationTimestamp <= h.now().UnixMilli() {
 		return nil, "", until
 	}
-	return a.tokenSecret(id), strings.TrimPrefix(t.Owner, "User:"), time.UnixMilli(t.ExpirationTimestamp)
+	return h.tokenSecret(id), strings.TrimPrefix(t.Owner, "User:"), time.UnixMilli(t.ExpirationTimestamp)
 }
 
 // scramNumber returns a mechanism's number in the metadata log.
@@ -87,30 +100,30 @@ func scramNumber(mechanism string) int8 {
 }
 
 // tokenValidator returns the function that validates a listener's OAUTHBEARER tokens, or nil if it accepts none.
-func (a *API) tokenValidator(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
+func (h *authnHandler) tokenValidator(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
 	if s == nil {
 		return nil
 	}
-	validator := a.validatorFor(listener, s)
+	validator := h.validatorFor(listener, s)
 	return func(text string) (string, time.Time, error) { return validator.User(ctx, text) }
 }
 
 // PrefetchIssuerKeys loads the token issuer's keys for each listener that accepts OAUTHBEARER.
 func (a *API) PrefetchIssuerKeys(ctx context.Context) {
-	c := a.configs.In(a.opts.Metadata.Image())
+	c := a.view.configs.In(a.opts.Metadata.Image())
 	for _, l := range c.AllListeners() {
 		if s := c.SASL(l.Name).Tokens; s != nil && l.Authenticated() {
-			a.validatorFor(l.Name, s).Prefetch(ctx)
+			a.authn.validatorFor(l.Name, s).Prefetch(ctx)
 		}
 	}
 }
 
 // validatorFor returns a listener's token validator, which keeps its cached keys.
-func (a *API) validatorFor(listener string, s *config.Tokens) *oauth.Validator {
-	fresh := &issuer{s, oauth.New(s, a.opts.Now, a.opts.Log)}
-	known, _ := a.tokens.LoadOrStore(listener, fresh)
+func (h *authnHandler) validatorFor(listener string, s *config.Tokens) *oauth.Validator {
+	fresh := &issuer{s, oauth.New(s, h.now, h.log)}
+	known, _ := h.tokens.LoadOrStore(listener, fresh)
 	if !reflect.DeepEqual(known.(*issuer).settings, s) { // The settings changed, so the previous issuer's keys no longer apply.
-		a.tokens.CompareAndSwap(listener, known, fresh)
+		h.tokens.CompareAndSwap(listener, known, fresh)
 		known = fresh
 	}
 	return known.(*issuer).validator
@@ -147,8 +160,8 @@ func (l *saslState) admits(k wire.Key, now time.Time) bool {
 
 // saslHandshake starts SASL authentication. An authenticated client may re-authenticate if its session has a
 // lifetime (KIP-368).
-func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Response {
-	r, l := wire.NewSaslHandshakeResponse(), s.sasl
+func (h *authnHandler) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Response {
+	r, l := wire.NewSaslHandshakeResponse(), c.conn.sasl
 	if l == nil || l.authenticated && l.reauthenticateBy.IsZero() {
 		r.ErrorCode = int16(wire.IllegalSaslState)
 		return r
@@ -157,8 +170,8 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 		l.failed, r.ErrorCode = true, int16(wire.IllegalSaslState)
 		return r
 	}
-	l.settings = s.configs.In(s.opts.Metadata.Image()).SASL(s.listener) // A password may have changed since the last authentication.
-	l.users.Plain, l.users.Token = l.settings.Plain, s.tokenValidator(s.ctx, s.listener, l.settings.Tokens)
+	l.settings = h.configs.In(h.image()).SASL(c.conn.listener) // A password may have changed since the last authentication.
+	l.users.Plain, l.users.Token = l.settings.Plain, h.tokenValidator(c.conn.ctx, c.conn.listener, l.settings.Tokens)
 	r.Mechanisms = l.settings.Mechanisms
 	if !slices.Contains(l.settings.Mechanisms, q.Mechanism) {
 		l.failed, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
@@ -178,21 +191,21 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 }
 
 // authenticateRaw is saslAuthenticate for old clients, which send raw SASL tokens (KIP-43).
-func (s *session) authenticateRaw(words []byte, a *listener.Response) {
+func (h *authnHandler) authenticateRaw(conn *connection, words []byte, a *listener.Response) {
 	q := wire.NewSaslAuthenticateRequest()
 	q.AuthBytes = words
-	r := s.saslAuthenticate(new(call), q).(*wire.SaslAuthenticateResponse)
+	r := h.saslAuthenticate(&call{conn: conn}, q).(*wire.SaslAuthenticateResponse)
 	if r.ErrorCode != 0 { // The raw protocol cannot carry an error.
 		a.Hangup()
 		return
 	}
-	s.sasl.rawToken = s.sasl.exchange != nil
+	conn.sasl.rawToken = conn.sasl.exchange != nil
 	out, start := wire.BeginFrame(a.Buffer())
 	a.Send(wire.EndFrame(append(out, r.AuthBytes...), start))
 }
 
-func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wire.Response {
-	r, l := wire.NewSaslAuthenticateResponse(), s.sasl
+func (h *authnHandler) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wire.Response {
+	r, l := wire.NewSaslAuthenticateResponse(), c.conn.sasl
 	r.AuthBytes = []byte{}
 	if l == nil || l.authenticated && l.exchange == nil {
 		r.ErrorCode, r.ErrorMessage = int16(wire.IllegalSaslState), new("SaslAuthenticate request received after successful authentication")
@@ -206,33 +219,33 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	if done && checkUser(l.exchange.User()) != nil {
 		err = &authn.AuthError{Message: "Authentication failed: the user name is not allowed"}
 	}
-	if done && l.authenticated && l.exchange.User() != s.user {
+	if done && l.authenticated && l.exchange.User() != c.conn.user {
 		err = &authn.AuthError{Message: "Authentication failed: another user than before"}
 	}
 	if err != nil {
-		s.failAuthentication(err, r)
+		h.failAuthentication(c.conn, err, r)
 		return r
 	}
 	r.AuthBytes = append(r.AuthBytes, resp...)
-	if cause := l.exchange.FailureCause(); cause != nil && s.logLimit.allow() { // Log the cause now, because the client gets less detail and may never send another message.
-		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", cause)
+	if cause := l.exchange.FailureCause(); cause != nil && h.logLimit.allow() { // Log the cause now, because the client gets less detail and may never send another message.
+		h.log.Warn("OAUTHBEARER token rejected", "peer", c.conn.socket.RemoteAddr(), "err", cause)
 	}
 	if !done {
 		return r
 	}
 	ends := l.exchange.Expiry()
 	if !l.authenticated {
-		l.authenticated, s.user = true, strings.Clone(l.exchange.User())
-		s.conn.LimitUnauthenticated(0, 0)
+		l.authenticated, c.conn.user = true, strings.Clone(l.exchange.User())
+		c.conn.socket.LimitUnauthenticated(0, 0)
 	}
-	s.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
+	c.conn.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
 	l.reauthenticateBy = time.Time{}
 	lifetime := l.settings.SessionLifetime[l.mechanism]
-	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
+	if left := ends.Sub(h.now()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
 		lifetime = max(left, time.Millisecond)
 	}
 	if lifetime > 0 {
-		l.reauthenticateBy = s.opts.Now().Add(lifetime)
+		l.reauthenticateBy = h.now().Add(lifetime)
 		if c.Version >= 1 { // Older clients do not learn the lifetime, and reconnect.
 			r.SessionLifetimeMs = lifetime.Milliseconds()
 		}
@@ -242,7 +255,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 
 // principalMappingOf returns a function that gives a listener's current principal mapping rules. The rules are nil on
 // listeners where certificates do not determine the principal.
-func (a *API) principalMappingOf(by config.Listener) func() keystore.PrincipalMapper {
+func (h *authnHandler) principalMappingOf(by config.Listener) func() keystore.PrincipalMapper {
 	if !by.Encrypted() || by.Authenticated() {
 		return func() keystore.PrincipalMapper { return nil }
 	}
@@ -252,13 +265,13 @@ func (a *API) principalMappingOf(by config.Listener) func() keystore.PrincipalMa
 	}
 	var last atomic.Pointer[parsed]
 	return func() keystore.PrincipalMapper {
-		now := a.configs.In(a.opts.Metadata.Image())
+		now := h.configs.In(h.image())
 		if p := last.Load(); p != nil && p.of == now {
 			return p.names
 		}
 		names, err := keystore.ParsePrincipalRules(now.TLS(by.Name).PrincipalRules)
 		if err != nil { // If the dynamic rules are invalid, the listener uses the static configuration.
-			names, _ = keystore.ParsePrincipalRules(a.opts.Config.TLS(by.Name).PrincipalRules)
+			names, _ = keystore.ParsePrincipalRules(h.config.TLS(by.Name).PrincipalRules)
 		}
 		last.Store(&parsed{now, names})
 		return names
@@ -267,10 +280,10 @@ func (a *API) principalMappingOf(by config.Listener) func() keystore.PrincipalMa
 
 // identify derives the principal from the client certificate, if there is one. The certificate is available once
 // the first request has arrived.
-func (s *session) identify() bool {
-	names := s.names
-	s.names = nil
-	shown := s.conn.Certificate()
+func (h *authnHandler) identify(conn *connection) bool {
+	names := conn.names
+	conn.names = nil
+	shown := conn.socket.Certificate()
 	if shown == nil {
 		return true
 	}
@@ -279,25 +292,25 @@ func (s *session) identify() bool {
 		err = checkUser(user)
 	}
 	if err != nil {
-		if s.logLimit.allow() {
-			s.opts.Log.Warn("cannot determine the client's principal, closing the connection", "peer", s.conn.RemoteAddr(), "err", err)
+		if h.logLimit.allow() {
+			h.log.Warn("cannot determine the client's principal, closing the connection", "peer", conn.socket.RemoteAddr(), "err", err)
 		}
 		return false
 	}
-	s.user = user
+	conn.user = user
 	return true
 }
 
 // failAuthentication fails authentication after a delay, to slow down password guessing.
-func (s *session) failAuthentication(err error, r *wire.SaslAuthenticateResponse) {
-	s.sasl.failed, s.sasl.exchange = true, nil
-	s.stats.FailedAuthentications.Add(1)
+func (h *authnHandler) failAuthentication(conn *connection, err error, r *wire.SaslAuthenticateResponse) {
+	conn.sasl.failed, conn.sasl.exchange = true, nil
+	h.stats.FailedAuthentications.Add(1)
 	select {
-	case <-time.After(s.sasl.settings.FailureDelay):
-	case <-s.ctx.Done():
+	case <-time.After(conn.sasl.settings.FailureDelay):
+	case <-conn.ctx.Done():
 	}
-	if s.logLimit.allow() {
-		s.opts.Log.Warn("SASL authentication failed", "peer", s.conn.RemoteAddr(), "err", err)
+	if h.logLimit.allow() {
+		h.log.Warn("SASL authentication failed", "peer", conn.socket.RemoteAddr(), "err", err)
 	}
 	r.ErrorCode, r.ErrorMessage = int16(wire.SaslAuthenticationFailed), truncateMessage(err.Error())
 }

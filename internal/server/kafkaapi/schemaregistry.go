@@ -16,7 +16,7 @@ import (
 // leader that it does not know of. An isolated node waits for the next fetch of each follower to find out.
 func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
 	t := a.opts.Metadata.Image().Topic(p.Topic)
-	if t != nil && int(p.Index) < len(t.Partitions) && a.isIsolated() && !a.awaitFollowers(t.Partitions[p.Index]) {
+	if t != nil && int(p.Index) < len(t.Partitions) && a.leadership.isIsolated() && !a.leadership.awaitFollowers(t.Partitions[p.Index]) {
 		return nil, partition.ErrNotLeader
 	}
 	return a.opts.Replicas.Partition(p)
@@ -24,20 +24,20 @@ func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
 
 // MayDescribeTopic reports whether a topic appears in a client's listings. Nothing is audited.
 func (a *API) MayDescribeTopic(client acl.Client, topic string) bool {
-	authorizer := a.authorizer()
+	authorizer := a.auth.authorizer()
 	return authorizer == nil || authorizer.Authorize(client, acl.Describe, acl.Topic, topic).Allowed
 }
 
 // validateSchemas checks a produced batch against the schema registry. It waits for the leader of _schemas if a schema
 // is not known here yet.
-func (s *session) validateSchemas(replica *partition.Partition, rules config.SchemaValidation, batch record.Batch) error {
+func (h *produceHandler) validateSchemas(c *call, replica *partition.Partition, rules config.SchemaValidation, batch record.Batch) error {
 	if _, err := replica.State(model.NoEpoch); err != nil {
 		return err
 	}
 	if batch.CRC() != batch.ComputeCRC() { // The append will report the bad CRC, with an error that the producer retries.
 		return nil
 	}
-	err := s.opts.ValidateSchemas(s.ctx, replica.ID.Topic, rules, batch)
+	err := h.checkSchemas(c.conn.ctx, replica.ID.Topic, rules, batch)
 	if errors.Is(err, record.ErrCodec) || errors.Is(err, record.ErrTooBig) || errors.Is(err, record.ErrCompressed) {
 		return &record.Error{Kind: record.InvalidRecord, Message: err.Error(), Shown: true}
 	}
@@ -47,20 +47,20 @@ func (s *session) validateSchemas(replica *partition.Partition, rules config.Sch
 // offersRegistry reports whether the client may reach the schema registry through package tunnel. The tunnel must
 // not allow more access than the HTTP listener does. So a registry that is only enabled by default serves only
 // clients on this machine, and a registry behind http.login serves no anonymous client.
-func (s *session) offersRegistry(c *call) bool {
-	cfg := s.opts.Config
-	return s.opts.ServeRegistry != nil && !cfg.Cluster.ControllerOnly && cfg.HTTPAPI.Enabled && (cfg.HTTPAPI.Explicit || c.host.IsLoopback()) &&
-		(c.user != anonymous || cfg.HTTPLogin == "" && !s.RequiresAuthentication())
+func (h *tunnelHandler) offersRegistry(c *call) bool {
+	cfg := h.config
+	return h.serveRegistry != nil && !cfg.Cluster.ControllerOnly && cfg.HTTPAPI.Enabled && (cfg.HTTPAPI.Explicit || c.host.IsLoopback()) &&
+		(c.user != anonymous || cfg.HTTPLogin == "" && !h.requiresAuthentication())
 }
 
 // serveRegistryTunnel responds to the HTTP request in a DescribeConfigs request, or returns nil if there is none.
-func (s *session) serveRegistryTunnel(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if len(q.Resources) != 1 || q.Resources[0].ResourceType != tunnel.ResourceType || !s.offersRegistry(c) {
+func (h *tunnelHandler) serveRegistryTunnel(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if len(q.Resources) != 1 || q.Resources[0].ResourceType != tunnel.ResourceType || !h.offersRegistry(c) {
 		return nil
 	}
 	request, err := tunnel.Join(q.Resources[0].ConfigurationKeys)
 	if err != nil {
 		return nil
 	}
-	return tunnel.Reply(tunnel.ResourceType, s.opts.ServeRegistry(s.ctx, c.caller(), request))
+	return tunnel.Reply(tunnel.ResourceType, h.serveRegistry(c.conn.ctx, c.caller(), request))
 }

@@ -8,9 +8,9 @@ import (
 
 // describeScram lists users' SCRAM mechanisms and iteration counts (KIP-554), never the credentials. Tools that
 // describe a user's quotas send this request too.
-func (s *session) describeScram(_ *call, q *wire.DescribeUserScramCredentialsRequest) wire.Response {
+func (h *securityHandler) describeScram(_ *call, q *wire.DescribeUserScramCredentialsRequest) wire.Response {
 	r := wire.NewDescribeUserScramCredentialsResponse()
-	users, all := s.opts.Metadata.Image().ScramUsers()
+	users, all := h.image().ScramUsers()
 	requested := make(map[string]int, len(q.Users))
 	names := all
 	if len(q.Users) > 0 {
@@ -41,10 +41,10 @@ func (s *session) describeScram(_ *call, q *wire.DescribeUserScramCredentialsReq
 }
 
 // alterScram sets or deletes SCRAM credentials.
-func (s *session) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) wire.Response {
+func (h *securityHandler) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) wire.Response {
 	r := wire.NewAlterUserScramCredentialsResponse()
 	var results []controller.ScramResult
-	err := s.propose(alterQuotasMillis, func(image *metadata.Image) (records []metadata.Record, _ error) {
+	err := h.controller.propose(c, alterQuotasMillis, func(image *metadata.Image) (records []metadata.Record, _ error) {
 		records, results = controller.AlterScram(image, q)
 		return records, nil
 	})
@@ -65,13 +65,13 @@ func (s *session) alterScram(c *call, q *wire.AlterUserScramCredentialsRequest) 
 		if x.Err == nil {
 			x.Err = err
 		}
-		of.User, of.ErrorCode, of.ErrorMessage = x.User, s.codeOf(x.Err, c), message(x.Err)
+		of.User, of.ErrorCode, of.ErrorMessage = x.User, h.responder.codeOf(x.Err, c), message(x.Err)
 		switch {
 		case x.Err != nil:
 		case set[x.User]:
-			s.auditChange(c, "password set", "of", x.User)
+			h.auditor.auditChange(c, "password set", "of", x.User)
 		default:
-			s.auditChange(c, "password removed", "of", x.User)
+			h.auditor.auditChange(c, "password removed", "of", x.User)
 		}
 	}
 	return r

@@ -13,6 +13,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// shareFetchHandler serves ShareFetch and ShareAcknowledge at a partition's leader.
+type shareFetchHandler struct {
+	*nodeView
+	responder   *responder
+	auth        *accessControl
+	leadership  *leadership
+	replicas    localReplicas
+	shareLeader *shareleader.Manager
+	throttle    *throttle
+	stats       *Stats
+}
+
 const (
 	// maxShareFetchBytes limits the records of a response, except for the first batch. They are held in memory, and a
 	// node may have thousands of share sessions.
@@ -53,44 +65,44 @@ type sharePart struct {
 }
 
 // serveShareFetch applies acknowledgements and acquires records, or waits until there are some (KIP-932).
-func (s *session) serveShareFetch(c *call) {
+func (h *shareFetchHandler) serveShareFetch(c *call, state *shareFetchState) {
 	q := wire.NewShareFetchRequest()
-	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+	if err := q.ReadFrom(&c.conn.reader, c.Version); err != nil {
+		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	f := &shareFetchOp{deadline: c.began}
-	f.init(s, c)
+	f.init(h, c, state)
 	slots, err := f.useSession(q)
 	if f.failed = err; err == nil {
 		f.acknowledge(q.IsRenewAck)
 		f.plan(q, slots)
 	}
 	if err == nil && q.ShareSessionEpoch == shareleader.FinalEpoch {
-		s.shareLeader.End(f.share)
+		h.shareLeader.End(f.share)
 	}
 	// As in Kafka, the session limit is reported after the wait, so that the client does not retry in a tight loop.
 	if err == nil && q.MinBytes > 0 || errors.Is(err, shareleader.ErrTooManySessions) {
 		f.deadline = c.began.Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
 	}
-	now := s.opts.Now()
+	now := h.now()
 	if f.isComplete(now) {
 		f.send()
 		return
 	}
-	f.call.park(s.opts.Now())
-	s.shareTimer.set(f.deadline.Sub(now), c.response)
+	f.call.park(h.now())
+	state.timer.set(f.deadline.Sub(now), c.response)
 	c.response.Park(f)
 }
 
 // useSession validates the request, collects its acknowledgements, and returns the partitions of its share session.
 func (f *shareFetchOp) useSession(q *wire.ShareFetchRequest) (slots []*shareleader.Slot, err error) {
-	s := f.session
-	if err := s.checkShareMember(&f.call, q.GroupID, q.MemberID); err != nil {
+	h := f.handler
+	if err := h.checkShareMember(&f.call, q.GroupID, q.MemberID); err != nil {
 		return nil, err
 	}
 	u := shareleader.Update{
-		Group: *q.GroupID, Member: *q.MemberID, Epoch: q.ShareSessionEpoch, MaxPartitions: s.opts.Metadata.Image().PartitionCount() + spareSessionPartitions,
+		Group: *q.GroupID, Member: *q.MemberID, Epoch: q.ShareSessionEpoch, MaxPartitions: h.image().PartitionCount() + spareSessionPartitions,
 	}
 	var seen keyIndex[shareleader.PartitionID]
 	for _, t := range q.Topics {
@@ -114,17 +126,17 @@ func (f *shareFetchOp) useSession(q *wire.ShareFetchRequest) (slots []*sharelead
 	case q.ShareAcquireMode < 0 || q.ShareAcquireMode > recordLimitMode:
 		return nil, invalidRequest("ShareAcquireMode must be 0 or 1, not %d.", q.ShareAcquireMode)
 	}
-	f.share, slots, err = s.shareLeader.Use(&s.shareSessions, u)
+	f.share, slots, err = h.shareLeader.Use(&f.state.sessions, u)
 	return slots, err
 }
 
 // plan sets the limits and the partitions of the fetch.
 func (f *shareFetchOp) plan(q *wire.ShareFetchRequest, slots []*shareleader.Slot) {
-	s := f.session
+	h := f.handler
 	if q.MaxRecords <= 0 || q.MaxBytes <= 0 || len(slots) == 0 {
 		return
 	}
-	maxBytes := s.throttle.fetch.maxPerRequest(f.call.user, f.call.client, min(int(q.MaxBytes), int(s.opts.Config.FetchMaxBytes), maxShareFetchBytes))
+	maxBytes := h.throttle.fetch.maxPerRequest(f.call.user, f.call.client, min(int(q.MaxBytes), int(h.config.FetchMaxBytes), maxShareFetchBytes))
 	f.want = shareleader.Fetch{MaxBytes: maxBytes, MinOneBatch: true, Request: sharepartition.Request{
 		Member: f.share.Member(), MaxRecords: int64(q.MaxRecords), BatchSize: int64(q.BatchSize), Strict: q.ShareAcquireMode == recordLimitMode,
 	}}
@@ -149,7 +161,7 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	if !f.attached {
 		f.attach()
 	}
-	if f.session.isIsolated() {
+	if f.handler.leadership.isIsolated() {
 		f.rejectStalePartitions()
 	}
 	if f.cancelBacklogWait(); f.minBytes > 0 && !late && f.mayWait() && f.awaitBacklog() {
@@ -162,8 +174,8 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 
 // attach finds the share partitions.
 func (f *shareFetchOp) attach() {
-	s := f.session
-	image := s.opts.Metadata.Image()
+	h := f.handler
+	image := h.image()
 	f.attached = true
 	var t *metadata.Topic
 	for i := range f.parts {
@@ -177,9 +189,9 @@ func (f *shareFetchOp) attach() {
 		if p.partition = p.slot.Partition(); p.partition != nil {
 			continue
 		}
-		replica, err := s.replicaOf(t, p.slot.Index)
+		replica, err := h.replicas.replicaOf(t, p.slot.Index)
 		if p.err = err; err == nil {
-			p.partition, p.err = s.shareLeader.Attach(f.share, p.slot, replica)
+			p.partition, p.err = h.shareLeader.Attach(f.share, p.slot, replica)
 		}
 	}
 }
@@ -187,10 +199,10 @@ func (f *shareFetchOp) attach() {
 // rejectStalePartitions fails the partitions whose records another leader may have had acknowledged. It runs before
 // each acquisition, because a fetch can wait for longer than a failover takes.
 func (f *shareFetchOp) rejectStalePartitions() {
-	image := f.session.opts.Metadata.Image()
+	image := f.handler.image()
 	for i := range f.parts {
 		p := &f.parts[i]
-		if t := image.TopicByID(p.slot.Topic); p.err == nil && t != nil && f.session.mayHaveStaleState(t.Partitions[p.slot.Index]) {
+		if t := image.TopicByID(p.slot.Topic); p.err == nil && t != nil && f.handler.leadership.mayHaveStaleState(t.Partitions[p.slot.Index]) {
 			p.err = wire.NotLeaderOrFollower
 		}
 	}
@@ -282,15 +294,15 @@ func (f *shareFetchOp) stopWaiting() {
 
 // Poll tries again. See [listener.Pending].
 func (f *shareFetchOp) Poll(*listener.Response) {
-	if f.isComplete(f.session.opts.Now()) {
-		f.session.shareTimer.stop()
+	if f.isComplete(f.handler.now()) {
+		f.state.timer.stop()
 		f.send()
 	}
 }
 
 // Cancel ends the wait when the connection has ended.
 func (f *shareFetchOp) Cancel() {
-	f.session.stats.unanswered(f.call.Key)
-	f.session.shareTimer.stop()
+	f.handler.stats.unanswered(f.call.Key)
+	f.state.timer.stop()
 	f.stopWaiting()
 }

@@ -12,22 +12,22 @@ import (
 // send sends the response. Unlike a throttled Fetch, a throttled ShareFetch keeps its records. They are already
 // locked for the member, and withholding them would count as a failed delivery.
 func (f *shareFetchOp) send() {
-	s, c := f.session, &f.call
+	h, c := f.handler, &f.call
 	f.stopWaiting()
 	if f.failed != nil {
 		r := wire.NewShareFetchResponse()
-		r.ErrorCode, r.ErrorMessage = s.codeOf(f.failed, c), message(f.failed)
-		s.reply(c, r)
+		r.ErrorCode, r.ErrorMessage = h.responder.codeOf(f.failed, c), message(f.failed)
+		h.responder.reply(c, r)
 		return
 	}
-	r, now := f.response(), s.opts.Now()
-	s.chargeTime(c, now)
-	if s.throttle.fetch.enabled.Load() {
-		c.mute(s.throttle.fetch.charge(now, c.user, c.client, float64(fetchOverhead+fetchPartOverhead*len(r.Responses)+f.bytes)))
+	r, now := f.response(), h.now()
+	h.responder.chargeTime(c, now)
+	if h.throttle.fetch.enabled.Load() {
+		c.mute(h.throttle.fetch.charge(now, c.user, c.client, float64(fetchOverhead+fetchPartOverhead*len(r.Responses)+f.bytes)))
 	}
 	r.ThrottleTimeMs = int32(c.throttleTime.Milliseconds())
-	r.EachError(func(e wire.ErrorCode) { s.stats.failed(c.Key, e) })
-	s.countShared(r)
+	r.EachError(func(e wire.ErrorCode) { h.stats.failed(c.Key, e) })
+	h.countShared(r)
 	buffer := f.buffer // The first view takes it over.
 	out, viewBytes := appendShareFetchResponse(c.response.Buffer(), c.RequestHeader, r, func(at int, records []byte) {
 		c.response.Insert(at, bufferView{records, buffer})
@@ -36,15 +36,15 @@ func (f *shareFetchOp) send() {
 	if buffer != nil {
 		buffer.Release()
 	}
-	s.stats.FetchedBytes.Add(uint64(f.bytes))
-	s.stats.responded(c, now, len(out)+viewBytes)
+	h.stats.FetchedBytes.Add(uint64(f.bytes))
+	h.stats.responded(c, now, len(out)+viewBytes)
 	c.response.Send(out)
 }
 
 // response lists the partitions that have records, an error or acknowledgements. A partition is also listed when it is
 // new in the session, and once after an error.
 func (f *shareFetchOp) response() *wire.ShareFetchResponse {
-	s, r := f.session, wire.NewShareFetchResponse()
+	h, r := f.handler, wire.NewShareFetchResponse()
 	r.AcquisitionLockTimeoutMs = f.lockTimeoutMs()
 	var (
 		topics keyIndex[model.TopicID]
@@ -71,7 +71,7 @@ func (f *shareFetchOp) response() *wire.ShareFetchResponse {
 			continue
 		}
 		x := entry(p.slot.PartitionID)
-		x.ErrorCode, x.Records = s.codeOf(p.err, &f.call), p.fetched.Records
+		x.ErrorCode, x.Records = h.responder.codeOf(p.err, &f.call), p.fetched.Records
 		x.CurrentLeader = f.leaderFor(p.slot.PartitionID, wire.ErrorCode(x.ErrorCode), &named)
 		x.AcquiredRecords = slices.Grow(x.AcquiredRecords, len(p.fetched.Acquired))
 		for _, a := range p.fetched.Acquired {
@@ -80,9 +80,9 @@ func (f *shareFetchOp) response() *wire.ShareFetchResponse {
 	}
 	for _, a := range f.acks {
 		x := entry(a.id)
-		x.AcknowledgeErrorCode, x.AcknowledgeErrorMessage = s.codeOf(a.err, &f.call), ackMessage(a.err)
+		x.AcknowledgeErrorCode, x.AcknowledgeErrorMessage = h.responder.codeOf(a.err, &f.call), ackMessage(a.err)
 	}
-	for _, e := range s.endpointsOf(s.opts.Metadata.Image(), named) {
+	for _, e := range h.endpointsOf(f.call.conn, h.image(), named) {
 		r.NodeEndpoints = append(r.NodeEndpoints, wire.ShareFetchResponseNodeEndpoint(e))
 	}
 	return r

@@ -12,11 +12,11 @@ import (
 )
 
 // checkShareGroup checks that share groups are enabled, and that the caller may perform an operation on the group.
-func (s *session) checkShareGroup(c *call, o acl.Operation, id string) wire.ErrorCode {
+func (h *shareGroupHandler) checkShareGroup(c *call, o acl.Operation, id string) wire.ErrorCode {
 	switch {
-	case !group.ShareGroupsEnabled(s.opts.Metadata.Image()):
+	case !group.ShareGroupsEnabled(h.image()):
 		return wire.UnsupportedVersion
-	case !s.authorize(c, o, acl.Group, id):
+	case !h.auth.authorize(c, o, acl.Group, id):
 		return wire.GroupAuthorizationFailed
 	}
 	return wire.None
@@ -25,18 +25,18 @@ func (s *session) checkShareGroup(c *call, o acl.Operation, id string) wire.Erro
 // withMessage returns an error's code and its default message.
 func withMessage(e wire.ErrorCode) (int16, *string) { return int16(e), new(e.Message()) }
 
-func (s *session) alterShareGroupOffsets(c *call, q *wire.AlterShareGroupOffsetsRequest) {
+func (h *shareGroupHandler) alterShareGroupOffsets(c *call, q *wire.AlterShareGroupOffsetsRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewAlterShareGroupOffsetsResponse()
 		r.ErrorCode, r.ErrorMessage = withMessage(e)
 		return r
 	}
-	if e := s.checkShareGroup(c, acl.Read, q.GroupID); e != wire.None {
-		s.reply(c, rejected(e))
+	if e := h.checkShareGroup(c, acl.Read, q.GroupID); e != wire.None {
+		h.responder.reply(c, rejected(e))
 		return
 	}
 	var denied []wire.AlterShareGroupOffsetsRequestTopic
-	q.Topics, denied = splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.AlterShareGroupOffsetsRequestTopic) (string, model.TopicID) {
+	q.Topics, denied = splitByAuthorization(h.auth, c, acl.Read, q.Topics, func(t *wire.AlterShareGroupOffsetsRequestTopic) (string, model.TopicID) {
 		return t.TopicName, model.TopicID{}
 	})
 	c.amend = func(resp wire.Response) {
@@ -47,7 +47,7 @@ func (s *session) alterShareGroupOffsets(c *call, q *wire.AlterShareGroupOffsets
 		for _, t := range denied {
 			x := wire.Extend(&r.Responses)
 			x.TopicName = t.TopicName
-			if topic := s.opts.Metadata.Image().Topic(t.TopicName); topic != nil {
+			if topic := h.image().Topic(t.TopicName); topic != nil {
 				x.TopicID = topic.ID
 			}
 			for _, p := range t.Partitions {
@@ -57,21 +57,21 @@ func (s *session) alterShareGroupOffsets(c *call, q *wire.AlterShareGroupOffsets
 			}
 		}
 	}
-	s.submitToGroup(c, q.GroupID, q, rejected)
+	h.router.submitToGroup(c, q.GroupID, q, rejected)
 }
 
-func (s *session) deleteShareGroupOffsets(c *call, q *wire.DeleteShareGroupOffsetsRequest) {
+func (h *shareGroupHandler) deleteShareGroupOffsets(c *call, q *wire.DeleteShareGroupOffsetsRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewDeleteShareGroupOffsetsResponse()
 		r.ErrorCode, r.ErrorMessage = withMessage(e)
 		return r
 	}
-	if e := s.checkShareGroup(c, acl.Delete, q.GroupID); e != wire.None {
-		s.reply(c, rejected(e))
+	if e := h.checkShareGroup(c, acl.Delete, q.GroupID); e != wire.None {
+		h.responder.reply(c, rejected(e))
 		return
 	}
 	var denied []wire.DeleteShareGroupOffsetsRequestTopic
-	q.Topics, denied = splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.DeleteShareGroupOffsetsRequestTopic) (string, model.TopicID) {
+	q.Topics, denied = splitByAuthorization(h.auth, c, acl.Read, q.Topics, func(t *wire.DeleteShareGroupOffsetsRequestTopic) (string, model.TopicID) {
 		return t.TopicName, model.TopicID{}
 	})
 	c.amend = func(resp wire.Response) {
@@ -85,7 +85,7 @@ func (s *session) deleteShareGroupOffsets(c *call, q *wire.DeleteShareGroupOffse
 			x.ErrorCode, x.ErrorMessage = withMessage(wire.TopicAuthorizationFailed)
 		}
 	}
-	s.submitToGroup(c, q.GroupID, q, rejected)
+	h.router.submitToGroup(c, q.GroupID, q, rejected)
 }
 
 // CallShareCoordinator delivers a group shard's request to the share coordinator, and sets the response.
@@ -117,7 +117,7 @@ func (a *API) restoreShareState(ctx context.Context, q *wire.InitializeShareGrou
 	if len(ops) == 0 {
 		return
 	}
-	if a.logLimit.allow() {
+	if a.view.logLimit.allow() {
 		a.opts.Log.Warn("share partitions have lost their state, initializing them according to share.auto.offset.reset", "group", q.GroupID, "partitions", len(ops))
 	}
 	a.shareState.Initialize(ctx, share.Request(ops).(*wire.InitializeShareGroupStateRequest)) // The next check repeats it if it fails.

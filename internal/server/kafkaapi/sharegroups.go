@@ -5,9 +5,22 @@ import (
 	"unicode/utf16"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
+
+// shareGroupHandler serves the membership and the offsets of share groups.
+type shareGroupHandler struct {
+	*nodeView
+	responder        *responder
+	auth             *accessControl
+	router           *groupRouter
+	replicas         localReplicas
+	shareState       *stateclient.Client
+	groupCoordinator Coordinator
+	cluster          Cluster
+}
 
 // maxShareMemberID is the longest member ID that a share group accepts, in UTF-16 code units. It is the length of a UUID.
 const maxShareMemberID = 36
@@ -17,33 +30,33 @@ func isShareMemberID(id string) bool {
 	return id != "" && (len(id) <= maxShareMemberID || len(id) <= 3*maxShareMemberID && len(utf16.Encode([]rune(id))) <= maxShareMemberID)
 }
 
-func (s *session) shareGroupHeartbeat(c *call, q *wire.ShareGroupHeartbeatRequest) {
+func (h *shareGroupHandler) shareGroupHeartbeat(c *call, q *wire.ShareGroupHeartbeatRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewShareGroupHeartbeatResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
-	switch e := s.checkShareGroup(c, acl.Read, q.GroupID); {
+	switch e := h.checkShareGroup(c, acl.Read, q.GroupID); {
 	case e != wire.None:
-		s.reply(c, rejected(e))
+		h.responder.reply(c, rejected(e))
 	case !isShareMemberID(q.MemberID):
-		s.reply(c, rejected(wire.InvalidRequest))
-	case !s.authorizeTopics(c, acl.Describe, q.SubscribedTopicNames):
-		s.reply(c, rejected(wire.TopicAuthorizationFailed))
+		h.responder.reply(c, rejected(wire.InvalidRequest))
+	case !h.auth.authorizeTopics(c, acl.Describe, q.SubscribedTopicNames):
+		h.responder.reply(c, rejected(wire.TopicAuthorizationFailed))
 	default:
-		s.submitToGroup(c, q.GroupID, q, rejected)
+		h.router.submitToGroup(c, q.GroupID, q, rejected)
 	}
 }
 
 // authorizeTopics reports whether the caller may perform an operation on all of the topics.
-func (s *session) authorizeTopics(c *call, o acl.Operation, topics []string) bool {
-	return !slices.ContainsFunc(topics, func(topic string) bool { return !s.authorizeTopic(c, o, topic) })
+func (a *accessControl) authorizeTopics(c *call, o acl.Operation, topics []string) bool {
+	return !slices.ContainsFunc(topics, func(topic string) bool { return !a.authorizeTopic(c, o, topic) })
 }
 
-func (s *session) shareGroupDescribe(c *call, q *wire.ShareGroupDescribeRequest) {
+func (h *shareGroupHandler) shareGroupDescribe(c *call, q *wire.ShareGroupDescribeRequest) {
 	q.GroupIDs = unique(q.GroupIDs)
 	r, missing := wire.NewShareGroupDescribeResponse(), wire.NotCoordinator
-	if !group.ShareGroupsEnabled(s.opts.Metadata.Image()) {
+	if !group.ShareGroupsEnabled(h.image()) {
 		missing = wire.UnsupportedVersion
 	}
 	for _, id := range q.GroupIDs {
@@ -51,15 +64,15 @@ func (s *session) shareGroupDescribe(c *call, q *wire.ShareGroupDescribeRequest)
 		x.GroupID, x.ErrorCode = id, int16(missing)
 	}
 	if missing == wire.UnsupportedVersion {
-		s.reply(c, r)
+		h.responder.reply(c, r)
 		return
 	}
-	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
+	parts := h.router.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
-		parts[i].in = s.groupInput(c, &wire.ShareGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs)})
+		parts[i].in = h.router.groupInput(c, &wire.ShareGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs)})
 	}
-	rights, sees := s.groupOperations(c), s.topicFilter(c)
-	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	rights, sees := h.auth.groupOperations(c), h.auth.topicFilter(c)
+	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			g := &r.Groups[at]
 			if g.ErrorCode = int16(e); e != wire.None {

@@ -26,21 +26,28 @@ func (a *API) ShareLeader() *shareleader.Manager { return a.shareLeader }
 func (a *API) newShareLeader() *shareleader.Manager {
 	return shareleader.New(shareleader.Options{
 		MaxSessions: a.opts.Config.MaxShareSessions(), Settings: a.shareSettings, Store: a.shareState.Start,
-		DeadLetters: deadLetterTopics{a}, Tiering: a.opts.Tiering, Now: a.opts.Now, Log: a.opts.Log, MayWarn: a.logLimit.allow,
+		DeadLetters: &a.deadLetters, Tiering: a.opts.Tiering, Now: a.opts.Now, Log: a.opts.Log, MayWarn: a.view.logLimit.allow,
 	})
 }
 
 func (a *API) shareSettings(image *metadata.Image, group string) config.ShareDelivery {
-	s := a.configs.In(image).ShareDelivery(image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group}))
+	s := a.view.configs.In(image).ShareDelivery(image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group}))
 	if image.Feature(metadata.ShareVersion) < deadLettersLevel {
 		s.DeadLetters.Topic = ""
 	}
 	return s
 }
 
+// shareFetchState is what a connection keeps between its ShareFetch and ShareAcknowledge requests.
+type shareFetchState struct {
+	sessions shareleader.Connection // The share sessions that end with this connection.
+	timer    deadlineTimer          // The deadline of the parked ShareFetch, of which there is at most one.
+}
+
 // shareRequest is what ShareFetch and ShareAcknowledge have in common: a share session and acknowledgements.
 type shareRequest struct {
-	session *session
+	handler *shareFetchHandler
+	state   *shareFetchState
 	call    call
 	share   *shareleader.Session
 	acks    []shareAck
@@ -55,19 +62,19 @@ type shareAck struct {
 	err     error
 }
 
-func (r *shareRequest) init(s *session, c *call) {
-	r.session, r.call = s, *c
-	r.call.client, r.call.ClientID = s.quotaClientID(c.client), nil
+func (r *shareRequest) init(h *shareFetchHandler, c *call, state *shareFetchState) {
+	r.handler, r.state, r.call = h, state, *c
+	r.call.client, r.call.ClientID = h.responder.quotaClientID(c), nil
 }
 
 // checkShareMember authorizes a request and validates the fields that identify its member.
-func (s *session) checkShareMember(c *call, group, member *string) error {
+func (h *shareFetchHandler) checkShareMember(c *call, group, member *string) error {
 	switch {
-	case s.opts.Metadata.Image().Feature(metadata.ShareVersion) < shareGroupsLevel:
+	case h.image().Feature(metadata.ShareVersion) < shareGroupsLevel:
 		return wire.UnsupportedVersion
 	case group == nil:
 		return invalidRequest("The group ID must not be null.")
-	case !s.authorize(c, acl.Read, acl.Group, *group):
+	case !h.auth.authorize(c, acl.Read, acl.Group, *group):
 		return wire.GroupAuthorizationFailed
 	case member == nil || !isShareMemberID(*member):
 		return invalidRequest("The member ID must have 1 to %d characters.", maxShareMemberID)
@@ -103,7 +110,7 @@ func (r *shareRequest) acknowledge(mayRenew bool) {
 	if mayRenew {
 		highest = sharepartition.Renew
 	}
-	image, response := r.session.opts.Metadata.Image(), r.call.response
+	image, response := r.handler.image(), r.call.response
 	r.pendingAcks.Store(1) // This function holds one count until all have started.
 	for i := range r.acks {
 		a := &r.acks[i]
@@ -117,7 +124,7 @@ func (r *shareRequest) acknowledge(mayRenew bool) {
 		if a.err = r.checkPartition(t, a.id.Index); a.err != nil || len(batches) == 0 {
 			continue
 		}
-		p := r.session.shareLeader.Find(r.share, a.id)
+		p := r.handler.shareLeader.Find(r.share, a.id)
 		if p == nil {
 			a.err = r.whyNotLoaded(t, a.id.Index)
 			continue
@@ -137,7 +144,7 @@ func (r *shareRequest) checkPartition(t *metadata.Topic, index int32) error {
 	switch {
 	case t == nil:
 		return wire.UnknownTopicID
-	case !r.session.authorizeTopic(&r.call, acl.Read, t.Name):
+	case !r.handler.auth.authorizeTopic(&r.call, acl.Read, t.Name):
 		return wire.TopicAuthorizationFailed
 	case index < 0 || int(index) >= len(t.Partitions):
 		return wire.UnknownTopicOrPartition
@@ -147,7 +154,7 @@ func (r *shareRequest) checkPartition(t *metadata.Topic, index int32) error {
 
 // whyNotLoaded returns the error for acknowledging records of a share partition that this node has not loaded.
 func (r *shareRequest) whyNotLoaded(t *metadata.Topic, index int32) error {
-	if t.Partitions[index].Leader != r.session.opts.Self {
+	if t.Partitions[index].Leader != r.handler.self {
 		return wire.NotLeaderOrFollower
 	}
 	return wire.UnknownTopicOrPartition
@@ -158,7 +165,7 @@ func (r *shareRequest) leaderFor(id shareleader.PartitionID, e wire.ErrorCode, n
 	if e != wire.NotLeaderOrFollower && e != wire.FencedLeaderEpoch {
 		return leader
 	}
-	image, name := r.session.opts.Metadata.Image(), ""
+	image, name := r.handler.image(), ""
 	if t := image.TopicByID(id.Topic); t != nil {
 		name = t.Name
 	}
@@ -190,24 +197,24 @@ func ackMessage(err error) *string {
 type shareAcknowledgeOp struct{ shareRequest }
 
 // serveShareAcknowledge applies acknowledgements without fetching (KIP-932).
-func (s *session) serveShareAcknowledge(c *call) {
+func (h *shareFetchHandler) serveShareAcknowledge(c *call, state *shareFetchState) {
 	q := wire.NewShareAcknowledgeRequest()
-	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.response, c.RequestHeader, err)
+	if err := q.ReadFrom(&c.conn.reader, c.Version); err != nil {
+		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	op := new(shareAcknowledgeOp)
-	op.init(s, c)
-	err := s.checkShareMember(c, q.GroupID, q.MemberID)
+	op.init(h, c, state)
+	err := h.checkShareMember(c, q.GroupID, q.MemberID)
 	if err == nil && q.ShareSessionEpoch == shareleader.InitialEpoch {
 		err = shareleader.ErrSessionEpoch
 	} else if err == nil {
-		op.share, _, err = s.shareLeader.Use(&s.shareSessions, shareleader.Update{Group: *q.GroupID, Member: *q.MemberID, Epoch: q.ShareSessionEpoch})
+		op.share, _, err = h.shareLeader.Use(&state.sessions, shareleader.Update{Group: *q.GroupID, Member: *q.MemberID, Epoch: q.ShareSessionEpoch})
 	}
 	if err != nil {
 		r := wire.NewShareAcknowledgeResponse()
-		r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
-		s.reply(c, r)
+		r.ErrorCode, r.ErrorMessage = h.responder.codeOf(err, c), message(err)
+		h.responder.reply(c, r)
 		return
 	}
 	var seen keyIndex[shareleader.PartitionID]
@@ -218,13 +225,13 @@ func (s *session) serveShareAcknowledge(c *call) {
 	}
 	op.acknowledge(q.IsRenewAck)
 	if q.ShareSessionEpoch == shareleader.FinalEpoch {
-		s.shareLeader.End(op.share)
+		h.shareLeader.End(op.share)
 	}
 	if op.pendingAcks.Load() == 0 {
 		op.Poll(c.response)
 		return
 	}
-	op.call.park(s.opts.Now())
+	op.call.park(h.now())
 	c.response.Park(op)
 }
 
@@ -233,7 +240,7 @@ func (op *shareAcknowledgeOp) Poll(*listener.Response) {
 	if op.pendingAcks.Load() > 0 {
 		return
 	}
-	s, r := op.session, wire.NewShareAcknowledgeResponse()
+	h, r := op.handler, wire.NewShareAcknowledgeResponse()
 	r.AcquisitionLockTimeoutMs = op.lockTimeoutMs()
 	var topics keyIndex[model.TopicID]
 	var named []int32
@@ -243,14 +250,14 @@ func (op *shareAcknowledgeOp) Poll(*listener.Response) {
 			wire.Extend(&r.Responses).TopicID = a.id.Topic
 		}
 		x := wire.Extend(&r.Responses[at].Partitions)
-		x.PartitionIndex, x.ErrorCode, x.ErrorMessage = a.id.Index, s.codeOf(a.err, &op.call), ackMessage(a.err)
+		x.PartitionIndex, x.ErrorCode, x.ErrorMessage = a.id.Index, h.responder.codeOf(a.err, &op.call), ackMessage(a.err)
 		x.CurrentLeader = wire.ShareAcknowledgeResponseLeaderIDAndEpoch(op.leaderFor(a.id, wire.ErrorCode(x.ErrorCode), &named))
 	}
-	for _, e := range s.endpointsOf(s.opts.Metadata.Image(), named) {
+	for _, e := range h.endpointsOf(op.call.conn, h.image(), named) {
 		r.NodeEndpoints = append(r.NodeEndpoints, wire.ShareAcknowledgeResponseNodeEndpoint(e))
 	}
-	s.reply(&op.call, r)
+	h.responder.reply(&op.call, r)
 }
 
 // Cancel ends the wait. The acknowledgements take effect even though the client has disconnected.
-func (op *shareAcknowledgeOp) Cancel() { op.session.stats.unanswered(op.call.Key) }
+func (op *shareAcknowledgeOp) Cancel() { op.handler.stats.unanswered(op.call.Key) }

@@ -11,7 +11,7 @@ import (
 // It therefore sends clients to other nodes, and keeps serving only the partitions that have no other in-sync
 // replica.
 
-func (a *API) isStalled() bool { return a.opts.Stalled != nil && a.opts.Stalled() }
+func (l *leadership) isStalled() bool { return l.stalled != nil && l.stalled() }
 
 // servedWhileStalled reports whether a stalled node handles an API. For the others it closes the
 // connection, because no error code makes every client ask another broker for metadata.
@@ -28,15 +28,15 @@ func servedWhileStalled(op *operation) bool {
 // partition lock, so the request fails at once instead of waiting for the disk.
 type stallGuard struct {
 	Replicas
-	api *API
+	leadership *leadership
 }
 
 // Partition implements [Replicas].
 func (g stallGuard) Partition(id model.Partition) (*partition.Partition, error) {
-	if g.api.isStalled() {
-		t := g.api.opts.Metadata.Image().Topic(id.Topic)
+	if g.leadership.isStalled() {
+		t := g.leadership.image().Topic(id.Topic)
 		if t != nil && id.Index >= 0 && int(id.Index) < len(t.Partitions) {
-			if isr := t.Partitions[id.Index].ISR; len(isr) != 1 || isr[0] != g.api.opts.Self {
+			if isr := t.Partitions[id.Index].ISR; len(isr) != 1 || isr[0] != g.leadership.self {
 				return nil, partition.ErrNotLeader
 			}
 		}

@@ -18,16 +18,16 @@ func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 	case key == wire.ApiVersionsKey:
 		return true
 	case key == wire.SaslHandshakeKey, key == wire.SaslAuthenticateKey:
-		return s.claimsNode()
-	case s.sasl != nil && !s.isPeer(): // A peer must identify itself first; see TransferIdentity.
+		return s.api.peers.claimsNode(&s.conn)
+	case s.conn.sasl != nil && !s.api.peers.isPeer(&s.conn): // A peer must identify itself first; see TransferIdentity.
 		return false
-	case s.awaitsACLs() && !s.actsForCluster(&call{user: s.user}):
+	case s.api.auth.awaitsACLs() && !s.api.auth.actsForCluster(&call{conn: &s.conn, user: s.conn.user}):
 		// A client waits for the ACLs: it would not retry after an authorization error. Node requests are rejected at once.
-		return int(k) < len(s.operations) && s.operations[k] != nil && s.operations[k].nodesOnly
+		return int(k) < len(s.api.operations) && s.api.operations[k] != nil && s.api.operations[k].nodesOnly
 	case key == wire.FetchKey:
 		return true
 	}
-	return int(k) >= len(s.operations) || s.operations[k] == nil || s.operations[k].nodesOnly || s.operations[k].onController
+	return int(k) >= len(s.api.operations) || s.api.operations[k] == nil || s.api.operations[k].nodesOnly || s.api.operations[k].onController
 }
 
 // TransferIdentity copies the client's identity from a connection's startup session to its regular session.
@@ -35,9 +35,9 @@ func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 // still have included deleted users.
 func TransferIdentity(to, from listener.Session) {
 	s, before := to.(*session), from.(*session)
-	s.software = before.software
-	if s.sasl != nil && before.isPeer() {
-		s.sasl, s.user = before.sasl, before.user
-		s.conn.LimitUnauthenticated(0, 0)
+	s.conn.software = before.conn.software
+	if s.conn.sasl != nil && before.api.peers.isPeer(&before.conn) {
+		s.conn.sasl, s.conn.user = before.conn.sasl, before.conn.user
+		s.conn.socket.LimitUnauthenticated(0, 0)
 	}
 }

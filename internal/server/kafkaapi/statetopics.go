@@ -11,17 +11,24 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// stateTopics creates the internal topics that the node needs, with its own identity.
+type stateTopics struct {
+	*nodeView
+	controller *controllerLink
+	rules      controller.Rules
+}
+
 // stateTopic returns a coordinator's internal topic, creating it on first use.
-func (s *session) stateTopic(name string) (*metadata.Topic, error) {
-	if t := s.opts.Metadata.Image().Topic(name); t != nil {
+func (st *stateTopics) stateTopic(c *call, name string) (*metadata.Topic, error) {
+	if t := st.image().Topic(name); t != nil {
 		return t, nil
 	}
-	err := s.createStateTopic(name)
+	err := st.createStateTopic(c, name)
 	if err != nil {
-		s.opts.Log.Warn("cannot create internal coordinator topic", "topic", name, "err", err)
+		st.log.Warn("cannot create internal coordinator topic", "topic", name, "err", err)
 		return nil, errNoCoordinator
 	}
-	if t := s.opts.Metadata.Image().Topic(name); t != nil {
+	if t := st.image().Topic(name); t != nil {
 		return t, nil
 	}
 	return nil, errNoCoordinator // The topic exists, but this node has not applied it yet.
@@ -30,7 +37,7 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 // createStateTopic creates a coordinator's internal topic. As in Kafka, the settings of the broker that needs the
 // topic apply. If that broker sets none, the controller's settings apply: the controller creates the topic when it
 // receives FindCoordinator.
-func (s *session) createStateTopic(name string) error {
+func (st *stateTopics) createStateTopic(c *call, name string) error {
 	prefix, keyType, key := "offsets.topic.", int8(groupCoordinator), ""
 	switch name {
 	case controller.TransactionsTopic:
@@ -38,22 +45,22 @@ func (s *session) createStateTopic(name string) error {
 	case controller.ShareStateTopic:
 		prefix, keyType, key = "share.coordinator.state.topic.", shareCoordinator, share.Key{Group: "any"}.String()
 	}
-	if s.mustForward(&s.call) && s.opts.Config.SetsAny(prefix) {
-		return s.requestTopic(s.opts.Rules.StateTopicSpec(s.opts.Metadata.Image(), name))
+	if st.controller.mustForward(c) && st.config.SetsAny(prefix) {
+		return st.requestTopic(c, st.rules.StateTopicSpec(st.image(), name))
 	}
-	if s.mustForward(&s.call) {
+	if st.controller.mustForward(c) {
 		q := wire.NewFindCoordinatorRequest()
 		q.KeyType, q.CoordinatorKeys = keyType, []string{key}
-		_, err := s.sendToController(q, autoCreateMillis*time.Millisecond)
+		_, err := st.controller.sendToController(c, q, autoCreateMillis*time.Millisecond)
 		return err
 	}
-	return s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
-		return s.opts.Rules.StateTopic(image, name)
+	return st.controller.propose(c, autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		return st.rules.StateTopic(image, name)
 	})
 }
 
 // requestTopic asks the controller to create a topic that this node needs, with this node's identity.
-func (s *session) requestTopic(spec controller.TopicSpec) error {
+func (st *stateTopics) requestTopic(c *call, spec controller.TopicSpec) error {
 	q := wire.NewCreateTopicsRequest()
 	q.TimeoutMs = autoCreateMillis
 	t := wire.Extend(&q.Topics)
@@ -62,7 +69,7 @@ func (s *session) requestTopic(spec controller.TopicSpec) error {
 		x := wire.Extend(&t.Configs)
 		x.Name, x.Value = o.Name, o.Value
 	}
-	r, err := peers.As[*wire.CreateTopicsResponse](s.sendToController(q, autoCreateMillis*time.Millisecond))
+	r, err := peers.As[*wire.CreateTopicsResponse](st.controller.sendToController(c, q, autoCreateMillis*time.Millisecond))
 	if err != nil || len(r.Topics) != 1 || r.Topics[0].ErrorCode == int16(wire.TopicAlreadyExists) {
 		return err
 	}
@@ -70,14 +77,14 @@ func (s *session) requestTopic(spec controller.TopicSpec) error {
 }
 
 // shardOf returns the coordinator partition for a key, or -1 if the internal topic does not exist yet.
-func (s *session) shardOf(topic, key string) int32 {
-	t := s.opts.Metadata.Image().Topic(topic)
+func (v *nodeView) shardOf(topic, key string) int32 {
+	t := v.image().Topic(topic)
 	if t == nil {
 		return -1
 	}
 	return coordinator.Partition(key, int32(len(t.Partitions)))
 }
 
-func (s *session) groupShard(group string) int32 { return s.shardOf(controller.OffsetsTopic, group) }
+func (v *nodeView) groupShard(group string) int32 { return v.shardOf(controller.OffsetsTopic, group) }
 
-func (s *session) txnShard(id string) int32 { return s.shardOf(controller.TransactionsTopic, id) }
+func (v *nodeView) txnShard(id string) int32 { return v.shardOf(controller.TransactionsTopic, id) }

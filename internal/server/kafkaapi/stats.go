@@ -119,7 +119,7 @@ func (s *Stats) APIs(each func(k wire.Key, a *APIStats)) {
 // appears with its first event.
 func (s *Stats) Errors(each func(k wire.Key, e wire.ErrorCode, n uint64)) {
 	var served [len(s.errors)]bool
-	for _, op := range operations() {
+	for _, op := range supportedAPIs() {
 		served[op.key] = true
 	}
 	for i := range s.errors[:apiSlots-1] {

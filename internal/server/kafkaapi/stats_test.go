@@ -139,7 +139,7 @@ func TestCriticalErrorCountersStartAtZero(t *testing.T) {
 			t.Errorf("no %s", want)
 		}
 	}
-	if len(found) != 2*len(operations()) {
+	if len(found) != 2*len(supportedAPIs()) {
 		t.Errorf("%d", len(found))
 	}
 }

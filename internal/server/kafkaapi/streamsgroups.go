@@ -10,19 +10,31 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// streamsGroupHandler serves streams groups and creates their internal topics.
+type streamsGroupHandler struct {
+	*nodeView
+	responder        *responder
+	auth             *accessControl
+	controller       *controllerLink
+	router           *groupRouter
+	groupCoordinator Coordinator
+
+	topicCreations topicCreations
+}
+
 // checkStreamsGroup checks that streams groups are enabled, and that the caller may be a member of the group.
-func (s *session) checkStreamsGroup(c *call, id string) wire.ErrorCode {
+func (h *streamsGroupHandler) checkStreamsGroup(c *call, id string) wire.ErrorCode {
 	switch {
-	case !s.streamsGroupsEnabled():
+	case !h.streamsGroupsEnabled():
 		return wire.UnsupportedVersion
-	case !s.authorize(c, acl.Read, acl.Group, id):
+	case !h.auth.authorize(c, acl.Read, acl.Group, id):
 		return wire.GroupAuthorizationFailed
 	}
 	return wire.None
 }
 
-func (s *session) streamsGroupsEnabled() bool {
-	return group.StreamsGroupsEnabled(&s.opts.Config.Coordinators.Groups, s.opts.Metadata.Image())
+func (h *streamsGroupHandler) streamsGroupsEnabled() bool {
+	return group.StreamsGroupsEnabled(&h.config.Coordinators.Groups, h.image())
 }
 
 func streamsHeartbeatError(e wire.ErrorCode, message *string) wire.Response {
@@ -31,26 +43,26 @@ func streamsHeartbeatError(e wire.ErrorCode, message *string) wire.Response {
 	return r
 }
 
-func (s *session) streamsGroupHeartbeat(c *call, q *wire.StreamsGroupHeartbeatRequest) {
-	if e := s.checkStreamsGroup(c, q.GroupID); e != wire.None {
-		s.reply(c, streamsHeartbeatError(e, nil))
+func (h *streamsGroupHandler) streamsGroupHeartbeat(c *call, q *wire.StreamsGroupHeartbeatRequest) {
+	if e := h.checkStreamsGroup(c, q.GroupID); e != wire.None {
+		h.responder.reply(c, streamsHeartbeatError(e, nil))
 		return
 	}
-	if r := s.checkTopologyTopics(c, q.Topology); r != nil {
-		s.reply(c, r)
+	if r := h.checkTopologyTopics(c, q.Topology); r != nil {
+		h.responder.reply(c, r)
 		return
 	}
-	shard := s.groupShard(q.GroupID)
+	shard := h.groupShard(q.GroupID)
 	if shard < 0 {
-		s.reply(c, streamsHeartbeatError(wire.NotCoordinator, nil))
+		h.responder.reply(c, streamsHeartbeatError(wire.NotCoordinator, nil))
 		return
 	}
 	caller := *c
 	caller.ClientID = nil // It points into the request buffer.
-	s.submitAll(c, s.opts.Groups, []shardInput{{shard, s.groupInput(c, q)}}, func(got []any, errs []error) wire.Response {
+	h.responder.submitAll(c, h.groupCoordinator, []shardInput{{shard, h.router.groupInput(c, q)}}, func(got []any, errs []error) wire.Response {
 		switch reply := got[0].(type) {
 		case group.MissingTopics:
-			s.createInternalTopics(&caller, reply)
+			h.createInternalTopics(&caller, reply)
 			return reply.Response
 		case wire.Response:
 			return reply
@@ -60,7 +72,7 @@ func (s *session) streamsGroupHeartbeat(c *call, q *wire.StreamsGroupHeartbeatRe
 }
 
 // checkTopologyTopics returns an error response if the caller may not use the topics of a topology.
-func (s *session) checkTopologyTopics(c *call, t *wire.StreamsGroupHeartbeatRequestTopology) wire.Response {
+func (h *streamsGroupHandler) checkTopologyTopics(c *call, t *wire.StreamsGroupHeartbeatRequestTopology) wire.Response {
 	if t == nil {
 		return nil
 	}
@@ -85,7 +97,7 @@ func (s *session) checkTopologyTopics(c *call, t *wire.StreamsGroupHeartbeatRequ
 			truncateMessage("Use of Kafka internal topics "+strings.Join(internal, ",")+" in a Kafka Streams topology is prohibited."))
 	case len(invalid) > 0:
 		return streamsHeartbeatError(wire.StreamsInvalidTopology, truncateMessage("Topic names "+strings.Join(invalid, ",")+" are not valid topic names."))
-	case !s.authorizeTopics(c, acl.Describe, topics):
+	case !h.auth.authorizeTopics(c, acl.Describe, topics):
 		return streamsHeartbeatError(wire.TopicAuthorizationFailed, nil)
 	}
 	return nil
@@ -93,9 +105,9 @@ func (s *session) checkTopologyTopics(c *call, t *wire.StreamsGroupHeartbeatRequ
 
 // updateTopologyDescription responds as a Kafka broker without the Java plugin that stores descriptions (KIP-1331).
 // Clients send the request only if a heartbeat response asks for it.
-func (s *session) updateTopologyDescription(c *call, q *wire.StreamsGroupTopologyDescriptionUpdateRequest) wire.Response {
+func (h *streamsGroupHandler) updateTopologyDescription(c *call, q *wire.StreamsGroupTopologyDescriptionUpdateRequest) wire.Response {
 	r := wire.NewStreamsGroupTopologyDescriptionUpdateResponse()
-	if e := s.checkStreamsGroup(c, q.GroupID); e != wire.None {
+	if e := h.checkStreamsGroup(c, q.GroupID); e != wire.None {
 		r.ErrorCode = int16(e)
 		return r
 	}
@@ -103,10 +115,10 @@ func (s *session) updateTopologyDescription(c *call, q *wire.StreamsGroupTopolog
 	return r
 }
 
-func (s *session) streamsGroupDescribe(c *call, q *wire.StreamsGroupDescribeRequest) {
+func (h *streamsGroupHandler) streamsGroupDescribe(c *call, q *wire.StreamsGroupDescribeRequest) {
 	q.GroupIDs = unique(q.GroupIDs)
 	r, missing := wire.NewStreamsGroupDescribeResponse(), wire.NotCoordinator
-	if !s.streamsGroupsEnabled() {
+	if !h.streamsGroupsEnabled() {
 		missing = wire.UnsupportedVersion
 	}
 	for _, id := range q.GroupIDs {
@@ -114,15 +126,15 @@ func (s *session) streamsGroupDescribe(c *call, q *wire.StreamsGroupDescribeRequ
 		x.GroupID, x.ErrorCode = id, int16(missing)
 	}
 	if missing == wire.UnsupportedVersion {
-		s.reply(c, r)
+		h.responder.reply(c, r)
 		return
 	}
-	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
+	parts := h.router.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
-		parts[i].in = s.groupInput(c, &wire.StreamsGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs), IncludeTopologyDescription: q.IncludeTopologyDescription})
+		parts[i].in = h.router.groupInput(c, &wire.StreamsGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs), IncludeTopologyDescription: q.IncludeTopologyDescription})
 	}
-	rights, sees := s.groupOperations(c), s.topicFilter(c)
-	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	rights, sees := h.auth.groupOperations(c), h.auth.topicFilter(c)
+	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			g := &r.Groups[at]
 			if g.ErrorCode = int16(e); e != wire.None {

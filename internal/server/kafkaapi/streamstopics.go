@@ -85,12 +85,12 @@ func (t *topicCreations) close() {
 
 // createInternalTopics starts to create a streams group's missing topics with the caller's permissions and quota. The
 // heartbeat does not wait. Its status names denied topics at once, and other failures from the next heartbeat on.
-func (s *session) createInternalTopics(c *call, missing group.MissingTopics) {
+func (h *streamsGroupHandler) createInternalTopics(c *call, missing group.MissingTopics) {
 	r := missing.Response
 	status := &r.Status[slices.IndexFunc(r.Status, func(x topology.Status) bool { return x.StatusCode == topology.MissingInternalTopics })]
 	var denied []string
 	for _, topic := range missing.Topics {
-		if !s.authorizeCreate(c, topic.Name) {
+		if !h.auth.authorizeCreate(c, topic.Name) {
 			denied = append(denied, topic.Name)
 		}
 	}
@@ -98,15 +98,17 @@ func (s *session) createInternalTopics(c *call, missing group.MissingTopics) {
 		status.StatusDetail = *truncateMessage(status.StatusDetail + "; Unauthorized to CREATE on topics " + strings.Join(denied, ", ") + ".")
 		return
 	}
-	// The attempt has a session of its own, because the client's session goes on to handle other requests.
-	own := &session{API: s.API, conn: s.conn, ctx: s.ctx, user: c.user, byToken: c.byToken, host: c.host, call: call{user: c.user, client: c.client}}
+	// The attempt has a call of its own, because c is reused for the connection's next request. Its connection has only
+	// what forwarding needs.
+	conn := &connection{socket: c.conn.socket, ctx: c.conn.ctx, user: c.user, byToken: c.byToken, host: c.host}
+	own := &call{conn: conn, user: c.user, client: c.client}
 	backoff := 2 * time.Duration(r.HeartbeatIntervalMs) * time.Millisecond
-	failures := s.topicCreations.start(missing.Topics, s.opts.Now(), func(due []creatableTopic) {
-		failures := own.tryCreateTopics(due)
-		if s.ctx.Err() != nil {
+	failures := h.topicCreations.start(missing.Topics, h.now(), func(due []creatableTopic) {
+		failures := h.tryCreateTopics(own, due)
+		if conn.ctx.Err() != nil {
 			failures = nil // The client has disconnected, so another member may try at once.
 		}
-		s.topicCreations.finish(due, failures, s.opts.Now().Add(backoff))
+		h.topicCreations.finish(due, failures, h.now().Add(backoff))
 	})
 	if len(failures) > 0 {
 		const shown = 3
@@ -118,42 +120,42 @@ func (s *session) createInternalTopics(c *call, missing group.MissingTopics) {
 	}
 }
 
-// tryCreateTopics creates topics on the session's behalf, and returns a message for each that failed.
-func (s *session) tryCreateTopics(topics []creatableTopic) map[string]string {
-	create := s.createTopicsHere
-	if s.mustForward(&s.call) {
-		create = s.createTopicsAtController
+// tryCreateTopics creates topics on the caller's behalf, and returns a message for each that failed.
+func (h *streamsGroupHandler) tryCreateTopics(c *call, topics []creatableTopic) map[string]string {
+	create := h.createTopicsHere
+	if h.controller.mustForward(c) {
+		create = h.createTopicsAtController
 	}
 	failures := map[string]string{}
 	var unclaimed []creatableTopic
 	for _, topic := range topics {
-		if err := mirror.CheckUnclaimed(s.opts.Metadata.Image(), topic.Name); err != nil {
+		if err := mirror.CheckUnclaimed(h.image(), topic.Name); err != nil {
 			failures[topic.Name] = err.Error()
 		} else {
 			unclaimed = append(unclaimed, topic)
 		}
 	}
 	if len(unclaimed) > 0 {
-		rejected, err := create(unclaimed)
+		rejected, err := create(c, unclaimed)
 		if maps.Copy(failures, rejected); err != nil {
 			for _, topic := range unclaimed {
 				failures[topic.Name] = err.Error()
 			}
 		}
 	}
-	image := s.opts.Metadata.Image()
+	image := h.image()
 	maps.DeleteFunc(failures, func(name, _ string) bool { return image.Topic(name) != nil })
 	return failures
 }
 
-func (s *session) createTopicsHere(topics []creatableTopic) (failures map[string]string, err error) {
+func (h *streamsGroupHandler) createTopicsHere(c *call, topics []creatableTopic) (failures map[string]string, err error) {
 	specs := make([]controller.TopicSpec, len(topics))
 	for i := range topics {
 		specs[i] = topicSpec(&topics[i])
 	}
-	rules := s.mutations(&s.call, 0).rules()
+	rules := h.controller.mutations(c, 0).rules()
 	var created []controller.TopicCreated
-	err = s.propose(autoCreateMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+	err = h.controller.propose(c, autoCreateMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, created, err = rules.CreateTopics(image, specs)
 		return records, err
 	})
@@ -169,9 +171,9 @@ func (s *session) createTopicsHere(topics []creatableTopic) (failures map[string
 	return failures, nil
 }
 
-func (s *session) createTopicsAtController(topics []creatableTopic) (failures map[string]string, err error) {
+func (h *streamsGroupHandler) createTopicsAtController(c *call, topics []creatableTopic) (failures map[string]string, err error) {
 	q := &wire.CreateTopicsRequest{Topics: topics, TimeoutMs: autoCreateMillis}
-	r, ok := s.forwardOwn(wire.RequestHeader{Key: q.Key(), Version: strictCreate, ClientID: &s.call.client}, q, autoCreateMillis*time.Millisecond)
+	r, ok := h.controller.forwardOwn(c, wire.RequestHeader{Key: q.Key(), Version: strictCreate, ClientID: &c.client}, q, autoCreateMillis*time.Millisecond)
 	if !ok {
 		return nil, quorum.ErrNoLeader
 	}

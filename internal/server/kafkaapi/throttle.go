@@ -139,14 +139,14 @@ func (m *mutationMeter) clients() int {
 
 // quotaClientID returns a copy of the client ID for charging quotas after the frame is released, or "" if no quota needs
 // it.
-func (s *session) quotaClientID(client string) string {
-	if !s.throttle.fetch.enabled.Load() && !s.throttle.request.enabled.Load() {
+func (x *responder) quotaClientID(c *call) string {
+	if !x.throttle.fetch.enabled.Load() && !x.throttle.request.enabled.Load() {
 		return ""
 	}
-	if s.client != client {
-		s.client = strings.Clone(client)
+	if c.conn.client != c.client {
+		c.conn.client = strings.Clone(c.client)
 	}
-	return s.client
+	return c.conn.client
 }
 
 // mute records a call's throttle time and mutes its connection. A forwarding node's connection is not muted,
@@ -161,16 +161,16 @@ func (c *call) mute(wait time.Duration) {
 }
 
 // chargeProduce counts the bytes of a Produce.
-func (s *session) chargeProduce(c *call) {
-	c.mute(s.throttle.produce.charge(c.began, c.user, c.client, float64(c.bytes)))
+func (h *produceHandler) chargeProduce(c *call) {
+	c.mute(h.throttle.produce.charge(c.began, c.user, c.client, float64(c.bytes)))
 }
 
 // chargeTime charges a request's processing time to the request quota.
-func (s *session) chargeTime(c *call, now time.Time) {
-	if s.throttle.request.enabled.Load() && !c.quotaExempt && (c.envelope != nil || !s.isNode()) {
-		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.processing(now))))
+func (x *responder) chargeTime(c *call, now time.Time) {
+	if x.throttle.request.enabled.Load() && !c.quotaExempt && (c.envelope != nil || !x.peers.isNode(c.conn)) {
+		c.mute(x.throttle.request.charge(now, c.user, c.client, percent(c.processing(now))))
 	}
-	s.logThrottled(c)
+	x.auditor.logThrottled(c)
 }
 
 // percent converts d to a percentage of one second on one core (KIP-124).
@@ -196,10 +196,10 @@ func throttleTimeOf(r wire.Response) time.Duration {
 
 // mutations applies the controller mutation quota to one request (KIP-599).
 type mutations struct {
-	session *session
-	user    string
-	client  string // A copy, because it may be charged after the request was abandoned.
-	strict  bool
+	link   *controllerLink
+	user   string
+	client string // A copy, because it may be charged after the request was abandoned.
+	strict bool
 
 	mu    sync.Mutex
 	until time.Time
@@ -207,16 +207,16 @@ type mutations struct {
 
 // mutations starts quota tracking for a request that changes topics. From version strictFrom on, clients understand
 // THROTTLING_QUOTA_EXCEEDED and excess changes are rejected. Older clients succeed and are throttled afterwards.
-func (s *session) mutations(c *call, strictFrom int16) *mutations {
-	return &mutations{session: s, user: c.user, client: strings.Clone(c.client), strict: c.Version >= strictFrom}
+func (l *controllerLink) mutations(c *call, strictFrom int16) *mutations {
+	return &mutations{link: l, user: c.user, client: strings.Clone(c.client), strict: c.Version >= strictFrom}
 }
 
 // charge records partitions that are about to be created or deleted. An error means that the change must be
 // rejected.
 func (m *mutations) charge(partitions int) error {
-	s := m.session
-	now := s.opts.Now()
-	wait, rejected := s.throttle.mutation.charge(now, m.user, m.client, partitions, m.strict)
+	l := m.link
+	now := l.now()
+	wait, rejected := l.throttle.mutation.charge(now, m.user, m.client, partitions, m.strict)
 	if wait > 0 {
 		m.mu.Lock()
 		m.until = now.Add(wait)
@@ -230,7 +230,7 @@ func (m *mutations) charge(partitions int) error {
 
 // rules returns the node's controller rules with this quota applied.
 func (m *mutations) rules() controller.Rules {
-	r := m.session.opts.Rules
+	r := m.link.rules
 	r.ChargeQuota = m.charge
 	return r
 }
@@ -238,10 +238,10 @@ func (m *mutations) rules() controller.Rules {
 // end throttles the client for the request's changes.
 func (m *mutations) end(c *call) {
 	m.mu.Lock()
-	wait := m.until.Sub(m.session.opts.Now())
+	wait := m.until.Sub(m.link.now())
 	m.mu.Unlock()
 	if wait > 0 {
-		m.session.throttle.mutation.count(wait)
+		m.link.throttle.mutation.count(wait)
 		c.mute(wait)
 	}
 }

@@ -259,7 +259,7 @@ func TestRequestQuotaExcludesCoordinatorWaits(t *testing.T) {
 		n := newNode(t)
 		n.topic("__consumer_offsets", 1)
 		n.limit(quota.Request, 0.1)
-		n.api.opts.Groups = &slowCoordinator{wire.NewHeartbeatResponse(), 3 * time.Second}
+		n.replace(func(o *Options) { o.Groups = &slowCoordinator{wire.NewHeartbeatResponse(), 3 * time.Second} })
 		c := n.dial()
 		q := wire.NewHeartbeatRequest()
 		q.GroupID = "g"
@@ -301,7 +301,7 @@ func TestRequestQuotaExcludesVerification(t *testing.T) {
 		n.limit(quota.Request, 0.1)
 		added := wire.NewAddPartitionsToTxnResponse()
 		wire.Extend(&wire.Extend(&wire.Extend(&added.ResultsByTransaction).TopicResults).ResultsByPartition).PartitionIndex = 0
-		n.api.opts.Transactions = &slowCoordinator{added, 3 * time.Second}
+		n.replace(func(o *Options) { o.Transactions = &slowCoordinator{added, 3 * time.Second} })
 		c := n.dial()
 		q := produce("t", 0, -1, batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}, "v"))
 		q.TransactionalID = new("x")
@@ -394,7 +394,7 @@ func TestMutationQuotaRejectsOrThrottlesByVersion(t *testing.T) {
 
 // Every response with a throttle time field gets it set, in every version.
 func TestEveryResponseCarriesThrottleTime(t *testing.T) {
-	for _, op := range operations() {
+	for _, op := range supportedAPIs() {
 		for v := op.min; v <= op.max; v++ {
 			api, _ := wire.LookupAPI(op.key)
 			r := api.NewRequest().NewResponse()
@@ -427,30 +427,28 @@ func hasThrottleTime(r wire.Response) bool {
 // Without quotas the checks allocate nothing.
 func TestNoQuotaCostsNothing(t *testing.T) {
 	n := newNode(t)
-	s := &session{API: n.api}
-	c := &call{client: "somebody", bytes: 100, began: time.Now()}
+	c := &call{conn: new(connection), client: "somebody", bytes: 100, began: time.Now()}
 	now := c.began
-	if a := testing.AllocsPerRun(100, func() { s.quotaChecks(c, now) }); a != 0 {
+	if a := testing.AllocsPerRun(100, func() { n.quotaChecks(c, now) }); a != 0 {
 		t.Errorf("%v allocations", a)
 	}
 }
 
 // quotaChecks runs the quota checks of a Produce request.
-func (s *session) quotaChecks(c *call, now time.Time) {
-	s.chargeProduce(c)
-	s.quotaClientID(c.client)
-	s.chargeTime(c, now)
+func (n *node) quotaChecks(c *call, now time.Time) {
+	n.api.produce.chargeProduce(c)
+	n.api.responder.quotaClientID(c)
+	n.api.responder.chargeTime(c, now)
 	c.setThrottleTime(nil)
 }
 
 func BenchmarkNoQuota(b *testing.B) {
 	n := newNode(b)
-	s := &session{API: n.api}
-	c := &call{client: "somebody", bytes: 100, began: time.Now()}
+	c := &call{conn: new(connection), client: "somebody", bytes: 100, began: time.Now()}
 	now := c.began
 	b.ReportAllocs()
 	for b.Loop() {
-		s.quotaChecks(c, now)
+		n.quotaChecks(c, now)
 	}
 }
 

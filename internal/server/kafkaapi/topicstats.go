@@ -59,7 +59,7 @@ func (s *Stats) Topics(each func(name string, t *TopicTraffic)) {
 
 // countSent counts the records of a Fetch response.
 func (f *fetchOp) countSent() {
-	stats := &f.session.stats
+	stats := f.handler.stats
 	stats.FetchedBytes.Add(uint64(f.bytes))
 	if f.follower.ID >= 0 {
 		stats.ReplicatedBytes.Add(uint64(f.bytes))
@@ -73,12 +73,12 @@ func (f *fetchOp) countSent() {
 }
 
 // countShared counts the records of a ShareFetch response by topic.
-func (s *session) countShared(r *wire.ShareFetchResponse) {
+func (h *shareFetchHandler) countShared(r *wire.ShareFetchResponse) {
 	for _, sent := range r.Responses {
-		t := s.opts.Metadata.Image().TopicByID(sent.TopicID)
+		t := h.image().TopicByID(sent.TopicID)
 		for i := range sent.Partitions {
 			if n := len(sent.Partitions[i].Records); n > 0 && t != nil {
-				s.stats.topics.of(t.Name).ConsumedBytes.Add(uint64(n))
+				h.stats.topics.of(t.Name).ConsumedBytes.Add(uint64(n))
 			}
 		}
 	}

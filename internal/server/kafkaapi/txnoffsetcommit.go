@@ -18,20 +18,20 @@ const (
 
 // txnOffsetCommit commits offsets in a transaction. It first has the transaction coordinator verify or add the
 // offsets partition, so that a late commit cannot start a hanging transaction.
-func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
+func (h *txnHandler) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 	switch {
-	case !s.authorize(c, acl.Write, acl.TransactionalID, q.TransactionalID):
-		s.reply(c, txnOffsetCommitError(q.Topics, wire.TransactionalIDAuthorizationFailed))
+	case !h.auth.authorize(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		h.responder.reply(c, txnOffsetCommitError(q.Topics, wire.TransactionalIDAuthorizationFailed))
 		return
-	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
-		s.reply(c, txnOffsetCommitError(q.Topics, wire.GroupAuthorizationFailed))
+	case !h.auth.authorize(c, acl.Read, acl.Group, q.GroupID):
+		h.responder.reply(c, txnOffsetCommitError(q.Topics, wire.GroupAuthorizationFailed))
 		return
 	}
-	allowed, denied := splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.TxnOffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
+	allowed, denied := splitByAuthorization(h.auth, c, acl.Read, q.Topics, func(t *wire.TxnOffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
 	if len(denied) > 0 {
 		none := txnOffsetCommitError(denied, wire.TopicAuthorizationFailed)
 		if len(allowed) == 0 {
-			s.reply(c, none)
+			h.responder.reply(c, none)
 			return
 		}
 		c.amend = func(r wire.Response) {
@@ -41,27 +41,27 @@ func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 	}
 	q.Topics = allowed
 	rejected := func(e wire.ErrorCode) wire.Response { return txnOffsetCommitError(q.Topics, e) }
-	shard, of := s.groupShard(q.GroupID), s.txnShard(q.TransactionalID)
+	shard, of := h.groupShard(q.GroupID), h.txnShard(q.TransactionalID)
 	switch {
 	case shard < 0:
-		s.reply(c, rejected(wire.NotCoordinator))
+		h.responder.reply(c, rejected(wire.NotCoordinator))
 		return
 	case of < 0:
-		s.reply(c, rejected(wire.CoordinatorNotAvailable))
+		h.responder.reply(c, rejected(wire.CoordinatorNotAvailable))
 		return
 	}
 	by := supportOf(c.Version, firstAbortableOffsets, firstImplicitOffsets)
 	at := model.Partition{Topic: controller.OffsetsTopic, Index: shard}
-	v := s.verification(at, record.Producer{ID: model.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch, Sequence: record.NoSequence}, by)
+	v := h.verifier.verification(at, record.Producer{ID: model.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch, Sequence: record.NoSequence}, by)
 	if v.err != nil {
-		s.reply(c, rejected(offsetsCode(code(v.err))))
+		h.responder.reply(c, rejected(offsetsCode(code(v.err))))
 		return
 	}
 	if v.guard == producerstate.NoGuard {
-		s.submit(c, s.opts.Groups, coordinatorKey{"group", q.GroupID}, shard, s.groupInput(c, q), rejected)
+		h.responder.submit(c, h.groupCoordinator, coordinatorKey{"group", q.GroupID}, shard, h.router.groupInput(c, q), rejected)
 		return
 	}
-	in, p := s.groupInput(c, q), s.newCoordinatorCall(c)
+	in, p := h.router.groupInput(c, q), h.responder.newCoordinatorCall(c)
 	p.auditAs(coordinatorKey{"group", q.GroupID}, c.client)
 	give := func(resp any, err error) {
 		if err != nil {
@@ -73,18 +73,18 @@ func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 	verified := func(resp any, err error) {
 		e := addedCode(resp, err, by)
 		if e == wire.None {
-			e = s.confirmTransaction(at, q, v.guard)
+			e = h.verifier.confirmTransaction(at, q, v.guard)
 		}
 		if e != wire.None {
 			p.complete(rejected(offsetsCode(e)))
 			return
 		}
-		if err := s.opts.Groups.Submit(shard, in, give); err != nil {
+		if err := h.groupCoordinator.Submit(shard, in, give); err != nil {
 			p.complete(rejected(code(err)))
 		}
 	}
 	input := addPartitionsInput(q.TransactionalID, q.ProducerID, q.ProducerEpoch, by, []model.Partition{at})
-	if err := s.submitAdd(of, input, verified); err != nil {
+	if err := h.verifier.submitAdd(c.conn, of, input, verified); err != nil {
 		verified(nil, err)
 	}
 	p.park()
@@ -92,8 +92,8 @@ func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 
 // confirmTransaction tells the partition of a group's offsets that the transaction may
 // write there.
-func (s *session) confirmTransaction(at model.Partition, q *wire.TxnOffsetCommitRequest, g producerstate.Guard) wire.ErrorCode {
-	replica, err := s.opts.Replicas.Partition(at)
+func (tv *txnVerifier) confirmTransaction(at model.Partition, q *wire.TxnOffsetCommitRequest, g producerstate.Guard) wire.ErrorCode {
+	replica, err := tv.replicas.Partition(at)
 	if err != nil {
 		return code(err)
 	}

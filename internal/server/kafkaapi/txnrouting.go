@@ -2,9 +2,30 @@ package kafkaapi
 
 import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
+
+// txnHandler serves transactions, their markers and producer IDs.
+type txnHandler struct {
+	*nodeView
+	responder        *responder
+	auditor          *auditor
+	peers            *peerPolicy
+	auth             *accessControl
+	controller       *controllerLink
+	stateTopics      *stateTopics
+	router           *groupRouter
+	verifier         *txnVerifier
+	replicas         localReplicas
+	txnCoordinator   Coordinator
+	rules            controller.Rules
+	cluster          Cluster
+	groupCoordinator Coordinator
+
+	producers producerIDs
+}
 
 // txnInput builds the input for a transactional ID's shard.
 func txnInput(c *call, body wire.Request) txn.Request {
@@ -12,20 +33,20 @@ func txnInput(c *call, body wire.Request) txn.Request {
 }
 
 // submitAsProducer is submitToTxn after checking WRITE on the transactional ID.
-func (s *session) submitAsProducer(c *call, id string, in txn.Request, rejected func(wire.ErrorCode) wire.Response) {
-	if !s.authorize(c, acl.Write, acl.TransactionalID, id) {
-		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+func (h *txnHandler) submitAsProducer(c *call, id string, in txn.Request, rejected func(wire.ErrorCode) wire.Response) {
+	if !h.auth.authorize(c, acl.Write, acl.TransactionalID, id) {
+		h.responder.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
 		return
 	}
-	s.submitToTxn(c, id, in, rejected)
+	h.submitToTxn(c, id, in, rejected)
 }
 
 // submitToTxn submits a request to the coordinator shard of a transactional id.
-func (s *session) submitToTxn(c *call, id string, in txn.Request, rejected func(wire.ErrorCode) wire.Response) {
-	shard := s.txnShard(id)
+func (h *txnHandler) submitToTxn(c *call, id string, in txn.Request, rejected func(wire.ErrorCode) wire.Response) {
+	shard := h.txnShard(id)
 	if shard < 0 {
-		s.reply(c, rejected(wire.NotCoordinator))
+		h.responder.reply(c, rejected(wire.NotCoordinator))
 		return
 	}
-	s.submit(c, s.opts.Transactions, coordinatorKey{"txn", id}, shard, in, rejected)
+	h.responder.submit(c, h.txnCoordinator, coordinatorKey{"txn", id}, shard, in, rejected)
 }

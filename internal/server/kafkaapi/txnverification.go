@@ -10,6 +10,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// txnVerifier checks with the transaction coordinator that a partition is part of a producer's transaction (KIP-890).
+type txnVerifier struct {
+	*nodeView
+	replicas       localReplicas
+	cluster        Cluster
+	txnCoordinator Coordinator
+}
+
 // txnClientSupport is a client's level of support for KIP-890.
 type txnClientSupport uint8
 
@@ -48,21 +56,21 @@ func addPartitionsInput(id string, producer int64, epoch int16, by txnClientSupp
 }
 
 // submitAdd submits an addPartitionsInput to a transaction's coordinator shard, which may be on another node.
-func (s *session) submitAdd(shard int32, input txn.Request, done coordinator.Done) error {
-	leader := s.opts.Self
-	if t := s.opts.Metadata.Image().Topic(controller.TransactionsTopic); t != nil {
+func (tv *txnVerifier) submitAdd(conn *connection, shard int32, input txn.Request, done coordinator.Done) error {
+	leader := tv.self
+	if t := tv.image().Topic(controller.TransactionsTopic); t != nil {
 		leader = t.Partitions[shard].Leader
 	}
-	if leader == s.opts.Self || s.opts.Cluster == nil {
-		return s.opts.Transactions.Submit(shard, input, done)
+	if leader == tv.self || tv.cluster == nil {
+		return tv.txnCoordinator.Submit(shard, input, done)
 	}
 	if leader == model.NoNode {
 		return coordinator.ErrUnavailable
 	}
-	s.serving.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, s.opts.Config.RequestTimeout())
+	conn.serving.Go(func() {
+		ctx, cancel := context.WithTimeout(conn.ctx, tv.config.RequestTimeout())
 		defer cancel()
-		resp, err := s.opts.Cluster.AskNode(ctx, leader, input.Body)
+		resp, err := tv.cluster.AskNode(ctx, leader, input.Body)
 		if err != nil {
 			err = wire.NetworkException
 		}

@@ -54,7 +54,7 @@ func (b chanWaker) Wake() {
 
 // awaitCommitted waits until the records that existed when the request arrived are committed. It returns the
 // partitions that are late because the leader's own disk is too slow. Slow followers do not make a partition late.
-func (s *session) awaitCommitted(all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
+func (h *partitionHandler) awaitCommitted(c *call, all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
 	var local, replicated []uncommitted
 	for _, u := range all {
 		if u.replicated {
@@ -63,17 +63,17 @@ func (s *session) awaitCommitted(all []uncommitted, timeout time.Duration) (late
 			local = append(local, u)
 		}
 	}
-	s.awaitAll(replicated, followerGrace)
-	return s.awaitAll(local, timeout)
+	h.awaitAll(c, replicated, followerGrace)
+	return h.awaitAll(c, local, timeout)
 }
 
 // awaitAll returns the partitions that are still uncommitted when the time is up.
-func (s *session) awaitAll(all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
+func (h *partitionHandler) awaitAll(c *call, all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
 	if len(all) == 0 {
 		return nil
 	}
-	began := s.opts.Now()
-	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
+	began := h.now()
+	defer func() { c.idle += h.now().Sub(began) }()
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	done := make(chanWaker, 1)
@@ -83,7 +83,7 @@ func (s *session) awaitAll(all []uncommitted, timeout time.Duration) (late map[*
 			case <-done:
 				continue
 			case <-timer.C:
-			case <-s.ctx.Done():
+			case <-c.conn.ctx.Done():
 			}
 			u.replica.CancelAwaitCommitted(done)
 			return stillUncommitted(all[i:])

@@ -8,25 +8,25 @@ import (
 )
 
 // unregisterBroker removes the registration of a decommissioned broker (KIP-500).
-func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wire.Response {
+func (h *quorumHandler) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wire.Response {
 	r := wire.NewUnregisterBrokerResponse()
 	id := model.NodeID(q.BrokerID)
-	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		if err := controller.CheckDrained(image, id, int(q.IfReplicasBelow)); err != nil {
 			return nil, err
 		}
-		return s.opts.Rules.Unregister(image, id)
+		return h.rules.Unregister(image, id)
 	})
-	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	r.ErrorCode, r.ErrorMessage = h.responder.codeOf(err, c), message(err)
 	return r
 }
 
 // unregisterController removes the registration of a decommissioned controller-only node.
-func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
+func (h *quorumHandler) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
 	r := wire.NewUnregisterControllerResponse()
-	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
-		return s.opts.Rules.UnregisterController(image, model.NodeID(q.ControllerID))
+	err := h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		return h.rules.UnregisterController(image, model.NodeID(q.ControllerID))
 	})
-	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	r.ErrorCode, r.ErrorMessage = h.responder.codeOf(err, c), message(err)
 	return r
 }

@@ -16,16 +16,20 @@ import (
 // WriteMarker writes a transaction marker to a local partition, and calls done when it is committed or has failed.
 // Markers for the offsets topic go through the group coordinator, which must see them.
 func (a *API) WriteMarker(p model.Partition, m partition.Marker, done func(error)) {
+	a.transactions.appendMarker(p, m, done)
+}
+
+func (h *txnHandler) appendMarker(p model.Partition, m partition.Marker, done func(error)) {
 	if p.Topic == controller.OffsetsTopic {
-		a.writeOffsetMarker(p.Index, m, done)
+		h.writeOffsetMarker(p.Index, m, done)
 		return
 	}
-	replica, err := a.opts.Replicas.Partition(p)
+	replica, err := h.replicas.Partition(p)
 	if err != nil {
 		done(err)
 		return
 	}
-	at, err := replica.AppendMarker(m, a.opts.Now())
+	at, err := replica.AppendMarker(m, h.now())
 	if err != nil {
 		done(err)
 		return
@@ -34,12 +38,12 @@ func (a *API) WriteMarker(p model.Partition, m partition.Marker, done func(error
 	w.Wake()
 }
 
-func (a *API) writeOffsetMarker(shard int32, m partition.Marker, done func(error)) {
+func (h *txnHandler) writeOffsetMarker(shard int32, m partition.Marker, done func(error)) {
 	in := group.Marker{
 		Producer:  record.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch, Sequence: record.NoSequence},
 		Committed: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch, TransactionVersion: m.TransactionVersion,
 	}
-	err := a.opts.Groups.Submit(shard, in, func(resp any, err error) {
+	err := h.groupCoordinator.Submit(shard, in, func(resp any, err error) {
 		if err == nil {
 			if c := resp.(wire.ErrorCode); c != wire.None {
 				err = c
@@ -85,10 +89,10 @@ func (w *commitWait) finish(err error) {
 }
 
 // writeTxnMarkers writes markers for other coordinators, and for administrators who abort a hanging transaction.
-func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
+func (h *txnHandler) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 	r := wire.NewWriteTxnMarkersResponse()
-	denied := !s.actsForCluster(c) && !s.authorizeCluster(c, acl.Alter)
-	p := s.newCoordinatorCall(c)
+	denied := !h.auth.actsForCluster(c) && !h.auth.authorizeCluster(c, acl.Alter)
+	p := h.responder.newCoordinatorCall(c)
 	var mu sync.Mutex
 	left := 1 // This function holds one count until it has started every write.
 	one := func() {
@@ -121,10 +125,10 @@ func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 					done(wire.ClusterAuthorizationFailed)
 					continue
 				}
-				if !in.TransactionResult && !s.isNode() {
-					s.auditFrequent(c, "transaction abort requested", "topic", loglimit.Shorten(t.Name), "partition", index, "producer", in.ProducerID)
+				if !in.TransactionResult && !h.peers.isNode(c.conn) {
+					h.auditor.auditFrequent(c, "transaction abort requested", "topic", loglimit.Shorten(t.Name), "partition", index, "producer", in.ProducerID)
 				}
-				s.writeMarker(in, model.Partition{Topic: t.Name, Index: index}, done)
+				h.writeMarker(in, model.Partition{Topic: t.Name, Index: index}, done)
 			}
 		}
 	}
@@ -132,12 +136,12 @@ func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 	p.park()
 }
 
-func (s *session) writeMarker(in *wire.WriteTxnMarkersRequestWritableTxnMarker, p model.Partition, done func(error)) {
-	if !exists(s.opts.Metadata.Image(), p.Topic, p.Index) {
+func (h *txnHandler) writeMarker(in *wire.WriteTxnMarkersRequestWritableTxnMarker, p model.Partition, done func(error)) {
+	if !exists(h.image(), p.Topic, p.Index) {
 		done(wire.UnknownTopicOrPartition)
 		return
 	}
-	s.WriteMarker(p, partition.Marker{
+	h.appendMarker(p, partition.Marker{
 		ProducerID: model.ProducerID(in.ProducerID), ProducerEpoch: in.ProducerEpoch, CoordinatorEpoch: in.CoordinatorEpoch,
 		Committed: in.TransactionResult, TransactionVersion: int16(in.TransactionVersion),
 	}, done)

@@ -1,0 +1,177 @@
+package kafkaapi
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// nodeView is what every handler may read about its node. It cannot change the cluster or reach a partition.
+type nodeView struct {
+	self      model.NodeID
+	clusterID string
+	config    *config.Broker // The static configuration.
+	configs   *Configs
+	image     func() *metadata.Image // See [Metadata.Image].
+	now       func() time.Time
+	log       *slog.Logger
+	logLimit  *logLimit
+}
+
+// localReplicas finds this node's replicas by name or by a topic's metadata.
+type localReplicas struct{ Replicas }
+
+// services are the parts that several handlers share.
+type services struct {
+	view        nodeView
+	responder   responder
+	auditor     auditor
+	peers       peerPolicy
+	auth        accessControl
+	controller  controllerLink
+	stateTopics stateTopics
+	leadership  leadership
+	router      groupRouter
+	verifier    txnVerifier
+	deadLetters deadLetterTopics
+}
+
+// handlers has one handler for each API family. A handler serves all connections of the node, so an idle connection
+// pays nothing for it. Its fields are all that it may use, besides the call and the call's connection.
+type handlers struct {
+	produce       produceHandler
+	fetch         fetchHandler
+	partitions    partitionHandler
+	metadata      metadataHandler
+	topics        topicHandler
+	configs       configHandler
+	tunnels       tunnelHandler
+	quotas        quotaHandler
+	logDirs       logDirHandler
+	groups        groupHandler
+	shareGroups   shareGroupHandler
+	shareFetch    shareFetchHandler
+	shareStates   shareStateHandler
+	streamsGroups streamsGroupHandler
+	transactions  txnHandler
+	security      securityHandler
+	authn         authnHandler
+	versions      versionsHandler
+	telemetry     telemetryHandler
+	quorum        quorumHandler
+	nodes         nodeHandler
+}
+
+// initServices gives each service its dependencies. Services and handlers refer to each other by their addresses in the
+// API, so the order of initialization does not matter.
+func (a *API) initServices() {
+	o := &a.opts
+	a.responder = responder{
+		nodeView: &a.view, auditor: &a.auditor, peers: &a.peers, stats: &a.stats, throttle: &a.throttle,
+	}
+	a.auditor = auditor{nodeView: &a.view}
+	a.peers = peerPolicy{
+		nodeView: &a.view, cluster: o.Cluster, clusterTLS: o.ClusterTLS,
+		interBrokerListener: o.Config.InterBrokerListener(),
+	}
+	a.auth = accessControl{
+		nodeView: &a.view, auditor: &a.auditor, peers: &a.peers, cluster: o.Cluster, clusterTLS: o.ClusterTLS,
+	}
+	a.controller = controllerLink{
+		nodeView: &a.view, auditor: &a.auditor, stats: &a.stats, throttle: &a.throttle, cluster: o.Cluster,
+		metadataLog: o.Metadata, rules: o.Rules,
+	}
+	a.stateTopics = stateTopics{nodeView: &a.view, controller: &a.controller, rules: o.Rules}
+	a.leadership = leadership{nodeView: &a.view, isolated: o.Isolated, stalled: o.Stalled}
+	a.router = groupRouter{nodeView: &a.view, responder: &a.responder, auth: &a.auth, groupCoordinator: o.Groups}
+	a.verifier = txnVerifier{
+		nodeView: &a.view, replicas: localReplicas{o.Replicas}, cluster: o.Cluster, txnCoordinator: o.Transactions,
+	}
+	a.deadLetters = deadLetterTopics{
+		nodeView: &a.view, controller: &a.controller, stateTopics: &a.stateTopics, replicas: localReplicas{o.Replicas},
+		rules: o.Rules, cluster: o.Cluster,
+	}
+}
+
+// initHandlers gives each handler its dependencies.
+func (a *API) initHandlers() {
+	o := &a.opts
+	a.produce = produceHandler{
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
+		leadership: &a.leadership, verifier: &a.verifier, replicas: localReplicas{o.Replicas}, stats: &a.stats,
+		throttle: &a.throttle, checkSchemas: o.ValidateSchemas,
+	}
+	a.fetch = fetchHandler{
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
+		leadership: &a.leadership, nodes: &a.nodes, replicas: localReplicas{o.Replicas}, throttle: &a.throttle,
+		stats: &a.stats, starting: o.Starting, tiering: o.Tiering, yieldTime: o.YieldTime,
+		fetchSessions: newFetchSessionCache(o.Config.FetchSessions, o.Now),
+	}
+	a.partitions = partitionHandler{
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, replicas: localReplicas{o.Replicas},
+		stats: &a.stats, disks: o.Disks, tiering: o.Tiering,
+	}
+	a.metadata = metadataHandler{
+		nodeView: &a.view, auth: &a.auth, controller: &a.controller, stateTopics: &a.stateTopics,
+		replicas: localReplicas{o.Replicas}, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster,
+	}
+	a.topics = topicHandler{
+		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, controller: &a.controller,
+		replicas: localReplicas{o.Replicas}, rules: o.Rules,
+	}
+	a.configs = configHandler{
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, controller: &a.controller, tunnels: &a.tunnels,
+		rules: o.Rules, loggers: o.Loggers,
+	}
+	a.tunnels = tunnelHandler{
+		nodeView: &a.view, auditor: &a.auditor, auth: &a.auth, executeMirrorCommand: o.ExecuteMirrorCommand,
+		serveRegistry: o.ServeRegistry, requiresAuthentication: a.authn.requiresAuthentication,
+	}
+	a.quotas = quotaHandler{nodeView: &a.view, responder: &a.responder, controller: &a.controller, isHost: o.IsHost}
+	a.logDirs = logDirHandler{nodeView: &a.view, responder: &a.responder, disks: o.Disks}
+	a.groups = groupHandler{
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, router: &a.router,
+		groupCoordinator: o.Groups,
+	}
+	a.shareGroups = shareGroupHandler{
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, router: &a.router, replicas: localReplicas{o.Replicas},
+		shareState: a.shareState, groupCoordinator: o.Groups, cluster: o.Cluster,
+	}
+	a.shareFetch = shareFetchHandler{
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, leadership: &a.leadership,
+		replicas: localReplicas{o.Replicas}, shareLeader: a.shareLeader, throttle: &a.throttle, stats: &a.stats,
+	}
+	a.shareStates = shareStateHandler{
+		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, shareCoordinator: o.Shares,
+	}
+	a.streamsGroups = streamsGroupHandler{
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, controller: &a.controller, router: &a.router,
+		groupCoordinator: o.Groups,
+	}
+	a.transactions = txnHandler{
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
+		controller: &a.controller, stateTopics: &a.stateTopics, router: &a.router, verifier: &a.verifier,
+		replicas: localReplicas{o.Replicas}, txnCoordinator: o.Transactions, rules: o.Rules, cluster: o.Cluster,
+		groupCoordinator: o.Groups,
+	}
+	a.security = securityHandler{
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, controller: &a.controller,
+		rules: o.Rules, cluster: o.Cluster,
+	}
+	a.authn = authnHandler{nodeView: &a.view, stats: &a.stats, secret: newSecret()}
+	a.versions = versionsHandler{
+		nodeView: &a.view, responder: &a.responder, peers: &a.peers, clusterTLS: o.ClusterTLS, cluster: o.Cluster,
+		apis: supportedAPIs(),
+	}
+	a.telemetry = telemetryHandler{nodeView: &a.view, responder: &a.responder, rules: o.Rules}
+	a.telemetry.metrics.init(o.Config.TelemetryMaxBytes)
+	a.quorum = quorumHandler{
+		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, controller: &a.controller,
+		leaderDecisions: o.LeaderDecisions, logDirReport: o.LogDirReport, balancerReport: o.BalancerReport,
+		cluster: o.Cluster, metadataEpoch: o.Metadata.Epoch, rules: o.Rules,
+	}
+	a.nodes = nodeHandler{responder: &a.responder, peers: &a.peers, serveHTTP: o.Private.HTTP, cluster: o.Cluster}
+}
