@@ -7,7 +7,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // accessControl authorizes a call's principal by the ACLs, and audits the result.
@@ -158,19 +157,4 @@ func addressOf(a net.Addr) netip.Addr {
 		return tcp.AddrPort().Addr().Unmap().WithZone("")
 	}
 	return netip.Addr{}
-}
-
-// run checks the API's required cluster permission and then handles the request.
-func (s *session) run(op *operation, c *call) {
-	if op.needs == 0 || s.api.auth.authorizeCluster(c, op.needs) {
-		op.serve(s, c)
-		return
-	}
-	api, _ := wire.LookupAPI(c.Key)
-	q := api.NewRequest()
-	if err := q.ReadFrom(&s.conn.reader, c.Version); err != nil {
-		s.api.responder.malformed(c.response, c.RequestHeader, err)
-		return
-	}
-	s.api.responder.reply(c, clusterDenied(c, q, "Request "+c.Key.String()+" needs "+op.needs.String()+" permission."))
 }

@@ -1,26 +1,5 @@
 package kafkaapi
 
-import (
-	"log/slog"
-	"time"
-
-	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/model"
-)
-
-// nodeView is what every handler may read about its node. It cannot change the cluster or reach a partition.
-type nodeView struct {
-	self      model.NodeID
-	clusterID string
-	config    *config.Broker // The static configuration.
-	configs   *Configs
-	image     func() *metadata.Image // See [Metadata.Image].
-	now       func() time.Time
-	log       *slog.Logger
-	logLimit  *logLimit
-}
-
 // localReplicas finds this node's replicas by name or by a topic's metadata.
 type localReplicas struct{ Replicas }
 

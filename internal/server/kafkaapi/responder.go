@@ -1,5 +1,10 @@
 package kafkaapi
 
+import (
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
 // responder sends responses, at once or when a coordinator has finished. It charges the request quota and counts each
 // response.
 type responder struct {
@@ -8,4 +13,46 @@ type responder struct {
 	peers    *peerPolicy
 	stats    *Stats
 	throttle *throttle
+}
+
+// malformed closes the connection of a client that cannot be understood.
+func (x *responder) malformed(a *listener.Response, h wire.RequestHeader, err error) {
+	x.stats.Malformed.Add(1)
+	x.stats.unanswered(h.Key)
+	if x.logLimit.allow() {
+		x.log.Warn("invalid request, closing the connection", "peer", a.Conn().RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
+	}
+	a.Hangup()
+}
+
+// reply sends a response.
+func (x *responder) reply(c *call, r wire.Response) { x.replyIn(c, c.Version, r) }
+
+func (x *responder) replyIn(c *call, version int16, r wire.Response) {
+	now := x.now()
+	x.chargeTime(c, now)
+	if c.amend != nil {
+		c.amend(r)
+	}
+	c.setThrottleTime(r)
+	if c.Key != wire.ProduceKey { // Produce counts its errors where they occur.
+		r.EachError(func(e wire.ErrorCode) { x.stats.failed(c.Key, e) })
+	}
+	correlation, err := c.CorrelationID, error(nil)
+	if c.envelope != nil {
+		version, correlation = c.envelope.Version, c.envelope.CorrelationID
+		r, err = c.wrapInEnvelope(r)
+	}
+	var out []byte
+	if err == nil {
+		out, err = wire.AppendResponse(c.response.Buffer(), version, correlation, r)
+	}
+	if err != nil { // A broker bug: the response cannot be encoded in this version.
+		x.log.Error("cannot encode response", "api", c.Key, "version", version, "err", err)
+		x.stats.unanswered(c.Key)
+		c.response.Hangup()
+		return
+	}
+	x.stats.responded(c, now, len(out))
+	c.response.Send(out)
 }

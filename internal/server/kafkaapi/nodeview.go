@@ -1,0 +1,58 @@
+package kafkaapi
+
+import (
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// nodeView is what every handler may read about its node. It cannot change the cluster or reach a partition.
+type nodeView struct {
+	self      model.NodeID
+	clusterID string
+	config    *config.Broker // The static configuration.
+	configs   *Configs
+	image     func() *metadata.Image // See [Metadata.Image].
+	now       func() time.Time
+	log       *slog.Logger
+	logLimit  *logLimit
+}
+
+// address returns the address at which this client reaches a broker.
+func (v *nodeView) address(conn *connection, b *metadata.Broker) (Address, bool) {
+	if conn.delegated {
+		return DelegatedAddress(b, conn.listener), true
+	}
+	if b.ID == v.self {
+		at := conn.advertised
+		if at.Host == "" {
+			at = localAddress(conn.socket.LocalAddr(), at.Port)
+		}
+		return at, true
+	}
+	for _, e := range b.Endpoints {
+		if e.Listener == conn.listener {
+			return Address{e.Host, int32(e.Port)}, true
+		}
+	}
+	if len(b.Endpoints) > 0 && v.config.Cluster.IsForNodes(conn.listener) {
+		return Address{b.Endpoints[0].Host, int32(b.Endpoints[0].Port)}, true // A joining node must learn that this broker exists.
+	}
+	return Address{}, false
+}
+
+// localAddress returns the connection's local address, which the client is known to be able to reach.
+func localAddress(a net.Addr, port int32) Address {
+	if tcp, ok := a.(*net.TCPAddr); ok {
+		ip := tcp.IP
+		if v4 := ip.To4(); v4 != nil {
+			ip = v4
+		}
+		return Address{ip.String(), int32(tcp.Port)}
+	}
+	return Address{a.String(), port}
+}

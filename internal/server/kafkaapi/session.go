@@ -1,0 +1,97 @@
+package kafkaapi
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// session dispatches the requests of one connection to the handlers, and holds the state that they keep for it.
+type session struct {
+	api  *API
+	conn connection
+	call call // The request that Handle is handling.
+
+	produce    produceState
+	fetch      fetchState
+	shareFetch shareFetchState
+}
+
+var errConnectionClosed = errors.New("api: connection closed")
+
+// Close cancels the connection's outstanding work.
+func (s *session) Close() {
+	s.conn.cancel(errConnectionClosed)
+	s.api.telemetry.forgetInstance(&s.conn)
+	s.api.shareLeader.Disconnect(&s.shareFetch.sessions)
+	s.conn.serving.Wait()
+}
+
+// Handle handles one request. Like Kafka, it closes the connection if it cannot parse the request, and ignores
+// trailing bytes, which some old clients send.
+func (s *session) Handle(frame []byte, a *listener.Response) {
+	if s.conn.sasl != nil && s.conn.sasl.rawToken {
+		s.api.authn.authenticateRaw(&s.conn, frame, a)
+		return
+	}
+	if s.conn.names != nil && !s.api.authn.identify(&s.conn) {
+		a.Hangup()
+		return
+	}
+	if s.conn.tlsUndecided {
+		s.conn.tlsUndecided, s.conn.clusterCert = false, s.conn.socket.Certificate()
+	}
+	s.conn.frame = frame
+	s.conn.reader.Reset(frame)
+	defer func() {
+		s.conn.frame = nil
+		s.conn.reader.Reset(nil)
+	}()
+	h, err := wire.ReadRequestHeader(&s.conn.reader)
+	if err != nil && (h.Key != wire.ApiVersionsKey || h.Version >= 0 || !errors.Is(err, wire.ErrVersion)) {
+		s.api.responder.malformed(a, h, err)
+		return
+	}
+	c := &s.call
+	*c = call{RequestHeader: h, conn: &s.conn, response: a, user: s.conn.user, host: s.conn.host, byToken: s.conn.byToken, began: s.api.opts.Now(), bytes: len(frame)}
+	if h.ClientID != nil {
+		c.client = *h.ClientID
+	}
+	c.quotaExempt = s.conn.sasl != nil && !s.conn.sasl.authenticated
+	s.api.stats.received(h.Key, len(frame))
+	if s.conn.sasl != nil && !s.conn.sasl.admits(h.Key, c.began) {
+		s.api.responder.malformed(a, h, s.conn.sasl.rejection())
+	} else if h.Key != wire.ApiVersionsKey && s.api.peers.lacksClusterKey(&s.conn) {
+		s.api.responder.malformed(a, h, errClusterKeyRequired)
+	} else if op := s.api.operations.find(h); op != nil && s.api.leadership.isStalled() && !servedWhileStalled(op) {
+		s.api.stats.unanswered(h.Key)
+		a.Hangup()
+	} else if op != nil && (!op.nodesOnly || s.api.peers.isPeer(&s.conn)) {
+		s.run(op, c)
+	} else if op != nil && s.conn.software.name == peers.SoftwareName {
+		s.api.responder.malformed(a, h, fmt.Errorf("%w: %s may not act as a node: see super.users", errNotServed, c.user))
+	} else {
+		s.api.responder.malformed(a, h, errNotServed)
+	}
+	*c = call{}
+}
+
+var errNotServed = errors.New("api: unsupported API key or version")
+
+// run checks the API's required cluster permission and then handles the request.
+func (s *session) run(op *operation, c *call) {
+	if op.needs == 0 || s.api.auth.authorizeCluster(c, op.needs) {
+		op.serve(s, c)
+		return
+	}
+	api, _ := wire.LookupAPI(c.Key)
+	q := api.NewRequest()
+	if err := q.ReadFrom(&s.conn.reader, c.Version); err != nil {
+		s.api.responder.malformed(c.response, c.RequestHeader, err)
+		return
+	}
+	s.api.responder.reply(c, clusterDenied(c, q, "Request "+c.Key.String()+" needs "+op.needs.String()+" permission."))
+}
