@@ -2,6 +2,7 @@ package controller
 
 import (
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,26 @@ import (
 
 // TokenLifetime holds the renewal interval and the maximum lifetime of tokens.
 type TokenLifetime struct{ Renewal, Max time.Duration }
+
+// unlimitedLifetime is the longest duration in whole milliseconds, about 292 years. Longer periods in settings and
+// requests do not fit in a duration, and arrive as at least this.
+const unlimitedLifetime = math.MaxInt64 / time.Millisecond * time.Millisecond
+
+// timestampAfter returns the time in Unix milliseconds at which a period ends. As in Kafka, an unlimited period ends
+// at the largest timestamp.
+func timestampAfter(now time.Time, period time.Duration) int64 {
+	if period >= unlimitedLifetime {
+		return math.MaxInt64
+	}
+	return now.Add(period).UnixMilli()
+}
+
+// TokenTime converts a token's timestamp to a time. It returns the end of the year 9999 for later timestamps, because
+// RFC 3339, and therefore JSON, cannot express them.
+func TokenTime(timestamp int64) time.Time {
+	latest := time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)
+	return time.UnixMilli(min(timestamp, latest.UnixMilli()))
+}
 
 // CreateToken creates a token and removes expired ones.
 func CreateToken(image *metadata.Image, owner, requester string, renewers []string, lifetime time.Duration, l TokenLifetime, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
@@ -36,8 +57,8 @@ func CreateToken(image *metadata.Image, owner, requester string, renewers []stri
 	}
 	t = wire.NewDelegationTokenRecord()
 	t.TokenID, t.Owner, t.Requester, t.Renewers = id.String(), owner, requester, renewers
-	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), now.Add(lifetime).UnixMilli()
-	t.ExpirationTimestamp = min(t.MaxTimestamp, now.Add(l.Renewal).UnixMilli())
+	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), timestampAfter(now, lifetime)
+	t.ExpirationTimestamp = min(t.MaxTimestamp, timestampAfter(now, l.Renewal))
 	return append(ExpiredTokens(image, now), metadata.Record{Message: t}), t, nil
 }
 
@@ -80,7 +101,7 @@ func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Durati
 		d = l.Renewal
 	}
 	t := *old
-	t.ExpirationTimestamp = min(t.MaxTimestamp, now.Add(d).UnixMilli())
+	t.ExpirationTimestamp = min(t.MaxTimestamp, timestampAfter(now, d))
 	return []metadata.Record{{Message: &t}}, t.ExpirationTimestamp, nil
 }
 

@@ -74,7 +74,7 @@ func (h *securityHandler) createToken(c *call, q *wire.CreateDelegationTokenRequ
 		r.ErrorCode = h.responder.codeOf(err, c)
 		return r
 	}
-	h.auditor.auditChange(c, "delegation token created", "token", t.TokenID, "owner", t.Owner, "until", time.UnixMilli(t.ExpirationTimestamp))
+	h.auditor.auditChange(c, "delegation token created", "token", t.TokenID, "owner", t.Owner, "until", controller.TokenTime(t.ExpirationTimestamp))
 	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.TokenID, r.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, h.tokenSecret(t.TokenID)
 	return r
 }
@@ -119,7 +119,7 @@ func (h *securityHandler) changeToken(c *call, secret []byte, renew bool, d time
 	if err != nil {
 		return 0, h.responder.codeOf(err, c)
 	}
-	h.auditor.auditChange(c, "delegation token changed", "token", id, "until", time.UnixMilli(ends))
+	h.auditor.auditChange(c, "delegation token changed", "token", id, "until", controller.TokenTime(ends))
 	return ends, 0
 }
 
