@@ -327,7 +327,7 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 			return &config.InvalidError{Message: "Broker-level min.insync.replicas cannot be altered while ELR is enabled."}
 		case key == minISR && of.Type == metadata.ResourceBroker && isELREnabled(image) && !set:
 			return &config.InvalidError{Message: "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."}
-		case key == "cordoned.log.dirs" && of.Type == metadata.ResourceBroker && set && image.Feature(metadata.MetadataVersion) < cordonLevel:
+		case key == cordonedLogDirs && of.Type == metadata.ResourceBroker && set && image.Feature(metadata.MetadataVersion) < cordonLevel:
 			return &config.InvalidError{
 				Message: "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0",
 			}

@@ -104,6 +104,9 @@ func (h *configHandler) changeConfigs(c *call, requested []configChange, replace
 		if a.err = h.checkKeystores(&change); a.err == nil && h.controller.mustForward(c) && !change.Forwarded {
 			a.err = h.rules.CheckNode(h.image(), &change)
 		}
+		if a.err == nil && c.envelope == nil && h.altersOtherNode(c, a) {
+			a.err = controller.CheckCordonsNothingNew(h.image(), &change)
+		}
 		if a.err == nil {
 			changes, at = append(changes, change), append(at, i)
 		}

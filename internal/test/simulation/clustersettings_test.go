@@ -147,6 +147,29 @@ func TestCordonedBrokerGetsNoReplicas(t *testing.T) {
 	})
 }
 
+// A controller does not know a broker's log directories, so it lets clients uncordon them but not cordon them.
+func TestControllerOnlyUncordons(t *testing.T) {
+	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
+		broker, controller := c.seeds[0], c.nodes[1].name+":9093"
+		for i, step := range []struct {
+			at, value string
+			want      error
+		}{
+			{controller, "/data", wire.InvalidConfig},
+			{broker, "/data,/more", nil},
+			{controller, "/data,/more", nil},
+			{controller, " /more", nil},
+			{controller, "/more,/data", wire.InvalidConfig},
+			{controller, "*", wire.InvalidConfig},
+			{controller, "", nil},
+		} {
+			if err := c.alterBroker(step.at, fmt.Sprint(c.idOf(0)), "cordoned.log.dirs", step.value); err != step.want {
+				t.Errorf("step %d: setting %q at %s: %v, want %v", i, step.value, step.at, err, step.want)
+			}
+		}
+	}, "log.dirs=/data,/more")
+}
+
 func (c *Cluster) alterBroker(address, broker, key, value string) error {
 	q := wire.NewIncrementalAlterConfigsRequest()
 	x := wire.Extend(&q.Resources)
