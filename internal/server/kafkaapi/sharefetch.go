@@ -44,6 +44,8 @@ type shareFetchOp struct {
 	minBytes int               // 0 once there have been enough bytes.
 	deadline time.Time
 	failed   error // The top-level error.
+	// acceptsEmpty is set if MinBytes is 0. The fetch then waits for its partitions to load, but not for records.
+	acceptsEmpty bool
 
 	parts    []sharePart
 	first    int // The partition that is tried first. It changes with each request, so that none starves.
@@ -82,7 +84,7 @@ func (h *shareFetchHandler) serveShareFetch(c *call, state *shareFetchState) {
 		h.shareLeader.End(f.share)
 	}
 	// As in Kafka, the session limit is reported after the wait, so that the client does not retry in a tight loop.
-	if err == nil && q.MinBytes > 0 || errors.Is(err, shareleader.ErrTooManySessions) {
+	if err == nil || errors.Is(err, shareleader.ErrTooManySessions) {
 		f.deadline = c.began.Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
 	}
 	now := h.now()
@@ -140,6 +142,7 @@ func (f *shareFetchOp) plan(q *wire.ShareFetchRequest, slots []*shareleader.Slot
 	f.want = shareleader.Fetch{MaxBytes: maxBytes, MinOneBatch: true, Request: sharepartition.Request{
 		Member: f.share.Member(), MaxRecords: int64(q.MaxRecords), BatchSize: int64(q.BatchSize), Strict: q.ShareAcquireMode == recordLimitMode,
 	}}
+	f.acceptsEmpty = q.MinBytes <= 0
 	if q.MinBytes > 1 {
 		f.minBytes = min(int(q.MinBytes), maxBytes)
 	}
@@ -167,9 +170,20 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	if f.cancelBacklogWait(); f.minBytes > 0 && !late && f.mayWait() && f.awaitBacklog() {
 		return false
 	}
-	f.want.Last = late
+	// This is decided before the acquisition, so that a load which ends during it is followed by another attempt.
+	f.want.Last = late || f.acceptsEmpty && !f.isLoading()
 	f.acquire()
-	return late || f.bytes > 0 || !f.mayWait()
+	return f.want.Last || f.bytes > 0 || !f.mayWait()
+}
+
+// isLoading reports whether some partition cannot tell yet if it has records.
+func (f *shareFetchOp) isLoading() bool {
+	for i := range f.parts {
+		if p := &f.parts[i]; p.err == nil && p.partition.IsLoading() {
+			return true
+		}
+	}
+	return false
 }
 
 // attach finds the share partitions.

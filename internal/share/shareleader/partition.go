@@ -83,6 +83,13 @@ func (p *Partition) load(atFirstFetch partition.State) {
 	})
 }
 
+// IsLoading reports whether a fetch must wait for the share coordinator before it can tell if there are records.
+func (p *Partition) IsLoading() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.err == nil && (p.mu.machine == nil || !p.mu.machine.HasBegun())
+}
+
 // verify discards the partition if its state was reset or deleted since it was loaded. Each session that joins calls
 // it. An administrator may change the offsets of a group without members, but the session of a member that hangs, or
 // whose host has died, keeps the partition loaded. The coordinator would fence it only at the next write, and not at

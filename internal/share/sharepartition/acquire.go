@@ -51,7 +51,7 @@ func (p *Partition) isAcquirable(s *span) bool {
 // Next returns the offset at which the next acquisition begins, if there are records there. ok is false if nothing
 // can be acquired until an acknowledgement, an expired lock or a write changes that.
 func (p *Partition) Next() (from model.Offset, ok bool) {
-	if p.start == model.NoOffset || p.beginning {
+	if !p.HasBegun() {
 		return p.start, false
 	}
 	for i := range p.spans {
@@ -90,7 +90,7 @@ func (p *Partition) Until(q Request) model.Offset {
 // batches of the log from the one that holds the offset from, up to any point. Offsets that they skip were removed by
 // compaction; these and aborted records are archived, because no member would ever acknowledge them.
 func (p *Partition) Acquire(out []Acquired, now time.Time, q Request, from model.Offset, batches []LogBatch) []Acquired {
-	if len(batches) == 0 || p.start == model.NoOffset || p.beginning {
+	if len(batches) == 0 || !p.HasBegun() {
 		return out
 	}
 	a := acquisition{Partition: p, Request: q, batches: batches, expires: now.Add(p.settings.LockDuration), out: out}

@@ -106,6 +106,9 @@ func (p *Partition) Begin(start model.Offset) {
 	}
 }
 
+// HasBegun reports whether the partition has a start offset, and that offset is stored.
+func (p *Partition) HasBegun() bool { return p.start != model.NoOffset && !p.beginning }
+
 // SkipTo moves the start offset forward because the records below it are gone, whatever their state.
 func (p *Partition) SkipTo(start model.Offset) {
 	if p.start == model.NoOffset || start <= p.start {
