@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// The parts of a batch header that only backups rewrite; see docs/formats/record-batch.md.
+// The parts of a batch header that only backups rewrite; package record has the whole layout.
 const (
 	lengthAt, lengthEnd     = 8, 12
 	magicAt                 = 16
