@@ -6,7 +6,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
@@ -54,7 +53,7 @@ func (p *Partition) Fetch(w *Waiter, q Fetch, buffer *Buffer) (Fetched, error) {
 	p.mu.Unlock()
 
 	got, err := p.read(want, buffer)
-	if errors.Is(err, tiering.ErrPending) {
+	if errors.Is(err, errLoading) {
 		buffer.keep(got, nil)
 		p.yieldTurn()
 		return Fetched{}, nil
@@ -109,7 +108,7 @@ func (p *Partition) checkLocked(err error) error {
 // begin sets the start offset according to share.auto.offset.reset. The caller has the turn.
 func (p *Partition) begin(settings *config.ShareDelivery) error {
 	start, err := p.resetOffset(settings)
-	if errors.Is(err, tiering.ErrPending) {
+	if errors.Is(err, errLoading) {
 		p.yieldTurn()
 		return nil
 	}

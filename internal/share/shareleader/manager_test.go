@@ -15,6 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -34,13 +36,16 @@ type fixture struct {
 	t       *testing.T
 	replica *partition.Partition
 	writes  chan func(share.Result)
+	fs      *vfs.Mem
+	loads   []func(context.Context) // The reads from the disk that have been started. They run on demand.
 }
 
 func withFixture(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _, err := config.Load(config.Sources{Options: []string{"durability=os"}, MemoryBytes: 1 << 30})
 		must(t, err)
-		f := &fixture{t: t, replica: openReplica(t, &cfg.Topic), writes: make(chan func(share.Result), 10)}
+		f := &fixture{t: t, fs: vfs.NewMem(), writes: make(chan func(share.Result), 10)}
+		f.replica = f.openReplica(&cfg.Topic)
 		f.Manager = New(Options{MaxSessions: 2, Store: f.store, Now: time.Now, Settings: func(*metadata.Image, string) config.ShareDelivery {
 			return cfg.ShareDelivery(nil)
 		}})
@@ -50,10 +55,13 @@ func withFixture(t *testing.T, test func(*testing.T, *fixture)) {
 	})
 }
 
-func openReplica(t *testing.T, cfg *config.Topic) *partition.Partition {
-	fsys := vfs.NewMem()
-	must(t, fsys.MkdirAll("jobs-0"))
-	p, err := partition.Open(partition.Options{FS: fsys, Dir: "jobs-0", Self: 1, Config: cfg, ProducerExpiry: time.Hour})
+func (f *fixture) openReplica(cfg *config.Topic) *partition.Partition {
+	t := f.t
+	must(t, f.fs.MkdirAll("jobs-0"))
+	device := commitlog.NewDevice(iosched.New(time.Now), 1<<30, func(load func(context.Context)) { f.loads = append(f.loads, load) })
+	p, err := partition.Open(partition.Options{
+		FS: f.fs, Dir: "jobs-0", Self: 1, Config: cfg, ProducerExpiry: time.Hour, Log: commitlog.Options{Device: device},
+	})
 	must(t, err)
 	t.Cleanup(func() {
 		p.Retire()
@@ -123,6 +131,26 @@ func (m *member) accept() <-chan error {
 	acks := []sharepartition.Ack{{First: 0, Last: 1, Types: []int8{sharepartition.Accept}}}
 	m.partition.Acknowledge(m.session.Member(), acks, func(err error) { result <- err })
 	return result
+}
+
+// If a fetch waited for the disk, so would the other partitions of its request.
+func TestFetchDoesNotWaitForTheDisk(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		m := f.join("a")
+		time.Sleep(2 * time.Minute) // Records that were just appended are assumed to be cached.
+		segment, err := f.fs.Open("jobs-0/00000000000000000000.log")
+		must(t, err)
+		segment.Evict(0, 1<<20)
+		m.woken.Store(false)
+		m.expectDelivery(0)
+		if synctest.Wait(); len(f.loads) != 1 || m.woken.Load() {
+			t.Fatalf("%d loads have started, and the fetch was woken: %v", len(f.loads), m.woken.Load())
+		}
+		if f.loads[0](t.Context()); !m.woken.Load() {
+			t.Fatal("the end of the load did not wake the fetch")
+		}
+		m.expectDelivery(1)
+	})
 }
 
 func TestSessionEpochsAndLimits(t *testing.T) {

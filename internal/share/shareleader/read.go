@@ -55,8 +55,11 @@ type readResult struct {
 
 // readLog is the only place where share partitions get records from the log.
 func (p *Partition) readLog(q partition.ReadRequest) (partition.ReadResult, error) {
-	q.CurrentEpoch, q.LastEpoch = p.epoch, model.NoEpoch
+	q.CurrentEpoch, q.LastEpoch, q.Waker = p.epoch, model.NoEpoch, (*loadWaker)(p)
 	r, err := p.replica.Read(q)
+	if r.Loading {
+		return r, errLoading
+	}
 	if errors.Is(err, partition.ErrRemote) {
 		err = p.withRemote(func(w remote.Waker) (err error) {
 			r.View, _, err = p.manager.opts.Tiering.Read(p.replica, q, r.State, w)

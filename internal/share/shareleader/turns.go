@@ -16,8 +16,9 @@ type turns struct {
 	waiters []*Waiter
 	// reading is set while a fetch reads the log, which it does without the lock.
 	reading bool
-	// awaitsRemote is set while the next records are being loaded from remote storage.
-	awaitsRemote bool
+	// awaitsLoad is set while the next records are being loaded from the disk or from remote storage. loadEnded is set if a
+	// load has ended during the current turn, which can happen before the read that started it returns.
+	awaitsLoad, loadEnded bool
 	// turnEnds is when the next waiter is called if the last one has not come, or zero if none is called.
 	turnEnds time.Time
 
@@ -47,7 +48,7 @@ type Waiter struct {
 
 // hasWorkLocked reports whether a fetch might acquire something now.
 func (p *Partition) hasWorkLocked() bool {
-	if p.mu.machine == nil || p.mu.reading || p.mu.awaitsRemote {
+	if p.mu.machine == nil || p.mu.reading || p.mu.awaitsLoad {
 		return false
 	}
 	from, ok := p.mu.machine.Next()
@@ -80,7 +81,7 @@ func (p *Partition) takeTurnLocked(w *Waiter, last bool) bool {
 	if !isNext || !p.hasWorkLocked() {
 		return false
 	}
-	p.mu.reading = true
+	p.mu.reading, p.mu.loadEnded = true, false
 	return true
 }
 
