@@ -17,7 +17,7 @@ import (
 
 // Replicas is what the fetchers need from the replica manager. Fetchers call it concurrently.
 type Replicas interface {
-	// YieldTime returns how much longer this broker's disks count as having live I/O, or producers with durability=os.
+	// YieldTime returns how much longer replicas that catch up should hold back for this broker's producers.
 	YieldTime() time.Duration
 	// SyncCatchUp syncs a partition as catch-up I/O, and takes it offline if that fails.
 	SyncCatchUp(p *partition.Partition)

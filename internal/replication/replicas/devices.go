@@ -29,10 +29,10 @@ func (r *Replicas) newDevices(dirs []*datadir.Dir) []*commitlog.Device {
 // hasLiveIO reports whether producers are waiting for the disk, or were a moment ago.
 func (d *disk) hasLiveIO() bool { return d.device.LiveFor() > 0 }
 
-// YieldTime returns how much longer any disk of this broker counts as having live I/O, or producers with durability=os.
+// YieldTime returns how much longer replicas that catch up should hold back for the producers on any disk of this broker.
 func (r *Replicas) YieldTime() (longest time.Duration) {
 	for _, d := range r.disks {
-		longest = max(longest, d.device.BusyFor())
+		longest = max(longest, d.device.CatchUpYieldsFor())
 	}
 	return longest
 }

@@ -139,7 +139,7 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 // writeOut hands the new bytes to the disk. Beside producers it waits for its turn and for the writes. On a disk without any, it
 // waits only for the previous chunk, so that compaction continues meanwhile.
 func (w *cleanWriter) writeOut() error {
-	if d := w.owner.l.device; d != nil && d.BusyFor() > 0 {
+	if d := w.owner.l.device; d != nil && (d.LiveFor() > 0 || d.UnsyncedFor() > 0) {
 		p, e := d.NewPacer(iosched.Background), extent{w.writebackStarted, w.written}
 		defer p.Pause()
 		w.writebackDone, w.writebackStarted = w.written, w.written

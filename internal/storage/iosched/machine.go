@@ -64,6 +64,17 @@ type machine struct {
 	// unsyncedWindow is the window while there are unsynced appends but no live I/O.
 	unsyncedWindow int64
 	lastUnsynced   time.Time
+	// lastCold is when the last Cold request was admitted.
+	lastCold time.Time
+}
+
+// catchUpYieldsFor returns how much longer replicas that catch up should hold back for producers. Beside a backfill they do
+// not pause for unsynced appends, because the backfill would take whatever they leave, and redundancy comes first.
+func (m *machine) catchUpYieldsFor(now time.Time) time.Duration {
+	if remembered(m.lastCold, now) > 0 {
+		return m.liveFor(now)
+	}
+	return max(m.liveFor(now), remembered(m.lastUnsynced, now))
 }
 
 // liveFor returns how much longer the disk counts as having live I/O.
@@ -173,6 +184,9 @@ func (m *machine) admit(now time.Time) *request {
 	r.granted, r.admittedAt = min(r.want, room), now
 	m.inFlight += r.charge()
 	m.peak = max(m.peak, m.inFlight)
+	if class == Cold {
+		m.lastCold = now
+	}
 	// Virtual time advances to this request's start. A class that has not been waiting saves up no credit.
 	began := m.startAt[class]
 	for c := range m.startAt {

@@ -62,8 +62,14 @@ func (s *Scheduler) NoteUnsynced() {
 	}
 }
 
-// BusyFor is the longer of LiveFor and UnsyncedFor.
-func (s *Scheduler) BusyFor() time.Duration { return max(s.LiveFor(), s.UnsyncedFor()) }
+// CatchUpYieldsFor returns how much longer replicas that catch up should hold back for the producers on this disk.
+func (s *Scheduler) CatchUpYieldsFor() time.Duration {
+	now := s.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pollUnsyncedLocked()
+	return s.mu.catchUpYieldsFor(now)
+}
 
 // UnsyncedFor is LiveFor for unsynced appends.
 func (s *Scheduler) UnsyncedFor() time.Duration {

@@ -40,3 +40,24 @@ func TestStreamsWaitForTheirTurn(t *testing.T) {
 		}
 	})
 }
+
+func TestCatchUpDoesNotPauseForABackfill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(time.Now)
+		expect := func(when string, want time.Duration) {
+			t.Helper()
+			if got := s.CatchUpYieldsFor(); got != want {
+				t.Errorf("%s: yields for %v, want %v", when, got, want)
+			}
+		}
+		s.NoteUnsynced()
+		expect("beside producers", liveMemory)
+		backfill := s.Stream(Cold)
+		backfill.Next(t.Context(), Piece)
+		backfill.Pause()
+		expect("beside a backfill too", 0)
+		time.Sleep(liveMemory)
+		s.NoteUnsynced()
+		expect("after the backfill", liveMemory)
+	})
+}
