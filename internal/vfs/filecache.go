@@ -12,7 +12,10 @@ type FileCache interface {
 	Load(off, n int64) error
 	// Evict asks the system to drop n bytes at off from the cache.
 	Evict(off, n int64)
-	// OutsideWrite returns a value that changes when the file is modified other than through this File. On a real file
-	// system it relies on the modification time, so a write through this File hides earlier ones that no call saw.
-	OutsideWrite() int64
+	// Version returns a value that changes when the cached contents may have changed without the caller's knowledge:
+	//
+	//   - The file is modified other than through this File. On a real file system that relies on the modification time, so
+	//     a write through this File hides earlier ones that no call saw.
+	//   - After the first call, a ReadAt needs the disk. The kernel then also reads pages that were not requested.
+	Version() int64
 }

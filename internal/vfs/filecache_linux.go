@@ -25,6 +25,38 @@ type cacheState struct {
 	// wroteAt is when the last write through this file ended, and outside is the last modification time that was later. Both
 	// are in Unix nanoseconds.
 	wroteAt, outside atomic.Int64
+	// diskReads counts the reads that missed the page cache, once countsDiskReads is set.
+	diskReads       atomic.Int64
+	countsDiskReads atomic.Bool
+}
+
+// hasCachestat reports whether the kernel has that call, which Linux 6.5 added, and whether the process may use it.
+var hasCachestat = sync.OnceValue(func() bool {
+	return unix.Cachestat(math.MaxUint32, &unix.CachestatRange{}, &unix.Cachestat_t{}, 0) == unix.EBADF
+})
+
+func (f osFile) ReadAt(b []byte, off int64) (int, error) {
+	if !f.cache.countsDiskReads.Load() {
+		return f.File.ReadAt(b, off)
+	}
+	// Without cachestat, Cached takes three system calls. A read that may not wait takes none more than the read itself. It
+	// is only second best, because newer kernels start their readahead for it, and a fast disk may finish that in time.
+	if !hasCachestat() && f.readWithoutWaiting(b, off) {
+		return len(b), nil
+	}
+	if cached, known := f.Cached(off, int64(len(b))); known && cached < int64(len(b)) {
+		f.cache.diskReads.Add(1) // This must precede the read, whose pages another goroutine can find at once.
+	}
+	return f.File.ReadAt(b, off)
+}
+
+// readWithoutWaiting tries to fill b from the page cache.
+func (f osFile) readWithoutWaiting(b []byte, off int64) (filled bool) {
+	n, err := unix.Preadv2(int(f.fd), [][]byte{b}, off, unix.RWF_NOWAIT)
+	if err == unix.EAGAIN || err == nil && n < len(b) {
+		f.cache.diskReads.Add(1)
+	}
+	return err == nil && n == len(b)
 }
 
 func (f osFile) WriteAt(b []byte, off int64) (int, error) {
@@ -34,7 +66,12 @@ func (f osFile) WriteAt(b []byte, off int64) (int, error) {
 	return n, err
 }
 
-func (f osFile) OutsideWrite() int64 {
+func (f osFile) Version() int64 {
+	f.cache.countsDiskReads.Store(true)
+	return f.lastOutsideWrite() + f.cache.diskReads.Load()
+}
+
+func (f osFile) lastOutsideWrite() int64 {
 	var st unix.Stat_t
 	if unix.Fstat(int(f.fd), &st) != nil {
 		return f.cache.outside.Add(1)
@@ -100,7 +137,7 @@ func (f osFile) Load(off, n int64) error {
 	for at := off; at < end && !loaded; at += maxAdvice {
 		_ = unix.Fadvise(int(f.fd), at, min(maxAdvice, end-at), unix.FADV_WILLNEED) // The reads below do not depend on it.
 	}
-	return awaitAdvice(f, off, end)
+	return awaitAdvice(f.File, off, end)
 }
 
 // awaitAdvice waits for the reads that the advice has started, by reading the last byte of each request. It reads the first

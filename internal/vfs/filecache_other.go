@@ -7,4 +7,4 @@ package vfs
 func (osFile) Cached(int64, int64) (int64, bool) { return 0, false }
 func (osFile) Load(int64, int64) error           { return nil }
 func (osFile) Evict(int64, int64)                {}
-func (osFile) OutsideWrite() int64               { return 0 }
+func (osFile) Version() int64                    { return 0 }

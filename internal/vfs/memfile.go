@@ -16,6 +16,7 @@ type memFile struct {
 	// closed and knownWrites are guarded by m.mu. knownWrites counts the modifications before the open and through this file.
 	closed      bool
 	knownWrites int64
+	diskReads   int64 // The reads that found an evicted page. Guarded by m.mu.
 }
 
 func (f *memFile) checkLocked(op string) error {
@@ -35,7 +36,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(p, f.node.data[off:])
-	f.node.cache(off, int64(n))
+	f.noteReadLocked(off, int64(n))
 	if n < len(p) {
 		return n, io.EOF
 	}

@@ -27,6 +27,18 @@ func (n *node) cache(off, bytes int64) {
 	}
 }
 
+// memReadahead is how many bytes past a read are cached too if the read finds an evicted page.
+const memReadahead = 128 << 10
+
+// noteReadLocked caches the pages of a read.
+func (f *memFile) noteReadLocked(off, n int64) {
+	before := len(f.node.evicted)
+	if f.node.cache(off, n); len(f.node.evicted) < before {
+		f.node.cache(off+n, memReadahead)
+		f.diskReads++
+	}
+}
+
 func (f *memFile) Evict(off, n int64) {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
@@ -38,10 +50,10 @@ func (f *memFile) Evict(off, n int64) {
 	}
 }
 
-func (f *memFile) OutsideWrite() int64 {
+func (f *memFile) Version() int64 {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
-	return f.node.writes - f.knownWrites
+	return f.node.writes - f.knownWrites + f.diskReads
 }
 
 // countWriteLocked records a modification through this file.

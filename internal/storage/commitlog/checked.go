@@ -33,8 +33,8 @@ type checkedRanges struct {
 
 // fileVersion changes whenever bytes of a segment file may have changed, other than by an append.
 type fileVersion struct {
-	generation   int64 // Of the log.
-	outsideWrite int64 // See [vfs.FileCache].
+	generation int64 // Of the log.
+	contents   int64 // See [vfs.FileCache.Version].
 }
 
 // advance drops the ranges that are too old or belong to another version of the file.

@@ -37,7 +37,7 @@ type Device struct {
 		// loaded is what all loads have put in the page cache, the oldest first.
 		loaded      []loadedExtent
 		loadedBytes int64
-		// extentsByPath counts the elements of loaded for each file.
+		// extentsByPath counts the elements of loaded for each file that is being replayed.
 		extentsByPath map[string]int
 	}
 }
@@ -47,7 +47,11 @@ type loadedExtent struct {
 	fs   vfs.FS
 	path string
 	extent
+	class iosched.Class
 }
+
+// isReplayed reports whether a fetch may continue after the extent. Background work loads nothing ahead.
+func (e loadedExtent) isReplayed() bool { return e.class != iosched.Background }
 
 // charge is at least a piece, which limits the length of the list.
 func (e loadedExtent) charge() int64 { return max(e.size(), iosched.Piece) }
@@ -189,18 +193,23 @@ func (x *load) run(ctx context.Context) {
 	if cached, _ := x.file.Cached(x.position, 1); err != nil || cached == 0 {
 		x.file.loadFailed.Store(true)
 	}
-	d.keepCached(loadedExtent{l.fs, l.path(x.base, logSuffix), x.extent})
+	d.keepCached(loadedExtent{l.fs, l.path(x.base, logSuffix), x.extent, x.class})
 }
 
 // keepCached adds to what has been loaded, and evicts what no longer fits.
 func (d *Device) keepCached(e loadedExtent) {
 	d.mu.Lock()
 	d.mu.loaded, d.mu.loadedBytes = append(d.mu.loaded, e), d.mu.loadedBytes+e.charge()
-	d.mu.extentsByPath[e.path]++
+	if e.isReplayed() {
+		d.mu.extentsByPath[e.path]++
+	}
 	n := 0
 	for ; d.mu.loadedBytes > d.coldBytes && n < len(d.mu.loaded)-1; n++ {
 		oldest := d.mu.loaded[n]
 		d.mu.loadedBytes -= oldest.charge()
+		if !oldest.isReplayed() {
+			continue
+		}
 		if d.mu.extentsByPath[oldest.path]--; d.mu.extentsByPath[oldest.path] == 0 {
 			delete(d.mu.extentsByPath, oldest.path)
 		}

@@ -46,8 +46,8 @@ func (q FetchRequest) waitsForDisk() bool { return q.Waker == nil || q.Class == 
 // verify batches again if all of this holds:
 //
 //   - They were appended, or verified for another fetch, within checkLifetime, and the file has stayed open.
-//   - All their pages are in the page cache, and no fetch, compaction or scrub has found any of them missing since.
-//   - No search by timestamp has read their headers since.
+//   - All their pages are in the page cache, and no load has brought any of them back since.
+//   - No read of the file has gone to the disk without a load since.
 //   - The log has not been truncated since, and nothing else is known to have written to the file.
 //   - The segment is neither damaged nor suspect.
 func (l *Log) Fetch(q FetchRequest) (View, error) {
@@ -73,7 +73,7 @@ func (l *Log) fetchSegment(r readState, q FetchRequest) (View, error) {
 		}
 		span.end = span.position + cached
 	}
-	version := fileVersion{r.generation, r.file.OutsideWrite()}
+	version := fileVersion{r.generation, r.file.Version()}
 	v, wasChecked := l.readChecked(r, q, span, version)
 	result, err := v, error(nil)
 	switch {
@@ -170,7 +170,7 @@ func (l *Log) noteFetched(r readState, v View, version fileVersion, verified boo
 
 // noteAppendedLocked records that batches in a file were verified just before they were written.
 func (l *Log) noteAppendedLocked(h *handle, r checkedRange, now time.Time) {
-	h.checked.advance(now, fileVersion{l.mu.generation, h.checked.version.outsideWrite})
+	h.checked.advance(now, fileVersion{l.mu.generation, h.checked.version.contents})
 	h.checked.add(r)
 }
 

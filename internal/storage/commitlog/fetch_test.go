@@ -65,7 +65,7 @@ type rottingFile struct {
 	fixture *fetchFixture
 }
 
-func (f rottingFile) OutsideWrite() int64 { return f.File.OutsideWrite() - f.fixture.rotted.Load() }
+func (f rottingFile) Version() int64 { return f.File.Version() - f.fixture.rotted.Load() }
 
 func (f rottingFile) ReadAt(p []byte, off int64) (int, error) {
 	f.fixture.bytesRead.Add(int64(len(p)))
@@ -163,8 +163,11 @@ func TestFetchVerifiesOnce(t *testing.T) {
 				f.file(logSuffix).Evict(500<<10, 4096)
 				NewScrubber(f.Log).Scrub(t.Context(), ScrubOptions{})
 			},
-			"after a truncation":          func() { f.Truncate(f.End()-1, ReasonElection) },
-			"after a search by timestamp": func() { f.OffsetForTime(0) },
+			"after a truncation": func() { f.Truncate(f.End()-1, ReasonElection) },
+			"after a search by timestamp has read it from the disk": func() {
+				f.file(logSuffix).Evict(0, 4096)
+				f.OffsetForTime(0)
+			},
 		} {
 			event()
 			f.expectVerified(what, true)
@@ -219,6 +222,33 @@ func TestFetchNeverServesDamage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A read that misses the page cache makes the kernel read ahead. That must not bring back pages that still count as checked.
+func TestReadaheadDoesNotHideAnEviction(t *testing.T) {
+	const last = 63
+	for name, read := range map[string]func(*fetchFixture){
+		"a small fetch":      func(f *fetchFixture) { f.fetch(last-1, 1) },
+		"an unverified read": func(f *fetchFixture) { f.fetchUnverified(last - 1) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFetchFixture(t, last+1)
+			f.file(logSuffix).Evict((last-1)*fetchBatchBytes, 4096)
+			f.rot((last+1)*fetchBatchBytes - 100)
+			read(f)
+			if _, _, err := f.fetch(last, 1<<20); !errors.Is(err, ErrDamaged) {
+				t.Errorf("after %s: got %v, want the damage", name, err)
+			}
+		})
+	}
+}
+
+func (f *fetchFixture) fetchUnverified(from model.Offset) {
+	v, err := f.Read(from, from+1, 1, true)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	v.Close()
 }
 
 // A replay of more than the page cache may hold reads each byte from the disk once, and leaves the tail cached.
@@ -303,13 +333,13 @@ func TestPartialFetchIsWokenForTheRest(t *testing.T) {
 
 // Huge pages cost the least CPU time. Loading them for more replays than the cache has room for would read bytes twice.
 func TestReplayLoadsHugePagesIfThereIsRoom(t *testing.T) {
-	for _, others := range []int{0, 3} {
+	for _, others := range []iosched.Class{iosched.Background, iosched.Cold} {
 		synctest.Test(t, func(t *testing.T) {
 			const size = 8 * vfs.HugePage
 			f := newFetchFixture(t, size/fetchBatchBytes)
 			f.file(logSuffix).Evict(0, size)
-			for i := range others {
-				f.device.keepCached(loadedExtent{f.mem, fmt.Sprint("other", i), extent{0, 1}})
+			for i := range 3 {
+				f.device.keepCached(loadedExtent{f.mem, fmt.Sprint("other", i), extent{0, 1}, others})
 			}
 			end := model.Offset(size / fetchBatchBytes / 4)
 			for at, err := model.Offset(0), error(nil); at < end; synctest.Wait() {
@@ -318,11 +348,11 @@ func TestReplayLoadsHugePagesIfThereIsRoom(t *testing.T) {
 				}
 			}
 			want := int64(0)
-			if others == 0 {
+			if others == iosched.Background {
 				want = (size/4 + maxBytesAhead) / vfs.HugePage
 			}
 			if got := f.hugeLoads.Load(); got != want {
-				t.Errorf("beside %d other replays, %d huge pages were loaded, want %d", others, got, want)
+				t.Errorf("beside three readers of class %v, %d huge pages were loaded, want %d", others, got, want)
 			}
 		})
 	}

@@ -85,6 +85,7 @@ func (l *Log) newHandle(f vfs.File) *handle {
 	h := &handle{File: f, files: l.files}
 	h.refs.Store(1)
 	h.kept.Store(true)
+	h.checked.version.contents = f.Version() // From now on, the file notices reads that need the disk.
 	return h
 }
 

@@ -45,7 +45,6 @@ func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (max
 		return 0, 0, err
 	}
 	defer h.release()
-	l.forgetChecked(h, extent{0, size}) // The scan may read pages back from the disk, and verifies none.
 	scan := func(pos int64) error {
 		sc := newScanner(h, pos, size)
 		defer sc.close()

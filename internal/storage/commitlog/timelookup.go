@@ -146,7 +146,6 @@ func (l *Log) walkSegment(s *segment, from model.Offset, each func(*scanner) err
 	if l.isReplaced(s) {
 		return errGone
 	}
-	l.forgetChecked(h, extent{pos, r.size}) // The scan may read pages back from the disk, and verifies none.
 	sc := newScanner(h, pos, r.size)
 	defer sc.close()
 	for sc.next() {
