@@ -173,7 +173,8 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	// This is decided before the acquisition, so that a load which ends during it is followed by another attempt.
 	f.want.Last = late || f.acceptsEmpty && !f.isLoading()
 	f.acquire()
-	return f.want.Last || f.bytes > 0 || !f.mayWait()
+	beganLoad := slices.ContainsFunc(f.parts, func(p sharePart) bool { return p.fetched.Loading })
+	return late || f.want.Last && !beganLoad || f.bytes > 0 || !f.mayWait()
 }
 
 // isLoading reports whether some partition cannot tell yet if it has records.

@@ -29,6 +29,8 @@ type Fetched struct {
 	Acquired []sharepartition.Acquired
 	// Alone is set for the last attempt of a record. The response must then have no other record.
 	Alone bool
+	// Loading is set if the fetch has found records that must first be read from the disk or from remote storage.
+	Loading bool
 }
 
 // Fetch acquires records if there are some and it is the waiter's turn. Otherwise the waiter stays queued until
@@ -56,7 +58,7 @@ func (p *Partition) Fetch(w *Waiter, q Fetch, buffer *Buffer) (Fetched, error) {
 	if errors.Is(err, errLoading) {
 		buffer.keep(got, nil)
 		p.yieldTurn()
-		return Fetched{}, nil
+		return Fetched{Loading: true}, nil
 	}
 	if err == nil && got.exhausted {
 		p.watchLog(got.state, want.isolation)
@@ -79,7 +81,7 @@ func (p *Partition) Fetch(w *Waiter, q Fetch, buffer *Buffer) (Fetched, error) {
 		p.dequeueLocked(w)
 	}
 	p.unlockAndAct()
-	return Fetched{buffer.keep(got, acquired), acquired, alone}, err
+	return Fetched{Records: buffer.keep(got, acquired), Acquired: acquired, Alone: alone}, err
 }
 
 // settleLocked decides what becomes of a waiter after its turn. One that stays first in the queue is called again at

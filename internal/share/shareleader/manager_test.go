@@ -143,7 +143,7 @@ func TestFetchDoesNotWaitForTheDisk(t *testing.T) {
 		segment.Evict(0, 1<<20)
 		m.woken.Store(false)
 		m.expectDelivery(0)
-		if synctest.Wait(); len(f.loads) != 1 || m.woken.Load() {
+		if synctest.Wait(); len(f.loads) != 1 || m.woken.Load() || !m.partition.IsLoading() {
 			t.Fatalf("%d loads have started, and the fetch was woken: %v", len(f.loads), m.woken.Load())
 		}
 		if f.loads[0](t.Context()); !m.woken.Load() {

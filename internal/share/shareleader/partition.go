@@ -83,11 +83,12 @@ func (p *Partition) load(atFirstFetch partition.State) {
 	})
 }
 
-// IsLoading reports whether a fetch must wait for the share coordinator before it can tell if there are records.
+// IsLoading reports whether a fetch must wait for the share coordinator or for storage before it can tell if there are
+// records.
 func (p *Partition) IsLoading() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.err == nil && (p.mu.machine == nil || !p.mu.machine.HasBegun())
+	return p.mu.err == nil && (p.mu.machine == nil || !p.mu.machine.HasBegun() || p.mu.awaitsLoad)
 }
 
 // verify discards the partition if its state was reset or deleted since it was loaded. Each session that joins calls
