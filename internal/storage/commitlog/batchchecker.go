@@ -30,7 +30,7 @@ type batchChecker struct {
 	buf      []byte
 	at       int64
 	filled   int
-	// aheadTo, if not 0, is the position after which only the bytes that are asked for are read.
+	// aheadTo, if not 0, is the file position at which read-ahead stops. Past it, the checker reads only the requested bytes.
 	aheadTo int64
 }
 
@@ -111,14 +111,13 @@ func (c *batchChecker) stepLegacy(size int64) (_ int64, bad, err error) {
 
 func (c *batchChecker) checkOffsets() error {
 	b := c.header
-	if b.BaseOffset() < c.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() ||
-		b.LastOffset()-c.base > maxRelative {
+	if hasImpossibleOffsets(b, c.base, c.next) {
 		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), c.next)
 	}
 	return nil
 }
 
-// bytes returns [pos, pos+n) of the file, n no larger than a block.
+// bytes returns the range [pos, pos+n) of the file. n must not exceed the buffer size.
 func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
 	if pos < c.at || pos+int64(n) > c.at+int64(c.filled) {
 		want := min(int64(len(c.buf)), c.end-pos)
@@ -155,8 +154,8 @@ func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
 func (c *batchChecker) batchAt(pos int64) (size int64, bad, err error) {
 	c.pos, c.next = pos, c.base
 	if pos > 0 {
-		// A zeroed sector can end between a batch's base offset and its length, which leaves the checksum valid. Only the first
-		// batch of a file can begin at offset 0.
+		// Only the first batch of a file can begin at offset 0. Elsewhere, offset 0 means damage: a zeroed sector that
+		// ends between a batch's base offset and its length clears the offset and leaves the checksum valid.
 		c.next = max(c.base, 1)
 	}
 	return c.step()
@@ -173,7 +172,8 @@ func (c *batchChecker) claimedSize(pos int64) int64 {
 // findBatch returns the position of the first intact batch after the damaged one at pos, or c.end. Its base offset must
 // lie in [from, to). verify is batchAt or a stricter form of it, and pace is called as the search advances.
 func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(int64) (int64, error, error), pace func(int64) error) (int64, error) {
-	// The length field is tried first, because a search could stop at a batch that is the payload of a record.
+	// First try the position that the damaged batch's length field points to. A byte-by-byte search could mistake a
+	// record whose value contains a batch for the next batch.
 	if n := c.claimedSize(pos); n > 0 {
 		if pos+n == c.end {
 			return c.end, nil
@@ -186,8 +186,8 @@ func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(i
 		head, err := c.bytes(pos, record.HeaderSize)
 		if err != nil {
 			c.filled = 0
-			pos += scrubBlock / 16 // An unreadable page, or the file ends early.
-		} else if b := record.Batch(head); b.BaseOffset() >= from && b.BaseOffset() < to && (b.Magic() == record.MagicV2 || record.IsOld(b)) {
+			pos += scrubBlock / 16 // The page is unreadable, or the file ends early.
+		} else if b := record.Batch(head); looksLikeHeader(b, from, to) {
 			if size, bad, err := verify(pos); bad == nil && (err != nil || !c.mayBePartlyZeroed(pos, size)) {
 				return pos, err
 			}
@@ -199,8 +199,9 @@ func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(i
 	return c.end, nil
 }
 
-// mayBePartlyZeroed reports whether a sector of zeros ends inside the base offset of the batch at pos, and the next batch
-// does not confirm that offset. The checksum does not cover it, and its low bytes alone can be plausible.
+// mayBePartlyZeroed reports whether a sector of zeros ends inside the base offset of the batch at pos, and the next
+// batch does not confirm that offset. The checksum does not cover the base offset, which can still look plausible after
+// its high bytes were zeroed.
 func (c *batchChecker) mayBePartlyZeroed(pos, size int64) bool {
 	const baseOffsetBytes = 8
 	boundary := pos - pos%sectorBytes + sectorBytes
@@ -215,4 +216,15 @@ func (c *batchChecker) mayBePartlyZeroed(pos, size int64) bool {
 	next := make(record.Batch, record.HeaderSize)
 	_, err := c.file.ReadAt(next, pos+size)
 	return err != nil || next.BaseOffset() != record.Batch(b[start:]).End()
+}
+
+// hasImpossibleOffsets reports whether a batch cannot belong to the segment at base, if next is the lowest offset allowed for it.
+func hasImpossibleOffsets(b record.Batch, base, next model.Offset) bool {
+	endsBeforeItBegins := b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset()
+	return b.BaseOffset() < next || endsBeforeItBegins || b.LastOffset()-base > maxRelative
+}
+
+// looksLikeHeader reports whether b has a known magic byte and a base offset in [from, to).
+func looksLikeHeader(b record.Batch, from, to model.Offset) bool {
+	return b.BaseOffset() >= from && b.BaseOffset() < to && (b.Magic() == record.MagicV2 || record.IsOld(b))
 }

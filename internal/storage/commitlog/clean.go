@@ -21,9 +21,10 @@ func NewCleaner(l *Log) Cleaner { return Cleaner{l} }
 
 // CleanScope bounds the part of a log that may be compacted.
 type CleanScope struct {
-	// From is the first dirty offset: the End of the last pass, or model.NoOffset if unknown. Records below the log
-	// start offset are compacted too while they are on disk. A crash may lower the log start offset, and a value must
-	// not reappear after its tombstone is gone.
+	// From is the first dirty offset: the End of the last pass, or model.NoOffset if unknown.
+	//
+	// Records below the log start offset are compacted too, as long as they are on disk. A crash may lower the log start
+	// offset, and an old value there must not become readable again after its tombstone is gone.
 	From model.Offset
 	// Limit is the last stable offset. The segment that holds it, all later segments and the active segment are
 	// left unchanged.
@@ -69,8 +70,8 @@ type CleanOptions struct {
 	// KeysRequired makes the pass fail with ErrNoKey on a record without a key. Otherwise such records are removed,
 	// as in Kafka.
 	KeysRequired bool
-	// Remove, if not nil, makes the pass remove the values at these offsets and nothing else. The first dirty offset
-	// stays where it is.
+	// Remove, if not nil, makes the pass remove only the records at these offsets, instead of compacting by key. Such a
+	// pass does not advance the first dirty offset.
 	Remove OffsetRanges
 }
 
@@ -159,7 +160,7 @@ type cleanPass struct {
 	result CleanResult
 	// cleanedTo is where the previous pass ended, and latest is the highest offset that the offset map covers.
 	cleanedTo, latest model.Offset
-	// keepFrom is the current RemovalLimit.
+	// keepFrom is the latest result of RemovalLimit: tombstones and markers at or above this offset are kept.
 	keepFrom model.Offset
 
 	sieve record.Sieve
@@ -195,6 +196,8 @@ func (p *cleanPass) run(ctx context.Context) error {
 	}
 	p.result.MapUse = p.o.Map.Utilization()
 	p.txns = newCleanTxns()
+	// Clean the oldest segments first. If a tombstone were removed before the older values of its key, a crash in
+	// between would bring the key back.
 	for _, group := range p.groups() {
 		if err := p.clean(ctx, group); err != nil {
 			return err
@@ -330,8 +333,10 @@ func (p *cleanPass) groups() [][]*segment {
 	for _, s := range p.segmentsBetween(0, p.latest+1) {
 		offsetsBytes, timesBytes := p.indexSizes(s)
 		last := len(groups) - 1
-		if last >= 0 && size+s.size <= p.settings.SegmentBytes && max(index+offsetsBytes, times+timesBytes) <= p.settings.MaxIndexBytes &&
-			(s.size == 0 || p.endOf(s)-1-groups[last][0].base <= maxRelative) {
+		bytesFit := size+s.size <= p.settings.SegmentBytes
+		indexesFit := max(index+offsetsBytes, times+timesBytes) <= p.settings.MaxIndexBytes
+		offsetsFit := last >= 0 && (s.size == 0 || p.endOf(s)-1-groups[last][0].base <= maxRelative)
+		if bytesFit && indexesFit && offsetsFit {
 			groups[last] = append(groups[last], s)
 		} else {
 			groups = append(groups, []*segment{s})
@@ -427,7 +432,9 @@ func (p *cleanPass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment
 	for _, t := range aborted {
 		if t.Last >= s.base && t.Last < p.endOf(s) {
 			w.sourceAborted++
-			if p.o.Remove != nil { // Such a pass skips segments, so it cannot tell whether a transaction has records left.
+			if p.o.Remove != nil {
+				// A pass with Remove set skips segments, so it cannot tell whether a transaction has records left. It
+				// keeps every entry.
 				p.txns.retained = append(p.txns.retained, t)
 			}
 		}

@@ -19,7 +19,8 @@ func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch,
 	}
 	horizon, set := b.DeleteHorizon()
 	due := set && horizon <= p.o.Now.UnixMilli()
-	// A marker outlives its transaction's records, because consumers may still be reading them.
+	// A marker is kept until its delete horizon even if its transaction's records are gone, because consumers may still
+	// be reading those records.
 	discard := obsolete && (!b.IsControl() || due && (b.Count() == 0 || p.mayRemove(b.LastOffset())))
 	if discard {
 		if p.mustKeep(b) {
@@ -45,7 +46,7 @@ func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch,
 	return p.sifted(b, filtered, r)
 }
 
-// sifted returns what filterBatch does for a batch that has been sifted.
+// sifted updates the statistics after the sieve has turned batch b into filtered, and returns the results for filterBatch.
 func (p *cleanPass) sifted(b, filtered record.Batch, r record.Sifted) (out record.Batch, same bool, err error) {
 	p.filtered = filtered[:0]
 	p.result.RecordsRead += int64(r.Read)
@@ -68,12 +69,14 @@ func (p *cleanPass) isObsolete(b record.Batch) (bool, error) {
 	return p.txns.data(b), nil
 }
 
-// mustKeep reports whether a batch is retained even when it is empty. A producer's last batch is, because it holds
-// the producer's sequence number or, if it is a marker, the producer's epoch. So is the batch that ends at the high
-// watermark, because it shows how far the log extends.
+// mustKeep reports whether a batch is retained even when it is empty. That applies to two kinds of batches. A producer's
+// last batch holds the producer's sequence number or, if it is a marker, the producer's epoch. The batch that ends at
+// the high watermark shows how far the log extends.
 func (p *cleanPass) mustKeep(b record.Batch) bool {
 	if last, ok := p.producers[b.ProducerID()]; ok {
-		if last.Offset >= 0 && b.LastOffset() == last.Offset || last.Offset < 0 && b.IsControl() && b.ProducerEpoch() == last.Epoch {
+		isLastDataBatch := last.Offset >= 0 && b.LastOffset() == last.Offset
+		isLastMarker := last.Offset < 0 && b.IsControl() && b.ProducerEpoch() == last.Epoch
+		if isLastDataBatch || isLastMarker {
 			return true
 		}
 	}

@@ -74,7 +74,7 @@ func (m *OffsetMap) slot(key []byte, o model.Offset) slot {
 	return slot{binary.LittleEndian.Uint64(sum[:]), binary.LittleEndian.Uint64(sum[8:]), o + 1}
 }
 
-// homeSlot returns the home slot of a key.
+// homeSlot returns the index at which the search for a key begins.
 func (m *OffsetMap) homeSlot(s *slot) int {
 	at, _ := bits.Mul64(s.high, uint64(len(m.slots)))
 	return int(at)

@@ -17,7 +17,7 @@ const cleanReadSize = 64 << 10
 // cleanReader reads and verifies the batches of a segment in order. Compaction gives rewritten batches a new
 // checksum, which must not hide existing corruption.
 type cleanReader struct {
-	buf []byte // A larger batch is read into big.
+	buf []byte // The read buffer. A batch that does not fit is read into big.
 	big []byte
 
 	file        *handle
@@ -145,7 +145,7 @@ func (r *cleanReader) readBig(size int) ([]byte, error) {
 
 // check verifies the offsets and checksum of a batch, as recovery does.
 func (r *cleanReader) check(b record.Batch) error {
-	if b.BaseOffset() < r.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() || b.LastOffset()-r.base > maxRelative {
+	if hasImpossibleOffsets(b, r.base, r.next) {
 		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), r.next)
 	}
 	if crc := b.ComputeCRC(); crc != b.CRC() {

@@ -27,8 +27,8 @@ func (r OffsetRanges) overlap(from, end model.Offset) bool {
 	return i < len(r) && r[i].From < end
 }
 
-// removeRanges is the pass for [CleanOptions.Remove]. It works in offset order, so that a crash never uncovers a key's
-// older value.
+// removeRanges runs the pass for [CleanOptions.Remove]. It rewrites the segments in offset order. Otherwise a crash
+// could leave a key's newer value removed and its older value still in the log.
 func (p *cleanPass) removeRanges(ctx context.Context) error {
 	if p.o.Remove.End() > p.o.Limit {
 		return ErrChanged
@@ -48,8 +48,8 @@ func (p *cleanPass) removeRanges(ctx context.Context) error {
 	return p.storeLastRecords()
 }
 
-// withoutRanges is filterBatch for [CleanOptions.Remove]. Tombstones and markers stay, because replicas and consumers
-// that are behind need them. Ordinary compaction removes them later.
+// withoutRanges filters a batch in a pass with [CleanOptions.Remove], in place of filterBatch. It keeps tombstones and
+// markers, because replicas and consumers that are behind need them. Ordinary compaction removes them later.
 func (p *cleanPass) withoutRanges(b record.Batch) (out record.Batch, same bool, err error) {
 	if b.IsControl() || b.Count() == 0 || !p.o.Remove.overlap(b.BaseOffset(), b.End()) {
 		return b, true, nil

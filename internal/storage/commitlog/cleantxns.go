@@ -63,8 +63,8 @@ func (t *cleanTxns) data(b record.Batch) bool {
 	return false
 }
 
-// control processes a control batch and reports whether its transaction has no batches left. A control batch that
-// compaction emptied ends no transaction.
+// control processes a control batch and reports whether its transaction has no batches left. If compaction has already
+// removed the batch's marker, the batch does not end a transaction.
 func (t *cleanTxns) control(b record.Batch) (obsolete bool, err error) {
 	t.upTo(b.LastOffset())
 	if b.Count() == 0 {

@@ -37,12 +37,13 @@ func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 	return p.l.markSuspect(s, &Damage{FileName(s.base, logSuffix), s.size, err})
 }
 
-// record describes the segment that the writer has produced, or has left as it was.
+// record returns the segment record for the writer's result: the new segment, or the original if nothing changed.
 func (w *cleanWriter) record(next model.Offset) segmentRecord {
 	return segmentRecord{Base: w.base, Size: w.segment.size, Next: next, OffsetSum: w.summary.offsetSum}
 }
 
-// storeLastRecords stores the segment records of the unchanged segments that follow the last swap.
+// storeLastRecords stores the segment records that are still pending at the end of a pass. They describe the segments
+// that the pass left unchanged after its last swap.
 func (p *cleanPass) storeLastRecords() error {
 	l := p.l
 	l.removal.Lock()

@@ -61,7 +61,8 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 	if len(b) == 0 {
 		return nil
 	}
-	if w.file == nil && (w.source == nil || !same || pos != w.segment.size) {
+	differsFromSource := w.source == nil || !same || pos != w.segment.size
+	if w.file == nil && differsFromSource {
 		if err := w.create(ctx); err != nil {
 			return err
 		}
@@ -71,7 +72,7 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 	}
 	interval := w.owner.settings.IndexInterval
 	if w.segment.offsets.bytes()+offsetWidth > w.owner.settings.MaxIndexBytes {
-		interval = maxRelative // The index is full, so readers scan a little further.
+		interval = maxRelative // The index is full, so add no more entries. Readers then scan a little further.
 	}
 	w.segment.indexBatch(b, w.segment.size, interval)
 	w.summary.add(b)
@@ -136,8 +137,9 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 	return w.owner.throttle(ctx, len(b))
 }
 
-// writeOut hands the new bytes to the disk. Beside producers it waits for its turn and for the writes. On a disk without any, it
-// waits only for the previous chunk, so that compaction continues meanwhile.
+// writeOut starts writing the new bytes to the disk. If producers are using the disk, it waits for its turn at the
+// scheduler and then for the writes to finish. Otherwise it waits only for the previous chunk, so that compaction
+// continues meanwhile.
 func (w *cleanWriter) writeOut() error {
 	if d := w.owner.l.device; d != nil && (d.LiveFor() > 0 || d.UnsyncedFor() > 0) {
 		p, e := d.NewPacer(iosched.Background), extent{w.writebackStarted, w.written}
@@ -164,7 +166,8 @@ func (w *cleanWriter) writeOut() error {
 // replaced.
 func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) {
 	if w.file == nil {
-		if w.source != nil && w.segment.size == old[0].size && len(w.aborted) == w.sourceAborted {
+		unchanged := w.source != nil && w.segment.size == old[0].size && len(w.aborted) == w.sourceAborted
+		if unchanged {
 			return false, nil
 		}
 		if err := w.create(ctx); err != nil {

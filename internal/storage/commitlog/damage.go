@@ -45,7 +45,7 @@ func (d DamagedRange) File() string { return FileName(d.Segment, logSuffix) }
 // segmentHealth is what verification has found out about a segment. It is not stored: after
 // a restart, reads and the scrubber find the same damage again. Guarded by the log's mu.
 type segmentHealth struct {
-	// suspect asks for a scrub, because a reader or the cleaner failed on the segment.
+	// suspect is set if the segment needs a scrub, because a reader or the cleaner failed on it.
 	suspect bool
 	// damage is sorted by position and is never modified in place.
 	damage []DamagedRange
@@ -58,7 +58,7 @@ type segmentHealth struct {
 	// tailAccepted is set once a gap before the next segment is known to be legitimate.
 	tailAccepted bool
 	// epochsDiffer is set if the batches have the right leader epochs and the leader epoch checkpoint is wrong.
-	// epochsConfirmed is set once another replica has confirmed that.
+	// epochsConfirmed is set once another replica has confirmed the batches' epochs.
 	epochsDiffer, epochsConfirmed bool
 }
 
@@ -127,7 +127,8 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 		return 0, false, nil
 	}
 	state := l.state.Load()
-	// A crash during a swap may leave behind original segments whose records were all removed.
+	// If an earlier segment's record covers this range, s is an original that a crash during a swap left behind.
+	// Compaction removed all its records, so nothing is missing.
 	if slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base < s.base && r.Next >= next }) {
 		return 0, false, nil
 	}
@@ -136,13 +137,17 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	} else if recordedSize >= 0 {
 		return m.end, true, nil
 	}
-	// A pass records every segment that it covers. So beyond the last record, the cleaner checkpoint explains no gap: the
-	// log's directory may be older than that checkpoint. Another replica can show whether anything is missing.
+	// A compaction pass stores a segment record for every segment that it covers. If no later segment has a record, the
+	// cleaner checkpoint is therefore not accepted as the reason for a gap: the log's directory may be older than that
+	// checkpoint. This applies only to a replicated log, where another replica can show whether anything is missing.
 	afterRecords := l.replicated && len(state.Segments) > 0 &&
 		!slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base > s.base })
-	// In a backup, the records may be older than a compaction, so only a log that can be repaired goes by them alone.
+	// A mirrored log has the offset gaps of its source, so gaps do not prove that it was compacted here. If such a log
+	// can be repaired from a replica, only its segment records count as proof. Without a replica the gaps still count,
+	// because in a backup the segment records may be older than a compaction.
 	looksCleaned := m.compacted && !(l.mirrored && l.replicated)
-	if !looksCleaned && size > 0 && (afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)) {
+	neverCleaned := afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)
+	if !looksCleaned && size > 0 && neverCleaned {
 		return m.end, true, nil
 	}
 	offsets, times, err := l.readIndexes(s)
@@ -151,7 +156,7 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	return m.end, beyond, err
 }
 
-// matchesRecord compares the batches of a sealed segment with its record, if it has one.
+// matchesRecord reports whether the batches of a sealed segment agree with its segment record, if it has one.
 func (l *Log) matchesRecord(s *segment, size int64, m segmentSummary) bool {
 	if r, _, ok := l.state.Load().segment(s.base, size); ok {
 		return r.OffsetSum == m.offsetSum
@@ -159,15 +164,19 @@ func (l *Log) matchesRecord(s *segment, size int64, m segmentSummary) bool {
 	return !l.isOtherVersion(s, size)
 }
 
-// isOtherVersion reports whether a sealed segment's file may be from before a compaction. None of its batches can then be
-// used, because it may hold records whose tombstones or abort markers are gone. A file that is too small may also just have
-// been shortened, which is assumed if there is no other replica to repair it from.
+// isOtherVersion reports whether a sealed segment's file may be an older version, from before a compaction, because its
+// size differs from the recorded size. None of its batches can then be used: it may hold records whose tombstones or
+// abort markers are gone.
+//
+// A file that is too small may instead be the right version with its end missing. If there is no other replica to repair
+// it from, isOtherVersion assumes that and reports false.
 func (l *Log) isOtherVersion(s *segment, fileSize int64) bool {
 	_, recordedSize, ok := l.state.Load().segment(s.base, fileSize)
 	return !ok && recordedSize >= 0 && (fileSize > recordedSize || l.replicated)
 }
 
-// wasOverwritten is isOtherVersion for a file that has changed since the log found it to have a size.
+// wasOverwritten reports whether a segment's file was replaced with another version while the log was open. size is the
+// size that the log expects. See isOtherVersion.
 func (l *Log) wasOverwritten(s *segment, file vfs.File, size int64) bool {
 	if len(l.state.Load().Segments) == 0 {
 		return false

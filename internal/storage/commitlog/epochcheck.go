@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Neither the leader epoch checkpoint nor the leader epoch in a batch has a checksum. The recovery point has one for
-// the checkpoint. Above the recovery point, the batches must confirm each other.
+// In Kafka's formats, no checksum covers the leader epoch checkpoint or the leader epoch in a batch. The recovery point
+// therefore stores a checksum of the epochs below it. Above the recovery point, a batch's epoch is checked against the
+// neighbouring batches.
 
 // epochSum returns the checksum of the leader epochs of the records in [start, end). It is never 0.
 func epochSum(list []EpochStart, start, end model.Offset) uint32 {
@@ -23,13 +24,15 @@ func epochSum(list []EpochStart, start, end model.Offset) uint32 {
 // epochFinder derives a leader epoch history from consecutive batches. It leaves out an epoch that contradicts its
 // neighbours. A read then reports that batch as damaged.
 type epochFinder struct {
-	// unassigned, if not zero, is the first leader epoch that the controller has not assigned yet. A batch with such an
-	// epoch is damaged, unless the next batch has it too. Then the metadata is outdated instead.
+	// unassigned, if not zero, is the first leader epoch that the controller has not assigned yet. A batch with this
+	// epoch or a later one counts as damaged. The exception is if the next batch has the same epoch, which shows that
+	// the metadata is outdated.
 	unassigned model.Epoch
 	found      []EpochStart
-	// before holds, for each of found, the base offset of the preceding batch.
+	// before holds, for each epoch in found, the base offset of the batch that precedes its first batch.
 	before []model.Offset
-	// last is the latest batch, which the next one has yet to confirm, and previous is the base offset of the one before.
+	// last is the epoch and base offset of the latest batch, which the next batch has yet to confirm. previous is the
+	// base offset of the batch before last.
 	last     EpochStart
 	previous model.Offset
 	batches  int
@@ -37,8 +40,12 @@ type epochFinder struct {
 
 func (f *epochFinder) add(b record.Batch) {
 	e := b.LeaderEpoch()
-	// If this batch falls behind the history, it is the damaged one and not its predecessor.
-	if f.batches > 0 && (e == f.last.Epoch || (e > f.last.Epoch || e < lastEpoch(f.found)) && f.isAssigned(f.last.Epoch)) {
+	// Batch b confirms the previous batch if both have the same epoch. If they differ, the previous epoch is still
+	// accepted if it was assigned and b does not contradict it: either b has a later epoch, or b is itself the damaged
+	// batch, because its epoch is below the history found so far.
+	confirmed := e == f.last.Epoch
+	uncontradicted := (e > f.last.Epoch || e < lastEpoch(f.found)) && f.isAssigned(f.last.Epoch)
+	if f.batches > 0 && (confirmed || uncontradicted) {
 		f.accept(f.last)
 	}
 	f.previous, f.last = f.last.Start, EpochStart{e, b.BaseOffset()}
@@ -61,7 +68,8 @@ func (f *epochFinder) finish() []EpochStart {
 	return f.found
 }
 
-// agreesWith reports whether a checkpoint has the right leader epoch for each batch, as far as it reaches.
+// agreesWith reports whether a leader epoch checkpoint matches the epochs found in the batches. Batches with an epoch
+// after the checkpoint's last one count as having that last epoch.
 func (f *epochFinder) agreesWith(checkpoint epochHistory) bool {
 	found := f.finish()
 	for i, e := range found {
@@ -76,7 +84,7 @@ func (f *epochFinder) agreesWith(checkpoint epochHistory) bool {
 	return true
 }
 
-// adoptEpochs makes the leader epochs of the recovered range those of its batches.
+// adoptEpochs updates the leader epoch history of the recovered range to match the epochs that f found in its batches.
 func (o *opener) adoptEpochs(f *epochFinder) error {
 	if f.batches == 0 {
 		return nil
@@ -88,7 +96,7 @@ func (o *opener) adoptEpochs(f *epochFinder) error {
 	}
 	stored := o.epochs.mu.list
 	list := stored
-	// The checkpoint is right if the batches agree with it. It may also know epochs without records.
+	// Keep the stored checkpoint if the batches agree with it, because it may also list epochs that have no records.
 	if !f.agreesWith(stored) {
 		list = slices.DeleteFunc(slices.Clone(stored), func(e EpochStart) bool { return e.Start >= o.trustedEnd })
 	}
@@ -97,7 +105,9 @@ func (o *opener) adoptEpochs(f *epochFinder) error {
 			list = assignEpoch(slices.Clip(list), e)
 		}
 	}
-	if before := epochHistory(list).at(f.last.Start - 1); before != model.NoEpoch && before != f.last.Epoch && !slices.Contains(stored, f.last) {
+	before := epochHistory(list).at(f.last.Start - 1)
+	lastBatchBeginsEpoch := before != model.NoEpoch && before != f.last.Epoch
+	if lastBatchBeginsEpoch && !slices.Contains(stored, f.last) {
 		o.mu.unconfirmed = f.last.Start
 	}
 	if slices.Equal(list, stored) {
@@ -110,8 +120,9 @@ func (o *opener) adoptEpochs(f *epochFinder) error {
 	return nil
 }
 
-// lowerEpochStart corrects the history if e is the first epoch that begins after an offset, and another replica has
-// confirmed that the batch there has it. If an epoch's second batch is damaged, recovery may have blamed the first.
+// lowerEpochStart moves the start of epoch e down to offset `to`, after another replica has confirmed that the batch
+// there belongs to e. It does so only if e is the first epoch that begins at or after that offset. The start can be too
+// high because recovery may reject an epoch's first batch when the second one is damaged.
 func (l *Log) lowerEpochStart(e model.Epoch, to model.Offset) (moved bool, err error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -135,7 +146,8 @@ func (l *Log) rebuildEpochs() ([]EpochStart, error) {
 		if i+1 < len(segments) && len(f.found) > 0 {
 			next := model.NoEpoch
 			_, err := l.walkIntact(segments[i+1], func(c *batchChecker, _, _ int64) bool { next = c.header.LeaderEpoch(); return false })
-			if err == nil && next == lastEpoch(f.found) && next == f.last.Epoch {
+			sameEpochThroughout := err == nil && next == lastEpoch(f.found) && next == f.last.Epoch
+			if sameEpochThroughout {
 				continue
 			}
 		}

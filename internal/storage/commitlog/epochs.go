@@ -28,9 +28,10 @@ const maxEpochFile = 64 << 20
 // epochs is the leader epoch cache, loaded on first use. Epochs and start offsets both increase strictly. The lock
 // is also held while the file is read or written. It is taken after append and before mu.
 type epochs struct {
-	// checked is the recovery point whose checksum the file must have when it is loaded.
+	// checked is the recovery point at Open. When the file is loaded, its epochs must match checked.EpochSum.
 	checked RecoveryPoint
-	// required is set if the file must exist although no checksum says so, because Open has trusted records without reading them.
+	// required is set if a missing file counts as damage even without a checksum in the recovery point. That is the case
+	// if Open has trusted records without reading their epochs.
 	required bool
 	mu       struct {
 		lockorder.Mutex[lockorder.Epochs]
@@ -126,7 +127,8 @@ func (l *Log) firstBase() model.Offset {
 	return l.mu.segments[0].base
 }
 
-// localEpochs returns the epochs as the checkpoint holds them once it is flushed. The caller must not change them.
+// localEpochs returns the epochs of the local segments, including any that are not yet in the checkpoint file. The
+// caller must not change the result.
 func (l *Log) localEpochs() ([]EpochStart, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -161,7 +163,8 @@ func assignEpoch(list []EpochStart, e EpochStart) []EpochStart {
 func epochsBetween(list []EpochStart, start, end model.Offset) []EpochStart {
 	out := make([]EpochStart, 0, len(list))
 	for i, e := range list {
-		if e.Start > end || i+1 < len(list) && list[i+1].Start <= start {
+		endsBeforeStart := i+1 < len(list) && list[i+1].Start <= start
+		if e.Start > end || endsBeforeStart {
 			continue
 		}
 		e.Start = max(e.Start, start)
@@ -245,7 +248,7 @@ func (l *Log) AssignEpoch(e model.Epoch, start model.Offset) error {
 	return l.wrap("assign epoch", err)
 }
 
-// assignEpochs adds epochs that are above the newest.
+// assignEpochs adds the given epochs to the cache. It ignores any that is not above the latest epoch.
 func (l *Log) assignEpochs(add ...EpochStart) error {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
@@ -323,7 +326,9 @@ func (l *Log) lastEpochBefore(next model.Epoch) (model.Epoch, error) {
 		return model.NoEpoch, l.wrap("epochs", err)
 	}
 	list := l.epochs.mu.list
-	if n := len(list); next != model.NoEpoch && n > 0 && list[n-1].Epoch > next && list[n-1].Start >= l.End() {
+	n := len(list)
+	latestIsNewer := next != model.NoEpoch && n > 0 && list[n-1].Epoch > next
+	if latestIsNewer && list[n-1].Start >= l.End() {
 		if err := l.storeEpochsLocked(list[: n-1 : n-1]); err != nil {
 			return model.NoEpoch, err
 		}

@@ -13,12 +13,12 @@ import (
 type Extent struct {
 	Base, End model.Offset
 	Bytes     int64
-	// Time is as in [Oldest].
+	// Time is the segment's greatest timestamp or modification time, as in [Oldest].
 	Time int64
 }
 
-// Extents describes the sealed segments that end above the local log start offset, and the active segment without its
-// Time.
+// Extents describes the sealed segments that end above the local log start offset, and the active segment. It leaves
+// active.Time unset.
 func (l *Log) Extents() (sealed []Extent, active Extent, err error) {
 	sealed, err = retryIfReplaced(l, func() (list []Extent, err error) {
 		l.mu.Lock()

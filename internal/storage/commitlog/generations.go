@@ -29,7 +29,8 @@ const maxTruncations = 64
 func addTruncation(list []truncation, t truncation) []truncation {
 	out := make([]truncation, 0, len(list)+1)
 	for _, old := range list {
-		if !t.Restart && (old.Restart || old.Offset < t.Offset || old.Segment < t.Segment) {
+		stillMatters := old.Restart || old.Offset < t.Offset || old.Segment < t.Segment
+		if !t.Restart && stillMatters {
 			out = append(out, old)
 		}
 	}
@@ -51,7 +52,7 @@ func (l *Log) recordTruncation(t truncation, aborted []AbortedTxn) error {
 	t.Generation = l.mu.generation + 1
 	l.mu.Unlock()
 	return l.updateState(func(s *state) {
-		// The caller has stored a recovery point after these, and will never pass an older one.
+		// Drop the truncations from before Open. The caller has stored a later recovery point, and will never pass an older one.
 		s.Truncations = slices.DeleteFunc(s.Truncations, func(t truncation) bool { return t.Generation <= l.generationAtOpen })
 		s.Truncations = addTruncation(s.Truncations, t)
 		if t.Restart {
@@ -72,13 +73,13 @@ func (l *Log) finishFullTruncation() error {
 	return l.updateState(func(s *state) { s.Truncations[len(s.Truncations)-1].Pending = false })
 }
 
-// trust is what a stored recovery point still says after the truncations that followed it.
+// trust is the part of a stored recovery point that is still valid after later truncations.
 type trust struct {
 	point RecoveryPoint
-	// start is the stored log start offset. The log once held all records below durable in synced files.
+	// start is the stored log start offset. durable is an offset below which all records were once in synced files.
 	start, durable model.Offset
 	generation     int64
-	// restart is set if a restart of the log at start has to be completed.
+	// restart is set if a crash interrupted a full truncation. Open must finish it, which leaves an empty log at start.
 	restart bool
 }
 
@@ -94,7 +95,7 @@ func trustOf(o Options, s *state) trust {
 		}
 		r.generation, r.restart = t.Generation, t.Pending
 		if o.RecoveryPoint.IsZero() && o.Clean && !t.Pending {
-			continue // The shutdown and its checkpoints came after every truncation.
+			continue // The clean shutdown wrote its checkpoints after this truncation, so they already reflect it.
 		}
 		r.point, r.start, r.durable = r.point.afterTruncation(t), min(r.start, t.Offset), min(r.durable, t.Offset)
 		if t.Restart {
@@ -111,8 +112,8 @@ func (m RecoveryPoint) afterTruncation(t truncation) RecoveryPoint {
 		// All data that the recovery point covered is gone.
 		m = RecoveryPoint{Producers: true}
 	case t.Offset < m.Offset || t.Segment < m.Segment:
-		// Everything below the truncation was durable, but the number of remaining index entries is unknown. That
-		// segment is active again, so recover all of it.
+		// Everything below the truncation was durable, but the number of remaining index entries is unknown. The
+		// truncated segment is active again, so recover all of it.
 		m = RecoveryPoint{Offset: t.Segment, Segment: t.Segment, Producers: true}
 	}
 	m.Generation = t.Generation

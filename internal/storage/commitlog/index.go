@@ -278,7 +278,7 @@ func (x *sparseIndex) truncate(n int) {
 	x.untrimmed = true
 	x.cached = nil
 	if n > x.inFile {
-		// A new slice: readers may hold the old one.
+		// Copy the entries to a new slice, because readers may hold the old one.
 		x.tail = append([]byte(nil), x.tail[:(n-x.inFile)*x.width]...)
 		return
 	}

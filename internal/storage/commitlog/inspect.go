@@ -68,9 +68,9 @@ func ParseTimeIndex(b []byte, base model.Offset) []TimeEntry {
 	return list
 }
 
-// EachBatch calls each with every batch of a .log file, its position and its size on disk. Legacy message formats
-// are converted by [record.Upgrade]. The batch is valid only during the call. Bytes that do not form a whole batch
-// end the scan with a *Damage; checking checksums and offsets is left to each. An error from each is returned
+// EachBatch calls each with every batch of a .log file, its position and its size on disk. Legacy message formats are
+// converted by [record.Upgrade]. The batch is valid only during the call. Bytes that do not form a whole batch end the
+// scan with a *Damage; the callback must check checksums and offsets itself. An error from the callback is returned
 // unchanged.
 func EachBatch(fsys vfs.FS, path string, each func(pos, size int64, b record.Batch) error) error {
 	f, err := fsys.Open(path)
@@ -169,7 +169,7 @@ type verifier struct {
 	report     *Report
 	epochs     []EpochStart
 	maxRecords int
-	// deletedBelow is the log start offset, as far as the state has it.
+	// deletedBelow is the log start offset that StateFile records, or 0.
 	deletedBelow model.Offset
 
 	base, next, limit model.Offset
@@ -285,7 +285,9 @@ func (v *verifier) batch(pos int64, b record.Batch) {
 	} else {
 		v.records(pos, b)
 	}
-	if b.BaseOffset() < v.next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= v.limit || b.LastOffset()-v.base > maxRelative {
+	outOfOrder := b.BaseOffset() < v.next || b.LastOffset() < b.BaseOffset()
+	outsideSegment := b.LastOffset() >= v.limit || b.LastOffset()-v.base > maxRelative
+	if outOfOrder || outsideSegment {
 		v.report.problem(v.log, pos, "batch of offsets %d to %d after %d, in a segment of %d to %d", b.BaseOffset(), b.LastOffset(), v.next-1, v.base, v.limit-1)
 	}
 	v.next = max(v.next, b.End())
@@ -303,7 +305,8 @@ func (v *verifier) batch(pos int64, b record.Batch) {
 	v.maxTime = max(v.maxTime, b.MaxTimestamp())
 	for len(v.txns) > 0 && v.txns[0].Last <= b.LastOffset() {
 		t := v.txns[0]
-		if c, err := b.Control(); t.Last < b.BaseOffset() || t.First >= t.Last || err != nil || c.Type != record.Abort || b.ProducerID() != t.ProducerID {
+		endsAtMarker := t.Last >= b.BaseOffset() && isAbortMarker(b) && b.ProducerID() == t.ProducerID
+		if !endsAtMarker || t.First >= t.Last {
 			v.report.problem(FileName(v.base, txnSuffix), 0, "%+v: no abort marker there", t)
 		}
 		v.txns = v.txns[1:]

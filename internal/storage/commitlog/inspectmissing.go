@@ -37,8 +37,8 @@ func VerifyComplete(fsys vfs.FS, dir string, opts Options) (*Report, error) {
 	return r, o.reportLostSnapshot(r, ls)
 }
 
-// reportLostSnapshot adds a problem to a report if [Log.ReplayFrom] would lack a producer snapshot after Open. It follows
-// reportMissing, which adopts the segments.
+// reportLostSnapshot adds a problem to a report if [Log.ReplayFrom] would lack a producer snapshot after Open. It must
+// be called after reportMissing, which loads the list of segments.
 func (o *opener) reportLostSnapshot(r *Report, ls dirListing) error {
 	remote := o.state.Load().Remote
 	if remote == nil || remote.Restarting {
@@ -85,12 +85,13 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	} else if lost {
 		r.problem(FileName(p.first, logSuffix), 0, "offsets %d to %d are missing before the first segment", p.start, p.first-1)
 	}
-	// A power failure may have removed the records from this offset on, none of which was acknowledged.
+	// Records below held must exist. Those from held on were never acknowledged, so a power failure may have removed them.
 	held := max(t.durable, o.given.HighWatermark)
 	report := func(base model.Offset, size int64, from, to model.Offset) {
 		r.problem(FileName(base, logSuffix), size, "offsets %d to %d are missing", from, to-1)
 	}
-	// checkRecovered is for the places where Open restores the journal's batches, and cuts the log if they do not suffice.
+	// checkRecovered checks a gap that Open would try to fill from the journal. It reports the records that the journal
+	// lacks, if they begin below held.
 	checkRecovered := func(base model.Offset, size int64, from, to model.Offset) {
 		if _, from = journal.between(from, to); from < min(to, held) {
 			report(base, size, from, to)
@@ -103,7 +104,7 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	for i, s := range o.mu.segments {
 		summary, whole := r.summaries[s.base]
 		switch {
-		case !whole: // The report has that damage already, or the segment was created after it.
+		case !whole: // The report already lists this segment's damage, or the segment was created after Verify ran.
 		case i+1 == len(o.mu.segments):
 			checkRecovered(s.base, s.size, summary.end, held)
 		case !o.matchesRecord(s, s.size, summary):
@@ -117,7 +118,8 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 			switch {
 			case !missing:
 			case o.given.WrittenByKafka || v.startOf(i) < 0 && s.base != t.point.Segment:
-				// Open looks for no gaps in a copy or below the recovery point. A read or the scrubber finds them later.
+				// Open does not look for gaps in a copied directory or below the recovery point, so the journal would
+				// not fill this one. A read or the scrubber would find it later.
 				report(s.base, s.size, from, next)
 			default:
 				checkRecovered(s.base, s.size, from, next)

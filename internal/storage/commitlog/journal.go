@@ -68,13 +68,13 @@ func (l *Log) dependsOnJournal(below model.Offset) bool {
 	return l.mu.synced < min(l.mu.journaled, below)
 }
 
-// journalChain is what a journal says about one log: entries of one batch each, in offset order.
+// journalChain holds the journal's entries for one log, split into one entry per batch, in offset order.
 type journalChain []JournalEntry
 
 // chainOf splits entries into batches. The entries must be in the order in which they were taken.
 func chainOf(entries []JournalEntry) (chain journalChain, err error) {
 	for _, t := range entries {
-		// An entry that overlaps earlier ones was taken after a truncation.
+		// If an entry overlaps earlier ones, the log was truncated in between. Drop the earlier batches that it replaces.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {
 			chain = chain[:len(chain)-1]
 		}
@@ -100,8 +100,9 @@ func (c journalChain) between(from, to model.Offset) (batches []byte, end model.
 	return batches, end
 }
 
-// appendJournal appends the batches that continue the log. Truncated records may reappear if nothing has replaced them,
-// as if the crash had preceded the truncation.
+// appendJournal appends the journal's batches that continue the log at its end offset and leader epoch. That may restore
+// records that a truncation had removed, if no later entry replaced them. The result is the same as if the crash had
+// happened before the truncation.
 func (o *opener) appendJournal(chain journalChain) error {
 	from, bytes := o.End(), 0
 	for _, t := range chain {
@@ -112,7 +113,8 @@ func (o *opener) appendJournal(chain journalChain) error {
 		if err != nil {
 			return err
 		}
-		if last != t.Epoch && last != model.NoEpoch && t.Epoch != model.NoEpoch {
+		epochsDiffer := last != t.Epoch && last != model.NoEpoch && t.Epoch != model.NoEpoch
+		if epochsDiffer {
 			continue
 		}
 		if _, err := o.AppendAt(t.Batches); err != nil {

@@ -3,9 +3,11 @@ package commitlog
 import "sync"
 
 const (
-	// keptBufferBytes holds the default fetch of a partition, and the batch before it that verification looks at.
+	// keptBufferBytes is large enough for a default-sized fetch of one partition, plus the preceding batch, which
+	// verification also reads.
 	keptBufferBytes = 2 << 20
-	// maxKeptBuffers limits the memory of the responses that wait for slow readers. Further views read the file again.
+	// maxKeptBuffers limits the memory held by responses that wait for slow readers. If all buffers are in use, a view
+	// keeps no bytes and reads the file a second time.
 	maxKeptBuffers = 16
 )
 
@@ -17,8 +19,9 @@ type keptBuffer struct {
 	buffer *[keptBufferBytes]byte
 }
 
-// readAndKeep is readVerified for a caller that copies the batches. If it can, it returns a second view with the bytes that it
-// has verified, so that they are not read twice. Otherwise both views are the same.
+// readAndKeep is like readVerified, for a caller that will copy the batches. inFile is the view of the segment file. If
+// the verified bytes are still in a buffer, kept is a view of that buffer, so that they are not read twice. Otherwise
+// kept is the same view as inFile.
 func (l *Log) readAndKeep(r readState, q FetchRequest) (inFile, kept View, err error) {
 	k := keptBuffer{l.device, nil}
 	if k.device.keptBuffers.Add(1) <= maxKeptBuffers {
@@ -27,7 +30,8 @@ func (l *Log) readAndKeep(r readState, q FetchRequest) (inFile, kept View, err e
 	}
 	v, err := l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
 	c := r.checker
-	if err != nil || v.size == 0 || c == nil || v.pos < c.at || v.pos+int64(v.size) > c.at+int64(c.filled) {
+	inBuffer := c != nil && v.pos >= c.at && v.pos+int64(v.size) <= c.at+int64(c.filled)
+	if err != nil || v.size == 0 || !inBuffer {
 		k.release()
 		return v, v, err
 	}

@@ -28,7 +28,8 @@ const (
 	RemoteFile = "barnabas-remote"
 )
 
-// readLegacyFiles adds the content of the files that exist to s. It returns the doubt that a damaged one raises.
+// readLegacyFiles reads the state files of earlier releases into s, if they exist. If one is damaged, it returns a
+// description for [Log.Doubt].
 func (o *opener) readLegacyFiles(ls dirListing, s *state) (doubt string, err error) {
 	for _, file := range [...]struct {
 		name  string
@@ -53,7 +54,8 @@ func (o *opener) readLegacyFiles(ls dirListing, s *state) (doubt string, err err
 	return doubt, nil
 }
 
-// removeLegacyFiles need not sync, because the files are not read again once there is a state.
+// removeLegacyFiles removes the state files of earlier releases. It need not sync the directory, because Open ignores
+// them once StateFile exists.
 func (o *opener) removeLegacyFiles(ls dirListing) error {
 	for _, name := range [...]string{truncationFile, compactionFile, lostFile} {
 		if ls.private[name] {
@@ -91,7 +93,7 @@ func parseCompactionFile(b []byte, s *state) bool {
 	}
 	var records []segmentRecord
 	for range n {
-		// The file does not say whether the last swap was completed.
+		// The legacy file does not say whether the last swap was completed, so every record counts as pending.
 		r := segmentRecord{Pending: true}
 		if _, err := fmt.Fscanf(in, "%d %d %d %d\n", &r.Base, &r.Size, &r.Next, &r.OffsetSum); err != nil {
 			return false

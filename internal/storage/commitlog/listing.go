@@ -17,7 +17,7 @@ type dirListing struct {
 	indexFiles map[string]bool
 	swapped    bool
 	stale      []string // Names to remove.
-	// private is the set of the files that Kafka does not have.
+	// private is the set of Barnabas's own files, whose names begin with "barnabas-".
 	private map[string]bool
 	aside   []asideFile
 }

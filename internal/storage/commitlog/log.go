@@ -35,7 +35,7 @@ type Log struct {
 	pendingRecoveryPoints sync.WaitGroup
 	// syncGuard is used for every sync of a segment file, because the flusher and background work share its descriptor.
 	syncGuard vfs.SyncGuard
-	// rewrites admits the Cleaner and the Repairer.
+	// rewrites lets only one compaction pass or repair run at a time.
 	rewrites rewriteGate
 
 	mu struct {
@@ -70,7 +70,7 @@ type Log struct {
 	// state is the content of StateFile. stateWrite is held while it is replaced.
 	state      atomic.Pointer[state]
 	stateWrite lockorder.Mutex[lockorder.LogState]
-	// appendedFrom is the offset from which this process appended the records, and has found no damage in them.
+	// appendedFrom is the offset from which all records were appended by this process and have no known damage.
 	appendedFrom atomic.Int64
 	// rebuilt is set if a damaged file was rebuilt in memory since the last recovery point.
 	rebuilt atomic.Bool
@@ -81,8 +81,8 @@ type Log struct {
 	generationAtOpen     int64
 
 	epochs epochs
-	// recoveryPoint is the recovery point at open, and trustedEnd is the offset below which open did not have to recover.
-	// Guarded by append.
+	// recoveryPoint is the recovery point that Open started from. trustedEnd is the offset below which Open trusted the
+	// log without recovering it. Both are guarded by append.
 	recoveryPoint RecoveryPoint
 	trustedEnd    model.Offset
 	// snapshotOffset is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
@@ -96,7 +96,7 @@ type Log struct {
 type deletedSegment struct {
 	base model.Offset
 	at   time.Time // When the segment was deleted or, for an entry of held, when its file was removed.
-	file *handle   // Nil if it was not open.
+	file *handle   // The segment's file, or nil if it was not open.
 	size int64
 }
 
@@ -266,6 +266,8 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 			return err
 		}
 	}
+	// Assign the epochs before the write. If the checkpoint still has epochs of lost records, it must be rewritten
+	// before new records reuse their offsets.
 	if err := l.assignBatchEpochs(b, in); err != nil {
 		return err
 	}
@@ -277,9 +279,10 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	if n, err := h.WriteAt(b, s.size); err != nil {
 		return l.undoWrite(h, s, n, err)
 	}
+	// Publish only after the write, because readers read up to the published size without a lock.
 	l.publish(s, h, b, in)
 	if len(s.offsets.tail) >= indexBlock || len(s.times.tail) >= indexBlock {
-		l.flushIndexes(s) // Best effort: the entries stay in memory until it works.
+		l.flushIndexes(s) // If this fails, the entries stay in memory until a later flush succeeds.
 	}
 	return nil
 }
@@ -469,6 +472,7 @@ func (l *Log) rollTo(base model.Offset) error {
 		return err
 	}
 	empty := old.size == 0 && old.base != base
+	// The old segment is about to be removed. Make the new one durable first, or a power failure could lose both.
 	if empty {
 		if err := l.syncDirEntries(); err != nil {
 			return err
@@ -576,10 +580,12 @@ func (l *Log) Idle() {
 // first. Close cancels compaction and waits for any recovery point or deletion in progress. Afterwards the log no
 // longer touches the directory, which may be renamed and recreated.
 func (l *Log) Close() error {
+	// Stop a compaction or repair before taking removal, because it may need that lock to finish.
 	l.rewrites.close()
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	err := l.close()
+	// Wait only after close has released append, which a pending recovery point needs to rename its snapshot.
 	l.pendingRecoveryPoints.Wait()
 	return err
 }

@@ -8,19 +8,21 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Lost reports whether the log lacks records that it once held durably. That outlives the recovery point that revealed
-// the loss, so that a second restart does not make the log look complete.
+// Lost reports whether the log lacks records that it once held durably. The flag is stored in StateFile, so the log does
+// not look complete after a new recovery point and another restart.
 func (l *Log) Lost() bool { return l.state.Load().Lost }
 
-// Doubt returns why the log may lack its newest records although no loss is proven, or "".
+// Doubt returns the reason to suspect that the log lacks its newest records, although no loss is proven. It returns ""
+// if there is no such reason.
 func (l *Log) Doubt() string { return l.state.Load().Doubt }
 
-// Unverifiable reports whether the log has lost what its batches cannot replace: its state, which tells the gaps that
-// compaction left from lost records, or the producer state of its evicted segments. [Log.Doubt] says which.
+// Unverifiable reports whether the log has lost information that cannot be rebuilt from its batches. That is either
+// StateFile, which distinguishes compaction gaps from lost records, or the producer state of the evicted segments.
+// [Log.Doubt] says which.
 func (l *Log) Unverifiable() bool { return l.state.Load().Unverifiable }
 
-// RecordDoubt durably gives the log a Doubt, unless it has one. It works on a log that has failed. A log whose directory
-// is gone needs no record.
+// RecordDoubt durably sets [Log.Doubt], unless it is set already. It also works on a log that is offline. If the log's
+// directory is gone, it does nothing.
 func (l *Log) RecordDoubt(why string) error {
 	err := l.updateState(func(s *state) { s.Doubt = cmp.Or(s.Doubt, why) })
 	if errors.Is(err, fs.ErrNotExist) {
@@ -47,6 +49,8 @@ func (o *opener) recordLostRecoveryPoint() error {
 		missing -= s.size
 	}
 	o.event(Event{Kind: EventSyncedDataLost, Segment: point.Segment, Offset: point.Offset, Bytes: missing})
+	// Store Lost before the truncation. The truncation invalidates the recovery point, so after a crash in between, Open
+	// would no longer see the loss.
 	if err := o.updateState(func(s *state) { s.Lost = true }); err != nil {
 		return err
 	}
@@ -57,8 +61,9 @@ func (o *opener) recordLostRecoveryPoint() error {
 	return nil
 }
 
-// UnconfirmedFrom returns the offset of the last batch that Open found, if nothing confirmed its base offset or leader
-// epoch. No checksum covers those, so a disagreement with the leader about that batch is no sign of a loss there.
+// UnconfirmedFrom returns the offset of the last batch that Open found, if nothing confirmed that batch's base offset or
+// leader epoch. No checksum covers these two fields. If the leader disagrees about that batch, the cause may be local
+// damage, and does not show that the leader lost records.
 func (l *Log) UnconfirmedFrom() (at model.Offset, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

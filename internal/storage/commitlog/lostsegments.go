@@ -21,8 +21,9 @@ type lostPrefix struct {
 	uploaded model.Offset
 }
 
-// findLostPrefix reports whether the first segment begins above every recorded log start offset. It changes nothing.
-// retired is the result of hasDeletedSegments.
+// findLostPrefix reports whether segments are missing at the start of the log: the first segment begins above every
+// recorded log start offset. It changes nothing. retired is set if retention was deleting those segments; see
+// hasDeletedSegments.
 func (o *opener) findLostPrefix(retired bool) (p lostPrefix, lost bool, err error) {
 	if len(o.mu.segments) == 0 {
 		return p, false, nil
@@ -30,7 +31,7 @@ func (o *opener) findLostPrefix(retired bool) (p lostPrefix, lost bool, err erro
 	stored := o.state.Load()
 	p = lostPrefix{start: max(o.storedStart, stored.Start), first: o.mu.segments[0].base}
 	if r := stored.Remote; r != nil {
-		// Missing first segments were evicted if they are uploaded, and deleted if they are below the log start offset.
+		// In a tiered log, no segment is lost if it was uploaded (and then evicted) or lies below the log start offset.
 		p.start = max(p.start, r.Start, r.End)
 		if r.Start < r.End {
 			p.uploaded = r.End
@@ -85,9 +86,12 @@ func (o *opener) handleLostFirstSegments(retired bool) error {
 		return nil
 	}
 	o.storedStart = p.start
-	// The placeholder begins no lower than the uploaded records end, because a later Open takes its base offset for the
-	// local log start offset. Any other start offset may lie inside a batch, where no segment can begin.
+	// Choose the placeholder's base offset. The log start offset may lie inside a batch, where no segment can begin, so
+	// the placeholder begins up to maxBatchSpan earlier. It must not begin below the end of the uploaded records,
+	// because a later Open takes its base offset as the local log start offset.
 	base := max(p.uploaded, p.start-maxBatchSpan)
+	// Store the placeholder's segment record before its file exists. Without the record, the next Open could take the
+	// empty segment for one that compaction emptied.
 	err = o.updateState(func(s *state) {
 		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Base < p.first })
 		s.Segments = append(s.Segments, segmentRecord{Base: base, Next: base})
@@ -105,11 +109,12 @@ func (o *opener) handleLostFirstSegments(retired bool) error {
 
 // hasDeletedSegments reports whether retention was deleting the segments before the first when the log was last open.
 func (ls *dirListing) hasDeletedSegments(stored *state) (deleted bool) {
-	// Compaction renames segments to .deleted too, and records their replacement.
+	// Compaction also renames segments to .deleted. If a segment record lies below the first segment, these files are
+	// from a compaction whose result is missing.
 	if len(ls.logs) == 0 || slices.ContainsFunc(stored.Segments, func(r segmentRecord) bool { return r.Base < ls.logs[0] }) {
 		return false
 	}
-	for _, name := range ls.stale { // The names are sorted, so the last segment of which any file remains decides.
+	for _, name := range ls.stale { // The names are sorted, so the result comes from the last segment that still has any file.
 		if base, _, _ := ParseFileName(name); base < ls.logs[0] {
 			_, deleted = slices.BinarySearch(ls.stale, FileName(base, logSuffix)+deletedSuffix)
 		}

@@ -23,7 +23,7 @@ func (f memoryFile) view(from, end model.Offset) View {
 type memoryFile struct {
 	vfs.File
 	batches []byte
-	onClose func() // It may be nil.
+	onClose func() // Close calls it, unless it is nil.
 }
 
 func (f memoryFile) ReadAt(p []byte, off int64) (int, error) {

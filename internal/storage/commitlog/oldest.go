@@ -58,7 +58,7 @@ func (l *Log) timeOf(s *segment) (int64, error) {
 	return info.ModTime, err
 }
 
-// PendingDeletions returns the number of deleted segments that await DeleteExpired.
+// PendingDeletions returns the number of deleted segments whose files DeleteExpired has not removed yet.
 func (l *Log) PendingDeletions() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -63,6 +63,7 @@ func (o *opener) open() error {
 	if err := o.openRemote(); err != nil {
 		return err
 	}
+	// Append the journal's batches only now, because they must continue the log at its recovered end.
 	if err := o.appendJournal(journal); err != nil {
 		return err
 	}
@@ -78,10 +79,12 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	o.recoveryPoint, o.storedStart, o.snapshotOffset, o.mu.generation = t.point, t.start, t.point.Offset, t.generation
 	o.epochs.checked = t.point
 	retired := ls.hasDeletedSegments(o.state.Load())
-	// The .deleted files of an unfinished swap are those of a compaction, whose result is about to take their place.
-	if retired && !ls.swapped && o.state.Load().Remote == nil && ls.logs[0] > t.start && !t.restart {
-		// The deleted segments' files are about to be removed, and no recovery point says yet that they were deleted. A
-		// failure is ignored, because a full disk needs the removal all the more.
+	// If a swap is unfinished (ls.swapped), the .deleted files are the originals of a compaction, not segments that retention deleted.
+	deletedByRetention := retired && !ls.swapped && !t.restart
+	if deletedByRetention && o.state.Load().Remote == nil && ls.logs[0] > t.start {
+		// The .deleted files are about to be removed, and they are the only evidence that these segments were deleted
+		// and not lost. Store the new log start offset first. Ignore a failure, because on a full disk the removal is
+		// what frees space.
 		o.updateState(func(s *state) { s.Start = max(s.Start, ls.logs[0]) })
 	}
 	if ls.swapped || len(ls.stale) > 0 {
@@ -95,7 +98,8 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	if t.restart {
 		return o.restartAt(t.start)
 	}
-	// Kafka may have compacted the log without updating the records.
+	// Drop the segment records that do not match the files. A swap may have been interrupted, or Kafka may have
+	// compacted the log without updating the records.
 	sizes := o.segmentSizes()
 	if err := o.updateState(func(s *state) {
 		if s.hasPendingRecords() || o.given.WrittenByKafka {
@@ -116,7 +120,7 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	return o.recover(ls, t.durable, journal)
 }
 
-// adoptListing makes the listed segments those of the log.
+// adoptListing builds the log's list of segments from a directory listing.
 func (o *opener) adoptListing(ls dirListing) error {
 	o.mu.aside = ls.aside
 	for _, base := range ls.logs {
@@ -151,7 +155,7 @@ func (o *opener) finishInterruptedWork(ls dirListing) (dirListing, error) {
 	return o.list()
 }
 
-// openRemote adopts the remote range of a tiered log.
+// openRemote loads the remote range of a tiered log from the state, and finishes an interrupted RestartAboveRemote.
 func (o *opener) openRemote() error {
 	stored := o.state.Load().Remote
 	if stored == nil {

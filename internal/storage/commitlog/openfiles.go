@@ -40,7 +40,7 @@ func NewFiles(fs vfs.FS, limit int) *Files {
 	return &Files{FS: fs, limit: limit}
 }
 
-// register registers a file that a segment keeps open, and closes others if the limit is exceeded.
+// register tracks a file that a segment keeps open, and closes other files if the limit is exceeded.
 func (f *Files) register(h *handle) {
 	if f == nil {
 		return
@@ -100,8 +100,9 @@ func (f *Files) close(h *handle) {
 	h.File.Close() // The error is ignored: durability depends on Sync, not on Close.
 }
 
-// freeDescriptors closes a quarter of the files and reports whether a retry may succeed. It may if this or another
-// goroutine is closing files, or if files were closed since the caller read freed from f.freed.
+// freeDescriptors closes a quarter of the open files and reports whether a retry may succeed. freed is the value of
+// f.freed before the operation failed. A retry may succeed if any file has been closed since then, or is being closed
+// now.
 func (f *Files) freeDescriptors(freed uint64) bool {
 	f.mu.Lock()
 	evicted := f.evictLocked(f.mu.open.Len()/4 + 1)

@@ -57,23 +57,25 @@ type Options struct {
 	Start model.Offset
 	// Clean is set if the previous owner shut down cleanly. It applies only if RecoveryPoint is zero.
 	Clean bool
-	// Killed is set if the previous owner's process died, but its page cache survived. A zeroed sector is then no torn
-	// write, but a write that failed in the background.
+	// Killed is set if the previous owner's process died, but the page cache survived. A zeroed sector then cannot be a
+	// torn write, and means that a background write failed.
 	Killed bool
 	// KafkaRecoveryPoint is the entry in recovery-point-offset-checkpoint of a directory that Kafka wrote. It applies
 	// only if RecoveryPoint is zero.
 	KafkaRecoveryPoint model.Offset
-	// WrittenByKafka is set if Kafka wrote the directory, or if it is a copy. Kafka's compaction may have left gaps between
-	// segments above the recovery point, and so may a compaction during the copy.
+	// WrittenByKafka is set if Kafka wrote the directory, or if the directory was copied, as for a backup. Recovery then
+	// accepts gaps between segments above the recovery point. Kafka's compaction may have left them, or a compaction
+	// that ran during the copy.
 	WrittenByKafka bool
-	// HadState is set if the log is a copy of one that had a StateFile. A live copy may have any revision of that file, but
-	// without it a missing segment would pass for a gap that Kafka's compaction left.
+	// HadState is set if the log is a copy of a log that had a StateFile. Open then accepts any revision of that file,
+	// because the original may have changed during the copy. The file must exist, however: without it, a missing segment
+	// would look like a gap that Kafka's compaction left.
 	HadState bool
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
 	CleanedTo model.Offset
-	// HighWatermark is the checkpointed high watermark. A log that ends below it has lost records. CommittedIsSynced says
-	// that records are committed only after they are synced, so that no hole below HighWatermark is a torn write.
+	// HighWatermark is the checkpointed high watermark. A log that ends below it has lost records. CommittedIsSynced is
+	// set if records are committed only after they are synced. A hole below HighWatermark then cannot be a torn write.
 	HighWatermark     model.Offset
 	CommittedIsSynced bool
 	// Journal holds the log's journal entries, of any age, in the order in which they were taken. Open restores the
@@ -84,10 +86,11 @@ type Options struct {
 	// Replicated says that other replicas exist. Missing segments at the start of the log then
 	// count as damage to repair, and not as deleted.
 	Replicated bool
-	// KeepStart has the same effect on missing segments at the start, for a caller that does not know the replicas.
+	// KeepStart, like Replicated, makes missing segments at the start of the log count as damage. It is for a caller
+	// that does not know whether other replicas exist.
 	KeepStart bool
-	// Mirrored says that the log has got its records from another cluster, with their offset gaps. A gap inside a segment
-	// is then no sign that a cleaner has left the gap after it.
+	// Mirrored is set if the log's records come from another cluster, with that cluster's offset gaps. A gap inside a
+	// segment then does not prove that the segment was compacted here, so it does not explain a gap after the segment.
 	Mirrored bool
 	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
 	NextEpoch model.Epoch
@@ -178,7 +181,7 @@ type RecoveryPoint struct {
 	// Generation counts the truncations of this directory. A truncation of a later generation invalidates the
 	// recovery point.
 	Generation int64
-	// Revision is that of the log's state, or LegacyRevision.
+	// Revision is the revision of StateFile at the recovery point, or LegacyRevision.
 	Revision int64
 	// EpochSum is the checksum of the leader epochs between Start and Offset, or 0 if it is not known.
 	EpochSum uint32
@@ -200,11 +203,12 @@ func (m RecoveryPoint) IsAtLogEnd(fs vfs.FS, dir string) bool {
 // EventKind is the type of an Event.
 type EventKind string
 
-// Kinds of events, with the fields of Event that they fill. Those with a Reason remove the Bytes from Offset to End.
+// Kinds of events. Each comment names the fields of Event that are set. An event with a Reason reports the removal of
+// the records from Offset to End, whose size is Bytes.
 const (
 	// EventRecovered: Open verified Bytes above the recovery point, up to Offset.
 	EventRecovered EventKind = "log recovered"
-	// EventRestored: Open restored Bytes from Offset on from the journal.
+	// EventRestored: Open restored records from the journal. They begin at Offset, and their size is Bytes.
 	EventRestored EventKind = "records restored"
 	// EventTornTail: Open shortened a segment, for Reason.
 	EventTornTail EventKind = "torn tail cut"
@@ -242,10 +246,11 @@ type Event struct {
 	Dir     string
 	Segment model.Offset
 	Offset  model.Offset
-	End     model.Offset // It is model.NoOffset if damage hides it.
+	End     model.Offset // The end of the affected offsets, or model.NoOffset if damage hides it.
 	Bytes   int64
 	Reason  Reason
-	// File is a name in Dir. For a removal it is where the records were set aside, and Err is why that failed.
+	// File is the name of a file in Dir. If records were removed, File is where they were set aside, and Err is set if
+	// setting them aside failed.
 	File string
 	Err  error
 }

@@ -24,11 +24,12 @@ type finding struct {
 	firstEpoch model.Epoch
 	// gapExplained is set if the next segment need not begin at end, because compaction may have left a gap.
 	gapExplained bool
-	// unconfirmed is set if nothing confirms the gap before the last batch.
+	// unconfirmed is set if an offset gap precedes the last batch, and nothing shows that the gap is real and not a
+	// damaged base offset.
 	unconfirmed bool
 }
 
-// evidence is all that recovery decides from.
+// evidence is the input of planRecovery.
 type evidence struct {
 	segments []finding
 	// durable is an offset below which all records were once synced. No hole below it is a torn write.
@@ -38,11 +39,11 @@ type evidence struct {
 
 // plan is what recovery does to a log.
 type plan struct {
-	// fills restore holes from the journal.
+	// fills are the holes to overwrite with batches from the journal.
 	fills []fill
 	// holes stay in the log, between intact batches, until they are repaired.
 	holes []DamagedRange
-	// redundant are the indexes of segments whose records an earlier segment has too.
+	// redundant lists the segments, by index, whose records are all in an earlier segment too.
 	redundant []int
 	// cut, if not nil, is where the log ends.
 	cut *cut
@@ -84,7 +85,8 @@ func planRecovery(e evidence) (p plan) {
 			}
 		}
 		if next < len(e.segments) && nextBase < 0 {
-			// The next segment overlaps this one. It was active when it was copied, so the records after it are lost.
+			// The next segment overlaps this one, but is not redundant. It was active when it was copied, so the records
+			// after it are lost.
 			p.cut = &cut{i, s.size, s.end, ReasonUnreachable}
 			return p
 		}
@@ -112,20 +114,24 @@ func (f finding) holesBefore(nextBase model.Offset) []hole {
 	return holes
 }
 
-// decide plans for a hole in the i-th segment, and reports whether the log continues after it.
+// decide adds the handling of a hole in the i-th segment to the plan: fill it from the journal, keep it for a repair, or
+// end the log there. It reports whether the log continues after the hole.
 func (p *plan) decide(e evidence, i int, h hole) (continues bool) {
 	atEnd := h.End == e.segments[i].size
 	batches, reach := e.journal.between(h.From, h.To)
+	journalFits := reach == h.To && (atEnd || int64(len(batches)) == h.End-h.Position)
+	isDamage := reach < e.durable || !h.torn
 	switch {
-	case reach == h.To && (atEnd || int64(len(batches)) == h.End-h.Position) && e.confirmsJournal(i, h):
+	case journalFits && e.confirmsJournal(i, h):
 		p.fills = append(p.fills, fill{i, h.Position, batches, atEnd})
 		return true
-	case h.To >= 0 && (!h.torn || reach < e.durable):
+	case h.To >= 0 && isDamage:
 		p.holes = append(p.holes, h.DamagedRange)
 		return true
 	}
-	// A power failure loses unsynced sectors in any order. If it made this hole, then no batch after it was acknowledged,
-	// unless the journal has that batch too. The batches are still set aside, because damage can look the same.
+	// End the log at the hole. A power failure loses unsynced sectors in any order, so intact batches may follow the
+	// hole. If a power failure made this hole, none of them was acknowledged, unless the journal has it too. They are
+	// still set aside, because damage to acknowledged records can look the same.
 	p.cut = &cut{i, h.Position, h.From, ReasonUnreachable}
 	switch {
 	case !h.torn:
@@ -137,8 +143,9 @@ func (p *plan) decide(e evidence, i int, h hole) (continues bool) {
 }
 
 // confirmsJournal reports whether the journal's batches for a hole in the i-th segment are those that the log had there.
-// The journal may instead hold batches that a truncation removed. Two histories that lead to the same leader epoch are
-// both prefixes of that leader's log, so the epoch of the first intact batch after the hole decides.
+// The journal may instead hold batches that a truncation removed. The test is whether the journal reaches the leader
+// epoch of the first intact batch after the hole. If so, the journal and the segment are both prefixes of that leader's
+// log, so they agree.
 func (e evidence) confirmsJournal(i int, h hole) bool {
 	if h.End < e.segments[i].size {
 		return e.journal.leadsTo(h.From, h.To, h.nextEpoch)
@@ -148,13 +155,14 @@ func (e evidence) confirmsJournal(i int, h hole) bool {
 	return next >= 0 && e.journal.leadsTo(h.From, h.To, later[next].firstEpoch)
 }
 
-// leadsTo reports whether the batches from an offset on are one history, which has a batch of the given leader epoch
-// that ends at or after to.
+// leadsTo reports whether the journal has an unbroken sequence of batches that begins at offset `from` and includes a
+// batch of the given leader epoch that ends at or after `to`.
 func (c journalChain) leadsTo(from, to model.Offset, epoch model.Epoch) bool {
 	last := model.NoEpoch
 	i, _ := slices.BinarySearchFunc(c, from, func(t JournalEntry, o model.Offset) int { return cmp.Compare(t.From, o) })
 	for _, t := range c[i:] {
-		if t.From != from || t.Epoch != last && t.Epoch != model.NoEpoch && last != model.NoEpoch {
+		epochsDiffer := t.Epoch != last && t.Epoch != model.NoEpoch && last != model.NoEpoch
+		if t.From != from || epochsDiffer {
 			break
 		}
 		b := record.Batch(t.Batches)

@@ -16,7 +16,7 @@ type cachedPosition struct {
 // oldest entry is evicted first. An idle log has none.
 type positionCache struct {
 	ring  []cachedPosition // Grows up to maxCachedPositions.
-	added int              // The number of positions ever added; the latest is number n-1.
+	added int              // The number of positions ever added. The latest has the number added-1.
 }
 
 func (p *positionCache) add(at cachedPosition) {
@@ -44,5 +44,5 @@ func (p *positionCache) find(offset model.Offset) (cachedPosition, bool) {
 	return cachedPosition{}, false
 }
 
-// reset drops everything, after a truncation, or when the log is idle.
+// reset empties the cache. It is called after a truncation and when the log is idle.
 func (p *positionCache) reset() { *p = positionCache{} }

@@ -19,7 +19,7 @@ type readState struct {
 	stop       int64 // Position of the limit, -1 if not known.
 	generation int64
 	last       bool // The segment is the active one.
-	// checker, if not nil, has the buffer that readVerified reads into.
+	// checker, if not nil, supplies the buffer that readVerified reads into, so that the caller can use the bytes afterwards.
 	checker *batchChecker
 }
 
@@ -148,7 +148,8 @@ func (l *Log) findStop(r readState, start int64, limit model.Offset, maxBytes in
 	stop, end := start, model.NoOffset
 	for sc.next() {
 		first := sc.pos == start
-		if sc.header.LastOffset() >= limit || sc.pos+sc.size > space && !(first && minOneBatch) {
+		exceedsMaxBytes := sc.pos+sc.size > space && !(first && minOneBatch)
+		if sc.header.LastOffset() >= limit || exceedsMaxBytes {
 			break
 		}
 		stop, end = sc.pos+sc.size, sc.header.End()
@@ -206,7 +207,8 @@ func (l *Log) lookup(r *readState, after func(e []byte) bool) int64 {
 	if err != nil || n == 0 {
 		return 0
 	}
-	if r.offsets.cached != nil && (!had || r.offsets.cachedFrom != hot) {
+	readNewBlock := r.offsets.cached != nil && (!had || r.offsets.cachedFrom != hot)
+	if readNewBlock {
 		l.cacheIndexBlock(r)
 	}
 	if _, pos := entryOffset(e[:]); int64(pos) < r.size {

@@ -27,12 +27,14 @@ func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch b
 	return l.readIntact(from, limit, func(r readState) (View, error) { return l.readVerified(r, from, limit, maxBytes, minOneBatch) })
 }
 
-// readIntact calls read for the segment that holds an offset, and for the next ones while they have nothing to return. It turns
-// malformed data into ErrDamaged. If the view has another handle than the one that read was given, it has its own reference.
+// readIntact calls read for the segment that holds offset `from`, and then for the following segments until one returns
+// data. It turns malformed data into ErrDamaged. If read returns a view with a different file handle than it was given,
+// that view must hold its own reference.
 func (l *Log) readIntact(from, limit model.Offset, read func(readState) (View, error)) (View, error) {
 	for at := from; ; {
 		r, ok, err := l.captureReadState(at, from, limit)
-		if errors.Is(err, fs.ErrNotExist) && r.segment != nil { // Without a segment, err is why the log is offline.
+		if errors.Is(err, fs.ErrNotExist) && r.segment != nil {
+			// If r.segment is nil, err is the reason why the log is offline, not a missing file.
 			err = l.markSuspect(r.segment, errFileMissing)
 		}
 		if err != nil || !ok {
@@ -131,8 +133,9 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	skipped, next := int64(-1), part.from
 	for sc.next() {
 		b := sc.header
-		if b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= part.to ||
-			part.indexed && sc.pos == part.position && b.BaseOffset() >= from {
+		outOfOrder := b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= part.to
+		contradictsIndex := part.indexed && sc.pos == part.position && b.BaseOffset() >= from
+		if outOfOrder || contradictsIndex {
 			return bad(sc.pos, errInvalidHeader)
 		}
 		next = b.End()
@@ -146,7 +149,9 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 				skipped = -1
 			}
 		}
-		if b.LastOffset() >= limit && v.size == 0 { // If damage has moved the batch past the limit, the reader would wait in vain.
+		if b.LastOffset() >= limit && v.size == 0 {
+			// The first batch lies past the limit, so the view is empty. Verify the batch anyway: if a damaged offset
+			// put it past the limit, the reader would wait forever.
 			if err := c.verify(sc.pos); err != nil {
 				return v, err
 			}
@@ -155,7 +160,8 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 			}
 			break
 		}
-		if b.LastOffset() >= limit || int64(v.size)+sc.size > int64(maxBytes) && (v.size > 0 || !minOneBatch) {
+		exceedsMaxBytes := int64(v.size)+sc.size > int64(maxBytes) && (v.size > 0 || !minOneBatch)
+		if b.LastOffset() >= limit || exceedsMaxBytes {
 			break
 		}
 		if !epochs.matches(b) {

@@ -18,19 +18,22 @@ func (o *opener) recover(ls dirListing, durable model.Offset, journal journalCha
 			return err
 		}
 		p := planRecovery(v.evidence)
-		// The doubt is stored first, because the plan may remove its cause.
+		// Store the doubt first. The plan may remove the damage that caused it, and after a crash in between, the log
+		// would look complete.
 		if err := o.updateState(func(s *state) { s.Doubt = cmp.Or(s.Doubt, p.doubt) }); err != nil {
 			return err
 		}
 		if err := o.applyPlan(p); err != nil {
 			return err
 		}
-		// Unless the plan only removed a torn tail, the survey's indexes and leader epochs no longer fit the files.
-		if len(p.fills)+len(p.redundant) == 0 && (p.cut == nil || p.cut.reason == ReasonTorn) {
+		// Survey the log again unless the plan at most removed a torn tail. After any other change, the survey's indexes
+		// and leader epochs no longer match the files.
+		surveyStillMatches := len(p.fills)+len(p.redundant) == 0 && (p.cut == nil || p.cut.reason == ReasonTorn)
+		if surveyStillMatches {
 			return o.adoptSurvey(v, p.holes)
 		}
 		if len(p.fills) > 0 {
-			journal = nil // If a fill did not take effect, the hole must not be filled forever.
+			journal = nil // Fill only once, so that a fill that has no effect cannot cause an endless loop.
 		}
 	}
 }
@@ -51,7 +54,7 @@ func (o *opener) applyPlan(p plan) error {
 			return err
 		}
 	}
-	o.mu.end = model.NoOffset // It is not known yet.
+	o.mu.end = model.NoOffset // The log end offset is not known yet.
 	if c := p.cut; c != nil {
 		for _, part := range o.removalsFrom(c.segment, c.position, c.offset) {
 			kind := EventTornTail
@@ -65,6 +68,8 @@ func (o *opener) applyPlan(p plan) error {
 		dropped = append(dropped, segments[c.segment+1:]...)
 	}
 	o.mu.segments = slices.DeleteFunc(slices.Clone(segments), func(s *segment) bool { return slices.Contains(dropped, s) })
+	// Remove the later segments, newest first, before the cut segment is shortened. After a crash in between, the next
+	// Open still finds the hole and makes the same cut.
 	for _, s := range slices.Backward(dropped) {
 		s.closeLocked()
 		if err := o.removeFiles(s.base); err != nil {
@@ -102,7 +107,7 @@ func (o *opener) fillHole(s *segment, f fill) error {
 	return o.truncateFile(h, s.size)
 }
 
-// adoptSurvey makes the log ready for use, once the files are as the survey found them.
+// adoptSurvey initializes the log's offsets, indexes and leader epochs from a survey. The survey must match the files.
 func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 	if len(o.mu.segments) == 0 {
 		return o.startEmpty(v.listing)
@@ -120,7 +125,7 @@ func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 	if err := o.recordLostRecoveryPoint(); err != nil {
 		return err
 	}
-	if o.mu.start > o.mu.end { // All records that survived were deleted.
+	if o.mu.start > o.mu.end { // All surviving records lie below the log start offset.
 		return o.restart(o.mu.start, ReasonRequest)
 	}
 	if err := o.removeRecoveredSnapshots(v.listing); err != nil {
@@ -144,7 +149,7 @@ func (o *opener) startEmpty(ls dirListing) error {
 	return o.removeRecoveredSnapshots(ls)
 }
 
-// findEnd sets the log's offsets.
+// findEnd sets the log's start offset, end offset and synced end.
 func (o *opener) findEnd(v *survey) (err error) {
 	last, first := o.active(), o.mu.segments[0]
 	end := v.evidence.segments[len(o.mu.segments)-1].end
@@ -158,7 +163,8 @@ func (o *opener) findEnd(v *survey) (err error) {
 		o.mu.synced = min(end, max(o.recoveryPoint.Offset, first.base))
 		o.event(Event{Kind: EventRecovered, Segment: last.base, Offset: end, Bytes: read})
 	}
-	if o.recoveryPoint.IsZero() || last.base != o.recoveryPoint.Segment || last.hasTxns {
+	mayHaveNewFiles := o.recoveryPoint.IsZero() || last.base != o.recoveryPoint.Segment || last.hasTxns
+	if mayHaveNewFiles {
 		o.mu.dirChanges++ // The directory entry of a file created after the recovery point may not be durable.
 	}
 	return nil
@@ -196,8 +202,9 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 			o.markSuspect(s, h.Err)
 		}
 	}
-	// The cleaner has not worked above the recovery point, so it has not emptied this segment. Only the indexes would still
-	// show that later, and they are about to be rebuilt.
+	// An empty segment with damage has lost its records: compaction cannot have emptied it, because it does not work
+	// above the recovery point. Only the old indexes show that the segment had records, and they are about to be
+	// rebuilt. Store a segment record, so that later checks still detect the loss.
 	if s.size == 0 && len(s.health.damage) > 0 && !o.recoveryPoint.IsZero() {
 		emptied := segmentRecord{Base: s.base, Next: s.base}
 		if err := o.updateState(func(x *state) { x.Segments = append(x.Segments, emptied) }); err != nil {
@@ -213,12 +220,12 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 		if err := o.rewrite(s, from); err != nil {
 			return err
 		}
-		s.indexMaxTime() // As in Kafka. A sealed segment needs this entry, and it is harmless for the active one.
+		s.indexMaxTime() // Add a final time index entry, as Kafka does. A sealed segment needs it, and it is harmless for the active one.
 	case s.base == o.recoveryPoint.Segment && !o.recoveryPoint.IsZero():
 	case v.listing.indexed(s):
 		return nil
 	default:
-		return o.rebuildIndexes(s) // As Kafka does, because reads would be slow without them.
+		return o.rebuildIndexes(s) // The indexes are missing. Rebuild them as Kafka does, because reads would be slow.
 	}
 	if err := o.recoverTxns(s, o.trustedEnd); err != nil { // The caller restores the later entries by replaying the batches.
 		return err
@@ -229,8 +236,9 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 	return nil
 }
 
-// rewrite overwrites a segment with its own contents from a position on. After a failed sync, the page cache holds
-// pages that are marked clean but are not on disk. The survey has read those, and the next sync would skip them.
+// rewrite overwrites a segment with its own contents from a position on, so that the next sync writes those pages. After
+// a failed sync, the page cache holds pages that are marked clean but are not on disk. The survey would accept such
+// pages, and a sync would skip them.
 func (o *opener) rewrite(s *segment, from int64) error {
 	if o.given.WrittenByKafka || from >= s.size {
 		return nil // Kafka's directories and copies are read in full, and were not synced by this broker.

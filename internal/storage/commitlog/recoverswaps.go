@@ -26,7 +26,7 @@ func (o *opener) finishSwaps() error {
 			}
 		}
 	}
-	// A crash must not leave a new segment next to one that it replaced.
+	// Make the removals durable before the renames. Otherwise a crash could leave a new segment next to one that it replaced.
 	if err := o.fs.SyncDir(o.dir); err != nil {
 		return err
 	}
@@ -140,8 +140,8 @@ func (o *opener) endOfFile(f swapFile) (model.Offset, error) {
 	return end, nil
 }
 
-// dropMergedSegments removes the segments that compaction has merged into an earlier one, but that exist again, for example
-// after a restore. They may hold records whose tombstones are gone.
+// dropMergedSegments removes segments that compaction merged into an earlier segment and that have reappeared, for
+// example after a restore. They may hold records whose tombstones are gone.
 func (o *opener) dropMergedSegments() error {
 	for i := 1; i+1 < len(o.mu.segments); {
 		merged, s := o.mu.segments[i-1], o.mu.segments[i]
@@ -162,7 +162,8 @@ func (o *opener) dropMergedSegments() error {
 	return nil
 }
 
-// hasOffsetSum tells a merged segment from an original that has the same size.
+// hasOffsetSum reports whether a segment is intact and its base offsets have the given checksum. That distinguishes a
+// merged segment from an original of the same size.
 func (o *opener) hasOffsetSum(s *segment, want uint32) bool {
 	var m segmentSummary
 	holes, err := o.walkIntact(s, func(c *batchChecker, _, _ int64) bool { m.add(c.header); return true })

@@ -14,8 +14,9 @@ import (
 
 // Remote is the range of a log that is in remote storage.
 type Remote struct {
-	// StorageID is zero if the log has no remote range, or one that ends below its local segments. Start is then only the
-	// first local offset, and remote storage may hold earlier records.
+	// StorageID identifies the log in remote storage. It is zero if the log has no remote range, or if that range ends
+	// below the local segments. In that case Start is just the first local offset, and remote storage may hold earlier
+	// records.
 	StorageID model.UUID
 	// Start is the log start offset. The records in [Start, End) are in remote storage, and Epochs are their leader epochs.
 	Start, End model.Offset
@@ -78,7 +79,8 @@ func (l *Log) logStartLocked() model.Offset {
 func (l *Log) Remote() (r Remote) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// Only uploaded or deleted segments leave the disk, so a range that ends below the local ones is outdated.
+	// Ignore a stored range that ends below the local segments. It is outdated, because a segment leaves the disk only
+	// after it was uploaded or deleted.
 	if stored := l.mu.remote; stored != nil && l.mu.start <= max(stored.Start, stored.End) {
 		r = *stored
 	}
@@ -122,8 +124,9 @@ func (l *Log) isRemoteUnstored() bool {
 	return l.mu.remoteUnstored
 }
 
-// storeStartBeforeDeletion makes the start of the remote range durable, so that Open does not take the segments
-// below it for lost. A failure is ignored, because a full disk needs the deletion all the more. The caller holds removal.
+// storeStartBeforeDeletion makes the start of the remote range durable, so that Open does not treat the deleted segments
+// below it as lost. It ignores a failure, because on a full disk the deletion is what frees space. The caller holds
+// removal.
 func (l *Log) storeStartBeforeDeletion() {
 	if l.isRemoteUnstored() {
 		l.storeRemote(l.Remote(), false)
@@ -146,7 +149,7 @@ func (l *Log) UpdateRemote(change func(*Remote) bool) error {
 	if !change(&r) {
 		return nil
 	}
-	// The log cannot give up records that it no longer has locally.
+	// The remote range must reach at least to the local segments, because the records below them exist nowhere else.
 	r.End = min(max(r.End, l.Start()), l.End())
 	return l.wrap("store remote range", l.storeRemote(r.withEpochs(epochs), false))
 }
@@ -213,8 +216,8 @@ func (l *Log) RestartAboveRemote(r Remote, producers []byte, why Reason) error {
 	return l.wrap("restart", l.restartAbove(r.withEpochs(r.Epochs), producers, why))
 }
 
-// restartAbove records the restart first, so that Open can complete it. A log that was emptied but lacked its remote
-// range would claim that all earlier records are deleted.
+// restartAbove empties the log and continues it at r.End. It records the restart first, so that Open can complete it
+// after a crash. A log that was emptied but lacked its remote range would claim that all earlier records are deleted.
 func (l *Log) restartAbove(r Remote, producers []byte, why Reason) error {
 	restarting := &remoteRecord{Remote: r, Restarting: true, Producers: producers}
 	if err := l.updateState(func(s *state) { s.Remote = restarting }); err != nil {
@@ -246,8 +249,8 @@ func (l *Log) finishRestartAbove(r Remote, producers []byte, why Reason) error {
 	return l.storeRemote(r, true)
 }
 
-// restartTruncated empties the log for a truncation. If exactly the local records go, the remote ones and their
-// producer state stay.
+// restartTruncated empties the local log for a truncation to offset `to`. If that offset is the local log start offset,
+// the remote records and their producer state are kept. Otherwise the remote range is emptied too.
 func (l *Log) restartTruncated(to model.Offset, why Reason) error {
 	r := l.Remote()
 	if to != l.Start() || r.Start == to {
@@ -272,8 +275,8 @@ func (l *Log) restartWithoutRemote(at model.Offset, why Reason) error {
 	return nil
 }
 
-// trimRemote shortens the remote range to the log, before other records can take the place of those that were lost.
-// The caller holds removal and append.
+// trimRemote shortens the remote range if it reaches past the log end offset. It must run before new records reuse the
+// offsets of the lost ones. The caller holds removal and append.
 func (l *Log) trimRemote() error {
 	l.mu.Lock()
 	r, end := l.mu.remote, l.mu.end

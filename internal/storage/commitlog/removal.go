@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Records leave a log in one of two ways. The cleaner replaces segments with compacted ones. Everything else goes through
-// [Log.release], which demands a reason.
+// Records leave a log in one of two ways. The cleaner replaces segments with compacted ones. Every other removal goes
+// through [Log.release], which requires a Reason.
 
 // Reason is why records are removed from a log.
 type Reason string
@@ -45,7 +45,8 @@ const (
 	ReasonOverlap Reason = "overlaps an earlier segment"
 )
 
-// setsAside reports whether the records may have been acknowledged, although no request or policy deletes them.
+// setsAside reports whether records that are removed for this reason are first copied to an .aside file. That applies if
+// they may have been acknowledged, and no request or retention policy asked for their deletion.
 func (r Reason) setsAside() bool {
 	return r == ReasonElection || r == ReasonUnreachable || r == ReasonOverlap
 }
@@ -57,7 +58,7 @@ const AsideTime = 7 * 24 * time.Hour
 type removal struct {
 	segment  *segment
 	position int64
-	// from and to are the offsets. to is model.NoOffset if damage hides it.
+	// from and to bound the offsets of the removed records. to is model.NoOffset if damage hides the end.
 	from, to model.Offset
 }
 
@@ -67,14 +68,15 @@ type asideFile struct {
 	at   time.Time
 }
 
-// release must precede the removal of records. It raises an event of the given kind for each part, and first sets the
-// part aside if the reason demands that.
+// release must be called before records are removed. For each part, it copies the records to an .aside file if the
+// reason requires that, and then raises an event of the given kind.
 func (l *Log) release(kind EventKind, why Reason, parts ...removal) error {
 	invariant.Must(why != "", "records removed without a reason")
 	for _, p := range parts {
 		e := Event{Kind: kind, Reason: why, Segment: p.segment.base, Offset: p.from, End: p.to, Bytes: p.segment.size - p.position}
 		if why.setsAside() && e.Bytes > 0 {
-			// A follower with a full disk must still be able to follow its leader, and a deleted file leaves nothing to keep.
+			// Two failures do not stop the removal. A follower with a full disk must still be able to follow its leader.
+			// If the segment file was deleted, there is nothing to set aside.
 			if e.File, e.Err = l.setAside(p); e.Err != nil && !vfs.IsNoSpace(e.Err) && !errors.Is(e.Err, fs.ErrNotExist) {
 				return e.Err
 			}
@@ -149,8 +151,8 @@ func (l *Log) ExpireAside(now time.Time) error {
 	return nil
 }
 
-// removalsFrom describes the log from a position in its i-th segment on, where the given offset begins. It leaves out
-// parts without bytes. The caller holds append.
+// removalsFrom returns the parts that a truncation removes: the i-th segment from a position on, and all later segments.
+// from is the offset at that position. Parts without bytes are left out. The caller holds append.
 func (l *Log) removalsFrom(i int, position int64, from model.Offset) (parts []removal) {
 	for segments := l.mu.segments; i < len(segments); i++ {
 		p := removal{segments[i], position, max(from, segments[i].base), l.End()}

@@ -63,7 +63,7 @@ type RepairOptions struct {
 	RecoveryPoint RecoveryPoint
 	// Compacted must be set if the log is or was compacted.
 	Compacted bool
-	// Now starts the delay after which replaced files are deleted.
+	// Now is the current time, from which the delay for deleting replaced files is measured.
 	Now time.Time
 }
 
@@ -172,7 +172,8 @@ func (r *repair) segment(ctx context.Context, s *segment) error {
 // original batches, because the indexes would then no longer match.
 func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (done bool, err error) {
 	size := d.End - d.Position
-	if size == 0 || size > maxOverwrite || d.From == d.To || errors.Is(d.Err, errFileMissing) || errors.Is(d.Err, errOffsetSum) {
+	wholeFileIsBad := errors.Is(d.Err, errFileMissing) || errors.Is(d.Err, errOffsetSum)
+	if size == 0 || size > maxOverwrite || d.From == d.To || wholeFileIsBad {
 		return false, nil
 	}
 	h, err := r.l.openFile(s)
@@ -182,7 +183,8 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 	defer h.release()
 	old := make([]byte, size)
 	n, _ := h.ReadAt(old, d.Position) // Bytes that cannot be read count as different from the replacement.
-	if errors.Is(d.Err, errLeaderEpoch) && r.opts.Fetch == nil && n == len(old) {
+	canFixEpochLocally := errors.Is(d.Err, errLeaderEpoch) && r.opts.Fetch == nil && n == len(old)
+	if canFixEpochLocally {
 		err := eachBatch(old, func(b record.Batch) error {
 			b.SetLeaderEpoch(r.epochs.at(b.BaseOffset()))
 			return nil
@@ -196,15 +198,17 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 		fetched, epochsMatch = append(fetched, b...), epochsMatch && r.epochs.matches(b)
 		return int64(len(fetched)) <= size, nil
 	})
+	replicaHasSameBytes := errors.Is(d.Err, errLeaderEpoch) && n > 0 && bytes.Equal(fetched, old[:n])
+	layoutDiffers := int64(len(fetched)) != size || summary.compacted || summary.end != d.To
 	switch {
 	case err != nil:
 		return false, err
-	case errors.Is(d.Err, errLeaderEpoch) && n > 0 && bytes.Equal(fetched, old[:n]):
+	case replicaHasSameBytes:
 		if moved, err := r.l.lowerEpochStart(record.Batch(fetched).LeaderEpoch(), d.From); moved || err != nil {
 			return true, cmp.Or(err, r.write(s, h, d, fetched))
 		}
 		return true, r.write(s, h, d, nil)
-	case int64(len(fetched)) != size || summary.compacted || summary.end != d.To:
+	case layoutDiffers:
 		return false, nil
 	case !epochsMatch:
 		return false, fmt.Errorf("replacement for offsets %d to %d: %w", d.From, d.To-1, ErrOtherEpoch)
@@ -216,6 +220,7 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 // because another replica has confirmed the existing bytes.
 func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 	l := r.l
+	// Holding removal keeps a truncation or deletion from changing the segment between the check and the write.
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.mu.Lock()
@@ -231,6 +236,8 @@ func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 		if _, err := h.WriteAt(b, d.Position); err != nil {
 			return err
 		}
+		// Sync before the damage is cleared. Otherwise the range would count as repaired while a power failure can still
+		// undo the write.
 		if err := l.syncGuard.Do(h.Sync); err != nil {
 			return l.fail(err)
 		}
@@ -273,7 +280,8 @@ func (r *repair) fetch(ctx context.Context, d DamagedRange, take func(record.Bat
 			if b.BaseOffset() >= d.To {
 				break
 			}
-			if b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= d.To || b.CRC() != b.ComputeCRC() {
+			outOfRange := b.BaseOffset() < next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= d.To
+			if outOfRange || b.CRC() != b.ComputeCRC() {
 				return 0, fmt.Errorf("replacement for offsets %d to %d: invalid batch at offset %d", d.From, d.To-1, b.BaseOffset())
 			}
 			next = b.End()

@@ -59,7 +59,8 @@ func (r *repair) abortedIn(s *segment) []AbortedTxn {
 	stored, _ := r.l.abortedIn(s)
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
-	// The corrected index may have been made while the segment was still growing.
+	// Prefer the index that a scrub has corrected. The segment may have grown since that scrub, so add the stored
+	// entries that lie past it.
 	correct := s.health.aborted
 	if correct == nil {
 		return stored

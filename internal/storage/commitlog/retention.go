@@ -37,7 +37,8 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 		return err
 	}
 	s := l.active()
-	if s.size == 0 || r.Age <= 0 && !r.All || l.End() > r.Limit {
+	noAgeLimit := r.Age <= 0 && !r.All
+	if s.size == 0 || noAgeLimit || l.End() > r.Limit {
 		return nil
 	}
 	l.lastNow = now
@@ -70,6 +71,7 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 		return 0, l.wrap("retain", err)
 	}
 	l.storeStartBeforeDeletion()
+	// Rename only after the segments have left the in-memory list, so that no new reader opens their files by name.
 	if err := l.renameToDeleted(dropped); err != nil {
 		return 0, l.wrap("retain", l.fail(err))
 	}
@@ -104,7 +106,7 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	return dropped, nil // An error about a later segment recurs at the next call.
 }
 
-// releaseDeletable releases the oldest segments as long as there is a reason, and returns their number.
+// releaseDeletable calls release for the oldest segments, up to the first one that must be kept, and returns their number.
 func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 	surplus := l.Size() - r.Bytes
 	sealed := len(l.mu.segments) - 1
@@ -117,15 +119,17 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 		if r.UploadedBelow > 0 {
 			why = ReasonUploaded
 		}
+		exceedsSize := r.Bytes > 0 && surplus >= s.size
 		switch {
 		case end <= l.Start():
 			why = ReasonRequest
 		case i < r.Oldest:
 			why = ReasonDiskSpace
-		case r.All || r.Bytes > 0 && surplus >= s.size:
+		case r.All || exceedsSize:
 		case r.Age <= 0:
 			return i, nil
-		case why == ReasonUploaded: // An eviction loses nothing, even if the segment is damaged.
+		case why == ReasonUploaded:
+			// The segment is in remote storage, so deleting it loses nothing. Its age is enough, even if it is damaged.
 			if old, err := l.olderThan(s, now.Add(-r.Age)); err != nil || !old {
 				return i, err
 			}
@@ -142,9 +146,9 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 	return sealed, nil
 }
 
-// hasExpired reports whether all records of a sealed segment are older than t. If its last records are missing, those that
-// remain say nothing about their age, so the next segment must be older too. Otherwise the log start offset would rise early,
-// and the intact replicas would follow once this one leads.
+// hasExpired reports whether all records of a sealed segment are older than t. If the segment's last records are
+// missing, their age is unknown, so the next segment must be older than t too. Otherwise the log start offset would rise
+// too early, and once this replica leads, the intact replicas would delete those records too.
 func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	if old, err := l.olderThan(s, t); err != nil || !old {
 		return false, err
@@ -217,9 +221,10 @@ func (l *Log) renameFileToDeleted(s *segment, suffix string) error {
 	return nil
 }
 
-// RecordDeletions should precede a call of DeleteExpired with the same now and delay. The .deleted files tell Open that
-// their segments were not lost. If the stored recovery point does not say so yet, RecordDeletions stores it in the log's
-// state before those files are removed. A tiered log has its own record.
+// RecordDeletions should be called before DeleteExpired, with the same now and delay. The .deleted files are how Open
+// knows that their segments were deleted and not lost. If the stored recovery point does not show the deletion yet,
+// RecordDeletions stores the new log start offset in StateFile before those files are removed. A tiered log needs no
+// such step, because its remote range records the start.
 func (l *Log) RecordDeletions(now time.Time, delay time.Duration, stored RecoveryPoint) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()

@@ -23,7 +23,7 @@ type rewriter struct {
 	limit model.Offset
 	// maxSegmentBytes is the largest segment size that index positions can address.
 	maxSegmentBytes int64
-	// now starts the delay after which replaced files are deleted.
+	// now is the time from which the delay for deleting replaced files is measured.
 	now  time.Time
 	pace func(ctx context.Context, bytes int) error
 

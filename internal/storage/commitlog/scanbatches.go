@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Scan calls each with every batch from the one that holds offset `from` up to the current log end offset, after
-// verifying it as [Log.ReadVerified] does. The batch is valid only during the call. An error from each ends the scan and
-// is returned unchanged.
+// Scan calls the callback with every batch from the one that holds offset `from` up to the current log end offset, after
+// verifying it as [Log.ReadVerified] does. The batch is valid only during the call. An error from the callback ends the
+// scan and is returned unchanged.
 func (l *Log) Scan(from model.Offset, each func(record.Batch) error) error {
 	return l.ScanBelow(from, l.End(), each)
 }
@@ -20,7 +20,7 @@ func (l *Log) ScanBelow(from, end model.Offset, each func(record.Batch) error) e
 	return l.scan(&from, end, each)
 }
 
-// Replay is [Log.Scan], but it skips damaged records. It reports whether there were none.
+// Replay is like [Log.Scan], but skips damaged records. complete is false if it skipped any.
 func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete bool, err error) {
 	complete = true
 	for scrubbedAt := model.NoOffset; ; {
@@ -41,7 +41,7 @@ func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete
 	}
 }
 
-// scan advances *from past the batches that each has taken.
+// scan is ScanBelow, but also advances *from past the batches that it has passed to the callback.
 func (l *Log) scan(from *model.Offset, end model.Offset, each func(record.Batch) error) error {
 	if *from >= end {
 		return nil // Most logs have nothing to replay when they open, and need no buffer.

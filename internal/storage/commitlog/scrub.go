@@ -147,7 +147,8 @@ func (x *segmentScrub) publish(err error) (current bool) {
 	l := x.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if x.segment.gone || x.generation != l.mu.generation || x.repairs != x.segment.health.repairs {
+	changed := x.segment.gone || x.generation != l.mu.generation || x.repairs != x.segment.health.repairs
+	if changed {
 		return false
 	}
 	if err != nil {
@@ -196,7 +197,7 @@ func (x *segmentScrub) run() error {
 	return x.checkFiles()
 }
 
-// scrubbed is a batch that passed verification.
+// scrubbed describes a batch that passed verification.
 type scrubbed struct {
 	position int64
 	// after is the end offset of the previous batch. offsets is the number of offsets that this batch spans.
@@ -220,8 +221,9 @@ func (x *segmentScrub) walk() error {
 		case bad != nil:
 			x.addDamage(pos, next, bad)
 		case b.BaseOffset() < next && previous.gap:
-			// This batch overlaps the previous one, and either base offset may be wrong. Only the previous batch is damaged if
-			// it would exactly fill the gap before this batch, and this batch ends where the next begins.
+			// This batch overlaps the previous one, so either base offset may be wrong. The previous batch counts as
+			// damaged in any case. This batch is accepted only if its neighbours confirm it: the previous batch would
+			// exactly fill the gap before it, and the next batch begins where it ends.
 			x.addDamage(previous.position, previous.after, errInvalidHeader)
 			if previous.after+previous.offsets == b.BaseOffset() && x.baseAt(pos+size) == b.End() {
 				previous.gap = false
@@ -295,7 +297,8 @@ func (x *segmentScrub) epochIsPlausible(following int64, previous model.Epoch) b
 	}
 	sc := newScanner(x.checker.file, following, x.size)
 	defer sc.close()
-	if sc.next() && sc.header.LeaderEpoch() == b.LeaderEpoch() && !x.epochs.matches(sc.header) {
+	nextBatchAgrees := sc.next() && sc.header.LeaderEpoch() == b.LeaderEpoch() && !x.epochs.matches(sc.header)
+	if nextBatchAgrees {
 		x.epochsDiffer = true
 		return true
 	}
@@ -309,13 +312,13 @@ func (x *segmentScrub) addDamage(pos int64, from model.Offset, reason error) {
 	if n == 0 || x.damage[n-1].End < pos {
 		x.damage = append(x.damage, DamagedRange{Segment: x.segment.base, From: from, Position: pos, Err: reason})
 	} else if errors.Is(x.damage[n-1].Err, errLeaderEpoch) {
-		x.damage[n-1].Err = reason // More than the leader epoch is wrong.
+		x.damage[n-1].Err = reason // The range has worse damage than a wrong leader epoch, so report the new reason.
 	}
 	d := &x.damage[len(x.damage)-1]
 	d.To, d.End, x.summary.end = x.end, x.size, d.From
 }
 
-// endDamage ends an open range at an intact batch.
+// endDamage ends the last damaged range, if it is still open, at the intact batch with the given position and base offset.
 func (x *segmentScrub) endDamage(pos int64, base model.Offset) {
 	if n := len(x.damage); n > 0 && x.damage[n-1].End > pos {
 		x.damage[n-1].To, x.damage[n-1].End = base, pos
@@ -377,12 +380,12 @@ func (x *segmentScrub) checkFiles() error {
 	}
 	x.log.mu.Lock()
 	renaming := s.swapping
-	if x.txns == nil && s.health.aborted != nil { // Found by an earlier, full scrub.
+	if x.txns == nil && s.health.aborted != nil { // An earlier, full scrub found the transaction index to be wrong.
 		x.aborted, reason = s.health.aborted, indexError(s, txnSuffix)
 	}
 	x.log.mu.Unlock()
 	if _, err := x.log.fs.Stat(x.log.path(s.base, logSuffix)); errors.Is(err, fs.ErrNotExist) && !renaming {
-		reason = errFileMissing // The open file still has the records.
+		reason = errFileMissing // The file was deleted, but its records are still readable through the open handle.
 	}
 	if reason != nil {
 		x.damage = []DamagedRange{{Segment: s.base, From: s.base, To: s.base, Err: reason}}

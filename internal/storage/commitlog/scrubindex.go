@@ -25,7 +25,7 @@ type indexScrub struct {
 	lastTime, maxTime int64
 	// maxTimeBeforeLast is the greatest timestamp before the batch that last points to.
 	maxTimeBeforeLast int64
-	// wrong is the suffix of a file with a wrong entry.
+	// wrong is the file name suffix of an index that has a wrong entry, or "".
 	wrong string
 }
 
@@ -48,7 +48,8 @@ func (i *indexScrub) batch(pos int64, b record.Batch) {
 	i.maxTime = max(i.maxTime, b.MaxTimestamp())
 	for ; len(i.times) > 0 && i.times[0].Offset <= b.LastOffset(); i.times = i.times[1:] {
 		e := i.times[0]
-		if e.Timestamp < before || e.Offset == b.LastOffset() && e.Timestamp < i.maxTime || e.Timestamp > i.maxTime || e.Timestamp <= i.lastTime {
+		tooLow := e.Timestamp < before || e.Offset == b.LastOffset() && e.Timestamp < i.maxTime
+		if tooLow || e.Timestamp > i.maxTime || e.Timestamp <= i.lastTime {
 			i.wrong = timeSuffix
 		}
 		i.lastTime = e.Timestamp
@@ -90,7 +91,7 @@ func newTxnScrub(l *Log) *txnScrub {
 	return &txnScrub{txnTracker: t}
 }
 
-// batch takes the batch that the scrub has just verified.
+// batch passes the batch that the scrub has just verified to the transaction tracker.
 func (t *txnScrub) batch(x *segmentScrub, pos, size int64) error {
 	if t == nil {
 		return nil
@@ -137,7 +138,7 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 	return correct, nil
 }
 
-// allows reports whether an index entry hides exactly the aborted records.
+// allows reports whether e is a correct index entry for the marker: it makes consumers skip exactly the aborted records.
 func (m abortMarker) allows(e AbortedTxn) bool {
 	return e.ProducerID == m.ProducerID && e.First >= m.notBefore && e.First < m.Last && e.LastStable <= m.LastStable &&
 		(m.First == model.NoOffset || e.First <= m.First)

@@ -73,11 +73,12 @@ type handle struct {
 	// eviction scan of Files.
 	kept, recentlyUsed atomic.Bool
 	files              *Files
-	element            *list.Element // The element in files, guarded by its lock.
+	element            *list.Element // The handle's entry in files' eviction list, guarded by the lock of files.
 
 	// checked is guarded by the log's mu.
 	checked checkedRanges
-	// hasLoaded is set once a fetch has started a load. loadFailed makes the next fetch read without one.
+	// hasLoaded is set once a fetch has started to load part of the file into the page cache. loadFailed is set if such
+	// a load failed, so that the next fetch reads the file directly.
 	hasLoaded, loadFailed atomic.Bool
 }
 

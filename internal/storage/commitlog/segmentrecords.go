@@ -20,8 +20,8 @@ type segmentRecord struct {
 	Pending bool `json:",omitzero"`
 }
 
-// segment returns the record of a segment file. If there is none, recordedSize is the size that the file should have,
-// or -1 if that is unknown.
+// segment returns the segment record for a file with the given base offset and size. If none matches, recordedSize is
+// the size that the file should have, or -1 if that is unknown.
 func (s *state) segment(base model.Offset, size int64) (r segmentRecord, recordedSize int64, ok bool) {
 	recordedSize = -1
 	for _, r := range slices.Backward(s.Segments) {
@@ -51,13 +51,16 @@ func (s *state) hasPendingRecords() bool {
 	return slices.ContainsFunc(s.Segments, func(r segmentRecord) bool { return r.Pending })
 }
 
-// settleRecords decides the pending records by the sizes of the segments that exist. With all, it treats every record
-// as pending.
+// settleRecords resolves the pending segment records, given the sizes of the existing segments. A pending record is
+// kept, and is no longer pending, if its size matches the file. Each existing segment keeps at most one record. If all
+// is set, every record is treated as pending.
 func (s *state) settleRecords(sizes map[model.Offset]int64, all bool) {
 	settled := map[model.Offset]bool{}
 	var kept []segmentRecord
 	for _, r := range slices.Backward(s.Segments) {
-		if size, exists := sizes[r.Base]; exists && !settled[r.Base] && (size == r.Size || !r.Pending && !all) {
+		size, exists := sizes[r.Base]
+		pending := r.Pending || all
+		if exists && !settled[r.Base] && (size == r.Size || !pending) {
 			r.Pending, settled[r.Base] = false, true
 			kept = append(kept, r)
 		}
@@ -86,7 +89,7 @@ func (l *Log) forgetGaps(stored RecoveryPoint) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if l.mu.generation == stored.Generation && l.mu.gapEnd <= stored.Offset {
-		l.updateState(func(s *state) { s.Sparse = false }) // Best effort: recovery is only more lenient without it.
+		l.updateState(func(s *state) { s.Sparse = false }) // A failure is harmless: the flag stays set, and recovery accepts more gaps.
 	}
 }
 

@@ -75,7 +75,7 @@ func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (max
 func (l *Log) confirmTimeEntry(r readState, entry []byte) (pos int64, confirmed bool) {
 	ts, rel := entryTime(entry)
 	offset := r.base + model.Offset(rel)
-	r.generation = -1 // The caller has not captured one, so the index block must not be cached.
+	r.generation = -1 // The caller did not capture a generation. -1 keeps the lookup from caching its index block.
 	sc := newScanner(r.file, l.positionBefore(&r, offset), r.size)
 	defer sc.close()
 	for sc.next() {

@@ -33,6 +33,8 @@ func syncAll(pendingPoints []*PendingRecoveryPoint, errs []error, sync func() er
 	for i, m := range pendingPoints {
 		errs[i] = m.stage()
 	}
+	// Sync the staged files before renaming them, or a power failure could leave an incomplete file under its final
+	// name. The second sync makes the renames durable.
 	if err := sync(); err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 // maxSnapshot limits how many bytes of a snapshot are read. Each entry of each producer takes 66 bytes.
 const maxSnapshot = 1 << 30
 
-// NoSnapshot stands for a producer state that is not known. Unlike nil, which stands for an empty one, it makes the next
-// startup replay the log from an earlier snapshot.
+// NoSnapshot returns the value that stands for an unknown producer state, whereas nil stands for an empty state. After a
+// recovery point with NoSnapshot, the next startup replays the log from an earlier snapshot.
 func NoSnapshot() []byte { return []byte{} }
 
 // WriteSnapshot writes the producer snapshot for an offset. It is not durable until the next recovery point; its
@@ -70,7 +70,7 @@ func (l *Log) ReplayFrom(load func(snapshot []byte) error) (model.Offset, error)
 	return from, l.wrap("snapshot", l.updateState(func(s *state) { s.Unverifiable, s.Doubt = true, lostSnapshot }))
 }
 
-// lostSnapshot is the doubt of a log whose producer state a replay cannot rebuild.
+// lostSnapshot is the [Log.Doubt] of a log whose producer state cannot be rebuilt by a replay.
 const lostSnapshot = "the producer snapshot of its first local segment was lost"
 
 // findReplayStart is ReplayFrom, but changes nothing. lost is set if the replay needs a snapshot and has none.
@@ -80,7 +80,8 @@ func (l *Log) findReplayStart(load func(snapshot []byte) error) (from model.Offs
 	if empty {
 		from = at
 	}
-	if empty && at >= below || below == 0 {
+	noProducers := empty && at >= below || below == 0
+	if noProducers {
 		return from, false, nil // No producer had written anything.
 	}
 	for {
@@ -97,9 +98,10 @@ func (l *Log) findReplayStart(load func(snapshot []byte) error) (from model.Offs
 	}
 }
 
-// mayHaveEvictedTxns reports whether transactions may have begun in the evicted segments of a log without a usable producer
-// snapshot. A replay cannot find those. Unless the snapshot is damaged or the log has had aborted transactions, there may just
-// have been no producers.
+// mayHaveEvictedTxns reports, for a log without a usable producer snapshot, whether transactions may have begun in
+// segments that were evicted to remote storage. A replay cannot find such transactions. A missing snapshot alone is no
+// evidence, because the log may never have had producer state. The snapshot must be damaged, or the log must have had
+// aborted transactions.
 func (l *Log) mayHaveEvictedTxns(damaged bool) bool {
 	return l.LogStart() < l.Start() && (damaged || l.state.Load().TxnsEnd > 0)
 }
@@ -163,7 +165,7 @@ func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	l.forgetGaps(m)
 	list, err := l.snapshots()
 	if err != nil {
-		return // The cleanup is optional.
+		return // Deleting old snapshots is optional, so the error is ignored.
 	}
 	l.mu.Lock()
 	bases := make(map[model.Offset]bool, len(l.mu.segments))

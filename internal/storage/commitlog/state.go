@@ -33,9 +33,11 @@ var errChecksum = errors.New("wrong checksum")
 // [Log.updateState] replaces it.
 type state struct {
 	Version int
-	// Revision counts the changes. Each recovery point names one, which reveals a state that is missing or outdated.
+	// Revision counts the changes to the state. Each recovery point stores the current revision, so that Open can detect
+	// a state that is missing or outdated.
 	Revision int64
-	// MigratedAt identifies the recovery point of an earlier release with which that release's files were read.
+	// MigratedAt identifies the recovery point at which an earlier release's files were migrated into this state, so
+	// that they are not migrated twice.
 	MigratedAt [3]int64 `json:",omitzero"`
 	// Start is the log start offset that was last requested, or the end of deleted segments; see [Log.RecordDeletions].
 	Start model.Offset `json:",omitzero"`
@@ -117,7 +119,8 @@ func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 			stored = s
 		}
 	}
-	if problem == "" && (stored.Revision < point.Revision || o.given.HadState && !ls.private[StateFile]) {
+	missingFromCopy := o.given.HadState && !ls.private[StateFile]
+	if problem == "" && (stored.Revision < point.Revision || missingFromCopy) {
 		problem = StateFile + " was missing or outdated"
 	}
 	current = stored.clone()
@@ -126,7 +129,7 @@ func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 		// After a downgrade, the state is older than the earlier release's files.
 		current = &state{Version: stateVersion, Revision: stored.Revision, MigratedAt: migratedAt, RemovedEnd: stored.RemovedEnd}
 		if stored.Revision == 0 {
-			stored.MigratedAt = migratedAt // That alone is not worth a file.
+			stored.MigratedAt = migratedAt // Do not create StateFile only to store MigratedAt.
 		}
 	} else if stored.Revision > 0 && problem == "" {
 		return stored, current, nil
@@ -151,6 +154,7 @@ func (o *opener) loadState(ls dirListing) error {
 	if err := o.updateState(func(s *state) { *s = *current }); err != nil {
 		return err
 	}
+	// Remove the legacy files only after StateFile durably holds their content.
 	if err := o.removeLegacyFiles(ls); err != nil {
 		return err
 	}
@@ -166,13 +170,16 @@ func (l *Log) updateState(change func(*state)) error {
 	if change(s); s.equal(old) {
 		return nil
 	}
-	if old.Revision > 0 && l.isStateFileBelow(old.Revision) { // The new file must not vouch for a directory that was replaced.
+	if old.Revision > 0 && l.isStateFileBelow(old.Revision) {
+		// The file on disk is missing or older than the one that this log wrote, so the directory may have been
+		// replaced. The new file must not make it look intact.
 		s.Unverifiable, s.Doubt = true, StateFile+" was replaced while the log was open"
 	}
 	s.Revision++
 	if err := vfs.WriteFile(l.fs, filepath.Join(l.dir, StateFile), s.format()); err != nil {
 		return err
 	}
+	// Publish the state only once it is durable, so that no caller acts on a change that a crash can undo.
 	l.state.Store(s)
 	if s.Remote == old.Remote {
 		return nil

@@ -14,7 +14,7 @@ type survey struct {
 	// from holds the position from which each segment was read, or -1 if it was trusted.
 	from   []int64
 	epochs epochFinder
-	// unconfirmed is where the gap before the last batch begins, if nothing confirms it, or else model.NoOffset.
+	// unconfirmed is the start of the offset gap before the last batch, if nothing confirms that gap. Otherwise it is model.NoOffset.
 	unconfirmed model.Offset
 }
 
@@ -26,8 +26,9 @@ func (o *opener) survey(ls dirListing, durable model.Offset, journal journalChai
 	for i := range o.mu.segments {
 		from := v.startOf(i)
 		f, err := v.segment(i, from)
-		if err == nil && from > 0 && len(f.holes) > 0 && f.holes[0].Position == from && !f.holes[0].torn {
-			from = 0 // The recovery point may be older than a truncation, and no longer lie between two batches.
+		startsInsideBatch := from > 0 && len(f.holes) > 0 && f.holes[0].Position == from && !f.holes[0].torn
+		if err == nil && startsInsideBatch {
+			from = 0 // No batch begins at the recovery point's position, which may be from before a truncation. Read the whole segment.
 			v.epochs = epochFinder{unassigned: v.epochs.unassigned}
 			f, err = v.segment(i, from)
 		}
@@ -45,7 +46,8 @@ func (v *survey) startOf(i int) int64 {
 	s, point := o.mu.segments[i], o.recoveryPoint
 	switch {
 	case point.IsZero():
-		if o.given.Clean || i+1 < len(o.mu.segments) && o.mu.segments[i+1].base <= o.given.KafkaRecoveryPoint {
+		belowKafkaRecoveryPoint := i+1 < len(o.mu.segments) && o.mu.segments[i+1].base <= o.given.KafkaRecoveryPoint
+		if o.given.Clean || belowKafkaRecoveryPoint {
 			return -1
 		}
 		return 0
@@ -54,7 +56,7 @@ func (v *survey) startOf(i int) int64 {
 	case s.base > point.Segment, s.size < point.Position, !v.hasIndexesOf(s, point):
 		return 0
 	case v.isRecorded(s):
-		return 0 // The segment was compacted after a later recovery point than this one.
+		return 0 // The segment was compacted after a later recovery point was taken, so the position in this point no longer applies.
 	case s.size == point.Position:
 		return -1
 	}
@@ -87,7 +89,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	nextBase := model.NoOffset
 	if i+1 < len(o.mu.segments) {
 		nextBase = o.mu.segments[i+1].base
-		// Offsets that are too far apart for one segment leave a gap too. The earlier segment is synced before that roll.
+		// A roll also leaves a gap if offsets are too far apart for one segment. The earlier segment is synced before such a roll.
 		f.gapExplained = f.gapExplained || nextBase-s.base > maxRelative
 	}
 	if from >= 0 {
@@ -101,7 +103,8 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	case from < 0:
 		f.end, s.synced = model.NoOffset, size
 	}
-	if from < 0 && f.end < 0 && nextBase < 0 {
+	isTrustedLastSegment := from < 0 && f.end < 0 && nextBase < 0
+	if isTrustedLastSegment {
 		err := v.checkTrustedEnd(s)
 		f.unconfirmed = v.unconfirmed >= 0
 		return f, err
@@ -134,8 +137,9 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	return f, err
 }
 
-// checkTrustedEnd looks at the last segment after a clean shutdown, when Kafka's recovery point is the log end offset. If
-// the log ends later, the base offset of its last batch may be damaged.
+// checkTrustedEnd checks the last segment after a clean shutdown, which leaves Kafka's recovery point at the log end
+// offset. If the log ends past that point, the base offset of its last batch may be damaged. checkTrustedEnd then sets
+// v.unconfirmed if a gap precedes that batch.
 func (v *survey) checkTrustedEnd(s *segment) error {
 	o := v.opener
 	if o.given.KafkaRecoveryPoint <= 0 {

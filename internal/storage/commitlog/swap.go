@@ -57,6 +57,8 @@ func (r *rewriter) swap(old []*segment, w *cleanWriter) error {
 		return err
 	}
 	s := w.sealed()
+	// Switch readers to the new segment before the originals are renamed. A reader that then opens a file by name sees
+	// that its segment was replaced, and retries.
 	r.replace(old, s)
 	if err := r.completeSwap(old, s, w.suffixes()); err != nil {
 		return l.fail(err) // Only reopening the log recovers its state.
@@ -71,6 +73,8 @@ func (r *rewriter) beginSwap(read []*segment, w *cleanWriter) error {
 	if err := r.mayReplace(read); err != nil {
 		return err
 	}
+	// Store the segment records and the removed end before the rename commits the swap. After a crash, the new segment's
+	// gaps would otherwise look like damage, and RemovedEnd would not cover the tombstones that it lacks.
 	if err := r.storeRecords(); err != nil {
 		return err
 	}
@@ -104,8 +108,8 @@ func (r *rewriter) mayReplace(old []*segment) error {
 		return l.mu.err
 	}
 	first := slices.Index(l.mu.segments, old[0])
-	if l.mu.generation != r.generation || first < 0 || first+len(old) >= len(l.mu.segments) ||
-		!slices.Equal(l.mu.segments[first:first+len(old)], old) {
+	stillSealed := first >= 0 && first+len(old) < len(l.mu.segments) && slices.Equal(l.mu.segments[first:first+len(old)], old)
+	if l.mu.generation != r.generation || !stillSealed {
 		return ErrChanged
 	}
 	return nil
@@ -163,11 +167,13 @@ func (r *rewriter) completeSwap(old []*segment, s *segment, suffixes []string) e
 			}
 		}
 	}
+	// The originals must be durably gone before the .swap files are renamed. Only a .swap file tells startup to remove them.
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
-	// As long as the .log file has the suffix .swap, startup removes the files with plain names. It can rebuild the other
-	// indexes, but would not miss a transaction index, so that is renamed only when the rest is durable.
+	// Rename the transaction index last, after the other renames are durable. As long as the .log file has the suffix
+	// .swap, startup removes the segment's files that have plain names. Startup can rebuild the other indexes, but would
+	// not notice that the transaction index is missing.
 	for some := range slices.Chunk(suffixes, len(segmentSuffixes)-1) {
 		if err := r.renameAll(s.base, some, swapSuffix, ""); err != nil {
 			return err

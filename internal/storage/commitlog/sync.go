@@ -18,7 +18,7 @@ type PendingSync struct {
 	from, end  model.Offset // SyncedEnd before and after this sync.
 	generation int64
 	journaled  bool
-	// dir is set if the directory must be synced too, which covers the changes up to dirSeq.
+	// dir is set if the directory must be synced too. That sync covers the first dirSeq changes to the directory.
 	dir    bool
 	dirSeq int64
 	// first is the only segment of most syncs. more holds the others if the log has rolled since the last sync.
@@ -51,7 +51,8 @@ func (l *Log) BeginSync() (PendingSync, error) {
 	for i := len(l.mu.segments) - 1; i >= 0; i-- {
 		seg := l.mu.segments[i]
 		if seg.synced == seg.size {
-			// Sealed segments are synced in order, but an empty active segment implies nothing about earlier ones.
+			// Segments are synced in order, so the search can stop at the first one that is fully synced. An empty
+			// segment counts as synced without any sync, so it says nothing about earlier ones.
 			if seg.size == 0 {
 				continue
 			}
@@ -135,6 +136,7 @@ func (l *Log) FinishSync(s PendingSync, err error) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// A journaled sync did not touch the log's own files, so its directory entries are not durable yet.
 	if !s.journaled {
 		l.mu.dirSynced = max(l.mu.dirSynced, s.dirSeq)
 	}
@@ -257,8 +259,9 @@ func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
 	return m.complete()
 }
 
-// complete is the last step, once all files are durable.
+// complete stores the checksums of the transaction indexes and returns the recovery point. All files must be durable already.
 func (m *PendingRecoveryPoint) complete() (RecoveryPoint, error) {
+	// Store the checksums before reading the revision, so that the recovery point names the state that includes them.
 	if err := m.storeTxnSums(); err != nil {
 		return RecoveryPoint{}, m.log.wrap("recovery point", err)
 	}
@@ -280,6 +283,7 @@ func (m *PendingRecoveryPoint) flushMetadataFiles() error {
 	if err := vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot); err != nil {
 		return err
 	}
+	// Sync before the rename, so that a power failure cannot replace an intact snapshot with an incomplete one.
 	if err := vfs.SyncFile(l.fs, m.snapshotFile()+".tmp"); err != nil {
 		return err
 	}

@@ -38,6 +38,8 @@ func (l *Log) truncate(to model.Offset, why Reason) error {
 	if err != nil {
 		return err
 	}
+	// The order matters. The records are set aside while they still exist. The truncation is then recorded before any
+	// file changes, because after a crash the stored recovery point would otherwise cover data that is gone or replaced.
 	if err := l.release(EventTruncated, why, l.removalsFrom(keep, pos, end)...); err != nil {
 		return err
 	}
@@ -95,6 +97,7 @@ func (l *Log) truncateFile(h *handle, size int64) error {
 // truncateSegments removes the segments from index firstRemoved on and shortens s.
 func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end model.Offset) error {
 	removed := l.mu.segments[firstRemoved:]
+	// Change what readers see before the files. The new generation invalidates the reads, syncs and compactions in progress.
 	l.mu.Lock()
 	l.mu.segments = slices.Clone(l.mu.segments[:firstRemoved])
 	l.mu.generation++
@@ -107,6 +110,7 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	s.health = segmentHealth{suspect: len(s.health.damage) > 0, damage: remaining}
 	l.forgetRecoveryLocked(end)
 	l.mu.Unlock()
+	// Remove the newest segment first and shorten s last, so that a process that dies here leaves a prefix of the log, without a gap.
 	for _, r := range slices.Backward(removed) {
 		l.mu.Lock()
 		r.gone = true
@@ -127,6 +131,7 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	if l.snapshotOffset > end {
 		l.snapshotOffset = model.NoOffset
 	}
+	// Snapshots and epochs past the new end describe removed records. They must be durably gone before an append reuses those offsets.
 	if err := l.removeSnapshots(end); err != nil {
 		return err
 	}
@@ -140,7 +145,8 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	return l.fs.SyncDir(l.dir)
 }
 
-// forgetRecoveryLocked withdraws what Open found out about the records from end on. The caller also holds append.
+// forgetRecoveryLocked discards what Open concluded about the records from end on, because a truncation removes them.
+// The caller holds append and mu.
 func (l *Log) forgetRecoveryLocked(end model.Offset) {
 	l.trustedEnd, l.mu.unconfirmed = min(l.trustedEnd, end), model.NoOffset
 	l.appendedFrom.Store(int64(end))
@@ -225,6 +231,7 @@ func (l *Log) restart(o model.Offset, why Reason) error {
 	if err := l.release(EventTruncated, why, l.removalsFrom(0, 0, 0)...); err != nil {
 		return err
 	}
+	// Record the restart as pending before any file is removed, so that Open completes it after a crash.
 	if err := l.recordTruncation(truncation{Offset: o, Segment: o, Restart: true, Pending: true}, nil); err != nil {
 		return err
 	}
@@ -268,6 +275,7 @@ func (l *Log) restartAt(o model.Offset) error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
+	// Clear Pending only now that the removals and the new segment are durable.
 	return l.finishFullTruncation()
 }
 

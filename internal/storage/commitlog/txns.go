@@ -64,7 +64,7 @@ func appendAborted(b []byte, t AbortedTxn) []byte {
 }
 
 // AppendAborted adds an aborted transaction to the transaction index of the segment that holds its marker. If the marker
-// is already indexed, its entry is replaced, because a replay that skipped damaged records may have made it.
+// is already indexed, its entry is replaced, because a replay that skipped damaged records may have written a wrong one.
 func (l *Log) AppendAborted(t AbortedTxn) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -86,20 +86,22 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 		}
 	case !found:
 		err = l.writeAborted(s, slices.Insert(slices.Clone(list), i, t), 0)
-	case list[i] != t && list[i].First >= l.Start(): // A replay does not see what lies below the log start offset.
+	case list[i] != t && list[i].First >= l.Start():
+		// Keep an entry that begins below the log start offset: a replay cannot see those records, so its entry would be incomplete.
 		err = l.writeAborted(s, slices.Replace(slices.Clone(list), i, i+1, t), 0)
 	}
 	return l.wrap("aborted", err)
 }
 
-// ForgetAborted removes the entry of a marker that ends no transaction, if there is one. A replay that skipped the damaged
-// marker before it has made that entry, which would hide the records of a committed transaction.
+// ForgetAborted removes the index entry, if any, of an abort marker that turns out to end no transaction. An earlier
+// replay may have written that entry because it skipped a damaged commit marker. The entry would then hide the records
+// of a committed transaction.
 func (l *Log) ForgetAborted(marker model.Offset) error {
 	l.append.Lock()
 	defer l.append.Unlock()
 	s := l.mu.segments[l.segmentIndexOf(marker)]
 	list, err := l.abortedIn(s)
-	// A replay does not see what lies below the log start offset.
+	// Keep an entry that begins below the log start offset, because a replay cannot see that transaction's records.
 	if i := slices.IndexFunc(list, func(t AbortedTxn) bool { return t.Last == marker && t.First >= l.Start() }); i >= 0 {
 		err = l.writeAborted(s, slices.Delete(slices.Clone(list), i, i+1), 0)
 	}
@@ -229,9 +231,9 @@ func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
 	}
 }
 
-// nextWithTxns advances list past the first segment that has a transaction index or lacks one, and returns that segment,
-// or nil. It skips the others under one lock, because compaction calls Aborted for every segment and most logs have no
-// aborted transactions.
+// nextWithTxns returns the first segment in list that has a transaction index, or after which one is lost (lacksAborts).
+// It advances list past that segment, and returns nil if there is none. It skips the other segments under one lock,
+// because compaction calls Aborted for every segment and most logs have no aborted transactions.
 func (l *Log) nextWithTxns(list *[]*segment) (_ *segment, lacksAborts bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -245,14 +247,15 @@ func (l *Log) nextWithTxns(list *[]*segment) (_ *segment, lacksAborts bool) {
 	return nil, false
 }
 
-// lacksAbortsLocked reports whether a segment that had aborted transactions is missing between s and the offset next. The
-// state still has the checksum of its index.
+// lacksAbortsLocked reports whether a segment that had aborted transactions is missing between s and the offset next.
+// The evidence is that the state still has the checksum of that segment's transaction index.
 func (l *Log) lacksAbortsLocked(s *segment, next model.Offset) bool {
 	if s.size > 0 && len(s.health.damage) == 0 {
 		return false
 	}
 	state := l.state.Load()
-	// A placeholder begins where the uploaded records end, which may be within the lost segment.
+	// The empty placeholder for lost first segments begins where the uploaded records end. That may be above the lost
+	// segment's base offset, so checksums of lower base offsets count too.
 	isPlaceholder := s.size == 0 && slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base == s.base && r.Next == s.base })
 	lacksTail := slices.ContainsFunc(s.health.damage, func(d DamagedRange) bool { return errors.Is(d.Err, errMissing) })
 	return slices.ContainsFunc(state.TxnSums, func(x txnSum) bool { return x.Base < next && (isPlaceholder || lacksTail && x.Base > s.base) })

@@ -10,8 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A transaction index has no checksum, and one wrong entry exposes aborted records. The state therefore has a checksum
-// for each, as of the last recovery point. An index that fails it is rebuilt from the batches.
+// In Kafka's format a transaction index has no checksum, and one wrong entry exposes aborted records. The state
+// therefore stores a checksum of each index, as of the last recovery point. An index that does not match its checksum is
+// rebuilt from the batches.
 
 // txnSum is the checksum of a segment's transaction index. A segment without entries has none.
 type txnSum struct {
@@ -56,7 +57,8 @@ func (s *state) checkedAborted(base model.Offset, b []byte) (list []AbortedTxn, 
 	// The zeros of a lost page parse as entries. In valid entries, offsets increase and the marker follows the
 	// transaction's first record.
 	for i, t := range list {
-		if t.Last < base || t.First >= t.Last || i > 0 && t.Last <= list[i-1].Last {
+		outOfOrder := i > 0 && t.Last <= list[i-1].Last
+		if t.Last < base || t.First >= t.Last || outOfOrder {
 			list, err = list[:i:i], errIndex
 			break
 		}
@@ -68,7 +70,7 @@ func (s *state) checkedAborted(base model.Offset, b []byte) (list []AbortedTxn, 
 	return list, err == nil && len(b)%txnWidth == 0
 }
 
-// unsummedTxns is the transaction indexes that a recovery point has to record a checksum for.
+// unsummedTxns holds, by segment, the transaction indexes whose checksums the next recovery point must store.
 type unsummedTxns map[*segment][]AbortedTxn
 
 // collectUnsummedTxns writes the transaction indexes that were rebuilt in memory, and returns those whose checksum is
@@ -106,7 +108,8 @@ func (m *PendingRecoveryPoint) storeTxnSums() error {
 	}
 	sizes, current := l.segmentSizes(), false
 	err := l.updateState(func(state *state) {
-		// A truncation is in the state before it is in l.mu.generation.
+		// Store nothing if the log was truncated since BeginRecoveryPoint. Check the state, because a truncation is
+		// recorded there before l.mu.generation changes.
 		if n := len(state.Truncations); n > 0 && state.Truncations[n-1].Generation > m.recoveryPoint.Generation {
 			return
 		}
@@ -129,9 +132,11 @@ func (m *PendingRecoveryPoint) storeTxnSums() error {
 	return nil
 }
 
-// lowerTxnsEnd ends the checksums at an offset within s, before recovery removes the later entries of its index. The state may
-// be newer than the recovery point that the caller stored, and after another crash the shortened index would fail its
-// checksum. A failure is ignored, because that only costs a rebuild, and a full disk must not stop the recovery.
+// lowerTxnsEnd lowers the state's TxnsEnd to an offset within s, before recovery removes the later entries of that
+// segment's transaction index. The checksum may cover those entries, because the state can be newer than the caller's
+// recovery point. After another crash, the shortened index would then fail its checksum.
+//
+// A failure is ignored, because it only costs a rebuild of the index, and a full disk must not stop the recovery.
 func (o *opener) lowerTxnsEnd(s *segment, list []AbortedTxn, end model.Offset) {
 	o.updateState(func(state *state) {
 		if len(abortedBelow(list, end)) < len(abortedBelow(list, state.TxnsEnd)) {
@@ -142,7 +147,7 @@ func (o *opener) lowerTxnsEnd(s *segment, list []AbortedTxn, end model.Offset) {
 }
 
 // rebuildAborted derives the entries of a segment's transaction index by following the transactions from the start of
-// the log. Damage in the log can hide a marker, so it yields ErrDamaged.
+// the log. Damage in the log can hide a marker, so rebuildAborted returns ErrDamaged if it finds any.
 func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
 	l.mu.Lock()
 	segments, generation := l.mu.segments, l.mu.generation

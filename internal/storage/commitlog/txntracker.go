@@ -15,9 +15,9 @@ type txnTracker struct {
 	// open maps each producer to the first offset of its open transaction. ended maps each producer to the offset of its
 	// last marker.
 	open, ended map[model.ProducerID]model.Offset
-	// evicted is like open, for the transactions that began in remote storage.
+	// evicted is like open, for the transactions that began in segments that are now only in remote storage.
 	evicted map[model.ProducerID]model.Offset
-	// evictedUnknown is set if the producer snapshot that lists those is missing or damaged.
+	// evictedUnknown is set if evicted could not be filled, because the producer snapshot is missing or damaged.
 	evictedUnknown bool
 	// markers are the abort markers since the caller last cleared them.
 	markers []abortMarker
@@ -29,7 +29,7 @@ type abortMarker struct {
 	AbortedTxn
 	// notBefore is the lowest offset at which the transaction can have started.
 	notBefore model.Offset
-	// entry is what a rebuilt index gets. It also covers evicted records.
+	// entry is the entry for a rebuilt index. Unlike AbortedTxn, it also covers records that were evicted to remote storage.
 	entry AbortedTxn
 }
 
@@ -57,7 +57,7 @@ func (t *txnTracker) knowsStartOf(markers []abortMarker) bool {
 	return !t.evictedUnknown || !slices.ContainsFunc(markers, func(m abortMarker) bool { return m.notBefore == 0 })
 }
 
-// add takes the batch that c has just verified.
+// add updates the open transactions and the markers with the batch that c has just verified.
 func (t *txnTracker) add(c *batchChecker, pos, size int64) error {
 	b := c.header
 	if !b.IsTransactional() {

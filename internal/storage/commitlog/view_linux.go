@@ -27,7 +27,7 @@ func (v View) sendFile(w io.Writer) (sent int64, done bool, err error) {
 	switch w.(type) {
 	case *net.TCPConn, *net.UnixConn:
 	default:
-		return 0, false, nil // TLS and the like must see the bytes.
+		return 0, false, nil // Other writers, such as TLS, must process the bytes in user space.
 	}
 	fd, ok := v.file.Fd()
 	if !ok {

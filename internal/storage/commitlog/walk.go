@@ -30,9 +30,10 @@ type walk struct {
 	// nextBase is the base offset of the next segment, or model.NoOffset. mayOverlap is set if this one may reach into it.
 	nextBase   model.Offset
 	mayOverlap bool
-	// keptPageCache is [Options.Killed].
+	// keptPageCache is set if the page cache survived the last shutdown; see [Options.Killed].
 	keptPageCache bool
-	// A batch that follows a gap is plausible if sparse is set, or if it ends at or below durable.
+	// sparse is set if the log may have offset gaps, and durable is an offset below which all records were once synced.
+	// A batch that follows a gap is plausible if sparse is set, or if the batch ends at or below durable.
 	sparse  bool
 	durable model.Offset
 
@@ -84,7 +85,8 @@ func (w *walk) holeBefore(pos int64) *hole {
 	return nil
 }
 
-// checkBaseOffset judges the base offset of the batch that was just verified, which its checksum does not cover.
+// checkBaseOffset checks the base offset of the batch that was just verified, which its checksum does not cover. bad
+// reports why that offset is implausible, and err reports an I/O error.
 func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 	base, end := w.header.BaseOffset(), w.header.End()
 	if base == w.offset {
@@ -94,7 +96,8 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 	if base < w.offset {
 		return bad, nil
 	}
-	// If the base offset is too high, the batch overlaps whatever follows it.
+	// A gap precedes the batch. If its base offset is too high, the batch overlaps whatever follows it. So compare its
+	// end with the base offset of the next batch or segment.
 	following := w.nextBase
 	if fillsGap := w.offset+(end-base) == w.nextBase; w.mayOverlap && !fillsGap {
 		following = model.NoOffset
@@ -110,8 +113,9 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 		}
 		w.header = own
 	}
+	gapIsExplained := following < 0 && (end <= w.durable || w.holeBefore(pos) != nil)
 	switch {
-	case following >= end, following < 0 && (end <= w.durable || w.holeBefore(pos) != nil):
+	case following >= end, gapIsExplained:
 	case following >= 0, !w.sparse:
 		return bad, nil
 	default:
@@ -120,15 +124,17 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 	return nil, nil
 }
 
-// skip records a hole at pos and returns its end. size is that of the batch there if its checksum is right, or else 0.
+// skip records a hole that begins at pos, and returns the position where the hole ends. size is the size of the batch at
+// pos if its checksum is right, and 0 otherwise.
 func (w *walk) skip(pos, size int64, bad error) (end int64, err error) {
 	end, cutOff := pos+size, false
 	if size == 0 {
 		if end, err = w.findBatch(pos, w.offset, w.base+maxRelative+1, w.batchAt, func(int64) error { return nil }); err != nil {
 			return 0, err
 		}
-		// A batch that claims to reach past the end of the file was cut off, and what the search found is part of its
-		// records. If the batch is complete up to there, however, only its length field is damaged.
+		// If a batch claims to reach past the end of the file, a crash cut it off, and any batch that the search found
+		// is only data inside its records. The exception is a batch whose checksum matches up to the position found:
+		// then only its length field is damaged.
 		if cutOff = errors.Is(bad, record.ErrShort) && !w.hasChecksum(pos, end); cutOff {
 			end = w.end
 		}
@@ -165,7 +171,8 @@ func (w *walk) hasLostSector(pos, end int64) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		// A batch begins with the high bytes of its base offset, which are zero anyway.
+		// A batch begins with the high bytes of its base offset, which are normally zero. If the sector holds only
+		// those, zeros do not show a loss.
 		naturallyZero := from == pos && len(b) <= 8 && uint64(w.offset)>>(64-8*len(b)) == 0
 		if !naturallyZero && !slices.ContainsFunc(b, func(c byte) bool { return c != 0 }) {
 			return true, nil
