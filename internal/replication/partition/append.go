@@ -71,7 +71,7 @@ type appendConditions struct {
 	acksAll bool
 	epoch   model.Epoch // The expected leader epoch, or NoEpoch.
 	check   producerstate.CheckOptions
-	// numbered says that the batch has its offsets already.
+	// numbered is set if the batch already has its offsets, as a Dafka producer's batch does.
 	numbered bool
 }
 
@@ -94,7 +94,7 @@ func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (A
 
 // unlockAfterAppend releases the lock and wakes the waiters. If the log grew, it notifies the disk.
 func (p *Partition) unlockAfterAppend(grew bool, w *wakeList) {
-	disk := p.Disk() // The partition may have moved to another log directory before the lock was taken.
+	disk := p.Disk() // Read the disk under the lock, because the partition may have moved to another log directory since BeginAppend.
 	var dirty, firstGrowth bool
 	if grew {
 		dirty, firstGrowth = p.markDirtyLocked(), !p.mu.grown
@@ -117,7 +117,8 @@ func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckO
 		TimestampBefore: timestampLimit(cfg.TimestampBefore), TimestampAfter: timestampLimit(cfg.TimestampAfter),
 		KeysRequired: cfg.Compact, MaxBytes: max(1, int(cfg.MaxMessageBytes)), MaxDecompressed: int(cfg.MaxDecompressedBytes),
 	}
-	if cfg.ValidateHeader && !cfg.Compact { // Compaction would remove records without keys.
+	if cfg.ValidateHeader && !cfg.Compact {
+		// A compacted topic needs full validation, which rejects records without keys. Compaction would remove those.
 		o.Validation = record.HeaderOnly
 	}
 	return o
@@ -146,7 +147,8 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if p.Config().Mirror.IsReadOnly() {
 		return a, ErrReadOnly
 	}
-	if t.acksAll && p.mu.replica.UnderMinISR() || p.mu.replica.IsReadOnly() {
+	lacksReplicas := t.acksAll && p.mu.replica.UnderMinISR()
+	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
@@ -160,6 +162,7 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 		a.Duplicate, a.Base, a.End, a.LogAppendTime = true, verdict.BaseOffset, verdict.LastOffset+1, verdict.Timestamp
 		return a, nil
 	}
+	// This follows the duplicate check, so that a retry of a batch that is already written succeeds on a full disk.
 	if p.Disk().Full() {
 		return a, ErrDiskFull
 	}
@@ -172,9 +175,13 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 		a.Base = model.NoOffset
 		return a, p.appendFailedLocked(err, w)
 	}
+	// Update the producer state only after the write has succeeded. Otherwise the retry of a failed batch would be
+	// acknowledged as a duplicate.
 	if err := applyBatch(p.Log(), p.mu.producers, b); err != nil {
 		return a, p.appendFailedLocked(err, w)
 	}
+	// This may raise the high watermark, so it comes last. The last stable offset and the transaction index must already
+	// reflect the batch when consumers can read it.
 	p.afterAppendLocked(a.End, int64(len(b)), int64(b.Count()), now, w)
 	return a, nil
 }
@@ -265,7 +272,7 @@ func (p *Partition) NeedsFlush(now time.Time) bool {
 // Syncing describes a sync in progress: what the log will have on disk when it completes.
 type Syncing struct {
 	commitlog.PendingSync
-	Log *commitlog.Log // The log on which the sync began.
+	Log *commitlog.Log // The log that is being synced. A move may replace the partition's log meanwhile.
 	// NewBytes is how many bytes were appended since the last sync began.
 	NewBytes int64
 }
@@ -288,6 +295,8 @@ func (p *Partition) BeginSyncOn(h Disk) (Syncing, error) {
 		return Syncing{}, err
 	}
 	gained := p.mu.appended - p.mu.syncing
+	// Clear dirty under the same lock as log.BeginSync. Every append is then either covered by this sync or queues the
+	// partition for the next one.
 	p.mu.dirty, p.mu.unflushed, p.mu.syncing = false, 0, p.mu.appended
 	return Syncing{s, log, gained}, nil
 }

@@ -16,8 +16,7 @@ import (
 // current epoch has verified that its log is a prefix of the leader's. All such logs remain prefixes of one log
 // until the epoch ends, so none needs truncation.
 
-// ErrNotAligned says that the leader has not compared this replica's log with its own in
-// this epoch yet.
+// ErrNotAligned means that the leader has not yet confirmed, in this leader epoch, that this replica's log is a prefix of its own.
 var ErrNotAligned = errors.New("partition: the log has not been checked against the leader's yet")
 
 // checkAlignedLocked returns nil if this follower may take part in chain replication in the given leader epoch.
@@ -42,8 +41,8 @@ func (p *Partition) ChainPosition() (Position, error) {
 	return at, p.checkAlignedLocked(at.Epoch)
 }
 
-// ReportablePosition returns the position that this follower reports to its leader apart from its fetches. With
-// durability=fsync it covers only synced records, even if more have been appended.
+// ReportablePosition returns the position that this follower reports to its leader separately from the fetches that
+// carry records. With durability=fsync it covers only synced records, even if more have been appended.
 //
 // It fails with ErrNotAligned, ErrNotFollower or ErrOffline.
 func (p *Partition) ReportablePosition() (Position, error) {
@@ -65,7 +64,8 @@ func (p *Partition) ReportablePosition() (Position, error) {
 // The errors are those of [Partition.Replicate].
 func (p *Partition) ReplicateFromPredecessor(at Position, batches []byte, committed model.Offset, now time.Time) error {
 	return p.applyFetched(at, batches, now, p.checkAlignedLocked, func(w *wakeList) error {
-		return p.applyProgressLocked(LeaderProgress{HighWatermark: committed}, w) // The predecessor's log start offset does not apply here.
+		// Only the leader's log start offset is followed, so the predecessor's is left out.
+		return p.applyProgressLocked(LeaderProgress{HighWatermark: committed}, w)
 	})
 }
 

@@ -18,7 +18,7 @@ type Dirt struct {
 	Delay time.Duration
 	// MinRatio is min.cleanable.dirty.ratio.
 	MinRatio float64
-	// removal, if not nil, is what the next pass does in place of compaction.
+	// removal, if not nil, makes the next pass carry out this Removal instead of compacting.
 	removal *Removal
 }
 
@@ -58,7 +58,8 @@ func (p *Partition) cleanScope(cleaned model.Offset, recoveryPoint commitlog.Rec
 		cleaned = model.NoOffset
 	}
 	scope = commitlog.CleanScope{From: cleaned, Limit: s.LastStable, RecoveryPoint: recoveryPoint}
-	// Until the replay that follows a repair, the transaction index may call committed records aborted.
+	// While the replica awaits a repair, its transaction index may list committed records as aborted, and compaction
+	// would remove them. The replay after the repair corrects the index.
 	isUsable := p.mu.failed == nil && !p.mu.closed && !p.mu.integrity.Repairing
 	return p.Log(), scope, s.HighWatermark, p.config.Load().Compact && isUsable
 }
@@ -114,7 +115,8 @@ func (p *Partition) lastBatches() map[model.ProducerID]commitlog.LastBatch {
 // Reindex rebuilds the log's indexes from its batches. See [commitlog.Repairer.Reindex].
 func (p *Partition) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
 	log := p.Log()
-	state, from, err := producersAtSnapshot(log, log.Start()) // A transaction may have begun in an evicted segment.
+	// Start from a snapshot, because a transaction may have begun in a segment that was evicted to remote storage.
+	state, from, err := producersAtSnapshot(log, log.Start())
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}

@@ -42,7 +42,8 @@ func (p *Partition) appendNumberedLocked(b record.Batch, epoch model.Epoch) (bas
 	return first, end, err
 }
 
-// skipMarker returns the result for a transaction marker on a partition that cannot have transactions.
+// skipMarker returns a successful result for a transaction marker without appending it. It is for Dafka topics, which
+// cannot have transactions.
 func (p *Partition) skipMarker() (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

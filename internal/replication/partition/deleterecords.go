@@ -9,7 +9,7 @@ import (
 // ErrCompactOnly means that records cannot be deleted because the topic's cleanup.policy is compact only.
 var ErrCompactOnly = errors.New("partition: the topic's cleanup.policy does not allow deleting records")
 
-// ToHighWatermark asks DeleteRecords for everything that is committed.
+// ToHighWatermark makes DeleteRecords delete all records below the high watermark.
 const ToHighWatermark model.Offset = -1
 
 // DeleteRecords advances the log start offset to a committed offset (DeleteRecords) and returns the new start, which may be

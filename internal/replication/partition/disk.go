@@ -16,8 +16,8 @@ var ErrMoved = errors.New("partition: moved to another data directory")
 type Disk interface {
 	// NeedsSync reports that the partition has data to sync. It is not called again until after the next BeginSyncOn.
 	NeedsSync(*Partition)
-	// LogGrew reports that records were appended. Appends do not call it again until after the next BeginRecoveryPointOn.
-	// [Partition.ConfirmEviction] calls it too, because it also means that retention must be checked.
+	// LogGrew reports that records were appended. Appends do not call it again until after the next
+	// BeginRecoveryPointOn. It also schedules a retention check, which is why [Partition.ConfirmEviction] calls it too.
 	LogGrew(*Partition)
 	// Full is called before each append, under the partition's lock. While it returns true, appends are rejected
 	// because the remaining space is reserved.
@@ -34,7 +34,7 @@ type Disk interface {
 	LogStartMoved(*Partition)
 	// PartitionFailed reports, once, that the partition went offline and why.
 	PartitionFailed(*Partition, error)
-	// LeaderInDoubt reports that the leader asks for another election, because a follower has records that it lacks.
+	// LeaderInDoubt reports that this leader wants another election, because the given follower has records that the leader lacks.
 	LeaderInDoubt(p *Partition, follower model.NodeID)
 	// ISRChangeReady reports that the leader has an ISR change to propose. See [Partition.ProposeISRChange].
 	ISRChangeReady(*Partition)

@@ -25,16 +25,15 @@ type Position struct {
 	Start     model.Offset // Log start offset.
 	Synced    model.Offset // Everything before it is on disk.
 	End       model.Offset // Log end offset, which is the fetch offset.
-	// DurableStart is the log start offset that survives a crash. StartPending says that it is
-	// about to rise.
+	// DurableStart is the log start offset that survives a crash. StartPending is set while a higher one is being made durable.
 	DurableStart model.Offset
 	StartPending bool
 }
 
 // LeaderProgress holds the leader's offsets from a fetch response.
 type LeaderProgress struct {
-	HighWatermark model.Offset // High watermark.
-	Start         model.Offset // Log start offset.
+	HighWatermark model.Offset // The leader's high watermark.
+	Start         model.Offset // The leader's log start offset.
 }
 
 // Position returns this follower's fetch position.
@@ -88,10 +87,10 @@ func (p *Partition) Replicate(at Position, batches []byte, leader LeaderProgress
 	})
 }
 
-// applyFetched appends batches that were fetched at position at, if the log still ends there, and then calls the
-// callback learn. The callback may returns an error if the response is no longer valid. Both callbacks run under the
-// partition's lock.
-func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may func(model.Epoch) error, learn func(*wakeList) error) error {
+// applyFetched appends batches that were fetched at position at, if the log still ends there. It calls two callbacks
+// under the partition's lock. checkRole runs first, and returns an error if the response is no longer valid.
+// applyProgress runs after the append, and applies the source's offsets.
+func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, checkRole func(model.Epoch) error, applyProgress func(*wakeList) error) error {
 	batches, newest, err := verifyBatches(batches)
 	if err != nil {
 		return fmt.Errorf("partition: copy %s: %w", p.ID, err)
@@ -101,9 +100,12 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may
 	defer disk.EndAppend(len(batches))
 	var w wakeList
 	p.mu.Lock()
-	err = may(at.Epoch)
+	// Check the role under the same lock as the append. Otherwise a replica that has just become the leader, or follows
+	// a new one, could append the old leader's records.
+	err = checkRole(at.Epoch)
 	if err == nil && newest > at.Epoch {
-		// The source was truncated and grew again between building the response and sending its data.
+		// The response has records from a later epoch than the fetch. That happens if the source truncated its log and
+		// appended new records between building the response and sending its data.
 		err = fmt.Errorf("%w: records of epoch %d", ErrUnknownEpoch, newest)
 	}
 	appends := err == nil && len(batches) > 0 && at.End == p.Log().End()
@@ -111,7 +113,7 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may
 		err = p.appendFetchedLocked(batches, now, &w)
 	}
 	if err == nil || errors.Is(err, ErrDiskFull) { // A follower with a full disk must still apply the leader's log start offset.
-		err = cmp.Or(learn(&w), err)
+		err = cmp.Or(applyProgress(&w), err)
 	}
 	p.unlockAfterAppend(appends, &w)
 	return err
@@ -173,6 +175,7 @@ func (p *Partition) applyProgressLocked(leader LeaderProgress, w *wakeList) erro
 	if p.mu.replica.Handle(isr.LeaderHighWatermark{Offset: leader.HighWatermark}) {
 		p.highWatermarkRoseLocked(w)
 	}
+	// The high watermark is applied first, because the log start offset must not pass it: records above it may still be truncated.
 	return p.advanceLogStartLocked(min(leader.Start, p.mu.replica.HighWatermark()), w)
 }
 
@@ -187,16 +190,20 @@ func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
 		if err != nil || to >= log.End() {
 			return err
 		}
-		// If the leader replicated a compacted log, it does not know the epochs whose records were all removed. That is not
-		// data loss, as long as the leader's next epoch begins above the committed records.
+		// Find the first offset at which the logs really differ. If the leader got its log from a compacted replica, it
+		// does not know the epochs whose records were all removed. It then reports a divergence although it has lost
+		// nothing, provided that its next epoch begins above the committed records.
 		differs := to
 		if p.Config().Compact {
 			differs = max(to, leader.End)
 		}
+		// Check before truncating. If the leader has lost committed records, this replica may have the last copy.
 		if err := p.checkTruncationLocked(differs); err != nil {
 			return err
 		}
-		if to < log.Start() { // The logs diverge in remote storage, so the replica needs a new RemotePrefix.
+		if to < log.Start() {
+			// The logs diverge below the local segments, in remote storage. Empty the log in both tiers, so that the
+			// replica gets a new RemotePrefix.
 			to = log.LogStart()
 		}
 		return log.Truncate(to, commitlog.ReasonElection)
@@ -214,14 +221,15 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 		}
 		why := commitlog.ReasonRequest
 		if start < log.End() {
-			why = commitlog.ReasonElection // The leader lacks these records, and has not deleted them.
+			// The leader has not deleted the records from start on, but lacks them. This reason sets them aside.
+			why = commitlog.ReasonElection
 		}
 		return log.TruncateFullyAndStartAt(start, why)
 	})
 }
 
-// truncate truncates the log if it still ends as it did at position at. Otherwise the response is stale and the records
-// appended since are valid.
+// truncate runs the given truncation and updates the partition's state, if the log still ends as it did at position at.
+// Otherwise it does nothing, because the leader's response is stale and the records appended since are valid.
 func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) error {
 	var w wakeList
 	defer w.wake()
@@ -242,6 +250,7 @@ func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) e
 	} else if err != nil {
 		return p.appendFailedLocked(err, &w)
 	}
+	// The lock is still held, so no append or election sees the shortened log with the old producer state.
 	if err := p.afterTruncationLocked(); err != nil {
 		return p.failLocked(err, &w)
 	}
@@ -266,7 +275,8 @@ func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 // afterTruncationLocked updates the producer and replication state after a truncation.
 func (p *Partition) afterTruncationLocked() error {
 	log := p.Log()
-	// In a mirror topic, the truncated records may be the ones that cleared the state.
+	// Rebuild the producer state. An empty state normally stays empty, but not in a mirror topic: the truncation may
+	// have removed the control record with which SealMirror cleared the state.
 	if p.mu.producers.Len() > 0 || p.mu.integrity.Repairing || p.Config().Mirror.Mode != config.NeverMirrored {
 		state, from, err := producersAtSnapshot(log, log.End())
 		if err == nil {

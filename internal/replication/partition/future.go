@@ -56,7 +56,8 @@ func (f *Future) replayProducers() error {
 	return f.log.Scan(from, func(b record.Batch) error { return applyBatch(f.log, f.producers, b) })
 }
 
-// snapshot is called when a segment rolls, either while copying or under the partition's lock.
+// snapshot returns the producer snapshot at the future replica's log end offset. The log calls it when a segment rolls:
+// in the mover's goroutine before Promote, and under the partition's lock afterwards.
 func (f *Future) snapshot() []byte {
 	if f.promoted {
 		return f.partition.snapshotLocked()
@@ -141,6 +142,7 @@ func (f *Future) copy(atMost int, class iosched.Class) (int, error) {
 		return 0, err
 	}
 	defer v.Close()
+	// Check for missed tombstones after the read. Only then does the source's removed end cover everything that the view lacks.
 	if stale, err := f.restartIfStale(from); err != nil {
 		return 0, err
 	} else if stale {
@@ -253,7 +255,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	}
 	left = p.Log()
 	for copied := 0; f.log.End() < left.End(); {
-		n, err := f.copy(atMost, iosched.Live) // Appends are waiting.
+		n, err := f.copy(atMost, iosched.Live) // Use the highest priority, because appends are waiting for the lock.
 		if copied += n; err != nil || copied > atMost {
 			return nil, err
 		}
@@ -261,8 +263,9 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	if f.log.End() != left.End() {
 		return nil, fmt.Errorf("partition: the future replica of %s ends at offset %d, but the log at %d", p.ID, f.log.End(), left.End())
 	}
-	// A tiered future replica keeps the records that its source has evicted meanwhile. Its own segments may begin at other
-	// offsets, and the producer state at the local log start offset is known only at the base of a segment.
+	// Use the source's log start offset across both tiers, not its local one. The future replica thus keeps the records
+	// that the source has evicted meanwhile. It must: its segments may begin at other offsets than the source's, and a
+	// local log must start at a segment's base offset, where the producer state is known.
 	if err := f.log.SetStart(left.LogStart()); err != nil {
 		return nil, err
 	}
@@ -271,6 +274,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	}
 	f.applyConfig()
 	f.promoted = true
+	// Switch logs under the same lock as the final copy, so that no append reaches only the old log.
 	p.location.Store(newLocation(&f.opts, f.log))
 	p.mu.dirty, p.mu.grown = true, true
 	w.afterUnlock = func() {

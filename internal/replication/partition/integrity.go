@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// This file drives [election.Replica], which makes the decisions. docs/elections.md specifies them.
+// This file connects a partition to the state machine [election.Replica], which decides whether a replica that may have
+// lost records may lead or truncate. docs/elections.md specifies the rules.
 
 // ErrLeaderLacksCommitted says that following the leader would truncate committed records.
 var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed records")
@@ -19,21 +20,23 @@ var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed 
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
 	election.Replica
-	// partitionEpoch is that of the latest assignment.
+	// partitionEpoch is the partition epoch of the latest assignment.
 	partitionEpoch int32
 	// needsReport is a copy of NeedsReport. It is read without the partition's lock, because a hung disk can block the
 	// lock's holder.
 	needsReport atomic.Bool
 }
 
-// publish must follow every change of the state machine.
+// publish updates needsReport. It must be called after every change to the embedded election.Replica.
 func (i *integrity) publish() { i.needsReport.Store(i.NeedsReport()) }
 
 // HasLossOrConflict reports whether the replica has or may have lost records, or holds committed records that its leader lacks.
 // It does not wait for the partition's lock.
 func (p *Partition) HasLossOrConflict() bool { return p.mu.integrity.needsReport.Load() }
 
-// effectiveAssignmentLocked returns the assignment that this replica acts on, and whether it resolves a loss of records.
+// effectiveAssignmentLocked returns the assignment that this replica acts on. That is the controller's assignment, but
+// without a leader if the replica must not lead or follow yet. resolved is set if the log's record of a loss can now be
+// cleared.
 func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignment, resolved bool) {
 	i := &p.mu.integrity
 	defer i.publish()
@@ -48,7 +51,8 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 	if p.mu.remote.check = p.remoteCheckLocked(a); p.mu.remote.check != NoRemoteCheck {
 		a.Leader = model.NoNode
 	}
-	// The loss stays on record until the replica has looked in remote storage, also across a restart.
+	// A tiered replica may still find its lost records in remote storage. Until it has looked there, the loss must stay
+	// on record, so that a restart does not forget it.
 	awaitsRemote := p.Config().Tiering.IsOn() && a.Leader == model.NoNode && (len(a.Replicas) == 1 || p.mu.remote.check != NoRemoteCheck)
 	i.partitionEpoch = a.PartitionEpoch
 	return a, i.Assigned(role, awaitsRemote)
@@ -81,7 +85,8 @@ func (p *Partition) checkTruncationLocked(from model.Offset) error {
 	return fmt.Errorf("%w: its log differs from offset %d on, and the high watermark here is %d", ErrLeaderLacksCommitted, from, protected)
 }
 
-// yieldsTo reports whether this leader asks for another election, instead of truncating a follower whose log continues its own.
+// yieldsTo is called when a follower has more records than this leader, and its log continues the leader's. It reports
+// whether the leader asks for another election instead of making the follower truncate.
 func (p *Partition) yieldsTo(follower model.NodeID) bool {
 	p.mu.Lock()
 	i, epoch := &p.mu.integrity, p.mu.replica.Epoch()
@@ -122,7 +127,8 @@ func (p *Partition) LogReport() (LogReport, error) {
 	r := LogReport{LeaderEpoch: p.mu.replica.Epoch(), Report: election.Report{
 		Node: p.self, PartitionEpoch: i.partitionEpoch, Start: log.LogStart(), End: log.End(), Crashed: i.HasCrashed(), Condition: i.Condition,
 	}}
-	r.Repairing = r.Repairing && !p.mu.replica.IsLeader() // A leader repairs itself while it leads.
+	// A leader does not report a pending repair, because it is repaired while it keeps leading.
+	r.Repairing = r.Repairing && !p.mu.replica.IsLeader()
 	if p.Config().FsyncAcks {
 		r.End = max(r.Start, log.SyncedEnd())
 	}

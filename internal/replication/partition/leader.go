@@ -55,8 +55,8 @@ func (p *Partition) wakeWaitersAndUnlock() {
 	w.wake()
 }
 
-// PreferredReadReplica returns the preferred read replica for a consumer at an offset, among the followers that near accepts
-// (KIP-392), or model.NoNode. near is called under the lock.
+// PreferredReadReplica returns the follower from which a consumer should read at an offset (KIP-392), or model.NoNode.
+// It considers only the followers for which near returns true. near is called under the partition's lock.
 func (p *Partition) PreferredReadReplica(from model.Offset, near func(model.NodeID) bool) model.NodeID {
 	var w wakeList
 	defer w.wake()

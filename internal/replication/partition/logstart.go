@@ -45,14 +45,14 @@ func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error
 	}
 	if s := &p.mu.start; start > max(s.wanted, s.durable) {
 		s.wanted = start
-		if w.afterUnlock == nil { // If it is already set, the partition has just failed.
+		if w.afterUnlock == nil { // If afterUnlock is already set, the partition has just failed.
 			w.afterUnlock = func() { p.Disk().LogStartMoved(p) }
 		}
 	}
 	return nil
 }
 
-// truncatedStartLocked notes a truncation, which may have lowered the log start offset.
+// truncatedStartLocked updates the tracked log start offsets after a truncation, which may have lowered the log start offset.
 func (p *Partition) truncatedStartLocked() {
 	s := &p.mu.start
 	s.durable = min(s.durable, p.Start())
@@ -66,7 +66,9 @@ func (p *Partition) truncatedStartLocked() {
 func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error) {
 	log := p.Log()
 	first, _, err := record.Next(batches)
-	if end := log.End(); err != nil || log.Start() != end || first.BaseOffset() >= end || first.End() <= end {
+	end := log.End()
+	endsInsideBatch := err == nil && first.BaseOffset() < end && end < first.End()
+	if !endsInsideBatch || log.Start() != end {
 		return false, nil
 	}
 	if err := log.TruncateFullyAndStartAt(first.BaseOffset(), commitlog.ReasonSuperseded); err != nil {
@@ -75,8 +77,8 @@ func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error
 	return true, p.afterTruncationLocked()
 }
 
-// restoreStartLocked restores the log start offset after rewindToBatchLocked, which hides the deleted records of the
-// first batch.
+// restoreStartLocked raises the log start offset again after rewindToBatchLocked. That hides the deleted records at the
+// start of the first batch.
 func (p *Partition) restoreStartLocked(start model.Offset, w *wakeList) error {
 	if p.Log().End() < start { // The append failed; the next fetch starts over.
 		return nil

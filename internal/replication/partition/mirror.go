@@ -14,13 +14,13 @@ import (
 var (
 	// ErrReadOnly means that only the topic's mirror may change the log.
 	ErrReadOnly = errors.New("the topic is a read-only mirror: write to its source, or run 'barnabas mirror promote'")
-	// errMirrorStale means that the mirror's state or the log's end has changed since the caller looked.
+	// errMirrorStale means that the topic's mirror state or the log end offset has changed since the caller read it.
 	errMirrorStale = errors.New("partition: the mirror's position is stale")
 )
 
 // AppendMirrored appends another cluster's batches at their offsets, if this replica leads in epoch and its log ends at
-// end. The caller has verified their checksums. They get the local leader epoch, which is outside the checksum, so that
-// followers, elections and tiered storage treat them like any others.
+// end. The caller has verified their checksums. It overwrites their leader epoch, which no checksum covers, with the
+// local one. Followers, elections and tiered storage then treat them like any other batches.
 func (p *Partition) AppendMirrored(epoch model.Epoch, end model.Offset, batches []byte, now time.Time) error {
 	return p.appendAsMirror(len(batches), func(w *wakeList) error {
 		if err := p.checkMirrorLocked(epoch, config.MirrorCopies); err != nil {
@@ -40,7 +40,7 @@ func (p *Partition) checkMirrorLocked(epoch model.Epoch, mode config.MirrorMode)
 	return cmp.Or(p.checkLeaderLocked(), p.checkEpochLocked(epoch))
 }
 
-// appendAsMirror calls write under the lock, and has the disk sync whatever it appended.
+// appendAsMirror calls write under the partition's lock. If write appends anything, it notifies the disk as any append does.
 func (p *Partition) appendAsMirror(size int, write func(*wakeList) error) error {
 	disk := p.Disk()
 	disk.BeginAppend(p.Config(), size, true)
@@ -68,8 +68,8 @@ func (p *Partition) appendMirroredLocked(batches []byte, now time.Time, w *wakeL
 	return p.appendFetchedLocked(batches, now, w)
 }
 
-// FollowSourceStart raises the log start offset towards that of the mirror's source, unless the topic has a local
-// retention. It reports false if the caller must repeat the call.
+// FollowSourceStart raises the log start offset to that of the mirror's source, but not above the high watermark. It
+// does nothing if the topic has its own retention settings. It reports false if the caller must call it again later.
 func (p *Partition) FollowSourceStart(epoch model.Epoch, start model.Offset) (done bool) {
 	var w wakeList
 	defer w.wake()
@@ -85,8 +85,9 @@ func (p *Partition) FollowSourceStart(epoch model.Epoch, start model.Offset) (do
 	return p.advanceLogStartLocked(min(start, committed), &w) == nil && start <= committed
 }
 
-// SealMirror aborts the source's open transactions and clears the producer state, unless this leader has done so. A new
-// leader repeats it, which at worst appends a second control record.
+// SealMirror prepares a mirror partition for local producers. It aborts the transactions that the source left open, and
+// appends a control record that clears the producer state. It does nothing if this leader has already done so. A new
+// leader does it again, which at worst appends a second control record.
 func (p *Partition) SealMirror(now time.Time) error {
 	reset, err := producerstate.ResetBatch(now.UnixMilli())
 	if err != nil {
@@ -115,15 +116,15 @@ func (p *Partition) isSealedLocked() bool {
 	return p.mu.sealed.End > 0 && p.mu.sealed == EpochEnd{p.mu.replica.Epoch(), p.Log().End()}
 }
 
-// MirrorProgress is a leader's state as the mirror needs it.
+// MirrorProgress is the state of a mirror partition at its leader.
 type MirrorProgress struct {
 	State
-	// Settled means that the log is committed, and that nothing more is appended in the topic's present state.
+	// Settled means that all records are committed, and that no more will be appended until the topic's mirror state changes.
 	Settled          bool
 	OpenTransactions int
 }
 
-// MirrorProgress fails with ErrNotLeader or ErrOffline.
+// MirrorProgress returns the state of this mirror partition. It fails with ErrNotLeader or ErrOffline.
 func (p *Partition) MirrorProgress() (MirrorProgress, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

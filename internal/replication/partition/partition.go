@@ -98,7 +98,7 @@ type Partition struct {
 	// lastAppend is the time of the last append, in nanoseconds since 1970.
 	lastAppend atomic.Int64
 	eviction   eviction
-	removal    atomic.Pointer[Removal] // The one that the cleaner has yet to do, or nil.
+	removal    atomic.Pointer[Removal] // The Removal that the cleaner has yet to carry out, or nil.
 
 	producerBudget *ProducerBudget
 
@@ -114,7 +114,7 @@ type Partition struct {
 		grown     bool  // LogGrew has been called since the last BeginRecoveryPoint.
 		failed    error // Why the partition is offline.
 		closed    bool
-		// appended counts the bytes appended since Open, and syncing is the part of them that the latest sync covers.
+		// appended counts the bytes appended since Open. syncing is the value that appended had at the latest BeginSync.
 		appended, syncing int64
 		uncommitted       appendSizes // Bytes appended above the high watermark.
 		followerReads     bool        // A copy of State.FollowerReads.
@@ -122,18 +122,19 @@ type Partition struct {
 		// leaderCommitted is the high watermark in the last fetch response.
 		leaderCommitted model.Offset
 		since           model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
-		// The last stable offset when the high watermark last rose, and whether an open transaction held it back.
+		// stable is the last stable offset as of the latest rise of the high watermark. heldBack is set if an open
+		// transaction kept it below the high watermark.
 		stable   model.Offset
 		heldBack bool
-		// Messages and the time since the last sync, for flush.messages and
-		// flush.ms with durability=os.
+		// unflushed counts the records appended since the last sync, and unflushedAt is when the first of them was
+		// appended. They implement flush.messages and flush.ms with durability=os.
 		unflushed   int64
 		unflushedAt time.Time
 		// countedProducers is the number of producers when the budget was last charged.
 		countedProducers int
 		// catchUps are the followers for which the cleaner keeps tombstones.
 		catchUps map[model.NodeID]catchUp
-		// sealed is where the log ends once the latest SealMirror has succeeded.
+		// sealed is the leader epoch and log end offset that the latest SealMirror leaves if its append succeeds.
 		sealed EpochEnd
 	}
 }
@@ -154,7 +155,7 @@ func Open(o Options) (*Partition, error) {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
 	}
-	p.mu.integrity.Doubt = log.Doubt() // The replay may have added a doubt.
+	p.mu.integrity.Doubt = log.Doubt() // The replay sets a doubt if it lacks a producer snapshot, so read it again.
 	p.mu.integrity.publish()
 	p.admitLoadedProducersLocked()
 	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()
@@ -167,15 +168,18 @@ func (p *Partition) Assign(a isr.Assignment) {
 	var w wakeList
 	p.mu.Lock()
 	a, resolved := p.effectiveAssignmentLocked(a)
-	if p.Log().Unverifiable() && a.Leader != model.NoNode && a.Leader != p.self {
+	isFollower := a.Leader != model.NoNode && a.Leader != p.self
+	if p.Log().Unverifiable() && isFollower {
 		p.failLocked(fmt.Errorf("the log must be rebuilt from its leader: %s", p.Log().Doubt()), &w)
 	} else if resolved && p.mu.failed == nil {
+		// Clear the stored loss before the new role takes effect. If that fails, the replica goes offline and never acts in that role.
 		if err := p.Log().ClearLoss(); err != nil {
 			p.failLocked(err, &w)
 		}
 	}
 	was, led := p.mu.replica.Epoch(), p.mu.replica.IsLeader()
 	p.mu.followerReads = p.mu.followerReads && was == a.Epoch
+	// The role changes under the lock that appends hold, so no record of the old role can follow the log end offset given here.
 	p.mu.replica.Handle(isr.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})
 	p.refreshCommittedLocked()
 	if was != a.Epoch {
@@ -184,6 +188,8 @@ func (p *Partition) Assign(a isr.Assignment) {
 	if !led || !p.mu.replica.IsLeader() {
 		p.mu.since = a.Epoch
 	}
+	// A replica that no longer leads, or has not led throughout, may lose its uncommitted records. Wake the waiting
+	// producers too, so that they get an error.
 	if !p.ledSinceLocked(was) || !p.mu.replica.IsLeader() {
 		p.mu.waiters.wakeAll(&w)
 	} else {

@@ -11,15 +11,17 @@ const (
 	// minProducers is how many producers a partition keeps regardless of the budget. The most recent ones may have requests in
 	// flight, whose retries would be appended twice.
 	minProducers = 100
-	// maxLoadedProducers is how many a partition keeps if it is opened while the budget is exceeded. Snapshots still have the
-	// producers that were evicted after they were written, so together they may far exceed the budget.
+	// maxLoadedProducers is how many producers a partition keeps if it is opened while the budget is exceeded. A
+	// snapshot still lists the producers that were evicted after it was written, so all snapshots together may far
+	// exceed the budget.
 	maxLoadedProducers = 1000
 )
 
 // ProducerBudget limits the producer state of a node's partitions together. It is safe for concurrent use.
 type ProducerBudget struct {
 	limit int64
-	// counted is the result of the last Enforce plus the producers added since. Removals need not be reported.
+	// counted is the number of producers after the last Enforce, plus those added since. Removed producers are not
+	// subtracted, because the next Enforce counts again.
 	counted  atomic.Int64
 	exceeded chan struct{}
 }
@@ -32,8 +34,9 @@ func NewProducerBudget(bytes int64) *ProducerBudget {
 // Exceeded receives a value when Enforce should be called.
 func (b *ProducerBudget) Exceeded() <-chan struct{} { return b.exceeded }
 
-// Enforce evicts producers if the partitions exceed the budget. It takes them from the partitions that have the most, so that a
-// client that leaks producer ids does not affect other topics. largest is one of those.
+// Enforce evicts producers if the partitions exceed the budget. It takes them from the partitions that have the most, so
+// that a client that leaks producer ids does not affect other topics. largest is the partition that had the most
+// producers.
 func (b *ProducerBudget) Enforce(all []*Partition) (evicted int, largest *Partition) {
 	b.counted.Store(0)
 	counts, total := make([]int, len(all)), int64(0)
@@ -45,7 +48,8 @@ func (b *ProducerBudget) Enforce(all []*Partition) (evicted int, largest *Partit
 	}
 	if total > b.limit {
 		largest = all[slices.Index(counts, slices.Max(counts))]
-		keep := max(minProducers, fairShare(counts, int(b.limit-b.limit/10))) // The margin keeps the next call away for a while.
+		// Evict down to 90% of the limit, so that the budget is not exceeded again at once.
+		keep := max(minProducers, fairShare(counts, int(b.limit-b.limit/10)))
 		for i, p := range all {
 			if counts[i] > keep {
 				evicted += p.evictProducers(keep)
@@ -56,7 +60,8 @@ func (b *ProducerBudget) Enforce(all []*Partition) (evicted int, largest *Partit
 	return evicted, largest
 }
 
-// fairShare returns the highest cap under which counts add up to at most total. They must exceed it.
+// fairShare returns the highest limit per partition that brings the sum of counts down to at most total. The sum of
+// counts must exceed total.
 func fairShare(counts []int, total int) (share int) {
 	for i, n := range slices.Sorted(slices.Values(counts)) {
 		if share = total / (len(counts) - i); n > share {

@@ -28,7 +28,8 @@ func (p *Partition) replayRecoveredLocked() error {
 }
 
 // replayLocked applies the batches from an offset on to state, and makes it the producer state. Damaged batches may hold
-// transaction markers and sequence numbers. If there are any, the replica waits for their repair before it leads.
+// transaction markers and sequence numbers. If the replay has to skip any damaged batch, the replica does not lead until
+// it is repaired.
 func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) error {
 	log := p.Log()
 	complete, err := log.Replay(from, func(b record.Batch) error { return replayBatch(log, state, b) })
@@ -40,8 +41,8 @@ func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) 
 	return err
 }
 
-// Repaired rebuilds the producer state if it lacked damaged batches. If it reports true, the caller must repeat the
-// assignment.
+// Repaired is called after a repair. If the last replay skipped damaged batches, it rebuilds the producer state. It
+// reports true if that state is now complete, in which case the caller must call Assign again.
 func (p *Partition) Repaired() (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -53,7 +54,8 @@ func (p *Partition) Repaired() (bool, error) {
 	return !p.mu.integrity.Repairing, err
 }
 
-// replayBatch is applyBatch for a batch that may have been applied before, with an incomplete producer state.
+// replayBatch is like applyBatch, for a batch that an earlier replay may have applied to an incomplete producer state.
+// It corrects the transaction index entries that such a replay wrote.
 func replayBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {
 	switch done, endsTxn := state.Apply(b); {
 	case endsTxn && done.Aborted:

@@ -27,7 +27,7 @@ func recompress(cfg *config.Topic, b record.Batch) (record.Batch, error) {
 		return b, nil
 	}
 	again, err := record.Recompress(b, codec, level, int(cfg.MaxMessageBytes))
-	if errors.Is(err, record.ErrTooBig) { // Kafka also checks the size again.
+	if errors.Is(err, record.ErrTooBig) { // Like Kafka, apply max.message.bytes to the recompressed batch too.
 		return nil, &record.Error{Kind: record.TooLarge, Message: err.Error()}
 	}
 	return again, err

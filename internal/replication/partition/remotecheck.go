@@ -9,9 +9,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Remote storage is a replica too, and may know more than this one: where the log starts, and records after its end. An
-// elected replica that has reason to doubt either compares its log with remote storage before it leads. Otherwise it would
-// have the earlier records deleted, or assign the offsets of the later ones again.
+// Remote storage may know more than a replica does: the true log start offset, and records past the replica's log end
+// offset. If an elected replica may be wrong about either, it compares its log with remote storage before it leads. With
+// a wrong start offset it would delete the earlier records. With a wrong end offset it would assign offsets a second
+// time.
 
 // RemoteCheck says whether an elected replica waits for [Partition.AdoptRemote] before it leads.
 type RemoteCheck int8
@@ -19,7 +20,8 @@ type RemoteCheck int8
 const (
 	// NoRemoteCheck means that the replica leads, or is not elected.
 	NoRemoteCheck RemoteCheck = iota
-	// RemotePrecaution means that the replica could have lost records unnoticed. It leads anyway if remote storage is down.
+	// RemotePrecaution means that the replica could have lost records without noticing. If remote storage is down, it
+	// leads without the check.
 	RemotePrecaution
 	// RemoteRequired means that the replica has lost records or its log start offset, or that its election was unclean.
 	RemoteRequired
@@ -28,21 +30,21 @@ const (
 // remoteState is what a replica knows in memory about its relation to remote storage. The partition's lock guards it.
 type remoteState struct {
 	check RemoteCheck
-	// hasLed is set once the replica has led, or has been cleared to, since it was opened.
+	// hasLed is set if, since it was opened, the replica has led or has passed a RemotePrecaution check.
 	hasLed bool
 	// deletedBelow is the highest log start offset that this replica has set as the leader, or received from one.
 	deletedBelow model.Offset
 }
 
-// knowsStartLocked reports whether the log start offset is a recorded fact. If a tiered log has no remote range, its first
-// local offset proves nothing, because the earlier segments may have been evicted.
+// knowsStartLocked reports whether the replica knows the true log start offset. A tiered log without a remote range may
+// not: the segments before its first local offset may have been evicted and not deleted.
 func (p *Partition) knowsStartLocked() bool {
 	log, t := p.Log(), &p.Config().Tiering
-	// A leader knew it when it was elected, or has led since before tiering was enabled.
+	// A leader knows the start: either it checked when it was elected, or it has led since before tiering was enabled.
 	return !t.IsOn() || p.mu.replica.IsLeader() || log.Remote().StorageID == t.StorageID || log.Start() <= p.mu.remote.deletedBelow
 }
 
-// KnowsStart is [TieringState.KnowsStart].
+// KnowsStart reports whether the replica knows its true log start offset. See [TieringState.KnowsStart].
 func (p *Partition) KnowsStart() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,15 +68,19 @@ func (p *Partition) remoteCheckLocked(a isr.Assignment) RemoteCheck {
 	if a.Epoch == 0 || a.Epoch == r.CheckedEpoch {
 		return NoRemoteCheck
 	}
-	last, _ := log.LastEpoch() // If the epochs are unreadable, looking does no harm.
-	// A replica that has fetched from a leader has everything that the leader had, even if it is still empty. A reassignment
-	// may elect it as it joins the ISR, before it has recorded a remote range.
+	last, _ := log.LastEpoch() // An error is ignored, because at worst it causes a needless check.
+	// A replica that has fetched from a leader is not suspected of having lost its directory, even if its log is empty
+	// and has no remote range. A reassignment may elect such a replica as soon as it joins the ISR, before it has
+	// recorded a remote range.
 	isUnproven := p.mu.alignedEpoch == model.NoEpoch && !s.hasLed
 	mayBeRecreated := log.End() == 0 && r.StorageID.IsZero() && isUnproven
-	switch i := &p.mu.integrity; {
-	case a.UncleanEpoch > max(r.CheckedEpoch, last, p.mu.alignedEpoch), i.Lost, i.Doubt != "", mayBeRecreated:
+	hasNewUncleanElection := a.UncleanEpoch > max(r.CheckedEpoch, last, p.mu.alignedEpoch)
+	i := &p.mu.integrity
+	mayHaveLostUnsynced := i.HasCrashed() && !p.Config().FsyncAcks
+	switch {
+	case hasNewUncleanElection, i.Lost, i.Doubt != "", mayBeRecreated:
 		return RemoteRequired
-	case isUnproven && (a.OnlyReplica || i.HasCrashed() && !p.Config().FsyncAcks):
+	case isUnproven && (a.OnlyReplica || mayHaveLostUnsynced):
 		return RemotePrecaution
 	}
 	return NoRemoteCheck
@@ -87,11 +93,12 @@ func (p *Partition) AwaitsRemote() bool {
 	return p.mu.remote.check != NoRemoteCheck
 }
 
-// errStartUnknown means that [Partition.RestoreRemote] must come first.
+// errStartUnknown means that the caller must call [Partition.RestoreRemote] before AdoptRemote.
 var errStartUnknown = errors.New("partition: the log start offset is unknown")
 
-// AdoptRemote ends the comparison with remote storage. If the prefix has records that the log lacks, it replaces the log.
-// The replica leads once the caller has repeated its assignment.
+// AdoptRemote completes an elected replica's check against remote storage. prefix describes the records found there. If
+// it has records that the log lacks, the log is emptied and continues after the prefix. The replica leads once the
+// caller has called Assign again.
 func (p *Partition) AdoptRemote(epoch model.Epoch, prefix RemotePrefix) error {
 	var w wakeList
 	defer w.wake()
@@ -109,7 +116,8 @@ func (p *Partition) AdoptRemote(epoch model.Epoch, prefix RemotePrefix) error {
 		return p.restartAsLeaderLocked(epoch, prefix, &w)
 	case !p.knowsStartLocked():
 		return errStartUnknown
-	case p.mu.remote.check == RemotePrecaution: // Recording that would cost a sync for each partition at each start.
+	case p.mu.remote.check == RemotePrecaution:
+		// Remember this check only in memory. Storing it would cost a sync for each partition at each startup.
 		p.mu.remote.hasLed = true
 		return nil
 	}
@@ -134,8 +142,8 @@ func (p *Partition) restartAsLeaderLocked(epoch model.Epoch, prefix RemotePrefix
 	return nil
 }
 
-// RestoreRemote gives a replica that does not know its log start offset the remote range below its local segments. It does
-// nothing unless the prefix ends where those begin.
+// RestoreRemote restores the remote range of a replica that does not know its log start offset. It does nothing unless
+// the prefix ends exactly where the local segments begin.
 func (p *Partition) RestoreRemote(epoch model.Epoch, prefix RemotePrefix) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -144,7 +152,8 @@ func (p *Partition) RestoreRemote(epoch model.Epoch, prefix RemotePrefix) error 
 	if err != nil || p.knowsStartLocked() || prefix.End != log.Start() {
 		return err
 	}
-	start := max(prefix.Start, p.mu.remote.deletedBelow) // The leader may not have written its start marker yet.
+	// The leader may have deleted records without yet writing its start marker to remote storage.
+	start := max(prefix.Start, p.mu.remote.deletedBelow)
 	if err := log.SetRemote(commitlog.Remote{StorageID: prefix.StorageID, Start: start, End: prefix.End, Epochs: prefix.Epochs}); err != nil {
 		return err
 	}
@@ -153,14 +162,16 @@ func (p *Partition) RestoreRemote(epoch model.Epoch, prefix RemotePrefix) error 
 	return nil
 }
 
-// UpdateRemote is [commitlog.Log.UpdateRemote] for a storage id. It changes nothing if the topic has another one by now, or
-// if that would record an unknown log start offset as a fact.
+// UpdateRemote calls [commitlog.Log.UpdateRemote] for the remote range with the given storage id. It changes nothing if
+// the topic's storage id has changed meanwhile. It also changes nothing if the replica does not know its log start
+// offset, because the stored range would make a wrong offset permanent.
 func (p *Partition) UpdateRemote(id model.UUID, change func(*commitlog.Remote) bool) error {
 	if !p.KnowsStart() {
 		return nil
 	}
 	return p.Log().UpdateRemote(func(r *commitlog.Remote) bool {
-		if p.Config().Tiering.StorageID != id || r.StorageID != id && !r.StorageID.IsZero() {
+		hasOtherID := r.StorageID != id && !r.StorageID.IsZero()
+		if p.Config().Tiering.StorageID != id || hasOtherID {
 			return false
 		}
 		r.StorageID = id

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// RemotePrefix is all that a replica needs of the records in remote storage to continue the log after them.
+// RemotePrefix describes the records in remote storage, with all that a replica needs to continue its log after them.
 type RemotePrefix struct {
 	StorageID  model.UUID
 	Start, End model.Offset
@@ -28,7 +28,9 @@ var ErrInvalidPrefix = errors.New("partition: cannot continue from the records i
 func (p *Partition) RemotePrefix(currentEpoch model.Epoch, lastTiered bool) (RemotePrefix, error) {
 	log := p.Log()
 	prefix, err := remotePrefixOf(log, lastTiered)
-	if _, notLeader := p.State(currentEpoch); notLeader != nil { // Only a follower truncates, so the result is consistent.
+	if _, notLeader := p.State(currentEpoch); notLeader != nil {
+		// Check leadership after reading the prefix. Only a follower truncates, so the prefix is consistent if the
+		// replica still leads.
 		return prefix, notLeader
 	}
 	return prefix, err
@@ -50,7 +52,7 @@ func remotePrefixOf(log *commitlog.Log, lastTiered bool) (RemotePrefix, error) {
 	return prefix, err
 }
 
-// restart empties a log and continues it after the prefix. It returns the producer state there.
+// restart empties a log and continues it after the prefix. It returns the producer state at the end of the prefix.
 func (r *RemotePrefix) restart(log *commitlog.Log, checked model.Epoch, why commitlog.Reason) (*producerstate.State, error) {
 	state := producerstate.New(producerstate.Options{})
 	if r.Producers != nil {
@@ -107,7 +109,7 @@ func (p *Partition) RestartAboveRemote(at Position, prefix RemotePrefix) error {
 func (p *Partition) AbortOrphanedTransactions(epoch model.Epoch, now time.Time) (n int, err error) {
 	for ; ; n++ {
 		m, ok := p.orphanedTransaction()
-		if !ok || p.Config().Mirror.IsReadOnly() { // A mirror fetches the markers again.
+		if !ok || p.Config().Mirror.IsReadOnly() { // A mirror topic gets the missing markers from its source.
 			return n, nil
 		}
 		if _, err := p.append(m.batch(now), appendConditions{epoch: epoch, check: m.check()}, now); err != nil {

@@ -17,7 +17,8 @@ type Removal struct {
 // Done reports whether the values are durably removed.
 func (r *Removal) Done() bool { return r.done.Load() }
 
-// BeginRemoval replaces any earlier Removal. The ranges must be below the high watermark.
+// BeginRemoval asks the cleaner to remove the values in the given ranges, which must be below the high watermark. The
+// new Removal replaces any earlier one.
 func (p *Partition) BeginRemoval(ranges commitlog.OffsetRanges) (*Removal, error) {
 	if ranges.End() > p.Log().ActiveBase() { // The cleaner needs a sealed segment, and a recovery point past it.
 		if err := p.Roll(); err != nil {
@@ -30,11 +31,11 @@ func (p *Partition) BeginRemoval(ranges commitlog.OffsetRanges) (*Removal, error
 	return r, nil
 }
 
-// CancelRemoval withdraws a Removal, unless the cleaner is at work on it.
+// CancelRemoval withdraws a Removal. It does not stop a pass that has already begun.
 func (p *Partition) CancelRemoval(r *Removal) { p.removal.CompareAndSwap(r, nil) }
 
-// removalDirt returns the Dirt for a Removal that is possible now. min.compaction.lag.ms does not delay it, because the
-// mirror's source has applied that.
+// removalDirt returns the Dirt for the pending Removal. ok is false if there is none, or if its ranges cannot be cleaned
+// yet. min.compaction.lag.ms does not delay a Removal, because the mirror's source has already applied that setting.
 func (p *Partition) removalDirt(log *commitlog.Log, scope commitlog.CleanScope) (d Dirt, ok bool) {
 	if d.removal = p.removal.Load(); d.removal == nil {
 		return Dirt{}, false

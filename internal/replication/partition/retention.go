@@ -28,8 +28,8 @@ func (p *Partition) RetentionDeadline() (at int64, ok bool, err error) {
 	return o.Time + keep + 1, true, nil
 }
 
-// DeletableSegment describes the oldest segment if it may be deleted to make space: it
-// is sealed, and the topic's policy is deletion. In a tiered topic it must be uploaded instead.
+// DeletableSegment describes the oldest segment, and reports whether it may be deleted to free disk space. It may if it
+// is sealed and cleanup.policy includes delete. In a tiered topic, it may if it is uploaded.
 func (p *Partition) DeletableSegment() (o commitlog.Oldest, ok bool, err error) {
 	if cfg := p.config.Load(); cfg.Tiering.IsOn() {
 		o, err = p.Log().Oldest()

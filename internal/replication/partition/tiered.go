@@ -15,7 +15,7 @@ import (
 // remote storage. The leader applies the topic's retention by raising the log start offset. Package tiering does
 // everything that needs the remote storage.
 
-// Results of a read between the log start offset and the first local record.
+// Errors for a read between the log start offset and the first local record.
 var (
 	// ErrRemote means that a consumer must read from remote storage.
 	ErrRemote = errors.New("partition: the records are in remote storage")
@@ -34,7 +34,7 @@ func belowLocalStart(w *ReadRequest, start, localStart model.Offset) error {
 	return ErrRemote
 }
 
-// TieringState is what package tiering must know of a replica.
+// TieringState is the part of a replica's state that package tiering needs.
 type TieringState struct {
 	State
 	Leads bool
@@ -74,8 +74,8 @@ func (p *Partition) Epochs(current model.Epoch) (epochs []commitlog.EpochStart, 
 	return epochs, log.LogStart(), log.End(), err
 }
 
-// AdvanceStart raises the log start offset for retention, at most to the high watermark. As with DeleteRecords, the
-// caller has it made durable.
+// AdvanceStart raises the log start offset for retention, at most to the high watermark. As with DeleteRecords, the new
+// offset is not durable until the log directory has stored it.
 func (p *Partition) AdvanceStart(epoch model.Epoch, to model.Offset) error {
 	var w wakeList
 	defer w.wake()
@@ -94,7 +94,9 @@ func producersAt(log *commitlog.Log, base model.Offset) ([]byte, error) {
 	var state *producerstate.State
 	snapshot, err := log.DurableSnapshot(base, func() (snapshot []byte, err error) {
 		state = producerstate.New(producerstate.Options{})
-		if at, snapshot, ok, err := log.LatestSnapshot(base); err != nil || ok && at == base && state.Load(snapshot) == nil {
+		at, snapshot, ok, err := log.LatestSnapshot(base)
+		isUsable := err == nil && ok && at == base && state.Load(snapshot) == nil
+		if err != nil || isUsable {
 			return snapshot, err
 		}
 		if state, err = producersBelow(log, base); err != nil {
@@ -124,8 +126,8 @@ type evictionRequest struct {
 	at          time.Time
 }
 
-// keepEvictionRequest is how long a request counts unless the trimmer repeats it. Its confirmation is withdrawn with it, so
-// that a later shortage of space does not rely on an old one.
+// keepEvictionRequest is how long an eviction request stays valid unless the trimmer repeats it. When a request expires,
+// its confirmation is withdrawn too, so that a later shortage of space does not rely on an old check of the objects.
 const keepEvictionRequest = 10 * time.Second
 
 func (e *eviction) notifyDue() {
@@ -137,8 +139,9 @@ func (e *eviction) notifyDue() {
 // OnEvictionDue sets the function that is called when an eviction needs [Partition.ConfirmEviction]. It must not block.
 func (p *Partition) OnEvictionDue(f func()) { p.eviction.onDue.Store(&f) }
 
-// EvictionDue returns the end of the uploaded segments that exceed local retention or that the trimmer wants, or 0 if there
-// are none, and the offset below which eviction has been confirmed.
+// EvictionDue returns the offset below which segments should be evicted, or 0 if there are none. Those are the uploaded
+// segments that exceed local retention or that the trimmer has requested. confirmed is the offset below which eviction
+// is already confirmed.
 func (p *Partition) EvictionDue(now time.Time) (end, confirmed model.Offset, err error) {
 	due, err := p.dueForEviction(now)
 	if len(due) > 0 {
@@ -160,8 +163,8 @@ func (p *Partition) ConfirmEviction(end model.Offset) {
 	}
 }
 
-// RequestEviction reports whether [Partition.DeleteOldestSegment] may evict the oldest segment now. If not, it asks for the
-// confirmation of enough uploaded segments to free a number of bytes.
+// RequestEviction reports whether [Partition.DeleteOldestSegment] may evict the oldest segment now. If not, it asks
+// package tiering to verify enough uploaded segments to free the given number of bytes.
 func (p *Partition) RequestEviction(bytes int64) (isConfirmed bool, err error) {
 	log := p.Log()
 	sealed, _, err := log.Extents()
@@ -180,14 +183,17 @@ func (p *Partition) RequestEviction(bytes int64) (isConfirmed bool, err error) {
 	if p.HasEvictionRequest() {
 		r.uploadedEnd = max(r.uploadedEnd, p.eviction.request.Load().uploadedEnd)
 	}
-	if before := p.eviction.request.Swap(&r); before == nil || before.end != r.end || time.Since(before.at) > time.Second {
+	before := p.eviction.request.Swap(&r)
+	isNew := before == nil || before.end != r.end
+	if isNew || time.Since(before.at) > time.Second {
 		p.eviction.notifyDue()
 	}
 	return false, nil
 }
 
-// HasEvictionRequest reports whether the trimmer is waiting for the oldest segment. That stays so if objects turn out to
-// be lost, until all their segments have been uploaded again. Otherwise it would delete records of other topics meanwhile.
+// HasEvictionRequest reports whether the trimmer is waiting to evict the oldest segment. If uploaded objects turn out to
+// be lost, it stays true until their segments have been uploaded again. Otherwise the trimmer would delete records of
+// other topics in the meantime.
 func (p *Partition) HasEvictionRequest() bool {
 	r := p.eviction.request.Load()
 	return r != nil && time.Since(r.at) < keepEvictionRequest && r.uploadedEnd > p.Log().Start() && !p.Config().Tiering.CopyDisabled
@@ -205,7 +211,9 @@ func (p *Partition) dueForEviction(now time.Time) ([]commitlog.Extent, error) {
 		return nil, err
 	}
 	n, uploaded := commitlog.Expired(sealed, active.Bytes, now, t.LocalRetention, t.LocalRetentionBytes), log.Remote().End
-	for _, d := range log.Damaged() { // Other replicas may have evicted these records, but remote storage has them intact.
+	for _, d := range log.Damaged() {
+		// Also evict damaged segments that are uploaded. Remote storage has their records intact, whereas the other
+		// replicas may have evicted them and cannot repair them.
 		for n < len(sealed) && sealed[n].Base < d.To && d.To <= uploaded {
 			n++
 		}

@@ -26,8 +26,8 @@ var ErrMissedTombstones = errors.New("partition: tombstones were removed before 
 // checkSourceTombstones decides whether a log can continue with batches from a source that may lack tombstones below
 // sourceEnd. It also adjusts the log's own removed end.
 //
-// A log that was filled from such a source never received the records that those tombstones deleted. That log
-// becomes stale only if the source has removed more tombstones since.
+// A log that was filled from such a source is consistent, because it never received the records that the missing
+// tombstones deleted. It becomes stale only if the source has removed more tombstones since.
 func checkSourceTombstones(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error) {
 	own, end := log.RemovedEnd(), log.End()
 	switch {
@@ -78,9 +78,9 @@ func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error)
 	return true, f.log.TruncateFullyAndStartAt(from.Start(), commitlog.ReasonSuperseded)
 }
 
-// removedEndFor returns the removed end if a follower's fetch offset is below it, and 0 otherwise. While this log is
-// damaged, such a follower gets an error instead, because the log that the follower would discard may hold the last
-// intact copy.
+// removedEndFor returns the removed end if a follower's fetch offset is below it, and 0 otherwise. The removed end may
+// make the follower discard its log. While this log is damaged, removedEndFor therefore returns an error instead: the
+// follower may have the last intact copy.
 func (p *Partition) removedEndFor(from model.Offset) (model.Offset, error) {
 	log := p.Log()
 	end := log.RemovedEnd()

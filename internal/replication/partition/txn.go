@@ -12,12 +12,12 @@ import (
 // (transaction.partition.verification.enable=false).
 func (p *Partition) SetUnverified(v bool) { p.unverified.Store(v) }
 
-// VerifyTransaction is called before appending a transactional batch; pr holds the batch's first sequence. If it
-// returns producerstate.NoGuard, no verification is needed. Otherwise the caller must confirm with the transaction
-// coordinator that this partition is in the transaction, and then append with the guard.
+// VerifyTransaction is called before appending a transactional batch; pr holds the batch's producer id, epoch and first
+// sequence number. If it returns producerstate.NoGuard, no verification is needed. Otherwise the caller must confirm
+// with the transaction coordinator that this partition is in the transaction, and then append with the guard.
 //
-// startAtZero is set for clients that use transaction version 2. For them the broker itself adds the partition to
-// the transaction, so it contacts the coordinator even if verification is disabled.
+// startAtZero is set for clients that use transaction version 2. For them the broker itself adds the partition to the
+// transaction, so it contacts the coordinator even if verification is disabled.
 //
 // It fails with ErrNotLeader, ErrOffline, ErrReadOnly or [producerstate.ErrInvalidEpoch].
 func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now time.Time) (producerstate.Guard, error) {
@@ -98,8 +98,8 @@ func (p *Partition) AppendInEpoch(epoch model.Epoch, b record.Batch, now time.Ti
 	return p.append(b, appendConditions{acksAll: true, epoch: epoch, check: producerstate.CheckOptions{Origin: producerstate.Coordinator}}, now)
 }
 
-// Replay calls each for every batch in the log, committed or not, and returns the log end offset. A batch is valid
-// only during the call.
+// Replay calls the callback for every batch in the log, committed or not, and returns the log end offset. A batch is
+// valid only during the call.
 func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) {
 	log := p.Log()
 	end := log.End()

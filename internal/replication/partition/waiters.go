@@ -32,15 +32,15 @@ func NewFetchWait(waker Waker, bytes int64, i Isolation) *FetchWait {
 	return n
 }
 
-// Ended reports whether a consumer's wait was canceled with End, or has been satisfied. A partition ends the wait under its
-// lock, before it calls Wake, so a caller that has seen the change also sees the end.
+// Ended reports whether a consumer's wait was canceled with End, or has been satisfied. A partition ends the wait under
+// its lock, before it calls Wake, so a caller that has seen the partition's new state also sees that the wait has ended.
 func (n *FetchWait) Ended() bool { return n.ended.Load() }
 
 // End cancels a consumer's wait without taking any partition's lock, which a hung disk may hold. Each partition removes the
 // wait later, and may wake it once more.
 func (n *FetchWait) End() { n.ended.Store(true) }
 
-// credit counts bytes that have become readable.
+// credit subtracts bytes that have become readable, and reports whether the fetch now has enough.
 func (n *FetchWait) credit(bytes int64) bool { return n.bytes.Add(-bytes) <= 0 }
 
 // waiters holds the requests that wait on one partition. Its methods run under the partition's lock and collect the
@@ -136,7 +136,8 @@ func (s *waiters) creditConsumers(bytes int64, stable stableGain, w *wakeList) {
 		if n.isolation == ReadCommitted && stable == gainNone {
 			return false
 		}
-		if !(n.isolation == ReadCommitted && stable == gainUnknown) && !n.credit(bytes) {
+		mustReadAgain := n.isolation == ReadCommitted && stable == gainUnknown
+		if !mustReadAgain && !n.credit(bytes) {
 			return false
 		}
 		n.End()
