@@ -13,13 +13,13 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// appliedFile stores the metadata offset up to which the node has created its assigned partition directories. It
-// has the format of Kafka's checkpoint files. It is not part of the marks file, which is far larger, because each topic
-// creation waits for it.
+// appliedFile stores the metadata offset up to which the node has created its assigned partition directories. It has the
+// format of Kafka's checkpoint files. Each topic creation waits for this file to be written, so it is separate from the
+// far larger file of recovery points.
 const appliedFile = "barnabas-applied"
 
-// appliedKey is the key of the offset in appliedFile, and appliedSumKey is that of its checksum, which earlier releases
-// do not write.
+// appliedKey returns the key under which appliedFile stores the offset. appliedSumKey returns the key of the offset's
+// checksum, which earlier releases do not write.
 func appliedKey() model.Partition    { return model.Partition{Topic: metadata.LogTopic} }
 func appliedSumKey() model.Partition { return model.Partition{Topic: "checksum"} }
 
@@ -70,15 +70,15 @@ func readApplied(d *datadir.Dir) (end model.Offset, copied bool) {
 	return end, err == nil && !known
 }
 
-// shouldExist reports whether a partition that was created at the given metadata offset should already have a
-// directory on this disk. A partition from a metadata snapshot should. A log directory taken over from Kafka has no
-// applied offset, so its missing partitions are created, as Kafka does.
+// shouldExist reports whether a partition that was created at the given metadata offset should already have a directory
+// on this disk. That is assumed for a partition from a metadata snapshot, whose creation offset is unknown. A log
+// directory taken over from Kafka has no applied offset, so its missing partitions are created, as Kafka does.
 func (d *disk) shouldExist(created model.Offset) bool {
 	return d.appliedOffset > 0 && (created == model.NoOffset || created < d.appliedOffset)
 }
 
-// writeApplied records that all partitions assigned before end have directories here. It does nothing if a creation
-// failed, so that the next startup retries it.
+// writeApplied records that all partitions assigned before metadata offset end have directories here. It does nothing if
+// a partition could not be created, so that the next startup retries that partition.
 func (d *disk) writeApplied(end model.Offset) error {
 	if !d.allCreated() {
 		return nil
@@ -88,7 +88,8 @@ func (d *disk) writeApplied(end model.Offset) error {
 	return d.dir.WriteCheckpoint(appliedFile, appliedEntries(end))
 }
 
-// notePublished hands runAppliedWriter an image whose partitions have been created. The caller holds changing.
+// notePublished passes an image whose partitions have been created to runAppliedWriter, replacing any image that it has
+// not taken yet. The caller holds changing.
 func (r *Replicas) notePublished(image *metadata.Image) {
 	select {
 	case <-r.published:
@@ -97,9 +98,9 @@ func (r *Replicas) notePublished(image *metadata.Image) {
 	r.published <- image
 }
 
-// runAppliedWriter stores the applied offset after every metadata change, without delaying the change. A metadata log that
-// has lost its last records otherwise looks as if it never had them. Its node could then elect a lagging voter, which
-// would make the intact voter truncate those records too.
+// runAppliedWriter stores the applied offset in the background after every metadata change. At startup, that offset
+// reveals whether the metadata log has lost its last records. If the node did not notice such a loss, it could help
+// elect a lagging voter, which would make the intact voter truncate those records too.
 func (r *Replicas) runAppliedWriter(ctx context.Context) {
 	for {
 		select {

@@ -15,7 +15,7 @@ type checkpoints struct {
 	// highWatermarks is nil until all partitions have been scanned. unwritten means that the file is out of date.
 	highWatermarks datadir.Offsets
 	unwritten      bool
-	// loaded is the file's content at startup. It is used while highWatermarks is nil.
+	// loaded is the content of the high watermark file at startup. It is used while highWatermarks is nil.
 	loaded    datadir.Offsets
 	logStarts datadir.Offsets
 	mu        struct {
@@ -56,7 +56,8 @@ func (c *checkpoints) invalidate() {
 	c.writing.Unlock()
 }
 
-// markStale flags a partition that was added, was removed or got a new recovery point.
+// markStale makes the next high watermark checkpoint examine a partition, because it was added, was removed or got a new
+// recovery point.
 func (c *checkpoints) markStale(p model.Partition) {
 	c.mu.Lock()
 	c.mu.stale[p] = struct{}{}

@@ -122,7 +122,9 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 	pass := backgroundPass{limiter: &c.limiter, mustYield: c.owner.hasUnsyncedProducers, required: c.owner.requiredCompaction}
 	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: func(ctx context.Context, bytes int) error {
 		c.stats.BytesMoved.Add(uint64(bytes))
-		runtime.Gosched() // A pass over cached segments may never wait, and would keep requests off its processor for 10 ms at a time.
+		// Yield, because a pass over cached segments may never block, and would then delay requests on its processor by
+		// 10 ms at a time.
+		runtime.Gosched()
 		return pass.pace(ctx, bytes)
 	}}
 	for ctx.Err() == nil {
@@ -177,8 +179,8 @@ func (c *cleaner) reserveNext(ctx context.Context) (dirtyLog, context.Context, b
 	c.mu.Lock()
 	c.mu.busy[next.Partition] = &compactionPass{stop, make(chan struct{})}
 	c.mu.Unlock()
-	// A move that starts from now on stops this pass. If a move has already completed, the recovery point belongs to a
-	// log that the partition no longer uses.
+	// Check for a move again, now that the pass is registered. A move that starts later stops the pass itself. If a move
+	// has completed since the log was chosen, the recovery point belongs to a log that the partition no longer uses.
 	if c.owner.activeMove(next.ID) != nil || c.owner.lookupOpen(next.ID) != next.replica {
 		c.release(next)
 		return next, ctx, false
@@ -259,7 +261,7 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 	log := c.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
 	switch {
 	case err == nil && done.End <= x.dirt.From:
-		c.backOff(x, nil) // The dirty range is no longer cleanable.
+		c.backOff(x, nil) // The pass made no progress, because the dirty range is no longer cleanable.
 	case err == nil:
 		log.Info("log compacted", "from", x.dirt.From, "offset", done.End, "bytes", done.BytesIndexed+done.BytesRead, "freed", done.Freed,
 			"records", done.RecordsRead, "removed", done.RecordsRead-done.RecordsKept, "took", took)
@@ -288,7 +290,8 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 	}
 }
 
-// backOff puts a log in backoff. It reports true unless an error has already been logged for it.
+// backOff postpones the next pass over a log. It reports whether the caller should log err, which is the case unless the
+// previous backoff had an error too.
 func (c *cleaner) backOff(x dirtyLog, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

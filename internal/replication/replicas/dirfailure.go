@@ -32,7 +32,9 @@ func (d *disk) fail(err error) {
 	for _, x := range d.all() {
 		x.Fail(err)
 	}
-	d.dir.Disown() // Before the node exits, which it may do without closing anything.
+	// Disown the directory now, because the node may exit without closing it. Otherwise the next startup would trust its
+	// logs as after a kill.
+	d.dir.Disown()
 	d.owner.diskFailed(d)
 }
 
@@ -72,8 +74,8 @@ func (r *Replicas) online() (ids []model.UUID) {
 	return ids
 }
 
-// checkDiskError fails the disk if an error on one file indicates a disk failure. If no file descriptor is left to probe the
-// disk, the decision waits for the next error.
+// checkDiskError fails the disk if an error on one file indicates a disk failure. If the error is inconclusive, it
+// probes the disk. If no file descriptor is left for the probe, the disk stays online until the next error.
 func (d *disk) checkDiskError(err error) {
 	if err == nil || isShortage(err) || d.failure() != nil {
 		return

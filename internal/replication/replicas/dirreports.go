@@ -145,7 +145,8 @@ func (r *Replicas) sendDirAssignments(ctx context.Context, indexes []controller.
 func (r *Replicas) changedDirAssignments() (moved []controller.Placement) {
 	image := r.image.Load()
 	r.mu.RLock()
-	parts := maps.Clone(r.mu.parts) // Clone, because a hung disk can block querying a partition.
+	// Work on a copy, because querying a partition can block on a hung disk, and must not hold the table's lock.
+	parts := maps.Clone(r.mu.parts)
 	r.mu.RUnlock()
 	for p, x := range parts {
 		t := image.Topic(p.Topic)

@@ -22,17 +22,17 @@ type disk struct {
 	owner           *Replicas
 	dir             *datadir.Dir
 	flusher         *flusher
-	device          *commitlog.Device // Shared by the directories on one file system.
+	device          *commitlog.Device // The I/O scheduler, shared by all directories on one file system.
 	partitionCount  atomic.Int64      // Number of partitions here.
 	planned         int64             // Partitions assigned here but not created yet; guarded by the partition table's lock.
 	needsSync       atomic.Bool       // Startup found partition directories that may not be durable.
 	reassignedLogs  atomic.Int64      // Logs that load renamed to -stray because their partitions were reassigned.
 	failureReported atomic.Bool       // The failure has been reported to the controller.
 	loggedFull      bool              // The maintenance loop has logged that the disk is full.
-	compactedBytes  atomic.Int64      // Of the appends to compacted logs since startup.
+	compactedBytes  atomic.Int64      // Bytes appended to compacted logs since startup.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
-	// appliedTurn holds the highest offset passed to writeApplied, except during a write.
+	// appliedTurn serializes writeApplied. Between writes, it holds the highest offset that was passed to writeApplied.
 	appliedTurn chan model.Offset
 	// failed is nil while the disk is usable. It is atomic because it is also read under the partition table's
 	// lock.
@@ -148,7 +148,8 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	if !found {
 		return o
 	}
-	// Startup may open a log more than once, and recovery must decide the same each time.
+	// Take the topic's settings from the metadata here, because startup may open a log more than once, and recovery must
+	// decide the same each time.
 	image := d.owner.image.Load()
 	if t := image.Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
 		cfg, err := d.owner.topicConfig(image, p.Topic)
@@ -190,7 +191,7 @@ func (d *disk) retire(x *replica) error {
 func (d *disk) closeRetired(x *replica) {
 	d.partitionCount.Add(-1)
 	if err := x.Close(); err != nil {
-		// Harmless: a full disk has no space for the indexes.
+		// This is harmless. It happens if a full disk has no space to write the indexes.
 		d.owner.opts.Log.Debug("cannot close deleted log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 	}
 	d.recoveryPoints.forgetGrown(x.Partition)
@@ -226,8 +227,9 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 	return nil
 }
 
-// recordOwner lets the next incarnation tell whether only this process died. A node that is alone does not spend a sync of
-// its start on that: it has no replica to be compared with until a second broker registers.
+// recordOwner marks the directory as owned by this incarnation, so that the next one can tell a killed process from a
+// power failure. In a single-broker cluster the mark is not written at once, to keep startup fast: until a second broker
+// registers, there is no other replica to compare logs with.
 func (d *disk) recordOwner(image *metadata.Image) {
 	d.failUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), image.BrokerCount() > 1))
 }
@@ -243,12 +245,15 @@ func (d *disk) close(brokerEpoch int64) error {
 	var unrecorded error
 	d.each(func(x *replica) {
 		if x.Err() != nil {
-			// The marker vouches for every log, so the exception is recorded in the log itself.
+			// The clean shutdown marker covers all logs of the directory, so an offline log must record by itself that
+			// it may be incomplete.
 			unrecorded = errors.Join(unrecorded, x.Log().RecordDoubt("it was offline when the broker stopped"))
 		} else if d.recoveryPoints.isStale(x) {
 			stale = append(stale, x)
 		}
 	})
+	// The recovery points and checkpoints come first and the clean shutdown marker last. The marker makes the next
+	// startup trust the logs, so everything that it covers must be durable.
 	err := d.recoveryPoints.take(stale, len(stale))
 	if err == nil {
 		err = d.recoveryPoints.write(true)
@@ -258,12 +263,13 @@ func (d *disk) close(brokerEpoch int64) error {
 		err = errors.Join(d.checkpoints.writeHighWatermarks(), d.checkpoints.writeLogStarts())
 	}
 	d.checkDiskError(err)
+	// Close the journal before the logs. It syncs the logs that rely on it, and would treat a closed log as deleted.
 	err = errors.Join(err, d.journal.close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
 	if err == nil && unrecorded == nil && d.failure() == nil {
 		err = d.dir.WriteCleanShutdown(brokerEpoch)
 	} else {
-		d.dir.Disown() // Otherwise the next start would trust the logs as after a kill.
+		d.dir.Disown() // Otherwise the next startup would assume that only the process was killed, and would trust the logs.
 	}
 	if err = errors.Join(err, d.dir.Close()); err != nil {
 		return fmt.Errorf("close %s: %w", d.dir.Path(), err)

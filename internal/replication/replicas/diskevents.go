@@ -25,7 +25,7 @@ func (d *disk) OutOfSpace() { d.dir.NoteNoSpace() }
 
 // BeginAppend implements [partition.Disk].
 func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
-	if awaited && !cfg.FsyncAcks { // The flusher reports the others.
+	if awaited && !cfg.FsyncAcks { // Appends with durability=fsync reach the scheduler through the flusher.
 		d.device.NoteUnsynced()
 	}
 	if cfg.Compact {

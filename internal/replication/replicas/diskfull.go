@@ -48,7 +48,8 @@ func (d *disk) retryPartitions() error {
 	image := r.image.Load()
 	for p, found := range retryable {
 		x, t := r.lookup(p), image.Topic(p.Topic)
-		if x == nil || t == nil || x.id != t.ID || x.disk != d || !isShortage(x.err) {
+		stillHere := x != nil && t != nil && x.id == t.ID && x.disk == d
+		if !stillHere || !isShortage(x.err) {
 			continue // The partition's topic was deleted.
 		}
 		if found {

@@ -22,13 +22,14 @@ type flusher struct {
 		lockorder.Mutex[lockorder.Dirty]
 		dirty   []*partition.Partition
 		awaited chan struct{} // See nextFlush; nil if there are no waiters.
-		// paced are the partitions that a lane has. The value is true if the partition has become dirty again.
+		// paced are the partitions whose sync was passed to a lane and has not finished. The value is true if the
+		// partition has become dirty again since.
 		paced map[*partition.Partition]bool
 	}
 	bulk, catchUp pacedLane
 	wake          chan struct{}
 	heartbeat     chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
-	// Reused for the next group.
+	// These slices are reused for each group, to avoid allocations.
 	group              []*partition.Partition
 	syncs, unjournaled []pendingSync
 }
@@ -100,10 +101,10 @@ func (f *flusher) flush() {
 	f.catchUp.flush()
 }
 
-// flushLive syncs the small appends of one group.
+// flushLive takes one group of dirty partitions. It syncs those with small appends itself, and passes the others to the lanes.
 func (f *flusher) flushLive() {
 	if lanesAreBusy := f.takeGroup(); len(f.group) == 0 && lanesAreBusy {
-		return // A lane notifies the waiters when it is done. If they were notified now, they would only ask again.
+		return // Do not notify the waiters, who would only ask again. The lane notifies them when its sync is done.
 	}
 	defer f.notifyWaiters()
 	f.syncs = slices.DeleteFunc(f.beginSyncs(f.group, f.syncs[:0]), f.passToLane)
@@ -115,7 +116,7 @@ func (f *flusher) flushLive() {
 	f.unjournaled = d.journal.sync(f.syncs, f.unjournaled[:0])
 	finishSyncs(f.unjournaled, d.flushAtOnce)
 	took := d.owner.opts.Now().Sub(began)
-	if newBytes > 0 { // A lane may have synced them already.
+	if newBytes > 0 { // The group may have no new bytes if a lane has synced them already.
 		d.device.ObserveLive(newBytes, took)
 	}
 	f.recordGroup(took, newBytes, len(f.syncs))
@@ -123,7 +124,8 @@ func (f *flusher) flushLive() {
 	clear(f.unjournaled)
 }
 
-// takeGroup moves the dirty partitions to f.group, except for those that a lane has. It reports whether there are any such.
+// takeGroup moves the dirty partitions to f.group, except for those that a lane is syncing. It reports whether the lanes
+// have any partitions.
 func (f *flusher) takeGroup() (lanesAreBusy bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -141,7 +143,7 @@ func (f *flusher) takeGroup() (lanesAreBusy bool) {
 	return true
 }
 
-// beginSyncs appends to syncs one for each partition that is still online on this disk.
+// beginSyncs begins a sync for each partition of the group that is still online on this disk, and appends it to syncs.
 func (f *flusher) beginSyncs(group []*partition.Partition, syncs []pendingSync) []pendingSync {
 	if f.disk.failure() != nil {
 		return syncs
@@ -158,7 +160,7 @@ func (f *flusher) beginSyncs(group []*partition.Partition, syncs []pendingSync) 
 	return syncs
 }
 
-// passToLane gives a sync to a lane unless it is live, and reports whether it did.
+// passToLane passes a large sync to a lane, and reports whether it did. Small syncs stay with the flusher.
 func (f *flusher) passToLane(x pendingSync) bool {
 	if !f.isLarge(x) {
 		return false
@@ -171,12 +173,14 @@ func (f *flusher) passToLane(x pendingSync) bool {
 	return true
 }
 
-// bulkMemory is how long after a paced sync a log's appends count as large from a quarter of the usual size. Otherwise the first
-// batch of each burst of a bulk producer would go to the journal, and hold up the live appends there.
+// bulkMemory is how long a log counts as a bulk producer's after a lane has synced it. During that time, its appends
+// count as large from a quarter of largeAppend. Otherwise the first batch of each burst would go to the journal, and
+// delay the small appends there.
 const bulkMemory = time.Second
 
-// isLarge reports whether a log's new bytes are synced by a lane. A burst on a log that already has much journaled data is not,
-// because its producers would have to wait for all that data.
+// isLarge reports whether a log's new bytes should be synced by a lane instead of the journal. A large append still goes
+// to the journal if the log has much data that is durable only there. Syncing the log's own file would make its
+// producers wait for all that data.
 func (f *flusher) isLarge(x pendingSync) bool {
 	n := x.syncing.NewBytes
 	if n < largeAppend/4 {
@@ -209,7 +213,7 @@ func (f *flusher) notifyWaiters() {
 	}
 }
 
-// finishSyncs syncs logs in their own files.
+// finishSyncs syncs logs in their own files, without the journal, and reports the results to their partitions.
 func finishSyncs(some []pendingSync, flush func([]*commitlog.PendingSync) []error) {
 	if len(some) == 0 {
 		return
@@ -223,8 +227,9 @@ func finishSyncs(some []pendingSync, flush func([]*commitlog.PendingSync) []erro
 	}
 }
 
-// syncFSLogs is the number of logs from which flushAtOnce syncs the whole file system. That also writes everything that
-// waits for the writeback or has durability=os, so it pays only if the syncs of single files would take long.
+// syncFSLogs is the minimum number of logs for which flushAtOnce syncs the whole file system. Such a sync also writes
+// all journaled data and all data with durability=os. It is therefore worthwhile only if syncing the files one by one
+// would take long.
 const syncFSLogs = 128
 
 // flushAtOnce makes logs durable as fast as it can, and returns an error or nil for each.
@@ -238,8 +243,8 @@ func (d *disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
 	return commitlog.FlushAll(syncs, &commitlog.Pacer{})
 }
 
-// syncFS syncs the whole file system. It handles an error at once, because later syncs of single files may not report it
-// again, and the writeback would then recycle journal files that are still needed.
+// syncFS syncs the whole file system. It checks an error for a disk failure at once, because later syncs of single files
+// may not report that error again. The writeback would then recycle journal files that are still needed.
 func (d *disk) syncFS() error {
 	err := d.dir.SyncFS()
 	d.checkDiskError(err)

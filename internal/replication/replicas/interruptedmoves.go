@@ -12,7 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// This file resolves, at startup, the moves that a process exit interrupted. See move.
+// This file resolves, at startup, the log directory moves that a process exit interrupted. The steps of a move are
+// described in move.go.
 
 // foundLog is a log's directory found on a disk.
 type foundLog struct {
@@ -99,7 +100,8 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bo
 	}
 	assignedDir := r.assignedDir(t.Partitions[p.Index])
 	if d := r.diskByID(from); moved && d != nil && d.loadErr == nil {
-		// The old log was renamed, but after a kill the rename may not be durable.
+		// The move has renamed its old log, but after a kill the rename may not be durable. Sync it before the note of
+		// the move is cleared.
 		if err := d.dir.SyncEntries(); err != nil {
 			d.failUnlessTransient("sync", err)
 		} else {
@@ -107,7 +109,10 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bo
 		}
 		return true
 	}
-	if d := r.diskByID(assignedDir); assignedDir.IsZero() || d != nil && d.loadErr == nil || d == nil && len(r.opts.Unusable) == 0 {
+	d := r.diskByID(assignedDir)
+	isReadable := d != nil && d.loadErr == nil
+	wasRemoved := d == nil && len(r.opts.Unusable) == 0
+	if assignedDir.IsZero() || isReadable || wasRemoved {
 		return true
 	}
 	r.opts.Log.Error("partition offline: it is assigned to an offline log directory, and the replica found here may be stale; to use this replica, remove the offline directory from log.dirs",
@@ -161,7 +166,7 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 			return []foundLog{best}
 		}
 	}
-	// Deleted records stay deleted, whichever log recorded the deletion.
+	// Use the highest log start offset of all the directories, so that deleted records stay deleted.
 	best.disk.failUnlessTransient("start", best.disk.raiseStart(p, start))
 	for _, f := range fs {
 		if f != best {
@@ -251,10 +256,11 @@ func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLo
 	taken := false
 	for _, f := range fs {
 		id, known, err := f.disk.dir.TopicID(f.Name)
+		isSameTopic := err == nil && known && t != nil && id == t.ID
 		switch {
-		case err == nil && known && t != nil && id == t.ID && diskOf == nil:
+		case isSameTopic && diskOf == nil:
 			r.opts.Log.Warn("keeping a directory of an offline partition unchanged", "dir", f.path())
-		case err == nil && known && t != nil && id == t.ID && diskOf != f.disk && f.disk.recovery.HasPoints && !taken:
+		case isSameTopic && diskOf != f.disk && f.disk.recovery.HasPoints && !taken:
 			taken = true
 			r.enqueueMove(&move{partition: p, to: f.disk, name: f.Name})
 		default:

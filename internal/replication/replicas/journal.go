@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	// largeAppend is the size from which a log's new bytes are synced in its own file. Writing them a second time would
-	// take longer than the two writes of file system metadata that the journal saves.
+	// largeAppend is the size from which a log's new bytes are synced in the log's own file instead of the journal. The
+	// journal saves two writes of file system metadata, but writes the data twice, which takes longer from this size on.
 	largeAppend = 256 << 10
-	// maxFrame is the size at which a frame is written although the group has more entries. It limits memory.
+	// maxFrame limits the memory of a journal frame. A frame of this size is written even if the group has more entries.
 	maxFrame = 4 << 20
-	// fastWrite lies between the latencies of a local SSD and of a cloud volume.
+	// fastWrite is the write latency below which a disk counts as fast. It lies between the latencies of a local SSD and
+	// of a cloud volume.
 	fastWrite = 400 * time.Microsecond
 )
 
@@ -27,34 +28,37 @@ const (
 //	free ──the flusher needs room──▶ current ──it is full or old──▶ used ──its logs are synced──▶ free
 type journal struct {
 	disk  *disk
-	limit int64 // The most bytes that all files may have.
+	limit int64 // The maximum total size of the journal's files.
 	mu    struct {
 		lockorder.Mutex[lockorder.Journal]
-		// used are the files with frames, the oldest first. current is the last of them, or nil.
+		// used are the files with frames, oldest first, and free are those that are ready for new frames. current is the
+		// last of the used files if it accepts more frames, and nil otherwise.
 		free, used []*journalFile
 		current    *journalFile
-		// writing is the file that the flusher is writing, which may have stopped being current since it began.
+		// writing is the file that the flusher is writing, or nil. It may have stopped being current since the write began.
 		writing *journalFile
-		// large are logs with at least writebackBytes that only the journal has made durable.
+		// large are the logs with at least writebackBytes of data that is durable only in the journal.
 		large map[*commitlog.Log]struct{}
 	}
-	// fast is set once a write has taken less than fastWrite. Only the best time describes the disk and not the load.
+	// fast is set once any write has taken less than fastWrite. The best time is used because slower writes reflect the
+	// load and not the disk.
 	fast atomic.Bool
-	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
-	// unchanged for the next startup. unrestored holds those entries.
+	// incomplete is set if startup could not restore all entries. The journal is then not used, and its files are left
+	// for the next startup. unrestored holds those entries. Both fields are written only at startup.
 	incomplete bool
 	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
-	// damage is why any log may lack entries of the journal that startup found, or "".
+	// damage describes the damage that startup found in the journal, or is "". If it is set, any log may lack records.
 	damage string
 	// Owned by the flusher.
 	frame   datadir.Frame
 	inFrame []pendingSync
 }
 
-// journalFile belongs to the flusher while it is current or being written, and to the writeback while it is only used.
+// journalFile is one file of the journal. The flusher owns it while it is current or being written. After that, the
+// writeback owns it until it is free again.
 type journalFile struct {
 	*datadir.JournalFile
-	endOffsets map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
+	endOffsets map[*commitlog.Log]model.Offset // For each log with entries in this file, the end offset of its last entry.
 	since      time.Time                       // When it became current or free. The journal's lock guards it.
 }
 
@@ -62,7 +66,8 @@ func (j *journal) init(d *disk) {
 	j.disk, j.limit, j.mu.large = d, d.dir.JournalLimit(), map[*commitlog.Log]struct{}{}
 }
 
-// sync completes the syncs of a group that belong in the journal, and appends the others to rest.
+// sync makes the small syncs of a group durable through the journal. It appends the other syncs to rest, and the caller
+// must sync those in their own files.
 func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 	var f *journalFile
 	usable := j.isUsable()
@@ -73,7 +78,9 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 			rest = append(rest, *x)
 			continue
 		}
-		if size := datadir.EntrySize(r.ID, x.syncing.NewBytes); f == nil || size > j.frame.Room() || j.frame.Size() >= maxFrame {
+		size := datadir.EntrySize(r.ID, x.syncing.NewBytes)
+		needsNewFrame := f == nil || size > j.frame.Room() || j.frame.Size() >= maxFrame
+		if needsNewFrame {
 			rest = j.finishFrame(f, rest)
 			f = j.beginFrame(size)
 		}
@@ -88,7 +95,7 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 
 func (j *journal) isUsable() bool { return !j.incomplete && j.disk.failure() == nil }
 
-// suits reports whether a log's new bytes are few enough for the journal's files.
+// suits reports whether a log's new bytes are small enough for the journal: less than a quarter of its largest file.
 func (j *journal) suits(newBytes int64) bool { return newBytes < j.maxFileBytes()/4 }
 
 // beginFrame starts a frame with room for an entry of the given size, and returns its file or nil. If the writeback has
@@ -132,9 +139,12 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 		return rest
 	}
 	if err := j.timeWrite(func() error { return f.Write(&j.frame) }); err != nil {
-		j.disk.checkDiskError(err) // On a full disk the logs may still sync, as their space is already allocated.
+		// The caller syncs the logs' own files instead. That may work even on a full disk, because their space is already allocated.
+		j.disk.checkDiskError(err)
 		return append(rest, j.inFrame...)
 	}
+	// The frame is durable, so its appends may now be acknowledged. Each log is recorded in endOffsets before
+	// releaseFile lets the writeback see the file, which would otherwise recycle it as unneeded.
 	for _, x := range j.inFrame {
 		l := x.syncing.Log
 		f.endOffsets[l] = x.syncing.End()
@@ -147,7 +157,7 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 	return rest
 }
 
-// timeWrite learns from a durable write whether the disk is fast.
+// timeWrite runs a durable write, and sets j.fast if it took less than fastWrite.
 func (j *journal) timeWrite(write func() error) error {
 	began := j.disk.owner.opts.Now()
 	err := write()
@@ -157,7 +167,7 @@ func (j *journal) timeWrite(write func() error) error {
 	return err
 }
 
-// releaseFile ends what claimFile began, and queues large logs for the writeback.
+// releaseFile gives up the file that claimFile returned, and queues the given logs for the writeback.
 func (j *journal) releaseFile(large []*commitlog.Log) {
 	clear(j.inFrame)
 	j.inFrame = j.inFrame[:0]
@@ -184,7 +194,7 @@ func (j *journal) close() error {
 	return j.disk.dir.RemoveJournal()
 }
 
-// abandon closes the files as they are.
+// abandon closes the journal's files without removing them or syncing any log.
 func (j *journal) abandon() {
 	for _, f := range slices.Concat(j.mu.free, j.mu.used) {
 		f.Close()

@@ -13,16 +13,17 @@ import (
 // This file has the writeback's side of the journal: it adds files and recycles them.
 
 const (
-	// The first file has minJournalFileBytes, so that it is ready at once. Each further file doubles the journal, until the
-	// files are so large that fullJournalFiles of them would reach the limit.
+	// The first journal file has minJournalFileBytes, so that it is created quickly. Each further file doubles the
+	// journal's size, up to a file size of the journal's limit divided by fullJournalFiles.
 	minJournalFileBytes = 32 << 10
 	fullJournalFiles    = 16
-	// speedProbes is how often the first file's header is rewritten to time the disk, because large appends write no frames.
+	// speedProbes is how many times the first file's header is rewritten to measure the disk's latency. Frames alone may
+	// never measure it, because large appends bypass the journal.
 	speedProbes = 3
-	// journalMaxAge is how long after its first frame the logs of a file are synced at the latest.
+	// journalMaxAge is the longest time between a file's first frame and the sync of the logs that rely on the file.
 	journalMaxAge = time.Minute
-	// journalEraseAge is how long a free file keeps its discarded records, which may have been deleted from their logs.
-	// Under load, new frames overwrite them sooner.
+	// journalEraseAge is how long a free file may keep its old frames before they are erased. They may hold records that
+	// have since been deleted from their logs. Under load, new frames overwrite them sooner.
 	journalEraseAge = 2 * time.Minute
 )
 
@@ -48,7 +49,8 @@ func (j *journal) grow(waitingBytes int64) (bool, error) {
 	used, free, files := j.usage()
 	size := min(max(used+free, minJournalFileBytes, 2*waitingBytes), j.maxFileBytes())
 	wanted := waitingBytes > 0 || free < size/2 && d.partitionCount.Load() > 0
-	if !wanted || used+free+size > j.limit || files == datadir.MaxJournalFiles || d.dir.RejectsAppends() || d.dir.LowOnSpace() {
+	atLimit := used+free+size > j.limit || files == datadir.MaxJournalFiles
+	if !wanted || atLimit || d.dir.RejectsAppends() || d.dir.LowOnSpace() {
 		return false, nil
 	}
 	pacer := d.writeback.pacer()
@@ -74,7 +76,8 @@ func (j *journal) oldest(now time.Time) (f *journalFile, aged bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	mustErase := func(f *journalFile) bool { return !f.IsErased() && now.Sub(f.since).Abs() >= journalEraseAge }
-	if i := slices.IndexFunc(j.mu.free, mustErase); i >= 0 { // Recycling a file again erases it.
+	if i := slices.IndexFunc(j.mu.free, mustErase); i >= 0 {
+		// Move the file back to the used ones, because recycling it a second time erases it.
 		j.mu.used = slices.Insert(j.mu.used, 0, j.mu.free[i])
 		j.mu.free = slices.Delete(j.mu.free, i, i+1)
 	}
@@ -91,11 +94,12 @@ func (j *journal) oldest(now time.Time) (f *journalFile, aged bool) {
 	return f, aged
 }
 
-// recycle frees the file that oldest returned.
+// recycle discards the frames of the file that oldest returned, and makes it a free file. No log may rely on it any more.
 func (j *journal) recycle(f *journalFile) error {
 	_, _, files := j.usage()
 	pacer := j.disk.writeback.pacer()
 	defer pacer.Pause()
+	// Discard the frames on disk before the file is listed as free, because the flusher may write to it from then on.
 	if err := f.Recycle(files, pacer.Turn); err != nil {
 		return err
 	}
@@ -122,10 +126,11 @@ func (f *journalFile) unsyncedLogs(n int) (logs []*commitlog.Log) {
 	return logs
 }
 
-// isNeeded reports whether any log relies on the file. An offline log does until it is rebuilt or the broker restarts.
+// isNeeded reports whether any log has records that are durable only in this file. An offline log cannot be synced, so
+// it needs the file until it is rebuilt or the broker restarts.
 func (f *journalFile) isNeeded() bool { return len(f.unsyncedLogs(1)) > 0 || len(f.endOffsets) > 0 }
 
-// takeLargeLog returns one of the logs that the flusher found large, or nil.
+// takeLargeLog removes and returns one of the logs with at least writebackBytes of journaled data, or nil.
 func (j *journal) takeLargeLog() *commitlog.Log {
 	j.mu.Lock()
 	defer j.mu.Unlock()

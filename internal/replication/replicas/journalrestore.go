@@ -13,6 +13,7 @@ import (
 // restore replays the journal into the logs, before anything else opens them, and then removes it.
 func (j *journal) restore() error {
 	d := j.disk
+	// The journal counts as incomplete until every step has succeeded, so that an early return keeps its files.
 	j.incomplete = true
 	contents, err := d.dir.ReadJournal()
 	if err != nil {
@@ -41,6 +42,7 @@ func (j *journal) restore() error {
 	if logs > 0 {
 		d.owner.opts.Log.Info("records restored from the journal", "dir", d.dir.Path(), "logs", logs, "bytes", bytes)
 	}
+	// The restored records must be durable in their logs before the journal, their only other copy, is removed.
 	if syncAll != nil {
 		err = syncAll()
 	}
@@ -51,7 +53,8 @@ func (j *journal) restore() error {
 	return d.dir.RemoveJournal()
 }
 
-// doubtAllLogs makes restore open every log and record a doubt, because the lost entries may have been any log's.
+// doubtAllLogs handles a damaged journal. The lost entries may belong to any log, so it makes restore open every log and
+// set its [commitlog.Log.Doubt].
 func (j *journal) doubtAllLogs(damage error) error {
 	d := j.disk
 	d.owner.opts.Log.Error("the journal is damaged, so logs may lack their newest records", "dir", d.dir.Path(), "err", damage)

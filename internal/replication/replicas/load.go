@@ -37,7 +37,7 @@ func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadat
 		return err
 	}
 	logAtLevel := d.owner.opts.Log.Info
-	if d.recovery.Clean || len(logs) == 0 { // The normal case.
+	if d.recovery.Clean || len(logs) == 0 { // A clean start is normal, and not worth an Info line.
 		logAtLevel = d.owner.opts.Log.Debug
 	}
 	logAtLevel("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
@@ -45,8 +45,8 @@ func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadat
 	return nil
 }
 
-// recoveryWorkers returns how many logs to open at a time. After a crash, each takes a series of small reads from a cold
-// disk, and a cloud volume reaches its limit only with many of those in flight.
+// recoveryWorkers returns how many logs to open at a time. It is higher after a crash: each log then needs a series of
+// small reads from a cold disk, and a cloud volume reaches its full throughput only with many reads in flight.
 func (d *disk) recoveryWorkers() int {
 	const logsPerThread = 4
 	if d.recovery.Clean {
@@ -75,12 +75,14 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	log := d.owner.opts.Log
 	if l.Kind != datadir.Live {
 		id, known, _ := d.dir.TopicID(l.Name) // A stray log without a readable id is kept.
-		if l.Kind == datadir.Deleted || l.Kind == datadir.Stray && known && d.owner.wasRemoved(id) {
+		isStrayOfDeletedTopic := l.Kind == datadir.Stray && known && d.owner.wasRemoved(id)
+		if l.Kind == datadir.Deleted || isStrayOfDeletedTopic {
 			d.retention.removeLater(l.Name)
 		}
 		return
 	}
 	id, known, err := d.topicID(l.Partition)
+	isReassigned := t == nil && known && image.TopicByID(id) != nil
 	switch {
 	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created) && d.isEmptyLog(l.Name):
 		// The power failed while the directory was being created, so it never held a record.
@@ -93,7 +95,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		if t != nil {
 			d.owner.markOffline(d, l.Partition, t.ID, err)
 		}
-	case t == nil && known && image.TopicByID(id) != nil:
+	case isReassigned:
 		d.renameReassigned(l)
 	case t == nil || known && id != t.ID:
 		d.renameStray(l, id, known)

@@ -23,7 +23,8 @@ type LogInDir struct {
 	Bytes     int64
 	// RemoteBytes is the size of the partition's records in remote storage. Only the leader knows it; elsewhere it is 0.
 	RemoteBytes int64
-	// Lag is the offset lag: of a future replica behind the log, or of a log behind the high watermark.
+	// Lag is a number of offsets. For a future replica it is the distance to the log's end. For a log it is the distance
+	// to the high watermark.
 	Lag int64
 	// Future means that this is a future replica, which will replace the log.
 	Future bool

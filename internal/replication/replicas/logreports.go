@@ -27,10 +27,12 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 			if x == nil || x.id != t.ID {
 				continue
 			}
-			// Once another replica leads, a broken one gives up its place in the ELR, so that it may start empty.
+			// A broken replica that is in the ELR (eligible leader replicas) reports its log as lost once another
+			// replica leads. The controller then removes it from the ELR, which allows it to start empty.
 			abandoned := slices.Contains(p.ELR, r.opts.Self) && !p.AwaitsElection() &&
 				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.awaitsRebuild(name))
-			if !p.AwaitsElection() && !abandoned && (x.err != nil || !x.HasLossOrConflict()) {
+			needsReport := p.AwaitsElection() || abandoned || x.err == nil && x.HasLossOrConflict()
+			if !needsReport {
 				continue
 			}
 			r.hasReports.Store(true)
@@ -127,7 +129,8 @@ func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 			message = "truncated committed records that the leader has compacted"
 		}
 		r.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
-		// The old checkpoint would mark the replacement records as committed.
+		// Write the checkpoint now. After a crash, its old high watermark would mark the records that replace the
+		// truncated ones as committed.
 		d.checkpoints.markStale(p.ID)
 		d.failUnlessTransient("high watermark checkpoint", d.checkpoints.writeHighWatermarks())
 	}

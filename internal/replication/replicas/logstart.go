@@ -54,7 +54,7 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 	defer d.recoveryPoints.taking.Unlock()
 	todo := d.logStartsToPersist(mine)
 	if len(todo) == 0 {
-		return // A concurrent call has already written them.
+		return // A concurrent call has already written these log start offsets.
 	}
 	kept := make([]model.Offset, len(todo))
 	for i, x := range todo {
@@ -70,6 +70,7 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 	d.recoveryPoints.mu.Unlock()
 	for i, x := range todo {
 		if errs[i] == nil {
+			// Report the offset that was read before the write. The current one may be higher, and not durable yet.
 			x.LogStartPersisted(kept[i])
 		} else if mine[x] {
 			failed[x.ID] = errs[i]
@@ -79,14 +80,15 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 	}
 }
 
-// logStartsToPersist returns all pending replicas, or nil if none of mine is still pending.
+// logStartsToPersist returns all replicas with a pending log start offset. It returns nil if none of the caller's own
+// replicas (mine) is still pending.
 func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 	d.recoveryPoints.mu.Lock()
 	defer d.recoveryPoints.mu.Unlock()
 	waits := false
 	for p, x := range d.recoveryPoints.mu.starts {
 		if !mine[x] && d.replicaOf(x.Partition) == nil {
-			delete(d.recoveryPoints.mu.starts, p) // Its topic was deleted and no caller waits for it.
+			delete(d.recoveryPoints.mu.starts, p) // The replica's topic was deleted, and no caller waits for the result.
 			continue
 		}
 		waits = waits || mine[x]
@@ -104,7 +106,7 @@ func (d *disk) writeLogStarts(moved []*replica) []error {
 	err := d.failure()
 	errs, stored := make([]error, len(moved)), make([]error, len(moved))
 	if err == nil {
-		for i, x := range moved { // The logs' states come first, so that the recovery points name their revisions.
+		for i, x := range moved { // Store each log's state first, so that the recovery point refers to the new revision of that state.
 			stored[i] = ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}
 		errs = d.recoveryPoints.takeBatch(moved, d.recoveryPoints.finishAtOnce)

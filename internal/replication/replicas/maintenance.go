@@ -12,7 +12,8 @@ import (
 
 // Periods of the maintenance loop's work that Kafka has no setting for.
 const (
-	// These limit how much recovery must read after a crash; see dueByBytes.
+	// These intervals and sizes decide when recovery points are taken, which limits how much recovery must read after a
+	// crash. See dueByBytes.
 	recoveryPointInterval    = 5 * time.Second
 	recoveryPointBytes       = 64 << 20
 	recoveryPointBytesPerLog = 4 << 20

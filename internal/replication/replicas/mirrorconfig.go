@@ -25,6 +25,7 @@ func applyMirroring(c *config.Topic, t *metadata.MirrorTopic, overrides map[stri
 			return
 		}
 	}
-	// The copied retention must not apply yet, because it would empty the mirror while the source is lost.
+	// Disable the retention settings that were copied from the source, and follow the source's log start offset instead.
+	// If the source is lost, local retention would otherwise empty the mirror.
 	c.Mirror.FollowsLogStart, c.Retention, c.RetentionBytes, c.TopicBytes = true, -time.Millisecond, -1, -1
 }

@@ -51,7 +51,8 @@ const (
 	moveStepBytes = 1 << 20
 	// moveSyncBytes is the number of bytes copied between syncs, which keeps the final sync short.
 	moveSyncBytes = 64 << 20
-	// moveCaughtUpBytes is the step size below which the future replica counts as caught up.
+	// moveCaughtUpBytes is the threshold for catching up: the future replica has caught up when a copy step finds fewer
+	// bytes than this.
 	moveCaughtUpBytes = 64 << 10
 	// moveRetry is the backoff of a move that has no disk space.
 	moveRetry = time.Second
@@ -64,7 +65,7 @@ type move struct {
 	name      string // Directory name of the future replica.
 
 	cancelled atomic.Bool
-	abandoned atomic.Bool  // No goroutine is working on it any more.
+	abandoned atomic.Bool  // No goroutine is working on the move any more.
 	size, end atomic.Int64 // The future replica's size and end offset, which LogDirs reports.
 
 	// from and oldLog are the source disk and the old log, set from step 2 on. Guarded by changing.
@@ -290,8 +291,9 @@ func (r *Replicas) runMove(ctx context.Context, m *move) {
 		log.Error("cannot move partition to another log directory", "err", err)
 		m.to.checkDiskError(err)
 		r.forgetMove(m)
-		// If the log itself is broken, the future replica may be the only data left.
-		if x := r.lookup(m.partition); x == nil || x.err == nil && x.Err() == nil && m.to.failure() == nil {
+		// Remove the future replica only if the partition is gone, or if it and the target disk are healthy. If the log
+		// itself is broken, the future replica may be the only data left.
+		if x := r.lookup(m.partition); x == nil || x.failure() == nil && m.to.failure() == nil {
 			r.removeFutureReplica(m)
 		}
 	}
@@ -456,9 +458,11 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	return nil
 }
 
-// swapLogs replaces the log with the future replica. Appends block while the remaining records are copied. If
-// producers outpace the copying, the number of bytes that may be copied this way doubles.
+// swapLogs replaces the log with the future replica. Appends block while the remaining records are copied. If more
+// remains than one attempt may copy, the next attempt may copy twice as much, so that fast producers cannot delay the
+// move forever.
 func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.RecoveryPoint) (left *commitlog.Log, err error) {
+	// Store the future replica's recovery point before the swap, so that startup finds one that matches the log in this directory.
 	m.to.recoveryPoints.set(m.partition, point)
 	err = m.to.recoveryPoints.write(false)
 	for atMost := moveStepBytes; err == nil && left == nil; atMost *= 2 {
@@ -478,6 +482,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	if y == nil || y.err != nil || y.disk != m.to {
 		return nil // The partition's topic was deleted.
 	}
+	// Sync the new log first. Until then, the records copied during the swap are durable only in the old log.
 	s, err := y.BeginSyncOn(m.to)
 	if err != nil {
 		return err
@@ -490,6 +495,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	if err := errors.Join(m.to.recoveryPoints.take([]*replica{y}, 1), m.to.recoveryPoints.write(false)); err != nil {
 		return err
 	}
+	// Keep the old log until the metadata names the new directory. Startup uses that assignment to decide whether a log may be stale.
 	for r.opts.SendToController != nil && r.assignedDirOf(m.partition) != m.to.id() {
 		if err := m.stopReason(ctx, y); err != nil {
 			return err
@@ -501,6 +507,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.retireOldLog(m)
+	// Remove the note of the move last. While both directories exist, it tells startup that one of them is a leftover of this move.
 	return m.to.dir.ClearMovedFrom(m.partition)
 }
 

@@ -72,7 +72,7 @@ func (o *OfflineLog) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir stri
 		if lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd) {
 			return commitlog.Replacement{}, fmt.Errorf("offset %d: the backup could bring back keys that have been deleted and compacted away", from)
 		}
-		if from < o.cleanedEnd(o.ID) { // The cleaner has to look at these records again.
+		if from < o.cleanedEnd(o.ID) { // Lower the cleaner checkpoint, so that the restored records are compacted again.
 			if err := o.writeCleanedOffset(from); err != nil {
 				return commitlog.Replacement{}, err
 			}

@@ -13,8 +13,9 @@ type OfflineReplica struct {
 	Dir string // "" if the replica was not found in any log directory.
 }
 
-// OfflineReplicas returns the replicas that are offline on their own, sorted by partition. The controller still names this
-// node as the leader of one that has no other replica. It waits for no disk and for no partition's lock.
+// OfflineReplicas returns the replicas that are offline although their log directory has not failed, sorted by
+// partition. If such a partition has no other replica, the controller still lists this node as its leader. The call does
+// not wait for a disk or a partition's lock.
 func (r *Replicas) OfflineReplicas() (all []OfflineReplica) {
 	r.mu.RLock()
 	for p, x := range r.mu.parts {

@@ -195,7 +195,7 @@ func (o *OfflineLog) writeCleanedOffset(end model.Offset) error {
 	}
 	offsets, err := o.data.Checkpoint(datadir.CleanerFile)
 	if err != nil {
-		offsets = datadir.Offsets{} // An unreadable checkpoint is ignored anyway.
+		offsets = datadir.Offsets{} // The broker ignores an unreadable checkpoint too, so replacing it loses nothing.
 	}
 	offsets[o.ID] = end
 	return o.data.WriteCheckpoint(datadir.CleanerFile, offsets)

@@ -49,7 +49,9 @@ const placementTTL = time.Minute
 
 func (r *Replicas) planLocked(p model.Partition, d *disk) {
 	r.unplanLocked(p)
-	if len(r.mu.plans) >= maxPreferred { // The planned partitions are spread evenly, so dropping all plans keeps the disks balanced.
+	if len(r.mu.plans) >= maxPreferred {
+		// Too many placements are pending, so forget them all. They are spread evenly over the disks, so this does not
+		// unbalance later choices.
 		clear(r.mu.plans)
 		for _, d := range r.disks {
 			d.planned = 0
@@ -59,7 +61,7 @@ func (r *Replicas) planLocked(p model.Partition, d *disk) {
 	d.planned++
 }
 
-// unplanLocked forgets a plan that was carried out, or never will be.
+// unplanLocked removes a partition's plannedPlacement, because the partition was created or never will be.
 func (r *Replicas) unplanLocked(p model.Partition) {
 	if was, ok := r.mu.plans[p]; ok {
 		was.disk.planned--
@@ -98,7 +100,7 @@ func (r *Replicas) emptiestLocked() *disk {
 	return best
 }
 
-// expirePlans drops expired plans.
+// expirePlans removes the planned placements that are older than placementTTL.
 func (r *Replicas) expirePlans() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

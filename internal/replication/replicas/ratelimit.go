@@ -21,7 +21,7 @@ type rateLimiter struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Throttle]
 		rate float64
-		// free is the time at which the rate allows all bytes charged so far.
+		// free is the time by which all bytes charged so far are paid off at the current rate.
 		free time.Time
 	}
 }

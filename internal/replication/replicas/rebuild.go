@@ -28,13 +28,15 @@ func (d *disk) markBroken(p model.Partition, err error) {
 	d.owner.requestLogReport()
 }
 
-// needsRebuild reports whether a repair that failed with err cannot be expected to succeed, and another replica is in sync.
+// needsRebuild reports whether a replica should be re-replicated from scratch after its repair failed with err. That is
+// the case if further repairs cannot succeed and another replica is in the ISR.
 func (r *Replicas) needsRebuild(x *replica, err error, failures int) bool {
 	t, isOther := r.image.Load().TopicByID(x.id), func(n model.NodeID) bool { return n != r.opts.Self }
 	if err == nil || isInterruption(err) || t == nil || !slices.ContainsFunc(t.Partitions[x.ID.Index].ISR, isOther) {
 		return false
 	}
-	// Records that the other replicas have evicted are normally evicted here too, but the damage itself can prevent that.
+	// The other replicas have evicted the damaged records to remote storage. This replica would normally evict them too,
+	// but the damage can prevent that.
 	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(deletedError)) && failures > reportRepairAfter
 	_, dirErr := x.disk.dir.FS().Stat(x.Log().Dir())
 	return evicted || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
@@ -47,7 +49,7 @@ func (d *disk) awaitsRebuild(p model.Partition) bool {
 	return d.mu.broken[p]
 }
 
-// rebuildFailed rebuilds the broken replicas that may start empty.
+// rebuildFailed re-replicates the broken replicas for which mayStartEmpty is true.
 func (d *disk) rebuildFailed() error {
 	d.mu.Lock()
 	broken := maps.Clone(d.mu.broken)

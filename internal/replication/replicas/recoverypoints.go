@@ -74,8 +74,9 @@ func (m *recoveryPoints) markGrown(p *partition.Partition) {
 	m.mu.Unlock()
 }
 
-// markChanged is markGrown for the logs that have changed without an append, for example by compaction. Only a recovery
-// point that names the current revision of a log's state reveals its loss.
+// markChanged calls markGrown for the logs that have changed without an append, for example by compaction. They need a
+// new recovery point too: startup detects a lost or outdated state file only if the recovery point has its current
+// revision.
 func (m *recoveryPoints) markChanged() error {
 	for _, x := range m.disk.all() {
 		if x.Err() == nil && m.isStale(x) {
@@ -169,14 +170,14 @@ func (m *recoveryPoints) takeBatch(logs []*replica, finish finishFunc) []error {
 	var begun []int // Indexes into logs.
 	var pending []*commitlog.PendingRecoveryPoint
 	for i, x := range logs {
-		m.forgetGrown(x.Partition)             // Clear first, so that later appends flag it again.
-		m.disk.retention.schedule(x.Partition) // The last retention check may predate the last append.
+		m.forgetGrown(x.Partition)             // Clear the grown flag first, so that later appends set it again.
+		m.disk.retention.schedule(x.Partition) // Schedule a retention check, because the last one may have run before the last append.
 		marking, err := x.BeginRecoveryPointOn(m.disk)
 		if err != nil {
 			errs[i] = m.retryLater(x, err)
 			continue
 		}
-		m.disk.checkpoints.markStale(x.ID) // The partition is no longer in the grown set.
+		m.disk.checkpoints.markStale(x.ID) // The high watermark checkpoint examines the grown partitions, and this one has just left that set.
 		x.lastRecoveryPoint.Store(m.disk.owner.opts.Now().UnixNano())
 		begun, pending = append(begun, i), append(pending, marking)
 	}
@@ -229,6 +230,8 @@ func (m *recoveryPoints) write(recoveryPoints bool) error {
 	if err := m.disk.dir.WriteRecoveryPoints(newest, recoveryPoints); err != nil {
 		return err
 	}
+	// Notify the logs only now that the file is durable. They delete the snapshots that earlier recovery points need,
+	// and the cleaner may rewrite the segments below the new one.
 	for x, point := range m.noteWritten(newest, forgotten) {
 		x.Log().RecoveryPointStored(point)
 	}

@@ -11,20 +11,21 @@ import (
 
 const (
 	// If more than maxFrequentRecoveryPoints logs have grown, they get their recovery points only every
-	// slowRecoveryPointInterval. Each costs several writes, and saves reading a few pages at startup.
+	// slowRecoveryPointInterval. A recovery point costs several writes, and only saves reading a few pages at startup.
 	maxFrequentRecoveryPoints = 32
 	slowRecoveryPointInterval = time.Minute
-	// rationedRecoveryPoints is how many of those logs get one in a round while producers wait for a slow disk. Each adds a
-	// producer snapshot to its directory, and XFS writes all changed directories in one burst every 30 s, which nothing can pace.
+	// rationedRecoveryPoints limits the recovery points per round if many logs have grown and producers are waiting for
+	// a slow disk. Each recovery point adds a producer snapshot to its log's directory. XFS writes all changed
+	// directories in one burst every 30 s, and the scheduler cannot pace that burst.
 	rationedRecoveryPoints = 16
 )
 
-// recoveryRound schedules the periodic recovery points of a disk. While the disk has live I/O, a round takes them in
-// paced batches, between which the maintenance loop does its other jobs. That loop owns it.
+// recoveryRound schedules the periodic recovery points of a disk. While producers are using the disk, a round takes them
+// in paced batches, and the maintenance loop does its other jobs in between. Only the maintenance loop uses it.
 type recoveryRound struct {
 	disk     *disk
 	pending  []*replica
-	lastFull time.Time // When the last round began that included all logs with durability=fsync.
+	lastFull time.Time // The start of the last round that included all grown logs with durability=fsync.
 }
 
 // run begins a round unless one is in progress, and takes its next step.
@@ -98,7 +99,8 @@ func (r *recoveryRound) ration(logs []*replica) []*replica {
 	slices.SortFunc(logs, func(a, b *replica) int { return cmp.Compare(a.lastRecoveryPoint.Load(), b.lastRecoveryPoint.Load()) })
 	n := min(rationedRecoveryPoints, len(logs))
 	for _, x := range logs[n:] {
-		r.disk.retention.schedule(x.Partition) // Appends report their growth only once for each recovery point.
+		// Schedule a retention check here, because appends do not call LogGrew again until the log gets a recovery point.
+		r.disk.retention.schedule(x.Partition)
 	}
 	return logs[:n]
 }

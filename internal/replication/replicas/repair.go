@@ -30,7 +30,7 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	}
 	var err error
 	for round := 0; ; round++ {
-		// This also runs after a failed repair, which may have restored some of the ranges.
+		// Scrub after a failed repair too, because it may have restored some of the ranges.
 		log := x.Log()
 		if serr := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{SuspectOnly: true}); serr != nil {
 			err = serr
@@ -57,7 +57,8 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	return false
 }
 
-// resume lets a replica lead that was waiting for a repair. It reports false if there is more damage.
+// resume is called when a replica has no known damage left. If the replica was waiting for the repair, it may now lead.
+// resume reports false if rebuilding the producer state found more damage.
 func (s *scrubber) resume(x *replica) bool {
 	switch repaired, err := x.Repaired(); {
 	case err != nil:
@@ -68,7 +69,7 @@ func (s *scrubber) resume(x *replica) bool {
 	return len(x.Log().Damaged()) == 0
 }
 
-// forgetReplaced drops the damage of replicas that were deleted.
+// forgetReplaced drops the recorded damage of earlier replicas of partition p. x is the current replica, or nil.
 func (s *scrubber) forgetReplaced(p model.Partition, x *replica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +107,7 @@ func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
 			log.Error("corrupt records in log segment", "firstOffset", d.From, "lastOffset", d.To-1,
 				"dir", x.Log().Dir(), "segment", d.File(), "position", d.Position, "err", d.Err, "action", action)
 		}
-		x.disk.checkDiskError(x.disk.dir.Check()) // Files also go missing when a disk is unmounted.
+		x.disk.checkDiskError(x.disk.dir.Check()) // Probe the disk, because files also go missing when it is unmounted.
 	}
 }
 
@@ -115,7 +116,7 @@ func manualRepair(x *replica) string {
 	return fmt.Sprintf("stop this node and run 'barnabas log repair --from BACKUP %[1]s', or give the records up with 'barnabas log repair --discard %[1]s'", x.Log().Dir())
 }
 
-// repair makes one attempt at all known damage of a replica.
+// repair makes one attempt to repair all known damage of a replica.
 func (s *scrubber) repair(ctx context.Context, x *replica) error {
 	r := s.owner
 	ctx, release := r.cleaner.pauseFor(ctx, x)

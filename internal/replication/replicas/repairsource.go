@@ -19,8 +19,8 @@ const repairBytes = 1 << 20
 
 // compaction is how far a replica has compacted its log.
 type compaction struct {
-	// removedEnd is [commitlog.Log.RemovedEnd]. cleanedEnd is the offset up to which the log is fully compacted: below
-	// it, no record remains that a later record below it replaced or deleted. cleanedEnd is never below removedEnd.
+	// removedEnd is [commitlog.Log.RemovedEnd]. cleanedEnd is the offset up to which the log is fully compacted: the
+	// records below it include at most one for each key. cleanedEnd is never below removedEnd.
 	removedEnd, cleanedEnd model.Offset
 }
 
@@ -47,7 +47,7 @@ type repairSource struct {
 	diverged *divergence
 }
 
-// divergence is a range that a replica has intact, and how far that replica has compacted.
+// divergence describes a range that another replica has intact but that cannot be used, and how far that replica has compacted.
 type divergence struct {
 	compaction
 	node     model.NodeID
@@ -86,20 +86,22 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		got, theirs, err := s.fetchFrom(ctx, node, from)
 		deleted, _ := errors.AsType[deletedError](err)
 		deletedBelow = min(deletedBelow, deleted.logStart)
-		if err == nil && (lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)) {
+		incompatible := lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)
+		if err == nil && incompatible {
 			s.diverged = cmp.Or(s.diverged, &divergence{theirs, node, from, to})
 			err = errors.New("the replicas are compacted to different offsets")
 		}
 		if err == nil {
-			s.replicas[0], s.replicas[i] = node, s.replicas[0] // Do not wait for a dead node each time.
+			// Ask this node first next time, so that each fetch does not wait for a node that is down.
+			s.replicas[0], s.replicas[i] = node, s.replicas[0]
 			return got, s.adopt(theirs, from, to)
 		}
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
 	s.replica.disk.retention.schedule(s.replica.Partition) // Retention evicts damaged records that are in remote storage.
 	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() && !s.replica.Config().Tiering.IsOn() {
-		// Retention has deleted these records on every other replica, so delete them here too. In a tiered
-		// topic they may only be evicted, which this replica does by itself.
+		// Retention has deleted these records on every other replica, so delete them here too. In a tiered topic the
+		// others may only have evicted them, and this replica evicts its own.
 		s.replica.disk.recoveryPoints.markGrown(s.replica.Partition)
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
@@ -117,8 +119,9 @@ func lacksTombstones(a, b compaction, from, to model.Offset) bool {
 	return a.removedEnd > from && b.cleanedEnd < min(to, a.removedEnd)
 }
 
-// adopt durably adjusts this replica's compaction state before it takes records from another replica. The cleaner
-// must examine those records again, and they may lack tombstones.
+// adopt durably adjusts this replica's compaction state before it takes records from another replica. It lowers the
+// cleaner checkpoint, because those records may not be compacted yet. It raises the removed end, because they may lack
+// tombstones.
 func (s *repairSource) adopt(theirs compaction, from, to model.Offset) (err error) {
 	own := s.own()
 	if cleaned := max(from, theirs.cleanedEnd); cleaned < s.owner.CleanedEnd(s.replica.ID) {
@@ -130,9 +133,10 @@ func (s *repairSource) adopt(theirs compaction, from, to model.Offset) (err erro
 	return err
 }
 
-// resync replaces the damaged range, and all records that the removed tombstones affect. Its order keeps the log
-// correct after an interruption: deleted records are removed before their tombstones, and tombstones are restored
-// before the records that they delete.
+// resync replaces the damaged range, and with it all records that depend on the tombstones that only one of the two
+// replicas has removed. The order of the segments keeps the log correct after an interruption. If the other replica has
+// removed more tombstones, resync goes upwards, so that deleted records go before their tombstones. Otherwise it goes
+// downwards, so that tombstones return before the records that they delete.
 func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) error {
 	d, log := s.diverged, s.replica.Log()
 	own := s.own()
@@ -210,13 +214,17 @@ func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, topic 
 	return data, nil
 }
 
-// wholeBatches returns the leading batches of a fetch response that are complete and have the
-// right checksum, and their end offset. With contiguous it also stops at an offset gap.
+// wholeBatches returns the leading batches of a fetch response that are complete and have the right checksum, and their
+// end offset. If contiguous is set, it also stops at an offset gap.
 func wholeBatches(b []byte, from model.Offset, contiguous bool) ([]byte, model.Offset, error) {
 	n, end := 0, from
 	for n < len(b) {
 		batch, rest, err := record.Next(b[n:])
-		if err != nil || batch.CRC() != batch.ComputeCRC() || batch.End() <= end || contiguous && batch.BaseOffset() > end {
+		isCorrupt := err != nil || batch.CRC() != batch.ComputeCRC()
+		if isCorrupt {
+			break
+		}
+		if followsGap := batch.BaseOffset() > end; batch.End() <= end || contiguous && followsGap {
 			break
 		}
 		n, end = len(b)-len(rest), batch.End()

@@ -133,7 +133,8 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.config.Store(o.Config)
 	r.producers = partition.NewProducerBudget(o.Config.ProducerStateBytes)
 	r.image.Store(image)
-	r.hasReports.Store(true) // A missing log gets no assignment that would trigger its report.
+	// Check for reports at the first heartbeat, because a missing log gets no assignment that would trigger its report.
+	r.hasReports.Store(true)
 	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
@@ -161,9 +162,11 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 // that belong to no topic in the image.
 func (r *Replicas) load(image *metadata.Image) error {
 	for _, d := range r.disks {
-		if d.recovery.Clean || d.recovery.Killed { // A kill during the recovery must not look like a power failure.
+		if d.recovery.Clean || d.recovery.Killed {
+			// Take ownership before recovering, so that a kill during the recovery does not look like a power failure.
 			d.recordOwner(image)
 		}
+		// Restore the journal before anything opens a log. Without its journaled records, a log would look as if it had lost them.
 		d.loadErr = d.journal.restore()
 	}
 	assigned := r.assignedPartitions(image)
@@ -228,12 +231,14 @@ func (r *Replicas) assignedPartitions(image *metadata.Image) map[model.Partition
 	return assigned
 }
 
-// createMissing creates a partition that was assigned but not created before the node stopped. One that had been
-// created goes offline, unless it can be re-replicated.
+// createMissing handles an assigned partition that has no directory at startup. If the node stopped before creating it,
+// createMissing creates it. If it had been created, it goes offline, unless it can be re-replicated.
 func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
 	assignment := t.Partitions[p.Index]
 	d := r.diskFor(p, assignment)
-	if d == nil || d.failure() != nil || d.shouldExist(assignment.Created) && !r.mayStartEmpty(assignment) && !r.continuesOnNewDisk(p, assignment) {
+	mayCreate := d != nil && d.failure() == nil &&
+		(!d.shouldExist(assignment.Created) || r.mayStartEmpty(assignment) || r.continuesOnNewDisk(p, assignment))
+	if !mayCreate {
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: t.ID, err: ErrMissing})
 		return
@@ -250,8 +255,8 @@ func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
 }
 
-// isElectedWithoutLog reports whether an administrator has had this replica elected although it reported its log as
-// missing. A controller that compares logs elects such a replica for no other reason.
+// isElectedWithoutLog reports whether an administrator forced an unclean election of this replica although it reported
+// its log as missing. A controller that compares logs never elects such a replica by itself.
 func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
 	return p.Leader == r.opts.Self && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0 && r.comparesLogs(p)
 }
@@ -413,7 +418,7 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 		switch {
 		case !slices.Contains(p.Replicas, r.opts.Self):
 			r.removeReplica(name, to.ID)
-		case x == nil || errors.Is(x.err, ErrMissing) && (r.mayStartEmpty(p) || r.isElectedWithoutLog(p)):
+		case x == nil || r.mayRecreate(x, p):
 			if d := r.diskFor(name, p); d != nil {
 				add = append(add, newPartition{d, name, to.ID})
 			} else {
@@ -426,7 +431,8 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 	return add
 }
 
-// maxSyncedSingly is the most new partitions that are synced one by one. More are created first and synced together.
+// maxSyncedSingly is the largest number of new partitions that are synced one by one. A larger number is created first
+// and then synced together.
 const maxSyncedSingly = 4
 
 // createAll creates and opens partitions, and makes their directories durable.
@@ -443,6 +449,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		for _, m := range some {
 			err := d.failure()
 			if err == nil {
+				// Remove old checkpoint entries before the directory exists, so that startup can never apply them to the new log.
 				err = d.prepareNew(m.partition)
 			}
 			if err == nil {
@@ -460,8 +467,10 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		if !each {
 			d.failUnlessTransient("create", d.dir.SyncAll())
 		}
+		// Store the applied offset only after the directories are durable. Otherwise, after a power failure, startup
+		// would treat a missing directory as lost and not as new.
 		d.failUnlessTransient("applied", d.writeApplied(image.End()))
-		d.writeback.signal() // The first append should find the journal ready.
+		d.writeback.signal() // Wake the writeback, so that it creates a journal file before the first append.
 	}
 }
 
@@ -574,7 +583,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	r.trackTiering(x)
 }
 
-// reassign repeats a partition's assignment, once what kept it from leading is resolved.
+// reassign applies a partition's current assignment again, after a repair or a check of remote storage that kept it from leading.
 func (r *Replicas) reassign(p *partition.Partition) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -609,6 +618,7 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
 		return
 	}
 	x.disk.markCreated(p)
+	// The replica has left the table, so no new request finds it. Stop the work on it before its log is closed and renamed.
 	r.stopReplication(p, x)
 	var err error
 	if x.Partition != nil {
@@ -665,7 +675,8 @@ func (r *Replicas) Resign() { r.each(func(x *replica) { x.Resign() }) }
 // Close stores recovery points, closes every log and records a clean shutdown. Run must have returned.
 func (r *Replicas) Close(brokerEpoch int64) error {
 	var errs []error
-	for _, m := range r.moves.finishing { // The source disk's journal may be removed before the new log is synced.
+	for _, m := range r.moves.finishing {
+		// Sync the old logs of unfinished moves, because the source disk's journal may be removed before the new log is synced.
 		m.from.checkDiskError(m.oldLog.Sync())
 	}
 	r.closeOldLogs()
@@ -698,4 +709,9 @@ func (r *Replicas) brokerEpoch() int64 {
 		return -1
 	}
 	return r.opts.BrokerEpoch()
+}
+
+// mayRecreate reports whether a replica whose directory is missing may now start with an empty log.
+func (r *Replicas) mayRecreate(x *replica, p *metadata.Partition) bool {
+	return errors.Is(x.err, ErrMissing) && (r.mayStartEmpty(p) || r.isElectedWithoutLog(p))
 }

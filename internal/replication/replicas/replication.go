@@ -24,7 +24,7 @@ func (r *Replicas) initReplication() {
 	})
 }
 
-// fetcherHost implements [fetcher.Replicas], which keeps those methods out of the API of Replicas.
+// fetcherHost implements [fetcher.Replicas]. It is a separate type, so that its methods are not part of the API of Replicas.
 type fetcherHost struct{ *Replicas }
 
 func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {

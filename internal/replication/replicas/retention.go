@@ -15,15 +15,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// retention applies the topics' retention policies and removes deleted files from the disk, whatever deleted them.
-// It checks only partitions that are due or were appended to, trimmed or reconfigured. All others cost nothing.
+// retention applies the topics' retention policies. It also removes the files of deleted segments and directories,
+// whatever caused the deletion. It checks only partitions that are due or were appended to, trimmed or reconfigured, so
+// all others cost nothing.
 type retention struct {
 	disk  *disk
 	clock clockjump.Clock
 	// continueNow is set when a check should continue at once. deleted counts segments deleted for any reason.
 	continueNow atomic.Bool
 	deleted     struct{ segments, bytes atomic.Int64 }
-	// warnedOfFuture holds when each topic was last named in a warning. Only the maintenance goroutine uses it.
+	// warnedOfFuture holds the time of each topic's last warning about future timestamps. Only the maintenance goroutine uses it.
 	warnedOfFuture map[string]time.Time
 	mu             struct {
 		lockorder.Mutex[lockorder.Retention]
@@ -167,7 +168,8 @@ func (r *retention) checkPartition(x *replica, now time.Time) error {
 // default a topic accepts timestamps that are up to an hour ahead.
 const futureTimestampNotice = time.Hour
 
-// warnOfFutureTimestamp names a partition whose oldest segment does not age, which keeps all later segments too.
+// warnOfFutureTimestamp logs a warning if a partition's oldest segment has a timestamp in the future. Time-based
+// retention then deletes neither that segment nor any later one.
 func (r *retention) warnOfFutureTimestamp(x *replica, now time.Time) {
 	o, err := x.Log().Oldest()
 	if err != nil || o.Time <= now.Add(futureTimestampNotice).UnixMilli() {
@@ -258,7 +260,7 @@ func (r *retention) removeSegments(atOnce bool) error {
 	for _, p := range deleting {
 		delay := p.Config().FileDeleteDelay
 		if atOnce {
-			delay = math.MinInt64 // Ignore clock changes, because the trimmer loops until the files are gone.
+			delay = math.MinInt64 // Remove the files even if the clock has gone back, because the trimmer loops until they are gone.
 		}
 		waiting, err := r.removeSegmentsOf(p, now, delay)
 		errs = append(errs, ignoreClosed(err))
@@ -271,9 +273,10 @@ func (r *retention) removeSegments(atOnce bool) error {
 	return errors.Join(errs...)
 }
 
-// removeSegmentsOf removes the files of deleted segments in such a way that they do not look lost after a crash.
+// removeSegmentsOf removes the files of a partition's deleted segments. It records the deletion first, so that the
+// segments do not look lost after a crash.
 func (r *retention) removeSegmentsOf(p *partition.Partition, now time.Time, delay time.Duration) (waiting int, err error) {
-	// A failure is ignored, because a full disk needs the removal all the more.
+	// Ignore a failure, because on a full disk the removal is what frees space.
 	p.Log().RecordDeletions(now, delay, r.disk.recoveryPoints.written(p.ID))
 	return p.Log().DeleteExpired(now, delay)
 }

@@ -116,8 +116,8 @@ func (s *scrubber) schedule(p model.Partition) {
 	}
 }
 
-// scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. If a pass
-// was unfinished then, it completes that one first. It then starts a pass every log.scrub.interval.ms.
+// scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. If the
+// shutdown interrupted a pass, that pass is completed first. It then starts a pass every log.scrub.interval.ms.
 func (s *scrubber) scrubPeriodically(ctx context.Context) {
 	var began time.Time
 	for backoff.Sleep(ctx, min(scrubPoll, s.owner.config.Load().FirstTask)); ctx.Err() == nil; {
@@ -138,8 +138,8 @@ func (s *scrubber) scrubPeriodically(ctx context.Context) {
 // errScrubOff ends a pass when log.scrub.bytes.per.second is set to 0.
 var errScrubOff = errors.New("replicas: scrubbing is turned off")
 
-// scrubAll reads what the pass has not covered of every log, and reports whether it finished. The order is random, so that a
-// node that keeps restarting before it has stored any progress still covers all logs.
+// scrubAll scrubs the part of every log that the current pass has not covered yet, and reports whether it finished. The
+// order is random, so that a node that keeps restarting before it has stored any progress still covers all logs.
 func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finished bool) {
 	var all []*replica
 	s.owner.each(func(x *replica) { all = append(all, x) })
@@ -151,7 +151,9 @@ func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() || from == log.End() {
 			continue
 		}
-		damaged := false // Known damage is not stored, so the pass has to find it again after a restart.
+		// Progress is not stored past damage. The list of damage is kept only in memory, so the pass must find it again
+		// after a restart.
+		damaged := false
 		err := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{
 			From: from,
 			Found: func() {

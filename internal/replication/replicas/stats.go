@@ -30,7 +30,7 @@ func (r *Replicas) Stats() *Stats { return &r.stats }
 // ReceivedBytes returns how many bytes of records the followers have fetched.
 func (r *Replicas) ReceivedBytes() uint64 { return r.fetchers.ReceivedBytes.Load() }
 
-// FailedISRChanges returns [alterisr.Sender.Failures].
+// FailedISRChanges returns the number of ISR changes that failed. See [alterisr.Sender.Failures].
 func (r *Replicas) FailedISRChanges() uint64 { return r.isrChanges.Failures.Load() }
 
 // Totals are sums over all partitions.
@@ -110,8 +110,7 @@ func (r *Replicas) Online(path string) bool {
 	return slices.ContainsFunc(r.disks, func(d *disk) bool { return d.dir.Path() == path && d.failure() == nil })
 }
 
-// PartitionStats calls each for every partition that is here and can be served, in no
-// order.
+// PartitionStats calls the callback for every local partition that can be served, in no particular order.
 func (r *Replicas) PartitionStats(each func(model.Partition, partition.Stats)) {
 	r.each(func(x *replica) { each(x.ID, x.Stats()) })
 }

@@ -23,7 +23,7 @@ var errStrays = errors.New("the metadata log does not know the topics")
 type strayClaim struct {
 	foundLog
 	partition model.Partition
-	// displaces are the directories that now have the partition's name but hold none of its records.
+	// displaces are the directories that must be renamed first: they have the partition's name, but hold none of its records.
 	displaces []foundLog
 	stored    datadir.StrayCheckpoint // Zero if the log has none.
 	mark      commitlog.RecoveryPoint // Recovery point of the log in its current state.
@@ -68,7 +68,8 @@ func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partiti
 		default:
 			id, ok, err := f.disk.dir.TopicID(f.Name)
 			elsewhere := image.TopicByID(id) != nil // The topic exists, so its replicas are on other brokers.
-			if err != nil || !ok || !elsewhere && !r.wasRemoved(id) {
+			isExplained := err == nil && ok && (elsewhere || r.wasRemoved(id))
+			if !isExplained {
 				unknown, example = unknown+1, f
 			}
 		}
@@ -102,7 +103,7 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 		if err != nil || t == nil {
 			continue
 		}
-		// The directory name may be truncated.
+		// Take the topic name from the metadata, because a stray directory's name may be truncated.
 		p := model.Partition{Topic: t.Name, Index: f.Partition.Index}
 		if assigned[p] != t || !r.mayRestoreOn(f.disk, t.Partitions[p.Index]) {
 			continue
@@ -114,8 +115,8 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 	return claims
 }
 
-// mayRestoreOn reports whether a partition's stray log on d may be its newest log. If the metadata assigns no log
-// directory, that requires all of them to be readable.
+// mayRestoreOn reports whether a partition's stray log on d may be its newest log. That is so if the metadata assigns
+// the partition to d. If the metadata assigns no log directory, all log directories must be readable.
 func (r *Replicas) mayRestoreOn(d *disk, p *metadata.Partition) bool {
 	if id := r.assignedDir(p); !id.IsZero() {
 		return id == d.id()
@@ -136,7 +137,7 @@ func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
 	return err != nil || end > 0
 }
 
-// readClaims reads the logs and makes them durable as they are.
+// readClaims recovers the claimed stray logs in parallel, and makes their current contents durable.
 func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
 	var workers sync.WaitGroup
 	todo := make(chan *strayClaim)
@@ -167,7 +168,8 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	}
 	log := withAssignment(c.stored.Log, image.Topic(c.partition.Topic).Partitions[c.partition.Index])
 	if !ok {
-		log = commitlog.Options{WrittenByKafka: true} // That recovers the whole log, and accepts the gaps that compaction left.
+		// Without stored checkpoints, this option makes Open recover the whole log and accept the gaps that compaction left.
+		log = commitlog.Options{WrittenByKafka: true}
 	}
 	log.Events = c.disk.logEventHandler(c.partition)
 	x, err := partition.Open(partition.Options{
@@ -184,8 +186,9 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	return errors.Join(err, x.Close())
 }
 
-// restoreClaims renames this disk's stray logs back. Checkpoint entries are keyed by partition name, so it first frees
-// the names, then writes the entries, and renames last. After a crash at any step, no live log has another's entries.
+// restoreClaims gives this disk's claimed stray logs their partitions' names again. Checkpoint entries are keyed by
+// partition name, so the order matters: it frees the names, then writes the entries, and renames the logs last. After a
+// crash at any step, no live log has the entries of another log.
 func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 	log := d.owner.opts.Log
 	var mine []*strayClaim

@@ -27,8 +27,9 @@ func (r *Replicas) trackTiering(x *replica) {
 	}
 }
 
-// continuesOnNewDisk reports whether this node has the only replica of a tiered partition, and the replica's disk has been
-// replaced. Remote storage then has all that is left, and the empty replica looks there before it leads.
+// continuesOnNewDisk reports whether this node has the only replica of a tiered partition, and the replica's disk has
+// been replaced. The replica may then start empty: remote storage has the only remaining records, and the replica checks
+// it before it leads.
 func (r *Replicas) continuesOnNewDisk(name model.Partition, p *metadata.Partition) bool {
 	image, dir := r.image.Load(), r.assignedDir(p)
 	if len(p.Replicas) > 1 || len(r.opts.Unusable) > 0 || dir.IsZero() || r.diskByID(dir) != nil {
@@ -71,7 +72,7 @@ func (r *Replicas) configureByID(image *metadata.Image, topicID string) {
 	}
 }
 
-// tieringHost implements [tiering.Replicas], which keeps those methods out of the API of Replicas.
+// tieringHost implements [tiering.Replicas]. It is a separate type, so that its methods are not part of the API of Replicas.
 type tieringHost struct{ *Replicas }
 
 func (h tieringHost) PersistLogStart(p *partition.Partition) error {

@@ -7,8 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// topicID is [datadir.Dir.TopicID] for a live log, but restores a lost or damaged id if this disk is known to have created
-// the partition's directory. The log may be the only complete replica, and its journal entries are found by that id.
+// topicID returns the topic id of a live log, like [datadir.Dir.TopicID]. If the id is lost or damaged, and this disk is
+// known to have created the partition's directory, it restores the id from the metadata. That matters because the log
+// may be the only complete replica, and its journal entries are found by topic id.
 func (d *disk) topicID(p model.Partition) (id model.TopicID, known bool, err error) {
 	id, known, err = d.dir.TopicID(p.String())
 	t := d.owner.image.Load().Topic(p.Topic)
@@ -17,7 +18,7 @@ func (d *disk) topicID(p model.Partition) (id model.TopicID, known bool, err err
 	}
 	created := d.shouldExist(t.Partitions[p.Index].Created) && d.owner.assignedDir(t.Partitions[p.Index]) == d.id()
 	damaged := errors.Is(err, datadir.ErrDamaged) || err == nil && (!known || differInOneCharacter(id, t.ID))
-	// The write also fails if the directory is gone.
+	// If the directory is gone, RestoreTopicID fails and the original result is returned.
 	if !created || !damaged || d.dir.RestoreTopicID(p, t.ID) != nil {
 		return id, known, err
 	}

@@ -17,15 +17,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Each log directory has a trimmer, which keeps its file system at or below log.retention.disk.percent. Above the
-// limit it deletes the oldest sealed segments across all partitions with cleanup.policy=delete. If none is left, it
-// rolls active segments, largest first. It never deletes from internal topics or from topics whose cleanup policy
-// lacks delete. From tiered topics it deletes only uploaded segments, and those go first, because no record is lost.
-// Their objects are read back before that. While it waits for this, the trimmer deletes no records of other topics.
+// Each log directory has a trimmer, which keeps its file system at or below log.retention.disk.percent. Above the limit
+// it deletes the oldest sealed segments across all partitions with cleanup.policy=delete. If none is left, it rolls
+// active segments, largest first. It never deletes from internal topics or from topics whose cleanup policy lacks
+// delete. From tiered topics it deletes only uploaded segments, and those go first, because no record is lost. Before
+// such a segment is deleted, its objects are read back from remote storage to verify them. While it waits for that
+// check, the trimmer deletes no records of other topics.
 //
 // It checks disk usage every second, and whenever appends have used up the headroom from the last check, so a fast
-// producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file
-// that is being read is freed when the read ends.
+// producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file that is
+// being read is freed when the read ends.
 //
 // If deleting frees no space, as under a file system snapshot, it stops until the file system has freed some.
 //
@@ -45,11 +46,11 @@ const (
 	// number of attempts.
 	syncWaitInterval = 10 * time.Millisecond
 	maxSyncWaits     = 100
-	// maxEvictionRequests is how many partitions at a time read their objects back for the trimmer.
+	// maxEvictionRequests is the number of partitions that may verify their uploaded objects for the trimmer at the same time.
 	maxEvictionRequests = 4
-	// evictionTimeout is how long the trimmer waits for that before it counts as stuck.
+	// evictionTimeout is how long the trimmer waits for uploaded objects to be verified before it counts as stuck.
 	evictionTimeout = 10 * time.Second
-	// trimWarnInterval is the minimum interval between its warnings.
+	// trimWarnInterval is the minimum interval between the trimmer's warnings.
 	trimWarnInterval = time.Minute
 )
 
@@ -58,8 +59,8 @@ type trimmer struct {
 	disk    *disk
 	percent atomic.Int64 // The disk usage limit; 0 disables it.
 	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the disk
-	// reaches its usage limit. A disk usage check already includes the appends that completed before it. All other
-	// appends are added to its result, so none is missed.
+	// reaches its usage limit. A check of the disk usage sets limit relative to done, because the measured usage
+	// includes the completed appends. Appends in progress then count against the headroom, so none is missed.
 	begun, done, limit atomic.Int64
 	// blocked is the part of begun whose appends wait for the trimmer, and so have written nothing yet.
 	blocked atomic.Int64
@@ -74,18 +75,19 @@ type trimmer struct {
 		holders map[*partition.Partition]struct{}
 	}
 	dropped struct{ segments, bytes atomic.Int64 }
-	stuck   atomic.Bool // Above the limit, and nothing to delete or no use in deleting.
+	stuck   atomic.Bool // Usage is above the limit, and either nothing can be deleted or deleting frees no space.
 	// wanted is the free space, in bytes below the limit, that the cleaner is waiting for.
 	wanted atomic.Int64
 
-	// Only the trimmer's goroutine uses these fields. oldest holds the partitions with a deletable segment, ordered by
-	// that segment's timestamp, and is valid once queueValid is set. The rest are the totals at the last warning.
+	// Only the trimmer's goroutine uses the fields from here on. oldest holds the partitions with a deletable segment,
+	// ordered by that segment's timestamp. It is valid once queueValid is set. unfreed tracks deletions that have not
+	// freed space yet.
 	oldest     partitionQueue
 	queueValid bool
 	unfreed    datadir.Unfreed
-	// awaitsEviction is since when the trimmer has been able to do nothing but wait for remote storage, or zero.
+	// awaitsEviction is the time since which the trimmer could only wait for uploaded objects to be verified, or zero.
 	awaitsEviction time.Time
-	evicted        int // Uploaded segments since the last warning. They do not count as dropped, because no record is lost.
+	evicted        int // Uploaded segments deleted since the last warning. They do not count as dropped, because no record is lost.
 	lastWarning    struct {
 		at              time.Time
 		segments, bytes int64
@@ -248,8 +250,9 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 			return
 		}
 		t.limit.Store(done - over)
-		// The usage may already include an append in progress. The headroom then counts it twice, which may delay another
-		// append but must not delete records. endAppend asks for another check.
+		// Decide from the measured usage and the blocked appends, not from the headroom. The headroom may count an
+		// append in progress twice, if the usage already includes it. That may delay another append, but must not cause
+		// records to be deleted. endAppend asks for another check.
 		left := -over - t.blocked.Load()
 		t.nextRound()
 		if left >= 0 {
@@ -279,8 +282,8 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 	}
 }
 
-// awaitsFreedSpace reports whether the trimmer must not delete more, because its last deletions have not freed space.
-// It then lets appends continue.
+// awaitsFreedSpace reports whether the trimmer must pause, because its last deletions have not freed space. If usage is
+// above the limit, it also lets appends continue for another trimRetryBytes bytes.
 func (t *trimmer) awaitsFreedSpace(lacking int64, overLimit bool) bool {
 	if t.unfreed.Bytes() == 0 {
 		return false
@@ -387,7 +390,8 @@ func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 		return o, false, nil
 	}
 	if o, ok, err = x.DeletableSegment(); x.Config().Tiering.IsOn() {
-		o.Time = min(max(o.Time, 0), math.MaxInt64/2) + math.MinInt64 // This sorts before the segments of other topics.
+		// Shift the time far into the past, so that uploaded segments are deleted before those of other topics.
+		o.Time = min(max(o.Time, 0), math.MaxInt64/2) + math.MinInt64
 		ok = ok || err == nil && o.Sealed && x.HasEvictionRequest()
 	}
 	return o, ok, err
@@ -426,8 +430,9 @@ func (t *trimmer) enqueue(x *replica) {
 	}
 }
 
-// dropOldest deletes the oldest segment of all. unconfirmed is set if it has asked for uploaded segments with that many
-// bytes to be read back.
+// dropOldest deletes the oldest deletable segment on the disk. bytes is the space that is lacking. pending is set if a
+// segment cannot be deleted until it is synced. unconfirmed is set if uploaded segments must first be verified in remote
+// storage, which dropOldest has then requested.
 func (t *trimmer) dropOldest(bytes int64) (dropped, pending, unconfirmed bool) {
 	t.refreshQueue()
 	var waiting, requested []*replica
@@ -450,7 +455,7 @@ func (t *trimmer) dropOldest(bytes int64) (dropped, pending, unconfirmed bool) {
 		case err != nil || !ok:
 			t.handleError(ignoreClosed(err))
 			continue
-		case o.Time > q.at: // The queued segment has already been deleted.
+		case o.Time > q.at: // The segment that was queued has been deleted meanwhile. Queue the partition again with its new oldest segment.
 			t.oldest.set(x.Partition, o.Time)
 			continue
 		case x.Config().Tiering.IsOn():
@@ -493,7 +498,7 @@ func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 	before, beforeErr := t.disk.dir.Usage()
 	_, err2 := t.disk.retention.removeSegmentsOf(x.Partition, now, 0)
 	after, afterErr := t.disk.dir.Usage()
-	// The space of a file that is being read is freed when the read ends.
+	// Do not count a file that is still being read, because its space is freed only when the read ends.
 	if isHeld := x.Log().HeldBytes(now.Add(-time.Nanosecond)) > 0; !isHeld && beforeErr == nil && afterErr == nil {
 		t.unfreed.Deleted(o.Bytes, t.done.Load()-done, before, after)
 	}
@@ -547,7 +552,8 @@ func (t *trimmer) warnOverLimit() {
 func (t *trimmer) markStuck(over int64) {
 	t.limit.Store(t.begun.Load() + trimRetryBytes)
 	isWaiting := !t.awaitsEviction.IsZero()
-	if (!isWaiting || time.Since(t.awaitsEviction) >= evictionTimeout) && !t.stuck.Swap(true) {
+	hasGivenUp := !isWaiting || time.Since(t.awaitsEviction) >= evictionTimeout
+	if hasGivenUp && !t.stuck.Swap(true) {
 		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but no segment can be deleted",
 			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "bytes", over, "awaitsRemoteStorage", isWaiting)
 	}

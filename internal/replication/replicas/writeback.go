@@ -12,23 +12,25 @@ import (
 )
 
 const (
-	// writebackBytes is how much journaled data a log collects before it is synced on its own. It limits the wait of
-	// producers when the log rolls, because that syncs it too.
+	// writebackBytes is how much journaled data a log collects before the writeback syncs its own file. The limit bounds
+	// how long producers wait when the log rolls, because that syncs the data too.
 	writebackBytes = 4 << 20
 	smallLogBytes  = 64 << 10
-	// pacedLogs is how many logs share one commit of the file system's metadata at the smallest window. With more, the
-	// first would have grown again by the time that the last is written, and would need a commit of their own.
+	// pacedLogs is how many logs are synced together, sharing one commit of the file system's metadata, when the
+	// scheduler's window is smallest. In a larger batch, the first logs would grow again before the last is written, and
+	// would each need another commit.
 	pacedLogs = 8
-	// urgencyDoublings is how often the size of urgent writes doubles while the second half of the journal fills.
+	// urgencyDoublings is how many times the size of the writeback's urgent writes doubles as the journal goes from half full to full.
 	urgencyDoublings = 5
 )
 
-// writeback keeps free files ready for a disk's journal. It syncs the logs that rely on the journal as late as it can, so
-// that their writes are large, and as background I/O unless the journal is about to be full.
+// writeback keeps free files ready for a disk's journal. It syncs the logs that rely on the journal as late as it can,
+// so that their writes are large. These syncs are background I/O, unless the journal is about to be full.
 type writeback struct {
 	disk *disk
 	wake chan struct{}
-	// turn holds a value during each step. The flusher takes steps itself if it runs out of room, and then sets urgent.
+	// turn is a lock that is held during each step. If the flusher runs out of journal space, it runs steps itself and
+	// sets urgent meanwhile.
 	turn   chan struct{}
 	urgent atomic.Bool
 }
@@ -64,7 +66,8 @@ func (w *writeback) catchUp(ctx context.Context, now func() time.Time) {
 	}
 }
 
-// makeRoom is [journal.claimFile] for when no file is free. It returns nil if none can be freed or added.
+// makeRoom returns a journal file like [journal.claimFile], after it has freed or added one. The flusher calls it if no
+// file is free. It returns nil if none can be freed or added.
 func (w *writeback) makeRoom(size int64) *journalFile {
 	w.urgent.Store(true)
 	defer w.urgent.Store(false)
@@ -77,12 +80,15 @@ func (w *writeback) makeRoom(size int64) *journalFile {
 	}
 }
 
-// step does one piece of work, and reports whether there was one. waitingBytes is the size of an entry that has no room.
+// step does one piece of work: it recycles a journal file, adds one, or syncs some logs. It reports whether it found any
+// work. waitingBytes is the size of a journal entry that is waiting for space, or 0.
 func (w *writeback) step(now time.Time, waitingBytes int64) bool {
 	j := &w.disk.journal
 	oldest, aged := j.oldest(now)
 	recyclable := oldest != nil && !oldest.isNeeded()
-	if !j.isUsable() { // Checked after the logs, because a sync that follows a failed one may falsely succeed.
+	if !j.isUsable() {
+		// Check the disk after the logs were found to be synced. A sync that follows a failed one may falsely succeed,
+		// and the journal file would then be recycled while it is still needed.
 		return false
 	}
 	if recyclable {
@@ -91,11 +97,14 @@ func (w *writeback) step(now time.Time, waitingBytes int64) bool {
 	if grew, err := j.grow(waitingBytes); w.succeeded(err) && grew {
 		return true
 	}
-	if used, _, _ := j.usage(); oldest != nil && (aged || used > j.limit/2 || waitingBytes > 0) && w.syncSomeLogs(oldest) {
+	used, _, _ := j.usage()
+	mustFreeFile := aged || used > j.limit/2 || waitingBytes > 0
+	if oldest != nil && mustFreeFile && w.syncSomeLogs(oldest) {
 		return true
 	}
 	l := j.takeLargeLog()
-	if l != nil && l.UnsyncedBytes() >= writebackBytes { // The flusher queues a log again while it is being synced.
+	if l != nil && l.UnsyncedBytes() >= writebackBytes {
+		// Check the size again, because the flusher may have queued the log during its previous sync.
 		w.succeeded(w.syncPaced([]*commitlog.Log{l}))
 	}
 	return l != nil
@@ -110,22 +119,24 @@ func (w *writeback) succeeded(err error) bool {
 	return err == nil
 }
 
-// syncSomeLogs syncs the next logs that rely on a file, and reports whether it did.
+// syncSomeLogs syncs the next batch of logs that rely on a journal file, and reports whether it synced any.
 func (w *writeback) syncSomeLogs(f *journalFile) bool {
 	logs := f.unsyncedLogs(w.batchSize())
 	n, bytes := 0, int64(0)
-	for ; n < len(logs) && bytes < writebackBytes; n++ { // No file is added or recycled meanwhile.
+	for ; n < len(logs) && bytes < writebackBytes; n++ { // Limit the batch, because no journal file is added or recycled while it is synced.
 		bytes += logs[n].UnsyncedBytes()
 	}
-	// A fast disk takes the writes of many small logs in less time than the system calls to pace them would need.
-	if !w.disk.hasLiveIO() || w.disk.journal.fast.Load() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes {
+	// Sync without pacing if no producer would be delayed. Also do so for many small logs on a fast disk, where the
+	// system calls for pacing would take longer than the writes.
+	pacingCostsMore := w.disk.journal.fast.Load() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes
+	if !w.disk.hasLiveIO() || pacingCostsMore {
 		return n > 0 && w.succeeded(w.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))))
 	}
 	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))
 }
 
-// urgentBytes returns how many bytes to write at a time without waiting for the scheduler, or 0. As the journal fills up, the
-// writeback becomes what acknowledgements wait for.
+// urgentBytes returns how many bytes the writeback may write at a time without waiting for the scheduler, or 0. The
+// amount grows as the journal fills up, because acknowledgements must wait for the writeback once the journal is full.
 func (w *writeback) urgentBytes() int64 {
 	if w.urgent.Load() {
 		return iosched.MaxWindow
@@ -138,7 +149,7 @@ func (w *writeback) urgentBytes() int64 {
 	return 0
 }
 
-// batchSize returns how many logs to sync together beside live I/O.
+// batchSize returns how many logs to sync together while producers are using the disk.
 func (w *writeback) batchSize() int {
 	return pacedLogs * int(max(w.urgentBytes(), w.disk.device.Window())/iosched.Piece)
 }
@@ -159,8 +170,9 @@ func (w *writeback) syncAtOnce(logs []*commitlog.Log) error {
 	return err
 }
 
-// writeOutLarge precedes a sync of many logs at once. It writes the logs that have much unsynced data as the scheduler admits,
-// so that the sync does not queue it all ahead of the metadata log and the next producer.
+// writeOutLarge is called before many logs are synced at once. It first writes out the logs with much unsynced data, at
+// the pace that the scheduler allows. Otherwise the sync would queue all that data at the disk, ahead of the metadata
+// log and of producers.
 func (w *writeback) writeOutLarge(logs []*commitlog.Log) (failure error) {
 	pacer := w.pacer()
 	defer pacer.Pause()
