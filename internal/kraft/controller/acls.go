@@ -34,6 +34,9 @@ func CreateACLs(image *metadata.Image, rules []acl.Binding, random io.Reader) (r
 
 // checkACL validates an ACL as Kafka does, with the same messages.
 func checkACL(r *acl.Binding) error {
+	isValidPattern := r.Pattern == acl.Literal || r.Pattern == acl.Prefixed
+	isValidOperation := r.Operation > acl.AnyOperation && r.Operation <= acl.TwoPhaseCommit
+	isValidPermission := r.Permission == acl.Deny || r.Permission == acl.Allow
 	switch {
 	case r.Type < acl.AnyResource || r.Type > acl.User:
 		return reject(ErrInvalidRequest, "Invalid resourceType UNKNOWN")
@@ -41,8 +44,7 @@ func checkACL(r *acl.Binding) error {
 		return reject(ErrInvalidRequest, "The only valid name for the CLUSTER resource is %s", acl.ClusterName)
 	case r.Name == "":
 		return reject(ErrInvalidRequest, "Invalid empty resource name")
-	case r.Type == acl.AnyResource || r.Pattern != acl.Literal && r.Pattern != acl.Prefixed || r.Operation <= acl.AnyOperation ||
-		r.Operation > acl.TwoPhaseCommit || r.Permission != acl.Deny && r.Permission != acl.Allow:
+	case r.Type == acl.AnyResource || !isValidPattern || !isValidOperation || !isValidPermission:
 		return reject(wire.UnknownServerError, "")
 	case !strings.Contains(r.Principal, ":"):
 		return reject(ErrInvalidRequest, "Could not parse principal from `%s` (no colon is present separating the principal type from the principal name)", r.Principal)

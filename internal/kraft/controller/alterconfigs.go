@@ -130,7 +130,8 @@ func (c *ConfigChange) apply(before map[string]string) (after map[string]string,
 			after[k.Name] = *value
 		}
 		old, had := before[k.Name]
-		if c.Resource.Type == metadata.ResourceBroker || had != (value != nil) || had && old != *value {
+		isChanged := had != (value != nil) || had && old != *value
+		if c.Resource.Type == metadata.ResourceBroker || isChanged {
 			altered = append(altered, k.Name)
 		}
 	}
@@ -331,7 +332,8 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 			return &config.InvalidError{
 				Message: "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0",
 			}
-		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set: // It would lapse when the controller changes.
+		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set:
+			// A value for one broker would stop applying when another node becomes the controller.
 			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
 		case isBalancerSetting(key) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			return &config.InvalidError{Message: key + " cannot be set for one broker: set it for the cluster."}
@@ -401,8 +403,9 @@ func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Recor
 	return records
 }
 
-// keepELR returns the records that restore the ELR of a topic's partitions that wait for an election. In the other
-// partitions, they clear the unverified replicas, which ClearElrRecord leaves alone.
+// keepELR returns the records that follow a ClearElrRecord for a topic. They restore the ELR of the partitions that wait
+// for an election. In the other partitions they clear the list of unverified replicas, which ClearElrRecord does not
+// touch.
 func keepELR(t *metadata.Topic) []metadata.Record {
 	var records []metadata.Record
 	for i, p := range t.Partitions {

@@ -110,11 +110,13 @@ func (r Rules) validateISRChange(
 	}
 	for _, m := range isr {
 		b := image.Broker(model.NodeID(m.BrokerID))
-		if !hasOnlineReplica(b, p) || m.BrokerEpoch != anyEpoch && m.BrokerEpoch != b.Epoch {
+		hasStaleEpoch := b != nil && m.BrokerEpoch != anyEpoch && m.BrokerEpoch != b.Epoch
+		if !hasOnlineReplica(b, p) || hasStaleEpoch {
 			return wire.IneligibleReplica
 		}
 		if !slices.Contains(p.ISR, b.ID) && r.hasHealthierISRMember(image, p, b.ID) {
-			return wire.IneligibleReplica // The replica may have caught up, but it cannot append the next record.
+			// The replica may have caught up, but its disk is full or stalled, so it cannot append the next record.
+			return wire.IneligibleReplica
 		}
 	}
 	return wire.None

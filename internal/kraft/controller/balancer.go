@@ -15,18 +15,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Balancer runs the planner continuously: it describes the cluster to it, and decides which of the planned moves start
-// now. It is a state machine, and the caller must serialize calls.
+// Balancer runs the planner continuously: it builds the planner's input from the cluster's state, and decides which of
+// the planned moves start now. It is a state machine, and the caller must serialize calls.
 //
-// It stores no plan. Each round plans again from the metadata, where the moves in progress are, so a new controller simply
-// continues. What it remembers only improves its decisions: how long nodes have been down, how fast partitions grow, and
-// why moves were started.
+// It stores no plan. Each round plans again from the metadata, which includes the moves in progress, so a new controller
+// simply continues. What the Balancer remembers only improves its decisions: how long nodes have been down, how fast
+// partitions grow, and why moves were started.
 type Balancer struct {
 	rules Rules
 	nodes map[model.NodeID]*nodeHistory
 	// nodesChangedAt is when a node last joined, left, failed, returned, changed its rack, or was drained.
 	nodesChangedAt time.Time
-	// unevenSince is since when plans have had moves for balance, or zero.
+	// unevenSince is the time since which every plan has had moves that only improve balance, or zero.
 	unevenSince time.Time
 	loads       loadHistory
 	moves       moveTracker
@@ -45,7 +45,7 @@ type nodeState struct {
 	rack          string
 }
 
-// NewBalancer returns a balancer that knows nothing yet.
+// NewBalancer returns a balancer without any history of nodes, loads or moves.
 func NewBalancer(r Rules) *Balancer {
 	return &Balancer{rules: r, nodes: map[model.NodeID]*nodeHistory{}}
 }
@@ -80,17 +80,18 @@ func (b *Balancer) observeNode(id model.NodeID, state nodeState, now time.Time) 
 	return changed
 }
 
-// Resign forgets the moves and measurements of a term as the active controller.
+// Resign is called when this node stops being the active controller. It forgets the moves and measurements of that term.
 func (b *Balancer) Resign() {
 	b.loads, b.moves, b.unevenSince, b.logDirs = loadHistory{}, moveTracker{}, time.Time{}, nil
 }
 
-// Survey is what a round of the balancer is based on.
+// Survey is the input of one round of the balancer.
 type Survey struct {
 	Image *metadata.Image
 	// Voters are those of the metadata quorum, and Candidates the nodes that could become voters.
 	Voters, Candidates []model.NodeID
-	// LogDirs has the responses to [planner.LogDirsRequest] of the brokers that gave one at the time MeasuredAt.
+	// LogDirs holds the brokers' responses to [planner.LogDirsRequest], collected at MeasuredAt. A broker that did not
+	// respond has no entry.
 	LogDirs    map[model.NodeID]*wire.DescribeLogDirsResponse
 	MeasuredAt time.Time
 	// DiskLimits has the log.retention.disk.percent of the brokers that have reported one.
@@ -100,16 +101,16 @@ type Survey struct {
 
 // Round is the outcome of planning.
 type Round struct {
-	// Start are the moves whose turn it is. Pass them to [Rules.StartMoves], and those that started to [Balancer.Started].
+	// Start are the moves that may start now. Pass them to [Rules.StartMoves], and then pass those that started to [Balancer.Started].
 	Start  []planner.Move
 	Status planner.Status
-	// Rooms is for the placement of new partitions.
+	// Rooms describes each broker's disk space, for the placement of new partitions.
 	Rooms map[model.NodeID]planner.Room
 	// Next is when to plan again, if the metadata does not change before.
 	Next time.Time
 }
 
-// The intervals between rounds without a change to the metadata, and so between measurements of the disks.
+// The intervals between rounds while the metadata does not change. Each such round also measures the disks.
 const (
 	idleInterval   = 30 * time.Second
 	movingInterval = 5 * time.Second
@@ -160,7 +161,8 @@ func (b *Balancer) describe(s *Survey) (*planner.Cluster, planner.Facts) {
 	return c, facts
 }
 
-// addLogDirs adds the measurements. A live broker that has not responded keeps its previous one, which limits rebuilds.
+// addLogDirs adds the measured log directories to c. A live broker that has not responded keeps its previous
+// measurement, which still limits the replicas that are rebuilt on it.
 func (b *Balancer) addLogDirs(s *Survey, c *planner.Cluster) {
 	latest := make(map[model.NodeID]*wire.DescribeLogDirsResponse, len(c.Nodes))
 	for i := range c.Nodes {

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// loadHistory derives the traffic of partitions from their growth, which any broker reports, even Kafka. The zero value is
-// ready for use.
+// loadHistory estimates the write traffic of partitions from the growth of their logs, because every broker reports log
+// sizes, even Kafka. The zero value is ready for use.
 type loadHistory struct {
 	topics    map[model.TopicID][]partitionLoad
 	sampledAt time.Time
@@ -22,13 +22,14 @@ type partitionLoad struct {
 }
 
 const (
-	// trafficWindow is the time over which traffic is averaged. It is long so that a burst moves nothing.
+	// trafficWindow is the time over which traffic is averaged. It is long, so that a burst does not cause replicas to move.
 	trafficWindow = 4 * time.Hour
-	// minTrafficObservation is how long a partition counts as idle after it, or the controller, has started.
+	// minTrafficObservation is how long a partition must be observed before its traffic counts. Until then, it is treated as idle.
 	minTrafficObservation = 15 * time.Minute
 )
 
-// update takes a sample if it is time for one, and fills in traffic, and the sizes that no broker has reported.
+// update samples the partitions' sizes if a sample is due. It then fills in each partition's traffic in c, and its last
+// known size if its leader has not reported one.
 func (h *loadHistory) update(c *planner.Cluster, keys []partitionKey, measuredAt time.Time) {
 	elapsed := measuredAt.Sub(h.sampledAt)
 	isSample := elapsed >= idleInterval/2
@@ -57,7 +58,8 @@ func (h *loadHistory) update(c *planner.Cluster, keys []partitionKey, measuredAt
 	}
 }
 
-// sample ignores an interval in which the log shrank, because retention or compaction hides what was written in it.
+// sample updates the average traffic from a new size of the log. It ignores an interval in which the log shrank, because
+// retention or compaction then hides how much was written.
 func (l *partitionLoad) sample(bytes int64, elapsed time.Duration) {
 	if l.isKnown && bytes >= l.bytes {
 		l.observed = min(l.observed+elapsed, max(trafficWindow, elapsed))

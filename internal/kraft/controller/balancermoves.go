@@ -13,20 +13,20 @@ import (
 // moveTracker follows all moves in progress, manual ones too. The zero value is ready for use.
 type moveTracker struct {
 	moves map[partitionKey]*trackedMove
-	// requestedAt is when a move that the balancer did not start was last seen to be alive.
+	// requestedAt is the last time at which a move that the balancer did not start was in progress and not stalled.
 	requestedAt time.Time
 	departures  map[partitionKey][]departure
 	vacated     []vacatedSpace
 
 	measuredAt     time.Time
-	copied         int64 // Since measuredAt.
+	copied         int64 // Bytes copied since measuredAt.
 	bytesPerSecond float64
 }
 
 type trackedMove struct {
 	planner.Progress
 	isOwn bool
-	// replicas is the whole list that one of the balancer's moves leads to, and targets are the nodes that receive data.
+	// replicas is the target replica list, if the balancer started the move. targets are the nodes that receive data.
 	replicas []model.NodeID
 	targets  []model.NodeID
 	urgency  urgency
@@ -38,7 +38,7 @@ type trackedMove struct {
 	leaves []vacatedSpace
 }
 
-// departure is a node that a partition has left for the sake of balance.
+// departure records that the balancer moved a partition off a node to improve balance.
 type departure struct {
 	node model.NodeID
 	at   time.Time
@@ -52,7 +52,8 @@ type vacatedSpace struct {
 }
 
 const (
-	// returnBan is how long a partition does not return to a node for the sake of balance. It spans a daily cycle of load.
+	// returnBan is how long the balancer does not move a partition back to such a node to improve balance. It covers a
+	// daily cycle of load.
 	returnBan = 24 * time.Hour
 	// stallTimeout is how long a move that makes no progress keeps other moves waiting.
 	stallTimeout = 10 * time.Minute
@@ -77,7 +78,8 @@ func (t *moveTracker) started(key partitionKey, m *planner.Move, now time.Time) 
 	}
 }
 
-// update compares the moves with the cluster's state, and adds what it remembers to that state.
+// update matches the tracked moves with the moves in progress in c. It also adds the tracker's history to c: why
+// partitions are moving, which nodes they recently left, and which space is about to be freed.
 func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey, deleteDelay time.Duration) {
 	before, elapsed := t.moves, s.MeasuredAt.Sub(t.measuredAt)
 	if t.moves = map[partitionKey]*trackedMove{}; t.departures == nil {
@@ -93,7 +95,9 @@ func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey,
 			}
 		}
 		// Only a later measurement shows whether a move between directories is still running.
-		if x := before[key]; p.IsMoving() || p.IsChangingDirs() || x != nil && x.isBetweenDirs(p) && !s.MeasuredAt.After(x.grewAt) {
+		x := before[key]
+		awaitsMeasurement := x != nil && x.isBetweenDirs(p) && !s.MeasuredAt.After(x.grewAt)
+		if p.IsMoving() || p.IsChangingDirs() || awaitsMeasurement {
 			t.moves[key] = t.follow(c, p, x, s, elapsed)
 			if p.IsMoving() && own.of(key.topic).Has(key.index) {
 				p.MovingFor = t.moves[key].Reason
@@ -140,7 +144,7 @@ func (t *moveTracker) follow(c *planner.Cluster, p *planner.Partition, x *tracke
 	return x
 }
 
-// measure updates what is left to copy and what will be freed, and returns what has been copied.
+// measure updates the bytes that the move has left to copy and the space that it will free. It returns the bytes copied so far.
 func (x *trackedMove) measure(c *planner.Cluster, p *planner.Partition) (copied int64) {
 	x.Dirs, x.leaves, x.BytesLeft = nil, nil, p.Bytes*int64(len(p.Adding))
 	for _, log := range p.Logs {
@@ -157,7 +161,7 @@ func (x *trackedMove) measure(c *planner.Cluster, p *planner.Partition) (copied 
 	return copied
 }
 
-// apparentReason names the reason for a move that an operator, a tool or an earlier controller has started.
+// apparentReason guesses the reason for a move that an operator, a tool or an earlier controller has started.
 func apparentReason(c *planner.Cluster, p *planner.Partition) planner.Reason {
 	for _, id := range p.Removing {
 		switch n := c.Node(id); {
@@ -203,7 +207,8 @@ func smooth(average, sample float64) float64 {
 	return average + weight*(sample-average)
 }
 
-// slots returns what the moves in progress occupy. Those that an operator has requested take no slots.
+// slots returns the slots that the moves in progress occupy on each node. Stalled moves, and moves that an operator has
+// requested, take none.
 func (t *moveTracker) slots(now time.Time) slots {
 	taken := slots{}
 	for _, x := range t.moves {

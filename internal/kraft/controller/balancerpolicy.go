@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 )
 
-// An upgrade must not start moving a cluster's data. New clusters therefore record what cluster.balancer=auto means for
-// them in a marker, like that of min.insync.replicas.
+// An upgrade must not start moving an existing cluster's data. The meaning of cluster.balancer=auto is therefore stored
+// when a cluster is created, as a config of markerResource under this key. A cluster without it only replaces lost
+// replicas.
 const balancerMarkerKey = "barnabas.cluster.balancer.default"
 
 // BalancerMarker returns the bootstrap record that makes balance a cluster's default mode.
@@ -19,7 +20,7 @@ func BalancerMarker() metadata.Record {
 
 const leaderRacksKey = "leader.preferred.racks"
 
-// leaderRacksIn returns the racks in which a topic's own settings want its leaders.
+// leaderRacksIn returns the preferred leader racks in a topic's own settings, and whether the topic sets them.
 func leaderRacksIn(configs map[string]string) (racks []string, isSet bool) {
 	value, isSet := configs[leaderRacksKey]
 	if !isSet {
@@ -48,7 +49,7 @@ func (r Rules) BalancerPolicy(image *metadata.Image) (p planner.Policy, paused b
 	return p, c.Balancer.Paused
 }
 
-// SpreadsVoters reports whether the quorum's leader may move votes to other racks.
+// SpreadsVoters reports whether the quorum's leader may replace voters with nodes in other racks.
 func (r Rules) SpreadsVoters(image *metadata.Image) bool {
 	p, paused := r.BalancerPolicy(image)
 	return p.Mode.Pursues(planner.VoterRacks) && !paused

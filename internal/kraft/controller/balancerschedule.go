@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// urgency ranks moves; lower is more urgent. Each has slots of its own on every node, so slow moves never hold up more
-// urgent ones.
+// urgency ranks moves; lower is more urgent. On every node, each urgency has its own slots, so slow moves never hold up
+// more urgent ones.
 type urgency int
 
 const (
@@ -33,8 +33,9 @@ func urgencyOf(why planner.Reason, inSync int) urgency {
 	return routine
 }
 
-// A node receives up to 8 large replicas at a time, or 64 small ones, whose time goes into round trips and not into
-// copying. More would not be faster, and would leave more unfinished when the plan changes.
+// A node receives up to 8 large replicas at a time, or up to 64 small ones, whose moves spend their time on round trips
+// and not on copying. More concurrent moves would not be faster, and would leave more of them unfinished when the plan
+// changes.
 const (
 	slotsPerNode       = 64
 	slotsPerLarge      = 8
@@ -42,7 +43,7 @@ const (
 	maxStartedPerRound = maxElections
 )
 
-// slots counts what each node is receiving.
+// slots counts, by node and urgency, the slots that incoming replicas occupy.
 type slots map[model.NodeID][urgencies]int
 
 func (s slots) areFree(targets []model.NodeID, u urgency) bool {
@@ -74,7 +75,7 @@ func receivers(m *planner.Move) []model.NodeID {
 	return nodes
 }
 
-// schedule selects the moves that start in this round, and accounts for the others.
+// schedule selects the moves that start in this round, and counts the others as queued in the status.
 func (b *Balancer) schedule(s *Survey, moves []planner.Move, r *Round) {
 	switch {
 	case !slices.ContainsFunc(moves, func(m planner.Move) bool { return m.Reason.Priority() == 4 }):
@@ -105,8 +106,9 @@ func (b *Balancer) schedule(s *Survey, moves []planner.Move, r *Round) {
 	}
 }
 
-// holdBack returns why moves for a reason may not start yet, and until when, or "". Nodes are often started or drained
-// one after the other, and a tool that moves replicas has a plan of its own.
+// holdBack returns why moves with the given reason may not start yet, and until when, or "". The balancer waits after a
+// node change, because nodes are often started or drained one after the other. It also waits after a manual
+// reassignment, because a tool that moves replicas may have further moves planned.
 func (b *Balancer) holdBack(why planner.Reason, now time.Time, delay time.Duration) (string, time.Time) {
 	switch {
 	case why.Priority() == 1, why == planner.DiskUsage, why == planner.LeaderRack:
@@ -133,7 +135,8 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 	for _, m := range moves {
 		was := planned.Topic(m.Topic)
 		t := image.TopicByID(was.ID)
-		if paused || !policy.Mode.Pursues(m.Reason) || t == nil || t.Partitions[m.Index].PartitionEpoch != was.Partitions[m.Index].PartitionEpoch {
+		hasChanged := t == nil || t.Partitions[m.Index].PartitionEpoch != was.Partitions[m.Index].PartitionEpoch
+		if paused || !policy.Mode.Pursues(m.Reason) || hasChanged {
 			continue
 		}
 		if slices.ContainsFunc(receivers(&m), func(id model.NodeID) bool { return !open[id] && !slices.Contains(m.From, id) }) {
@@ -144,7 +147,8 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 			continue
 		}
 		v := newPartitionUpdate(image, policies(t), t, m.Index)
-		if len(m.New()) > 0 && len(v.Adding)+len(v.Removing) == 0 { // Another target does not change whose reassignment it is.
+		if len(m.New()) > 0 && len(v.Adding)+len(v.Removing) == 0 {
+			// Claim only a new reassignment for the balancer. Changing the target of one in progress does not change its owner.
 			own.set(t.ID, m.Index, true)
 		}
 		if explicit.of(t.ID).Has(m.Index) && m.Reason != planner.Revert && sharedRacks(image, m.Replicas) > sharedRacks(image, m.From) {
@@ -159,7 +163,7 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 	return slices.Concat(records, displaced.records(), own.records()), started
 }
 
-// Started tells the balancer which moves have started.
+// Started records the moves that have started, so that later rounds can track them.
 func (b *Balancer) Started(planned *metadata.Image, moves []planner.Move, now time.Time) {
 	for i := range moves {
 		m := &moves[i]

@@ -56,7 +56,9 @@ func (l *Liveness) Suspects(image *metadata.Image, now time.Time) (suspects []*m
 		return nil
 	}
 	for _, b := range image.Live() {
-		if s := l.sessionOf(b, now); b.ID != l.self && s.direct && s.disconnected && !s.stopping && now.Before(s.checkAt()) {
+		s := l.sessionOf(b, now)
+		mayHaveCrashed := s.direct && s.disconnected && !s.stopping
+		if b.ID != l.self && mayHaveCrashed && now.Before(s.checkAt()) {
 			suspects = append(suspects, b)
 		}
 	}
@@ -69,7 +71,9 @@ func (l *Liveness) recordEvidence(id model.NodeID, epoch int64, now time.Time, n
 	if s == nil || s.epoch != epoch {
 		return
 	}
-	if note(&s.crashEvidence); s.direct && s.isConclusive() && now.Before(s.checkAt()) && now.Sub(l.lastCrash) >= l.timeout {
+	note(&s.crashEvidence)
+	noRecentCrash := now.Sub(l.lastCrash) >= l.timeout
+	if s.direct && s.isConclusive() && now.Before(s.checkAt()) && noRecentCrash {
 		s.expiresAt, s.sparedUntil, s.hasCrashed, l.lastCrash = now, time.Time{}, true, now
 	}
 }

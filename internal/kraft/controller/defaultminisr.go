@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Topics with three or more replicas default to min.insync.replicas=2. The leader and the controller must agree on
-// the value, and either may be Kafka or an earlier release, which know no such default. The controller therefore
-// writes it into the topic's records, as [config.StoredDefaultMinISR], and keeps it up to date: the default returns
-// when an override is removed, and gives way to a cluster-wide value.
+// Topics with three or more replicas default to min.insync.replicas=2. The leader and the controller must agree on the
+// value, and either may run Kafka or an earlier release, which have no such default. The controller therefore writes the
+// default into the topic's configuration, as [config.StoredDefaultMinISR], and keeps it up to date. It restores the
+// default when an override is removed, and removes it when a cluster-wide value is set.
 
 // HasDefaultMinISR reports whether a topic has min.insync.replicas=2 unless it overrides that setting.
 func (r Rules) HasDefaultMinISR(image *metadata.Image, t *metadata.Topic) bool {
@@ -50,7 +50,8 @@ func (r Rules) withDefaultMinISR(image *metadata.Image, configs map[string]strin
 	return updated
 }
 
-// asOverride keeps a value that a client sets from being mistaken for the default.
+// asOverride returns the form in which to store a min.insync.replicas that a client has set, so that it is not mistaken
+// for [config.StoredDefaultMinISR].
 func asOverride(value string) string {
 	if value == config.StoredDefaultMinISR {
 		return strings.TrimPrefix(value, "+")
@@ -58,8 +59,8 @@ func asOverride(value string) string {
 	return value
 }
 
-// keepDefaultMinISR updates the outcome of a change to a topic's settings, so that removing min.insync.replicas
-// leaves the default. It returns the settings that are altered then.
+// keepDefaultMinISR adjusts a topic's new settings (after), so that removing min.insync.replicas restores the default.
+// It returns the updated list of altered settings.
 func (r Rules) keepDefaultMinISR(image *metadata.Image, c *ConfigChange, before, after map[string]string, altered []string) []string {
 	t := image.Topic(c.Resource.Name)
 	isNamed := slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Name == minISR })

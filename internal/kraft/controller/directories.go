@@ -67,7 +67,8 @@ func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool 
 	return i < 0 || i >= len(p.Directories) || p.Directories[i].IsZero() || slices.Contains(online, p.Directories[i])
 }
 
-// newPartitionChange returns a record that changes nothing. It must repeat the unverified replicas for that.
+// newPartitionChange returns a PartitionChangeRecord that changes nothing yet. It copies the partition's unverified
+// replicas, because every change record replaces that list.
 func newPartitionChange(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
 	m := wire.NewPartitionChangeRecord()
 	m.TopicID, m.PartitionID = t.ID, index

@@ -64,7 +64,8 @@ func (r Rules) electLeader(
 	}
 	records := v.build()
 	switch isNewEpoch := v.LeaderEpoch != v.original.LeaderEpoch; {
-	case hasLeader && e == Unclean && !isNewEpoch: // No follower refuses to truncate either.
+	case hasLeader && e == Unclean && !isNewEpoch:
+		// The partition has a leader, and no follower refuses to truncate for it, so an unclean election would change nothing.
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
 	case v.AwaitsElection() || !isNewEpoch:
 		reason := wire.PreferredLeaderNotAvailable

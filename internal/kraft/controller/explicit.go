@@ -9,14 +9,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The balancer leaves alone what an operator or a tool has placed. Kafka's records cannot say who chose a placement, so
-// each topic has sets of such partitions under these keys of its [metadata.ResourcePlacement], as bitmaps in base64.
+// The balancer does not undo placements that an operator or a tool has chosen. Kafka's records cannot say who chose a
+// placement. Each topic therefore stores sets of partitions under the following keys of its
+// [metadata.ResourcePlacement], as bitmaps in base64.
 const (
 	explicitReplicasKey = "replicas"
 	explicitDirsKey     = "directories"
-	// displacedKey has the explicit placements that the balancer has crowded into fewer racks.
+	// displacedKey holds the explicitly placed partitions that the balancer had to move into fewer racks.
 	displacedKey = "displaced"
-	// ownMovesKey has the partitions whose latest reassignment the balancer started. Only those may it revert.
+	// ownMovesKey holds the partitions whose latest reassignment the balancer started. The balancer may revert only
+	// those reassignments.
 	ownMovesKey = "balancer"
 )
 
@@ -32,7 +34,8 @@ func decodeMarks(value string) planner.Indexes {
 	return set
 }
 
-// marks collects the changes of one command to one kind of set, so that each topic gets a single record.
+// marks collects one command's changes to the partition sets under one key, such as explicitReplicasKey, so that each
+// topic gets a single record.
 type marks struct {
 	image  *metadata.Image
 	key    string

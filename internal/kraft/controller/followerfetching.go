@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Some clients keep fetching from a follower, even a dead one, until the leader epoch changes. With follower
-// fetching enabled, a follower failure therefore bumps the epoch: see partitionUpdate.updateLeader. Disabling follower
-// fetching must bump it too, so that no client is stranded.
+// Some clients keep fetching from a follower, even a dead one, until the leader epoch changes. With follower fetching
+// enabled, a follower failure therefore bumps the epoch: see partitionUpdate.elect. Disabling follower fetching must
+// bump it too, so that all clients return to the leader.
 
 // redirectConsumersToLeader bumps the leader epoch of partitions for which the config changes disable follower
 // fetching.

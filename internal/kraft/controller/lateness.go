@@ -7,31 +7,31 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// When a whole cluster is short of CPU, all heartbeats are late, and now and then one is later than the session
-// timeout. Fencing that broker makes matters worse: every node has to apply the leader changes, and again when the
-// broker returns a moment later, which delays the next heartbeats.
+// When a whole cluster is short of CPU, all heartbeats are late, and now and then one is later than the session timeout.
+// Fencing that broker makes matters worse: every node has to apply the leader changes, and again when the broker returns
+// a moment later, which delays the next heartbeats.
 //
-// So a broker's silence is compared with the heartbeats of the other brokers. If most of those have been late
-// too, the silent broker gets more time. Brokers that were punctual until they fell silent have no say, so that the loss
-// of a rack is detected as fast as that of one node.
-// A broker that is known to have crashed gets no more time either.
+// So a broker's silence is compared with the heartbeats of the other brokers. If most of those have been late too, the
+// silent broker gets more time. Brokers that were punctual until they fell silent are left out of the comparison, so
+// that the loss of a rack is detected as fast as that of one node. A broker that is known to have crashed gets no more
+// time either.
 
 const (
-	// graceFactor is the ratio of the extra time to the typical delay. The slowest of 50 starved brokers is several times
-	// later than the median.
+	// graceFactor is the extra time that a silent broker gets, as a multiple of the typical heartbeat delay. It is that
+	// high because the slowest of 50 CPU-starved brokers is several times later than the median.
 	graceFactor = 6
-	// fadeFactor is how many times its own length a delay is remembered.
+	// fadeFactor sets how fast a heartbeat's delay is forgotten: it fades to zero in fadeFactor times its own length.
 	fadeFactor = 4
-	// jitterDivisor makes delays below a tenth of the session timeout normal.
+	// jitterDivisor sets the threshold for lateness: a delay below the session timeout divided by jitterDivisor counts as normal.
 	jitterDivisor = 10
 )
 
-// lateness is how late the heartbeats of a broker's incarnation have recently been. It outlasts the session, so that the
-// heartbeat that ends a mistaken fencing counts too.
+// lateness is how late the heartbeats of a broker's incarnation have recently been. It is kept after the session ends,
+// so that a heartbeat that arrives after the broker was wrongly fenced is measured too.
 type lateness struct {
 	epoch     int64
 	arrivedAt time.Time
-	delay     time.Duration // As of arrivedAt.
+	delay     time.Duration // The delay at the time arrivedAt. It fades from then on.
 }
 
 func (x lateness) at(now time.Time) time.Duration {
@@ -45,9 +45,9 @@ type Arrival struct {
 	At    time.Time
 }
 
-// Arrived renews a session for a heartbeat that may still be waiting for its turn, or whose sender has given up
-// waiting. A busy controller thus does not blame the brokers for its own backlog. interval is the time between a
-// broker's heartbeats.
+// Arrived renews a broker's session as soon as its heartbeat has reached this node. The heartbeat may still be queued,
+// or its sender may have timed out. A busy controller thus does not fence brokers because of its own backlog. interval
+// is the time between a broker's heartbeats.
 func (l *Liveness) Arrived(a Arrival, interval time.Duration) {
 	next := lateness{epoch: a.Epoch, arrivedAt: a.At}
 	if last, ok := l.lateness[a.Node]; ok && last.epoch == a.Epoch {
@@ -84,7 +84,8 @@ type Extension struct {
 	By   time.Duration
 }
 
-// TakeExtensions returns the sessions that were extended since the last call. Each is returned once, until the broker's next heartbeat.
+// TakeExtensions returns the sessions that were extended since the last call. A session is returned only once for each
+// period in which its broker is silent.
 func (l *Liveness) TakeExtensions() []Extension {
 	all := l.extensions
 	l.extensions = nil

@@ -33,8 +33,9 @@ type Liveness struct {
 // session is a broker's heartbeat session.
 type session struct {
 	epoch     int64     // The broker epoch.
-	expiresAt time.Time // Expiry time.
-	// sparedUntil is when a broker whose session has expired is checked again, or zero; see [Liveness.grace].
+	expiresAt time.Time // When the session ends, unless a heartbeat renews it.
+	// sparedUntil is set if the session has expired but the broker was given more time; see [Liveness.grace]. It is when
+	// the broker is checked again.
 	sparedUntil    time.Time
 	hasCrashed     bool // The session was ended by the evidence of a crash.
 	metadataOffset model.Offset
@@ -114,8 +115,9 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	if len(online) > 0 {
 		next.Directories = online
 	}
+	beginsShutdown := q.WantShutDown && !q.WantFence && !b.Fenced && !b.Stopping
 	switch {
-	case q.WantShutDown && !q.WantFence && !b.Fenced && !b.Stopping && l.isNeededForMinISR(image, b):
+	case beginsShutdown && l.isNeededForMinISR(image, b):
 		// Defer the controlled shutdown.
 	case q.WantShutDown:
 		resp.ShouldShutDown = b.Fenced || q.WantFence || l.mayStop(image, b, s)
@@ -193,7 +195,8 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 		late := now.Sub(s.checkAt())
 		switch {
 		case late < 0:
-		case late > l.timeout/2: // The check is late: this node was paused.
+		case late > l.timeout/2:
+			// The check is very late, so this node was paused and could not receive heartbeats. Give the broker a new session.
 			s.renew(now.Add(l.timeout))
 		case !s.hasCrashed && now.Before(s.expiresAt.Add(l.grace(b.ID, now))):
 			if s.sparedUntil.IsZero() {

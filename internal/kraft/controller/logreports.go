@@ -48,7 +48,8 @@ type LogReports struct {
 	wait    time.Duration
 	now     time.Time
 	brokers map[model.NodeID]brokerLogs
-	// startingUntil is when elections stop expecting the reports of a broker that has returned.
+	// startingUntil holds, for each broker that has returned, the time until which elections wait for it to open its
+	// logs and report them.
 	startingUntil map[model.NodeID]time.Time
 }
 
@@ -69,15 +70,17 @@ func NewLogReports(wait time.Duration) *LogReports {
 	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, startingUntil: map[model.NodeID]time.Time{}}
 }
 
-// SetTime advances the clock of the waits. Heartbeats and [Rules.ActOnLogReports] do that too.
+// SetTime sets the current time, against which elections measure how long they have waited. Heartbeats and
+// [Rules.ActOnLogReports] set it too.
 func (r *LogReports) SetTime(now time.Time) {
 	if r != nil {
 		r.now = now
 	}
 }
 
-// Registered notes when a broker has registered, after which it opens its logs and only then sends heartbeats. A broker
-// that keeps crashing in between does not prolong the wait.
+// Registered records that a broker has registered. The broker then opens its logs before it sends heartbeats, and
+// elections wait up to maxStartWait for that. A broker that keeps crashing and registering again does not prolong the
+// wait.
 func (r *LogReports) Registered(id model.NodeID, at time.Time) {
 	if r != nil && at.Sub(r.startingUntil[id]) > r.wait {
 		r.startingUntil[id] = at.Add(maxStartWait)
@@ -93,7 +96,7 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, 
 	if r == nil {
 		return
 	}
-	if r.now = now; b.Fenced { // The broker's metadata may be outdated, and with it these reports.
+	if r.now = now; b.Fenced { // A fenced broker may have outdated metadata, so its reports may be outdated too. Keep waiting for it.
 		r.startingUntil[b.ID] = now.Add(r.wait)
 	} else if !r.isStarting(b.ID) {
 		delete(r.startingUntil, b.ID)
@@ -181,8 +184,9 @@ func (r Rules) ActOnLogReports(image *metadata.Image, now time.Time) (records []
 	return records
 }
 
-// maxSkippedEpochs is how far a log's leader epoch can be ahead of the metadata. That allows for an election every ten
-// minutes in the week since a backup. A later epoch is damaged, and catching up with it would flood the metadata log.
+// maxSkippedEpochs is how far a log's leader epoch may be ahead of the metadata, after the metadata was restored from a
+// backup. It allows for an election every ten minutes during one week. An epoch further ahead is treated as damaged,
+// because catching up with it would flood the metadata log.
 const maxSkippedEpochs = 1000
 
 // skipUsedEpochs raises the leader epoch of an offline partition to the newest epoch in its replicas' logs, so that

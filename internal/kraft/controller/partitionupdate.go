@@ -38,7 +38,7 @@ type electionPolicy struct {
 	elr              bool // The feature of eligible leader replicas is on.
 	followerFetching bool // Clients may fetch from followers.
 	synced           bool // Records are committed only after they are synced (durability=fsync).
-	readOnlyLeaders  bool // Every node knows read-only leaders. Any of them may become the controller.
+	readOnlyLeaders  bool // Every node supports read-only leaders. All must, because any of them may become the controller.
 	reports          *LogReports
 	silent           func(model.NodeID) bool
 	onDecision       func(LeaderDecision)
@@ -79,8 +79,8 @@ func newPartitionUpdate(image *metadata.Image, of electionPolicy, t *metadata.To
 	return v
 }
 
-// hasOnlineReplica reports whether a broker is live and has its replica of a partition
-// online. One whose directory is not known yet counts as online.
+// hasOnlineReplica reports whether a broker is live and has its replica of a partition online. A replica whose directory
+// is not known yet counts as online.
 func hasOnlineReplica(b *metadata.Broker, p *metadata.Partition) bool {
 	return b != nil && !b.Fenced && !b.Stopping && isOnline(p, b.ID, b.Directories)
 }
@@ -96,6 +96,7 @@ func directoryOf(b *metadata.Broker) (d model.UUID) {
 
 // build derives the remaining changes and returns the change record, or nil if nothing changes.
 func (v *partitionUpdate) build() []metadata.Record {
+	// Complete the reassignment first, so that the election sees the final replicas and replaces a leader that is being removed.
 	v.completeReassignment()
 	v.realignDirectories()
 	v.elect()
@@ -140,7 +141,7 @@ func (v *partitionUpdate) elect() {
 	v.Leader, v.LeaderEpoch = after.Leader, after.Epoch
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
 	if v.LeaderEpoch != was.LeaderEpoch && v.Leader != model.NoNode {
-		v.Recovery = 0 // Otherwise this election would count as unclean because an earlier one was.
+		v.Recovery = 0 // Clear the recovery state of an earlier unclean election, or this election would count as unclean too.
 	}
 	if d.Reason.IsUnclean() {
 		v.Recovery = recovering
@@ -151,7 +152,9 @@ func (v *partitionUpdate) elect() {
 	}
 	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
 	// fetching from a failed follower back to the leader.
-	if len(without(was.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(was.ISR, v.ISR)) > 0 {
+	removesReplica := len(without(was.Replicas, v.Replicas)) > 0
+	mayStrandClients := v.followerFetching && len(without(was.ISR, v.ISR)) > 0
+	if removesReplica || mayStrandClients {
 		v.LeaderEpoch = was.LeaderEpoch + 1
 	}
 	if v.onDecision != nil && d.Reason != election.StillLeader {

@@ -102,8 +102,8 @@ func toInt32s(list []model.NodeID) []int32 {
 	return out
 }
 
-// CheckDrained rejects the removal of a broker unless it has fewer replicas than a limit. The limit 0, which is that of every
-// request that does not set one, allows any number, as Kafka does.
+// CheckDrained rejects the removal of a broker that has limit or more replicas. A limit of 0 allows any number, as Kafka
+// does, and applies to every request that sets no limit.
 func CheckDrained(image *metadata.Image, id model.NodeID, limit int) error {
 	if replicas := ReplicaCount(image, id); limit > 0 && replicas >= limit {
 		return reject(ErrPolicy, "Broker ID %d still has replicas of %d partitions: drain it before it is unregistered", id, replicas)

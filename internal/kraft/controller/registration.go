@@ -89,12 +89,13 @@ func (r Rules) BrokerRegistration(
 func validateRegistration(
 	image *metadata.Image, cluster string, q *wire.BrokerRegistrationRequest, old *metadata.Broker, hasSession func(model.NodeID) bool,
 ) wire.ErrorCode {
+	isOtherProcess := old != nil && old.Incarnation != q.IncarnationID && !shareDirectory(old.Directories, q.LogDirs)
 	switch {
 	case q.ClusterID != cluster:
 		return wire.InconsistentClusterID
 	case q.BrokerID < 0 || len(q.LogDirs) == 0 || hasDuplicates(q.LogDirs) || slices.ContainsFunc(q.LogDirs, IsReservedDirectory):
 		return wire.InvalidRegistration
-	case old != nil && old.Incarnation != q.IncarnationID && !shareDirectory(old.Directories, q.LogDirs) && hasSession(old.ID):
+	case isOtherProcess && hasSession(old.ID):
 		return wire.DuplicateBrokerRegistration
 	}
 	if c := image.Controller(model.NodeID(q.BrokerID)); c != nil && !slices.Contains(q.LogDirs, c.Incarnation) {

@@ -30,12 +30,12 @@ func lostDirectory(q *wire.BrokerRegistrationRequest, old *metadata.Broker, p *m
 	if i := slices.Index(p.Replicas, old.ID); i < len(p.Directories) && !p.Directories[i].IsZero() {
 		return isGone(p.Directories[i])
 	}
-	return slices.ContainsFunc(old.Directories, isGone) // The replica may have been in any of them.
+	return slices.ContainsFunc(old.Directories, isGone) // The replica's directory is unknown, so it may have been any of the old ones.
 }
 
-// isRestored reports whether a broker's directories are a copy, or have the clean shutdown marker of an earlier
-// incarnation. A backup is synced but may be incomplete. A broker without [ElectionsVersion] reports a copy by leaving out
-// [SyncedVersion].
+// isRestored reports whether a broker's directories were restored from an older state: they are a copy, or have the
+// clean shutdown marker of an earlier incarnation. Such logs are synced, but may lack recent records. A broker without
+// [ElectionsVersion] signals a copy by registering without [SyncedVersion].
 func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 	return q.CopiedLogDir || q.PreviousBrokerEpoch >= 0 ||
 		!registers(q, ElectionsVersion) && old.Supports(SyncedVersion) && !registers(q, SyncedVersion)
@@ -43,7 +43,7 @@ func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 
 // mayBeRestored reports whether the directories lack the clean shutdown marker although the broker was in controlled
 // shutdown. Either it lost power before it had finished, or the directories were rolled back since. A broker that gained
-// or lost a directory never reports a marker.
+// or lost a directory never reports a marker, so the result is false for it.
 func mayBeRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 	return old.Stopping && len(q.LogDirs) == len(old.Directories) &&
 		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
@@ -53,7 +53,9 @@ func mayBeRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool
 func syncedAcks(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic) bool {
 	own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})["durability"]
 	byDefault := old.Supports(SyncedVersion) && registers(q, SyncedVersion)
-	// Kafka ignores the topic's setting. Without ElectionsVersion, a broker that does not sync by default cannot report a copy.
+	// A topic's own durability=fsync counts only under two conditions. The broker must not be Kafka, which ignores the
+	// setting. And it must have ElectionsVersion, without which a broker that does not sync by default cannot report
+	// that its directory is a copy.
 	byTopic := own == "fsync" && old.Supports(LogReportsVersion) && registers(q, ElectionsVersion)
 	return own != "os" && byDefault || byTopic
 }

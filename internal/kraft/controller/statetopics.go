@@ -44,7 +44,7 @@ func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
 }
 
 func (r Rules) stateTopic(name string) TopicSpec {
-	if name == ShareStateTopic { // The share coordinator deletes what it no longer needs.
+	if name == ShareStateTopic { // This topic is not compacted. The share coordinator deletes the records that it no longer needs.
 		of := r.Config.ShareCoordinator().Topic
 		return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: []config.Override{
 			{Name: "cleanup.policy", Value: new("delete")},
@@ -63,7 +63,7 @@ func (r Rules) stateTopic(name string) TopicSpec {
 		{Name: "compression.type", Value: &compression},
 		{Name: "segment.bytes", Value: new(strconv.FormatInt(of.SegmentBytes, 10))},
 	}
-	if name == SchemasTopic { // An unclean election could give one ID to two schemas.
+	if name == SchemasTopic { // Disable unclean elections, which could give one ID to two schemas.
 		of.Partitions, configs = 1, append(configs, config.Override{Name: "unclean.leader.election.enable", Value: new("false")})
 	}
 	if name == TransactionsTopic {

@@ -10,10 +10,11 @@ import (
 )
 
 // RemoteStorageVersion is a Barnabas feature that a node registers if it has remote.storage.url. It is finalized while
-// any topic has objects in remote storage, which keeps out nodes that would take their local log for the whole log.
+// any topic has objects in remote storage. Nodes without remote storage then cannot join, because they would treat their
+// local log as the whole log.
 const RemoteStorageVersion = "barnabas.remote.storage.version"
 
-// tieringRecords returns the records that start or end tiering for a topic whose overrides become configs.
+// tieringRecords returns the records that start or end tiering for a topic. configs are the topic's overrides after the change.
 func (r Rules) tieringRecords(image *metadata.Image, name string, id model.TopicID, configs map[string]string) ([]metadata.Record, error) {
 	storageID := image.StorageID(id)
 	switch enable := config.IsTiered(configs); {
@@ -50,8 +51,8 @@ func ConfirmRemoteTopics(image *metadata.Image) (records []metadata.Record) {
 	return records
 }
 
-// ForgetRemoteTopic returns the records that remove a deleted storage id whose objects are gone. The last one takes
-// all traces of remote storage with it, but the owner terms only if they have been released.
+// ForgetRemoteTopic returns the records that remove a deleted storage id whose objects are gone. If it is the cluster's
+// last storage id, they also disable RemoteStorageVersion and, if termsReleased is set, remove the owner terms.
 func ForgetRemoteTopic(image *metadata.Image, t metadata.RemoteTopic, termsReleased bool) []metadata.Record {
 	all := image.RemoteTopics()
 	if t.State != metadata.RemoteDeleted || !slices.Contains(all, t) {

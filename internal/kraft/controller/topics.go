@@ -23,7 +23,7 @@ type Rules struct {
 	Place func(model.Partition) model.UUID
 	// Cordoned, if not nil, reports whether all of this broker's log directories are cordoned.
 	Cordoned func() bool
-	// Rooms, if not nil, returns what the balancer's latest plan has found out about the brokers' disks.
+	// Rooms, if not nil, returns the brokers' disk capacity and fullness, as of the balancer's latest plan.
 	Rooms func() map[model.NodeID]planner.Room
 	// IsBalancerMove, if not nil, reports whether the balancer has asked a broker to move a replica between its directories.
 	IsBalancerMove func(model.NodeID, model.Partition) bool
@@ -31,7 +31,8 @@ type Rules struct {
 	Storage func(model.NodeID) Storage
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
-	// OnLeaderDecision, if not nil, is called for each decision about a leader. The caller may yet discard its records.
+	// OnLeaderDecision, if not nil, is called for each decision about a leader. The decision's records are not committed
+	// yet, and may still be discarded.
 	OnLeaderDecision func(LeaderDecision)
 	// Silent, if not nil, reports whether an unfenced broker is probably down. See [Rules.partitionChanges].
 	Silent func(model.NodeID) bool
@@ -348,7 +349,8 @@ func CheckName(name string) error {
 		return reject(ErrInvalidName, "Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, maxNameLength)
 	}
 	for _, c := range []byte(name) {
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-') {
+		isLegal := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
+		if !isLegal {
 			return reject(ErrInvalidName,
 				"Topic name is invalid: '%s' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'", name)
 		}

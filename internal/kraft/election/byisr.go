@@ -15,13 +15,16 @@ func (u *update) electByISR() Decision {
 		complete = u.ELR
 	}
 	electable := func(n model.NodeID) bool { return slices.Contains(complete, n) && u.isLive(n) && !u.refusesToLead(n) }
-	if !(u.event.Preferred && electable(u.Replicas[0])) && electable(u.before.Leader) {
+	prefersFirst := u.event.Preferred && electable(u.Replicas[0])
+	if !prefersFirst && electable(u.before.Leader) {
 		return u.keepLeader()
 	}
 	if i := slices.IndexFunc(u.Replicas, electable); i >= 0 {
 		return Decision{Leader: u.Replicas[i], Reason: FirstComplete}
 	}
-	if last := u.LastKnownELR; len(complete) == 0 && len(last) == 1 && slices.Contains(u.Replicas, last[0]) && u.isLive(last[0]) {
+	last := u.LastKnownELR
+	lastLeaderIsLive := len(last) == 1 && slices.Contains(u.Replicas, last[0]) && u.isLive(last[0])
+	if len(complete) == 0 && lastLeaderIsLive {
 		return Decision{Leader: last[0], Reason: LastLeader}
 	}
 	if i := slices.IndexFunc(u.Replicas, u.isLive); u.Unclean && i >= 0 {
@@ -37,8 +40,9 @@ func (u *update) electByISR() Decision {
 	return u.await(AwaitComplete, awaited)
 }
 
-// keepLeader keeps the current leader. If a follower still refuses to truncate for it after the logs were compared, only
-// an administrator can decide against that follower's records.
+// keepLeader returns the decision to keep the current leader. If a follower still refuses to truncate its log to the
+// leader's after the logs were compared, the decision is to wait. Only an administrator may give up that follower's
+// records.
 func (u *update) keepLeader() Decision {
 	d := Decision{Leader: u.before.Leader, Reason: StillLeader}
 	for i := range u.logs {
@@ -65,7 +69,7 @@ func (u *update) await(why Reason, nodes []model.NodeID) Decision {
 	}
 	isDown := func(n model.NodeID) bool { node := u.event.Node(n); return node.Registered && !node.Unfenced }
 	if down := filter(nodes, isDown); why == AwaitAnyReplica && len(down) > 0 {
-		nodes = down // Only these can be started.
+		nodes = down // Name only the replicas that are down, because those are the ones that an operator can start.
 	}
 	return Decision{Leader: model.NoNode, Reason: why, Nodes: slices.Sorted(slices.Values(nodes))}
 }

@@ -11,10 +11,11 @@ import (
 // compares the logs that its replicas report. It looks for a base, which is a log that has every committed record, and
 // elects the live replica with the longest log that contains the base.
 
-// electByLogs chooses the leader of a partition that takes no records, or decides to keep waiting.
+// electByLogs chooses a leader by comparing logs, or decides to keep waiting. It is for a partition that has no writable
+// leader, or whose ISR is empty.
 func (u *update) electByLogs() Decision {
 	if u.wasWritable() {
-		u.logs = nil // The leader may have appended since.
+		u.logs = nil // Ignore the reports, because the leader may have appended records since they were made.
 	}
 	if slices.ContainsFunc(u.logs, func(l Report) bool { return l.LastEpoch() > u.Epoch }) {
 		return Decision{Leader: model.NoNode, Reason: AwaitEpoch}
@@ -38,7 +39,7 @@ func (u *update) chooseByLogs() Decision {
 	if leader := u.leaderWithCompleteLog(); leader != model.NoNode {
 		return Decision{Leader: leader, Reason: CompleteLog}
 	}
-	// Every other base may lack records, so each further log is worth a short wait.
+	// No log is known to be complete, so wait briefly for the absent replicas, any of which may have more records.
 	if len(absent) > 0 && !waited && !u.Unclean && u.off.allows(ruleAwaitLiveReplicas) {
 		return u.await(AwaitReports, absent)
 	}
@@ -53,9 +54,12 @@ func (u *update) chooseByLogs() Decision {
 	return d
 }
 
-// isExpected reports whether an absent replica's log is worth a short wait even if a complete one has been reported. A
-// killed process has lost nothing, but a change to its files since then would go unnoticed without a comparison. And a
-// leader that has asked for this election may have met a follower that is still starting.
+// isExpected reports whether the election should wait briefly for an absent replica's report, even if a complete log has
+// been reported. It always waits for a live replica. It waits for others that may have more records if every complete
+// log comes from a replica that has crashed, reports a conflict, or is not live.
+//
+// A killed process has lost nothing, but only a comparison would reveal a change to its files since then. A leader that
+// reports a conflict may have seen the longer log of a follower that is still starting.
 func (u *update) isExpected(n model.NodeID) bool {
 	if u.isLive(n) {
 		return u.off.allows(ruleAwaitLiveReplicas)
@@ -84,10 +88,12 @@ func (u *update) leaderWithCompleteLog() model.NodeID {
 	return leader
 }
 
-// isConfirmed reports whether the best synced log has every committed record. A disk that lost its last synced writes
-// looks like one that lost power before them. But if two replicas had every committed record, at most one disk has lost
-// some, and the better log is the other one. If no replica is absent, a better log can only be a damaged one, which needs
-// an unclean election.
+// isConfirmed reports whether base, the best synced log, can be trusted to have every committed record. By itself it
+// cannot: a disk that dropped its last synced writes looks the same as one that lost power before them.
+//
+// It is confirmed if a second live replica also had every committed record. At most one disk is assumed to have dropped
+// writes, so the better of the two logs is complete. It is also confirmed if no replica is absent and no damaged log is
+// better, because electing a damaged log needs an unclean election.
 func (u *update) isConfirmed(base *Report, absent []model.NodeID) bool {
 	if u.bestLiveLog(func(l *Report) bool { return l.Node != base.Node && u.isInISROrELR(l.Node) }) != nil {
 		return true
@@ -95,8 +101,8 @@ func (u *update) isConfirmed(base *Report, absent []model.NodeID) bool {
 	return len(absent) == 0 && u.longestExtension(base, acceptsCleanElection) == u.longestExtension(base, acceptsUncleanElection)
 }
 
-// electUnconfirmed decides if no live log is known to have every committed record. It waits for the replicas that may
-// have more, or else holds an unclean election. base is the best synced log, or nil.
+// electUnconfirmed makes the decision when no live log is known to have every committed record. It waits for the
+// replicas that may have more, or else holds an unclean election. base is the best synced log, or nil.
 func (u *update) electUnconfirmed(base *Report, absent []model.NodeID) Decision {
 	if base == nil {
 		base = u.bestLiveLog(func(l *Report) bool { return u.isEligible(l.Node) })
@@ -132,11 +138,11 @@ func (u *update) electUnconfirmed(base *Report, absent []model.NodeID) Decision 
 	return u.await(AwaitRepair, []model.NodeID{base.Node})
 }
 
-// awaitedReplicas returns the absent replicas without which the partition does not continue, however long they take.
-// base is the best live log of an eligible replica, or nil. The election waits longer than Kafka's only if a replica has
-// evidence of a loss, or if Kafka has forgotten a replica that is complete.
+// awaitedReplicas returns the absent replicas that the election waits for without a time limit, and the reason. base is
+// the best live log of an eligible replica, or nil. The election waits longer than Kafka's only if a replica has
+// evidence of a loss, or if an absent replica is complete although Kafka would no longer list it as eligible.
 func (u *update) awaitedReplicas(base *Report, absent []model.NodeID) (Reason, []model.NodeID) {
-	// Removing a broker from the cluster is no decision to give up its records.
+	// Also wait for an eligible replica whose broker was unregistered. Removing a broker does not mean that its records may be lost.
 	eligible := filter(u.Replicas, func(n model.NodeID) bool {
 		return u.isEligible(n) && (slices.Contains(absent, n) || !u.event.Node(n).Registered)
 	})
@@ -150,10 +156,12 @@ func (u *update) awaitedReplicas(base *Report, absent []model.NodeID) (Reason, [
 	case base == nil, u.MinISR <= 1 && u.off.allows(ruleMinISROneChoosesAvailability), !u.off.allows(ruleAwaitCompleteReplicas):
 		return AwaitComplete, nil
 	}
-	// A replica that has registered after a power failure is no better than the base, and Kafka does not wait for it either.
+	// Do not wait for unverified replicas. They have lost power too, so they are no better than base, and Kafka does not
+	// wait for them either.
 	complete := without(eligible, u.Unverified)
 	if u.isSynced(base) {
-		return AwaitConfirmation, without(complete, u.Removing) // A reassignment is a recorded decision to do without a replica.
+		// Do not wait for a replica that a reassignment is removing, because it was already decided to do without it.
+		return AwaitConfirmation, without(complete, u.Removing)
 	}
 	return AwaitComplete, complete
 }
@@ -168,7 +176,8 @@ func (u *update) emptyReplica() model.NodeID {
 	return model.NoNode
 }
 
-// isAbsent reports whether a replica of a registered broker may have a log that the election cannot use now.
+// isAbsent reports whether a replica may have a log that the election cannot use now: it has sent no report, its data
+// directory is gone, or it has a log but is not live. A replica on an unregistered broker does not count as absent.
 func (u *update) isAbsent(n model.NodeID) bool {
 	l, node := u.reportOf(n), u.event.Node(n)
 	return node.Registered && (l == nil || l.DirectoryGone || !node.Live && !l.isMissing())
@@ -186,8 +195,8 @@ func (u *update) isEligible(n model.NodeID) bool {
 // hadAllCommitted reports whether a replica stored every committed record, and has found no damage since.
 func (u *update) hadAllCommitted(l *Report) bool { return u.isInISROrELR(l.Node) && !l.isInDoubt() }
 
-// isSynced reports whether a log is complete unless its disk has dropped synced writes. Without an ELR, the metadata does
-// not tell the replicas that synced from those that did not, so the topic's setting decides.
+// isSynced reports whether a log is complete unless its disk has dropped synced writes. Without an ELR, the metadata
+// does not record which replicas had synced, so the topic's setting decides.
 func (u *update) isSynced(l *Report) bool {
 	return u.hadAllCommitted(l) && !l.Lost && (u.HasELR || u.Synced)
 }
@@ -211,7 +220,9 @@ func (u *update) bestLiveLog(test func(*Report) bool) (best *Report) {
 			continue
 		}
 		lacksCommitted := l.lacksCommitted(u.logs)
-		if best == nil || bestLacksCommitted && !lacksCommitted || bestLacksCommitted == lacksCommitted && compareLogs(l, best) > 0 {
+		isMoreComplete := bestLacksCommitted && !lacksCommitted
+		isEquallyComplete := bestLacksCommitted == lacksCommitted
+		if best == nil || isMoreComplete || isEquallyComplete && compareLogs(l, best) > 0 {
 			best, bestLacksCommitted = l, lacksCommitted
 		}
 	}
@@ -223,7 +234,8 @@ func (u *update) bestLiveLog(test func(*Report) bool) (best *Report) {
 func (u *update) longestExtension(base *Report, test func(*Report) bool) model.NodeID {
 	baseCanLead := u.isLive(base.Node) && test(base) && !base.isInDoubt()
 	best := u.bestLiveLog(func(l *Report) bool {
-		// A replica that is not eligible must not start earlier than base, because it may have missed a DeleteRecords request.
+		// A replica that is not eligible is a candidate only if it is longer than base, or if base cannot lead. It must
+		// not start earlier than base, because it may have missed a DeleteRecords request.
 		gains := l.Start >= base.Start && (l.End > base.End || !baseCanLead)
 		isCandidate := l == base || u.off.allows(ruleLongestLogLeads) && (u.isEligible(l.Node) || gains)
 		return isCandidate && test(l) && l.containsPrefix(base, base.End)

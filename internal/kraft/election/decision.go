@@ -14,14 +14,14 @@ type Decision struct {
 	Reason Reason
 	// Nodes are the replicas that a decision to wait waits for.
 	Nodes []model.NodeID
-	// Doubt is the damage that the best live replica has found, for AwaitIntact.
+	// Doubt describes the damage that the best live replica has found. It is set only if Reason is AwaitIntact.
 	Doubt string
 }
 
 // Reason says why a replica leads, or what the partition waits for.
 type Reason int8
 
-// The reasons. docs/elections.md has the condition for each.
+// The reasons for a decision. docs/elections.md has the condition for each.
 const (
 	StillLeader Reason = iota
 	FirstComplete
@@ -94,8 +94,8 @@ func (d Decision) String() string {
 	return text
 }
 
-// Remedy returns the one command that ends the wait of a partition. It returns "" if the decision is no wait, or one that
-// ends by itself within seconds.
+// Remedy returns the one command that ends the wait of a partition. It returns "" if the partition is not waiting, or if
+// the wait ends by itself within seconds.
 func (d Decision) Remedy(p model.Partition) string {
 	switch {
 	case !d.Reason.IsWait() || d.Reason == AwaitReports || d.Reason == AwaitEpoch:

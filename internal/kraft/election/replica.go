@@ -10,9 +10,9 @@ import (
 // loss, whatever the controller decides. Only an unclean election that is recorded in the metadata overrides them.
 type Replica struct {
 	Condition
-	// crashed is set from a start without a clean shutdown until another replica has been compared with this one.
+	// crashed is set after a start without a clean shutdown. It is cleared once this log has been compared with another replica's.
 	crashed bool
-	// uncleanEpoch and comparesLogs are those of the latest assignment.
+	// uncleanEpoch and comparesLogs are copied from the latest Assignment.
 	uncleanEpoch model.Epoch
 	comparesLogs bool
 
@@ -28,7 +28,7 @@ type Assignment struct {
 	Elected, InSync bool
 	// Replaced says that another replica leads, and that the metadata no longer counts this one as complete; see [IsReplaced].
 	Replaced bool
-	// ReadOnly is [Partition.IsReadOnly].
+	// ReadOnly says that the leader only serves reads; see [Partition.IsReadOnly].
 	ReadOnly bool
 	// OnlyReplica says that no other broker in the cluster has a replica.
 	OnlyReplica bool
@@ -36,14 +36,17 @@ type Assignment struct {
 	ComparesLogs bool
 }
 
-// IsReplaced reports whether another replica takes the partition's records, and the report of a loss could change nothing
-// more about replica n. synced is [Policy.Synced]: without it, a replica stays unverified whatever it has lost.
+// IsReplaced reports whether the metadata no longer relies on replica n: the partition has a writable leader, and n is
+// not listed as having every committed record. Reporting a loss of n would then change nothing. synced is
+// [Policy.Synced]. Without it, being unverified does not count, because a replica then stays unverified whatever it has
+// lost.
 func IsReplaced(p *Partition, n model.NodeID, synced bool) bool {
 	isComplete := slices.Contains(p.ISR, n) || slices.Contains(p.ELR, n) || synced && slices.Contains(p.Unverified, n)
 	return p.Leader != model.NoNode && !p.IsReadOnly() && !isComplete
 }
 
-// acceptsLoss reports whether the partition continues with this replica's log, whatever that lacks.
+// acceptsLoss reports whether the partition must continue with this replica's log even if it lacks records: it is the
+// only replica, or has won an unclean election.
 func (a Assignment) acceptsLoss() bool {
 	return a.OnlyReplica || a.Elected && a.UncleanEpoch == a.Epoch && a.Epoch > 0
 }
@@ -53,7 +56,8 @@ func Opened(lost bool, doubt string, crashed bool) Replica {
 	return Replica{Condition: Condition{Lost: lost, Doubt: doubt, Conflict: model.NoEpoch}, crashed: crashed}
 }
 
-// HasCrashed returns [Report.Crashed].
+// HasCrashed reports whether the replica started without a clean shutdown and has not been compared with another one
+// since; see [Report.Crashed].
 func (r *Replica) HasCrashed() bool { return r.crashed }
 
 // UncleanEpoch returns the leader epoch of the latest unclean election, or 0.
@@ -69,7 +73,8 @@ func (r *Replica) NeedsReport() bool { return r.Condition != Condition{Conflict:
 // replica follows a read-only leader.
 func (r *Replica) Accept(a Assignment, isLeading bool) (_ Assignment, hasLeader bool) {
 	refuses := (r.Lost || r.Repairing) && !isLeading && !a.acceptsLoss() && r.off.allows(ruleLostReplicaDoesNotLead)
-	if a.Elected && refuses || !a.Elected && a.ReadOnly {
+	wouldFollowReadOnly := !a.Elected && a.ReadOnly
+	if a.Elected && refuses || wouldFollowReadOnly {
 		a.Elected, a.InSync = false, false
 		return a, false
 	}
@@ -77,18 +82,20 @@ func (r *Replica) Accept(a Assignment, isLeading bool) (_ Assignment, hasLeader 
 }
 
 // Assigned applies the assignment on which the replica acts. It reports whether that resolves the log's loss or doubt,
-// which the caller then removes from the disk. keepLoss postpones that.
+// in which case the caller clears them on disk. If keepLoss is set, they are left for a later call to resolve.
 func (r *Replica) Assigned(a Assignment, keepLoss bool) (resolved bool) {
 	r.uncleanEpoch, r.comparesLogs = a.UncleanEpoch, a.ComparesLogs
 	// A leader that has asked for another election keeps asking until that has happened.
-	if a.InSync && (!a.Elected || r.Conflict != a.Epoch) {
+	awaitsElection := a.Elected && r.Conflict == a.Epoch
+	if a.InSync && !awaitsElection {
 		r.Conflict = model.NoEpoch
 	}
 	if a.InSync && !a.Elected {
 		r.crashed = false
 	}
-	// Once the metadata has recorded a loss, only catching up makes the replica eligible again. It must not keep the loss
-	// until it sees itself in the ISR: if it stopped just before, its next report would cost it that place.
+	// A loss can be cleared once the metadata has recorded it, because the replica can then become eligible again only
+	// by catching up. The replica must not wait until it sees itself in the ISR. If it stopped just before that, it
+	// would report the old loss at its next start and be removed from the ISR again.
 	isRecorded := a.Replaced && a.ComparesLogs && r.Doubt == "" && r.off.allows(ruleRecordedLossIsResolved)
 	resolved = (r.Lost || r.Doubt != "") && (a.InSync || a.acceptsLoss() || isRecorded) && !keepLoss
 	if resolved {
@@ -100,15 +107,17 @@ func (r *Replica) Assigned(a Assignment, keepLoss bool) (resolved bool) {
 // Aligned records that the leader has found no divergence in this follower's log.
 func (r *Replica) Aligned() { r.Conflict = model.NoEpoch }
 
-// TrustsHighWatermark reports whether the records below this replica's high watermark still count as committed. They do
-// not after an unclean election, until the replica has aligned its log with that leader's or a later one's. lastCommitted
-// is the leader epoch of the last such record, and aligned is the leader epoch in which the log was last aligned.
+// TrustsHighWatermark reports whether the records below this replica's high watermark still count as committed. After an
+// unclean election they do not, until the replica's log has been checked against that leader's or a later one's.
+// lastCommitted is the leader epoch of the last record below the high watermark. aligned is the leader epoch of the last
+// such check.
 func (r *Replica) TrustsHighWatermark(lastCommitted, aligned model.Epoch) bool {
 	return r.uncleanEpoch == 0 || max(lastCommitted, aligned) >= r.uncleanEpoch || !r.off.allows(ruleUncleanAllowsTruncation)
 }
 
 // MayTruncate reports whether a follower may drop the records from an offset on. committed is its high watermark if it
-// trusts that, or else its log start offset. A refusal is a conflict, which makes the controller compare all logs.
+// trusts that, or else its log start offset. A refusal is recorded in Conflict, which makes the controller compare all
+// logs.
 func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) bool {
 	if from >= committed || !r.off.allows(ruleCommittedIsNotTruncated) {
 		return true

@@ -10,7 +10,7 @@ import (
 // Report is a replica's description of its log.
 type Report struct {
 	Node model.NodeID
-	// PartitionEpoch is that of the assignment on which the replica acted.
+	// PartitionEpoch is the partition epoch of the assignment that the replica had when it made the report.
 	PartitionEpoch int32
 	// End is model.NoOffset if the log's directory is missing. With durability=fsync it counts only synced records.
 	Start, HighWatermark, End model.Offset
@@ -18,7 +18,8 @@ type Report struct {
 	Epochs []EpochStart
 	// DirectoryGone says that the log is missing with its whole data directory, which may only be unmounted.
 	DirectoryGone bool
-	// Crashed says that no other replica has been compared with this one since it started without a clean shutdown.
+	// Crashed says that the replica started without a clean shutdown, and that its log has not been compared with
+	// another replica's since.
 	Crashed bool
 	Condition
 }
@@ -92,7 +93,8 @@ func compareLogs(a, b *Report) int {
 		return 1
 	}
 	byEpoch := 0
-	if a.LastEpoch() != model.NoEpoch && b.LastEpoch() != model.NoEpoch { // Retention may have emptied a log.
+	if a.LastEpoch() != model.NoEpoch && b.LastEpoch() != model.NoEpoch {
+		// Compare epochs only if both logs have one. Retention may have emptied a log.
 		byEpoch = cmp.Compare(a.LastEpoch(), b.LastEpoch())
 	}
 	return cmp.Or(byEpoch, cmp.Compare(a.End, b.End), cmp.Compare(undamaged(a), undamaged(b)), cmp.Compare(b.Start, a.Start))

@@ -23,5 +23,5 @@ const (
 	ruleCrashedLeaderYields
 )
 
-// allows reports whether a set of disabled rules leaves a rule in force.
+// allows reports whether rule r is in force, given the set of disabled rules.
 func (off rules) allows(r rules) bool { return off&r == 0 }

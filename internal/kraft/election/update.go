@@ -14,7 +14,7 @@ type Partition struct {
 	PartitionEpoch int32
 	// Removing are the replicas that a reassignment is about to remove.
 	Replicas, Removing []model.NodeID
-	// ISR, ELR and LastKnownELR are Kafka's (KIP-966). LastKnownELR holds the last leader of an offline partition.
+	// ISR, ELR and LastKnownELR have Kafka's meaning (KIP-966). LastKnownELR holds the last leader of an offline partition.
 	ISR, ELR, LastKnownELR []model.NodeID
 	// Unverified are the replicas that had every committed record, but have lost power since. Those that synced what they
 	// acknowledged are still in the ELR.
@@ -71,16 +71,16 @@ const (
 	LogGone
 )
 
-// Event is a reason to update a partition, with all that the controller knows besides the partition's metadata.
+// Event describes why a partition is updated. It holds everything that the controller knows besides the partition's metadata.
 type Event struct {
 	// ISR is the ISR that the leader asks for, or what remains of it without the brokers that have failed.
 	ISR []model.NodeID
-	// Losses are the replicas that have just turned out to be affected by a loss.
+	// Losses holds what each replica has just been found to have lost.
 	Losses map[model.NodeID]Loss
 	// Reports are those made in the current leader epoch, in the order of the replicas.
 	Reports []Report
 	Node    func(model.NodeID) Node
-	// Waited says that the time to wait for reports has passed.
+	// Waited says that the timeout for waiting for reports has passed.
 	Waited bool
 	// Forced says that an administrator has asked for an unclean election, which waits for nothing.
 	Forced bool
@@ -103,6 +103,8 @@ type update struct {
 func Update(before Partition, e Event, policy Policy) (Partition, Decision) {
 	u := &update{Partition: before, Policy: policy, before: before, event: e}
 	u.Unclean = u.Unclean || e.Forced
+	// The order matters. Outdated reports are dropped before they can remove a replica from the ISR, and the ISR and ELR
+	// are final before the election relies on them.
 	u.selectReports()
 	u.shrinkISR()
 	u.updateEligible()
@@ -114,7 +116,7 @@ func Update(before Partition, e Event, policy Policy) (Partition, Decision) {
 	return u.Partition, d
 }
 
-// wasWritable reports whether the partition had a leader that may append. Reports are final only without one.
+// wasWritable reports whether the partition had a leader that may append. While it has one, logs can grow, so reports may be outdated.
 func (u *update) wasWritable() bool { return u.before.Leader != model.NoNode && !u.before.IsReadOnly() }
 
 func (u *update) selectReports() {
@@ -141,7 +143,7 @@ func (u *update) lossOf(n model.NodeID) Loss {
 		loss = max(loss, Rollback)
 	}
 	if loss == Rollback && !u.Synced {
-		return UnsyncedLoss // Without fsync, a power failure has the same effect, and is much more likely.
+		return UnsyncedLoss // Without fsync, a power failure also shortens a log, and is a much more likely cause than a rollback.
 	}
 	return loss
 }
@@ -149,16 +151,19 @@ func (u *update) lossOf(n model.NodeID) Loss {
 // mayLackCommitted reports whether a replica can no longer count as having every committed record.
 func (u *update) mayLackCommitted(n model.NodeID) bool { return u.lossOf(n) > PowerFailure }
 
-// shrinkISR takes the replicas out of the ISR that the event's ISR should not have.
+// shrinkISR sets the ISR to the event's, without the replicas that may lack committed records. It empties the ISR if the
+// logs must be compared in a new election.
 func (u *update) shrinkISR() {
 	u.ISR = slices.DeleteFunc(slices.Clone(u.event.ISR), u.mayLackCommitted)
-	// If the members left one at a time after a power failure, the first would not enter the ELR, although no record was
-	// committed without it. A member that turns out to be up is elected again at its next heartbeat.
+	// If all remaining members are probably down too, they leave the ISR together. If they left one at a time after a
+	// power failure, the first would not enter the ELR, although no record was committed without it. A member that turns
+	// out to be up is elected again at its next heartbeat.
 	restIsSilent := len(u.event.ISR) < len(u.before.ISR) && u.off.allows(ruleSilentISRLeavesTogether) &&
 		!slices.ContainsFunc(u.ISR, func(n model.NodeID) bool { return !u.event.Node(n).Silent })
 	// A replica reports the epoch in which it first noticed a conflict, so each conflict repeats the election only once.
 	hasNewConflict := u.wasWritable() && slices.ContainsFunc(u.logs, func(l Report) bool { return l.Conflict == u.Epoch })
-	if u.before.IsReadOnly() || u.HasELR && u.ComparesLogs && (restIsSilent || hasNewConflict) {
+	needsComparison := u.HasELR && u.ComparesLogs && (restIsSilent || hasNewConflict)
+	if u.before.IsReadOnly() || needsComparison {
 		u.ISR = nil
 	}
 }
@@ -185,7 +190,8 @@ func (u *update) updateEligible() {
 	for _, n := range u.Replicas {
 		wasUnverified, loss := slices.Contains(u.before.Unverified, n), u.lossOf(n)
 		isNew := loss != NoLoss && (slices.Contains(u.before.ISR, n) || slices.Contains(u.before.ELR, n))
-		// Without an ELR, the last ISR keeps even a replica that was rolled back, which must then not count as complete.
+		// Without an ELR, the last ISR is kept even if a member was rolled back. Mark such a member as unverified, so
+		// that it does not count as complete.
 		if (wasUnverified || isNew) && (loss < Rollback || slices.Contains(u.ISR, n)) {
 			u.Unverified = append(u.Unverified, n)
 		}
@@ -203,7 +209,8 @@ func (u *update) elect() Decision {
 func (u *update) apply(d Decision) {
 	u.Leader = d.Leader
 	isReadOnly := d.Leader != model.NoNode && d.Reason.keepsLeaderReadOnly()
-	if d.Leader != u.before.Leader || d.Reason.IsUnclean() || u.before.IsReadOnly() && !isReadOnly {
+	endsReadOnly := u.before.IsReadOnly() && !isReadOnly
+	if d.Leader != u.before.Leader || d.Reason.IsUnclean() || endsReadOnly {
 		u.Epoch++
 	}
 	if d.Leader == model.NoNode {
@@ -219,7 +226,7 @@ func (u *update) apply(d Decision) {
 	switch {
 	case isReadOnly:
 	case d.Reason.IsUnclean() || len(u.ISR) >= u.MinISR || !u.HasELR:
-		u.ELR, u.Unverified = nil, nil // The other replicas will miss committed records.
+		u.ELR, u.Unverified = nil, nil // Records can now be committed without the other replicas, so they are no longer eligible.
 	default:
 		u.Unverified = without(u.Unverified, u.ISR)
 	}

@@ -37,8 +37,8 @@ func newBuilder(from *Image) *builder {
 	return &builder{Image: from.clone(), delta: Delta{From: from}, owner: new(ownerToken)}
 }
 
-// ownerToken marks the topics that a builder owns and may mutate until the image is published. It outlives the builder,
-// so it must not reference it.
+// ownerToken marks the topics that a builder owns and may mutate until the image is published. The token outlives the
+// builder, so it must not reference the builder.
 type ownerToken struct{ _ byte }
 
 // apply applies one record to the image. The record's strings point into the buffer that it was decoded from, so
@@ -194,8 +194,8 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 	return nil
 }
 
-// noteUncleanElection records the epoch of an uncleanly elected leader in UncleanEpoch. Recovery is not enough for
-// this: it is cleared as soon as one follower joins the ISR, before a follower that is down has seen it.
+// noteUncleanElection records the epoch of an uncleanly elected leader in UncleanEpoch. The Recovery field is not
+// enough: it is cleared as soon as one follower joins the ISR, before a follower that is down has seen it.
 func (p *Partition) noteUncleanElection() {
 	if p.Recovery != 0 && p.Leader != model.NoNode {
 		p.UncleanEpoch = p.LeaderEpoch
@@ -316,7 +316,7 @@ func (b *builder) setFeature(m *wire.FeatureLevelRecord) {
 	b.features[strings.Clone(m.Name)] = m.FeatureLevel
 }
 
-// copyBrokers is called before any registration changes.
+// copyBrokers gives the builder its own copy of the brokers map. It must be called before any registration changes.
 func (b *builder) copyBrokers() {
 	b.delta.Brokers = true
 	if !b.ownBrokers {

@@ -22,8 +22,8 @@ func LogTopicID() model.TopicID { return model.TopicID{15: 1} }
 // ResourceType is the type of a config resource, numbered as in Kafka.
 type ResourceType int8
 
-// ResourcePlacement is Barnabas's own resource type, which no request can name. It is named after a topic's id, says which
-// partitions were placed explicitly, and is removed with the topic.
+// ResourcePlacement is a config resource type private to Barnabas, which no request can use. Each resource has a topic's
+// id as its name, lists the partitions that were placed explicitly, and is removed with the topic.
 const ResourcePlacement ResourceType = 123
 
 // The resource types of Kafka's ConfigResource.
@@ -58,8 +58,9 @@ type Partition struct {
 	// truncated only if its epoch is lower. Snapshots store the value in a tagged field, so a snapshot written by Kafka
 	// loses it.
 	UncleanEpoch model.Epoch
-	// Unverified are the replicas that had every committed record, but have lost power since; see docs/elections.md. Every
-	// change record replaces the list, so that a controller that does not know it cannot leave an outdated one.
+	// Unverified are the replicas that had every committed record, but have lost power since; see docs/elections.md.
+	// Every change record replaces the list, so that a controller without this field clears the list instead of leaving
+	// it outdated.
 	Unverified []model.NodeID
 	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a
 	// snapshot fetched from the leader, package quorum fills in what it knows.

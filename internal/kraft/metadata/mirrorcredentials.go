@@ -12,7 +12,7 @@ const (
 	plainCredentialsKey     = "credentials."
 	encryptedCredentialsKey = "encrypted."
 	keyIDKey                = "key"
-	// credentialsPart is below the limit of a string in a record.
+	// credentialsPart is the size of the parts in which credentials are stored. It is below the length limit of a string in a record.
 	credentialsPart = 32_000
 )
 
@@ -46,7 +46,7 @@ func (i *Image) MirrorCredentials(m *Mirror) MirrorCredentials {
 	for n := 0; values[c.prefix()+strconv.Itoa(n)] != ""; n++ {
 		text.WriteString(values[c.prefix()+strconv.Itoa(n)])
 	}
-	c.Data, _ = base64.StdEncoding.DecodeString(text.String()) // The caller fails to parse an incomplete result.
+	c.Data, _ = base64.StdEncoding.DecodeString(text.String()) // After an error the data is incomplete, and the caller fails to parse it.
 	return c
 }
 

@@ -14,9 +14,10 @@ import (
 
 // These resource types are Barnabas's own, and no request can name them. docs/formats/mirrors.md lists their keys.
 const (
-	// ResourceMirror is named after a mirror.
+	// ResourceMirror holds a mirror's definition and state. The resource's name is the mirror's name.
 	ResourceMirror ResourceType = 121
-	// ResourceMirrorTopic is named after the id of a topic that is or was mirrored, and is removed with the topic.
+	// ResourceMirrorTopic holds the state of a topic that is or was mirrored. The resource's name is the topic's id, and
+	// it is removed with the topic.
 	ResourceMirrorTopic ResourceType = 122
 )
 
@@ -53,7 +54,8 @@ const (
 	MirrorPaused    MirrorState = "paused"
 	// MirrorStopping means that the leaders no longer append, and wait until their logs are committed.
 	MirrorStopping MirrorState = "stopping"
-	// MirrorSealing means that the mirror ends are stored, and that the leaders end the source's transactions and producers.
+	// MirrorSealing means that the final end offsets are stored, and that the leaders abort the source's open
+	// transactions and clear its producer state.
 	MirrorSealing MirrorState = "sealing"
 	MirrorStopped MirrorState = "stopped"
 )
@@ -76,9 +78,10 @@ type MirrorTopic struct {
 	SourceID      string `json:"sourceId,omitempty"` // Kafka has topic ids from 2.8 on.
 	// Settings are the [Mirror.Settings] that the topic was created with.
 	Settings map[string]string `json:"settings,omitempty"`
-	// Attempt rises with each resume, which makes the leaders forget their failures.
+	// Attempt is incremented each time the topic is resumed, which makes the leaders forget their failures and try again.
 	Attempt int `json:"attempt,omitempty"`
-	// CurrentAt is a time at which no partition could have missed a tombstone yet.
+	// CurrentAt is a time at which all partitions were up to date with the source. Until delete.retention.ms after it,
+	// none can have missed a tombstone.
 	CurrentAt time.Time `json:"currentAt"`
 	StoppedAt time.Time `json:"stoppedAt,omitzero"`
 
@@ -92,27 +95,31 @@ type MirrorPartition struct {
 	Failure    string       `json:"failure,omitempty"`
 	// Diverged means that a failback found records that the source lacks. Such a failure is permanent.
 	Diverged bool `json:"diverged,omitempty"`
-	// End is the mirror end. While the topic is attaching, it is that of the opposite mirror.
+	// End is the mirror end: the log end offset at which mirroring stopped. While the topic is attaching for a failback,
+	// it is the offset at which the source stopped mirroring this topic.
 	End model.Offset `json:"end,omitempty"`
-	// SourceEnd and Aborted are the source's last known end offset, or NoOffset, and the open transactions at the stop.
+	// SourceEnd is the source's last known end offset when mirroring stopped, or NoOffset. Aborted counts the
+	// transactions that were open then.
 	SourceEnd model.Offset `json:"sourceEnd,omitempty"`
 	Aborted   int          `json:"aborted,omitempty"`
 	Skipped   MirrorSkips  `json:"skipped,omitzero"`
 	// MissedTombstones means that the replicas may have records that the source has deleted by compaction.
 	MissedTombstones bool `json:"missedTombstones,omitempty"`
-	// Reconciliation identifies the replicas' present attempt to remove those. It is 0 until the leader has caught up.
+	// Reconciliation identifies the replicas' current attempt to remove the records whose tombstones were missed. It is
+	// 0 until the leader has caught up.
 	Reconciliation int64 `json:"reconciliation,omitempty"`
 }
 
 // MirrorSkips describes the offsets that the source deleted before they were mirrored.
 type MirrorSkips struct {
 	Offsets int64 `json:"offsets"`
-	// From and End are the latest range.
+	// From and End bound the range that was skipped last.
 	From model.Offset `json:"from"`
 	End  model.Offset `json:"end"`
 }
 
-// With returns the skips after one more range. A new leader may skip again what its predecessor has reported.
+// With returns s with one more skipped range. Offsets that s already covers are not counted again, because a new leader
+// may skip the same offsets as its predecessor.
 func (s MirrorSkips) With(from, end model.Offset) MirrorSkips {
 	if end <= s.End {
 		return s
@@ -177,12 +184,14 @@ func (i *Image) MirrorState(t *Topic) MirrorState {
 	return MirrorState(i.Config(mirrorResourceOf(t))[stateKey])
 }
 
-// MirrorVersion is a Barnabas feature. It is finalized while the cluster has a mirror or a topic that was mirrored, which
-// keeps out nodes that would write to mirror topics or confuse the source's producers with local ones.
+// MirrorVersion is a Barnabas feature. It is finalized while the cluster has a mirror or a topic that was mirrored, so
+// that nodes without it cannot join. They would write to mirror topics or confuse the source's producers with local
+// ones.
 const MirrorVersion = "barnabas.mirror.version"
 
-// LatestMirrorVersion adds encrypted credentials and [MirrorPartition.MissedTombstones]. It is finalized with the first
-// of those, so that an upgrade alone does not prevent a rollback.
+// LatestMirrorVersion is the level of MirrorVersion that adds encrypted credentials and
+// [MirrorPartition.MissedTombstones]. The cluster moves to it only when one of those is first used, so that an upgrade
+// alone does not prevent a rollback.
 const LatestMirrorVersion = 2
 
 // MirrorVersionRecords returns the records that raise MirrorVersion to a level, or an error if a node lacks that level.
@@ -198,7 +207,7 @@ func (i *Image) MirrorVersionRecords(level int16) ([]Record, error) {
 	return []Record{{Message: FeatureRecord(MirrorVersion, level)}}, nil
 }
 
-// MirrorTopic returns nil if t is nil or was never mirrored. The caller may change the result.
+// MirrorTopic returns a topic's mirror state, or nil if t is nil or was never mirrored. The caller may change the result.
 func (i *Image) MirrorTopic(t *Topic) *MirrorTopic {
 	state := i.MirrorState(t)
 	if state == "" {
@@ -212,7 +221,7 @@ func (i *Image) MirrorTopic(t *Topic) *MirrorTopic {
 // MirrorTopics returns the topics of a mirror, or of all present and deleted mirrors if the name is "", sorted by name.
 func (i *Image) MirrorTopics(mirror string) (all []*MirrorTopic) {
 	i.Configs(ResourceMirrorTopic, func(name string, _ map[string]string) bool {
-		id, _ := model.ParseUUID(name) // No topic has the zero id.
+		id, _ := model.ParseUUID(name) // An invalid name yields the zero id, which no topic has.
 		if t := i.MirrorTopic(i.TopicByID(id)); t != nil && (mirror == "" || t.Mirror == mirror) {
 			all = append(all, t)
 		}

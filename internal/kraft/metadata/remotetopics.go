@@ -8,9 +8,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ResourceRemoteTopic is Barnabas's own resource type, which no request can name. Its configs list the storage ids
-// under which topics have objects in remote storage: the resource's name is a topic id, each key a storage id, and each
-// value a RemoteState. They outlive their topic, until its objects have been deleted.
+// ResourceRemoteTopic is a config resource type private to Barnabas, which no request can use. Its configs list the
+// storage ids under which topics have objects in remote storage. The resource's name is a topic id, each key is a
+// storage id, and each value is a RemoteState. The configs remain after their topic is deleted, until its objects have
+// been deleted too.
 const ResourceRemoteTopic ResourceType = 120
 
 // RemoteState is the state of a storage id.
@@ -25,7 +26,7 @@ const (
 	RemoteDeleted RemoteState = "deleted"
 )
 
-// RemoteTopic is one period in which a topic is tiered.
+// RemoteTopic is a topic's storage id and its state. A topic gets a new storage id each time tiering is enabled for it.
 type RemoteTopic struct {
 	Topic     model.TopicID
 	StorageID model.UUID
@@ -91,7 +92,7 @@ func PreviousOwnerRecord(clusterID string, add bool) Record {
 	return memberRecord(previousOwners, clusterID, add)
 }
 
-// remoteAccess has the key read-only in a cluster that rehearses a restore.
+// remoteAccess has the key "read-only" if the cluster is a rehearsal of a restore, and so must not change remote storage.
 var remoteAccess = Resource{ResourceRemoteTopic, "access"}
 
 // IsRemoteReadOnly reports whether the cluster reads another cluster's remote storage, and must never change it.
@@ -100,7 +101,8 @@ func (i *Image) IsRemoteReadOnly() bool { return i.Config(remoteAccess)["read-on
 // RemoteReadOnlyRecord returns the record that sets [Image.IsRemoteReadOnly].
 func RemoteReadOnlyRecord() Record { return memberRecord(remoteAccess, "read-only", true) }
 
-// ownerTerms lists, as its keys, the terms in which this cluster owns the remote storage.
+// ownerTerms lists, as its keys, the terms in which this cluster owns the remote storage. Terms distinguish clusters
+// that have the same id; see docs/formats/remote-storage.md.
 var ownerTerms = Resource{ResourceRemoteTopic, "owner-terms"}
 
 // OwnerTerms returns, in order, the cluster's latest terms in remote storage and any that it is about to write there.
@@ -114,7 +116,7 @@ func IsOwnerTerm(m *wire.ConfigRecord) bool {
 	return Resource{ResourceType(m.ResourceType), m.ResourceName} == ownerTerms
 }
 
-// memberRecord returns the record that adds a key to a resource that is a set, or removes it.
+// memberRecord returns the record that adds a key to a resource whose keys form a set, or removes the key.
 func memberRecord(set Resource, key string, add bool) Record {
 	var value *string
 	if add {

@@ -12,7 +12,7 @@ type Cluster struct {
 	// Nodes need not include every node that has a replica. A missing one counts as having just gone down.
 	Nodes      []Node
 	Partitions []Partition
-	// Measured means that the nodes were asked for their log directories, so it is a finding if one has none.
+	// Measured means that the nodes were asked for their log directories. A node without any is then reported as a finding.
 	Measured bool
 }
 
@@ -22,7 +22,7 @@ type Node struct {
 	Rack string
 	// Down means that the node is fenced or shutting down.
 	Down bool
-	// For is how long the node has been down, or up. LastOutage is how long a node that is up was down before.
+	// For is how long the node has been in its current state, down or up. If it is up, LastOutage is how long it was down before.
 	For, LastOutage time.Duration
 	// OfflineFor is how long the node has had replicas in a failed log directory.
 	OfflineFor time.Duration
@@ -58,9 +58,9 @@ type Dir struct {
 	Cordoned bool
 }
 
-// Within returns the part of a directory below a limit in percent, or all of it for 0. Free is negative above the limit.
-// A node deletes records to stay below log.retention.disk.percent, so for moves its disks end there. Like that setting
-// and df, the result leaves out reserved space.
+// Within returns the part of a directory that lies below a usage limit in percent, or all of it if the limit is 0. Free
+// is negative above the limit. A node deletes records to stay below log.retention.disk.percent, so the planner treats
+// that limit as the size of the disk. Like that setting and df, the result leaves out reserved space.
 func (d Dir) Within(limit int) Dir {
 	d.Total, d.Reserved = d.Total-d.Reserved, 0
 	if limit > 0 {
@@ -86,10 +86,11 @@ type Partition struct {
 	Traffic int64        // Bytes written per second.
 	// Logs are the replicas that nodes have reported.
 	Logs []Log
-	// Explicit means that an operator or a tool chose the replicas, and ExplicitDirs that one chose a log directory. Only
-	// goals 1 and 2 change such a choice.
+	// Explicit means that an operator or a tool chose the replicas, and ExplicitDirs that one chose a log directory. The
+	// planner changes such a choice only to restore redundancy, relieve a disk or drain a node (goals 1 and 2).
 	Explicit, ExplicitDirs bool
-	// Displaced means that the balancer has crowded an explicit placement into fewer racks, so goal 3 may spread it again.
+	// Displaced means that the balancer had to move an explicit placement into fewer racks. It may then spread the
+	// replicas over racks again (goal 3).
 	Displaced bool
 	// Chained means that a chain decides the replicas. They move only off failed and drained nodes.
 	Chained bool
@@ -97,7 +98,7 @@ type Partition struct {
 	Trimmable bool
 	// LeaderRacks are the racks in which the leader should be, or nil for any.
 	LeaderRacks []string
-	// Left lists the nodes that the partition has recently left for goal 4, and to which that goal does not return it.
+	// Left lists the nodes that the partition was recently moved off for balance (goal 4). Balancing does not move it back to them.
 	Left []model.NodeID
 }
 
@@ -147,12 +148,12 @@ func (n *Node) canLead() bool { return !n.Down && !n.Drained && !n.Unwritable &&
 // Mode selects the goals that a plan pursues.
 type Mode string
 
-// The modes.
+// The balancer's modes.
 const (
 	Off Mode = "off"
 	// Replace only rebuilds replicas and pins leaders. It is the default of clusters that predate the other modes.
 	Replace Mode = "replace"
-	// Repair pursues goals 1 to 3.
+	// Repair pursues all goals except balance: redundancy, disk space and drains, and racks (goals 1 to 3).
 	Repair  Mode = "repair"
 	Balance Mode = "balance"
 )

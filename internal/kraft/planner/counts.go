@@ -10,7 +10,7 @@ type scope struct {
 	*role
 	gauge *gauge
 	topic *topic // Nil for all.
-	// held lists the partitions for which each node has the role, if goal 4 may change them.
+	// held lists, by node, the partitions for which the node has the role and that balancing (goal 4) may change.
 	held [][]*part
 	// crossesRacks is false if no replica could move to another rack, which saves looking for one.
 	crossesRacks bool
@@ -68,12 +68,12 @@ func (l *layout) eachUnevenScope(r *role, even func(*scope)) {
 	}
 }
 
-// transfer updates a scope after the partition at an index of from's list has changed hands.
+// transfer updates a scope after the partition s.held[from][at] has moved to node `to`.
 func (s *scope) transfer(from, at, to int) {
 	list := s.held[from]
 	s.held[to] = append(s.held[to], list[at])
 	list[at], s.held[from] = list[len(list)-1], list[:len(list)-1]
-	if s.topic != nil { // The gauge of all partitions is always up to date.
+	if s.topic != nil { // Only a topic's gauge needs this. The layout keeps the gauge of all partitions up to date.
 		s.gauge.load[from]--
 		s.gauge.load[to]++
 	}
@@ -85,7 +85,7 @@ func (l *layout) start(length int) int {
 	return int(uint64(l.changes) * golden >> 33 % uint64(max(length, 1)))
 }
 
-// mayMove reports whether goal 4 may move a replica, apart from its effect on the loads.
+// mayMove reports whether balancing (goal 4) may move a replica between two nodes. It does not consider the effect on the loads.
 func (l *layout) mayMove(p *part, from, to int) bool {
 	if p.has(to) || !l.keepsRacks(p, from, to) {
 		return false
@@ -95,7 +95,8 @@ func (l *layout) mayMove(p *part, from, to int) bool {
 
 func (l *layout) hasRoomToBalance(p *part, from, to int) bool {
 	if slices.Contains(p.was, to) {
-		// The replica stays after all, so in effect a move that is planned already starts at from, whose disk may be emptier.
+		// The plan was going to remove the replica on `to`, which now stays. In effect, a move that is already planned
+		// gets `from` as its source. That disk may be emptier, so check the planned targets against it.
 		return !slices.Contains(p.was, from) || !slices.ContainsFunc(p.nodes, func(n int) bool {
 			d := l.dirOf(p, n)
 			return !slices.Contains(p.was, n) && d != nil && !hasRoomToBalance(l.dirOf(p, from), d, 0)
@@ -120,8 +121,8 @@ type countBalancer struct {
 	failed  []bool // The pairs of nodes between which no replica can move.
 	stuck   []bool
 	scratch []choice
-	// drift is how many more bytes a node has than its number of replicas explains. Choosing replicas that keep it small
-	// evens out bytes too, so that they need no moves of their own.
+	// drift holds, by node, how many more bytes the node has than it would with replicas of average size. Choosing
+	// replicas that keep the drift small also evens out bytes, which saves separate moves for that.
 	drift []float64
 }
 
@@ -165,20 +166,20 @@ func (b *countBalancer) even(s *scope) {
 	}
 }
 
-// choice is a move of the replica at an index of from's list.
+// choice is a candidate move of the partition held[from][at] to node `to`.
 type choice struct {
 	from, to, at int
 	cost         float64
 }
 
-// fewReplicas is the share below which single replicas decide whether a node's bytes are even. Then it pays to compare
-// all of them. With more, the sizes average out, and comparing would be slow.
+// fewReplicas is the number of replicas per node below which the size of a single replica matters for the balance of
+// bytes. Below it, the search compares more replicas. Above it, sizes average out, and comparing would be slow.
 const fewReplicas = 100
 
 func (b *countBalancer) isCoarse(n int) bool { return b.replicas.count.share[n] < fewReplicas }
 
-// pairs returns the pairs of nodes between which a move would bring node n closer to its band, and the other node too if
-// possible. Unless node n has few replicas, it returns only the pair whose loads differ most.
+// pairs returns the pairs of nodes between which a move would bring node n closer to its tolerance band, and the other
+// node too if possible. Unless node n has few replicas, it returns only the pair whose loads differ most.
 func (b *countBalancer) pairs(s *scope, n int) []choice {
 	g, r := s.gauge, s.role
 	b.scratch = b.scratch[:0]
@@ -188,7 +189,8 @@ func (b *countBalancer) pairs(s *scope, n int) []choice {
 		if !gives {
 			from, to = other, n
 		}
-		if other == n || !s.member[other] || !s.crossesRacks && b.nodes[other].rack != b.nodes[n].rack || b.failed[from*len(b.nodes)+to] {
+		isOutOfReach := !s.crossesRacks && b.nodes[other].rack != b.nodes[n].rack
+		if other == n || !s.member[other] || isOutOfReach || b.failed[from*len(b.nodes)+to] {
 			continue
 		}
 		change := g.excessChange(from, to, 1)
@@ -209,7 +211,8 @@ func (b *countBalancer) pairs(s *scope, n int) []choice {
 	return b.scratch
 }
 
-// Once it has found a partition, a search among many looks at no more than maxChoices suitable ones, and maxScanned in all.
+// These limits apply once a search has found one suitable partition. It then looks at no more than maxChoices suitable
+// partitions, and no more than maxScanned in total.
 const (
 	maxChoices = 8
 	maxScanned = 64
@@ -230,7 +233,8 @@ func (b *countBalancer) bestReplica(s *scope, from, to int) choice {
 		if isCoarse {
 			cost = b.strain(p, from, -1) + b.strain(p, to, 1)
 		}
-		if isCoarse && s.bytes.load[to] >= s.bytes.lo[to] { // The node does not need the bytes, so copying them is a waste.
+		if isCoarse && s.bytes.load[to] >= s.bytes.lo[to] {
+			// The target has enough bytes already, so prefer a small replica, which is cheaper to copy.
 			cost += outsideBand * p.bytes / max(s.bytes.share[to], negligibleBytes)
 		}
 		if choices++; best.at < 0 || cost < best.cost {
@@ -240,11 +244,12 @@ func (b *countBalancer) bestReplica(s *scope, from, to int) choice {
 	return best
 }
 
-// outsideBand is the weight of a deviation that takes further moves to correct.
+// outsideBand weights the part of a deviation that lies outside the tolerance band, because correcting it takes further moves.
 const outsideBand = 10
 
-// strain returns how much more uneven a node becomes if it gains a replica or, if by is -1, loses it. It assumes that
-// replicas of average size make up for a count that is still outside its band.
+// strain returns how much more uneven a node's loads become if it gains a replica or, if by is -1, loses it. If the
+// node's replica count is still outside its tolerance band afterwards, strain assumes that later moves correct the count
+// with replicas of average size.
 func (b *countBalancer) strain(p *part, n int, by float64) (strain float64) {
 	count := &b.replicas.count
 	missing := func(load float64) float64 { return min(max(load, count.lo[n]), count.hi[n]) - load }

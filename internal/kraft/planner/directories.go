@@ -29,8 +29,9 @@ func (l *layout) mayChangeDir(p *part, n int) bool {
 	return isFree && l.nodes[n].open && p.isStable() && (p.LogOn(l.nodes[n].ID) != nil || !slices.Contains(p.was, n))
 }
 
-// evenDirsOf tries to move each of a node's partitions, which are in descending order of size. A single measure stands
-// for both bytes and counts, because directories share the node's traffic and CPU anyway.
+// evenDirsOf evens out the log directories of one node. It considers each of the node's partitions, which must be in
+// descending order of size. It combines bytes and replica counts into one load, because the directories share the node's
+// traffic and CPU anyway.
 func (l *layout) evenDirsOf(n int, parts []*part) {
 	dirs := l.nodes[n].dirs
 	g := newGauge(len(dirs), nil)
@@ -51,7 +52,8 @@ func (l *layout) evenDirsOf(n int, parts []*part) {
 		from, size := p.dirs[slices.Index(p.nodes, n)], p.bytes+emptyReplicaBytes
 		to := -1
 		for i := range dirs {
-			// The gap must exceed the size by a margin, so that the replica does not return when it has grown a little.
+			// The difference between the directories must exceed the replica's size by a margin, so that the replica
+			// does not move back once it has grown a little.
 			helps := !dirs[from].Cordoned && g.excessChange(from, i, size) < 0 && worthwhile*(g.surplus(from)-g.surplus(i)-size) >= size
 			if helps && hasRoomToBalance(&dirs[from], &dirs[i], p.bytes) && (to < 0 || g.relative(i) < g.relative(to)) {
 				to = i

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// maxPartners is how many other nodes are tried for a node that is outside its band.
+// maxPartners is how many other nodes are tried for a node that is outside its tolerance band.
 const maxPartners = 8
 
 // evenLoad evens out bytes or traffic. Nodes exchange large partitions for small ones, which keeps their counts.
@@ -43,19 +43,20 @@ func (l *layout) partners(s *scope, n int) (others []int) {
 	return others[:min(len(others), maxPartners)]
 }
 
-// exchange shifts load from one node to another, for the sake of one of them.
+// exchange shifts load from one node to another, to bring one of the two into its tolerance band.
 type exchange struct {
 	*layout
 	*scope
 	uneven, from, to int
 	why              Reason
-	// These are the partitions that could be taken in return, in ascending order. Those of the same topic as the one given
-	// always keep that topic even, and those in loose keep their own topic even.
+	// byTopic and loose hold the partitions that node `to` could give in return, in ascending order of load. A partition
+	// of the same topic as the one given keeps that topic even. The partitions in loose keep their own topic even,
+	// whichever one is given.
 	byTopic map[*topic][]*part
 	loose   []*part
 }
 
-// run reports whether any load was shifted.
+// run exchanges partitions between the two nodes, and reports whether any load was shifted.
 func (e *exchange) run() bool {
 	changes := e.changes
 	offers := e.movable(e.from, e.to)
@@ -76,7 +77,7 @@ func (e *exchange) run() bool {
 			e.try(give, wanted, 2*wanted)
 		}
 	}
-	// Only if no exchange has about the right size, the smallest that helps may shift more.
+	// If no exchange had about the right size, take the smallest one that helps, even if it shifts more than wanted.
 	for i := 0; i < len(offers) && e.changes == changes; i++ {
 		e.try(offers[i], e.wanted(), e.gap())
 	}
@@ -93,7 +94,7 @@ func (e *exchange) may(p *part, from, to int) bool {
 	return p.has(from) && e.mayMove(p, from, to)
 }
 
-// movable returns the partitions that one node may give to the other, in ascending order.
+// movable returns the partitions that one node may give to the other, in ascending order of load.
 func (e *exchange) movable(from, to int) (parts []*part) {
 	for _, p := range e.held[from] {
 		if e.may(p, from, to) {
@@ -116,7 +117,8 @@ func (e *exchange) wanted() float64 {
 	return min(g.excess(e.uneven)+(g.hi[e.uneven]-g.share[e.uneven])/2, e.gap()/2)
 }
 
-// try gives a partition away, alone or for another, if that shifts about the wanted load and at most limit.
+// try moves partition give to the other node, alone or in exchange for another partition, if that shifts about the
+// wanted load and at most limit.
 func (e *exchange) try(give *part, wanted, limit float64) {
 	size := e.gauge.of(give)
 	if size == 0 || size > worthwhile*limit || !e.may(give, e.from, e.to) {
@@ -159,8 +161,8 @@ func (e *exchange) match(give *part, sorted []*part, ideal, limit float64) *part
 	return nil
 }
 
-// worthwhile is how many times larger than its benefit an exchanged partition may be. Otherwise similar partitions
-// would trade places whenever their sizes change a little.
+// worthwhile limits the size of an exchanged partition to this multiple of the exchange's benefit. Otherwise similar
+// partitions would trade places whenever their sizes change a little.
 const worthwhile = 4
 
 // helps reports whether an exchange is worthwhile and brings the nodes closer to their bands. Traffic must not be evened
@@ -169,7 +171,8 @@ func (e *exchange) helps(give, take *part, limit float64) bool {
 	const rounding = 1e-3
 	g := e.gauge
 	amount := g.of(give) - g.of(take)
-	if amount > limit || worthwhile*min(amount, e.gap()-amount) < g.of(give) || g.excessChange(e.from, e.to, amount) > -rounding {
+	gainsTooLittle := worthwhile*min(amount, e.gap()-amount) < g.of(give)
+	if amount > limit || gainsTooLittle || g.excessChange(e.from, e.to, amount) > -rounding {
 		return false
 	}
 	if e.isLeader {
@@ -181,8 +184,8 @@ func (e *exchange) helps(give, take *part, limit float64) bool {
 	return e.why != Traffic || e.role.bytes.excessChange(e.from, e.to, give.bytes-take.bytes) <= 0
 }
 
-// maxCopyCost is how much the balancer may copy for each unit by which nodes come closer to their bands. A node with a few
-// large replicas may therefore stay slightly outside its band.
+// maxCopyCost is how many units of load the balancer may copy for each unit by which nodes come closer to their
+// tolerance bands. A node with a few large replicas may therefore stay slightly outside its band.
 const maxCopyCost = 2
 
 // copyCost returns how much more the plan copies if a replica moves. Redirecting a planned move is free.

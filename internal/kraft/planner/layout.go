@@ -18,11 +18,11 @@ type layout struct {
 	topics  []*topic
 	// partitionCount is the number of partitions that the loads cover.
 	partitionCount int
-	oddsByFactor   map[int][]float64 // The results of replicaOdds.
+	oddsByFactor   map[int][]float64 // Caches the results of replicaOdds.
 
 	replicas, leaders role
 
-	changed      []*part // In the order of their first change.
+	changed      []*part // The partitions that the plan changes, in the order of their first change.
 	changes      int
 	findings     []Finding
 	findingIndex map[findingKey]int
@@ -31,8 +31,8 @@ type layout struct {
 type node struct {
 	*Node
 	rack     int
-	open     bool // It accepts new replicas.
-	replicas int  // Before the plan.
+	open     bool // The node accepts new replicas.
+	replicas int  // The node's number of replicas before the plan.
 	dirs     []dir
 	// outage is why the replicas of a node that is down are not rebuilt yet, or "".
 	outage Obstacle
@@ -40,13 +40,14 @@ type node struct {
 
 type part struct {
 	*Partition
-	// nodes are the replicas and dirs their directories, or noDir. was and wasDirs are the same before the plan.
+	// nodes are the indexes of the nodes that hold the replicas, and dirs are the replicas' directories, or noDir. was
+	// and wasDirs are their values before the plan.
 	nodes, dirs, was, wasDirs []int
 	bytes, traffic            float64
 	topic                     *topic
-	// settled means that goal 4 leaves the partition alone.
+	// settled means that balancing (goal 4) must not change the partition.
 	settled bool
-	reason  Reason // Of the first change.
+	reason  Reason // The reason for the plan's first change to the partition.
 }
 
 const noDir = -1
@@ -92,7 +93,7 @@ func newLayout(c *Cluster, policy Policy) *layout {
 	return l
 }
 
-// setPartitions replaces the partitions with empty ones on the layout's nodes.
+// setPartitions replaces the layout's partitions, and computes the loads and shares again. The new partitions have no data yet.
 func (l *layout) setPartitions(all []Partition) {
 	l.topics, l.changed = nil, nil
 	l.addPartitions(all)
@@ -162,7 +163,7 @@ func (l *layout) addReplicas(p *part) {
 	}
 }
 
-// obstacleToOptionalMove returns what keeps goals 3 and 4 from changing a partition, or "".
+// obstacleToOptionalMove returns what prevents moving a partition for rack awareness or balance (goals 3 and 4), or "".
 func (l *layout) obstacleToOptionalMove(p *part, isExplicit bool) Obstacle {
 	switch {
 	case p.Leader == model.NoNode:
@@ -175,7 +176,7 @@ func (l *layout) obstacleToOptionalMove(p *part, isExplicit bool) Obstacle {
 	return ""
 }
 
-// inRack counts the replicas of p in the rack of node n, except the one on node without.
+// inRack counts the replicas of p in the rack of node n. It does not count a replica on the node `without`.
 func (l *layout) inRack(p *part, n, without int) (count int) {
 	for _, x := range p.nodes {
 		if x != without && l.nodes[x].rack == l.nodes[n].rack {
@@ -195,7 +196,8 @@ func (l *layout) touch(p *part, why Reason) {
 	if l.changes++; p.reason == "" {
 		p.reason, l.changed = why, append(l.changed, p)
 	}
-	// The mode may exclude goal 4, so its changes must not hide in a move that has a more urgent reason.
+	// After a change for a more urgent goal, balancing (goal 4) leaves the partition alone. The mode may exclude
+	// balancing, and its changes would otherwise be carried out as part of the urgent move.
 	p.settled = p.settled || why.Priority() < 4 && !l.policy.Requested
 }
 

@@ -7,10 +7,11 @@ func (l *layout) canLead(p *part, n int) bool {
 	return l.nodes[n].canLead() && (slices.Contains(p.ISR, l.nodes[n].ID) || !slices.Contains(p.was, n))
 }
 
-// mayLead reports whether goal 4 may make a replica the preferred leader.
+// mayLead reports whether balancing (goal 4) may make a replica the preferred leader.
 func (l *layout) mayLead(p *part, n int) bool { return l.canLead(p, n) && l.isLeaderRack(p, n) }
 
-// leastLeading returns the suitable replica whose node leads the least of the topic and overall, or -1.
+// leastLeading returns the suitable replica whose node has the fewest leaderships, counting both the partition's topic
+// and all topics. It returns -1 if there is none.
 func (l *layout) leastLeading(p *part, suits func(n int) bool) int {
 	best, least := -1, 0.0
 	for _, n := range p.nodes {
@@ -19,7 +20,7 @@ func (l *layout) leastLeading(p *part, suits func(n int) bool) int {
 			load += float64(counts[n])
 		}
 		if n == p.nodes[0] {
-			load-- // It has been counted already.
+			load-- // The current leader's count already includes this partition.
 		}
 		if l.canLead(p, n) && suits(n) && (best < 0 || load < least) {
 			best, least = n, load
@@ -40,19 +41,22 @@ func (l *layout) evenLeaderCounts() {
 	})
 }
 
-// leaderSearch finds chains of leadership changes. A leadership can only go to another replica, so a node may have to
-// pass one on in order to take one.
+// leaderSearch finds chains of leadership changes. A leadership can move only to another replica of the same partition.
+// To shift one between two nodes that share no partition, intermediate nodes each take one leadership and pass on
+// another.
 type leaderSearch struct {
 	*layout
 	queue []int
 	seen  []bool
-	via   []handover // How each node that has been seen gets a leadership.
+	via   []handover // For each node that the search has reached, the handover that gives it a leadership.
 }
 
-// handover is the partition at an index of a node's list. from is -1 at the start of a chain.
+// handover is one step of a chain: node from gives up the leadership of the partition held[from][at]. from is -1 at the
+// start of a chain.
 type handover struct{ from, at int }
 
-// shift takes one leadership from a source and gives one to a sink, by a shortest chain, and reports whether there is one.
+// shift moves one leadership from a source node to a sink node along a shortest chain of handovers. It reports whether
+// it found such a chain.
 func (b *leaderSearch) shift(s *scope, isSource, isSink func(n int) bool) bool {
 	load := func(n int) float64 { return s.gauge.relative(n) + s.count.relative(n) }
 	b.queue = b.queue[:0]
@@ -101,7 +105,7 @@ func (b *leaderSearch) expand(s *scope, from int, isSink func(n int) bool) []int
 	return b.queue[queued:]
 }
 
-// apply makes the handovers from the end of the chain, so that each list changes only after its index was used.
+// apply carries out a chain's handovers, last first, so that each node's list changes only after the index into it was used.
 func (b *leaderSearch) apply(s *scope, sink int) {
 	uneven := sink
 	if source := b.chainStart(sink); s.gauge.excess(source) > 0 {

@@ -7,27 +7,27 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Room is what a plan has found out about a node's disks.
+// Room summarizes a node's disk space, as measured for a plan.
 type Room struct {
-	// Capacity is the size by which the node gets its share.
+	// Capacity is the disk size that determines the node's share of replicas.
 	Capacity int64
 	// IsNearlyFull means that all its directories are above the usage at which replicas move away.
 	IsNearlyFull bool
 }
 
 // Placer assigns the replicas of new partitions. It starts from Kafka's striped placement, and then makes the moves that
-// [Plan] would make for goals 3 and 4, while they still cost nothing. It works from counts instead of a whole [Cluster],
-// so that creating a topic stays fast among many partitions.
+// [Plan] would make for rack awareness and balance (goals 3 and 4), which cost nothing while the partitions are empty.
+// It works from counts instead of a whole [Cluster], so that creating a topic stays fast among many partitions.
 type Placer struct {
 	brokers  []Node
 	rooms    map[model.NodeID]Room
 	policy   Policy
 	existing iter.Seq[[]model.NodeID]
 
-	// layout and all are built on first use. all includes the partitions that this placer has placed.
+	// layout and all are built on first use. all counts the cluster's partitions, including those that this placer has placed.
 	layout    *layout
 	all       tally
-	isTallied bool // all includes the existing partitions.
+	isTallied bool // The field all also counts the partitions that existed before this placer.
 }
 
 // NewPlacer returns a placer over the brokers that accept replicas, of which at least one must be up. rooms is from the
@@ -47,7 +47,7 @@ type NewPartitions struct {
 	Siblings [][]model.NodeID
 }
 
-// Place returns the replicas of each new partition. The first is up.
+// Place returns the replicas of each new partition. The first replica, the leader, is on a broker that is up.
 func (p *Placer) Place(t NewPartitions) [][]model.NodeID {
 	s, placed := newStripes(p.candidates(t.Factor), t.Ordinal), make([][]model.NodeID, t.Count)
 	for i := range placed {
@@ -60,9 +60,9 @@ func (p *Placer) Place(t NewPartitions) [][]model.NodeID {
 	return placed
 }
 
-// candidates returns the brokers for a replication factor. Those that cannot write are left out if there are enough others.
-// Otherwise they count as down, so that they are used last in their racks and never lead, and so do those that are nearly
-// full. Neither applies if it would leave no broker up.
+// candidates returns the brokers to place replicas on, for a replication factor. Brokers that cannot write are left out
+// if there are enough others, and are otherwise marked as down. Brokers that are nearly full are marked as down too. A
+// broker that is down is used last in its rack, and never leads. Neither rule applies if it would leave no broker up.
 func (p *Placer) candidates(factor int) []Node {
 	all := slices.DeleteFunc(slices.Clone(p.brokers), func(n Node) bool { return n.Unwritable })
 	if !slices.ContainsFunc(all, func(n Node) bool { return !n.Down }) {
@@ -82,8 +82,8 @@ func (p *Placer) candidates(factor int) []Node {
 	return all
 }
 
-// maxTallied bounds the partitions that are counted for a request, to about a millisecond. Among more, a topic hardly
-// changes the totals.
+// maxTallied is the largest cluster, in partitions, whose replicas are counted for a request. Counting that many takes
+// about a millisecond. In a larger cluster, one topic hardly changes the totals.
 const maxTallied = 20_000
 
 func (p *Placer) prepare(ordinal int) {
@@ -137,8 +137,9 @@ func (p *Placer) improve(t NewPartitions, placed [][]model.NodeID) {
 	}
 }
 
-// even gives each node its share of the topic and, if the cluster is even, keeps it so. It does not make up for an
-// imbalance, because a new node would then get all new partitions, which are usually the busiest.
+// even gives each node its share of the topic's replicas. If the cluster as a whole is balanced, it also keeps it
+// balanced. It does not correct an existing imbalance, because a new node would then get all new partitions, which are
+// usually the busiest.
 func (p *Placer) even(t NewPartitions, siblings tally) {
 	l := p.layout
 	if p.isTallied && l.replicas.includeIfEven(p.all.replicaGauge(l), siblings.replicaGauge(l)) {
@@ -156,7 +157,8 @@ func (p *Placer) even(t NewPartitions, siblings tally) {
 	l.evenLeaderCounts()
 }
 
-// includeIfEven adds the counts of a whole cluster, apart from those that the role has already, unless they are uneven.
+// includeIfEven adds the whole cluster's counts (all) to the role's, except for those that it has already (counted). If
+// the cluster's counts are uneven, it adds nothing and reports false.
 func (r *role) includeIfEven(all, counted gauge) bool {
 	if r.setCountBands(&all); all.worst(nil) >= 0 {
 		return false

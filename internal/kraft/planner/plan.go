@@ -35,8 +35,8 @@ func Plan(c *Cluster, p Policy) Result {
 func Findings(c *Cluster, p Policy) []Finding { return Plan(c, p).Findings }
 
 // PlanDrain plans to move all replicas off one node, and nothing else. A replica that cannot move stays and only loses
-// its leadership. With dropReplicas it is removed instead if every other node that is up and not drained has one,
-// unless it is the partition's last.
+// its leadership. If dropReplicas is set, such a replica is removed instead, provided that every other node that is up
+// and not drained has a replica, and that it is not the partition's last.
 func PlanDrain(c *Cluster, id model.NodeID, dropReplicas bool) Result {
 	drained := *c
 	drained.Nodes = slices.Clone(c.Nodes)
@@ -50,8 +50,8 @@ func PlanDrain(c *Cluster, id model.NodeID, dropReplicas bool) Result {
 	return l.result()
 }
 
-// mayBalance reports whether the cluster is settled enough for goal 4. Shares that were computed without a node that is
-// about to return would move replicas back and forth.
+// mayBalance reports whether the cluster is stable enough for balancing (goal 4). Shares that were computed without a
+// node that is about to return would move replicas back and forth.
 func (l *layout) mayBalance() bool {
 	if l.policy.Requested {
 		return true
@@ -70,7 +70,8 @@ func (l *layout) mayBalance() bool {
 	return ok
 }
 
-// balance pursues goal 4. A later measure may open up moves for an earlier one, so the steps repeat.
+// balance evens out replicas, bytes, traffic and leaders (goal 4). Moves for a later measure may make new moves for an
+// earlier one possible, so the steps repeat.
 func (l *layout) balance() {
 	for changes := -1; changes != l.changes; {
 		changes = l.changes
@@ -79,7 +80,8 @@ func (l *layout) balance() {
 		l.evenLoad(&l.replicas, &l.replicas.traffic, Traffic)
 	}
 	l.noteStarvedNodes()
-	// The controller starts a plan a few moves at a time. Leaders that suit its end would not suit the time in between.
+	// Balance leaders only if the plan copies no replicas. The controller starts a plan a few moves at a time, and
+	// leaders chosen for the final placement would be uneven until then.
 	if !l.policy.Requested && l.copiesData() {
 		return
 	}

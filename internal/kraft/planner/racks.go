@@ -20,7 +20,7 @@ func (l *layout) checkRacks() bool {
 
 // spreadOverRacks moves replicas to racks that have fewer replicas of their partition.
 func (l *layout) spreadOverRacks() {
-	// Nodes without room count, so that the finding says why nothing moves.
+	// Nodes without disk space count as usable, so that a finding explains why no replica moves to them.
 	usable, held := make([]int, l.racks), make([]int, l.racks)
 	for _, n := range l.nodes {
 		if !n.Down && !n.Drained {
@@ -50,8 +50,9 @@ func (l *layout) spreadOverRacks() {
 	}
 }
 
-// crowdedReplica returns the node whose replica should leave a rack that has two more than another could, or -1. usable
-// counts the nodes of each rack, and held is scratch space.
+// crowdedReplica returns the node whose replica should move to another rack, or -1. A replica should move if its rack
+// has at least two more of the partition's replicas than a rack with a free node. usable counts the usable nodes of each
+// rack, and held is scratch space.
 func (l *layout) crowdedReplica(p *part, usable, held []int) int {
 	clear(held)
 	for _, n := range p.nodes {
@@ -69,7 +70,9 @@ func (l *layout) crowdedReplica(p *part, usable, held []int) int {
 		if x.Down || held[x.rack] < fewest+2 {
 			continue
 		}
-		if from < 0 || held[x.rack] > held[l.nodes[from].rack] || held[x.rack] == held[l.nodes[from].rack] && l.crowding(p.topic, n) > l.crowding(p.topic, from) {
+		isMoreCrowded := from < 0 || held[x.rack] > held[l.nodes[from].rack] ||
+			held[x.rack] == held[l.nodes[from].rack] && l.crowding(p.topic, n) > l.crowding(p.topic, from)
+		if isMoreCrowded {
 			from = n
 		}
 	}

@@ -35,7 +35,7 @@ func (l *layout) relieve(n, at int) {
 	d := &l.nodes[n].dirs[at]
 	subject := Subject{Node: l.nodes[n].ID, Dir: d.Path, DiskLimit: l.nodes[n].DiskLimit}
 	isRelieved := func() bool { return d.fraction(d.used) <= highUsage }
-	// With many full disks, it would be slow to find out for each replica that nothing has room.
+	// First check that some node has room at all. With many full disks, finding that out for each replica would be slow.
 	if slices.ContainsFunc(l.nodes, func(x node) bool { return x.open && x.usageWith(0) <= d.fraction(d.used)-reliefGap }) {
 		candidates := l.reliefCandidates(n, at)
 		for _, keepRacks := range []bool{true, false} {

@@ -54,7 +54,7 @@ func (l *layout) delayObstacle(n *node, elapsed time.Duration) Obstacle {
 	return ""
 }
 
-// rebuild replaces the replicas on failed nodes and directories, first for the partitions with the fewest in sync.
+// rebuild replaces the replicas on failed nodes and directories. It begins with the partitions that have the smallest ISR.
 func (l *layout) rebuild() {
 	var damaged []*part
 	for _, p := range l.parts {
@@ -80,7 +80,8 @@ func (l *layout) rebuild() {
 	}
 }
 
-// replace moves a replica that has to leave its node, unless there is an obstacle already. It returns what prevented it.
+// replace moves a replica that has to leave its node, unless the caller passes an obstacle. It returns the obstacle that
+// prevented the move, or "".
 func (l *layout) replace(p *part, from int, why Reason, obstacle Obstacle) Obstacle {
 	to := -1
 	switch {
@@ -103,9 +104,11 @@ func anyNode(int, float64) bool { return true }
 
 // bestTarget returns the node that should take over a replica, or -1 and the reason. suits is called with each candidate
 // and the usage that its disk would have. The order of preference is: a disk that does not become critically full, a
-// rack with few replicas, a disk known to have ample room, and the least load. Only a rebuild is urgent enough for a
-// node whose disks could not be measured and, as the last resort, for one that has to delete old segments to stay below
-// its log.retention.disk.percent. Such a node is at its limit in normal operation, so waiting for room would not help.
+// rack with few replicas, a disk known to have ample room, and the least load.
+//
+// Two kinds of nodes are used only for a rebuild, because it is urgent. The first is a node whose disks could not be
+// measured. The second, as a last resort, is a node that must delete old segments to stay below its
+// log.retention.disk.percent. Such a node is always at its limit, so waiting for room would not help.
 func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usage float64) bool) (int, Obstacle) {
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
 	for i := range l.nodes {
@@ -114,7 +117,8 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			continue
 		}
 		usage := n.usageWith(p.bytes)
-		if l.cluster.Measured && !n.isMeasured() && (why != Rebuild || !n.open) {
+		lacksMeasurement := l.cluster.Measured && !n.isMeasured()
+		if lacksMeasurement && (why != Rebuild || !n.open) {
 			if suits(i, usage) {
 				obstacle = UnknownRoom
 			}
@@ -128,7 +132,8 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			obstacle = IsCordoned
 		}
 		isFull := math.IsInf(usage, 1)
-		if !n.open || isFull && (why != Rebuild || !n.makesRoomFor(p.bytes)) || !suits(i, usage) {
+		lacksRoom := isFull && (why != Rebuild || !n.makesRoomFor(p.bytes))
+		if !n.open || lacksRoom || !suits(i, usage) {
 			continue
 		}
 		class := 2 * l.inRack(p, i, from)
@@ -184,7 +189,8 @@ func (l *layout) overflows(p *part, at int) bool {
 	return d != nil && !d.holds(d.used) && (p.MovingFor != Rebuild || !d.holdsByDeleting(d.used))
 }
 
-// revertMoves takes back those of the balancer's own moves that cannot finish, and rebuilds whose source has returned.
+// revertMoves cancels two kinds of the balancer's own moves: those that cannot finish, and rebuilds whose original
+// replica has returned.
 func (l *layout) revertMoves() {
 	for _, p := range l.parts {
 		if p.MovingFor == "" || len(p.Adding) != len(p.Removing) || p.Leader == model.NoNode {
@@ -204,7 +210,8 @@ func (l *layout) revertMoves() {
 	}
 }
 
-// sourcesTakeBack reports whether the nodes that a partition is leaving are the better place for it by now.
+// sourcesTakeBack reports whether a reassignment should be reverted, because the nodes that the partition is leaving
+// have become the better place for it.
 func (l *layout) sourcesTakeBack(p *part) bool {
 	switch {
 	case slices.ContainsFunc(p.Removing, func(id model.NodeID) bool { return l.nodes[l.index[id]].Down || slices.Contains(p.Offline, id) }):
@@ -215,8 +222,9 @@ func (l *layout) sourcesTakeBack(p *part) bool {
 	return slices.ContainsFunc(p.nodes, func(n int) bool { return l.isStranded(p, n) })
 }
 
-// mustStopCopying reports whether a new replica would fill its disk, and is not part of a rebuild that can go elsewhere.
-// It is given up even if its source is down, because a full disk would also take the target's other replicas.
+// mustStopCopying reports whether a new replica must be given up because it would fill its disk. The exception is a
+// rebuild that can be redirected to another node. The replica is given up even if the one that it replaces is down,
+// because a full disk would also stop the target's other replicas.
 func (l *layout) mustStopCopying(p *part, target int) bool {
 	if !l.overflows(p, target) {
 		return false

@@ -22,7 +22,8 @@ func CheckFactor(c *Cluster, factor int) error {
 	return nil
 }
 
-// Resize returns the replicas with which the selected partitions have a replication factor. No leader loses its replica.
+// Resize returns new replica lists that give the selected partitions the given replication factor. It never removes a
+// leader's replica.
 func Resize(c *Cluster, factor int, selects func(*Partition) bool) (map[model.Partition][]model.NodeID, error) {
 	l, targets := newLayout(c, Policy{Requested: true}), map[model.Partition][]model.NodeID{}
 	for _, p := range l.parts {
@@ -47,8 +48,8 @@ func Resize(c *Cluster, factor int, selects func(*Partition) bool) (map[model.Pa
 	return targets, nil
 }
 
-// spareReplica returns the replica to remove first: one outside the ISR, or else a follower. Among those it is in the
-// rack with the most replicas, and then on the most loaded node.
+// spareReplica returns the replica to remove first: one outside the ISR, or else a follower. Among those, it prefers the
+// rack with the most replicas, and then the most loaded node.
 func (l *layout) spareReplica(p *part) int {
 	candidates := slices.DeleteFunc(slices.Clone(p.nodes), func(n int) bool { return slices.Contains(p.ISR, l.nodes[n].ID) })
 	if len(candidates) == 0 {

@@ -12,23 +12,24 @@ import (
 // Reason names a goal: why a move is made, or what a finding is about.
 type Reason string
 
-// The reasons, in the order in which the planner considers them. The comments name the subject of a finding.
+// The reasons, in the order in which the planner considers them. Each comment names the fields of [Subject] that a
+// finding with that reason sets.
 const (
-	Rebuild       Reason = "rebuild"        // Node: it is down, or has a failed directory.
+	Rebuild       Reason = "rebuild"        // Node: the node that is down or has a failed directory.
 	Revert        Reason = "revert"         // Node: the target of a move that is no longer needed, or cannot finish.
-	DiskUsage     Reason = "disk-usage"     // Node and Dir.
-	Drain         Reason = "drain"          // Node.
-	VoterRacks    Reason = "voter-racks"    // Rack: it has a majority of the voters.
-	RackSpread    Reason = "rack-spread"    // Topic.
-	LeaderRack    Reason = "leader-rack"    // Topic.
-	TopicReplicas Reason = "topic-replicas" // Topic.
-	ReplicaCount  Reason = "replicas"       // Node.
-	Bytes         Reason = "bytes"          // Node.
-	Traffic       Reason = "traffic"        // Node.
-	DirShare      Reason = "directories"    // Node.
-	TopicLeaders  Reason = "topic-leaders"  // Topic.
-	LeaderCount   Reason = "leaders"        // Node.
-	LeaderTraffic Reason = "leader-traffic" // Node.
+	DiskUsage     Reason = "disk-usage"     // Node and Dir: the directory that is too full.
+	Drain         Reason = "drain"          // Node: the drained node.
+	VoterRacks    Reason = "voter-racks"    // Rack: the rack that has a majority of the voters.
+	RackSpread    Reason = "rack-spread"    // Topic: the topic whose replicas are in too few racks.
+	LeaderRack    Reason = "leader-rack"    // Topic: the topic with leaders outside its preferred racks.
+	TopicReplicas Reason = "topic-replicas" // Topic: the topic whose replicas are spread unevenly.
+	ReplicaCount  Reason = "replicas"       // Node: the node with too many or too few replicas.
+	Bytes         Reason = "bytes"          // Node: the node with too many or too few bytes.
+	Traffic       Reason = "traffic"        // Node: the node with too much or too little write traffic.
+	DirShare      Reason = "directories"    // Node: the node whose log directories are filled unevenly.
+	TopicLeaders  Reason = "topic-leaders"  // Topic: the topic whose leaders are spread unevenly.
+	LeaderCount   Reason = "leaders"        // Node: the node with too many or too few leaders.
+	LeaderTraffic Reason = "leader-traffic" // Node: the node that leads too much or too little traffic.
 	// Requested is the reason of a reassignment that the active controller's balancer did not start.
 	Requested Reason = "requested"
 )
@@ -49,7 +50,7 @@ func (r Reason) Priority() int {
 // Obstacle is why the planner cannot meet a goal now.
 type Obstacle string
 
-// The obstacles.
+// The obstacles; [Obstacle.Explain] describes each.
 const (
 	Delay         Obstacle = "delay"
 	RackDown      Obstacle = "rack-down"
@@ -68,7 +69,7 @@ const (
 	UnknownDisks  Obstacle = "unknown-disks"
 )
 
-// Explain returns the obstacle as a clause.
+// Explain describes the obstacle in words that can follow a colon in a message.
 func (o Obstacle) Explain() string {
 	switch o {
 	case Delay:
@@ -112,7 +113,7 @@ type Result struct {
 	// Findings are the goals that are not met, whatever the mode, ordered by priority. Those with an obstacle say what
 	// cannot move and why.
 	Findings []Finding
-	// Rooms is for [NewPlacer].
+	// Rooms describes each node's disk space. Pass it to [NewPlacer].
 	Rooms map[model.NodeID]Room
 }
 

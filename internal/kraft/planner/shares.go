@@ -9,7 +9,7 @@ import (
 // gauge is one measure of load, such as bytes, for every node.
 type gauge struct {
 	load, share []float64
-	// lo and hi bound the band around the share within which a load is even.
+	// lo and hi bound each node's tolerance band: the range around its share within which its load counts as even.
 	lo, hi []float64
 	of     func(*part) float64
 }
@@ -29,7 +29,7 @@ func distance(x, lo, hi float64) float64 {
 	return 0
 }
 
-// excess returns how far a node's load is outside its band.
+// excess returns how far a node's load is outside its tolerance band.
 func (g *gauge) excess(n int) float64 { return distance(g.load[n], g.lo[n], g.hi[n]) }
 
 // excessChange returns how the excess of two nodes changes if one gives load to the other.
@@ -47,7 +47,7 @@ func (g *gauge) relative(n int) float64 {
 	return g.surplus(n) / g.share[n]
 }
 
-// worst returns the node that is furthest outside its band, apart from those in skip, or -1.
+// worst returns the node that is furthest outside its tolerance band, apart from those in skip, or -1.
 func (g *gauge) worst(skip []bool) int {
 	worst, most := -1, 0.0
 	for n := range g.load {
@@ -58,12 +58,12 @@ func (g *gauge) worst(skip []bool) int {
 	return worst
 }
 
-// role is what nodes share out: replicas, or leaderships.
+// role is what is being distributed among the nodes: either replicas or leaderships.
 type role struct {
 	isLeader              bool
 	member                []bool // The nodes that take part.
 	count, bytes, traffic gauge
-	isExact               bool // Counts have no tolerance, and bytes have half.
+	isExact               bool // Counts must match their shares exactly, and bytes get half the usual tolerance.
 }
 
 func (l *layout) newRole(isLeader bool) role {
@@ -101,18 +101,18 @@ type topic struct {
 
 // topicLoad is how a topic's replicas or leaders are spread, and how they should be.
 type topicLoad struct {
-	counts []int32 // By node. It is nil for a topic of one partition, which cannot be uneven.
+	counts []int32 // The topic's count on each node. It is nil for a topic of one partition, which cannot be uneven.
 	mix    []portion
 }
 
-// portion is a number of partitions with the same odds.
+// portion is a number of a topic's partitions that should be distributed among the nodes in the same way.
 type portion struct {
 	*odds
 	partitions float64
 }
 
-// odds is, for each node, the fraction of a kind of partitions for which it should have a role. The totals are of all
-// partitions of that kind.
+// odds describes how one kind of partitions should be distributed. byNode is the fraction of them for which each node
+// should have the role. count, bytes and traffic are the totals of all partitions of that kind.
 type odds struct {
 	byNode                []float64
 	count, bytes, traffic float64
@@ -147,7 +147,8 @@ func (t *topicLoad) include(p *part, o *odds) {
 	t.mix[at].partitions++
 }
 
-// countBand returns the whole numbers within the tolerance of a share, and at least the two nearest.
+// countBand returns the tolerance band for a count: the range of whole numbers within the tolerance of a share. It
+// always includes the two nearest whole numbers.
 func (r *role) countBand(share float64) (lo, hi float64) {
 	const rounding = 1e-6
 	lo, hi = math.Floor(share+rounding), math.Ceil(share-rounding)
@@ -180,7 +181,7 @@ func (l *layout) measureReplicas() {
 			factor := 0
 			for _, n := range p.nodes {
 				if r.add(p, n, 1); l.nodes[n].open || l.nodes[n].Drained || l.nodes[n].Down && l.nodes[n].outage == "" {
-					factor++ // The replica is on a member, or will be.
+					factor++ // The replica is on a node that takes part in balancing, or will move to one.
 				}
 			}
 			for len(byFactor) <= factor {
@@ -245,8 +246,8 @@ func (r *role) setShares(kinds []*odds) {
 	r.setBands(&r.traffic, tolerance, negligibleTraffic)
 }
 
-// leaderOdds gives equal odds to the nodes in the given racks, or to all if there are none, as far as they have replicas.
-// Leading takes network and CPU, which the size of a disk says nothing about.
+// leaderOdds gives each node in the given racks the same share of leaderships, but no more than it has replicas. If
+// racks is empty, all nodes count. Shares ignore disk size, because leading takes network and CPU.
 func (l *layout) leaderOdds(racks []string) *odds {
 	claims, sum := make([]claim, len(l.nodes)), 0.0
 	for i, n := range l.nodes {
@@ -259,15 +260,16 @@ func (l *layout) leaderOdds(racks []string) *odds {
 		return l.leaderOdds(nil)
 	}
 	for i := range claims {
-		if 0 < sum && sum < 1 { // The remaining replicas are in other racks, or chained.
+		if 0 < sum && sum < 1 { // The other replicas are in other racks or belong to chains. Scale the limits up so that they add up to 1.
 			claims[i].most /= sum
 		}
 	}
 	return &odds{byNode: divide(1, claims)}
 }
 
-// replicaOdds shares out a partition's replicas by capacity, as far as rack awareness allows: racks differ by at most one
-// replica unless they lack nodes, and a node has at most one.
+// replicaOdds returns each node's share of the replicas of a partition with the given replication factor. Shares follow
+// disk capacity, within two limits: racks differ by at most one replica unless they lack nodes, and a node has at most
+// one.
 func (l *layout) replicaOdds(factor int) []float64 {
 	if known := l.oddsByFactor[factor]; known != nil {
 		return known
@@ -317,7 +319,7 @@ func (l *layout) capacities() []float64 {
 	return all
 }
 
-// claim is an entitlement to a part of a total.
+// claim is the weight of one part in [divide], and the least and most that the part may get.
 type claim struct{ weight, least, most float64 }
 
 // divide splits a total in proportion to the weights, within each claim's bounds.
@@ -345,9 +347,9 @@ func divide(total float64, claims []claim) []float64 {
 }
 
 const (
-	// tolerance is how far a node may be from its share.
+	// tolerance is how far a node's load may be from its share, as a fraction of that share.
 	tolerance = 0.10
-	// negligibleBytes and negligibleTraffic, per second, are deviations that are never worth a move.
+	// negligibleBytes and negligibleTraffic (in bytes per second) are deviations so small that they are never worth a move.
 	negligibleBytes   = 16 << 20
 	negligibleTraffic = 50 << 10
 )

@@ -9,11 +9,11 @@ import (
 // The thresholds of disk usage, as fractions of [Dir.Within]. The gaps between them keep a replica from returning to the
 // disk that it just left.
 const (
-	// balancedUsage is the most to which goal 4 fills a disk, unless the source is as full.
+	// balancedUsage is the highest usage to which balancing (goal 4) fills a disk, unless the source disk is as full.
 	balancedUsage = 0.75
 	// highUsage is the usage above which replicas move off a disk.
 	highUsage = 0.80
-	// spreadUsage is the most to which goal 3 fills a disk, unless the source is as full.
+	// spreadUsage is the highest usage to which spreading over racks (goal 3) fills a disk, unless the source disk is as full.
 	spreadUsage = 0.85
 	// criticalUsage is the usage above which space matters more than rack awareness.
 	criticalUsage = 0.90
@@ -24,16 +24,17 @@ func Reserve(total int64) int64 { return min(total/20, 10<<30) }
 
 // dir tracks the space of a log directory during planning.
 type dir struct {
-	Dir // The part below the node's limit.
-	// size is like Total, but includes reserved space, which can vary. Equal disks must have exactly equal shares.
+	Dir // The part of the directory below the node's log.retention.disk.percent; see [Dir.Within].
+	// size is like Total, but includes reserved space. The amount reserved can vary, and equal disks must get exactly equal shares.
 	size float64
-	// ceiling is the most that the whole file system may hold, whatever the node's limit.
+	// ceiling is the most bytes that the whole file system may hold, regardless of the node's log.retention.disk.percent.
 	ceiling float64
 	// used is the file system's usage after all moves. peak is its usage if all incoming replicas arrive before any leaves.
 	used, peak float64
 	// bytes and replicas count only what the partitions put there.
 	bytes, replicas float64
-	// trimmable is the part of bytes that was there before any move, and from which the node deletes to keep its limit.
+	// trimmable is how many of the bytes that were here before any move the node may delete to stay below its
+	// log.retention.disk.percent.
 	trimmable float64
 }
 
@@ -49,7 +50,8 @@ func newDirs(n *Node) []dir {
 	return dirs
 }
 
-// add counts a replica in or, if by is -1, out. isNew means that the replica was not there before the plan.
+// add adds a replica to the directory's totals or, if by is -1, subtracts it. isNew means that the replica was not there
+// before the plan.
 func (d *dir) add(bytes, by float64, isNew bool) {
 	d.used, d.bytes, d.replicas = d.used+by*bytes, d.bytes+by*bytes, d.replicas+by
 	if isNew {
@@ -91,9 +93,9 @@ func (d *dir) holds(bytes float64) bool {
 	return d.Total <= 0 || bytes <= float64(d.Total-Reserve(d.Total))
 }
 
-// holdsByDeleting reports whether the directory can take a usage above the node's limit, which the node then restores by
-// deleting its oldest segments. That must leave it at least half of what it can delete. Otherwise other files or
-// compacted topics have taken the space, and the node would empty its other topics.
+// holdsByDeleting reports whether the directory can take a usage above the node's log.retention.disk.percent, if the
+// node then deletes its oldest segments to get below the limit again. That may cost at most half of the deletable bytes.
+// If it costs more, other files or compacted topics have taken the space, and the node would empty its other topics.
 func (d *dir) holdsByDeleting(usage float64) bool {
 	return usage <= d.ceiling && usage-float64(d.Total) <= d.trimmable/2
 }
@@ -127,10 +129,11 @@ func (n *node) usageWith(bytes float64) (least float64) {
 	return least
 }
 
-// emptyReplicaBytes is the weight of a replica apart from its size, so that empty ones are spread over directories too.
+// emptyReplicaBytes is added to each replica's size when directories are compared, so that empty replicas are spread too.
 const emptyReplicaBytes = 1 << 20
 
-// chooseDir returns the directory for a new replica: of those with ample room the least loaded, or else the emptiest.
+// chooseDir returns the directory for a new replica. That is the least loaded of the directories with ample room or, if
+// there is none, the emptiest.
 func (n *node) chooseDir(bytes float64) int {
 	if len(n.dirs) <= 1 {
 		return len(n.dirs) - 1
@@ -159,7 +162,9 @@ func (n *node) accountFor(p *part) int {
 	if log := p.LogOn(n.ID); log == nil {
 		at = n.chooseDir(p.bytes)
 	} else if at, missing = log.Dir, p.bytes-float64(log.Bytes); !log.Future && slices.Contains(p.ISR, n.ID) {
-		missing = 0 // Replicas in sync differ in size, because each deletes and compacts its own segments.
+		// An in-sync replica has nothing left to copy even if it is smaller than the others, because each replica
+		// deletes and compacts its own segments.
+		missing = 0
 	}
 	d := &n.dirs[at]
 	d.used, d.peak, d.bytes, d.replicas = d.used+missing, d.peak+missing, d.bytes+p.bytes, d.replicas+1
@@ -177,8 +182,9 @@ func (l *layout) dirOf(p *part, n int) *dir {
 	return nil
 }
 
-// hasRoomToBalance reports whether goal 4 may move a replica from one directory, which may be nil, to another. Where all
-// disks are well filled, balancing continues between equally full ones, but never takes one above highUsage.
+// hasRoomToBalance reports whether balancing (goal 4) may move a replica from one directory, which may be nil, to
+// another. Where all disks are well filled, balancing continues between equally full ones, but never takes one above
+// highUsage.
 func hasRoomToBalance(from, to *dir, bytes float64) bool {
 	const equallyFull = 0.01
 	after := to.usageWith(bytes)

@@ -14,7 +14,8 @@ type Status struct {
 	Policy
 	Paused bool  `json:"paused"`
 	Facts  Facts `json:"facts,omitzero"`
-	// PlannedAt is the time of the latest plan, which the remaining fields describe. It is zero before a controller's first.
+	// PlannedAt is the time of the latest plan, which the remaining fields describe. It is zero until this controller
+	// has made its first plan.
 	PlannedAt time.Time `json:"plannedAt,omitzero"`
 	// PlannedOffset is the end of the metadata log that the plan reflects.
 	PlannedOffset model.Offset `json:"plannedOffset"`
@@ -39,7 +40,7 @@ func (s *Status) TimeLeft() (time.Duration, bool) {
 	if s.BytesPerSecond <= 0 {
 		return 0, false
 	}
-	const limit = 1 << 31 // In seconds, so that a trickle does not overflow the duration.
+	const limit = 1 << 31 // The limit is in seconds, and keeps a very low rate from overflowing the duration.
 	return time.Duration(min(s.BytesLeft/s.BytesPerSecond, limit)) * time.Second, true
 }
 
@@ -85,11 +86,11 @@ type Facts struct {
 	Nodes []NodeFacts `json:"nodes,omitempty"`
 	// LeaderRacks applies to the topics that have none in Topics.
 	LeaderRacks []string `json:"leaderRacks,omitempty"`
-	// Topics omits those about which there is nothing to say.
+	// Topics holds only the topics with explicit placements, a chain or their own leader racks.
 	Topics map[string]TopicFacts `json:"topics,omitempty"`
 }
 
-// NodeFacts has the fields of a [Node] with the same names.
+// NodeFacts holds the fields of a [Node] that only the controller knows. They have the same names and meanings as there.
 type NodeFacts struct {
 	ID         model.NodeID  `json:"node"`
 	For        time.Duration `json:"forNs"`
@@ -101,7 +102,7 @@ type NodeFacts struct {
 	DiskLimit  int           `json:"diskLimit,omitempty"`
 }
 
-// TopicFacts has the fields of a topic's partitions with the same names.
+// TopicFacts holds, for one topic, the fields of a [Partition] that only the controller knows. They have the same names as there.
 type TopicFacts struct {
 	Explicit     Indexes   `json:"explicit,omitempty"`
 	ExplicitDirs Indexes   `json:"explicitDirs,omitempty"`
@@ -153,9 +154,10 @@ type Origin int8
 
 // The origins, as numbered on the wire.
 const (
-	// Chosen is that of every request that does not say. The placement becomes explicit.
+	// Chosen means that the caller chose the replicas, so the placement becomes explicit. It is the default for requests
+	// that name no origin.
 	Chosen Origin = 0
-	// Adjusted means that the planner changed what it had to, as for a drain. An explicit placement remains one.
+	// Adjusted means that the planner changed only what was necessary, as for a drain. An explicit placement stays explicit.
 	Adjusted Origin = 1
 	// Planned means that the planner chose the replicas, so the balancer may change them again.
 	Planned Origin = 2

@@ -56,14 +56,15 @@ func countRacks(racks []string) map[string]int {
 	return counts
 }
 
-// Size returns the most voters that the quorum should have: five, unless only three can be chosen so that no rack has a
-// majority, as with racks a a a b c.
+// Size returns the maximum number of voters for the quorum. That is five, unless every choice of five gives one rack a
+// majority while a choice of three does not. For example, nodes in the racks a, a, a, b and c get three voters.
 func (q Quorum) Size() int {
 	racks, placeable := countRacks(slices.Concat(q.Voters, q.Candidates)), 0
 	for _, nodes := range racks {
 		placeable += min(nodes, MaxVoters/2)
 	}
-	if racks[""] == 0 && len(racks) >= minVoters && placeable < MaxVoters && len(q.Voters)+len(q.Candidates) >= MaxVoters {
+	fiveWouldCrowdARack := placeable < MaxVoters && len(q.Voters)+len(q.Candidates) >= MaxVoters
+	if racks[""] == 0 && len(racks) >= minVoters && fiveWouldCrowdARack {
 		return minVoters
 	}
 	return MaxVoters
@@ -106,8 +107,8 @@ func (q Quorum) SpareVoter(keep int) int {
 	return best
 }
 
-// CrowdedRack returns the rack whose loss would cost the quorum its majority, if a candidate can improve on that by
-// replacing one of its voters, or if three voters would do better than five. Otherwise it returns "".
+// CrowdedRack returns the rack that holds a majority of the voters, if that can be improved: by replacing one of its
+// voters with a candidate, or by shrinking from five voters to three. Otherwise it returns "".
 func (q Quorum) CrowdedRack() string {
 	votes := countRacks(q.Voters)
 	if votes[""] > 0 || len(q.Voters) < minVoters {
@@ -125,7 +126,8 @@ func (q Quorum) CrowdedRack() string {
 	return ""
 }
 
-// checkVoters reports a rack that has a majority of voters needlessly. The quorum's leader moves the votes.
+// checkVoters adds a finding if one rack has a majority of the voters and that could be avoided. The planner makes no
+// move for it, because the quorum's leader changes the voters.
 func (l *layout) checkVoters() {
 	var q Quorum
 	for _, n := range l.cluster.Nodes {

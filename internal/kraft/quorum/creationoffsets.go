@@ -36,7 +36,7 @@ func (q *Quorum) saveCreationOffsets(s snapshot) error {
 	return q.opts.Dir.WriteCheckpoint(creationOffsetsFile, created)
 }
 
-// createdAt returns a partition's creation offset if this or an earlier incarnation saw it, and latest otherwise.
+// createdAt returns a partition's creation offset if this or an earlier incarnation saw it. Otherwise it returns the argument latest.
 func (q *Quorum) createdAt(topic model.TopicID, index int, latest model.Offset) model.Offset {
 	for _, image := range []*metadata.Image{q.tracker.Image(), q.hints} {
 		if image == nil {
@@ -55,7 +55,7 @@ func (q *Quorum) createdAt(topic model.TopicID, index int, latest model.Offset) 
 func (q *Quorum) loadCreationOffsets(s snapshot) error {
 	created, err := q.opts.Dir.Checkpoint(creationOffsetsFile)
 	if errors.Is(err, datadir.ErrDamaged) {
-		return nil // Missing partitions then stay offline.
+		return nil // Without the file, a partition that has no directory is treated as lost and stays offline.
 	}
 	if err != nil || s.Offset > created[model.Partition{Topic: metadata.LogTopic}] {
 		return err

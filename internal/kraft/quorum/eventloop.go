@@ -131,6 +131,7 @@ func (q *Quorum) eventLoop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		// Requests are sent only here, after processEffects has made the epoch and vote that they reveal durable.
 		for _, r := range q.raft.TakeRequests() {
 			q.send(ctx, r)
 		}
@@ -156,6 +157,8 @@ func (q *Quorum) eventLoop(ctx context.Context) error {
 			if err == nil {
 				err = q.processEffects()
 			}
+			// Release the caller only after processEffects. It may send a response that grants a vote, and a vote that a
+			// crash can undo could be cast twice in one epoch.
 			c.done <- err == nil
 		case p := <-q.proposals():
 			if err = q.resignIfOverdue(); err == nil {
@@ -168,8 +171,9 @@ func (q *Quorum) eventLoop(ctx context.Context) error {
 	}
 }
 
-// resignIfOverdue ends a leadership that has expired, without waiting for the timer. After a pause of the process,
-// the timer is ready together with old fetches, which would renew the leadership, and with this node's own heartbeat.
+// resignIfOverdue resigns if this leader has lost its majority, without waiting for the timer. After a pause of the
+// process, the event loop might otherwise handle queued work first: old fetches, which would renew the leadership, or
+// this node's own broker heartbeat.
 func (q *Quorum) resignIfOverdue() error {
 	now := q.opts.Now()
 	if !q.raft.HasLostMajority(now) {
@@ -179,7 +183,7 @@ func (q *Quorum) resignIfOverdue() error {
 	return q.processEffects()
 }
 
-// nextDeadline returns the next timer deadline, or the zero time if there is none.
+// nextDeadline returns when the event loop's timer must next fire, or the zero time if never.
 func (q *Quorum) nextDeadline() time.Time {
 	due := q.raft.NextDeadline()
 	if at := q.votersCheckedAt.Add(voterCheckInterval); at.Before(due) || due.IsZero() && q.isActive && q.mayServeKafka() {
@@ -191,7 +195,8 @@ func (q *Quorum) nextDeadline() time.Time {
 // proposals returns the proposal queue, or nil while the publisher is backed up or this node is a leader that is
 // not active yet.
 func (q *Quorum) proposals() <-chan *proposal {
-	if len(q.publishQueue)+len(q.pending) >= cap(q.publishQueue) || q.raft.Role() == raft.Leader && !q.isActive {
+	publisherIsBehind := len(q.publishQueue)+len(q.pending) >= cap(q.publishQueue)
+	if publisherIsBehind || q.raft.Role() == raft.Leader && !q.isActive {
 		return nil
 	}
 	return q.queue
@@ -200,6 +205,7 @@ func (q *Quorum) proposals() <-chan *proposal {
 // processEffects carries out the effects of the state machine's latest input. Once it returns, requests may be sent.
 func (q *Quorum) processEffects() error {
 	for {
+		// Persist the epoch before anything is appended in it. After a crash, the log must not have a later epoch than quorum-state.
 		if err := q.persistState(); err != nil {
 			return err
 		}
@@ -212,13 +218,16 @@ func (q *Quorum) processEffects() error {
 			}
 			continue
 		}
+		// A former leader's tracker holds uncommitted changes. Discard them before apply replays the committed records onto it.
 		if q.isActive && !q.raft.IsActiveLeader() {
 			q.discardUncommitted()
 		}
 		if err := q.apply(); err != nil {
 			return err
 		}
-		if q.isActive || !q.raft.IsActiveLeader() || q.next < q.log.End() {
+		// A new leader takes proposals only once it has applied its whole log. Otherwise it would decide from an outdated image.
+		mayActivate := !q.isActive && q.raft.IsActiveLeader() && q.next >= q.log.End()
+		if !mayActivate {
 			break
 		}
 		if wrote, err := q.activate(); err != nil {
@@ -340,6 +349,7 @@ func (q *Quorum) appendChange(records []metadata.Record, p *proposal) error {
 	if len(records) > 1 {
 		records = wrapInTransaction(records)
 	}
+	// Apply the records before appending them, so that a record that does not fit the image never reaches the log.
 	before := *q.tracker
 	delta, err := q.tracker.Apply(q.log.End(), records)
 	if err != nil {

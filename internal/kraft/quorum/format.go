@@ -119,10 +119,12 @@ func (q *Quorum) adoptFormat(s *snapshot) error {
 		return err
 	}
 	if first != nil && !slices.ContainsFunc(first, setsMetadataVersion) {
-		return nil // An earlier release treated the snapshot's records as committed state, and the log depends on them.
+		// An earlier release treated the snapshot's records as committed state, and the log depends on them. Keep the
+		// snapshot's image.
+		return nil
 	}
 	s.image = metadata.Empty()
-	if s.voters != nil && q.log.End() == 0 { // The format command writes no quorum-state.
+	if s.voters != nil && q.log.End() == 0 { // The format command writes no quorum-state, so create it at the first start.
 		if err := q.createState(); err != nil {
 			return err
 		}

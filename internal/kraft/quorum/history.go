@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// History calls each with the records of every batch that the log still holds, oldest first. It reports whether
-// those batches are the cluster's whole history, which is not the case once segments below a snapshot have been
+// History calls the function each with the records of every batch that the log still holds, oldest first. It reports
+// whether those batches are the cluster's whole history, which is not the case once segments below a snapshot have been
 // deleted. Any goroutine may call it.
 func (q *Quorum) History(each func([]metadata.Record)) (complete bool, err error) {
 	start := q.log.Start()

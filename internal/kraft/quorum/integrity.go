@@ -23,7 +23,11 @@ func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
 		return nil
 	}
 	s, err := q.scanSegments(snapshot)
-	if err != nil || q.opts.FromBackup && !s.validAfterGap || !q.opts.FromBackup && s.end >= q.opts.Synced {
+	isIntact := s.end >= q.opts.Synced
+	if q.opts.FromBackup {
+		isIntact = !s.validAfterGap
+	}
+	if err != nil || isIntact {
 		return err
 	}
 	what := "damaged"
@@ -38,7 +42,7 @@ func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
 type scanResult struct {
 	end           model.Offset // All earlier batches are present, valid and in order.
 	location      string       // The file position of end.
-	validAfterGap bool         // Set for a backup in which an invalid batch is followed by valid batches that the snapshot does not cover.
+	validAfterGap bool         // Set for a backup if an invalid batch is followed by valid batches that the snapshot does not cover.
 }
 
 // errScanDone ends a scan early.
@@ -109,7 +113,8 @@ func (q *Quorum) segments() (bases []model.Offset, err error) {
 // restoreWindow is how long a node that was restored from a backup waits for all voters before a majority is enough.
 const restoreWindow = time.Minute
 
-// unanimousUntil returns [raft.Options.UnanimousUntil].
+// unanimousUntil returns the time until which a node that was restored from a backup must hear from all voters before an
+// election; see [raft.Options.UnanimousUntil].
 func (q *Quorum) unanimousUntil(now time.Time) time.Time {
 	if !q.opts.FromBackup {
 		return time.Time{}

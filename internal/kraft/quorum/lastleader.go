@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// AskLastLeader is like [Quorum.Ask], but keeps to the last known leader until there is a new one. A node forgets its
-// leader when a single fetch is slow. If it then also stopped its heartbeats, it would be fenced long before it has
-// been silent for a session timeout. A node that no longer leads responds with NOT_CONTROLLER.
+// AskLastLeader is like [Quorum.Ask], but keeps sending to the last known leader until there is a new one. It is for
+// heartbeats. A node forgets its leader as soon as one fetch is slow. If it then stopped its heartbeats, it would be
+// fenced long before it has been silent for a session timeout. A node that no longer leads responds with NOT_CONTROLLER.
 func (q *Quorum) AskLastLeader(ctx context.Context, r wire.Request) (wire.Response, error) {
 	current := q.view.Load()
 	if current.leaderAddress.String() != "" {

@@ -73,8 +73,7 @@ func (q *Quorum) publishView() {
 		q.reportMembers()
 	}
 	old := q.view.Load()
-	if old != nil && old.leader == v.leader && old.leaderAddress == v.leaderAddress && old.epoch == v.epoch && old.isActive == v.isActive &&
-		old.highWatermark == v.highWatermark && old.readableEnd == v.readableEnd && old.catchUpOffset == v.catchUpOffset && slices.EqualFunc(old.voters, v.voters, sameVoter) {
+	if old != nil && old.hasSameState(&v) {
 		return
 	}
 	if old != nil && len(v.voters) > 1 && (old.leader != v.leader || old.epoch != v.epoch) {
@@ -237,4 +236,11 @@ func (q *Quorum) awaitCaughtUp(ctx context.Context) error {
 			return ErrStopped
 		}
 	}
+}
+
+// hasSameState reports whether two views differ only in their channels.
+func (v *view) hasSameState(other *view) bool {
+	sameLeadership := v.leader == other.leader && v.leaderAddress == other.leaderAddress && v.epoch == other.epoch && v.isActive == other.isActive
+	sameOffsets := v.highWatermark == other.highWatermark && v.readableEnd == other.readableEnd && v.catchUpOffset == other.catchUpOffset
+	return sameLeadership && sameOffsets && slices.EqualFunc(v.voters, other.voters, sameVoter)
 }

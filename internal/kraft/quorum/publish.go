@@ -44,6 +44,8 @@ func (q *Quorum) publish() error {
 // publishChange publishes one change.
 func (q *Quorum) publishChange(s pendingChange) error {
 	if s.image != nil {
+		// Let the node apply the image before requests can see it, so that a request never finds a partition in the
+		// image that the node has not tried to create yet.
 		q.opts.Publish(s.delta, s.image)
 		q.lastPublished = s
 		q.setImage(s.image)

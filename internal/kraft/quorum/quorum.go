@@ -78,7 +78,8 @@ type Options struct {
 	// SpreadsVoters reports whether the leader may replace live voters so that no rack has a majority; nil means no. It must
 	// not block.
 	SpreadsVoters func(*metadata.Image) bool
-	// Drained, if not nil, returns the drained nodes. Like a rack, they should not have a majority. It must not block.
+	// Drained, if not nil, returns the drained nodes. The leader keeps them from holding a majority of the voters, as it
+	// does for a rack. It must not block.
 	Drained func(*metadata.Image) []int32
 	// Endpoint returns the address at which other nodes reach this one. It may be nil.
 	Endpoint func() (listener, host string, port uint16)
@@ -137,30 +138,31 @@ type Quorum struct {
 	}
 
 	// Owned by the event loop.
-	raft              *raft.Machine
-	stored            raft.PersistentState // The state as last written to disk.
-	staticQuorum      bool                 // The log has no voter set, so this node is the sole voter.
-	bootstrapRecords  []metadata.Record
-	isActive          bool              // This node is the active controller, so tracker has applied the whole log.
-	tracker           *metadata.Tracker // Ahead of lastQueued while this node is the leader.
-	next              model.Offset      // The next offset for tracker to apply.
-	lastQueued        *metadata.Image   // The latest committed image handed to the publisher.
-	pending           []pendingChange   // Changes that are not yet committed or handed to the publisher.
-	bytesRead         int64             // Bytes of the log that tracker has seen since Open.
-	time              int64             // Timestamp of the newest batch applied.
-	epoch             model.Epoch       // The leader epoch of the last batch applied.
-	builder           *record.Builder
-	leaderAddress     address // The leader's address.
-	unreachable       map[model.NodeID]*unreachableVoter
-	catchUpOffset     model.Offset    // The first up-to-date high watermark received from a leader.
-	nextSeed          int             // Index of the next seed to try.
-	hints             *metadata.Image // See loadHints; nil if this node became leader at startup.
+	raft             *raft.Machine
+	stored           raft.PersistentState // The state as last written to disk.
+	staticQuorum     bool                 // The log has no voter set, so this node is the sole voter.
+	bootstrapRecords []metadata.Record
+	isActive         bool              // This node is the active controller, so tracker has applied the whole log.
+	tracker          *metadata.Tracker // Ahead of lastQueued while this node is the leader.
+	next             model.Offset      // The next offset for tracker to apply.
+	lastQueued       *metadata.Image   // The latest committed image handed to the publisher.
+	pending          []pendingChange   // Changes that are not yet committed or handed to the publisher.
+	bytesRead        int64             // Bytes of the log that tracker has seen since Open.
+	time             int64             // Timestamp of the newest batch applied.
+	epoch            model.Epoch       // The leader epoch of the last batch applied.
+	builder          *record.Builder
+	leaderAddress    address // The leader's address.
+	unreachable      map[model.NodeID]*unreachableVoter
+	catchUpOffset    model.Offset // The first up-to-date high watermark received from a leader.
+	nextSeed         int          // Index of the next seed to try.
+	// The image of the whole log at startup, committed or not; see loadHints. It is nil if this node became leader at startup.
+	hints             *metadata.Image
 	voterRequests     []voterRequest
 	voterToRemove     raft.Replica // The voter to remove, if any.
 	isShrinking       bool         // The last voter change of this node removed a voter that has no replacement.
 	preferred         raft.Replica // The preferred next voter, if any.
 	membersReportedAt time.Time    // When members was last updated.
-	membersReported   int          // How many of them were fetching then.
+	membersReported   int          // How many members were fetching at membersReportedAt.
 	votersCheckedAt   time.Time    // When maintainVoters last checked the voter set.
 	inFlight          sync.WaitGroup
 
@@ -168,7 +170,7 @@ type Quorum struct {
 	lastPublished       pendingChange // The latest change with an image.
 	snapshotted         model.Offset  // End of the newest snapshot.
 	snapshotAt          time.Time     // When the newest snapshot was written, or when this node started.
-	bytesReadAtSnapshot int64         // The value of lastPublished.bytesRead at that time.
+	bytesReadAtSnapshot int64         // The value of lastPublished.bytesRead at snapshotAt.
 	trimmed             atomic.Pointer[raft.Position]
 	eraseBefore         atomic.Int64 // If it is not 0, the log has a deleted secret below this offset.
 }
@@ -211,6 +213,7 @@ func (q *Quorum) open() error {
 	if err := q.loadCreationOffsets(s); err != nil {
 		return err
 	}
+	// Check before commitlog.Open, whose recovery would truncate a damaged log.
 	if err := q.checkIntegrity(s.Offset); err != nil {
 		return err
 	}
@@ -219,7 +222,9 @@ func (q *Quorum) open() error {
 		q.log, err = commitlog.Open(q.fs, q.dir, commitlog.Options{
 			Start: s.Offset, SegmentBytes: q.opts.SegmentBytes, SegmentAge: q.opts.SegmentAge,
 		})
-		if err == nil && len(q.log.Damaged()) > 0 { // Raft needs a log without holes, and this one is not known to be synced.
+		if err == nil && len(q.log.Damaged()) > 0 {
+			// Raft needs a log without holes, so truncate at the first one. checkIntegrity has ruled out holes in the
+			// part that is known to be synced.
 			err = q.log.Truncate(q.log.Damaged()[0].From, commitlog.ReasonUnreachable)
 		}
 		return err
@@ -235,7 +240,8 @@ func (q *Quorum) open() error {
 		return err
 	}
 	// Finish an interrupted installation of a snapshot from the leader.
-	if q.log.End() < s.Offset || last != model.NoEpoch && last < s.Epoch {
+	isOlderThanSnapshot := q.log.End() < s.Offset || last != model.NoEpoch && last < s.Epoch
+	if isOlderThanSnapshot {
 		if err := q.log.TruncateFullyAndStartAt(s.Offset, commitlog.ReasonSuperseded); err != nil {
 			return err
 		}
@@ -299,7 +305,9 @@ func (q *Quorum) startMachine(s snapshot) error {
 	}
 	voters = q.raft.Voters()
 	if len(voters) == 1 && voters[0].ID == q.opts.Self && voters[0].Replica != q.self {
-		q.self = voters[0].Replica // The log was moved to another directory, and no other replica can have it.
+		// The log was moved to another directory. This node is the only voter, so no other replica can have that
+		// identity, and it keeps the old one.
+		q.self = voters[0].Replica
 		return q.startMachine(s)
 	}
 	if err := q.checkVoters(state); err != nil {

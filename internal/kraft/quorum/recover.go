@@ -50,7 +50,8 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 		}
 	}
 	records := recoveredRecords(image.Snapshot(), int32(q.self.ID), lost)
-	if len(image.RemoteTopics()) > 0 { // The cluster gets a new id, under which it does not own its remote storage.
+	if len(image.RemoteTopics()) > 0 {
+		// The recovered cluster gets a new cluster id. Record the old one, so that it may take over the remote storage.
 		records = append(records, metadata.PreviousOwnerRecord(dir.Meta().Cluster, true))
 	}
 	image, err = metadata.FromSnapshot(image.End()+recoveryGap, records)
@@ -58,6 +59,7 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 		return nil, err
 	}
 	q.lastPublished = pendingChange{image: image, epoch: epoch, time: now.UnixMilli(), voters: []raft.Voter{me}}
+	// Write the snapshot last, because it commits the recovery. After a crash in between, only the epoch has risen.
 	if err := q.writeState(stateWithoutVote(epoch)); err != nil {
 		return nil, err
 	}
@@ -78,7 +80,7 @@ func WriteRestored(fsys vfs.FS, dataDir string, meta datadir.Meta, image *metada
 	if err := cmp.Or(err, stateErr, datadir.MakeDir(fsys, dir)); err != nil {
 		return err
 	}
-	_ = vfs.RestrictDir(fsys, dir) // If the file system has no permissions, the node warns when it starts.
+	_ = vfs.RestrictDir(fsys, dir) // The error is ignored: if the file system does not support permissions, the node warns when it starts.
 	if err := vfs.WriteFile(fsys, filepath.Join(dir, stateFile), state); err != nil {
 		return err
 	}

@@ -132,7 +132,9 @@ func (q *Quorum) resign() error {
 // handleResponse handles a response and performs the log operation that it requires.
 func (q *Quorum) handleResponse(ctx context.Context, r raft.Request, from string, response wire.Response, err error) error {
 	now := q.opts.Now()
-	if h := q.raft.PersistentState(); r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch && isGone(response, err) {
+	h := q.raft.PersistentState()
+	isFetchFromLeader := r.Kind == raft.Fetch && r.To.ID == h.Leader && r.Epoch == h.Epoch
+	if isFetchFromLeader && isGone(response, err) {
 		q.raft.LeaderGone(now)
 	}
 	if err != nil {
@@ -154,6 +156,7 @@ func (q *Quorum) handleResponse(ctx context.Context, r raft.Request, from string
 		} else if err != nil {
 			return err
 		}
+		// This follows the sync in appendFetched, because the high watermark is capped at the synced offset.
 		q.raft.UpdateHighWatermark(a.HighWatermark)
 		if q.catchUpOffset == model.NoOffset && q.raft.IsUpToDate(a.HighWatermark) {
 			q.catchUpOffset = a.HighWatermark
@@ -190,9 +193,10 @@ func (q *Quorum) appendFetched(b []byte) error {
 	for rest := b; len(rest) > 0; {
 		batch, tail, err := record.Next(rest)
 		if err != nil {
-			break // The rest comes with the next fetch.
+			break // The last batch is incomplete. The next fetch gets it again.
 		}
-		if batch.CRC() != batch.ComputeCRC() || batch.BaseOffset() != end || batch.LastOffsetDelta() < 0 || batch.LeaderEpoch() > q.stored.Epoch {
+		isMisplaced := batch.BaseOffset() != end || batch.LastOffsetDelta() < 0 || batch.LeaderEpoch() > q.stored.Epoch
+		if batch.CRC() != batch.ComputeCRC() || isMisplaced {
 			return fmt.Errorf("%w: a batch at %d of epoch %d, where the log ends at %d", errInvalidLogData, batch.BaseOffset(), batch.LeaderEpoch(), end)
 		}
 		if _, err := decodeVoters(batch); err != nil {
@@ -269,6 +273,9 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	if err != nil {
 		return err
 	}
+	// The order matters after a crash. The creation offsets come first, because without them startup would treat the
+	// snapshot's new partitions as lost. The log is emptied last, once the snapshot that replaces it is durable. Open
+	// finishes that step if needed.
 	if err := q.saveCreationOffsets(s); err != nil {
 		return err
 	}
@@ -286,8 +293,9 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	return nil
 }
 
-// mayServeKafka reports whether a replica fetches that has not registered as a Barnabas node. Even a sole voter must then store
-// the voter set, because that is where a Kafka broker looks up the controller's address.
+// mayServeKafka reports whether any replica that fetches the metadata log has not registered as a Barnabas node, and so
+// may be a Kafka broker. Even a sole voter must then store the voter set, because that is where a Kafka broker looks up
+// the controller's address.
 func (q *Quorum) mayServeKafka() (found bool) {
 	q.raft.Members(func(r raft.Replica, _ raft.Member) {
 		n := q.tracker.Image().Node(r.ID)
@@ -314,7 +322,9 @@ func (q *Quorum) maintainVoters(ctx context.Context) error {
 		return nil
 	}
 	at := q.addressOf(raft.Replica{ID: q.raft.PersistentState().Leader}).String()
-	if q.opts.Observer || q.raft.Role() != raft.Follower || at == "" || len(me.Endpoints) == 0 || slices.ContainsFunc(q.raft.Voters(), func(v raft.Voter) bool { return sameVoter(v, me) }) {
+	canAsk := q.raft.Role() == raft.Follower && at != "" && len(me.Endpoints) > 0
+	isListed := slices.ContainsFunc(q.raft.Voters(), func(v raft.Voter) bool { return sameVoter(v, me) })
+	if q.opts.Observer || !canAsk || isListed {
 		return nil
 	}
 	var message wire.Request = q.addVoterRequest(me)

@@ -284,7 +284,7 @@ func (q *Quorum) removeVoter(ctx context.Context, r raft.Replica) (wire.ErrorCod
 				q.voterToRemove = raft.NoReplica()
 				return nil
 			})
-			if removed { // Its replacement has failed meanwhile.
+			if removed { // The voter was removed, but its replacement has failed meanwhile.
 				return wire.None, ""
 			}
 			return wire.InvalidRequest, "no other node can replace it: the quorum must have 1, 3 or 5 voters"

@@ -169,10 +169,18 @@ func (q *Quorum) maybeSnapshot() error {
 	since := q.lastPublished.bytesRead - q.bytesReadAtSnapshot
 	old := q.opts.SnapshotInterval > 0 && since > 0 && now.Sub(q.snapshotAt) >= q.opts.SnapshotInterval
 	due := since >= q.opts.SnapshotBytes || old
-	if !due && q.eraseBefore.Load() == 0 || q.opts.AllLogsCreated != nil && !q.opts.AllLogsCreated() || !q.takeErasure() && !due {
+	if !due && q.eraseBefore.Load() == 0 {
+		return nil
+	}
+	if q.opts.AllLogsCreated != nil && !q.opts.AllLogsCreated() {
+		return nil
+	}
+	// takeErasure consumes the request, so it is called only once nothing else can prevent the snapshot.
+	if mustErase := q.takeErasure(); !mustErase && !due {
 		return nil
 	}
 	q.bytesReadAtSnapshot, q.snapshotAt = q.lastPublished.bytesRead, now
+	// The older snapshots and segments are deleted only once the new snapshot is durable.
 	err := q.opts.Dir.WithReserve(q.writeSnapshot)
 	if err == nil {
 		q.snapshotted = q.lastPublished.image.End()

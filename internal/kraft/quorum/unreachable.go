@@ -51,12 +51,15 @@ func (q *Quorum) recordReachability(r raft.Request, at string, a peerResponse, e
 		return
 	}
 	id, known, s := r.To.ID, q.addressOf(r.To).String(), q.unreachable[r.To.ID]
+	wasAccepted := err == nil && a.Error == wire.None
+	missedVoter := err != nil || a.Error == wire.InvalidVoterKey
+	isBeingSearched := s != nil && s.foundAt.host == ""
 	switch {
-	case err == nil && a.Error == wire.None && at != known:
+	case wasAccepted && at != known:
 		q.unreachable[id] = &unreachableVoter{foundAt: parseAddress(id, at)}
-	case err == nil && a.Error == wire.None && s != nil && s.foundAt.host == "":
+	case wasAccepted && isBeingSearched:
 		delete(q.unreachable, id) // The voter is reachable again.
-	case at == known && (err != nil || a.Error == wire.InvalidVoterKey) && (s == nil || s.foundAt.host != ""):
+	case at == known && missedVoter && !isBeingSearched:
 		q.unreachable[id] = &unreachableVoter{}
 	}
 }

@@ -55,7 +55,7 @@ func (q *Quorum) votesWithOthers(s snapshot, segments []model.Offset) bool {
 			return err
 		})
 	}
-	// A directory that was only formatted gets its quorum-state at the first start.
+	// A directory without records was only formatted, and gets its quorum-state at the first start.
 	return hasRecords && len(voters) > 1 && slices.ContainsFunc(voters, func(v raft.Voter) bool { return v.ID == q.opts.Self })
 }
 

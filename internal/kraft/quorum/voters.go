@@ -161,7 +161,8 @@ func (q *Quorum) adjustVoters() error {
 	only := q.voterToRemove != raft.NoReplica() && !q.raft.IsVoter(q.preferred) && !isDown(q.preferred)
 	var candidates []raft.Voter
 	for _, w := range q.voterRequests {
-		if ready[w.voter.Replica] && !q.raft.IsVoter(w.voter.Replica) && w.voter.Replica != q.voterToRemove && (!only || w.voter.Replica == q.preferred) {
+		isWanted := w.voter.Replica != q.voterToRemove && (!only || w.voter.Replica == q.preferred)
+		if ready[w.voter.Replica] && !q.raft.IsVoter(w.voter.Replica) && isWanted {
 			candidates = append(candidates, w.voter)
 		}
 	}
@@ -169,8 +170,8 @@ func (q *Quorum) adjustVoters() error {
 	to := c.next(isDead, isLeaving)
 	shrinks := to == nil && !slices.ContainsFunc(q.voterRequests, func(w voterRequest) bool { return !q.raft.IsVoter(w.voter.Replica) && !isDown(w.voter.Replica) })
 	if shrinks {
-		// Two voters may be waiting for a replacement that has failed. Only an operator's removal leaves a sole voter,
-		// because the metadata would then depend on one disk.
+		// Do not shrink from two voters to one, unless an operator's removal started the shrinking. The two may be
+		// waiting for a replacement that has failed, and with a sole voter the metadata would depend on one disk.
 		keepEven := len(c.voters) == 2 && !q.isShrinking || c.isConfigured
 		to = c.shrink(func(v raft.Voter) bool { return isLeaving(v) && isDown(v.Replica) }, keepEven)
 	}
@@ -181,14 +182,14 @@ func (q *Quorum) adjustVoters() error {
 	return q.changeVoters(to)
 }
 
-// voterChoice is what the leader knows when it changes the voters. The planner says which racks should gain or lose a vote.
+// voterChoice holds what the leader needs to choose the next voter set. The planner decides which racks should gain or lose a voter.
 type voterChoice struct {
 	voters, candidates []raft.Voter
-	racks              planner.Quorum // Parallel to voters and candidates.
-	leader             int            // An index into voters.
+	racks              planner.Quorum // The racks of voters and candidates, in the same order.
+	leader             int            // This node's index in voters.
 	size               int            // The most voters that the quorum grows to.
 	spreads            bool           // A live voter may be replaced for the sake of racks or drains.
-	isConfigured       bool           // The configuration lists as many voters as there are.
+	isConfigured       bool           // The administrator has configured exactly this number of voters.
 	lagging            int            // The index of a voter that is down or behind, or -1.
 }
 
@@ -203,7 +204,8 @@ func (q *Quorum) newVoterChoice(candidates []raft.Voter, ready map[raft.Replica]
 		drained = q.opts.Drained(image)
 	}
 	for i, v := range slices.Concat(c.voters, candidates) {
-		// A broker is also drained to become a dedicated controller, which then stays.
+		// A drained node counts as about to stop, unless it is now a dedicated controller. Brokers are also drained for
+		// that change of role.
 		c.racks.Add(image.Rack(v.ID), i < len(c.voters), slices.Contains(drained, int32(v.ID)) && image.Controller(v.ID) == nil)
 	}
 	c.lagging = slices.IndexFunc(c.voters, func(v raft.Voter) bool { return v.Replica != q.self && !ready[v.Replica] })
@@ -235,13 +237,14 @@ func (q *Quorum) VoterIDs() (voters, candidates []model.NodeID) {
 // transitional, because it tolerates no more failures than one voter fewer. A sole voter gains two voters at once,
 // because a quorum of two tolerates no failure.
 //
-// A dead voter is removed before its replacement is added. Four voters of which one is dead need all the others, so
-// a failure of the new voter would stop the quorum. A leaving voter still votes, so it is removed last, and so is one
-// whose rack has too many.
+// A dead voter is removed before its replacement is added. Four voters of which one is dead need all the others, so a
+// failure of the new voter would stop the quorum. A live voter that is leaving, or whose rack has too many voters, still
+// votes, so it is removed only after its replacement was added.
 func (c *voterChoice) next(isDead, isLeaving func(raft.Voter) bool) []raft.Voter {
 	voters, candidates := len(c.voters), len(c.candidates)
 	dead, leaving := slices.IndexFunc(c.voters, isDead), slices.IndexFunc(c.voters, isLeaving)
 	even, isCrowded := voters%2 == 0, c.spreads && c.lagging < 0 && c.racks.IsImprovable()
+	fewerWouldSpreadBetter := isCrowded && voters == planner.MaxVoters && c.size < voters && leaving < 0
 	switch {
 	case voters == 1 && candidates >= 2:
 		return append(c.voters, c.candidates[:2]...)
@@ -251,7 +254,7 @@ func (c *voterChoice) next(isDead, isLeaving func(raft.Voter) bool) []raft.Voter
 		return c.without(dead)
 	case leaving >= 0 && voters > 2 && even:
 		return c.without(leaving)
-	case voters == c.size+1 && !c.isConfigured, isCrowded && voters == planner.MaxVoters && c.size < voters && leaving < 0:
+	case voters == c.size+1 && !c.isConfigured, fewerWouldSpreadBetter:
 		if c.lagging >= 0 {
 			return c.without(c.lagging)
 		}

@@ -53,8 +53,9 @@ func (m *Machine) Synced(now time.Time, end model.Offset) {
 // UpdateHighWatermark advances the high watermark to the leader's, capped at the local synced offset.
 func (m *Machine) UpdateHighWatermark(committed model.Offset) { m.commit(min(committed, m.synced)) }
 
-// IsUpToDate reports whether a high watermark from the leader includes everything that earlier leaders committed. A new
-// leader sends an outdated one until a record of its own epoch is committed: after a restart, that of its snapshot.
+// IsUpToDate reports whether a high watermark from the leader includes everything that earlier leaders committed. Until
+// a record of its own epoch is committed, a new leader sends an outdated high watermark. After a restart, that is the
+// end of its snapshot.
 func (m *Machine) IsUpToDate(highWatermark model.Offset) bool {
 	epoch := m.state.Epoch
 	return m.snapshot.Epoch == epoch || m.logEnd().Epoch == epoch && highWatermark > m.endOfEpoch(epoch-1).Offset
@@ -106,6 +107,8 @@ func (m *Machine) advanceHighWatermark(now time.Time) {
 		}
 	}
 	slices.Sort(ends)
+	// A record of an earlier epoch is not safe just because a majority has it: a candidate with a later last epoch could
+	// still win and overwrite it.
 	if at := ends[(len(ends)-1)/2]; at > m.epochStartOffset || m.disabledRule == ruleOwnEpoch {
 		m.commit(at)
 	}
@@ -133,7 +136,11 @@ var ErrTooManyVoterChanges = errors.New("raft: voters must change one at a time"
 // appended. The sets may differ by only one voter, so that old and new majorities overlap. A sole voter may add
 // several at once, because it alone is a majority and it stores the record before any other replica.
 func (m *Machine) CheckVoterChange(to []Voter) error {
-	if !m.IsActiveLeader() && m.disabledRule != ruleChangeEpoch || m.voterSets[len(m.voterSets)-1].end > m.highWatermark && m.disabledRule != ruleOneChange {
+	// A new leader must first commit a record of its own epoch. Until then, an earlier leader's uncommitted change may still
+	// take effect, and the majorities of the two new voter sets need not overlap.
+	isNewLeader := !m.IsActiveLeader() && m.disabledRule != ruleChangeEpoch
+	hasUncommittedChange := m.voterSets[len(m.voterSets)-1].end > m.highWatermark && m.disabledRule != ruleOneChange
+	if isNewLeader || hasUncommittedChange {
 		return ErrVoterChangePending
 	}
 	missing := func(a, b []Voter) (n int) {
@@ -145,7 +152,8 @@ func (m *Machine) CheckVoterChange(to []Voter) error {
 		return n
 	}
 	gone, added := missing(m.Voters(), to), missing(to, m.Voters())
-	if len(to) == 0 || gone+added > 1 && !(m.isSoleVoter() && gone == 0) && m.disabledRule != ruleOneVoter {
+	soleVoterGrows := m.isSoleVoter() && gone == 0
+	if len(to) == 0 || gone+added > 1 && !soleVoterGrows && m.disabledRule != ruleOneVoter {
 		return ErrTooManyVoterChanges
 	}
 	return nil

@@ -64,7 +64,7 @@ type Options struct {
 // Role is a replica's state in its epoch.
 type Role uint8
 
-// See the package comment.
+// The roles. The package comment shows the transitions between them.
 const (
 	Unattached Role = iota
 	Prospective
@@ -216,7 +216,7 @@ func (m *Machine) Tick(now time.Time) {
 		if expired && m.mayLead() || m.isSoleVoter() {
 			m.campaign(now, Prospective)
 		} else {
-			m.fetch(now, NoReplica()) // Any node may know the leader by now.
+			m.fetch(now, NoReplica()) // Fetch from any node, because its response may name the leader.
 		}
 	case Prospective:
 		if expired {
@@ -368,8 +368,9 @@ func (m *Machine) recordVote(now time.Time, from Replica, granted bool) {
 		}
 	}
 	majority := len(m.Voters())/2 + 1
+	awaitsAllVoters := len(yes) < len(m.Voters()) && m.isRestored(now)
 	switch {
-	case len(yes) >= majority && m.role == Prospective && len(yes) < len(m.Voters()) && m.isRestored(now):
+	case len(yes) >= majority && m.role == Prospective && awaitsAllVoters:
 	case len(yes) >= majority && m.role == Prospective:
 		m.campaign(now, Candidate)
 	case len(yes) >= majority:
@@ -393,7 +394,7 @@ func (m *Machine) checkQuorumDeadline() time.Time {
 	var fetchTimes []time.Time
 	m.forEachOtherVoter(func(r Replica) { fetchTimes = append(fetchTimes, m.member(r).LastFetch) })
 	slices.SortFunc(fetchTimes, func(a, b time.Time) int { return b.Compare(a) })
-	need := len(m.Voters()) / 2 // Excluding this replica.
+	need := len(m.Voters()) / 2 // The number of other voters that form a majority together with this replica.
 	if !m.IsVoter(m.opts.Self) {
 		need++
 	}

@@ -104,7 +104,8 @@ func (m *Machine) nextBeginEpochAt(r Replica) time.Time {
 // fetch sends a Fetch once the whole log is synced, because the leader treats the fetch offset as an
 // acknowledgement.
 func (m *Machine) fetch(now time.Time, from Replica) {
-	if m.fetching || now.Before(m.retryAt) || m.synced < m.end && m.disabledRule != ruleSyncedFollower {
+	isUnsynced := m.synced < m.end && m.disabledRule != ruleSyncedFollower
+	if m.fetching || now.Before(m.retryAt) || isUnsynced {
 		return
 	}
 	m.fetching = true
@@ -143,6 +144,8 @@ func (m *Machine) HandleResponse(now time.Time, r Request, a Response) (LogActio
 	if r.Kind == Fetch && current {
 		m.fetching = false
 	}
+	// Learn the epoch and leader first, even from a stale response. The rest of the response counts only if it answers a
+	// current request and this replica's epoch and leader are unchanged.
 	if m.observeLeader(now, a.Epoch, a.Leader) || !current || r.Epoch != m.state.Epoch {
 		return NoAction, Position{}
 	}
@@ -218,10 +221,11 @@ func (m *Machine) observeLeader(now time.Time, epoch model.Epoch, leader model.N
 	}
 	isNewer := epoch > m.state.Epoch
 	if leader == m.opts.Self.ID {
-		leader = model.NoNode // This replica led before it restarted or resigned.
+		leader = model.NoNode // This replica was the leader of that epoch before it restarted or resigned, and must not follow itself.
 	}
+	lacksLeader := epoch == m.state.Epoch && m.state.Leader == model.NoNode
 	switch {
-	case leader != model.NoNode && (isNewer || epoch == m.state.Epoch && m.state.Leader == model.NoNode):
+	case leader != model.NoNode && (isNewer || lacksLeader):
 		m.becomeFollower(now, epoch, leader)
 		return true
 	case isNewer:

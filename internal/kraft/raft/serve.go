@@ -33,17 +33,19 @@ func (m *Machine) Serve(now time.Time, r Request) Response {
 		if m.role == Follower && m.state.Leader == r.From.ID {
 			m.becomeUnattached(now, r.Epoch)
 		}
-		if m.role == Unattached { // A fetch response may already have announced the resignation.
+		if m.role == Unattached { // The replica may already be Unattached, because a fetch response can announce the resignation first.
 			// The preferred successor campaigns immediately, and the others back off.
 			m.deadline = earlier(m.deadline, now.Add(time.Duration(slices.Index(r.Successors, m.opts.Self))*m.opts.ElectionTimeout/2))
 		}
 	case PreVote, Vote:
-		if r.Kind == Vote && m.role == Candidate { // A rival in the same epoch may split the vote.
+		if r.Kind == Vote && m.role == Candidate {
+			// Another candidate in the same epoch may split the vote, so start the next election sooner.
 			m.deadline = earlier(m.deadline, now.Add(m.electionBackoff()))
 		}
 		granted := m.mayGrantAfterRestore(now, r) && m.shouldGrantVote(r)
 		if granted && r.Kind == Vote && m.state.Voted != r.From {
 			m.becomeUnattached(now, r.Epoch)
+			// The caller persists this vote before it sends the response.
 			m.state.Voted = r.From
 		}
 		a := m.response(wire.None)
@@ -98,16 +100,22 @@ func (m *Machine) serveFetch(now time.Time, r Request) Response {
 		return a
 	}
 	from := r.Last
-	switch end := m.endOfEpoch(from.Epoch); {
+	end := m.endOfEpoch(from.Epoch)
+	needsSnapshot := from.Offset < m.snapshot.Offset || from.Epoch < m.snapshot.Epoch ||
+		from.Offset == m.snapshot.Offset && from.Epoch != m.snapshot.Epoch
+	diverges := end.Epoch != from.Epoch || end.Offset < from.Offset
+	switch {
 	case from == Position{} && m.snapshot.Offset == 0:
-	case from.Offset < m.snapshot.Offset || from.Epoch < m.snapshot.Epoch || from.Offset == m.snapshot.Offset && from.Epoch != m.snapshot.Epoch:
+	case needsSnapshot:
 		at := m.snapshot
 		a.Snapshot = &at
 		return a
-	case (end.Epoch != from.Epoch || end.Offset < from.Offset) && m.disabledRule != ruleDiverging:
+	case diverges && m.disabledRule != ruleDiverging:
 		a.Diverging = &end
 		return a
 	}
+	// Only now is the follower's log known to be a prefix of the leader's. Counting the offset of a diverged log could
+	// commit records that the follower does not have.
 	x.End = from.Offset
 	if x.End >= m.synced {
 		x.LastCaughtUp = now
@@ -126,8 +134,8 @@ func (m *Machine) expireObservers(now time.Time) {
 	}
 }
 
-// ReadableEnd returns the offset up to which the leader may send its log, which excludes unsynced records. A sole
-// voter that adds voters thus persists the change before they see it.
+// ReadableEnd returns the offset up to which the leader may send its log, which excludes unsynced records. A sole voter
+// that adds voters therefore has the new voter set on disk before they see it.
 func (m *Machine) ReadableEnd() model.Offset {
 	if m.disabledRule == ruleReadable {
 		return m.end

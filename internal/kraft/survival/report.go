@@ -58,7 +58,7 @@ func explain(unit string, losses []Loss) string {
 	return fmt.Sprintf("any one of the %ss %s. Without %s %s, %s.", unit, phrase.List(names), unit, name(worst), &worst)
 }
 
-// String describes the consequences as a clause.
+// String describes the consequences of the loss in words that can follow a colon in a message.
 func (l *Loss) String() string {
 	var effects []string
 	if l.Quorum {

@@ -45,8 +45,9 @@ func (l *Loss) add(p *planner.Partition, minISR int, isDown func(model.NodeID) b
 		}
 	}
 	// Without a controller, no leader is elected and no ISR shrinks, so acks=all waits for the stopped replica.
+	leaderIsIrreplaceable := l.Quorum && slices.Contains(l.Nodes, p.Leader)
 	switch {
-	case left == 0 || p.Leader == model.NoNode || l.Quorum && slices.Contains(l.Nodes, p.Leader):
+	case left == 0 || p.Leader == model.NoNode || leaderIsIrreplaceable:
 		l.Offline++
 	case left < min(minISR, len(p.Replicas)) || l.Quorum && shrinks:
 		l.ReadOnly++
@@ -76,12 +77,12 @@ func coordinatorOf(topic string) string {
 	return ""
 }
 
-// Analysis tries several losses in one pass over the partitions. It takes them one at a time, so that a caller with
-// 100,000 partitions need not convert them all first.
+// Analysis evaluates several possible losses of nodes in one pass over the partitions. The caller adds the partitions
+// one at a time, so that it need not convert 100,000 of them first.
 type Analysis struct {
 	nodes  map[model.NodeID]*planner.Node
 	losses []*Loss
-	// lossesOf lists the losses that stop each node. It has no entry for a node that is down already.
+	// lossesOf lists, for each node, the losses that include it. It has no entry for a node that is down already.
 	lossesOf map[model.NodeID][]*Loss
 	racks    int
 	touched  []*Loss // Reused by Add.

@@ -31,7 +31,7 @@ type Options struct {
 	Rules  controller.Rules
 	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
 	Disks *Disks
-	// Elections, if not nil, is what Rules.OnLeaderDecision reports to. The controller logs its decisions.
+	// Elections, if not nil, must be the receiver of Rules.OnLeaderDecision. The controller logs the decisions that it collects.
 	Elections *Elections
 	Self      model.NodeID
 	ClusterID string
@@ -45,12 +45,13 @@ type Options struct {
 	// UncleanInterval is how often offline partitions are checked for an unclean election
 	// (unclean.leader.election.interval.ms).
 	UncleanInterval time.Duration
-	// Probe tests whether the node at accepts a connection from the node by, which may be this node. ECONNREFUSED means
-	// that nothing is listening.
+	// Probe tests whether node `at` accepts a connection from node `by`, which may be this node. ECONNREFUSED means that
+	// nothing is listening.
 	Probe func(ctx context.Context, by, at model.NodeID) error
 	// AcceptsPlaintext reports whether a node accepts this one as a cluster member without the cluster key.
 	AcceptsPlaintext func(ctx context.Context, id model.NodeID) (bool, error)
-	// RequestTrust is a [clustertls.Line] to a node, this one included. NewKey generates a cluster key.
+	// RequestTrust sends a message of the TLS transition to a node, which may be this one; see package clustertls.
+	// NewKey generates a cluster key.
 	RequestTrust func(ctx context.Context, of model.NodeID, request []byte) ([]byte, error)
 	NewKey       func() []byte
 	Now          func() time.Time
@@ -271,7 +272,8 @@ func (c *Controller) Run(ctx context.Context) {
 		case c.opts.RebalanceInterval > 0 && now.Sub(balanced) >= c.opts.RebalanceInterval:
 			c.runTask(ctx, func(image *metadata.Image) []metadata.Record {
 				records := c.opts.Rules.PreferLeaders(image)
-				if len(records) == 0 { // Otherwise the new image starts the next batch at once.
+				if len(records) == 0 {
+					// Restart the interval only when nothing is left to do. Until then, each new image starts the next batch at once.
 					balanced = now
 				}
 				return records

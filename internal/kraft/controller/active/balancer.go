@@ -37,7 +37,7 @@ type BalancerOptions struct {
 type Balancer struct {
 	imageChanged chan struct{}
 	latest       atomic.Pointer[controller.Round] // Nil unless this node is the active controller.
-	dirMoves     sync.Map                         // Its keys are the replicas that brokers were asked to move.
+	dirMoves     sync.Map                         // The set of replicas that the balancer has asked brokers to move between directories.
 }
 
 type replica struct {
@@ -65,8 +65,8 @@ func (b *Balancer) Status() *planner.Status {
 	return nil
 }
 
-// Report returns the status as JSON. Its policy and its facts about topics are those of an image that may be newer than
-// the latest round. It names only the topics that are visible to the client.
+// Report returns the status as JSON. It takes the policy and the topic facts from the given image, which may be newer
+// than the latest round. It names only the topics that are visible to the client.
 func (b *Balancer) Report(rules controller.Rules, image *metadata.Image, isVisible func(topic string) bool) []byte {
 	var s planner.Status
 	if latest := b.Status(); latest != nil {
@@ -79,7 +79,7 @@ func (b *Balancer) Report(rules controller.Rules, image *metadata.Image, isVisib
 		s.PlannedOffset = image.End()
 	}
 	s.HideTopics(isVisible)
-	report, _ := json.Marshal(&s) // All its types encode.
+	report, _ := json.Marshal(&s) // Encoding cannot fail for these types.
 	return report
 }
 
@@ -109,7 +109,7 @@ type balancerLoop struct {
 	machine *controller.Balancer
 	log     balancerLog
 	term    model.Epoch
-	survey  controller.Survey // That of the latest round.
+	survey  controller.Survey // The input of the latest round.
 	next    time.Time
 	// nodesChanged means that the disks must be measured in the next round.
 	nodesChanged bool
@@ -118,7 +118,8 @@ type balancerLoop struct {
 const (
 	// minRoundPause is the shortest pause between rounds, which collects a burst of metadata changes.
 	minRoundPause = 200 * time.Millisecond
-	// pauseFactor keeps planning to a tenth of a core in a large cluster.
+	// pauseFactor is the pause after a round, as a multiple of the time that planning took. It limits planning to a
+	// tenth of a core in a large cluster.
 	pauseFactor = 9
 	// askTimeout limits the wait for a broker, so that one that hangs does not stop repairs.
 	askTimeout = 5 * time.Second
@@ -157,7 +158,8 @@ func (l *balancerLoop) step(ctx context.Context) {
 	}
 	voters, candidates := l.Voters()
 	isDue := !now.Before(l.next)
-	if !isDue && image.End() == l.survey.Image.End() && slices.Equal(voters, l.survey.Voters) && slices.Equal(candidates, l.survey.Candidates) {
+	sameQuorum := slices.Equal(voters, l.survey.Voters) && slices.Equal(candidates, l.survey.Candidates)
+	if !isDue && image.End() == l.survey.Image.End() && sameQuorum {
 		return
 	}
 	// Old measurements are good enough for the status, but a move starts only after its target has been measured.
@@ -168,7 +170,9 @@ func (l *balancerLoop) step(ctx context.Context) {
 		round, took = l.plan(ctx, true)
 	}
 	l.next = round.Next
-	if !measures && len(round.Start) == 0 { // Frequent changes to the metadata must not postpone measurements forever.
+	if !measures && len(round.Start) == 0 {
+		// This round did not measure the disks, so schedule the next one from the last measurement. Otherwise frequent
+		// metadata changes would postpone measurements forever.
 		l.next = round.Next.Add(l.survey.MeasuredAt.Sub(l.survey.Now))
 	}
 	l.log.round(&round.Status, l.start(ctx, &round))
@@ -223,7 +227,8 @@ func (l *balancerLoop) start(ctx context.Context, round *controller.Round) (star
 	if len(round.Start) == 0 {
 		return nil
 	}
-	// A broker remembers the directory for a replica that it does not have yet, so this comes first.
+	// Choose the directories before the reassignments start, so that the new replicas are created there. A broker
+	// remembers the directory for a replica that it does not have yet.
 	moves := l.chooseDirs(ctx, round.Start)
 	err := l.Quorum.Decide(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
 		records, started = l.Rules.StartMoves(l.survey.Image, image, moves)

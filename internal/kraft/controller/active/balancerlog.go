@@ -69,7 +69,8 @@ func (l *balancerLog) logStart(s *planner.Status, why planner.Reason, started []
 	}
 }
 
-// logObstacles logs each obstacle once, and for topics only the first of a kind. It leaves out those of every restart.
+// logObstacles logs each obstacle once. Of the obstacles that concern topics, it logs only the first of each kind. It
+// leaves out the routine obstacles that every broker restart causes.
 func (l *balancerLog) logObstacles(s *planner.Status) {
 	blocked := map[obstacle]bool{}
 	for _, f := range s.Findings {

@@ -22,7 +22,7 @@ type Elections struct {
 		lockorder.Mutex[lockorder.Elections]
 		// proposed are the decisions whose records may not be committed yet.
 		proposed map[proposal]controller.LeaderDecision
-		// waiting holds what partitions wait for. An entry may be outdated; see isWaiting.
+		// waiting holds the latest decision to wait for each partition. An entry may be outdated; see isWaiting.
 		waiting map[partitionID]controller.LeaderDecision
 		recent  []controller.LeaderDecision
 	}
@@ -96,8 +96,8 @@ func compareDecisions(a, b controller.LeaderDecision) int {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
 }
 
-// Decisions returns what partitions wait for in an image, and then the most recent elections. Unless all is set, it
-// returns only a limited number of waits.
+// Decisions returns the decisions to wait that still apply in an image, followed by the most recent elections. Unless
+// all is set, it returns at most maxRecentElections decisions to wait.
 func (e *Elections) Decisions(image *metadata.Image, all bool) []controller.LeaderDecision {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -109,8 +109,8 @@ func (e *Elections) Decisions(image *metadata.Image, all bool) []controller.Lead
 	return slices.Concat(waiting, e.mu.recent)
 }
 
-// isWaiting reports whether a decision to wait still applies to a partition, which may be nil. A partition that takes
-// records waits for a follower to truncate, which has happened once all replicas are in sync.
+// isWaiting reports whether a decision to wait still applies to a partition, which may be nil. If the partition has a
+// writable leader, the wait is for a follower to truncate, and is over once all replicas are in sync.
 func isWaiting(p *metadata.Partition, d controller.LeaderDecision) bool {
 	return p != nil && (p.AwaitsElection() || p.LeaderEpoch == d.Epoch && p.Leader == d.Leader && len(p.ISR) < len(p.Replicas))
 }

@@ -16,10 +16,10 @@ type Counters struct {
 	ISRShrinks, ISRExpands, Elections, UncleanElections atomic.Uint64
 }
 
-// partitionChanges sorts the partitions that one metadata change has affected.
+// partitionChanges groups the partitions that one metadata change has affected by what happened to them.
 type partitionChanges struct {
 	offline, online, reassigned []model.Partition
-	// left and joined are the partitions by the broker that left or joined their ISR.
+	// left and joined map each broker to the partitions whose ISR it left or joined.
 	left, joined map[model.NodeID][]model.Partition
 }
 
@@ -42,7 +42,7 @@ func (e *EventLog) observePartitions(active bool, d *metadata.Delta, image *meta
 	c.log(e.log, image)
 }
 
-// lostMembers returns the replicas that are in the ISR of one state of a partition, and outside that of another.
+// lostMembers returns the ISR members of `from` that are still replicas in `to`, but not in its ISR.
 func lostMembers(from, to *metadata.Partition) []model.NodeID {
 	return slices.DeleteFunc(slices.Clone(from.ISR), func(n model.NodeID) bool {
 		return slices.Contains(to.ISR, n) || !slices.Contains(to.Replicas, n)
