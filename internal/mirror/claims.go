@@ -7,10 +7,11 @@ import (
 )
 
 const (
-	// ReleasedKey, followed by a topic name, marks a topic that a mirror has made writable. It is not mirrored again, even if
-	// it is deleted.
+	// ReleasedKey, followed by a topic name, is the key that marks a topic that a mirror has made writable. That topic
+	// is not mirrored again, even if it is deleted.
 	ReleasedKey = "released."
-	// ClaimedKey, followed by a topic name, marks a topic of the source that a mirror selects. It outlasts the local topic.
+	// ClaimedKey, followed by a topic name, is the key that marks a source topic that a mirror selects. The mark remains
+	// if the local topic is deleted.
 	ClaimedKey = "claimed."
 )
 

@@ -32,7 +32,8 @@ const (
 	Read          Op = "read"           // Returns the digests of a source partition's records.
 	Inspect       Op = "inspect"        // Returns an Inspection.
 	InspectGroups Op = "inspect-groups" // Returns an Inspection with only the groups.
-	// Rehearse runs the checks of Promote. It is a command of its own, because older controllers ignore DryRun for Promote.
+	// Rehearse runs the checks of Promote without promoting. It is a separate command, because older controllers ignore
+	// DryRun for Promote.
 	Rehearse Op = "rehearse"
 )
 
@@ -83,15 +84,16 @@ const ResourceType = int8(metadata.ResourceMirror)
 // ErrNotSupported means that the broker is not a Barnabas release with mirroring.
 var ErrNotSupported = errors.New("the cluster does not support mirrors: it needs a newer release of Barnabas")
 
-// UnknownCommand begins the error of a controller that is older than a command.
+// UnknownCommand is the start of the error message that a controller returns if its release does not know a command.
 const UnknownCommand = "unknown mirror command"
 
 // Send sends a command to any broker, which forwards it to the active controller.
 func Send(ctx context.Context, b cluster.Broker, c Command) (*Result, error) {
-	if deadline, ok := ctx.Deadline(); ok { // The controller gives up first, so that its reason arrives.
+	if deadline, ok := ctx.Deadline(); ok { // Give the controller a shorter timeout, so that its own error message arrives before ctx ends.
 		c.TimeoutMs = time.Until(deadline).Milliseconds() * 9 / 10
 	}
-	c.DryRun = c.DryRun || c.Op == Rehearse || c.Op == Inspect || c.Op == InspectGroups // The audit log must not record them as changes.
+	// These commands change nothing, and DryRun keeps the audit log from recording them as changes.
+	c.DryRun = c.DryRun || c.Op == Rehearse || c.Op == Inspect || c.Op == InspectGroups
 	text, err := json.Marshal(c)
 	if err != nil {
 		return nil, err

@@ -13,13 +13,13 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Digest stands for a record's timestamp, key, value, headers and producer. Compaction and recompression do not change it.
+// Digest is a hash of a record's timestamp, key, value, headers and producer. Compaction and recompression do not change it.
 type Digest struct {
 	Offset model.Offset `json:"o"`
 	Sum    uint64       `json:"s"`
 }
 
-// Chunk describes a range of a log.
+// Chunk holds the digests of a range of a log, for comparison with another cluster.
 type Chunk struct {
 	// Digests has all records from the offset From up to Next.
 	From    model.Offset `json:"from"`

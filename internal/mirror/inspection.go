@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kind is what a Difference is about.
+// Kind is the type of object that a Difference concerns.
 type Kind string
 
 // The kinds of things that are compared besides records.
@@ -27,7 +27,7 @@ const (
 // Kinds returns all kinds, in the order of reports.
 func Kinds() []Kind { return []Kind{OfTopic, OfSetting, OfGroup, OfACL, OfQuota} }
 
-// Difference is something that this cluster and the source do not have alike, or that could not be compared.
+// Difference is a topic, setting, group, ACL or quota that differs between this cluster and the source, or that could not be compared.
 type Difference struct {
 	Kind Kind   `json:"kind"`
 	Name string `json:"name"`
@@ -49,8 +49,9 @@ func (d Difference) String() string {
 
 // Inspection is the controller's comparison of its metadata with the source's.
 type Inspection struct {
-	ClusterID string `json:"clusterId"` // Of the cluster that has the mirror.
-	// Compared counts what either cluster has. Differences has no groups, because the controller does not know their offsets here.
+	ClusterID string `json:"clusterId"` // The id of the cluster that has the mirror.
+	// Compared counts, by kind, the objects that either cluster has. Differences never includes groups, because the
+	// controller does not know their offsets on this cluster.
 	Compared    map[Kind]int `json:"compared"`
 	Differences []Difference `json:"differences,omitempty"`
 	// Groups are the source's groups that have offsets for the inspected topics, or that cannot be read.
@@ -72,12 +73,12 @@ type GroupOffset struct {
 	Offset model.Offset
 }
 
-// ReadOffsets returns a group's committed offsets, or a share group's start offsets. With stable it waits for offsets that
-// a transaction has not committed yet.
+// ReadOffsets returns a group's committed offsets, or a share group's start offsets. If stable is set, it waits for
+// offsets that a transaction has not committed yet.
 func ReadOffsets(ctx context.Context, a *admin.Client, g admin.ListedGroup, stable bool) (map[model.Partition]admin.GroupOffset, error) {
 	if !IsShareGroup(g) {
 		found, err := a.Commits(ctx, g.Group, stable)
-		if stable && errors.As(err, new(*wire.EncodeError)) { // Before Kafka 2.5.
+		if stable && errors.As(err, new(*wire.EncodeError)) { // Kafka before 2.5 cannot wait for stable offsets, so read them without waiting.
 			return a.Commits(ctx, g.Group, false)
 		}
 		return found, err

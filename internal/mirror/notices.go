@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
 
-// Notices say what an operator should know of a mirror, although it continues.
+// Notices returns the warnings about a mirror that do not stop it from running.
 func (s *Status) Notices() (all []string) {
 	if s.Unencrypted {
 		all = append(all, fmt.Sprintf("the source's credentials are stored unencrypted: run 'barnabas mirror update %s'", s.Name))
@@ -17,7 +17,7 @@ func (s *Status) Notices() (all []string) {
 	return all
 }
 
-// Notices say where a topic differs from its source.
+// Notices returns warnings about the ways in which a topic's records differ from the source's.
 func (t *TopicStatus) Notices() (all []string) {
 	for _, p := range t.Partitions {
 		if s := p.Skipped; s.Offsets > 0 {

@@ -12,15 +12,16 @@ import (
 // Status describes a mirror.
 type Status struct {
 	metadata.Mirror
-	// Errors say what the controller cannot copy at present.
+	// Errors describe what the controller currently fails to copy.
 	Errors []string `json:"errors,omitempty"`
-	// OffsetsAgeSeconds is how long ago the source had the group offsets that this cluster has, or -1 if that is unknown.
+	// OffsetsAgeSeconds is the age of the copied group offsets: how long ago they were current on the source. It is -1
+	// if that is unknown.
 	OffsetsAgeSeconds int64 `json:"offsetsAgeSeconds"`
 	// LocalGroups are the groups whose offsets are not copied, because they are in use on this cluster.
 	LocalGroups []string `json:"localGroups,omitempty"`
-	// Waiting lists the groups whose newer offsets wait for records.
+	// Waiting lists the groups whose newer offsets are not stored yet, because the mirror lacks records that they depend on.
 	Waiting []Waiting `json:"waiting,omitempty"`
-	// Notes name what needs no repair but may surprise, such as a transaction that stays open on the source.
+	// Notes describe conditions that need no action but may surprise an operator, such as a transaction that stays open on the source.
 	Notes        []string      `json:"notes,omitempty"`
 	MirrorTopics []TopicStatus `json:"mirrorTopics"`
 	// Unencrypted means that the metadata log has the source's credentials in plain text.
@@ -59,23 +60,25 @@ type TopicStatus struct {
 	Handover *Handover `json:"handover,omitempty"`
 }
 
-// Handover lets a failback tell what has changed on a cluster since a topic became writable there.
+// Handover describes a topic's settings and ACLs at the time when it became writable on a cluster. A failback uses it to
+// find what has changed there since.
 type Handover struct {
-	// ChangedSettings has the settings that were changed since, each with the value that the topic's source had.
+	// ChangedSettings holds the settings that were changed after the topic became writable, each with the value that the
+	// topic's source had.
 	ChangedSettings map[string]string `json:"changedSettings,omitempty"`
-	// ACLs has the fingerprints of the ACLs that the topic had then.
+	// ACLs holds the fingerprints of the topic's ACLs at the time when it became writable.
 	ACLs []string `json:"acls,omitempty"`
 }
 
 // PartitionStatus describes a partition of a mirror topic.
 type PartitionStatus struct {
 	Index int32 `json:"partition"`
-	// End is the high watermark, or the mirror end of a stopped topic.
+	// End is the high watermark. For a stopped topic, it is the offset at which mirroring stopped.
 	End model.Offset `json:"end"`
 	// SourceStart and SourceEnd are the source's last known offsets. SourceEnd is NoOffset if they are unknown.
 	SourceStart model.Offset `json:"sourceStart"`
 	SourceEnd   model.Offset `json:"sourceEnd"`
-	// LagSeconds is how long ago the source last had nothing that the mirror lacks now.
+	// LagSeconds is the lag in time: the mirror has everything that the source had this many seconds ago.
 	LagSeconds int64 `json:"lagSeconds"`
 	// OpenTransactions counts the open transactions, or those that were aborted when the topic was stopped.
 	OpenTransactions int `json:"openTransactions,omitempty"`
@@ -100,7 +103,7 @@ type Summary struct {
 	OpenTransactions                                               int
 	// Lag and SourceRecords are sums of offsets, and LagSeconds is a maximum.
 	Lag, SourceRecords, LagSeconds int64
-	// Error is that of the first failed partition, or else of the first that has one.
+	// Error is the error of the first failed partition or, if none has failed, of the first partition that has an error.
 	Error string
 }
 
@@ -109,7 +112,8 @@ func (s *Summary) Add(p *PartitionStatus) {
 	s.Partitions++
 	s.OpenTransactions += p.OpenTransactions
 	s.Lag, s.LagSeconds = s.Lag+p.Lag(), max(s.LagSeconds, p.LagSeconds)
-	if p.Error != "" && (s.Error == "" || p.Failed && s.Failed == 0) {
+	isFirstFailure := p.Failed && s.Failed == 0
+	if p.Error != "" && (s.Error == "" || isFirstFailure) {
 		s.Error = fmt.Sprintf("partition %d: %s", p.Index, p.Error)
 	}
 	if p.Failed {

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 )
 
-// access holds the source's ACLs and quotas, as far as a mirror copies them.
+// access holds those of the source's ACLs and quotas that a mirror copies.
 type access struct {
 	acls   []admin.ACL
 	quotas []admin.Quotas
@@ -37,7 +37,8 @@ func readAccess(ctx context.Context, client *sourceclient.Client, def *metadata.
 	return a, nil
 }
 
-// copyAccess follows the changes of the source's ACLs and quotas. It leaves the operator's own changes alone.
+// copyAccess applies the changes of the source's ACLs and quotas to this cluster. It does not undo changes that the
+// operator has made here.
 func (v *supervisor) copyAccess(ctx context.Context, def *metadata.Mirror) error {
 	if !def.ACLs && !def.Quotas {
 		return nil
@@ -123,7 +124,7 @@ func alterQuota(image *metadata.Image, key string, value *float64) ([]metadata.R
 	for kind, name := range id.Entity {
 		change.Entity = append(change.Entity, controller.QuotaName{Type: kind, Name: name})
 	}
-	isHost := func(string) bool { return true } // The source has checked it.
+	isHost := func(string) bool { return true } // The source has already validated the host.
 	records, rejections, err := controller.AlterQuotas(image, []controller.QuotaChange{change}, isHost)
 	return records, cmp.Or(err, cmp.Or(rejections...))
 }

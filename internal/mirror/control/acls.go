@@ -21,8 +21,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// seenACLsKey, followed by one character, holds the fingerprints that start with it, of the ACLs that the mirror last saw on
-// the source. With them the mirror can tell an ACL that is new there from one that was revoked here.
+// seenACLsKey is the prefix of the keys that store the fingerprints of the ACLs that the mirror last saw on the source.
+// Each key ends with one character, and holds the fingerprints that start with it. The mirror needs them to distinguish
+// an ACL that is new on the source from one that was revoked here.
 const seenACLsKey = "acls."
 
 // aclSet holds ACLs by their fingerprints, which are the same on all clusters.
@@ -45,7 +46,8 @@ func localACLs(image *metadata.Image) aclSet {
 	return all
 }
 
-// aclID derives the id of a copied ACL from its content, which is how a mirror recognizes its own.
+// aclID derives the id of a copied ACL from its content and the mirror's name. A mirror recognizes the ACLs that it has
+// copied by this id.
 func aclID(def *metadata.Mirror, b *acl.Binding) model.UUID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %s", def.Name, aclText(b)))
 	return model.UUID(sum[:16])
@@ -55,10 +57,10 @@ func aclID(def *metadata.Mirror, b *acl.Binding) model.UUID {
 type aclIndex struct {
 	all     aclSet
 	byTopic map[string][]string
-	// patterns are the topic ACLs with a prefix or the wildcard, and others has those of other resources by principal.
+	// patterns are the topic ACLs with a prefix or the wildcard. others holds the ACLs for resources other than topics, by principal.
 	patterns []string
 	others   map[string][]string
-	// topicless are the ACLs of principals that have none for a topic, such as operators.
+	// topicless are the ACLs of principals that have no ACL for any topic, such as operators.
 	topicless []string
 }
 
@@ -93,7 +95,7 @@ func (x *aclIndex) of(topic string) []string {
 		}
 	}
 	isAdded := map[string]bool{}
-	for _, fingerprint := range found { // The loop does not visit what it appends.
+	for _, fingerprint := range found { // The range is evaluated once, so the loop does not visit the ACLs that it appends.
 		if principal := x.all[fingerprint].Principal; !isAdded[principal] {
 			isAdded[principal], found = true, append(found, x.others[principal]...)
 		}
@@ -106,7 +108,8 @@ type aclState struct {
 	def                *metadata.Mirror
 	source, local, all aclSet
 	seen               map[string]bool
-	// promoted are the ACLs of promoted topics' applications. They belong to this cluster.
+	// promoted are the ACLs of the applications that use promoted topics. This cluster owns them, so the mirror no
+	// longer changes them.
 	promoted map[string]bool
 }
 
@@ -137,8 +140,8 @@ func newACLState(image *metadata.Image, def *metadata.Mirror, source []admin.ACL
 	return s
 }
 
-// promotedTopics returns the topics of a mirror's source that any mirror has released, even one that was deleted since. The
-// topics that a failback is about to take back do not count.
+// promotedTopics returns the topics from this mirror's source that any mirror has made writable, including mirrors that
+// were deleted since. It leaves out the topics that a failback is about to make read-only again.
 func promotedTopics(image *metadata.Image, def *metadata.Mirror) []*metadata.MirrorTopic {
 	selected, err := newSelection(def)
 	return filter(image.MirrorTopics(""), func(t *metadata.MirrorTopic) bool {
@@ -156,16 +159,17 @@ func (s *aclState) isNew(fingerprint string) bool {
 	return onSource && !s.seen[fingerprint] && !s.promoted[fingerprint]
 }
 
-// isRevoked reports whether the source has deleted an ACL that this cluster should lose. In a failback the ACLs here are the
-// originals, so they do not have the mirror's ids.
+// isRevoked reports whether an ACL should be deleted here because the source has deleted it. Normally that applies only
+// to ACLs that the mirror has copied, which it recognizes by their ids. In a failback the ACLs here are the originals
+// and have other ids, so it also applies to any ACL that was seen on the source.
 func (s *aclState) isRevoked(fingerprint string) bool {
 	_, onSource := s.source[fingerprint]
 	b, isHere := s.local[fingerprint]
 	return isHere && !onSource && !s.promoted[fingerprint] && (b.ID == aclID(s.def, &b) || s.seen[fingerprint] && !s.def.FailbackAt.IsZero())
 }
 
-// records follows the source's changes. It returns no records if a new ACL is invalid here, because leaving out a denial
-// would widen access.
+// records returns the records that apply the source's ACL changes here. It returns none if a new ACL is invalid here,
+// because leaving out a DENY would widen access.
 func (s *aclState) records(image *metadata.Image, random io.Reader) (records []metadata.Record, _ error) {
 	buckets := map[string][]string{}
 	for _, fingerprint := range slices.Sorted(maps.Keys(s.all)) {

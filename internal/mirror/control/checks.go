@@ -17,8 +17,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// checkSource runs the checks of a promotion that follow beginWatching, and reads the source's final offsets. With stable it
-// waits for group offsets that a transaction has not committed yet.
+// checkSource runs a promotion's checks of settings, groups and producers, and reads the source's final offsets. earlier
+// is the listing that beginWatching returned. If stable is set, it waits for group offsets that a transaction has not
+// committed yet.
 func (p *promotion) checkSource(ctx context.Context, earlier groupListing, stable bool) error {
 	p.noteDifferences(p.copyAndCompare(ctx, p.def, p.topics).Differences)
 	if err := p.checkGroups(ctx, earlier, stable); err != nil {
@@ -39,7 +40,8 @@ func (p *promotion) checkSource(ctx context.Context, earlier groupListing, stabl
 	return p.checkProducers(ctx)
 }
 
-// noteDifferences makes a problem of each difference that the mirror should have removed, and sums up the others.
+// noteDifferences records a problem for each difference that the mirror should have removed. It summarizes the expected
+// differences as warnings.
 func (p *promotion) noteDifferences(all []mirror.Difference) {
 	expected := map[mirror.Kind][]string{}
 	for _, d := range all {
@@ -56,7 +58,7 @@ func (p *promotion) noteDifferences(all []mirror.Difference) {
 	}
 }
 
-// checkTopicsLeftOut names the source's topics that the mirror does not have.
+// checkTopicsLeftOut reports the source's topics that the mirror does not have.
 func (p *promotion) checkTopicsLeftOut() error {
 	image := p.Quorum.Image()
 	topics := image.MirrorTopics(p.name)
@@ -77,7 +79,8 @@ func (p *promotion) checkTopicsLeftOut() error {
 	return err
 }
 
-// checkProducers reads the source's ends again, and names the topics where they have moved or a transaction is open.
+// checkProducers looks for producers that still write to the source. It reads the source's end offsets again, and
+// records the topics in which they have moved or a transaction is open.
 func (p *promotion) checkProducers(ctx context.Context) error {
 	stable, stableErr := p.sourceEnds(ctx, true)
 	ends, err := p.sourceEnds(ctx, false)
@@ -106,7 +109,8 @@ func (p *promotion) checkProducers(ctx context.Context) error {
 	return nil
 }
 
-// checkGroups reads the groups' offsets, and names the groups that would not continue here where they stop on the source.
+// checkGroups reads the source's group offsets. It records the groups that would not resume on this cluster at the
+// offsets where they stop on the source.
 func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stable bool) error {
 	wanted, err := wholeName(p.def.Groups)
 	if err != nil {
@@ -116,7 +120,8 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	if err := cmp.Or(listing.err, checkCoordinators(p.remote)); err != nil && p.def.Groups != "" {
 		p.problems = append(p.problems, "cannot list the source's groups: "+err.Error())
 	}
-	// Listing all groups needs the same right as reading the ACLs, but only the latter fails without it.
+	// Without DESCRIBE on the cluster, the source silently lists only some groups. Reading the ACLs needs the same
+	// permission and fails without it, so use that as the test.
 	if _, err := readACLs(ctx, p.source); errors.Is(err, wire.ClusterAuthorizationFailed) && p.def.Groups != "" {
 		addOnce(&p.warnings, "the source does not grant DESCRIBE on its cluster, so it may hide groups: check that all of them have offsets here")
 	}
@@ -134,7 +139,9 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	}
 	forEachGroup(groups, func(g *sourceGroup) {
 		hasOffsets := len(g.offsetsIn(p.def, topics).Offsets) > 0
-		if stable && hasOffsets { // The transactions of other topics' applications must not be waited for.
+		if stable && hasOffsets {
+			// Wait for stable offsets only in groups that read these topics, so that other applications' transactions do
+			// not delay the promotion.
 			g.read(ctx, p.source, true)
 		}
 		g.isActive = g.err == nil && p.hasMembers(ctx, g, topics, hasOffsets)
@@ -157,7 +164,8 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	return err
 }
 
-// checkStaleOffsets names the mirrored offsets that the source no longer has. They may have only expired there, so they stay.
+// checkStaleOffsets warns of mirrored group offsets that the source no longer has. They are kept here, because they may
+// only have expired on the source.
 func (p *promotion) checkStaleOffsets(ctx context.Context, source groupListing) {
 	q, queries := &group.MirroredGroups{Topics: map[string]bool{}}, map[model.NodeID]message{}
 	for _, t := range p.topics {
@@ -194,7 +202,8 @@ func (p *promotion) checkGroup(g *sourceGroup, topics map[string]*metadata.Mirro
 		p.problems = append(p.problems, g.problem())
 	case g.isActive:
 		p.running = append(p.running, fmt.Sprintf("group %q still has members on the source: stop them, and wait until their sessions end", g.Group))
-	case len(before) > 0 && !slices.Equal(before, offsets.Offsets): // Consumers that assign their own partitions are no members.
+	case len(before) > 0 && !slices.Equal(before, offsets.Offsets):
+		// The offsets have moved although the group has no members. Consumers that assign their own partitions do not join the group.
 		p.running = append(p.running, fmt.Sprintf("group %q still commits offsets on the source: stop its consumers", g.Group))
 	}
 	if len(offsets.Offsets) == 0 {
@@ -216,14 +225,14 @@ func (p *promotion) hasMembers(ctx context.Context, g *sourceGroup, topics map[s
 	if g.State == "Empty" || g.State == "Dead" {
 		return false
 	}
-	if g.State != "" && hasOffsets { // Before Kafka 2.6 the listing has no states.
+	if g.State != "" && hasOffsets { // Before Kafka 2.6 the listing has no states, so such a group is described below.
 		return true
 	}
 	describe := p.source.Admin.Group
 	if mirror.IsShareGroup(g.ListedGroup) {
 		describe = p.source.Admin.ShareGroup
 	}
-	described, _ := describe(ctx, g.Group) // For a group that cannot be described, the check of its commits remains.
+	described, _ := describe(ctx, g.Group) // If the group cannot be described, the check for changed offsets still detects that it is running.
 	return slices.ContainsFunc(described.Members, func(m admin.Member) bool {
 		return hasOffsets || slices.ContainsFunc(m.Assigned, func(at model.Partition) bool { return topics[at.Topic] != nil })
 	})
@@ -234,7 +243,7 @@ func (p *promotion) rejectLocalGroups(codes map[string]wire.ErrorCode) {
 		if codes[g.Group] != wire.NonEmptyGroup {
 			continue
 		}
-		remedy := "it here" // A share group that has had members stays in use.
+		remedy := "it here" // A share group that has had members stays in use until it is deleted.
 		if !g.IsShare {     // Deleting the group would also delete its offsets for the topics that were promoted earlier.
 			var topics []string
 			for _, o := range g.Offsets {

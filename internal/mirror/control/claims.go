@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 )
 
-// storeClaims tells all nodes which names they must not auto-create. The source is nil if it has not been read.
+// storeClaims records the mirror's topic names in the metadata, so that no node auto-creates them. source is nil if the
+// source's metadata has not been read.
 func (v *supervisor) storeClaims(ctx context.Context, source *sourceclient.Metadata) error {
 	for {
 		image := v.Quorum.Image()
@@ -34,7 +35,8 @@ func (v *supervisor) storeClaims(ctx context.Context, source *sourceclient.Metad
 	}
 }
 
-// claimRecords claims the selected topics that the mirror or its source has. A claim ends when neither has the topic.
+// claimRecords returns the records that claim each selected topic that exists in the mirror or on its source. They
+// remove the claim on a topic that exists in neither.
 func claimRecords(image *metadata.Image, def *metadata.Mirror, source *sourceclient.Metadata) (records []metadata.Record, _ error) {
 	selected, err := newSelection(def)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// executeHere returns nil unless this node is the active controller.
+// executeHere executes a command if this node is the active controller, and returns nil otherwise.
 func (s *Service) executeHere(ctx context.Context, c *mirror.Command) *mirror.Result {
 	ctx, cancel := context.WithTimeout(ctx, timeoutOf(c))
 	defer cancel()
@@ -112,7 +112,7 @@ func (v *supervisor) selected(c *mirror.Command) (topics []*metadata.MirrorTopic
 	return topics, nil
 }
 
-// delete removes the mirror. Its stopped topics keep their mirror ends, which a failback needs.
+// delete removes the mirror. Its stopped topics keep the offsets at which mirroring stopped, which a failback needs.
 func (v *supervisor) delete(ctx context.Context, deleteTopics bool) error {
 	err := v.changeMirror(ctx, func(image *metadata.Image, def *metadata.Mirror) (records []metadata.Record, _ error) {
 		var readOnly []model.TopicID

@@ -11,8 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// encrypt returns what to store for credentials. Its key is on another node's disk before it is used, so that the loss
-// of the controller cannot make the credentials unreadable. During a rolling upgrade it only adds a warning.
+// encrypt encrypts credentials with a new key, and returns what to store in the metadata. The key is written to another
+// node's disk before it is used, so that losing the controller cannot make the credentials unreadable. During a rolling
+// upgrade, encrypt returns them unencrypted and adds a warning to r.
 func (s *Service) encrypt(ctx context.Context, credentials []byte, r *mirror.Result) (metadata.MirrorCredentials, error) {
 	plain := metadata.MirrorCredentials{Data: credentials}
 	if !plain.AreExposed() {
@@ -38,7 +39,8 @@ func (s *Service) FetchKey(ctx context.Context, id string) keyring.Key {
 	return key
 }
 
-// exchangeKey sends a key, or only its id, to the other live nodes. It returns the key as one of them has it.
+// exchangeKey sends a key to the other live nodes, which store it, or sends only its id to ask for it. It returns the
+// key if any of them has it, and the number of nodes asked.
 func (s *Service) exchangeKey(ctx context.Context, key keyring.Key) (found keyring.Key, asked int) {
 	messages := map[model.NodeID]message{}
 	for _, n := range s.Quorum.Image().Nodes() {

@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxDefinitionBytes is below the limit of a string in a metadata record.
+// maxDefinitionBytes limits the size of a mirror's definition. It is below the length limit of a string in a metadata record.
 const maxDefinitionBytes = 30_000
 
 // define executes Create and Update. It changes nothing unless the source can be reached and has no problems.
@@ -47,7 +47,7 @@ func (s *Service) define(ctx context.Context, c *mirror.Command, r *mirror.Resul
 		return err
 	}
 	v := s.reconcile()[def.Name]
-	if v == nil { // The next controller adds the topics.
+	if v == nil { // This node is no longer the active controller. The next one adds the topics.
 		return nil
 	}
 	if err := cmp.Or(v.addTopics(ctx, def, source), v.settle(ctx, v.topics(isTransient))); err != nil {
@@ -77,7 +77,8 @@ func (s *Service) definitionOf(c *mirror.Command) (def *metadata.Mirror, credent
 				return nil, nil, err
 			}
 		}
-		if c.Op == mirror.Update && c.Credentials == nil && !slices.Equal(old.Source, def.Source) && string(credentials) != metadata.NoMirrorCredentials {
+		reusesCredentials := c.Op == mirror.Update && c.Credentials == nil && string(credentials) != metadata.NoMirrorCredentials
+		if reusesCredentials && !slices.Equal(old.Source, def.Source) {
 			return nil, nil, errors.New("the stored credentials are not sent to a new address: add --source-config")
 		}
 	}
@@ -88,7 +89,7 @@ func (s *Service) definitionOf(c *mirror.Command) (def *metadata.Mirror, credent
 }
 
 func (s *Service) checkDefinition(def *metadata.Mirror) error {
-	text, _ := json.Marshal(def) // It was just decoded.
+	text, _ := json.Marshal(def) // Encoding cannot fail, because the definition was just decoded from JSON.
 	switch {
 	case controller.CheckName(def.Name) != nil:
 		return fmt.Errorf("invalid mirror name %.60q: want up to 249 letters, digits, '.', '_' and '-'", def.Name)
@@ -110,7 +111,8 @@ func (s *Service) checkDefinition(def *metadata.Mirror) error {
 	return err
 }
 
-// definitionRecords keeps the state of an existing mirror, and sets it in def.
+// definitionRecords returns the records that create or update a mirror. An update keeps the mirror's current state, and
+// copies it into def.
 func definitionRecords(image *metadata.Image, c *mirror.Command, def *metadata.Mirror, credentials metadata.MirrorCredentials) ([]metadata.Record, error) {
 	switch old := image.Mirror(def.Name); {
 	case old != nil && c.Op == mirror.Create:
@@ -152,7 +154,7 @@ func (s *Service) inspectSource(
 	denied, warnings := s.checkGroupRights(ctx, client, def)
 	if r.Warnings = append(r.Warnings, warnings...); op == mirror.Create {
 		r.Problems = append(r.Problems, denied...)
-	} else { // A new group must not prevent the renewal of a password.
+	} else { // In an update, unreadable groups are only a warning. Otherwise a new group could prevent the renewal of a password.
 		r.Warnings = append(r.Warnings, denied...)
 	}
 	r.Warnings = append(r.Warnings, failbackACLWarnings(ctx, client, s.Quorum.Image(), def, plan.topics)...)
@@ -169,7 +171,8 @@ func (s *Service) inspectSource(
 	return source, nil
 }
 
-// checkGroupRights reads the groups' offsets. DESCRIBE on the source's cluster lists all groups, but does not allow that.
+// checkGroupRights checks that the mirror may read the offsets of the source's groups, by reading them. DESCRIBE on the
+// source's cluster is enough to list all groups, but not to read their offsets.
 func (s *Service) checkGroupRights(ctx context.Context, client *sourceclient.Client, def *metadata.Mirror) (denied, warnings []string) {
 	if def.Groups == "" {
 		return nil, nil
@@ -198,7 +201,7 @@ func (s *Service) checkGroupRights(ctx context.Context, client *sourceclient.Cli
 func scramWarnings(ctx context.Context, client *sourceclient.Client) []string {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	users, _ := client.Admin.Once().ScramUsers(ctx) // Most sources do not allow this.
+	users, _ := client.Admin.Once().ScramUsers(ctx) // Most sources do not let the mirror list users, so an error is ignored.
 	if len(users) == 0 {
 		return nil
 	}

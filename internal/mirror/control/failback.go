@@ -24,11 +24,12 @@ import (
 const (
 	// handoverKey holds the JSON of a topic's storedHandover.
 	handoverKey = "handover"
-	// handoverACLs limits the metadata of a topic with very many ACLs. A failback only names changes of the others.
+	// handoverACLs limits the ACL fingerprints that are stored for one topic. For the ACLs beyond the limit, a failback
+	// only warns of differences.
 	handoverACLs = 256
 )
 
-// storedHandover is what a topic had when the mirror began to make it writable.
+// storedHandover records a topic's settings and ACLs at the time when the mirror began to make it writable.
 type storedHandover struct {
 	// Settings has the values that differed from the source's.
 	Settings map[string]string `json:"settings,omitempty"`
@@ -61,7 +62,8 @@ func history(image *metadata.Image) []mirror.TopicStatus {
 	all := statusOf(topics, nil)
 	for i, t := range topics {
 		var h storedHandover
-		if json.Unmarshal([]byte(image.Config(handoverResource(t))[handoverKey]), &h) != nil { // An older release has stopped it.
+		if json.Unmarshal([]byte(image.Config(handoverResource(t))[handoverKey]), &h) != nil {
+			// The topic has no handover, because an older release stopped it.
 			continue
 		}
 		changed, own := map[string]string{}, image.Config(topicResource(t.Name))
@@ -75,9 +77,9 @@ func history(image *metadata.Image) []mirror.TopicStatus {
 	return all
 }
 
-// failbackSettings returns the records that prepare a local topic's settings for a failback, and a warning for each setting
-// that then differs from the source's. A change on the standby since the failover is followed, unless the setting has
-// changed here too. Other differences stay, as if the operator had set them.
+// failbackSettings returns the records that prepare a local topic's settings for a failback, and a warning for each
+// setting that then differs from the source's. A setting that was changed on the standby since the failover is copied,
+// unless it was changed here too. Other differences stay, as if the operator had set them.
 func (s *Service) failbackSettings(image *metadata.Image, n *newTopic) (records []metadata.Record, warnings []string) {
 	resource := topicResource(n.Name)
 	var changed map[string]string
@@ -91,10 +93,11 @@ func (s *Service) failbackSettings(image *metadata.Image, n *newTopic) (records 
 		own, isSet := values[name]
 		original, wasChanged := changed[name]
 		value := own
-		if !isSet || wasChanged && own == original {
+		changedOnlyOnStandby := wasChanged && own == original
+		if !isSet || changedOnlyOnStandby {
 			value = wanted
 		}
-		// Following a standby that retains less would delete the primary's history.
+		// Never shorten retention. Copying a standby's shorter retention would delete the primary's history.
 		if byDefault, isRetention := defaults[name]; isRetention && retainsMore(cmp.Or(own, byDefault), value) {
 			value = cmp.Or(own, byDefault)
 		}
@@ -122,15 +125,16 @@ func (s *Service) defaultRetention(image *metadata.Image) map[string]string {
 	}
 }
 
-// retainsMore compares two retention limits, of which a negative one is unlimited.
+// retainsMore reports whether retention limit a keeps more than b. A negative limit means unlimited.
 func retainsMore(a, b string) bool {
 	x, _ := strconv.ParseInt(a, 10, 64) // Both have been validated.
 	y, _ := strconv.ParseInt(b, 10, 64)
 	return y >= 0 && (x < 0 || x > y)
 }
 
-// failbackACLRecords marks the ACLs that the standby had at the failover as seen. Those that it has revoked since are then
-// removed here, and those that were revoked here do not return. It also drops the local topic's own, outdated handover.
+// failbackACLRecords returns the records that mark the ACLs that the standby had at the failover as already seen. As a
+// result, those that the standby has revoked since are removed here, and those that were revoked here are not copied
+// back. The records also remove the local topic's own handover, which is outdated.
 func failbackACLRecords(image *metadata.Image, def *metadata.Mirror, t *metadata.MirrorTopic, h *mirror.Handover) (records []metadata.Record) {
 	if image.Config(handoverResource(t))[handoverKey] != "" {
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(handoverResource(t), handoverKey, nil)})
@@ -182,7 +186,7 @@ func failbackACLWarnings(
 	return warnings
 }
 
-// readACLs returns no ACLs and no error for a source without an authorizer.
+// readACLs returns the source's ACLs. For a source without an authorizer, it returns none and no error.
 func readACLs(ctx context.Context, client *sourceclient.Client) ([]admin.ACL, error) {
 	acls, err := client.Admin.ACLs(ctx)
 	if errors.Is(err, wire.SecurityDisabled) {

@@ -11,12 +11,15 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// gapRecords stores what the leaders have found missing on the source: deleted offsets, and perhaps tombstones. A leader
-// waits for the latter, so that no crash can leave a deleted key unnoticed. docs/formats/mirrors.md lists the steps.
+// gapRecords returns the records that store what the leaders have found missing on the source: skipped offsets, and
+// possibly missed tombstones. A leader does not continue past missed tombstones until that fact is stored, so that no
+// crash can leave a deleted key unnoticed. docs/formats/mirrors.md lists the steps.
 func (v *supervisor) gapRecords(image *metadata.Image, t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
 	for i := range t.Partitions {
 		r, was := all.of(t, i), t.Partition(i)
-		if r == nil || r.Failed && was.Failure == "" { // The failure's record would be overwritten.
+		if r == nil || r.Failed && was.Failure == "" {
+			// Skip a new failure too. failureRecords writes this partition's state in the same batch, and a record from
+			// here would overwrite it.
 			continue
 		}
 		p := was
@@ -25,7 +28,8 @@ func (v *supervisor) gapRecords(image *metadata.Image, t *metadata.MirrorTopic, 
 		}
 		switch {
 		case r.MissesTombstones:
-			if version, err := image.MirrorVersionRecords(metadata.LatestMirrorVersion); err == nil { // The leader reports that it waits.
+			if version, err := image.MirrorVersionRecords(metadata.LatestMirrorVersion); err == nil {
+				// If a node lacks this level, nothing is stored, and the leader keeps reporting that it waits.
 				p.MissedTombstones, p.Reconciliation, records = true, 0, append(records, version...)
 			}
 		case p.MissedTombstones && p.Reconciliation == 0 && r.CaughtUp:
@@ -48,7 +52,8 @@ func isReconciling(t *metadata.MirrorTopic) bool {
 	return false
 }
 
-// finishReconciliations ends those that all replicas have completed. It returns what holds up the others.
+// finishReconciliations ends the reconciliations that all replicas have completed. The error says what the other
+// reconciliations are waiting for.
 func (v *supervisor) finishReconciliations(ctx context.Context, topics []*metadata.MirrorTopic) error {
 	if len(topics) == 0 {
 		return nil
@@ -81,7 +86,7 @@ type replicaID struct {
 	node model.NodeID
 }
 
-// replicaProgress holds what the replicas say about their reconciliations.
+// replicaProgress holds the reconciliation progress that each replica has reported.
 type replicaProgress map[replicaID]leaders.Reconciliation
 
 func (v *supervisor) pollReplicas(ctx context.Context) replicaProgress {
@@ -111,8 +116,8 @@ func (all replicaProgress) failure(t *metadata.MirrorTopic, index int) string {
 	return ""
 }
 
-// of reports whether all replicas of a partition are reconciled. One that is down counts too, because it would return
-// with the deleted keys.
+// of reports whether all replicas of a partition are reconciled. A replica that is down must finish too, because it
+// would otherwise return with the deleted keys.
 func (all replicaProgress) of(t *metadata.MirrorTopic, index int) (done bool, _ error) {
 	id, attempt := model.Partition{Topic: t.Name, Index: int32(index)}, t.Partition(index).Reconciliation
 	done = true

@@ -23,7 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// groupReaders is how many groups are read at once, which hides the round trips to a distant source.
+// groupReaders is how many groups are read concurrently, so that the round trips to a distant source overlap.
 const groupReaders = 16
 
 // allGroups is the pattern that matches any group id, even one with a line break.
@@ -63,9 +63,10 @@ func (s *Service) readGroups(ctx context.Context, client *sourceclient.Client, p
 	return l
 }
 
-// readGroupsForCommand leaves half of a command's time for the rest of it. A coordinator that is down would use it all.
+// readGroupsForCommand is readGroups with half of the command's remaining time as its timeout. Otherwise a coordinator
+// that is down would use up all of that time.
 func (v *supervisor) readGroupsForCommand(ctx context.Context, pattern string) groupListing {
-	deadline, _ := ctx.Deadline() // Every command has one.
+	deadline, _ := ctx.Deadline() // Every command has a deadline.
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
 	return v.readGroups(ctx, v.source, pattern)
@@ -92,7 +93,8 @@ func checkCoordinators(source *sourceclient.Metadata) error {
 	return nil
 }
 
-// forEachGroup works on several groups at once. If the time does not suffice for all, other ones are left out in each call.
+// forEachGroup calls work for several groups concurrently. The order is random, so that a timeout does not leave out the
+// same groups each time.
 func forEachGroup(groups []*sourceGroup, work func(*sourceGroup)) {
 	queue := make(chan *sourceGroup, len(groups))
 	for _, i := range rand.Perm(len(groups)) {
@@ -129,13 +131,13 @@ func (g *sourceGroup) topics() map[string]bool {
 	names := map[string]bool{}
 	for p := range g.commits {
 		if !names[p.Topic] {
-			names[strings.Clone(p.Topic)] = true // The source's string would keep its whole response in memory.
+			names[strings.Clone(p.Topic)] = true // Clone the name, which would otherwise keep the source's whole response in memory.
 		}
 	}
 	return names
 }
 
-// offsetsIn returns the group's offsets for some topics, as the coordinator takes them.
+// offsetsIn returns the group's offsets for the given topics, in the form that the local group coordinator stores.
 func (g *sourceGroup) offsetsIn(def *metadata.Mirror, topics map[string]*metadata.MirrorTopic) group.MirroredOffsets {
 	m := group.MirroredOffsets{Group: strings.Clone(g.Group), IsShare: mirror.IsShareGroup(g.ListedGroup), Since: max(0, def.FailbackAt.UnixMilli())}
 	for p, o := range g.commits {
@@ -150,7 +152,8 @@ func (g *sourceGroup) offsetsIn(def *metadata.Mirror, topics map[string]*metadat
 	return m
 }
 
-// sendOffsets has the coordinators store offsets, or with checkOnly only say whether they would. It returns a code for each group.
+// sendOffsets sends offsets to their group coordinators to be stored. If checkOnly is set, the coordinators only say
+// whether they would store them. It returns an error code for each group.
 func (s *Service) sendOffsets(ctx context.Context, groups []group.MirroredOffsets, checkOnly bool) (map[string]wire.ErrorCode, error) {
 	batches, err := s.byCoordinator(ctx, groups)
 	if err != nil {
@@ -181,7 +184,7 @@ func (s *Service) byCoordinator(ctx context.Context, groups []group.MirroredOffs
 		if err := cmp.Or(s.Quorum.Propose(ctx, create), s.AwaitPropagation(ctx)); err != nil {
 			return nil, err
 		}
-		backoff.Sleep(ctx, retryPause) // The coordinators load their empty partitions.
+		backoff.Sleep(ctx, retryPause) // Give the coordinators time to load the empty partitions of the new offsets topic.
 	}
 	topic, batches := s.Quorum.Image().Topic(controller.OffsetsTopic), map[model.NodeID][]group.MirroredOffsets{}
 	for _, g := range groups {

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 )
 
-// The reasons that differences of several kinds have.
+// Values of [mirror.Difference.Reason] that apply to several kinds of differences.
 const (
 	reasonNotCopiedYet = "the mirror has not copied it yet"
 	reasonPromoted     = "the topic is promoted"
@@ -45,7 +45,7 @@ func (v *supervisor) inspect(ctx context.Context, def *metadata.Mirror, c *mirro
 	return in, v.addGroups(ctx, def, topics, in)
 }
 
-// copyAndCompare follows the source's settings, ACLs and quotas once more, and returns what still differs.
+// copyAndCompare copies the source's settings, ACLs and quotas once more, and returns what still differs.
 func (v *supervisor) copyAndCompare(ctx context.Context, def *metadata.Mirror, topics []*metadata.MirrorTopic) *mirror.Inspection {
 	in := &mirror.Inspection{ClusterID: v.ClusterID, Compared: map[mirror.Kind]int{}}
 	failed := func(kind mirror.Kind, err error, isCopied bool) bool {
@@ -81,7 +81,8 @@ func (v *supervisor) copyAndCompare(ctx context.Context, def *metadata.Mirror, t
 	return in
 }
 
-// topicDifferences compares a mirror's topics with the source's. With all it also lists the topics that it does not have.
+// topicDifferences compares a mirror's topics with the source's. If all is set, it also lists the topics that are not
+// part of the mirror.
 func topicDifferences(
 	image *metadata.Image, def *metadata.Mirror, source *sourceclient.Metadata, topics []*metadata.MirrorTopic, all bool,
 ) (found []mirror.Difference, _ error) {

@@ -34,13 +34,14 @@ type message struct {
 	// Checks are offsets that must not be stored. An older node ignores them, and replies with no codes.
 	Checks []group.MirroredOffsets `json:",omitempty"`
 	Key    *keyring.Key            `json:",omitempty"`
-	// Reconciling names the mirror whose reconciliations are wanted.
+	// Reconciling asks for the progress of the reconciliations of the mirror with this name.
 	Reconciling string `json:",omitempty"`
 	// Groups asks for the groups with mirrored offsets. An older node replies with none.
 	Groups *group.MirroredGroups `json:",omitempty"`
 }
 
-// reply has the field that corresponds to its message. Result is nil if the node is not the active controller.
+// reply is the response to a message. Only the field that corresponds to the message is set. Result is nil if the node
+// is not the active controller.
 type reply struct {
 	Result  *mirror.Result   `json:",omitempty"`
 	Reports []leaders.Report `json:",omitempty"`
@@ -97,7 +98,7 @@ func (s *Service) ask(ctx context.Context, node model.NodeID, m message) (r repl
 	return r, err
 }
 
-// askAll sends messages to several brokers at once. The reply of one that fails is empty.
+// askAll sends messages to several brokers at once. A broker that fails to respond gets an empty reply in the result.
 func (s *Service) askAll(ctx context.Context, messages map[model.NodeID]message) map[model.NodeID]*reply {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
@@ -175,7 +176,8 @@ func (s *Service) storeOffsets(ctx context.Context, groups []group.MirroredOffse
 	return codes
 }
 
-// mirroredGroups asks this node's group coordinator. The groups of a partition that is still loading are missing.
+// mirroredGroups asks this node's group coordinator for the groups that have mirrored offsets. The result lacks the
+// groups of any offsets partition that is still loading.
 func (s *Service) mirroredGroups(ctx context.Context, q group.MirroredGroups) map[string][]string {
 	shards, all := s.Groups.Shards(), map[string][]string{}
 	results := make(chan any, len(shards))
@@ -207,10 +209,11 @@ func codeOf(response any, err error) wire.ErrorCode {
 	return code
 }
 
-// reports holds what the leaders say about their partitions.
+// reports holds the leaders' reports, by partition.
 type reports map[model.Partition]*leaders.Report
 
-// poll asks the brokers about some topics of a mirror, and about new failures in all.
+// poll asks all brokers for reports on the given topics of a mirror. The brokers also report any other partition of the
+// mirror that has a new failure.
 func (s *Service) poll(ctx context.Context, name string, topics []*metadata.MirrorTopic) reports {
 	image, queries := s.Quorum.Image(), map[model.NodeID]message{}
 	for _, b := range image.Brokers() {

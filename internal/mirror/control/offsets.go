@@ -17,10 +17,12 @@ import (
 
 // groupCopy is the progress of one group's offsets.
 type groupCopy struct {
-	// stored are the offsets that the coordinator was last given, and the source still had them at currentAt.
+	// stored are the offsets that were last sent to the coordinator. currentAt is the last time at which the source
+	// still had exactly those offsets.
 	stored    []group.MirroredOffset
 	currentAt time.Time
-	// pending are newer offsets that wait for records. They are not replaced, or a mirror that lags would never store any.
+	// pending are newer offsets that wait until the mirror has the records that they depend on. Still newer offsets do
+	// not replace them, because a mirror that always lags would then never store any.
 	pending *pendingOffsets
 }
 
@@ -30,8 +32,9 @@ type pendingOffsets struct {
 	wait  *wait
 }
 
-// queueOffsets makes the offsets that have changed wait for their records. With resend it queues the unchanged ones too,
-// because their groups may have been deleted here. The source's metadata must be newer than the listing.
+// queueOffsets queues the group offsets that have changed, to be stored once the mirror has their records. If resend is
+// set, it queues the unchanged offsets too, because their groups may have been deleted here. The source's metadata must
+// have been read after the listing.
 func (v *supervisor) queueOffsets(ctx context.Context, def *metadata.Mirror, l groupListing, source *sourceclient.Metadata, resend bool) error {
 	return v.offsetsTurn.take(ctx, func() error {
 		topics := byName(v.topics(func(t *metadata.MirrorTopic) bool { return isRunning(t) && !isLost(t, source) }))
@@ -85,7 +88,8 @@ func (v *supervisor) forgetGroupsExcept(present map[string]bool) {
 	maps.DeleteFunc(v.localGroups, func(name string, _ bool) bool { return !present[name] })
 }
 
-// storeReady stores the pending offsets that nothing holds up. It returns an error if others have waited for long.
+// storeReady stores the pending offsets whose records have arrived. It returns an error if other offsets have been
+// waiting for a long time.
 func (v *supervisor) storeReady(ctx context.Context) error {
 	return v.offsetsTurn.take(ctx, func() error {
 		v.updateWaits(ctx)

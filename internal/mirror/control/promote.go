@@ -30,21 +30,25 @@ type promotion struct {
 
 	topics []*metadata.MirrorTopic
 	remote *sourceclient.Metadata
-	// ends and offsets are the source's, as last read. The ends are read after the offsets, so that those are never ahead.
+	// ends and offsets are the source's end offsets and group offsets, as last read. The end offsets are read second, so
+	// that no group offset is past them.
 	ends    map[model.Partition]model.Offset
 	offsets []group.MirroredOffsets
 
-	// blockers prevent even a forced promotion. problems and running clients could lose or repeat records.
+	// blockers prevent even a forced promotion. problems, and the clients in running, could cause records to be lost or
+	// repeated, so they prevent a promotion without --force. warnings prevent nothing.
 	blockers, problems, running, warnings []string
 }
 
-// promote stops mirroring once the topics have everything that the source has.
+// promote makes mirror topics writable, once they have all records and group offsets of the source.
 func (v *supervisor) promote(ctx context.Context, def *metadata.Mirror, c *mirror.Command) (topics []*metadata.MirrorTopic, warnings []string, err error) {
 	p := &promotion{supervisor: v, def: def, command: c}
+	// Hold offsetsTurn until the topics have stopped, so that the background copy cannot overwrite the final offsets with older ones.
 	err = v.offsetsTurn.take(ctx, func() (err error) {
 		if err := p.catchUp(ctx); err != nil {
 			return fmt.Errorf("nothing was promoted: %w", err)
 		}
+		// Stop only after catchUp has stored the group offsets. A consumer that starts on the writable topic must find them.
 		topics, err = v.setState(ctx, c, metadata.MirrorStopping)
 		return err
 	})
@@ -52,7 +56,7 @@ func (v *supervisor) promote(ctx context.Context, def *metadata.Mirror, c *mirro
 		return topics, nil, err
 	}
 	warnings, p.running = slices.Concat(p.problems, p.running, p.warnings), nil
-	if err := p.checkProducers(ctx); err != nil { // Nothing stops a producer from starting on the source.
+	if err := p.checkProducers(ctx); err != nil { // Check once more, because a producer may have started on the source since the last check.
 		p.running = append(p.running, err.Error())
 	}
 	if len(p.running) > 0 {
@@ -90,7 +94,7 @@ func (v *supervisor) rehearse(ctx context.Context, def *metadata.Mirror, c *mirr
 	return nil
 }
 
-// catchUp checks the source, and copies everything once more.
+// catchUp checks that the source is idle, waits until the mirror has all its records, and then stores the final group offsets.
 func (p *promotion) catchUp(ctx context.Context) error {
 	if err := cmp.Or(p.selectTopics(ctx), p.verdict()); err != nil || len(p.topics) == 0 {
 		return err
@@ -99,7 +103,7 @@ func (p *promotion) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !p.command.Force { // Running producers would make the wait below pointless.
+	if !p.command.Force { // Fail early if producers are running, because the mirror could never catch up with them.
 		if err := cmp.Or(p.checkProducers(ctx), p.verdict()); err != nil {
 			return err
 		}
@@ -110,15 +114,16 @@ func (p *promotion) catchUp(ctx context.Context) error {
 	if err := cmp.Or(p.checkSource(ctx, earlier, !p.command.Force), p.verdict()); err != nil {
 		return err
 	}
-	if p.command.Force { // The ends may have moved.
+	if p.command.Force { // A forced promotion allows running producers, so checkSource may have read higher end offsets. Wait for those too.
 		if err := retry(ctx, func() error { return p.checkReached(ctx) }); err != nil {
 			return err
 		}
 	}
+	// Store the offsets last. The mirror now has every record below them, so a consumer cannot skip any.
 	return cmp.Or(p.storeFinalOffsets(ctx), p.verdict())
 }
 
-// verdict returns the reasons against the promotion that the checks have found so far.
+// verdict returns an error if the checks so far have found a reason not to promote.
 func (p *promotion) verdict() error {
 	if len(p.blockers) > 0 {
 		return errors.New(strings.Join(abridged(p.blockers), "; "))
@@ -129,7 +134,7 @@ func (p *promotion) verdict() error {
 	return nil
 }
 
-// abridged limits the reasons in an error. A dry run lists all.
+// abridged shortens a list of reasons for an error message. A dry run lists all of them.
 func abridged(reasons []string) []string {
 	const most = 10
 	if len(reasons) <= most {
@@ -138,14 +143,15 @@ func abridged(reasons []string) []string {
 	return append(reasons[:most:most], fmt.Sprintf("--dry-run lists %d more", len(reasons)-most))
 }
 
-// addOnce adds a finding that a repeated check may have added before.
+// addOnce adds a message to a list, unless an earlier run of the same check has added it.
 func addOnce(list *[]string, format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(*list, text) {
 		*list = append(*list, text)
 	}
 }
 
-// selectTopics finds the topics to promote, with all partitions that the source has.
+// selectTopics sets p.topics to the topics to promote. It first adds any partitions and topics that the source has and
+// the mirror lacks.
 func (p *promotion) selectTopics(ctx context.Context) (err error) {
 	if topics, err := p.selected(p.command); err != nil || p.def.State == metadata.MirrorStopped && !slices.ContainsFunc(topics, isAttached) {
 		p.topics = nil
@@ -174,11 +180,13 @@ func (p *promotion) selectTopics(ctx context.Context) (err error) {
 			addOnce(&p.blockers, "topic %s has failed in %s", t.Name, s.Error)
 		}
 	}
-	p.topics = filter(p.topics, func(t *metadata.MirrorTopic) bool { return p.remote.Topics[t.Name] != nil }) // The other checks need the source's.
+	// Drop the topics that the source lacks, because the remaining checks read them there.
+	p.topics = filter(p.topics, func(t *metadata.MirrorTopic) bool { return p.remote.Topics[t.Name] != nil })
 	return err
 }
 
-// beginWatching reads the group offsets and end offsets, and gives running clients the time to change them.
+// beginWatching reads the source's group offsets and end offsets, and then waits for steadyTime. A client that is still
+// running changes them in that time, which the later checks detect.
 func (p *promotion) beginWatching(ctx context.Context) (earlier groupListing, err error) {
 	earlier = p.readGroupsForCommand(ctx, p.def.Groups)
 	if p.ends, err = p.sourceEnds(ctx, false); err == nil {
@@ -221,7 +229,8 @@ func (p *promotion) checkReached(ctx context.Context) error {
 	return nil
 }
 
-// storeFinalOffsets stores the offsets in place of any older ones that still wait.
+// storeFinalOffsets stores the group offsets that the promotion has read. It discards older offsets that are still
+// pending, so that they cannot overwrite the final ones.
 func (p *promotion) storeFinalOffsets(ctx context.Context) error {
 	for _, g := range p.offsets {
 		if c := p.groups[g.Group]; c != nil {

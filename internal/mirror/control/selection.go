@@ -22,10 +22,11 @@ func wholeName(pattern string) (*regexp.Regexp, error) {
 	return regexp.Compile("^(?:" + pattern + ")$")
 }
 
-// vendorPrefix returns the prefix that marks a topic as a vendor's or an operator tool's own, or "". Such a topic describes
-// the source cluster, and is written to for as long as that runs.
+// vendorPrefix returns the prefix that marks a topic as internal to a vendor or an operations tool, or "". Such a topic
+// describes the source cluster, and is written to for as long as that cluster runs.
 func vendorPrefix(topic string) string {
-	if strings.HasPrefix(topic, "_confluent-ksql-") { // These hold the state of applications.
+	if strings.HasPrefix(topic, "_confluent-ksql-") {
+		// ksqlDB's topics hold the state of applications, so they are mirrored like any other topic.
 		return ""
 	}
 	for _, prefix := range []string{
@@ -55,7 +56,7 @@ func newSelection(def *metadata.Mirror) (selection, error) {
 	return selection{def.Topics, include, exclude}, cmp.Or(includeErr, err)
 }
 
-// whyLeftOut returns "" for a topic that is selected.
+// whyLeftOut returns why the mirror does not select a topic, or "" if it does.
 func (s selection) whyLeftOut(topic string) string {
 	switch prefix := vendorPrefix(topic); {
 	case !s.include.MatchString(topic) && topic != controller.SchemasTopic:
@@ -83,7 +84,8 @@ func wantedTopics(image *metadata.Image, def *metadata.Mirror, source *sourcecli
 	return names, nil
 }
 
-// topicPatternWarnings lists what the operator may have overlooked. A source hides the topics that the client may not describe.
+// topicPatternWarnings returns warnings about topic patterns that may not select what the operator intended. One cause
+// is that the source hides the topics that the client may not describe.
 func topicPatternWarnings(def *metadata.Mirror, source *sourceclient.Metadata) (warnings []string) {
 	selected, err := newSelection(def)
 	if err != nil {
@@ -124,9 +126,11 @@ func unmatchedParts(pattern string, names []string) (unmatched []string) {
 	return unmatched
 }
 
-// alternatives splits a valid pattern at each | that ends a valid pattern, and so is outside parentheses and brackets.
+// alternatives splits a valid pattern into its top-level alternatives. A | is at the top level if the text before it is
+// a valid pattern, because it then lies outside parentheses and brackets.
 func alternatives(pattern string) (parts []string) {
-	if strings.Contains(pattern, "(?") || strings.Contains(pattern, `\Q`) { // Flags and quotes reach across alternatives.
+	if strings.Contains(pattern, "(?") || strings.Contains(pattern, `\Q`) {
+		// Do not split, because flags and quoted text can span several alternatives.
 		return []string{pattern}
 	}
 	start := 0

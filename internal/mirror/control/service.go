@@ -24,11 +24,11 @@ import (
 const (
 	// requestTimeout limits one step of the background work, and a command that names no timeout.
 	requestTimeout = 30 * time.Second
-	// maxCommandTimeout is below the time for which a node waits for another.
+	// maxCommandTimeout limits a command's timeout. It is below the timeout of a request between nodes.
 	maxCommandTimeout = 4 * time.Minute
 	// retryPause is the wait between the attempts of a command.
 	retryPause = 50 * time.Millisecond
-	// batchRecords is the size from which a proposal takes no further topic.
+	// batchRecords limits the size of a proposal: once it has this many records, further topics go into the next one.
 	batchRecords = 2000
 )
 
@@ -38,7 +38,7 @@ type Quorum interface {
 	Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
 }
 
-// Options are what a Service needs of its node.
+// Options holds a Service's dependencies on its node.
 type Options struct {
 	Self      model.NodeID
 	ClusterID string
@@ -74,7 +74,7 @@ func New(ctx context.Context, o Options) *Service {
 	return &Service{Options: o, ctx: ctx, enabled: make(chan struct{}, 1), supervisors: map[string]*supervisor{}}
 }
 
-// Publish takes a new image.
+// Publish notifies the service of a new image, and wakes Run if the cluster uses mirroring.
 func (s *Service) Publish(_ *metadata.Delta, image *metadata.Image) {
 	if image.Feature(metadata.MirrorVersion) > 0 {
 		select {
@@ -120,14 +120,16 @@ func (s *Service) reconcile() map[string]*supervisor {
 		if s.supervisors[def.Name] != nil {
 			continue
 		}
-		if source, err := sourceclient.Stored(image, def, s.Keys, s.Dial); err == nil { // Package leaders logs the error.
+		if source, err := sourceclient.Stored(image, def, s.Keys, s.Dial); err == nil {
+			// The error is ignored here, because package leaders logs it.
 			s.supervisors[def.Name] = s.startSupervisor(def.Name, source)
 		}
 	}
 	return maps.Clone(s.supervisors)
 }
 
-// disableUnusedFeature lets Kafka and older releases join again once no trace of mirroring is left.
+// disableUnusedFeature disables MirrorVersion once the metadata has no mirrors and no formerly mirrored topics. Kafka
+// and older releases can then join again.
 func (s *Service) disableUnusedFeature() {
 	disable := func(image *metadata.Image) (records []metadata.Record, _ error) {
 		unused := image.Feature(metadata.MirrorVersion) > 0
@@ -143,7 +145,7 @@ func (s *Service) disableUnusedFeature() {
 		return records, nil
 	}
 	if records, _ := disable(s.Quorum.Image()); len(records) > 0 {
-		_ = s.Quorum.Propose(s.ctx, disable) // Run tries again.
+		_ = s.Quorum.Propose(s.ctx, disable) // If this fails, Run tries again.
 	}
 }
 

@@ -20,7 +20,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// isCopied reports whether a topic setting describes the records, and not the cluster's replication, disks or vendor.
+// isCopied reports whether a mirror copies a topic setting. It copies the settings that describe the records, but not
+// those that concern the cluster's replication, disks or vendor.
 func isCopied(name string) bool {
 	switch name {
 	case "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
@@ -35,7 +36,8 @@ func isCopied(name string) bool {
 // describedTopics is how many topics one DescribeConfigs request names.
 const describedTopics = 500
 
-// describeSettings leaves out the topics that the source does not have, or does not let the client describe.
+// describeSettings returns the settings of the source's topics. It leaves out the topics that the source does not have,
+// or does not let the client describe.
 func describeSettings(ctx context.Context, client *sourceclient.Client, topics []string) (map[string][]admin.Setting, error) {
 	all := map[string][]admin.Setting{}
 	for names := range slices.Chunk(topics, describedTopics) {
@@ -54,8 +56,9 @@ func describeSettings(ctx context.Context, client *sourceclient.Client, topics [
 	return all, nil
 }
 
-// copiedSettings returns the effective values to copy. Copying only overrides would give a topic this cluster's default
-// retention. It also lists the invalid values, and the topic's overrides that are not copied.
+// copiedSettings returns the settings to copy from a source topic. It copies effective values, because with only the
+// overrides, the topic would get this cluster's default retention. unsupported lists the invalid values, and the topic's
+// overrides that are not copied.
 func (s *Service) copiedSettings(described []admin.Setting) (values map[string]string, unsupported []string) {
 	values = map[string]string{}
 	for _, x := range described {
@@ -65,7 +68,7 @@ func (s *Service) copiedSettings(described []admin.Setting) (values map[string]s
 			unsupported = append(unsupported, x.Name)
 		}
 	}
-	const legacyLimit = "message.timestamp.difference.max.ms" // Kafka 3.6 split it in two, and 4.0 removed it.
+	const legacyLimit = "message.timestamp.difference.max.ms" // Kafka 3.6 split this setting into the two below, and 4.0 removed it.
 	for _, name := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
 		if values[legacyLimit] != "" && (values[name] == "" || values[name] == strconv.FormatInt(math.MaxInt64, 10)) {
 			values[name] = values[legacyLimit]
@@ -91,7 +94,7 @@ func overridesOf(settings map[string]string) (overrides []config.Override) {
 	return overrides
 }
 
-// copySettings follows changes of the source's topic settings.
+// copySettings applies changes of the source's topic settings to the mirror topics.
 func (v *supervisor) copySettings(ctx context.Context, topics []*metadata.MirrorTopic) error {
 	described, err := describeSettings(ctx, v.source, namesOf(topics))
 	if err != nil {
@@ -106,8 +109,8 @@ func (v *supervisor) copySettings(ctx context.Context, topics []*metadata.Mirror
 	if len(topics) == 0 {
 		return nil
 	}
-	// The settings may be those of a recreated topic, whose cleanup.policy could destroy the copy. The leaders notice such
-	// a topic with their next fetch.
+	// Before applying the settings, make sure that the source topic was not recreated. Its new cleanup.policy could
+	// destroy the mirrored records. The leaders notice a recreated topic at their next fetch, so wait for that.
 	backoff.Sleep(ctx, tick)
 	source, err := v.source.Metadata(ctx, namesOf(topics))
 	if err != nil {
@@ -132,7 +135,9 @@ func (v *supervisor) settingsRecords(image *metadata.Image, t *metadata.MirrorTo
 		if value != t.SourceSetting(name) {
 			records = append(records, t.SourceSettingRecord(name, value))
 		}
-		if own, isSet := image.Config(change.Resource)[name]; !isSet || own != value && !t.IsLocalSetting(name, own) {
+		own, isSet := image.Config(change.Resource)[name]
+		isOutdatedCopy := own != value && !t.IsLocalSetting(name, own)
+		if !isSet || isOutdatedCopy {
 			change.Keys = append(change.Keys, controller.KeyChange{Name: name, Value: value})
 		}
 	}

@@ -39,7 +39,8 @@ func (v *supervisor) followLeaders(ctx context.Context) {
 	}
 }
 
-// currentAtInterval returns how old the stored CurrentAt of a topic may become. A new leader starts from it.
+// currentAtInterval returns how often a topic's CurrentAt is stored. A new leader starts from the stored value, so for a
+// compacted topic it must be much more recent than delete.retention.ms.
 func currentAtInterval(t *metadata.MirrorTopic) time.Duration {
 	if retention, compacted := t.DeleteRetention(); compacted {
 		return min(retention/16, time.Hour)
@@ -47,7 +48,8 @@ func currentAtInterval(t *metadata.MirrorTopic) time.Duration {
 	return time.Hour
 }
 
-// advance polls the leaders once, and commits what follows for the given topics and for any with a new failure.
+// advance polls the leaders once, and commits the state changes that follow from their reports. It covers the given
+// topics, and any other topic with a new failure.
 func (v *supervisor) advance(ctx context.Context, topics []*metadata.MirrorTopic) error {
 	all, image := v.poll(ctx, v.name, topics), v.Quorum.Image()
 	reported := map[string]*metadata.MirrorTopic{}
@@ -68,7 +70,8 @@ func (v *supervisor) advance(ctx context.Context, topics []*metadata.MirrorTopic
 	return v.changeTopics(ctx, slices.Collect(maps.Values(reported)), next)
 }
 
-// failureRecords makes failures durable, because the evidence for them can expire on the source.
+// failureRecords returns the records that store the leaders' new failures. A failure must be stored, because a later
+// leader might not detect it again once the source has deleted the records that showed it.
 func (v *supervisor) failureRecords(t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
 	var first *leaders.Report
 	for i := range t.Partitions {
@@ -99,7 +102,7 @@ func currentAtRecords(t *metadata.MirrorTopic, all reports) []metadata.Record {
 	return t.Records()
 }
 
-// nextStateRecords moves on a topic whose partitions have all settled.
+// nextStateRecords returns the records that move a topic from a transient state to the next one. All its partitions must have settled.
 func (v *supervisor) nextStateRecords(t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
 	switch t.State {
 	case metadata.MirrorAttaching:
@@ -108,6 +111,8 @@ func (v *supervisor) nextStateRecords(t *metadata.MirrorTopic, all reports) (rec
 		}
 		t.State = metadata.MirrorRunning
 	case metadata.MirrorStopping:
+		// Store the end offsets before sealing appends its markers. A failback needs the offsets up to which both
+		// clusters have the same records.
 		for i := range t.Partitions {
 			r, p := all.of(t, i), t.Partition(i)
 			p.End, p.SourceEnd, p.Aborted, p.Skipped = r.End, r.SourceEnd, r.OpenTransactions, r.Skipped
@@ -118,13 +123,17 @@ func (v *supervisor) nextStateRecords(t *metadata.MirrorTopic, all reports) (rec
 		}
 		t.State = metadata.MirrorSealing
 	case metadata.MirrorSealing:
+		// The topic becomes writable only now that the source's producer state is cleared. Both clusters count producer
+		// ids from 0, so a local producer's first batch could otherwise be dropped as a duplicate.
 		t.State, t.StoppedAt = metadata.MirrorStopped, v.Now()
 		records = append(records, (&metadata.Mirror{Name: v.name}).ValueRecord(mirror.ReleasedKey+t.Name, new("true")))
 	}
 	return append(records, t.Records()...)
 }
 
-// attached returns the state of a partition at a failback. Records past the opposite mirror's end exist only here.
+// attached returns the initial state of a partition in a failback. mirrorEnd is the offset up to which the source had
+// mirrored this partition, and end is the local end offset. Any records in between exist only here, so the partition
+// fails as diverged.
 func attached(mirrorEnd, end model.Offset) metadata.MirrorPartition {
 	if end <= mirrorEnd {
 		return metadata.MirrorPartition{}
@@ -133,7 +142,7 @@ func attached(mirrorEnd, end model.Offset) metadata.MirrorPartition {
 		"export them with 'barnabas consume', then delete this topic to copy it again", mirrorEnd, end-1)}
 }
 
-// latest returns the newest metadata of those topics that still exist.
+// latest returns the current metadata of the given topics, without those that no longer exist.
 func (v *supervisor) latest(topics []*metadata.MirrorTopic) (all []*metadata.MirrorTopic) {
 	image := v.Quorum.Image()
 	for _, t := range topics {
@@ -144,7 +153,7 @@ func (v *supervisor) latest(topics []*metadata.MirrorTopic) (all []*metadata.Mir
 	return all
 }
 
-// settle waits until no topic is in a transient state, and all brokers know it.
+// settle waits until none of the topics is in a transient state, and all live brokers have applied that metadata.
 func (v *supervisor) settle(ctx context.Context, topics []*metadata.MirrorTopic) error {
 	err := retry(ctx, func() error {
 		if err := v.advance(ctx, filter(v.latest(topics), isTransient)); err != nil {
@@ -162,14 +171,16 @@ func (v *supervisor) settle(ctx context.Context, topics []*metadata.MirrorTopic)
 	return v.AwaitPropagation(ctx)
 }
 
-// setState pauses, resumes or begins to stop topics. If the command names none, it applies to the mirror too.
+// setState pauses, resumes or begins to stop topics. If the command names no topics, it applies to all of them, and
+// changes the state of the mirror itself too.
 func (v *supervisor) setState(ctx context.Context, c *mirror.Command, state metadata.MirrorState) ([]*metadata.MirrorTopic, error) {
 	if len(c.Topics) == 0 {
 		if err := v.setMirrorState(ctx, state); err != nil {
 			return nil, err
 		}
 	}
-	topics, err := v.selected(c) // This comes second, because the mirror may just have added a topic.
+	// Select the topics after the mirror's state has changed, because until then the mirror may still add a topic.
+	topics, err := v.selected(c)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +219,8 @@ func (v *supervisor) setMirrorState(ctx context.Context, state metadata.MirrorSt
 	})
 }
 
-// forgetFailures makes the leaders check the source again.
+// forgetFailures returns the records that clear a topic's failures, except for divergence, and increments t.Attempt. The
+// leaders then check the source again.
 func forgetFailures(t *metadata.MirrorTopic) (records []metadata.Record) {
 	t.Attempt++
 	for i := range t.Partitions {

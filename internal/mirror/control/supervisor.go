@@ -22,12 +22,12 @@ const (
 	tick = time.Second
 	// sourceInterval is how often the source's topics and group offsets are read.
 	sourceInterval = 5 * time.Second
-	// slowInterval is how often its settings, ACLs and quotas are read, and MirrorTopic.CurrentAt is stored.
+	// slowInterval is how often the source's settings, ACLs and quotas are read, and how often MirrorTopic.CurrentAt may be stored.
 	slowInterval = time.Minute
 )
 
-// supervisor looks after one mirror. One goroutine follows the source. Another moves the topics through their states, so
-// that a failover never waits for the source.
+// supervisor runs the controller's background work for one mirror. One goroutine copies changes from the source. Another
+// moves the topics through their states, so that a failover never waits for the source.
 type supervisor struct {
 	*Service
 	name      string
@@ -35,8 +35,9 @@ type supervisor struct {
 	stop      context.CancelFunc
 	startedAt time.Time
 
-	// These turns are taken while ACLs and quotas, or group offsets, are copied, so that older ones never overwrite newer
-	// ones. offsetsTurn guards groups and groupsReadAt, which is when all groups could last be read.
+	// accessTurn is held while ACLs and quotas are copied, and offsetsTurn while group offsets are, so that older values
+	// never overwrite newer ones. offsetsTurn also guards groups and groupsReadAt, which is the last time at which all
+	// groups could be read.
 	accessTurn, offsetsTurn turn
 	groups                  map[string]*groupCopy
 	groupsReadAt            time.Time
@@ -62,7 +63,7 @@ func (s *Service) startSupervisor(name string, source *sourceclient.Client) *sup
 	return v
 }
 
-// turn admits one goroutine at a time. Unlike a lock, it may be held during requests, because the wait for it can be canceled.
+// turn is a lock whose wait can be canceled. Unlike a mutex, it may therefore be held during requests.
 type turn chan struct{}
 
 func (t turn) take(ctx context.Context, work func() error) error {
@@ -92,7 +93,9 @@ func (v *supervisor) followSource(ctx context.Context) {
 		if def == nil || def.State == metadata.MirrorStopped {
 			continue
 		}
-		if isDue(&claimedAt, slowInterval) { // A mirror of an earlier release has no claims, and may be paused or have lost its source.
+		if isDue(&claimedAt, slowInterval) {
+			// Store the claims without reading the source. A mirror from an earlier release has none, and may be paused
+			// or have lost its source.
 			v.step(ctx, "claiming topics", func(ctx context.Context) error { return v.storeClaims(ctx, nil) })
 		}
 		if isDue(&readAt, sourceInterval) && (def.State == metadata.MirrorRunning || len(v.topics(isRunning)) > 0) {
@@ -107,12 +110,15 @@ func (v *supervisor) followSource(ctx context.Context) {
 	}
 }
 
-// followTopicsAndGroups reads the groups before the topics, because older metadata could lack a processor's output topic.
+// followTopicsAndGroups copies the source's new topics and group offsets. It reads the groups before the topics.
+// Otherwise the offsets of a stream processor could be stored without waiting for its output topic, if that was created
+// in between.
 func (v *supervisor) followTopicsAndGroups(ctx context.Context, def *metadata.Mirror, resend bool) {
 	var groups groupListing
 	var source *sourceclient.Metadata
 	v.step(ctx, "reading group offsets", func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout/2) // A coordinator that is down delays the other groups by this.
+		// A coordinator that is down delays the other groups by at most this timeout.
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout/2)
 		defer cancel()
 		groups = v.readGroups(ctx, v.source, def.Groups)
 		return groups.firstError()
@@ -121,7 +127,7 @@ func (v *supervisor) followTopicsAndGroups(ctx context.Context, def *metadata.Mi
 		source, err = v.copyTopics(ctx, def)
 		return err
 	})
-	if source == nil { // While the source is lost, nothing may end a wait but the records themselves.
+	if source == nil { // The source is unreachable, so do not review the waits. They then end only if the records arrive.
 		return
 	}
 	v.step(ctx, "listing groups", func(context.Context) error {
@@ -137,7 +143,7 @@ func (v *supervisor) followTopicsAndGroups(ctx context.Context, def *metadata.Mi
 	v.step(ctx, "reading end offsets", func(ctx context.Context) error { return v.queueOffsets(ctx, def, groups, source, resend) })
 }
 
-// step does one kind of work, and keeps its error for the status.
+// step runs one kind of background work with a timeout, and keeps its error for the mirror's status.
 func (v *supervisor) step(ctx context.Context, kind string, work func(context.Context) error) {
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -167,7 +173,7 @@ func isRunning(t *metadata.MirrorTopic) bool   { return t.State == metadata.Mirr
 func isReadOnly(t *metadata.MirrorTopic) bool  { return t.State.IsReadOnly() }
 func isTransient(t *metadata.MirrorTopic) bool { return t.State.IsTransient() }
 
-// isAttached reports whether the operator may pause, resume or stop a topic.
+// isAttached reports whether a topic is being mirrored or is paused. Only then may the operator pause, resume or stop it.
 func isAttached(t *metadata.MirrorTopic) bool {
 	return isRunning(t) || t.State == metadata.MirrorPaused
 }
@@ -199,7 +205,8 @@ func partitionsOf(topics []*metadata.MirrorTopic) (all []model.Partition) {
 // topicChange returns the records that change a topic.
 type topicChange func(*metadata.Image, *metadata.MirrorTopic) ([]metadata.Record, error)
 
-// changeTopics commits a change for the latest metadata of each topic. A topic that rejects it does not stop the others.
+// changeTopics calls change with the latest metadata of each topic, and commits the resulting records. An error for one
+// topic does not stop the others.
 func (v *supervisor) changeTopics(ctx context.Context, topics []*metadata.MirrorTopic, change topicChange) error {
 	var rejections []error
 	for len(topics) > 0 {
@@ -224,7 +231,7 @@ func (v *supervisor) changeTopics(ctx context.Context, topics []*metadata.Mirror
 	return errors.Join(rejections...)
 }
 
-// changeMirror commits a change for the latest definition of the mirror.
+// changeMirror calls change with the latest definition of the mirror, and commits the resulting records.
 func (v *supervisor) changeMirror(ctx context.Context, change func(*metadata.Image, *metadata.Mirror) ([]metadata.Record, error)) error {
 	return v.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		def := image.Mirror(v.name)
@@ -239,8 +246,8 @@ func errNoMirror(name string) error {
 	return fmt.Errorf("there is no mirror %q: 'barnabas mirror status' lists them", name)
 }
 
-// retry repeats an attempt until it succeeds or ctx ends, and returns the last error that the end of ctx did not cause.
-// It gives up at errDetached, which is permanent.
+// retry repeats an attempt until it succeeds or ctx ends. If ctx ends, it returns the error of the last attempt that was
+// not interrupted. It stops at once at errDetached, which is permanent.
 func retry(ctx context.Context, attempt func() error) (last error) {
 	for ; ; backoff.Sleep(ctx, retryPause) {
 		err := attempt()

@@ -21,8 +21,9 @@ import (
 type newTopic struct {
 	*sourceclient.Topic
 	settings map[string]string
-	ends     []model.Offset // By partition.
-	// opposite is set for a failback. It is the source's account of how it mirrored the local topic.
+	ends     []model.Offset // The source's end offsets, by partition.
+	// opposite is set for a failback. It is the status of the topic in the earlier mirror in the other direction, as the
+	// source reports it.
 	opposite *mirror.TopicStatus
 }
 
@@ -57,7 +58,8 @@ func (v *supervisor) addPartitions(ctx context.Context, source *sourceclient.Met
 	})
 }
 
-// addTopics adds all topics that it can, and returns an error if others match too.
+// addTopics adds the source's new topics to the mirror. It adds as many as it can, and returns an error if any selected
+// topic cannot be added.
 func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source *sourceclient.Metadata) error {
 	if err := v.storeClaims(ctx, source); err != nil || def.State != metadata.MirrorRunning {
 		return err
@@ -66,7 +68,7 @@ func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source
 	if err != nil {
 		return err
 	}
-	for _, t := range plan.topics { // One proposal for each lets the placement see the previous topics.
+	for _, t := range plan.topics { // Use one proposal for each topic, so that replica placement takes the previous topics into account.
 		var records []metadata.Record
 		err := v.changeMirror(ctx, func(image *metadata.Image, def *metadata.Mirror) (_ []metadata.Record, err error) {
 			if def.State == metadata.MirrorRunning && !isKnown(image, def, t.Name) {
@@ -145,7 +147,8 @@ func initialEnds(ctx context.Context, client *sourceclient.Client, source *sourc
 			partitions = append(partitions, model.Partition{Topic: name, Index: p.Index})
 		}
 	}
-	found, _ := client.Admin.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...) // The caller sees what is missing.
+	// The error is ignored, because the caller notices the missing offsets.
+	found, _ := client.Admin.ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...)
 	ends := map[string][]model.Offset{}
 	for _, p := range partitions {
 		if end, ok := found[p]; ok {
@@ -221,7 +224,8 @@ func (s *Service) createTopic(image *metadata.Image, def *metadata.Mirror, n *ne
 	return &metadata.Topic{Name: n.Name, ID: created[0].ID}, records, created[0].Err
 }
 
-// attachRecords prepares a failback. It fails if this cluster has the newer records.
+// attachRecords returns the records that make an existing local topic a mirror topic for a failback. It fails if this
+// cluster has the newer records.
 func attachRecords(image *metadata.Image, t *metadata.MirrorTopic, opposite *mirror.TopicStatus) (records []metadata.Record, _ error) {
 	if earlier := image.MirrorTopic(t.Topic); earlier != nil && earlier.StoppedAt.After(opposite.StoppedAt) {
 		return nil, errors.New("it became writable here after it did on the source, so this cluster has the newer records")

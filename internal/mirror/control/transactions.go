@@ -16,15 +16,18 @@ import (
 )
 
 const (
-	// namedTransactions limits the open transactions in a status, and lookupTimeout the time for which it waits for the source.
+	// namedTransactions limits the open transactions that a status lists. lookupTimeout is how long a status waits for
+	// the source to describe them.
 	namedTransactions = 10
 	lookupTimeout     = time.Second
 )
 
-// transactions is what the source reveals about its transactional producers. A producer that commits a group's offsets in
-// its transactions also has state in that group's partition of __consumer_offsets. This links groups to their output.
+// transactions holds what the source reveals about its transactional producers. If a producer commits a group's offsets
+// in its transactions, it also has producer state in that group's partition of __consumer_offsets. That shows which
+// partitions a group may write its output to.
 type transactions struct {
-	// producers has no entry for a partition whose producers are unknown. That needs Kafka 2.8, and READ on the topic.
+	// producers holds the transactional producers of each partition. It has no entry for a partition whose producers are
+	// unknown. Describing them needs Kafka 2.8 and READ on the topic.
 	producers map[model.Partition]map[model.ProducerID]admin.ActiveProducer
 	// committing are the producers whose commit markers are being written, as far as the source shows them.
 	committing        map[model.ProducerID]bool
@@ -44,14 +47,16 @@ func (v *supervisor) readTransactions(ctx context.Context, source *sourceclient.
 		partitions = append(partitions, model.Partition{Topic: controller.OffsetsTopic, Index: i})
 	}
 	t.producers = v.transactionalProducers(ctx, partitions)
-	listed, _ := v.source.Admin.Once().Transactions(ctx, "PrepareCommit") // Without them, the markers get the time of one round.
+	// If this fails, the markers of committing transactions are assumed to be written within one round.
+	listed, _ := v.source.Admin.Once().Transactions(ctx, "PrepareCommit")
 	for _, x := range listed {
 		t.committing[x.Producer] = true
 	}
 	return t
 }
 
-// transactionalProducers leaves out the partitions that the source does not describe.
+// transactionalProducers returns the transactional producers of the source's partitions. It leaves out the partitions
+// that the source does not describe.
 func (v *supervisor) transactionalProducers(
 	ctx context.Context, partitions []model.Partition,
 ) map[model.Partition]map[model.ProducerID]admin.ActiveProducer {
@@ -71,7 +76,8 @@ func (v *supervisor) transactionalProducers(
 		}
 		all[p] = map[model.ProducerID]admin.ActiveProducer{}
 		for _, x := range found[p] {
-			if x.CoordinatorEpoch >= 0 || x.Open != model.NoOffset { // A marker sets the coordinator epoch.
+			if x.CoordinatorEpoch >= 0 || x.Open != model.NoOffset {
+				// The producer is transactional if it has an open transaction or a coordinator epoch, which only a marker sets.
 				all[p][x.ID] = x
 			}
 		}
@@ -101,7 +107,8 @@ func (t *transactions) mayLink(group string, p model.Partition) bool {
 	return false
 }
 
-// advice says what the source has to allow, if mayLink had to assume a link.
+// advice returns a hint for the operator if mayLink had to assume a link because the source did not describe its
+// producers. Otherwise it returns "".
 func (t *transactions) advice(group string, p model.Partition) string {
 	switch {
 	case t.committers(group) == nil:
@@ -151,7 +158,7 @@ func (v *supervisor) openTransactions(ctx context.Context, topics []*metadata.Mi
 	return notes
 }
 
-// describeOwner names the producer of the transaction that begins at an offset, if the source has told the producers.
+// describeOwner names the producer of the transaction that begins at an offset. producers is nil if the source has not described them.
 func (v *supervisor) describeOwner(
 	ctx context.Context, producers map[model.ProducerID]admin.ActiveProducer, first model.Offset,
 ) (owner string, isOld bool) {
@@ -162,11 +169,13 @@ func (v *supervisor) describeOwner(
 		if v.Now().Sub(x.LastWrite).Abs() < sourceInterval {
 			return "", false
 		}
-		listed, _ := v.source.Admin.Once().FindTransactions(ctx, admin.TransactionFilter{Producers: []model.ProducerID{id}}) // The name is optional.
+		// The error is ignored, because the transactional id is optional in the description.
+		listed, _ := v.source.Admin.Once().FindTransactions(ctx, admin.TransactionFilter{Producers: []model.ProducerID{id}})
 		if len(listed) > 0 {
 			return fmt.Sprintf(", of transactional id %q", listed[0].ID), true
 		}
 		return fmt.Sprintf(", of producer id %d", id), true
 	}
-	return "", producers == nil // Otherwise the transaction has ended, and its marker is on its way.
+	// If the source lists producers and none has this transaction, it has ended, and its marker has yet to be mirrored.
+	return "", producers == nil
 }

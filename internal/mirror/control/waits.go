@@ -17,22 +17,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// stuckAfter is how long a partition that lags holds up the groups that have no known connection to it. It equals the
-// threshold of the alert BarnabasMirrorLag.
+// stuckAfter is how long a lagging partition delays the offsets of groups that have no known connection to it. It equals
+// the threshold of the alert BarnabasMirrorLag.
 const stuckAfter = 10 * time.Second
 
-// wait holds the records that the source had after some group offsets were read, as far as the mirror still lacks them.
+// wait lists the partitions that must catch up before a set of group offsets may be stored. For each, it holds the
+// source's end offset from just after the group offsets were read.
 //
-// A processor commits its input after it has written its output. So if its offsets are stored only once the mirror has that
-// output, a failover cannot skip input whose output is lost. The source does not say what a group writes, so at first all
-// groups wait for all partitions. Once a partition is stuck, it holds up only the groups that read its topic, or that may
-// have committed offsets in its transactions.
+// A stream processor commits its input offsets after it has written its output. If those offsets are stored only once
+// the mirror has that output, a failover cannot skip input whose output is lost. The source does not say which
+// partitions a group writes to, so at first all groups wait for all partitions. Once a partition is stuck, it delays
+// only the groups that read its topic, or that may have committed offsets in its transactions.
 type wait struct {
 	readAt     time.Time
 	partitions []*awaited
-	// transactions is what the last review has learned. It is set if any partition is stuck.
+	// transactions is the source's transaction state as of the last reviewWaits. It is set if any partition is stuck.
 	transactions *transactions
-	// isVoid means that a topic was failed over, so that some of the records never arrive.
+	// isVoid means that a topic was failed over, so that some of the awaited records will never arrive.
 	isVoid bool
 }
 
@@ -40,10 +41,11 @@ type awaited struct {
 	model.Partition
 	// end is the source's end offset, or NoOffset while it is unknown.
 	end model.Offset
-	// laterEnd is the source's end offset a round later, or NoOffset. It is past the markers of all transactions that had
-	// been committed when the group offsets were read. So a mirror that has reached it need not wait for one that stays open.
+	// laterEnd is the source's end offset one round later, or NoOffset. It lies past the markers of all transactions
+	// that had committed when the group offsets were read. Once the mirror has reached it, the offsets need not wait for
+	// a transaction that is still open.
 	laterEnd model.Offset
-	// lack says what the mirror lacks, and needsOperator whether it stays so until the operator acts.
+	// lack describes what the mirror still lacks. needsOperator is set if that cannot change until the operator acts.
 	lack                   string
 	needsOperator, isStuck bool
 }
@@ -74,7 +76,7 @@ func (v *supervisor) newWait(ctx context.Context, def *metadata.Mirror, source *
 	return w, nil
 }
 
-// isReleased reports whether a topic is writable, or on its way there.
+// isReleased reports whether a topic is writable, or is being made writable.
 func isReleased(t *metadata.MirrorTopic) bool {
 	return !isAttached(t) && t.State != metadata.MirrorAttaching
 }
@@ -83,11 +85,12 @@ func isReleased(t *metadata.MirrorTopic) bool {
 func (v *supervisor) availableEnds(ctx context.Context, partitions []model.Partition) map[model.Partition]model.Offset {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/3)
 	defer cancel()
-	ends, _ := v.source.Admin.Once().ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...) // The status names what is missing.
+	// The error is ignored, because the status names the partitions whose end offsets are missing.
+	ends, _ := v.source.Admin.Once().ListOffsets(ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...)
 	return ends
 }
 
-// waits returns the waits of all pending offsets, and the partitions that any of them lacks.
+// waits returns the waits of all pending offsets, and the partitions that any of them is still waiting for.
 func (v *supervisor) waits() (waits []*wait, partitions []model.Partition) {
 	isListed, lacking := map[*wait]bool{}, map[model.Partition]bool{}
 	for _, c := range v.groups {
@@ -102,7 +105,7 @@ func (v *supervisor) waits() (waits []*wait, partitions []model.Partition) {
 	return waits, slices.Collect(maps.Keys(lacking))
 }
 
-// updateWaits asks the local leaders, and removes the partitions whose records have arrived.
+// updateWaits polls this cluster's leaders, and removes from each wait the partitions whose records have arrived.
 func (v *supervisor) updateWaits(ctx context.Context) {
 	waits, partitions := v.waits()
 	if len(partitions) == 0 {
@@ -125,7 +128,8 @@ func (v *supervisor) updateWaits(ctx context.Context) {
 	}
 }
 
-// findLack returns "" if the records have arrived. The topic is nil if the mirror does not have it.
+// findLack describes what the mirror still lacks of an awaited partition, or returns "" if the records have arrived. t
+// is nil if the mirror does not have the topic.
 func (a *awaited) findLack(t *metadata.MirrorTopic, all reports) (lack string, needsOperator bool) {
 	if t == nil || int(a.Index) >= len(t.Partitions) {
 		return fmt.Sprintf("%s is not mirrored yet", a.Partition), true
@@ -158,9 +162,11 @@ func (v *supervisor) reviewWaits(ctx context.Context, source *sourceclient.Metad
 			return nil
 		}
 		found := v.readTransactions(ctx, source, partitions)
-		ends := v.availableEnds(ctx, partitions) // These come second, so that they cover the markers of finished commits.
+		// Read the end offsets after the transactions, so that they cover the markers of all commits that have finished.
+		ends := v.availableEnds(ctx, partitions)
 		if len(ends) == 0 {
-			if _, err := v.source.Metadata(ctx, []string{partitions[0].Topic}); err != nil { // The source has just been lost.
+			if _, err := v.source.Metadata(ctx, []string{partitions[0].Topic}); err != nil {
+				// The source has just become unreachable, so the results above prove nothing.
 				return err
 			}
 		}

@@ -21,8 +21,9 @@ func (s *State) failDeleted(why string) {
 
 const keepsRecords = "and the topic has its own retention here"
 
-// skipDeleted continues at the source's log start offset, which is past the local end. The local records are deleted
-// next. Their open transactions are aborted, because the markers may be among the skipped offsets.
+// skipDeleted handles a source whose log start offset is past the local log end offset. It skips the deleted offsets,
+// and returns the batches to append. The local records are deleted afterwards, when the log start offset follows the
+// source's. Their open transactions are aborted, because the markers may be among the skipped offsets.
 func (s *State) skipDeleted(now time.Time, rules Rules, r Response, batches []byte) []byte {
 	from, next, open := s.needed(), r.End, rules.Open
 	if first, _, err := record.Next(batches); err == nil {
@@ -30,7 +31,7 @@ func (s *State) skipDeleted(now time.Time, rules Rules, r Response, batches []by
 	} else if r.End > r.Start { // The response had no room for this partition.
 		return nil
 	}
-	if next == s.End { // The log start offset lies inside the next batch.
+	if next == s.End { // The source's log start offset lies inside the next batch, so no batch and no marker is skipped.
 		open = nil
 	}
 	switch {
@@ -68,12 +69,14 @@ func abortMarker(p *producerstate.Producer, at model.Offset, now time.Time) reco
 	return b
 }
 
-// IsOverdue reports whether the source may have removed tombstones and markers that the local log lacks.
+// IsOverdue reports whether the mirror of a compacted topic has been behind for longer than delete.retention.ms. The
+// source may then have removed tombstones and markers that the local log lacks.
 func (s *State) IsOverdue(now time.Time, rules Rules) bool {
 	return rules.Compacted && s.End > 0 && now.Sub(s.CurrentAt) > rules.DeleteRetention
 }
 
-// crossGaps handles new batches that an overdue mirror gets from the compacted part of the source's log.
+// crossGaps handles new batches with offset gaps when the mirror is overdue (see IsOverdue), so that the gaps may hide
+// removed tombstones or markers. It returns the batches to append, or nil if the partition must wait or fail.
 func (s *State) crossGaps(now time.Time, rules Rules, batches []byte) []byte {
 	s.CaughtUp = false
 	switch {
@@ -92,11 +95,14 @@ func (s *State) crossGaps(now time.Time, rules Rules, batches []byte) []byte {
 	return s.abortOrphans(now, rules, batches)
 }
 
-// abortOrphans puts abort markers into the gaps between batches. A marker that the source has removed has left such a gap.
+// abortOrphans returns the batches with an abort marker added for each transaction in [Rules.Orphaned]. It puts the
+// markers into the offset gaps between batches. If the source has removed a transaction's marker, that has left such a
+// gap.
 func (s *State) abortOrphans(now time.Time, rules Rules, batches []byte) (out []byte) {
 	end, orphans, isGuess := s.End, slices.Clone(rules.Orphaned), false
 	abort := func(p *producerstate.Producer, at model.Offset) record.Batch {
-		// The source's retention also deletes committed records, which a topic with its own retention must not hide.
+		// If the source's retention has deleted the transaction's records, they may have been committed. An abort marker
+		// would hide them in a topic that keeps them under its own retention.
 		isGuess = isGuess || p.TxnFirst < s.SourceStart && !rules.FollowsStart
 		return abortMarker(p, at, now)
 	}

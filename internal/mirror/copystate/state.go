@@ -28,16 +28,17 @@ type Rules struct {
 	FollowsStart bool
 	// SameTopic means that the source has confirmed the topic's id.
 	SameTopic bool
-	// WillReconcile means that the metadata has a reconciliation ahead, so tombstones may be missed.
+	// WillReconcile means that the metadata records a reconciliation that has not begun yet. It is then safe to copy
+	// past missed tombstones.
 	WillReconcile bool
-	// Open are the local log's open transactions, which matter until the state is Checked. Orphaned are those of which
-	// the source has no batch left, which matter while it is overdue.
+	// Open are the local log's open transactions. They are needed only until the state is Checked. Orphaned are the open
+	// transactions of which the source has no batch left. They are needed only while [State.IsOverdue] is true.
 	Open, Orphaned []producerstate.Producer
 }
 
-// Response is the source's part of a Fetch response.
+// Response is one partition's part of a Fetch response from the source.
 type Response struct {
-	// SentAt is when the request was sent. The source had no more than End then.
+	// SentAt is when the request was sent. At that time, the source's end offset was at most End.
 	SentAt     time.Time
 	Start, End model.Offset
 	Records    []byte
@@ -50,19 +51,22 @@ type State struct {
 	// Checked means that the end of the local log has been compared with the source since the last interruption.
 	// Unverified means that there was nothing to compare.
 	Checked, Unverified bool
-	// CurrentAt is the last time at which the source had nothing that the local log lacks now, or when the first copy began.
+	// CurrentAt is a time at which the local log was up to date: it now has everything that the source had then. During
+	// the first copy, it is when that copy began.
 	CurrentAt time.Time
 	// Error is the last error. It is retried unless the partition has Failed.
 	Error   string
 	Failed  bool
 	Skipped metadata.MirrorSkips
-	// MissesTombstones means that the partition waits for [Rules.WillReconcile]. CaughtUp means that it no longer needs that.
+	// MissesTombstones means that the partition is waiting until [Rules.WillReconcile] is set. CaughtUp means that it is
+	// no longer overdue, so that the reconciliation can begin.
 	MissesTombstones, CaughtUp bool
 
-	// first and lastTimestamp are for TimeLeft.
+	// first holds the source's offsets at the first response, and lastTimestamp is the timestamp of the last fetched
+	// batch. TimeLeft uses them.
 	first         sourceOffsets
 	lastTimestamp int64
-	// target is the source's end offset at targetAt, which becomes CurrentAt when the local log reaches it.
+	// target is the source's end offset at the time targetAt. When the local log reaches target, CurrentAt advances to targetAt.
 	target       model.Offset
 	targetAt     time.Time
 	suspectSince time.Time
@@ -75,7 +79,8 @@ func New(currentAt time.Time, initialEnd model.Offset) State {
 	return State{SourceEnd: model.NoOffset, CurrentAt: currentAt, initialEnd: initialEnd}
 }
 
-// Connect begins to fetch from a source broker into a log with the given end.
+// Connect starts a new connection to a source broker. end is the local log end offset. The logs must be compared again
+// before anything is appended.
 func (s *State) Connect(end model.Offset) { s.End, s.Checked = end, false }
 
 // FetchOffset returns the offset to fetch. Until the logs are compared, that is the last mirrored record.
@@ -86,7 +91,7 @@ func (s *State) FetchOffset() model.Offset {
 	return max(s.End-1, s.SourceStart)
 }
 
-// Retry notes an error that says nothing about the source's log.
+// Retry records a transient error that is no evidence of data loss on the source. The logs are compared again at the next fetch.
 func (s *State) Retry(reason string) { s.Checked, s.Error, s.suspectSince = false, reason, time.Time{} }
 
 // Fail stops the partition until the operator resumes it.
@@ -116,9 +121,9 @@ func (s *State) suspectTruncation(now time.Time) {
 	s.Suspect(now, fmt.Sprintf("the source's log ends below the mirror's end offset %d: it was truncated or recreated", s.End))
 }
 
-// Fetched handles the response to a fetch at FetchOffset, and returns the batches to append. Unless the state is Checked,
-// last is the last batch of the local log, or nil if it has been deleted. The caller reconnects if Error is set
-// afterwards, and otherwise calls Appended.
+// Fetched handles the response to a fetch at FetchOffset, and returns the batches to append. If the state is not Checked
+// yet, last must be the last batch of the local log, or nil if that has been deleted. Afterwards, the caller reconnects
+// if Error is set, and otherwise calls Appended.
 func (s *State) Fetched(now time.Time, rules Rules, r Response, last record.Batch) []byte {
 	from := s.FetchOffset()
 	s.SourceStart, s.SourceEnd, s.Error = max(r.Start, 0), r.End, ""
@@ -135,7 +140,7 @@ func (s *State) Fetched(now time.Time, rules Rules, r Response, last record.Batc
 	case r.End < s.End:
 		s.suspectTruncation(now)
 	case s.Checked:
-	case from != s.FetchOffset(): // The source's log start offset was not the expected one.
+	case from != s.FetchOffset(): // The response has a new log start offset, which changes the offset to compare at. Fetch again.
 		if s.SourceStart > from {
 			s.OutOfRange(now, rules, s.SourceStart)
 		}
@@ -163,11 +168,11 @@ func (s *State) beginFirstCopy(r Response, batches []byte) []byte {
 	return batches
 }
 
-// placeholder returns a batch without records. It gives an empty partition its source's end offset through ordinary
-// replication, so that no replica has to restart its log.
+// placeholder returns a batch without records at the given offset. Appending it gives an empty partition the same end
+// offset as its source. The followers get it by ordinary replication, so that no replica has to restart its log.
 func placeholder(at model.Offset) []byte {
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
-	_ = b.Add(record.Record{Timestamp: record.NoTimestamp}) // One uncompressed, empty record cannot fail.
+	_ = b.Add(record.Record{Timestamp: record.NoTimestamp}) // Adding one empty, uncompressed record cannot fail.
 	_, batch, _ := b.Build(nil)
 	return record.AppendEmptied(nil, batch)
 }

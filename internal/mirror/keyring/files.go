@@ -17,7 +17,8 @@ const (
 	filePrefix   = "barnabas-mirror-"
 	fileVersion  = 1
 	maxFileBytes = 1 << 12 // The file has about 100 bytes.
-	// idLetters are those of [rand.Text]. An id comes from another node, and becomes part of a file name.
+	// idLetters are the characters that [rand.Text] uses, and the only ones allowed in a key id. An id may come from
+	// another node, and becomes part of a file name.
 	idLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 )
 
@@ -35,11 +36,13 @@ func (r *Ring) path(id string) string {
 
 // fileKey derives the key that encrypts a file.
 func (r *Ring) fileKey(id string) []byte {
-	key, _ := hkdf.Key(sha256.New, []byte(r.opts.Secret), []byte(id), filePrefix, keyBytes) // The length is valid.
+	// This cannot fail, because the key length is valid.
+	key, _ := hkdf.Key(sha256.New, []byte(r.opts.Secret), []byte(id), filePrefix, keyBytes)
 	return key
 }
 
-// readFiles never fails, because a mirror must not keep a node from starting. The other nodes have the keys too.
+// readFiles loads this node's keys. It only logs errors, because a mirror must not keep a node from starting, and the
+// other nodes have the keys too.
 func (r *Ring) readFiles() {
 	files, err := r.opts.FS.ReadDir(r.opts.Dir)
 	if err != nil {
@@ -54,20 +57,21 @@ func (r *Ring) readFiles() {
 			if r.keys[id] = (entry{bytes: bytes}); err != nil {
 				r.opts.Log.Warn("cannot load the key of a mirror", "file", r.path(id), "err", err)
 			}
-		case isKey && strings.HasSuffix(rest, vfs.SecretSuffix+".tmp"): // A crash has left it.
-			_ = r.opts.FS.Remove(filepath.Join(r.opts.Dir, f.Name)) // The next start tries again.
+		case isKey && strings.HasSuffix(rest, vfs.SecretSuffix+".tmp"): // A crash has left a temporary file.
+			_ = r.opts.FS.Remove(filepath.Join(r.opts.Dir, f.Name)) // If this fails, the next start tries again.
 		}
 	}
 }
 
-// readFile also encrypts a file that was written before the node had a secret. If that fails, it still returns the key.
+// readFile returns the key in a file. If the file was written before the node had a secret, it also rewrites the file
+// encrypted. If that fails, it still returns the key.
 func (r *Ring) readFile(id string) ([]byte, error) {
 	text, err := vfs.ReadFile(r.opts.FS, r.path(id), maxFileBytes)
 	if err != nil {
 		return nil, err
 	}
 	var f file
-	if jsonsum.Unmarshal(text, &f) != nil || f.Version != fileVersion { // The decoder's error could quote the key.
+	if jsonsum.Unmarshal(text, &f) != nil || f.Version != fileVersion { // Do not return the decoder's error, because it could quote the key.
 		return nil, errors.New("the file is damaged, or from a newer release")
 	}
 	if f.Encrypted {

@@ -23,7 +23,8 @@ import (
 
 const (
 	keyBytes = 32
-	// commitTime is how long a new key is kept although no mirror names it. It exceeds the longest mirror command.
+	// commitTime is how long a new key is kept while no mirror uses it yet. It is longer than the longest mirror
+	// command, which stores the key before it commits the credentials.
 	commitTime = 5 * time.Minute
 	// retryInterval is the wait while a key is missing, or cannot be erased yet.
 	retryInterval = time.Second
@@ -58,7 +59,7 @@ func cipherOf(key []byte) cipher.AEAD {
 	return c
 }
 
-// Options are what a Ring needs of its node.
+// Options holds a Ring's dependencies on its node.
 type Options struct {
 	FS  vfs.FS
 	Dir string
@@ -84,12 +85,12 @@ type Ring struct {
 // entry is a key that has a file.
 type entry struct {
 	bytes []byte // Nil if the file is unreadable.
-	// keepUntil is when the key may be erased if no mirror names it. It is zero once a mirror has done so.
+	// keepUntil protects a new key: until then, it is not erased even if no mirror uses it. It is zero once a mirror has used the key.
 	keepUntil time.Time
 }
 
-// Open reads the node's keys. The first image that is published must be newer than the node's start, because a key that
-// it does not name is erased.
+// Open reads the node's keys. The first image passed to Publish must include everything that was committed before the
+// node started, because keys that the image does not use are erased.
 func Open(o Options) *Ring {
 	r := &Ring{opts: o, changed: make(chan struct{}, 1), keys: map[string]entry{}}
 	r.readFiles()
@@ -129,11 +130,11 @@ func (r *Ring) Credentials(image *metadata.Image, m *metadata.Mirror) ([]byte, e
 	return nil, ErrNoKey
 }
 
-// Publish takes a new image. The first call has no delta.
+// Publish passes a new metadata image to the ring. d is nil in the first call.
 func (r *Ring) Publish(d *metadata.Delta, image *metadata.Image) {
 	r.image.Store(image)
 	if d == nil || len(d.Configs) > 0 {
-		r.markUsed(image) // Run may never see this image.
+		r.markUsed(image) // Mark the keys now, because Run may skip this image for a newer one.
 		r.wake()
 	}
 }
@@ -145,7 +146,7 @@ func (r *Ring) wake() {
 	}
 }
 
-// markUsed returns the ids of the keys that an image names.
+// markUsed returns the ids of the keys that the mirrors in an image use, and clears their keepUntil.
 func (r *Ring) markUsed(image *metadata.Image) map[string]bool {
 	used := map[string]bool{}
 	for _, m := range image.Mirrors() {
@@ -183,10 +184,11 @@ func (r *Ring) Run(ctx context.Context) {
 	}
 }
 
-// settle reports whether the node has just the keys that its image names.
+// settle fetches missing keys and erases unused ones. It reports whether the node now has exactly the keys that the latest image uses.
 func (r *Ring) settle(ctx context.Context) (settled bool, err error) {
 	r.mu.Lock()
-	before := maps.Clone(r.keys) // This comes first, so that the image is at least as new as the one that marked a key.
+	// Copy the keys before loading the image. Otherwise a key that a newer image has marked as used could look unused and be erased.
+	before := maps.Clone(r.keys)
 	r.mu.Unlock()
 	used := r.markUsed(r.image.Load())
 	settled = true

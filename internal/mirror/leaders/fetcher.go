@@ -16,7 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// pollInterval is the longest wait of a fetch, and so the longest that a new task waits for its first one.
+// pollInterval is the maximum wait time of a fetch request. It is therefore also the longest that a new task waits for
+// its first fetch.
 const pollInterval = 500 * time.Millisecond
 
 // fetcher fetches from one source broker.
@@ -30,9 +31,11 @@ type fetcher struct {
 	size    responseSize
 	backlog backlog
 	sweptAt time.Time
-	// isContended means that several partitions are behind, and that the source is going to delete records of one.
+	// isContended means that several partitions are behind, and that the source is expected to delete records of at
+	// least one. The order of the partitions in a request then matters.
 	isContended bool
-	// nextTurn is the link's fetchedBytes from which the fetcher's backlog no longer waits for more urgent ones.
+	// nextTurn is the value of the link's fetchedBytes at which this fetcher may fetch its backlog again, even if other
+	// fetchers are more urgent.
 	nextTurn int64
 }
 
@@ -46,7 +49,7 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// fetchUntilIdle keeps a connection for as long as the fetcher has tasks.
+// fetchUntilIdle opens a connection, and fetches over it for as long as the fetcher has tasks.
 func (f *fetcher) fetchUntilIdle(ctx context.Context) {
 	f.conn, f.session, f.size, f.backlog = f.link.source.OpenForFetching(f.address), newSession(), 0, backlog{}
 	defer f.conn.Close()
@@ -140,7 +143,8 @@ func (f *fetcher) applyPartition(ctx context.Context, t *task, p *wire.FetchResp
 	if err := f.link.append(ctx, t, r); err != nil {
 		t.state.Retry(err.Error())
 	}
-	// A session would not repeat the response for a source that has no records, which an unchecked task needs.
+	// Also release an unchecked task whose source has no records. It needs another response to complete the check, and a
+	// fetch session does not list an unchanged partition again.
 	if t.state.Error != "" || !t.state.Checked && r.Start == r.End {
 		f.release(t)
 		return
@@ -171,7 +175,8 @@ func (l *link) append(ctx context.Context, t *task, r copystate.Response) (err e
 	return nil
 }
 
-// resolveOutOfRange asks for the log start offsets, which Kafka leaves out of a response with an error.
+// resolveOutOfRange handles the tasks that got OFFSET_OUT_OF_RANGE. It asks for their log start offsets with
+// ListOffsets, because Kafka leaves those out of a Fetch response with an error.
 func (f *fetcher) resolveOutOfRange(ctx context.Context, tasks []*task) error {
 	if len(tasks) == 0 {
 		return nil
@@ -214,7 +219,7 @@ func (f *fetcher) resolveOutOfRange(ctx context.Context, tasks []*task) error {
 	return nil
 }
 
-// sweep does the work for the partitions that responses do not list.
+// sweep does the periodic work for all tasks, including those that responses do not list because their partitions are unchanged.
 func (f *fetcher) sweep(sentAt time.Time) {
 	f.sweptAt = time.Now()
 	for _, t := range f.session.tasks {
@@ -222,7 +227,8 @@ func (f *fetcher) sweep(sentAt time.Time) {
 			f.release(t)
 			continue
 		}
-		if !f.session.defersBacklog || !t.hasBacklog { // The request has asked about the partition.
+		if !f.session.defersBacklog || !t.hasBacklog {
+			// The request covered this partition, so the task's state is confirmed as of sentAt even if the response did not list it.
 			t.appended(t.state.End, sentAt)
 		}
 		t.followStart()

@@ -19,7 +19,8 @@ import (
 const (
 	// requestTimeout limits each request to the source.
 	requestTimeout = 30 * time.Second
-	// refreshInterval is how often the source's leaders are looked up without a reason. An isolated leader reports no error.
+	// refreshInterval is how often the source's leaders are looked up even if no fetch has failed. That is needed
+	// because an isolated leader returns no error.
 	refreshInterval = 30 * time.Second
 	// logInterval limits the warnings of a link that keeps retrying.
 	logInterval = time.Minute
@@ -34,18 +35,18 @@ type link struct {
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 	throttle throttle
-	// tasks is replaced instead of changed.
+	// tasks holds the link's tasks by partition. The map is replaced, never modified.
 	tasks          atomic.Pointer[map[model.Partition]*task]
 	unrouted       *inbox
 	fetchedBytes   atomic.Int64
 	skippedOffsets atomic.Int64
 	deadlines      deadlines
 	busyFetchers   atomic.Int32
-	// jobs is replaced instead of changed.
+	// jobs holds the link's reconciliations by partition. The map is replaced, never modified.
 	jobs        atomic.Pointer[map[model.Partition]*job]
 	jobsChanged signal
 
-	// The router owns these.
+	// Only the router goroutine uses these fields.
 	fetchers map[string]*fetcher
 	routes   map[*task]route
 	warnedAt time.Time
@@ -173,7 +174,8 @@ func (l *link) connect(t *task, source *sourceclient.Metadata) bool {
 		t.state.Fail(fmt.Sprintf("the topic was recreated on the source: its id is %s instead of %s", remote.ID, local.SourceID))
 	case int(t.id.Index) >= len(remote.Partitions):
 		t.state.Suspect(l.Now(), "the source's topic lacks this partition")
-	case t.state.MissesTombstones && !t.willReconcile(): // A fetch would only repeat the task's error.
+	case t.state.MissesTombstones && !t.willReconcile():
+		// Do not fetch yet. Until the controller has stored the missed tombstones, a fetch would only end in the same error.
 	case t.route.address == "":
 		t.state.Retry("the partition has no leader on the source")
 	default:
@@ -199,7 +201,7 @@ func routeOf(id model.Partition, source *sourceclient.Metadata) route {
 	return r
 }
 
-// reroute takes a task back from its owner.
+// reroute returns a task to the router, unless the task has failed.
 func (l *link) reroute(t *task) {
 	if t.publish(); !t.state.Failed {
 		l.unrouted.add(t)
@@ -213,14 +215,14 @@ func (l *link) refreshRoutes(ctx context.Context) {
 	}
 	source, err := l.describe(ctx, slices.Collect(maps.Keys(l.routes)))
 	if err != nil {
-		return // The fetchers report their own errors.
+		return // Ignore the error, because the fetchers report their own.
 	}
 	for t, was := range l.routes {
 		t.moved.Store(routeOf(t.id, source) != was)
 	}
 }
 
-// inbox passes tasks to their next owner.
+// inbox is a queue that passes tasks to the goroutine that owns them next.
 type inbox struct {
 	arrived signal
 	mu      sync.Mutex

@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Options are what a Manager needs of its broker.
+// Options holds a Manager's dependencies on its broker.
 type Options struct {
 	Self    model.NodeID
 	Replica func(model.TopicID, model.Partition) (*partition.Partition, error)
@@ -42,7 +42,7 @@ func New(o Options) *Manager {
 	return m
 }
 
-// Publish takes a new image, which the replicas must have applied already. The first call has no delta.
+// Publish passes a new metadata image to the manager. The replicas must have applied it already. d is nil in the first call.
 func (m *Manager) Publish(d *metadata.Delta, image *metadata.Image) {
 	m.image.Store(image)
 	if d == nil || len(d.Topics)+len(d.Configs) > 0 {
@@ -89,7 +89,7 @@ func (m *Manager) apply(ctx context.Context, image *metadata.Image) {
 	m.links.Store(&links)
 }
 
-// signal wakes one goroutine, and remembers a call that comes before it waits.
+// signal wakes one goroutine. If the goroutine is not waiting yet, its next wait returns at once.
 type signal chan struct{}
 
 func newSignal() signal { return make(signal, 1) }

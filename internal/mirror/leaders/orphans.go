@@ -9,10 +9,12 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// findOrphans returns the open transactions whose marker may never arrive. Compaction removes a marker
-// delete.retention.ms after the last batch of its transaction. So a transaction is safe for that long once the source
-// has been seen to have a batch of it, and otherwise has no records left that an abort could hide. start is the source's
-// present log start offset.
+// findOrphans returns the open transactions whose marker may never arrive, because the source has no batch of them left.
+// start is the source's current log start offset.
+//
+// Compaction removes a marker delete.retention.ms after it has removed the last batch of its transaction. If the source
+// was seen to have such a batch, the marker is therefore safe for that long. If it has none, aborting the transaction
+// here hides no record that the source still has.
 func (l *link) findOrphans(
 	ctx context.Context, t *task, start model.Offset, retention time.Duration,
 ) (orphans []producerstate.Producer, _ error) {

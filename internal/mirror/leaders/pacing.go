@@ -12,14 +12,17 @@ import (
 )
 
 const (
-	// linkMemoryBytes limits the responses of one mirror on one broker. Each may exceed its share by one batch.
+	// linkMemoryBytes limits the total size of the responses that one mirror holds on one broker. Each response may
+	// exceed its share by one batch.
 	linkMemoryBytes = 64 << 20
-	// maxResponseBytes fills a link of 300 MB/s with a round trip of 50 ms.
+	// minResponseBytes and maxResponseBytes bound the size limit of a response. The maximum fills a link of 300 MB/s
+	// with a round trip of 50 ms.
 	minResponseBytes, maxResponseBytes = 1 << 20, 16 << 20
 	maxPartitionBytes                  = 8 << 20
-	// slowResponse is well below requestTimeout.
+	// slowResponse is the duration from which a response counts as slow. It is well below requestTimeout.
 	slowResponse = 2 * time.Second
-	// maxFollowerWait keeps one partition with a stalled follower from stopping the others.
+	// maxFollowerWait limits how long a fetcher waits for the local followers, so that one partition with a stalled
+	// follower does not stop the others.
 	maxFollowerWait = 2 * time.Second
 )
 
@@ -54,7 +57,7 @@ type throttle struct {
 func (t *throttle) charge(size int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pace.Wait(t.rate.Load(), time.Now()) // This sets the rate.
+	t.pace.Wait(t.rate.Load(), time.Now()) // The call only sets the rate, so its result is ignored.
 	t.pace.Spend(size, time.Now())
 }
 
@@ -86,8 +89,9 @@ func (t *throttle) wait(ctx context.Context) {
 	}
 }
 
-// backlog keeps a fetcher from running so far ahead of the local followers that they leave the ISR. After each
-// maxResponseBytes it waits for the bytes before those, so fetching and replication still overlap.
+// backlog keeps a fetcher from running so far ahead of the local followers that they leave the ISR. It counts the
+// appended bytes in windows of maxResponseBytes. At the end of each window, the fetcher waits until the previous window
+// is replicated, so fetching and replication still overlap.
 type backlog struct {
 	bytes             int
 	previous, current map[*partition.Partition]partition.EpochEnd

@@ -14,13 +14,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/copystate"
 )
 
-// A source fills a response in the order of the request, and a fetch session takes turns among its partitions. While
-// several partitions are behind, a fetcher therefore does without a session, and lists first what is deleted first.
+// A source fills a response in the order of the request, but a fetch session rotates that order. While several
+// partitions are behind, a fetcher therefore uses no session. It lists first the partitions whose records the source
+// will delete first.
 
 const (
-	// fairRound says that about an eighth of the fetches ignore the estimates, so that a wrong one starves no partition.
+	// fairRound makes about one fetch in eight ignore the estimates of time left, so that a wrong estimate cannot starve a partition.
 	fairRound = 8
-	// liveTime is how long a partition that has caught up stays ahead of those that have a backlog.
+	// liveTime is how long a partition keeps its priority over those with a backlog, after it has last caught up.
 	liveTime = 10 * time.Second
 )
 
@@ -36,7 +37,8 @@ func retentionOf(t *metadata.MirrorTopic) copystate.Retention {
 	return r
 }
 
-// rank estimates the time left for each task, and decides whether the order of the next requests matters.
+// rank estimates for each task how long it is until the source deletes its next record, and decides whether the order of
+// the next requests matters.
 func (f *fetcher) rank(now time.Time) {
 	behind, least := 0, copystate.Never
 	for _, t := range f.session.tasks {
@@ -53,8 +55,9 @@ func (f *fetcher) rank(now time.Time) {
 	f.link.deadlines.set(f, least)
 }
 
-// plan decides what the next request lists, and reports whether that is anything. The fetchers of a link share its
-// throttle. So one whose backlog can wait fetches only for its other partitions while the throttle is the limit.
+// plan decides which tasks the next request lists, and reports whether there are any. The fetchers of a link share its
+// throttle. While the throttle is the bottleneck, a fetcher whose backlog is less urgent than another's therefore
+// fetches only its partitions without a backlog.
 func (f *fetcher) plan() bool {
 	s := &f.session
 	s.defersBacklog = f.link.fetchedBytes.Load() < f.nextTurn && f.link.throttle.isBusy() && f.link.deadlines.isOutranked(f)
@@ -67,7 +70,7 @@ func (f *fetcher) plan() bool {
 	return false
 }
 
-// tookTurn notes the size of a response.
+// tookTurn sets nextTurn after a response of the given size, if the request included the backlog.
 func (f *fetcher) tookTurn(size int) {
 	if !f.session.defersBacklog {
 		f.nextTurn = f.link.fetchedBytes.Load() + int64(size)*fairRound*int64(f.link.busyFetchers.Load()-1)
@@ -83,7 +86,7 @@ func (s *session) order() {
 	}
 }
 
-// deadlines holds the least time left of each fetcher of a link.
+// deadlines holds, for each fetcher of a link, the shortest time until the source deletes records that the fetcher still needs.
 type deadlines struct {
 	mu   sync.Mutex
 	left map[*fetcher]time.Duration
@@ -98,7 +101,7 @@ func (d *deadlines) set(f *fetcher, left time.Duration) {
 	d.left[f] = left
 }
 
-// isOutranked reports whether another fetcher has less than half as much time.
+// isOutranked reports whether another fetcher is much more urgent than f: it has less than half as much time left.
 func (d *deadlines) isOutranked(f *fetcher) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

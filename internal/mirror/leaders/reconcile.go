@@ -18,25 +18,29 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// A mirror that has missed a tombstone cannot append one, because all offsets are the source's. Each replica instead reads
-// the source's log again, and has its cleaner remove the values at the offsets that the source no longer has.
+// A mirror that has missed a tombstone cannot append one, because all its offsets are assigned by the source. Instead,
+// each replica reconciles: it reads the source's log again, and has its cleaner remove the local values at the offsets
+// that the source no longer has.
 
 const (
-	// maxGaps limits the gaps of one pass of the cleaner to 16 MB. No further scan begins while the link holds as many.
+	// maxGaps limits the offset gaps that one cleaner pass removes, and so their memory to 16 MB. No further scan begins
+	// while all jobs of the link together hold that many gaps.
 	maxGaps = 1 << 20
-	// reconcileInterval is how often reconciliations check what they wait for.
+	// reconcileInterval is how often a reconciliation that is waiting checks whether it can continue.
 	reconcileInterval = time.Second
-	// slowRemoval is when a removal is reported as stuck. It needs a recovery point, a turn of the cleaner, and one pass.
+	// slowRemoval is how long a removal may take before it is reported as stuck. A removal has to wait for a recovery
+	// point, for the cleaner to choose the log, and for one pass.
 	slowRemoval = 30 * time.Minute
 )
 
-// errUnreconcilable means that a replica has records that cannot be compared. Removing only later values would even uncover them.
+// errUnreconcilable means that a replica has records below the source's log start offset, which cannot be compared.
+// Removing only the later values of their keys would make those older values current again.
 var errUnreconcilable = errors.New("tombstones may be missing for records that the source has deleted, and the topic has its own retention here")
 
 // Reconciliation is the progress of one replica.
 type Reconciliation struct {
 	Partition model.Partition
-	// Attempt is [metadata.MirrorPartition.Reconciliation].
+	// Attempt identifies the reconciliation; see [metadata.MirrorPartition.Reconciliation].
 	Attempt int64
 	Done    bool   `json:",omitempty"`
 	Error   string `json:",omitempty"`
@@ -44,7 +48,7 @@ type Reconciliation struct {
 	Failed bool `json:",omitempty"`
 }
 
-// Reconciliations responds to the active controller.
+// Reconciliations returns the progress of this broker's reconciliations for a mirror. The active controller polls it.
 func (m *Manager) Reconciliations(mirror string) (all []Reconciliation) {
 	if l := (*m.links.Load())[mirror]; l != nil {
 		for _, j := range *l.jobs.Load() {
@@ -61,17 +65,17 @@ type job struct {
 	replaced atomic.Bool
 
 	replica *partition.Partition
-	// next and end are the part of the source's log that is left to scan.
+	// next and end bound the part of the source's log that is left to scan.
 	next, end model.Offset
 	gaps      commitlog.OffsetRanges
-	// sourceEnd is past the records that have superseded those in the gaps.
+	// sourceEnd is an end offset of the source. The records that superseded those in the gaps lie below it.
 	sourceEnd model.Offset
 	removal   *partition.Removal
 	removalAt time.Time
 }
 
-// applyJobs starts and ends jobs according to new metadata. A replica that leaves the ISR starts over, because it may be
-// rebuilt from one that is not reconciled.
+// applyJobs starts and ends jobs according to new metadata. A replica that leaves the ISR starts its reconciliation
+// over, because it may be rebuilt from a replica that is not reconciled.
 func (l *link) applyJobs(topics []*metadata.MirrorTopic) {
 	before, after := *l.jobs.Load(), map[model.Partition]*job{}
 	for _, topic := range topics {
@@ -142,7 +146,7 @@ func (j *job) cancel() {
 	j.gaps, j.removal = nil, nil
 }
 
-// reconcile does what is possible now.
+// reconcile advances a job as far as it can without waiting, and reports whether the replica is reconciled.
 func (l *link) reconcile(ctx context.Context, id model.Partition, j *job) (done bool, _ error) {
 	replica, err := l.Replica(j.topic.ID, id)
 	if err != nil {
@@ -159,7 +163,8 @@ func (l *link) reconcile(ctx context.Context, id model.Partition, j *job) (done 
 	if j.removal != nil && j.removal.Done() {
 		j.cancel()
 	}
-	if j.removal == nil && (j.end == model.NoOffset || j.next < j.end) && len(j.gaps) < maxGaps {
+	hasMoreToScan := j.end == model.NoOffset || j.next < j.end
+	if j.removal == nil && hasMoreToScan && len(j.gaps) < maxGaps {
 		if err := l.scan(ctx, id, j); errors.Is(err, errUnreconcilable) {
 			return false, err
 		} else if err != nil {
@@ -242,7 +247,7 @@ func (j *job) addBatch(sieve *record.Sieve, b record.Batch) error {
 	return err
 }
 
-// add notes that the source's next records are those from one offset up to another.
+// add records that the source's next records have the offsets [from, end). Any offsets skipped before them are a gap.
 func (j *job) add(from, end model.Offset) {
 	if from > j.next {
 		j.gaps = append(j.gaps, commitlog.OffsetRange{From: j.next, End: from})
@@ -250,7 +255,8 @@ func (j *job) add(from, end model.Offset) {
 	j.next = max(j.next, end)
 }
 
-// beginRemoval waits until the replica has the newer values, so that a failover cannot leave a key without any.
+// beginRemoval asks the cleaner to remove the values in the job's gaps. It does nothing until the replica has the
+// source's newer values for those keys. Otherwise a failover could leave a key without any value.
 func (l *link) beginRemoval(ctx context.Context, id model.Partition, j *job) error {
 	if local, err := j.replica.LocalState(model.NoEpoch); err != nil || local.HighWatermark < j.sourceEnd {
 		return err

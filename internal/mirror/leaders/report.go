@@ -13,11 +13,12 @@ import (
 // Query asks a broker about the partitions of a mirror that it leads.
 type Query struct {
 	Mirror string
-	// Topics are the topics to report. Partitions with news for the metadata are reported in any case.
+	// Topics are the topics to report. A partition of another topic is reported too if the controller must store
+	// something about it; see hasNews.
 	Topics []string
 }
 
-// Report is a leader's account of one partition.
+// Report is a leader's report on one mirror partition.
 type Report struct {
 	mirror.PartitionStatus
 	Topic string
@@ -27,14 +28,15 @@ type Report struct {
 	Attempt    int `json:",omitempty"`
 	LastStable model.Offset
 	CurrentAt  time.Time
-	// Checked is [copystate.State.Checked], and Settled is [partition.MirrorProgress.Settled].
+	// Checked means that the log's end was compared with the source; see [copystate.State.Checked]. Settled means that
+	// the log is committed and no longer grows; see [partition.MirrorProgress.Settled].
 	Checked, Settled bool
-	// MissesTombstones and CaughtUp are those of [copystate.State].
+	// MissesTombstones and CaughtUp are copied from [copystate.State].
 	MissesTombstones, CaughtUp bool `json:",omitempty"`
 }
 
-// Poll responds to the active controller. It also seals the partitions that are due for it: the controller polls until
-// they are settled, so a failed attempt needs no retry loop here.
+// Poll returns the reports that the active controller asks for. It also seals the partitions of topics in the sealing
+// state. The controller polls until they are settled, so a failed attempt to seal needs no retry loop here.
 func (m *Manager) Poll(q Query) (reports []Report) {
 	l := (*m.links.Load())[q.Mirror]
 	if l == nil {
@@ -77,7 +79,8 @@ func (l *link) report(t *task, seal bool) Report {
 			Skipped: s.Skipped, MissedTombstones: t.stored().MissedTombstones,
 		},
 	}
-	if age := l.Now().Sub(s.CurrentAt); age > 4*pollInterval { // Even an idle partition is confirmed only once per poll.
+	if age := l.Now().Sub(s.CurrentAt); age > 4*pollInterval {
+		// Report no lag for a small age, because even an idle partition is confirmed as current only once per pollInterval.
 		r.LagSeconds = int64(age.Seconds())
 	}
 	if err != nil && !s.Failed {

@@ -27,7 +27,7 @@ type session struct {
 	// isRanked means that requests list all partitions by priority, without a session. rounds counts those requests.
 	isRanked bool
 	rounds   int
-	// defersBacklog means that such a request leaves out the partitions with a backlog.
+	// defersBacklog means that ranked requests leave out the partitions with a backlog.
 	defersBacklog bool
 }
 
@@ -37,8 +37,11 @@ func newSession() session {
 
 func (s *session) add(t *task) {
 	_, wasForgotten := s.forgotten[t.id]
-	// The source lists a partition that it already has only if it changes, but the new task needs a response.
-	if wasForgotten || s.tasks[t.id] != nil || t.route.topicID.IsZero() && s.version > mirror.LastFetchByName {
+	// Start a new session if the source's session may already have this partition. It would then list the partition only
+	// after a change, but the new task needs a response. A topic without an id also needs a new session, with an older
+	// Fetch version.
+	needsTopicNames := t.route.topicID.IsZero() && s.version > mirror.LastFetchByName
+	if wasForgotten || s.tasks[t.id] != nil || needsTopicNames {
 		s.epoch = 0
 	}
 	s.tasks[t.id], s.names[t.route.topicID], s.changed = t, t.id.Topic, append(s.changed, t)
@@ -69,7 +72,10 @@ func (s *session) request(maxBytes int32) wire.Request {
 	}
 	positions := map[string]int{}
 	for _, t := range s.changed {
-		if s.tasks[t.id] != t || s.epoch != 0 && t.sessionOffset == t.state.FetchOffset() {
+		if s.tasks[t.id] != t {
+			continue
+		}
+		if isUnchanged := s.epoch != 0 && t.sessionOffset == t.state.FetchOffset(); isUnchanged {
 			continue
 		}
 		if at, ok := positions[t.id.Topic]; !ok || s.isRanked && at != len(q.Topics)-1 {
@@ -90,8 +96,8 @@ func (s *session) request(maxBytes int32) wire.Request {
 	return wire.UpTo{Request: q, Version: s.version}
 }
 
-// restart prepares a full request. A source without room for a session gets only those, and the random order of the map
-// then keeps it from starving a partition.
+// restart prepares a full request, which begins a new session. If the source has no room for a session, every request is
+// a full one. The map's random order then keeps any partition from being starved.
 func (s *session) restart() {
 	clear(s.forgotten)
 	s.changed, s.version = slices.AppendSeq(s.changed[:0], maps.Values(s.tasks)), math.MaxInt16
@@ -100,7 +106,8 @@ func (s *session) restart() {
 	}
 }
 
-// advance applies a response, and reports whether it describes the partitions.
+// advance updates the session's id and epoch from a response. It reports whether the response reflects the state of the
+// partitions, which a failed or throttled one may not.
 func (s *session) advance(r *wire.FetchResponse) bool {
 	if s.id = r.SessionID; r.ErrorCode != 0 || s.id == 0 {
 		s.epoch = 0

@@ -19,7 +19,7 @@ type task struct {
 	id        model.Partition
 	epoch     model.Epoch
 	topic     atomic.Pointer[metadata.MirrorTopic]
-	partition atomic.Pointer[metadata.MirrorPartition] // It is decoded from topic.
+	partition atomic.Pointer[metadata.MirrorPartition] // The partition's stored state, decoded from topic.
 	// replaced tells the owner to drop the task. moved tells a fetcher that the source has a new leader.
 	replaced, moved atomic.Bool
 
@@ -28,14 +28,16 @@ type task struct {
 	route   route
 	// sessionOffset is the fetch offset that the source's session has, or NoOffset.
 	sessionOffset model.Offset
-	// followedStart is the source's log start offset that the local log has applied.
+	// followedStart is the source's log start offset as of the last time that the local log followed it.
 	followedStart model.Offset
-	// timeLeft orders the tasks of a request, and caughtUpAt is when the log last had all of the source's records.
+	// timeLeft estimates when the source deletes the task's next record, and orders the tasks of a request. caughtUpAt
+	// is when the log last had all of the source's records.
 	timeLeft   time.Duration
 	caughtUpAt time.Time
 	// hasBacklog means that the task is behind, and has not caught up lately.
 	hasBacklog bool
-	// lastFetch and transactionsSeenAt say when the source had the open transactions, which are named by their first offset.
+	// lastFetch and transactionsSeenAt record when the source was last known to have a batch of each open transaction.
+	// Transactions are identified by their first offset. See findOrphans.
 	lastFetch          fetchPosition
 	transactionsSeenAt map[model.Offset]time.Time
 
@@ -55,7 +57,7 @@ type route struct {
 	epoch   model.Epoch
 }
 
-// newTask returns the task for a partition, which succeeds old unless that is nil.
+// newTask returns a new task for a partition. old is the task that it replaces, or nil.
 func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 	t := &task{id: model.Partition{Topic: topic.Name, Index: int32(index)}, epoch: topic.Partitions[index].LeaderEpoch}
 	stored := topic.Partition(index)
@@ -63,14 +65,14 @@ func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
 	t.state.Skipped = stored.Skipped
 	if old != nil && old.topic.Load().ID == topic.ID {
 		was := old.snapshot()
-		t.state.SourceEnd = was.SourceEnd // A failover reports the last known lag.
+		t.state.SourceEnd = was.SourceEnd // Keep the source's last known end offset, so that a failover can report the lag.
 		if was.Skipped.End > stored.Skipped.End {
 			t.state.Skipped = was.Skipped
 		}
 		if was.Failed && old.topic.Load().Attempt == topic.Attempt {
 			t.state.Fail(was.Error)
 		}
-		if old.epoch == t.epoch { // In another epoch the log may have been truncated.
+		if old.epoch == t.epoch { // Keep CurrentAt only within one leader epoch, because the log may have been truncated in another.
 			t.state.CurrentAt = was.CurrentAt
 		}
 	}
@@ -109,18 +111,20 @@ func (t *task) setTopic(topic *metadata.MirrorTopic) {
 	t.topic.Store(topic)
 }
 
-// willReconcile is [copystate.Rules.WillReconcile]. A reconciliation that has begun does not cover later gaps.
+// willReconcile reports whether a reconciliation is recorded but has not begun; see [copystate.Rules.WillReconcile]. One
+// that has begun would not cover the gaps that are copied later.
 func (t *task) willReconcile() bool {
 	p := t.stored()
 	return p.MissedTombstones && p.Reconciliation == 0
 }
 
-// rules returns all but [copystate.Rules.Orphaned].
+// rules returns the task's [copystate.Rules], except for Orphaned, which the caller fills in.
 func (t *task) rules(now time.Time) (r copystate.Rules) {
 	topic, local := t.topic.Load(), t.replica.Config()
 	r.DeleteRetention, r.Compacted = topic.DeleteRetention()
 	r.CompactedHere, r.FollowsStart = local.Compact, local.Mirror.FollowsLogStart
-	r.SameTopic = topic.SourceID != "" && !t.route.topicID.IsZero() // The router has compared them.
+	// If both ids are known, the router has already checked that they are equal.
+	r.SameTopic = topic.SourceID != "" && !t.route.topicID.IsZero()
 	r.WillReconcile = t.state.IsOverdue(now, r) && t.willReconcile()
 	if !t.state.Checked {
 		r.Open = t.replica.OpenTransactions()
@@ -128,7 +132,8 @@ func (t *task) rules(now time.Time) (r copystate.Rules) {
 	return r
 }
 
-// apply appends what the state accepts of a response. It returns an error only if the local replica fails.
+// apply passes a response to the task's state machine, and appends the batches that it accepts. It returns an error only
+// if the local replica fails.
 func (t *task) apply(r copystate.Response, rules copystate.Rules, now time.Time) (err error) {
 	var last record.Batch
 	if !t.state.Checked {
@@ -183,8 +188,8 @@ func batchAt(replica *partition.Partition, from, end model.Offset) (record.Batch
 	return first, err
 }
 
-// followStart deletes what the source has deleted. An unverified source may be another log, so it deletes nothing until
-// the source moves its log start offset again.
+// followStart raises the local log start offset to the source's. If the logs could not be compared (Unverified), the
+// source may have a different log. followStart then deletes nothing until the source moves its log start offset again.
 func (t *task) followStart() {
 	s := &t.state
 	if s.Checked && s.Unverified && t.followedStart == model.NoOffset {

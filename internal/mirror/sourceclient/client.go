@@ -45,7 +45,7 @@ type Client struct {
 func New(m *metadata.Mirror, credentials []byte, dial Dial) (*Client, error) {
 	c := &Client{options: conn.Options{Dial: dial}, clusterID: m.SourceCluster, addresses: m.Source, credentials: credentials}
 	var settings clientconfig.Portable
-	if json.Unmarshal(credentials, &settings) != nil { // The decoder's error could quote a password.
+	if json.Unmarshal(credentials, &settings) != nil { // Do not return the decoder's error, because it could quote a password.
 		return nil, errors.New("the source's credentials cannot be decoded")
 	}
 	if err := settings.Apply(&c.options); err != nil {
@@ -56,15 +56,16 @@ func New(m *metadata.Mirror, credentials []byte, dial Dial) (*Client, error) {
 		if c.clusterID == "" {
 			return conn.New(address, c.options)
 		}
-		// The wrapper hides ExpectBroker. The map would otherwise stay with the first cluster that it reaches.
+		// The wrapper hides the connection's ExpectBroker method. Otherwise the cluster map would stay bound to the
+		// first cluster that it reaches.
 		return struct{ cluster.Conn }{c.connect(address, c.options)}
 	})
 	c.Admin = admin.New(c.brokers)
 	return c, nil
 }
 
-// Stored returns a client with a mirror's stored credentials. If this node lacks their key, the client says so at each
-// request, so that the mirror can still be described, failed over and deleted.
+// Stored returns a client with a mirror's stored credentials. If this node lacks their key, Stored still succeeds and
+// each request fails instead, so that the mirror can still be described, failed over and deleted.
 func Stored(image *metadata.Image, m *metadata.Mirror, keys *keyring.Ring, dial Dial) (*Client, error) {
 	credentials, keyErr := keys.Credentials(image, m)
 	usable := credentials
@@ -91,12 +92,13 @@ func (c *Client) OpenForFetching(address string) *conn.Conn {
 	return c.connect(address, o)
 }
 
-// Serves reports whether a Stored client has the addresses and credentials that an image has for the mirror, which may be nil.
+// Serves reports whether a client from Stored is still up to date: it has the addresses and credentials that the image
+// has for mirror m. m may be nil.
 func (c *Client) Serves(image *metadata.Image, m *metadata.Mirror) bool {
 	if m == nil || c.clusterID != m.SourceCluster || !slices.Equal(c.addresses, m.Source) {
 		return false
 	}
-	credentials, _ := c.keys.Credentials(image, m) // Without the key they are nil, as in Stored.
+	credentials, _ := c.keys.Credentials(image, m) // If the key is missing, the credentials are nil, as they are in Stored.
 	return bytes.Equal(c.credentials, credentials)
 }
 
@@ -119,7 +121,8 @@ type Topic struct {
 // IDText returns the topic id, or "" if the source has none.
 func (t *Topic) IDText() string { return phrase.If(!t.ID.IsZero(), t.ID.String()) }
 
-// Replaces reports whether t is known to be another topic than the one that was mirrored under its name.
+// Replaces reports whether t is known to have been recreated: its id differs from that of the source topic that was
+// mirrored under the same name.
 func (t *Topic) Replaces(mirrored *metadata.MirrorTopic) bool {
 	return mirrored.SourceID != "" && !t.ID.IsZero() && t.ID.String() != mirrored.SourceID
 }
@@ -146,7 +149,8 @@ func (c *Client) Metadata(ctx context.Context, names []string) (*Metadata, error
 	return m, nil
 }
 
-// Unreadable returns those of the topics on which the client lacks READ. Any broker checks that before leadership.
+// Unreadable returns those of the given topics on which the client lacks READ. It sends one Fetch to any broker, because
+// brokers check authorization before leadership.
 func (c *Client) Unreadable(ctx context.Context, topics []string) (denied []string, _ error) {
 	q := wire.NewFetchRequest()
 	for _, name := range topics {
