@@ -43,27 +43,26 @@ func TestPageCacheOfARealFile(t *testing.T) {
 
 func TestReadFromTheDiskChangesTheVersion(t *testing.T) {
 	const size = 1 << 20
-	defer func(real func() bool) { hasCachestat = real }(hasCachestat)
-	for _, probe := range []func() bool{hasCachestat, func() bool { return false }} {
-		hasCachestat = probe
-		name := filepath.Join(t.TempDir(), "f")
-		if err := WriteFile(OS{}, name, make([]byte, size)); err != nil {
-			t.Fatal(err)
-		}
-		f, err := OS{}.Open(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		version, buf := f.Version(), make([]byte, size)
-		if _, err := f.ReadAt(buf, 0); err != nil || f.Version() != version {
-			t.Errorf("a read from the page cache changed the version (%v)", err)
-		}
-		f.Evict(0, size)
-		cached, known := f.Cached(0, size) // A tmpfs cannot evict.
-		if _, err := f.ReadAt(buf, 0); err != nil || known && cached == 0 && probe() && f.Version() == version {
-			t.Errorf("a read from the disk was not noticed (%v)", err)
-		}
+	name := filepath.Join(t.TempDir(), "f")
+	if err := WriteFile(OS{}, name, make([]byte, size)); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OS{}.Open(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	version, buf := f.Version(), make([]byte, size)
+	if _, err := f.ReadAt(buf, 0); err != nil || f.Version() != version {
+		t.Errorf("a read from the page cache changed the version (%v)", err)
+	}
+	if f.(osFile).readWithoutWaiting(buf, 0); f.Version() != version {
+		t.Error("a read from the page cache changed the version, as on a kernel without cachestat")
+	}
+	f.Evict(0, size)
+	cached, known := f.Cached(0, size) // A tmpfs cannot evict.
+	if _, err := f.ReadAt(buf, 0); err != nil || known && cached == 0 && f.Version() == version {
+		t.Errorf("a read from the disk was not noticed (%v)", err)
 	}
 }
 
