@@ -268,13 +268,13 @@ func (m *backgroundWorkModel) restart() {
 func (m *backgroundWorkModel) checkKeys() {
 	m.t.Helper()
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
-		sourceBusy := m.readKeys(p, x.Log().Start())
+		offsetsByKey := m.readKeys(p, x.Log().Start())
 		last := map[string]model.Offset{}
 		for i, kv := range m.appended[p] {
 			last[kv.key] = model.Offset(i)
 		}
 		for key, o := range last {
-			offsets := sourceBusy[key]
+			offsets := offsetsByKey[key]
 			has := len(offsets) > 0 && offsets[len(offsets)-1] == o
 			switch isDeleted := m.appended[p][o].value == ""; {
 			case o < x.Log().Start():
@@ -292,7 +292,7 @@ func (m *backgroundWorkModel) checkKeys() {
 
 // readKeys returns the offsets of each key, and checks that each record is the one that was appended there.
 func (m *backgroundWorkModel) readKeys(p model.Partition, start model.Offset) map[string][]model.Offset {
-	sourceBusy := map[string][]model.Offset{}
+	offsetsByKey := map[string][]model.Offset{}
 	err := m.mustPartition(p.Topic, p.Index).Log().Scan(start, func(b record.Batch) error {
 		for r, err := range b.Records(1 << 20) {
 			if err != nil {
@@ -301,14 +301,14 @@ func (m *backgroundWorkModel) readKeys(p model.Partition, start model.Offset) ma
 			if kv := (keyValue{string(r.Key), string(r.Value)}); r.Offset < start || m.appended[p][r.Offset] != kv {
 				return fmt.Errorf("at %d: %v, was %v", r.Offset, kv, m.appended[p][r.Offset])
 			}
-			sourceBusy[string(r.Key)] = append(sourceBusy[string(r.Key)], r.Offset)
+			offsetsByKey[string(r.Key)] = append(offsetsByKey[string(r.Key)], r.Offset)
 		}
 		return nil
 	})
 	if err != nil {
 		m.t.Fatalf("%s: %v", p, err)
 	}
-	return sourceBusy
+	return offsetsByKey
 }
 
 // settle completes all moves and compaction, and checks that no key remains twice.

@@ -233,8 +233,8 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 // as -stray.
 func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 	kind := datadir.Stray
-	for _, x := range []struct{ here, sourceBusy *disk }{{best.disk, f.disk}, {f.disk, best.disk}} {
-		if from, moved, err := x.here.dir.MovedFrom(p); err == nil && moved && from == x.sourceBusy.id() {
+	for _, x := range []struct{ here, other *disk }{{best.disk, f.disk}, {f.disk, best.disk}} {
+		if from, moved, err := x.here.dir.MovedFrom(p); err == nil && moved && from == x.other.id() {
 			kind = datadir.Deleted
 		}
 	}

@@ -220,14 +220,14 @@ func (m *recoveryPoints) set(p model.Partition, point commitlog.RecoveryPoint) {
 
 // write makes the recovery points durable. It holds a lock during the I/O so that an older set cannot overwrite a
 // newer one.
-func (m *recoveryPoints) write(recoveryPoints bool) error {
+func (m *recoveryPoints) write(forKafka bool) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	m.mu.Lock()
 	newest := maps.Clone(m.mu.newest)
 	forgotten := slices.Collect(maps.Keys(m.mu.forgotten))
 	m.mu.Unlock()
-	if err := m.disk.dir.WriteRecoveryPoints(newest, recoveryPoints); err != nil {
+	if err := m.disk.dir.WriteRecoveryPoints(newest, forKafka); err != nil {
 		return err
 	}
 	// Notify the logs only now that the file is durable. They delete the snapshots that earlier recovery points need,
