@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -24,8 +23,9 @@ const maxAssessedTopics = 5000
 // clusterStatus is what the overview and the cluster's pages show.
 type clusterStatus struct {
 	*health.Cluster
-	Topics int
-	Rows   []nodeRow
+	// Topics is what the topic list shows by default, and InternalTopics is the rest.
+	Topics, InternalTopics int
+	Rows                   []nodeRow
 	// IsComplete is false if the caller may not describe the cluster, and so sees only metadata.
 	IsComplete bool
 }
@@ -48,7 +48,14 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 	} else if err == nil {
 		r.warn("The state of the balancer is unknown", h.ReadGoals(r.ctx, r.caller.Cluster()))
 	}
-	s := &clusterStatus{Cluster: h, Topics: len(meta.Topics), IsComplete: err == nil}
+	s := &clusterStatus{Cluster: h, IsComplete: err == nil}
+	for _, t := range meta.Topics {
+		if t.Name != nil && isInternalTopic(*t.Name, t.IsInternal) {
+			s.InternalTopics++
+		} else {
+			s.Topics++
+		}
+	}
 	if err != nil {
 		if s.Cluster = health.FromMetadata(meta); !errors.Is(err, wire.ClusterAuthorizationFailed) {
 			r.warn("The state of the controller quorum is unknown", err)
@@ -59,7 +66,7 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 		disks = r.disks(nil)
 	}
 	for _, n := range slices.Concat(s.Nodes, s.Controllers) {
-		row := nodeRow{Node: n, Status: strings.Replace(n.State(time.Now()), "away", "down", 1), Tone: "warn", IsController: n.ID == s.Controller, Disks: disks[n.ID]}
+		row := nodeRow{Node: n, Status: n.State(time.Now()), Tone: "warn", IsController: n.ID == s.Controller, Disks: disks[n.ID]}
 		if n.Fenced {
 			row.Tone = "bad"
 		} else if row.Status == "up" {

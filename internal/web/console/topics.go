@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
@@ -26,10 +27,22 @@ type topicSummary struct {
 	cluster.Topic
 	ReplicationFactor, Offline, UnderReplicated int
 	Records, Bytes, RemoteBytes                 int64
+	// RecentRecords counts the records of the last throughputWindow, or is -1.
+	RecentRecords int64
+	// CleanupPolicy and Retention are empty if the caller may not describe the topic's settings.
+	CleanupPolicy, Retention string
+}
+
+// IsInternal reports whether the topic list hides the topic by default.
+func (s *topicSummary) IsInternal() bool { return isInternalTopic(s.Name, s.Internal) }
+
+// isInternalTopic is the one definition that all counts of topics use. Metadata does not flag the registry's topic.
+func isInternalTopic(name string, isFlagged bool) bool {
+	return isFlagged || name == controller.SchemasTopic
 }
 
 func summarize(t cluster.Topic) *topicSummary {
-	s := &topicSummary{Topic: t, Records: -1, Bytes: -1}
+	s := &topicSummary{Topic: t, Records: -1, Bytes: -1, RecentRecords: -1}
 	for _, p := range t.Partitions {
 		if s.ReplicationFactor == 0 || len(p.Replicas) < s.ReplicationFactor { // Use the smallest replica count, because a reassignment adds replicas temporarily.
 			s.ReplicationFactor = len(p.Replicas)
@@ -98,6 +111,15 @@ const (
 type topicsPage struct {
 	listing[*topicSummary]
 	Sort string
+	// Listed counts the topics on all pages, and Hidden the internal topics that are left out.
+	Listed, Hidden topicCount
+}
+
+type topicCount struct{ Topics, Partitions int }
+
+func (c *topicCount) add(s *topicSummary) {
+	c.Topics++
+	c.Partitions += len(s.Partitions)
 }
 
 // HasRemote reports whether a topic on the page has records in remote storage.
@@ -120,10 +142,14 @@ func (r *request) showTopics() error {
 	if measuring.Wait(); err != nil {
 		return err
 	}
+	page := topicsPage{Sort: order}
 	var rows []*topicSummary
 	for _, t := range filter(r, topics, func(t cluster.Topic) string { return t.Name }) {
-		s := summarize(t)
-		if show == "all" || show == "user" && !t.Internal && t.Name != "_schemas" || show == "unhealthy" && s.Offline+s.UnderReplicated > 0 {
+		switch s := summarize(t); {
+		case show == "user" && s.IsInternal():
+			page.Hidden.add(s)
+		case show != "unhealthy" || s.Offline+s.UnderReplicated > 0:
+			page.Listed.add(s)
 			rows = append(rows, s)
 		}
 	}
@@ -134,11 +160,12 @@ func (r *request) showTopics() error {
 		addSizes(rows, sizes)
 		sortDescending(rows, func(s *topicSummary) int64 { return s.Bytes })
 	}
-	page := topicsPage{paginate(r, rows), order}
+	page.listing = paginate(r, rows)
 	if _, partitions := indexTopics(page.Rows); order != "size" && len(partitions) > 0 {
 		addSizes(page.Rows, r.disks(partitions))
 	}
 	r.addRecordCounts(page.Rows)
+	r.addRetention(page.Rows)
 	return r.show("topics", "Topics", page)
 }
 
@@ -168,11 +195,13 @@ func addSizes(rows []*topicSummary, disks map[model.NodeID][]disk) {
 func (r *request) addRecordCounts(rows []*topicSummary) {
 	byName, partitions := indexTopics(rows)
 	starts := r.offsets(admin.EarliestTimestamp, partitions)
-	for p, end := range r.offsets(admin.LatestTimestamp, partitions) {
+	ends := r.offsets(admin.LatestTimestamp, partitions)
+	for p, end := range ends {
 		if start, ok := starts[p]; ok {
 			byName[p.Topic].Records = max(byName[p.Topic].Records, 0) + int64(end-start)
 		}
 	}
+	r.addRecentRecords(byName, ends)
 }
 
 func (r *request) showNewTopic() error { return r.showForm("new-topic", "New topic", nil) }
