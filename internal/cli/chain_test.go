@@ -128,5 +128,5 @@ func TestConfiguredChains(t *testing.T) {
 	f("late   1      n     -", "chain", "list")
 	f("deleted; its topics stay", "chain", "delete", "early")
 	f("deleted; its topics stay", "chain", "delete", "late")
-	f("CHAIN  NODES  FROM  BEFORE  TOPICS  PARTITIONS  ELSEWHERE\n", "chain", "list")
+	f("CHAIN  NODES  FROM  BEFORE  TOPICS  PARTITIONS  ON OTHER NODES\n", "chain", "list")
 }

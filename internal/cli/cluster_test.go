@@ -132,7 +132,7 @@ func TestDedicatedControllersAreShownAndRemoved(t *testing.T) {
 			}
 		}
 	}
-	expect(`3 nodes, controller 1\n\n.* ROLE\n1 .* up +leads .* controller\n2 .* up +- .* controller\n3 .* broker\n\n.*all is well`, "cluster", "status")
+	expect(`3 nodes, controller 1\n\n.* ROLE\n1 .* up +leader .* controller\n2 .* up +observer .* controller\n3 .* broker\n\n.*all is well`, "cluster", "status")
 	expect(`"controllers": ?\[\s*\{\s*"node": ?1,[^}]*"role": ?"controller"`, "cluster", "status", "--json")
 	expect(`node 1 is up`, "cluster", "remove", "1")
 	stop()

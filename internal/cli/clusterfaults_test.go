@@ -87,6 +87,9 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 	mustFail(t, at, "topic set-replication-factor missing -r 1", "UNKNOWN_TOPIC_OR_PARTITION")
 
 	stopNode(t, nodes[2], at)
+	if out := mustRun(t, at, "cluster status", "node 3 is down"); !regexp.MustCompile(`QUORUM +LAG +LEADERS +REPLICAS +OUT OF SYNC\n(.*\n){2}3 .* down +voter `).MatchString(out) {
+		t.Errorf("cluster status:\n%s", out)
+	}
 	mustFail(t, at, "cluster health", "cluster is not healthy")
 	mustFail(t, at, "cluster health --without 2", "node 2 cannot be stopped now")
 	mustFail(t, at, "doctor", "the node at "+nodes[2].Address()+" is down")
@@ -94,6 +97,40 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 	awaitReplicas(`1 +\d+ +\[1 2\]`) // The replica outside the ISR was removed.
 	mustFail(t, at, "partition move letters -p 0 --to 1,3", "node 3 cannot take a replica")
 	mustRun(t, at, "consume letters -o :end", "one\n")
+}
+
+func TestRaiseReplicationFactorOfAllTopics(t *testing.T) {
+	t.Parallel()
+	nodes := barnabastest.Cluster(t, 3)
+	at := nodes[0].Address()
+	const raise, minISR = "topic set-replication-factor --all ", "config describe topic single min.insync.replicas --json"
+	mustRun(t, at, "topic create single -p 2 -r 1")
+	mustRun(t, at, "topic create own -r 1 -c min.insync.replicas=1")
+	mustRun(t, at, "topic create triple -r 3")
+	mustRun(t, at, "chain create x --nodes 2 --to b")
+	mustRun(t, at, "topic create apple")
+	produceLines(t, at, "single", "one\n")
+	mustFail(t, at, raise+"single -r 3", "either topics or --all")
+	mustFail(t, at, "topic set-replication-factor -r 3", "either topics or --all")
+	mustFail(t, at, raise+"-r 1", "want 2 or more")
+	mustFail(t, at, raise+"-r 4", "needs as many nodes")
+	mustRun(t, at, raise+"-r 3 --dry-run", "single", "own")
+	if out := mustRun(t, at, raise+"-r 2", "single", "own"); strings.Contains(out, "triple") || strings.Contains(out, "apple") {
+		t.Errorf("a topic with more replicas, or one of a chain, has changed:\n%s", out)
+	}
+	mustRun(t, at, minISR, `"value":"1"`)
+	mustRun(t, at, raise+"-r 3 --throttle 10MB", "set min.insync.replicas=2 on 1 topic\n")
+	mustRun(t, at, minISR, `"value":"2"`)
+	mustRun(t, at, "config describe topic own min.insync.replicas --json", `"value":"1"`)
+	mustRun(t, at, raise+"-r 3", "already")
+
+	// An offline partition fails the command, but does not hold up the others.
+	mustRun(t, at, "topic create online offline -r 1")
+	mustRun(t, at, "partition move online -p 0 --to 1")
+	mustRun(t, at, "partition move offline -p 0 --to 3")
+	stopNode(t, nodes[2], at)
+	mustFail(t, at, raise+"-r 2", "cannot add replicas to 1 partition without a leader (offline-0)")
+	mustRun(t, at, "topic describe online", "[1 2]")
 }
 
 // The new controller does not list the fourth node as an observer until that node has fetched from it.
@@ -120,6 +157,7 @@ func TestLoweringRedundancyWarns(t *testing.T) {
 	}
 	mustRun(t, at, "chain shrink x --nodes 2 --yes", "from 2 to 1 for 2 partitions of topic apple")
 	mustRun(t, at, "cluster drain 3 --fewer-copies", "warning: this lowers the replication factor from 3 to 2 for 2 partitions of topic zebra")
+	mustRun(t, at, "cluster drain 3 --lower-replication-factor", "node 3 has no replicas")
 	mustRun(t, at, "cluster drain 3 --end")
 	mustRun(t, at, "topic create single -p 6 --replicas 1")
 	stopNode(t, nodes[2], at)

@@ -27,7 +27,7 @@ func TestAdviceForUnreachableBroker(t *testing.T) {
 		}
 	}
 	closed := testport.Reserve(t)
-	advice := "no broker answers at " + closed + `: start one with "barnabas serve", or give its address with -b`
+	advice := "no broker responds at " + closed + `: start one with "barnabas serve", or give its address with -b`
 	f(advice, "topic", "list", "-b", closed)
 	f(advice, "consume", "letters", "-b", closed, "--timeout", "2s")
 
@@ -37,6 +37,6 @@ func TestAdviceForUnreachableBroker(t *testing.T) {
 	if err := os.WriteFile(file, []byte("one\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	f(closed+" does not answer; a broker advertises this address", "produce", "letters", "-b", address, "--file", file, "--timeout", "2s")
-	f(closed+" does not answer; a broker advertises this address", "topic", "create", "letters", "-b", address, "--timeout", "2s")
+	f(closed+" does not respond; a broker advertises this address", "produce", "letters", "-b", address, "--file", file, "--timeout", "2s")
+	f(closed+" does not respond; a broker advertises this address", "topic", "create", "letters", "-b", address, "--timeout", "2s")
 }

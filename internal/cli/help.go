@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
@@ -9,8 +10,38 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 )
+
+// rootFooter ends the help of the root command.
+const rootFooter = `kpax's "rollback" and the common commands and flags of rpk, kcat and Kafka's scripts work too.
+Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage error; 130 interrupted.
+`
+
+// usageWithSections returns a usage function that lists the commands of a section by importance. Cobra would sort them by
+// name. Commands without sections keep the standard usage.
+func usageWithSections(standard func(*cobra.Command) error) func(*cobra.Command) error {
+	return func(cmd *cobra.Command) error {
+		if len(cmd.Groups()) == 0 {
+			return standard(cmd)
+		}
+		var text strings.Builder
+		fmt.Fprintf(&text, "Usage:\n  %s [command]\n\nExamples:\n%s\n", cmd.CommandPath(), cmd.Example)
+		for _, section := range cmd.Groups() {
+			fmt.Fprintf(&text, "\n%s\n", section.Title)
+			for _, c := range cmdline.SectionCommands(cmd, section) {
+				fmt.Fprintf(&text, "  %-*s %s\n", c.NamePadding(), c.Name(), c.Short)
+			}
+		}
+		fmt.Fprintf(&text, "\nFlags:\n%s\nUse \"%s [command] --help\" for more information about a command.\n", cmd.LocalFlags().FlagUsages(), cmd.CommandPath())
+		if !cmd.HasParent() {
+			text.WriteString(rootFooter)
+		}
+		_, err := io.WriteString(cmd.OutOrStderr(), text.String())
+		return err
+	}
+}
 
 // fitHelp wraps help to the terminal width. Piped output is unchanged.
 func fitHelp(root *cobra.Command) {

@@ -82,11 +82,7 @@ var explainedAt = map[string]string{
 	"mirror create":       "[Create a mirror](operating/mirroring.md#create-a-mirror)",
 	"mirror promote":      "[Switch the clients](operating/mirroring.md#switch-the-clients)",
 	"serve":               "[Configuration](configuration.md)",
-	"topic produce":       "[produce](#barnabas-produce)",
 }
-
-// flagsFrom names the commands that have the flags of a top-level command.
-var flagsFrom = map[string]string{"topic consume": "consume", "topic produce": "produce"}
 
 type reference struct{ strings.Builder }
 
@@ -123,9 +119,6 @@ func (r *reference) addUsage(cmd *cobra.Command, repeated *pflag.FlagSet) {
 			usage += " [--" + f.Name + "]"
 		}
 	}
-	if other := flagsFrom[nameOf(cmd)]; other != "" {
-		usage += " [the flags of barnabas " + other + "]"
-	}
 	if text := strings.TrimPrefix(usage+"\n", cmd.CommandPath()+"\n") + own.FlagUsages(); text != "" {
 		fmt.Fprintf(r, "\n```\n%s```\n", text)
 	}
@@ -133,7 +126,7 @@ func (r *reference) addUsage(cmd *cobra.Command, repeated *pflag.FlagSet) {
 
 // runnable returns the commands below and including cmd that do more than print their help.
 func runnable(cmd *cobra.Command) (commands []*cobra.Command) {
-	if !cmd.IsAvailableCommand() {
+	if !cmd.IsAvailableCommand() && nameOf(cmd) != "rollback" { // kpax's commands are documented even if help does not list them.
 		return nil
 	}
 	if !cmd.HasSubCommands() || slices.Contains([]string{"cluster features", "cluster voters"}, nameOf(cmd)) {
@@ -176,13 +169,9 @@ func hasFlag(set *pflag.FlagSet, f *pflag.Flag) bool {
 	return other != nil && meaning(other) == meaning(f)
 }
 
-// flagsOf returns the flags in a command's help, except for the connection flags and those of flagsFrom.
+// flagsOf returns the flags in a command's help, except for the connection flags.
 func flagsOf(cmd *cobra.Command) (flags []*pflag.Flag) {
 	omitted := connectionFlags()
-	if name := flagsFrom[nameOf(cmd)]; name != "" {
-		other, _, _ := cmd.Root().Find([]string{name})
-		omitted = other.LocalFlags()
-	}
 	for _, set := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
 		set.VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden && f.Name != "help" && !hasFlag(omitted, f) {

@@ -84,13 +84,11 @@ func NewRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "barnabas",
 		Short: "A Kafka-compatible streaming log",
-		Long: `Barnabas is a streaming log in one binary that speaks Kafka's protocol.
-
-Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage error;
-130 interrupted.`,
-		Example: `  barnabas serve
-  echo "hello, K." | barnabas produce letters
-  barnabas consume letters --from-beginning -n 1`,
+		Long:  "Barnabas is a streaming log in one binary that speaks Kafka's protocol.",
+		Example: `  barnabas serve                                # run a broker on 127.0.0.1:9092
+  echo "hello, K." | barnabas produce letters   # in another terminal
+  barnabas consume letters --from-beginning
+  barnabas topic list -b HOST:9092              # any Kafka cluster`,
 		Version:       buildinfo.Read().String(),
 		Args:          cmdline.Args(cobra.NoArgs),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -101,29 +99,25 @@ Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage err
 	root.SetVersionTemplate("{{.Version}}\n")
 	addCommands(root)
 	hideEmptyDefaults(root)
+	root.SetUsageFunc(usageWithSections(root.UsageFunc()))
 	fitHelp(root)
 	return root
 }
 
-// addCommands adds the top-level commands, in the sections in which help lists them.
+// addCommands adds the top-level commands, in the order in which help lists them: what a newcomer needs comes first.
 func addCommands(root *cobra.Command) {
-	section := func(title string, commands ...*cobra.Command) {
-		root.AddGroup(&cobra.Group{ID: title, Title: title + " commands:"})
-		for _, c := range commands {
-			c.GroupID = title
-		}
-		root.AddCommand(commands...)
-	}
 	topic := topiccmd.New()
-	topic.AddCommand(recordcmd.NewProduce(), recordcmd.NewTopicConsume()) // rpk has produce and consume under "topic".
-	section("Server", servecmd.New(), servecmd.NewFormat(), servecmd.NewDev(), dafkacmd.New())
-	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
-	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta(), schemacmd.New())
-	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())
-	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), mirrorcmd.New(), configcmd.New(), applycmd.NewApply(), applycmd.NewExport())
+	for _, c := range []*cobra.Command{recordcmd.NewProduce(), recordcmd.NewTopicConsume()} {
+		c.Hidden = true // rpk has produce and consume under "topic".
+		topic.AddCommand(c)
+	}
+	section := func(title string, commands ...*cobra.Command) { cmdline.AddSection(root, title, commands...) }
+	section("Basic", servecmd.New(), topic, recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), groupcmd.New())
+	section("Cluster", clustercmd.New(), nodecmd.New(), configcmd.New(), partitioncmd.New(), mirrorcmd.New(), applycmd.NewApply(), applycmd.NewExport())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
-	section("Diagnostic", consolecmd.New(), topcmd.New(), doctorcmd.New(), logcmd.New(), benchcmd.New())
-	section("Other", newVersionCmd())
+	section("Diagnostic", doctorcmd.New(), topcmd.New(), consolecmd.New(), txncmd.New(), logcmd.New(), benchcmd.New())
+	section("Development", servecmd.NewDev(), schemacmd.New(), shellcmd.New(NewRoot), topiccmd.NewMeta(), topiccmd.NewOffset(), groupcmd.NewCoord())
+	section("Other", servecmd.NewFormat(), chaincmd.New(), dafkacmd.New(), groupcmd.NewRollback(), newVersionCmd())
 	root.SetHelpCommandGroupID("Other")
 	root.SetCompletionCommandGroupID("Other")
 }

@@ -145,7 +145,7 @@ func TestACLFlagsOfOtherTools(t *testing.T) {
 	mustRun(t, at, "acl --add --allow-principal User:pepi --producer --topic b --resource-pattern-type prefixed", "pepi may create topic b*")
 	mustRun(t, at, "acl create --deny-principal pepi --operation Alter --cluster", "pepi may not alter the cluster")
 	mustRun(t, at, "acl test pepi write topic bc", "allowed")
-	mustRun(t, at, "acl --remove --allow-principal pepi --operation write --topic b --resource-pattern-type prefixed --force", "no more: pepi may write")
+	mustRun(t, at, "acl --remove --allow-principal pepi --operation write --topic b --resource-pattern-type prefixed --force", "removed: pepi may write")
 	mustRun(t, at, "acl test pepi write topic bc", "denied")
 	mustFail(t, at, "acl delete --deny-principal olga --operation read --topic a", "no matching ACL")
 	mustFail(t, at, "acl create --operation read --topic a", "missing user")

@@ -185,3 +185,20 @@ func TestServeRejectsBadConfiguration(t *testing.T) {
 	f(1, "stop the process that uses the port, or choose another port (listeners)", "--data-dir", filepath.Join(dir, "new"), "--listen", address)
 	f(1, "stop the process that uses the port, or choose another port (http.listen)", "--data-dir", filepath.Join(dir, "new"), "--http", address)
 }
+
+// A log line names its logger. JSON lines also keep the field of earlier releases, because programs read them.
+func TestLogLinesNameTheirLogger(t *testing.T) {
+	for format, want := range map[string]string{
+		"text": "msg=started logger=replicas topic=letters\n",
+		"json": `"msg":"started","logger":"replicas","room":"replicas","topic":"letters"}` + "\n",
+	} {
+		var out bytes.Buffer
+		registry, err := loggers.New(servecmd.LogHandler(&out, &config.Broker{LogFormat: format}), "info")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if registry.Logger("replicas").With("topic", "letters").Info("started"); !strings.HasSuffix(out.String(), want) {
+			t.Errorf("%s: %q, want it to end with %q", format, &out, want)
+		}
+	}
+}

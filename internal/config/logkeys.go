@@ -13,7 +13,7 @@ func logLevels(name string, v value) (value, error) {
 			level = room
 		}
 		if _, err := oneOf(LogLevels()...)(name, value{typ: String, text: level}); err != nil || of && room == "" {
-			return v, invalid(name, e, "it must be one of "+strings.Join(LogLevels(), ", ")+", or room=level")
+			return v, invalid(name, e, "it must be one of "+strings.Join(LogLevels(), ", ")+", or logger=level")
 		}
 	}
 	return v, nil

@@ -304,7 +304,7 @@ func newChainListCmd(f *connect.Flags) *cobra.Command {
 			}
 			return f.Print(cmd.OutOrStdout(), all, func(out io.Writer) error {
 				w := output.NewTable(out)
-				fmt.Fprint(w, "CHAIN\tNODES\tFROM\tBEFORE\tTOPICS\tPARTITIONS\tELSEWHERE\n")
+				fmt.Fprint(w, "CHAIN\tNODES\tFROM\tBEFORE\tTOPICS\tPARTITIONS\tON OTHER NODES\n")
 				for _, r := range all {
 					var nodes []string
 					for _, n := range r.Nodes {

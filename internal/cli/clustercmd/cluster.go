@@ -19,7 +19,11 @@ func New() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newClusterStatusCmd(f), newClusterHealthCmd(f), newClusterSpreadCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f), newClusterMaintenanceCmd(f), newClusterRebalanceCmd(f), newClusterVotersCmd(f), newClusterRecoverCmd(f),
-		newClusterRestoreCmd(f), newClusterReclaimCmd(f), newClusterSecureCmd(f), newClusterKeyCmd(f), newClusterFeaturesCmd(f))
+	cmdline.AddSection(cmd, "Monitoring", newClusterStatusCmd(f), newClusterHealthCmd(f))
+	cmdline.AddSection(cmd, "Maintenance", newClusterRebalanceCmd(f), newClusterMaintenanceCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f),
+		newClusterVotersCmd(f), newClusterFeaturesCmd(f))
+	cmdline.AddSection(cmd, "Security", newClusterSecureCmd(f), newClusterKeyCmd(f))
+	cmdline.AddSection(cmd, "Disaster recovery", newClusterRecoverCmd(f), newClusterRestoreCmd(f), newClusterReclaimCmd(f))
+	cmd.AddCommand(newClusterSpreadCmd(f))
 	return cmd
 }

@@ -28,7 +28,7 @@ racks that have no replica of the partition. The node keeps serving until the ne
 until --end.
 
 A replica cannot move if every other node already has one, as with three nodes and replication factor 3. Such replicas stay,
-unless --fewer-copies removes them. If the command is interrupted, run it again to resume.`,
+unless --lower-replication-factor removes them. If the command is interrupted, run it again to resume.`,
 		Example: "  barnabas cluster drain 3\n  barnabas cluster drain 3 --end",
 	}, func(cmd *cobra.Command, id model.NodeID) error {
 		if end {
@@ -41,7 +41,8 @@ unless --fewer-copies removes them. If the command is interrupted, run it again 
 		}
 		return drain(cmd, f, id, dropReplicas, throttle)
 	})
-	cmd.Flags().BoolVar(&dropReplicas, "fewer-copies", false, "lower the replication factor where every other live node has a replica")
+	cmd.Flags().BoolVar(&dropReplicas, "lower-replication-factor", false, "remove the replicas that cannot move because every other live node has one")
+	cmdline.Alias(cmd.Flags(), "lower-replication-factor", "fewer-copies")
 	throttle.Add(cmd)
 	cmdline.AddYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&end, "end", false, "allow replicas on the node again")
@@ -76,7 +77,7 @@ func drain(cmd *cobra.Command, f *connect.Flags, id model.NodeID, dropReplicas b
 		if unchanged := r.Partitions > 0 && r.Stay+r.Hidden == r.Partitions; !unchanged {
 			err = f.Print(cmd.OutOrStdout(), r, func(out io.Writer) error { return printDrain(out, r) })
 		}
-		return cmp.Or(err, r.Incomplete("--fewer-copies"))
+		return cmp.Or(err, r.Incomplete("--lower-replication-factor"))
 	})
 }
 

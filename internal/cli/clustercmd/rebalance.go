@@ -120,7 +120,7 @@ func cancelReassignments(cmd *cobra.Command, f *connect.Flags) error {
 	if err != nil {
 		return err
 	}
-	return f.Printf(cmd, map[string]int{"cancelled": canceled}, "%s went back\n", phrase.Count(canceled, "partition"))
+	return f.Printf(cmd, map[string]int{"cancelled": canceled}, "canceled the reassignment of %s\n", phrase.Count(canceled, "partition"))
 }
 
 func printPlan(out io.Writer, r *reassign.RebalancePlan) error {
@@ -129,7 +129,7 @@ func printPlan(out io.Writer, r *reassign.RebalancePlan) error {
 		return err
 	}
 	w := output.NewTable(out)
-	fmt.Fprintln(w, "NODE\tRACK\tCOPIES\t\tLEADS\t\tBYTES\t")
+	fmt.Fprintln(w, "NODE\tRACK\tREPLICAS\t\tLEADERS\t\tBYTES\t")
 	for _, n := range r.Nodes {
 		rack := n.Rack
 		if rack == "" {

@@ -60,7 +60,7 @@ func (r *reclaimFlags) run(cmd *cobra.Command, f *connect.Flags) error {
 	} else if err != nil {
 		return err
 	}
-	effects := []string{fmt.Sprintf("cluster %s must be stopped for good: it loses the remote storage, and the records that it has uploaded",
+	effects := []string{fmt.Sprintf("cluster %s must be stopped permanently: it loses the remote storage, and the records that it has uploaded",
 		phrase.Printable(plan.From))}
 	for _, w := range plan.Warnings {
 		effects = append(effects, phrase.Printable(w))

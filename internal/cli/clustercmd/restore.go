@@ -227,11 +227,11 @@ func (r *restoreFlags) printNextSteps(out io.Writer, report *restore.Report) err
 		text.WriteString("  2. After the rehearsal, stop the node and delete its directory.\n")
 	default:
 		fmt.Fprintf(&text, "restored node %d of the new cluster %s in %s; next:\n", report.Node, report.Cluster, r.dir)
-		fmt.Fprintf(&text, "  1. Make sure that the old cluster %s is gone for good. The node takes its remote storage over.\n", phrase.Printable(report.PreviousCluster))
+		fmt.Fprintf(&text, "  1. Make sure that the old cluster %s is permanently stopped. The node takes over its remote storage.\n", phrase.Printable(report.PreviousCluster))
 		fmt.Fprintf(&text, "  2. Start the node with your other settings: barnabas serve --data-dir %s -o 'remote.storage.url=%s'\n", r.dir, r.from)
 		text.WriteString("  3. Restart the clients.\n")
 		if slices.ContainsFunc(report.Topics, func(t restore.TopicReport) bool { return t.PreviousReplicas > 1 }) {
-			text.WriteString("  4. Every partition has one replica. Add nodes with 'serve --join', and run 'barnabas cluster spread'.\n")
+			text.WriteString("  4. Every partition has one replica. Add nodes with 'serve --join', and run 'barnabas topic set-replication-factor --all -r 3'.\n")
 		}
 	}
 	_, err := io.WriteString(out, text.String())

@@ -33,9 +33,9 @@ func newClusterStatusCmd(f *connect.Flags) *cobra.Command {
 		Long: `Show the nodes, the metadata quorum, and offline or under-replicated partitions. The last lines say which loss of a node or rack
 the cluster would survive, which goals of the balancer are not met, and what is moving.
 
-VOTE is "leads" for the active controller, "yes" for the other voters, and "-" for observers. A majority of voters must be up. LAG
-is the number of metadata records that the node has not replicated yet. BEHIND is the number of the node's replicas that are not
-in the ISR.
+QUORUM is "leader" for the active controller, and otherwise "voter" or "observer". A majority of voters must be up. LAG is the
+number of metadata records that the node has not replicated yet. OUT OF SYNC is the number of the node's replicas that are not in
+the ISR.
 
 With chain replication, SOLO, HEAD, MIDDLE and TAIL count the partitions in which the node has that role. A replica is solo while
 no other replica is in sync. ROLE appears if the cluster has controller-only nodes.
@@ -154,22 +154,19 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 	if len(h.Controllers) > 0 {
 		roles += "\tROLE"
 	}
-	fmt.Fprintln(w, "NODE\tADDRESS\tRACK\tSTATE\tVOTE\tLAG\tLEADS\tCOPIES\tBEHIND"+roles)
+	fmt.Fprintln(w, "NODE\tADDRESS\tRACK\tSTATE\tQUORUM\tLAG\tLEADERS\tREPLICAS\tOUT OF SYNC"+roles)
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
-		state, vote, lag := n.State(time.Now()), "-", "-"
-		if n.Votes {
-			vote = "yes"
-		}
-		if n.ID == h.Controller {
-			vote = "leads"
+		state, quorum, lag := n.State(time.Now()), "-", "-"
+		if controlled || n.Votes { // Only the active controller knows all voters.
+			quorum = quorumRole(n.ID == h.Controller, n.Votes)
 		}
 		if !controlled && !n.Fenced {
-			state = "not known"
+			state = "unknown"
 		}
 		if n.Lag != nil {
 			lag = strconv.FormatInt(*n.Lag, 10)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.ID, n.Address, cmp.Or(n.Rack, "-"), state, vote, lag, n.Leads, n.Copies, n.Behind)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", n.ID, n.Address, cmp.Or(n.Rack, "-"), state, quorum, lag, n.Leads, n.Copies, n.Behind)
 		if c := cmp.Or(n.Chains, &health.Roles{}); chained {
 			fmt.Fprintf(w, "\t%d\t%d\t%d\t%d", c.Solo, c.Head, c.Middle, c.Tail)
 		}

@@ -50,6 +50,17 @@ possible only if more nodes are eligible than the quorum has voters.`,
 	return cmd
 }
 
+// quorumRole names a node's role in the metadata quorum.
+func quorumRole(isLeader, isVoter bool) string {
+	switch {
+	case isLeader:
+		return "leader"
+	case isVoter:
+		return "voter"
+	}
+	return "observer"
+}
+
 func printVoters(cmd *cobra.Command, f *connect.Flags) error {
 	quorum, err := connect.Query(cmd.Context(), f, voters.Describe)
 	if err != nil {
@@ -57,22 +68,16 @@ func printVoters(cmd *cobra.Command, f *connect.Flags) error {
 	}
 	return f.Print(cmd.OutOrStdout(), quorum.Members, func(out io.Writer) error {
 		w := output.NewTable(out)
-		fmt.Fprintln(w, "NODE\tRACK\tVOTE\tLAG\tDIRECTORY")
+		fmt.Fprintln(w, "NODE\tRACK\tQUORUM\tLAG\tDIRECTORY")
 		for _, v := range quorum.Members {
-			vote, lag, directory := "-", "-", "-"
-			switch {
-			case v.Leads:
-				vote = "leads"
-			case v.Votes:
-				vote = "yes"
-			}
+			lag, directory := "-", "-"
 			if v.Lag != nil {
 				lag = fmt.Sprint(*v.Lag)
 			}
 			if !v.Directory.IsZero() { // A standalone node has no directory id in the log.
 				directory = v.Directory.String()
 			}
-			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", v.Node, cmp.Or(v.Rack, "-"), vote, lag, directory)
+			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", v.Node, cmp.Or(v.Rack, "-"), quorumRole(v.Leads, v.Votes), lag, directory)
 		}
 		return w.Flush()
 	})

@@ -70,10 +70,10 @@ func (d *dialer) advise(address string) {
 	}
 	d.mu.notified[address] = true
 	if slices.Contains(d.bootstrap, address) {
-		fmt.Fprintf(d.notes, "barnabas: no broker answers at %s: start one with \"barnabas serve\", or give its address with -b\n", address)
+		fmt.Fprintf(d.notes, "barnabas: no broker responds at %s: start one with \"barnabas serve\", or give its address with -b\n", address)
 		return
 	}
-	fmt.Fprintf(d.notes, "barnabas: %s does not answer; a broker advertises this address (advertised.listeners): see \"barnabas doctor -b %s\"\n", address, d.bootstrap[0])
+	fmt.Fprintf(d.notes, "barnabas: %s does not respond; a broker advertises this address (advertised.listeners): see \"barnabas doctor -b %s\"\n", address, d.bootstrap[0])
 }
 
 // unreachableError is a failure to connect. PrintAdvice tells the user what to do about it.

@@ -76,7 +76,7 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	out := cmd.OutOrStdout()
 	err := f.Print(out, map[string]any{"findings": findings, "mustChange": changes}, findingsPrinter(findings, output.UsesColor(out)))
 	if err == nil && changes > 0 {
-		err = fmt.Errorf("%s to change", phrase.Count(changes, "thing"))
+		err = fmt.Errorf("%s to fix", phrase.Count(changes, "problem"))
 	}
 	return err
 }
@@ -91,7 +91,7 @@ func findingsPrinter(findings []doctor.Finding, coloured bool) func(io.Writer) e
 	return func(out io.Writer) error {
 		longest, width := 0, output.Width(out)
 		for _, x := range findings {
-			longest = max(longest, utf8.RuneCountInString(x.Check))
+			longest = max(longest, utf8.RuneCountInString(x.Title()))
 		}
 		below := strings.Repeat(" ", len("CHANGE  "))
 		between, indent := "  ", below+strings.Repeat(" ", longest+2)
@@ -99,7 +99,7 @@ func findingsPrinter(findings []doctor.Finding, coloured bool) func(io.Writer) e
 			between, indent, longest = "\n"+below, below, 0
 		}
 		for _, x := range findings {
-			fmt.Fprintf(out, "%s  %-*s%s%s\n", word[x.Level], longest, x.Check, between, output.Wrap(x.Found, indent, width))
+			fmt.Fprintf(out, "%s  %-*s%s%s\n", word[x.Level], longest, x.Title(), between, output.Wrap(x.Found, indent, width))
 			if x.Advice != "" {
 				fmt.Fprintf(out, "%s→ %s\n", indent, output.Wrap(x.Advice, indent+"  ", width))
 			}

@@ -121,7 +121,7 @@ func printOffsets(out io.Writer, offsets []groups.Offset) error {
 		return fmt.Sprint(n)
 	}
 	missed := missedColumn(slices.ContainsFunc(offsets, func(o groups.Offset) bool { return o.Missed > 0 }))
-	return output.WriteTable(out, "TOPIC\tPARTITION\tOFFSET\tEND\tLAG"+missed.cell("MISSED"), func(w io.Writer) {
+	return output.WriteTable(out, "TOPIC\tPARTITION\tOFFSET\tEND OFFSET\tLAG"+missed.cell("MISSED"), func(w io.Writer) {
 		for _, o := range offsets {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s%s\n", o.Topic, o.Partition, number(o.Offset), o.End, number(o.Lag), missed.cell(o.Missed))
 		}

@@ -56,6 +56,7 @@ that does not exist becomes a consumer group, or with --share a share group.`,
 	flags.StringVar(&f.time, "to-time", "", "reset to the first record at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
 	flags.Int64Var(&f.shift, "shift-by", 0, "shift by this many offsets, backward if negative")
 	flags.StringVar(&f.file, "from-file", "", "read the offsets from a file with lines topic,partition,offset; - is standard input")
+	flags.StringVar(&f.sourceGroup, "to-group", "", "reset to the committed offsets of this `group`")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
 	flags.BoolVar(&f.share, "share", false, "the group is a share group; needed only if it does not exist yet")
@@ -69,6 +70,7 @@ that does not exist becomes a consumer group, or with --share a share group.`,
 		return flags.Set("to-time", text)
 	})
 	cmdline.CompleteFlag(cmd, "topic", f.CompleteTopics)
+	cmdline.CompleteFlag(cmd, "to-group", f.CompleteGroups)
 	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
 		f.offsetSet, f.shifted = cmd.Flags().Changed("to-offset"), cmd.Flags().Changed("shift-by")
 		if err := f.check(); err != nil {
@@ -81,13 +83,13 @@ that does not exist becomes a consumer group, or with --share a share group.`,
 // check requires exactly one reset target.
 func (f *resetFlags) check() error {
 	n := 0
-	for _, set := range []bool{f.earliest, f.latest, f.offsetSet, f.shifted, f.time != "", f.file != ""} {
+	for _, set := range []bool{f.earliest, f.latest, f.offsetSet, f.shifted, f.time != "", f.file != "", f.sourceGroup != ""} {
 		if set {
 			n++
 		}
 	}
 	if n != 1 {
-		return usage.Errorf("missing target: want one of --to-earliest, --to-latest, --to-offset, --to-time, --shift-by, --from-file")
+		return usage.Errorf("missing target: want one of --to-earliest, --to-latest, --to-offset, --to-time, --shift-by, --from-file, --to-group")
 	}
 	return nil
 }
@@ -201,14 +203,15 @@ func (f *resetFlags) readFile(cmd *cobra.Command, group string) ([]groups.Offset
 }
 
 // NewRollback returns the rollback command, which mirrors the kpax command of that name. It resets a group's offsets
-// for one topic to a time.
+// for one topic to a time. Help lists only "group reset-offsets" for that task.
 func NewRollback() *cobra.Command {
 	f := &resetFlags{Flags: new(connect.Flags)}
 	var group string
 	cmd := &cobra.Command{
-		Use:   "rollback TOPIC",
-		Short: "Rewind a group's offsets for a topic to a point in time",
-		Long:  "Rewind a group's offsets for a topic to a point in time. The group must be empty: stop its consumers first.",
+		Use:    "rollback TOPIC",
+		Hidden: true,
+		Short:  "Rewind a group's offsets for a topic to a point in time",
+		Long:   `Rewind a group's offsets for a topic to a point in time. This is kpax's name for "group reset-offsets --topic --to-time".`,
 		Example: `  barnabas rollback orders --group payments --to-time 2026-11-20T08:00:00Z
   barnabas rollback orders --group payments --to-time -90m`,
 	}

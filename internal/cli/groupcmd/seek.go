@@ -11,14 +11,15 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
-// newGroupSeekCmd returns reset-offsets with the flags of "rpk group seek".
+// newGroupSeekCmd returns reset-offsets with the flags of "rpk group seek". Help does not list it.
 func newGroupSeekCmd(connection *connect.Flags) *cobra.Command {
 	f := &resetFlags{Flags: connection}
 	var to string
 	cmd := f.GroupCommand(&cobra.Command{
-		Use:   "seek GROUP",
-		Short: "Move a group to the start, the end, a time or another group's offsets",
-		Long:  `Set the committed offsets of a group, like reset-offsets but with the flags of rpk. The group must be empty: stop its consumers first.`,
+		Use:    "seek GROUP",
+		Hidden: true,
+		Short:  "Move a group to the start, the end, a time or another group's offsets",
+		Long:   `Set the committed offsets of a group, like reset-offsets but with the flags of rpk. The group must be empty: stop its consumers first.`,
 		Example: `  barnabas group seek payments --to start
   barnabas group seek payments --to -90m --topics orders,refunds
   barnabas group seek payments-v2 --to-group payments`,

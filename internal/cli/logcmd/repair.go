@@ -20,9 +20,9 @@ func newLogRepairCmd() *cobra.Command {
 		Long: `Restore or discard the damaged records of one partition while its broker is stopped. A running broker repairs a replica
 from the other replicas by itself; use this command if the partition has no other replica, or if none has the records.
 
-Without flags it lists the damaged offsets and repairs what needs no other copy, such as indexes.
+Without flags it lists the damaged offsets and repairs what needs no backup, such as indexes.
 --from takes the damaged records from a backup of the same partition directory, which it does not change.
---discard gives up the damaged records that remain: consumers skip their offsets. If a transaction marker is among
+--discard deletes the damaged records that remain: consumers skip their offsets. If a transaction marker is among
 them, read_committed consumers may see records of that transaction although it was aborted.
 
 All other records keep their offsets. After a crash the end of the log is first recovered, as at a start.
@@ -36,7 +36,7 @@ Exit code 1 if damage remains.`,
 		},
 	}
 	cmd.Flags().StringVar(&f.backup, "from", "", "restore damaged records from this backup of the partition `directory`")
-	cmd.Flags().BoolVar(&f.discard, "discard", false, "give up the damaged records that cannot be restored")
+	cmd.Flags().BoolVar(&f.discard, "discard", false, "delete the damaged records that cannot be restored")
 	cmdline.AddYesFlag(cmd, &f.yes)
 	return cmd
 }

@@ -53,11 +53,11 @@ func newFailover(f *connect.Flags) *cobra.Command {
 	cmd := withNames(f, &cobra.Command{
 		Use:   "failover NAME [TOPIC...]",
 		Short: "Make mirror topics writable without contacting the source",
-		Long: `Make mirror topics writable without contacting the source. Records that have not arrived are left behind, and open transactions are
+		Long: `Make mirror topics writable without contacting the source. Records that have not arrived stay only on the source, and open transactions are
 aborted. Mirroring cannot be resumed afterwards.`,
 		Example: "  barnabas mirror failover primary",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			const effect = "this ends mirroring for good, without the records that have not arrived, and aborts open transactions"
+			const effect = "this permanently ends mirroring, without the records that have not arrived, and aborts open transactions"
 			if err := cmdline.ConfirmDestructive(cmd, yes, effect); err != nil {
 				return err
 			}

@@ -110,7 +110,7 @@ func printCluster(out io.Writer, c *nodestatus.Cluster) error {
 }
 
 func printNode(out io.Writer, n *nodestatus.Node) error {
-	fmt.Fprintf(out, "\nnode %d at %s: %s, leads %d, offline %d, under-replicated %d; %s", n.ID, n.Address,
+	fmt.Fprintf(out, "\nnode %d at %s: %s, leaders %d, offline %d, under-replicated %d; %s", n.ID, n.Address,
 		phrase.Count(n.Partitions, "partition"), n.Leads, n.Offline, n.UnderReplicated, units.FormatBytes(float64(n.Bytes)))
 	if n.Connections != nil {
 		fmt.Fprintf(out, "; %s", phrase.Count(*n.Connections, "connection"))

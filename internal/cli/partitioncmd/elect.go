@@ -33,7 +33,7 @@ func newPartitionElectCmd(f *connect.Flags) *cobra.Command {
 		Short: "Run a preferred or an unclean leader election",
 		Long: `Move leadership back to the preferred replica, for the named topics or for all.
 
-With --unclean, end the wait of each partition that is offline or read-only, or whose follower refuses to truncate. The command shows the log end offset of every replica that is up, and the controller elects the most complete one. Records that exist only on replicas that are down are lost: those replicas set them aside when they return.`,
+With --unclean, end the wait of each partition that is offline or read-only, or whose follower rejects a truncation. The command shows the log end offset of every replica that is up, and the controller elects the most complete one. Records that exist only on replicas that are down are lost: those replicas set them aside when they return.`,
 		Example: "  barnabas partition elect\n  barnabas partition elect --unclean --dry-run\n  barnabas partition elect letters -p 3 --unclean",
 		RunE:    func(cmd *cobra.Command, topics []string) error { return elect(cmd, f, &e, topics) },
 	}

@@ -231,18 +231,18 @@ func describeACL(r *acl.Binding) string {
 	who, verb, what := phrase.Printable(strings.TrimPrefix(r.Principal, "User:")), "may", flagSpelling(r.Type)+" "+phrase.Printable(resourcePattern(r))
 	switch {
 	case r.Permission == acl.Deny && who == acl.Wildcard:
-		who = "nobody"
+		who = "no user"
 	case r.Permission == acl.Deny:
 		verb = "may not"
 	case who == acl.Wildcard:
-		who = "everybody"
+		who = "every user"
 	}
 	if r.Type == acl.Cluster {
 		what = "the cluster"
 	}
 	text := fmt.Sprintf("%s %s %s %s", who, verb, flagSpelling(r.Operation), what)
 	if r.Operation == acl.All {
-		text = fmt.Sprintf("%s %s do everything with %s", who, verb, what)
+		text = fmt.Sprintf("%s %s perform all operations on %s", who, verb, what)
 	}
 	if r.Host != acl.Wildcard {
 		text += " from " + r.Host
@@ -330,7 +330,7 @@ func newACLRemoveCmd(f *connect.Flags) *cobra.Command {
 			if len(acls) == 0 {
 				return errors.New("no matching ACL")
 			}
-			return changeACLs(cmd, f, acls, (*admin.Client).DeleteACLs, "no more: ")
+			return changeACLs(cmd, f, acls, (*admin.Client).DeleteACLs, "removed: ")
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "remove all ACLs of the user")

@@ -188,7 +188,7 @@ func newACLDeleteCmd(f *connect.Flags) *cobra.Command {
 			if acls = slices.DeleteFunc(acls, func(b acl.Binding) bool { return !slices.Contains(wanted, b) }); len(acls) == 0 {
 				return errors.New("no matching ACL")
 			}
-			return changeACLs(cmd, f, acls, (*admin.Client).DeleteACLs, "no more: ")
+			return changeACLs(cmd, f, acls, (*admin.Client).DeleteACLs, "removed: ")
 		},
 	}
 	selected.add(cmd, f)

@@ -33,7 +33,7 @@ import (
 // Flags are the flags of serve, as given.
 type Flags struct {
 	dataDir, listen, advertise, join, discover, expect, gossip, gossipJoin, file, http, nodeID, logLevel, logFormat string
-	pprof, dev, dafka, putAwayStrays                                                                                bool
+	pprof, dev, dafka, renameStrayLogs                                                                              bool
 	initFile                                                                                                        string
 	compatibleImage                                                                                                 bool
 	options                                                                                                         []string
@@ -89,7 +89,9 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
 	flags.BoolVar(&f.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the metrics address (http.pprof)")
 	flags.BoolVar(&f.dafka, "dafka", false, "also act as a store in a Dafka mesh (dafka.enable); configure the mesh with -o dafka.config=FILE")
-	flags.BoolVar(&f.putAwayStrays, "put-away-strays", false, "start even if most logs on disk are missing from the metadata log; they are renamed to *-stray")
+	flags.BoolVar(&f.renameStrayLogs, "rename-stray-logs", false, "start even if most logs on disk are missing from the metadata log, and rename them to *-stray")
+	flags.BoolVar(&f.renameStrayLogs, "put-away-strays", false, "") // Not a cmdline.Alias, which rejectEmptyFlags would find empty.
+	flags.Lookup("put-away-strays").Hidden = true
 	flags.StringVar(&f.logLevel, "log-level", "", "debug, info, warn or error, optionally followed by ,logger=level (log.level; default info)")
 	flags.StringVar(&f.logFormat, "log-format", "", "text or json (log.format; default text)")
 	cmdline.CompleteFlag(cmd, "option", cmdline.CompleteBrokerOption)
@@ -160,7 +162,7 @@ func (f *Flags) Sources() config.Sources {
 func LogHandler(w io.Writer, cfg *config.Broker) slog.Handler {
 	o := &slog.HandlerOptions{Level: loggers.LowestLevel}
 	if cfg.LogFormat == "json" {
-		return slog.NewJSONHandler(w, o)
+		return loggers.WithLegacyName(slog.NewJSONHandler(w, o))
 	}
 	return slog.NewTextHandler(w, o)
 }
@@ -216,7 +218,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	var initialized atomic.Bool
 	b, err := broker.Start(broker.Options{
 		IsInitializing: func() bool { return definitions != nil && !initialized.Load() },
-		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: sdnotify.Watchdog(), Abort: stopping,
+		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: sdnotify.Watchdog(), Abort: stopping,
 	})
 	if errors.Is(err, broker.ErrAborted) {
 		return nil

@@ -46,7 +46,7 @@ func topViews() []*topView {
 	return []*topView{
 		{
 			"topics", 't',
-			[]string{"TOPIC", "PARTITIONS", "RECORDS/S", "RECORDS", "BYTES", "BEHIND"},
+			[]string{"TOPIC", "PARTITIONS", "RECORDS/S", "RECORDS", "BYTES", "OUT OF SYNC"},
 			2,
 			[]string{"topic", "partitions", "recordsPerSecond", "records", "bytes", "behind"},
 			sampleTopics, topicRows,
@@ -60,7 +60,7 @@ func topViews() []*topView {
 		},
 		{
 			"nodes", 'n',
-			[]string{"NODE", "ADDRESS", "RACK", "LEADS", "COPIES", "BYTES", "FREE"},
+			[]string{"NODE", "ADDRESS", "RACK", "LEADERS", "REPLICAS", "BYTES", "FREE"},
 			0,
 			[]string{"node", "address", "rack", "leads", "copies", "bytes", "free"},
 			sampleNodes, nodeRows,
@@ -99,16 +99,16 @@ func topicRows(now, before *sample) [][]any {
 	}
 	var rows [][]any
 	for _, t := range now.topics {
-		records, written, behind := int64(0), int64(0), 0
+		records, written, outOfSync := int64(0), int64(0), 0
 		for _, p := range t.Partitions {
 			at := model.Partition{Topic: t.Name, Index: p.Index}
 			records += max(0, int64(now.ends[at]-now.starts[at]))
 			if old, ok := before.ends[at]; ok {
 				written += max(0, int64(now.ends[at]-old))
 			}
-			behind += len(p.Replicas) - len(p.InSync)
+			outOfSync += len(p.Replicas) - len(p.InSync)
 		}
-		rows = append(rows, []any{nameCell(t.Name), len(t.Partitions), perSecond(written, now, before), records, size[t.Name], behind})
+		rows = append(rows, []any{nameCell(t.Name), len(t.Partitions), perSecond(written, now, before), records, size[t.Name], outOfSync})
 	}
 	return rows
 }
@@ -161,12 +161,12 @@ func sampleNodes(ctx context.Context, a *admin.Client, s *sample) (err error) {
 }
 
 func nodeRows(now, _ *sample) [][]any {
-	leads, copies := map[model.NodeID]int{}, map[model.NodeID]int{}
+	leaders, replicas := map[model.NodeID]int{}, map[model.NodeID]int{}
 	for _, t := range now.topics {
 		for _, p := range t.Partitions {
-			leads[p.Leader]++
+			leaders[p.Leader]++
 			for _, id := range p.Replicas {
-				copies[id]++
+				replicas[id]++
 			}
 		}
 	}
@@ -179,7 +179,7 @@ func nodeRows(now, _ *sample) [][]any {
 			}
 			free += byteCount(max(0, d.Free))
 		}
-		rows = append(rows, []any{n.ID, n.Address, nameCell(n.Rack), leads[n.ID], copies[n.ID], used, free})
+		rows = append(rows, []any{n.ID, n.Address, nameCell(n.Rack), leaders[n.ID], replicas[n.ID], used, free})
 	}
 	return rows
 }

@@ -27,7 +27,7 @@ func newTopicAlterCmd(f *connect.Flags) *cobra.Command {
 	cmd := f.TopicCommand(&cobra.Command{
 		Use:     "alter NAME",
 		Aliases: []string{"alter-config"},
-		Short:   "Change a topic's settings, partition count or replication factor",
+		Short:   "Change a topic's settings",
 		Long:    "Change a topic's settings atomically: if one is rejected, none is changed. See also 'config set topic', which can edit lists.",
 		Example: `  barnabas topic alter letters -c retention.ms=7d -c cleanup.policy=compact
   barnabas topic alter letters --unset retention.ms`,
@@ -55,6 +55,9 @@ func newTopicAlterCmd(f *connect.Flags) *cobra.Command {
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", 0, "new total number of partitions, as in add-partitions")
 	cmd.Flags().IntVarP(&factor, "replication-factor", "r", 0, "new replication factor, as in set-replication-factor")
+	// Help shows one way for each task, and these two have their own commands.
+	cmd.Flags().Lookup("partitions").Hidden = true
+	cmd.Flags().Lookup("replication-factor").Hidden = true
 	cmdline.Alias(cmd.Flags(), "config", "set", "s")
 	cmdline.Alias(cmd.Flags(), "unset", "delete", "d", "delete-config")
 	cmdline.AddYesFlag(cmd, &yes)

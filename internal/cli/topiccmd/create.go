@@ -50,10 +50,10 @@ func newTopicCreateCmd(f *connect.Flags) *cobra.Command {
 		},
 	}
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions, -1 for the broker's num.partitions")
-	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replication factor, -1 for the broker's default.replication.factor; also --replication-factor")
+	cmd.Flags().Int16VarP(&replicas, "replication-factor", "r", -1, "replication factor, -1 for the broker's default.replication.factor")
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
 	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "succeed without changes if the topic already exists")
-	cmdline.Alias(cmd.Flags(), "replicas", "replication-factor")
+	cmdline.Alias(cmd.Flags(), "replication-factor", "replicas")
 	cmdline.Alias(cmd.Flags(), "config", "topic-config")
 	cmdline.ArgumentFlag(cmd, "topic", "t")
 	cmdline.CompleteFlag(cmd, "config", cmdline.CompleteTopicConfig)

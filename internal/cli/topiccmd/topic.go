@@ -217,7 +217,7 @@ func (d *topicDescription) print(out io.Writer) error {
 	fmt.Fprintln(out)
 	w := output.NewTable(out)
 	dafka := slices.ContainsFunc(d.Partitions, func(p partitionLine) bool { return p.Producer != "" })
-	fmt.Fprint(w, "PARTITION\tLEADER\tEPOCH\tREPLICAS\tIN SYNC\tSTART\tEND")
+	fmt.Fprint(w, "PARTITION\tLEADER\tEPOCH\tREPLICAS\tISR\tSTART OFFSET\tEND OFFSET")
 	if dafka {
 		fmt.Fprint(w, "\tDAFKA PRODUCER")
 	}

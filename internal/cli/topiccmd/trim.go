@@ -171,7 +171,7 @@ func deleteRecords(ctx context.Context, a *admin.Client, topic string, before ma
 
 func showTrimmed(out io.Writer, done []trimmed) error {
 	w := output.NewTable(out)
-	fmt.Fprintln(w, "PARTITION\tSTART\tERROR")
+	fmt.Fprintln(w, "PARTITION\tSTART OFFSET\tERROR")
 	for _, d := range done {
 		fmt.Fprintf(w, "%d\t%d\t%s\n", d.Partition, d.Start, d.Err)
 	}

@@ -175,7 +175,7 @@ consumers indefinitely. Abort them with txn abort.`,
 				}
 			}
 			return f.Print(cmd.OutOrStdout(), list, func(out io.Writer) error {
-				return output.WriteTable(out, "TOPIC\tPARTITION\tPRODUCER\tEPOCH\tSTART\tLAST WRITE", func(w io.Writer) {
+				return output.WriteTable(out, "TOPIC\tPARTITION\tPRODUCER\tEPOCH\tSTART OFFSET\tLAST WRITE", func(w io.Writer) {
 					for _, h := range list {
 						fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%s\n", h.Topic, h.Partition, h.Producer, h.Epoch, h.Start, h.Last)
 					}

@@ -16,6 +16,9 @@ import (
 // Root is the name of the logger whose level the others inherit.
 const Root = "root"
 
+// nameKey is the attribute that names the logger of a log line.
+const nameKey = "logger"
+
 // LowestLevel is Kafka's TRACE. The base handler must enable it for all levels to be available.
 const LowestLevel = slog.LevelDebug - 4
 
@@ -97,7 +100,7 @@ func New(base slog.Handler, levels string) (*Registry, error) {
 func (l *Registry) Logger(name string) *slog.Logger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	named := l.base.WithAttrs([]slog.Attr{slog.String("room", name)})
+	named := l.base.WithAttrs([]slog.Attr{slog.String(nameKey, name)})
 	return slog.New(&levelHandler{&recordingHandler{Handler: named, recent: &l.recent}, &l.components[name].level})
 }
 

@@ -27,7 +27,8 @@ func (r Result) Print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}
-	s := fmt.Sprintf("%-34s", r.What)
+	// What identifies a measurement to programs, so it keeps the word of earlier releases.
+	s := fmt.Sprintf("%-37s", strings.Replace(r.What, " floor:", " baseline:", 1))
 	if r.MBps > 0 {
 		s += fmt.Sprintf(" %8.0f MB/s", r.MBps)
 	}

@@ -83,7 +83,7 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 		case n.Fenced && n.Maintenance != nil:
 			d.note(check, "start it before its maintenance ends", "down for maintenance until %s", n.Maintenance.Format(time.RFC3339))
 		case n.Fenced:
-			d.change(check, fmt.Sprintf("start it, or remove it for good: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
+			d.change(check, fmt.Sprintf("start it, or remove it permanently: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
 		}
 		for _, problem := range n.RemoteStorageProblems() {
 			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)
@@ -207,7 +207,7 @@ func (d *doctor) tryAddresses(ctx context.Context, n *brokerNode, check string, 
 		}
 	}
 	if reached == 0 {
-		d.change(check, "check listeners, advertised.listeners and firewalls", "no broker of this cluster answers at the advertised address %s", n.Address)
+		d.change(check, "check listeners, advertised.listeners and firewalls", "no broker of this cluster responds at the advertised address %s", n.Address)
 		return false
 	}
 	d.ok(check, "the advertised address %s is reachable", n.Address)

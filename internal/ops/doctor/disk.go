@@ -93,7 +93,7 @@ func (d *doctor) checkIdentity(dir string) {
 			d.change(check, advice, "a metadata log, and no %s", datadir.MetaFile)
 			return
 		}
-		d.ok(check, "no broker's yet")
+		d.ok(check, "not used by a broker yet")
 		return
 	}
 	var m datadir.Meta
@@ -117,7 +117,7 @@ func (d *doctor) checkDiskSpace(dir, at string) {
 	check := "disk space " + dir
 	u, err := vfs.OS{}.DiskUsage(at)
 	if err != nil {
-		d.note(check, "", "not known: %v", err)
+		d.note(check, "", "unknown: %v", err)
 		return
 	}
 	const advice = "delete topics or records, add space, or set log.retention.disk.percent; a full disk rejects writes"
@@ -271,7 +271,7 @@ const (
 
 // checkSyncDurability reports signs that fsync returns before the data is durable. It cannot prove that either way.
 func (d *doctor) checkSyncDurability(dir string, disk diskInfo, m measurement) {
-	check := "disk honesty " + dir
+	check := fsyncCheck + dir
 	on := fmt.Sprintf("%s on %s", orUnknown(disk.fileSystem), orUnknown(disk.device))
 	switch {
 	case disk.fileSystem == "tmpfs" || disk.fileSystem == "ramfs":

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -31,6 +32,17 @@ type Finding struct {
 	Advice string `json:"advice,omitempty"` // what to change
 }
 
+// fsyncCheck starts the name of the check that syncs reach a disk. Programs select findings by it.
+const fsyncCheck = "disk honesty "
+
+// Title returns the name of the check for people.
+func (f Finding) Title() string {
+	if dir, ok := strings.CutPrefix(f.Check, fsyncCheck); ok {
+		return "disk fsync " + dir
+	}
+	return f.Check
+}
+
 // Options select what to check.
 type Options struct {
 	// Brokers are the bootstrap addresses. Unless BrokersGiven is set, they are only a default, and it is not reported
@@ -55,11 +67,11 @@ func Run(ctx context.Context, a *admin.Client, o Options) []Finding {
 		o.Progress = func(string) {}
 	}
 	d, clock := &doctor{Options: o}, startClock()
-	d.Progress("asking the broker")
+	d.Progress("checking the broker")
 	nodes := d.checkBroker(ctx, a.Once())
 	local := localNodes(nodes)
 	d.checkBucket(ctx, nodes, local)
-	d.Progress("looking at the machine")
+	d.Progress("checking the machine")
 	d.checkOpenFiles(local)
 	d.checkMemory()
 	for _, dir := range d.directories(local) {

@@ -116,7 +116,7 @@ func TestDoctorReportsUnusableAdvertisedAddresses(t *testing.T) {
 	f("k:9092", "localhost:9092", Change, "their own machine")
 	f("k:9092", "127.0.0.1:9092", Change, "their own machine")
 	f("k:9092", "name.invalid:9092", Change, "name.invalid")
-	f("127.0.0.1:9092", "127.0.0.1:1", Change, "no broker of this cluster answers")
+	f("127.0.0.1:9092", "127.0.0.1:1", Change, "no broker of this cluster responds")
 	f("k:9092", "no port", Change, "no port")
 }
 
@@ -146,7 +146,7 @@ func TestDirectoryWithoutMetaPropertiesIsNew(t *testing.T) {
 			t.Errorf("%+v, want %s, %q", got, want, expect)
 		}
 	}
-	f(OK, "no broker's yet")
+	f(OK, "not used by a broker yet")
 	for _, name := range []string{"__cluster_metadata-0", "letters-0", "letters-1"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
 			t.Fatal(err)

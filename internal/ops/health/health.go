@@ -90,7 +90,7 @@ type Node struct {
 func (n *Node) State(now time.Time) string {
 	state := "up"
 	if n.Fenced {
-		state = "away"
+		state = "down"
 	}
 	for _, s := range []DirState{DirFull, DirStalled, DirOffline} {
 		if slices.ContainsFunc(n.LogDirs, func(d LogDir) bool { return d.State == s }) {
@@ -490,7 +490,7 @@ func (h *Cluster) findProblems() {
 	report := h.reportIf
 	report(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
-		report(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
+		report(n.Fenced && n.Maintenance == nil, "node %d is down", n.ID)
 		report(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
 		h.Problems = append(h.Problems, n.logDirProblems()...)
 		h.Problems = append(h.Problems, n.RemoteStorageProblems()...)

@@ -41,7 +41,7 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 			}
 		}
 		if errors.Is(err, commitlog.ErrNoReplica) {
-			return errors.New("records are damaged: restore them with --from BACKUP, or give them up with --discard")
+			return errors.New("records are damaged: restore them with --from BACKUP, or delete them with --discard")
 		}
 		return err
 	})

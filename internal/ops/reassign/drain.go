@@ -46,7 +46,7 @@ func (r *DrainReport) Incomplete(dropOption string) error {
 		return fmt.Errorf("node %d has replicas of %s without a leader, which cannot be moved: start the nodes that were last in the ISR",
 			r.Node, phrase.Count(r.Leaderless, "partition"))
 	case r.obstacle == planner.NoRoom:
-		return fmt.Errorf("cannot move %s off node %d: the other nodes' disks have no room. Add a node or a disk, or delete data",
+		return fmt.Errorf("cannot move %s off node %d: the other nodes' disks lack free space. Add a node or a disk, or delete data",
 			phrase.Count(r.Stay, "partition"), r.Node)
 	case r.obstacle != "":
 		return fmt.Errorf("cannot move %s off node %d: %s", phrase.Count(r.Stay, "partition"), r.Node, r.obstacle.Explain())

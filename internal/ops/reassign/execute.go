@@ -201,7 +201,7 @@ func (e *executor) choose(ctx context.Context, disks *diskReader, moving reassig
 		case incoming[full] > 0: // What those moves have copied so far is counted twice, so wait for them.
 			return next, taken, skipped, nil
 		default:
-			skipped = append(skipped, fmt.Errorf("%s: node %d has no room for its %s", m.Partition, full, units.FormatBytes(float64(m.Bytes))))
+			skipped = append(skipped, fmt.Errorf("%s: node %d lacks disk space for its %s", m.Partition, full, units.FormatBytes(float64(m.Bytes))))
 		}
 		taken++
 	}

@@ -14,9 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
-	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
-	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -60,8 +58,7 @@ func Spread(ctx context.Context, a *admin.Client, topics []string, factor int, o
 		case len(r.waiting.CatchingUp)+len(leaderless) == 0:
 			return r.report(), nil
 		case time.Since(progressed) >= cmp.Or(o.Timeout, time.Minute):
-			return nil, fmt.Errorf("cannot add replicas to %s without a leader (%s): start the nodes that have their replicas, and run the command again",
-				phrase.Count(len(leaderless), "partition"), phrase.List(leaderless))
+			return nil, leaderlessError(leaderless)
 		case time.Since(reported) >= progressInterval || len(leaderless) > 0 && !hadLeaderless:
 			reported, hadLeaderless = time.Now(), len(leaderless) > 0
 			o.report(r.waiting)
@@ -186,19 +183,10 @@ func (r *spreadRun) addReplicas(ctx context.Context, meta admin.Metadata) error 
 	return errors.Join(append(rejected, err)...)
 }
 
-// finish sets min.insync.replicas=2 for a topic that now has three or more replicas in sync, unless the topic has its own value
-// or inherits a higher one.
+// finish completes a topic whose replicas are in sync.
 func (r *spreadRun) finish(ctx context.Context, topic string) error {
 	r.finished[topic] = true
-	if r.factor < 3 {
-		return nil
-	}
-	target := dynconfig.OfTopic(topic)
-	settings, err := dynconfig.Describe(ctx, r.admin, target, dynconfig.DescribeOptions{Keys: []string{dynconfig.MinISRKey}})
-	isKept := func(s dynconfig.Setting) bool { return target.Overrides(s) || s.Value != nil && *s.Value != "1" }
-	if err == nil && !slices.ContainsFunc(settings, isKept) {
-		err = dynconfig.Alter(ctx, r.admin, target, &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: dynconfig.MinISRKey, Value: "2"}}})
-	}
+	_, err := raiseMinISR(ctx, r.admin, topic, r.factor)
 	if errors.Is(err, wire.UnknownTopicOrPartition) {
 		delete(r.finished, topic)
 		return nil

@@ -78,7 +78,7 @@ func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partiti
 		return nil
 	}
 	return fmt.Errorf("%w of %d of %d logs, such as %s: it is an old copy, or that of other data directories; start with the one that does, "+
-		"or once with --put-away-strays, which renames these logs to *-stray and goes on without them", errStrays, unknown, known+unknown, example.path())
+		"or once with --rename-stray-logs, which renames these logs to *-stray and goes on without them", errStrays, unknown, known+unknown, example.path())
 }
 
 // findClaims finds stray logs whose topic is known and whose partition has no records in another directory. Logs that

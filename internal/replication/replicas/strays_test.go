@@ -149,7 +149,7 @@ func TestReassignedLogsAreReportedOnce(t *testing.T) {
 	}
 }
 
-// withWrongMetadata stops the node, calls do while the node runs with an empty metadata log and --put-away-strays, and
+// withWrongMetadata stops the node, calls do while the node runs with an empty metadata log and --rename-stray-logs, and
 // stops it again.
 func (w *fixture) withWrongMetadata(do func()) {
 	w.t.Helper()

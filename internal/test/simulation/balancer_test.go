@@ -395,7 +395,7 @@ func TestMovesHonorANodesRetentionLimit(t *testing.T) {
 		o.nodes[3].disk.SetCapacity((usage.Total - usage.Free) * 2)
 		o.nodes[2].crash(powerCut, 1)
 		o.expect(30*time.Second, "without room below the limit", 1, 1, 1, 0)
-		if err := o.try(moveTo(model.Partition{Topic: w.topic}, 0, 1, 2, 4)); err == nil || !strings.Contains(err.Error(), "node 4 has no room") {
+		if err := o.try(moveTo(model.Partition{Topic: w.topic}, 0, 1, 2, 4)); err == nil || !strings.Contains(err.Error(), "node 4 lacks disk space") {
 			t.Errorf("a move beyond the limit: %v", err)
 		}
 	})

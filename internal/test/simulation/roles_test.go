@@ -225,7 +225,7 @@ func TestDedicatedControllersDetectCrashesEarly(t *testing.T) {
 		t.Logf("others lead after %v", time.Since(began))
 		c.nodes[2].start(1)
 		time.Sleep(2 * time.Minute) // After one minute the voter could be replaced.
-		c.awaitStatus(t, fmt.Sprintf("[1* 2* 3*] [4 5 6] [node %d does not answer]", dead))
+		c.awaitStatus(t, fmt.Sprintf("[1* 2* 3*] [4 5 6] [node %d is down]", dead))
 
 		n.disk = vfs.NewMem() // With the same id it is the same node again.
 		n.start(1)
@@ -303,7 +303,7 @@ func TestUnregisteredControllerReturnsOnlyIfRunning(t *testing.T) {
 		forget()
 		c.awaitStatus(t, "[1* 7] [2] []")
 		must(t, n.stop())
-		c.awaitStatus(t, "[1* 7] [2] [node 7 does not answer]")
+		c.awaitStatus(t, "[1* 7] [2] [node 7 is down]")
 		forget()
 		c.awaitStatus(t, "[1*] [2] []")
 	})

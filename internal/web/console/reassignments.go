@@ -142,7 +142,7 @@ type drainPage struct {
 
 // dropReplicasOption is the command that drains a node whose replicas cannot be placed elsewhere. The console does
 // not offer this option.
-const dropReplicasOption = "barnabas cluster drain --fewer-copies"
+const dropReplicasOption = "barnabas cluster drain --lower-replication-factor"
 
 // existingNode returns the broker that the URL path names, if the caller may perform operation o on the cluster.
 func (r *request) existingNode(o acl.Operation) (model.NodeID, error) {

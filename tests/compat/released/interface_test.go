@@ -22,7 +22,7 @@ import (
 )
 
 // The commands, flags, settings, routes, metrics and JSON fields of released binaries still exist. interface.txt
-// lists one per line.
+// lists one per line. A command or flag may be hidden from help, but must still be accepted.
 func TestInterface(t *testing.T) {
 	lines := describeInterface(t)
 	if *write != "" {
@@ -44,9 +44,42 @@ func TestInterface(t *testing.T) {
 			t.Fatal(err)
 		}
 		for w := range strings.Lines(string(want)) {
-			if w = strings.TrimSuffix(w, "\n"); !slices.Contains(lines, w) {
+			if w = strings.TrimSuffix(w, "\n"); !slices.Contains(lines, w) && !isAccepted(t, w) {
 				t.Errorf("%s had: %s", filepath.Base(filepath.Dir(file)), w)
+			} else if !slices.Contains(lines, w) {
+				lines = append(lines, w) // Most releases have the same hidden names.
 			}
+		}
+	}
+}
+
+// isAccepted reports whether the binary knows the command or flag on a line of interface.txt. --help keeps it from running.
+func isAccepted(t *testing.T, line string) bool {
+	kind, name, _ := strings.Cut(line, " ")
+	if kind != "command" && kind != "flag" {
+		return false
+	}
+	words := strings.Fields(name)[1:]
+	flags := []string{"--help"}
+	if kind == "flag" {
+		words, flags = words[:len(words)-1], append(flags, words[len(words)-1])
+	}
+	// For an unknown command, the binary would print the help of its parent.
+	help, err := exec.Command(node.Binary(t), slices.Concat(words, flags[:1])...).Output()
+	if err != nil || !regexp.MustCompile(`Usage:\n  `+strings.Join(slices.Concat([]string{"barnabas"}, words), " ")+`\s`).Match(help) {
+		return false
+	}
+	out, err := exec.Command(node.Binary(t), slices.Concat(words, flags)...).CombinedOutput()
+	return err == nil || strings.Contains(string(out), "flag needs an argument")
+}
+
+func TestUnknownNamesAreNotAccepted(t *testing.T) {
+	for _, line := range []string{
+		"command barnabas nonsense", "command barnabas cluster nonsense", "command barnabas topic list nonsense", "flag barnabas cluster nonsense --json",
+		"flag barnabas cluster spread --nonsense", "flag barnabas cluster spread -Q", "setting broker nonsense",
+	} {
+		if isAccepted(t, line) {
+			t.Errorf("accepted: %s", line)
 		}
 	}
 }

@@ -11,12 +11,16 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 )
 
+// newClusterSpreadCmd returns the predecessor of "topic set-replication-factor --all". Help does not list it.
 func newClusterSpreadCmd(f *connect.Flags) *cobra.Command {
 	var copies int
 	cmd := &cobra.Command{
-		Use:   "spread [TOPIC…]",
-		Short: "Increase the replication factor of topics",
-		Long: `Increase the replication factor of the named topics, or of all non-internal topics, to --copies. Topics created while the cluster
+		Use:    "spread [TOPIC…]",
+		Hidden: true,
+		Short:  "Increase the replication factor of topics",
+		Long: `This command remains for existing scripts. Use "barnabas topic set-replication-factor" instead.
+
+Increase the replication factor of the named topics, or of all non-internal topics, to --copies. Topics created while the cluster
 had one node have one replica. New replicas go to other racks first, then to the least loaded nodes. Leaders do not change.
 
 The command waits until the replicas are in sync. It then sets min.insync.replicas=2 on topics that have three or more replicas

@@ -1,0 +1,32 @@
+package cmdline
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// positionKey is the annotation that holds a command's position in its section.
+const positionKey = "position"
+
+// AddSection adds subcommands that help lists under a title. [SectionCommands] returns them in the given order.
+func AddSection(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title + " commands:"})
+	for i, c := range commands {
+		if c.Annotations == nil {
+			c.Annotations = map[string]string{}
+		}
+		c.GroupID, c.Annotations[positionKey] = title, fmt.Sprintf("%03d", i)
+	}
+	parent.AddCommand(commands...)
+}
+
+// SectionCommands returns the commands that help lists in a section. Those that cobra has added come last.
+func SectionCommands(parent *cobra.Command, section *cobra.Group) []*cobra.Command {
+	commands := slices.DeleteFunc(slices.Clone(parent.Commands()), func(c *cobra.Command) bool { return c.GroupID != section.ID || c.Hidden })
+	position := func(c *cobra.Command) string { return cmp.Or(c.Annotations[positionKey], "last") }
+	slices.SortStableFunc(commands, func(a, b *cobra.Command) int { return cmp.Compare(position(a), position(b)) })
+	return commands
+}
