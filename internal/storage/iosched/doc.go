@@ -5,9 +5,9 @@
 // a limited number of bytes at a time, the window, and keeps the rest waiting in its own queues, one for each [Class].
 //
 //   - [Live] I/O is never queued. Its owner only reports how long it took.
-//   - While there is live I/O, the window starts at one [Piece]. It grows as long as live writes take at most 40%
-//     longer than beside a single piece, and shrinks when they take longer. No setting or benchmark describes the disk:
-//     the window returns to a single piece now and then, to measure that latency again.
+//   - While there is live I/O, the window starts at one [Piece]. It grows as long as live writes and the other
+//     requests take at most 40% longer than with a single piece, and shrinks when they take longer. No setting or benchmark
+//     describes the disk: the window returns to a single piece now and then, to measure those latencies again.
 //   - A second after the last live write, the window is [MaxWindow], which keeps any disk busy.
 //   - The classes that are waiting share the window by weight (start-time fair queueing: Goyal, Vin and Cheng, 1996). None
 //     starves, and a class that is alone gets everything.

@@ -51,15 +51,17 @@ type machine struct {
 	// liveWindow is the window while there is live I/O.
 	liveWindow int64
 	// usualLatency estimates the median latency of live writes that had no more than the smallest window beside them.
-	usualLatency  time.Duration
-	lastLive      time.Time
-	lastLiveBytes int64
+	// usualTurn is the same for the requests of the other classes.
+	usualLatency, usualTurn time.Duration
+	lastLive                time.Time
+	lastLiveBytes           int64
 	// untilProbe counts down to the next probe, and is 0 during one. probed are the latencies that it has seen.
 	untilProbe int
 	probed     []time.Duration
 	// Since the last live write: peak is the most bytes in flight, and limited is set if the window held a request back.
-	peak    int64
-	limited bool
+	// saturated is set if a request was slow. The disk's bandwidth was then the limit, so a larger window only lengthens its queue.
+	peak               int64
+	limited, saturated bool
 
 	// unsyncedWindow is the window while there are unsynced appends but no live I/O.
 	unsyncedWindow int64
@@ -108,35 +110,37 @@ func (m *machine) window(now time.Time) int64 {
 func (m *machine) observeLive(now time.Time, bytes int64, took time.Duration) {
 	undisturbed, probing := m.peak <= m.minWindow(), m.untilProbe == 0
 	if undisturbed {
-		m.learnLatency(took)
+		m.usualLatency = towardMedian(m.usualLatency, took)
 	} else if !probing {
 		m.untilProbe--
 	}
 	switch {
 	case probing && undisturbed:
 		m.probe(took)
-	case !undisturbed && took > m.usualLatency+m.usualLatency*2/5+jitter:
+	case !undisturbed && (m.saturated || isSlow(took, m.usualLatency)):
 		m.liveWindow -= m.liveWindow / 4
 	case m.limited && !probing:
 		m.liveWindow += m.liveWindow / 8
 	}
 	m.liveWindow = min(max(m.liveWindow, Piece), MaxWindow)
-	m.lastLive, m.lastLiveBytes, m.peak, m.limited = now, bytes, m.inFlight, false
+	m.lastLive, m.lastLiveBytes, m.peak, m.limited, m.saturated = now, bytes, m.inFlight, false, false
 }
 
-// learnLatency moves the estimate a fixed step toward a sample. An average would follow the rare very slow write, and the
+// isSlow reports whether an operation took over 40% longer than usual.
+func isSlow(took, usual time.Duration) bool { return took > usual+usual*2/5+jitter }
+
+// towardMedian moves an estimate a fixed step toward a sample. An average would follow the rare very slow write, and the
 // window would then grow just when the disk is in trouble.
-func (m *machine) learnLatency(took time.Duration) {
-	step := m.usualLatency / 16
+func towardMedian(estimate, sample time.Duration) time.Duration {
+	step := estimate / 16
 	if step == 0 {
-		m.usualLatency = took
-	} else {
-		m.usualLatency = min(max(took, m.usualLatency-step), m.usualLatency+step)
+		return sample
 	}
+	return min(max(sample, estimate-step), estimate+step)
 }
 
 // probe adds a sample, and ends the probe with the last. It only lowers the estimate: one that is too low closes the window,
-// and learnLatency then raises it.
+// and later samples then raise it.
 func (m *machine) probe(took time.Duration) {
 	if m.probed = append(m.probed, took); len(m.probed) == probeSamples {
 		slices.Sort(m.probed)
@@ -145,13 +149,20 @@ func (m *machine) probe(took time.Duration) {
 	}
 }
 
-// observeTurn adapts unsyncedWindow to a request that has just completed, if it was admitted.
+// observeTurn learns from a request that has just completed, if it was admitted.
 func (m *machine) observeTurn(now time.Time, r *request) {
-	switch {
-	case r.granted == 0:
-	case now.Sub(r.admittedAt) > maxTurn:
+	if r.granted == 0 {
+		return
+	}
+	took := now.Sub(r.admittedAt)
+	if m.peak <= m.minWindow() {
+		m.usualTurn = towardMedian(m.usualTurn, took)
+	} else if isSlow(took, max(m.usualTurn, m.usualLatency)) {
+		m.saturated = true
+	}
+	if took > maxTurn {
 		m.unsyncedWindow -= m.unsyncedWindow / 4
-	default:
+	} else {
 		m.unsyncedWindow += m.unsyncedWindow / 8
 	}
 	m.unsyncedWindow = min(max(m.unsyncedWindow, minUnsyncedWindow), MaxWindow)

@@ -202,6 +202,23 @@ func TestSlowStartDoesNotOpenTheWindowForGood(t *testing.T) {
 	}
 }
 
+// Live writes that happen to find a gap say nothing about a saturated disk, but the other requests do.
+func TestWindowDoesNotGrowOnASaturatedDisk(t *testing.T) {
+	var m machine
+	now := time.Unix(1e9, 0)
+	for range 100 {
+		m.observeLive(now, 8<<10, time.Millisecond)
+		m.submit(&request{class: Bulk, want: MaxWindow})
+		r := m.admit(now)
+		now = now.Add(time.Duration(r.granted) * time.Millisecond / Piece)
+		m.observeTurn(now, r)
+		m.finish(r)
+		if window := m.window(now); window > 2*Piece {
+			t.Fatalf("the window has grown to %d bytes, although one piece saturates the disk", window)
+		}
+	}
+}
+
 func TestIdleDiskDoesNotSplitRequestsOfHalfItsWindow(t *testing.T) {
 	var m machine
 	now := time.Unix(1e9, 0)
