@@ -23,6 +23,12 @@ type Token struct {
 	Expires, Latest time.Time
 }
 
+// tokenTime converts the timestamp at which a token expires. That of an unlimited token becomes the end of the year 9999,
+// because JSON cannot express later times.
+func tokenTime(millis int64) time.Time {
+	return timeFromMillis(min(millis, time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC).UnixMilli()))
+}
+
 // NewToken describes a token to create. The zero value makes the caller its owner.
 type NewToken struct {
 	Owner    string // "User:name"
@@ -54,7 +60,7 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
 	return Token{
 		resp.TokenID, resp.Hmac, resp.PrincipalType + ":" + resp.PrincipalName, resp.TokenRequesterPrincipalType + ":" + resp.TokenRequesterPrincipalName, t.Renewers,
-		timeFromMillis(resp.IssueTimestampMs), timeFromMillis(resp.ExpiryTimestampMs), timeFromMillis(resp.MaxTimestampMs),
+		timeFromMillis(resp.IssueTimestampMs), tokenTime(resp.ExpiryTimestampMs), tokenTime(resp.MaxTimestampMs),
 	}, failed.orNil()
 }
 
@@ -71,7 +77,7 @@ func (c *Client) RenewToken(ctx context.Context, secret []byte, by time.Duration
 	}
 	var failed Errors
 	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
-	return timeFromMillis(resp.ExpiryTimestampMs), failed.orNil()
+	return tokenTime(resp.ExpiryTimestampMs), failed.orNil()
 }
 
 // ExpireToken makes a token expire after the given period, or immediately if that is 0, and returns the expiry
@@ -87,7 +93,7 @@ func (c *Client) ExpireToken(ctx context.Context, secret []byte, after time.Dura
 	}
 	var failed Errors
 	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
-	return timeFromMillis(resp.ExpiryTimestampMs), failed.orNil()
+	return tokenTime(resp.ExpiryTimestampMs), failed.orNil()
 }
 
 // Tokens lists the tokens that the client may describe, including their secrets, optionally only for the given
@@ -112,7 +118,7 @@ func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) 
 		t := &resp.Tokens[i]
 		x := Token{
 			t.TokenID, t.Hmac, t.PrincipalType + ":" + t.PrincipalName, t.TokenRequesterPrincipalType + ":" + t.TokenRequesterPrincipalName, nil,
-			timeFromMillis(t.IssueTimestamp), timeFromMillis(t.ExpiryTimestamp), timeFromMillis(t.MaxTimestamp),
+			timeFromMillis(t.IssueTimestamp), tokenTime(t.ExpiryTimestamp), tokenTime(t.MaxTimestamp),
 		}
 		for _, r := range t.Renewers {
 			x.Renewers = append(x.Renewers, r.PrincipalType+":"+r.PrincipalName)
