@@ -34,10 +34,10 @@ func TestAuthorizerSettings(t *testing.T) {
 			if e := create("pepi", "b"); e != want {
 				t.Errorf("allow.everyone.if.no.acl.found=%s: %v", open, e)
 			}
-			if !strings.Contains(w.log.String(), `msg="access allowed" logger=api user=olga host=10.0.0.1 operation=CREATE type=TOPIC name=a api=CreateTopics`) {
+			if !strings.Contains(w.log.String(), `msg="access allowed" component=api user=olga host=10.0.0.1 operation=CREATE type=TOPIC name=a api=CreateTopics`) {
 				t.Errorf("the log does not say who created the topic:\n%s", w.log.String())
 			}
-			logged := strings.Contains(w.log.String(), `msg="access denied" logger=api user=pepi host=10.0.0.1 operation=CREATE type=TOPIC name=b api=CreateTopics`)
+			logged := strings.Contains(w.log.String(), `msg="access denied" component=api user=pepi host=10.0.0.1 operation=CREATE type=TOPIC name=b api=CreateTopics`)
 			if logged != (want != wire.None) {
 				t.Errorf("the log has, with %s:\n%s", open, w.log.String())
 			}

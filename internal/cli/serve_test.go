@@ -189,8 +189,8 @@ func TestServeRejectsBadConfiguration(t *testing.T) {
 // A log line names its logger. JSON lines also keep the field of earlier releases, because programs read them.
 func TestLogLinesNameTheirLogger(t *testing.T) {
 	for format, want := range map[string]string{
-		"text": "msg=started logger=replicas topic=letters\n",
-		"json": `"msg":"started","logger":"replicas","room":"replicas","topic":"letters"}` + "\n",
+		"text": "msg=started component=replicas topic=letters\n",
+		"json": `"msg":"started","component":"replicas","room":"replicas","topic":"letters"}` + "\n",
 	} {
 		var out bytes.Buffer
 		registry, err := loggers.New(servecmd.LogHandler(&out, &config.Broker{LogFormat: format}), "info")

@@ -17,7 +17,7 @@ import (
 const Root = "root"
 
 // nameKey is the attribute that names the logger of a log line.
-const nameKey = "logger"
+const nameKey = "component"
 
 // LowestLevel is Kafka's TRACE. The base handler must enable it for all levels to be available.
 const LowestLevel = slog.LevelDebug - 4

@@ -47,7 +47,7 @@ func TestComponentsInheritRootLevel(t *testing.T) {
 	}
 	f("api", "WARN ERROR FATAL")
 	f("replicas", "DEBUG INFO WARN ERROR FATAL")
-	if !strings.Contains(out.String(), "logger=replicas topic=t") {
+	if !strings.Contains(out.String(), "component=replicas topic=t") {
 		t.Errorf("the component name is missing: %s", &out)
 	}
 	set(Root, "FATAL")

@@ -81,7 +81,7 @@ func TestCallerHasItsOwnRightsOnEveryNode(t *testing.T) {
 		front.do("amalia:letter", probe+"acls", "").expect(t, 200, "")
 		front.do("olga", probe+"acls", "").expect(t, 403, "CLUSTER_AUTHORIZATION_FAILED")
 		front.do("admin", probe+"heartbeat", "").expect(t, 500, "BrokerHeartbeat") // Not even a super user may call inter-broker APIs.
-		if log := c.nodes[id-1].log.String(); !strings.Contains(log, `msg="access denied" logger=api user=olga host=127.0.0.1`) {
+		if log := c.nodes[id-1].log.String(); !strings.Contains(log, `msg="access denied" component=api user=olga host=127.0.0.1`) {
 			t.Errorf("node %d has not audited the denial", id)
 		}
 		front.do("olga", fmt.Sprintf("POST /probe/%d/echo", id), "hello").expect(t, 200, fmt.Sprintf("node %d, user olga, host 127.0.0.1, body hello", id))
