@@ -235,7 +235,7 @@ bench-compare: barnabas bin/release-$(AGAINST)
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka
-	@cd tests && $(GO) run ./bench -kafka -production -chart ../docs/throughput-latency.svg
+	@cd tests && $(GO) run ./bench -kafka -production
 
 bench-go:
 	@$(GO) test -run '^$$' -bench . -benchmem -count $(COUNT) $(PKG)
