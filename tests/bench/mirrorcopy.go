@@ -85,7 +85,7 @@ func (m *mirrorBench) copyWithFollower(records int) error {
 	}
 	time.Sleep(settleTime)
 	before, beforeErr := cluster{follower}.cpu()
-	copyErr := m.source.do("cluster spread backlog --copies 2")
+	copyErr := m.source.do("topic set-replication-factor backlog -r 2")
 	after, err := cluster{follower}.cpu()
 	fmt.Printf("%-40s %5.2f CPU-s/GB\n", "follower, without the link", (after-before).Seconds()/(float64(records)*1024/1e9))
 	return cmp.Or(beforeErr, copyErr, err)

@@ -114,7 +114,7 @@ func (g *gate) survey(ctx context.Context) (until time.Time, cause error) {
 				return time.Time{}, fmt.Errorf("node %d has not backed up %s yet; see its log", leader, name(i))
 			}
 			if at := asked.Add(-age); cause == nil || at.Before(until) {
-				until, cause = at, fmt.Errorf("that of %s is behind; look for an open transaction, and see the log of node %d", name(i), leader)
+				until, cause = at, fmt.Errorf("the backup of %s lags; look for an open transaction, and see the log of node %d", name(i), leader)
 			}
 		}
 	}

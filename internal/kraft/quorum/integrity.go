@@ -32,11 +32,14 @@ func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
 	}
 	what := "damaged"
 	if !q.opts.FromBackup {
-		what = fmt.Sprintf("damaged: it was synced up to offset %d, and is whole up to %d", q.opts.Synced, max(s.end, snapshot))
+		what = fmt.Sprintf("damaged: it was synced up to offset %d, and is intact up to %d", q.opts.Synced, max(s.end, snapshot))
 	}
-	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or rejoin the cluster with an empty one; on a single node, "+
-		"delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.location)
+	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or %s; on a single node, "+
+		"delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.location, rejoinEmpty)
 }
+
+// rejoinEmpty is the advice for a node that cannot trust its metadata directory.
+const rejoinEmpty = "rejoin the cluster with an empty data directory (keep the old one: partitions with replication factor 1 have no other replica)"
 
 // scanResult is the result of a log scan.
 type scanResult struct {

@@ -64,7 +64,7 @@ func (q *Quorum) readState() (h raft.PersistentState, alone bool, err error) {
 	}
 	if err := jsonsum.Unmarshal(b, &s); err != nil {
 		return h, false, fmt.Errorf("%s: damaged: delete it if this node is the only voter, "+
-			"or else rejoin the cluster with an empty data directory: %w", q.path(stateFile), err)
+			"or else %s: %w", q.path(stateFile), rejoinEmpty, err)
 	}
 	for _, v := range s.CurrentVoters {
 		if v.VoterID != int32(q.opts.Self) {

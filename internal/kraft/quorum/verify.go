@@ -65,5 +65,5 @@ func (q *Quorum) missingSnapshotError(start model.Offset, s snapshot) error {
 }
 
 func (q *Quorum) missingStateError() error {
-	return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or rejoin the cluster with an empty data directory", q.path(stateFile))
+	return fmt.Errorf("%s: missing, so this node does not know whom it voted for: restore it, or %s", q.path(stateFile), rejoinEmpty)
 }

@@ -77,8 +77,8 @@ func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partiti
 	if unknown == 0 || unknown < 10*known || r.opts.RenameStrays {
 		return nil
 	}
-	return fmt.Errorf("%w of %d of %d logs, such as %s: it is an old copy, or that of other data directories; start with the one that does, "+
-		"or once with --rename-stray-logs, which renames these logs to *-stray and goes on without them", errStrays, unknown, known+unknown, example.path())
+	return fmt.Errorf("%w of %d of %d logs, such as %s: it is outdated or belongs to other data directories; start with the matching metadata log, "+
+		"or once with --rename-stray-logs, which renames these logs to *-stray and continues without them", errStrays, unknown, known+unknown, example.path())
 }
 
 // findClaims finds stray logs whose topic is known and whose partition has no records in another directory. Logs that

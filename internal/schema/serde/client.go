@@ -47,7 +47,7 @@ func (e *ResponseError) Error() string {
 	if e.Code == codeNoSchema {
 		message = ErrUnknown.Error()
 	}
-	return strings.TrimSuffix(fmt.Sprintf("the registry answers %d %s: %s", e.Status, http.StatusText(e.Status), message), ": ")
+	return strings.TrimSuffix(fmt.Sprintf("the registry returned %d %s: %s", e.Status, http.StatusText(e.Status), message), ": ")
 }
 
 // Is matches [ErrUnknown].
