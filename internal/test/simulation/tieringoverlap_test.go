@@ -168,7 +168,8 @@ func TestParallelUploadsSurviveRandomFaults(t *testing.T) {
 				return ctx.Err()
 			})
 			w, interrupted := c.addTopic(1, "remote.upload.interval.ms=7000"), 0
-			for range 4 {
+			// Whether uploads overlap in a round depends on its faults and on the order in which goroutines run.
+			for round := 0; round < 4 || interrupted == 0 && round < 20; round++ {
 				heal := c.misbehave()
 				err := w.produceAll(80)
 				for end := time.Now().Add(2 * time.Minute); running.Load() < 2 && time.Now().Before(end); {
