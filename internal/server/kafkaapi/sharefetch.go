@@ -173,8 +173,17 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	// This is decided before the acquisition, so that a load which ends during it is followed by another attempt.
 	f.want.Last = late || f.acceptsEmpty && !f.isLoading()
 	f.acquire()
-	beganLoad := slices.ContainsFunc(f.parts, func(p sharePart) bool { return p.fetched.Loading })
-	return late || f.want.Last && !beganLoad || f.bytes > 0 || !f.mayWait()
+	return late || f.want.Last && !f.beganLoad() || f.bytes > 0 || !f.mayWait()
+}
+
+// beganLoad reports whether the last acquisition found records that are not in memory yet.
+func (f *shareFetchOp) beganLoad() bool {
+	for i := range f.parts { // A part must not be copied, because its partition writes to the waiter.
+		if f.parts[i].fetched.Loading {
+			return true
+		}
+	}
+	return false
 }
 
 // isLoading reports whether some partition cannot tell yet if it has records.
