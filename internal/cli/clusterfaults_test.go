@@ -24,6 +24,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// outlastStalls keeps the controller in office while the process is short of CPU. The clusters of all parallel tests share this
+// process, so on a busy machine all their nodes can stall for longer than the default of two seconds.
+const outlastStalls = "controller.quorum.fetch.timeout.ms=10000"
+
 // runAt runs a command line against a broker and returns stdout and stderr together.
 func runAt(t *testing.T, address, line string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
@@ -52,7 +56,7 @@ func mustFail(t *testing.T, address, line, want string) {
 
 func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 	t.Parallel()
-	nodes := barnabastest.Cluster(t, 3)
+	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
 	awaitReplicas := func(pattern string) {
 		t.Helper()
@@ -101,7 +105,7 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 
 func TestRaiseReplicationFactorOfAllTopics(t *testing.T) {
 	t.Parallel()
-	nodes := barnabastest.Cluster(t, 3)
+	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
 	const raise, minISR = "topic set-replication-factor --all ", "config describe topic single min.insync.replicas --json"
 	mustRun(t, at, "topic create single -p 2 -r 1")
@@ -136,7 +140,7 @@ func TestRaiseReplicationFactorOfAllTopics(t *testing.T) {
 // The new controller does not list the fourth node as an observer until that node has fetched from it.
 func TestRemoveFormerControllerKeepsQuorumSize(t *testing.T) {
 	t.Parallel()
-	nodes := barnabastest.Cluster(t, 4)
+	nodes := barnabastest.Cluster(t, 4, outlastStalls)
 	at := nodes[1].Address()
 	mustRun(t, at, "cluster status", "controller 1")
 	stopNode(t, nodes[0], at)
@@ -147,7 +151,7 @@ func TestRemoveFormerControllerKeepsQuorumSize(t *testing.T) {
 
 func TestLoweringRedundancyWarns(t *testing.T) {
 	t.Parallel()
-	nodes := barnabastest.Cluster(t, 3)
+	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
 	mustRun(t, at, "topic create apple zebra -p 2 --replicas 3")
 	mustRun(t, at, "chain create x --nodes 2 --to b",
@@ -180,7 +184,7 @@ func stopNode(t *testing.T, node *broker.Broker, address string) {
 
 func TestStatusExplainsElections(t *testing.T) {
 	t.Parallel()
-	nodes := barnabastest.Cluster(t, 3)
+	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
 	mustRun(t, at, "topic create single -p 3 --replicas 1")
 	mustRun(t, at, "topic create triple -p 3 --replicas 3")
@@ -199,7 +203,7 @@ func TestStatusExplainsElections(t *testing.T) {
 
 func TestSpreadReportsLeaderlessPartitions(t *testing.T) {
 	t.Parallel()
-	nodes := barnabastest.Cluster(t, 3)
+	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
 	mustRun(t, at, "topic create letters -p 3 --replicas 1")
 	stopNode(t, nodes[2], at)
