@@ -426,6 +426,7 @@ func TestEmptyLeaderContinuesFromRemoteStorage(t *testing.T) {
 			t.Errorf("the first epoch ends at %s, want %d", got, uploaded)
 		}
 		must(t, x.check(0, 2))
+		time.Sleep(10 * time.Second) // This partition recovers on its own schedule, and its followers must fetch the abort marker.
 		if r, err := x.poll(0, 0, readCommitted); err != nil || r.LastStableOffset != 8 || r.HighWatermark != 8 {
 			t.Errorf("the open transaction was not aborted: %+v, %v", r, err)
 		}
