@@ -8,10 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
-// maxWriteOutRounds limits how often a lane writes what was appended during its previous writes. Producers that wait for
-// acknowledgements stop appending sooner, but others never do.
-const maxWriteOutRounds = 4
-
 // pacedLane syncs the large appends of one class in their segments, as the disk's scheduler admits them. It has its own
 // goroutine, so that the flusher goes on with the small appends meanwhile.
 type pacedLane struct {
@@ -62,7 +58,12 @@ func (l *pacedLane) flush() {
 	defer l.handBack(group)
 	began, pacer := d.owner.opts.Now(), d.device.NewPacer(l.class)
 	if d.hasLiveIO() {
-		writeOutUntilQuiet(group, pacer)
+		logs := make([]*commitlog.Log, len(group))
+		for i, x := range group {
+			logs[i] = x.syncing.Log
+		}
+		commitlog.WriteOutUntilQuiet(logs, pacer)
+		pacer.Pause()
 	}
 	// The syncs begin again, so that they cover everything that has been appended by now.
 	partitions, newBytes := make([]*partition.Partition, len(group)), int64(0)
@@ -80,18 +81,6 @@ func (l *pacedLane) flush() {
 		}
 	}
 	f.recordGroup(now.Sub(began), newBytes+newBytesOf(syncs), len(syncs))
-}
-
-// writeOutUntilQuiet writes the logs' data, including what arrives meanwhile, because the sync would write that all at once.
-func writeOutUntilQuiet(group []pendingSync, pacer *commitlog.Pacer) {
-	for round, wrote := 0, true; wrote && round < maxWriteOutRounds; round++ {
-		wrote = false
-		for _, x := range group {
-			bytes, _ := x.syncing.Log.WriteOut(pacer) // After an error the log is offline, which its sync reports.
-			wrote = wrote || bytes > 0
-		}
-	}
-	pacer.Pause()
 }
 
 // handBack returns partitions to the flusher, and queues those that have become dirty again.

@@ -178,7 +178,7 @@ func (w *writeback) writeOutLarge(logs []*commitlog.Log) (failure error) {
 	defer pacer.Pause()
 	for _, l := range logs {
 		if l.Err() == nil {
-			if _, err := l.WriteOut(pacer); err != nil && !errors.Is(err, commitlog.ErrClosed) {
+			if err := l.WriteOut(pacer); err != nil && !errors.Is(err, commitlog.ErrClosed) {
 				failure = err
 			}
 		}

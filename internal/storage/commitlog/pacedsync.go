@@ -16,6 +16,10 @@ import (
 // another commit if their logs have grown meanwhile. Each takes a thread.
 const maxParallelSyncs = 16
 
+// maxWriteOutRounds limits how often logs are written out again for what was appended during their previous writes. Producers
+// that wait for acknowledgements stop appending sooner, but others never do.
+const maxWriteOutRounds = 4
+
 // FlushAll is [PendingSync.Flush] for several logs, and returns an error or nil for each. It writes the data of all logs
 // before it syncs the first, so that they share one commit of the file system's metadata. Unlike a sync of the whole file
 // system, it writes nothing of other logs.
@@ -26,6 +30,15 @@ func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 	}
 	for i, s := range syncs {
 		errs[i] = s.writeOut(p)
+	}
+	if p.device != nil && p.device.LiveFor() > 0 {
+		var logs []*Log
+		for _, s := range syncs {
+			if s.needsSegmentSync() {
+				logs = append(logs, s.log)
+			}
+		}
+		WriteOutUntilQuiet(logs, p)
 	}
 	p.Pause()
 	var workers sync.WaitGroup
@@ -40,6 +53,38 @@ func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 	}
 	workers.Wait()
 	return errs
+}
+
+// WriteOutUntilQuiet hands the logs' unsynced data to the disk, including what arrives meanwhile, because their syncs would
+// write that all at once. A write error takes its log offline, which the sync then reports.
+func WriteOutUntilQuiet(logs []*Log, p *Pacer) {
+	for range maxWriteOutRounds {
+		var total int64
+		for _, l := range logs {
+			if s, err := l.BeginSync(); err == nil {
+				total += s.unwrittenBytes()
+			}
+		}
+		if total < 2*iosched.Piece {
+			return
+		}
+		for _, l := range logs {
+			_ = l.writeOutFrom(iosched.Piece/4, p)
+		}
+	}
+}
+
+// needsSegmentSync reports whether any of the sync's data is not durable yet.
+func (s *PendingSync) needsSegmentSync() (needed bool) {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
+	s.each(func(t *syncTarget) { needed = needed || t.segment.synced < t.size })
+	return needed
+}
+
+func (s *PendingSync) unwrittenBytes() (bytes int64) {
+	s.each(func(t *syncTarget) { bytes += s.unwritten(t).size() })
+	return bytes
 }
 
 // unwritten returns the part of a segment that the sync covers and that has not been handed to the disk.
@@ -64,7 +109,7 @@ func (s *PendingSync) writeOutSegment(t *syncTarget, p *Pacer) error {
 	if e.size() == 0 {
 		return nil
 	}
-	h, err := s.open(t.segment)
+	h, err := s.open(t)
 	if h == nil || err != nil {
 		return err
 	}
@@ -80,23 +125,24 @@ func (s *PendingSync) writeOutSegment(t *syncTarget, p *Pacer) error {
 	return err
 }
 
-// WriteOut hands the log's unsynced data to the disk if that is at least a piece, and returns how many bytes it was. A sync
-// cannot be paced, because it writes all of a file at once, so callers leave it little to do. A write error takes the log
-// offline.
-func (l *Log) WriteOut(p *Pacer) (bytes int64, err error) {
+// WriteOut hands the log's unsynced data to the disk if that is at least a piece. A sync cannot be paced, because it writes all
+// of a file at once, so callers leave it little to do. A write error takes the log offline.
+func (l *Log) WriteOut(p *Pacer) error { return l.writeOutFrom(iosched.Piece, p) }
+
+func (l *Log) writeOutFrom(minBytes int64, p *Pacer) error {
 	s, err := l.BeginSync()
 	if err != nil {
-		return 0, l.wrap("sync", err)
+		return l.wrap("sync", err)
 	}
-	s.each(func(t *syncTarget) { bytes += s.unwritten(t).size() })
-	if bytes < iosched.Piece {
-		return 0, nil
+	bytes := s.unwrittenBytes()
+	if bytes < minBytes {
+		return nil
 	}
 	p.expect(bytes)
 	if err := s.writeOut(p); err != nil {
-		return 0, l.FinishSync(s, err)
+		return l.FinishSync(s, err)
 	}
-	return bytes, nil
+	return nil
 }
 
 // SyncScheduled is [Log.Sync] for much data that no producer is waiting for.

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -50,4 +51,80 @@ func TestWaitForADescriptorLeavesTheDiskToOthers(t *testing.T) {
 			t.Error(errs[0])
 		}
 	})
+}
+
+// pacedLog is a log with one unsynced batch, on a disk with live I/O. onWriteOut is called before each paced write.
+type pacedLog struct {
+	*Log
+	onWriteOut func()
+	// unpaced is the most bytes that a sync of the segment has found unwritten, and syncs counts those syncs.
+	unpaced, syncs int64
+}
+
+func newPacedLog(t *testing.T) *pacedLog {
+	p := &pacedLog{onWriteOut: func() {}}
+	fs := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+		switch {
+		case o.Matches(vfs.OpWriteOut, "*"+logSuffix):
+			p.onWriteOut()
+		case o.Matches(vfs.OpSync, "*"+logSuffix):
+			s, _ := p.BeginSync()
+			p.unpaced, p.syncs = max(p.unpaced, s.unwrittenBytes()), p.syncs+1
+		}
+		return nil
+	})
+	now := time.Now()
+	device := NewDevice(iosched.New(func() time.Time { return now }), 0, nil)
+	device.ObserveLive(100, time.Millisecond)
+	p.Log = mustOpen(t, fs, Options{Device: device, SegmentBytes: 1 << 30})
+	mustAppend(t, p.Log, makeBatch(1, 8*iosched.Piece, 1, 0), 0)
+	return p
+}
+
+// A sync writes all of a file, so it must not find what was appended while the rest waited for its turns.
+func TestPacedSyncPacesLaterAppendsToo(t *testing.T) {
+	p := newPacedLog(t)
+	p.onWriteOut = func() { mustAppend(t, p.Log, makeBatch(1, iosched.Piece/2, 1, 0), 0) }
+	if err := p.SyncScheduled(iosched.Background); err != nil || p.syncs != 1 || p.unpaced >= 2*iosched.Piece {
+		t.Errorf("%d syncs wrote up to %d bytes at once; error %v", p.syncs, p.unpaced, err)
+	}
+}
+
+// A recovery point beside a bulk producer is overtaken by that producer's syncs, and must leave its backlog alone.
+func TestOvertakenSyncWritesNothing(t *testing.T) {
+	p := newPacedLog(t)
+	slow, err := p.BeginSync()
+	if err = errors.Join(err, p.SyncScheduled(iosched.Bulk)); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, p.Log, makeBatch(1, 8*iosched.Piece, 1, 0), 0)
+	p.onWriteOut = func() { t.Error("a write that the sync does not need") }
+	err = p.FinishSync(slow, FlushAll([]*PendingSync{&slow}, p.device.NewPacer(iosched.Background))[0])
+	if err != nil || p.syncs != 1 || p.SyncedEnd() != 1 {
+		t.Errorf("%d syncs, up to offset %d; error %v", p.syncs, p.SyncedEnd(), err)
+	}
+}
+
+func TestErrorOfALaterWriteOutFailsTheSync(t *testing.T) {
+	writes, failed := 0, false
+	var l *Log
+	fs := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+		if o.Kind != vfs.OpWriteOut || failed {
+			return nil
+		}
+		if writes++; writes == 1 {
+			mustAppend(t, l, makeBatch(1, 4*iosched.Piece, 1, 0), 0)
+			return nil
+		}
+		failed = true
+		return vfs.ErrWriteback
+	})
+	now := time.Now()
+	device := NewDevice(iosched.New(func() time.Time { return now }), 0, nil)
+	device.ObserveLive(100, time.Millisecond)
+	l = mustOpen(t, fs, Options{Device: device, SegmentBytes: 1 << 30})
+	mustAppend(t, l, makeBatch(1, 1000, 1, 0), 0)
+	if err := l.SyncScheduled(iosched.Background); !failed || err == nil || l.SyncedEnd() != 0 {
+		t.Errorf("synced up to offset %d; error %v", l.SyncedEnd(), err)
+	}
 }

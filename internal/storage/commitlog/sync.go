@@ -85,7 +85,7 @@ func (s *PendingSync) each(f func(*syncTarget)) {
 func (s *PendingSync) Flush() (err error) {
 	s.each(func(t *syncTarget) {
 		if err == nil {
-			err = awaitDescriptor(func() error { return s.flushSegment(t.segment) })
+			err = awaitDescriptor(func() error { return s.flushSegment(t) })
 		}
 	})
 	if err == nil && s.dir {
@@ -94,9 +94,9 @@ func (s *PendingSync) Flush() (err error) {
 	return err
 }
 
-// flushSegment syncs a segment file, unless the segment is gone or an intervening truncation has already synced it.
-func (s *PendingSync) flushSegment(x *segment) error {
-	h, err := s.open(x)
+// flushSegment syncs a segment file, unless that is no longer needed.
+func (s *PendingSync) flushSegment(t *syncTarget) error {
+	h, err := s.open(t)
 	if h == nil || err != nil {
 		return err
 	}
@@ -104,13 +104,16 @@ func (s *PendingSync) flushSegment(x *segment) error {
 	return s.log.syncGuard.Do(h.Sync)
 }
 
-// open returns a handle for the segment's file, or nil if the segment no longer needs a sync.
-func (s *PendingSync) open(x *segment) (*handle, error) {
-	l := s.log
+// open returns a handle for the segment's file, or nil if the segment is gone, or if a truncation or another sync has made its
+// data durable meanwhile. A needless sync would write everything that was appended since, without pacing.
+func (s *PendingSync) open(t *syncTarget) (*handle, error) {
+	l, x := s.log, t.segment
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case x.gone || s.generation != l.mu.generation:
+		return nil, nil
+	case l.mu.err == nil && x.synced >= t.size:
 		return nil, nil
 	case l.mu.err == nil:
 		return l.openLocked(x)
