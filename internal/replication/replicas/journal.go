@@ -2,7 +2,6 @@ package replicas
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
@@ -17,9 +16,6 @@ const (
 	largeAppend = 256 << 10
 	// maxFrame limits the memory of a journal frame. A frame of this size is written even if the group has more entries.
 	maxFrame = 4 << 20
-	// fastWrite is the write latency below which a disk counts as fast. It lies between the latencies of a local SSD and
-	// of a cloud volume.
-	fastWrite = 400 * time.Microsecond
 )
 
 // journal is the write-ahead log of a disk. It makes the small appends of a group durable with one write, and
@@ -40,9 +36,7 @@ type journal struct {
 		// large are the logs with at least writebackBytes of data that is durable only in the journal.
 		large map[*commitlog.Log]struct{}
 	}
-	// fast is set once any write has taken less than fastWrite. The best time is used because slower writes reflect the
-	// load and not the disk.
-	fast atomic.Bool
+	speed diskSpeed
 	// incomplete is set if startup could not restore all entries. The journal is then not used, and its files are left
 	// for the next startup. unrestored holds those entries. Both fields are written only at startup.
 	incomplete bool
@@ -138,7 +132,7 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 	if len(j.inFrame) == 0 {
 		return rest
 	}
-	if err := j.timeWrite(func() error { return f.Write(&j.frame) }); err != nil {
+	if err := j.timeWrite(j.frame.Size(), func() error { return f.Write(&j.frame) }); err != nil {
 		// The caller syncs the logs' own files instead. That may work even on a full disk, because their space is already allocated.
 		j.disk.checkDiskError(err)
 		return append(rest, j.inFrame...)
@@ -157,12 +151,12 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 	return rest
 }
 
-// timeWrite runs a durable write, and sets j.fast if it took less than fastWrite.
-func (j *journal) timeWrite(write func() error) error {
+// timeWrite runs a durable write, and learns the disk's speed from it.
+func (j *journal) timeWrite(bytes int64, write func() error) error {
 	began := j.disk.owner.opts.Now()
 	err := write()
-	if took := j.disk.owner.opts.Now().Sub(began); err == nil && took > 0 && took < fastWrite {
-		j.fast.Store(true)
+	if err == nil {
+		j.speed.observe(bytes, j.disk.owner.opts.Now().Sub(began))
 	}
 	return err
 }

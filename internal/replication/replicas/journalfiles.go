@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -59,8 +60,8 @@ func (j *journal) grow(waitingBytes int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	for i := 0; files == 0 && i < speedProbes && !j.fast.Load(); i++ {
-		if err := j.timeWrite(func() error { return f.Recycle(1, pacer.Turn) }); err != nil {
+	for i := 0; files == 0 && i < speedProbes && !j.speed.isFast(); i++ {
+		if err := j.timeWrite(vfs.BlockSize, func() error { return f.Recycle(1, pacer.Turn) }); err != nil {
 			f.Close()
 			return false, err
 		}

@@ -80,7 +80,7 @@ func (r *recoveryRound) dueLogs() (due []*replica) {
 		}
 	})
 	if len(synced) > maxFrequentRecoveryPoints && !m.dueByBytes() {
-		isRationed := r.disk.hasLiveIO() && !r.disk.journal.fast.Load()
+		isRationed := r.disk.hasLiveIO() && !r.disk.journal.speed.isFast()
 		if isRationed || now.Sub(r.lastFull).Abs() < slowRecoveryPointInterval {
 			synced = slices.DeleteFunc(synced, func(x *replica) bool { return !isOverdue(x) })
 			if isRationed {

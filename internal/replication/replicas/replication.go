@@ -36,7 +36,7 @@ func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
 
 func (fetcherHost) HasFastDisk(p *partition.Partition) bool {
 	d, ok := p.Disk().(*disk)
-	return ok && d.journal.fast.Load()
+	return ok && d.journal.speed.isFast()
 }
 
 func (fetcherHost) SyncCatchUp(p *partition.Partition) {
