@@ -52,9 +52,10 @@ func (r cloudResult) String() string {
 	return fmt.Sprintf("%s, beside %.1f MB/s", r.latency, r.mbps)
 }
 
-// printCloudRatios compares the loads that ran on both Barnabas binaries, and those beside heavy work with "few" alone.
+// printCloudRatios compares the two durabilities, the two Barnabas binaries, and the loads beside heavy work with "few" alone.
 func printCloudRatios(results map[string]cloudResult) {
 	for _, l := range cloudLoads {
+		printCloudRatio(results, "default."+l.name, "os."+l.name)
 		for _, pair := range [][2]string{{"default.", "against."}, {"os.", "against-os."}} {
 			printCloudRatio(results, pair[0]+l.name, pair[1]+l.name)
 			if l.beside != nil {

@@ -118,6 +118,7 @@ func (f *flusher) flushLive() {
 	took := d.owner.opts.Now().Sub(began)
 	if newBytes > 0 { // The group may have no new bytes if a lane has synced them already.
 		d.device.ObserveLive(newBytes, took)
+		d.canary.startIfWanted()
 	}
 	f.recordGroup(took, newBytes, len(f.syncs))
 	clear(f.syncs)

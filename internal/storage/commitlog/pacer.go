@@ -47,7 +47,9 @@ func (p *Pacer) Turn(want int64) int64 {
 func (p *Pacer) nextTurn(want int64) int64 {
 	if p.Urgent != nil {
 		if n := p.Urgent(); n > 0 {
-			p.Pause()
+			if p.Pause(); p.device != nil {
+				p.device.NoteUrgent(n)
+			}
 			return min(n, want)
 		}
 	}

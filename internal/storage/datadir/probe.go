@@ -110,3 +110,12 @@ func (p *Probe) writeThrough(low bool) {
 	}
 	_ = p.fs.SyncDir(p.dir.path)
 }
+
+// ReadFromDevice makes the device read one block. Like a Probe, it ignores errors.
+func (d *Dir) ReadFromDevice() {
+	if f, err := d.fs.Open(filepath.Join(d.path, MetaFile)); err == nil {
+		defer f.Close()
+		f.Evict(0, vfs.HugePage)
+		_, _ = f.ReadAt(make([]byte, 1), 0)
+	}
+}

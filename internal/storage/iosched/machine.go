@@ -68,6 +68,8 @@ type machine struct {
 	lastUnsynced   time.Time
 	// lastCold is when the last Cold request was admitted.
 	lastCold time.Time
+
+	bursts bursts
 }
 
 // catchUpYieldsFor returns how much longer replicas that catch up should hold back for producers. Beside a backfill they do
@@ -108,6 +110,7 @@ func (m *machine) window(now time.Time) int64 {
 
 // observeLive adapts the window to a live write that has just completed.
 func (m *machine) observeLive(now time.Time, bytes int64, took time.Duration) {
+	m.bursts.observe(now, bytes, took, m.usualLatency)
 	undisturbed, probing := m.peak <= m.minWindow(), m.untilProbe == 0
 	if undisturbed {
 		m.usualLatency = towardMedian(m.usualLatency, took)
@@ -195,6 +198,7 @@ func (m *machine) admit(now time.Time) *request {
 	r.granted, r.admittedAt = min(r.want, room), now
 	m.inFlight += r.charge()
 	m.peak = max(m.peak, m.inFlight)
+	m.bursts.noteRequest(now, r)
 	if class == Cold {
 		m.lastCold = now
 	}

@@ -1,0 +1,103 @@
+package replicas
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// timedDisk is a node in virtual time whose journal writes take as long as the test says.
+type timedDisk struct {
+	*journalFixture
+	latency, canaryReads atomic.Int64
+}
+
+func newTimedDisk(t *testing.T) *timedDisk {
+	w := &timedDisk{journalFixture: &journalFixture{fixture: newFixture(t, nil)}}
+	w.optionHooks = append(w.optionHooks, func(o *Options) { o.Now = time.Now })
+	w.fault = func(o vfs.Op) error {
+		switch {
+		case o.Kind == vfs.OpSync && strings.Contains(o.Path, "barnabas-journal"):
+			time.Sleep(time.Duration(w.latency.Load()))
+		case o.Matches(vfs.OpRead, datadir.MetaFile):
+			w.canaryReads.Add(1)
+		}
+		return nil
+	}
+	w.startOn(vfs.NewMem())
+	w.create("x", 1)
+	return w
+}
+
+func (w *timedDisk) writeTaking(latency time.Duration, times int) {
+	w.latency.Store(int64(latency))
+	for range times {
+		w.pass(0) // The flusher must find a journal file.
+		w.mustAppend("x", 0, 100, 1)
+		w.flush()
+	}
+}
+
+func TestCanaryReadsFromABurstUntilProducersStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTimedDisk(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { w.tasks.run(ctx, &running) })
+		defer running.Wait()
+		defer cancel()
+		expect := func(what string, want int64, do func()) {
+			t.Helper()
+			w.canaryReads.Store(0)
+			do()
+			if got := w.canaryReads.Load(); got < want*9/10 || got > want*11/10 {
+				t.Errorf("%s: %d reads, want %d", what, got, want)
+			}
+		}
+		const perSecond = int64(time.Second / iosched.CanaryInterval)
+		writeForASecond := func() { w.writeTaking(5*time.Millisecond, 200) }
+		expect("before a burst", 0, writeForASecond)
+		w.writeTaking(50*time.Millisecond, 2)
+		expect("after a burst", perSecond, writeForASecond)
+		expect("in the minute after the last write", perSecond, func() { time.Sleep(time.Minute) })
+		expect("when producers return", perSecond, writeForASecond)
+	})
+}
+
+// Followers fetch ahead, and recovery points are rationed, only on a slow disk.
+func TestDiskThatSlowsDownCountsAsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTimedDisk(t)
+		for i, step := range []struct {
+			latency  time.Duration
+			times    int
+			wantFast bool
+		}{
+			{fastWrite, 100, false},
+			{fastWrite / 2, 1, true},
+			{time.Second, slowWritesInARow - 1, true},
+			{fastWrite, 100, true},
+			{slowWrite, slowWritesInARow - 1, true},
+			{slowWrite, 1, false},
+			{fastWrite / 2, 1, true},
+		} {
+			if w.writeTaking(step.latency, step.times); (fetcherHost{}).HasFastDisk(w.mustPartition("x", 0)) != step.wantFast {
+				t.Errorf("step %d: want fast=%v", i, step.wantFast)
+			}
+		}
+		for range 2 * slowWritesInARow {
+			w.disks[0].journal.speed.observe(maxFrame, time.Second)
+		}
+		if !w.disks[0].journal.speed.isFast() {
+			t.Error("large writes made the disk count as slow")
+		}
+	})
+}
