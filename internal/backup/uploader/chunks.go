@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -63,7 +64,7 @@ func (l *logBackup) extend(ctx context.Context, p *partition.Partition, offsets 
 			return err
 		}
 		for b.End < end {
-			c, batches, err := readChunk(log, b.End, end, aborted)
+			c, batches, err := readChunk(ctx, log, b.End, end, aborted)
 			if now := log.RemovedEnd(); now != removed && now > b.End || errors.Is(err, commitlog.ErrOutOfRange) {
 				return errNotReady
 			}
@@ -122,9 +123,9 @@ func (a abortedTxns) contain(b record.Batch) bool {
 var errChunkFull = errors.New("the chunk is full")
 
 // readChunk reads the committed records from an offset on, until the chunk is full or has reached end.
-func readChunk(log *commitlog.Log, from, end model.Offset, aborted abortedTxns) (c backup.Chunk, batches []byte, err error) {
+func readChunk(ctx context.Context, log *commitlog.Log, from, end model.Offset, aborted abortedTxns) (c backup.Chunk, batches []byte, err error) {
 	c = backup.Chunk{Base: from, End: end, MaxTimestamp: record.NoTimestamp}
-	err = log.ScanBelow(from, end, func(b record.Batch) error {
+	err = log.ScanScheduled(ctx, iosched.Background, from, end, func(b record.Batch) error {
 		if b.BaseOffset() >= end || b.IsControl() || b.Count() == 0 || aborted.contain(b) {
 			return nil
 		}

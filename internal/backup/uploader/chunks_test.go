@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -29,7 +30,8 @@ func TestAYearOfBackupsUploadsEachRecordAtMostFourTimes(t *testing.T) {
 func TestChunksDivideALargeLog(t *testing.T) {
 	disk := vfs.NewMem()
 	check(t, disk.MkdirAll("/log"))
-	log, err := commitlog.Open(disk, "/log", commitlog.Options{})
+	device := commitlog.NewDevice(iosched.New(time.Now), 1<<30, nil)
+	log, err := commitlog.Open(disk, "/log", commitlog.Options{Device: device})
 	check(t, err)
 	defer log.Close()
 	b := record.NewBuilder(record.BuilderOptions{})
@@ -40,10 +42,17 @@ func TestChunksDivideALargeLog(t *testing.T) {
 		_, _, err := log.Append(batch, 0, time.Now())
 		check(t, err)
 	}
+	segment, err := disk.Open("/log/" + commitlog.FileName(0, ".log"))
+	check(t, err)
+	defer segment.Close()
+	segment.Evict(0, log.Size())
 	for from, end := range map[model.Offset]model.Offset{0: 2, 2: 3} {
-		if c, _, err := readChunk(log, from, 3, nil); err != nil || c.End != end || int(c.Size) != int(end-from)*len(batch) {
+		if c, _, err := readChunk(t.Context(), log, from, 3, nil); err != nil || c.End != end || int(c.Size) != int(end-from)*len(batch) {
 			t.Errorf("from %d: %+v, %v", from, c, err)
 		}
+	}
+	if scheduled := device.Stats()[iosched.Background].Bytes; scheduled < int64(3*len(batch)) {
+		t.Errorf("only %d bytes were read through the disk's scheduler", scheduled)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -104,7 +105,8 @@ func (s *partitionState) readBelow(ctx context.Context, p *partition.Partition, 
 	if s.next >= end {
 		return nil
 	}
-	err := p.Log().Scan(s.next, func(b record.Batch) error {
+	log := p.Log()
+	err := log.ScanScheduled(ctx, iosched.Background, s.next, log.End(), func(b record.Batch) error {
 		if b.BaseOffset() >= end {
 			return errReachedEnd
 		}

@@ -1,8 +1,10 @@
 package partition
 
 import (
+	"context"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -103,7 +105,7 @@ func (p *Partition) AppendInEpoch(epoch model.Epoch, b record.Batch, now time.Ti
 func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) {
 	log := p.Log()
 	end := log.End()
-	err := log.Scan(log.Start(), func(b record.Batch) error {
+	err := log.ScanScheduled(context.Background(), iosched.CatchUp, log.Start(), end, func(b record.Batch) error {
 		end = max(end, b.End())
 		return each(b)
 	})

@@ -171,7 +171,7 @@ type cleanPass struct {
 }
 
 func (c Cleaner) newPass(o CleanOptions) (*cleanPass, error) {
-	r, err := newRewriter(c.log, o.CleanScope, o.BufferBytes, o.Now, o.Pace)
+	r, err := newRewriter(c.log, iosched.Background, o.CleanScope, o.BufferBytes, o.Now, o.Pace)
 	if err != nil {
 		return nil, err
 	}

@@ -142,13 +142,13 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 // continues meanwhile.
 func (w *cleanWriter) writeOut() error {
 	if d := w.owner.l.device; d != nil && (d.LiveFor() > 0 || d.UnsyncedFor() > 0) {
-		p, e := d.NewPacer(iosched.Background), extent{w.writebackStarted, w.written}
+		p, e := d.NewPacer(w.owner.class), extent{w.writebackStarted, w.written}
 		defer p.Pause()
 		w.writebackDone, w.writebackStarted = w.written, w.written
 		p.expect(e.size())
 		return p.write(e, w.file.WriteOut)
 	} else if d != nil {
-		d.Count(iosched.Background, w.written-w.writebackStarted)
+		d.Count(w.owner.class, w.written-w.writebackStarted)
 	}
 	if err := w.file.WriteOut(w.writebackStarted, w.written-w.writebackStarted, false); err != nil {
 		return err

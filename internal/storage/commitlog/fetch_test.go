@@ -278,6 +278,16 @@ func TestReplayKeepsLittleInThePageCache(t *testing.T) {
 	})
 }
 
+func TestReplacementIsReadAsCatchUp(t *testing.T) {
+	const size = 64 * fetchBatchBytes
+	f := newFetchFixture(t, size/fetchBatchBytes)
+	f.file(logSuffix).Evict(0, size)
+	r, err := NewRepairer(f.Log).ReadReplacement(0, 2*size)
+	if scheduled := f.device.Stats()[iosched.CatchUp].Bytes; err != nil || !bytes.Equal(r.Batches, f.content) || scheduled < size {
+		t.Errorf("read %d bytes, %d of them scheduled; error %v", len(r.Batches), scheduled, err)
+	}
+}
+
 func TestFetchReadsByItselfAfterAFailedLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFetchFixture(t, 200)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -39,7 +40,7 @@ type Replacement struct {
 
 // ReadReplacement returns verified batches starting at an offset. It returns at least one batch, if there is any.
 func (p Repairer) ReadReplacement(from model.Offset, maxBytes int) (r Replacement, err error) {
-	v, err := p.log.ReadVerified(from, p.log.End(), maxBytes, true)
+	v, err := p.log.ReadScheduled(context.Background(), iosched.CatchUp, from, p.log.End(), maxBytes)
 	if err != nil {
 		return r, err
 	}
@@ -134,7 +135,7 @@ type repair struct {
 }
 
 func (p Repairer) newRepair(o RepairOptions) (*repair, error) {
-	r, err := newRewriter(p.log, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, nil)
+	r, err := newRewriter(p.log, iosched.CatchUp, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, nil)
 	return &repair{r, o, p.log.epochHistory()}, err
 }
 

@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
 // rewriter replaces sealed segments with new files, for one compaction pass or one repair.
 type rewriter struct {
-	l *Log
+	l     *Log
+	class iosched.Class // Of its writes.
 	// generation, segments and settings are those of the log when the work began.
 	generation int64
 	segments   []*segment
@@ -38,7 +40,9 @@ type rewriter struct {
 	removedEnd model.Offset
 }
 
-func newRewriter(l *Log, scope CleanScope, bufferBytes int, now time.Time, pace func(context.Context, int) error) (*rewriter, error) {
+func newRewriter(
+	l *Log, class iosched.Class, scope CleanScope, bufferBytes int, now time.Time, pace func(context.Context, int) error,
+) (*rewriter, error) {
 	if bufferBytes <= 0 {
 		bufferBytes = defaultCleanBuffer
 	}
@@ -51,7 +55,7 @@ func newRewriter(l *Log, scope CleanScope, bufferBytes int, now time.Time, pace 
 		return nil, l.mu.err
 	}
 	return &rewriter{
-		l: l, generation: l.mu.generation, segments: l.mu.segments, settings: l.opts.segmentSettings,
+		l: l, class: class, generation: l.mu.generation, segments: l.mu.segments, settings: l.opts.segmentSettings,
 		limit: l.mu.segments[scope.firstExcludedLocked(l)].base, maxSegmentBytes: maxRelative, now: now, pace: pace,
 		reader: cleanReader{buf: make([]byte, bufferBytes)}, out: make([]byte, 0, bufferBytes),
 	}, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -17,14 +18,23 @@ func (l *Log) Scan(from model.Offset, each func(record.Batch) error) error {
 
 // ScanBelow is [Log.Scan] for the batches below end.
 func (l *Log) ScanBelow(from, end model.Offset, each func(record.Batch) error) error {
-	return l.scan(&from, end, each)
+	return l.scan(&from, end, l.readBlock, each)
+}
+
+// ScanScheduled is [Log.ScanBelow] for a reader of much data, which must hold no lock. It reads from the disk in a class.
+func (l *Log) ScanScheduled(ctx context.Context, class iosched.Class, from, end model.Offset, each func(record.Batch) error) error {
+	return l.scan(&from, end, func(from, end model.Offset) (View, error) { return l.ReadScheduled(ctx, class, from, end, copyBlock) }, each)
+}
+
+func (l *Log) readBlock(from, end model.Offset) (View, error) {
+	return l.ReadVerified(from, end, copyBlock, true)
 }
 
 // Replay is like [Log.Scan], but skips damaged records. complete is false if it skipped any.
 func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete bool, err error) {
 	complete = true
 	for scrubbedAt := model.NoOffset; ; {
-		if err = l.scan(&from, l.End(), each); !errors.Is(err, ErrDamaged) {
+		if err = l.scan(&from, l.End(), l.readBlock, each); !errors.Is(err, ErrDamaged) {
 			return complete, err
 		}
 		if end, ok := l.damagedEnd(from); ok {
@@ -42,14 +52,14 @@ func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete
 }
 
 // scan is ScanBelow, but also advances *from past the batches that it has passed to the callback.
-func (l *Log) scan(from *model.Offset, end model.Offset, each func(record.Batch) error) error {
+func (l *Log) scan(from *model.Offset, end model.Offset, read func(from, end model.Offset) (View, error), each func(record.Batch) error) error {
 	if *from >= end {
 		return nil // Most logs have nothing to replay when they open, and need no buffer.
 	}
 	buf := *copyBuffers.Get().(*[]byte)
 	defer func() { copyBuffers.Put(&buf) }()
 	for *from < end {
-		v, err := l.ReadVerified(*from, end, copyBlock, true)
+		v, err := read(*from, end)
 		if err != nil {
 			return err
 		}
