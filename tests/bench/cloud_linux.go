@@ -26,6 +26,7 @@ var cloudLoads = []cloudLoad{
 	{produceLoad{name: "few", partitions: 6}, 2500, 20, nil},
 	{produceLoad{name: "backfill", partitions: 6}, 2500, 600, backfill},
 	{produceLoad{name: "bulk", partitions: 6}, 2500, 600, bulkProduce},
+	{produceLoad{name: "unsynced", partitions: 6}, 2500, 600, unsyncedProduce},
 	{produceLoad{name: "rebuild", partitions: 6}, 2500, 600, rebuild},
 	{produceLoad: produceLoad{name: "backfill_alone"}, beside: backfill},
 	{produceLoad: produceLoad{name: "rebuild_alone"}, beside: rebuild},

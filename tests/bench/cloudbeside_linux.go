@@ -14,16 +14,20 @@ import (
 // heavyWork takes as much of the volumes as it gets.
 type heavyWork struct {
 	bytes float64
+	// aftermath is how long the live load goes on after the work.
+	aftermath time.Duration
 	// prepare creates the topic while the volumes are not throttled, and returns what is measured.
 	prepare func(c *cloudCluster, topic, config string, bytes float64) (run func() error, err error)
 }
 
 // Each takes about 15 stretched seconds.
 var (
-	backfill      = &heavyWork{1e9, prepareBackfill}
-	bulkProduce   = &heavyWork{3.5e8, prepareBulk}
-	rebuild       = &heavyWork{3.5e8, prepareRebuild}
-	coldCompacted = &heavyWork{3e8, prepareCompaction}
+	backfill      = &heavyWork{1e9, 0, prepareBackfill}
+	bulkProduce   = &heavyWork{3.5e8, 0, prepareBulk}
+	rebuild       = &heavyWork{3.5e8, 0, prepareRebuild}
+	coldCompacted = &heavyWork{3e8, 0, prepareCompaction}
+	// With Linux's default settings, the kernel writes these records within the aftermath.
+	unsyncedProduce = &heavyWork{3.5e8, 45 * time.Second, prepareUnsynced}
 )
 
 // backlogLoad fills a topic with one partition for each node.
@@ -67,6 +71,10 @@ func prepareBulk(c *cloudCluster, topic, config string, bytes float64) (func() e
 		_, err := backlogLoad(bytes).run(c.cluster[0].addr, topic)
 		return err
 	}, c.createTopic(topic, clusterSize, clusterSize, config)
+}
+
+func prepareUnsynced(c *cloudCluster, topic, _ string, bytes float64) (func() error, error) {
+	return prepareBulk(c, topic, "durability=os", bytes)
 }
 
 func prepareRebuild(c *cloudCluster, topic, config string, bytes float64) (func() error, error) {
@@ -117,6 +125,7 @@ func (w *heavyWork) start(c *cloudCluster, topic, config string) (done <-chan st
 		began := time.Now()
 		runErr = run()
 		mbps = w.bytes * *scale / 1e6 / time.Since(began).Seconds()
+		time.Sleep(w.aftermath)
 	}()
 	return ended, func() (float64, error) { <-ended; return mbps, runErr }, nil
 }

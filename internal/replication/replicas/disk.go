@@ -56,7 +56,7 @@ type disk struct {
 	recoveryRound     recoveryRound
 	journal           journal
 	writeback         writeback
-	canary            canary
+	kernelWriteback   kernelWriteback
 	retention         retention
 	trimmer           *trimmer
 	cleanerCheckpoint cleanerCheckpoint
@@ -67,7 +67,7 @@ func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, err
 	k := &disk{owner: r, dir: d, device: device, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
 	k.journal.init(k)
 	k.writeback.init(k)
-	k.canary.disk = k
+	k.kernelWriteback.disk = k
 	k.recoveryRound = recoveryRound{disk: k, lastFull: r.opts.Now()}
 	k.trimmer = newTrimmer(k)
 	k.trimmer.reconfigure(r.config.Load())

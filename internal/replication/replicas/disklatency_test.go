@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"context"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,6 +36,13 @@ func newTimedDisk(t *testing.T) *timedDisk {
 	return w
 }
 
+// runTasks starts the goroutines that the node asks for, until the test ends.
+func (w *timedDisk) runTasks() {
+	var running sync.WaitGroup
+	running.Go(func() { w.tasks.run(w.t.Context(), &running) })
+	w.t.Cleanup(running.Wait)
+}
+
 func (w *timedDisk) writeTaking(latency time.Duration, times int) {
 	w.latency.Store(int64(latency))
 	for range times {
@@ -49,11 +55,7 @@ func (w *timedDisk) writeTaking(latency time.Duration, times int) {
 func TestCanaryReadsFromABurstUntilProducersStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTimedDisk(t)
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		running.Go(func() { w.tasks.run(ctx, &running) })
-		defer running.Wait()
-		defer cancel()
+		w.runTasks()
 		expect := func(what string, want int64, do func()) {
 			t.Helper()
 			w.canaryReads.Store(0)
@@ -100,4 +102,39 @@ func TestDiskThatSlowsDownCountsAsSlow(t *testing.T) {
 			t.Error("large writes made the disk count as slow")
 		}
 	})
+}
+
+// The kernel would write all this data at once when it expires, however the node paces its own writes.
+func TestKernelIsLeftLittleToWriteBesideLiveWrites(t *testing.T) {
+	for latency, isSlow := range map[time.Duration]bool{fastWrite / 2: false, 5 * time.Millisecond: true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newTimedDisk(t)
+			w.create("unsynced", 1, "durability=os")
+			w.create("many", maxFrequentRecoveryPoints)
+			w.runTasks()
+			w.mustAppend("unsynced", 0, 100_000, 10)
+			for range 10 {
+				w.writeTaking(latency, 1)
+				w.mustAppend("x", 0, 20_000, 1)
+			}
+			for i := range int32(maxFrequentRecoveryPoints) {
+				w.mustAppend("many", i, 100, 1)
+			}
+			w.writeTaking(latency, 1)
+			time.Sleep(2 * time.Second) // The journal has stopped growing.
+			w.writeTaking(latency, 1)
+			before := w.DiskIO()[0].Stats
+			w.ok(w.disks[0].kernelWriteback.forestall())
+			synctest.Wait()
+			after := w.DiskIO()[0].Stats
+			for class, want := range map[iosched.Class]int64{iosched.Bulk: 1_000_000, iosched.Background: 200_000} {
+				if got := after[class].Bytes - before[class].Bytes; isSlow && (got < want || got > want*11/10) || !isSlow && got > 0 {
+					t.Errorf("%v per write: %d bytes of %v I/O", latency, got, class)
+				}
+			}
+			if w.disks[0].device.WantsCanary() != isSlow {
+				t.Errorf("%v per write: want a canary: %v", latency, isSlow)
+			}
+		})
+	}
 }

@@ -118,7 +118,7 @@ func (f *flusher) flushLive() {
 	took := d.owner.opts.Now().Sub(began)
 	if newBytes > 0 { // The group may have no new bytes if a lane has synced them already.
 		d.device.ObserveLive(newBytes, took)
-		d.canary.startIfWanted()
+		d.kernelWriteback.startCanaryIfWanted()
 	}
 	f.recordGroup(took, newBytes, len(f.syncs))
 	clear(f.syncs)
@@ -179,6 +179,10 @@ func (f *flusher) passToLane(x pendingSync) bool {
 // delay the small appends there.
 const bulkMemory = time.Second
 
+func (f *flusher) hasBulkProducer(x *replica) bool {
+	return f.disk.owner.opts.Now().Sub(time.Unix(0, x.lastPacedSync.Load())).Abs() < bulkMemory
+}
+
 // isLarge reports whether a log's new bytes should be synced by a lane instead of the journal. A large append still goes
 // to the journal if the log has much data that is durable only there. Syncing the log's own file would make its
 // producers wait for all that data.
@@ -187,7 +191,7 @@ func (f *flusher) isLarge(x pendingSync) bool {
 	if n < largeAppend/4 {
 		return false
 	}
-	if r := f.disk.replicaOf(x.partition); r != nil && f.disk.owner.opts.Now().Sub(time.Unix(0, r.lastPacedSync.Load())).Abs() < bulkMemory {
+	if r := f.disk.replicaOf(x.partition); r != nil && f.hasBulkProducer(r) {
 		return true
 	}
 	return n >= largeAppend && (x.syncing.Log.UnsyncedBytes() < 4*n || !f.disk.journal.suits(n))

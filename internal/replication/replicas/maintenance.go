@@ -31,6 +31,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
 		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
 		{every: flushCheckInterval(c), do: d.flushDue},
+		{every: time.Second, do: d.kernelWriteback.forestall},
 		{every: time.Second, do: d.recoverFromFullDisk},
 		{every: recoveryPointInterval, do: d.logOfflinePartitions},
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},

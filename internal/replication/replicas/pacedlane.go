@@ -14,7 +14,7 @@ type pacedLane struct {
 	flusher *flusher
 	class   iosched.Class
 	wake    chan struct{}
-	// queue is guarded by the flusher's lock. Of each sync, only the partition and the size are used.
+	// queue is guarded by the flusher's lock. Its syncs are never finished: the lane begins new ones.
 	queue []pendingSync
 }
 
@@ -58,11 +58,11 @@ func (l *pacedLane) flush() {
 	defer l.handBack(group)
 	began, pacer := d.owner.opts.Now(), d.device.NewPacer(l.class)
 	if d.hasLiveIO() {
-		logs := make([]*commitlog.Log, len(group))
-		for i, x := range group {
-			logs[i] = x.syncing.Log
+		begun := make([]*commitlog.PendingSync, len(group))
+		for i := range group {
+			begun[i] = &group[i].syncing.PendingSync
 		}
-		commitlog.WriteOutUntilQuiet(logs, pacer)
+		commitlog.WriteOutUntilQuiet(begun, pacer)
 		pacer.Pause()
 	}
 	// The syncs begin again, so that they cover everything that has been appended by now.

@@ -93,6 +93,12 @@ func (m *recoveryPoints) grown() []*partition.Partition {
 	return slices.Collect(maps.Keys(m.mu.grown))
 }
 
+func (m *recoveryPoints) grownCount() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.mu.grown)
+}
+
 func (m *recoveryPoints) forgetGrown(p *partition.Partition) {
 	m.mu.Lock()
 	delete(m.mu.grown, p)
@@ -121,12 +127,7 @@ func (m *recoveryPoints) addSyncedBytes(bytes int64) {
 // number of logs, because each recovery point syncs several files.
 func (m *recoveryPoints) dueByBytes() bool {
 	bytes := m.bytesSince.Load()
-	if bytes < recoveryPointBytes {
-		return false
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return bytes >= min(int64(len(m.mu.grown))*recoveryPointBytesPerLog, maxRecoveryPointBytes)
+	return bytes >= recoveryPointBytes && bytes >= min(int64(m.grownCount())*recoveryPointBytesPerLog, maxRecoveryPointBytes)
 }
 
 // cleanerWaits reports whether a log has segments that need only a recovery point to become compactable.

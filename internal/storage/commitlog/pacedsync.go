@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"sync"
 
@@ -16,9 +17,13 @@ import (
 // another commit if their logs have grown meanwhile. Each takes a thread.
 const maxParallelSyncs = 16
 
-// maxWriteOutRounds limits how often logs are written out again for what was appended during their previous writes. Producers
-// that wait for acknowledgements stop appending sooner, but others never do.
-const maxWriteOutRounds = 4
+const (
+	// maxWriteOutRounds limits how often logs are written out again for what was appended during their previous writes.
+	// Producers that wait for acknowledgements stop appending sooner, but others never do.
+	maxWriteOutRounds = 4
+	// minRoundBytes is the least of a log that is worth a write in such a round.
+	minRoundBytes = iosched.Piece / 4
+)
 
 // FlushAll is [PendingSync.Flush] for several logs, and returns an error or nil for each. It writes the data of all logs
 // before it syncs the first, so that they share one commit of the file system's metadata. Unlike a sync of the whole file
@@ -26,19 +31,13 @@ const maxWriteOutRounds = 4
 func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 	errs := make([]error, len(syncs))
 	for _, s := range syncs {
-		s.each(func(t *syncTarget) { p.expect(s.unwritten(t).size()) })
+		s.announce(p)
 	}
 	for i, s := range syncs {
 		errs[i] = s.writeOut(p)
 	}
-	if p.device != nil && p.device.LiveFor() > 0 {
-		var logs []*Log
-		for _, s := range syncs {
-			if s.needsSegmentSync() {
-				logs = append(logs, s.log)
-			}
-		}
-		WriteOutUntilQuiet(logs, p)
+	if p.isSlowedByLiveIO() {
+		WriteOutUntilQuiet(syncs, p)
 	}
 	p.Pause()
 	var workers sync.WaitGroup
@@ -55,22 +54,30 @@ func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 	return errs
 }
 
-// WriteOutUntilQuiet hands the logs' unsynced data to the disk, including what arrives meanwhile, because their syncs would
-// write that all at once. A write error takes its log offline, which the sync then reports.
-func WriteOutUntilQuiet(logs []*Log, p *Pacer) {
+// WriteOutUntilQuiet hands the unsynced data of the syncs' logs to the disk, including what arrives meanwhile, because an fsync
+// would write that all at once. A write error takes its log offline, which the sync then reports.
+func WriteOutUntilQuiet(syncs []*PendingSync, p *Pacer) {
+	previous := int64(math.MaxInt64)
 	for range maxWriteOutRounds {
+		var round []PendingSync
 		var total int64
-		for _, l := range logs {
-			if s, err := l.BeginSync(); err == nil {
-				total += s.unwrittenBytes()
+		for _, s := range syncs {
+			now, err := s.log.BeginSync()
+			if bytes := now.unwrittenBytes(); err == nil && bytes >= minRoundBytes && s.needsSegmentSync() {
+				round, total = append(round, now), total+bytes
 			}
 		}
-		if total < 2*iosched.Piece {
+		isFallingBehind := total > max(previous, iosched.MaxWindow)
+		if total < 2*iosched.Piece || isFallingBehind {
 			return
 		}
-		for _, l := range logs {
-			_ = l.writeOutFrom(iosched.Piece/4, p)
+		for i := range round {
+			round[i].announce(p)
 		}
+		for _, s := range round {
+			_ = s.writeOutOrFail(p)
+		}
+		previous = total
 	}
 }
 
@@ -80,6 +87,11 @@ func (s *PendingSync) needsSegmentSync() (needed bool) {
 	defer s.log.mu.Unlock()
 	s.each(func(t *syncTarget) { needed = needed || t.segment.synced < t.size })
 	return needed
+}
+
+// announce tells a pacer what writeOut is going to write.
+func (s *PendingSync) announce(p *Pacer) {
+	s.each(func(t *syncTarget) { p.expect(s.unwritten(t).size()) })
 }
 
 func (s *PendingSync) unwrittenBytes() (bytes int64) {
@@ -127,20 +139,18 @@ func (s *PendingSync) writeOutSegment(t *syncTarget, p *Pacer) error {
 
 // WriteOut hands the log's unsynced data to the disk if that is at least a piece. A sync cannot be paced, because it writes all
 // of a file at once, so callers leave it little to do. A write error takes the log offline.
-func (l *Log) WriteOut(p *Pacer) error { return l.writeOutFrom(iosched.Piece, p) }
-
-func (l *Log) writeOutFrom(minBytes int64, p *Pacer) error {
+func (l *Log) WriteOut(p *Pacer) error {
 	s, err := l.BeginSync()
-	if err != nil {
+	if err != nil || s.unwrittenBytes() < iosched.Piece {
 		return l.wrap("sync", err)
 	}
-	bytes := s.unwrittenBytes()
-	if bytes < minBytes {
-		return nil
-	}
-	p.expect(bytes)
+	s.announce(p)
+	return s.writeOutOrFail(p)
+}
+
+func (s *PendingSync) writeOutOrFail(p *Pacer) error {
 	if err := s.writeOut(p); err != nil {
-		return l.FinishSync(s, err)
+		return s.log.FinishSync(*s, err)
 	}
 	return nil
 }

@@ -29,6 +29,11 @@ func (d *Device) NewPacer(class iosched.Class) *Pacer {
 	return &Pacer{device: d, class: class, stream: d.Stream(class)}
 }
 
+// isSlowedByLiveIO reports whether the writes wait so long for their turns that much may be appended meanwhile.
+func (p *Pacer) isSlowedByLiveIO() bool {
+	return p.class == iosched.Background && p.device.LiveFor() > 0 && (p.Urgent == nil || p.Urgent() == 0)
+}
+
 // expect announces a write, so that one turn can cover it and those before it.
 func (p *Pacer) expect(bytes int64) {
 	if bytes > 0 {

@@ -37,7 +37,7 @@ func (s *PendingSync) End() model.Offset { return s.end }
 // Empty reports that there is nothing to sync.
 func (s *PendingSync) Empty() bool { return s.first.segment == nil && !s.dir }
 
-// BeginSync captures what is not yet durable. FinishSync must follow.
+// BeginSync captures what is not yet durable. It changes nothing; only FinishSync does.
 func (l *Log) BeginSync() (PendingSync, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

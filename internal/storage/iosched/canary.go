@@ -25,8 +25,10 @@ const (
 // bursts decides when the disk needs canary reads. They are not always on, because on a disk that never meets the kernel's
 // target, they limit all buffered writes to one at a time.
 type bursts struct {
-	slowWrites                         int
-	lastBurst, lastBacklog, lastUrgent time.Time
+	slowWrites int
+	// lastSign is the time of the last burst, or of another reason to expect one.
+	lastBurst, lastSign     time.Time
+	lastBacklog, lastUrgent time.Time
 }
 
 // observe learns from a live write that has just completed.
@@ -35,7 +37,7 @@ func (b *bursts) observe(now time.Time, bytes int64, took, usual time.Duration) 
 	if !isDelayed || usual == 0 || remembered(b.lastUrgent, now) > 0 {
 		b.slowWrites = 0
 	} else if b.slowWrites++; b.slowWrites >= burstWrites {
-		b.lastBurst = now
+		b.lastBurst, b.lastSign = now, now
 	}
 }
 
@@ -50,11 +52,11 @@ func (b *bursts) noteRequest(now time.Time, r *request) {
 // expense of producers or replicas. It never may while the journal is running out of space.
 func (m *machine) wantsCanary(now time.Time) bool {
 	b := &m.bursts
-	if b.lastBurst.IsZero() || m.liveFor(now) == 0 || remembered(b.lastUrgent, now) > 0 {
+	if m.liveFor(now) == 0 || remembered(b.lastUrgent, now) > 0 {
 		return false
 	}
-	since := now.Sub(b.lastBurst).Abs()
-	return since < burstLength || since < burstMemory && remembered(b.lastBacklog, now) == 0
+	isExpected := now.Sub(b.lastSign).Abs() < burstMemory
+	return now.Sub(b.lastBurst).Abs() < burstLength || isExpected && remembered(b.lastBacklog, now) == 0
 }
 
 // WantsCanary reports whether the disk's owner should read a block from the device every [CanaryInterval].
@@ -65,14 +67,21 @@ func (s *Scheduler) WantsCanary() bool {
 	return s.mu.wantsCanary(now)
 }
 
-// NoteUrgent reports that a writer takes the given bytes at a time without waiting for its turn, because acknowledgements are
-// about to depend on it.
-func (s *Scheduler) NoteUrgent(bytes int64) {
-	if bytes < backlogBytes {
-		return
-	}
+// ExpectBursts reports that many files have dirty pages, which the kernel is going to write.
+func (s *Scheduler) ExpectBursts() {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.bursts.lastUrgent = now
+	s.mu.bursts.lastSign = now
+}
+
+// NoteUrgent reports that a writer may write the given bytes without waiting for its turn, because acknowledgements are about
+// to depend on it.
+func (s *Scheduler) NoteUrgent(allowed int64) {
+	now := s.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if allowed >= backlogBytes && allowed > s.mu.window(now) {
+		s.mu.bursts.lastUrgent = now
+	}
 }

@@ -38,6 +38,7 @@ func TestCanaryIsWantedAroundBursts(t *testing.T) {
 	}{
 		"quiet disk":           {func(*canaryScript) {}, false},
 		"burst":                {(*canaryScript).burst, true},
+		"many dirty files":     {(*canaryScript).ExpectBursts, true},
 		"one stall":            {func(c *canaryScript) { c.write(1, 8<<10, time.Second) }, false},
 		"large live writes":    {func(c *canaryScript) { c.write(10, 1<<20, 10*time.Millisecond) }, false},
 		"until the next burst": {func(c *canaryScript) { c.burst(); c.quietFor(time.Minute) }, true},
