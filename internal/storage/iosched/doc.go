@@ -13,6 +13,7 @@
 //     starves, and a class that is alone gets everything.
 //   - Producers that do not wait for a sync have no live I/O. Beside them, the window is what the disk transfers in
 //     a few milliseconds, and a [Yielder] makes long-running work pause.
+//   - The kernel's own writeback bypasses the window. [Scheduler.WantsCanary] says when to make the kernel throttle it.
 //
 // The decisions are made by a state machine without a clock or a lock, which Scheduler drives. It has no goroutine or timer.
 package iosched
