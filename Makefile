@@ -169,7 +169,7 @@ race-build:
 	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
 
 race: $(REPORT)
-	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
+	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -timeout 70m -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
 		-skip '(Settings|$(EVERY_INPUT)|$(HUGE_INPUT))$$' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
 
 # The two halves of race. The first runs in virtual time, so CI can run it beside other tests.
