@@ -119,6 +119,7 @@ func describeInterface(t *testing.T) []string {
 	i.mesh()
 	i.cluster()
 	i.mirror()
+	i.definitions()
 	var lines []string
 	for l := range i.lines {
 		lines = append(lines, l)
@@ -237,6 +238,13 @@ func (s *inventory) mirror() {
 	} {
 		s.json(target.node.Addr, strings.Fields("mirror "+command))
 	}
+}
+
+// definitions notes what apply and export print.
+func (s *inventory) definitions() {
+	dir, l := unpack(s.t, "testdata/b25bf15c/definitions.tar.gz"), openForDefinitions(s.t, s.t.TempDir())
+	s.json(l.node.Addr, []string{"apply", "-f", filepath.Join(dir, "written.yaml"), "--yes"})
+	s.json(l.node.Addr, []string{"export"})
 }
 
 // mesh notes what the commands of a mesh print.

@@ -47,6 +47,8 @@ func kinds() []kind {
 		{"stray-broker", fillStrays, describeBroker},
 		{"tiered-cluster", tieredCluster{}.fill, tieredCluster{}.describe},
 		{"mirror", fillMirror, describeMirror},
+		{"moving-cluster", fillMoving, describeMoving},
+		{"definitions", fillDefinitions, describeDefinitions},
 		{"mesh", fillMesh, describeMesh},
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 // TestClusterUpgrades performs a rolling upgrade from each released commit, and a rolling downgrade back to it, under load.
 func TestClusterUpgrades(t *testing.T) {
-	for _, commit := range []string{"77ae142", "ce34421", "27af88d9", "9f3d8dd8", "c69de053"} {
+	for _, commit := range []string{"77ae142", "ce34421", "27af88d9", "9f3d8dd8", "c69de053", "b25bf15c"} {
 		t.Run("from "+commit, func(t *testing.T) {
 			t.Parallel()
 			upgradeAndDowngrade(t, build(t, commit))

@@ -1,0 +1,105 @@
+//go:build integration
+
+package released
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// movingSettings let the balancer act at once, and keep a new replica from copying a log with a single fetch.
+func movingSettings() []string {
+	return []string{"cluster.balancer.delay.ms=0", "replica.fetch.max.bytes=200"}
+}
+
+// fillMoving leaves a killed cluster with moves in progress, and with a stray log of topic "abandoned".
+func fillMoving(t *testing.T, dir string) {
+	c := openCluster(t, dir, movingSettings()...)
+	c.topic("abandoned", 1)
+	c.produce("abandoned", "moved while node 3 was down")
+	c.nodes[2].Stop()
+	c.barnabas("partition", "move", "abandoned", "-p", "0:1,2", "--yes")
+	c.nodes[2].Again()
+	c.barnabas("cluster", "status", "--wait", "1m")
+	c.startMoves()
+	c.barnabas("cluster", "status", "--wait", "1m")
+	c.kill()
+	c.requireFiles(dir, "3/abandoned-0.*-stray", "3/balanced-*", "3/reassigned-0")
+}
+
+func describeMoving(t *testing.T, dir string) string {
+	c := openCluster(t, dir, movingSettings()...)
+	c.finishMoves()
+	c.requireFiles(dir, "3/reassigned-0")
+	var out strings.Builder
+	for _, topic := range []string{"abandoned", "balanced", "reassigned"} {
+		fmt.Fprintln(&out, "topic", topic)
+		c.showRecords(&out, topic)
+	}
+	return out.String()
+}
+
+// startMoves starts moves to node 3 that a throttle keeps from finishing. The balancer moves single replicas of topic
+// "balanced", and an operator moves one of the two replicas of topic "reassigned".
+func (c *cluster) startMoves() {
+	c.barnabas("cluster", "drain", "3", "--yes")
+	c.throttledTopic("balanced", 6, 1)
+	c.throttledTopic("reassigned", 1, 2)
+	c.barnabas("partition", "move", "reassigned", "-p", "0:1,2", "--yes")
+	c.barnabas("config", "set", "broker", "--default", "follower.replication.throttled.rate=1")
+	c.barnabas("cluster", "drain", "3", "--end")
+	c.awaitMoving("balanced", true)
+	var move kadm.AlterPartitionAssignmentsReq
+	move.Assign("reassigned", 0, []int32{3, 2})
+	_, err := c.adm.AlterPartitionAssignments(c.t.Context(), move)
+	c.ok(err)
+	c.awaitMoving("reassigned", true)
+}
+
+func (c *cluster) throttledTopic(name string, partitions int32, replicas int16) {
+	configs := map[string]*string{"follower.replication.throttled.replicas": new("*"), "min.insync.replicas": new("1")}
+	_, err := c.adm.CreateTopic(c.t.Context(), partitions, replicas, configs, name)
+	c.ok(err)
+	for n := range 15 {
+		c.produceToAll(name, partitions, fmt.Sprint(n, strings.Repeat(".", 50)))
+	}
+}
+
+func (c *cluster) produceToAll(topic string, partitions int32, value string) {
+	var records []*kgo.Record
+	for p := range partitions {
+		records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: []byte(value)})
+	}
+	c.ok(c.kgo.ProduceSync(c.t.Context(), records...).FirstErr())
+}
+
+// finishMoves lifts the throttle of startMoves, and waits for the moves. Only the operator's must still be in progress,
+// because the balancer may revert its own after a restart.
+func (c *cluster) finishMoves() {
+	c.awaitMoving("reassigned", true)
+	c.barnabas("cluster", "rebalance", "--pause")
+	c.barnabas("config", "unset", "broker", "--default", "follower.replication.throttled.rate")
+	c.awaitMoving("balanced", false)
+	c.awaitMoving("reassigned", false)
+	c.barnabas("cluster", "status", "--wait", "1m")
+}
+
+func (c *cluster) awaitMoving(topic string, want bool) {
+	c.t.Helper()
+	c.await("the moves of "+topic, func(ctx context.Context) error {
+		topics, err := c.adm.ListTopics(ctx, topic)
+		if err != nil {
+			return err
+		}
+		moves, err := c.adm.ListPartitionReassignments(ctx, topics.TopicsSet())
+		if err == nil && (len(moves[topic]) > 0) != want {
+			return fmt.Errorf("in progress: %v", moves)
+		}
+		return err
+	})
+}
