@@ -109,7 +109,7 @@ func (m *Mem) resizeLocked(n *node, size int) {
 	default:
 		n.data = append(n.data, make([]byte, size-old)...)
 	}
-	if size != old {
+	if size != old && !n.blank { // The pages of a blank file are the same whether or not they are synced.
 		n.touch(min(size, old), max(size, old))
 	}
 }

@@ -5,7 +5,6 @@ package lockorder
 import (
 	"fmt"
 	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/petermattis/goid"
@@ -57,10 +56,15 @@ func (m *RWMutex[Rank]) RUnlock() {
 // held tracks the locks that all goroutines hold.
 var held = &holders{}
 
-// holders maps each goroutine id to the ranks that it holds. It is sharded to reduce contention.
+// holders lists the locks that are held. It is sharded by goroutine, which reduces contention and keeps the lists short.
 type holders [64]struct {
 	sync.Mutex
-	ranks map[int64][]reflect.Type
+	locks []heldLock
+}
+
+type heldLock struct {
+	goroutine int64
+	rank      reflect.Type
 }
 
 // acquire records that this goroutine is acquiring a lock, and panics if that violates the order. It runs before the
@@ -70,15 +74,12 @@ func (h *holders) acquire(rank reflect.Type) {
 	shard := &h[me%int64(len(h))]
 	shard.Lock()
 	defer shard.Unlock()
-	for _, r := range shard.ranks[me] {
-		if r.Len() >= rank.Len() {
-			panic(fmt.Sprintf("lock %s taken while %s is held: see internal/lib/lockorder/order.go", rank.Name(), r.Name()))
+	for _, l := range shard.locks {
+		if l.goroutine == me && l.rank.Len() >= rank.Len() {
+			panic(fmt.Sprintf("lock %s taken while %s is held: see internal/lib/lockorder/order.go", rank.Name(), l.rank.Name()))
 		}
 	}
-	if shard.ranks == nil {
-		shard.ranks = map[int64][]reflect.Type{}
-	}
-	shard.ranks[me] = append(shard.ranks[me], rank)
+	shard.locks = append(shard.locks, heldLock{me, rank})
 }
 
 func (h *holders) release(rank reflect.Type) {
@@ -86,11 +87,13 @@ func (h *holders) release(rank reflect.Type) {
 	shard := &h[me%int64(len(h))]
 	shard.Lock()
 	defer shard.Unlock()
-	i := slices.Index(shard.ranks[me], rank)
-	if i < 0 {
-		panic(fmt.Sprintf("lock %s released by a goroutine that did not take it", rank.Name()))
+	last := len(shard.locks) - 1
+	for i := last; i >= 0; i-- {
+		if shard.locks[i] == (heldLock{me, rank}) {
+			shard.locks[i] = shard.locks[last]
+			shard.locks = shard.locks[:last]
+			return
+		}
 	}
-	if shard.ranks[me] = slices.Delete(shard.ranks[me], i, i+1); len(shard.ranks[me]) == 0 {
-		delete(shard.ranks, me)
-	}
+	panic(fmt.Sprintf("lock %s released by a goroutine that did not take it", rank.Name()))
 }

@@ -24,14 +24,18 @@ type network struct {
 	tap func(link, []byte)
 	// names maps host names to machines. If it is not nil, connections also have TCP addresses. If it is nil, brokers
 	// treat every connection as local. It must be set before the first host is created.
-	names map[string]string
+	names   map[string]string
+	buffers sync.Pool // Of *[maxTransfer]byte.
 }
+
+// maxTransfer is how many bytes of a connection cross a link at a time.
+const maxTransfer = 32 << 10
 
 // link is a one-directional link between hosts. An empty name matches all hosts.
 type link struct{ from, to string }
 
 func newNetwork(seed uint64) *network {
-	n := &network{}
+	n := &network{buffers: sync.Pool{New: func() any { return new([maxTransfer]byte) }}}
 	n.mu.rng = rand.New(rand.NewPCG(seed, 9))
 	n.mu.listeners, n.mu.cuts = map[string]*listener{}, map[link]chan struct{}{}
 	return n
@@ -207,7 +211,9 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 func (h *host) forward(w link, from, to net.Conn) {
 	defer to.Close()
 	defer from.Close()
-	b := make([]byte, 32<<10)
+	buffer := h.net.buffers.Get().(*[maxTransfer]byte)
+	defer h.net.buffers.Put(buffer)
+	b := buffer[:]
 	for {
 		n, err := from.Read(b)
 		h.net.traverse(w, nil)
