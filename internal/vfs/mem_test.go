@@ -286,3 +286,23 @@ func TestFailedWritebackLeavesCleanPagesThatAPowerCutLoses(t *testing.T) {
 		}
 	}
 }
+
+func TestDurableCloneHasWhatEveryCrashKeeps(t *testing.T) {
+	m := NewMem()
+	create := func(name string) {
+		f := must(m.Create(name))(t)
+		must(f.WriteAt([]byte("synced"), 0))(t)
+		ok(t, f.Sync())
+		must(f.WriteAt([]byte(" and dirty"), 6))(t)
+	}
+	for _, name := range []string{"/old", "/removed", "/unwanted.tmp", "/installed.tmp"} {
+		create(name)
+	}
+	ok(t, m.SyncDir("/"))
+	create("/unlisted")
+	ok(t, errors.Join(m.Rename("/old", "/new"), m.Rename("/installed.tmp", "/installed"), m.Remove("/removed")))
+	c := m.DurableClone(func(name string) bool { return filepath.Ext(name) != ".tmp" })
+	if files, data := must(c.ReadDir("/"))(t), must(ReadFile(c, "/new", 100))(t); len(files) != 1 || string(data) != "synced" {
+		t.Errorf("the clone has the files %v, with %q", files, data)
+	}
+}

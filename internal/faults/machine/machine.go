@@ -57,6 +57,16 @@ func (r *Run) FS(fault func(vfs.Op) error) vfs.FS {
 	})
 }
 
+// Disk returns the machine's disk. Once the run has crashed, that is no longer the one that the process writes to.
+func (r *Run) Disk() (disk *vfs.Mem, crashed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.next != nil {
+		return r.mu.next, true
+	}
+	return r.disk, false
+}
+
 // maxCrashDelay bounds the wait for the operations of an idle process.
 const maxCrashDelay = 5 * time.Second
 

@@ -1,7 +1,7 @@
 // Package seeds chooses the seeds of randomized tests, so that every machine runs the same ones and a failure
 // can be repeated. Two environment variables control it:
 //
-//	BARNABAS_SEED=N    run only seed N
+//	BARNABAS_SEED=N    run only seed N, or with N-M the seeds from N to M
 //	BARNABAS_WORLDS=N  run N times a test's full number of seeds, instead of a tenth of it
 package seeds
 
@@ -16,12 +16,33 @@ import (
 )
 
 // Single reports whether BARNABAS_SEED selects one seed. A test may then print a trace, and skips checks that need many seeds.
-func Single() bool { return os.Getenv("BARNABAS_SEED") != "" }
+func Single() bool {
+	_, count, _ := selected()
+	return count == 1
+}
+
+// selected parses BARNABAS_SEED. The count is 0 if it is not set.
+func selected() (first uint64, count int, err error) {
+	text := os.Getenv("BARNABAS_SEED")
+	if text == "" {
+		return 1, 0, nil
+	}
+	from, to, isRange := strings.Cut(text, "-")
+	if !isRange {
+		to = from
+	}
+	first, firstErr := strconv.ParseUint(from, 10, 64)
+	last, lastErr := strconv.ParseUint(to, 10, 64)
+	if firstErr != nil || lastErr != nil || last < first {
+		return 0, 0, fmt.Errorf("BARNABAS_SEED=%s is neither a number nor a range such as 100-199", text)
+	}
+	return first, int(last-first) + 1, nil
+}
 
 // Count returns how many seeds [Each] yields for a test whose full run has n seeds.
 func Count(n int) int {
-	if Single() {
-		return 1
+	if _, count, _ := selected(); count > 0 {
+		return count
 	}
 	if times, err := strconv.Atoi(os.Getenv("BARNABAS_WORLDS")); err == nil && times > 0 {
 		return n * times
@@ -46,6 +67,16 @@ func Each(t testing.TB, n int) iter.Seq[uint64] {
 	}
 }
 
+// Run runs a subtest for each seed that [Each] would yield, and continues after a failure.
+func Run(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
+	for i := range uint64(Count(n)) {
+		seed := first(t) + i
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) }) {
+			t.Log(repeat(t, seed))
+		}
+	}
+}
+
 // One returns the seed of a test that has only one. If the test fails, it logs the command that repeats it.
 func One(t testing.TB) uint64 {
 	seed := first(t)
@@ -65,13 +96,9 @@ func ForRapid(t testing.TB) {
 }
 
 func first(t testing.TB) uint64 {
-	text := os.Getenv("BARNABAS_SEED")
-	if text == "" {
-		return 1
-	}
-	seed, err := strconv.ParseUint(text, 10, 64)
+	seed, _, err := selected()
 	if err != nil {
-		t.Fatalf("BARNABAS_SEED: %v", err)
+		t.Fatal(err)
 	}
 	return seed
 }

@@ -19,6 +19,7 @@ func TestEachChoosesSeedsFromEnvironment(t *testing.T) {
 		{"", "1", 2, []uint64{1, 2}},
 		{"", "2", 2, []uint64{1, 2, 3, 4}},
 		{"77", "2", 30, []uint64{77}},
+		{"77-79", "2", 30, []uint64{77, 78, 79}},
 	} {
 		t.Setenv("BARNABAS_SEED", c.seed)
 		t.Setenv("BARNABAS_WORLDS", c.times)

@@ -33,6 +33,8 @@ type node struct {
 	remoteStore objstore.Store     // Stands in for remote.storage.url.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
+	// observe, if set, wraps the file system of each incarnation.
+	observe func(*incarnation, vfs.FS) vfs.FS
 	// zombies tracks crashed incarnations, which keep running for a while, cut off from the network and the node's disk.
 	zombies sync.WaitGroup
 }
@@ -55,14 +57,18 @@ func (n *node) start(seed uint64) {
 	l.machine = machine.Start(n.disk, seed, func(how machine.Failure) { l.host.shutDown(how == machine.PowerFailure) })
 	n.current = l
 	l.host.heal()
+	fs := l.machine.FS(func(op vfs.Op) error {
+		if fault := n.fault.Load(); fault != nil {
+			return (*fault)(op)
+		}
+		return nil
+	})
+	if n.observe != nil {
+		fs = n.observe(l, fs)
+	}
 	go func() {
 		defer close(l.started)
-		l.broker, l.err = n.boot(l, l.machine.FS(func(op vfs.Op) error {
-			if fault := n.fault.Load(); fault != nil {
-				return (*fault)(op)
-			}
-			return nil
-		}))
+		l.broker, l.err = n.boot(l, fs)
 	}()
 }
 

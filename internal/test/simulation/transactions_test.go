@@ -214,9 +214,7 @@ func appendCommitted(values []string, a wire.FetchResponsePartitionData) (_ []st
 			return nil, 0, err
 		}
 		end = int(b.End())
-		if b.IsControl() || slices.ContainsFunc(a.AbortedTransactions, func(t wire.FetchResponseAbortedTransaction) bool {
-			return t.FirstOffset == int64(b.BaseOffset())
-		}) {
+		if b.IsControl() || isAbortedBatch(b, a) {
 			continue
 		}
 		for r, err := range b.Records(0) {
@@ -227,4 +225,11 @@ func appendCommitted(values []string, a wire.FetchResponsePartitionData) (_ []st
 		}
 	}
 	return values, end, nil
+}
+
+// isAbortedBatch reports whether a response lists a batch as aborted. The batch must be its transaction's only one.
+func isAbortedBatch(b record.Batch, in wire.FetchResponsePartitionData) bool {
+	return slices.ContainsFunc(in.AbortedTransactions, func(t wire.FetchResponseAbortedTransaction) bool {
+		return t.FirstOffset == int64(b.BaseOffset())
+	})
 }

@@ -248,8 +248,13 @@ func (w *writer) send(index int, batch []byte, transaction *string) (r wire.Prod
 	if err != nil {
 		return r, err
 	}
+	return w.sendTo(at, index, batch, -1, transaction)
+}
+
+// sendTo sends a batch to one node, without retries.
+func (w *writer) sendTo(at string, index int, batch []byte, acks int16, transaction *string) (r wire.ProduceResponsePartitionProduceResponse, err error) {
 	q := wire.NewProduceRequest()
-	q.Acks, q.TimeoutMs, q.TransactionalID = -1, 3000, transaction
+	q.Acks, q.TimeoutMs, q.TransactionalID = acks, 3000, transaction
 	t := wire.Extend(&q.TopicData)
 	t.TopicID = w.id
 	p := wire.Extend(&t.PartitionData)
