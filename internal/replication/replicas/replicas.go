@@ -13,13 +13,10 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
-	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
-	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -559,39 +556,6 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
 		r.logLoss(y, t.Partitions[p.Index])
 		r.assign(y, t.Partitions[p.Index])
-	}
-}
-
-func (r *Replicas) assign(x *replica, p *metadata.Partition) {
-	if len(p.Replicas) > 1 && (p.AwaitsElection() || x.err != nil || x.HasLossOrConflict()) {
-		defer r.requestLogReport()
-	}
-	if x.err != nil {
-		return
-	}
-	if r.assignedDir(p) == controller.LostDirectory { // The replica may have been rebuilt since it was reported as lost.
-		r.wakeDirReporter()
-	}
-	eligible := election.Partition{Leader: p.Leader, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
-	x.Assign(isr.Assignment{
-		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
-		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
-		Replaced: election.IsReplaced(&eligible, r.opts.Self, x.Config().FsyncAcks),
-	})
-	r.fetchers.Follow(x.Partition, x.id, p)
-	r.isrChanges.Track(x.Partition, x.id, p)
-	r.trackTiering(x)
-}
-
-// reassign applies a partition's current assignment again, after a repair or a check of remote storage that kept it from leading.
-func (r *Replicas) reassign(p *partition.Partition) {
-	r.changing.Lock()
-	defer r.changing.Unlock()
-	defer r.fetchers.Apply()
-	if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
-		if t := r.image.Load().TopicByID(x.id); t != nil {
-			r.assign(x, t.Partitions[p.ID.Index])
-		}
 	}
 }
 

@@ -1,0 +1,43 @@
+package replicas
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+)
+
+// assign gives a replica the role that its partition's metadata describes.
+func (r *Replicas) assign(x *replica, p *metadata.Partition) {
+	if len(p.Replicas) > 1 && (p.AwaitsElection() || x.err != nil || x.HasLossOrConflict()) {
+		defer r.requestLogReport()
+	}
+	if x.err != nil {
+		return
+	}
+	if r.assignedDir(p) == controller.LostDirectory { // The replica may have been rebuilt since it was reported as lost.
+		r.wakeDirReporter()
+	}
+	eligible := election.Partition{Leader: p.Leader, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
+	x.Assign(isr.Assignment{
+		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
+		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
+		Replaced: election.IsReplaced(&eligible, r.opts.Self, x.Config().FsyncAcks),
+	})
+	r.fetchers.Follow(x.Partition, x.id, p)
+	r.isrChanges.Track(x.Partition, x.id, p)
+	r.trackTiering(x)
+}
+
+// reassign applies a partition's current assignment again, after a repair or a check of remote storage that kept it from leading.
+func (r *Replicas) reassign(p *partition.Partition) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	defer r.fetchers.Apply()
+	if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
+		if t := r.image.Load().TopicByID(x.id); t != nil {
+			r.assign(x, t.Partitions[p.ID.Index])
+		}
+	}
+}
