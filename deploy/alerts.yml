@@ -65,7 +65,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Lost replicas cannot be rebuilt, a disk or a drained node cannot be relieved, or moves are stalled.
-          description: barnabas cluster status gives the reason. Usually the cluster needs another node or more disk space.
+          description: barnabas cluster status gives the reason, and the command that ends the wait at the cost of records. Usually the cluster needs another node or more disk space.
 
       - alert: BarnabasUncleanElection
         expr: increase(barnabas_metadata_unclean_elections_total[15m]) > 0

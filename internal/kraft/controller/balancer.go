@@ -155,7 +155,7 @@ func (b *Balancer) describe(s *Survey) (*planner.Cluster, planner.Facts) {
 	b.describeNodes(s, c, &facts)
 	c.Add(&facts)
 	b.addLogDirs(s, c)
-	b.rules.markTrimmable(s.Image, c)
+	b.rules.markEvictable(s.Image, c)
 	b.loads.update(c, keys, s.MeasuredAt)
 	b.moves.update(c, keys, s, b.rules.effective(s.Image).Topic.FileDeleteDelay)
 	return c, facts
@@ -177,19 +177,19 @@ func (b *Balancer) addLogDirs(s *Survey, c *planner.Cluster) {
 	c.AddLogDirs(latest)
 }
 
-// markTrimmable sets [planner.Partition.Trimmable], if any node has a disk limit.
-func (r Rules) markTrimmable(image *metadata.Image, c *planner.Cluster) {
+// markEvictable sets [planner.Partition.Evictable], if any node has a disk limit.
+func (r Rules) markEvictable(image *metadata.Image, c *planner.Cluster) {
 	if !slices.ContainsFunc(c.Nodes, func(n planner.Node) bool { return n.DiskLimit > 0 }) {
 		return
 	}
-	defaults, isTrimmable := r.effective(image), map[string]bool{}
+	defaults, isEvictable := r.effective(image), map[string]bool{}
 	image.Topics("", func(t *metadata.Topic) bool {
 		settings, err := config.ResolveTopic(defaults, image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
-		isTrimmable[t.Name] = err == nil && settings.Delete && !IsInternalTopic(t.Name)
+		isEvictable[t.Name] = err == nil && settings.Tiering.IsOn() && !settings.Tiering.CopyDisabled && !IsInternalTopic(t.Name)
 		return true
 	})
 	for i := range c.Partitions {
-		c.Partitions[i].Trimmable = isTrimmable[c.Partitions[i].Topic]
+		c.Partitions[i].Evictable = isEvictable[c.Partitions[i].Topic]
 	}
 }
 
@@ -212,6 +212,9 @@ func describePartitions(image *metadata.Image) (*planner.Cluster, []partitionKey
 		for i, p := range t.Partitions {
 			x := planner.Partition{
 				Partition: model.Partition{Topic: t.Name, Index: int32(i)}, Replicas: targetReplicas(p), Adding: p.Adding, Removing: p.Removing, ISR: p.ISR, Leader: p.Leader,
+			}
+			if p.IsReadOnly() { // Such a leader has no followers, and waits for the very replicas that a rebuild would remove.
+				x.Leader = model.NoNode
 			}
 			for _, id := range without(p.Replicas, p.ISR) {
 				if b := image.Broker(id); b != nil && !b.Fenced && !isOnline(p, id, b.Directories) {

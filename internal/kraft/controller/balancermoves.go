@@ -17,6 +17,8 @@ type moveTracker struct {
 	requestedAt time.Time
 	departures  map[partitionKey][]departure
 	vacated     []vacatedSpace
+	// stalls has the targets on which the balancer's moves have recently failed or made no progress.
+	stalls map[partitionKey][]departure
 
 	measuredAt     time.Time
 	copied         int64 // Bytes copied since measuredAt.
@@ -34,11 +36,13 @@ type trackedMove struct {
 	// copied is the size of the new replicas at the last measurement, and grewAt is when it last increased.
 	copied int64
 	grewAt time.Time
+	// idleSince is since when the new replicas have had a leader, and yet have kept their size.
+	idleSince time.Time
 	// leaves is the space that the move frees when it completes.
 	leaves []vacatedSpace
 }
 
-// departure records that the balancer moved a partition off a node to improve balance.
+// departure records that the balancer moved a partition off a node, or gave up moving it there.
 type departure struct {
 	node model.NodeID
 	at   time.Time
@@ -57,6 +61,11 @@ const (
 	returnBan = 24 * time.Hour
 	// stallTimeout is how long a move that makes no progress keeps other moves waiting.
 	stallTimeout = 10 * time.Minute
+	// retargetTimeout is how long one of the balancer's moves may make no progress before it gets another target. It is
+	// far longer than a throttled replica waits for its turn. The old target is avoided for stallBan, which lasts while
+	// several others are tried.
+	retargetTimeout = 5 * time.Minute
+	stallBan        = 4 * retargetTimeout
 )
 
 func (t *moveTracker) started(key partitionKey, m *planner.Move, now time.Time) {
@@ -67,7 +76,7 @@ func (t *moveTracker) started(key partitionKey, m *planner.Move, now time.Time) 
 	if delete(t.moves, key); len(targets) == 0 {
 		return
 	}
-	x := &trackedMove{isOwn: true, replicas: m.Replicas, targets: targets, bytes: m.Bytes, grewAt: now}
+	x := &trackedMove{isOwn: true, replicas: m.Replicas, targets: targets, bytes: m.Bytes, grewAt: now, idleSince: now}
 	x.Reason, x.BytesLeft = m.Reason, m.Bytes*int64(len(targets))
 	t.moves[key] = x
 	for _, id := range without(m.From, m.Replicas) {
@@ -87,6 +96,7 @@ func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey,
 	}
 	maps.DeleteFunc(t.departures, func(_ partitionKey, all []departure) bool { return s.Now.Sub(all[len(all)-1].at) >= returnBan })
 	own := newMarks(s.Image, ownMovesKey)
+	stalls := map[partitionKey][]departure{}
 	for i, key := range keys {
 		p := &c.Partitions[i]
 		for _, d := range t.departures[key] {
@@ -104,7 +114,11 @@ func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey,
 			}
 			delete(before, key)
 		}
+		for _, d := range t.stallsOf(key, p, s.Now) {
+			stalls[key], p.Stalled, p.Left = append(stalls[key], d), append(p.Stalled, d.node), append(p.Left, d.node)
+		}
 	}
+	t.stalls = stalls
 	for _, x := range before {
 		t.copied += x.BytesLeft
 		for _, space := range x.leaves {
@@ -116,6 +130,21 @@ func (t *moveTracker) update(c *planner.Cluster, keys []partitionKey, s *Survey,
 	t.updateRate(s.MeasuredAt, elapsed)
 }
 
+// stallsOf returns the nodes that a partition should not move to: earlier targets whose ban lasts, and the present ones for
+// as long as they are offline or make no progress.
+func (t *moveTracker) stallsOf(key partitionKey, p *planner.Partition, now time.Time) []departure {
+	stalls := slices.DeleteFunc(t.stalls[key], func(d departure) bool { return now.Sub(d.at) >= stallBan || slices.Contains(p.Adding, d.node) })
+	if p.MovingFor == "" {
+		return stalls
+	}
+	for _, id := range without(p.Adding, p.ISR) {
+		if slices.Contains(p.Offline, id) || now.Sub(t.moves[key].idleSince) >= retargetTimeout {
+			stalls = append(stalls, departure{id, now})
+		}
+	}
+	return stalls
+}
+
 func (x *trackedMove) isBetweenDirs(p *planner.Partition) bool {
 	return x.isOwn && len(x.leaves) == 0 && len(without(x.targets, p.Replicas)) == 0
 }
@@ -123,7 +152,7 @@ func (x *trackedMove) isBetweenDirs(p *planner.Partition) bool {
 // follow returns the tracked move for a partition that is moving, given the one from the previous round or nil.
 func (t *moveTracker) follow(c *planner.Cluster, p *planner.Partition, x *trackedMove, s *Survey, elapsed time.Duration) *trackedMove {
 	if x == nil || x.isOwn && !slices.Equal(x.replicas, p.Replicas) { // An operator may have replaced the balancer's move.
-		x, elapsed = &trackedMove{grewAt: s.Now}, 0
+		x, elapsed = &trackedMove{grewAt: s.Now, idleSince: s.Now}, 0
 		x.Reason = apparentReason(c, p)
 	}
 	if !x.isOwn {
@@ -139,6 +168,9 @@ func (t *moveTracker) follow(c *planner.Cluster, p *planner.Partition, x *tracke
 		if t.copied += max(grown, 0); grown > 0 {
 			x.grewAt = s.MeasuredAt
 		}
+	}
+	if copied != x.copied || p.Leader == model.NoNode {
+		x.idleSince = s.Now
 	}
 	x.copied = copied
 	return x

@@ -136,7 +136,7 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 		was := planned.Topic(m.Topic)
 		t := image.TopicByID(was.ID)
 		hasChanged := t == nil || t.Partitions[m.Index].PartitionEpoch != was.Partitions[m.Index].PartitionEpoch
-		if paused || !policy.Mode.Pursues(m.Reason) || hasChanged {
+		if paused || !policy.Mode.Pursues(m.Reason) || hasChanged || t.Partitions[m.Index].AwaitsElection() {
 			continue
 		}
 		if slices.ContainsFunc(receivers(&m), func(id model.NodeID) bool { return !open[id] && !slices.Contains(m.From, id) }) {

@@ -94,16 +94,26 @@ type Partition struct {
 	Displaced bool
 	// Chained means that a chain decides the replicas. They move only off failed and drained nodes.
 	Chained bool
-	// Trimmable means that log.retention.disk.percent is known to delete the partition's old segments.
-	Trimmable bool
+	// Evictable means that the topic is tiered, so log.retention.disk.percent frees its space without losing records.
+	Evictable bool
 	// LeaderRacks are the racks in which the leader should be, or nil for any.
 	LeaderRacks []string
 	// Left lists the nodes that the partition was recently moved off for balance (goal 4). Balancing does not move it back to them.
 	Left []model.NodeID
+	// Stalled lists the nodes on which a new replica of the partition has recently failed, or made no progress.
+	Stalled []model.NodeID
 }
 
 // IsMoving reports whether a reassignment is in progress.
 func (p *Partition) IsMoving() bool { return len(p.Adding)+len(p.Removing) > 0 }
+
+// Current returns the replicas that the partition has until a reassignment in progress completes.
+func (p *Partition) Current() []model.NodeID {
+	if !p.IsMoving() {
+		return p.Replicas
+	}
+	return slices.DeleteFunc(slices.Concat(p.Replicas, p.Removing), func(id model.NodeID) bool { return slices.Contains(p.Adding, id) })
+}
 
 // Log is a replica on a disk.
 type Log struct {

@@ -69,7 +69,7 @@ func (l *layout) rebuild() {
 		}
 		for _, n := range p.was {
 			switch x := &l.nodes[n]; {
-			case p.MovingFor == Rebuild && l.isStranded(p, n):
+			case p.MovingFor != "" && l.isStranded(p, n):
 				l.replace(p, n, Rebuild, "")
 			case x.Down:
 				l.replace(p, n, Rebuild, x.outage)
@@ -107,13 +107,17 @@ func anyNode(int, float64) bool { return true }
 // rack with few replicas, a disk known to have ample room, and the least load.
 //
 // Two kinds of nodes are used only for a rebuild, because it is urgent. The first is a node whose disks could not be
-// measured. The second, as a last resort, is a node that must delete old segments to stay below its
+// measured. The second, as a last resort, is a node that must evict uploaded segments to stay below its
 // log.retention.disk.percent. Such a node is always at its limit, so waiting for room would not help.
 func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usage float64) bool) (int, Obstacle) {
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
 	for i := range l.nodes {
 		n := &l.nodes[i]
 		if n.Down || n.Drained || p.has(i) || slices.Contains(p.Offline, n.ID) {
+			continue
+		}
+		if slices.Contains(p.Stalled, n.ID) {
+			obstacle = TargetStalled
 			continue
 		}
 		usage := n.usageWith(p.bytes)
@@ -172,7 +176,7 @@ func (l *layout) crowding(t *topic, n int) float64 {
 // isStranded reports whether a reassignment waits for a replica that is not going to catch up.
 func (l *layout) isStranded(p *part, at int) bool {
 	n := &l.nodes[at]
-	return p.awaits(n.ID) && (n.Down && n.For >= restartTime || n.Unwritable || n.Drained) || l.overflows(p, at)
+	return p.awaits(n.ID) && (n.Down && n.For >= restartTime || n.Unwritable || n.Drained || slices.Contains(p.Stalled, n.ID)) || l.overflows(p, at)
 }
 
 // awaits reports whether a node's replica is new and has not caught up.
@@ -186,7 +190,7 @@ func (l *layout) overflows(p *part, at int) bool {
 		return false
 	}
 	d := l.dirOf(p, at)
-	return d != nil && !d.holds(d.used) && (p.MovingFor != Rebuild || !d.holdsByDeleting(d.used))
+	return d != nil && !d.holds(d.used) && (p.MovingFor != Rebuild || !d.holdsByEvicting(d.used))
 }
 
 // revertMoves cancels two kinds of the balancer's own moves: those that cannot finish, and rebuilds whose original
@@ -222,11 +226,11 @@ func (l *layout) sourcesTakeBack(p *part) bool {
 	return slices.ContainsFunc(p.nodes, func(n int) bool { return l.isStranded(p, n) })
 }
 
-// mustStopCopying reports whether a new replica must be given up because it would fill its disk. The exception is a
+// mustStopCopying reports whether a new replica must be given up because it has failed or would fill its disk. The exception is a
 // rebuild that can be redirected to another node. The replica is given up even if the one that it replaces is down,
 // because a full disk would also stop the target's other replicas.
 func (l *layout) mustStopCopying(p *part, target int) bool {
-	if !l.overflows(p, target) {
+	if !l.overflows(p, target) && !slices.Contains(p.Offline, l.nodes[target].ID) {
 		return false
 	}
 	to, _ := l.bestTarget(p, target, Rebuild, anyNode)

@@ -67,6 +67,7 @@ const (
 	MissingRack   Obstacle = "missing-rack"
 	NotInRack     Obstacle = "no-replica-in-rack"
 	UnknownDisks  Obstacle = "unknown-disks"
+	TargetStalled Obstacle = "target-stalled"
 )
 
 // Explain describes the obstacle in words that can follow a colon in a message.
@@ -100,6 +101,8 @@ func (o Obstacle) Explain() string {
 		return "it has no broker.rack, but other nodes do"
 	case NotInRack:
 		return "no in-sync replica is in those racks"
+	case TargetStalled:
+		return "a recent move to the node that could take replicas made no progress"
 	case UnknownDisks:
 		return "it does not report its log directories"
 	}
@@ -179,6 +182,18 @@ func (f Finding) String() string {
 		text += " (" + strings.Join(f.Examples, ", ") + more + ")"
 	}
 	return text
+}
+
+// Remedy says how an operator can end a wait that the balancer could only end by losing records, or returns "".
+func (f Finding) Remedy() string {
+	switch {
+	case f.Kind != Rebuild && f.Kind != Drain:
+	case f.Obstacle == NoLeader:
+		return "start the missing nodes, or accept the loss of their records with: barnabas partition elect --unclean"
+	case f.Obstacle == NoRoom:
+		return "add space, raise log.retention.disk.percent if it is set, or give up records with: barnabas topic trim"
+	}
+	return ""
 }
 
 func (f Finding) problem() string {

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A node deletes records above log.retention.disk.percent, so only a rebuild takes it there, and replicas leave before.
+// A node deletes records above log.retention.disk.percent, so no move takes it there, and replicas leave before.
 func TestMovesStayBelowTheRetentionLimit(t *testing.T) {
 	c := newCluster(t, "- - -")
 	c.add("t", 60, tb/100, 1, 2)
@@ -27,7 +27,7 @@ func TestMovesStayBelowTheRetentionLimit(t *testing.T) {
 	c.wantReplicas(56, 14)
 }
 
-// Nodes that rely on log.retention.disk.percent are always at their limit, and must still get lost replicas.
+// Nodes that evict tiered segments by log.retention.disk.percent are always at their limit, and must still get lost replicas.
 func TestRebuildExceedsTheRetentionLimitAsTheLastResort(t *testing.T) {
 	atLimit := func() *testCluster {
 		c := newCluster(t, "a b b")
@@ -36,13 +36,13 @@ func TestRebuildExceedsTheRetentionLimitAsTheLastResort(t *testing.T) {
 		c.Node(1).Cordoned, c.Node(3).DiskLimit = true, 80
 		c.fail(time.Hour, 2)
 		for i := range c.Partitions {
-			c.Partitions[i].Trimmable = true
+			c.Partitions[i].Evictable = true
 		}
 		return c
 	}
 	c := atLimit()
 	c.settle(automatic)
-	c.wantReplicas(30, 11, 99) // The rest waits until the node has deleted old segments.
+	c.wantReplicas(30, 11, 99) // The rest waits until the node has evicted old segments.
 	c.wantBlocked(Rebuild, NoRoom)
 
 	c = atLimit()
@@ -58,11 +58,11 @@ func TestRebuildExceedsTheRetentionLimitAsTheLastResort(t *testing.T) {
 	c.wantReplicas(30, 0, 80, 30)
 
 	c = atLimit()
-	for i := range c.Partitions[:100] { // Compacted topics fill the disk, apart from ten partitions.
-		c.Partitions[i].Trimmable = false
+	for i := range c.Partitions[:100] { // Topics without tiering fill the disk, apart from ten partitions.
+		c.Partitions[i].Evictable = false
 	}
 	if moves := Plan(&c.Cluster, automatic).Moves; len(moves) != 5 {
-		t.Errorf("beside compacted topics: %d moves", len(moves))
+		t.Errorf("beside topics without tiering: %d moves", len(moves))
 	}
 
 	c = atLimit()

@@ -33,9 +33,9 @@ type dir struct {
 	used, peak float64
 	// bytes and replicas count only what the partitions put there.
 	bytes, replicas float64
-	// trimmable is how many of the bytes that were here before any move the node may delete to stay below its
+	// evictable is how many of the bytes that were here before any move the node may evict to stay below its
 	// log.retention.disk.percent.
-	trimmable float64
+	evictable float64
 }
 
 func newDirs(n *Node) []dir {
@@ -93,16 +93,16 @@ func (d *dir) holds(bytes float64) bool {
 	return d.Total <= 0 || bytes <= float64(d.Total-Reserve(d.Total))
 }
 
-// holdsByDeleting reports whether the directory can take a usage above the node's log.retention.disk.percent, if the
-// node then deletes its oldest segments to get below the limit again. That may cost at most half of the deletable bytes.
-// If it costs more, other files or compacted topics have taken the space, and the node would empty its other topics.
-func (d *dir) holdsByDeleting(usage float64) bool {
-	return usage <= d.ceiling && usage-float64(d.Total) <= d.trimmable/2
+// holdsByEvicting reports whether the directory can take a usage above the node's log.retention.disk.percent, if the
+// node then evicts segments that are in remote storage. It counts on half of the evictable bytes, because the newest
+// segments are not uploaded yet.
+func (d *dir) holdsByEvicting(usage float64) bool {
+	return d.evictable > 0 && usage <= d.ceiling && usage-float64(d.Total) <= d.evictable/2
 }
 
-// makesRoomFor reports whether the directory can take one more replica if the node may delete old segments for it.
+// makesRoomFor reports whether the directory can take one more replica if the node may evict uploaded segments for it.
 func (d *dir) makesRoomFor(bytes float64) bool {
-	return !d.Cordoned && d.holdsByDeleting(d.peak+bytes)
+	return !d.Cordoned && d.holdsByEvicting(d.peak+bytes)
 }
 
 func (n *node) makesRoomFor(bytes float64) bool {
@@ -139,10 +139,10 @@ func (n *node) chooseDir(bytes float64) int {
 		return len(n.dirs) - 1
 	}
 	limit, best, least := max(n.usageWith(bytes), balancedUsage), noDir, math.Inf(1)
-	mustDelete := math.IsInf(limit, 1) && n.makesRoomFor(bytes)
+	mustEvict := math.IsInf(limit, 1) && n.makesRoomFor(bytes)
 	for i := range n.dirs {
 		d := &n.dirs[i]
-		if mustDelete && !d.makesRoomFor(bytes) {
+		if mustEvict && !d.makesRoomFor(bytes) {
 			continue
 		}
 		if load := (d.bytes + d.replicas*emptyReplicaBytes) / float64(max(d.Total, 1)); d.usageWith(bytes) <= limit && load < least {
@@ -168,8 +168,8 @@ func (n *node) accountFor(p *part) int {
 	}
 	d := &n.dirs[at]
 	d.used, d.peak, d.bytes, d.replicas = d.used+missing, d.peak+missing, d.bytes+p.bytes, d.replicas+1
-	if p.Trimmable && !p.awaits(n.ID) {
-		d.trimmable += p.bytes
+	if p.Evictable && !p.awaits(n.ID) {
+		d.evictable += p.bytes
 	}
 	return at
 }

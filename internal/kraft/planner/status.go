@@ -37,7 +37,8 @@ const MaxListed = 200
 
 // TimeLeft estimates how long the moves will take. It returns false if nothing has been copied recently.
 func (s *Status) TimeLeft() (time.Duration, bool) {
-	if s.BytesPerSecond <= 0 {
+	allStalled := len(s.Moves) > 0 && !slices.ContainsFunc(s.Moves, func(m Progress) bool { return m.StalledSeconds == 0 })
+	if s.BytesPerSecond <= 0 || allStalled {
 		return 0, false
 	}
 	const limit = 1 << 31 // The limit is in seconds, and keeps a very low rate from overflowing the duration.

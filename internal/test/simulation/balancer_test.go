@@ -337,30 +337,41 @@ func TestThrottleChangesDuringAMove(t *testing.T) {
 	})
 }
 
-// Nodes that are kept at log.retention.disk.percent make room for lost replicas by deleting their oldest segments.
+// writeOn creates a topic with one partition on the given nodes, and writes to it.
+func (o *operator) writeOn(id, records int, replicas ...model.NodeID) model.Partition {
+	w := newWriter(o.net, id, o.rng, o.seeds)
+	defer w.close()
+	must(o.t, w.create(1, nil))
+	p := model.Partition{Topic: w.topic}
+	o.do(moveTo(p, 0, replicas...))
+	for range records {
+		must(o.t, w.produce(0))
+	}
+	return p
+}
+
+// A node at log.retention.disk.percent deletes nothing for a lost replica, and gets it once the limit is raised.
 func TestRebuildOntoANodeAtItsRetentionLimit(t *testing.T) {
 	withRacks(t, "- - -", []string{"replica.replacement.delay.ms=5000", "cluster.balancer=repair"}, func(o *operator) {
-		write := func(id, records int, replicas ...model.NodeID) {
-			w := newWriter(o.net, id, o.rng, o.seeds)
-			defer w.close()
-			must(t, w.create(1, nil))
-			o.do(moveTo(model.Partition{Topic: w.topic}, 0, replicas...))
-			for range records {
-				must(t, w.produce(0))
-			}
-		}
-		write(0, 10, 1, 2)
-		write(1, 200, 3)
+		o.writeOn(0, 10, 1, 2)
+		o.writeOn(1, 200, 3)
 		o.set(dynconfig.BrokerDefaults(), "cluster.balancer.paused", "true")
 		time.Sleep(2 * time.Minute) // The files of the replicas that have moved are deleted.
-		usage, err := o.nodes[2].disk.DiskUsage("/data")
-		must(t, err)
-		o.nodes[2].disk.SetCapacity((usage.Used + 10_000) * 4)
+		for _, n := range o.nodes {
+			usage, err := n.disk.DiskUsage("/data")
+			must(t, err)
+			n.disk.SetCapacity((usage.Used + 20_000) * 4)
+		}
 		o.set(dynconfig.BrokerDefaults(), "log.retention.disk.percent", "25")
 		o.nodes[1].crash(powerCut, 1)
 		time.Sleep(30 * time.Second)
 		o.set(dynconfig.BrokerDefaults(), "cluster.balancer.paused", "false")
-		time.Sleep(30 * time.Second)
+		o.expect(30*time.Second, "at the limit", 1, 1, 1)
+		if f := o.survey().Balancer.Findings[0]; f.Kind != planner.Rebuild || f.Obstacle != planner.NoRoom {
+			t.Errorf("at the limit: %s", f)
+		}
+		o.set(dynconfig.BrokerDefaults(), "log.retention.disk.percent", "50")
+		time.Sleep(40 * time.Second)
 		if s := o.survey(); !slices.Equal(slices.Sorted(slices.Values(s.Cluster.Partitions[0].ISR)), []model.NodeID{1, 3}) {
 			t.Errorf("%+v; %+v", s.Cluster.Partitions, s.Balancer)
 		}

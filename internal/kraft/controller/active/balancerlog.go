@@ -82,11 +82,11 @@ func (l *balancerLog) logObstacles(s *planner.Status) {
 		if blocked[o] = true; l.blocked[o] {
 			continue
 		}
-		report := l.log.Info
-		if f.Obstacle == planner.NoRoom && f.Kind != planner.DiskUsage && f.Priority <= 2 {
-			report = l.log.Warn
+		report, attrs := l.log.Info, []any{"reason", f.Kind, "why", f.String()}
+		if remedy := f.Remedy(); remedy != "" {
+			report, attrs = l.log.Warn, append(attrs, "action", remedy)
 		}
-		report("the balancer cannot move replicas", "reason", f.Kind, "why", f.String())
+		report("the balancer cannot move replicas", attrs...)
 	}
 	l.blocked = blocked
 }
