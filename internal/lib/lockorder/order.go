@@ -22,6 +22,10 @@ type (
 	StaleWatermarks [157]struct{}
 	// Disk guards the set of partitions that could not be created or opened on a disk.
 	Disk [160]struct{}
+	// Strays guards the table of stray logs.
+	Strays [162]struct{}
+	// Incoming guards the set of replicas that reassignments are copying to a disk.
+	Incoming [164]struct{}
 	// Cleaner guards which logs are compacted.
 	Cleaner [170]struct{}
 	// PartitionTable guards the partitions of a node.

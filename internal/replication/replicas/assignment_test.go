@@ -35,6 +35,7 @@ func (w *fixture) changePartition(name string, how func(*wire.PartitionChangeRec
 // away, and starts empty when it is assigned again.
 func TestReplicasFollowReassignments(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
+	w.withLeaderAt(new(int64(1)))
 	w.start()
 	w.createOn("x", 2, 3)
 	x := model.Partition{Topic: "x"}
@@ -56,6 +57,7 @@ func TestReplicasFollowReassignments(t *testing.T) {
 		if err := p.Err(); err == nil {
 			t.Error("the removed replica is still usable")
 		}
+		w.reviewStrays(t.Context())
 	}
 	deleted := 0
 	for _, name := range w.files("/a") {

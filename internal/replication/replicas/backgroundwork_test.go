@@ -257,8 +257,7 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 	}
 }
 
-// Bytes moved to a disk at its usage limit wake the trimmer as appends do, so usage exceeds the limit by at most
-// two segments.
+// A move to a disk at log.retention.disk.percent is given up, and deletes nothing there.
 func TestMoveToDiskAtUsageLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, mems := trimmerFixture(t, 1, "/a", "/b")
@@ -289,11 +288,10 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 			most = max(most, u.Used)
 		}
 		<-done
-		if got := w.logDirsOf(partitionX0()); len(got) != 1 || got[0] != "/b" {
-			t.Fatal(got)
+		if got := w.logDirsOf(partitionX0()); len(got) != 1 || got[0] != "/a" || w.logStarts("x")[1] != 0 {
+			t.Fatal(got, w.logStarts("x"))
 		}
-		t.Logf("%d above the limit", most-limit)
-		if most > limit+200_000+moveStepBytes {
+		if most > limit {
 			t.Errorf("%d bytes above the limit", most-limit)
 		}
 		cancel()

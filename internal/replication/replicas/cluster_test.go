@@ -3,6 +3,7 @@ package replicas
 import (
 	"bytes"
 	"context"
+	cryptorand "crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -159,7 +160,7 @@ func (c *testCluster) start(id model.NodeID) {
 		return
 	}
 	x.Replicas, err = Open(Options{
-		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
+		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: cryptorand.Reader,
 		SendToBroker: func(ctx context.Context, to model.NodeID, _ int, q wire.Request) (wire.Response, error) {
 			return c.callBroker(ctx, x, to, q)
 		},

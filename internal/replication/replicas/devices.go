@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -24,6 +25,11 @@ func (r *Replicas) newDevices(dirs []*datadir.Dir) []*commitlog.Device {
 		}
 	}
 	return devices
+}
+
+// sameFileSystem returns the disks that share their space with d, including d.
+func (d *disk) sameFileSystem() []*disk {
+	return slices.DeleteFunc(slices.Clone(d.owner.disks), func(o *disk) bool { return o.device != d.device })
 }
 
 // hasLiveIO reports whether producers are waiting for the disk, or were a moment ago.

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -150,7 +151,7 @@ func (r *Replicas) changedDirAssignments() (moved []controller.Placement) {
 	r.mu.RUnlock()
 	for p, x := range parts {
 		t := image.Topic(p.Topic)
-		if x.disk == nil || t == nil || t.ID != x.id {
+		if t == nil || t.ID != x.id {
 			continue
 		}
 		if at := r.actualDir(x, t.Partitions[p.Index]); r.assignedDir(t.Partitions[p.Index]) != at {
@@ -161,14 +162,18 @@ func (r *Replicas) changedDirAssignments() (moved []controller.Placement) {
 }
 
 // actualDir returns the log directory that the metadata should record for the local replica. A failed log on a healthy
-// disk is reported as lost if the ISR has other members.
+// disk, or one that no disk could take, is reported as lost if the ISR has other members.
 func (r *Replicas) actualDir(x *replica, p *metadata.Partition) model.UUID {
 	running := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // ErrNotLeader means that the partition was just deleted.
 	isOther := func(n model.NodeID) bool { return n != r.opts.Self }
 	switch {
 	case running:
 		return x.disk.id()
-	case x.disk.failure() == nil && slices.ContainsFunc(p.ISR, isOther):
+	case x.disk == nil && !r.assignedDir(p).IsZero():
+	case x.disk != nil && x.disk.failure() != nil:
+		// The controller counts a replica without a directory as online.
+		return cmp.Or(r.assignedDir(p), x.disk.id())
+	case slices.ContainsFunc(p.ISR, isOther):
 		return controller.LostDirectory
 	}
 	return r.assignedDir(p)

@@ -30,6 +30,7 @@ type disk struct {
 	failureReported atomic.Bool       // The failure has been reported to the controller.
 	loggedFull      bool              // The maintenance loop has logged that the disk is full.
 	compactedBytes  atomic.Int64      // Bytes appended to compacted logs since startup.
+	strayBytes      atomic.Int64      // The size of the stray logs.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// appliedTurn serializes writeApplied. Between writes, it holds the highest offset that was passed to writeApplied.
@@ -59,6 +60,7 @@ type disk struct {
 	kernelWriteback   kernelWriteback
 	retention         retention
 	trimmer           *trimmer
+	incoming          incoming
 	cleanerCheckpoint cleanerCheckpoint
 	checkpoints       checkpoints
 }
@@ -72,6 +74,7 @@ func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, err
 	k.trimmer = newTrimmer(k)
 	k.trimmer.reconfigure(r.config.Load())
 	k.retention.init(k)
+	k.incoming.init(k)
 	k.checkpoints.init(k)
 	k.mu.uncreated, k.mu.retryable = map[model.Partition]struct{}{}, map[model.Partition]bool{}
 	k.mu.broken = map[model.Partition]bool{}
@@ -185,9 +188,11 @@ func (d *disk) failUnlessTransient(what string, err error) {
 
 // retire closes a partition of a deleted topic and renames its directory; it is
 // removed after file.delete.delay.ms.
-func (d *disk) retire(x *replica) error {
-	d.closeRetired(x)
-	return d.renameForDeletion(x.ID)
+func (d *disk) retire(p model.Partition, x *replica) error {
+	if x.Partition != nil {
+		d.closeRetired(x)
+	}
+	return d.renameForDeletion(p)
 }
 
 func (d *disk) closeRetired(x *replica) {
@@ -212,11 +217,17 @@ func (d *disk) prepareNew(p model.Partition) error {
 	return d.recoveryPoints.prepareNew(p)
 }
 
-// renameForDeletion renames a removed partition's directory to -delete and schedules its removal.
-func (d *disk) renameForDeletion(p model.Partition) error {
+// forgetCheckpoints drops the checkpoint entries of a partition that has left the disk.
+func (d *disk) forgetCheckpoints(p model.Partition) {
 	d.recoveryPoints.forget(p)
 	d.checkpoints.markStale(p)
 	d.removeCleanedOffset(p)
+}
+
+// renameForDeletion renames a removed partition's directory to -delete and schedules its removal.
+func (d *disk) renameForDeletion(p model.Partition) error {
+	defer d.incoming.forget(p)
+	d.forgetCheckpoints(p)
 	var name string
 	err := d.dir.WithReserve(func() (err error) {
 		name, err = d.dir.RenameLog(p, datadir.Deleted, d.owner.opts.Random)

@@ -32,6 +32,9 @@ func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 		d.compactedBytes.Add(int64(bytes))
 	}
 	d.trimmer.beginAppend(cfg, bytes)
+	if !awaited && bytes > 0 {
+		d.incoming.pauseIfFull()
+	}
 }
 
 // EndAppend implements [partition.Disk].

@@ -25,6 +25,10 @@
 // Any disk error takes all partitions of that log directory offline, and no others. The failure is reported to the
 // controller. See dirfailure.go.
 //
+// # Stray logs
+//
+// The log of a partition that still exists is deleted only once its leader has confirmed the records. See strays.go.
+//
 // # Missing partition directories
 //
 // If a partition's directory should exist and does not, the partition is offline. It starts as an empty log only if

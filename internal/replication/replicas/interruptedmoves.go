@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -111,8 +112,7 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bo
 	}
 	d := r.diskByID(assignedDir)
 	isReadable := d != nil && d.loadErr == nil
-	wasRemoved := d == nil && len(r.opts.Unusable) == 0
-	if assignedDir.IsZero() || isReadable || wasRemoved {
+	if isReadable || d == nil && !r.awaitsUnusableDir(t.Partitions[p.Index]) {
 		return true
 	}
 	r.opts.Log.Error("partition offline: it is assigned to an offline log directory, and the replica found here may be stale; to use this replica, remove the offline directory from log.dirs",
@@ -128,11 +128,12 @@ func (r *Replicas) diskByID(id model.UUID) *disk {
 	return r.disks[i]
 }
 
-// chooseLongest picks among several directories of one partition, left by an interrupted move or a manual copy. It
-// picks the one with the highest log end offset or, on a tie, the one that the metadata assigns.
+// chooseLongest picks among several directories of one partition, left by an interrupted move, a manual copy or a log
+// directory that was unusable for a while. It picks the one whose last record has the highest leader epoch, then the
+// highest offset, and on a tie the one that the metadata assigns.
 func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foundLog) []foundLog {
 	assignedDir := r.assignedDir(t.Partitions[p.Index])
-	ends := map[foundLog]model.Offset{}
+	ends := map[foundLog]partition.EpochEnd{}
 	start := model.Offset(0)
 	for _, f := range fs {
 		begin, end, err := f.disk.offsetRange(f)
@@ -144,7 +145,7 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 				r.opts.Log.Error("partition offline until its unreadable directory can be read", "topic", p.Topic, "partition", p.Index)
 				return nil
 			}
-			ends[f] = model.NoOffset
+			ends[f] = partition.EpochEnd{Epoch: model.NoEpoch, End: model.NoOffset}
 			continue
 		}
 		ends[f], start = end, max(start, begin)
@@ -156,11 +157,11 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 			}
 			return 0
 		}
-		return cmp.Or(cmp.Compare(ends[a], ends[b]), preference(a)-preference(b))
+		return cmp.Or(epochOrder(ends[a].Epoch, ends[b].Epoch), cmp.Compare(ends[a].End, ends[b].End), preference(a)-preference(b))
 	})
 	// Sync the chosen log first. Some of its records may be only in the page cache, and durable only in the other
 	// directories.
-	if ends[best] != model.NoOffset {
+	if ends[best].End != model.NoOffset {
 		if err := best.disk.syncLog(best); err != nil {
 			best.disk.failUnlessTransient("sync", err)
 			return []foundLog{best}
@@ -176,14 +177,23 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 	return []foundLog{best}
 }
 
-// offsetRange opens a log to see where it starts and ends.
-func (d *disk) offsetRange(f foundLog) (start, end model.Offset, err error) {
-	if err := d.journal.restoreRemaining(f.Partition); err != nil {
-		return 0, 0, err
+// epochOrder compares the last leader epochs of two logs. A log without records has none, and is not older for that.
+func epochOrder(a, b model.Epoch) int {
+	if a == model.NoEpoch || b == model.NoEpoch {
+		return 0
 	}
-	err = d.withLog(f, func(l *commitlog.Log) error {
-		start, end = l.LogStart(), l.End()
-		return nil
+	return cmp.Compare(a, b)
+}
+
+// offsetRange opens a log to see where it starts and ends.
+func (d *disk) offsetRange(f foundLog) (start model.Offset, end partition.EpochEnd, err error) {
+	if err := d.journal.restoreRemaining(f.Partition); err != nil {
+		return 0, end, err
+	}
+	err = d.withLog(f, func(l *commitlog.Log) (err error) {
+		start, end.End = l.LogStart(), l.End()
+		end.Epoch, err = l.EpochAt(end.End - 1)
+		return err
 	})
 	return start, end, err
 }

@@ -22,8 +22,8 @@ func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadat
 	})
 	d.dropUnassignedRecoveryPoints(assigned)
 	if n := d.reassignedLogs.Load(); n > 0 {
-		d.owner.opts.Log.Warn("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray and can be deleted; run "+
-			"'barnabas cluster rebalance' to give it new replicas", "dir", d.dir.Path(), "logs", n)
+		d.owner.opts.Log.Info("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray until they are proven redundant",
+			"dir", d.dir.Path(), "logs", n)
 	}
 	// Sync before appliedFile records the directories as created: the process may have been killed between creating
 	// and syncing them.
@@ -74,9 +74,7 @@ func parallelFor(workers, n int, do func(i int)) {
 func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDir) {
 	log := d.owner.opts.Log
 	if l.Kind != datadir.Live {
-		id, known, _ := d.dir.TopicID(l.Name) // A stray log without a readable id is kept.
-		isStrayOfDeletedTopic := l.Kind == datadir.Stray && known && d.owner.wasRemoved(id)
-		if l.Kind == datadir.Deleted || isStrayOfDeletedTopic {
+		if l.Kind == datadir.Deleted {
 			d.retention.removeLater(l.Name)
 		}
 		return
@@ -154,19 +152,12 @@ func (d *disk) renameReassigned(l datadir.LogDir) {
 	d.reassignedLogs.Add(1)
 }
 
-// renameLog renames a log that has not been opened to -delete or -stray. A stray log takes its checkpoint entries with
-// it, because a later startup may restore it.
+// renameLog renames a log that has not been opened to -delete or -stray.
 func (d *disk) renameLog(p model.Partition, kind datadir.DirKind) (name string, err error) {
 	if kind != datadir.Stray {
 		return d.dir.RenameLog(p, kind, d.owner.opts.Random)
 	}
-	c := datadir.StrayCheckpoint{Log: d.logOptions(p, true), HighWatermark: d.recovery.HighWatermarks[p]}
-	name, notStored, err := d.dir.RenameToStray(p, c, d.owner.opts.Random)
-	if err == nil && notStored != nil {
-		d.owner.opts.Log.Warn("cannot store the checkpoints of a stray log; if it is restored, records removed by DeleteRecords may reappear",
-			"dir", d.dir.LogPath(name), "err", notStored)
-	}
-	return name, err
+	return d.renameToStray(p, datadir.StrayCheckpoint{Log: d.logOptions(p, true), HighWatermark: d.recovery.HighWatermarks[p]}, nil)
 }
 
 // dropUnassignedRecoveryPoints drops the recovery points of partitions that the image does not assign here.

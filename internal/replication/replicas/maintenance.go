@@ -39,6 +39,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		{every: idleAfter, do: d.closeIdleFiles},
 		{every: idleAfter, do: d.recoveryPoints.markChanged},
 		{every: time.Second, do: d.rebuildFailed},
+		{every: time.Second, do: d.incoming.resume},
 		{every: asideCheckInterval, do: d.retention.expireAside},
 		{every: c.ProducerExpirationCheck, do: d.expireProducers},
 		{every: time.Second, do: d.retention.deleteBelowLogStart},

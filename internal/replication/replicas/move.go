@@ -226,9 +226,8 @@ func (r *Replicas) forgetMove(m *move) {
 	}
 }
 
-// endMove ends the moves of a partition whose topic is deleted. Caller holds
-// changing.
-func (r *Replicas) endMove(p model.Partition) {
+// endMove ends the moves of a replica that has left the table. The caller holds changing.
+func (r *Replicas) endMove(p model.Partition, x *replica) {
 	r.moves.Lock()
 	copying, finishing := r.moves.copying[p], r.moves.finishing[p]
 	r.moves.Unlock()
@@ -236,7 +235,12 @@ func (r *Replicas) endMove(p model.Partition) {
 		r.cancelMove(copying)
 	}
 	if finishing != nil {
-		r.retireOldLog(finishing)
+		// Unless the new log can be synced, the old one may have the only durable copy of some records.
+		kind := datadir.Deleted
+		if r.image.Load().TopicByID(x.id) != nil && (x.Partition == nil || x.Log().Sync() != nil) {
+			kind = datadir.Stray
+		}
+		r.retireOldLog(finishing, kind)
 	}
 }
 
@@ -271,6 +275,9 @@ func (r *Replicas) nextMove() *move {
 // errCancelled ends a canceled move.
 var errCancelled = errors.New("replicas: move cancelled")
 
+// errAboveLimit ends a move that would make the trimmer delete records.
+var errAboveLimit = errors.New("replicas: the directory has no room below log.retention.disk.percent")
+
 // runMove runs one move and logs its outcome. A move interrupted by shutdown resumes at the next startup.
 func (r *Replicas) runMove(ctx context.Context, m *move) {
 	err := r.executeMove(ctx, m)
@@ -301,6 +308,7 @@ func (r *Replicas) runMove(ctx context.Context, m *move) {
 
 // removeFutureReplica removes the directory of a future replica.
 func (r *Replicas) removeFutureReplica(m *move) {
+	defer m.to.retention.beginRemoval()()
 	m.to.partitionCount.Add(-1)
 	if err := m.to.dir.RemoveLog(m.name); err != nil {
 		r.opts.Log.Error("cannot remove the directory of a future replica", "dir", m.to.dir.LogPath(m.name), "err", err)
@@ -362,6 +370,9 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 			backoff.Sleep(ctx, moveRetry)
 			continue
 		}
+		if missing := x.Log().Size() - f.Size(); missing > 0 && !m.to.trimmer.hasRoomFor(missing) {
+			return errAboveLimit
+		}
 		n, err := f.Copy(piece)
 		m.size.Store(f.Size())
 		m.end.Store(int64(f.End()))
@@ -374,7 +385,6 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 		case n < moveCaughtUpBytes && (n < piece || f.End() == x.Log().End()):
 			return nil
 		}
-		m.to.trimmer.addMovedBytes(x.Config(), n)
 		if unsynced += n; unsynced >= moveSyncBytes {
 			if err := f.Sync(); err != nil {
 				return err
@@ -446,6 +456,9 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	y := &replica{Partition: x.Partition, id: x.id, disk: m.to}
 	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
 	r.put(m.partition, y)
+	if t := r.image.Load().TopicByID(y.id); t != nil {
+		m.to.incoming.track(y, t.Partitions[y.ID.Index])
+	}
 	r.forgetMove(m)
 	m.from, m.oldLog = x.disk, left
 	r.moves.Lock()
@@ -506,7 +519,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	r.retireOldLog(m)
+	r.retireOldLog(m, datadir.Deleted)
 	// Remove the note of the move last. While both directories exist, it tells startup that one of them is a leftover of this move.
 	return m.to.dir.ClearMovedFrom(m.partition)
 }
@@ -520,12 +533,18 @@ func (r *Replicas) assignedDirOf(p model.Partition) model.UUID {
 	return r.assignedDir(t.Partitions[p.Index])
 }
 
-// retireOldLog closes a move's old log and renames it to -delete. The caller holds changing.
-func (r *Replicas) retireOldLog(m *move) {
+// retireOldLog closes a move's old log and renames it to -delete or -stray. The caller holds changing.
+func (r *Replicas) retireOldLog(m *move, kind datadir.DirKind) {
 	if m.oldLog == nil {
 		return
 	}
-	if err := errors.Join(m.oldLog.Close(), m.from.renameForDeletion(m.partition)); err != nil {
+	var err error
+	if kind == datadir.Stray {
+		_, err = m.from.closeAsStray(m.partition, m.oldLog, m.oldLog.End())
+	} else {
+		err = errors.Join(m.oldLog.Close(), m.from.renameForDeletion(m.partition))
+	}
+	if err != nil {
 		r.opts.Log.Error("cannot rename the old directory of a moved partition for deletion", "topic", m.partition.Topic, "partition", m.partition.Index, "err", err)
 		m.from.checkDiskError(err)
 	}

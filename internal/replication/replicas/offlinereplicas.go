@@ -22,7 +22,9 @@ func (r *Replicas) OfflineReplicas() (all []OfflineReplica) {
 		switch {
 		case x.err == nil:
 		case x.disk == nil:
-			all = append(all, OfflineReplica{Partition: p})
+			if !r.isInOfflineDir(p) {
+				all = append(all, OfflineReplica{Partition: p})
+			}
 		case x.disk.failure() == nil:
 			all = append(all, OfflineReplica{p, x.disk.dir.Path()})
 		}
@@ -41,4 +43,13 @@ func (r *Replicas) OfflineReplicas() (all []OfflineReplica) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
 	return slices.Compact(all)
+}
+
+// isInOfflineDir reports whether the metadata places the local replica in a log directory that has failed or is unusable.
+func (r *Replicas) isInOfflineDir(p model.Partition) bool {
+	if d := r.diskByID(r.assignedDirOf(p)); d != nil {
+		return d.failure() != nil
+	}
+	t := r.image.Load().Topic(p.Topic)
+	return t != nil && int(p.Index) < len(t.Partitions) && r.awaitsUnusableDir(t.Partitions[p.Index])
 }

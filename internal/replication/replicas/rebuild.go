@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -86,13 +85,12 @@ func (d *disk) rebuild(p model.Partition) error {
 	if x.Partition != nil {
 		r.put(p, &replica{id: x.id, disk: d, err: cause})
 		r.stopReplication(p, x)
-		d.closeRetired(x)
 	}
-	name, err := d.dir.RenameLog(p, datadir.Stray, r.opts.Random)
+	name, err := d.makeStray(p, x)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	r.opts.Log.Warn("rebuilding a failed replica from its leader; its old directory is kept and can be deleted once the replica is in sync",
+	r.opts.Log.Warn("rebuilding a failed replica from its leader; its old directory is kept until it is proven redundant",
 		"topic", p.Topic, "partition", p.Index, "dir", d.dir.LogPath(name), "err", cause)
 	r.create(image, d, p, t.ID)
 	r.wakeDirReporter()

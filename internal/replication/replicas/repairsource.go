@@ -191,11 +191,7 @@ func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, topic 
 
 	ctx, cancel := context.WithTimeout(ctx, r.config.Load().Cluster.Fetch.Timeout)
 	defer cancel()
-	ask := r.opts.SendBulk
-	if ask == nil {
-		ask = r.opts.SendToBroker
-	}
-	response, err := peers.As[*wire.FetchResponse](ask(ctx, node, 0, q))
+	response, err := peers.As[*wire.FetchResponse](r.sendBulk(ctx, node, q))
 	switch {
 	case err != nil:
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
@@ -90,6 +91,7 @@ type Replicas struct {
 	hasReports atomic.Bool
 
 	moves      moves
+	strays     strayTable
 	fetchers   *fetcher.Manager
 	isrChanges *alterisr.Sender
 	tasks      taskRunner
@@ -136,6 +138,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
 	r.moves.wake = make(chan struct{}, 1)
+	r.strays.init()
 	r.initReplication()
 	r.tasks.wake = make(chan struct{}, 1)
 	r.initTiering()
@@ -171,6 +174,11 @@ func (r *Replicas) load(image *metadata.Image) error {
 	reclaimed, err := r.restoreStrays(image, assigned, dirs)
 	if err != nil {
 		return err
+	}
+	for _, f := range dirs {
+		if f.Kind == datadir.Stray { // The first review drops those that have just been restored.
+			r.strays.add(f.disk, f.Name, nil)
+		}
 	}
 	if reclaimed {
 		dirs, failed = r.listLogs()
@@ -232,7 +240,7 @@ func (r *Replicas) assignedPartitions(image *metadata.Image) map[model.Partition
 // createMissing creates it. If it had been created, it goes offline, unless it can be re-replicated.
 func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
 	assignment := t.Partitions[p.Index]
-	d := r.diskFor(p, assignment)
+	d := r.diskFor(p, assignment, false)
 	mayCreate := d != nil && d.failure() == nil &&
 		(!d.shouldExist(assignment.Created) || r.mayStartEmpty(assignment) || r.continuesOnNewDisk(p, assignment))
 	if !mayCreate {
@@ -245,11 +253,18 @@ func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *me
 
 // mayStartEmpty reports whether the local replica may start with an empty log. It may if another broker leads and
 // this broker is in neither the ISR nor the ELR (eligible leader replicas). The replica then fetches the records,
-// and cannot become a leader that makes others truncate. The answer is always false while a log directory is
-// unusable, because the records could be there.
+// and cannot become a leader that makes others truncate. A replica in an unusable log directory waits for that
+// directory or for the balancer, because the other directories may lack the room.
 func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
-	return len(r.opts.Unusable) == 0 && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
+	return !r.awaitsUnusableDir(p) && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
+}
+
+// awaitsUnusableDir reports whether the local replica may be in a log directory that could not be opened, according to the
+// metadata. A replica that is still being copied has nothing there to wait for.
+func (r *Replicas) awaitsUnusableDir(p *metadata.Partition) bool {
+	id := r.assignedDir(p)
+	return len(r.opts.Unusable) > 0 && !id.IsZero() && id != controller.LostDirectory && r.diskByID(id) == nil && !r.isIncoming(p)
 }
 
 // isElectedWithoutLog reports whether an administrator forced an unclean election of this replica although it reported
@@ -260,14 +275,14 @@ func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
 
 // diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
 // disk is absent. It falls back to chooseDisk when no disk is assigned, or when the disk was replaced and the replica
-// may start empty.
-func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition) *disk {
+// may start empty. isNew means that the replica was assigned after startup, so no unusable directory can have it.
+func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition, isNew bool) *disk {
 	switch id := r.assignedDir(p); {
 	case r.continuesOnNewDisk(name, p):
 		r.opts.Log.Warn("the disk of a partition's only replica is gone, continuing after its last record in remote storage", "topic", name.Topic, "partition", name.Index)
 	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayStartEmpty(p)):
 		return r.diskByID(id)
-	case len(r.opts.Unusable) > 0:
+	case len(r.opts.Unusable) > 0 && !isNew && !r.mayStartEmpty(p):
 		return nil
 	}
 	return r.chooseDisk(name)
@@ -371,9 +386,16 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		}
 	}
 	var toCreate []newPartition
+	var toRelease []removedReplica
 	for _, id := range slices.Compact(delta.Topics) {
-		toCreate = append(toCreate, r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)...)
+		add, removed := r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)
+		toCreate, toRelease = append(toCreate, add...), append(toRelease, removed...)
 	}
+	if len(toRelease) > 0 {
+		r.fetchers.Apply() // The followers of new leaders must not wait for the syncs.
+		r.releaseReplicas(toRelease)
+	}
+	r.strays.signal()
 	r.createAll(image, toCreate)
 	r.notePublished(image)
 	for _, id := range delta.Topics {
@@ -398,13 +420,19 @@ type newPartition struct {
 	id        model.TopicID
 }
 
-// applyTopicChange applies the changes of one topic and returns the partitions to create.
-func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Image) (add []newPartition) {
+// removedReplica is a replica that a reassignment has removed from this node.
+type removedReplica struct {
+	partition model.Partition
+	replica   *replica
+}
+
+// applyTopicChange applies the changes of one topic. It returns the partitions to create, and the replicas to release.
+func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Image) (add []newPartition, removed []removedReplica) {
 	if to == nil {
 		if from != nil {
 			r.removeTopic(from)
 		}
-		return nil
+		return nil, nil
 	}
 	for i, p := range to.Partitions {
 		if from != nil && i < len(from.Partitions) && from.Partitions[i] == p {
@@ -414,18 +442,26 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 		x := r.lookup(name)
 		switch {
 		case !slices.Contains(p.Replicas, r.opts.Self):
-			r.removeReplica(name, to.ID)
+			if x := r.removeReplica(name, to.ID); x != nil {
+				removed = append(removed, removedReplica{name, x})
+			}
 		case x == nil || r.mayRecreate(x, p):
-			if d := r.diskFor(name, p); d != nil {
+			if d := r.diskFor(name, p, x == nil); d != nil {
 				add = append(add, newPartition{d, name, to.ID})
 			} else {
+				r.opts.Log.Error("partition offline: no log directory can take it", "topic", to.Name, "partition", i)
 				r.put(name, &replica{id: to.ID, err: ErrMissing})
+				r.wakeDirReporter()
 			}
 		default:
-			r.assign(x, p)
+			if r.assign(x, p); x.err == nil {
+				x.disk.incoming.track(x, p)
+			} else {
+				r.wakeDirReporter() // The replica can be reported as lost once the ISR has another member.
+			}
 		}
 	}
-	return add
+	return add, removed
 }
 
 // maxSyncedSingly is the largest number of new partitions that are synced one by one. A larger number is created first
@@ -491,6 +527,7 @@ func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, 
 	d.mu.uncreated[p] = struct{}{}
 	d.mu.Unlock()
 	r.markOffline(d, p, id, err)
+	r.wakeDirReporter()
 	if isShortage(err) {
 		d.retryLater(p, false)
 	}
@@ -555,49 +592,50 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	d.trimmer.segmentRolled(p) // The partition may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
 		r.logLoss(y, t.Partitions[p.Index])
+		r.supersedeStrays(y, t.Partitions[p.Index])
 		r.assign(y, t.Partitions[p.Index])
+		d.incoming.track(y, t.Partitions[p.Index])
 	}
 }
 
-// removeTopic removes the partitions of a deleted topic.
+// removeTopic deletes the replicas and the stray logs of a deleted topic.
 func (r *Replicas) removeTopic(t *metadata.Topic) {
 	for i := range t.Partitions {
-		r.removeReplica(model.Partition{Topic: t.Name, Index: int32(i)}, t.ID)
+		p := model.Partition{Topic: t.Name, Index: int32(i)}
+		for _, s := range r.strays.of(t.ID, p.Index) {
+			s.topicDeleted.Store(true)
+		}
+		if x := r.removeReplica(p, t.ID); x != nil {
+			if err := x.disk.retire(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
+			}
+		}
 	}
 }
 
-// removeReplica closes the local replica of a partition, if any, and renames its directory to -delete. The maintenance loop removes
-// it later.
-func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
+// removeReplica takes the local replica of a partition out of the table, and stops the work on it. It returns the replica
+// if that may have a directory, which the caller must dispose of.
+func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) *replica {
 	r.openDeferred(p)
 	r.mu.Lock()
 	x := r.mu.parts[p]
 	if x == nil || x.id != topic {
 		r.mu.Unlock()
-		return
+		return nil
 	}
 	delete(r.mu.parts, p)
 	r.mu.Unlock()
 	if x.disk == nil {
-		return
+		return nil
 	}
 	x.disk.markCreated(p)
-	// The replica has left the table, so no new request finds it. Stop the work on it before its log is closed and renamed.
 	r.stopReplication(p, x)
-	var err error
-	if x.Partition != nil {
-		err = x.disk.retire(x)
-	} else {
-		err = x.disk.renameForDeletion(p) // The partition is offline, but its directory may exist.
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
-	}
+	return x
 }
 
 // stopReplication ends all work on a replica that is no longer in the table.
 func (r *Replicas) stopReplication(p model.Partition, x *replica) {
-	r.endMove(p)
+	r.endMove(p, x)
 	r.fetchers.Remove(x.id, p.Index)
 	if x.Partition == nil {
 		return
@@ -622,6 +660,7 @@ func (r *Replicas) Run(ctx context.Context) {
 	all.Go(func() { r.limitProducers(ctx) })
 	all.Go(func() { r.runDirReporter(ctx) })
 	all.Go(func() { r.runAppliedWriter(ctx) })
+	all.Go(func() { r.runStrayReview(ctx) })
 	all.Go(func() { r.cleaner.run(ctx) })
 	all.Go(func() { r.scrubber.run(ctx) })
 	if len(r.disks) > 1 {

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"bytes"
+	cryptorand "crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -84,7 +85,7 @@ func (w *fixture) tryStart() error {
 		w.dirs = append(w.dirs, d)
 	}
 	o := Options{
-		Self: 1, Dirs: w.dirs, Config: cfg, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler), Random: w.random,
+		Self: 1, Dirs: w.dirs, Config: cfg, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler), Random: cryptorand.Reader,
 		DeletedTopics: w.removed,
 	}
 	for _, change := range w.optionHooks {

@@ -24,6 +24,8 @@ type retention struct {
 	// continueNow is set when a check should continue at once. deleted counts segments deleted for any reason.
 	continueNow atomic.Bool
 	deleted     struct{ segments, bytes atomic.Int64 }
+	// removals counts the removals of directories that have begun and ended.
+	removals struct{ begun, ended atomic.Int64 }
 	// warnedOfFuture holds the time of each topic's last warning about future timestamps. Only the maintenance goroutine uses it.
 	warnedOfFuture map[string]time.Time
 	mu             struct {
@@ -281,7 +283,14 @@ func (r *retention) removeSegmentsOf(p *partition.Partition, now time.Time, dela
 	return p.Log().DeleteExpired(now, delay)
 }
 
+// beginRemoval tells the trimmer that space is being freed, until the caller calls end.
+func (r *retention) beginRemoval() (end func()) {
+	r.removals.begun.Add(1)
+	return func() { r.removals.ended.Add(1) }
+}
+
 func (r *retention) removeDirectories(atOnce bool) error {
+	defer r.beginRemoval()()
 	now := r.disk.owner.opts.Now()
 	delay := r.disk.owner.config.Load().Topic.FileDeleteDelay
 	var due []string

@@ -81,6 +81,8 @@ type DirStats struct {
 	Path string
 	// Partitions counts the partitions here, including future replicas. Moving counts only the future replicas.
 	Partitions, Moving int64
+	// StrayBytes is the size of the stray logs.
+	StrayBytes int64
 	// DeletedSegments and DeletedBytes count deletions for any reason.
 	DeletedSegments, DeletedBytes uint64
 	// Percent is log.retention.disk.percent, or 0 if disabled. PercentSegments and PercentBytes count the deletions
@@ -95,7 +97,7 @@ func (r *Replicas) DirStats() []DirStats {
 	all := make([]DirStats, 0, len(r.disks))
 	for _, d := range r.disks {
 		all = append(all, DirStats{
-			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))),
+			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))), StrayBytes: d.strayBytes.Load(),
 			DeletedSegments: uint64(d.retention.deleted.segments.Load()), DeletedBytes: uint64(d.retention.deleted.bytes.Load()),
 			Percent: d.trimmer.percent.Load(), PercentStuck: d.trimmer.stuck.Load(),
 			PercentSegments: uint64(d.trimmer.dropped.segments.Load()), PercentBytes: uint64(d.trimmer.dropped.bytes.Load()),

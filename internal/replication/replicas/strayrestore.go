@@ -3,6 +3,7 @@ package replicas
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 
@@ -105,7 +106,7 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 		}
 		// Take the topic name from the metadata, because a stray directory's name may be truncated.
 		p := model.Partition{Topic: t.Name, Index: f.Partition.Index}
-		if assigned[p] != t || !r.mayRestoreOn(f.disk, t.Partitions[p.Index]) {
+		if assigned[p] != t || !r.mayRestoreOn(f.disk, t.Partitions[p.Index]) || f.disk.dir.IsSuperseded(f.Name) {
 			continue
 		}
 		if !slices.ContainsFunc(live[p], func(o foundLog) bool { return o.mayHoldRecords(id) }) {
@@ -116,8 +117,12 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 }
 
 // mayRestoreOn reports whether a partition's stray log on d may be its newest log. That is so if the metadata assigns
-// the partition to d. If the metadata assigns no log directory, all log directories must be readable.
+// the partition to d. If the metadata assigns no log directory, all log directories must be readable. A partition that
+// moves back to this node starts empty, because a follower would truncate the records for which the stray log was kept.
 func (r *Replicas) mayRestoreOn(d *disk, p *metadata.Partition) bool {
+	if slices.Contains(p.Adding, r.opts.Self) {
+		return false
+	}
 	if id := r.assignedDir(p); !id.IsZero() {
 		return id == d.id()
 	}
@@ -134,7 +139,7 @@ func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
 		return true
 	}
 	_, end, err := f.disk.offsetRange(f)
-	return err != nil || end > 0
+	return err != nil || end.End > 0
 }
 
 // readClaims recovers the claimed stray logs in parallel, and makes their current contents durable.
@@ -163,13 +168,12 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 		return err
 	}
 	var ok bool
-	if c.stored, ok, err = c.disk.dir.StrayCheckpoint(c.Name); err != nil {
+	if c.stored, ok, err = c.disk.strayCheckpoint(c.Name); err != nil {
 		return err
 	}
-	log := withAssignment(c.stored.Log, image.Topic(c.partition.Topic).Partitions[c.partition.Index])
-	if !ok {
-		// Without stored checkpoints, this option makes Open recover the whole log and accept the gaps that compaction left.
-		log = commitlog.Options{WrittenByKafka: true}
+	log := c.stored.Log
+	if ok {
+		log = withAssignment(log, image.Topic(c.partition.Topic).Partitions[c.partition.Index])
 	}
 	log.Events = c.disk.logEventHandler(c.partition)
 	x, err := partition.Open(partition.Options{
@@ -259,4 +263,26 @@ func (c *strayClaim) displace() bool {
 		f.disk.recoveryPoints.forget(f.Partition)
 	}
 	return true
+}
+
+// strayCheckpoint is like [datadir.Dir.StrayCheckpoint], but also returns options for a log without stored checkpoints.
+func (d *disk) strayCheckpoint(name string) (c datadir.StrayCheckpoint, ok bool, err error) {
+	if c, ok, err = d.dir.StrayCheckpoint(name); !ok {
+		c.Log.WrittenByKafka = true // Open then recovers the whole log, and accepts the gaps that compaction left.
+	}
+	return c, ok, err
+}
+
+// supersedeStrays keeps the stray logs of a replica's partition from being restored. If the replica's directory were lost,
+// one of them would otherwise take its place in the ISR or the ELR.
+func (r *Replicas) supersedeStrays(x *replica, p *metadata.Partition) {
+	if len(p.Replicas) == 1 && x.End() == 0 {
+		return // A stray log may still displace this one.
+	}
+	for _, s := range r.strays.of(x.id, x.ID.Index) {
+		if err := s.disk.dir.MarkSuperseded(s.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			r.opts.Log.Error("cannot mark a stray log as superseded", "dir", s.path(), "err", err)
+			s.disk.checkDiskError(err)
+		}
+	}
 }

@@ -28,6 +28,8 @@ import (
 // producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file that is
 // being read is freed when the read ends.
 //
+// It deletes no records for the logs that [disk.exemptBytes] counts. For those it only evicts uploaded segments.
+//
 // If deleting frees no space, as under a file system snapshot, it stops until the file system has freed some.
 //
 // Below the limit it also frees space for a segment that the cleaner is about to write.
@@ -143,10 +145,19 @@ func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
 	t.checkHeadroom(left, cfg.SegmentBytes, int64(bytes), cfg.Delete)
 }
 
-// addMovedBytes counts the bytes that a move copied to this disk as if they had been appended.
-func (t *trimmer) addMovedBytes(cfg *config.Topic, bytes int) {
-	left := t.limit.Add(-int64(bytes)) - t.begun.Load()
-	t.checkHeadroom(left, cfg.SegmentBytes, 0, true)
+// appendingBytes returns the size of the appends in progress.
+func (t *trimmer) appendingBytes() int64 {
+	done := t.done.Load()
+	return t.begun.Load() - done
+}
+
+// hasRoomFor reports whether the disk can take more bytes without exceeding the limit.
+func (t *trimmer) hasRoomFor(bytes int64) bool {
+	if t.percent.Load() == 0 {
+		return true
+	}
+	over, err := t.excessBytes()
+	return err != nil || over+bytes <= 0 // A trimmer that cannot measure the disk deletes nothing.
 }
 
 // checkHeadroom wakes the trimmer when no headroom is left, and may wait for it to make room for unwritten bytes.
@@ -192,7 +203,7 @@ func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
 	t.signal()
 	var failed error
 	enough := t.await(ctx, func() bool {
-		over, err := t.excessBytes()
+		over, _, err := t.measure()
 		failed = err
 		return err != nil || over+bytes <= 0
 	})
@@ -242,7 +253,8 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 	}
 	for tries := 0; ctx.Err() == nil; {
 		done := t.done.Load()
-		over, err := t.excessBytes()
+		_, removed := t.removals()
+		over, exempt, err := t.measure()
 		if err != nil {
 			t.disk.owner.opts.Log.Error("cannot read disk usage", "dir", t.disk.dir.Path(), "err", err)
 			t.disable()
@@ -260,7 +272,14 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 		}
 		if left >= t.wanted.Load() {
 			t.awaitsEviction, t.unfreed = time.Time{}, datadir.Unfreed{}
+			if over+exempt > 0 && t.freeWithoutLoss(over+exempt) {
+				continue
+			}
 			return
+		}
+		if begun, _ := t.removals(); begun != removed { // The measurement includes a directory that is being removed.
+			backoff.Sleep(ctx, syncWaitInterval)
+			continue
 		}
 		if t.awaitsFreedSpace(t.wanted.Load()-left, left < 0) {
 			t.removeWaiting()
@@ -324,6 +343,23 @@ func (t *trimmer) excessBytes() (int64, error) {
 	return u.Above(t.percent.Load()) - held, nil
 }
 
+// measure returns the bytes by which usage exceeds the limit if the exempt bytes are left out, and those bytes.
+func (t *trimmer) measure() (over, exempt int64, err error) {
+	exempt = t.disk.exemptBytes()
+	over, err = t.excessBytes()
+	exempt = max(exempt, t.disk.exemptBytes()) // The logs may have grown or gone meanwhile.
+	return over - exempt, exempt, err
+}
+
+// freeWithoutLoss removes files awaiting removal or evicts an uploaded segment, and reports whether it did.
+func (t *trimmer) freeWithoutLoss(bytes int64) bool {
+	if t.removeWaiting() {
+		return true
+	}
+	evicted, _, _ := t.dropOldest(bytes, true)
+	return evicted
+}
+
 // heldBytes returns the size of the largest file that was removed after the given time and is still being read.
 func (t *trimmer) heldBytes(after time.Time) (held int64) {
 	t.mu.Lock()
@@ -352,7 +388,7 @@ func (t *trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
 	if t.removeWaiting() {
 		return true, false
 	}
-	freed, pending, unconfirmed := t.dropOldest(bytes)
+	freed, pending, unconfirmed := t.dropOldest(bytes, false)
 	if freed || !unconfirmed {
 		t.awaitsEviction = time.Time{}
 	} else if t.awaitsEviction.IsZero() {
@@ -364,17 +400,27 @@ func (t *trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
 	return t.rollLargest(), false
 }
 
-// removeWaiting removes the deleted files that are still waiting for file.delete.delay.ms.
-func (t *trimmer) removeWaiting() bool {
-	deleting, waiting := t.disk.retention.pendingRemovals()
-	for _, p := range deleting {
-		waiting += p.Log().PendingDeletions()
+// removals returns how many removals of directories have begun and ended on the file system.
+func (t *trimmer) removals() (begun, ended int64) {
+	for _, d := range t.disk.sameFileSystem() {
+		begun, ended = begun+d.retention.removals.begun.Load(), ended+d.retention.removals.ended.Load()
 	}
-	if waiting == 0 {
-		return false
+	return begun, ended
+}
+
+// removeWaiting removes the file system's deleted files that are still waiting for file.delete.delay.ms.
+func (t *trimmer) removeWaiting() (removed bool) {
+	for _, d := range t.disk.sameFileSystem() {
+		deleting, waiting := d.retention.pendingRemovals()
+		for _, p := range deleting {
+			waiting += p.Log().PendingDeletions()
+		}
+		if waiting > 0 && d.failure() == nil {
+			d.trimmer.handleError(d.retention.removeNow(true))
+			removed = true
+		}
 	}
-	t.handleError(t.disk.retention.removeNow(true))
-	return true
+	return removed
 }
 
 func (t *trimmer) handleError(err error) {
@@ -384,9 +430,14 @@ func (t *trimmer) handleError(err error) {
 	}
 }
 
+// isTrimmable reports whether the trimmer may touch a replica. An incoming one must get all the records of its source.
+func isTrimmable(x *replica) bool {
+	return !controller.IsInternalTopic(x.ID.Topic) && x.Err() == nil && (x.Config().Tiering.IsOn() || !x.disk.incoming.has(x.ID))
+}
+
 // deletableSegment describes a partition's oldest segment if it may be deleted.
 func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
-	if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil {
+	if !isTrimmable(x) {
 		return o, false, nil
 	}
 	if o, ok, err = x.DeletableSegment(); x.Config().Tiering.IsOn() {
@@ -433,7 +484,7 @@ func (t *trimmer) enqueue(x *replica) {
 // dropOldest deletes the oldest deletable segment on the disk. bytes is the space that is lacking. pending is set if a
 // segment cannot be deleted until it is synced. unconfirmed is set if uploaded segments must first be verified in remote
 // storage, which dropOldest has then requested.
-func (t *trimmer) dropOldest(bytes int64) (dropped, pending, unconfirmed bool) {
+func (t *trimmer) dropOldest(bytes int64, onlyUploaded bool) (dropped, pending, unconfirmed bool) {
 	t.refreshQueue()
 	var waiting, requested []*replica
 	defer func() {
@@ -464,9 +515,9 @@ func (t *trimmer) dropOldest(bytes int64) (dropped, pending, unconfirmed bool) {
 				requested = append(requested, x)
 				continue
 			}
-		case len(requested) > 0:
+		case len(requested) > 0 || onlyUploaded:
 			t.oldest.set(x.Partition, o.Time)
-			return false, len(waiting) > 0, true
+			return false, len(waiting) > 0, len(requested) > 0
 		}
 		dropped, err := t.drop(x, o)
 		t.handleError(ignoreClosed(err))
@@ -510,7 +561,7 @@ func (t *trimmer) rollLargest() bool {
 	var largest *replica
 	size := int64(0)
 	t.disk.each(func(x *replica) {
-		if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil || !mayRollForSpace(x) {
+		if !isTrimmable(x) || !mayRollForSpace(x) {
 			return
 		}
 		if n := x.Log().ActiveSize(); n > size {

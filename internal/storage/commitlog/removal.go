@@ -125,6 +125,16 @@ func parseAsideSuffix(suffix string) (time.Time, bool) {
 	return time.UnixMilli(millis), err == nil
 }
 
+// AsideUntil returns when the last of the records that were set aside expire, or the zero time if there are none.
+func (l *Log) AsideUntil() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.mu.aside) == 0 {
+		return time.Time{}
+	}
+	return l.mu.aside[len(l.mu.aside)-1].at.Add(AsideTime)
+}
+
 // ExpireAside removes the records that were set aside at least [AsideTime] ago.
 func (l *Log) ExpireAside(now time.Time) error {
 	l.mu.Lock()

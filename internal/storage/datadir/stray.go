@@ -16,6 +16,10 @@ import (
 // cannot keep them, because they are keyed by partition name and another topic may take that name.
 const StrayFile = "barnabas-stray"
 
+// supersededFile is an empty file in a stray log whose node has since had a newer log of the partition. It is not part of
+// StrayFile, which a stray log may lack, and which a full disk has no room to replace.
+const supersededFile = "barnabas-superseded"
+
 // The first two lines of StrayFile. The header ends with the name of the stray directory, which is unique. A file that
 // a crash or a manual rename left in a live log therefore never applies if the log becomes stray again.
 const (
@@ -42,7 +46,8 @@ func (d *Dir) RenameToStray(p model.Partition, c StrayCheckpoint, random io.Read
 		c.Log.Start, c.HighWatermark, c.Log.CleanedTo, c.Log.KafkaRecoveryPoint, c.Log.Clean, c.Log.WrittenByKafka)
 	b = appendChecksum(appendRecoveryPoint(b, p, c.Log.RecoveryPoint))
 	notStored = d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(p.String()), StrayFile), b) })
-	if err := d.rename(p.String(), name, random); err != nil {
+	_ = d.fs.Remove(filepath.Join(d.LogPath(p.String()), supersededFile)) // Only a log that was restored by hand has it.
+	if err := d.WithReserve(func() error { return d.rename(p.String(), name, random) }); err != nil {
 		return "", notStored, err
 	}
 	return name, notStored, d.SyncEntries()
@@ -74,4 +79,46 @@ func (d *Dir) ClearStrayCheckpoint(p model.Partition) error {
 		return fmt.Errorf("datadir: %w", err)
 	}
 	return nil
+}
+
+// MarkSuperseded durably records that the node has a newer log of a stray log's partition.
+func (d *Dir) MarkSuperseded(name string) error {
+	return d.WithReserve(func() error {
+		f, err := d.fs.Create(filepath.Join(d.LogPath(name), supersededFile))
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return fmt.Errorf("datadir: %w", err)
+		}
+		return d.fs.SyncDir(d.LogPath(name))
+	})
+}
+
+// IsSuperseded reports whether MarkSuperseded was, or may have been, called for a stray log.
+func (d *Dir) IsSuperseded(name string) bool {
+	_, err := d.fs.Stat(filepath.Join(d.LogPath(name), supersededFile))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// RenameStrayForDeletion renames a -stray directory to -delete, and returns the new name. SyncEntries makes that durable.
+func (d *Dir) RenameStrayForDeletion(stray string, random io.Reader) (name string, err error) {
+	unique, err := model.NewUUID(random)
+	if err != nil {
+		return "", err
+	}
+	l, _ := ParseLogDir(stray)
+	name = DirName(l.Partition, Deleted, unique)
+	return name, d.WithReserve(func() error { return d.rename(stray, name, random) })
+}
+
+// LogBytes returns the size of the files in a log's directory, as far as they can be listed.
+func (d *Dir) LogBytes(name string) (bytes int64) {
+	files, _ := d.fs.ReadDir(d.LogPath(name))
+	for _, f := range files {
+		if info, err := d.fs.Stat(filepath.Join(d.LogPath(name), f.Name)); err == nil {
+			bytes += info.Size
+		}
+	}
+	return bytes
 }

@@ -1,0 +1,178 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// withLeaderAt makes every other broker a leader on which each epoch ends at *end. It is unreachable if that is negative.
+func (w *fixture) withLeaderAt(end *int64) {
+	w.optionHooks = append(w.optionHooks, func(o *Options) {
+		o.SendToBroker = func(_ context.Context, _ model.NodeID, _ int, q wire.Request) (wire.Response, error) {
+			if *end < 0 {
+				return nil, errNetwork
+			}
+			in, r := q.(*wire.OffsetForLeaderEpochRequest).Topics[0], wire.NewOffsetForLeaderEpochResponse()
+			t := wire.Extend(&r.Topics)
+			p := wire.Extend(&t.Partitions)
+			t.Topic, p.LeaderEpoch, p.EndOffset = in.Topic, in.Partitions[0].LeaderEpoch, *end
+			return r, nil
+		}
+	})
+}
+
+// tenRecordsFixture returns a node with ten committed records in x-0, which only the journal has synced.
+func tenRecordsFixture(t *testing.T, leaderEnd *int64) (*fixture, *vfs.Mem) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.withLeaderAt(leaderEnd)
+	w.start()
+	w.create("x", 1)
+	w.mustAppend("x", 0, 100, 10)
+	w.flush()
+	return w, mem
+}
+
+// assignTo makes a node the only replica of a topic's partition.
+func (w *fixture) assignTo(topic string, node int32) {
+	w.changePartition(topic, func(m *wire.PartitionChangeRecord) {
+		m.Leader, m.Isr, m.Replicas, m.AddingReplicas, m.Directories = node, []int32{node}, []int32{node}, []int32{}, []model.UUID{{}}
+	})
+}
+
+// startAdding starts to add this node to a partition that is on node 2.
+func (w *fixture) startAdding(topic string) {
+	w.changePartition(topic, func(m *wire.PartitionChangeRecord) {
+		m.Replicas, m.AddingReplicas, m.Directories = []int32{2, 1}, []int32{1}, []model.UUID{{}, {}}
+	})
+}
+
+// wantKept reviews the stray logs a minute later, and checks why each is kept.
+func (w *fixture) wantKept(want ...string) {
+	w.t.Helper()
+	w.now = w.now.Add(time.Minute)
+	w.reviewStrays(w.t.Context())
+	w.ok(w.disks[0].retention.removeNow(true))
+	var reasons []string
+	var bytes int64
+	for _, s := range w.KeptStrays() {
+		reasons, bytes = append(reasons, s.Reason), bytes+s.Bytes
+	}
+	dirs := slices.DeleteFunc(w.files("/a"), func(name string) bool { return !strings.HasPrefix(name, "x-0.") })
+	if !slices.Equal(reasons, want) || len(dirs) != len(want) || bytes < int64(1000*len(want)) || w.DirStats()[0].StrayBytes != bytes {
+		w.t.Errorf("%v with %d bytes are kept because %q, want %q", dirs, bytes, reasons, want)
+	}
+}
+
+func TestStrayIsDeletedOnlyWithProof(t *testing.T) {
+	f := func(name string, moveAway func(w *fixture, mem *vfs.Mem)) {
+		t.Run(name, func(t *testing.T) {
+			leaderEnd := int64(-1)
+			w, mem := tenRecordsFixture(t, &leaderEnd)
+			moveAway(w, mem)
+			w.wantKept(keptForLeader)
+			leaderEnd = 10
+			w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr = -1, []int32{} })
+			w.wantKept(keptForReplicas)
+			leaderEnd = 9
+			w.assignTo("x", 2)
+			w.wantKept(keptUnique)
+			leaderEnd = 10
+			w.assignTo("x", 3)
+			w.wantKept()
+		})
+	}
+	f("while running", func(w *fixture, _ *vfs.Mem) { w.assignTo("x", 2) })
+	f("on a full disk", func(w *fixture, mem *vfs.Mem) {
+		u, err := mem.DiskUsage("/")
+		w.ok(err)
+		mem.SetCapacity(u.Used)
+		w.assignTo("x", 2)
+	})
+	f("before a power failure", func(w *fixture, mem *vfs.Mem) {
+		w.assignTo("x", 2)
+		w.fs = mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 1)))
+		w.kill()
+		w.start()
+	})
+	f("while down", func(w *fixture, _ *vfs.Mem) {
+		w.stop()
+		w.assignTo("x", 2)
+		w.start()
+	})
+	f("without checkpoints", func(w *fixture, mem *vfs.Mem) {
+		w.stop()
+		w.assignTo("x", 2)
+		w.ok(mem.Rename("/a/x-0", "/a/"+datadir.DirName(partitionX0(), datadir.Stray, model.UUID{1})))
+		w.start()
+	})
+}
+
+func TestUnreadableStrayIsKeptUntilItsTopicIsDeleted(t *testing.T) {
+	w, mem := tenRecordsFixture(t, new(int64(10)))
+	w.assignTo("x", 2)
+	w.stop()
+	w.fs = vfs.NewFaulty(mem, func(op vfs.Op) error {
+		if op.Kind != vfs.OpStat && op.Matches("", "*.log") {
+			return syscall.EACCES
+		}
+		return nil
+	})
+	w.start()
+	w.wantKept(keptUnreadable)
+	w.remove("x")
+	w.wantKept()
+}
+
+// The partition moves back and gets other records. If their directory is lost, the old log must not pass for them.
+func TestSupersededStrayIsNotRestored(t *testing.T) {
+	w, mem := tenRecordsFixture(t, new(int64(-1)))
+	w.assignTo("x", 2)
+	w.stop()
+	w.startAdding("x")
+	w.start()
+	w.assignTo("x", 1)
+	w.mustAppend("x", 0, 100, 20)
+	w.flush()
+	w.wantKept(keptUnique)
+	w.stop()
+	w.ok(mem.RemoveAll("/a/x-0"))
+	w.start()
+	if _, err := w.Partition(partitionX0()); !errors.Is(err, ErrMissing) {
+		t.Errorf("got %v, want %v", err, ErrMissing)
+	}
+	w.wantKept(keptForLeader)
+	w.ok(mem.RemoveAll("/a/" + w.KeptStrays()[0].Name))
+	w.wantKept()
+}
+
+func TestWhatALeaderConfirms(t *testing.T) {
+	c := strayContents{end: 200, lastEpoch: 3, epochs: []commitlog.EpochStart{{Epoch: 1}, {Epoch: 3, Start: 100}}}
+	f := func(name string, epoch model.Epoch, end model.Offset, isCompacted bool, unclean model.Epoch, want model.Offset) {
+		t.Helper()
+		if got := c.confirmedBy(partition.EpochEnd{Epoch: epoch, End: end}, isCompacted, unclean); got != want {
+			t.Errorf("%s: got %d, want %d", name, got, want)
+		}
+	}
+	f("longer, or deleted by retention", 3, 500, false, 4, 200)
+	f("shorter", 3, 150, false, 0, 150)
+	f("other records of an earlier epoch", 2, 500, false, 4, 100)
+	f("unknown epoch", -1, -1, false, 0, 0)
+	f("epoch removed by compaction", 1, 250, true, 0, 200)
+	f("compaction may hide a divergence", 3, 250, true, 4, 0)
+	f("compacted, with the same end", 3, 200, true, 4, 200)
+}
