@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/groups"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -73,6 +74,7 @@ func sampleTopics(ctx context.Context, a *admin.Client, s *sample) (err error) {
 		return err
 	}
 	s.topics = slices.DeleteFunc(s.topics, func(t cluster.Topic) bool { return t.Internal })
+	lookup.OmitAdding(ctx, a, s.topics)
 	names := make([]string, len(s.topics))
 	for i := range names {
 		names[i] = s.topics[i].Name
@@ -106,7 +108,7 @@ func topicRows(now, before *sample) [][]any {
 			if old, ok := before.ends[at]; ok {
 				written += max(0, int64(now.ends[at]-old))
 			}
-			outOfSync += len(p.Replicas) - len(p.InSync)
+			outOfSync += max(0, len(p.Replicas)-len(p.InSync))
 		}
 		rows = append(rows, []any{nameCell(t.Name), len(t.Partitions), perSecond(written, now, before), records, size[t.Name], outOfSync})
 	}
@@ -155,6 +157,7 @@ func sampleNodes(ctx context.Context, a *admin.Client, s *sample) (err error) {
 		return err
 	}
 	s.topics, err = a.Topics(ctx)
+	lookup.OmitAdding(ctx, a, s.topics)
 	dirs, sampleErr := a.LogDirs(ctx)
 	s.dirs = dirs
 	return errors.Join(err, sampleErr)

@@ -76,6 +76,7 @@ func listTopics(ctx context.Context, f *connect.Flags, out io.Writer, internal b
 	lines := []topicLine{}
 	err := f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
 		topics, err := lookup.AllTopics(ctx, a)
+		lookup.OmitAdding(ctx, a, topics)
 		for _, t := range topics {
 			if t.Internal && !internal {
 				continue
@@ -132,6 +133,8 @@ type partitionLine struct {
 	InSync    []model.NodeID `json:"inSync"`
 	Start     model.Offset   `json:"startOffset"`
 	End       model.Offset   `json:"endOffset"`
+	// Adding are those of Replicas that a reassignment is still adding.
+	Adding []model.NodeID `json:"adding,omitempty"`
 	// RemoteBytes is the size of the records in remote storage. It is nil unless the topic is tiered and the size is known.
 	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 	// Producer is the Dafka address of the producer that writes the partition, or under which the partition is
@@ -167,11 +170,12 @@ func describeTopic(ctx context.Context, f *connect.Flags, out io.Writer, name st
 	if config.IsTiered(d.Configs) {
 		remoteSizes = lookup.RemoteSizes(ctx, m, t)
 	}
+	moving := lookup.Reassignments(ctx, a, t)
 	for i, p := range t.Partitions {
 		l := partitionLine{
 			Partition: p.Index, Leader: p.Leader, Epoch: p.Epoch, Replicas: p.Replicas, InSync: p.InSync, Producer: producer(p.Index),
 		}
-		l.Start, l.End = starts[parts[i]], ends[parts[i]]
+		l.Start, l.End, l.Adding = starts[parts[i]], ends[parts[i]], moving[parts[i]].Adding
 		if size, ok := remoteSizes[p.Index]; ok {
 			l.RemoteBytes = &size
 		}
@@ -233,6 +237,9 @@ func (d *topicDescription) print(out io.Writer) error {
 		return err
 	}
 	for _, p := range d.Partitions {
+		if len(p.Adding) > 0 {
+			fmt.Fprintf(out, "partition %d: a reassignment is adding the replicas %v\n", p.Partition, p.Adding)
+		}
 		if p.Err != "" {
 			fmt.Fprintf(out, "partition %d: %s\n", p.Partition, p.Err)
 		}

@@ -49,7 +49,7 @@ func (l *Loss) add(p *planner.Partition, minISR int, isDown func(model.NodeID) b
 	switch {
 	case left == 0 || p.Leader == model.NoNode || leaderIsIrreplaceable:
 		l.Offline++
-	case left < min(minISR, len(p.Replicas)) || l.Quorum && shrinks:
+	case left < min(minISR, len(p.Current())) || l.Quorum && shrinks:
 		l.ReadOnly++
 	default:
 		return
@@ -150,7 +150,7 @@ func (a *Analysis) try(l *Loss) {
 // counts against the nodes that have its replicas, because it needs them to recover.
 func (a *Analysis) Add(p *planner.Partition, minISR int) {
 	a.touched = a.touched[:0]
-	for _, replicas := range [][]model.NodeID{p.Replicas, p.Removing} {
+	for _, replicas := range [][]model.NodeID{p.Current(), p.ISR} {
 		for _, id := range replicas {
 			for _, l := range a.lossesOf[id] {
 				if !slices.Contains(a.touched, l) {

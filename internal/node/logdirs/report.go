@@ -26,6 +26,7 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 		}
 		if r != nil {
 			addDamage(&dir, r.Damage())
+			addStrays(&dir, r.KeptStrays())
 			dir.RetentionPercent = r.RetentionPercent()
 		}
 		dirs = append(dirs, dir)
@@ -90,16 +91,23 @@ func addDamage(dir *health.LogDir, all []replicas.Damage) {
 	}
 }
 
-// addOffline adds the offline replicas that the state of a directory does not explain already.
 func addOffline(dirs []health.LogDir, all []replicas.OfflineReplica) {
-	hasOfflineDir := slices.ContainsFunc(dirs, func(d health.LogDir) bool { return d.State == health.DirOffline })
 	for _, x := range all {
 		dir := &dirs[max(0, slices.IndexFunc(dirs, func(d health.LogDir) bool { return d.Path == x.Dir }))]
-		if x.Dir == "" && hasOfflineDir {
-			continue
-		}
 		if dir.OfflinePartitions++; len(dir.Offline) < health.MaxDamage {
 			dir.Offline = append(dir.Offline, x.Partition.String())
+		}
+	}
+}
+
+func addStrays(dir *health.LogDir, all []replicas.KeptStray) {
+	for _, s := range all {
+		if s.Dir != dir.Path {
+			continue
+		}
+		dir.StrayLogs, dir.StrayBytes = dir.StrayLogs+1, dir.StrayBytes+s.Bytes
+		if len(dir.Strays) < health.MaxDamage {
+			dir.Strays = append(dir.Strays, health.Stray{Name: s.Name, Bytes: s.Bytes, Reason: s.Reason})
 		}
 	}
 }

@@ -81,7 +81,7 @@ func (c *scrape) analyzeSurvival(image *metadata.Image) *survival.Report {
 	image.Topics("", func(t *metadata.Topic) bool {
 		minISR := minISROf(image, t, byDefault)
 		for _, p := range t.Partitions {
-			a.Add(&planner.Partition{Partition: model.Partition{Topic: t.Name}, Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader}, min(minISR, p.ReplicationFactor()))
+			a.Add(&planner.Partition{Partition: model.Partition{Topic: t.Name}, Replicas: p.Replicas, Adding: p.Adding, ISR: p.ISR, Leader: p.Leader}, minISR)
 		}
 		return true
 	})

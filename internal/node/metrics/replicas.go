@@ -30,6 +30,7 @@ func replicaMetrics() []metric {
 		{"datadir_stalled", gauge, "1 while the disk of a data directory does not complete writes. Most other metrics are absent while it hangs: check the device and its mount.", dir},
 		{"datadir_partitions", gauge, "Replicas in a data directory, including future replicas. If directories are uneven, move replicas with kafka-reassign-partitions.", dir},
 		{"datadir_moving_partitions", gauge, "Replicas that are being moved into a data directory. If moves take too long, raise replica.alter.log.dirs.io.max.bytes.per.second.", dir},
+		{"datadir_stray_bytes", gauge, "Size of the logs in a data directory that are no longer replicas, and are not yet proven redundant. If it stays above 0, cluster status says why they are kept.", dir},
 		{"datadir_deleted_segments_total", counter, "Segments deleted from a data directory for any reason. If many are deleted per second, raise segment.bytes or segment.ms of small topics.", dir},
 		{"datadir_deleted_bytes_total", counter, "Bytes of segments deleted from a data directory for any reason. If the rate stays below the produce rate for longer than the retention time, the disk is filling up.", dir},
 		{"datadir_percent_limit", gauge, "The value of log.retention.disk.percent, or 0 if it is off. Set it where deleting records early is better than a full disk.", dir},
@@ -89,6 +90,7 @@ func (c *scrape) collectDisks(s sink) {
 		dir := escapeLabel(d.Path)
 		s.gauge("datadir_partitions", d.Partitions, dir)
 		s.gauge("datadir_moving_partitions", d.Moving, dir)
+		s.gauge("datadir_stray_bytes", d.StrayBytes, dir)
 		s.counter("datadir_deleted_segments_total", d.DeletedSegments, dir)
 		s.counter("datadir_deleted_bytes_total", d.DeletedBytes, dir)
 		s.gauge("datadir_percent_limit", d.Percent, dir)

@@ -74,6 +74,18 @@ func (d *doctor) checkCluster(ctx context.Context, a *admin.Client) {
 	d.checkHealth(h)
 }
 
+func (d *doctor) checkBalancer(b *health.Balancer) {
+	for _, f := range b.Findings {
+		if remedy := f.Remedy(); remedy != "" {
+			d.change("cluster", remedy, "%s", f)
+		}
+	}
+	if i := slices.IndexFunc(b.Moves, health.IsStalled); i >= 0 {
+		m := b.Moves[i]
+		d.change("cluster", "check the throttle, and the log of the target node", "the move of %s-%d (%s) is stalled", m.Topic, m.Partition, health.DescribeMove(m))
+	}
+}
+
 func (d *doctor) checkHealth(h *health.Cluster) {
 	if h.Controller == model.NoNode {
 		d.change("cluster", "start the voters that are down: docs/operating/recovery.md", "there is no active controller")
@@ -91,6 +103,12 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 	}
 	if h.IsAtRisk() && len(h.Problems) == 0 {
 		d.note("cluster", "see barnabas cluster status", "%s", h.DescribeSurvival())
+	}
+	for _, warning := range h.StrayWarnings() {
+		d.note("cluster", "see docs/operating/balancing.md", "%s", warning)
+	}
+	if h.Balancer != nil {
+		d.checkBalancer(h.Balancer)
 	}
 	if h.Leaderless > 0 {
 		d.change("cluster", "start the nodes that have their replicas", "%s without a leader", phrase.Count(h.Leaderless, "partition"))

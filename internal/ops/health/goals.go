@@ -42,7 +42,7 @@ func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.Metad
 		h.Survival = a.Report()
 	}
 	if s.Balancer == nil {
-		h.Warnings = summarizeFindings(planner.Findings(s.Cluster, s.Policy))
+		h.Warnings = append(summarizeFindings(planner.Findings(s.Cluster, s.Policy)), h.StrayWarnings()...)
 		return nil
 	}
 	h.attachBalancer(h.awaitCurrentPlan(ctx, b, s.Balancer))
@@ -83,13 +83,16 @@ func (h *Cluster) awaitCurrentPlan(ctx context.Context, b cluster.Broker, s *pla
 }
 
 func (h *Cluster) attachBalancer(s *planner.Status) {
-	h.Balancer, h.Warnings = newBalancer(s), summarizeFindings(s.Findings)
+	h.Balancer, h.Warnings = newBalancer(s), append(summarizeFindings(s.Findings), h.StrayWarnings()...)
 	if s.PlannedOffset == 0 { // A single broker needs no plan, and reports the end of the log.
 		h.Warnings = append(h.Warnings, "the controller has not checked the placement of replicas yet")
 	}
 	stalled := slices.DeleteFunc(slices.Clone(s.Moves), func(m planner.Progress) bool { return !IsStalled(m) })
 	if len(stalled) > 0 {
 		h.reportIf(true, "%s stalled, such as that of %s-%d", phrase.Plural(int64(len(stalled)), "move is", "moves are"), stalled[0].Topic, stalled[0].Partition)
+	} else if i := slices.IndexFunc(s.Moves, func(m planner.Progress) bool { return m.StalledSeconds > 0 }); i >= 0 {
+		m := s.Moves[i]
+		h.Warnings = append(h.Warnings, fmt.Sprintf("the move of %s-%d has made no progress for %s", m.Topic, m.Partition, phrase.Duration(time.Duration(m.StalledSeconds)*time.Second)))
 	}
 }
 
@@ -122,7 +125,7 @@ func summarizeFindings(findings []planner.Finding) (sentences []string) {
 		if len(all) > 1 {
 			more = fmt.Sprintf("; %d more like it", len(all)-1)
 		}
-		sentences = append(sentences, first.String()+more)
+		sentences = append(sentences, first.String()+more+phrase.If(first.Remedy() != "", "; "+first.Remedy()))
 	}
 	return sentences
 }

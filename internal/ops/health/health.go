@@ -36,7 +36,7 @@ type Cluster struct {
 	Leaderless  int     `json:"withoutLeader"`
 	Behind      int     `json:"withTooFewInSync"`
 	Moving      int     `json:"moving"`
-	// Problems make the cluster unhealthy. Warnings are the planner's goals that are not met, which do not.
+	// Problems make the cluster unhealthy. Warnings are the planner's goals that are not met, and stray logs, which do not.
 	Problems []string `json:"problems"`
 	Warnings []string `json:"warnings,omitempty"`
 	// Survival is nil without an active controller, and Balancer also with Kafka's or that of an earlier release.
@@ -54,8 +54,8 @@ type Cluster struct {
 	metadataEnd  int64            // The high watermark of the metadata log.
 	layout       *planner.Cluster // Set together with Survival.
 	topics       map[string]topicSettings
-	// adding counts the replicas that reassignments are adding. They are not part of the replication factor.
-	adding map[model.Partition]int
+	// adding lists the replicas that reassignments are adding. They are not part of the replication factor.
+	adding map[model.Partition][]int32
 }
 
 // Node is one node in the report.
@@ -337,11 +337,11 @@ func (h *Cluster) readReassignments(ctx context.Context, b cluster.Broker) error
 	if err != nil {
 		return err
 	}
-	h.adding = map[model.Partition]int{}
+	h.adding = map[model.Partition][]int32{}
 	for _, t := range moving.Topics {
 		h.Moving += len(t.Partitions)
 		for _, p := range t.Partitions {
-			h.adding[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = len(p.AddingReplicas)
+			h.adding[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = p.AddingReplicas
 		}
 	}
 	return nil
@@ -446,17 +446,17 @@ func (h *Cluster) count(t *wire.MetadataResponseTopic) {
 		} else {
 			h.Node(p.LeaderID).Leads++
 		}
-		factor := len(p.ReplicaNodes)
+		var adding []int32
 		if t.Name != nil {
-			factor -= h.adding[model.Partition{Topic: *t.Name, Index: p.PartitionIndex}]
+			adding = h.adding[model.Partition{Topic: *t.Name, Index: p.PartitionIndex}]
 		}
-		if len(p.IsrNodes) < factor {
+		if len(p.IsrNodes) < len(p.ReplicaNodes)-len(adding) {
 			h.Behind++
 		}
 		for _, id := range p.ReplicaNodes {
 			n := h.Node(id)
 			n.Copies++
-			if !slices.Contains(p.IsrNodes, id) {
+			if !slices.Contains(p.IsrNodes, id) && !slices.Contains(adding, id) {
 				n.Behind++
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -25,10 +26,21 @@ type LogDir struct {
 	// MaxDamage of them. A replica that is in no directory counts in the first.
 	OfflinePartitions int      `json:"offlinePartitions,omitempty"`
 	Offline           []string `json:"offline,omitempty"`
+	// StrayLogs and StrayBytes count the stray logs that the broker keeps. Strays lists the MaxDamage largest.
+	StrayLogs  int     `json:"strayLogs,omitempty"`
+	StrayBytes int64   `json:"strayBytes,omitempty"`
+	Strays     []Stray `json:"strays,omitempty"`
 	// RetentionPercent is the broker's log.retention.disk.percent, or 0 if it is off.
 	RetentionPercent int `json:"retentionDiskPercent,omitempty"`
 	// RemoteStorage describes the whole broker. The report is a list for compatibility, so its first entry carries this.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
+}
+
+// Stray is a log that its broker no longer uses as a replica, but cannot prove redundant.
+type Stray struct {
+	Name   string `json:"name"`
+	Bytes  int64  `json:"bytes"`
+	Reason string `json:"reason"`
 }
 
 // MaxDamage keeps heartbeats small when a whole disk goes bad.
@@ -109,4 +121,17 @@ func (n *Node) logDirProblems() (problems []string) {
 		}
 	}
 	return problems
+}
+
+// StrayWarnings describes the directories that keep stray logs.
+func (h *Cluster) StrayWarnings() (warnings []string) {
+	for _, n := range h.Nodes {
+		for _, d := range n.LogDirs {
+			if len(d.Strays) > 0 {
+				warnings = append(warnings, fmt.Sprintf("log directory %s of node %d keeps %s of %s (%s: %s); remove those whose records you do not need",
+					d.Path, n.ID, phrase.Count(d.StrayLogs, "stray log"), units.FormatBytes(float64(d.StrayBytes)), d.Strays[0].Name, d.Strays[0].Reason))
+			}
+		}
+	}
+	return warnings
 }

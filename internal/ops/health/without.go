@@ -65,7 +65,7 @@ func (h *Cluster) Without(nodes []model.NodeID) (*survival.Loss, error) {
 	}
 	for i := range h.layout.Partitions {
 		p := &h.layout.Partitions[i]
-		if h.topics[p.Topic].minISR == 0 && slices.ContainsFunc(p.Replicas, func(id model.NodeID) bool { return slices.Contains(nodes, id) }) {
+		if h.topics[p.Topic].minISR == 0 && slices.ContainsFunc(p.Current(), func(id model.NodeID) bool { return slices.Contains(nodes, id) }) {
 			return nil, fmt.Errorf("min.insync.replicas of topic %s is unknown: you need DescribeConfigs on it", p.Topic)
 		}
 	}
@@ -79,7 +79,7 @@ func (h *Cluster) addPartitionsTo(a *survival.Analysis) {
 		p := &h.layout.Partitions[i]
 		minISR := h.topics[p.Topic].minISR
 		if minISR == 0 { // The caller may not see the setting, so assume the default.
-			if minISR = 1; len(p.Replicas) >= 3 {
+			if minISR = 1; len(p.Current()) >= 3 {
 				minISR = 2
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -99,6 +100,7 @@ func Collect(ctx context.Context, a *admin.Client, only *model.NodeID) (Cluster,
 	if only != nil && len(c.Nodes) == 0 {
 		return c, fmt.Errorf("no broker %d in cluster %s", *only, c.Cluster)
 	}
+	lookup.OmitAdding(ctx, a, meta.Topics)
 	for _, t := range meta.Topics {
 		s.countPartitions(t)
 	}

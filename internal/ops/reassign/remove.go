@@ -70,8 +70,8 @@ func replicaEffects(l *Layout, d *DrainReport, waiting map[model.Partition]bool)
 	var lost, offline, readOnly []model.Partition
 	for _, p := range l.Partitions {
 		switch {
-		case !slices.Contains(p.Replicas, d.Node):
-		case len(p.Replicas) == 1:
+		case !slices.Contains(p.Current(), d.Node):
+		case len(p.Current()) == 1:
 			lost = append(lost, p.Partition)
 		case p.Leader == model.NoNode:
 			offline = append(offline, p.Partition)

@@ -30,7 +30,7 @@ func (h *quorumHandler) addReplicaCounts(c *call, r *wire.DescribeQuorumResponse
 				}
 				n.Replicas++
 				n.Leaders += oneIf(p.Leader == id)
-				n.OutOfSync += oneIf(!slices.Contains(p.ISR, id))
+				n.OutOfSync += oneIf(!slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id))
 				n.Hidden += oneIf(hidden)
 			}
 		}

@@ -44,7 +44,7 @@ func isInternalTopic(name string, isFlagged bool) bool {
 func summarize(t cluster.Topic) *topicSummary {
 	s := &topicSummary{Topic: t, Records: -1, Bytes: -1, RecentRecords: -1}
 	for _, p := range t.Partitions {
-		if s.ReplicationFactor == 0 || len(p.Replicas) < s.ReplicationFactor { // Use the smallest replica count, because a reassignment adds replicas temporarily.
+		if s.ReplicationFactor == 0 || len(p.Replicas) < s.ReplicationFactor { // Use the smallest replica count, because the caller may not see which replicas are being added.
 			s.ReplicationFactor = len(p.Replicas)
 		}
 		if p.Leader < 0 {
@@ -76,6 +76,7 @@ func (r *request) topic() (*topicSummary, error) {
 	if len(topics) != 1 {
 		return nil, fmt.Errorf("topic %s: %w", r.http.PathValue("topic"), wire.UnknownTopicOrPartition)
 	}
+	lookup.OmitAdding(r.ctx, r.reader(), topics)
 	return summarize(topics[0]), nil
 }
 
@@ -142,6 +143,7 @@ func (r *request) showTopics() error {
 	if measuring.Wait(); err != nil {
 		return err
 	}
+	lookup.OmitAdding(r.ctx, r.reader(), topics)
 	page := topicsPage{Sort: order}
 	var rows []*topicSummary
 	for _, t := range filter(r, topics, func(t cluster.Topic) string { return t.Name }) {

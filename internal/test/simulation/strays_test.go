@@ -1,0 +1,66 @@
+package simulation
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func TestReturningNodeDeletesItsStraysAndRegainsItsShare(t *testing.T) {
+	withRacks(t, "- - - -", []string{"replica.replacement.delay.ms=5000", "cluster.balancer.delay.ms=5000"}, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
+		defer w.close()
+		must(t, w.create(8, nil), w.produceAll(5))
+		o.nodes[3].crash(powerCut, 1)
+		o.expect(30*time.Second, "after the rebuild", 8, 8, 8, 0)
+		o.nodes[3].start(1)
+		must(t, o.nodes[3].await())
+		time.Sleep(30 * time.Second)
+		if !slices.ContainsFunc(o.survey().Cluster.Partitions, func(p planner.Partition) bool { return slices.Contains(p.ISR, 4) }) {
+			t.Error("node 4 has no replica")
+		}
+		scrapeAll(t, o.Cluster).expect(t, "after the moves", map[string]int{"datadir_stray_bytes": 0})
+	})
+}
+
+// No planner has checked this move, so only its target can keep it from displacing records.
+func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
+	withRacks(t, "- - -", []string{"cluster.balancer=off", "log.segment.delete.delay.ms=0"}, func(o *operator) {
+		moving := o.writeOn(0, 100, 1)
+		o.writeOn(1, 100, 3)
+		time.Sleep(2 * time.Minute)
+		usage, err := o.nodes[2].disk.DiskUsage("/data")
+		must(t, err)
+		o.nodes[2].disk.SetCapacity((usage.Used + 100_000) * 4)
+		o.set(dynconfig.BrokerDefaults(), "log.retention.disk.percent", "25")
+		o.do(func(ctx context.Context, a *admin.Client) error {
+			return a.Reassign(ctx, map[model.Partition][]model.NodeID{moving: {3}})
+		})
+		o.expect(50*time.Second, "at the limit", 1, 0, 2)
+		o.do(func(ctx context.Context, a *admin.Client) error {
+			h, err := health.Examine(ctx, a.Cluster(), time.Now())
+			must(t, err)
+			if h.Node(3).Behind > 0 || !strings.Contains(strings.Join(h.Warnings, ";"), "no progress") {
+				t.Errorf("%+v; %q", h.Node(3), h.Warnings)
+			}
+			topics, err := a.Topics(ctx, moving.Topic)
+			must(t, err)
+			if lookup.OmitAdding(ctx, a, topics); !slices.Equal(topics[0].Partitions[0].Replicas, []model.NodeID{1}) {
+				t.Errorf("during the move: %+v", topics)
+			}
+			return nil
+		})
+		o.set(dynconfig.BrokerDefaults(), "log.retention.disk.percent", "50")
+		o.expect(10*time.Second, "below the limit", 0, 0, 2)
+		scrapeAll(t, o.Cluster).expect(t, "after the move", map[string]int{"datadir_percent_deleted_bytes_total": 0, "datadir_stray_bytes": 0})
+	})
+}
