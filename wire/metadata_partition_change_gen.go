@@ -16,6 +16,7 @@ type PartitionChangeRecord struct {
 	EligibleLeaderReplicas []int32 // versions 2+, nullable 2+, default null, tag 6
 	LastKnownElr           []int32 // versions 2+, nullable 2+, default null, tag 7
 	Unverified             []int32 // versions 0+, tag 10001
+	SteppingDown           bool    // versions 0+, tag 10002
 }
 
 // NewPartitionChangeRecord returns a PartitionChangeRecord with Kafka's defaults.
@@ -61,6 +62,7 @@ func (m *PartitionChangeRecord) Reset() {
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
 	m.Unverified = m.Unverified[:0]
+	m.SteppingDown = false
 }
 
 func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -104,6 +106,9 @@ func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, err
 		tags++
 	}
 	if len(m.Unverified) != 0 {
+		tags++
+	}
+	if m.SteppingDown {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -187,6 +192,10 @@ func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, err
 		}
 		dst = closeTag(dst, start)
 	}
+	if m.SteppingDown {
+		dst = AppendTag(dst, 10002, 1)
+		dst = AppendBool(dst, m.SteppingDown)
+	}
 	return dst, nil
 }
 
@@ -203,6 +212,7 @@ func (m *PartitionChangeRecord) readFrom(r *Reader, version int16) {
 	m.EligibleLeaderReplicas = nil
 	m.LastKnownElr = nil
 	m.Unverified = m.Unverified[:0]
+	m.SteppingDown = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -309,6 +319,10 @@ func (m *PartitionChangeRecord) readFrom(r *Reader, version int16) {
 			for i := range m.Unverified {
 				m.Unverified[i] = r.Int32()
 			}
+			r.leave(end)
+		case 10002:
+			end := r.enter(size)
+			m.SteppingDown = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -19,6 +19,7 @@ type PartitionRecord struct {
 	LastKnownElr           []int32 // versions 2+, nullable 2+, default null, tag 2
 	UncleanEpoch           int32   // versions 0+, tag 10000
 	Unverified             []int32 // versions 0+, tag 10001
+	SteppingDown           bool    // versions 0+, tag 10002
 }
 
 // NewPartitionRecord returns a PartitionRecord with Kafka's defaults.
@@ -65,6 +66,7 @@ func (m *PartitionRecord) Reset() {
 	m.LastKnownElr = nil
 	m.UncleanEpoch = 0
 	m.Unverified = m.Unverified[:0]
+	m.SteppingDown = false
 }
 
 func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -119,6 +121,9 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if len(m.Unverified) != 0 {
 		tags++
 	}
+	if m.SteppingDown {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.LeaderRecoveryState != 0 {
 		dst = AppendTag(dst, 0, 1)
@@ -154,6 +159,10 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 			dst = AppendInt32(dst, v)
 		}
 		dst = closeTag(dst, start)
+	}
+	if m.SteppingDown {
+		dst = AppendTag(dst, 10002, 1)
+		dst = AppendBool(dst, m.SteppingDown)
 	}
 	return dst, nil
 }
@@ -193,6 +202,7 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 	m.LastKnownElr = nil
 	m.UncleanEpoch = 0
 	m.Unverified = m.Unverified[:0]
+	m.SteppingDown = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -240,6 +250,10 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 			for i := range m.Unverified {
 				m.Unverified[i] = r.Int32()
 			}
+			r.leave(end)
+		case 10002:
+			end := r.enter(size)
+			m.SteppingDown = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

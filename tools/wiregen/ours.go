@@ -44,10 +44,12 @@ const ours = `{
 	],
 	"PartitionRecord": [
 		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
-		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
+		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
+		{"name": "SteppingDown", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002}
 	],
 	"PartitionChangeRecord": [
-		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
+		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
+		{"name": "SteppingDown", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002}
 	],
 	"UnregisterBrokerRequest": [
 		{"name": "IfReplicasBelow", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020}

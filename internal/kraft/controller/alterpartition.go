@@ -58,8 +58,10 @@ func (r Rules) alterPartition(
 	for i, m := range isr {
 		v.ISR[i] = model.NodeID(m.BrokerID)
 	}
+	// A leader that is stepping down proposes an unchanged ISR to say that its successor has caught up.
+	v.handedOver = v.SteppingDown && len(v.ISR) == len(v.original.ISR) && len(without(v.ISR, v.original.ISR)) == 0
 	records = v.build()
-	if v.Leader != from { // A completed reassignment removed the leader.
+	if v.Leader != from {
 		resp.ErrorCode = int16(wire.NewLeaderElected)
 		return records, resp
 	}
@@ -111,7 +113,7 @@ func (r Rules) validateISRChange(
 	for _, m := range isr {
 		b := image.Broker(model.NodeID(m.BrokerID))
 		hasStaleEpoch := b != nil && m.BrokerEpoch != anyEpoch && m.BrokerEpoch != b.Epoch
-		if !hasOnlineReplica(b, p) || hasStaleEpoch {
+		if !hasOnlineReplica(b, p) && !isStoppingLeader(b, p) || hasStaleEpoch {
 			return wire.IneligibleReplica
 		}
 		if !slices.Contains(p.ISR, b.ID) && r.hasHealthierISRMember(image, p, b.ID) {

@@ -62,7 +62,10 @@ func (r Rules) partitionChanges(image *metadata.Image, loss func(*metadata.Topic
 				return hasOnlineReplica(image.Broker(n), &v.Partition)
 			}
 			for _, b := range next {
-				if !v.canLead(b.ID) {
+				if b.ID == p.Leader {
+					v.leader = b
+				}
+				if !v.canLead(b.ID) && !isStoppingLeader(b, p) { // The election removes a stopping leader once it has handed over.
 					v.ISR = without(v.ISR, []model.NodeID{b.ID})
 				}
 				if loss != nil {

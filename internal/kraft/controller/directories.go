@@ -68,10 +68,10 @@ func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool 
 }
 
 // newPartitionChange returns a PartitionChangeRecord that changes nothing yet. It copies the partition's unverified
-// replicas, because every change record replaces that list.
+// replicas and SteppingDown, because every change record replaces those.
 func newPartitionChange(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
 	m := wire.NewPartitionChangeRecord()
-	m.TopicID, m.PartitionID = t.ID, index
+	m.TopicID, m.PartitionID, m.SteppingDown = t.ID, index, t.Partitions[index].SteppingDown
 	if unverified := t.Partitions[index].Unverified; len(unverified) > 0 {
 		m.Unverified = toInt32s(unverified)
 	}

@@ -32,6 +32,9 @@ type Liveness struct {
 
 // session is a broker's heartbeat session.
 type session struct {
+	// handoverDeadline is when a stopping broker loses the leaderships that it has not handed over yet.
+	handoverDeadline time.Time
+
 	epoch     int64     // The broker epoch.
 	expiresAt time.Time // When the session ends, unless a heartbeat renews it.
 	// sparedUntil is set if the session has expired but the broker was given more time; see [Liveness.grace]. It is when
@@ -128,7 +131,11 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 		next.Fenced = b.Fenced && !resp.IsCaughtUp
 	}
 	resp.IsFenced = next.Fenced
-	return l.rules.changeBrokers(image, &next), resp
+	records := l.rules.changeBrokers(image, &next)
+	if len(records) == 0 && b.Stopping {
+		records = l.endOverdueHandovers(image, b, s, now)
+	}
+	return records, resp
 }
 
 // isNeededForMinISR reports whether stopping b would take a partition below min.insync.replicas while another of its

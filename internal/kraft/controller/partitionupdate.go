@@ -29,6 +29,10 @@ type partitionUpdate struct {
 	forced bool
 	// preferred elects the preferred replica if it is in sync.
 	preferred bool
+	// handedOver lets a planned change replace a leader that is stepping down.
+	handedOver bool
+	// leader is the broker that leads before the update, in its state after the update, or nil.
+	leader *metadata.Broker
 }
 
 // electionPolicy holds the topic settings that affect leader election.
@@ -39,6 +43,7 @@ type electionPolicy struct {
 	followerFetching bool // Clients may fetch from followers.
 	synced           bool // Records are committed only after they are synced (durability=fsync).
 	readOnlyLeaders  bool // Every node supports read-only leaders. All must, because any of them may become the controller.
+	handsOver        bool // Every node supports leaders that are stepping down.
 	reports          *LogReports
 	silent           func(model.NodeID) bool
 	onDecision       func(LeaderDecision)
@@ -49,11 +54,14 @@ type electionPolicy struct {
 func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionPolicy {
 	b, elr := r.effective(image), isELREnabled(image)
 	base, nearest := b.Topic, b.Cluster.Nearest
-	readOnlyLeaders := !slices.ContainsFunc(image.Nodes(), func(n *metadata.Broker) bool { return !n.Supports(ElectionsVersion) })
+	readOnlyLeaders, handsOver := true, true
+	for _, n := range image.Nodes() {
+		readOnlyLeaders, handsOver = readOnlyLeaders && n.Supports(ElectionsVersion), handsOver && n.Supports(HandoverVersion)
+	}
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
-		of.readOnlyLeaders = readOnlyLeaders
+		of.readOnlyLeaders, of.handsOver = readOnlyLeaders, handsOver
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -74,7 +82,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 // newPartitionUpdate starts a change to a partition.
 func newPartitionUpdate(image *metadata.Image, of electionPolicy, t *metadata.Topic, index int32) *partitionUpdate {
 	p := t.Partitions[index]
-	v := &partitionUpdate{Partition: *p, original: p, topic: t, index: index, image: image, electionPolicy: of}
+	v := &partitionUpdate{Partition: *p, original: p, topic: t, index: index, image: image, electionPolicy: of, leader: image.Broker(p.Leader)}
 	v.canLead = func(n model.NodeID) bool { return hasOnlineReplica(image.Broker(n), &v.Partition) }
 	return v
 }
@@ -96,9 +104,7 @@ func directoryOf(b *metadata.Broker) (d model.UUID) {
 
 // build derives the remaining changes and returns the change record, or nil if nothing changes.
 func (v *partitionUpdate) build() []metadata.Record {
-	// Complete the reassignment first, so that the election sees the final replicas and replaces a leader that is being removed.
-	v.completeReassignment()
-	v.realignDirectories()
+	v.realignDirectories(v.original.Replicas)
 	v.elect()
 	m, changed := v.record()
 	if !changed {
@@ -108,37 +114,29 @@ func (v *partitionUpdate) build() []metadata.Record {
 	return []metadata.Record{{Message: m, Version: partitionChangeVersion}}
 }
 
-// completeReassignment completes a reassignment once all adding replicas are in sync. If the replication factor
-// shrinks, it waits for all remaining replicas, so that the ISR shrinks no more than necessary.
-func (v *partitionUpdate) completeReassignment() {
-	if len(v.Removing)+len(v.Adding) == 0 {
-		return
-	}
-	isr, stay := without(v.ISR, v.Removing), without(v.Replicas, v.Removing)
-	awaited := v.Adding
-	if len(v.Adding) < len(v.Removing) {
-		awaited = stay
-	}
-	if len(isr) > 0 && len(without(awaited, isr)) == 0 {
-		v.ISR, v.Replicas, v.Removing, v.Adding = isr, stay, nil, nil
+// electionView returns the partition as package election sees it: with the caller's changes to the replicas, but with the
+// leader and the eligible replicas from before the update.
+func (v *partitionUpdate) electionView() election.Partition {
+	was := v.original
+	return election.Partition{
+		Leader: was.Leader, Epoch: was.LeaderEpoch, PartitionEpoch: was.PartitionEpoch, Replicas: v.Replicas, Adding: v.Adding, Removing: v.Removing,
+		ISR: was.ISR, ELR: was.ELR, LastKnownELR: v.LastKnownELR, Unverified: was.Unverified, SteppingDown: was.SteppingDown,
 	}
 }
 
-// elect updates the ISR, the ELR, the leader and its epoch.
+// elect updates the ISR, the ELR, the leader and its epoch, and completes a reassignment.
 func (v *partitionUpdate) elect() {
-	was := v.original
-	before := election.Partition{
-		Leader: was.Leader, Epoch: was.LeaderEpoch, PartitionEpoch: was.PartitionEpoch, Replicas: v.Replicas, Removing: v.Removing,
-		ISR: was.ISR, ELR: was.ELR, LastKnownELR: v.LastKnownELR, Unverified: was.Unverified,
-	}
-	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred}
+	was, before := v.original, v.electionView()
+	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver}
 	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
 	after, d := election.Update(before, event, election.Policy{
-		MinISR: min(v.minISR, v.ReplicationFactor()), Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
+		MinISR: v.minISR, Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
 		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas),
-		ReadOnlyLeaders: v.readOnlyLeaders,
+		ReadOnlyLeaders: v.readOnlyLeaders, HandsOver: v.handsOver,
 	})
-	v.Leader, v.LeaderEpoch = after.Leader, after.Epoch
+	v.Leader, v.LeaderEpoch, v.SteppingDown = after.Leader, after.Epoch, after.SteppingDown
+	v.Replicas, v.Adding, v.Removing = after.Replicas, after.Adding, after.Removing
+	v.realignDirectories(before.Replicas)
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
 	if v.LeaderEpoch != was.LeaderEpoch && v.Leader != model.NoNode {
 		v.Recovery = 0 // Clear the recovery state of an earlier unclean election, or this election would count as unclean too.
@@ -172,19 +170,20 @@ func (v *partitionUpdate) node(n model.NodeID) election.Node {
 	isStarting := v.reports.isStarting(n) && b != nil && isOnline(&v.Partition, n, b.Directories)
 	return election.Node{
 		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live,
-		Silent: v.silent != nil && v.silent(n), Starting: isStarting,
+		Silent: v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.leader, v.original),
 	}
 }
 
-// realignDirectories keeps Directories parallel to Replicas.
-func (v *partitionUpdate) realignDirectories() {
-	if len(v.original.Directories) == 0 || slices.Equal(v.Replicas, v.original.Replicas) {
+// realignDirectories keeps Directories parallel to Replicas, which had been the given list.
+func (v *partitionUpdate) realignDirectories(replicas []model.NodeID) {
+	directories := v.Directories
+	if len(directories) == 0 || slices.Equal(v.Replicas, replicas) {
 		return
 	}
 	v.Directories = make([]model.UUID, len(v.Replicas))
 	for i, n := range v.Replicas {
-		if before := slices.Index(v.original.Replicas, n); before >= 0 && before < len(v.original.Directories) {
-			v.Directories[i] = v.original.Directories[before]
+		if before := slices.Index(replicas, n); before >= 0 && before < len(directories) {
+			v.Directories[i] = directories[before]
 		} else {
 			v.Directories[i] = directoryOf(v.image.Broker(n))
 		}
@@ -208,6 +207,9 @@ func (v *partitionUpdate) record() (m *wire.PartitionChangeRecord, changed bool)
 	differ(&m.Unverified, v.Unverified, v.original.Unverified)
 	if v.LeaderEpoch != v.original.LeaderEpoch {
 		m.Leader, changed = int32(v.Leader), true
+	}
+	if v.SteppingDown != v.original.SteppingDown {
+		m.SteppingDown, changed = v.SteppingDown, true
 	}
 	if v.Recovery != v.original.Recovery {
 		m.LeaderRecoveryState, changed = v.Recovery, true

@@ -60,11 +60,11 @@ func reassign(image *metadata.Image, policies func(*metadata.Topic) electionPoli
 	return v.build(), nil
 }
 
-// startReassignment starts a reassignment. The old replicas stay until the new ones are in sync.
+// startReassignment starts a reassignment, or changes the target of the one in progress.
 func (v *partitionUpdate) startReassignment(to []model.NodeID) {
-	old := without(v.Replicas, v.Adding)
-	v.Adding, v.Removing = sorted(without(to, old)), sorted(without(v.Replicas, to))
-	v.Replicas = slices.Concat(to, v.Removing)
+	p := v.electionView()
+	p.Reassign(to)
+	v.Replicas, v.Adding, v.Removing = p.Replicas, p.Adding, p.Removing
 }
 
 // cancelReassignment reverts an ongoing reassignment.
@@ -87,11 +87,6 @@ func (v *partitionUpdate) cancelReassignment(id model.Partition) ([]metadata.Rec
 // without returns a copy of list without the elements in excluded, preserving order.
 func without(list, excluded []model.NodeID) []model.NodeID {
 	return slices.DeleteFunc(slices.Clone(list), func(n model.NodeID) bool { return slices.Contains(excluded, n) })
-}
-
-func sorted(list []model.NodeID) []model.NodeID {
-	slices.Sort(list)
-	return list
 }
 
 func toInt32s(list []model.NodeID) []int32 {

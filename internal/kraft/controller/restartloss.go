@@ -11,17 +11,13 @@ import (
 
 // lossAtRestart returns what a returning broker may have lost of a partition. old is its previous registration, or nil.
 func lossAtRestart(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker, t *metadata.Topic, p *metadata.Partition) election.Loss {
-	switch {
-	case old == nil || lostDirectory(q, old, p):
+	if old == nil {
 		return election.LogGone
-	case q.PreviousBrokerEpoch == old.Epoch: // The broker was shut down cleanly, or only its process died.
-		return election.NoLoss
-	case isRestored(q, old):
-		return election.Rollback
-	case mayBeRestored(q, old) || !syncedAcks(image, q, old, t):
-		return election.UnsyncedLoss
 	}
-	return election.PowerFailure
+	return election.Restart{
+		DirectoryGone: lostDirectory(q, old, p), Intact: q.PreviousBrokerEpoch == old.Epoch, Restored: isRestored(q, old),
+		WasStopping: wasStopping(q, old), SyncedAcks: syncedAcks(image, q, old, t),
+	}.Loss()
 }
 
 // lostDirectory reports whether the data directory that held a broker's replica is not among those that it registers.
@@ -41,10 +37,9 @@ func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 		!registers(q, ElectionsVersion) && old.Supports(SyncedVersion) && !registers(q, SyncedVersion)
 }
 
-// mayBeRestored reports whether the directories lack the clean shutdown marker although the broker was in controlled
-// shutdown. Either it lost power before it had finished, or the directories were rolled back since. A broker that gained
-// or lost a directory never reports a marker, so the result is false for it.
-func mayBeRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
+// wasStopping reports whether the broker was in controlled shutdown, and should therefore report a clean shutdown marker.
+// A broker that gained or lost a directory never reports a marker, so the result is false for it.
+func wasStopping(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 	return old.Stopping && len(q.LogDirs) == len(old.Directories) &&
 		!slices.ContainsFunc(q.LogDirs, func(d model.UUID) bool { return !slices.Contains(old.Directories, d) })
 }

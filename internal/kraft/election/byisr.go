@@ -27,7 +27,7 @@ func (u *update) electByISR() Decision {
 	if len(complete) == 0 && lastLeaderIsLive {
 		return Decision{Leader: last[0], Reason: LastLeader}
 	}
-	if i := slices.IndexFunc(u.Replicas, u.isLive); u.Unclean && i >= 0 {
+	if i := slices.IndexFunc(u.Replicas, func(n model.NodeID) bool { return u.isLive(n) && u.countsAsReplica(n) }); u.Unclean && i >= 0 {
 		return Decision{Leader: u.Replicas[i], Reason: UncleanAllowed}
 	}
 	awaited := complete

@@ -120,7 +120,10 @@ func (u *update) electUnconfirmed(base *Report, absent []model.NodeID) Decision 
 		return u.await(AwaitStart, starting)
 	}
 	if base == nil {
-		base = u.bestLiveLog(func(*Report) bool { return true })
+		base = u.bestLiveLog(func(l *Report) bool { return u.countsAsReplica(l.Node) })
+	}
+	if base == nil && u.bestLiveLog(func(*Report) bool { return true }) != nil {
+		return u.await(AwaitSource, filter(u.Replicas, u.countsAsReplica))
 	}
 	if n := u.emptyReplica(); base == nil && u.event.Forced && n != model.NoNode {
 		return Decision{Leader: n, Reason: UncleanAllowed}
@@ -153,15 +156,19 @@ func (u *update) awaitedReplicas(base *Report, absent []model.NodeID) (Reason, [
 		return AwaitAllReplicas, absent
 	case base != nil && base.isInDoubt() && u.off.allows(ruleAwaitIntactReplicas):
 		return AwaitIntact, eligible
-	case base == nil, u.MinISR <= 1 && u.off.allows(ruleMinISROneChoosesAvailability), !u.off.allows(ruleAwaitCompleteReplicas):
+	case base == nil, u.requiredISR(u.MinISR) <= 1 && u.off.allows(ruleMinISROneChoosesAvailability), !u.off.allows(ruleAwaitCompleteReplicas):
 		return AwaitComplete, nil
 	}
 	// Do not wait for unverified replicas. They have lost power too, so they are no better than base, and Kafka does not
 	// wait for them either.
 	complete := without(eligible, u.Unverified)
+	// Replicas that a reassignment is removing are awaited too. A move, which the balancer may have started, does not
+	// permit the loss of records.
+	if !u.off.allows(ruleAwaitRemovedReplicas) {
+		complete = without(complete, u.Removing)
+	}
 	if u.isSynced(base) {
-		// Do not wait for a replica that a reassignment is removing, because it was already decided to do without it.
-		return AwaitConfirmation, without(complete, u.Removing)
+		return AwaitConfirmation, complete
 	}
 	return AwaitComplete, complete
 }
@@ -178,9 +185,11 @@ func (u *update) emptyReplica() model.NodeID {
 
 // isAbsent reports whether a replica may have a log that the election cannot use now: it has sent no report, its data
 // directory is gone, or it has a log but is not live. A replica on an unregistered broker does not count as absent.
+// Nor does an incomplete target of a move that is down, because a move must not make a partition less available.
 func (u *update) isAbsent(n model.NodeID) bool {
 	l, node := u.reportOf(n), u.event.Node(n)
-	return node.Registered && (l == nil || l.DirectoryGone || !node.Live && !l.isMissing())
+	isAwaited := node.Registered && (node.Live || node.Starting || !u.isBeingCopied(n))
+	return isAwaited && (l == nil || l.DirectoryGone || !node.Live && !l.isMissing())
 }
 
 func (u *update) isInISROrELR(n model.NodeID) bool {
@@ -219,7 +228,7 @@ func (u *update) bestLiveLog(test func(*Report) bool) (best *Report) {
 		if l.isMissing() || !u.isLive(l.Node) || !test(l) {
 			continue
 		}
-		lacksCommitted := l.lacksCommitted(u.logs)
+		lacksCommitted := u.lacksCommitted(l)
 		isMoreComplete := bestLacksCommitted && !lacksCommitted
 		isEquallyComplete := bestLacksCommitted == lacksCommitted
 		if best == nil || isMoreComplete || isEquallyComplete && compareLogs(l, best) > 0 {
@@ -236,7 +245,7 @@ func (u *update) longestExtension(base *Report, test func(*Report) bool) model.N
 	best := u.bestLiveLog(func(l *Report) bool {
 		// A replica that is not eligible is a candidate only if it is longer than base, or if base cannot lead. It must
 		// not start earlier than base, because it may have missed a DeleteRecords request.
-		gains := l.Start >= base.Start && (l.End > base.End || !baseCanLead)
+		gains := (l.Start >= base.Start || !u.off.allows(ruleDeletedStaysDeleted)) && (l.End > base.End || !baseCanLead)
 		isCandidate := l == base || u.off.allows(ruleLongestLogLeads) && (u.isEligible(l.Node) || gains)
 		return isCandidate && test(l) && l.containsPrefix(base, base.End)
 	})

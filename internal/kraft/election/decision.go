@@ -49,6 +49,7 @@ const (
 	AwaitRepair
 	AwaitTruncation
 	AwaitAnyReplica
+	AwaitSource
 	AwaitLog
 
 	reasons
@@ -86,6 +87,7 @@ func (d Decision) String() string {
 		AwaitRepair:       "the best log is damaged; waiting for another replica to repair " + nodes,
 		AwaitTruncation:   "the leader lacks committed records, and they are not truncated on " + nodes,
 		AwaitAnyReplica:   "no replica is live; waiting for " + nodes,
+		AwaitSource:       "the only live replica is the incomplete target of a reassignment; waiting for " + nodes,
 		AwaitLog:          "no live replica has a log; waiting for " + nodes,
 	}[d.Reason]
 	if d.Leader != model.NoNode && d.Reason.keepsLeaderReadOnly() {

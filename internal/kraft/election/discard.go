@@ -1,6 +1,56 @@
 package election
 
-import "github.com/barnabas-log/barnabas/model"
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// This file has the decisions that give up a copy of a partition's records without a user's request: the controller
+// disqualifies or removes a replica, a follower truncates its log, or a node deletes a log. They follow one rule. A copy
+// goes only when the replicas that remain are known to hold all of its committed records.
+
+// lacksCommitted reports whether another log proves that l lacks committed records. If each of two logs lacks committed
+// records that the other has, neither is preferred, and the ELR decides.
+//
+// An eligible replica can have lost only the end of its log. If it seems to lack a whole leader epoch in the middle, it
+// was copied after compaction had removed that epoch's records.
+func (u *update) lacksCommitted(l *Report) bool {
+	mayBeCompacted := u.before.listsAsEligible(l.Node) && u.off.allows(ruleCompactionIsNoLoss)
+	for i := range u.logs {
+		other := &u.logs[i]
+		contains := l.containsPrefix(other, other.HighWatermark) || mayBeCompacted && l.skipsEpochOf(other, other.HighWatermark-1)
+		if !contains && other.containsPrefix(l, l.HighWatermark) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayRemoveReplicas reports whether a reassignment may remove its old replicas. All new replicas must be in sync, which
+// for them includes being synced to disk. If the replication factor shrinks, all remaining replicas must be in sync, so
+// that the ISR shrinks no more than necessary. An eligible replica stays for as long as the partition needs it to commit.
+func (u *update) mayRemoveReplicas() bool {
+	isr, replicas, awaited := without(u.ISR, u.Removing), without(u.Replicas, u.Removing), u.Adding
+	if len(u.Adding) < len(u.Removing) {
+		awaited = replicas
+	}
+	isNeeded := len(isr) < min(u.MinISR, len(replicas)) && slices.ContainsFunc(u.Removing, u.listsAsEligible)
+	return u.isWritable() && len(without(awaited, isr)) == 0 && !isNeeded
+}
+
+// MayTruncate reports whether a follower may drop the records from an offset on. committed is its high watermark if it
+// trusts that, or else its log start offset. A refusal is recorded in Conflict, which makes the controller compare all
+// logs.
+func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) bool {
+	if from >= committed || !r.off.allows(ruleCommittedIsNotTruncated) {
+		return true
+	}
+	if r.Conflict == model.NoEpoch {
+		r.Conflict = epoch
+	}
+	return false
+}
 
 // Stray describes a log that its node no longer uses as a replica of its partition.
 type Stray struct {
@@ -41,9 +91,9 @@ func (s Stray) Fate(p *Partition, uncleanEpoch model.Epoch, policy Policy) Fate 
 		committed = s.End
 	}
 	switch {
-	case s.LastEpoch == model.NoEpoch:
+	case s.LastEpoch == model.NoEpoch || !policy.off.allows(ruleStrayNeedsProof):
 		return Redundant
-	case p.Leader == model.NoNode || p.IsReadOnly() || len(p.ISR) < policy.MinISR:
+	case !p.isWritable() || len(p.ISR) < p.requiredISR(policy.MinISR):
 		return AwaitsReplicas
 	case s.Confirmed == model.NoOffset:
 		return AwaitsConfirmation

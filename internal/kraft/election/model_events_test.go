@@ -19,6 +19,9 @@ const (
 	syncLeader
 	expandISR
 	repair
+	handOver
+	endShutdown
+	deleteStray
 	tick
 	timeout
 
@@ -30,6 +33,12 @@ const (
 	isolate
 	reconnect
 	forceElection
+	move
+	prefer
+	beginShutdown
+	compact
+	deleteRecords
+	rollBack
 
 	loseTail
 	loseTailDetected
@@ -60,6 +69,9 @@ func (e event) String() string {
 		loseTail: "node %d loses records without a trace", loseTailDetected: "node %d loses records, detectably",
 		damageTail: "node %d is damaged at its end", damageMiddle: "node %d is damaged repairably",
 		restoreBackup: "node %d is restored from a backup", deleteLog: "node %d loses its log", replaceDisk: "node %d gets a new disk",
+		handOver: "the leader hands over to node %d", beginShutdown: "node %d begins a controlled shutdown", endShutdown: "node %d ends its shutdown",
+		move: "a move excludes node %d", prefer: "node %d is preferred", deleteStray: "node %d deletes its stray log",
+		compact: "node %d compacts", deleteRecords: "leader %d deletes records", rollBack: "node %d is rolled back to a snapshot",
 	}[e.kind]
 	if e.kind == tick || e.kind == timeout || e.kind == forceElection {
 		return fmt.Sprintf(text, "")
@@ -81,7 +93,7 @@ type step struct {
 // variants returns how many variants an event has in a state, which is 0 if it cannot happen.
 func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 	n := &s.nodes[i]
-	isOpen := n.down == up && !n.missing
+	isOpen := n.down == up && !n.missing && n.roles&isSpare == 0
 	canFail := n.down == up && !n.isolated && s.used.outages < c.outages
 	canBreak := n.down != up && s.used.faults < c.faults
 	var possible bool
@@ -95,7 +107,7 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 	case syncLeader:
 		possible = isOpen && n.leads
 	case expandISR:
-		possible = n.roles&inISR == 0 && n.acked >= 0 && !n.fenced
+		possible = n.roles&inISR == 0 && n.acked >= 0 && !n.fenced && !n.stopping
 	case repair:
 		possible = isOpen && n.repairing
 	case tick, timeout:
@@ -110,13 +122,13 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 		possible = n.down == up && !n.starting && s.used.isolations < c.isolations && s.count(func(n *node) bool { return n.isolated }) == 0
 	case reconnect:
 		possible = n.isolated
-	case kill: // The checkpoint of the high watermark is current or not.
+	case kill: // The checkpoint of the high watermark may be of any age.
 		if canFail {
-			return 1 + min(n.highWatermark, 1)
+			return 1 + n.highWatermark
 		}
 	case powerFailure: // Any number of unsynced records survive, too.
 		if canFail {
-			return 2 * (n.log.end - n.synced + 1)
+			return (1 + n.highWatermark) * (n.log.end - n.synced + 1)
 		}
 	case loseTail, loseTailDetected, restoreBackup: // The variant is the number of records that remain.
 		if canBreak && (kind != loseTail || n.down != stopped && !c.kafkaController) {
@@ -124,6 +136,30 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 		}
 	case damageTail, damageMiddle, deleteLog, replaceDisk:
 		possible = canBreak && n.log.end > 0 && !c.kafkaController
+	case rollBack:
+		if n.down == stopped && s.used.rollbacks < c.rollbacks {
+			return n.log.end
+		}
+	case move:
+		// The balancer abandons no target while the partition awaits an election.
+		isWritable := s.leader(false) >= 0 && !s.isReadOnly(false)
+		possible = s.used.moves < c.moves && n.roles&(isSpare|isRemoving) == 0 && (n.roles&isAdding == 0 || isWritable)
+	case prefer:
+		possible = s.used.stepDowns < c.stepDowns && n.roles&(inISR|isLeader|isRemoving) == inISR
+	case beginShutdown:
+		possible = s.used.stepDowns < c.stepDowns && isOpen && !n.isolated && !n.fenced && !n.stopping
+	case endShutdown:
+		possible = n.stopping && n.down == up && !n.isolated && n.roles&isLeader == 0
+	case handOver:
+		possible = s.steppingDown && n.roles&(inISR|isLeader) == inISR
+	case deleteStray:
+		possible = n.down == up && !n.isolated && n.roles&isSpare != 0 && n.log.end > 0
+	case compact: // The variant is the offset of a record that a later committed one replaces.
+		if isOpen && s.used.compactions < c.compactions {
+			return max(n.highWatermark-1, 0)
+		}
+	case deleteRecords:
+		possible = isOpen && n.leads && n.start < n.highWatermark && s.used.deletions < c.deletions && !s.isReadOnly(n.isolated)
 	}
 	if possible {
 		return 1
@@ -165,6 +201,27 @@ func (t *step) run() {
 		t.reconnect(i)
 	case forceElection:
 		t.update(Event{Forced: true})
+	case move:
+		t.used.moves++
+		t.update(Event{})
+	case prefer:
+		t.used.stepDowns++
+		t.update(Event{Preferred: true})
+	case beginShutdown:
+		t.beginShutdown(i)
+	case endShutdown:
+		t.goDown(n)
+	case handOver:
+		t.handOver()
+	case deleteStray:
+		t.deleteStray(n)
+	case compact:
+		t.used.compactions++
+		n.compacted |= 1 << t.variant
+	case deleteRecords:
+		t.used.deletions++
+		n.start, n.synced = n.highWatermark, max(n.synced, n.highWatermark)
+		t.commit(i)
 	default:
 		t.breakDisk(n)
 	}
@@ -174,24 +231,32 @@ func (t *step) run() {
 // The controller
 
 func (t *step) policy() Policy {
-	return Policy{MinISR: t.minISR, Synced: t.fsync, HasELR: true, ComparesLogs: !t.kafkaController, ReadOnlyLeaders: true, off: t.off}
+	return Policy{
+		MinISR: t.minISR, Unclean: t.unclean, Synced: t.fsync, HasELR: true, ComparesLogs: t.comparesLogs(), ReadOnlyLeaders: true, HandsOver: true, off: t.off,
+	}
 }
 
-// partition returns the current metadata, without the list of replicas.
+func (t *step) comparesLogs() bool { return !t.kafkaController && t.assigned() > 1 }
+
+// partition returns the current metadata.
 func (t *step) partition() Partition {
 	return Partition{
 		Leader: model.NodeID(t.leader(false)), Epoch: model.Epoch(t.epochs.leader), PartitionEpoch: 1, ISR: t.having(inISR, false),
 		ELR: t.having(inELR, false), LastKnownELR: t.having(isLastLeader, false), Unverified: t.having(isUnverified, false),
+		Replicas: t.replicaOrder(false), Adding: t.having(isAdding, false), Removing: t.having(isRemoving, false), SteppingDown: t.steppingDown,
 	}
 }
 
 // update runs Update for an event, whose ISR defaults to the current one, and lets the connected nodes learn the result.
 func (t *step) update(e Event) {
-	before := t.partition()
-	for k := range t.replicas {
-		i := (k + int(t.firstReplica)) % t.replicas
-		if before.Replicas = append(before.Replicas, model.NodeID(i)); t.nodes[i].report.valid {
-			e.Reports = append(e.Reports, t.nodes[i].report.expand(i))
+	before, policy := t.partition(), t.policy()
+	if t.kind == move {
+		before.Reassign(without([]model.NodeID{0, 1, 2}[:t.replicas], ids(model.NodeID(t.node))))
+		policy.ComparesLogs = len(before.Replicas) > 1
+	}
+	for _, i := range before.Replicas {
+		if t.nodes[i].report.valid {
+			e.Reports = append(e.Reports, t.nodes[i].report.expand(int(i)))
 		}
 	}
 	if e.ISR == nil {
@@ -201,13 +266,19 @@ func (t *step) update(e Event) {
 	e.Node = func(id model.NodeID) Node {
 		n := &t.nodes[id]
 		return Node{
-			Registered: true, Unfenced: !n.fenced, Live: !n.fenced && !n.directoryGone, Starting: n.starting,
+			Registered: true, Unfenced: !n.fenced && !n.stopping, Live: !n.fenced && !n.stopping && !n.directoryGone,
+			Starting: n.starting, Stopping: n.stopping && !n.fenced,
 			Silent: (t.kind == fence || t.kind == start) && (n.down != up || n.isolated),
 		}
 	}
-	after, d := Update(before, e, t.policy())
+	after, d := Update(before, e, policy)
+	if len(after.Replicas) < t.assigned() {
+		after.Epoch = before.Epoch + 1
+		t.noteSources(&before, &after)
+	}
 	t.decision, t.elected = d, after.Leader != before.Leader && after.Leader != model.NoNode
-	if after.Epoch != before.Epoch && after.Leader != model.NoNode && !after.IsReadOnly() {
+	if after.Epoch != before.Epoch && after.Leader != model.NoNode && !after.IsReadOnly() && d.Reason != StillLeader {
+		t.checkPlannedElection(d)
 		t.checkElection(d)
 	}
 	t.publish(&after, d)
@@ -215,7 +286,7 @@ func (t *step) update(e Event) {
 
 func (r *report) expand(i int) Report {
 	out := Report{
-		Node: model.NodeID(i), PartitionEpoch: 1, HighWatermark: model.Offset(r.highWatermark), End: model.Offset(r.log.end),
+		Node: model.NodeID(i), PartitionEpoch: 1, Start: model.Offset(r.start), HighWatermark: model.Offset(r.highWatermark), End: model.Offset(r.log.end),
 		DirectoryGone: r.directoryGone, Crashed: r.crashed, Condition: r.condition.expand(),
 	}
 	if r.outdated {
@@ -224,8 +295,9 @@ func (r *report) expand(i int) Report {
 	if r.missing {
 		out.End = model.NoOffset
 	}
-	for offset, x := range r.log.records[:r.log.end] {
-		if offset == 0 || x.epoch != r.log.records[offset-1].epoch {
+	history := r.log.history(r.unseen)
+	for offset := r.start; offset < history.end; offset++ {
+		if x := history.records[offset]; x.epoch > 0 && (offset == r.start || x.epoch != history.records[offset-1].epoch) {
 			out.Epochs = append(out.Epochs, EpochStart{model.Epoch(x.epoch), model.Offset(offset)})
 		}
 	}
@@ -243,10 +315,14 @@ func (c condition) expand() Condition {
 // publish applies a change to the metadata, as package metadata does.
 func (t *step) publish(p *Partition, d Decision) {
 	was := t.epochs
-	changed := p.Epoch != model.Epoch(was.leader)
+	changed := p.Epoch != model.Epoch(was.leader) || p.SteppingDown != t.steppingDown
+	t.steppingDown = p.SteppingDown
 	for i := range t.replicas {
 		var r roles
-		for k, list := range [...][]model.NodeID{{p.Leader}, p.ISR, p.ELR, p.LastKnownELR, p.Unverified} {
+		if !slices.Contains(p.Replicas, model.NodeID(i)) {
+			r = isSpare
+		}
+		for k, list := range [...][]model.NodeID{{p.Leader}, p.ISR, p.ELR, p.LastKnownELR, p.Unverified, p.Adding, p.Removing} {
 			if slices.Contains(list, model.NodeID(i)) {
 				r |= 1 << k
 			}
@@ -279,11 +355,11 @@ func (t *step) heartbeat(i int) {
 	awaitsElection := t.leader(false) < 0 || t.isReadOnly(false)
 	r := t.replica(n)
 	switch n.report = (report{}); {
-	case t.kafkaController:
+	case !t.comparesLogs() || n.roles&isSpare != 0:
 	case n.missing && (awaitsElection || n.roles&inELR != 0):
 		n.report = report{valid: true, missing: true, directoryGone: n.directoryGone, condition: condition{lost: true, conflict: -1}}
 	case !n.missing && (awaitsElection || r.NeedsReport()):
-		n.report = report{valid: true, crashed: n.crashed, log: n.log, condition: n.condition}
+		n.report = report{valid: true, crashed: n.crashed, log: n.log, start: n.start, unseen: n.unseen, condition: n.condition}
 		if n.report.repairing = n.repairing && !n.leads; t.fsync {
 			n.report.log = n.log.prefix(n.synced)
 		}
@@ -311,7 +387,9 @@ func (t *step) fence(i int) {
 
 // timeout assumes that a live node that reaches the controller sends a heartbeat within the session timeout.
 func (t *step) timeout() {
-	isDue := func(n node) bool { return n.down == up && !n.isolated && !n.fenced && !n.report.valid }
+	isDue := func(n node) bool {
+		return n.down == up && !n.isolated && !n.fenced && !n.report.valid && n.roles&isSpare == 0
+	}
 	if (t.leader(false) < 0 || t.isReadOnly(false)) && !slices.ContainsFunc(t.nodes[:t.replicas], isDue) {
 		t.waited = true
 	}
@@ -322,7 +400,7 @@ func (t *step) timeout() {
 func (t *step) replica(n *node) Replica {
 	return Replica{
 		Condition: n.condition.expand(), crashed: n.crashed, uncleanEpoch: model.Epoch(t.epochsOf(n).unclean),
-		comparesLogs: !t.kafkaController, off: t.off,
+		comparesLogs: t.comparesLogs(), off: t.off,
 	}
 }
 
@@ -333,6 +411,10 @@ func (n *node) store(r *Replica) {
 // learn applies the current metadata on a node, whose previous copy had the given epochs.
 func (t *step) learn(i int, was epochs) {
 	n, leader := &t.nodes[i], t.leader(false)
+	if n.roles&isSpare != 0 {
+		n.leads, n.follows, n.epochStart, n.steppingDown, n.handoverEnd = false, false, 0, false, 0
+		return
+	}
 	mayStartEmpty := leader >= 0 && n.roles&(inISR|inELR) == 0 || leader == i && t.epochs.unclean == t.epochs.leader
 	if n.missing && !mayStartEmpty {
 		return
@@ -341,7 +423,7 @@ func (t *step) learn(i int, was epochs) {
 	r := t.replica(n)
 	a, hasLeader := r.Accept(Assignment{
 		Epoch: model.Epoch(t.epochs.leader), UncleanEpoch: model.Epoch(t.epochs.unclean), Elected: leader == i,
-		InSync: leader >= 0 && n.roles&inISR != 0, ReadOnly: t.isReadOnly(false), ComparesLogs: !t.kafkaController,
+		InSync: leader >= 0 && n.roles&inISR != 0, ReadOnly: t.isReadOnly(false), ComparesLogs: t.comparesLogs(), OnlyReplica: t.assigned() == 1,
 		Replaced: n.lost && IsReplaced(new(t.partition()), model.NodeID(i), t.fsync), // It matters only after a loss, and is slow.
 	}, n.leads)
 	r.Assigned(a, false)
@@ -353,6 +435,11 @@ func (t *step) learn(i int, was epochs) {
 	if was.leader != t.epochs.leader || !n.leads {
 		n.epochStart = n.log.end
 	}
+	if !t.steppingDown || !a.Elected {
+		n.steppingDown, n.handoverEnd = false, 0
+	} else if !n.steppingDown {
+		n.steppingDown, n.handoverEnd = true, n.log.end
+	}
 	if n.leads, n.follows = a.Elected, hasLeader && leader >= 0 && leader != i; n.leads {
 		t.commit(i)
 	} else {
@@ -361,7 +448,7 @@ func (t *step) learn(i int, was epochs) {
 }
 
 func (t *step) sync(n *node) {
-	if t.fsync { // Otherwise no record is ever certain to be on the disk.
+	if t.fsync || t.syncsForMove(n) { // Otherwise no record is ever certain to be on the disk.
 		n.synced = n.log.end
 	}
 }
@@ -372,7 +459,7 @@ func (t *step) protected(n *node) int8 {
 	if n.aligned {
 		aligned = model.Epoch(t.epochsOf(n).unclean)
 	}
-	if r := t.replica(n); n.highWatermark == 0 || !r.TrustsHighWatermark(model.Epoch(n.log.records[n.highWatermark-1].epoch), aligned) {
+	if r := t.replica(n); n.highWatermark == 0 || !r.TrustsHighWatermark(model.Epoch(n.history().records[n.highWatermark-1].epoch), aligned) {
 		return 0
 	}
 	return n.highWatermark
@@ -391,13 +478,19 @@ func (t *step) leaderMachine(i, candidate int) *isr.Replica {
 	r := isr.New(model.NodeID(i), isr.Settings{Fsync: t.fsync, MinInSync: t.minISR, MaxLag: time.Minute}, model.Offset(n.highWatermark))
 	a := isr.Assignment{
 		Epoch: model.Epoch(t.epochsOf(n).leader), Leader: model.NodeID(i), ISR: t.having(inISR, n.isolated),
-		Replicas: []model.NodeID{0, 1, 2}[:t.replicas], ReadOnly: t.isReadOnly(n.isolated),
+		Replicas: t.replicaOrder(n.isolated), ReadOnly: t.isReadOnly(n.isolated),
+		Adding: len(t.having(isAdding, n.isolated)), BeingAdded: t.rolesOf(i, n.isolated)&isAdding != 0 && !t.unsyncedTargets,
 	}
 	r.Handle(isr.Assigned{Assignment: a, End: model.Offset(n.epochStart), Synced: model.Offset(min(n.synced, n.epochStart))})
+	if a.SteppingDown = n.steppingDown && candidate < 0; a.SteppingDown {
+		r.Handle(isr.Assigned{Assignment: a, End: model.Offset(n.handoverEnd)})
+	}
+	r.RequireLogStart(model.Offset(n.start))
 	r.Handle(isr.Appended{End: model.Offset(n.log.end), Now: now})
 	r.Handle(isr.Synced{End: model.Offset(n.synced)})
 	for f := range t.replicas {
 		if end := model.Offset(*t.ackOf(f, i)); f != i && end >= 0 && (f == candidate || t.rolesOf(f, n.isolated)&inISR != 0) {
+			r.RecordLogStart(isr.Follower{ID: model.NodeID(f)}, model.Offset(t.nodes[f].start), false)
 			r.Handle(isr.FollowerFetched{Follower: isr.Follower{ID: model.NodeID(f)}, End: end, Synced: end, Now: now})
 		}
 	}
@@ -406,6 +499,9 @@ func (t *step) leaderMachine(i, candidate int) *isr.Replica {
 
 func (t *step) commit(i int) {
 	n := &t.nodes[i]
+	if n.start > t.deleted && !t.isReadOnly(n.isolated) && t.leaderMachine(i, -1).LogStartReplicated(model.Offset(n.start)) {
+		t.deleted = n.start
+	}
 	if n.highWatermark == n.log.end {
 		return
 	}
@@ -432,9 +528,13 @@ func (t *step) fetch(i int) {
 	if l.down != up || !l.leads || t.epochsOf(l).leader != epoch {
 		return
 	}
+	if f.log.end < l.start {
+		f.log, f.start, f.synced, f.highWatermark = l.log.prefix(l.start), l.start, l.start, l.start
+		return
+	}
 	if f.log.end > 0 {
 		last := f.log.records[f.log.end-1].epoch
-		if shared, end := l.log.epochEnd(last); shared < last || end < f.log.end {
+		if shared, end := l.history().epochEnd(last); shared < last || end < f.log.end {
 			t.diverge(f, l, shared, end)
 			return
 		}
@@ -444,10 +544,10 @@ func (t *step) fetch(i int) {
 	r.Aligned()
 	f.store(&r)
 	f.aligned, f.tampered, *t.ackOf(i, leader) = t.epochsOf(f).unclean > 0, false, f.log.end
-	if f.log.end < l.log.end {
-		f.log = f.log.with(l.log.records[f.log.end])
-	}
+	f.copyNext(l)
 	f.highWatermark = max(f.highWatermark, min(highWatermark, f.log.end))
+	f.start = max(f.start, min(l.start, f.highWatermark))
+	f.synced = max(f.synced, f.start)
 	t.commit(leader)
 }
 
@@ -461,12 +561,17 @@ func (t *step) diverge(f, l *node, sharedEpoch, end int8) {
 			return
 		}
 	}
-	_, own := f.log.epochEnd(sharedEpoch)
+	_, own := f.history().epochEnd(sharedEpoch)
 	to, r := min(end, own), t.replica(f)
-	may := r.MayTruncate(epoch, model.Offset(to), model.Offset(t.protected(f)))
+	differs := to
+	if t.compactions > 0 { // As in Partition.TruncateDiverged.
+		differs = max(to, end)
+	}
+	may := r.MayTruncate(epoch, model.Offset(differs), model.Offset(t.protected(f)))
 	if f.store(&r); may {
-		t.checkTruncation(f, l, to)
+		t.checkTruncation(f, l, differs)
 		f.log, f.synced, f.highWatermark = f.log.prefix(to), min(f.synced, to), min(f.highWatermark, to)
+		f.fitToEnd()
 	}
 }
 
@@ -499,16 +604,21 @@ func (t *step) repair(i int) {
 }
 
 func (t *step) goDown(n *node) {
-	t.used.outages++
+	if t.kind != endShutdown {
+		t.used.outages++
+	}
 	switch t.kind {
-	case stop:
+	case stop, endShutdown:
 		t.sync(n)
 		n.down = stopped
 	case kill:
-		n.down, n.highWatermark = killed, n.highWatermark*(1-t.variant)
+		n.down, n.highWatermark = killed, n.highWatermark-t.variant
 	case powerFailure:
-		n.down, n.highWatermark, n.log = lostPower, n.highWatermark*(1-t.variant%2), n.log.prefix(n.synced+t.variant/2)
+		checkpoints := n.highWatermark + 1
+		n.down, n.highWatermark, n.log = lostPower, n.highWatermark-t.variant%checkpoints, n.log.prefix(n.synced+t.variant/checkpoints)
 	}
+	n.fitToEnd()
+	n.highWatermark, n.steppingDown, n.handoverEnd = max(n.highWatermark, n.start), false, 0
 	n.leads, n.follows, n.crashed, n.aligned, n.conflict, n.epochStart = false, false, false, false, -1, 0
 	n.tampered, n.failedTogether = false, n.failedTogether && t.kind != powerFailure
 	n.hasLostPower = n.hasLostPower || t.kind == powerFailure
@@ -530,27 +640,24 @@ func (t *step) breakDisk(n *node) {
 		n.repairing = true
 	case restoreBackup:
 		n.log, n.down, n.highWatermark = n.log.prefix(t.variant), restored, min(n.highWatermark, t.variant)
+	case rollBack:
+		t.used.rollbacks++
+		n.log, n.down, n.highWatermark, t.undetected = n.log.prefix(t.variant), rolledBack, min(n.highWatermark, t.variant), true
 	case deleteLog, replaceDisk:
 		n.log, n.highWatermark, n.condition, n.missing, n.directoryGone = log{}, 0, condition{conflict: -1}, true, t.kind == replaceDisk
 	}
-	n.synced = min(n.synced, n.log.end)
+	n.fitToEnd()
 }
 
 // start registers a node, and opens its log.
 func (t *step) start(i int) {
-	n, loss := &t.nodes[i], NoLoss
-	switch lostPower := n.down == lostPower || n.down == killed && t.distrustsKilled; {
-	case n.directoryGone:
-		loss = LogGone
-	case n.down == restored:
-		loss = Rollback
-	case lostPower && t.fsync && !t.kafkaController:
-		loss = PowerFailure
-	case lostPower:
-		loss = UnsyncedLoss
-	}
+	n := &t.nodes[i]
+	loss := Restart{
+		DirectoryGone: n.directoryGone, Restored: n.down == restored, WasStopping: n.stopping || n.down == rolledBack, SyncedAcks: t.fsync && !t.kafkaController,
+		Intact: n.down == stopped || n.down == killed && !t.distrustsKilled || n.down == rolledBack && t.trustsSnapshots,
+	}.Loss()
 	wasClean := n.down == stopped
-	n.fenced, n.starting, n.acked = true, true, -1
+	n.fenced, n.starting, n.stopping, n.acked = true, true, false, -1
 	t.leaveAsKafka(i, !wasClean)
 	t.update(Event{ISR: t.isrWithout(i), Losses: map[model.NodeID]Loss{model.NodeID(i): loss}})
 	n.down, n.crashed, n.report = up, !wasClean, report{}

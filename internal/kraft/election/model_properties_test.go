@@ -16,6 +16,10 @@ const (
 	asSafeAsKafka    = "as safe as Kafka: an automatic election drops a record that KIP-966 guarantees"
 	comparesFirst    = "comparison first: a crashed replica is elected before the wait ends, and an eligible one has more"
 	syncedSurvives   = "fsync survives: without a disk fault, an automatic election drops a synced record"
+	copyIsRedundant  = "redundant copy: a node deletes a committed record that no replica has synced"
+	targetIsComplete = "complete target: an automatic election falls back on the incomplete target of a move"
+	handoverKeeps    = "handover: a planned change of leader loses a record that was acknowledged with acks=1"
+	staysDeleted     = "deleted stays deleted: a clean election brings back deleted records"
 
 	recovers           = "recovery: all nodes run, but some replica stays out of the ISR"
 	asAvailableAsKafka = "as available as Kafka: Kafka takes records, and the partition waits without evidence"
@@ -38,6 +42,11 @@ func (t *step) recordCommit(leader *node) {
 		return
 	}
 	committed := leader.log.prefix(leader.highWatermark)
+	for _, r := range committed.records[:committed.end] {
+		if t.spares > 0 {
+			t.everCommitted |= 1 << r.id
+		}
+	}
 	if t.committed.shared(committed) < committed.end {
 		t.committed = committed
 	}
@@ -46,7 +55,7 @@ func (t *step) recordCommit(leader *node) {
 // holders counts the replicas that pass a test and have more of the committed records than a log.
 func (t *step) holders(than log, test func(*node) bool) int {
 	has := than.shared(t.committed)
-	return t.count(func(n *node) bool { return n.log.shared(t.committed) > has && test(n) })
+	return t.count(func(n *node) bool { return n.log.shared(t.committed) > has && n.roles&isSpare == 0 && test(n) })
 }
 
 func anyNode(*node) bool { return true }
@@ -97,9 +106,9 @@ func (t *step) checkElection(d Decision) {
 	if has == t.committed.end {
 		return
 	}
-	if t.kind != forceElection && !t.kafkaController && d.Reason != FirstComplete {
+	if t.kind != forceElection && !t.kafkaController && !t.unclean && d.Reason != FirstComplete {
 		isRunning := func(n *node) bool {
-			return n.down == up && !n.isolated && !n.repairing && !n.report.repairing && (n.starting || !n.fenced && (n.report.valid || !t.waited))
+			return n.down == up && !n.isolated && !n.stopping && !n.repairing && !n.report.repairing && (n.starting || !n.fenced && (n.report.valid || !t.waited))
 		}
 		t.require(t.undetectedAfterKill || t.holders(elected, isRunning) == 0, keepsRunning)
 
@@ -202,14 +211,16 @@ func (t *step) checkSettled() exception {
 		}
 	}
 	if running == t.replicas {
-		isStuck := len(t.having(inISR, false)) < t.replicas
+		isStuck := len(t.having(inISR, false)) < t.assigned() || t.steppingDown || t.having(isAdding|isRemoving, false) != nil
 		// These need an administrator: records that no replica can repair, two histories that were both committed, and the
 		// disk of the only complete replica, which may only be unmounted.
 		needsDecision := t.decision.Reason == AwaitRepair || t.decision.Reason == AwaitTruncation && t.undetected ||
-			t.decision.Reason == AwaitAllReplicas && t.nodes[t.decision.Nodes[0]].directoryGone
+			t.decision.Reason == AwaitAllReplicas && t.nodes[t.decision.Nodes[0]].directoryGone ||
+			t.replicas-t.spares == 1 && t.count(func(n *node) bool { return n.missing }) > 0
 		t.require(!isStuck || needsDecision, recovers)
 	}
-	if t.canCommit(t.setup) || running < t.minISR {
+	hasKafkaRule := t.spares == 0 && t.stepDowns == 0 // Kafka's rule is modelled without planned changes.
+	if t.canCommit(t.setup) || running < t.minISR || !hasKafkaRule {
 		return noException
 	}
 	t.require(t.used.faults > 0 || t.count(func(n *node) bool { return n.failedTogether && n.down == up }) == 0, survivesKills)

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The model is one partition: a controller, and two or three replicas with their disks. Update, Replica and isr.Replica
+// The model is one partition: a controller, and two or three nodes with their disks. This package and isr.Replica
 // make every decision. The model only stands in for their drivers, the network and the disks.
 
 const (
@@ -20,26 +20,39 @@ const (
 
 // setup is the configuration of one exploration.
 type setup struct {
-	replicas, minISR int
-	fsync            bool
+	// replicas counts the nodes. The last ones, as many as spares, have no replica until a move gives them one.
+	replicas, spares, minISR int
+	fsync, unclean           bool
+	// prelude leads to the state at which the exploration starts. Only its records count toward the bound.
+	prelude []event
 	bound
 	off rules
 	// distrustsKilled treats the death of a process as a power failure.
 	distrustsKilled bool
+	// trustsSnapshots treats a node that was rolled back to a snapshot as only killed.
+	trustsSnapshots bool
+	// unsyncedTargets lets the target of a move acknowledge unsynced records with durability=os.
+	unsyncedTargets bool
 	// kafkaController ignores all reports, which leaves only the replicas' own checks.
 	kafkaController bool
 }
 
 // bound limits the events that are not the system's own work. Elections, starts and timeouts are not limited.
 type bound struct {
-	records    int8
-	outages    int8 // Clean stops, kills and power failures.
-	faults     int8 // Faults of a disk while its node is down.
-	isolations int8 // Periods in which a node reaches the other replicas, but not the controller.
+	records     int8
+	outages     int8 // Clean stops, kills and power failures.
+	faults      int8 // Faults of a disk while its node is down.
+	isolations  int8 // Periods in which a node reaches the other replicas, but not the controller.
+	moves       int8 // Reassignments, including changes of the target and reverts.
+	stepDowns   int8 // Preferred elections and controlled shutdowns.
+	compactions int8 // Records that a cleaner removes.
+	deletions   int8 // DeleteRecords requests.
+	rollbacks   int8 // Rollbacks of a stopped node to a snapshot from when it ran.
 }
 
 func (c setup) String() string {
-	return fmt.Sprintf("%d replicas, min ISR %d, durability %s", c.replicas, c.minISR, map[bool]string{true: "fsync", false: "os"}[c.fsync])
+	return fmt.Sprintf("%d replicas on %d nodes, min ISR %d, durability %s, unclean %t", c.replicas-c.spares, c.replicas, c.minISR,
+		map[bool]string{true: "fsync", false: "os"}[c.fsync], c.unclean)
 }
 
 // record is one append. Its id tells it from another record with the same offset and epoch, which must not exist.
@@ -87,6 +100,9 @@ const (
 	inELR
 	isLastLeader
 	isUnverified
+	isAdding
+	isRemoving
+	isSpare // The node has no replica. Any log that it has is a stray.
 )
 
 // downtime is how a node went down, as far as its next start can tell.
@@ -98,6 +114,7 @@ const (
 	killed
 	lostPower
 	restored
+	rolledBack
 )
 
 // condition is [Condition] in bytes.
@@ -111,7 +128,8 @@ type report struct {
 	valid, outdated                 bool
 	missing, directoryGone, crashed bool
 	log                             log
-	highWatermark                   int8
+	start, highWatermark            int8
+	unseen                          offsets
 	condition
 }
 
@@ -127,13 +145,20 @@ type node struct {
 	aligned bool
 	condition
 	epochStart int8
+	// The log keeps the records below start, and the compacted ones, so that the properties can compare logs. unseen are
+	// the compacted records that this replica never received.
+	start             int8
+	compacted, unseen offsets
+	// handoverEnd is the log end offset at which this leader began to step down.
+	steppingDown bool
+	handoverEnd  int8
 	// acked is the end offset that this node has reported to the leader, and to an isolated leader, or -1.
 	acked, ackedIsolated int8
 
 	// These are the controller's. staleRoles are the roles that the isolated node believes this one to have.
-	roles, staleRoles roles
-	fenced, starting  bool
-	report            report
+	roles, staleRoles          roles
+	fenced, starting, stopping bool
+	report                     report
 
 	// These exist only for the properties.
 	kafkaRoles roles
@@ -143,19 +168,25 @@ type node struct {
 	hasLostPower, damaged bool
 	// tampered is set if the log has lost records although only its process died, and it has neither led nor followed since.
 	tampered bool
+	// movedEnd is the end of the committed records at the time when a move replaced this replica.
+	movedEnd int8
 }
 
 // epochs are a partition's leader epoch and that of its last unclean election.
 type epochs struct{ leader, unclean int8 }
 
 type state struct {
-	nodes         [maxNodes]node
-	epochs, stale epochs
-	waited        bool
-	used          bound
+	nodes                [maxNodes]node
+	epochs, stale        epochs
+	waited, steppingDown bool
+	used                 bound
 
 	// committed are the records that some leader has committed, except those that an unclean election has given up.
 	committed log
+	// everCommitted has a bit for the id of each record that was committed. It is kept only if there are moves.
+	everCommitted uint8
+	// deleted is the highest log start offset that DeleteRecords has acknowledged.
+	deleted int8
 	// undetected says that a disk has lost records without a trace: after a power failure, or even after a kill.
 	undetected, undetectedAfterKill bool
 }
@@ -166,6 +197,15 @@ func initialState(c *setup) (s state) {
 		s.nodes[i] = node{roles: inISR, kafkaRoles: inISR, follows: i > 0, leads: i == 0, acked: -1, ackedIsolated: -1, condition: condition{conflict: -1}}
 	}
 	s.nodes[0].roles |= isLeader
+	for i := c.replicas - c.spares; i < c.replicas; i++ {
+		s.nodes[i].roles, s.nodes[i].kafkaRoles, s.nodes[i].follows = isSpare, 0, false
+	}
+	for _, e := range c.prelude {
+		t := step{state: s, setup: c, event: e}
+		t.run()
+		s = t.state
+	}
+	s.used = bound{records: s.used.records} // The count of records gives each its id.
 	return s
 }
 
@@ -269,6 +309,9 @@ func (s *state) describe(c *setup) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "leader %v, ISR %v, ELR %v, unverified %v; committed %d;", s.having(isLeader, false), s.having(inISR, false),
 		s.having(inELR, false), s.having(isUnverified, false), s.committed.end)
+	if c.moves > 0 {
+		fmt.Fprintf(&b, " adding %v, removing %v, spare %v;", s.having(isAdding, false), s.having(isRemoving, false), s.having(isSpare, false))
+	}
 	for i, n := range s.nodes[:c.replicas] {
 		fmt.Fprintf(&b, " log %d: [", i)
 		for _, r := range n.log.records[:n.log.end] {

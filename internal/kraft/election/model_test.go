@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var boundFlag = flag.String("bound", "", "explore this bound instead of the quick ones: RECORDS,OUTAGES,FAULTS,ISOLATIONS")
+var boundFlag = flag.String("bound", "", "explore this bound instead of the quick ones: RECORDS,OUTAGES,FAULTS,ISOLATIONS[,MOVES,STEPDOWNS,COMPACTIONS,DELETIONS]")
 
 // explorer visits every reachable state breadth first, so the first violation has a shortest trace.
 type explorer struct {
@@ -167,11 +167,37 @@ func setups(b bound) (all []setup) {
 	for _, replicas := range []int{2, 3} {
 		for _, minISR := range []int{1, 2} {
 			for _, fsync := range []bool{true, false} {
-				all = append(all, setup{replicas: replicas, minISR: minISR, fsync: fsync, bound: b})
+				c := setup{replicas: replicas, minISR: minISR, fsync: fsync, bound: b}
+				if b.moves > 0 {
+					c.spares = 1
+				}
+				if c.replicas-c.spares < minISR { // One replica cannot have this min ISR, so try unclean elections instead.
+					c.minISR, c.unclean = 1, true
+				}
+				all = append(all, c)
 			}
 		}
 	}
 	return all
+}
+
+// compactedMove starts when node 0 has three committed records, and node 1 is down with the first two. The second record
+// begins a leader epoch, and so does the third if skipsEpoch is set.
+func compactedMove(skipsEpoch bool) setup {
+	on := func(node int8, kinds ...eventKind) (events []event) {
+		for _, kind := range kinds {
+			events = append(events, event{kind: kind, node: node})
+		}
+		return events
+	}
+	write, follow := on(0, produce, syncLeader), on(1, fetch, fetch, fetch)
+	newEpoch := slices.Concat(on(1, prefer, handOver), on(0, prefer, handOver))
+	prelude := slices.Concat(write, follow, newEpoch, write, follow)
+	if skipsEpoch {
+		prelude = append(prelude, newEpoch...)
+	}
+	prelude = slices.Concat(prelude, on(1, stop, fence), write)
+	return setup{replicas: 3, spares: 1, minISR: 1, fsync: true, prelude: prelude, bound: bound{outages: 1, moves: 1, compactions: 1}}
 }
 
 func TestModel(t *testing.T) {
@@ -180,11 +206,19 @@ func TestModel(t *testing.T) {
 		setups(bound{records: 1, outages: 2})[4:],
 		setups(bound{records: 1, outages: 2, faults: 1})[:4],
 		setups(bound{records: 2, outages: 1, isolations: 1})[:4],
+		setups(bound{records: 1, outages: 2, moves: 1})[:4],
+		setups(bound{records: 1, outages: 1, faults: 1, moves: 1}),
+		setups(bound{records: 1, outages: 1, moves: 2}),
+		setups(bound{records: 1, outages: 1, stepDowns: 1}),
+		setups(bound{records: 2, outages: 2, deletions: 1})[:1],
+		setups(bound{records: 1, outages: 2, rollbacks: 1})[:4],
+		[]setup{compactedMove(false), compactedMove(true)},
 	)
 	if *boundFlag != "" {
 		var b bound
-		if _, err := fmt.Sscanf(*boundFlag, "%d,%d,%d,%d", &b.records, &b.outages, &b.faults, &b.isolations); err != nil || b.records > maxRecords {
-			t.Fatalf("-bound %s: want four numbers, and at most %d records", *boundFlag, maxRecords)
+		n, _ := fmt.Sscanf(*boundFlag, "%d,%d,%d,%d,%d,%d,%d,%d", &b.records, &b.outages, &b.faults, &b.isolations, &b.moves, &b.stepDowns, &b.compactions, &b.deletions)
+		if n < 4 || b.records > maxRecords {
+			t.Fatalf("-bound %s: want four to eight numbers, and at most %d records", *boundFlag, maxRecords)
 		}
 		all = setups(b)
 	}
@@ -232,6 +266,12 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 	outages, withFault := bound{records: 1, outages: 2}, bound{records: 1, outages: 3, faults: 1}
 	distrusting, underKafka := three(2, false, bound{outages: 3}), two(2, true, withFault)
 	distrusting.distrustsKilled, underKafka.kafkaController = true, true
+	moving := func(c setup) setup {
+		c.spares, c.moves = 1, 1
+		return c
+	}
+	trusting, unsynced, unclean := two(2, true, bound{records: 2, outages: 2, rollbacks: 1}), moving(two(1, false, outages)), moving(two(1, true, outages))
+	trusting.trustsSnapshots, unsynced.unsyncedTargets, unclean.unclean = true, true, true
 	var covered rules
 	for _, tc := range []struct {
 		name     string
@@ -256,6 +296,14 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"committed records are not truncated", ruleCommittedIsNotTruncated, two(1, true, bound{records: 2, outages: 2, faults: 1}), noTruncation},
 		{"an unclean election allows truncation", ruleUncleanAllowsTruncation, two(1, false, bound{records: 2, outages: 2}), recovers},
 		{"a crashed leader yields", ruleCrashedLeaderYields, two(1, true, withFault), noTruncation},
+		{"a snapshot does not count as a kill", 0, trusting, asSafeAsKafka},
+		{"compaction is no loss", ruleCompactionIsNoLoss, compactedMove(true), keepsRunning},
+		{"deleted records stay deleted", ruleDeletedStaysDeleted, two(1, true, bound{records: 2, outages: 2, deletions: 1}), staysDeleted},
+		{"a target is not yet a replica", ruleTargetIsNotYetReplica, unclean, targetIsComplete},
+		{"a target syncs", 0, unsynced, copyIsRedundant},
+		{"a replica that is being removed is awaited", ruleAwaitRemovedReplicas, moving(three(2, true, bound{records: 1, outages: 2, faults: 1})), asSafeAsKafka},
+		{"a leader hands over", ruleLeaderHandsOver, moving(two(1, true, outages)), handoverKeeps},
+		{"a stray log needs proof", ruleStrayNeedsProof, moving(two(1, true, withFault)), copyIsRedundant},
 	} {
 		covered |= tc.off
 		tc.setup.off = tc.off
@@ -268,7 +316,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 			t.Logf("without the rule that %s, with %s", tc.name, found.trace(tc.setup))
 		}
 	}
-	if all := ruleCrashedLeaderYields<<1 - 1; covered != all {
-		t.Errorf("the rules %b are never turned off", all&^covered)
+	if covered != allRules {
+		t.Errorf("the rules %b are never turned off", allRules&^covered)
 	}
 }

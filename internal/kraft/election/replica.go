@@ -115,19 +115,6 @@ func (r *Replica) TrustsHighWatermark(lastCommitted, aligned model.Epoch) bool {
 	return r.uncleanEpoch == 0 || max(lastCommitted, aligned) >= r.uncleanEpoch || !r.off.allows(ruleUncleanAllowsTruncation)
 }
 
-// MayTruncate reports whether a follower may drop the records from an offset on. committed is its high watermark if it
-// trusts that, or else its log start offset. A refusal is recorded in Conflict, which makes the controller compare all
-// logs.
-func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) bool {
-	if from >= committed || !r.off.allows(ruleCommittedIsNotTruncated) {
-		return true
-	}
-	if r.Conflict == model.NoEpoch {
-		r.Conflict = epoch
-	}
-	return false
-}
-
 // FollowerContinuesLog records that a follower has all of this leader's log, and more. It reports whether the leader
 // yields, which means that it asks for another election instead of making the follower truncate.
 //

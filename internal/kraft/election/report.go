@@ -64,23 +64,23 @@ func (l *Report) LastEpoch() model.Epoch { return l.epochAt(l.End - 1) }
 // containsPrefix reports whether l contains all of other's records below end. Only one leader writes in an epoch, so
 // two logs with the same epoch at an offset are identical up to that offset. If either epoch is unknown, the record
 // is too old for the replicas to disagree about it.
+//
+// The epoch may also start later in l. A log that was copied from a compacted one learns of an epoch only from the first
+// record that compaction has kept.
 func (l *Report) containsPrefix(other *Report, end model.Offset) bool {
 	if l.End < end {
 		return false
 	}
 	own, theirs := l.epochAt(end-1), other.epochAt(end-1)
-	return own == theirs || own == model.NoEpoch || theirs == model.NoEpoch
+	startsLater := slices.ContainsFunc(l.Epochs, func(e EpochStart) bool { return e.Epoch == theirs && e.Start >= end && e.Start < l.End })
+	return own == theirs || startsLater || own == model.NoEpoch || theirs == model.NoEpoch
 }
 
-// lacksCommitted reports whether one of the other logs has committed records that l lacks. If each of two logs lacks
-// committed records that the other has, neither is preferred, and the ELR decides.
-func (l *Report) lacksCommitted(others []Report) bool {
-	for i := range others {
-		if other := &others[i]; !l.containsPrefix(other, other.HighWatermark) && other.containsPrefix(l, l.HighWatermark) {
-			return true
-		}
-	}
-	return false
+// skipsEpochOf reports whether the leader epoch of other's record at an offset would fit between l's epoch at that
+// offset and its next one. The logs have then diverged, or compaction has left a gap in l there.
+func (l *Report) skipsEpochOf(other *Report, offset model.Offset) bool {
+	theirs := other.epochAt(offset)
+	return l.epochAt(offset) < theirs && theirs < l.LastEpoch()
 }
 
 // compareLogs orders logs as Raft does: by the epoch of the last record, then by length. Of equal logs, an

@@ -21,6 +21,14 @@ const (
 	ruleCommittedIsNotTruncated
 	ruleUncleanAllowsTruncation
 	ruleCrashedLeaderYields
+	ruleCompactionIsNoLoss
+	ruleDeletedStaysDeleted
+	ruleTargetIsNotYetReplica
+	ruleAwaitRemovedReplicas
+	ruleLeaderHandsOver
+	ruleStrayNeedsProof
+
+	allRules rules = 1<<iota - 1
 )
 
 // allows reports whether rule r is in force, given the set of disabled rules.

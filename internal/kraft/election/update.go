@@ -12,22 +12,35 @@ type Partition struct {
 	Leader         model.NodeID
 	Epoch          model.Epoch
 	PartitionEpoch int32
-	// Removing are the replicas that a reassignment is about to remove.
-	Replicas, Removing []model.NodeID
+	// Replicas includes those that a reassignment is adding and removing.
+	Replicas, Adding, Removing []model.NodeID
 	// ISR, ELR and LastKnownELR have Kafka's meaning (KIP-966). LastKnownELR holds the last leader of an offline partition.
 	ISR, ELR, LastKnownELR []model.NodeID
 	// Unverified are the replicas that had every committed record, but have lost power since. Those that synced what they
 	// acknowledged are still in the ELR.
 	Unverified []model.NodeID
+	// SteppingDown says that a planned change of leader waits for [Event.HandedOver].
+	SteppingDown bool
 }
 
 // IsReadOnly reports whether the leader only serves reads while the election waits. It accepts no records, and no
 // replica follows it, so all logs stay as they were reported.
 func (p *Partition) IsReadOnly() bool { return slices.Contains(p.Unverified, p.Leader) }
 
+func (p *Partition) isWritable() bool { return p.Leader != model.NoNode && !p.IsReadOnly() }
+
+// requiredISR returns how many replicas must be in sync for records to be committed. Replicas that are being added do
+// not raise that number.
+func (p *Partition) requiredISR(minISR int) int { return min(minISR, len(p.Replicas)-len(p.Adding)) }
+
+// listsAsEligible reports whether the metadata says that a replica had every committed record, at least until it lost power.
+func (p *Partition) listsAsEligible(n model.NodeID) bool {
+	return slices.Contains(p.ISR, n) || slices.Contains(p.ELR, n) || slices.Contains(p.Unverified, n)
+}
+
 // Policy holds the settings and features that apply to a partition.
 type Policy struct {
-	// MinISR is min.insync.replicas, capped at the replication factor.
+	// MinISR is min.insync.replicas. It is capped at the replication factor where it is used.
 	MinISR int
 	// Unclean allows the election of any live replica.
 	Unclean bool
@@ -39,6 +52,8 @@ type Policy struct {
 	ComparesLogs bool
 	// ReadOnlyLeaders says that all nodes understand [Partition.IsReadOnly].
 	ReadOnlyLeaders bool
+	// HandsOver says that all nodes understand [Partition.SteppingDown].
+	HandsOver bool
 
 	off rules
 }
@@ -48,28 +63,13 @@ type Node struct {
 	Registered, Unfenced bool
 	// Live says that the replica can lead: its broker is unfenced and not stopping, and its directory is online.
 	Live bool
+	// Stopping says that the replica is not live only because its broker is in controlled shutdown.
+	Stopping bool
 	// Silent says that the broker is probably down, although its session has not expired.
 	Silent bool
 	// Starting says that the broker has returned recently, and may still be opening its logs.
 	Starting bool
 }
-
-// Loss is what a replica may have lost since it was last in the ISR. Later values are worse.
-type Loss int8
-
-const (
-	// NoLoss follows a clean shutdown, or the death of the process alone.
-	NoLoss Loss = iota
-	// PowerFailure follows a power failure of a replica that had synced what it acknowledged. It has lost nothing, unless
-	// its disk dropped synced writes.
-	PowerFailure
-	// UnsyncedLoss follows a power failure of a replica that may not have synced what it acknowledged.
-	UnsyncedLoss
-	// Rollback means that the log is known to be older than it was, for example because it was restored from a copy.
-	Rollback
-	// LogGone means that the log's directory is gone.
-	LogGone
-)
 
 // Event describes why a partition is updated. It holds everything that the controller knows besides the partition's metadata.
 type Event struct {
@@ -86,6 +86,8 @@ type Event struct {
 	Forced bool
 	// Preferred elects the first replica if it is in sync.
 	Preferred bool
+	// HandedOver says that the successor of a leader that is stepping down has caught up, or is no longer awaited.
+	HandedOver bool
 }
 
 // update is the work of one call of Update. The embedded Partition becomes the result.
@@ -96,13 +98,33 @@ type update struct {
 	event  Event
 	// logs are the reports that are still valid.
 	logs []Report
+	// postpones is set if no planned change may replace the leader yet.
+	postpones bool
 }
 
 // Update returns a partition's metadata after an event, and the reason for its leader or for having none. It does not
 // modify its arguments, and leaves PartitionEpoch to the caller.
 func Update(before Partition, e Event, policy Policy) (Partition, Decision) {
-	u := &update{Partition: before, Policy: policy, before: before, event: e}
-	u.Unclean = u.Unclean || e.Forced
+	after, d := decide(before, e, policy, false)
+	replacesLeader := before.isWritable() && after.isWritable() && after.Leader != before.Leader
+	if replacesLeader && policy.HandsOver && !e.HandedOver && policy.off.allows(ruleLeaderHandsOver) {
+		// The change is a planned one if the leader could stay. Its successor may lack records that were acknowledged
+		// with acks=1, so the leader does stay until it reports that the successor has them.
+		if kept, d := decide(before, e, policy, true); kept.Leader == before.Leader && len(kept.ISR) > 1 {
+			kept.SteppingDown = true
+			return kept, d
+		}
+	}
+	return after, d
+}
+
+func decide(before Partition, e Event, policy Policy, postpones bool) (Partition, Decision) {
+	u := &update{Partition: before, Policy: policy, before: before, event: e, postpones: postpones}
+	u.Unclean, u.SteppingDown = u.Unclean || e.Forced, false
+	u.event.Preferred = (e.Preferred || before.SteppingDown) && !postpones
+	if before.Leader != model.NoNode && e.Node(before.Leader).Stopping && !postpones {
+		u.event.ISR = without(e.ISR, []model.NodeID{before.Leader})
+	}
 	// The order matters. Outdated reports are dropped before they can remove a replica from the ISR, and the ISR and ELR
 	// are final before the election relies on them.
 	u.selectReports()
@@ -110,6 +132,9 @@ func Update(before Partition, e Event, policy Policy) (Partition, Decision) {
 	u.updateEligible()
 	d := u.elect()
 	u.apply(d)
+	if !postpones {
+		d = u.completeReassignment(d)
+	}
 	invariant.Must(u.Leader == model.NoNode || slices.Contains(u.ISR, u.Leader), "election: the leader is not in the ISR")
 	invariant.Must(!slices.ContainsFunc(u.ELR, in(u.ISR)), "election: the ISR and the ELR overlap")
 	invariant.Must(u.Epoch > before.Epoch || u.Leader == before.Leader, "election: two leaders in one epoch")
@@ -117,7 +142,7 @@ func Update(before Partition, e Event, policy Policy) (Partition, Decision) {
 }
 
 // wasWritable reports whether the partition had a leader that may append. While it has one, logs can grow, so reports may be outdated.
-func (u *update) wasWritable() bool { return u.before.Leader != model.NoNode && !u.before.IsReadOnly() }
+func (u *update) wasWritable() bool { return u.before.isWritable() }
 
 func (u *update) selectReports() {
 	u.logs = u.event.Reports
@@ -139,7 +164,7 @@ func (u *update) lossOf(n model.NodeID) Loss {
 	case l.isMissing():
 		loss = LogGone
 	case l.Lost && u.off.allows(ruleLossEndsEligibility),
-		!u.wasWritable() && l.lacksCommitted(u.logs) && u.off.allows(ruleLackingEndsEligibility):
+		!u.wasWritable() && u.lacksCommitted(l) && u.off.allows(ruleLackingEndsEligibility):
 		loss = max(loss, Rollback)
 	}
 	if loss == Rollback && !u.Synced {
@@ -177,7 +202,7 @@ func (u *update) updateEligible() {
 		u.ISR, u.LastKnownELR = u.before.ISR, nil // Without an ELR, the last ISR lists the replicas that have every committed record.
 	case !u.HasELR:
 		u.LastKnownELR = nil
-	case len(u.ISR) >= u.MinISR:
+	case len(u.ISR) >= u.requiredISR(u.MinISR):
 		return
 	default:
 		u.ELR = slices.DeleteFunc(slices.Concat(u.before.ELR, without(u.before.ISR, u.before.ELR)), func(n model.NodeID) bool {
@@ -225,7 +250,7 @@ func (u *update) apply(d Decision) {
 	u.ELR = without(u.ELR, u.ISR)
 	switch {
 	case isReadOnly:
-	case d.Reason.IsUnclean() || len(u.ISR) >= u.MinISR || !u.HasELR:
+	case d.Reason.IsUnclean() || len(u.ISR) >= u.requiredISR(u.MinISR) || !u.HasELR:
 		u.ELR, u.Unverified = nil, nil // Records can now be committed without the other replicas, so they are no longer eligible.
 	default:
 		u.Unverified = without(u.Unverified, u.ISR)
@@ -242,7 +267,10 @@ func (u *update) reportOf(n model.NodeID) *Report {
 	return nil
 }
 
-func (u *update) isLive(n model.NodeID) bool { return u.event.Node(n).Live }
+func (u *update) isLive(n model.NodeID) bool {
+	node := u.event.Node(n)
+	return node.Live || node.Stopping && u.postpones && n == u.before.Leader
+}
 
 // in returns a function that reports whether a node is in list.
 func in(list []model.NodeID) func(model.NodeID) bool {

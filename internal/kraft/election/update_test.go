@@ -16,7 +16,7 @@ func logOf(n model.NodeID, start, end model.Offset) Report {
 	return Report{Node: n, Start: start, End: end, Epochs: []EpochStart{{1, start}}, Condition: Condition{Conflict: model.NoEpoch}}
 }
 
-// These cases are outside the model: log start offsets, reassignments, removed brokers, old metadata, and no ELR.
+// Most of these cases are outside the model: removed brokers, old metadata, and no ELR.
 func TestUpdateOutsideTheModel(t *testing.T) {
 	missing := func(n model.NodeID) Report {
 		return Report{Node: n, End: model.NoOffset, Condition: Condition{Lost: true}}
@@ -57,9 +57,9 @@ func TestUpdateOutsideTheModel(t *testing.T) {
 			change: func(_ *Event, p *Policy) { p.ReadOnlyLeaders = false },
 			want:   Decision{Leader: model.NoNode, Reason: AwaitConfirmation, Nodes: ids(2)},
 		},
-		"a replica that is being removed is not awaited": {
+		"a replica that is being removed is awaited": {
 			before: Partition{ELR: ids(1, 2), Unverified: ids(1), Removing: ids(2)}, logs: []Report{logOf(1, 0, 9)},
-			want: Decision{Leader: 1, Reason: BestLog},
+			want: Decision{Leader: 1, Reason: AwaitConfirmation, Nodes: ids(2)},
 		},
 		"unregistering the only complete replica gives up no records": {
 			before: Partition{ELR: ids(3)}, logs: []Report{logOf(1, 0, 9), logOf(2, 0, 9)}, removed: 3,

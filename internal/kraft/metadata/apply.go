@@ -139,7 +139,7 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 		Replicas: toNodeIDs(m.Replicas), ISR: toNodeIDs(m.Isr), Removing: toNodeIDs(m.RemovingReplicas), Adding: toNodeIDs(m.AddingReplicas),
 		ELR: toNodeIDs(m.EligibleLeaderReplicas), LastKnownELR: toNodeIDs(m.LastKnownElr),
 		Recovery: m.LeaderRecoveryState, Directories: slices.Clone(m.Directories), Created: created,
-		UncleanEpoch: model.Epoch(m.UncleanEpoch), Unverified: toNodeIDs(m.Unverified),
+		UncleanEpoch: model.Epoch(m.UncleanEpoch), Unverified: toNodeIDs(m.Unverified), SteppingDown: m.SteppingDown,
 	}
 	p.noteUncleanElection()
 	switch n := int(m.PartitionID); {
@@ -177,7 +177,7 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 	set(&p.Adding, m.AddingReplicas)
 	set(&p.ELR, m.EligibleLeaderReplicas)
 	set(&p.LastKnownELR, m.LastKnownElr)
-	p.Unverified = toNodeIDs(m.Unverified)
+	p.Unverified, p.SteppingDown = toNodeIDs(m.Unverified), m.SteppingDown
 	if len(m.Directories) > 0 {
 		p.Directories = slices.Clone(m.Directories)
 	}

@@ -62,6 +62,9 @@ type Partition struct {
 	// Every change record replaces the list, so that a controller without this field clears the list instead of leaving
 	// it outdated.
 	Unverified []model.NodeID
+	// SteppingDown says that a planned change of leader waits until the successor has caught up. Like Unverified, it is
+	// replaced by every change record.
+	SteppingDown bool
 	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a
 	// snapshot fetched from the leader, package quorum fills in what it knows.
 	Created model.Offset

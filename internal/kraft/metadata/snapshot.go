@@ -74,7 +74,7 @@ func (p *Partition) record(topic model.TopicID, index int32) *wire.PartitionReco
 	m.Replicas, m.Isr = toInt32s(p.Replicas), toInt32s(p.ISR)
 	m.RemovingReplicas, m.AddingReplicas = toInt32s(p.Removing), toInt32s(p.Adding)
 	m.LeaderRecoveryState, m.Directories = p.Recovery, p.Directories
-	m.UncleanEpoch = int32(p.UncleanEpoch)
+	m.UncleanEpoch, m.SteppingDown = int32(p.UncleanEpoch), p.SteppingDown
 	if len(p.Unverified) > 0 {
 		m.Unverified = toInt32s(p.Unverified)
 	}

@@ -87,6 +87,9 @@ func (s *Sender) Track(x *partition.Partition, topic model.TopicID, p *metadata.
 	if first {
 		s.opts.Go(s.run)
 	}
+	if p.SteppingDown { // The successor may have caught up already.
+		s.Notify(x)
+	}
 }
 
 // Untrack stops proposing ISR changes for a partition.
@@ -186,7 +189,7 @@ func (s *Sender) submit(ctx context.Context, batch []pendingChange) (retry []pen
 	}
 	for _, x := range batch {
 		code, ok := codes[partitionID{x.topic, x.ID.Index}]
-		if !ok || code != wire.None {
+		if !ok || code != wire.None && code != wire.NewLeaderElected {
 			s.Failures.Add(1)
 		}
 		switch {

@@ -156,5 +156,5 @@ func (x *partitionState) awaitsSync() bool { return !x.fetchesAhead && x.needsSy
 // needsSync reports whether the partition has records that it may not acknowledge yet.
 func (x *partitionState) needsSync() bool {
 	l := x.Log()
-	return x.Config().FsyncAcks && x.Err() == nil && l.SyncedEnd() < l.End()
+	return x.SyncsBeforeAck() && x.Err() == nil && l.SyncedEnd() < l.End()
 }

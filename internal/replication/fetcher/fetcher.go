@@ -360,7 +360,7 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 		wait = max(wait, x.link.leaderFetchDelay(now))
 	}
 	at, err := position()
-	if !x.Config().FsyncAcks || x.chained {
+	if !x.SyncsBeforeAck() || x.chained {
 		at.Synced = at.End // The peer does not care what is synced.
 	}
 	switch {

@@ -55,6 +55,9 @@ const joinTimeout = time.Second
 func (r *Replica) assign(in Assigned) {
 	was, end := r.assigned, r.end
 	r.assigned, r.end, r.synced = in.Assignment, in.End, in.Synced
+	if !was.SteppingDown || was.Epoch != in.Epoch {
+		r.handoverOffset = in.End
+	}
 	known := r.followers
 	var lagging []followerState // Followers that were already lagging.
 	if was.Epoch != in.Epoch || was.Leader != in.Leader {
@@ -188,6 +191,8 @@ func (r *Replica) ProposeChange() (Change, bool) {
 		}
 	}
 	switch {
+	case r.hasHandedOver(): // An unchanged ISR tells the controller so.
+		lag = false
 	case lag: // Shrink first; expand with the next change.
 	case joining == nil:
 		return Change{}, false
@@ -196,7 +201,7 @@ func (r *Replica) ProposeChange() (Change, bool) {
 	}
 	set := []Follower{{r.self, -1}}
 	for i := range r.followers {
-		if p := &r.followers[i]; p.joining || p.inISR && !r.isLagging(p) {
+		if p := &r.followers[i]; p.joining || p.inISR && !(lag && r.isLagging(p)) {
 			set = append(set, p.Follower)
 		}
 	}

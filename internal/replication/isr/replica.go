@@ -19,6 +19,12 @@ type Assignment struct {
 	// Adding is the number of replicas that a reassignment is adding. They do not count toward the replication
 	// factor until they are in sync.
 	Adding int
+	// BeingAdded says that this replica is one of them; see [Replica.CountsSyncedOnly].
+	BeingAdded bool
+	// SteppingDown says that the controller replaces the leader as soon as its successor has caught up.
+	SteppingDown bool
+	// ReceivedAt is when this replica learned of the assignment.
+	ReceivedAt time.Time
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.
 	UncleanEpoch model.Epoch
 	// OnlyReplica says that no other broker in the cluster has a replica.
@@ -107,6 +113,8 @@ type Replica struct {
 	// electionOffset is the log end offset at the time this replica became the leader. Unlike epochStartOffset, it does
 	// not change when the same leader continues in the next epoch.
 	electionOffset model.Offset
+	// handoverOffset is the log end offset at the time this leader began to step down.
+	handoverOffset model.Offset
 	// minLogStart is the log start offset that a follower needs to join the ISR.
 	minLogStart   model.Offset
 	now           time.Time       // The latest time seen in an input.
@@ -177,9 +185,9 @@ func (r *Replica) raiseHighWatermark(to model.Offset) bool {
 }
 
 // replicatedEnd returns the offset up to which a replica's records count as replicated: synced with
-// durability=fsync, and end otherwise.
+// durability=fsync or on the target of a move, and end otherwise.
 func (r *Replica) replicatedEnd(end, synced model.Offset) model.Offset {
-	if r.settings.Fsync {
+	if r.settings.Fsync || r.assigned.BeingAdded {
 		return min(end, synced)
 	}
 	return end

@@ -28,12 +28,16 @@ type Appended struct {
 	// Duplicate means that an idempotent producer had already written the batch. Base and End are those of the
 	// original.
 	Duplicate bool
+	// AwaitsCommit means that the leader is stepping down, so that even acks=1 must wait until the batch is committed.
+	AwaitsCommit bool
 }
 
 // AppendOptions qualify a client's append.
 type AppendOptions struct {
 	// AcksAll rejects the batch if the ISR is below min.insync.replicas.
 	AcksAll bool
+	// AcksLeader says that the batch has acks=1. It may get a [PausedError].
+	AcksLeader bool
 	// Guard is the value that VerifyTransaction returned for a transactional batch. The transaction coordinator has
 	// since confirmed that this partition is in the transaction.
 	Guard producerstate.Guard
@@ -59,7 +63,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 	if b, err = recompress(cfg, b); err != nil {
 		return Appended{}, err
 	}
-	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, epoch: model.NoEpoch, check: producerstate.CheckOptions{Guard: o.Guard}}, now)
+	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, acksLeader: o.AcksLeader, epoch: model.NoEpoch, check: producerstate.CheckOptions{Guard: o.Guard}}, now)
 	if cfg.LogAppendTime && !a.Duplicate {
 		a.LogAppendTime = info.MaxTimestamp
 	}
@@ -68,9 +72,10 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 
 // appendConditions are the preconditions of an append.
 type appendConditions struct {
-	acksAll bool
-	epoch   model.Epoch // The expected leader epoch, or NoEpoch.
-	check   producerstate.CheckOptions
+	acksAll, acksLeader bool
+
+	epoch model.Epoch // The expected leader epoch, or NoEpoch.
+	check producerstate.CheckOptions
 	// numbered is set if the batch already has its offsets, as a Dafka producer's batch does.
 	numbered bool
 }
@@ -150,6 +155,9 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	lacksReplicas := t.acksAll && p.mu.replica.UnderMinISR()
 	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
+	}
+	if a.AwaitsCommit = t.acksLeader && p.mu.replica.IsSteppingDown(); a.AwaitsCommit && now.Before(p.mu.pausedUntil) {
+		return a, &PausedError{p.mu.pausedUntil}
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
 	if errors.Is(err, producerstate.ErrOutOfOrderSequence) && p.Disk().Full() {
@@ -256,8 +264,7 @@ func (p *Partition) markDirtyLocked() bool {
 	if p.mu.dirty {
 		return false
 	}
-	cfg := p.config.Load()
-	p.mu.dirty = cfg.FsyncAcks || p.mu.unflushed >= cfg.FlushMessages
+	p.mu.dirty = p.SyncsBeforeAck() || p.mu.unflushed >= p.Config().FlushMessages
 	return p.mu.dirty
 }
 

@@ -47,7 +47,7 @@ func (p *Partition) ChainPosition() (Position, error) {
 // It fails with ErrNotAligned, ErrNotFollower or ErrOffline.
 func (p *Partition) ReportablePosition() (Position, error) {
 	at, err := p.ChainPosition()
-	if err != nil || !p.Config().FsyncAcks || at.Synced >= at.End {
+	if err != nil || !p.SyncsBeforeAck() || at.Synced >= at.End {
 		at.Synced = at.End
 		return at, err
 	}

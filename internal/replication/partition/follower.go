@@ -115,6 +115,9 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, che
 	if err == nil || errors.Is(err, ErrDiskFull) { // A follower with a full disk must still apply the leader's log start offset.
 		err = cmp.Or(applyProgress(&w), err)
 	}
+	if (err == nil || appends) && p.updateSyncsForMoveLocked(p.mu.leaderCommitted) {
+		defer p.Disk().NeedsSync(p)
+	}
 	p.unlockAfterAppend(appends, &w)
 	return err
 }

@@ -19,9 +19,9 @@ func (p *Partition) recordFollowerFetch(w *ReadRequest) (State, error) {
 		p.wakeWaitersAndUnlock()
 		p.mu.Lock()
 	}
-	s, canExpand := p.stateLocked(), p.mu.replica.CanExpandISR()
+	s, hasProposal := p.stateLocked(), p.mu.replica.CanExpandISR() || p.mu.replica.CanStepDown()
 	p.mu.Unlock()
-	if canExpand {
+	if hasProposal {
 		p.Disk().ISRChangeReady(p)
 	}
 	return s, err

@@ -100,6 +100,9 @@ type Partition struct {
 	eviction   eviction
 	removal    atomic.Pointer[Removal] // The Removal that the cleaner has yet to carry out, or nil.
 
+	// syncsForMove is a copy of [isr.Replica.CountsSyncedOnly], which is read without the lock.
+	syncsForMove atomic.Bool
+
 	producerBudget *ProducerBudget
 
 	mu struct {
@@ -136,6 +139,8 @@ type Partition struct {
 		catchUps map[model.NodeID]catchUp
 		// sealed is the leader epoch and log end offset that the latest SealMirror leaves if its append succeeds.
 		sealed EpochEnd
+		// pausedUntil is the end of the latest handover's pause.
+		pausedUntil time.Time
 	}
 }
 
@@ -179,6 +184,9 @@ func (p *Partition) Assign(a isr.Assignment) {
 	}
 	was, led := p.mu.replica.Epoch(), p.mu.replica.IsLeader()
 	p.mu.followerReads = p.mu.followerReads && was == a.Epoch
+	if a.SteppingDown && !p.mu.replica.IsSteppingDown() {
+		p.mu.pausedUntil = a.ReceivedAt.Add(maxHandoverPause)
+	}
 	// The role changes under the lock that appends hold, so no record of the old role can follow the log end offset given here.
 	p.mu.replica.Handle(isr.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})
 	p.refreshCommittedLocked()
@@ -196,8 +204,12 @@ func (p *Partition) Assign(a isr.Assignment) {
 		p.mu.waiters.wakeCommitted(p.mu.replica.HighWatermark(), &w)
 		p.mu.waiters.wakeFetches(&w) // Waking all fetches is simpler than counting bytes, and this is rare.
 	}
+	needsSync, disk := p.updateSyncsForMoveLocked(0), p.Disk()
 	p.mu.Unlock()
 	w.wake()
+	if needsSync {
+		disk.NeedsSync(p)
+	}
 }
 
 // ledSinceLocked reports whether the records that this replica appended as leader in epoch are still in the log.

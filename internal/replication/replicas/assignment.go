@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"slices"
+
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -23,6 +25,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	x.Assign(isr.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
+		BeingAdded: slices.Contains(p.Adding, r.opts.Self), SteppingDown: p.SteppingDown, ReceivedAt: r.opts.Now(),
 		Replaced: election.IsReplaced(&eligible, r.opts.Self, x.Config().FsyncAcks),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)

@@ -44,6 +44,8 @@ var ErrNoReplica = errors.New("api: this broker has no replica of the partition"
 type Metadata interface {
 	// Image returns the latest metadata image that this node has applied.
 	Image() *metadata.Image
+	// AwaitOffset waits until Image includes the records below end. It fails if ctx ends or the node stops.
+	AwaitOffset(ctx context.Context, end model.Offset) error
 	// Epoch is the leader epoch of the metadata log.
 	Epoch() model.Epoch
 	// Propose calls decide with the latest image, and returns once the resulting records are committed and applied
@@ -126,7 +128,7 @@ func New(o Options) *API {
 	a := &API{opts: o}
 	a.view = nodeView{
 		self: o.Self, clusterID: o.ClusterID, config: o.Config, configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self)),
-		image: o.Metadata.Image, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
+		image: o.Metadata.Image, awaitImage: o.Metadata.AwaitOffset, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
 	}
 	a.opts.Rules.Effective = a.view.configs.In
 	a.opts.Replicas = stallGuard{o.Replicas, &a.leadership}

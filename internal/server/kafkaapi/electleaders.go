@@ -42,6 +42,9 @@ func (h *topicHandler) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.R
 	if err != nil {
 		return electionErrors(c, q, h.responder.codeOf(err, c))
 	}
+	if how == controller.Preferred {
+		h.awaitHandovers(c, parts, errs, q.TimeoutMs)
+	}
 	h.addElectionResults(c, q, r, parts, errs)
 	return r
 }

@@ -398,3 +398,10 @@ func (n *node) replace(change func(*Options)) {
 	n.api.initServices()
 	n.api.initHandlers()
 }
+
+func (n *node) AwaitOffset(ctx context.Context, end model.Offset) error {
+	for ctx.Err() == nil && n.Image().End() < end {
+		time.Sleep(time.Millisecond)
+	}
+	return ctx.Err()
+}

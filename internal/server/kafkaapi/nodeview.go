@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"time"
@@ -20,6 +21,8 @@ type nodeView struct {
 	now       func() time.Time
 	log       *slog.Logger
 	logLimit  *logLimit
+	// awaitImage is [Metadata.AwaitOffset].
+	awaitImage func(context.Context, model.Offset) error
 }
 
 // address returns the address at which this client reaches a broker.

@@ -269,14 +269,14 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 			return err
 		}
 	}
-	o := partition.AppendOptions{AcksAll: p.acks == acksAll}
+	o := partition.AppendOptions{AcksAll: p.acks == acksAll, AcksLeader: p.acks == 1}
 	if batch.IsTransactional() {
 		if o.Guard, err = x.verdicts.of(t.Name, in.Index); err != nil {
 			return err
 		}
 	}
 	size := len(batch)
-	at, err := replica.AppendWith(batch, o, h.now())
+	at, err := h.appendAcrossHandover(c, replica, batch, o)
 	if err != nil {
 		err = leaderFirst(replica, err)
 		if reportsLogStart(code(err)) {
@@ -291,7 +291,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 	traffic := h.stats.topics.of(t.Name)
 	traffic.ProducedBytes.Add(uint64(size))
 	traffic.ProducedRecords.Add(uint64(at.End - at.Base))
-	if p.acks == 0 || p.acks != acksAll && !replica.Config().SyncEach {
+	if p.acks == 0 || p.acks != acksAll && !replica.Config().SyncEach && !at.AwaitsCommit {
 		return nil
 	}
 	switch done, err := replica.Acknowledged(at.End, at.Epoch); {

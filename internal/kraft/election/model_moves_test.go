@@ -1,0 +1,134 @@
+package election
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// This file has the model's planned changes. A move assigns the partition to all nodes but one.
+
+// assigned counts the nodes that have a replica.
+func (t *step) assigned() int {
+	return t.replicas - t.count(func(n *node) bool { return n.roles&isSpare != 0 })
+}
+
+// replicaOrder lists the replicas. A preferred replica or successor comes first. Replicas that are being removed come
+// last, as does a leader that is stepping down.
+func (t *step) replicaOrder(stale bool) []model.NodeID {
+	first, order := t.firstReplica, make([]model.NodeID, 0, maxNodes)
+	if t.kind == prefer || t.kind == handOver {
+		first = t.node
+	}
+	for k := range t.replicas {
+		if i := (k + int(first)) % t.replicas; t.rolesOf(i, stale)&isSpare == 0 {
+			order = append(order, model.NodeID(i))
+		}
+	}
+	last := isRemoving
+	if t.steppingDown {
+		last |= isLeader
+	}
+	slices.SortStableFunc(order, func(a, b model.NodeID) int {
+		return cmp.Compare(t.rolesOf(int(a), stale)&last, t.rolesOf(int(b), stale)&last)
+	})
+	return order
+}
+
+// syncsForMove is Partition.SyncsBeforeAck with durability=os.
+func (t *step) syncsForMove(n *node) bool {
+	own := n.roles
+	if n.isolated {
+		own = n.staleRoles
+	}
+	if t.spares == 0 || t.unsyncedTargets {
+		return false
+	}
+	var leaderHighWatermark int8
+	if n.follows {
+		leaderHighWatermark = t.nodes[max(t.leader(n.isolated), 0)].highWatermark
+	}
+	r := isr.New(0, isr.Settings{}, 0)
+	r.Handle(isr.Assigned{Assignment: isr.Assignment{Leader: model.NoNode, BeingAdded: own&isAdding != 0}, End: model.Offset(n.log.end)})
+	return r.CountsSyncedOnly(model.Offset(leaderHighWatermark))
+}
+
+func (t *step) beginShutdown(i int) {
+	t.used.stepDowns++
+	if t.nodes[i].stopping = true; t.leader(false) == i {
+		t.update(Event{})
+		return
+	}
+	t.update(Event{ISR: t.isrWithout(i)})
+}
+
+// handOver is the AlterPartition request of a leader that is stepping down.
+func (t *step) handOver() {
+	if i := t.leader(false); t.nodes[i].leads && !t.nodes[i].isolated && t.leaderMachine(i, -1).CanStepDown() {
+		t.update(Event{HandedOver: true})
+	}
+}
+
+func (t *step) noteSources(before, after *Partition) {
+	for _, n := range without(before.Replicas, after.Replicas) {
+		if len(before.Adding) > 0 {
+			t.nodes[n].movedEnd = t.committed.end
+		}
+	}
+}
+
+// deleteStray asks the leader about a stray log, and deletes the log if it is redundant.
+func (t *step) deleteStray(n *node) {
+	last := n.log.records[n.log.end-1].epoch
+	s := Stray{HighWatermark: model.Offset(min(n.highWatermark, n.log.end)), End: model.Offset(n.log.end), LastEpoch: model.Epoch(last), Confirmed: model.NoOffset}
+	if i := t.leader(false); i >= 0 && t.nodes[i].leads && !t.nodes[i].isolated {
+		s.Confirmed = model.Offset(t.nodes[i].log.shared(n.log))
+	}
+	if s.Fate(new(t.partition()), model.Epoch(t.epochs.unclean), t.policy()) != Redundant {
+		return
+	}
+	t.checkDeletion(n)
+	n.log, n.highWatermark, n.condition, n.movedEnd = log{}, 0, condition{conflict: -1}, 0
+	n.fitToEnd()
+}
+
+// checkDeletion requires that the committed records of a log are on a replica. Those that a move has copied must
+// survive a power failure of all nodes there.
+func (t *step) checkDeletion(stray *node) {
+	for offset, r := range stray.log.records[:stray.log.end] {
+		holds := func(n *node) bool {
+			return n.roles&isSpare == 0 && int(n.log.shared(stray.log)) > offset && (int(n.synced) > offset || offset >= int(stray.movedEnd))
+		}
+		t.require(t.everCommitted&(1<<r.id) == 0 || t.count(holds) > 0 || t.undetected, copyIsRedundant)
+	}
+}
+
+// checkPlannedElection judges what moves, handovers and DeleteRecords require of a new leader.
+func (t *step) checkPlannedElection(d Decision) {
+	next := &t.nodes[d.Leader]
+	if d.Reason.IsUnclean() {
+		t.deleted = min(t.deleted, next.start)
+	}
+	t.require(next.start >= t.deleted, staysDeleted)
+	if t.assigned() == 1 && next.damaged {
+		t.undetected = true // An only replica continues with what it has, and the metadata does not show the loss.
+	}
+	if next.down != up || t.kind == handOver && t.nodes[t.node].down != up {
+		return
+	}
+	if next.roles&^isLastLeader == isAdding && t.kind != forceElection {
+		// It may lead only in place of a replica that has no more.
+		t.require(t.count(func(n *node) bool {
+			return n != next && n.report.valid && !n.report.missing && n.report.log.shared(next.log) == n.report.log.end
+		}) > 0, targetIsComplete)
+	}
+	if i := t.leader(false); i >= 0 && t.nodes[i].leads && !t.nodes[i].fenced && d.Reason == FirstComplete {
+		acknowledged := t.nodes[i].log.end
+		if t.nodes[i].steppingDown {
+			acknowledged = t.nodes[i].handoverEnd
+		}
+		t.require(next.log.end >= acknowledged, handoverKeeps)
+	}
+}

@@ -1,0 +1,51 @@
+package election
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Reassign starts a reassignment, or changes the target of the one in progress. The old replicas stay until the new ones
+// are in sync. An abandoned target that is still incomplete is dropped at once, because it would otherwise pass for one
+// of the old replicas.
+func (p *Partition) Reassign(to []model.NodeID) {
+	old, kept := without(p.Replicas, p.Adding), without(p.Replicas, filter(p.Adding, p.isBeingCopied))
+	p.Adding, p.Removing = slices.Sorted(slices.Values(without(to, old))), slices.Sorted(slices.Values(without(kept, to)))
+	p.Replicas = slices.Concat(to, p.Removing)
+}
+
+// isBeingCopied reports whether a reassignment is adding a replica that may have only a part of the log.
+func (p *Partition) isBeingCopied(n model.NodeID) bool {
+	return slices.Contains(p.Adding, n) && !p.listsAsEligible(n)
+}
+
+// countsAsReplica reports whether an unclean election may fall back on a replica's log. A partition that enables unclean
+// elections accepts the loss of what a lagging replica lacks, not of all that a move has yet to copy.
+func (u *update) countsAsReplica(n model.NodeID) bool {
+	return !u.isBeingCopied(n) || u.event.Forced || !u.off.allows(ruleTargetIsNotYetReplica)
+}
+
+// completeReassignment ends a reassignment whose remaining replicas can do without the others. It returns the election's
+// decision d, or a new one if it removes the leader.
+func (u *update) completeReassignment(d Decision) Decision {
+	if len(u.Adding)+len(u.Removing) == 0 || !u.mayRemoveReplicas() {
+		return d
+	}
+	replicas := without(u.Replicas, u.Removing)
+	if slices.Contains(u.Removing, u.Leader) {
+		i := slices.IndexFunc(replicas, func(n model.NodeID) bool { return slices.Contains(u.ISR, n) && u.isLive(n) && !u.refusesToLead(n) })
+		if i < 0 {
+			return d
+		}
+		d = Decision{Leader: replicas[i], Reason: FirstComplete}
+	}
+	if len(u.Removing) > 0 {
+		u.Epoch = u.before.Epoch + 1 // A new epoch fences a removed replica that may not know of its removal.
+	}
+	u.Leader, u.Replicas, u.ISR, u.Adding, u.Removing = d.Leader, replicas, without(u.ISR, u.Removing), nil, nil
+	if len(u.ISR) >= u.requiredISR(u.MinISR) {
+		u.ELR, u.Unverified = nil, nil
+	}
+	return d
+}
