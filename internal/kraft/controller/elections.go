@@ -106,12 +106,13 @@ func (r Rules) PreferLeaders(image *metadata.Image) []metadata.Record {
 
 // ElectOffline elects leaders for offline partitions whose topic allows an unclean election. It covers
 // replicas on brokers that do not report their logs; the others are handled by [Rules.ActOnLogReports].
+// It also completes the reassignments that have waited for a repair, whose end changes no metadata.
 func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
 	var records []metadata.Record
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if p.AwaitsElection() && len(records) < maxAlteredPartitions {
+			if (p.AwaitsElection() || len(p.Adding)+len(p.Removing) > 0) && len(records) < maxAlteredPartitions {
 				records = append(records, newPartitionUpdate(image, policies(t), t, int32(i)).build()...)
 			}
 		}

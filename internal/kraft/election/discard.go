@@ -29,13 +29,15 @@ func (u *update) lacksCommitted(l *Report) bool {
 
 // mayRemoveReplicas reports whether a reassignment may remove its old replicas. All new replicas must be in sync, which
 // for them includes being synced to disk. If the replication factor shrinks, all remaining replicas must be in sync, so
-// that the ISR shrinks no more than necessary. An eligible replica stays for as long as the partition needs it to commit.
+// that the ISR shrinks no more than necessary. An eligible replica stays for as long as the partition needs it to commit,
+// or to repair another replica.
 func (u *update) mayRemoveReplicas() bool {
 	isr, replicas, awaited := without(u.ISR, u.Removing), without(u.Replicas, u.Removing), u.Adding
 	if len(u.Adding) < len(u.Removing) {
 		awaited = replicas
 	}
-	isNeeded := len(isr) < min(u.MinISR, len(replicas)) && slices.ContainsFunc(u.Removing, u.listsAsEligible)
+	isWeak := len(isr) < min(u.MinISR, len(replicas)) || slices.ContainsFunc(isr, u.refusesToLead)
+	isNeeded := isWeak && slices.ContainsFunc(u.Removing, u.listsAsEligible)
 	return u.isWritable() && len(without(awaited, isr)) == 0 && !isNeeded
 }
 
@@ -58,7 +60,7 @@ type Stray struct {
 	HighWatermark, End model.Offset
 	// LastEpoch is the leader epoch of the last record, or model.NoEpoch if the log has no records.
 	LastEpoch model.Epoch
-	// Confirmed is the offset up to which the partition's leader has this log's records, or has deleted them by retention
+	// Confirmed is the offset up to which the partition's leader has synced this log's records, or has deleted them by retention
 	// or compaction. The leader must have said so in the partition's current leader epoch. It is model.NoOffset if the
 	// leader has not.
 	Confirmed model.Offset
@@ -80,9 +82,6 @@ const (
 
 // Fate decides whether a stray log of partition p may be deleted. It is the only rule by which a node deletes the log of
 // a partition that still exists. uncleanEpoch is the leader epoch of p's latest unclean election, or 0.
-//
-// What the leader confirms is also synced, whatever the topic's durability, because a replica that is being added counts
-// only its synced records.
 func (s Stray) Fate(p *Partition, uncleanEpoch model.Epoch, policy Policy) Fate {
 	// After clean elections, the records that the leader lacks were never committed. After an unclean one, or if the
 	// metadata is older than the log, any of them may have been.

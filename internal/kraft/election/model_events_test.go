@@ -111,7 +111,7 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 	case repair:
 		possible = isOpen && n.repairing
 	case tick, timeout:
-		possible = i == 0 && s.count(func(n *node) bool { return n.report.valid }) > 0
+		possible = i == 0 && s.count(func(n *node) bool { return n.report.valid || n.roles&isRemoving != 0 }) > 0
 	case produce:
 		possible = isOpen && n.leads && s.used.records < c.records
 	case start:
@@ -272,11 +272,11 @@ func (t *step) update(e Event) {
 		}
 	}
 	after, d := Update(before, e, policy)
+	t.decision, t.elected = d, after.Leader != before.Leader && after.Leader != model.NoNode
 	if len(after.Replicas) < t.assigned() {
 		after.Epoch = before.Epoch + 1
-		t.noteSources(&before, &after)
+		t.checkCompletion(&before, &after)
 	}
-	t.decision, t.elected = d, after.Leader != before.Leader && after.Leader != model.NoNode
 	if after.Epoch != before.Epoch && after.Leader != model.NoNode && !after.IsReadOnly() && d.Reason != StillLeader {
 		t.checkPlannedElection(d)
 		t.checkElection(d)
@@ -426,6 +426,9 @@ func (t *step) learn(i int, was epochs) {
 		InSync: leader >= 0 && n.roles&inISR != 0, ReadOnly: t.isReadOnly(false), ComparesLogs: t.comparesLogs(), OnlyReplica: t.assigned() == 1,
 		Replaced: n.lost && IsReplaced(new(t.partition()), model.NodeID(i), t.fsync), // It matters only after a loss, and is slow.
 	}, n.leads)
+	if t.assigned() == 1 && n.damaged {
+		t.undetected = true // An only replica continues with what it has, and the metadata does not show the loss.
+	}
 	r.Assigned(a, false)
 	n.store(&r)
 	if was.leader != t.epochs.leader {

@@ -71,11 +71,10 @@ func (t *step) handOver() {
 	}
 }
 
-func (t *step) noteSources(before, after *Partition) {
-	for _, n := range without(before.Replicas, after.Replicas) {
-		if len(before.Adding) > 0 {
-			t.nodes[n].movedEnd = t.committed.end
-		}
+// checkCompletion requires that a move has synced the committed records on its target before it removes the source.
+func (t *step) checkCompletion(before, after *Partition) {
+	for _, i := range filter(before.Adding, in(after.Replicas)) {
+		t.require(t.nodes[i].synced >= t.committed.end || t.nodes[i].damaged || t.undetected || t.decision.Reason.IsUnclean(), targetIsSynced)
 	}
 }
 
@@ -84,22 +83,22 @@ func (t *step) deleteStray(n *node) {
 	last := n.log.records[n.log.end-1].epoch
 	s := Stray{HighWatermark: model.Offset(min(n.highWatermark, n.log.end)), End: model.Offset(n.log.end), LastEpoch: model.Epoch(last), Confirmed: model.NoOffset}
 	if i := t.leader(false); i >= 0 && t.nodes[i].leads && !t.nodes[i].isolated {
-		s.Confirmed = model.Offset(t.nodes[i].log.shared(n.log))
+		shared := t.nodes[i].log.shared(n.log)
+		s.Confirmed, t.nodes[i].synced = model.Offset(shared), max(t.nodes[i].synced, shared) // As in Partition.ConfirmDurable.
 	}
 	if s.Fate(new(t.partition()), model.Epoch(t.epochs.unclean), t.policy()) != Redundant {
 		return
 	}
 	t.checkDeletion(n)
-	n.log, n.highWatermark, n.condition, n.movedEnd = log{}, 0, condition{conflict: -1}, 0
+	n.log, n.highWatermark, n.condition = log{}, 0, condition{conflict: -1}
 	n.fitToEnd()
 }
 
-// checkDeletion requires that the committed records of a log are on a replica. Those that a move has copied must
-// survive a power failure of all nodes there.
+// checkDeletion requires that the committed records of a log would survive a power failure of all nodes without it.
 func (t *step) checkDeletion(stray *node) {
 	for offset, r := range stray.log.records[:stray.log.end] {
 		holds := func(n *node) bool {
-			return n.roles&isSpare == 0 && int(n.log.shared(stray.log)) > offset && (int(n.synced) > offset || offset >= int(stray.movedEnd))
+			return n.roles&isSpare == 0 && int(n.log.shared(stray.log)) > offset && int(n.synced) > offset
 		}
 		t.require(t.everCommitted&(1<<r.id) == 0 || t.count(holds) > 0 || t.undetected, copyIsRedundant)
 	}
@@ -112,13 +111,10 @@ func (t *step) checkPlannedElection(d Decision) {
 		t.deleted = min(t.deleted, next.start)
 	}
 	t.require(next.start >= t.deleted, staysDeleted)
-	if t.assigned() == 1 && next.damaged {
-		t.undetected = true // An only replica continues with what it has, and the metadata does not show the loss.
-	}
 	if next.down != up || t.kind == handOver && t.nodes[t.node].down != up {
 		return
 	}
-	if next.roles&^isLastLeader == isAdding && t.kind != forceElection {
+	if next.roles&^isLastLeader == isAdding && t.kind != forceElection && t.kind != expandISR {
 		// It may lead only in place of a replica that has no more.
 		t.require(t.count(func(n *node) bool {
 			return n != next && n.report.valid && !n.report.missing && n.report.log.shared(next.log) == n.report.log.end

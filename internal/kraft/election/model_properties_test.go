@@ -18,6 +18,7 @@ const (
 	syncedSurvives   = "fsync survives: without a disk fault, an automatic election drops a synced record"
 	copyIsRedundant  = "redundant copy: a node deletes a committed record that no replica has synced"
 	targetIsComplete = "complete target: an automatic election falls back on the incomplete target of a move"
+	targetIsSynced   = "synced target: a move ends before its target has synced the committed records"
 	handoverKeeps    = "handover: a planned change of leader loses a record that was acknowledged with acks=1"
 	staysDeleted     = "deleted stays deleted: a clean election brings back deleted records"
 

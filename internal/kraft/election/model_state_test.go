@@ -168,8 +168,6 @@ type node struct {
 	hasLostPower, damaged bool
 	// tampered is set if the log has lost records although only its process died, and it has neither led nor followed since.
 	tampered bool
-	// movedEnd is the end of the committed records at the time when a move replaced this replica.
-	movedEnd int8
 }
 
 // epochs are a partition's leader epoch and that of its last unclean election.
@@ -309,7 +307,7 @@ func (s *state) describe(c *setup) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "leader %v, ISR %v, ELR %v, unverified %v; committed %d;", s.having(isLeader, false), s.having(inISR, false),
 		s.having(inELR, false), s.having(isUnverified, false), s.committed.end)
-	if c.moves > 0 {
+	if c.spares > 0 {
 		fmt.Fprintf(&b, " adding %v, removing %v, spare %v;", s.having(isAdding, false), s.having(isRemoving, false), s.having(isSpare, false))
 	}
 	for i, n := range s.nodes[:c.replicas] {

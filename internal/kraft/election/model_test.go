@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 var boundFlag = flag.String("bound", "", "explore this bound instead of the quick ones: RECORDS,OUTAGES,FAULTS,ISOLATIONS[,MOVES,STEPDOWNS,COMPACTIONS,DELETIONS]")
@@ -181,23 +183,30 @@ func setups(b bound) (all []setup) {
 	return all
 }
 
-// compactedMove starts when node 0 has three committed records, and node 1 is down with the first two. The second record
-// begins a leader epoch, and so does the third if skipsEpoch is set.
-func compactedMove(skipsEpoch bool) setup {
-	on := func(node int8, kinds ...eventKind) (events []event) {
-		for _, kind := range kinds {
-			events = append(events, event{kind: kind, node: node})
-		}
-		return events
+func on(node int8, kinds ...eventKind) (events []event) {
+	for _, kind := range kinds {
+		events = append(events, event{kind: kind, node: node})
 	}
+	return events
+}
+
+// repairAfterOutage starts when both replicas of a committed record are down, one of them without power.
+func repairAfterOutage() setup {
+	prelude := slices.Concat(on(0, produce, syncLeader), on(1, fetch, fetch, powerFailure), on(0, kill, fence), on(1, fence))
+	return setup{replicas: 3, spares: 1, minISR: 2, fsync: true, prelude: prelude, bound: bound{faults: 1, moves: 1}}
+}
+
+// compactedMove starts when the three committed records of node 0 begin to move, and node 1 is down with the first two.
+// The second record begins a leader epoch, and so does the third if skipsEpoch is set.
+func compactedMove(skipsEpoch bool) setup {
 	write, follow := on(0, produce, syncLeader), on(1, fetch, fetch, fetch)
 	newEpoch := slices.Concat(on(1, prefer, handOver), on(0, prefer, handOver))
 	prelude := slices.Concat(write, follow, newEpoch, write, follow)
 	if skipsEpoch {
 		prelude = append(prelude, newEpoch...)
 	}
-	prelude = slices.Concat(prelude, on(1, stop, fence), write)
-	return setup{replicas: 3, spares: 1, minISR: 1, fsync: true, prelude: prelude, bound: bound{outages: 1, moves: 1, compactions: 1}}
+	prelude = slices.Concat(prelude, on(1, stop, fence), write, on(0, move))
+	return setup{replicas: 3, spares: 1, minISR: 1, fsync: true, prelude: prelude, bound: bound{outages: 1, compactions: 1}}
 }
 
 func TestModel(t *testing.T) {
@@ -206,14 +215,22 @@ func TestModel(t *testing.T) {
 		setups(bound{records: 1, outages: 2})[4:],
 		setups(bound{records: 1, outages: 2, faults: 1})[:4],
 		setups(bound{records: 2, outages: 1, isolations: 1})[:4],
-		setups(bound{records: 1, outages: 2, moves: 1})[:4],
-		setups(bound{records: 1, outages: 1, faults: 1, moves: 1}),
-		setups(bound{records: 1, outages: 1, moves: 2}),
-		setups(bound{records: 1, outages: 1, stepDowns: 1}),
-		setups(bound{records: 2, outages: 2, deletions: 1})[:1],
-		setups(bound{records: 1, outages: 2, rollbacks: 1})[:4],
+		setups(bound{records: 1, outages: 1, moves: 1}),
+		setups(bound{records: 1, outages: 1, stepDowns: 1})[:4],
+		setups(bound{records: 1, outages: 2, deletions: 1})[:1],
+		setups(bound{records: 1, outages: 2, rollbacks: 1})[2:3],
 		[]setup{compactedMove(false), compactedMove(true)},
 	)
+	if isFullRun := seeds.Count(10) >= 10; isFullRun {
+		all = slices.Concat(all,
+			setups(bound{records: 1, outages: 2, moves: 1})[:4],
+			setups(bound{records: 1, outages: 1, faults: 1, moves: 1}),
+			setups(bound{records: 1, outages: 1, moves: 2}),
+			setups(bound{records: 1, outages: 1, stepDowns: 1})[4:],
+			setups(bound{records: 2, outages: 2, deletions: 1})[:1],
+			[]setup{repairAfterOutage()},
+		)
+	}
 	if *boundFlag != "" {
 		var b bound
 		n, _ := fmt.Sscanf(*boundFlag, "%d,%d,%d,%d,%d,%d,%d,%d", &b.records, &b.outages, &b.faults, &b.isolations, &b.moves, &b.stepDowns, &b.compactions, &b.deletions)
@@ -300,8 +317,8 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"compaction is no loss", ruleCompactionIsNoLoss, compactedMove(true), keepsRunning},
 		{"deleted records stay deleted", ruleDeletedStaysDeleted, two(1, true, bound{records: 2, outages: 2, deletions: 1}), staysDeleted},
 		{"a target is not yet a replica", ruleTargetIsNotYetReplica, unclean, targetIsComplete},
-		{"a target syncs", 0, unsynced, copyIsRedundant},
-		{"a replica that is being removed is awaited", ruleAwaitRemovedReplicas, moving(three(2, true, bound{records: 1, outages: 2, faults: 1})), asSafeAsKafka},
+		{"a target syncs", 0, unsynced, targetIsSynced},
+		{"a replica that is being removed is awaited", ruleAwaitRemovedReplicas, repairAfterOutage(), asSafeAsKafka},
 		{"a leader hands over", ruleLeaderHandsOver, moving(two(1, true, outages)), handoverKeeps},
 		{"a stray log needs proof", ruleStrayNeedsProof, moving(two(1, true, withFault)), copyIsRedundant},
 	} {

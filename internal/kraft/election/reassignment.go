@@ -34,7 +34,7 @@ func (u *update) completeReassignment(d Decision) Decision {
 	}
 	replicas := without(u.Replicas, u.Removing)
 	if slices.Contains(u.Removing, u.Leader) {
-		i := slices.IndexFunc(replicas, func(n model.NodeID) bool { return slices.Contains(u.ISR, n) && u.isLive(n) && !u.refusesToLead(n) })
+		i := slices.IndexFunc(replicas, func(n model.NodeID) bool { return slices.Contains(u.ISR, n) && u.isLive(n) })
 		if i < 0 {
 			return d
 		}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"time"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -30,4 +31,25 @@ func (p *Partition) updateSyncsForMoveLocked(leaderHighWatermark model.Offset) (
 	syncs := p.mu.replica.CountsSyncedOnly(leaderHighWatermark)
 	p.syncsForMove.Store(syncs)
 	return syncs && p.Log().SyncedEnd() < p.Log().End() && p.markDirtyLocked()
+}
+
+// ErrNotDurable says that a leader cannot vouch for its records yet, because they are being synced or repaired.
+var ErrNotDurable = errors.New("partition: the records are not synced and intact yet")
+
+// ConfirmDurable returns nil if this replica's records below end are intact and would survive a power failure, so that
+// another copy of them may be deleted. Otherwise it returns ErrNotDurable, and starts a sync if one is needed.
+func (p *Partition) ConfirmDurable(end model.Offset) error {
+	p.mu.Lock()
+	log, disk := p.Log(), p.Disk()
+	isSynced := log.SyncedEnd() >= end
+	needsSync := !isSynced && !p.mu.dirty
+	p.mu.dirty = p.mu.dirty || needsSync
+	p.mu.Unlock()
+	if needsSync {
+		disk.NeedsSync(p)
+	}
+	if !isSynced || len(log.Damaged()) > 0 {
+		return ErrNotDurable
+	}
+	return nil
 }

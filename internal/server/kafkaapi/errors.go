@@ -33,6 +33,7 @@ func sentinels() []sentinel {
 		{partition.ErrFencedEpoch, wire.FencedLeaderEpoch},
 		{partition.ErrUnknownEpoch, wire.UnknownLeaderEpoch},
 		{partition.ErrNotReplica, wire.UnknownLeaderEpoch},
+		{partition.ErrNotDurable, wire.OffsetNotAvailable},
 		{partition.ErrOutOfRange, wire.OffsetOutOfRange},
 		{partition.ErrMovedToRemote, wire.OffsetMovedToTieredStorage},
 		{partition.ErrRemote, wire.KafkaStorageError},

@@ -1,6 +1,8 @@
 package kafkaapi
 
 import (
+	"slices"
+
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -13,7 +15,10 @@ import (
 func (h *partitionHandler) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequest) wire.Response {
 	r := wire.NewOffsetForLeaderEpochResponse()
 	image := h.image()
-	copies := h.auth.actsForCluster(c)
+	copies, broker := h.auth.actsForCluster(c), model.NoNode
+	if id := model.NodeID(q.ReplicaID); copies && image.Broker(id) != nil {
+		broker = id
+	}
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		x := wire.Extend(&r.Topics)
@@ -27,7 +32,7 @@ func (h *partitionHandler) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeader
 			var end partition.EpochEnd
 			var err error = wire.TopicAuthorizationFailed
 			if !denied {
-				end, err = h.epochEnd(topic, in)
+				end, err = h.epochEnd(topic, in, broker)
 			}
 			if err != nil {
 				y.ErrorCode = h.responder.codeOf(err, c)
@@ -39,10 +44,16 @@ func (h *partitionHandler) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeader
 	return r
 }
 
-func (h *partitionHandler) epochEnd(topic *metadata.Topic, in *wire.OffsetForLeaderEpochRequestOffsetForLeaderPartition) (partition.EpochEnd, error) {
+// epochEnd responds for one partition. broker is the sender, or model.NoNode for a client. A broker without a replica
+// asks in order to delete its stray log, so it gets an offset only once the records are durable here.
+func (h *partitionHandler) epochEnd(topic *metadata.Topic, in *wire.OffsetForLeaderEpochRequestOffsetForLeaderPartition, broker model.NodeID) (partition.EpochEnd, error) {
 	replica, err := h.replicas.replicaOf(topic, in.Partition)
 	if err != nil {
 		return partition.EpochEnd{}, err
 	}
-	return replica.EpochEnd(model.Epoch(in.CurrentLeaderEpoch), model.Epoch(in.LeaderEpoch))
+	end, err := replica.EpochEnd(model.Epoch(in.CurrentLeaderEpoch), model.Epoch(in.LeaderEpoch))
+	if err == nil && broker != model.NoNode && !slices.Contains(topic.Partitions[in.Partition].Replicas, broker) {
+		err = replica.ConfirmDurable(end.End)
+	}
+	return end, err
 }

@@ -1,0 +1,113 @@
+package simulation
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// produceAcksOne sends one record with acks=1 to a node's replica of the first partition, without retries.
+func (w *writer) produceAcksOne(t *testing.T, to *node) wire.ProduceResponsePartitionProduceResponse {
+	t.Helper()
+	b := record.NewBuilder(record.BuilderOptions{})
+	must(t, b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("v")}))
+	_, batch, err := b.Build(nil)
+	must(t, err)
+	q := wire.NewProduceRequest()
+	q.Acks, q.TimeoutMs = 1, 3000
+	q.TopicData = []wire.ProduceRequestTopicProduceData{{TopicID: w.id, PartitionData: []wire.ProduceRequestPartitionProduceData{{Records: batch}}}}
+	r, err := peers.As[*wire.ProduceResponse](w.request(to.address(), q))
+	must(t, err)
+	return r.Responses[0].PartitionResponses[0]
+}
+
+// withLaggingSuccessor runs f when the leader of the first partition has acknowledged two records that its preferred
+// replica cannot fetch. Neither of those nodes is the controller. catchUp lets the replica fetch again.
+func withLaggingSuccessor(t *testing.T, f func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func())) {
+	withNodes(t, []string{"cluster.balancer=off", "auto.leader.rebalance.enable=false"}, func(c *Cluster, w *writer) {
+		controller, err := c.controller(w)
+		must(t, err)
+		others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == controller })
+		leader, successor := others[0], others[1]
+		administer := func(q wire.Request) (err error) {
+			r, err := w.request(controller.address(), q)
+			if err == nil {
+				r.EachError(func(e wire.ErrorCode) {
+					if e != wire.None && e != wire.ElectionNotNeeded {
+						err = e
+					}
+				})
+			}
+			return err
+		}
+		assign := func(nodes ...*node) error {
+			q := wire.NewAlterPartitionReassignmentsRequest()
+			wire.Extend(&q.Topics).Name = w.topic
+			p := wire.Extend(&q.Topics[0].Partitions)
+			for _, n := range nodes {
+				p.Replicas = append(p.Replicas, int32(slices.Index(c.nodes, n)+1))
+			}
+			return administer(q)
+		}
+		elect := func() error {
+			q := wire.NewElectLeadersRequest()
+			q.TopicPartitions = []wire.ElectLeadersRequestTopicPartitions{{Topic: w.topic, Partitions: []int32{0}}}
+			return administer(q)
+		}
+		must(t, assign(leader, successor, controller), elect(), assign(successor, controller, leader))
+		time.Sleep(time.Second)
+		lagging := link{successor.name, leader.name}
+		c.net.cut(lagging)
+		defer c.net.heal(lagging)
+		time.Sleep(time.Second) // The fetch that waits at the leader ends.
+		must(t, errorOf(w.produceAcksOne(t, leader).ErrorCode), errorOf(w.produceAcksOne(t, leader).ErrorCode))
+		changes := map[string]func() error{"election": elect, "move": func() error { return assign(successor, controller) }, "shutdown": leader.stop}
+		f(w, leader, successor, changes, func() { c.net.heal(lagging) })
+	})
+}
+
+func TestPlannedLeaderChangeKeepsAcksOneRecords(t *testing.T) {
+	for _, change := range []string{"election", "move", "shutdown"} {
+		withLaggingSuccessor(t, func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func()) {
+			done := make(chan error, 1)
+			go func() { done <- changes[change]() }()
+			time.Sleep(300 * time.Millisecond)
+			time.AfterFunc(200*time.Millisecond, catchUp)
+			if r := w.produceAcksOne(t, leader); wire.ErrorCode(r.ErrorCode) != wire.NotLeaderOrFollower {
+				t.Errorf("%s: a batch during the handover got %+v", change, r)
+			}
+			must(t, <-done)
+			time.Sleep(time.Second)
+			if r := w.produceAcksOne(t, successor); r.ErrorCode != 0 || r.BaseOffset != 2 {
+				t.Errorf("%s: the successor must have the two acknowledged records and no other, but responds with %+v", change, r)
+			}
+		})
+	}
+}
+
+func TestSlowHandoverAcknowledgesOnlyCommittedRecords(t *testing.T) {
+	withLaggingSuccessor(t, func(w *writer, leader, _ *node, changes map[string]func() error, _ func()) {
+		must(t, changes["move"]())
+		time.Sleep(2 * time.Second)
+		if r := w.produceAcksOne(t, leader); wire.ErrorCode(r.ErrorCode) != wire.RequestTimedOut {
+			t.Errorf("while the successor lags, a batch got %+v", r)
+		}
+		time.Sleep(40 * time.Second)
+		if r := w.produceAcksOne(t, leader); r.ErrorCode != 0 {
+			t.Errorf("after the successor has left the ISR, a batch got %+v", r)
+		}
+	})
+}
+
+func TestShutdownDoesNotWaitForHungSuccessor(t *testing.T) {
+	withLaggingSuccessor(t, func(w *writer, _, successor *node, changes map[string]func() error, _ func()) {
+		done := make(chan error, 1)
+		go func() { done <- changes["shutdown"]() }()
+		time.Sleep(7 * time.Second)
+		must(t, errorOf(w.produceAcksOne(t, successor).ErrorCode), <-done)
+	})
+}
