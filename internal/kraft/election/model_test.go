@@ -287,7 +287,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		c.spares, c.moves = 1, 1
 		return c
 	}
-	trusting, unsynced, unclean := two(2, true, bound{records: 2, outages: 2, rollbacks: 1}), moving(two(1, false, outages)), moving(two(1, true, outages))
+	trusting, unsynced, unclean := two(2, true, bound{records: 1, outages: 2, rollbacks: 1}), moving(two(1, false, outages)), moving(two(1, true, outages))
 	trusting.trustsSnapshots, unsynced.unsyncedTargets, unclean.unclean = true, true, true
 	var covered rules
 	for _, tc := range []struct {
@@ -319,18 +319,19 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"a target is not yet a replica", ruleTargetIsNotYetReplica, unclean, targetIsComplete},
 		{"a target syncs", 0, unsynced, targetIsSynced},
 		{"a replica that is being removed is awaited", ruleAwaitRemovedReplicas, repairAfterOutage(), asSafeAsKafka},
-		{"a leader hands over", ruleLeaderHandsOver, moving(two(1, true, outages)), handoverKeeps},
-		{"a stray log needs proof", ruleStrayNeedsProof, moving(two(1, true, withFault)), copyIsRedundant},
+		{"a leader hands over", ruleLeaderHandsOver, moving(three(1, true, bound{records: 1})), handoverKeeps},
+		{"a stray log needs proof", ruleStrayNeedsProof, moving(two(1, true, bound{records: 1, outages: 1, faults: 1})), copyIsRedundant},
 	} {
 		covered |= tc.off
 		tc.setup.off = tc.off
-		switch found := newExplorer(tc.setup).explore(); {
+		x := newExplorer(tc.setup)
+		switch found := x.explore(); {
 		case found == nil:
 			t.Errorf("%s: no property fails without the rule", tc.name)
 		case found.property != tc.property:
 			t.Errorf("%s: want a violation of %q, got %s", tc.name, tc.property, found.trace(tc.setup))
 		default:
-			t.Logf("without the rule that %s, with %s", tc.name, found.trace(tc.setup))
+			t.Logf("without the rule that %s, after %d states with %s", tc.name, len(x.origins), found.trace(tc.setup))
 		}
 	}
 	if covered != allRules {
