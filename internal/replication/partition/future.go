@@ -235,7 +235,11 @@ func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, renam
 		return err
 	}
 	f.log = log
-	return nil
+	// Opening drops the transaction index entries above the recovery point, and only a replay restores them.
+	if err = f.replayProducers(); err != nil {
+		log.Close()
+	}
+	return err
 }
 
 // Promote replaces the partition's log with the future replica, if the future replica is at most atMost bytes

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -147,4 +148,31 @@ func TestFutureReplicaOvertakenByRetention(t *testing.T) {
 	}
 	all.Wait()
 	f.Close()
+}
+
+func TestFutureKeepsAbortsAboveItsRecoveryPoint(t *testing.T) {
+	mem := vfs.NewMem()
+	p := open(t, mem, topicConfig(t, "durability", "os"))
+	producer := record.Producer{ID: 1}
+	g, verifyErr := p.VerifyTransaction(producer, false, now)
+	_, appendErr := p.AppendWith(batch(t, record.BuilderOptions{Producer: &producer, Transactional: true}, "a"), AppendOptions{Guard: g}, now)
+	f := openTestFuture(t, mem, p)
+	_, copyErr := f.Copy(1000)
+	recoveryPoint, err := f.Checkpoint()
+	if err = errors.Join(verifyErr, appendErr, copyErr, err); err != nil {
+		t.Fatal(err)
+	}
+	endTransaction(t, p, Marker{ProducerID: 1})
+	_, err = f.Copy(1000)
+	if err = errors.Join(err, f.Reopen("/other/x-0", recoveryPoint, func() error { return nil })); err != nil {
+		t.Fatal(err)
+	}
+	left, err := f.Promote(1000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer left.Close()
+	if aborted, err := p.Aborted(0, 2); len(aborted) != 1 || err != nil {
+		t.Errorf("aborted transactions after the move: %v, %v", aborted, err)
+	}
 }
