@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -132,10 +130,10 @@ type configs struct {
 // Image is one state of the cluster.
 type Image struct {
 	end            model.Offset
-	byName         *btree.BTreeG[*Topic]
-	byID           *btree.BTreeG[*Topic]
-	configs        *btree.BTreeG[*configs]
-	quotas         *btree.BTreeG[*Quota]
+	byName         tree[*Topic]
+	byID           tree[*Topic]
+	configs        tree[*configs]
+	quotas         tree[*Quota]
 	brokers        map[model.NodeID]*Broker
 	features       map[string]int16
 	nextPID        model.ProducerID
@@ -146,14 +144,6 @@ type Image struct {
 	otherRecords []Record
 	// controllers holds the dedicated Barnabas controllers. Their records are in otherRecords.
 	controllers map[model.NodeID]*Broker
-}
-
-// btreeDegree is the B-tree degree. It keeps cloning a large image cheap.
-const btreeDegree = 16
-
-// newTree returns a B-tree without locks, which readers do not need because a published image is never modified.
-func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(less, btree.Options{Degree: btreeDegree, NoLocks: true})
 }
 
 func lessName(a, b *Topic) bool { return a.Name < b.Name }
@@ -254,6 +244,6 @@ func (i *Image) NextProducerID() model.ProducerID { return i.nextPID }
 // it.
 func (i *Image) clone() *Image {
 	c := *i
-	c.byName, c.byID, c.configs, c.quotas = i.byName.Copy(), i.byID.Copy(), i.configs.Copy(), i.quotas.Copy()
+	c.byName, c.byID, c.configs, c.quotas = cloneTree(i.byName), cloneTree(i.byID), cloneTree(i.configs), cloneTree(i.quotas)
 	return &c
 }

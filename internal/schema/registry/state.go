@@ -44,22 +44,22 @@ func (v *Version) WithQualifiedReferences() *Version {
 
 // State is the content of _schemas. Its trees are copy-on-write, so a snapshot is cheap and needs no lock.
 type State struct {
-	bySubject, byID, byGUID *btree.BTreeG[*Version]
+	bySubject, byID, byGUID versionTree
 	// configs and modes are keyed by subject, by context, or by "" for the whole registry.
-	configs    *btree.Map[string, ScopeConfig]
-	modes      *btree.Map[string, string]
-	highestIDs *btree.Map[string, int32]  // Keyed by context.
-	retiredIDs *btree.Map[string, string] // The fingerprints of permanently deleted schemas, keyed by retiredIDSubject.
+	configs    sortedMap[ScopeConfig]
+	modes      sortedMap[string]
+	highestIDs sortedMap[int32]  // Keyed by context.
+	retiredIDs sortedMap[string] // The fingerprints of permanently deleted schemas, keyed by retiredIDSubject.
 	// spellings maps a record key, as this registry encodes it, to the equivalent keys that other registries have
 	// written.
-	spellings *btree.Map[string, []string]
+	spellings sortedMap[[]string]
 
 	epoch       model.Epoch // The leader epoch at the last read.
 	hasWholeLog bool        // The leader had no uncommitted records at the last read.
 }
 
 func newState() *State {
-	tree := func(first func(a, b *Version) int) *btree.BTreeG[*Version] {
+	tree := func(first func(a, b *Version) int) versionTree {
 		return btree.NewBTreeGOptions(func(a, b *Version) bool {
 			return cmp.Or(first(a, b), strings.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version)) < 0
 		}, btree.Options{NoLocks: true})
@@ -75,8 +75,8 @@ func newState() *State {
 
 func (s *State) snapshot() *State {
 	return &State{
-		s.bySubject.Copy(), s.byID.Copy(), s.byGUID.Copy(), s.configs.Copy(), s.modes.Copy(), s.highestIDs.Copy(), s.retiredIDs.Copy(),
-		s.spellings.Copy(), s.epoch, s.hasWholeLog,
+		cloneTree(s.bySubject), cloneTree(s.byID), cloneTree(s.byGUID), cloneMap(s.configs), cloneMap(s.modes),
+		cloneMap(s.highestIDs), cloneMap(s.retiredIDs), cloneMap(s.spellings), s.epoch, s.hasWholeLog,
 	}
 }
 
@@ -105,7 +105,7 @@ func (s *State) HighestID(context string) int32 {
 	return id
 }
 
-func collect(tree *btree.BTreeG[*Version], from *Version, while func(*Version) bool) (found []*Version) {
+func collect(tree versionTree, from *Version, while func(*Version) bool) (found []*Version) {
 	tree.Ascend(from, func(v *Version) bool {
 		if !while(v) {
 			return false
