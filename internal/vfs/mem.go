@@ -48,7 +48,7 @@ type node struct {
 	// evicted are the pages that are not cached. writes counts the modifications.
 	evicted map[int64]bool
 	writes  int64
-	// blank means that the file was preallocated and never written. data and synced then point into the shared zeros
+	// blank means that the file was preallocated and has only zeros. data and synced then point into the shared zeros
 	// buffer, so creating, syncing and cloning a large reserve file copies nothing.
 	blank bool
 

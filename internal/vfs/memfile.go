@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"io/fs"
@@ -59,9 +60,13 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		}
 	}
 	if n > 0 {
-		f.node.unshare()
+		if f.node.blank && !bytes.HasPrefix(zeros(), p) {
+			f.node.unshare()
+		}
 		f.mem.resizeLocked(f.node, max(len(f.node.data), int(off)+n))
-		copy(f.node.data[off:], p[:n])
+		if !f.node.blank {
+			copy(f.node.data[off:], p[:n])
+		}
 		f.node.touch(int(off), int(off)+n)
 		f.node.cache(off, int64(n))
 		f.countWriteLocked()
