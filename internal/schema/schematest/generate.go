@@ -1,4 +1,5 @@
-// Package schematest generates pairs of similar schemas, for tests of the compatibility rules.
+// Package schematest generates pairs of similar schemas, for tests of the compatibility rules, and samples
+// with known bytes, for tests of encoders and decoders.
 package schematest
 
 import (
@@ -216,4 +217,35 @@ func (g *generator) json(place string, depth int) string {
 		}
 	}
 	return "{" + join(keywords) + "}"
+}
+
+// JSONObjectPair returns two valid JSON Schemas of draft 2020-12, which spread the properties a, b and c over subschemas.
+func JSONObjectPair(seed uint64) (reader, writer string) {
+	return pair(seed, func(g *generator) string { return g.jsonObject("t", 1) })
+}
+
+func (g *generator) jsonObject(place string, depth int) string {
+	scalar := func(step string) string { return g.one(place+step+"type", `{"type":"string"}`, `{"type":"integer"}`) }
+	var properties []string
+	for _, name := range g.some(place, `"a"`, `"b"`, `"c"`) {
+		properties = append(properties, name+":"+scalar(name))
+	}
+	keywords := []string{
+		g.one(place+"type", "", `"type":"object"`),
+		g.one(place+"properties", "", `"properties":{`+join(properties)+`}`),
+		g.one(place+"others", "", "", `"additionalProperties":false`, `"additionalProperties":`+scalar("others"), `"patternProperties":{"^a":`+scalar("pattern")+`}`),
+	}
+	if depth > 0 {
+		parts := g.one(place+"parts", `"oneOf":[%s,%s]`, `"anyOf":[%s,%s]`, `"allOf":[%s,%s]`, `"if":{"required":["a"]},"then":%s,"else":%s`, `"dependentSchemas":{"a":%s,"b":%s}`)
+		keywords = append(keywords, fmt.Sprintf(parts, g.jsonObject(place+"x", depth-1), g.jsonObject(place+"y", depth-1)))
+	}
+	return "{" + join(keywords) + "}"
+}
+
+// AvroDefaultPair returns two Avro schemas. The reader adds a field, whose default need not be valid.
+func AvroDefaultPair(seed uint64) (reader, writer string) {
+	g := &generator{seed: seed}
+	value := g.one("default", "null", "true", "1", "1.5", "3000000000", `"A"`, `"none"`, `"€"`, "[]", "[1]", "{}", `{"a":1}`)
+	const record = `{"type":"record","name":"R","fields":[%s]}`
+	return fmt.Sprintf(record, `{"name":"added","type":`+g.avro("t", g.avroKind("t", 1), 1)+`,"default":`+value+`}`), fmt.Sprintf(record, "")
 }
