@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
+	"strconv"
 
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
@@ -21,7 +22,7 @@ const (
 
 // Incompatibilities returns the reasons why reader may reject a value that writer accepts. It also reports anything
 // that it cannot prove to be compatible. If lenient is set, it assumes that values have only the properties that
-// writer declares.
+// writer describes.
 func Incompatibilities(reader, writer *Schema, lenient bool) []string {
 	c := &comparison{lenient: lenient, numbers: map[*node]uint64{}, results: map[string][]problem{}}
 	problems := c.child("", reader.root, valuesOf(writer.root))
@@ -106,8 +107,8 @@ func (c *comparison) child(step string, r *node, w valueSet) []problem {
 }
 
 func (c *comparison) key(r *node, w valueSet) string {
-	key := []byte{byte(w.types)}
-	for _, n := range append([]*node{r}, w.nodes...) {
+	key := strconv.AppendBool([]byte{byte(w.types)}, c.lenient)
+	for _, n := range slices.Concat([]*node{r}, w.nodes, []*node{nil}, w.possible) {
 		if c.numbers[n] == 0 {
 			c.numbers[n] = uint64(len(c.numbers) + 1)
 		}
@@ -117,7 +118,12 @@ func (c *comparison) key(r *node, w valueSet) string {
 }
 
 // includes reports whether a accepts everything that b does.
-func (c *comparison) includes(a, b *node) bool { return len(c.child("", a, valuesOf(b))) == 0 }
+func (c *comparison) includes(a, b *node) bool {
+	if b == nil { // Another of the writer's subschemas may describe the value.
+		defer c.suspendLeniency()()
+	}
+	return len(c.child("", a, valuesOf(b))) == 0
+}
 
 // covers returns the reasons why r may reject a value in w.
 func (c *comparison) covers(r *node, w valueSet) (problems []problem) {
@@ -210,7 +216,7 @@ func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
 			continue
 		}
 		j := slices.IndexFunc(alternatives.branches, func(other *node) bool {
-			return alternatives.exclusive && other != branch && !c.excludes(other, w) && !requiresUndeclared(other, w)
+			return alternatives.exclusive && other != branch && !requiresUndeclared(other, w) && !c.excludes(other, w)
 		})
 		if j < 0 {
 			return nil
@@ -232,7 +238,14 @@ func requiresUndeclared(n *node, w valueSet) bool {
 
 // excludes reports whether n is certain to reject every value in w.
 func (c *comparison) excludes(n *node, w valueSet) bool {
-	return c.isEmpty(w.and(n), 0) || slices.ContainsFunc(w.excluded, func(excluded *node) bool { return c.includes(excluded, n) })
+	both := w.and(n)
+	if c.isEmpty(both, 0) || slices.ContainsFunc(w.excluded, func(excluded *node) bool { return c.strictlyIncludes(excluded, n) }) {
+		return true
+	}
+	// Two closed objects may share only values, such as {}, that also match another alternative of the writer's oneOf.
+	defer c.suspendLeniency()()
+	both.excluded = nil
+	return slices.ContainsFunc(w.excluded, func(excluded *node) bool { return len(c.covers(excluded, both)) == 0 })
 }
 
 // isEmpty reports whether types, enums, bounds or required properties show that the set has no values.

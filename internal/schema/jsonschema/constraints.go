@@ -16,6 +16,9 @@ func (c *comparison) ownKeywords(r *node, w valueSet) (problems []problem) {
 		}
 		return problemf("TYPE_NARROWED", "the writer allows %v, and the reader only %v", w.types.names(), r.types.names())
 	}
+	if slices.ContainsFunc(c.describing(w), listsContainers) {
+		defer c.suspendLeniency()()
+	}
 	problems = compareEnums(r, w)
 	limits := w.limits()
 	if w.types&numberTypes != 0 {
@@ -41,9 +44,14 @@ func (c *comparison) ownKeywords(r *node, w valueSet) (problems []problem) {
 
 func (c *comparison) conditionHolds(r *node, w valueSet) bool {
 	return w.has(func(n *node) bool {
-		return n.condition != nil && c.includes(n.condition, r.condition) && c.includes(r.condition, n.condition) &&
-			c.includes(r.then, n.then) && c.includes(r.otherwise, n.otherwise)
+		return n.condition != nil && c.strictlyIncludes(n.condition, r.condition) && c.strictlyIncludes(r.condition, n.condition) &&
+			c.includesWithin(w, r.then, n.then) && c.includesWithin(w, r.otherwise, n.otherwise)
 	}) || len(c.covers(r.then, w.and(r.condition))) == 0 && len(c.covers(r.otherwise, w)) == 0
+}
+
+// includesWithin reports whether a accepts the values of w that the writer's conditional subschema b accepts.
+func (c *comparison) includesWithin(w valueSet, a, b *node) bool {
+	return c.strictlyIncludes(a, b) || c.lenient && len(c.covers(a, w.and(b))) == 0
 }
 
 func compareEnums(r *node, w valueSet) []problem {
@@ -119,8 +127,8 @@ func (c *comparison) arrays(r *node, w valueSet, limits *node) []problem {
 	if r.uniqueItems && !limits.uniqueItems && limits.itemCount.max > 1 {
 		problems = append(problems, problemf("UNIQUE_ITEMS_ADDED", "the reader needs unique items, and the writer does not")...)
 	}
-	prefix := len(r.prefixItems)
-	for _, n := range w.nodes {
+	prefix, describing := len(r.prefixItems), c.describing(w)
+	for _, n := range slices.Concat(w.nodes, describing) {
 		prefix = max(prefix, len(n.prefixItems))
 	}
 	for i := 0; i <= prefix && i < limits.itemCount.max; i++ { // The last index represents all items after the prefix.
@@ -128,11 +136,11 @@ func (c *comparison) arrays(r *node, w valueSet, limits *node) []problem {
 		if i < prefix {
 			step += "/" + strconv.Itoa(i)
 		}
-		problems = append(problems, c.child(step, r.item(i), w.item(i))...)
+		problems = append(problems, c.child(step, r.item(i), w.item(i).withPossible(itemSchemas(describing, i)))...)
 	}
 	if r.contains != nil && !w.has(func(n *node) bool {
 		return n.contains != nil && n.containsCount.within(r.containsCount) && c.includes(r.contains, n.contains) &&
-			(r.containsCount.max == math.MaxInt32 || c.includes(n.contains, r.contains))
+			(r.containsCount.max == math.MaxInt32 || c.strictlyIncludes(n.contains, r.contains))
 	}) {
 		problems = append(problems, problemf("CONTAINS_CHANGED", `the writer's arrays need not satisfy the reader's "contains"`)...)
 	}
@@ -147,23 +155,27 @@ func (c *comparison) arrays(r *node, w valueSet, limits *node) []problem {
 // properties compares the properties that either schema declares.
 func (c *comparison) properties(r *node, w valueSet) (problems []problem) {
 	names := slices.AppendSeq(w.declared(), maps.Keys(r.properties))
+	describing := c.describing(w)
+	for _, n := range describing {
+		names = append(slices.AppendSeq(names, maps.Keys(n.properties)), n.required...)
+	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		isNew := !w.declares(name) && !w.requires(name)
-		if isNew && c.lenient {
+		certain, possible := r.schemasOf(name)
+		if len(certain)+len(possible) == 0 || len(problems) >= maxProblems || c.lenient && !c.describes(describing, name) {
 			continue
 		}
-		certain, possible := r.schemasOf(name)
 		if possible != nil && w.has(func(n *node) bool {
 			return c.hasSamePatterns(r, n) && n.properties[name] != nil && r.properties[name] != nil
 		}) {
 			possible = nil
 		}
 		for _, schema := range append(certain, possible...) {
-			failed := c.child("/properties/"+name, schema, w.property(name))
+			failed := c.child("/properties/"+name, schema, w.property(name).withPossible(propertySchemas(describing, name)))
 			switch {
 			case len(failed) == 0:
-			case isNew && len(w.property(name).nodes) == 0:
+			case isNew && !c.lenient && len(w.property(name).nodes) == 0:
 				failed = []problem{{"PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", "/properties/" + name, "the writer allows any value for this undeclared property; " +
 					`set "additionalProperties": false in the writer's schema, or use compatibilityPolicy LENIENT`}}
 			case r.properties[name] == nil && schema.types == 0:
@@ -197,10 +209,15 @@ func (c *comparison) otherProperties(r *node, w valueSet) (problems []problem) {
 	// holds reports whether one of the writer's nodes limits undeclared properties to values that schema accepts. It
 	// ignores properties that match a pattern for which skip returns true.
 	holds := func(schema *node, skip func(patternProperty) bool) bool {
-		return c.includes(schema, nil) || w.has(func(n *node) bool {
-			return (c.lenient && n.additionalProperties == nil || c.includes(schema, n.additionalProperties)) &&
-				!slices.ContainsFunc(n.patternProperties, func(p patternProperty) bool { return !skip(p) && !c.includes(schema, p.schema) })
-		})
+		exceeds := func(written *node) bool { return written != nil && !c.includes(schema, written) }
+		patternExceeds := func(n *node) bool {
+			return slices.ContainsFunc(n.patternProperties, func(p patternProperty) bool { return !skip(p) && exceeds(p.schema) })
+		}
+		return c.includes(schema, nil) ||
+			w.has(func(n *node) bool { return c.includes(schema, n.additionalProperties) && !patternExceeds(n) }) ||
+			c.lenient && len(w.nodes) > 0 && !slices.ContainsFunc(c.describing(w), func(n *node) bool {
+				return exceeds(n.additionalProperties) || exceeds(n.unevaluatedProperties) || patternExceeds(n)
+			})
 	}
 	for _, p := range r.patternProperties {
 		if !w.has(func(n *node) bool { return n.withPattern(p.text) != nil && c.includes(p.schema, n.withPattern(p.text)) }) &&
@@ -230,13 +247,11 @@ func evaluatesAllOf(r, n *node) bool {
 }
 
 func (n *node) evaluated() map[string]bool {
-	names, seen := map[string]bool{}, map[*node]bool{nil: true}
-	for pending := []*node{n}; len(pending) > 0; pending = pending[1:] {
-		next := pending[0]
-		if seen[next] {
-			continue
-		}
-		seen[next] = true
+	names := map[string]bool{}
+	applied := func(n *node) []*node {
+		return slices.AppendSeq(slices.Concat([]*node{n.ref, n.condition, n.then, n.otherwise}, n.allOf, n.anyOf, n.oneOf), maps.Values(n.dependentSchemas))
+	}
+	for _, next := range closure([]*node{n}, applied) {
 		for name := range next.properties {
 			names["property "+name] = true
 		}
@@ -246,8 +261,6 @@ func (n *node) evaluated() map[string]bool {
 		for i := range next.prefixItems {
 			names["item "+strconv.Itoa(i)] = true
 		}
-		pending = append(pending, next.ref, next.condition, next.then, next.otherwise)
-		pending = slices.AppendSeq(append(pending, slices.Concat(next.allOf, next.anyOf, next.oneOf)...), maps.Values(next.dependentSchemas))
 	}
 	return names
 }
@@ -268,7 +281,7 @@ func (c *comparison) objects(r *node, w valueSet, limits *node) []problem {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.dependentSchemas)) {
-		if !isAbsent(name) && !w.has(func(n *node) bool { return c.includes(r.dependentSchemas[name], n.dependentSchemas[name]) }) {
+		if !isAbsent(name) && !w.has(func(n *node) bool { return c.includesWithin(w, r.dependentSchemas[name], n.dependentSchemas[name]) }) {
 			problems = append(problems, problemf("DEPENDENCY_SCHEMA_NARROWED", "the reader demands more of objects that have %q", name)...)
 		}
 	}

@@ -25,50 +25,71 @@ func Parse(text string, references map[string]string) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &parser{references: references, located: map[string]location{}, nodes: map[string]*node{}}
+	p := &parser{
+		references: references, located: map[string]location{}, nodes: map[nodeKey]*node{}, paths: map[string]bool{},
+		dynamicAnchors: map[string]map[string]location{}, scopes: map[string]*dynamicScope{},
+	}
 	root, err := p.addDocument("", text, &url.URL{Scheme: "registry", Path: "/"})
 	if err != nil {
 		return nil, err
 	}
+	root.scope = newDynamicScope()
 	s := &Schema{tree: tree, references: references, root: p.node(root)}
 	for len(p.unresolved) > 0 && p.err == nil { // Resolve references in a loop instead of recursively, so that a long chain does not deepen the stack.
 		next := p.unresolved[0]
 		p.unresolved = p.unresolved[1:]
 		next()
 	}
-	s.subschemas = len(p.nodes)
+	s.subschemas, s.hasDefaults = len(p.paths), p.hasDefaults
 	return s, p.err
 }
 
 type parser struct {
-	references map[string]string
-	located    map[string]location // Keyed by absolute URI, which comes from $id, $anchor or the name of a reference.
-	nodes      map[string]*node    // Keyed by location.path.
-	unresolved []func()
-	expanded   int   // The bytes that count against maxExpandedBytes.
-	err        error // The first error.
+	references  map[string]string
+	located     map[string]location // Keyed by absolute URI, which comes from $id, $anchor or the name of a reference.
+	nodes       map[nodeKey]*node
+	paths       map[string]bool // The paths in nodes.
+	hasDefaults bool
+	unresolved  []func()
+	expanded    int   // The bytes that count against maxExpandedBytes.
+	err         error // The first error.
+
+	dynamicAnchors map[string]map[string]location // Keyed by base URI and name.
+	scopes         map[string]*dynamicScope
+}
+
+type nodeKey struct {
+	path  string
+	scope *dynamicScope
 }
 
 // location is a value in one of the documents.
 type location struct {
 	value any
+	exact any // The value with the digits of its numbers, if the document has defaults.
+	scope *dynamicScope
 	path  string // The name of the document, "#" and a JSON pointer.
 	base  *url.URL
 	// isLegacy means that the document declares draft 7 or earlier, in which keywords beside $ref have no effect.
 	isLegacy bool
 }
 
-func (l location) get(key string) (location, bool) {
-	var ok bool
-	switch v := l.value.(type) {
+func memberOf(container any, key string) (value any, ok bool) {
+	switch v := container.(type) {
 	case map[string]any:
-		l.value, ok = v[key]
+		value, ok = v[key]
 	case []any:
 		i, err := strconv.Atoi(key)
 		if ok = err == nil && i >= 0 && i < len(v); ok {
-			l.value = v[i]
+			value = v[i]
 		}
 	}
+	return value, ok
+}
+
+func (l location) get(key string) (_ location, ok bool) {
+	l.value, ok = memberOf(l.value, key)
+	l.exact, _ = memberOf(l.exact, key)
 	l.path += "/" + strings.NewReplacer("~", "~0", "/", "~1").Replace(key)
 	return l.withOwnBase(), ok
 }
@@ -108,7 +129,7 @@ func (p *parser) fail(at location, format string, args ...any) {
 // charge counts bytes against maxExpandedBytes, and reports whether parsing may continue.
 func (p *parser) charge(bytes int) bool {
 	if p.expanded += bytes; p.expanded > maxExpandedBytes && p.err == nil {
-		p.err = fmt.Errorf("the schema needs more than %d bytes of memory: shorten its property names, IDs or patterns", maxExpandedBytes)
+		p.err = fmt.Errorf("the schema needs more than %d bytes of memory: shorten its property names, IDs or patterns, or use fewer dynamic anchors", maxExpandedBytes)
 	}
 	return p.err == nil
 }
@@ -149,6 +170,11 @@ func (p *parser) addDocument(name, text string, address *url.URL) (location, err
 	if err := json.Unmarshal([]byte(text), &l.value); err != nil {
 		return l, err
 	}
+	if strings.Contains(text, `"default"`) {
+		d := json.NewDecoder(strings.NewReader(text))
+		d.UseNumber()
+		p.hasDefaults = d.Decode(&l.exact) == nil
+	}
 	l.isLegacy = strings.Contains(l.text("$schema"), "/draft-0")
 	l = l.withOwnBase()
 	p.located[address.String()], p.located[l.base.String()] = l, l
@@ -176,6 +202,7 @@ func (p *parser) index(l location) {
 			p.located[withFragment(l.base, anchor).String()] = l
 		}
 	}
+	p.indexDynamicAnchors(l)
 	inherited := len(l.path) + len(l.base.String())
 	for _, key := range keys {
 		if !p.charge(inherited + len(key)) {
@@ -226,30 +253,49 @@ func (p *parser) loadReference(from location, document *url.URL) (location, bool
 	return metaSchema, document.Host == "json-schema.org"
 }
 
+// follow queues the resolution of the reference in a keyword of n, and reports whether n has that keyword.
+func (p *parser) follow(n *node, l location, keyword string) bool {
+	ref := l.text(keyword)
+	if ref == "" {
+		return false
+	}
+	p.unresolved = append(p.unresolved, func() {
+		switch target, ok := p.resolve(l, ref); {
+		case !ok:
+			p.fail(l, "%q is not in the schema, and the schema has no reference to it", ref)
+		case n.ref == nil:
+			n.ref = p.node(p.dynamicTarget(l, keyword, target))
+		default:
+			n.allOf = append(n.allOf, p.node(p.dynamicTarget(l, keyword, target)))
+		}
+	})
+	return true
+}
+
 func (p *parser) node(l location) *node {
-	if n := p.nodes[l.path]; n != nil {
+	l.scope = p.enter(l)
+	key := nodeKey{l.path, l.scope}
+	if n := p.nodes[key]; n != nil {
 		return n
 	}
 	n := newNode(allTypes)
-	p.nodes[l.path] = n
+	// The number of dynamic scopes can be exponential, so each further copy of a subschema counts against the limit.
+	if p.err != nil || p.paths[l.path] && !p.charge(nodeBytes+len(l.path)+copyBytesPerByte*len(keyOf(l.value))) {
+		return n
+	}
+	p.nodes[key], p.paths[l.path] = n, true
 	switch v := l.value.(type) {
 	case bool:
 		if !v {
 			n.types = 0
 		}
 	case map[string]any:
-		// Dynamic references are resolved like $ref, which is exact unless another schema extends their target.
-		if ref := cmp.Or(l.text("$ref"), l.text("$dynamicRef"), l.text("$recursiveRef")); ref != "" {
-			p.unresolved = append(p.unresolved, func() {
-				if target, ok := p.resolve(l, ref); ok {
-					n.ref = p.node(target)
-				} else {
-					p.fail(l, "%q is not in the schema, and the schema has no reference to it", ref)
-				}
-			})
-			if l.isLegacy {
-				break
-			}
+		n.defaultValue, n.hasDefault = memberOf(l.exact, "default")
+		if hasRef := p.follow(n, l, "$ref"); !l.isLegacy {
+			p.follow(n, l, "$dynamicRef")
+			p.follow(n, l, "$recursiveRef")
+		} else if hasRef {
+			break
 		}
 		k := keywords{p, l, v}
 		k.readValues(n)

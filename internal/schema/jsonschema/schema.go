@@ -1,10 +1,16 @@
 // Package jsonschema parses JSON Schemas of drafts 4 to 2020-12 into one form, validates values against them, and
 // decides whether one accepts everything that another does. It never reads files or the network.
+//
+// Brokers validate records against schemas that any producer can register, so validation needs limits on time and
+// memory. github.com/santhosh-tekuri/jsonschema 6.0.3 takes neither a budget nor a context, and keeps the error of every
+// failed alternative. For the value 1 and a schema of 1 KB with 18 levels of anyOf, it holds 100 MB, and each further
+// level doubles that.
 package jsonschema
 
 import (
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
@@ -12,10 +18,11 @@ import (
 
 // Schema is a parsed JSON Schema. It is immutable.
 type Schema struct {
-	tree       any
-	references map[string]string
-	root       *node
-	subschemas int
+	tree        any
+	references  map[string]string
+	root        *node
+	subschemas  int
+	hasDefaults bool
 }
 
 // Canonical returns the schema without white space.
@@ -85,6 +92,9 @@ type node struct {
 	enumKeys map[string]bool // The result of keysOf(enum), in nodes that the parser has made.
 	ref      *node
 
+	hasDefault   bool
+	defaultValue any
+
 	lower, upper bound // upper is stored negated, so that a greater value is stricter for both bounds.
 	multipleOf   float64
 	length       span
@@ -116,6 +126,17 @@ type node struct {
 func newNode(types typeSet) *node {
 	unlimited, open := span{0, math.MaxInt32}, bound{value: math.Inf(-1)}
 	return &node{types: types, lower: open, upper: open, length: unlimited, itemCount: unlimited, propertyCount: unlimited, containsCount: span{1, math.MaxInt32}}
+}
+
+// closure returns the nodes that next leads to from start, including those in start, without nil or repetitions.
+func closure(start []*node, next func(*node) []*node) (nodes []*node) {
+	seen := map[*node]bool{nil: true}
+	for pending := slices.Clone(start); len(pending) > 0; pending = pending[1:] {
+		if n := pending[0]; !seen[n] {
+			seen[n], nodes, pending = true, append(nodes, n), append(pending, next(n)...)
+		}
+	}
+	return nodes
 }
 
 // bound is a lower limit for numbers.

@@ -32,8 +32,8 @@ func (s *Schema) Validate(text []byte) error {
 	if err := json.Unmarshal(text, &value); err != nil {
 		return err
 	}
-	budget := stepsPerByte*int64(len(text)) + stepsPerSubschema*int64(s.subschemas)
-	v := &validation{steps: budget, maxEvaluated: evaluatedPerByte*len(text) + stepsPerSubschema*s.subschemas}
+	v := s.newValidation(text)
+	budget := v.steps
 	switch failure := v.check(s.root, value); {
 	case v.tooDeep:
 		return fmt.Errorf("validation nests more than %d subschemas: the value is too deep, or the schema's references form a cycle", maxValidationDepth)
@@ -83,6 +83,13 @@ type validation struct {
 	maxEvaluated int
 	// tracking means that a subschema in progress for the current value has an unevaluated keyword.
 	tracking bool
+}
+
+func (s *Schema) newValidation(text []byte) *validation {
+	return &validation{
+		steps:        stepsPerByte*int64(len(text)) + stepsPerSubschema*int64(s.subschemas),
+		maxEvaluated: evaluatedPerByte*len(text) + stepsPerSubschema*s.subschemas,
+	}
 }
 
 // spend takes steps from the budget, and reports whether validation may continue.
@@ -208,10 +215,10 @@ func (v *validation) checkString(n *node, s string) *violation {
 	return nil
 }
 
-// matches charges for a fraction of the pattern's instructions, because few of them are active at once in practice.
-func (v *validation) matches(p *pattern, s string) bool {
-	return v.spend((1+len(s))*(1+p.instructions/64)) && p.matches(s)
-}
+// steps counts a fraction of the pattern's instructions, because few of them are active at once in practice.
+func (p *pattern) steps(s string) int { return (1 + len(s)) * (1 + p.instructions/64) }
+
+func (v *validation) matches(p *pattern, s string) bool { return v.spend(p.steps(s)) && p.matches(s) }
 
 func (v *validation) checkArray(n *node, items []any) *violation {
 	if f := n.itemCount.check(len(items), "items"); f != nil || !v.spend(len(items)) {

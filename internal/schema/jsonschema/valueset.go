@@ -14,6 +14,7 @@ type valueSet struct {
 	nodes    []*node
 	choices  []choice // The nodes' anyOf and oneOf keywords whose branches have not been examined yet.
 	excluded []*node  // Schemas that reject every value in the set.
+	possible []*node  // Further schemas that apply to some of the values. Only a lenient comparison tracks them.
 	// isLiteral means that the set was made from one value of an enum.
 	isLiteral bool
 }
@@ -152,13 +153,19 @@ func (s valueSet) declared() (names []string) {
 }
 
 // property returns the values that a property can have.
-func (s valueSet) property(name string) valueSet {
-	var nodes []*node
-	for _, n := range s.nodes {
+func (s valueSet) property(name string) valueSet { return valuesOf(propertySchemas(s.nodes, name)...) }
+
+func propertySchemas(nodes []*node, name string) (schemas []*node) {
+	for _, n := range nodes {
 		certain, _ := n.schemasOf(name)
-		nodes = append(nodes, certain...)
+		schemas = append(schemas, certain...)
 	}
-	return valuesOf(nodes...)
+	return schemas
+}
+
+func (s valueSet) withPossible(nodes []*node) valueSet {
+	s.possible = nodes
+	return s
 }
 
 // schemasOf returns the schemas that certainly apply to a property, and those that possibly apply because Go cannot
@@ -185,12 +192,15 @@ func (n *node) schemasOf(name string) (certain, possible []*node) {
 }
 
 // item returns the values that an array can have at an index.
-func (s valueSet) item(i int) valueSet {
-	var nodes []*node
-	for _, n := range s.nodes {
-		nodes = append(nodes, n.item(i))
+func (s valueSet) item(i int) valueSet { return valuesOf(itemSchemas(s.nodes, i)...) }
+
+func itemSchemas(nodes []*node, i int) (schemas []*node) {
+	for _, n := range nodes {
+		if schema := n.item(i); schema != nil {
+			schemas = append(schemas, schema)
+		}
 	}
-	return valuesOf(nodes...)
+	return schemas
 }
 
 func (n *node) item(i int) *node {
