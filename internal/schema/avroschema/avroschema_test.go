@@ -119,3 +119,32 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestAddedFieldNeedsAValidDefault(t *testing.T) {
+	const record = `{"type":"record","name":"R","fields":[`
+	for field, want := range map[string]bool{
+		`"string","default":null`: false, `"int","default":"none"`: false, `"R","default":{}`: false,
+		`["string","null"],"default":null`: true, `"double","default":"NaN"`: true,
+	} {
+		reader := mustParse(t, record+`{"name":"f","type":`+field+`}]}`)
+		if got := Incompatibilities(reader, mustParse(t, record+`]}`)); (got == nil) != want || Incompatibilities(reader, reader) != nil {
+			t.Errorf("%s: got %v", field, got)
+		}
+	}
+}
+
+func TestDefaultIsCompatibleIfTheLibraryCanUseIt(t *testing.T) {
+	for seed := range seeds.Each(t, 2000) {
+		reader, writer := schematest.AvroDefaultPair(seed)
+		schema, err := avro.Parse(reader)
+		if err == nil {
+			schema, err = avro.Resolve(avro.MustParse(writer), schema)
+		}
+		if err == nil {
+			_, err = schema.Decode(nil, new(any))
+		}
+		if got := Incompatibilities(mustParse(t, reader), mustParse(t, writer)); (got == nil) != (err == nil) {
+			t.Fatalf("%s: got %v, and the library %v", reader, got, err)
+		}
+	}
+}

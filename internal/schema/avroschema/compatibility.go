@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
 
 // maxProblems bounds the reasons that are reported for one type.
@@ -13,7 +15,7 @@ const maxProblems = 20
 // resolution rules of the specification.
 func Incompatibilities(reader, writer *Schema) []string {
 	var reasons []string
-	for _, p := range (&resolver{results: map[pair][]problem{}}).resolve(reader, writer) {
+	for _, p := range (&resolver{results: map[pair][]problem{}, defaults: meter{left: maxDefaultsBytes}}).resolve(reader, writer) {
 		reasons = append(reasons, fmt.Sprintf("%s at %s: %s", p.kind, cmp.Or(p.path, "/"), p.text))
 	}
 	return reasons
@@ -27,8 +29,9 @@ type pair struct{ reader, writer *Schema }
 type resolver struct {
 	// results caches the problems of each pair of records. A pair that is still being compared has an entry without
 	// problems, which ends the recursion.
-	results map[pair][]problem
-	matched []pair // The pairs without problems, in the order in which their comparisons started.
+	results  map[pair][]problem
+	matched  []pair // The pairs without problems, in the order in which their comparisons started.
+	defaults meter
 }
 
 func (r *resolver) resolve(reader, writer *Schema) (problems []problem) {
@@ -129,6 +132,9 @@ func (r *resolver) resolveFields(reader, writer *Schema) (problems []problem) {
 			problems = append(problems, problem{"AMBIGUOUS_ALIAS", "/" + f.name, fmt.Sprintf("the field matches the writer's fields %v", sources)})
 		case !f.hasDefault:
 			problems = append(problems, problem{"READER_FIELD_MISSING_DEFAULT_VALUE", "/" + f.name, "the writer lacks the field, and the reader has no default for it"})
+		case !r.defaults.isDefault(f.schema, f.value):
+			text := fmt.Sprintf("the writer lacks the field, and the reader's default %.100s is not a valid %s", jsontree.Format(f.value), f.schema.TypeName())
+			problems = append(problems, problem{"READER_FIELD_MISSING_DEFAULT_VALUE", "/" + f.name, text})
 		}
 	}
 	return problems[:min(len(problems), maxProblems)]

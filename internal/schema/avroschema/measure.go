@@ -36,6 +36,8 @@ type meter struct {
 	left  int64
 	depth int
 	err   error
+	// canonicalizes means that the meter rewrites the data that it has measured.
+	canonicalizes bool
 }
 
 func (m *meter) fail(err error) {
@@ -107,7 +109,7 @@ func (m *meter) binary(s *Schema) {
 	case "float":
 		m.skip(4)
 	case "double":
-		m.skip(8)
+		m.double()
 	case "bytes", "string":
 		m.skip(m.long())
 	case "fixed":
@@ -143,12 +145,20 @@ func (m *meter) blocks(s *Schema) {
 			items = -items
 			m.long()
 		}
+		var entries [][]byte
+		block := m.data
 		for ; items > 0 && m.err == nil; items-- {
+			start := m.data
 			if s.kind == "map" {
 				m.charge(memberBytes)
 				m.skip(m.long())
 			}
-			m.binary(s.element)
+			if m.binary(s.element); m.canonicalizes && s.kind == "map" {
+				entries = append(entries, start[:len(start)-len(m.data)])
+			}
+		}
+		if len(entries) > 1 && m.err == nil {
+			sortEntries(block, entries)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package avroschema parses Avro schemas, prints them as Apache Avro for Java does, and decides whether one reads the
-// data of another. It measures data, but does not encode or decode it.
+// data of another. It measures and canonicalizes data, but does not encode or decode it.
 package avroschema
 
 import (

@@ -20,6 +20,11 @@ func (s *Schema) Normalized() string { return (&printer{normalize: true}).format
 // Resolved is like Canonical, but includes the definitions of referenced types.
 func (s *Schema) Resolved() string { return (&printer{resolve: true}).format(s) }
 
+// ResolvedNormalized is like Normalized, but includes the definitions of referenced types.
+func (s *Schema) ResolvedNormalized() string {
+	return (&printer{resolve: true, normalize: true}).format(s)
+}
+
 type printer struct {
 	normalize, resolve bool
 	printed            map[name]bool
