@@ -3,6 +3,7 @@ package protoschema
 import (
 	"fmt"
 	"iter"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
@@ -67,18 +68,35 @@ func (c *comparison) message(reader, writer protoreflect.MessageDescriptor) {
 			c.field(r, w)
 		}
 	}
+	kept := keptOneofs(reader, writer)
 	for w := range all(writer.Fields()) {
 		switch {
 		case reader.Fields().ByNumber(w.Number()) != nil:
 		case w.Cardinality() == protoreflect.Required:
 			c.report("REQUIRED_FIELD_REMOVED", w, "the reader lacks the required field %d", w.Number())
-		case oneofOf(w) != nil && reader.Oneofs().ByName(oneofOf(w).Name()) != nil:
-			c.report("ONEOF_FIELD_REMOVED", w, "the reader's oneof %s lacks field %d", oneofOf(w).Name(), w.Number())
+		case oneofOf(w) != nil && kept[oneofOf(w)]:
+			c.report("ONEOF_FIELD_REMOVED", w, "the reader lacks field %d of the oneof %s", w.Number(), oneofOf(w).Name())
 		}
 	}
 	for oneof := range all(reader.Oneofs()) {
 		c.oneof(oneof, writer)
 	}
+}
+
+// keptOneofs returns the writer's oneofs whose name or one of whose fields the reader has.
+func keptOneofs(reader, writer protoreflect.MessageDescriptor) map[protoreflect.OneofDescriptor]bool {
+	kept := map[protoreflect.OneofDescriptor]bool{}
+	for w := range all(writer.Fields()) {
+		if o := oneofOf(w); o != nil && (reader.Fields().ByNumber(w.Number()) != nil || reader.Oneofs().ByName(o.Name()) != nil) {
+			kept[o] = true
+		}
+	}
+	return kept
+}
+
+// localName returns the name of a message without its package, which an imported message may change.
+func localName(m protoreflect.MessageDescriptor) string {
+	return strings.TrimPrefix(string(m.FullName()), string(m.ParentFile().Package())+".")
 }
 
 func oneofOf(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
@@ -117,7 +135,7 @@ func (c *comparison) field(reader, writer protoreflect.FieldDescriptor) {
 			kind = "FIELD_KIND_CHANGED"
 		}
 		c.report(kind, reader, "%s cannot be read as %s", writer.Kind(), reader.Kind())
-	case r != nil && r.FullName() != w.FullName() && !(r.IsMapEntry() && w.IsMapEntry()):
+	case r != nil && localName(r) != localName(w) && !(r.IsMapEntry() && w.IsMapEntry()):
 		c.report("FIELD_NAMED_TYPE_CHANGED", reader, "%s cannot be read as %s", w.FullName(), r.FullName())
 	case r != nil:
 		c.message(r, w) // The message type may be defined in an import that has also changed.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/ast"
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/protoutil"
 	"github.com/bufbuild/protocompile/reporter"
@@ -25,6 +26,8 @@ import (
 // fileName is the name of the schema's own file, as Confluent's clients expect it in a descriptor.
 const fileName = "default"
 
+const mapEntryOption = "map_entry"
+
 // Schema is a compiled Protobuf file. It is immutable.
 type Schema struct {
 	File protoreflect.FileDescriptor
@@ -35,6 +38,9 @@ type Schema struct {
 	// is the schema's text.
 	undeclared []string
 	source     string
+	// entries has the entry types of all maps, declared those that the text spells out as messages, and counted those that
+	// take a position in the schema's message indexes.
+	entries, declared, counted entrySet
 }
 
 // Compile compiles a schema. text and each value of imports is either source text or a FileDescriptorProto in
@@ -45,7 +51,10 @@ func Compile(text string, imports map[string]string) (*Schema, error) {
 	}
 	schema, err := compile(text, imports, load)
 	if err != nil && strings.Contains(err.Error(), "unknown extension") {
-		return compileLeniently(text, imports)
+		schema, err = compileLeniently(text, imports)
+	}
+	if err == nil {
+		schema.findEntries(text)
 	}
 	return schema, err
 }
@@ -97,24 +106,32 @@ func load(path, source string) (protocompile.SearchResult, error) {
 	case nesting(source) > maxNesting:
 		return protocompile.SearchResult{}, errors.New("the schema is nested too deeply")
 	default:
-		handler := reporter.NewHandler(nil)
-		tree, err := parser.Parse(path, strings.NewReader(source), handler)
+		tree, parsed, err := parseSource(path, source)
 		if err != nil {
 			return protocompile.SearchResult{}, err
 		}
-		parsed, err := parser.ResultFromAST(tree, false, handler)
-		if err != nil {
-			return protocompile.SearchResult{}, err
-		}
-		file = parsed.FileDescriptorProto()
+		file = parsed
 		// Java clients spell out the entry type of a map, which the compiler accepts only in a descriptor.
-		if !strings.Contains(source, "map_entry") {
+		if !strings.Contains(source, mapEntryOption) {
 			return protocompile.SearchResult{AST: tree}, checkNames(file)
 		}
 	}
 	file.Name, file.SourceCodeInfo = &path, nil
 	completeMessages(file.MessageType)
 	return protocompile.SearchResult{Proto: file}, checkNames(file)
+}
+
+func parseSource(path, source string) (*ast.FileNode, *descriptorpb.FileDescriptorProto, error) {
+	handler := reporter.NewHandler(nil)
+	tree, err := parser.Parse(path, strings.NewReader(source), handler)
+	if err != nil {
+		return nil, nil, err
+	}
+	parsed, err := parser.ResultFromAST(tree, false, handler)
+	if err != nil {
+		return nil, nil, err
+	}
+	return tree, parsed.FileDescriptorProto(), nil
 }
 
 // maxNesting bounds the recursion of the compiler, which limits the depth of messages but not that of option values.
@@ -168,7 +185,7 @@ func completeMessages(messages []*descriptorpb.DescriptorProto) {
 		}
 		if o := m.Options; o != nil {
 			o.UninterpretedOption = slices.DeleteFunc(o.UninterpretedOption, func(u *descriptorpb.UninterpretedOption) bool {
-				found := len(u.Name) == 1 && u.Name[0].GetNamePart() == "map_entry"
+				found := len(u.Name) == 1 && u.Name[0].GetNamePart() == mapEntryOption
 				if found && u.GetIdentifierValue() == "true" {
 					o.MapEntry = new(true)
 				}
@@ -208,8 +225,10 @@ func register(all *protoregistry.Files, f protoreflect.FileDescriptor) {
 	}
 }
 
-// Serialized returns the schema as a FileDescriptorProto in base64.
+// Serialized returns the schema as a FileDescriptorProto in base64, in which each message is at its index.
 func (s *Schema) Serialized() (string, error) {
-	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(protoutil.ProtoFromFileDescriptor(s.File))
+	file := proto.CloneOf(protoutil.ProtoFromFileDescriptor(s.File))
+	s.moveUncountedLast(s.File.Package(), file.MessageType)
+	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(file)
 	return base64.StdEncoding.EncodeToString(raw), err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bufbuild/protocompile/protoutil"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
@@ -17,24 +18,29 @@ type (
 	fieldProto   = descriptorpb.FieldDescriptorProto
 )
 
-// Canonical returns the schema as source text that depends only on its descriptor, so that a file and the descriptor
-// that protoc makes of it print alike. Comments are dropped, and type names are fully qualified. A schema with
-// undeclared options stays as it was written, because its descriptor lacks them.
-func (s *Schema) Canonical() string { return cmp.Or(s.source, s.print(&printer{})) }
+// Canonical returns the schema as source text without comments, and with fully qualified type names. The entry types of
+// maps stay spelled out only if the index of a message depends on that. A schema with undeclared options stays as it
+// was written, because its descriptor lacks them.
+func (s *Schema) Canonical() string {
+	p := &printer{spacesAfterMaps: true}
+	if s.shifts(s.declared) != "" {
+		p.spelledOut = s.declared
+	}
+	return cmp.Or(s.source, s.print(p))
+}
 
 // Normalized is like Canonical, and also sorts imports, fields and enum values. It keeps the order of messages,
-// because records identify their message by its position.
-func (s *Schema) Normalized() string { return cmp.Or(s.source, s.print(&printer{normalize: true})) }
-
-// LookupKey is equal for a schema and for the text that Confluent's registry stores for it, which has public imports last, and
-// in each message the fields, then the oneofs, the groups and the nested types. It is valid only within this process.
-func (s *Schema) LookupKey() string {
-	return s.print(&printer{confluentOrder: true}) + strings.Join(s.undeclared, "\n")
+// because records identify their message by its position. It spells out no entry type, because Java's serializer
+// counts none when it normalizes.
+func (s *Schema) Normalized() string {
+	return cmp.Or(s.source, s.print(&printer{normalize: true, spacesAfterMaps: true}))
 }
 
 type printer struct {
 	schema                    *Schema
 	normalize, confluentOrder bool
+	spacesAfterMaps           bool // See isLegacyText, which depends on the layout without it.
+	spelledOut                entrySet
 	syntax                    string
 	out                       strings.Builder
 	depth                     int
@@ -58,6 +64,9 @@ func (p *printer) block(head string, body func()) {
 
 func (s *Schema) print(p *printer) string {
 	f := protoutil.ProtoFromFileDescriptor(s.File)
+	if p.confluentOrder {
+		f = withSortedStatements(f)
+	}
 	p.schema, p.syntax = s, cmp.Or(f.GetSyntax(), "proto2")
 	if p.syntax == "editions" {
 		p.line("edition = %q;", strings.TrimPrefix(f.GetEdition().String(), "EDITION_"))
@@ -69,7 +78,7 @@ func (s *Schema) print(p *printer) string {
 	}
 	p.imports(f)
 	p.optionStatements(f.Options)
-	top := newScope(strings.TrimSuffix("."+f.GetPackage(), "."), f.MessageType, f.Extension)
+	top := p.newScope(strings.TrimSuffix("."+f.GetPackage(), "."), f.MessageType, f.Extension)
 	p.extensions(top, f.Extension)
 	p.messagesBefore(top, len(top.messages))
 	p.enums(f.EnumType)
@@ -103,9 +112,10 @@ type scope struct {
 	messages []*messageProto
 	implicit map[string]*messageProto // The messages that fields declare, by full name.
 	next     int                      // The position of the next message to print.
+	afterMap bool                     // A map field has been printed since the last message.
 }
 
-func newScope(name string, messages []*messageProto, fields []*fieldProto) *scope {
+func (p *printer) newScope(name string, messages []*messageProto, fields []*fieldProto) *scope {
 	s := &scope{name: name, messages: messages, implicit: map[string]*messageProto{}}
 	groups := map[string]bool{}
 	for _, f := range fields {
@@ -114,7 +124,7 @@ func newScope(name string, messages []*messageProto, fields []*fieldProto) *scop
 		}
 	}
 	for _, m := range messages {
-		if full := s.fullName(m); groups[full] || m.GetOptions().GetMapEntry() && len(m.Field) == 2 {
+		if full := s.fullName(m); groups[full] || m.GetOptions().GetMapEntry() && len(m.Field) == 2 && !p.spelledOut[protoreflect.FullName(full[1:])] {
 			s.implicit[full] = m
 		}
 	}
@@ -127,9 +137,17 @@ func (s *scope) fullName(m *messageProto) string { return s.name + "." + m.GetNa
 func (p *printer) messagesBefore(s *scope, end int) {
 	for ; s.next < end; s.next++ {
 		if m := s.messages[s.next]; s.implicit[s.fullName(m)] == nil {
+			p.spaceAfterMap(s)
 			p.block("message "+m.GetName(), func() { p.messageBody(s.fullName(m), m) })
 		}
 	}
+}
+
+func (p *printer) spaceAfterMap(s *scope) {
+	if s.afterMap && p.spacesAfterMaps {
+		p.out.WriteByte('\n')
+	}
+	s.afterMap = false
 }
 
 // reservePositions prints the explicit messages that precede the messages which fields declare implicitly.
@@ -151,7 +169,7 @@ func (p *printer) messageBody(name string, m *messageProto) {
 	for _, r := range m.ExtensionRange {
 		p.line("extensions %s%s;", numberRange(r.GetStart(), r.GetEnd()-1, int32(protowire.MaxValidNumber)), bracketed(p.options(r.Options)))
 	}
-	s, fields := newScope(name, m.NestedType, slices.Concat(m.Field, m.Extension)), slices.Clone(m.Field)
+	s, fields := p.newScope(name, m.NestedType, slices.Concat(m.Field, m.Extension)), slices.Clone(m.Field)
 	if p.normalize {
 		slices.SortFunc(fields, func(a, b *fieldProto) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) })
 	}
@@ -221,8 +239,10 @@ func (p *printer) field(s *scope, f *fieldProto) {
 	tail := fmt.Sprintf(" = %d%s", f.GetNumber(), bracketed(append(options, p.options(f.Options)...)))
 	switch m := s.implicit[f.GetTypeName()]; {
 	case m != nil && f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP:
+		p.spaceAfterMap(s)
 		p.block(p.label(f)+"group "+m.GetName()+tail, func() { p.messageBody(f.GetTypeName(), m) })
 	case m.GetOptions().GetMapEntry() && len(m.Field) == 2:
+		s.afterMap = true
 		p.line("map<%s, %s> %s%s;", typeName(m.Field[0]), typeName(m.Field[1]), f.GetName(), tail)
 	default:
 		p.line("%s%s %s%s;", p.label(f), typeName(f), f.GetName(), tail)

@@ -1,6 +1,7 @@
 package protoschema
 
 import (
+	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -32,11 +33,16 @@ func checkPrinting(t *testing.T, s *Schema) {
 		t.Fatal(err)
 	}
 	printed := mustCompile(t, s.Canonical())
-	if again, _ := printed.Serialized(); again != serialized {
+	if again, _ := printed.Serialized(); again != serialized || printed.Canonical() != s.Canonical() {
 		t.Errorf("printing changes the descriptor:\n%v\n%v", protoutil.ProtoFromFileDescriptor(s.File), protoutil.ProtoFromFileDescriptor(printed.File))
 	}
-	if got := mustCompile(t, serialized).Canonical(); got != s.Canonical() {
-		t.Errorf("the descriptor prints as\n%s\nand the source as\n%s", got, s.Canonical())
+	// A descriptor counts every entry type, so those that the source does not count come last in it.
+	text := (*Schema).Canonical
+	if s.shifts(s.entries) != "" {
+		text = func(s *Schema) string { return s.Declarations(false) + s.shifts(s.counted) }
+	}
+	if got := text(mustCompile(t, serialized)); got != text(s) {
+		t.Errorf("the descriptor prints as\n%s\nand the source as\n%s", got, text(s))
 	}
 	if normalized := mustCompile(t, s.Normalized()); normalized.Normalized() != s.Normalized() {
 		t.Errorf("normalizing twice changes\n%s", s.Normalized())
@@ -60,11 +66,17 @@ func TestPrintingKeepsEveryDeclaration(t *testing.T) {
 		}
 		service S { rpc Call(stream A) returns (A) { option idempotency_level = IDEMPOTENT; } }`,
 		`syntax = "proto3"; import "confluent/meta.proto"; import "google/type/date.proto";
-		message A { optional google.type.Date born = 1 [(confluent.field_meta) = { tags: ["PII", "x"], params: [{key: "b", value: "1"}, {key: "a", value: "2"}] }]; oneof o { int32 n = 2; } }`,
+		message A { map<string, A> m = 3; message B {} optional google.type.Date born = 1 [(confluent.field_meta) = { tags: ["PII", "x"], params: [{key: "b", value: "1"}, {key: "a", value: "2"}] }]; oneof o { int32 n = 2; } }`,
 		`edition = "2023"; option features.field_presence = IMPLICIT;
-		message A { reserved old; A a = 1 [features.message_encoding = DELIMITED]; int32 n = 2 [features.field_presence = LEGACY_REQUIRED]; }`,
+		message A { map<string, A> m = 3; message B {} reserved old; A a = 1 [features.message_encoding = DELIMITED]; int32 n = 2 [features.field_presence = LEGACY_REQUIRED]; }`,
 	} {
-		checkPrinting(t, mustCompile(t, text))
+		s := mustCompile(t, text)
+		checkPrinting(t, s)
+		raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(protoutil.ProtoFromFileDescriptor(s.File))
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkPrinting(t, mustCompile(t, base64.StdEncoding.EncodeToString(raw)))
 	}
 }
 
@@ -89,6 +101,8 @@ func TestCompatibilityRules(t *testing.T) {
 		{`required int32 a = 1;`, `optional int32 a = 1;`, "REQUIRED_FIELD_ADDED"},
 		{``, `required int32 a = 1;`, "REQUIRED_FIELD_REMOVED"},
 		{`oneof o { int32 a = 1; }`, `oneof o { int32 a = 1; int32 b = 2; }`, "ONEOF_FIELD_REMOVED"},
+		{`oneof payment { string card = 1; }`, `oneof pay { string card = 1; string iban = 2; }`, "ONEOF_FIELD_REMOVED"},
+		{`oneof payment { string card = 1; }`, `oneof pay { string card = 1; } oneof gone { string iban = 2; }`, ""},
 		{`oneof o { int32 a = 1; int32 b = 2; }`, `optional int32 a = 1; optional int32 b = 2;`, "MULTIPLE_FIELDS_MOVED_TO_ONEOF"},
 		{`oneof o { int32 a = 1; int32 b = 2; }`, `oneof o { int32 a = 1; } optional int32 b = 2;`, "FIELD_MOVED_TO_EXISTING_ONEOF"},
 		{`} package p; message B {`, ``, "PACKAGE_CHANGED"},
@@ -185,4 +199,20 @@ func FuzzCompile(f *testing.F) {
 			Incompatibilities(s, s)
 		}
 	})
+}
+
+func TestImportedMessageMayChangeItsPackage(t *testing.T) {
+	importing := func(name, fieldType string) *Schema {
+		s, err := Compile(`import "m.proto"; message A { optional `+name+`.Money m = 1; }`,
+			map[string]string{"m.proto": "package " + name + "; message Money { optional " + fieldType + " units = 1; }"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	for fieldType, want := range map[string]bool{"int64": true, "string": false} {
+		if got := Incompatibilities(importing("new", fieldType), importing("old.v1", "int64")); (got == nil) != want {
+			t.Errorf("%s: got %v", fieldType, got)
+		}
+	}
 }

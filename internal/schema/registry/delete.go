@@ -70,7 +70,7 @@ func (s *State) purge(versions []*Version) []record.Record {
 	}
 	records := []record.Record{put(k, highestIDValue{s.HighestID(context)})}
 	for _, v := range versions {
-		retired := retiredID{v.ID, fingerprint(&v.Content, s.digestsOf(v).normalized)}
+		retired := retiredID{v.ID, fingerprint(&v.Content, s.digestsOf(v).durable)}
 		records = append(records, put(newKey(noopKey, retiredIDSubject(context, v.ID), 0), retired))
 		records = append(records, s.remove(newKey(schemaKey, v.Subject, v.Version))...)
 	}

@@ -2,12 +2,11 @@ package registry
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
@@ -83,11 +82,7 @@ func (s *State) parse(context string, c *Content, isNew bool) (parsed, error) {
 	case JsonType:
 		return jsonschema.Parse(c.Text, d.ByName)
 	case ProtobufType:
-		schema, err := protoschema.Compile(c.Text, d.ByName)
-		if err != nil || !isNew {
-			return schema, err
-		}
-		return protoschema.Compile(schema.Canonical(), d.ByName) // The text that is stored must compile too.
+		return protoschema.Compile(c.Text, d.ByName)
 	}
 	return nil, fmt.Errorf("the schemaType %q is not AVRO, JSON or PROTOBUF", c.Type)
 }
@@ -163,45 +158,40 @@ func (v *Version) Encoded() []byte {
 	return e.text
 }
 
-type digests struct{ canonical, normalized, lookup [sha256.Size]byte }
-
-// digestsOf returns the digests that identify v's schema. Another registry may have formatted the stored text
-// differently, so the text is parsed and printed again first.
-func (s *State) digestsOf(v *Version) *digests {
-	d := v.derived.digests.Load()
-	if d == nil {
-		d = new(digests)
-		if p, err := s.parseStored(v); err == nil {
-			d = &digests{sha256.Sum256([]byte(p.Canonical())), sha256.Sum256([]byte(p.Normalized())), lookupDigest(p)}
-		}
-		v.derived.digests.Store(d)
-	}
-	return d
-}
-
-// fingerprint identifies how a schema reads data, given the digest of its normalized text. It is stored in _schemas.
-func fingerprint(c *Content, normalized [sha256.Size]byte) string {
-	sum := sha256.Sum256(slices.Concat(normalized[:], marshal([]any{c.Type, sortedReferences(c.References)})))
-	return hex.EncodeToString(sum[:16])
-}
-
 // Candidate is a schema from a request, with its text as it would be stored.
 type Candidate struct {
 	Content
 	parsed    parsed
 	normalize bool
-	digest    [sha256.Size]byte
+	sentText  string
+	digests   func() *digests // Most lookups find an equal text, and need none.
 }
 
-func (s *State) newCandidate(subject string, c Content, normalize bool) (*Candidate, error) {
-	p, err := s.parse(ContextOf(subject), &c, true)
+func (s *State) newCandidate(subject string, content Content, normalize bool) (*Candidate, error) {
+	sent, err := s.parse(ContextOf(subject), &content, true)
 	if err != nil {
 		return nil, errInvalidSchema(err)
 	}
-	if c.Text = p.Canonical(); normalize {
-		c.Text, c.References = p.Normalized(), sortedReferences(c.References)
+	c := &Candidate{Content: content, parsed: sent, normalize: normalize, sentText: content.Text}
+	if c.Text = sent.Canonical(); normalize {
+		c.Text = sent.Normalized()
 	}
-	return &Candidate{c, p, normalize, sha256.Sum256([]byte(c.Text))}, nil
+	if normalize || c.Type == ProtobufType { // What counts is the text that is stored, and it must compile too.
+		if c.parsed, err = s.parse(ContextOf(subject), &c.Content, true); err != nil {
+			return nil, errInvalidSchema(err)
+		}
+	}
+	if normalize {
+		c.References = sortedReferences(c.References)
+	}
+	c.digests = sync.OnceValue(func() *digests {
+		d := newDigests(c.parsed)
+		if schema, ok := sent.(*protoschema.Schema); ok && !normalize {
+			d.declaresMapEntries = schema.DeclaresMapEntries()
+		}
+		return d
+	})
+	return c, nil
 }
 
 func sortedReferences(references []Reference) []Reference {

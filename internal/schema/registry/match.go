@@ -2,6 +2,7 @@ package registry
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,46 +11,126 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
 )
 
-// match returns the last of the versions that has the candidate's schema and references, or nil. It prefers one with
-// the same text, so that the answer does not change when an equivalent version is added.
-func (s *State) match(c *Candidate, versions []*Version) *Version {
-	for _, exact := range []bool{true, false} {
-		for _, v := range slices.Backward(versions) {
-			switch {
-			case v.Type != c.Type:
-			case exact && v.Text == c.Text && slices.Equal(v.References, c.References):
-				return v
-			case exact:
-			case !c.normalize && slices.Equal(v.References, c.References) && s.digestsOf(v).canonical == c.digest:
-				return v
-			case c.normalize && slices.Equal(sortedReferences(v.References), c.References) && s.digestsOf(v).normalized == c.digest:
-				return v
+type digest [sha256.Size]byte
+
+func digestOf(parts ...string) digest { return sha256.Sum256([]byte(strings.Join(parts, "\x00"))) }
+
+// digests identify a schema, however a client or another registry has formatted its text.
+type digests struct {
+	// declarations covers everything but the numbering, and normalized covers the same after normalization.
+	declarations, normalized digest
+	// numbering and readNumbering are the results of protoschema.Schema.Numbering.
+	numbering, readNumbering digest
+	// durable covers how the schema reads data. It is stored, so it must be the same in every build.
+	durable digest
+
+	// canonical and declaresMapEntries describe the spelling.
+	canonical          digest
+	declaresMapEntries bool
+}
+
+func newDigests(p parsed) *digests {
+	d := &digests{canonical: digestOf(p.Canonical())}
+	if schema, ok := p.(*protoschema.Schema); ok {
+		normalized, options := schema.Declarations(true), schema.UndeclaredOptions()
+		declared, read := schema.Numbering()
+		d.declarations, d.normalized = digestOf(schema.Declarations(false), options), digestOf(normalized, options)
+		d.numbering, d.readNumbering = digestOf(declared), digestOf(read)
+		d.durable, d.declaresMapEntries = digestOf(normalized, declared), schema.DeclaresMapEntries()
+		return d
+	}
+	d.durable = digestOf(p.Normalized())
+	d.declarations, d.normalized = d.canonical, d.durable
+	if schema, ok := p.(*avroschema.Schema); ok {
+		d.declarations, d.normalized = digestOf(schema.Resolved()), digestOf(schema.ResolvedNormalized())
+	}
+	return d
+}
+
+// digestsOf returns the digests of a stored schema. They are zero if it cannot be parsed.
+func (s *State) digestsOf(v *Version) *digests {
+	d := v.derived.digests.Load()
+	if d == nil {
+		d = new(digests)
+		if p, err := s.parseStored(v); err == nil {
+			d = newDigests(p)
+		}
+		v.derived.digests.Store(d)
+	}
+	return d
+}
+
+// fingerprint identifies a permanently deleted schema in _schemas.
+func fingerprint(c *Content, durable digest) string {
+	sum := sha256.Sum256(slices.Concat(durable[:], marshal([]any{c.Type, sortedReferences(c.References)})))
+	return hex.EncodeToString(sum[:16])
+}
+
+// likeness says whether two schemas are the same, and how alike their texts are. Another registry may have given
+// several IDs to one schema, and each client has to keep getting the ID of its own spelling.
+type likeness int
+
+const (
+	different likeness = iota
+	sameIfInlined
+	sameSchema
+	sameMapSpelling
+	sameCanonicalText
+	sameStoredText
+	sameSentText
+)
+
+// compare decides whether a version has the candidate's schema, for lookups, new IDs and imports alike.
+func (s *State) compare(c *Candidate, v *Version) likeness {
+	references := v.References
+	if c.normalize {
+		references = sortedReferences(references)
+	}
+	sameReferences := slices.Equal(references, c.References)
+	mayBeInlined := c.typeName() == AvroType && len(c.References) == 0 // Java's serializer sends referenced types inline.
+	if v.Type != c.Type || !sameReferences && !mayBeInlined {
+		return different
+	}
+	if sameReferences && v.Text == c.Text {
+		return sameStoredText
+	}
+	switch own, stored := c.digests(), s.digestsOf(v); {
+	case own.numbering != stored.numbering && own.numbering != stored.readNumbering,
+		own.declarations != stored.declarations && (!c.normalize || own.normalized != stored.normalized):
+		return different
+	case !sameReferences:
+		return sameIfInlined
+	case v.Text == c.sentText:
+		return sameSentText
+	case own.declaresMapEntries != stored.declaresMapEntries:
+		return sameSchema
+	case own.canonical != stored.canonical:
+		return sameMapSpelling
+	}
+	return sameCanonicalText
+}
+
+// match returns the last of the versions that are most like the candidate, or nil if none has its schema.
+func (s *State) match(c *Candidate, versions []*Version) (found *Version) {
+	hasOtherText := func(v *Version) bool { return v.Text != c.Text && v.Text != c.sentText }
+	best := different
+	// The versions with an equal text come first, because they usually save parsing the others.
+	for _, group := range [][]*Version{slices.DeleteFunc(slices.Clone(versions), hasOtherText), versions} {
+		compared := map[int32]bool{}
+		for _, v := range slices.Backward(group) {
+			if compared[v.ID] {
+				continue
+			}
+			compared[v.ID] = true
+			if l := s.compare(c, v); l > best {
+				found, best = v, l
 			}
 		}
-	}
-	return nil
-}
-
-// matchSerializerForm is like match, for the ways in which a serializer's text differs from the registered one. Java's Avro
-// serializer sends referenced types inline, and Confluent's registry reorders the oneofs of a Protobuf schema.
-func (s *State) matchSerializerForm(c *Candidate, versions []*Version) *Version {
-	digest, inlined := lookupDigest(c.parsed), c.typeName() == AvroType && len(c.References) == 0
-	for _, v := range slices.Backward(versions) {
-		if v.Type == c.Type && (inlined || slices.Equal(v.References, c.References)) && s.digestsOf(v).lookup == digest {
-			return v
+		if best >= sameStoredText {
+			break
 		}
 	}
-	return nil
-}
-
-func lookupDigest(p parsed) [sha256.Size]byte {
-	switch schema := p.(type) {
-	case *avroschema.Schema:
-		return sha256.Sum256([]byte(schema.Resolved()))
-	case *protoschema.Schema:
-		return sha256.Sum256([]byte(schema.LookupKey()))
-	}
-	return sha256.Sum256([]byte(p.Canonical()))
+	return found
 }
 
 // maxSampledWords bounds the searches in each stored schema.
@@ -64,7 +145,11 @@ var (
 // withWordsOf drops the versions that cannot have the candidate's schema, because they lack one of its words. Parsing all
 // schemas of a large registry instead would outlast a request.
 func withWordsOf(c *Candidate, versions []*Version) []*Version {
-	words := word.FindAllString(c.Text, -1)
+	text := c.Text
+	if schema, ok := c.parsed.(*protoschema.Schema); ok { // Its text may have comments, or spell out map entries.
+		text = schema.Declarations(false)
+	}
+	words := word.FindAllString(text, -1)
 	slices.Sort(words)
 	words = slices.DeleteFunc(slices.Compact(words), respelled.MatchString)
 	words = words[:min(len(words), maxSampledWords)]

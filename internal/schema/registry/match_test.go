@@ -51,8 +51,8 @@ func TestSpellingsOfASchemaShareAnID(t *testing.T) {
 	f("JSON", `{"enum":[{"a":[1,2]}]}`, "\n{ \"enum\" :\t[ { \"a\": [1, 2] } ] }\r\n")
 }
 
-// Such a schema is stored as it was sent, and an ID stands for one text.
-func TestSpellingOfUndeclaredOptionsMattersOnlyBetweenSubjects(t *testing.T) {
+// Such a schema is stored as it was sent.
+func TestSpellingOfUndeclaredOptionsDoesNotMatter(t *testing.T) {
 	n := newTestNode(t, &memoryLog{})
 	register := func(subject, text string) string {
 		return n.submit(subject, Submission{Content: Content{Type: ProtobufType, Text: text}})
@@ -60,7 +60,8 @@ func TestSpellingOfUndeclaredOptionsMattersOnlyBetweenSubjects(t *testing.T) {
 	const spaced = `syntax = "proto3"; /* A comment. */ message A { option (owner) = { team: "x" }; }`
 	expect(t, register("a", `syntax="proto3";message A{option(owner)={team:"x"};}`), "version 1, ID 1")
 	expect(t, register("a", spaced), "version 1, ID 1")
-	expect(t, register("b", spaced), "version 1, ID 2")
+	expect(t, register("b", spaced), "version 1, ID 1")
+	expect(t, register("c", `syntax="proto3";message A{option(owner)={team:"y"};}`), "version 1, ID 2")
 }
 
 // BenchmarkFirstRegistration registers a new schema among 20,000 that have not been parsed yet, as after a start.

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"math"
 	"slices"
@@ -26,6 +25,16 @@ func (s *State) pinReferences(subject string, c Content) (Content, error) {
 	return c, nil
 }
 
+// checkReferencesLive rejects references to soft-deleted versions. Only stored and imported schemas may have them.
+func (s *State) checkReferencesLive(subject string, references []Reference) error {
+	for _, r := range references {
+		if v, err := s.Find(Qualify(ContextOf(subject), r.Subject), r.Version, true); err == nil && v.Deleted {
+			return errInvalidSchema(fmt.Errorf("the reference %q: version %d of the subject %s is deleted", r.Name, v.Version, v.Subject))
+		}
+	}
+	return nil
+}
+
 // identify returns the version that has the submitted schema. If there is none, it returns the parsed submission.
 // Serializers do not send metadata or rules, so a submission without them also matches a version that has them.
 func (s *State) identify(subject string, q Submission, versions []*Version) (found *Version, c *Candidate, err error) {
@@ -42,18 +51,16 @@ func (s *State) identify(subject string, q Submission, versions []*Version) (fou
 				number != "" && number != "0" && number != cmp.Or(v.Metadata.Property(versionProperty), fmt.Sprint(v.Version))
 		})
 	}
+	mayRenumber := q.Normalize && q.Type == ProtobufType // See protoschema.Schema.Normalized.
 	for _, v := range slices.Backward(versions) {
-		if v.Type == q.Type && v.Text == q.Text && slices.Equal(v.References, q.References) {
+		if !mayRenumber && v.Type == q.Type && v.Text == q.Text && slices.Equal(v.References, q.References) {
 			return v, nil, nil
 		}
 	}
 	if c, err = s.newCandidate(subject, q.Content, q.Normalize || settings.Normalize != nil && *settings.Normalize); err != nil {
 		return nil, nil, err
 	}
-	if found = s.match(c, versions); found == nil {
-		found = s.matchSerializerForm(c, versions)
-	}
-	return found, c, nil
+	return s.match(c, versions), c, nil
 }
 
 // annotate fills in the metadata and rules of a new version. A version that has none inherits those of the latest
@@ -123,6 +130,9 @@ func (s *State) Register(subject string, q Submission) (Change, error) {
 	case q.ID > 0:
 		return Change{}, Errorf(CodeNotPermitted, `the subject %s is not in IMPORT mode, so the registry chooses the "id"`, subject)
 	default:
+		if err := s.checkReferencesLive(subject, c.References); err != nil {
+			return Change{}, err
+		}
 		q.Content = c.Content
 		if c.Content = s.annotate(subject, q); c.Metadata.Property(versionProperty) != "" {
 			next, _ := s.assignVersion(subject, 0, 0) // The call below reports the error.
@@ -146,12 +156,14 @@ func (s *State) Register(subject string, q Submission) (Change, error) {
 	return Change{[]record.Record{put(newKey(schemaKey, subject, v.Version), v)}, v}, nil
 }
 
-// withSameContent returns a version whose ID the candidate can share. A normalized candidate does not share the ID
-// of an unnormalized schema, because a lookup by that ID would not return the registered text.
+// withSameContent returns a version whose ID the candidate can share. A lookup by that ID has to return what was
+// registered: a normalized text if the candidate's is, and its metadata, rules and references, which grant access.
 func (s *State) withSameContent(c *Candidate, versions []*Version) *Version {
 	exact := *c
 	exact.normalize = false
-	return s.match(&exact, slices.DeleteFunc(versions, func(v *Version) bool { return !v.hasSameAnnotations(&c.Content) }))
+	return s.match(&exact, slices.DeleteFunc(versions, func(v *Version) bool {
+		return !v.hasSameAnnotations(&c.Content) || !slices.Equal(v.References, c.References)
+	}))
 }
 
 func (s *State) assignID(context string, c *Candidate) (int32, error) {
@@ -169,7 +181,7 @@ func (s *State) checkImportedID(subject string, id int32, c *Candidate) error {
 		return Errorf(CodeNotPermitted, "the ID %d belongs to another schema", id)
 	}
 	old, isRetired := s.retiredIDs.Get(retiredIDSubject(ContextOf(subject), id))
-	if isRetired && old != fingerprint(&c.Content, sha256.Sum256([]byte(c.parsed.Normalized()))) {
+	if isRetired && old != fingerprint(&c.Content, c.digests().durable) && !c.hasLegacyFingerprint(old) {
 		return Errorf(CodeNotPermitted, "the ID %d belonged to another schema, which was permanently deleted but which records may still name: import into another context", id)
 	}
 	return nil
@@ -197,6 +209,9 @@ func (s *State) assignVersion(subject string, wanted, id int32) (int32, error) {
 // CandidateFor parses a submission as it would be registered under subject.
 func (s *State) CandidateFor(subject string, q Submission) (*Candidate, error) {
 	pinned, err := s.pinReferences(subject, s.annotate(subject, q))
+	if err == nil {
+		err = s.checkReferencesLive(subject, pinned.References)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -95,7 +95,7 @@ func (a avroCodec) decode(data []byte) (value any, err error) {
 	if a.isRaw {
 		return data, nil
 	}
-	if err := a.checkSize(data); err != nil {
+	if err := a.withinLimit(a.shape.CheckSize, data); err != nil {
 		return nil, err
 	}
 	rest, err := a.schema.Decode(data, &value, avro.TaggedUnions())
@@ -105,9 +105,10 @@ func (a avroCodec) decode(data []byte) (value any, err error) {
 	return value, err
 }
 
-func (a avroCodec) checkSize(data []byte) error {
+// withinLimit runs a pass over data with the limit on its decoded size.
+func (a avroCodec) withinLimit(pass func(data []byte, limit int64) error, data []byte) error {
 	limit := decodedLimit(len(data), a.schemaBytes)
-	err := a.shape.CheckSize(data, limit)
+	err := pass(data, limit)
 	if errors.Is(err, avroschema.ErrTooLarge) {
 		return errTooLarge(len(data), limit)
 	}
@@ -175,7 +176,7 @@ func (a avroCodec) fromJSON(text []byte) ([]byte, error) {
 	}
 	data, err := a.schema.Encode(value)
 	if err == nil {
-		err = a.checkSize(data) // A value that cannot be read must not be written.
+		err = a.withinLimit(a.shape.Canonicalize, data) // A value that cannot be read must not be written.
 	}
 	if err != nil {
 		return nil, err

@@ -72,7 +72,8 @@ func (r *Registry) EncodeLike(ctx context.Context, original Payload, text []byte
 		if err != nil {
 			return nil, err
 		}
-		body, fromJSON = rest, func(text []byte) ([]byte, error) { return p.appendMessage(nil, kind, text) }
+		indexes := body[:len(body)-len(rest)]
+		body, fromJSON = rest, func(text []byte) ([]byte, error) { return p.encodeAt(indexes, kind, text) }
 	}
 	if len(body) > len(original.Data) {
 		return nil, errors.New("the header with its schema ID has extra bytes")

@@ -8,14 +8,18 @@ import (
 )
 
 // jsonSchema is the codec for JSON Schema. Values are already JSON and are validated before they are written.
-type jsonSchema struct{ check func(text []byte) error }
+type jsonSchema struct {
+	schema        *jsonschema.Schema
+	schemaBytes   int
+	fillsDefaults bool
+}
 
 func newJSONSchema(text string, others map[string]string) (codec, error) {
 	schema, err := jsonschema.Parse(text, others)
 	if err != nil {
 		return nil, err
 	}
-	return jsonSchema{schema.Validate}, nil
+	return jsonSchema{schema: schema, schemaBytes: totalBytes(text, others)}, nil
 }
 
 func (jsonSchema) toJSON(data []byte) ([]byte, error) {
@@ -24,11 +28,26 @@ func (jsonSchema) toJSON(data []byte) ([]byte, error) {
 	return line.Bytes(), err
 }
 
-func (s jsonSchema) fromJSON(text []byte) ([]byte, error) { return text, s.validate(text) }
+// fromJSON drops white space, as serializers do.
+func (s jsonSchema) fromJSON(text []byte) ([]byte, error) {
+	data, err := s.toJSON(text)
+	if err == nil {
+		_, err = countJSON(data)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if s.fillsDefaults { // A default need not be valid, and must not make a valid value fail.
+		if filled, ok := s.schema.WithDefaults(data, decodedLimit(len(data), s.schemaBytes)); ok && s.validate(filled) == nil {
+			return filled, nil
+		}
+	}
+	return data, s.schema.Validate(data)
+}
 
 func (s jsonSchema) validate(data []byte) error {
 	if _, err := countJSON(data); err != nil {
 		return err
 	}
-	return s.check(data)
+	return s.schema.Validate(data)
 }

@@ -25,6 +25,15 @@ func decodedLimit(dataBytes, schemaBytes int) int64 {
 	return int64(dataBytes) + min(growth, maxGrowthBytes)
 }
 
+// totalBytes returns the size of a schema with its references.
+func totalBytes(text string, references map[string]string) int {
+	size := len(text)
+	for _, source := range references {
+		size += len(source)
+	}
+	return size
+}
+
 func errTooLarge(dataBytes int, limit int64) error {
 	return fmt.Errorf("its %d bytes would take more than the limit of %d bytes once decoded", dataBytes, limit)
 }

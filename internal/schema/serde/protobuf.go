@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -18,10 +18,10 @@ import (
 // protobuf encodes values as the first message type of a file. When decoding, a value's message indexes select the
 // type.
 type protobuf struct {
-	file        protoreflect.FileDescriptor
-	types       *dynamicpb.Types // From the file and all its imports, for extensions and google.protobuf.Any.
+	schema      *protoschema.Schema
 	schemaBytes int
-	camelCase   bool // JSON has firstName instead of first_name.
+	// confluentJSON means that JSON has firstName instead of first_name, and the defaults of unset proto2 fields.
+	confluentJSON bool
 }
 
 func newProtobuf(text string, others map[string]string) (codec, error) {
@@ -32,29 +32,29 @@ func newProtobuf(text string, others map[string]string) (codec, error) {
 	if schema.File.Messages().Len() == 0 {
 		return nil, errors.New("it has no message")
 	}
-	size := len(text)
-	for _, source := range others {
-		size += len(source)
-	}
-	return protobuf{file: schema.File, types: schema.Types, schemaBytes: size}, nil
+	return protobuf{schema: schema, schemaBytes: totalBytes(text, others)}, nil
 }
 
 // decode parses a value. forJSON includes the value's JSON form in the limit on its size.
-func (p protobuf) decode(data []byte, forJSON bool) (_ proto.Message, err error) {
+func (p protobuf) decode(data []byte, forJSON bool) (proto.Message, error) {
+	kind, data, err := p.message(data)
+	if err != nil {
+		return nil, err
+	}
+	return p.decodeAs(kind, data, forJSON)
+}
+
+func (p protobuf) decodeAs(kind protoreflect.MessageDescriptor, data []byte, forJSON bool) (_ proto.Message, err error) {
 	defer func() { // proto panics if a map key has the wrong type.
 		if why := recover(); why != nil {
 			err = fmt.Errorf("it is damaged: %v", why)
 		}
 	}()
-	kind, data, err := p.message(data)
-	if err != nil {
-		return nil, err
-	}
 	if err := p.checkSize(kind, data, forJSON); err != nil {
 		return nil, err
 	}
 	m := dynamicpb.NewMessage(kind)
-	return m, proto.UnmarshalOptions{Resolver: p.types}.Unmarshal(data, m)
+	return m, proto.UnmarshalOptions{Resolver: p.schema.Types}.Unmarshal(data, m)
 }
 
 func (p protobuf) validate(data []byte) error {
@@ -67,7 +67,10 @@ func (p protobuf) toJSON(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := protojson.MarshalOptions{UseProtoNames: !p.camelCase, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)
+	if p.confluentJSON {
+		eachMessage(m.ProtoReflect(), setDefaults)
+	}
+	text, err := protojson.MarshalOptions{UseProtoNames: !p.confluentJSON, EmitDefaultValues: true, Resolver: p.schema.Types}.Marshal(m)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +80,7 @@ func (p protobuf) toJSON(data []byte) ([]byte, error) {
 }
 
 func (p protobuf) fromJSON(text []byte) ([]byte, error) {
-	return p.appendMessage([]byte{0}, p.file.Messages().Get(0), text)
+	return p.appendMessage([]byte{0}, p.schema.File.Messages().Get(0), text)
 }
 
 func (p protobuf) appendMessage(dst []byte, kind protoreflect.MessageDescriptor, text []byte) ([]byte, error) {
@@ -85,37 +88,46 @@ func (p protobuf) appendMessage(dst []byte, kind protoreflect.MessageDescriptor,
 		return nil, err
 	}
 	m := dynamicpb.NewMessage(kind)
-	if err := (protojson.UnmarshalOptions{Resolver: p.types}).Unmarshal(text, m); err != nil {
+	if err := (protojson.UnmarshalOptions{Resolver: p.schema.Types}).Unmarshal(text, m); err != nil {
 		return nil, err
 	}
-	return proto.MarshalOptions{}.MarshalAppend(dst, m)
+	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m) // The option sorts maps by key.
+	if err != nil {
+		return nil, err
+	}
+	return p.appendCanonical(slices.Grow(dst, len(data)), kind, data), nil
 }
 
-// message reads the message indexes: a count, an index into the file's messages, an index into that message's
-// nested types, and so on. An empty list means the first message.
-func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
-	errIndex := errors.New("it names a message that is not there")
-	depth, n := protowire.ConsumeVarint(data)
-	if n < 0 {
-		return nil, nil, errIndex
-	}
-	data = data[n:]
-	among := p.file.Messages()
-	if depth == 0 {
-		return among.Get(0), data, nil
-	}
-	var found protoreflect.MessageDescriptor
-	for range protowire.DecodeZigZag(depth) {
-		index, n := protowire.ConsumeVarint(data)
-		i := protowire.DecodeZigZag(index)
-		if n < 0 || i < 0 || i >= int64(among.Len()) {
-			return nil, nil, errIndex
+// eachMessage visits a message and the messages in its fields.
+func eachMessage(m protoreflect.Message, visit func(protoreflect.Message)) {
+	for f, value := range m.Range {
+		switch {
+		case f.Message() == nil || f.IsMap() && f.MapValue().Message() == nil:
+		case f.IsMap():
+			for _, entry := range value.Map().Range {
+				eachMessage(entry.Message(), visit)
+			}
+		case f.IsList():
+			for i := range value.List().Len() {
+				eachMessage(value.List().Get(i).Message(), visit)
+			}
+		default:
+			eachMessage(value.Message(), visit)
 		}
-		found = among.Get(int(i))
-		among, data = found.Messages(), data[n:]
 	}
-	if found == nil {
-		return nil, nil, errIndex
+	visit(m)
+}
+
+// showsDefault reports whether Confluent's REST Proxy prints an unset field that protojson omits.
+func showsDefault(f protoreflect.FieldDescriptor) bool {
+	return f.HasPresence() && f.Message() == nil && f.ContainingOneof() == nil
+}
+
+func setDefaults(m protoreflect.Message) {
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		if f := fields.Get(i); showsDefault(f) && !m.Has(f) {
+			m.Set(f, m.Get(f))
+		}
 	}
-	return found, data, nil
 }

@@ -1,6 +1,7 @@
 package serde
 
 import (
+	"cmp"
 	"errors"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -17,10 +18,11 @@ const (
 // protoMeter estimates the decoded size of a message from its encoding. Two bytes encode an empty message, whose
 // JSON form has every field of its type.
 type protoMeter struct {
-	types   *dynamicpb.Types
-	forJSON bool
-	left    int64
-	tooDeep bool
+	types        *dynamicpb.Types
+	forJSON      bool
+	withDefaults bool
+	left         int64
+	tooDeep      bool
 	// emptyBytes caches the size of the JSON form of each type's empty message.
 	emptyBytes map[protoreflect.MessageDescriptor]int
 }
@@ -28,7 +30,7 @@ type protoMeter struct {
 // checkSize fails if a message would take too much memory once it is decoded. It leaves malformed data to the decoder.
 func (p protobuf) checkSize(kind protoreflect.MessageDescriptor, data []byte, forJSON bool) error {
 	limit := decodedLimit(len(data), p.schemaBytes)
-	m := protoMeter{types: p.types, forJSON: forJSON, left: limit, emptyBytes: map[protoreflect.MessageDescriptor]int{}}
+	m := protoMeter{types: p.schema.Types, withDefaults: p.confluentJSON, forJSON: forJSON, left: limit, emptyBytes: map[protoreflect.MessageDescriptor]int{}}
 	switch m.message(kind, data, 0); {
 	case m.tooDeep:
 		return errors.New("it is nested too deeply")
@@ -64,7 +66,7 @@ func (m *protoMeter) message(kind protoreflect.MessageDescriptor, data []byte, d
 		case protowire.StartGroupType:
 			m.charge(len(value)) // Each level of groups is scanned again.
 		}
-		m.field(m.findField(kind, number), wireType, value, depth)
+		m.field(findField(m.types, kind, number), wireType, value, depth)
 	}
 	if m.forJSON && kind.FullName() == "google.protobuf.Any" {
 		if inner, err := m.types.FindMessageByURL(string(typeURL)); err == nil {
@@ -73,11 +75,11 @@ func (m *protoMeter) message(kind protoreflect.MessageDescriptor, data []byte, d
 	}
 }
 
-func (m *protoMeter) findField(kind protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
+func findField(types *dynamicpb.Types, kind protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
 	if f := kind.Fields().ByNumber(number); f != nil || !kind.ExtensionRanges().Has(number) {
 		return f
 	}
-	if extension, err := m.types.FindExtensionByNumber(kind.FullName(), number); err == nil {
+	if extension, err := types.FindExtensionByNumber(kind.FullName(), number); err == nil {
 		return extension.TypeDescriptor()
 	}
 	return nil
@@ -133,6 +135,12 @@ func (m *protoMeter) emptyJSONBytes(kind protoreflect.MessageDescriptor) int {
 	}
 	for i := range kind.Fields().Len() {
 		f := kind.Fields().Get(i)
+		if m.withDefaults && showsDefault(f) {
+			size += protoValueBytes + len(f.JSONName()) + len(f.Default().String())
+			if e := f.Enum(); e != nil && e.Values().Len() > 0 {
+				size += len(cmp.Or(f.DefaultEnumValue(), e.Values().Get(0)).Name())
+			}
+		}
 		if size += 8; !f.HasPresence() || kind.IsMapEntry() { // Even an omitted field takes time.
 			size += len(f.Name())
 			if e := f.Enum(); e != nil && e.Values().Len() > 0 {

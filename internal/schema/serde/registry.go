@@ -25,9 +25,11 @@ const (
 
 // Registry is a client of a schema registry that speaks Confluent's REST interface. It is safe for concurrent use.
 type Registry struct {
-	// ConfluentJSON converts as Confluent's REST Proxy does: Protobuf fields get their JSON names, and fields that an Avro
-	// schema lacks are dropped. It must be set before the first use.
+	// ConfluentJSON converts as Confluent's REST Proxy does: Protobuf fields get their JSON names and proto2 defaults, and
+	// fields that an Avro schema lacks are dropped. It must be set before the first use.
 	ConfluentJSON bool
+	// FillJSONDefaults makes encoders add the missing properties for which a JSON Schema has a default.
+	FillJSONDefaults bool
 
 	bases     []*url.URL
 	preferred atomic.Int32 // An index into bases.
@@ -212,7 +214,10 @@ func (r *Registry) compile(ctx context.Context, s *Schema) (codec, error) {
 		c.dropsUnknown = r.ConfluentJSON
 		return c, err
 	case protobuf:
-		c.camelCase = r.ConfluentJSON
+		c.confluentJSON = r.ConfluentJSON
+		return c, err
+	case jsonSchema:
+		c.fillsDefaults = r.FillJSONDefaults
 		return c, err
 	}
 	return compiled, err

@@ -378,7 +378,7 @@ func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
 
 func TestDialects(t *testing.T) {
 	t.Parallel()
-	f := func(dialect, storedKey, fieldName, unknownTopic string, extraFieldStatus int) {
+	f := func(dialect, storedKey, fieldName, defaults, unknownTopic string, extraFieldStatus int) {
 		c := startCluster(t, 1, "http.api.dialect="+dialect)
 		n := c.nodes[0]
 		topics := " /v3/clusters/" + n.ClusterID() + "/topics"
@@ -394,15 +394,18 @@ func TestDialects(t *testing.T) {
 		}
 		produce("json", `{"records":[{"key":"M\u00fcller","value":1,"partition":"0"}]}`).expect(t, 200, "")
 		consume("json").expect(t, 200, storedKey)
-		produce("protobuf", `{"value_schema":"message A { optional string first_name = 1; }","records":[{"value":{"first_name":"K"}}]}`).
+		produce("protobuf", `{"value_schema":"message A { optional string first_name = 1; optional int32 n = 2 [default = 7]; }","records":[{"value":{"first_name":"K"}}]}`).
 			expect(t, 200, "")
 		consume("protobuf").expect(t, 200, fieldName)
+		const withDefault = `"{\"properties\":{\"n\":{\"default\":7}}}"`
+		produce("jsonschema", `{"key_schema":`+withDefault+`,"value_schema":`+withDefault+`,"records":[{"key":{},"value":{}}]}`).expect(t, 200, "")
+		consume("jsonschema").expect(t, 200, `"key":{},"value":`+defaults)
 		produce("avro", `{"value_schema":"{\"type\":\"record\",\"name\":\"A\",\"fields\":[]}","records":[{"value":{"extra":1}}]}`).
 			expect(t, extraFieldStatus, "")
 		n.do("", "GET"+topics+"/missing", "").expect(t, 404, unknownTopic)
 		n.do("", "GET /topics/missing", "").expect(t, 404, unknownTopic)
 	}
-	f("barnabas", `"M\u00fcller"`, "first_name", "40401", 422)
-	f("confluent", `"Müller"`, "firstName", "40403", 200)
-	f("auto", `"Müller"`, "firstName", "40403", 200)
+	f("barnabas", `"M\u00fcller"`, `{"first_name":"K"}`, `{}`, "40401", 422)
+	f("confluent", `"Müller"`, `{"firstName":"K","n":7}`, `{"n":7}`, "40403", 200)
+	f("auto", `"Müller"`, `{"firstName":"K","n":7}`, `{"n":7}`, "40403", 200)
 }

@@ -16,6 +16,7 @@ import (
 // schemaChoice selects the schema of keys or values: by text, by id, by version, or else the latest of the subject.
 type schemaChoice struct {
 	format  format // May be empty unless text is set.
+	isKey   bool
 	subject string
 	text    string
 	id      int32
@@ -33,6 +34,8 @@ type resolvedSchema struct {
 func (p *Proxy) resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) (r resolvedSchema, err error) {
 	registry, versions := serde.NewWithClient(caller.HTTPClient()), serde.Path("subjects", c.subject, "versions")
 	registry.ConfluentJSON = p.opts.ConfluentDialect
+	// Serializers add no defaults, and a key needs their bytes to reach their partition.
+	registry.FillJSONDefaults = p.opts.ConfluentDialect && !c.isKey
 	s := serde.Schema{ID: uint32(c.id)}
 	if err := caller.Reserve(ctx, serde.CompileBytes(c.format.schemaType(), len(c.text))); err != nil {
 		return r, err

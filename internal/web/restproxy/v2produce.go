@@ -205,7 +205,7 @@ func (q *request) convertRecords(t cluster.Topic, f format, in *produceRequestV2
 		}
 		fixedPartition = &p.Index
 	}
-	keys, err := q.newFieldEncoder("key", 42201, schemaChoice{format: f, subject: t.Name + "-key", text: in.KeySchema, id: in.KeySchemaID})
+	keys, err := q.newFieldEncoder("key", 42201, schemaChoice{format: f, isKey: true, subject: t.Name + "-key", text: in.KeySchema, id: in.KeySchemaID})
 	if err != nil {
 		return nil, err
 	}

@@ -224,7 +224,7 @@ func (s *produceStream) encode(field string, in *typedData) ([]byte, *storedData
 	case in.Schema != "" && (in.SchemaID != 0 || in.SchemaVersion != 0) || in.SchemaID != 0 && in.SchemaVersion != 0:
 		return nil, nil, invalid("schema, schema_id and schema_version are mutually exclusive")
 	case !plain:
-		choice.subject = cmp.Or(choice.subject, s.topic.Name+"-"+field)
+		choice.subject, choice.isKey = cmp.Or(choice.subject, s.topic.Name+"-"+field), field == "key"
 		var err error
 		if schema, err = s.resolve(choice); err != nil {
 			return nil, nil, err

@@ -1,0 +1,111 @@
+package protoschema
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// A record names its message by indexes: a position in the file, then one in each enclosing message. Confluent's
+// serializers disagree on whether the entry type of a map field takes a position:
+//
+//   - Java counts it if the schema's text declares it as a message, as the text of a generated class does.
+//   - Python and Go always count it.
+//   - JavaScript never does.
+//
+// A schema's own numbering is Java's, which Confluent's REST Proxy uses too.
+
+// entrySet holds the names of map entry types.
+type entrySet map[protoreflect.FullName]bool
+
+// findEntries sets the fields of s that describe its numbering. text is what s was compiled from.
+func (s *Schema) findEntries(text string) {
+	s.entries, s.declared = entrySet{}, entrySet{}
+	_ = walk.Descriptors(s.File, func(d protoreflect.Descriptor) error {
+		if m, ok := d.(protoreflect.MessageDescriptor); ok && m.IsMapEntry() {
+			s.entries[m.FullName()] = true
+		}
+		return nil
+	})
+	if _, isDescriptor := decodeDescriptor(text); isDescriptor {
+		s.declared = s.entries
+	} else if strings.Contains(text, mapEntryOption) {
+		_, file, _ := parseSource(fileName, text) // The text has been compiled.
+		_ = walk.DescriptorProtos(file, func(name protoreflect.FullName, d proto.Message) error {
+			// The parser sets the option only in the types that it derives from map fields.
+			if m, ok := d.(*messageProto); ok && s.entries[name] && !m.GetOptions().GetMapEntry() {
+				s.declared[name] = true
+			}
+			return nil
+		})
+	}
+	if s.counted = s.declared; s.isLegacyText(text) {
+		s.counted = s.entries
+	}
+}
+
+// shifts describes how far the counted entry types move the index of each message. It is empty if they move none.
+func (s *Schema) shifts(counted entrySet) string {
+	var lines []string
+	preceding := map[protoreflect.FullName]int{}
+	_ = walk.Descriptors(s.File, func(d protoreflect.Descriptor) error {
+		name := d.FullName()
+		switch m, ok := d.(protoreflect.MessageDescriptor); {
+		case counted[name]:
+			preceding[name.Parent()]++
+		case ok && !m.IsMapEntry() && preceding[name.Parent()] > 0:
+			lines = append(lines, fmt.Sprint(name, " ", preceding[name.Parent()]))
+		}
+		return nil
+	})
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// MessagesAt returns the messages that a serializer can mean by a record's indexes, starting with the one in the
+// schema's own numbering. No serializer writes a map entry as a record.
+func (s *Schema) MessagesAt(indexes []int64) (found []protoreflect.MessageDescriptor) {
+	for _, counted := range []entrySet{s.counted, s.entries, nil} {
+		if m := messageAt(s.File.Messages(), indexes, counted); m != nil && !m.IsMapEntry() && !slices.Contains(found, m) {
+			found = append(found, m)
+		}
+		if len(indexes) == 1 { // Only nested messages can follow a map field.
+			break
+		}
+	}
+	return found
+}
+
+func messageAt(among protoreflect.MessageDescriptors, indexes []int64, counted entrySet) protoreflect.MessageDescriptor {
+	var position int64
+	for m := range all(among) {
+		switch {
+		case m.IsMapEntry() && !counted[m.FullName()]:
+		case position != indexes[0]:
+			position++
+		case len(indexes) == 1:
+			return m
+		default:
+			return messageAt(m.Messages(), indexes[1:], counted)
+		}
+	}
+	return nil
+}
+
+// moveUncountedLast gives the nested messages of a descriptor the positions that they have in the schema's numbering.
+func (s *Schema) moveUncountedLast(parent protoreflect.FullName, messages []*messageProto) {
+	var first, last []*messageProto
+	for _, m := range messages {
+		name := parent.Append(protoreflect.Name(m.GetName()))
+		if s.moveUncountedLast(name, m.NestedType); s.entries[name] && !s.counted[name] {
+			last = append(last, m)
+		} else {
+			first = append(first, m)
+		}
+	}
+	copy(messages, append(first, last...))
+}

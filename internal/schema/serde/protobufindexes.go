@@ -1,0 +1,68 @@
+package serde
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// maxIndexes is above the depth to which messages can be declared.
+const maxIndexes = 10_000
+
+var errNoMessage = errors.New("it names a message that is not there")
+
+// message returns the type that a value's message indexes select, and the data after them.
+func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
+	count, n := binary.Varint(data)
+	if n <= 0 || count < 0 || count > int64(min(len(data), maxIndexes)) {
+		return nil, nil, errNoMessage
+	}
+	if data = data[n:]; count == 0 { // An empty list means the first message.
+		return p.schema.File.Messages().Get(0), data, nil
+	}
+	indexes := make([]int64, count)
+	for i := range indexes {
+		if indexes[i], n = binary.Varint(data); n <= 0 {
+			return nil, nil, errNoMessage
+		}
+		data = data[n:]
+	}
+	kinds := p.schema.MessagesAt(indexes)
+	if len(kinds) == 0 {
+		return nil, nil, errNoMessage
+	}
+	// A record does not say which serializer has numbered it, so only its fields can overrule the schema's numbering.
+	for _, kind := range kinds {
+		if len(kinds) == 1 || p.fits(kind, data) {
+			return kind, data, nil
+		}
+	}
+	return kinds[0], data, nil
+}
+
+// encodeAt encodes a message that is to follow another serializer's indexes.
+func (p protobuf) encodeAt(indexes []byte, kind protoreflect.MessageDescriptor, text []byte) ([]byte, error) {
+	data, err := p.appendMessage(slices.Clone(indexes), kind, text)
+	if err != nil {
+		return nil, err
+	}
+	read, data, err := p.message(data)
+	if err == nil && read != kind {
+		return nil, fmt.Errorf("this %s would be read as %s, which other serializers give the same message indexes", kind.FullName(), read.FullName())
+	}
+	return data, err
+}
+
+// fits reports whether data is a message of a type, without unknown fields.
+func (p protobuf) fits(kind protoreflect.MessageDescriptor, data []byte) bool {
+	m, err := p.decodeAs(kind, data, false)
+	if err != nil {
+		return false
+	}
+	unknown := 0
+	eachMessage(m.ProtoReflect(), func(m protoreflect.Message) { unknown += len(m.GetUnknown()) })
+	return unknown == 0
+}
