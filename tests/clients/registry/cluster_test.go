@@ -21,8 +21,14 @@ func must(t *testing.T, err error) {
 }
 
 // startCluster starts three nodes, and returns the URLs of their registries.
-func startCluster(t *testing.T) (urls []string) {
-	node.Cluster{Size: 3, OptionsOf: func(int) []string {
+func startCluster(t *testing.T) []string {
+	urls, _ := startClusterWithBroker(t)
+	return urls
+}
+
+// startClusterWithBroker also returns the Kafka address of a node.
+func startClusterWithBroker(t *testing.T) (urls []string, broker string) {
+	nodes := node.Cluster{Size: 3, OptionsOf: func(int) []string {
 		address := node.FreeAddr(t)
 		urls = append(urls, "http://"+address)
 		return []string{"durability=os", "http.listen=" + address}
@@ -33,9 +39,9 @@ func startCluster(t *testing.T) (urls []string) {
 		status, err := io.ReadAll(response.Body)
 		response.Body.Close()
 		if err == nil && strings.Count(string(status), `"fenced":false`) == 3 {
-			return urls
+			return urls, nodes[0].Addr
 		}
 	}
 	t.Fatal("the cluster has not formed")
-	return nil
+	return nil, ""
 }

@@ -74,20 +74,22 @@ func TestConfluentPython(t *testing.T) {
 	python, run := node.Tool(t, "python3"), copyOf(t, "python")
 	run(python, "-m", "venv", "--without-pip", "venv")
 	run(python, "-m", "pip", "--python", "venv/bin/python", "install", "--quiet", "--no-compile", "--requirement", "requirements.txt")
-	run("venv/bin/ruff", "check", "--line-length", "160", "clients.py")
-	run("venv/bin/mypy", "--strict", "--follow-imports", "skip", "--ignore-missing-imports", "clients.py")
-	urls := startCluster(t)
+	run("venv/bin/ruff", "check", "--line-length", "160", "clients.py", "cross.py")
+	run("venv/bin/mypy", "--strict", "--follow-imports", "skip", "--ignore-missing-imports", "clients.py", "cross.py")
+	urls, broker := startClusterWithBroker(t)
 	expectLetters(t, urls[0], run("venv/bin/python", append([]string{"clients.py"}, urls...)...), 36)
+	crossWithClient(t, urls, broker, true, func(url, file string) []string { return run("venv/bin/python", "cross.py", url, file) })
 }
 
 func TestConfluentJavaScript(t *testing.T) {
 	t.Parallel()
 	js, run := node.Tool(t, "node"), copyOf(t, "js")
 	run(node.Tool(t, "npm"), "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error")
-	run("node_modules/.bin/oxlint", "--deny-warnings", "clients.js")
-	run("node_modules/.bin/tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck", "--module", "nodenext", "--types", "node", "clients.js")
-	urls := startCluster(t)
+	run("node_modules/.bin/oxlint", "--deny-warnings", "clients.js", "cross.js")
+	run("node_modules/.bin/tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck", "--module", "nodenext", "--types", "node", "clients.js", "cross.js")
+	urls, broker := startClusterWithBroker(t)
 	expectLetters(t, urls[0], run(js, append([]string{"clients.js"}, urls...)...), 5)
+	crossWithClient(t, urls, broker, false, func(url, file string) []string { return run(js, "cross.js", url, file) })
 }
 
 func TestJava(t *testing.T) {
