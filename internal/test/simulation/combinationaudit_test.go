@@ -1,0 +1,308 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// auditor checks each disk operation that takes records from a replica: if all nodes lost power right after it, the
+// partition's replicas or the bucket must still have the committed ones. Random faults rarely hit that moment.
+type auditor struct {
+	t      *testing.T
+	ledger *ledger
+	bucket *faultystore.Store
+	// mu is held during an audited operation, so that two nodes cannot each count on the other's copy.
+	mu struct {
+		sync.Mutex
+		nodes map[model.NodeID]*incarnation // The latest one, which may have ended.
+		image *metadata.Image
+	}
+}
+
+func newAuditor(t *testing.T, l *ledger, bucket *faultystore.Store) *auditor {
+	a := &auditor{t: t, ledger: l, bucket: bucket}
+	a.mu.nodes = map[model.NodeID]*incarnation{}
+	return a
+}
+
+// observe returns the audited file system of a node's new incarnation.
+func (a *auditor) observe(id model.NodeID, l *incarnation, fs vfs.FS) vfs.FS {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.refreshImageLocked()
+	a.mu.nodes[id] = l
+	return auditedFS{fs, a, id, l}
+}
+
+// image returns the newest metadata that any node has.
+func (a *auditor) image() *metadata.Image {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.refreshImageLocked()
+	return a.mu.image
+}
+
+func (a *auditor) refreshImageLocked() {
+	for _, l := range a.mu.nodes {
+		select {
+		case <-l.started:
+			if l.err == nil && (a.mu.image == nil || l.broker.Image().End() > a.mu.image.End()) {
+				a.mu.image = l.broker.Image()
+			}
+		default:
+		}
+	}
+}
+
+// logOfPath returns the log of the audited topic that a path is the directory or a segment of. Files and directories that
+// the next start would remove do not count.
+func logOfPath(name string) (log datadir.LogDir, ok bool) {
+	if strings.HasSuffix(name, ".log") || strings.HasSuffix(name, ".log.swap") {
+		name = path.Dir(name)
+	}
+	if name = path.Base(name); !strings.HasPrefix(name, combinationTopic) {
+		return log, false
+	}
+	log, ok = datadir.ParseLogDir(name)
+	return log, ok && log.Kind != datadir.Deleted
+}
+
+// segmentsAt returns the contents of all segments of the audited topic at or below a path, by their paths.
+func segmentsAt(disk *vfs.Mem, name string) map[string][]byte {
+	segments := map[string][]byte{}
+	for paths := []string{name}; len(paths) > 0; paths = paths[1:] {
+		if b, err := vfs.ReadFile(disk, paths[0], 1<<30); err == nil {
+			segments[paths[0]] = b
+		}
+		entries, _ := disk.ReadDir(paths[0]) // It may be a file, or gone.
+		for _, e := range entries {
+			entry := path.Join(paths[0], e.Name)
+			if _, ok := logOfPath(entry); ok {
+				paths = append(paths, entry)
+			}
+		}
+	}
+	return segments
+}
+
+// auditedFS is the file system of one incarnation.
+type auditedFS struct {
+	vfs.FS
+	auditor *auditor
+	node    model.NodeID
+	of      *incarnation
+}
+
+func (f auditedFS) Remove(name string) error {
+	return f.audit("removed", name, func() error { return f.FS.Remove(name) })
+}
+
+func (f auditedFS) RemoveAll(name string) error {
+	return f.audit("removed", name, func() error { return f.FS.RemoveAll(name) })
+}
+
+func (f auditedFS) Rename(from, to string) error {
+	rename := func() error { return f.FS.Rename(from, to) }
+	if _, isKept := logOfPath(to); isKept {
+		return f.audit("replaced", to, rename)
+	}
+	return f.audit("deleted", from, rename)
+}
+
+func (f auditedFS) Create(name string) (file vfs.File, err error) {
+	err = f.audit("overwrote", name, func() error {
+		file, err = f.FS.Create(name)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return auditedFile{file, f, strings.TrimSuffix(name, ".cleaned")}, nil
+}
+
+func (f auditedFS) OpenWrite(name string) (vfs.File, error) {
+	file, err := f.FS.OpenWrite(name)
+	if err != nil {
+		return nil, err
+	}
+	return auditedFile{file, f, name}, nil
+}
+
+type auditedFile struct {
+	vfs.File
+	fs   auditedFS
+	name string
+}
+
+func (f auditedFile) Truncate(size int64) error {
+	return f.fs.audit("truncated", f.name, func() error { return f.File.Truncate(size) })
+}
+
+// audit performs an operation that may remove records at or below a path.
+func (f auditedFS) audit(verb, name string, operation func() error) error {
+	log, ok := logOfPath(name)
+	if !ok {
+		return operation()
+	}
+	a := f.auditor
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	removed := f.heldAt(name)
+	err := operation()
+	disk, crashed := f.of.machine.Disk()
+	if crashed || len(removed.has) == 0 {
+		return err
+	}
+	for _, segment := range segmentsAt(disk, name) {
+		for r := range recordsIn(segment) {
+			delete(removed.has, r)
+		}
+	}
+	a.forgetSetAside(removed, disk, path.Dir(name))
+	if loss := a.checkDurableLocked(log.Partition, removed, f.node, name); loss != nil {
+		a.t.Errorf("%s node %d %s %s, and a power failure would now lose %v", clockTime(time.Now()), f.node, verb, name, loss)
+	}
+	return err
+}
+
+// heldAt returns the records at or below a path. With durability=os, only those count that are synced there, because a
+// power failure could take the others anyway.
+func (f auditedFS) heldAt(name string) recordSet {
+	disk, _ := f.of.machine.Disk()
+	if f.auditor.ledger.durability == "os" {
+		disk = disk.DurableClone(func(p string) bool { return strings.HasPrefix(p, name) || strings.HasPrefix(name, p) })
+	}
+	held := newRecordSet()
+	for _, segment := range segmentsAt(disk, name) {
+		held.add(segment)
+	}
+	return held
+}
+
+// forgetSetAside takes those records out of a set that a power failure has exposed with durability=os, and that the log in
+// dir has set aside. They may follow a hole, and then it was the power failure that took them from this replica.
+func (a *auditor) forgetSetAside(removed recordSet, disk *vfs.Mem, dir string) {
+	files, _ := disk.ReadDir(dir) // If it is gone, nothing is set aside.
+	for _, file := range files {
+		if !strings.HasSuffix(file.Name, ".aside") {
+			continue
+		}
+		batches, _ := vfs.ReadFile(disk, path.Join(dir, file.Name), 1<<30) // Likewise.
+		a.ledger.locked(func() {
+			for r := range recordsIn(batches) {
+				if a.ledger.wasExposedLocked(a.ledger.mu.receipts[r]) {
+					delete(removed.has, r)
+				}
+			}
+		})
+	}
+}
+
+// checkDurableLocked checks the records that a node has removed at a path. A log that remains on a former replica does
+// not count, because no election would find it.
+func (a *auditor) checkDurableLocked(id model.Partition, removed recordSet, node model.NodeID, name string) error {
+	a.refreshImageLocked()
+	topic, durable := a.mu.image.Topic(id.Topic), newRecordSet()
+	p := topic.Partitions[id.Index]
+	a.addUploaded(durable, a.mu.image.StorageID(topic.ID), id.Index)
+	var lost []receipt
+	for _, holder := range append([]model.NodeID{node}, p.Replicas...) {
+		for _, dir := range a.ledger.dirs {
+			disk := a.durableLogLocked(holder, dir, id, holder == node)
+			end := addSegments(durable, segmentsAt(disk, dir))
+			_, err := disk.Stat(path.Join(dir, id.String(), datadir.PartitionMetaFile))
+			// The journal may still have what was just removed from its own directory, but only until it is recycled.
+			if hasLog := err == nil; hasLog && (holder != node || !strings.HasPrefix(name, dir)) {
+				if err := addJournal(durable, disk, dir, datadir.JournalKey{Partition: id, TopicID: topic.ID}, end); err != nil {
+					return err
+				}
+			}
+		}
+		if lost = a.ledger.missing(fateCommitted, removed, durable, p); len(lost) == 0 {
+			return nil
+		}
+	}
+	return lossError(lost, p)
+}
+
+func lossError(lost []receipt, p *metadata.Partition) error {
+	first := slices.MinFunc(lost, func(a, b receipt) int { return cmp.Compare(a.offset, b.offset) })
+	return fmt.Errorf("%d records, first %v; %s", len(lost), first, describeAssignment(p))
+}
+
+func describeAssignment(p *metadata.Partition) string {
+	return fmt.Sprintf("leader %d in epoch %d, replicas %v, ISR %v, ELR %v, adding %v, removing %v, unclean epoch %d",
+		p.Leader, p.LeaderEpoch, p.Replicas, p.ISR, p.ELR, p.Adding, p.Removing, p.UncleanEpoch)
+}
+
+// durableLogLocked returns what a power failure leaves of a partition's segments and of the journal in a log directory.
+func (a *auditor) durableLogLocked(node model.NodeID, dir string, id model.Partition, withFuture bool) *vfs.Mem {
+	disk, _ := a.mu.nodes[node].machine.Disk()
+	return disk.DurableClone(func(name string) bool {
+		if log, ok := logOfPath(name); ok {
+			return log.Partition == id && (log.Kind == datadir.Live || withFuture && log.Kind == datadir.Future)
+		}
+		file := path.Base(name)
+		return name == dir || file == datadir.MetaFile || file == datadir.PartitionMetaFile || strings.HasPrefix(file, "barnabas-journal-")
+	})
+}
+
+// addSegments adds a log's records, and returns its end offset.
+func addSegments(to recordSet, segments map[string][]byte) (end model.Offset) {
+	for name, segment := range segments {
+		var base model.Offset
+		_, _ = fmt.Sscanf(path.Base(name), "%d", &base) // Each segment is named after its base offset.
+		to.add(segment)
+		end = max(end, base, endOfBatches(segment))
+	}
+	return end
+}
+
+func endOfBatches(batches []byte) (end model.Offset) {
+	for b, rest, err := record.Next(batches); err == nil; b, rest, err = record.Next(rest) {
+		end = b.End()
+	}
+	return end
+}
+
+// addJournal adds the journal's records that continue a log at its end offset.
+func addJournal(to recordSet, disk *vfs.Mem, dir string, log datadir.JournalKey, end model.Offset) error {
+	d, err := datadir.OpenAsIs(disk, dir)
+	if err != nil {
+		return err
+	}
+	journal, err := d.ReadJournal()
+	continued := end
+	for _, e := range journal.Entries[log] {
+		if entryEnd := endOfBatches(e.Batches); e.From <= continued && entryEnd > end {
+			to.add(e.Batches)
+			continued = entryEnd
+		}
+	}
+	return err
+}
+
+// addUploaded adds the records of the remote segments that have a manifest.
+func (a *auditor) addUploaded(to recordSet, storage model.UUID, partition int32) {
+	prefix := fmt.Sprintf("v1/topics/%s/%d/", storage, partition)
+	for _, key := range a.bucket.Keys(prefix + "index/") {
+		if name, ok := strings.CutSuffix(path.Base(key), ".json"); ok {
+			segment, _ := a.bucket.Get(context.Background(), prefix+"segments/"+name+".log", 0, 1<<30) // A missing object adds nothing.
+			to.add(segment)
+		}
+	}
+}
