@@ -12,11 +12,16 @@ RUNS      ?= 50
 BUSY      ?= $(shell getconf _NPROCESSORS_ONLN)
 CASES     ?= 1-2000
 JOBS      ?= 1
+WORLDS    ?= 100
+SEEDS     ?= $(shell now=$$(date +%s); echo $${now}0001-$${now}2000)
 BYTES     ?= 1e9
 PKG       ?= ./...
+MODULE     = github.com/barnabas-log/barnabas
 REPORT     = bin/testreport
-# The tag "ranked" checks the lock order: see internal/lib/lockorder. Vet has its own target.
-TEST       = $(GO) test -json -tags ranked -vet off -ldflags -w -timeout 40m
+# The tag "ranked" checks the lock order: see internal/lib/lockorder. Vet has its own target. With fewer garbage
+# collections, the compiler needs about a tenth less CPU.
+TEST       = $(GO) test -json -tags ranked -vet off -toolexec 'env GOGC=400 GOMEMLIMIT=2GiB' -timeout 40m
+SKIP_SLOW  = -skip '^($(shell grep ^Test internal/test/slow.txt | paste -s -d '|' -))$$'
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
 # Tests that start brokers and other clients, one package at a time.
@@ -33,11 +38,15 @@ MODULES    = $(WORKSPACE) tools
 SIMULATED  = ./internal/test/simulation ./internal/test/sweep
 # Tests of state machines start no goroutines, so the race detector has nothing to find in them.
 MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
+# The packages of PKG, except for the given directories.
+except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%=%)))
 
-# Releases need this flag. Using it everywhere lets all targets share one build cache.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# Releases need -trimpath, and debug information costs a fifth of the compiler's time. Using the same flags everywhere
+# lets all targets share one build cache. For a debugger, use "go build".
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-go bench-kafka fuzz \
+	test-simulated test-rest test-long test-combinations test-model govulncheck \
 	test-worlds test-slow test-stress test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
 help:
@@ -47,6 +56,9 @@ help:
 	@echo 'make release       build archives, packages, images and checksums in $(DIST)'
 	@echo 'make test          the quick tests; they need only Go'
 	@echo 'make test-all      every test, with all seeds; needs root and the packages that .ci/run installs'
+	@echo 'make test-long     more seeds, larger models, and all simulations under the race detector; needs only Go'
+	@echo 'make test-combinations  simulated moves under random features and faults, for 2,000 new seeds or SEEDS=N-M'
+	@echo 'make govulncheck   look for known vulnerabilities; needs the internet'
 	@echo 'make golden        regenerate golden files and generated pages'
 	@echo 'make check         what a commit has to pass: vet (here and for other systems), staticcheck, gofumpt, lint, tests, race detector'
 	@echo 'make bench         measure a broker against the limits of this machine'
@@ -56,7 +68,7 @@ help:
 	@echo 'make fuzz          every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
 	@echo 'make test-worlds   the seeded tests with many more seeds'
 	@echo 'make test-slow     the black-box tests with many more rounds'
-	@echo 'make test-stress   the quick tests that use real time, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
+	@echo 'make test-stress   the tests that need only Go and start goroutines, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
 	@echo 'make test-cluster  fault injection on clusters of real processes; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
 	@echo 'make test-images   run the images of make release in namespaces; needs root'
@@ -100,16 +112,37 @@ bin/go.work: $(WORKSPACE:%=%/go.mod)
 
 # Tests
 
-# One report at the end names every test that was not run.
+TEST_PKG = $(SIMULATED) ./...
+
+# One report at the end names every test that skipped itself.
 test: $(REPORT) bin/go.work
-	@{ $(TEST) -p 4 $(SIMULATED) ./... $(FAILED); \
+	@{ $(TEST) -p 4 $(SKIP_SLOW) $(TEST_PKG) $(FAILED); \
 	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
 	(cd tools && $(TEST) ./...) $(FAILED); \
 	($(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:
-	@BARNABAS_WORLDS=1 $(MAKE) test
+	@$(MAKE) test-rest
+	@$(MAKE) test-simulated
 	@$(MAKE) test-clients
+
+# The two halves of test, with the slow tests and all seeds. The first runs in virtual time, so CI can run it beside other tests.
+test-simulated test-rest: export BARNABAS_WORLDS = 1
+test-simulated: PKG = $(SIMULATED)
+test-simulated: test-unit
+test-rest: TEST_PKG = $(call except,$(SIMULATED))
+test-rest: SKIP_SLOW =
+test-rest: test
+
+test-long:
+	@$(MAKE) -k test-combinations test-model test-worlds race-simulated WORLDS=3 RACE_SAMPLE=.
+
+test-combinations: $(REPORT)
+	@seeds=$(SEEDS); echo "seeds $$seeds"; \
+	{ BARNABAS_SEED=$$seeds $(TEST) -timeout 0 -count 1 -run '^TestCombinations$$' ./internal/test/simulation $(FAILED); } 2>&1 | $(REPORT) BARNABAS_SEED=$$seeds
+
+test-model: $(REPORT)
+	@{ $(TEST) -timeout 0 ./internal/kraft/election -run '^TestModel$$' -bound 1,3,1,0 $(FAILED); } 2>&1 | $(REPORT)
 
 test-unit: $(REPORT)
 	@{ $(TEST) $(PKG) $(FAILED); } 2>&1 | $(REPORT)
@@ -118,18 +151,17 @@ test-clients: $(REPORT)
 	@{ ($(BLACK_BOX) $$($(GO) list $(ALL_TAGS) ./... | grep -v /smoke$$)) $(FAILED); } 2>&1 | $(REPORT)
 
 test-worlds: $(REPORT)
-	@{ BARNABAS_WORLDS=100 $(TEST) -timeout 60m -count 1 $(PKG) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=100
+	@{ BARNABAS_WORLDS=$(WORLDS) $(TEST) -timeout 60m -count 1 $(PKG) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=$(WORLDS)
 
 test-slow: $(REPORT)
 	@{ (export $(SLOW); $(BLACK_BOX) -timeout 120m -count 1 ./...) $(FAILED); } 2>&1 | $(REPORT) $(SLOW)
 
-# Simulations and state machines are left out, because the machine's load cannot change their results. Each run is a new
-# process with a new order, so a test that panics or hangs costs only that run. A failed package prints its order as
-# "-test.shuffle SEED". The busy loops end with the shell that started them. Setting PKG leaves out tests/smoke.
-STRESS_PKG = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e github.com/barnabas-log/barnabas/,$(RACE_OMIT) $(SIMULATED:./%=%)))
-
+# State machines are left out, because a seed decides their results. In a simulated cluster, the order of goroutines
+# matters too. Each run is a new process with a new order, so a test that panics or hangs costs only that run. A failed
+# package prints its order as "-test.shuffle SEED". The busy loops end with the shell that started them. Setting PKG
+# leaves out tests/smoke.
 test-stress: $(REPORT)
-	@packages=$(STRESS_PKG) || exit 1; \
+	@packages=$(call except,$(RACE_OMIT)) || exit 1; \
 	for i in $$(seq $(BUSY)); do while kill -0 $$$$ 2>/dev/null; do :; done & done; \
 	for i in $$(seq $(RUNS)); do \
 		$(TEST) -p 4 -count 1 -shuffle on $$packages $(FAILED); \
@@ -160,7 +192,9 @@ test-later: $(REPORT)
 # brokers in sequence, and cover no concurrency that other tests do not. The detector's one-second sleep at exit is
 # turned off, because the command tests start hundreds of processes.
 RACE_OMIT = $(MACHINES) internal/test/lint
-RACE_PKG  = $$($(GO) list $(PKG) | grep -v -x $(RACE_OMIT:%=-e github.com/barnabas-log/barnabas/%))
+RACE_PKG  = $(call except,$(RACE_OMIT))
+# Under the detector all simulations take half an hour, so only test-long runs more than these.
+RACE_SAMPLE = Combinations|RandomFaults|UnderFaults|AreAtomic|SurvivesCrashes|AllNodesStartAtOnce|RepairsDataLoss|RestoredStateIs|TestSweep
 # These tests try every input or a huge one from a single goroutine, which takes minutes under the detector.
 EVERY_INPUT = CrashAtEveryOperation|AnyFlippedBit|AgreesWithFullScan|IndependentOfWindowBoundaries
 HUGE_INPUT  = BombsCostAWindow|BombsAreBounded|StreamsLargeBatches|ZstdWithLargeWindow
@@ -168,14 +202,14 @@ HUGE_INPUT  = BombsCostAWindow|BombsAreBounded|StreamsLargeBatches|ZstdWithLarge
 race-build:
 	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
 
-race: $(REPORT)
-	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -timeout 70m -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
-		-skip '(Settings|$(EVERY_INPUT)|$(HUGE_INPUT))$$' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+race: race-rest race-simulated
 
-# The two halves of race. The first runs in virtual time, so CI can run it beside other tests.
 race-simulated: PKG = $(SIMULATED)
-race-rest: RACE_OMIT += $(SIMULATED:./%=%)
-race-simulated race-rest: race
+race-simulated: RACE_RUN = -run '$(RACE_SAMPLE)'
+race-rest: RACE_OMIT += $(SIMULATED)
+race-simulated race-rest: $(REPORT)
+	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -timeout 70m -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
+		$(RACE_RUN) -skip '(Settings|$(EVERY_INPUT)|$(HUGE_INPUT))$$' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
 
 # Checks
 
@@ -208,6 +242,10 @@ tidy:
 
 actionlint:
 	@$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+
+govulncheck: bin/go.work
+	@GOBIN="$(CURDIR)/bin" $(GO) install golang.org/x/vuln/cmd/govulncheck@v1.11.0
+	@$(SHARED) bin/govulncheck ./... $(OBSERVERS:%=./%/...)
 
 # The packages whose tests have the flag -rewrite.
 golden:
