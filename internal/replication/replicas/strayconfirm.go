@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,11 +45,10 @@ func (r *Replicas) askLeaders(ctx context.Context, image *metadata.Image, logs [
 
 func (r *Replicas) askOwnReplica(p model.Partition, epoch model.Epoch, s *stray) {
 	x, err := r.PartitionOf(s.topic, p)
-	if err != nil || len(x.Log().Damaged()) > 0 {
+	if err != nil {
 		return
 	}
-	end, err := x.EpochEnd(epoch, s.review.contents.lastEpoch)
-	if err == nil && x.Log().SyncedEnd() >= min(end.End, s.review.contents.end) {
+	if end, err := x.EpochEnd(epoch, s.review.contents.lastEpoch); err == nil {
 		s.review.leaderEnd, s.review.confirmedIn = end, epoch
 	}
 }
@@ -78,6 +78,17 @@ func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader 
 			}
 		}
 	}
+}
+
+// awaitsOwnReplica reports whether this node has a replica of a stray log's partition that does not hold the records
+// below end durably yet. A leader vouches for their durability only to a node without a replica.
+func (r *Replicas) awaitsOwnReplica(t *metadata.Topic, index int32, end model.Offset) bool {
+	p := t.Partitions[index]
+	if !slices.Contains(p.Replicas, r.opts.Self) {
+		return false
+	}
+	x, err := r.PartitionOf(t.ID, model.Partition{Topic: t.Name, Index: index})
+	return err != nil || !slices.Contains(p.ISR, r.opts.Self) || x.ConfirmDurable(end) != nil
 }
 
 // confirmedBy returns the offset up to which the leader has the log's records, or has deleted them by the topic's policy.

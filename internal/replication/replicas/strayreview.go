@@ -161,6 +161,8 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 		return keptForLeader
 	case fate != election.Redundant:
 		return keptUnique
+	case c.lastEpoch != model.NoEpoch && r.awaitsOwnReplica(t, s.index, log.Confirmed):
+		return keptForReplicas
 	case p.UncleanEpoch > 0 && r.opts.Now().Before(c.asideUntil):
 		return keptAside
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -120,6 +121,26 @@ func TestStrayIsDeletedOnlyWithProof(t *testing.T) {
 		w.ok(mem.Rename("/a/x-0", "/a/"+datadir.DirName(partitionX0(), datadir.Stray, model.UUID{1})))
 		w.start()
 	})
+}
+
+func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {
+	w, _ := tenRecordsFixture(t, new(int64(10)))
+	var batches []byte
+	w.ok(w.mustPartition("x", 0).Log().Scan(0, func(b record.Batch) error {
+		batches = append(batches, b...)
+		return nil
+	}))
+	w.assignTo("x", 2)
+	w.startAdding("x")
+	w.wantKept(keptForReplicas)
+	p := w.mustPartition("x", 0)
+	at, err := p.Position()
+	w.ok(err)
+	w.ok(p.Replicate(at, batches, partition.LeaderProgress{HighWatermark: 10}, w.now))
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Isr, m.AddingReplicas = []int32{2, 1}, []int32{} })
+	w.wantKept(keptForReplicas)
+	w.flush()
+	w.wantKept()
 }
 
 func TestUnreadableStrayIsKeptUntilItsTopicIsDeleted(t *testing.T) {
