@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"os"
@@ -11,21 +12,50 @@ import (
 
 // PageCache implements FS. It combines the kernel's boot id with the identity of the mounted file system.
 func (OS) PageCache(name string) uint64 {
+	var file unix.Statx_t
+	var fs unix.Statfs_t
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	var st unix.Statx_t
-	if err != nil || ignoringEINTR(func() error { return unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_MNT_ID_UNIQUE, &st) }) != nil {
+	err = errors.Join(err,
+		ignoringEINTR(func() error {
+			return unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_BTIME, &file)
+		}),
+		ignoringEINTR(func() error { return unix.Statfs(name, &fs) }))
+	if err != nil {
+		return 0
+	}
+	id := mountIdentity(uint32(fs.Type), fs.Fsid, &file)
+	if id == "" {
 		return 0
 	}
 	sum := fnv.New64a()
-	switch superblock := superblockID(st.Dev_major, st.Dev_minor); {
-	case superblock != 0:
-		fmt.Fprint(sum, string(boot), "superblock", superblock)
-	case st.Mask&unix.STATX_MNT_ID_UNIQUE != 0: // Since Linux 6.8. The older mount ids are reused.
-		fmt.Fprint(sum, string(boot), "mount", st.Mnt_id)
-	default:
-		return 0
-	}
+	fmt.Fprint(sum, string(boot), id)
 	return sum.Sum64()
+}
+
+// mountIdentity returns a text that changes if a file's file system is mounted again or rolled back. It returns "" unless
+// the type of file system is known to guarantee that. ZFS rolls a mounted dataset back in place, and NFS, FUSE and overlays
+// hide what happens to the storage below them.
+func mountIdentity(kind uint32, fsid unix.Fsid, file *unix.Statx_t) string {
+	if file.Mask&unix.STATX_BTIME == 0 { // A restored file that reuses an inode number would look like the original.
+		return ""
+	}
+	var subvolume string
+	switch kind {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.TMPFS_MAGIC: // These have no snapshots of their own.
+		if id := superblockID(file.Dev_major, file.Dev_minor); id != 0 {
+			return fmt.Sprint("superblock", id)
+		}
+	case unix.BTRFS_SUPER_MAGIC:
+		// A snapshot has the same mount, inode numbers and birth times, but it is another subvolume. The fsid includes the
+		// subvolume's id. The device number is no substitute, because that of a deleted subvolume is reused.
+		subvolume = fmt.Sprint(fsid.Val)
+	default:
+		return ""
+	}
+	if file.Mask&unix.STATX_MNT_ID_UNIQUE == 0 { // Before Linux 6.8, mount ids are reused.
+		return ""
+	}
+	return fmt.Sprint("mount", file.Mnt_id, subvolume)
 }
 
 // superblockID identifies one period in which a device is mounted, or returns 0. A mount id is no substitute, because each

@@ -53,7 +53,8 @@ type FS interface {
 	// for copies. It derives from the inode number and, if available, the birth time.
 	Birth(name string) (uint64, error)
 	// PageCache returns a number that identifies the page cache of the file system that holds name, or 0 if it is
-	// unknown. It is the same for all processes, also in containers, until the file system is unmounted or the kernel stops.
+	// unknown or a rollback could go unnoticed. It is the same for all processes, also in containers, until the file system
+	// is unmounted or rolled back, or the kernel stops.
 	PageCache(name string) uint64
 }
 
