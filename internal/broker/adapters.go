@@ -118,6 +118,10 @@ func (b *Broker) rules() controller.Rules {
 			}
 			return model.UUID{} // The replicas are not open yet. The node reports the directory later.
 		},
+		Voters: func() []model.NodeID {
+			voters, _ := b.quorum.VoterIDs()
+			return voters
+		},
 		Cordoned: func() bool {
 			r := b.replicas.Load()
 			return r != nil && r.Cordoned()

@@ -8,6 +8,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -94,7 +95,25 @@ func (b *Broker) start(ctx context.Context) error {
 	b.dirs.AddMetaChecksums()
 	b.member.StartHeartbeats(ctx)
 	b.startBackgroundTasks(ctx)
+	b.awaitExpectedBrokers(ctx)
 	return nil
+}
+
+// formingTimeout bounds awaitExpectedBrokers. Nodes that start together register within a few round trips, and a node
+// that has not started must not keep the others from becoming ready.
+const formingTimeout = 2 * time.Second
+
+// awaitExpectedBrokers waits briefly for the other nodes of a forming cluster. A script can then create a topic as soon
+// as one node is ready, although most admin clients do not retry CreateTopics.
+func (b *Broker) awaitExpectedBrokers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, formingTimeout)
+	defer cancel()
+	for {
+		image := b.quorum.Image()
+		if len(b.rules().ExpectedBrokers(image)) == 0 || b.quorum.AwaitOffset(ctx, image.End()+1) != nil {
+			return
+		}
+	}
 }
 
 // openDirs determines the node's identity, which may need other nodes, and opens the data directories. It reports

@@ -73,7 +73,11 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, remaining int) (
 func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, name string, count int) ([]metadata.Record, error) {
 	switch {
 	case t == nil:
-		replication := min(r.defaultReplicationFactor(image), int16(max(1, len(r.unfencedBrokers(image)))))
+		replication, err := r.defaultReplicationFactor(image)
+		if err != nil {
+			return nil, err
+		}
+		replication = min(replication, int16(max(1, r.intendedSize(image))))
 		return r.create(image, TopicSpec{Name: name, Partitions: int32(count), Replication: replication}, r.newPlacement(image), &TopicCreated{})
 	case len(t.Partitions) < count:
 		return r.addPartitions(image, PartitionIncrease{Topic: name, Count: int32(count)}, r.newPlacement(image))

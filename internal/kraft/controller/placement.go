@@ -26,7 +26,7 @@ func (r Rules) newPlacement(image *metadata.Image) *placement {
 // place chooses the replicas of new partitions. configs are those of their topic.
 func (p *placement) place(t planner.NewPartitions, configs map[string]string) ([][]model.NodeID, error) {
 	switch {
-	case !slices.ContainsFunc(p.brokers, func(b *metadata.Broker) bool { return !b.Fenced }):
+	case !slices.ContainsFunc(p.brokers, func(b *metadata.Broker) bool { return isLive(p.image, b.ID) }):
 		return nil, reject(ErrInvalidReplication,
 			"Unable to replicate the partition %d time(s): All brokers are currently fenced, or have all their log directories cordoned.", t.Factor)
 	case t.Factor > len(p.brokers):
@@ -44,11 +44,11 @@ func (p *placement) place(t planner.NewPartitions, configs map[string]string) ([
 	return p.placer.Place(t), nil
 }
 
-// newPlacer returns a placer over brokers, at least one of which must be unfenced.
+// newPlacer returns a placer over brokers, at least one of which must be live.
 func (r Rules) newPlacer(image *metadata.Image, brokers []*metadata.Broker) *planner.Placer {
 	nodes := make([]planner.Node, len(brokers))
 	for i, b := range brokers {
-		nodes[i] = planner.Node{ID: b.ID, Rack: rackOf(b), Down: b.Fenced, Unwritable: r.isUnwritable(b)}
+		nodes[i] = planner.Node{ID: b.ID, Rack: rackOf(b), Down: !isLive(image, b.ID), Unwritable: r.isUnwritable(b)}
 	}
 	var rooms map[model.NodeID]planner.Room
 	if r.Rooms != nil {
@@ -77,32 +77,14 @@ func rackOf(b *metadata.Broker) string {
 	return *b.Rack
 }
 
-// usableBrokers returns the brokers that may get replicas: all except those in controlled shutdown or being drained.
+// usableBrokers returns the brokers that may get replicas: all except those being drained. A broker that is down or
+// stopping is expected to return.
 func (r Rules) usableBrokers(image *metadata.Image) []*metadata.Broker {
 	drained := r.effective(image).Cluster.Drained
-	return slices.DeleteFunc(image.Brokers(), func(b *metadata.Broker) bool {
-		return b.Stopping && !b.Fenced || slices.Contains(drained, int32(b.ID))
-	})
+	return slices.DeleteFunc(image.Brokers(), func(b *metadata.Broker) bool { return slices.Contains(drained, int32(b.ID)) })
 }
 
-// unfencedBrokers returns the usable brokers that are unfenced.
+// unfencedBrokers returns the usable brokers that are neither fenced nor stopping.
 func (r Rules) unfencedBrokers(image *metadata.Image) []*metadata.Broker {
-	return slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return b.Fenced })
-}
-
-// minBrokersForReplication is the cluster size from which the default replication factor is 3, so that one broker
-// can fail without data loss or downtime.
-const minBrokersForReplication = 3
-
-// defaultReplicationFactor returns the default replication factor. Kafka's default of 1 applies while only one
-// broker is live, however many are registered.
-func (r Rules) defaultReplicationFactor(image *metadata.Image) int16 {
-	if r.Config.ReplicationGiven || !r.canReplicateByDefault(image) {
-		return r.Config.ReplicationFactor
-	}
-	return minBrokersForReplication
-}
-
-func (r Rules) canReplicateByDefault(image *metadata.Image) bool {
-	return len(r.usableBrokers(image)) >= minBrokersForReplication && len(r.unfencedBrokers(image)) >= minBrokersForReplication-1
+	return slices.DeleteFunc(r.usableBrokers(image), func(b *metadata.Broker) bool { return !isLive(image, b.ID) })
 }

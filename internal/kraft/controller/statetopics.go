@@ -36,7 +36,7 @@ func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record
 }
 
 // StateTopicSpec returns the spec for creating a coordinator's topic, based on this node's configuration and the
-// available brokers.
+// cluster's intended size.
 func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
 	spec := r.stateTopic(name)
 	spec.Replication = r.stateReplicationFactor(image, spec.Replication)
@@ -74,31 +74,15 @@ func (r Rules) stateTopic(name string) TopicSpec {
 	return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: configs}
 }
 
-// stateReplicationFactor returns the achievable replication factor. With fewer than three brokers it falls back to
-// 1, which can later grow to 3. It avoids 2, because losing either replica would then make the groups unavailable.
-func (r Rules) stateReplicationFactor(image *metadata.Image, configured int16) int16 {
-	have := int16(len(r.unfencedBrokers(image)))
-	if r.canReplicateByDefault(image) {
-		have = int16(len(r.usableBrokers(image)))
-	}
-	switch {
-	case configured <= have:
-		return configured
-	case have >= minBrokersForReplication:
-		return minBrokersForReplication
-	}
-	return 1
-}
-
 // maxStateTopicReassignments bounds the concurrent reassignments of a coordinator's topic, so that group clients are
 // not affected.
 const maxStateTopicReassignments = 8
 
 // GrowStateTopics raises the replication factor of the coordinators' topics from 1 to 3, a few partitions at a
-// time. It is called until nothing is left to do.
+// time. It is called until nothing is left to do. It pauses with the balancer, because it may move the only replica.
 func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	live := r.unfencedBrokers(image)
-	if len(live) < minBrokersForReplication {
+	if len(live) < minBrokersForReplication || r.effective(image).Cluster.Balancer.Paused {
 		return nil
 	}
 	placer := r.newPlacer(image, live)

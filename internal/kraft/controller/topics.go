@@ -23,6 +23,8 @@ type Rules struct {
 	Place func(model.Partition) model.UUID
 	// Cordoned, if not nil, reports whether all of this broker's log directories are cordoned.
 	Cordoned func() bool
+	// Voters, if not nil, returns the voters of the metadata quorum in a new slice.
+	Voters func() []model.NodeID
 	// Rooms, if not nil, returns the brokers' disk capacity and fullness, as of the balancer's latest plan.
 	Rooms func() map[model.NodeID]planner.Room
 	// IsBalancerMove, if not nil, reports whether the balancer has asked a broker to move a replica between its directories.
@@ -230,7 +232,10 @@ func (r Rules) assignment(image *metadata.Image, s TopicSpec, placement *placeme
 		return nodes, err
 	}
 	if replication == -1 {
-		replication = r.defaultReplicationFactor(image)
+		var err error
+		if replication, err = r.defaultReplicationFactor(image); err != nil {
+			return nil, err
+		}
 	}
 	return placement.place(planner.NewPartitions{Count: int(partitions), Factor: int(replication)}, configs)
 }

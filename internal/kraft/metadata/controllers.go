@@ -23,6 +23,14 @@ func (i *Image) Controller(id model.NodeID) *Broker { return i.controllers[id] }
 // HasControllers reports whether the cluster has dedicated Barnabas controllers.
 func (i *Image) HasControllers() bool { return len(i.controllers) > 0 }
 
+// HasControllerRegistrations is like HasControllers, but it also counts Kafka controllers, including former ones.
+func (i *Image) HasControllerRegistrations() bool {
+	return slices.ContainsFunc(i.otherRecords, func(r Record) bool {
+		_, ok := r.Message.(*wire.RegisterControllerRecord)
+		return ok
+	})
+}
+
 // Node returns a broker or a controller, or nil.
 func (i *Image) Node(id model.NodeID) *Broker { return cmp.Or(i.controllers[id], i.brokers[id]) }
 
