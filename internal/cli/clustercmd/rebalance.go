@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 )
 
@@ -26,7 +27,7 @@ type rebalanceFlags struct {
 	yes, dryRun, cancel bool
 	pause, resume       bool
 	throttle            moves.Throttle
-	traffic             time.Duration
+	traffic, wait       time.Duration
 }
 
 func newClusterRebalanceCmd(f *connect.Flags) *cobra.Command {
@@ -43,13 +44,17 @@ ones if that keeps disk usage balanced.
 
 The command waits until all reassignments are complete. If it is interrupted, run it again to resume. --cancel cancels all
 reassignments in progress, including those started by other tools, and removes their throttle. The controller's balancer starts
-its own again, unless you --pause it first.`,
+its own again, unless you --pause it first.
+
+With --pause and --wait, the command returns once no replica is moving, as a backup requires, or fails after that time.`,
 		Example: "  barnabas cluster rebalance --dry-run\n  barnabas cluster rebalance --yes\n  barnabas cluster rebalance --pause",
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
+			case cmd.Flags().Changed("wait") && (!r.pause || r.wait <= 0):
+				return usage.Errorf("--wait needs --pause and a positive duration")
 			case r.pause || r.resume:
-				return setPaused(cmd, f, r.pause)
+				return r.setPaused(cmd)
 			case r.cancel:
 				return cancelReassignments(cmd, f)
 			}
@@ -63,6 +68,7 @@ its own again, unless you --pause it first.`,
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVar(&r.cancel, "cancel", false, "cancel the reassignments in progress")
 	flags.BoolVar(&r.pause, "pause", false, "keep the controller's balancer from starting moves, including repairs")
+	cmdline.DurationVar(flags, &r.wait, "wait", 0, "with --pause, how long to wait for the moves in progress to end")
 	flags.BoolVar(&r.resume, "resume", false, "end a pause of the controller's balancer")
 	for _, other := range []string{"resume", "cancel", "dry-run"} {
 		cmd.MarkFlagsMutuallyExclusive("pause", other)
@@ -104,15 +110,29 @@ func (f *rebalanceFlags) run(cmd *cobra.Command) error {
 	})
 }
 
-func setPaused(cmd *cobra.Command, f *connect.Flags, paused bool) error {
-	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return reassign.SetPaused(ctx, a, paused) })
+func (f *rebalanceFlags) setPaused(cmd *cobra.Command) error {
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return reassign.SetPaused(ctx, a, f.pause) })
 	if err != nil {
 		return err
 	}
-	if paused {
+	if f.wait > 0 {
+		return f.awaitIdle(cmd)
+	}
+	if f.pause {
 		return f.Printf(cmd, map[string]bool{"paused": true}, "the balancer is paused and rebuilds no replicas; moves in progress continue\n")
 	}
 	return f.Printf(cmd, map[string]bool{"paused": false}, "the balancer is running\n")
+}
+
+func (f *rebalanceFlags) awaitIdle(cmd *cobra.Command) error {
+	return f.WithSession(cmd.Context(), func(a *admin.Client) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), f.wait)
+		defer cancel()
+		if err := reassign.AwaitIdle(ctx, a); err != nil {
+			return fmt.Errorf("%w; the balancer stays paused: wait again, or end the pause with --resume", err)
+		}
+		return f.Printf(cmd, map[string]bool{"paused": true}, "the balancer is paused and rebuilds no replicas; no replica is moving\n")
+	})
 }
 
 func cancelReassignments(cmd *cobra.Command, f *connect.Flags) error {
