@@ -7,9 +7,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	balancedPartitions = 6
+	throttledRecords   = 60 // In each partition. Every restart lets a throttled replica fetch a few more.
 )
 
 // movingSettings let the balancer act at once, and keep a new replica from copying a log with a single fetch.
@@ -36,8 +42,48 @@ func describeMoving(t *testing.T, dir string) string {
 	c := openCluster(t, dir, movingSettings()...)
 	c.finishMoves()
 	c.requireFiles(dir, "3/reassigned-0")
+	return c.showTopics("abandoned", "balanced", "reassigned")
+}
+
+// A cluster is upgraded node by node while replicas move and clients write.
+func TestUpgradeDuringMoves(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := openClusterWith(t, build(t, "b25bf15c"), dir, movingSettings()...)
+	c.startMoves()
+	for i, n := range c.nodes {
+		c.produceToAll("balanced", balancedPartitions, fmt.Sprint("before the upgrade of node ", i+1))
+		n.Stop()
+		c.produce("reassigned", fmt.Sprint("during the upgrade of node ", i+1))
+		n.Program = ""
+		n.Again()
+		c.awaitSourcesInSync()
+	}
+	c.finishMoves()
+	c.requireFiles(dir, "3/reassigned-0")
+	for topic, partitions := range map[string]int{"balanced": balancedPartitions, "reassigned": 1} {
+		if got, want := len(c.read(topic)), partitions*(throttledRecords+len(c.nodes)); got != want {
+			t.Errorf("got %d records, want %d: %s", got, want, c.showTopics(topic))
+		}
+	}
+}
+
+// awaitSourcesInSync waits until the next node may stop. "cluster status --wait" would fail once the throttled moves
+// count as stalled.
+func (c *cluster) awaitSourcesInSync() {
+	fresh := kadm.NewClient(c.client(kgo.MetadataMinAge(50 * time.Millisecond))) // The other client has cached the old ISR.
+	c.await("the ISR of reassigned", func(ctx context.Context) error {
+		topics, err := fresh.ListTopics(ctx, "reassigned")
+		if isr := topics["reassigned"].Partitions[0].ISR; err == nil && len(isr) < 2 {
+			return fmt.Errorf("it is %v", isr)
+		}
+		return err
+	})
+}
+
+func (c *cluster) showTopics(topics ...string) string {
 	var out strings.Builder
-	for _, topic := range []string{"abandoned", "balanced", "reassigned"} {
+	for _, topic := range topics {
 		fmt.Fprintln(&out, "topic", topic)
 		c.showRecords(&out, topic)
 	}
@@ -48,7 +94,7 @@ func describeMoving(t *testing.T, dir string) string {
 // "balanced", and an operator moves one of the two replicas of topic "reassigned".
 func (c *cluster) startMoves() {
 	c.barnabas("cluster", "drain", "3", "--yes")
-	c.throttledTopic("balanced", 6, 1)
+	c.throttledTopic("balanced", balancedPartitions, 1)
 	c.throttledTopic("reassigned", 1, 2)
 	c.barnabas("partition", "move", "reassigned", "-p", "0:1,2", "--yes")
 	c.barnabas("config", "set", "broker", "--default", "follower.replication.throttled.rate=1")
@@ -65,7 +111,7 @@ func (c *cluster) throttledTopic(name string, partitions int32, replicas int16) 
 	configs := map[string]*string{"follower.replication.throttled.replicas": new("*"), "min.insync.replicas": new("1")}
 	_, err := c.adm.CreateTopic(c.t.Context(), partitions, replicas, configs, name)
 	c.ok(err)
-	for n := range 15 {
+	for n := range throttledRecords {
 		c.produceToAll(name, partitions, fmt.Sprint(n, strings.Repeat(".", 50)))
 	}
 }

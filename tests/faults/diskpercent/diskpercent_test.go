@@ -389,7 +389,7 @@ func ext4(t *testing.T) (dir string, shutdown func()) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		if err := shutdownFS(f); err != nil {
+		if err := node.ShutdownFS(f); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,6 +1,4 @@
-//go:build integration
-
-package diskpercent
+package node
 
 import (
 	"os"
@@ -8,8 +6,8 @@ import (
 	"unsafe"
 )
 
-// shutdownFS makes a file system fail as if its disk were unplugged (FS_IOC_SHUTDOWN, without flushing the journal).
-func shutdownFS(f *os.File) error {
+// ShutdownFS makes a file system fail as if its disk were unplugged (FS_IOC_SHUTDOWN, without flushing the journal).
+func ShutdownFS(f *os.File) error {
 	const request, withoutLog = 0x8004587d, uint32(2)
 	flags := withoutLog
 	if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(&flags))); errno != 0 {
