@@ -259,10 +259,13 @@ func (l *load) read(topic string) (out []*kgo.Record) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
 	defer cancel()
-	ends, err := l.adm.ListEndOffsets(ctx, topic)
-	l.ok(err)
-	starts, err := l.adm.ListStartOffsets(ctx, topic)
-	l.ok(err)
+	var starts, ends kadm.ListedOffsets
+	eventually(ctx, l.t, "the offsets of "+topic, func() error { // The client may have cached the leaders before a move.
+		var startsErr, endsErr error
+		ends, endsErr = l.adm.ListEndOffsets(ctx, topic)
+		starts, startsErr = l.adm.ListStartOffsets(ctx, topic)
+		return errors.Join(startsErr, endsErr, starts.Error(), ends.Error())
+	})
 	from, left := map[int32]kgo.Offset{}, map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
 		if start, _ := starts.Lookup(topic, o.Partition); start.Offset < o.Offset {
