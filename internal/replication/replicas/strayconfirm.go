@@ -81,7 +81,7 @@ func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader 
 }
 
 // awaitsOwnReplica reports whether this node has a replica of a stray log's partition that does not hold the records
-// below end durably yet. A leader vouches for their durability only to a node without a replica.
+// below end durably yet. A leader vouches for their durability only to a node outside the ISR.
 func (r *Replicas) awaitsOwnReplica(t *metadata.Topic, index int32, end model.Offset) bool {
 	p := t.Partitions[index]
 	if !slices.Contains(p.Replicas, r.opts.Self) {

@@ -44,15 +44,16 @@ func (h *partitionHandler) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeader
 	return r
 }
 
-// epochEnd responds for one partition. broker is the sender, or model.NoNode for a client. A broker without a replica
-// asks in order to delete its stray log, so it gets an offset only once the records are durable here.
+// epochEnd responds for one partition. broker is the sender, or model.NoNode for a client. A broker outside the ISR
+// asks in order to delete its stray log, so it gets an offset only once the records are durable here. That includes a
+// broker that has been assigned a new replica, because it may not know that yet.
 func (h *partitionHandler) epochEnd(topic *metadata.Topic, in *wire.OffsetForLeaderEpochRequestOffsetForLeaderPartition, broker model.NodeID) (partition.EpochEnd, error) {
 	replica, err := h.replicas.replicaOf(topic, in.Partition)
 	if err != nil {
 		return partition.EpochEnd{}, err
 	}
 	end, err := replica.EpochEnd(model.Epoch(in.CurrentLeaderEpoch), model.Epoch(in.LeaderEpoch))
-	if err == nil && broker != model.NoNode && !slices.Contains(topic.Partitions[in.Partition].Replicas, broker) {
+	if err == nil && broker != model.NoNode && !slices.Contains(topic.Partitions[in.Partition].ISR, broker) {
 		err = replica.ConfirmDurable(end.End)
 	}
 	return end, err
