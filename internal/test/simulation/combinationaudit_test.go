@@ -224,9 +224,10 @@ func (a *auditor) checkDurableLocked(id model.Partition, removed recordSet, node
 		for _, dir := range a.ledger.dirs {
 			disk := a.durableLogLocked(holder, dir, id, holder == node)
 			end := addSegments(durable, segmentsAt(disk, dir))
-			_, err := disk.Stat(path.Join(dir, id.String(), datadir.PartitionMetaFile))
-			// The journal may still have what was just removed from its own directory, but only until it is recycled.
-			if hasLog := err == nil; hasLog && (holder != node || !strings.HasPrefix(name, dir)) {
+			logDir := path.Join(dir, id.String())
+			_, err := disk.Stat(path.Join(logDir, datadir.PartitionMetaFile))
+			// The journal may still have what was just removed from this very log, but only until it is recycled.
+			if hasLog := err == nil; hasLog && (holder != node || path.Dir(name) != logDir) {
 				if err := addJournal(durable, disk, dir, datadir.JournalKey{Partition: id, TopicID: topic.ID}, end); err != nil {
 					return err
 				}
