@@ -154,8 +154,6 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 		if explicit.of(t.ID).Has(m.Index) && m.Reason != planner.Revert && sharedRacks(image, m.Replicas) > sharedRacks(image, m.From) {
 			displaced.set(t.ID, m.Index, true)
 		}
-		// A new replica that never caught up is dropped at once, so that canceling the reassignment cannot revert to it.
-		v.Replicas = without(v.Replicas, without(without(v.Adding, v.ISR), m.Replicas))
 		v.startReassignment(m.Replicas)
 		v.preferred = len(m.New()) == 0
 		records = append(records, v.build()...)
