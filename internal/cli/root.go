@@ -98,6 +98,7 @@ func NewRoot() *cobra.Command {
 	root.SetFlagErrorFunc(cmdline.FlagError)
 	root.SetVersionTemplate("{{.Version}}\n")
 	addCommands(root)
+	guardSelectors(root)
 	hideEmptyDefaults(root)
 	root.SetUsageFunc(usageWithSections(root.UsageFunc()))
 	fitHelp(root)

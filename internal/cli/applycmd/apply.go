@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +21,7 @@ import (
 type applyFlags struct {
 	connect.Flags
 	apply.Options
-	file               string
+	files              []string
 	throttle           moves.Throttle
 	dryRun, check, yes bool
 }
@@ -44,7 +45,7 @@ Without --prune, nothing is deleted. A change that can delete records or lock cl
 	f.Add(cmd)
 	f.AddRegistryFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVarP(&f.file, "file", "f", "", "the file, in YAML or JSON; - is standard input")
+	flags.StringArrayVarP(&f.files, "file", "f", nil, "a `file` in YAML or JSON, a directory of them, or - for standard input; may be repeated")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVar(&f.check, "check", false, "change nothing, and exit with 1 if anything differs")
 	flags.StringVar(&f.Prune, "prune", "", "delete what is not in the file and has a name with this `prefix`")
@@ -54,22 +55,20 @@ Without --prune, nothing is deleted. A change that can delete records or lock cl
 	return cmd
 }
 
-func (f *applyFlags) load(cmd *cobra.Command) (file *apply.File, err error) {
+func (f *applyFlags) load(cmd *cobra.Command) (*apply.File, error) {
 	switch {
-	case f.file == "":
+	case len(f.files) == 0:
 		return nil, usage.Errorf("missing file: want -f FILE")
 	case cmd.Flags().Changed("prune") && f.Prune == "":
 		return nil, usage.Errorf("--prune is empty: want the prefix of the names that the file is responsible for")
 	case f.check && f.SetPasswords:
 		return nil, usage.Errorf("--check cannot compare passwords: remove --set-passwords")
-	case f.file != "-":
-		file, err = apply.Load(f.file)
-	default:
-		var text []byte
-		if text, err = io.ReadAll(cmdline.Interruptible(cmd.Context(), cmd.InOrStdin())); err == nil {
-			file, err = apply.Parse(text, ".")
-		}
 	}
+	var stdin io.Reader
+	if slices.Contains(f.files, "-") { // Otherwise the input is left for the confirmation.
+		stdin = cmdline.Interruptible(cmd.Context(), cmd.InOrStdin())
+	}
+	file, err := apply.LoadAll(f.files, stdin)
 	if err != nil {
 		return nil, &usage.Error{Err: err}
 	}

@@ -36,6 +36,9 @@ func (d *definitionFlags) add(cmd *cobra.Command, defaultPattern string) {
 	flags.StringVar(&d.given.Topics, "topics", defaultPattern, "`regexp` that matches the whole names of the topics, besides _schemas")
 	flags.StringVar(&d.given.Exclude, "exclude", "", "`regexp` of the topics to leave out")
 	flags.StringVar(&d.given.Groups, "groups", defaultPattern, "`regexp` of the groups whose offsets are copied")
+	for _, name := range []string{"topics", "exclude", "groups"} {
+		cmdline.JoinPatterns(flags.Lookup(name))
+	}
 	flags.BoolVar(&d.given.ACLs, "acls", false, "also copy all ACLs")
 	flags.BoolVar(&d.given.Quotas, "quotas", false, "also copy all client quotas")
 	flags.Int16Var(&d.given.Replication, "replication-factor", 0, "replication `factor` of new topics (default: this cluster's)")

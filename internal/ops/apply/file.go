@@ -1,10 +1,8 @@
 package apply
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -21,10 +19,10 @@ type File struct {
 	ACLs    []admin.ACL
 	Quotas  []admin.Quotas
 	Schemas map[string]Subject
-	// dir is what the paths in the file are relative to.
-	dir string
 	// blankSection is the key of a section without a value, or nil. A file that was cut off may end with one.
 	blankSection *yaml.Node
+	// blankIn names the file with that section, if several were merged.
+	blankIn string
 }
 
 // Topic is a topic's definition. A count of 0 is the broker's default for a new topic, and leaves an existing one alone.
@@ -39,9 +37,13 @@ type Settings map[string]*string
 
 // User is a SCRAM user.
 type User struct {
-	// Password is as the file has it: a literal, ${env:NAME} or ${file:PATH}. It is "" if the file has none.
+	// Password is as the file has it: a literal, or a reference such as ${env:NAME}. It is "" if the file has none.
 	Password   string
 	Mechanisms []admin.Scram
+	// dir is what a path in Password is relative to.
+	dir string
+	// hasTag says that Password has a YAML tag such as !env, which other tools take for a reference.
+	hasTag bool
 }
 
 // Subject is a subject of the schema registry.
@@ -65,41 +67,9 @@ func (f *File) BrokersNeeded() (n int) {
 	return n
 }
 
-// password resolves a user's password. That happens only when it is to be set, so a check needs no secrets.
-func (f *File) password(user string) (password string, err error) {
-	text := f.Users[user].Password
-	switch kind, name := passwordSource(text); kind {
-	case "env":
-		password = os.Getenv(name)
-	case "file":
-		content, err := f.readFile(name)
-		if err != nil {
-			return "", err
-		}
-		line, _, _ := strings.Cut(content, "\n")
-		password = strings.TrimSuffix(line, "\r")
-	default:
-		return text, nil
-	}
-	if password == "" {
-		return "", fmt.Errorf("the password in %s is empty or not set", text)
-	}
-	return password, nil
-}
-
-// passwordSource splits ${KIND:NAME}. It returns no kind for a literal.
-func passwordSource(text string) (kind, name string) {
-	if inner, ok := strings.CutPrefix(text, "${"); ok && strings.HasSuffix(inner, "}") {
-		if kind, name, _ = strings.Cut(strings.TrimSuffix(inner, "}"), ":"); kind == "" {
-			kind = "?"
-		}
-	}
-	return kind, name
-}
-
-func (f *File) readFile(path string) (string, error) {
+func readFile(dir, path string) (string, error) {
 	if !filepath.IsAbs(path) {
-		path = filepath.Join(f.dir, path)
+		path = filepath.Join(dir, path)
 	}
 	text, err := os.ReadFile(path)
 	if err == nil {

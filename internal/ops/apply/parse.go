@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -25,26 +24,13 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 )
 
-// Load reads a file in YAML or JSON. Errors name the file and the line.
-func Load(path string) (*File, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	f, err := Parse(text, filepath.Dir(path))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return f, nil
-}
-
-// Parse is like [Load] for a text. Its paths are relative to dir.
+// Parse reads a file in YAML or JSON. Its paths are relative to dir.
 func Parse(text []byte, dir string) (*File, error) {
 	root, err := onlyDocument(text)
 	if err != nil {
 		return nil, err
 	}
-	p := &parser{File: &File{dir: dir}}
+	p := &parser{File: new(File), dir: dir}
 	sections := map[string]func(*yaml.Node){"topics": p.topics, "groups": p.groups, "users": p.users, "acls": p.acls, "quotas": p.quotas, "schemas": p.schemas}
 	for _, e := range p.entries(root) {
 		if parse := sections[e.key.Value]; parse != nil {
@@ -117,6 +103,8 @@ func hintAtInvisibleCause(text string) string {
 type parser struct {
 	reader
 	*File
+	// dir is what the paths in the file are relative to.
+	dir string
 }
 
 func (p *parser) topics(n *yaml.Node) {
@@ -172,9 +160,10 @@ func (p *parser) users(n *yaml.Node) {
 	defer func() { p.hidesText = false }()
 	for _, e := range users {
 		x := p.fields(e.value, "password", "mechanisms")
-		u := User{Password: p.name(x["password"])}
-		if kind, name := passwordSource(u.Password); kind != "" && (name == "" || kind != "env" && kind != "file") {
-			p.fail(x["password"], "want a password of the form ${env:NAME} or ${file:PATH}")
+		u := User{Password: p.name(x["password"]), dir: p.dir}
+		u.hasTag = u.Password != "" && !strings.HasPrefix(resolve(x["password"]).Tag, "!!")
+		if kind, name := passwordSource(u.Password); kind != "" && (name == "" || kind != "env" && kind != "file" && kind != "literal") {
+			p.fail(x["password"], "want a password of the form ${env:NAME} or ${file:PATH}, or ${literal:TEXT}")
 		}
 		for _, m := range p.oneOrMore(x["mechanisms"]) {
 			i := slices.Index(scramNames(), strings.ToUpper(p.name(m)))
@@ -317,7 +306,7 @@ func (p *parser) schema(n *yaml.Node) serde.Schema {
 		p.fail(n, "want either schema or file")
 	} else if path := p.name(x["file"]); path != "" {
 		var err error
-		if s.Text, err = p.readFile(path); err != nil {
+		if s.Text, err = readFile(p.dir, path); err != nil {
 			p.fail(x["file"], "%v", err)
 		}
 		s.Type = cmp.Or(s.Type, map[string]string{".proto": "PROTOBUF", ".json": "JSON"}[strings.ToLower(filepath.Ext(path))])

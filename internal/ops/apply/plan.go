@@ -52,7 +52,7 @@ func NewPlan(ctx context.Context, t Target, f *File, o Options) (*Plan, error) {
 		if key.Value == "acls" || key.Value == "quotas" {
 			empty = "[]"
 		}
-		return nil, fmt.Errorf("line %d: %s has no value, so the file may be truncated: to prune with an empty section, write %[2]s: %s", key.Line, key.Value, empty)
+		return nil, fmt.Errorf("%sline %d: %s has no value, so the file may be truncated: to prune with an empty section, write %[3]s: %s", f.blankIn, key.Line, key.Value, empty)
 	}
 	actual, err := read(ctx, t, f, o)
 	if err != nil {
