@@ -73,7 +73,7 @@ func (p *Plan) readTopics(ctx context.Context) error {
 		t := &topic{name: old.Name, id: old.ID, storageID: p.old.StorageID(old.ID), partitions: make([]partition, len(old.Partitions))}
 		t.settings = p.old.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: old.Name})
 		for i, part := range old.Partitions {
-			t.partitions[i].lastEpoch, t.replicas = part.LeaderEpoch, max(t.replicas, len(part.Replicas))
+			t.partitions[i].lastEpoch, t.replicas = part.LeaderEpoch, max(t.replicas, part.ReplicationFactor())
 		}
 		t.setRecords(stored[t.storageID])
 		p.topics[t.name] = t

@@ -137,3 +137,20 @@ func TestUnregisteredBrokerLeavesISRs(t *testing.T) {
 		t.Errorf("alone: %+v", alone)
 	}
 }
+
+func TestNewPartitionsDoNotCountTheTargetOfAMove(t *testing.T) {
+	c := newCluster(t, 1, 2, 3)
+	c.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, []model.NodeID{1}}}})
+	for _, target := range []model.NodeID{2, 3} { // The second reassignment abandons the first one's target.
+		records, _ := c.rules.Reassign(c.tracker.Image(), []Reassignment{{Partition: model.Partition{Topic: "t"}, Replicas: []model.NodeID{target}}}, true)
+		c.apply(records)
+	}
+	records, errs, err := c.rules.CreatePartitions(c.tracker.Image(), []PartitionIncrease{{Topic: "t", Count: 2}})
+	if err = errors.Join(append(errs, err)...); err != nil {
+		t.Fatal(err)
+	}
+	c.apply(records)
+	if all := c.tracker.Image().Topic("t").Partitions; len(all[0].Replicas) != 2 || len(all[1].Replicas) != 1 {
+		t.Errorf("the moving partition has the replicas %v, and the new one %v", all[0].Replicas, all[1].Replicas)
+	}
+}

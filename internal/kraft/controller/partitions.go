@@ -73,7 +73,7 @@ func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease, placeme
 // assignNewPartitions chooses or validates the replicas of new partitions, with the replication factor of the first
 // partition.
 func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m PartitionIncrease, more int, placement *placement) ([][]model.NodeID, error) {
-	want := len(t.Partitions[0].Replicas)
+	want := t.Partitions[0].ReplicationFactor()
 	for i, nodes := range m.Assignment {
 		if err := checkReplicas(image, nodes, want); err != nil {
 			return nil, err

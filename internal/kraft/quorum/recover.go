@@ -107,7 +107,7 @@ func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID
 			m.LeaderEpoch += recoveryGap
 			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, so replicas that join later must be allowed to truncate.
 			m.PartitionEpoch += recoveryGap
-			m.Leader = int32(model.NoNode)
+			m.Leader, m.SteppingDown = int32(model.NoNode), false
 			removeLostReplicas(m, isLost)
 			if slices.Contains(m.Isr, self) || slices.Contains(m.EligibleLeaderReplicas, self) {
 				m.Leader, m.Isr, m.EligibleLeaderReplicas, m.LastKnownElr, m.Unverified = self, []int32{self}, nil, nil, nil
@@ -126,13 +126,16 @@ func removeLostReplicas(m *wire.PartitionRecord, isLost func(int32) bool) {
 	if !slices.ContainsFunc(m.Replicas, func(id int32) bool { return !isLost(id) }) {
 		return
 	}
-	var replicas []int32
+	isOld := func(id int32) bool { return !slices.Contains(m.AddingReplicas, id) }
+	var replicas, old []int32
 	var dirs []model.UUID
 	for i, id := range m.Replicas {
 		if isLost(id) {
 			continue
 		}
-		replicas = append(replicas, id)
+		if replicas = append(replicas, id); isOld(id) {
+			old = append(old, id)
+		}
 		if i < len(m.Directories) {
 			dirs = append(dirs, m.Directories[i])
 		}
@@ -142,7 +145,9 @@ func removeLostReplicas(m *wire.PartitionRecord, isLost func(int32) bool) {
 		*set = slices.DeleteFunc(slices.Clone(*set), isLost)
 	}
 	if len(m.Isr)+len(m.EligibleLeaderReplicas) == 0 { // All up-to-date replicas are lost.
-		m.Isr = slices.Clone(replicas)
+		if m.Isr = old; len(old) == 0 { // The incomplete target of a move is the last resort.
+			m.Isr = slices.Clone(replicas)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
@@ -72,12 +73,15 @@ func (q *request) newTopicData(name string, partitions, replicationFactor int) t
 	}
 }
 
-func (q *request) toTopicData(t cluster.Topic) topicData {
-	data := q.newTopicData(t.Name, len(t.Partitions), 0)
-	if data.IsInternal = t.Internal; len(t.Partitions) > 0 {
-		data.ReplicationFactor = len(t.Partitions[0].Replicas)
-	}
-	return data
+func (q *request) toTopicData(topics ...cluster.Topic) []topicData {
+	lookup.OmitAdding(q.ctx, q.admin(), topics)
+	return mapSlice(topics, func(t cluster.Topic) topicData {
+		data := q.newTopicData(t.Name, len(t.Partitions), 0)
+		if data.IsInternal = t.Internal; len(t.Partitions) > 0 {
+			data.ReplicationFactor = len(t.Partitions[0].Replicas)
+		}
+		return data
+	})
 }
 
 // addAuthorizedOperations fills in the operations if the query asks for them.
@@ -116,7 +120,7 @@ func listTopicsV3(q *request) (l list[topicData], err error) {
 	if err != nil {
 		return l, err
 	}
-	l = listOf(q, "KafkaTopic", mapSlice(topics, q.toTopicData))
+	l = listOf(q, "KafkaTopic", q.toTopicData(topics...))
 	return l, q.addAuthorizedOperations(l.Data)
 }
 
@@ -125,7 +129,7 @@ func describeTopicV3(q *request) (topicData, error) {
 	if err != nil {
 		return topicData{}, err
 	}
-	data := []topicData{q.toTopicData(t)}
+	data := q.toTopicData(t)
 	err = q.addAuthorizedOperations(data)
 	return data[0], err
 }
@@ -238,7 +242,7 @@ func addPartitions(q *request, to partitionCount) (topicData, error) {
 		return topicData{}, err
 	}
 	q.awaitPartitions(t.Name, int(to.PartitionsCount))
-	data := q.toTopicData(t)
+	data := q.toTopicData(t)[0]
 	data.PartitionsCount = int(to.PartitionsCount)
 	return data, nil
 }
