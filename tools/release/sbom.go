@@ -22,7 +22,7 @@ func (r *release) writeSBOM(t target, binary string) error {
 		modules = append(modules, module(d.Path, d.Version))
 	}
 	bom := cyclonedx.NewBOM()
-	main := module(info.Main.Path, info.Main.Version)
+	main := module(info.Main.Path, "v"+r.version)
 	main.Type = cyclonedx.ComponentTypeApplication
 	bom.Metadata = &cyclonedx.Metadata{Timestamp: r.time.UTC().Format(time.RFC3339), Component: &main}
 	bom.Components = &modules

@@ -5,7 +5,7 @@ replicas: 3
 
 image:
   repository: barnabas
-  tag: latest
+  tag: "" # The default is the chart's appVersion.
   pullPolicy: IfNotPresent
   pullSecrets: [] # Names of Secrets.
 

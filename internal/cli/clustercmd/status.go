@@ -190,7 +190,7 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 
 // printGoals prints what the cluster would survive, the goals that are not met, and the moves that pursue them.
 func printGoals(out io.Writer, h *health.Cluster) error {
-	lines := []string{h.DescribeSurvival()}
+	lines := []string{h.DescribeSurvival(), h.MixedVersions()}
 	for _, w := range h.Warnings {
 		lines = append(lines, "Warning: "+w+".")
 	}

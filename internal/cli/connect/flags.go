@@ -226,7 +226,7 @@ func (f *Flags) Open() *cluster.Map {
 		notes = io.Discard
 	}
 	o := f.Conn
-	o.ClientID, o.SoftwareVersion, o.Dial = cmp.Or(o.ClientID, "barnabas-cli"), buildinfo.SoftwareVersion(), newDialer(f.Brokers, notes).dial
+	o.ClientID, o.SoftwareVersion, o.Dial = cmp.Or(o.ClientID, "barnabas-cli"), buildinfo.Version, newDialer(f.Brokers, notes).dial
 	return cluster.New(f.Brokers, func(address string) cluster.Conn { return conn.New(address, o) })
 }
 

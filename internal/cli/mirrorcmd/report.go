@@ -48,7 +48,7 @@ func markdown(r *mirrors.Report) string {
 	d.row("topics", m.Topics+phrase.If(m.Exclude != "", " without "+m.Exclude))
 	d.row("groups", m.Groups)
 	d.row("time", r.Began.UTC().Format(time.RFC3339)+" to "+r.Ended.UTC().Format(time.RFC3339))
-	d.row("verified with", "barnabas "+buildinfo.SoftwareVersion())
+	d.row("verified with", "barnabas "+buildinfo.Version)
 	d.writeTotals(r)
 	d.writeTopics(r)
 	if failed := r.FailedPartitions(); len(failed) > 0 {

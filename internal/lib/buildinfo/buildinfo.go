@@ -8,15 +8,9 @@ import (
 	"strings"
 )
 
-// SoftwareVersion is Read restricted to the characters that KIP-511 allows.
-func SoftwareVersion() string {
-	return strings.Trim(strings.Map(func(r rune) rune {
-		if r == '.' || r == '-' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
-			return r
-		}
-		return '-'
-	}, Read().Version), ".-")
-}
+// Version is the release that this source belongs to. The packages and images take it from the binary, and a test keeps
+// the Helm chart and the changelog in step. It may have only the characters that KIP-511 allows.
+const Version = "0.7.0"
 
 // kafkaVersion is the Kafka release whose protocol this binary implements.
 const kafkaVersion = "4.4.0"
@@ -33,23 +27,23 @@ func (v Info) String() string {
 	return fmt.Sprintf("barnabas %s (commit %s, %s), speaks Kafka %s", v.Version, v.Commit, v.Go, v.Kafka)
 }
 
-// Read returns the version information that the go command embedded in the binary.
+// Read returns the version, with the commit that the go command embedded in the binary.
 func Read() Info {
-	v := Info{Version: "dev", Commit: "unknown", Go: runtime.Version(), Kafka: kafkaVersion}
+	v := Info{Version: "v" + Version, Commit: "unknown", Go: runtime.Version(), Kafka: kafkaVersion}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return v
 	}
-	if info.Main.Version != "" && info.Main.Version != "(devel)" {
-		v.Version = info.Main.Version
-	}
 	// A binary built by "go install …@REVISION" has no VCS information, but its version ends with the commit.
-	if i := strings.LastIndexByte(v.Version, '-'); len(v.Version)-i == 13 {
-		v.Commit = v.Version[i+1:]
+	if i := strings.LastIndexByte(info.Main.Version, '-'); i > 0 && len(info.Main.Version)-i == 13 {
+		v.Commit = info.Main.Version[i+1:]
 	}
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
 			v.Commit = s.Value[:12]
+		}
+		if s.Key == "vcs.modified" && s.Value == "true" {
+			v.Version += "+dirty"
 		}
 	}
 	return v

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/backup/uploader"
+	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
@@ -33,6 +34,9 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 	}
 	for _, u := range m.set.Unusable {
 		dirs = append(dirs, health.LogDir{Path: u.Path, State: health.DirOffline})
+	}
+	if len(dirs) > 0 {
+		dirs[0].Version = buildinfo.Version
 	}
 	if r != nil && len(dirs) > 0 {
 		dirs[0].RemoteStorage = describeRemoteStorage(r.Tiering().RecentStatus(), m.backups)

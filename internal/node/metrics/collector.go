@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"iter"
 	"runtime"
-	"runtime/debug"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
@@ -130,10 +130,6 @@ func nodeMetrics() []metric {
 }
 
 func (c *Collector) collectNode(s sink) {
-	version := "dev"
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		version = info.Main.Version
-	}
-	s.gauge("build_info", 1, version, runtime.Version())
+	s.gauge("build_info", 1, buildinfo.Read().Version, runtime.Version())
 	s.gauge("ready", boolToInt(c.node.NotReadyReason() == ""))
 }

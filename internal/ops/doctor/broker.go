@@ -202,7 +202,7 @@ func (d *doctor) checkAddress(ctx context.Context, n *brokerNode) bool {
 func (d *doctor) tryAddresses(ctx context.Context, n *brokerNode, check string, addresses []string) bool {
 	host, port, _ := net.SplitHostPort(n.Address)
 	o := d.Conn
-	o.ClientID, o.SoftwareVersion = "barnabas-doctor", buildinfo.SoftwareVersion()
+	o.ClientID, o.SoftwareVersion = "barnabas-doctor", buildinfo.Version
 	if o.TLS != nil { // Verify the certificate against the host name, not the resolved address.
 		o.TLS = o.TLS.Clone()
 		o.TLS.ServerName = host

@@ -82,6 +82,8 @@ type Node struct {
 	Maintenance *time.Time `json:"maintenance,omitempty"`
 	// LogDirs is empty if the broker is fenced, or it or the controller does not report directories.
 	LogDirs []LogDir `json:"logDirs,omitempty"`
+	// Version is empty if LogDirs is, and for releases before 0.7.0.
+	Version string `json:"version,omitempty"`
 	// RemoteStorage is nil if the node has neither tiered partitions nor backups, or is fenced.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }

@@ -32,7 +32,8 @@ type LogDir struct {
 	Strays     []Stray `json:"strays,omitempty"`
 	// RetentionPercent is the broker's log.retention.disk.percent, or 0 if it is off.
 	RetentionPercent int `json:"retentionDiskPercent,omitempty"`
-	// RemoteStorage describes the whole broker. The report is a list for compatibility, so its first entry carries this.
+	// Version and RemoteStorage describe the whole broker. The report is a list for compatibility, so its first entry carries them.
+	Version       string         `json:"version,omitempty"`
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }
 
@@ -97,6 +98,7 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 		if n := h.Node(r.NodeID); !n.Fenced && json.Unmarshal(r.Report, &dirs) == nil {
 			if n.LogDirs = dirs; len(dirs) > 0 {
 				n.RemoteStorage, dirs[0].RemoteStorage = dirs[0].RemoteStorage, nil
+				n.Version, dirs[0].Version = dirs[0].Version, ""
 			}
 		}
 	}

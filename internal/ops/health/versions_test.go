@@ -1,0 +1,20 @@
+package health
+
+import (
+	"testing"
+
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func TestMixedVersions(t *testing.T) {
+	for first, want := range map[string]string{"0.7.0": "", "": "Brokers run different versions: 0.6.0 or earlier on 1; 0.7.0 on 2, 3."} {
+		h := new(Cluster)
+		h.Node(4) // It has not reported.
+		for i, version := range []string{first, "0.7.0", "0.7.0"} {
+			h.attachLogDirs([]wire.DescribeQuorumResponseLogDirReport{{NodeID: int32(i + 1), Report: EncodeLogDirs([]LogDir{{Version: version}})}})
+		}
+		if got := h.MixedVersions(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
