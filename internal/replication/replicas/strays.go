@@ -144,7 +144,7 @@ func (d *disk) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark
 	defer d.forgetCheckpoints(p)
 	var contents *strayContents
 	// The journal drops the entries of a closed log, so the log's own files must have them first.
-	if log.Err() == nil && (log.IsSyncedBelow(log.End()) || log.Sync() == nil) {
+	if log.Err() == nil && (!log.DependsOnJournal(log.End()) || log.Sync() == nil) {
 		contents, _ = contentsOf(log, highWatermark) // After an error, the review reads the log again.
 	}
 	log.Close() // If a full disk has no space for the indexes, recovery rebuilds them.

@@ -59,10 +59,10 @@ func (l *Log) IsSyncedBelow(end model.Offset) bool {
 	return l.mu.synced >= min(end, l.mu.end)
 }
 
-// dependsOnJournal reports whether any record below an offset is durable only in the journal. The segment of such a
+// DependsOnJournal reports whether any record below an offset is durable only in the journal. The segment of such a
 // record must not be deleted yet, because syncs skip deleted segments. A power failure could then bring the segment
 // back without its tail, and recovery would drop all later segments.
-func (l *Log) dependsOnJournal(below model.Offset) bool {
+func (l *Log) DependsOnJournal(below model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.synced < min(l.mu.journaled, below)

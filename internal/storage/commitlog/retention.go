@@ -61,7 +61,7 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if l.dependsOnJournal(l.ActiveBase()) {
+	if l.DependsOnJournal(l.ActiveBase()) {
 		if err := l.Sync(); err != nil {
 			return 0, err
 		}
@@ -112,7 +112,7 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 	sealed := len(l.mu.segments) - 1
 	for i, s := range l.mu.segments[:sealed] {
 		end := l.mu.segments[i+1].base
-		if end > r.Limit || l.dependsOnJournal(end) { // The segment may have been sealed since Retain checked.
+		if end > r.Limit || l.DependsOnJournal(end) { // The segment may have been sealed since Retain checked.
 			return i, nil
 		}
 		why := ReasonRetention
