@@ -48,7 +48,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"anchors":        "x-big: &big {partitions: 12, replication-factor: 1}\n" + strings.Replace(clean, "partitions: 12", "<<: *big", 1),
 	} {
 		got, err := Parse([]byte(text), ".")
-		if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(File{})); err != nil || diff != "" {
+		if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(File{}, User{})); err != nil || diff != "" {
 			t.Errorf("%s: %v\n%s", name, err, diff)
 		}
 	}
