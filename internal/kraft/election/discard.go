@@ -72,7 +72,7 @@ type Fate int8
 const (
 	// Redundant means that the remaining replicas have every committed record of the log.
 	Redundant Fate = iota
-	// AwaitsReplicas means that the partition has no writable leader, or too few replicas in sync.
+	// AwaitsReplicas means that the partition has no writable leader.
 	AwaitsReplicas
 	// AwaitsConfirmation means that the leader has yet to say which of the log's records it has.
 	AwaitsConfirmation
@@ -82,6 +82,8 @@ const (
 
 // Fate decides whether a stray log of partition p may be deleted. It is the only rule by which a node deletes the log of
 // a partition that still exists. uncleanEpoch is the leader epoch of p's latest unclean election, or 0.
+//
+// It does not wait for min.insync.replicas, because the log may take up the room that a rebuild needs to restore that.
 func (s Stray) Fate(p *Partition, uncleanEpoch model.Epoch, policy Policy) Fate {
 	// After clean elections, the records that the leader lacks were never committed. After an unclean one, or if the
 	// metadata is older than the log, any of them may have been.
@@ -92,7 +94,7 @@ func (s Stray) Fate(p *Partition, uncleanEpoch model.Epoch, policy Policy) Fate 
 	switch {
 	case s.LastEpoch == model.NoEpoch || !policy.off.allows(ruleStrayNeedsProof):
 		return Redundant
-	case !p.isWritable() || len(p.ISR) < p.requiredISR(policy.MinISR):
+	case !p.isWritable():
 		return AwaitsReplicas
 	case s.Confirmed == model.NoOffset:
 		return AwaitsConfirmation

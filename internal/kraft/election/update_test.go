@@ -111,3 +111,11 @@ func TestEveryReasonIsExplained(t *testing.T) {
 		}
 	}
 }
+
+// The log of a canceled rebuild must not fill the disk until another rebuild has restored min.insync.replicas.
+func TestStrayIsRedundantBelowMinISR(t *testing.T) {
+	p := Partition{Leader: 1, Epoch: 2, Replicas: ids(1, 2), ISR: ids(1), ELR: ids(2)}
+	if got := (Stray{HighWatermark: 5, End: 5, LastEpoch: 1, Confirmed: 5}).Fate(&p, 0, Policy{MinISR: 2}); got != Redundant {
+		t.Errorf("got fate %d", got)
+	}
+}

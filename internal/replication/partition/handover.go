@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -52,4 +53,20 @@ func (p *Partition) ConfirmDurable(end model.Offset) error {
 		return ErrNotDurable
 	}
 	return nil
+}
+
+// DiscardIncomplete empties the target of a move, and reports whether it did. It does so only below the high watermark of
+// a current leader, which proves that the ISR has all of its records, and that this replica is not about to join the ISR.
+func (p *Partition) DiscardIncomplete() (emptied bool, err error) {
+	at, err := p.Position()
+	if err == nil {
+		err = p.truncate(at, func(log *commitlog.Log) error {
+			isBehind := p.mu.alignedEpoch == at.Epoch && log.End() < p.mu.leaderCommitted
+			if emptied = isBehind && !p.mu.replica.InSync() && log.Size() > 0; !emptied {
+				return nil
+			}
+			return log.TruncateFullyAndStartAt(log.LogStart(), commitlog.ReasonSuperseded)
+		})
+	}
+	return emptied && err == nil, err
 }

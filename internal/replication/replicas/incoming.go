@@ -110,6 +110,27 @@ func (in *incoming) resume() error {
 	return nil
 }
 
+// discardPausedReplicas empties the paused replicas on the disk's file system, and reports whether there was one. They can
+// be copied again, unlike the records that the trimmer would delete in their place.
+func (d *disk) discardPausedReplicas() (discarded bool) {
+	for _, o := range d.sameFileSystem() {
+		for _, x := range o.incoming.all() {
+			o.incoming.mu.Lock()
+			_, isPaused := o.incoming.mu.paused[x.ID]
+			o.incoming.mu.Unlock()
+			if !isPaused {
+				continue
+			}
+			if emptied, _ := x.DiscardIncomplete(); emptied { // A disk error takes the replica offline, which is logged.
+				discarded = true
+				o.checkpoints.markStale(x.ID)
+				d.owner.opts.Log.Warn("emptied a new replica that waits for room, because other logs need the space", "topic", x.ID.Topic, "partition", x.ID.Index)
+			}
+		}
+	}
+	return discarded
+}
+
 // exemptBytes returns the size of the logs on the disk's file system that are not replicas yet, or no longer: incoming
 // and future replicas, and stray logs.
 func (d *disk) exemptBytes() (bytes int64) {

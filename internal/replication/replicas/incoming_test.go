@@ -6,8 +6,10 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 func TestStrayLogsDisplaceNoRecords(t *testing.T) {
@@ -61,5 +63,42 @@ func TestReturningDirectoryDoesNotReplaceANewerLog(t *testing.T) {
 	w.paths = []string{"/a", "/b"}
 	if w.start(); w.mustPartition("x", 0).End() != 3 {
 		t.Errorf("the partition is in %v", w.logDirsOf(partitionX0()))
+	}
+}
+
+// With a limit of 98%, the 900 kB of x are more than half of the space above it.
+func TestExemptLogsCannotFillTheDisk(t *testing.T) {
+	for _, isStray := range []bool{true, false} {
+		w, mems := trimmerFixture(t, 98, "/a")
+		w.start()
+		w.create("live", 1, smallSegments)
+		w.mustAppend("live", 0, 90_000, 10)
+		if isStray {
+			w.create("x", 1, smallSegments)
+			w.mustAppend("x", 0, 90_000, 10)
+			w.flush()
+			w.assignTo("x", 2)
+		} else {
+			w.createOn("x", 2)
+			w.startAdding("x")
+			p := w.mustPartition("x", 0)
+			w.ok(w.mustPartition("live", 0).Log().Scan(0, func(b record.Batch) error {
+				at, err := p.Position()
+				w.ok(err)
+				return p.Replicate(at, b, partition.LeaderProgress{HighWatermark: 20}, w.now)
+			}))
+			w.flush()
+		}
+		u, err := mems["/a"].DiskUsage("/")
+		w.ok(err)
+		capacity := u.Used + 1000
+		mems["/a"].SetCapacity(capacity)
+		w.disks[0].incoming.pause(w.disks[0].incoming.all()...)
+		w.runTrimmers()
+		u, err = mems["/a"].DiskUsage("/")
+		w.ok(err)
+		if start := w.logStarts("live")[0]; u.Free < capacity/100 || (start > 0) != isStray {
+			t.Errorf("stray %t: %d of %d bytes are free, and the live log starts at %d", isStray, u.Free, capacity, start)
+		}
 	}
 }

@@ -29,7 +29,7 @@ const (
 const (
 	keptUnknown     = "its topic is unknown"
 	keptUnreadable  = "it cannot be read"
-	keptForReplicas = "its partition has no writable leader or too few replicas in sync"
+	keptForReplicas = "its partition has no writable leader, or its new replica on this node is not in sync"
 	keptForLeader   = "the leader has not confirmed its records"
 	keptUnique      = "it may have committed records that the leader lacks"
 	keptAside       = "it has records that were set aside after an unclean election"
@@ -153,8 +153,8 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 	if v.confirmedIn == p.LeaderEpoch {
 		log.Confirmed = c.confirmedBy(v.leaderEnd, cfg.Compact, p.UncleanEpoch)
 	}
-	state := election.Partition{Leader: p.Leader, Epoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
-	switch fate := log.Fate(&state, p.UncleanEpoch, election.Policy{MinISR: min(cfg.MinISR, p.ReplicationFactor()), Synced: cfg.FsyncAcks}); {
+	state := election.Partition{Leader: p.Leader, Epoch: p.LeaderEpoch, Unverified: p.Unverified}
+	switch fate := log.Fate(&state, p.UncleanEpoch, election.Policy{}); {
 	case fate == election.AwaitsReplicas:
 		return keptForReplicas
 	case fate == election.AwaitsConfirmation:
