@@ -154,3 +154,24 @@ func TestNewPartitionsDoNotCountTheTargetOfAMove(t *testing.T) {
 		t.Errorf("the moving partition has the replicas %v, and the new one %v", all[0].Replicas, all[1].Replicas)
 	}
 }
+
+func TestCanceledMoveHandsOver(t *testing.T) {
+	c := newCluster(t, 1, 2, 3)
+	c.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, []model.NodeID{1}}}})
+	m := newPartitionChange(c.tracker.Image().Topic("t"), 0)
+	m.Leader, m.Replicas, m.Isr, m.AddingReplicas, m.RemovingReplicas = 2, []int32{2, 3, 1}, []int32{1, 2}, []int32{2, 3}, []int32{1}
+	c.apply([]metadata.Record{{Message: m, Version: partitionChangeVersion}})
+	update := func() *partitionUpdate {
+		return newPartitionUpdate(c.tracker.Image(), electionPolicy{minISR: 1, elr: true, handsOver: true}, c.tracker.Image().Topic("t"), 0)
+	}
+	records, err := update().cancelReassignment(model.Partition{Topic: "t"})
+	c.apply(records)
+	v := update()
+	if err != nil || v.Leader != 2 || !v.SteppingDown {
+		t.Fatalf("after the cancellation: %+v, %v", v.Partition, err)
+	}
+	v.handedOver = true
+	if v.build(); v.Leader != 1 || len(v.Replicas) != 1 {
+		t.Errorf("after the handover: %+v", v.Partition)
+	}
+}

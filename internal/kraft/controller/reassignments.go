@@ -72,7 +72,12 @@ func (v *partitionUpdate) cancelReassignment(id model.Partition) ([]metadata.Rec
 	if len(v.Removing)+len(v.Adding) == 0 {
 		return nil, reject(wire.NoReassignmentInProgress, "")
 	}
-	v.Replicas, v.ISR = without(v.Replicas, v.Adding), without(v.ISR, v.Adding)
+	old := without(v.Replicas, v.Adding)
+	if v.handsOver && slices.Contains(v.Adding, v.Leader) && len(old) > 0 && len(without(old, v.ISR)) == 0 {
+		v.startReassignment(old) // This ends as soon as the leader has handed over.
+		return v.build(), nil
+	}
+	v.Replicas, v.ISR = old, without(v.ISR, v.Adding)
 	switch {
 	case len(v.Replicas) == 0:
 		return nil, reject(ErrInvalidAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")

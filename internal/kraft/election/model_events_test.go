@@ -482,7 +482,7 @@ func (t *step) leaderMachine(i, candidate int) *isr.Replica {
 	a := isr.Assignment{
 		Epoch: model.Epoch(t.epochsOf(n).leader), Leader: model.NodeID(i), ISR: t.having(inISR, n.isolated),
 		Replicas: t.replicaOrder(n.isolated), ReadOnly: t.isReadOnly(n.isolated),
-		Adding: len(t.having(isAdding, n.isolated)), BeingAdded: t.rolesOf(i, n.isolated)&isAdding != 0 && !t.unsyncedTargets,
+		Adding: len(t.having(isAdding, n.isolated)), BeingAdded: t.rolesOf(i, n.isolated)&isAdding != 0 && !t.unsyncedTargets, ReceivedAt: now,
 	}
 	r.Handle(isr.Assigned{Assignment: a, End: model.Offset(n.epochStart), Synced: model.Offset(min(n.synced, n.epochStart))})
 	if a.SteppingDown = n.steppingDown && candidate < 0; a.SteppingDown {

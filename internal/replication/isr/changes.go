@@ -55,8 +55,8 @@ const joinTimeout = time.Second
 func (r *Replica) assign(in Assigned) {
 	was, end := r.assigned, r.end
 	r.assigned, r.end, r.synced = in.Assignment, in.End, in.Synced
-	if !was.SteppingDown || was.Epoch != in.Epoch {
-		r.handoverOffset = in.End
+	if !was.SteppingDown || was.Leader != in.Leader {
+		r.handoverOffset, r.handoverBegan = in.End, in.ReceivedAt
 	}
 	known := r.followers
 	var lagging []followerState // Followers that were already lagging.
@@ -140,12 +140,12 @@ func (r *Replica) canJoin(p *followerState) bool {
 	return r.isAboutToJoin(p) && r.replicatedEnd(p.end, p.synced) >= max(r.highWatermark, r.epochStartOffset) && p.start >= r.minLogStart
 }
 
-// isLagging reports whether an ISR member has been behind for longer than MaxLag.
+// isLagging reports whether an ISR member has been behind for longer than MaxLag, or holds up a handover.
 func (r *Replica) isLagging(p *followerState) bool {
 	if p.lastCaughtUp.IsZero() {
 		p.lastCaughtUp = r.now // The follower was in sync when the epoch began.
 	}
-	return r.replicatedEnd(p.end, p.synced) < r.end && r.now.Sub(p.lastCaughtUp) > r.settings.MaxLag
+	return r.replicatedEnd(p.end, p.synced) < r.end && r.now.Sub(p.lastCaughtUp) > r.settings.MaxLag || r.isOverdueSuccessor(p)
 }
 
 // PreferredReadReplica returns the in-sync follower with the highest log end offset. It considers only followers for

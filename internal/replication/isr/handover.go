@@ -1,27 +1,56 @@
 package isr
 
-import "github.com/barnabas-log/barnabas/model"
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// successorTimeout is how long a successor may take to catch up. Producers with acks=1 wait meanwhile.
+const successorTimeout = time.Second
 
 // IsSteppingDown reports whether this leader is about to be replaced in a planned change. It must then acknowledge no
 // further record before that record is committed, because the controller may elect the successor at any moment.
 func (r *Replica) IsSteppingDown() bool { return r.assigned.SteppingDown && r.IsLeader() }
 
-// CanStepDown reports whether [Replica.ProposeChange] would tell the controller that the successor has caught up.
-func (r *Replica) CanStepDown() bool { return !r.changePending && r.hasHandedOver() }
+// CanStepDown reports whether [Replica.ProposeChange] would tell the controller that the successor has caught up, or that
+// it is too slow.
+func (r *Replica) CanStepDown() bool {
+	return r.IsSteppingDown() && !r.changePending && (r.hasHandedOver() || r.isOverdueSuccessor(r.successor()))
+}
 
-// hasHandedOver reports whether the successor has every record that this leader may have acknowledged. The controller
-// elects the first other replica that is in the ISR.
+// successor returns the follower that the controller is going to elect, which is the first one in the ISR, or nil.
+func (r *Replica) successor() *followerState {
+	if i := slices.IndexFunc(r.followers, func(p followerState) bool { return p.inISR }); i >= 0 {
+		return &r.followers[i]
+	}
+	return nil
+}
+
+// canSucceed reports whether a follower is in the ISR, and has every record that this leader may have acknowledged.
+func (r *Replica) canSucceed(p followerState) bool {
+	return p.inISR && max(p.end, r.highWatermark) >= r.handoverOffset
+}
+
 func (r *Replica) hasHandedOver() bool {
-	if !r.IsSteppingDown() {
+	return r.IsSteppingDown() && (r.successor() == nil || r.canSucceed(*r.successor()))
+}
+
+// isOverdueSuccessor reports whether a follower must leave the ISR because it holds up a handover. That makes the next
+// follower the successor of a stopping leader, and ends other handovers. The follower stays if the partition needs it for
+// min.insync.replicas, or if it is the only old replica that could take over.
+func (r *Replica) isOverdueSuccessor(p *followerState) bool {
+	if !r.IsSteppingDown() || p != r.successor() || r.canSucceed(*p) || r.now.Sub(r.handoverBegan) < successorTimeout {
 		return false
 	}
-	for i := range r.followers {
-		if p := &r.followers[i]; p.inISR {
-			return max(p.end, r.highWatermark) >= r.handoverOffset
-		}
-	}
-	return true
+	return len(r.assigned.ISR) > r.requiredISR() && (r.assigned.Adding > 0 || slices.ContainsFunc(r.followers, r.canSucceed))
 }
+
+// PausedUntil returns the time until which a leader that is stepping down appends no batches with acks=1. After that, it
+// appends them and acknowledges them once they are committed. It does not start with that, because a producer resends
+// the batches that are still waiting when the leader changes, and they may then be duplicated.
+func (r *Replica) PausedUntil() time.Time { return r.handoverBegan.Add(2 * successorTimeout) }
 
 // CountsSyncedOnly reports whether a record counts as replicated here only once it is synced, even with durability=os.
 // That is so for the target of a move, because its source is deleted when it joins the ISR. It need not sync while it is

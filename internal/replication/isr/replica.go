@@ -113,8 +113,9 @@ type Replica struct {
 	// electionOffset is the log end offset at the time this replica became the leader. Unlike epochStartOffset, it does
 	// not change when the same leader continues in the next epoch.
 	electionOffset model.Offset
-	// handoverOffset is the log end offset at the time this leader began to step down.
+	// handoverOffset is the log end offset at handoverBegan, when this leader began to step down.
 	handoverOffset model.Offset
+	handoverBegan  time.Time
 	// minLogStart is the log start offset that a follower needs to join the ISR.
 	minLogStart   model.Offset
 	now           time.Time       // The latest time seen in an input.
@@ -222,7 +223,11 @@ func (r *Replica) HasReplicaOn(n model.NodeID) bool { return slices.Contains(r.a
 // UnderMinISR reports whether the ISR is smaller than min.insync.replicas, capped at the replication factor. A
 // read-only leader does not count as a member.
 func (r *Replica) UnderMinISR() bool {
-	return r.assigned.ReadOnly || len(r.assigned.ISR) < min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
+	return r.assigned.ReadOnly || len(r.assigned.ISR) < r.requiredISR()
+}
+
+func (r *Replica) requiredISR() int {
+	return min(r.settings.MinInSync, len(r.assigned.Replicas)-r.assigned.Adding)
 }
 
 // HighWatermark returns the high watermark: the offset after the last record that no tolerated failure can lose.

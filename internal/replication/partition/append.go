@@ -156,8 +156,8 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
 	}
-	if a.AwaitsCommit = t.acksLeader && p.mu.replica.IsSteppingDown(); a.AwaitsCommit && now.Before(p.mu.pausedUntil) {
-		return a, &PausedError{p.mu.pausedUntil}
+	if a.AwaitsCommit = t.acksLeader && p.mu.replica.IsSteppingDown(); a.AwaitsCommit && now.Before(p.mu.replica.PausedUntil()) {
+		return a, &PausedError{p.mu.replica.PausedUntil()}
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
 	if errors.Is(err, producerstate.ErrOutOfOrderSequence) && p.Disk().Full() {

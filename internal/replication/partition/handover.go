@@ -8,11 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// maxHandoverPause is how long a leader that is stepping down appends no batches with acks=1. If the handover takes
-// longer, it appends them and acknowledges them once they are committed. It does not start with that, because a producer
-// resends the batches that are still waiting when the leader changes, and they may then be duplicated.
-const maxHandoverPause = time.Second
-
 // PausedError says that the leader is stepping down, and has not appended a batch with acks=1. The caller tries again
 // when the metadata has changed, or at Until.
 type PausedError struct{ Until time.Time }

@@ -139,8 +139,6 @@ type Partition struct {
 		catchUps map[model.NodeID]catchUp
 		// sealed is the leader epoch and log end offset that the latest SealMirror leaves if its append succeeds.
 		sealed EpochEnd
-		// pausedUntil is the end of the latest handover's pause.
-		pausedUntil time.Time
 	}
 }
 
@@ -184,9 +182,6 @@ func (p *Partition) Assign(a isr.Assignment) {
 	}
 	was, led := p.mu.replica.Epoch(), p.mu.replica.IsLeader()
 	p.mu.followerReads = p.mu.followerReads && was == a.Epoch
-	if a.SteppingDown && !p.mu.replica.IsSteppingDown() {
-		p.mu.pausedUntil = a.ReceivedAt.Add(maxHandoverPause)
-	}
 	// The role changes under the lock that appends hold, so no record of the old role can follow the log end offset given here.
 	p.mu.replica.Handle(isr.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})
 	p.refreshCommittedLocked()

@@ -66,6 +66,7 @@ func withLaggingSuccessor(t *testing.T, f func(w *writer, leader, successor *nod
 		time.Sleep(time.Second) // The fetch that waits at the leader ends.
 		must(t, errorOf(w.produceAcksOne(t, leader).ErrorCode), errorOf(w.produceAcksOne(t, leader).ErrorCode))
 		changes := map[string]func() error{"election": elect, "move": func() error { return assign(successor, controller) }, "shutdown": leader.stop}
+		changes["two replicas"] = func() error { return assign(successor, leader) }
 		f(w, leader, successor, changes, func() { c.net.heal(lagging) })
 	})
 }
@@ -89,25 +90,37 @@ func TestPlannedLeaderChangeKeepsAcksOneRecords(t *testing.T) {
 	}
 }
 
-func TestSlowHandoverAcknowledgesOnlyCommittedRecords(t *testing.T) {
+func TestSlowSuccessorHoldsUpNoProducer(t *testing.T) {
 	withLaggingSuccessor(t, func(w *writer, leader, _ *node, changes map[string]func() error, _ func()) {
 		must(t, changes["move"]())
-		time.Sleep(2 * time.Second)
-		if r := w.produceAcksOne(t, leader); wire.ErrorCode(r.ErrorCode) != wire.RequestTimedOut {
-			t.Errorf("while the successor lags, a batch got %+v", r)
-		}
-		time.Sleep(40 * time.Second)
-		if r := w.produceAcksOne(t, leader); r.ErrorCode != 0 {
-			t.Errorf("after the successor has left the ISR, a batch got %+v", r)
+		time.Sleep(300 * time.Millisecond)
+		must(t, errorOf(w.produceAcksOne(t, leader).ErrorCode))
+	})
+}
+
+func TestShutdownPassesOverASlowSuccessor(t *testing.T) {
+	withLaggingSuccessor(t, func(w *writer, _, successor *node, changes map[string]func() error, _ func()) {
+		must(t, changes["shutdown"]())
+		time.Sleep(5 * time.Second)
+		must(t, changes["election"]())
+		time.Sleep(time.Second)
+		if r := w.produceAcksOne(t, successor); r.ErrorCode != 0 || r.BaseOffset != 2 {
+			t.Errorf("the two acknowledged records must remain, but the next one got %+v", r)
 		}
 	})
 }
 
-func TestShutdownDoesNotWaitForHungSuccessor(t *testing.T) {
-	withLaggingSuccessor(t, func(w *writer, _, successor *node, changes map[string]func() error, _ func()) {
+// The only follower cannot leave the ISR, so the leader waits for it, but not for ever.
+func TestShutdownWithOnlyASlowSuccessor(t *testing.T) {
+	withLaggingSuccessor(t, func(w *writer, leader, successor *node, changes map[string]func() error, _ func()) {
+		must(t, changes["two replicas"]())
 		done := make(chan error, 1)
 		go func() { done <- changes["shutdown"]() }()
-		time.Sleep(7 * time.Second)
+		time.Sleep(3 * time.Second)
+		if r := w.produceAcksOne(t, leader); r.ErrorCode == 0 {
+			t.Errorf("a leader that is stepping down acknowledged an uncommitted batch: %+v", r)
+		}
+		time.Sleep(2 * time.Second)
 		must(t, errorOf(w.produceAcksOne(t, successor).ErrorCode), <-done)
 	})
 }
