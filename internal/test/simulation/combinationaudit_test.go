@@ -16,7 +16,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 )
 
 // auditor checks each disk operation that takes records from a replica: if all nodes lost power right after it, the
@@ -274,7 +273,7 @@ func addSegments(to recordSet, segments map[string][]byte) (end model.Offset) {
 }
 
 func endOfBatches(batches []byte) (end model.Offset) {
-	for b, rest, err := record.Next(batches); err == nil; b, rest, err = record.Next(rest) {
+	for b := range intactBatches(batches) {
 		end = b.End()
 	}
 	return end

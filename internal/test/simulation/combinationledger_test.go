@@ -18,10 +18,21 @@ type storedRecord struct {
 	key, value string
 }
 
-// recordsIn yields the data records of consecutive batches, up to the first batch that is torn.
+// intactBatches yields consecutive batches, up to the first one that is torn.
+func intactBatches(batches []byte) iter.Seq[record.Batch] {
+	return func(yield func(record.Batch) bool) {
+		for b, rest, err := record.Next(batches); err == nil; b, rest, err = record.Next(rest) {
+			if b.CRC() != b.ComputeCRC() || !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// recordsIn yields the data records of the intact batches.
 func recordsIn(batches []byte) iter.Seq[storedRecord] {
 	return func(yield func(storedRecord) bool) {
-		for b, rest, err := record.Next(batches); err == nil; b, rest, err = record.Next(rest) {
+		for b := range intactBatches(batches) {
 			for r, err := range b.Records(0) {
 				if err != nil || !b.IsControl() && !yield(storedRecord{r.Offset, string(r.Key), string(r.Value)}) {
 					return
