@@ -38,8 +38,8 @@ type Schema struct {
 	// is the schema's text.
 	undeclared []string
 	source     string
-	// entries has the entry types of all maps, declared those that the text spells out as messages, and counted those that
-	// take a position in the schema's message indexes.
+	// entries has the entry types of all maps, declared those that the text spells out or has placeholders for, and
+	// counted those that take a position in the schema's message indexes.
 	entries, declared, counted entrySet
 }
 
@@ -112,7 +112,7 @@ func load(path, source string) (protocompile.SearchResult, error) {
 		}
 		file = parsed
 		// Java clients spell out the entry type of a map, which the compiler accepts only in a descriptor.
-		if !strings.Contains(source, mapEntryOption) {
+		if !mayDeclareEntries(source) {
 			return protocompile.SearchResult{AST: tree}, checkNames(file)
 		}
 	}
@@ -121,13 +121,19 @@ func load(path, source string) (protocompile.SearchResult, error) {
 	return protocompile.SearchResult{Proto: file}, checkNames(file)
 }
 
+func mayDeclareEntries(source string) bool {
+	return strings.Contains(source, mapEntryOption) || strings.Contains(source, placeholderSuffix)
+}
+
 func parseSource(path, source string) (*ast.FileNode, *descriptorpb.FileDescriptorProto, error) {
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(path, strings.NewReader(source), handler)
 	if err != nil {
 		return nil, nil, err
 	}
-	parsed, err := parser.ResultFromAST(tree, false, handler)
+	// The compiler does not validate what it gets as a descriptor, and validation rejects the map_entry option.
+	validate := mayDeclareEntries(source) && !strings.Contains(source, mapEntryOption)
+	parsed, err := parser.ResultFromAST(tree, validate, handler)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -172,7 +178,8 @@ func afterString(text string, quote byte) string {
 	return ""
 }
 
-// completeMessages adds what protoc would have set: the JSON names, which Python omits, and the map_entry option.
+// completeMessages adds what protoc would have set: the JSON names, which Python omits, and the map_entry option. It
+// also replaces placeholders.
 func completeMessages(messages []*descriptorpb.DescriptorProto) {
 	for _, m := range messages {
 		for _, f := range m.Field {
@@ -193,6 +200,7 @@ func completeMessages(messages []*descriptorpb.DescriptorProto) {
 			})
 		}
 		completeMessages(m.NestedType)
+		m.NestedType = replacePlaceholders(m.NestedType)
 	}
 }
 

@@ -33,11 +33,15 @@ func (s *Schema) findEntries(text string) {
 	})
 	if _, isDescriptor := decodeDescriptor(text); isDescriptor {
 		s.declared = s.entries
-	} else if strings.Contains(text, mapEntryOption) {
+	} else if mayDeclareEntries(text) {
 		_, file, _ := parseSource(fileName, text) // The text has been compiled.
 		_ = walk.DescriptorProtos(file, func(name protoreflect.FullName, d proto.Message) error {
+			m, ok := d.(*messageProto)
+			if entry := placeholderFor(m); entry != "" {
+				name = name.Parent().Append(protoreflect.Name(entry))
+			}
 			// The parser sets the option only in the types that it derives from map fields.
-			if m, ok := d.(*messageProto); ok && s.entries[name] && !m.GetOptions().GetMapEntry() {
+			if ok && s.entries[name] && !m.GetOptions().GetMapEntry() {
 				s.declared[name] = true
 			}
 			return nil

@@ -9,7 +9,6 @@ import (
 
 	"github.com/bufbuild/protocompile/protoutil"
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
@@ -18,20 +17,16 @@ type (
 	fieldProto   = descriptorpb.FieldDescriptorProto
 )
 
-// Canonical returns the schema as source text without comments, and with fully qualified type names. The entry types of
-// maps stay spelled out only if the index of a message depends on that. A schema with undeclared options stays as it
-// was written, because its descriptor lacks them.
+// Canonical returns the schema as source text without comments, and with fully qualified type names. The entry type of a
+// map gets a placeholder if the index of a message depends on it. A schema with undeclared options stays as it was
+// written, because its descriptor lacks them.
 func (s *Schema) Canonical() string {
-	p := &printer{spacesAfterMaps: true}
-	if s.shifts(s.declared) != "" {
-		p.spelledOut = s.declared
-	}
-	return cmp.Or(s.source, s.print(p))
+	return cmp.Or(s.source, s.print(&printer{spacesAfterMaps: true, counted: s.declared}))
 }
 
 // Normalized is like Canonical, and also sorts imports, fields and enum values. It keeps the order of messages,
-// because records identify their message by its position. It spells out no entry type, because Java's serializer
-// counts none when it normalizes.
+// because records identify their message by its position. It has no placeholders, because Java's serializer
+// counts no entry type when it normalizes.
 func (s *Schema) Normalized() string {
 	return cmp.Or(s.source, s.print(&printer{normalize: true, spacesAfterMaps: true}))
 }
@@ -40,7 +35,7 @@ type printer struct {
 	schema                    *Schema
 	normalize, confluentOrder bool
 	spacesAfterMaps           bool // See isLegacyText, which depends on the layout without it.
-	spelledOut                entrySet
+	counted                   entrySet
 	syntax                    string
 	out                       strings.Builder
 	depth                     int
@@ -113,6 +108,8 @@ type scope struct {
 	implicit map[string]*messageProto // The messages that fields declare, by full name.
 	next     int                      // The position of the next message to print.
 	afterMap bool                     // A map field has been printed since the last message.
+
+	hasPlaceholder map[*messageProto]bool
 }
 
 func (p *printer) newScope(name string, messages []*messageProto, fields []*fieldProto) *scope {
@@ -124,10 +121,11 @@ func (p *printer) newScope(name string, messages []*messageProto, fields []*fiel
 		}
 	}
 	for _, m := range messages {
-		if full := s.fullName(m); groups[full] || m.GetOptions().GetMapEntry() && len(m.Field) == 2 && !p.spelledOut[protoreflect.FullName(full[1:])] {
+		if full := s.fullName(m); groups[full] || m.GetOptions().GetMapEntry() && len(m.Field) == 2 {
 			s.implicit[full] = m
 		}
 	}
+	s.hasPlaceholder = s.needingPlaceholders(p.counted)
 	return s
 }
 
@@ -139,6 +137,8 @@ func (p *printer) messagesBefore(s *scope, end int) {
 		if m := s.messages[s.next]; s.implicit[s.fullName(m)] == nil {
 			p.spaceAfterMap(s)
 			p.block("message "+m.GetName(), func() { p.messageBody(s.fullName(m), m) })
+		} else if s.hasPlaceholder[m] {
+			p.line("message %s%s {}", m.GetName(), placeholderSuffix)
 		}
 	}
 }
@@ -153,9 +153,16 @@ func (p *printer) spaceAfterMap(s *scope) {
 // reservePositions prints the explicit messages that precede the messages which fields declare implicitly.
 func (p *printer) reservePositions(s *scope, fields []*fieldProto) {
 	for _, f := range fields {
-		if s.implicit[f.GetTypeName()] != nil && !p.confluentOrder {
-			i := slices.IndexFunc(s.messages[s.next:], func(m *messageProto) bool { return s.implicit[s.fullName(m)] != nil })
-			p.messagesBefore(s, s.next+i+1)
+		declared := s.implicit[f.GetTypeName()]
+		if declared == nil || p.confluentOrder {
+			continue
+		}
+		end := s.next
+		for end < len(s.messages) && (s.implicit[s.fullName(s.messages[end])] == nil || s.hasPlaceholder[s.messages[end]]) {
+			end++
+		}
+		if p.messagesBefore(s, end); end < len(s.messages) && !s.hasPlaceholder[declared] {
+			s.next++ // The field's own message takes this position.
 		}
 	}
 }
