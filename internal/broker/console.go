@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
-	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/oauth"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -19,7 +18,7 @@ func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	o := console.Options{
 		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, DiskIO: b.diskIO, History: &b.chartHistory,
 		Events: b.recentEvents, SeesAllNames: b.api.SeesAllNames, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
-		Registry: func(c *gateway.Caller) *serde.Registry { return serde.NewWithClient(c.HTTPClient()) },
+		Registry: b.schemaClient,
 	}
 	if b.config.Dafka.Enable {
 		o.Dafka = b.dafkaStatus

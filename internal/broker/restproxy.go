@@ -9,7 +9,7 @@ import (
 
 func (b *Broker) registerRESTProxy(g *gateway.Gateway) *restproxy.Proxy {
 	return restproxy.Register(g, restproxy.Options{
-		Self: b.NodeID(), ClusterID: b.ClusterID(), AutoCreateTopics: b.config.AutoCreateTopics,
+		Self: b.NodeID(), ClusterID: b.ClusterID(), AutoCreateTopics: b.config.AutoCreateTopics, Registry: b.schemaClient,
 		ConfluentDialect: controller.UsesConfluentDialect(b.Image(), b.config.HTTPAPI.Dialect),
 		MaxConsumers:     b.config.HTTPAPI.MaxConsumers, ConsumerIdleTimeout: b.config.HTTPAPI.ConsumerIdleTimeout,
 		Brokers: func() (live []model.NodeID) {

@@ -5,9 +5,12 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/internal/web/registryapi"
@@ -19,6 +22,7 @@ type schemaRegistry struct {
 	once     sync.Once
 	topic    *schemalog.Log
 	registry *registry.Registry
+	warnings loglimit.PerKey
 }
 
 // schemas returns the schema registry. Call it only once the node serves clients.
@@ -36,9 +40,19 @@ func (b *Broker) schemas() *schemaRegistry {
 	return s
 }
 
+// schemaClient returns a client of the registry that acts as an HTTP caller, and logs its warnings.
+func (b *Broker) schemaClient(c *gateway.Caller) *serde.Registry {
+	r := serde.NewWithClient(c.HTTPClient())
+	r.Warn = func(warning string) {
+		b.schemaRegistry.warnings.Log(warning, b.opts.Now(), b.log("api").Warn, "ambiguous Protobuf record", "reason", warning)
+	}
+	return r
+}
+
 func (b *Broker) registerSchemaRegistry(g *gateway.Gateway) {
 	api := &registryapi.API{
 		Registry: b.schemas().registry, ClusterID: b.ClusterID(),
+		ConfluentDialect: controller.UsesConfluentDialect(b.Image(), b.config.HTTPAPI.Dialect),
 		MayDescribe: func(client gateway.Identity, topic string) bool {
 			return b.api.MayDescribeTopic(acl.Client(client), topic)
 		},

@@ -133,7 +133,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	o.Notes = cmd.ErrOrStderr()
 	m := f.Open()
 	defer m.Close()
-	schemas := newSchemas(cmd.Context(), &f.Flags, m)
+	schemas := newSchemas(cmd.Context(), &f.Flags, m, cmd.ErrOrStderr())
 	if err := schemas.checkWritable(f.encoding); err != nil {
 		return err
 	}

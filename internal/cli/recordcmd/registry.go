@@ -37,7 +37,7 @@ type schemas struct {
 	readable bool
 }
 
-func newSchemas(ctx context.Context, f *connect.Flags, m *cluster.Map) *schemas {
+func newSchemas(ctx context.Context, f *connect.Flags, m *cluster.Map, notes io.Writer) *schemas {
 	return &schemas{ctx: ctx, flags: f, open: sync.OnceValues(func() (*serde.Registry, error) {
 		if f.Registry == connect.NoRegistry {
 			return nil, nil
@@ -45,6 +45,9 @@ func newSchemas(ctx context.Context, f *connect.Flags, m *cluster.Map) *schemas 
 		r, err := f.OpenRegistry(ctx, m)
 		if errors.Is(err, connect.ErrNoRegistry) {
 			return nil, nil
+		}
+		if r != nil {
+			r.Warn = func(warning string) { fmt.Fprintln(notes, "barnabas: warning:", warning) }
 		}
 		return r, err
 	})}

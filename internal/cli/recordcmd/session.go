@@ -87,7 +87,7 @@ func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*sessio
 
 func (d *session) choosePrinter(toTerminal bool) error {
 	f := d.flags
-	schemas := newSchemas(d.ctx, &f.Flags, d.m)
+	schemas := newSchemas(d.ctx, &f.Flags, d.m, d.notes)
 	valueOf, err := schemas.newValueReader(f.encoding)
 	if err != nil {
 		return err

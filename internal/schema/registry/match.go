@@ -95,7 +95,7 @@ func (s *State) compare(c *Candidate, v *Version) likeness {
 		return sameStoredText
 	}
 	switch own, stored := c.digests(), s.digestsOf(v); {
-	case own.numbering != stored.numbering && own.numbering != stored.readNumbering,
+	case !own.isNumberedLike(stored),
 		own.declarations != stored.declarations && (!c.normalize || own.normalized != stored.normalized):
 		return different
 	case !sameReferences:
@@ -108,6 +108,16 @@ func (s *State) compare(c *Candidate, v *Version) likeness {
 		return sameMapSpelling
 	}
 	return sameCanonicalText
+}
+
+func (d *digests) isNumberedLike(stored *digests) bool {
+	return d.numbering == stored.numbering || d.numbering == stored.readNumbering
+}
+
+// differsOnlyInNumbering reports whether a candidate and a version are the source and the descriptor of one Protobuf file.
+func (s *State) differsOnlyInNumbering(c *Candidate, v *Version) bool {
+	return c.Type == ProtobufType && slices.Equal(v.References, c.References) &&
+		c.digests().declarations == s.digestsOf(v).declarations && !c.digests().isNumberedLike(s.digestsOf(v))
 }
 
 // match returns the last of the versions that are most like the candidate, or nil if none has its schema.

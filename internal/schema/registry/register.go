@@ -87,11 +87,17 @@ func (s *State) LookUp(subject string, q Submission, withDeleted bool) (*Version
 	if len(versions) == 0 {
 		return nil, SubjectNotFound(subject)
 	}
-	found, _, err := s.identify(subject, q, versions)
-	if found == nil && err == nil {
-		err = Errorf(CodeNoSchema, "Schema not found")
+	found, c, err := s.identify(subject, q, versions)
+	if found != nil || err != nil {
+		return found, err
 	}
-	return found, err
+	for _, v := range slices.Backward(versions) {
+		if s.differsOnlyInNumbering(c, v) {
+			return nil, Errorf(CodeNoSchema, "Schema not found: version %d has the same declarations, but other indexes for the messages that are "+
+				"nested after a map field; register this form too, for example by running once with auto.register.schemas=true", v.Version)
+		}
+	}
+	return nil, Errorf(CodeNoSchema, "Schema not found")
 }
 
 // Register adds a version to a subject, unless one has the submitted schema. The response is that [*Version].

@@ -33,6 +33,9 @@ const (
 // then be other data that starts with a zero byte, such as a number.
 var ErrUnknown = errors.New("it has no such schema")
 
+// transientStatuses say that a registry is overloaded or restarting.
+var transientStatuses = []int{http.StatusTooManyRequests, http.StatusRequestTimeout, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+
 // ResponseError is an error response of the registry.
 type ResponseError struct {
 	Status  int    `json:"-"`
@@ -86,7 +89,6 @@ func (r *Registry) Do(ctx context.Context, method, path string, body, result any
 			return err
 		}
 	}
-	transient := []int{http.StatusTooManyRequests, http.StatusRequestTimeout, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 	for attempt, unreachable := 0, 0; ; {
 		current := r.preferred.Load()
 		err = r.send(ctx, r.bases[int(current)%len(r.bases)], method, path, encoded, result)
@@ -96,7 +98,7 @@ func (r *Registry) Do(ctx context.Context, method, path string, body, result any
 			return err
 		case failed && unreachable+1 < len(r.bases):
 			unreachable++
-		case responded && slices.Contains(transient, response.Status) && attempt+1 < maxAttempts:
+		case responded && slices.Contains(transientStatuses, response.Status) && attempt+1 < maxAttempts:
 			delay := firstRetryDelay << attempt
 			if seconds, err := strconv.ParseUint(response.retryAfter, 10, 16); err == nil {
 				delay = time.Duration(seconds) * time.Second

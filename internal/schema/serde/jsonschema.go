@@ -9,9 +9,10 @@ import (
 
 // jsonSchema is the codec for JSON Schema. Values are already JSON and are validated before they are written.
 type jsonSchema struct {
-	schema        *jsonschema.Schema
-	schemaBytes   int
-	fillsDefaults bool
+	schema         *jsonschema.Schema
+	schemaBytes    int
+	fillsDefaults  bool
+	jacksonEscapes bool
 }
 
 func newJSONSchema(text string, others map[string]string) (codec, error) {
@@ -39,10 +40,17 @@ func (s jsonSchema) fromJSON(text []byte) ([]byte, error) {
 	}
 	if s.fillsDefaults { // A default need not be valid, and must not make a valid value fail.
 		if filled, ok := s.schema.WithDefaults(data, decodedLimit(len(data), s.schemaBytes)); ok && s.validate(filled) == nil {
-			return filled, nil
+			return s.respell(filled), nil
 		}
 	}
-	return data, s.schema.Validate(data)
+	return s.respell(data), s.schema.Validate(data)
+}
+
+func (s jsonSchema) respell(data []byte) []byte {
+	if s.jacksonEscapes {
+		return WithJacksonEscapes(data)
+	}
+	return data
 }
 
 func (s jsonSchema) validate(data []byte) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -22,6 +23,9 @@ type protobuf struct {
 	schemaBytes int
 	// confluentJSON means that JSON has firstName instead of first_name, and the defaults of unset proto2 fields.
 	confluentJSON bool
+	// warn may be nil. It is called at most once.
+	warn   func(string)
+	warned *atomic.Bool
 }
 
 func newProtobuf(text string, others map[string]string) (codec, error) {

@@ -35,12 +35,22 @@ func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, 
 		return nil, nil, errNoMessage
 	}
 	// A record does not say which serializer has numbered it, so only its fields can overrule the schema's numbering.
-	for _, kind := range kinds {
+	for i, kind := range kinds {
 		if len(kinds) == 1 || p.fits(kind, data) {
+			p.warnIfAmbiguous(kind, kinds[i+1:], data)
 			return kind, data, nil
 		}
 	}
 	return kinds[0], data, nil
+}
+
+func (p protobuf) warnIfAmbiguous(chosen protoreflect.MessageDescriptor, others []protoreflect.MessageDescriptor, data []byte) {
+	for _, other := range others {
+		if p.warn != nil && !p.warned.Load() && p.fits(other, data) && !p.warned.Swap(true) {
+			p.warn(fmt.Sprintf("a record is read as %s, but may be %s: serializers disagree on the index of a message that is nested after a map field; "+
+				"produce top-level messages instead", chosen.FullName(), other.FullName()))
+		}
+	}
 }
 
 // encodeAt encodes a message that is to follow another serializer's indexes.

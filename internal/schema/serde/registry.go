@@ -25,11 +25,14 @@ const (
 
 // Registry is a client of a schema registry that speaks Confluent's REST interface. It is safe for concurrent use.
 type Registry struct {
-	// ConfluentJSON converts as Confluent's REST Proxy does: Protobuf fields get their JSON names and proto2 defaults, and
-	// fields that an Avro schema lacks are dropped. It must be set before the first use.
+	// ConfluentJSON converts as Confluent's REST Proxy does: Protobuf fields get their JSON names and proto2 defaults,
+	// fields that an Avro schema lacks are dropped, and JSON strings get Jackson's escapes. It must be set before the
+	// first use.
 	ConfluentJSON bool
 	// FillJSONDefaults makes encoders add the missing properties for which a JSON Schema has a default.
 	FillJSONDefaults bool
+	// Warn, if set, is told of the first record of each schema that may have been read as the wrong Protobuf message.
+	Warn func(warning string)
 
 	bases     []*url.URL
 	preferred atomic.Int32 // An index into bases.
@@ -107,11 +110,12 @@ func (r *Registry) DecodePayload(ctx context.Context, p Payload) ([]byte, error)
 	return text, err
 }
 
-// Encoder returns a function that encodes JSON as framed values with the latest schema of a subject.
+// Encoder returns a function that encodes JSON as framed values with the latest schema of a subject. If that is
+// TOPIC-key, the keys get the bytes that the cluster's REST proxy gives them.
 func (r *Registry) Encoder(ctx context.Context, subject string) (encode func(text []byte) ([]byte, error), err error) {
 	s := &Schema{Subject: subject}
 	if err = r.Do(ctx, http.MethodGet, Path("subjects", subject, "versions", "latest"), nil, s); err == nil {
-		encode, err = r.encoder(ctx, s)
+		encode, err = r.encoder(ctx, s, strings.HasSuffix(subject, "-key"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("subject %s: %w", subject, err)
@@ -123,7 +127,7 @@ func (r *Registry) Encoder(ctx context.Context, subject string) (encode func(tex
 func (r *Registry) EncoderByID(ctx context.Context, id uint32) (encode func(text []byte) ([]byte, error), err error) {
 	s, err := r.fetch(ctx, cacheKey{id: SchemaID{Number: id}})
 	if err == nil {
-		encode, err = r.encoder(ctx, s)
+		encode, err = r.encoder(ctx, s, false)
 	}
 	if err != nil {
 		return nil, &SchemaError{SchemaID{Number: id}, err}
@@ -131,13 +135,19 @@ func (r *Registry) EncoderByID(ctx context.Context, id uint32) (encode func(text
 	return encode, nil
 }
 
-func (r *Registry) encoder(ctx context.Context, s *Schema) (func(text []byte) ([]byte, error), error) {
+func (r *Registry) encoder(ctx context.Context, s *Schema, likeProxy bool) (func(text []byte) ([]byte, error), error) {
 	if err := s.checkNoEncryption(); err != nil {
 		return nil, err
 	}
 	c, err := r.compile(ctx, s)
 	if err != nil {
 		return nil, err
+	}
+	if j, ok := c.(jsonSchema); ok && likeProxy {
+		if j.jacksonEscapes, err = r.proxyRespellsStrings(ctx); err != nil {
+			return nil, err
+		}
+		c = j
 	}
 	begin := binary.BigEndian.AppendUint32([]byte{0}, s.ID)
 	return func(text []byte) ([]byte, error) {
@@ -214,10 +224,10 @@ func (r *Registry) compile(ctx context.Context, s *Schema) (codec, error) {
 		c.dropsUnknown = r.ConfluentJSON
 		return c, err
 	case protobuf:
-		c.confluentJSON = r.ConfluentJSON
+		c.confluentJSON, c.warn, c.warned = r.ConfluentJSON, r.Warn, new(atomic.Bool)
 		return c, err
 	case jsonSchema:
-		c.fillsDefaults = r.FillJSONDefaults
+		c.fillsDefaults, c.jacksonEscapes = r.FillJSONDefaults, r.ConfluentJSON
 		return c, err
 	}
 	return compiled, err

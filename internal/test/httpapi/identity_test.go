@@ -220,7 +220,7 @@ func TestEveryRouteChecksRights(t *testing.T) {
 		"GET /brokers", "GET /topics", "GET /openapi.json", "GET /v3/clusters", "GET /v3/clusters/{cluster}", "GET /v3/clusters/{cluster}/brokers",
 		"GET /v3/clusters/{cluster}/brokers/{broker}", "GET /v3/clusters/{cluster}/brokers/{broker}/partition-replicas", "GET /v3/clusters/{cluster}/topics",
 		"GET /v3/clusters/{cluster}/consumer-groups", "GET /subjects", "GET /subjects/{$}", "GET /schemas", "GET /schemas/types", "GET /contexts",
-		"GET /associations/resources/{namespace}/{name}", "GET /v1/metadata/id", "GET /v1/metadata/version",
+		"GET /associations/resources/{namespace}/{name}", "GET /v1/metadata/id", "GET /v1/metadata/version", "GET /v1/metadata/dialect",
 	}
 	values := map[string]string{
 		"{cluster}": n.ClusterID(), "{partition}": "0", "{offset}": "0", "{broker}": "1", "{version}": "1", "{id}": "1", "{guid}": registered.GUID,

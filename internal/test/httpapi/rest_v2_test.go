@@ -386,12 +386,7 @@ func TestDialects(t *testing.T) {
 			n.do("", "POST"+topics+"/", `{"topic_name":"`+format+`","replicas_assignments":{"0":[1]}}`).expect(t, 201, "")
 			return n.do("", "POST /topics/"+format, body, "Content-Type: application/vnd.kafka."+format+".v2+json")
 		}
-		consume := func(format string) response {
-			instance := " /consumers/g/instances/" + format
-			n.do("", "POST /consumers/g", `{"name":"`+format+`","format":"`+format+`","auto.offset.reset":"earliest"}`).expect(t, 200, "")
-			n.do("", "POST"+instance+"/assignments", `{"partitions":[{"topic":"`+format+`","partition":0}]}`).expect(t, 204, "")
-			return n.do("", "GET"+instance+"/records?timeout=30000", "")
-		}
+		consume := func(format string) response { return n.pollFirstPartition(format, format) }
 		produce("json", `{"records":[{"key":"M\u00fcller","value":1,"partition":"0"}]}`).expect(t, 200, "")
 		consume("json").expect(t, 200, storedKey)
 		produce("protobuf", `{"value_schema":"message A { optional string first_name = 1; optional int32 n = 2 [default = 7]; }","records":[{"value":{"first_name":"K"}}]}`).

@@ -14,6 +14,8 @@ import (
 type API struct {
 	Registry  *registry.Registry
 	ClusterID string
+	// ConfluentDialect is set if http.api.dialect is confluent.
+	ConfluentDialect bool
 	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log entry,
 	// so it is used to filter listings.
 	MayDescribe func(client gateway.Identity, topic string) bool
@@ -63,6 +65,15 @@ func (a *API) Register(g *gateway.Gateway) {
 	g.Handle("GET /contexts", a.serve((*request).listContexts))
 	g.Handle("GET /v1/metadata/id", a.serve((*request).getClusterID))
 	g.Handle("GET /v1/metadata/version", a.serve((*request).getServerVersion))
+	g.Handle("GET /v1/metadata/dialect", a.serve((*request).getDialect))
+}
+
+// getDialect lets the commands give a JSON key the bytes that the REST proxy gives it.
+func (q *request) getDialect() (any, error) {
+	if q.ConfluentDialect {
+		return map[string]string{"dialect": "confluent"}, nil
+	}
+	return map[string]string{"dialect": "barnabas"}, nil
 }
 
 // getClusterID names the registry as Confluent's does by default, because a cluster has only one.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -20,6 +21,8 @@ type Options struct {
 	ClusterID string
 	// Brokers returns the live brokers, each of which can host consumer instances.
 	Brokers func() []model.NodeID
+	// Registry returns a new client of the schema registry that acts as the caller.
+	Registry func(*gateway.Caller) *serde.Registry
 	// AutoCreateTopics is auto.create.topics.enable.
 	AutoCreateTopics bool
 	// ConfluentDialect is set if http.api.dialect is confluent.

@@ -59,7 +59,7 @@ func (p *Proxy) newReader(c *gateway.Caller, keyFormat, valueFormat format) (*re
 		return nil, gateway.Errorf(42901, "node %d: %v: delete unused consumer instances, or retry later", p.opts.Self, err)
 	}
 	return &reader{
-		cluster: c.Connect(), keyFormat: keyFormat, valueFormat: valueFormat, schemas: serde.NewWithClient(c.HTTPClient()),
+		cluster: c.Connect(), keyFormat: keyFormat, valueFormat: valueFormat, schemas: p.opts.Registry(c),
 		releaseSlot: func() { p.slots.release(user) },
 	}, nil
 }

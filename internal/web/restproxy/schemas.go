@@ -32,7 +32,7 @@ type resolvedSchema struct {
 
 // resolveSchema looks a schema up as the caller, and registers it first if it is given as text.
 func (p *Proxy) resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) (r resolvedSchema, err error) {
-	registry, versions := serde.NewWithClient(caller.HTTPClient()), serde.Path("subjects", c.subject, "versions")
+	registry, versions := p.opts.Registry(caller), serde.Path("subjects", c.subject, "versions")
 	registry.ConfluentJSON = p.opts.ConfluentDialect
 	// Serializers add no defaults, and a key needs their bytes to reach their partition.
 	registry.FillJSONDefaults = p.opts.ConfluentDialect && !c.isKey
@@ -74,12 +74,12 @@ func (p *Proxy) resolveSchema(ctx context.Context, caller *gateway.Caller, c sch
 	if err != nil {
 		return r, schemaError(err)
 	}
-	r.encode = p.inDialect(r.format, func(text []byte) ([]byte, error) {
+	r.encode = func(text []byte) ([]byte, error) {
 		if !json.Valid(text) {
 			return nil, errMalformedJSON
 		}
 		return encode(text)
-	})
+	}
 	return r, nil
 }
 
