@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
 )
 
 // Java counts a map's entry type only if the text declares it as a message, but protoc and Go's deserializer reject such
@@ -51,4 +52,17 @@ func (s *scope) needingPlaceholders(counted entrySet) map[*messageProto]bool {
 		}
 	}
 	return needing
+}
+
+// groupsFirst moves the groups before the map fields, because a group also declares a nested message.
+func groupsFirst(fields []*fieldProto) []*fieldProto {
+	var groups, others []*fieldProto
+	for _, f := range fields {
+		if f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP && !inOneof(f) {
+			groups = append(groups, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	return append(groups, others...)
 }

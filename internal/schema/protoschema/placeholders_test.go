@@ -54,3 +54,12 @@ func TestTextWithPlaceholdersIsValidated(t *testing.T) {
 		t.Error("two fields may have one number")
 	}
 }
+
+func TestMapWithAPlaceholderFollowsGroups(t *testing.T) {
+	s := mustCompile(t, `message A { repeated MEntry m = 1;
+		message MEntry { option map_entry = true; optional string key = 1; optional string value = 2; } optional group G = 2 {} message B {} }`)
+	const want = "message MEntry_IndexPlaceholder {} optional group G = 2 { } message B { } map<string, string> m = 1;"
+	if got := strings.Join(strings.Fields(s.Canonical()), " "); !strings.Contains(got, want) || mustCompile(t, got).Declarations(false) != s.Declarations(false) {
+		t.Errorf("got %s, want the same declarations as %s", got, want)
+	}
+}

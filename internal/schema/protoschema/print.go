@@ -183,6 +183,9 @@ func (p *printer) messageBody(name string, m *messageProto) {
 	if p.confluentOrder {
 		slices.SortStableFunc(fields, func(a, b *fieldProto) int { return confluentRank(a) - confluentRank(b) })
 	}
+	if len(s.hasPlaceholder) > 0 {
+		fields = groupsFirst(fields)
+	}
 	oneofs := map[int32][]*fieldProto{}
 	for _, f := range fields {
 		if inOneof(f) {

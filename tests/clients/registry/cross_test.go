@@ -88,7 +88,7 @@ func (x crossing) generate(alike bool) (cases []crossCase) {
 		}
 	}
 	const withDefault = `{"title":"Event","type":"object","properties":{"omitted":{"default":1}}}`
-	return append(cases, crossCase{Topic: "json", Type: "JSON", Schema: withDefault, JSON: `{"b": [1, 2], "a": "K."}`, sample: &schematest.Sample{}})
+	return append(cases, crossCase{Topic: "json", Type: "JSON", Schema: withDefault, JSON: `{"b": [1, 2], "a": "\u004b\/"}`, sample: &schematest.Sample{}})
 }
 
 func (x crossing) register(subject, schemaType, text string, references ...serde.Reference) {
