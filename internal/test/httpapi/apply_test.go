@@ -109,7 +109,7 @@ func TestApplyReachesRandomStates(t *testing.T) {
 		}
 		want.Topics["other"], want.ACLs = apply.Topic{Partitions: 1, ReplicationFactor: 1}, append(want.ACLs, bystander)
 		byText := func(a, b any) bool { return fmt.Sprint(a) < fmt.Sprint(b) }
-		if diff := cmp.Diff(want, c.export("topics", "groups", "users", "acls", "quotas"), cmpopts.IgnoreUnexported(apply.File{}), cmpopts.EquateEmpty(),
+		if diff := cmp.Diff(want, c.export("topics", "groups", "users", "acls", "quotas"), cmpopts.IgnoreUnexported(apply.File{}, apply.User{}), cmpopts.EquateEmpty(),
 			cmpopts.IgnoreFields(apply.User{}, "Password"), cmpopts.SortSlices(func(a, b admin.ACL) bool { return byText(a, b) }),
 			cmpopts.SortSlices(func(a, b admin.Quotas) bool { return a.Entity.String() < b.Entity.String() })); diff != "" {
 			t.Fatalf("round %d: the export differs from the file:\n%s", round, diff)
