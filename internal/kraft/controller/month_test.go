@@ -37,6 +37,8 @@ type month struct {
 	// repairs is the size of the moves for goals 1 to 3 that each node has been sent.
 	repairs map[model.NodeID]int64
 	started map[planner.Reason]int
+	// hasStartedMoves says that the last round started moves, which its status does not show yet.
+	hasStartedMoves bool
 	// happened counts the disturbances that depend on the cluster's state, over all seeds.
 	happened map[string]int
 }
@@ -269,7 +271,9 @@ func (m *month) step(d time.Duration, grows bool) {
 	m.replicate(d)
 	m.apply(m.testCluster.rules.PreferLeaders(m.tracker.Image()))
 	before := m.tracker.Image()
-	for _, move := range m.round(m.measure()) {
+	moves := m.round(m.measure())
+	m.hasStartedMoves = len(moves) > 0
+	for _, move := range moves {
 		m.checkMove(&move, before.Topic(move.Topic).Partitions[move.Index])
 		m.started[move.Reason]++
 		for _, id := range move.New() {
@@ -432,7 +436,7 @@ func (m *month) check() {
 }
 
 func (m *month) isBusy() bool {
-	return m.status.Moving+m.status.Queued > 0 || slices.ContainsFunc(m.nodes, func(n *monthNode) bool {
+	return m.hasStartedMoves || m.status.Moving+m.status.Queued > 0 || slices.ContainsFunc(m.nodes, func(n *monthNode) bool {
 		return !n.backAt.IsZero() && n.maintenanceEnd.Before(n.backAt)
 	})
 }
