@@ -388,3 +388,25 @@ func TestCompactionRunsBesideAppendsAndReads(t *testing.T) {
 	}
 	verify(t, l)
 }
+
+func TestRecoverySyncsASwapBeforeItRemovesTheOriginals(t *testing.T) {
+	mem, segment := vfs.NewMem(), "/d/"+FileName(0, logSuffix)
+	l := mustOpen(t, mem, Options{})
+	put(t, l, "a=1")
+	l.Close()
+	batches, err := vfs.ReadFile(mem, segment, 1<<20)
+	// The process is killed between the rename and the sync of the directory.
+	if err = errors.Join(err, mem.SyncDir("/"), vfs.WriteFile(mem, segment+cleanedSuffix, batches), mem.Rename(segment+cleanedSuffix, segment+swapSuffix)); err != nil {
+		t.Fatal(err)
+	}
+	err = errors.New("the original was not removed")
+	mustOpen(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+		if o.Matches(vfs.OpRemove, "*"+logSuffix) {
+			_, err = mem.DurableClone(func(string) bool { return true }).Stat(segment + swapSuffix)
+		}
+		return nil
+	}), Options{})
+	if err != nil {
+		t.Error(err)
+	}
+}

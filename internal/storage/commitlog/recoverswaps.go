@@ -11,6 +11,11 @@ import (
 // is any .swap file at or after its offset; both are removed. The other .swap files are complete and replace the
 // segments in their offset range.
 func (o *opener) finishSwaps() error {
+	// After a kill, the names may be only in the page cache. A power failure must not undo the rename that committed a
+	// swap once its originals are gone.
+	if err := o.fs.SyncDir(o.dir); err != nil {
+		return err
+	}
 	files, err := o.dropUnfinished()
 	if err != nil {
 		return err
