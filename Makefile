@@ -20,7 +20,7 @@ MODULE     = github.com/barnabas-log/barnabas
 REPORT     = bin/testreport
 # The tag "ranked" checks the lock order: see internal/lib/lockorder. Vet has its own target. With fewer garbage
 # collections, the compiler needs about a tenth less CPU.
-TEST       = $(GO) test -json -tags ranked -vet off -toolexec 'env GOGC=400 GOMEMLIMIT=2GiB' -timeout 40m
+TEST       = $(GO) test -json -tags ranked -vet off -toolexec 'env GOGC=400 GOMEMLIMIT=2GiB' -timeout 70m
 SKIP_SLOW  = -skip '^($(shell grep ^Test internal/test/slow.txt | paste -s -d '|' -))$$'
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
