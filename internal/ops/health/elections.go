@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
@@ -40,13 +41,24 @@ func (h *Cluster) nameElections(meta *wire.MetadataResponse) {
 
 // WaitingWithLeader returns the partitions that wait for an unclean election although they have a leader. Kafka has none.
 func WaitingWithLeader(ctx context.Context, b cluster.Broker) (map[model.Partition]bool, error) {
+	return waitingWithLeader(ctx, b, "")
+}
+
+// ReadOnly returns those of [WaitingWithLeader] whose leader only serves reads.
+func ReadOnly(ctx context.Context, b cluster.Broker) (map[model.Partition]bool, error) {
+	return waitingWithLeader(ctx, b, "reads only")
+}
+
+func waitingWithLeader(ctx context.Context, b cluster.Broker, reasonPrefix string) (map[model.Partition]bool, error) {
 	q := quorumRequest()
 	q.IncludeAllWaits = true
 	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
 	if err != nil {
 		return nil, err
 	}
-	h := Cluster{elections: slices.DeleteFunc(r.Elections, func(e wire.DescribeQuorumResponseElection) bool { return !e.Waiting || e.LeaderID < 0 })}
+	h := Cluster{elections: slices.DeleteFunc(r.Elections, func(e wire.DescribeQuorumResponseElection) bool {
+		return !e.Waiting || e.LeaderID < 0 || !strings.HasPrefix(e.Reason, reasonPrefix)
+	})}
 	if len(h.elections) == 0 {
 		return nil, nil
 	}

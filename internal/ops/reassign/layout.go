@@ -29,6 +29,9 @@ import (
 
 // Layout is a cluster's replica placement and the nodes available for replicas.
 type Layout struct {
+	// readOnly maps the partitions with a read-only leader to that leader. No replica follows it, so the planner sees none.
+	readOnly map[model.Partition]model.NodeID
+
 	// Nodes are the registered brokers.
 	Nodes []*health.Node
 	// Partitions have the replicas that remain once the reassignments in progress complete.
@@ -57,7 +60,22 @@ func ReadLayout(ctx context.Context, a *admin.Client) (*Layout, error) {
 			n.DiskLimit = cmp.Or(diskLimit(ctx, a, n.ID), n.DiskLimit)
 		}
 	}
+	l.hideReadOnlyLeaders(ctx, a)
 	return l, nil
+}
+
+func (l *Layout) hideReadOnlyLeaders(ctx context.Context, a *admin.Client) {
+	partitions := l.survey.Cluster.Partitions
+	if !slices.ContainsFunc(partitions, func(p planner.Partition) bool { return len(p.ISR) == 1 && len(p.Current()) > 1 }) {
+		return
+	}
+	readOnly, _ := health.ReadOnly(ctx, a.Cluster()) // A Kafka with ZooKeeper has no response, and no such partitions.
+	l.readOnly = map[model.Partition]model.NodeID{}
+	for i := range partitions {
+		if p := &partitions[i]; readOnly[p.Partition] {
+			l.readOnly[p.Partition], p.Leader = p.Leader, model.NoNode
+		}
+	}
 }
 
 // ReadPlacement is like [ReadLayout] without the sizes of partitions, which is enough for a report but not for a plan.

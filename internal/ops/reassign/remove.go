@@ -9,7 +9,6 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
-	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/voters"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -22,6 +21,8 @@ type Removal struct {
 
 	node            model.NodeID
 	force, isBroker bool
+	// awaiting are the read-only partitions that wait only for the node. The removal ends that with an unclean election.
+	awaiting []model.Partition
 }
 
 // PlanRemoval checks that a node can be removed, without changing the cluster. With force, the removal gives up the
@@ -54,9 +55,9 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 		if drain.Hidden > 0 { // Not even by force, because the caller cannot be told what would be lost.
 			return nil, fmt.Errorf("not removed: %w", drain.Incomplete(""))
 		}
-		waiting, _ := health.WaitingWithLeader(ctx, a.Cluster()) // A Kafka with ZooKeeper has no answer, and no such partitions.
-		if r.Effects = replicaEffects(l, drain, waiting); !force && drain.Incomplete("") != nil {
-			r.Effects = nil // The node will not be removed.
+		r.awaiting = l.assumeElectionsWithout(id)
+		if r.Effects = replicaEffects(l, drain); !force && drain.Incomplete("") != nil {
+			r.Effects, r.awaiting = nil, nil // The node will not be removed.
 			return r, nil
 		}
 	}
@@ -65,17 +66,30 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 	return r, err
 }
 
+// assumeElectionsWithout returns the read-only partitions whose only replica that is down is on a node, and lets the
+// planner see their leaders again.
+func (l *Layout) assumeElectionsWithout(id model.NodeID) (awaiting []model.Partition) {
+	for i := range l.survey.Cluster.Partitions {
+		p := &l.survey.Cluster.Partitions[i]
+		leader, isReadOnly := l.readOnly[p.Partition]
+		if isReadOnly && slices.Contains(p.Current(), id) && !slices.ContainsFunc(p.Current(), func(n model.NodeID) bool { return n != id && l.isDown(n) }) {
+			p.Leader, awaiting = leader, append(awaiting, p.Partition)
+		}
+	}
+	return awaiting
+}
+
 // replicaEffects describes the replicas that are given up when a node is removed by force.
-func replicaEffects(l *Layout, d *DrainReport, waiting map[model.Partition]bool) []string {
+func replicaEffects(l *Layout, d *DrainReport) []string {
 	var lost, offline, readOnly []model.Partition
 	for _, p := range l.Partitions {
-		switch {
+		switch _, wasReadOnly := l.readOnly[p.Partition]; {
 		case !slices.Contains(p.Current(), d.Node):
 		case len(p.Current()) == 1:
 			lost = append(lost, p.Partition)
 		case p.Leader == model.NoNode:
 			offline = append(offline, p.Partition)
-		case waiting[p.Partition]:
+		case wasReadOnly:
 			readOnly = append(readOnly, p.Partition)
 		}
 	}
@@ -96,6 +110,11 @@ func replicaEffects(l *Layout, d *DrainReport, waiting map[model.Partition]bool)
 // Remove drains a node and removes it from all cluster metadata.
 func Remove(ctx context.Context, a *admin.Client, r *Removal, o Options) (report *DrainReport, err error) {
 	report = &DrainReport{Node: r.node}
+	if len(r.awaiting) > 0 {
+		if err := o.Step(ctx, func(ctx context.Context) error { return a.ElectUnclean(ctx, r.awaiting...) }); err != nil {
+			return nil, err
+		}
+	}
 	if r.isBroker {
 		if report, err = Drain(ctx, a, r.node, r.force, o); err != nil {
 			return nil, err

@@ -211,6 +211,9 @@ func TestRemovingTheAwaitedNodeEndsTheWait(t *testing.T) {
 	if out, err := run(t, l.voter, "x\n", "produce letters --acks 1 --timeout 2s"); err == nil {
 		t.Errorf("a read-only leader took a record: %s", out)
 	}
+	if out, err := run(t, l.voter, "", "cluster drain 3 --lower-replication-factor"); err == nil || !strings.Contains(out, "cannot be moved") {
+		t.Errorf("a drain must neither end the wait nor hang: %v\n%s", err, out)
+	}
 	if out := l.must("", "cluster remove 3 --force"); !strings.Contains(out, "records that only this node has are lost") {
 		t.Errorf("the removal gives no warning: %s", out)
 	}
