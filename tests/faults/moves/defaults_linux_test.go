@@ -26,6 +26,7 @@ func TestDefaultsWhileANodeStops(t *testing.T) {
 	_, err := admin.CreateTopic(t.Context(), 100, -1, nil, "wide") // Handing it over makes the shutdown last longer.
 	must(t, err)
 	stopping, stopped := context.WithCancel(t.Context())
+	defer stopped()
 	defer func() { <-stopping.Done() }()
 	for n := 0; stopping.Err() == nil; n++ {
 		created, err := admin.CreateTopic(t.Context(), 1, -1, nil, fmt.Sprint("topic-", n))
