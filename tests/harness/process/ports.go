@@ -1,31 +1,53 @@
 package process
 
 import (
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
-	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/lib/ports"
 )
 
-var portsTried atomic.Int32
+const firstPort, portCount = 20_000, 10_000
 
-// FreePort returns an unused port on 127.0.0.1, a different one each time. It is below the ephemeral range, because an
-// outgoing connection could otherwise take it while its broker is down.
-func FreePort() (int, error) {
-	const first, count = 20_000, 10_000
-	const spacing = 613 // Keeps apart the ports of test programs that run at the same time.
-	var err error
-	for range count {
-		port := first + (os.Getpid()%count*spacing+int(portsTried.Add(1)))%count
-		var l net.Listener
-		if l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			ports.ShutDown(l.(*net.TCPListener))
+var (
+	// portOffset keeps test programs apart, so that each can get successive ports. The process id would not, because it is 1
+	// in every PID namespace.
+	portOffset = rand.IntN(portCount)
+	portsTried atomic.Int32
+	// claims holds a socket for each port that this process was given, because the garbage collector would close it.
+	claims sync.Map
+)
+
+// FreePort returns an unused port on 127.0.0.1, which no test program gets again until this one ends. It is below the
+// ephemeral range, because an outgoing connection could otherwise take it while its broker is down.
+func FreePort() (port int, err error) {
+	for range portCount {
+		port = firstPort + (portOffset+int(portsTried.Add(1)))%portCount
+		if err = claim(port); err == nil {
 			return port, nil
 		}
 	}
 	return 0, fmt.Errorf("no free port: %w", err)
+}
+
+// claim takes a port for this process. The port of a broker that is down looks unused, so a UDP port in the range below
+// serves as its lock.
+func claim(port int) error {
+	lock, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", port-portCount))
+	if err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+	if err != nil {
+		return errors.Join(err, lock.Close())
+	}
+	ports.ShutDown(l.(*net.TCPListener))
+	claims.Store(port, lock)
+	return nil
 }
 
 // FreeAddr returns 127.0.0.1 with a free port.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -32,6 +33,8 @@ func (p *Process) Start(cmd *exec.Cmd) error {
 	if cmd.Stderr == nil {
 		cmd.Stderr = &p.Log
 	}
+	// A broker would warn that the harness's variables match no setting.
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), func(v string) bool { return strings.HasPrefix(v, "BARNABAS_TEST_") })
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
