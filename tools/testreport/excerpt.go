@@ -10,6 +10,7 @@ const (
 	longOutput    = 100 // An output with more lines gets an excerpt.
 	firstMessages = 4
 	lastMessages  = 12
+	finalMessages = 3 // How many messages of each failed test the summary repeats.
 	messageLines  = 3
 	lineLength    = 600
 )
@@ -17,16 +18,17 @@ const (
 // messageStart matches the first line of what a test logs, and of a panic.
 var messageStart = regexp.MustCompile(`^\s*(\w+\.go:\d+: |panic: |fatal error: )`)
 
-// excerpt repeats the first and the last messages of a long output. Brokers' logs and goroutine dumps follow the
-// message that names the cause, progress messages may precede it, and CI services often show only the end.
-func excerpt(output string) string {
-	if strings.Count(output, "\n") <= longOutput {
-		return ""
-	}
-	var messages []string
+// dumpStart matches the messages with which the harness adds each broker's log and goroutines to a failure.
+var dumpStart = regexp.MustCompile(`: the broker's (log ends with|goroutines):`)
+
+// ownMessages returns the first lines of each message in a test's output, without the brokers' dumps.
+func ownMessages(output string) (messages []string) {
 	linesLeft := 0
 	for line := range strings.Lines(output) {
-		if messageStart.MatchString(line) {
+		switch {
+		case dumpStart.MatchString(line), strings.HasPrefix(strings.TrimSpace(line), "--- FAIL"):
+			linesLeft = 0
+		case messageStart.MatchString(line):
 			messages, linesLeft = append(messages, ""), messageLines
 		}
 		if linesLeft > 0 {
@@ -35,11 +37,24 @@ func excerpt(output string) string {
 			messages[len(messages)-1] += line[:min(len(line), lineLength)] + "\n"
 		}
 	}
-	if len(messages) == 0 {
+	return messages
+}
+
+// excerpt repeats the first and the last messages of a long output. Brokers' logs and goroutine dumps follow the
+// message that names the cause, progress messages may precede it, and CI services often show only the end.
+func excerpt(output string) string {
+	messages := ownMessages(output)
+	if strings.Count(output, "\n") <= longOutput || len(messages) == 0 {
 		return ""
 	}
 	if len(messages) > firstMessages+lastMessages {
 		messages = slices.Replace(messages, firstMessages, len(messages)-lastMessages, "...\n")
 	}
 	return "The messages in that output:\n" + strings.Join(messages, "")
+}
+
+// ending returns the last messages of a test, which usually name the cause of its failure.
+func ending(output string) string {
+	messages := ownMessages(output)
+	return strings.Join(messages[max(0, len(messages)-finalMessages):], "")
 }

@@ -1,7 +1,7 @@
 // Testreport summarizes the output of `go test -json`: a line per package, the output of failures, the skipped tests
-// with their reasons, and the failed tests, each with a command that reruns it. Its arguments are the flags and
-// variables (NAME=VALUE) for those commands. It exits with 1 if anything failed, if no package was tested, or, when
-// CI is true, if anything was skipped.
+// with their reasons, and the failed tests, each with its last messages and a command that reruns it. Its arguments
+// are the flags and variables (NAME=VALUE) for those commands. It exits with 1 if anything failed, if no package was
+// tested, or, when CI is true, if anything was skipped.
 package main
 
 import (
@@ -29,13 +29,17 @@ type report struct {
 	output          map[[2]string]*strings.Builder // By package and test, until it has ended.
 	paused          map[[2]string]bool             // Parallel tests that wait for their turn.
 	passed, skipped []string
-	failures        [][2]string // Package and test. The test is empty if the package failed outside any test.
+	failures        [][2]string          // Package and test. The test is empty if the package failed outside any test.
+	endings         map[[2]string]string // The last messages of each failure.
 	failed          int
 	runs            map[[2]string]int // How often each test has ended, which -count makes more than once.
 }
 
 func newReport(out io.Writer, flags ...string) *report {
-	return &report{out: out, flags: flags, output: map[[2]string]*strings.Builder{}, paused: map[[2]string]bool{}, runs: map[[2]string]int{}}
+	return &report{
+		out: out, flags: flags,
+		output: map[[2]string]*strings.Builder{}, paused: map[[2]string]bool{}, endings: map[[2]string]string{}, runs: map[[2]string]int{},
+	}
 }
 
 func main() {
@@ -115,12 +119,12 @@ func (r *report) fail(e event, at [2]string) {
 	if e.Test == "" { // A package that died leaves its running tests without an end.
 		for _, k := range slices.SortedFunc(maps.Keys(r.output), compare) {
 			if k[0] == e.Package && k[1] != "" && !r.paused[k] {
-				r.failures = append(r.failures, k)
+				r.failures, r.endings[k] = append(r.failures, k), ending(r.text(k))
 				fmt.Fprint(r.out, distinct(r.text(k)))
 			}
 		}
 	}
-	r.failures = append(r.failures, at)
+	r.failures, r.endings[at] = append(r.failures, at), ending(r.text(at))
 	text := distinct(r.text(at))
 	fmt.Fprint(r.out, text, excerpt(text))
 }
@@ -143,7 +147,7 @@ func (r *report) summary(ci bool) bool {
 		if slices.Index(r.failures, at) < i || slices.ContainsFunc(r.failures, func(f [2]string) bool { return partOf(f, at) }) {
 			continue // It is listed already, or failed because a part of it did.
 		}
-		fmt.Fprintf(r.out, "FAILED %s%s\n       %s\n", name(at), r.frequency(at), r.rerunCommand(at))
+		fmt.Fprintf(r.out, "FAILED %s%s\n%s       %s\n", name(at), r.frequency(at), r.endings[at], r.rerunCommand(at))
 	}
 	if ci && len(r.skipped) > 0 {
 		fmt.Fprintln(r.out, "CI runs every test: what was not run is a failure")

@@ -34,6 +34,8 @@ func TestReportSummarizesTestEvents(t *testing.T) {
 	f(ok, false, true, "1 packages passed, 0 failures, 0 tests not run")
 	f(fail+ok, false, false, "x_test.go:3: wrong", "FAIL")
 	f(strings.Replace(fail, `wrong\n`, `wrong\n`+strings.Repeat(`log\n`, longOutput), 1), false, false, "log\nThe messages in that output:\nx_test.go:3: wrong\n")
+	dumps := strings.Repeat(`node.go:70: the broker's log ends with:\nlog\n`, 2*lastMessages)
+	f(strings.Replace(fail, `wrong\n`, `wrong\n`+dumps, 1), false, false, "FAILED p TestX\nx_test.go:3: wrong\n       SLOW=1")
 	f(skip+ok, false, true, "NOT RUN p TestY: kcat is not here\n")
 	f(skip+ok, true, false, "NOT RUN p TestY: kcat is not here\n")
 	f(died+ok, false, false, "panic: z")
