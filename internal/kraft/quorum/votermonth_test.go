@@ -17,6 +17,8 @@ type voterMonth struct {
 	nodes  []monthNode // By id.
 	voters []raft.Voter
 	leader model.NodeID
+	// onChange, if not nil, is called after each change of the voters.
+	onChange func()
 }
 
 type monthNode struct {
@@ -65,6 +67,9 @@ func (m *voterMonth) settle() {
 		}
 		if m.voters = to; !m.survives(func(monthNode) bool { return false }) {
 			m.t.Fatalf("a change has cost the majority: %v of %+v", m.voters, m.nodes)
+		}
+		if m.onChange != nil {
+			m.onChange()
 		}
 	}
 	m.t.Fatalf("the voters keep changing: %v of %+v", m.voters, m.nodes)
@@ -125,6 +130,35 @@ func TestVotersThroughASimulatedMonth(t *testing.T) {
 			}
 			m.settle()
 			m.check()
+		}
+	}
+}
+
+// An operator stops a rack as soon as "cluster health --without" allows it, so no later step may depend on that rack again.
+func TestReplacingDeadVotersKeepsRacksDispensable(t *testing.T) {
+	for _, candidates := range []string{"abcabc", "bcabca", "cabcab"} {
+		for dead := range 5 * 5 {
+			m, isDispensable := &voterMonth{t: t}, map[string]bool{}
+			for id, rack := range "aabbc" + candidates {
+				m.nodes = append(m.nodes, monthNode{rack: string(rack), down: id == dead/5 || id == dead%5})
+			}
+			for id := range model.NodeID(5) {
+				m.voters = append(m.voters, raft.Voter{Replica: raft.Replica{ID: id}})
+			}
+			m.onChange = func() {
+				for _, rack := range []string{"a", "b", "c"} {
+					survives := m.survives(func(n monthNode) bool { return n.rack == rack })
+					if isDispensable[rack] && !survives {
+						t.Fatalf("the quorum depends on rack %s again: %v of %+v", rack, m.voters, m.nodes)
+					}
+					isDispensable[rack] = survives
+				}
+			}
+			m.onChange()
+			m.settle()
+			if m.check(); len(m.voters) != 5 || slices.ContainsFunc(m.voters, m.isDown) {
+				t.Fatalf("the dead voters were not replaced: %v of %+v", m.voters, m.nodes)
+			}
 		}
 	}
 }

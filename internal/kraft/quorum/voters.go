@@ -240,17 +240,21 @@ func (q *Quorum) VoterIDs() (voters, candidates []model.NodeID) {
 // A dead voter is removed before its replacement is added. Four voters of which one is dead need all the others, so a
 // failure of the new voter would stop the quorum. A live voter that is leaving, or whose rack has too many voters, still
 // votes, so it is removed only after its replacement was added.
+//
+// Two dead voters of five are replaced one after the other. The three live ones alone may survive the loss of any rack,
+// and an operator may rely on that just as a fourth voter gives one rack half of the votes.
 func (c *voterChoice) next(isDead, isLeaving func(raft.Voter) bool) []raft.Voter {
 	voters, candidates := len(c.voters), len(c.candidates)
 	dead, leaving := slices.IndexFunc(c.voters, isDead), slices.IndexFunc(c.voters, isLeaving)
 	even, isCrowded := voters%2 == 0, c.spreads && c.lagging < 0 && c.racks.IsImprovable()
 	fewerWouldSpreadBetter := isCrowded && voters == planner.MaxVoters && c.size < voters && leaving < 0
+	isRefilling := even && voters < c.size && candidates >= 2 && leaving < 0
 	switch {
 	case voters == 1 && candidates >= 2:
 		return append(c.voters, c.candidates[:2]...)
 	case voters == 1:
 		return nil
-	case dead >= 0 && voters > 2 && (even || candidates > 0):
+	case dead >= 0 && voters > 2 && (even || candidates > 0) && !isRefilling:
 		return c.without(dead)
 	case leaving >= 0 && voters > 2 && even:
 		return c.without(leaving)
