@@ -20,6 +20,8 @@ type PartitionRecord struct {
 	UncleanEpoch           int32   // versions 0+, tag 10000
 	Unverified             []int32 // versions 0+, tag 10001
 	SteppingDown           bool    // versions 0+, tag 10002
+	Demoted                []int32 // versions 0+, tag 10003
+	KeepsDemotedOut        bool    // versions 0+, tag 10004
 }
 
 // NewPartitionRecord returns a PartitionRecord with Kafka's defaults.
@@ -67,6 +69,8 @@ func (m *PartitionRecord) Reset() {
 	m.UncleanEpoch = 0
 	m.Unverified = m.Unverified[:0]
 	m.SteppingDown = false
+	m.Demoted = m.Demoted[:0]
+	m.KeepsDemotedOut = false
 }
 
 func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -124,6 +128,12 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if m.SteppingDown {
 		tags++
 	}
+	if len(m.Demoted) != 0 {
+		tags++
+	}
+	if m.KeepsDemotedOut {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.LeaderRecoveryState != 0 {
 		dst = AppendTag(dst, 0, 1)
@@ -164,6 +174,19 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 		dst = AppendTag(dst, 10002, 1)
 		dst = AppendBool(dst, m.SteppingDown)
 	}
+	if len(m.Demoted) != 0 {
+		dst = openTag(dst, 10003)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Demoted), true)
+		for _, v := range m.Demoted {
+			dst = AppendInt32(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
+	if m.KeepsDemotedOut {
+		dst = AppendTag(dst, 10004, 1)
+		dst = AppendBool(dst, m.KeepsDemotedOut)
+	}
 	return dst, nil
 }
 
@@ -203,6 +226,8 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 	m.UncleanEpoch = 0
 	m.Unverified = m.Unverified[:0]
 	m.SteppingDown = false
+	m.Demoted = m.Demoted[:0]
+	m.KeepsDemotedOut = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -254,6 +279,17 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 		case 10002:
 			end := r.enter(size)
 			m.SteppingDown = r.Bool()
+			r.leave(end)
+		case 10003:
+			end := r.enter(size)
+			m.Demoted = sized(r, m.Demoted, r.arrayLen(true, false, 4))
+			for i := range m.Demoted {
+				m.Demoted[i] = r.Int32()
+			}
+			r.leave(end)
+		case 10004:
+			end := r.enter(size)
+			m.KeepsDemotedOut = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

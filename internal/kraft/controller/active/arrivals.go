@@ -9,7 +9,7 @@ import (
 
 // arrivals holds each broker's latest heartbeat until the quorum's event loop, which may be busy, takes note of it.
 type arrivals struct {
-	mu     lockorder.Mutex[lockorder.Arrivals]
+	mu     lockorder.Mutex[lockorder.NodeHealth]
 	latest map[model.NodeID]controller.Arrival
 }
 
