@@ -62,6 +62,7 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 		{"names and settings", 1_000, false, badAdmin},
 		{"requests about what there is", 15_000, false, s.targeted},
 	}
+	firstBomb := len(kinds)
 	for _, b := range bombs(t) {
 		for _, topic := range []string{badTopic, packTopic} {
 			kinds = append(kinds, kind{b.name + " to " + topic, 8, false, func(r *rand.Rand) []byte { return produce(r, topic, b.batch) }})
@@ -69,7 +70,7 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 	}
 
 	good := startClients(t, n.Addr, maxGoodClientWait)
-	a := &attack{addr: n.Addr}
+	a := &attack{addr: n.Addr, timeout: bombTimeout}
 	a.run(t, seed, 200, false, badBatch) // Warm up the files that stay open.
 	for _, b := range bombs(t) {         // Warm up the decoders too.
 		if strings.HasSuffix(b.name, "one record") {
@@ -88,6 +89,9 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 		total += k.n
 		p.peak.Store(p.resident())
 		a := &attack{addr: n.Addr}
+		if i >= firstBomb {
+ a.timeout = bombTimeout
+}
 		began, used := time.Now(), p.node.CPU()
 		a.run(t, seed+uint64(i), k.n, k.cut, k.make)
 		took := time.Since(began)

@@ -3,6 +3,7 @@
 package hostile
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -23,10 +24,15 @@ const attackers = 8
 // comes.
 const responseTimeout = time.Second
 
+// bombTimeout replaces responseTimeout for bombs, which always get a response. If their senders gave up on a busy machine,
+// the abandoned requests would pile up in the broker, and count as the memory that later bombs take.
+const bombTimeout = 2 * time.Minute
+
 // attack sends frames from many connections, and lets go of each connection
 // that the broker closes.
 type attack struct {
 	addr     string
+	timeout time.Duration // 0 means responseTimeout.
 	sent     atomic.Int64
 	answered atomic.Int64
 	closed   atomic.Int64
@@ -84,7 +90,7 @@ func (a *attack) send(c net.Conn, frame []byte, cut bool) bool {
 	if cut {
 		_ = c.(*net.TCPConn).CloseWrite()
 	}
-	_ = c.SetReadDeadline(time.Now().Add(responseTimeout))
+	_ = c.SetReadDeadline(time.Now().Add(cmp.Or(a.timeout, responseTimeout)))
 	var size [4]byte
 	_, err = io.ReadFull(c, size[:])
 	if err == nil {
