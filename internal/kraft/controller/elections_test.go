@@ -2,6 +2,7 @@ package controller
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -156,22 +157,32 @@ func TestNewPartitionsDoNotCountTheTargetOfAMove(t *testing.T) {
 }
 
 func TestCanceledMoveHandsOver(t *testing.T) {
-	c := newCluster(t, 1, 2, 3)
-	c.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, []model.NodeID{1}}}})
-	m := newPartitionChange(c.tracker.Image().Topic("t"), 0)
-	m.Leader, m.Replicas, m.Isr, m.AddingReplicas, m.RemovingReplicas = 2, []int32{2, 3, 1}, []int32{1, 2}, []int32{2, 3}, []int32{1}
-	c.apply([]metadata.Record{{Message: m, Version: partitionChangeVersion}})
-	update := func() *partitionUpdate {
-		return newPartitionUpdate(c.tracker.Image(), electionPolicy{minISR: 1, elr: true, handsOver: true}, c.tracker.Image().Topic("t"), 0)
+	handOver := func(v *partitionUpdate) { v.handedOver = true }
+	failLeader := func(v *partitionUpdate) { v.ISR = []model.NodeID{1} }
+	f := func(old []model.NodeID, minISR int, end func(*partitionUpdate)) {
+		t.Helper()
+		c := newCluster(t, 1, 2, 3, 4)
+		c.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, old}}})
+		m := newPartitionChange(c.tracker.Image().Topic("t"), 0)
+		m.Leader, m.Isr, m.AddingReplicas, m.RemovingReplicas = 2, []int32{1, 2}, []int32{2, 3}, toInt32s(old)
+		m.Replicas = slices.Concat(m.AddingReplicas, m.RemovingReplicas)
+		c.apply([]metadata.Record{{Message: m, Version: partitionChangeVersion}})
+		update := func() *partitionUpdate {
+			return newPartitionUpdate(c.tracker.Image(), electionPolicy{minISR: minISR, elr: true, handsOver: true}, c.tracker.Image().Topic("t"), 0)
+		}
+		records, err := update().cancelReassignment(model.Partition{Topic: "t"})
+		c.apply(records)
+		v := update()
+		if err != nil || v.Leader != 2 || !v.SteppingDown {
+			t.Fatalf("after the cancellation: %+v, %v", v.Partition, err)
+		}
+		end(v)
+		if v.build(); v.Leader != 1 || !slices.Equal(v.Replicas, old) || len(v.Adding)+len(v.Removing)+len(v.ELR) > 0 {
+			t.Errorf("after the handover: %+v", v.Partition)
+		}
 	}
-	records, err := update().cancelReassignment(model.Partition{Topic: "t"})
-	c.apply(records)
-	v := update()
-	if err != nil || v.Leader != 2 || !v.SteppingDown {
-		t.Fatalf("after the cancellation: %+v, %v", v.Partition, err)
-	}
-	v.handedOver = true
-	if v.build(); v.Leader != 1 || len(v.Replicas) != 1 {
-		t.Errorf("after the handover: %+v", v.Partition)
-	}
+	f([]model.NodeID{1}, 1, handOver)
+	f([]model.NodeID{4, 1}, 1, handOver) // Node 4 is out of sync.
+	f([]model.NodeID{4, 1}, 2, handOver)
+	f([]model.NodeID{4, 1}, 2, failLeader)
 }

@@ -73,8 +73,10 @@ func (v *partitionUpdate) cancelReassignment(id model.Partition) ([]metadata.Rec
 		return nil, reject(wire.NoReassignmentInProgress, "")
 	}
 	old := without(v.Replicas, v.Adding)
-	if v.handsOver && slices.Contains(v.Adding, v.Leader) && len(old) > 0 && len(without(old, v.ISR)) == 0 {
-		v.startReassignment(old) // This ends as soon as the leader has handed over.
+	if v.handsOver && slices.Contains(v.Adding, v.Leader) && len(without(v.ISR, v.Adding)) > 0 {
+		p := v.electionView()
+		p.CancelAfterHandover()
+		v.Replicas, v.Adding, v.Removing, v.ISR = p.Replicas, p.Adding, p.Removing, p.ISR
 		return v.build(), nil
 	}
 	v.Replicas, v.ISR = old, without(v.ISR, v.Adding)

@@ -30,9 +30,12 @@ func (u *update) lacksCommitted(l *Report) bool {
 // mayRemoveReplicas reports whether a reassignment may remove its old replicas. All new replicas must be in sync, which
 // for them includes being synced to disk. If the replication factor shrinks, all remaining replicas must be in sync, so
 // that the ISR shrinks no more than necessary. An eligible replica stays for as long as the partition needs it to commit,
-// or to repair another replica.
+// or to repair another replica. A user's cancellation needs only one old replica that can lead.
 func (u *update) mayRemoveReplicas() bool {
 	isr, replicas, awaited := without(u.ISR, u.Removing), without(u.Replicas, u.Removing), u.Adding
+	if u.isCanceled() {
+		return u.isWritable() && len(filter(isr, u.refusesToLead)) < len(isr)
+	}
 	if len(u.Adding) < len(u.Removing) {
 		awaited = replicas
 	}

@@ -15,6 +15,16 @@ func (p *Partition) Reassign(to []model.NodeID) {
 	p.Replicas = slices.Concat(to, p.Removing)
 }
 
+// CancelAfterHandover cancels a reassignment one of whose targets leads. The other targets are dropped at once. Until the
+// leader has handed over, it is listed as both adding and removing, so it counts neither as an old replica nor as a new one.
+func (p *Partition) CancelAfterHandover() {
+	p.Replicas = append(without(p.Replicas, p.Adding), p.Leader)
+	p.ISR, p.Adding, p.Removing = filter(p.ISR, in(p.Replicas)), []model.NodeID{p.Leader}, []model.NodeID{p.Leader}
+}
+
+// isCanceled reports whether the partition is in the state that CancelAfterHandover leaves.
+func (p *Partition) isCanceled() bool { return slices.ContainsFunc(p.Adding, in(p.Removing)) }
+
 // isBeingCopied reports whether a reassignment is adding a replica that may have only a part of the log.
 func (p *Partition) isBeingCopied(n model.NodeID) bool {
 	return slices.Contains(p.Adding, n) && !p.listsAsEligible(n)
@@ -43,6 +53,7 @@ func (u *update) completeReassignment(d Decision) Decision {
 	if len(u.Removing) > 0 {
 		u.Epoch = u.before.Epoch + 1 // A new epoch fences a removed replica that may not know of its removal.
 	}
+	u.ELR, u.Unverified = without(u.ELR, u.Removing), without(u.Unverified, u.Removing)
 	u.Leader, u.Replicas, u.ISR, u.Adding, u.Removing = d.Leader, replicas, without(u.ISR, u.Removing), nil, nil
 	if len(u.ISR) >= u.requiredISR(u.MinISR) {
 		u.ELR, u.Unverified = nil, nil

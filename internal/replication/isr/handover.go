@@ -38,13 +38,18 @@ func (r *Replica) hasHandedOver() bool {
 }
 
 // isOverdueSuccessor reports whether a follower must leave the ISR because it holds up a handover. That makes the next
-// follower the successor of a stopping leader, and ends other handovers. The follower stays if the partition needs it for
-// min.insync.replicas, or if it is the only old replica that could take over.
+// follower the successor of a stopping leader, and ends other handovers. The follower stays if it is the only old replica
+// that could take over. It also stays if the partition needs it for min.insync.replicas, unless the leader is stopping,
+// which takes the partition below that anyway.
 func (r *Replica) isOverdueSuccessor(p *followerState) bool {
 	if !r.IsSteppingDown() || p != r.successor() || r.canSucceed(*p) || r.now.Sub(r.handoverBegan) < successorTimeout {
 		return false
 	}
-	return len(r.assigned.ISR) > r.requiredISR() && (r.assigned.Adding > 0 || slices.ContainsFunc(r.followers, r.canSucceed))
+	isSpare := len(r.assigned.ISR) > r.requiredISR()
+	if slices.ContainsFunc(r.followers, r.canSucceed) {
+		return isSpare || r.assigned.Stopping
+	}
+	return isSpare && r.assigned.Adding > 0
 }
 
 // PausedUntil returns the time until which a leader that is stepping down appends no batches with acks=1. After that, it

@@ -23,6 +23,8 @@ type Assignment struct {
 	BeingAdded bool
 	// SteppingDown says that the controller replaces the leader as soon as its successor has caught up.
 	SteppingDown bool
+	// Stopping says that this replica's broker is in controlled shutdown. It is kept up to date only while SteppingDown is set.
+	Stopping bool
 	// ReceivedAt is when this replica learned of the assignment.
 	ReceivedAt time.Time
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.

@@ -27,6 +27,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
 		BeingAdded: slices.Contains(p.Adding, r.opts.Self), SteppingDown: p.SteppingDown, ReceivedAt: r.opts.Now(),
 		Replaced: election.IsReplaced(&eligible, r.opts.Self, x.Config().FsyncAcks),
+		Stopping: r.isStopping(r.image.Load()),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
@@ -43,4 +44,19 @@ func (r *Replicas) reassign(p *partition.Partition) {
 			r.assign(x, t.Partitions[p.ID.Index])
 		}
 	}
+}
+
+// isStopping reports whether this broker is in controlled shutdown.
+func (r *Replicas) isStopping(image *metadata.Image) bool {
+	b := image.Broker(r.opts.Self)
+	return b != nil && b.Stopping
+}
+
+// announceShutdown tells the leaders that were stepping down already, because a shutdown does not change their partitions.
+func (r *Replicas) announceShutdown(image *metadata.Image) {
+	r.eachOpened(func(x *replica) {
+		if t := image.TopicByID(x.id); t != nil && t.Partitions[x.ID.Index].SteppingDown {
+			r.assign(x, t.Partitions[x.ID.Index])
+		}
+	})
 }

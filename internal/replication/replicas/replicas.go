@@ -391,6 +391,9 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		add, removed := r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)
 		toCreate, toRelease = append(toCreate, add...), append(toRelease, removed...)
 	}
+	if r.isStopping(image) && !r.isStopping(delta.From) {
+		r.announceShutdown(image)
+	}
 	if len(toRelease) > 0 {
 		r.fetchers.Apply() // The followers of new leaders must not wait for the syncs.
 		r.releaseReplicas(toRelease)

@@ -67,6 +67,13 @@ func withLaggingSuccessor(t *testing.T, f func(w *writer, leader, successor *nod
 		must(t, errorOf(w.produceAcksOne(t, leader).ErrorCode), errorOf(w.produceAcksOne(t, leader).ErrorCode))
 		changes := map[string]func() error{"election": elect, "move": func() error { return assign(successor, controller) }, "shutdown": leader.stop}
 		changes["two replicas"] = func() error { return assign(successor, leader) }
+		changes["min ISR 3"] = func() error {
+			q := wire.NewIncrementalAlterConfigsRequest()
+			topic := wire.Extend(&q.Resources)
+			setting := wire.Extend(&topic.Configs)
+			topic.ResourceType, topic.ResourceName, setting.Name, setting.Value = 2, w.topic, "min.insync.replicas", new("3")
+			return administer(q)
+		}
 		f(w, leader, successor, changes, func() { c.net.heal(lagging) })
 	})
 }
@@ -99,15 +106,22 @@ func TestSlowSuccessorHoldsUpNoProducer(t *testing.T) {
 }
 
 func TestShutdownPassesOverASlowSuccessor(t *testing.T) {
-	withLaggingSuccessor(t, func(w *writer, _, successor *node, changes map[string]func() error, _ func()) {
-		must(t, changes["shutdown"]())
-		time.Sleep(5 * time.Second)
-		must(t, changes["election"]())
-		time.Sleep(time.Second)
-		if r := w.produceAcksOne(t, successor); r.ErrorCode != 0 || r.BaseOffset != 2 {
-			t.Errorf("the two acknowledged records must remain, but the next one got %+v", r)
-		}
-	})
+	f := func(steps ...string) {
+		withLaggingSuccessor(t, func(w *writer, _, successor *node, changes map[string]func() error, _ func()) {
+			for _, step := range steps {
+				must(t, changes[step]())
+			}
+			time.Sleep(5 * time.Second)
+			must(t, changes["election"]())
+			time.Sleep(time.Second)
+			if r := w.produceAcksOne(t, successor); r.ErrorCode != 0 || r.BaseOffset != 2 {
+				t.Errorf("%v: the two acknowledged records must remain, but the next one got %+v", steps, r)
+			}
+		})
+	}
+	f("shutdown")
+	f("min ISR 3", "shutdown")
+	f("min ISR 3", "move", "shutdown") // The leader is stepping down already.
 }
 
 // The only follower cannot leave the ISR, so the leader waits for it, but not for ever.
