@@ -832,6 +832,7 @@ type DescribeQuorumResponseReplicaCount struct {
 	Leaders   int32 // versions 0+
 	OutOfSync int32 // versions 0+
 	Hidden    int32 // versions 0+
+	Adding    int32 // versions 0+, tag 0
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -841,6 +842,7 @@ func (m *DescribeQuorumResponseReplicaCount) Reset() {
 	m.Leaders = 0
 	m.OutOfSync = 0
 	m.Hidden = 0
+	m.Adding = 0
 }
 
 func (m *DescribeQuorumResponseReplicaCount) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -849,7 +851,15 @@ func (m *DescribeQuorumResponseReplicaCount) appendTo(dst []byte, version int16)
 	dst = AppendInt32(dst, m.Leaders)
 	dst = AppendInt32(dst, m.OutOfSync)
 	dst = AppendInt32(dst, m.Hidden)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Adding != 0 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Adding != 0 {
+		dst = AppendTag(dst, 0, 4)
+		dst = AppendInt32(dst, m.Adding)
+	}
 	return dst, nil
 }
 
@@ -859,7 +869,18 @@ func (m *DescribeQuorumResponseReplicaCount) readFrom(r *Reader, version int16) 
 	m.Leaders = r.Int32()
 	m.OutOfSync = r.Int32()
 	m.Hidden = r.Int32()
-	r.SkipTags()
+	m.Adding = 0
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 0:
+			end := r.enter(size)
+			m.Adding = r.Int32()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // DescribeQuorumResponseElection is Kafka's Election, inside DescribeQuorumResponse.
@@ -870,6 +891,7 @@ type DescribeQuorumResponseElection struct {
 	Reason         string // versions 0+
 	Waiting        bool   // versions 0+, tag 0
 	Remedy         string // versions 0+, tag 1
+	ReadOnly       bool   // versions 0+, tag 2
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -880,6 +902,7 @@ func (m *DescribeQuorumResponseElection) Reset() {
 	m.Reason = ""
 	m.Waiting = false
 	m.Remedy = ""
+	m.ReadOnly = false
 }
 
 func (m *DescribeQuorumResponseElection) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -897,6 +920,9 @@ func (m *DescribeQuorumResponseElection) appendTo(dst []byte, version int16) ([]
 	if m.Remedy != "" {
 		tags++
 	}
+	if m.ReadOnly {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.Waiting {
 		dst = AppendTag(dst, 0, 1)
@@ -911,6 +937,10 @@ func (m *DescribeQuorumResponseElection) appendTo(dst []byte, version int16) ([]
 		dst = AppendCompactString(dst, m.Remedy)
 		dst = closeTag(dst, start)
 	}
+	if m.ReadOnly {
+		dst = AppendTag(dst, 2, 1)
+		dst = AppendBool(dst, m.ReadOnly)
+	}
 	return dst, nil
 }
 
@@ -921,6 +951,7 @@ func (m *DescribeQuorumResponseElection) readFrom(r *Reader, version int16) {
 	m.Reason = r.Text(true)
 	m.Waiting = false
 	m.Remedy = ""
+	m.ReadOnly = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -931,6 +962,10 @@ func (m *DescribeQuorumResponseElection) readFrom(r *Reader, version int16) {
 		case 1:
 			end := r.enter(size)
 			m.Remedy = r.Text(true)
+			r.leave(end)
+		case 2:
+			end := r.enter(size)
+			m.ReadOnly = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -22,6 +22,7 @@ type PartitionRecord struct {
 	SteppingDown           bool    // versions 0+, tag 10002
 	Demoted                []int32 // versions 0+, tag 10003
 	KeepsDemotedOut        bool    // versions 0+, tag 10004
+	RestartEpoch           int32   // versions 0+, default -1, tag 10010
 }
 
 // NewPartitionRecord returns a PartitionRecord with Kafka's defaults.
@@ -71,6 +72,7 @@ func (m *PartitionRecord) Reset() {
 	m.SteppingDown = false
 	m.Demoted = m.Demoted[:0]
 	m.KeepsDemotedOut = false
+	m.RestartEpoch = -1
 }
 
 func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -134,6 +136,9 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if m.KeepsDemotedOut {
 		tags++
 	}
+	if m.RestartEpoch != -1 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.LeaderRecoveryState != 0 {
 		dst = AppendTag(dst, 0, 1)
@@ -187,6 +192,10 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 		dst = AppendTag(dst, 10004, 1)
 		dst = AppendBool(dst, m.KeepsDemotedOut)
 	}
+	if m.RestartEpoch != -1 {
+		dst = AppendTag(dst, 10010, 4)
+		dst = AppendInt32(dst, m.RestartEpoch)
+	}
 	return dst, nil
 }
 
@@ -228,6 +237,7 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 	m.SteppingDown = false
 	m.Demoted = m.Demoted[:0]
 	m.KeepsDemotedOut = false
+	m.RestartEpoch = -1
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -290,6 +300,10 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 		case 10004:
 			end := r.enter(size)
 			m.KeepsDemotedOut = r.Bool()
+			r.leave(end)
+		case 10010:
+			end := r.enter(size)
+			m.RestartEpoch = r.Int32()
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -96,7 +96,8 @@ const ours = `{
 		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
 		{"name": "SteppingDown", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002},
 		{"name": "Demoted", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10003},
-		{"name": "KeepsDemotedOut", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10004}
+		{"name": "KeepsDemotedOut", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10004},
+		{"name": "RestartEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10010, "default": "-1"}
 	],
 	"PartitionChangeRecord": [
 		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
@@ -137,7 +138,8 @@ const ours = `{
 			{"name": "Replicas", "type": "int32", "versions": "0+"},
 			{"name": "Leaders", "type": "int32", "versions": "0+"},
 			{"name": "OutOfSync", "type": "int32", "versions": "0+"},
-			{"name": "Hidden", "type": "int32", "versions": "0+"}
+			{"name": "Hidden", "type": "int32", "versions": "0+"},
+			{"name": "Adding", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 0}
 		]},
 		{"name": "Elections", "type": "[]Election", "versions": "0+", "taggedVersions": "0+", "tag": 10010, "fields": [
 			{"name": "TopicId", "type": "uuid", "versions": "0+"},
@@ -145,7 +147,8 @@ const ours = `{
 			{"name": "LeaderId", "type": "int32", "versions": "0+"},
 			{"name": "Reason", "type": "string", "versions": "0+"},
 			{"name": "Waiting", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 0},
-			{"name": "Remedy", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 1}
+			{"name": "Remedy", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 1},
+			{"name": "ReadOnly", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 2}
 		]}
 	],
 	"DescribeQuorumResponse.Nodes": [

@@ -59,7 +59,7 @@ func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) b
 
 // Stray describes a log that its node no longer uses as a replica of its partition.
 type Stray struct {
-	// HighWatermark may be outdated, because it comes from a checkpoint.
+	// HighWatermark may be outdated, because it comes from a checkpoint, or because a later leader has committed more.
 	HighWatermark, End model.Offset
 	// LastEpoch is the leader epoch of the last record, or model.NoEpoch if the log has no records.
 	LastEpoch model.Epoch
@@ -84,14 +84,15 @@ const (
 )
 
 // Fate decides whether a stray log of partition p may be deleted. It is the only rule by which a node deletes the log of
-// a partition that still exists. uncleanEpoch is the leader epoch of p's latest unclean election, or 0.
+// a partition that still exists. lossEpoch is the leader epoch of p's latest election that may have lost committed
+// records, or 0: an unclean one, or that of a replica that may have restarted.
 //
 // It does not wait for min.insync.replicas, because the log may take up the room that a rebuild needs to restore that.
-func (s Stray) Fate(p *Partition, uncleanEpoch model.Epoch, policy Policy) Fate {
-	// After clean elections, the records that the leader lacks were never committed. After an unclean one, or if the
-	// metadata is older than the log, any of them may have been.
+func (s Stray) Fate(p *Partition, lossEpoch model.Epoch, policy Policy) Fate {
+	// If leadership has only passed between running ISR members, the records that the leader lacks were never committed.
+	// Otherwise, or if the metadata is older than the log, any of them may have been.
 	committed := s.HighWatermark
-	if uncleanEpoch > s.LastEpoch || s.LastEpoch > p.Epoch {
+	if lossEpoch > s.LastEpoch || s.LastEpoch > p.Epoch {
 		committed = s.End
 	}
 	switch {

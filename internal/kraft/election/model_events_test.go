@@ -281,6 +281,7 @@ func (t *step) update(e Event) {
 		t.checkPlannedElection(d)
 		t.checkElection(d)
 	}
+	t.noteRestart(&before, &after)
 	t.publish(&after, d)
 }
 

@@ -78,6 +78,14 @@ func (t *step) checkCompletion(before, after *Partition) {
 	}
 }
 
+// noteRestart maintains the restart epoch as package metadata does. Only stray logs depend on it.
+func (t *step) noteRestart(before, after *Partition) {
+	wasRunningInSync := before.Leader != model.NoNode && slices.Contains(before.ISR, after.Leader)
+	if t.spares > 0 && after.Leader != model.NoNode && !wasRunningInSync {
+		t.restartEpoch = int8(after.Epoch)
+	}
+}
+
 // deleteStray asks the leader about a stray log, and deletes the log if it is redundant.
 func (t *step) deleteStray(n *node) {
 	last := n.log.records[n.log.end-1].epoch
@@ -86,7 +94,7 @@ func (t *step) deleteStray(n *node) {
 		shared := t.nodes[i].log.shared(n.log)
 		s.Confirmed, t.nodes[i].synced = model.Offset(shared), max(t.nodes[i].synced, shared) // As in Partition.ConfirmDurable.
 	}
-	if s.Fate(new(t.partition()), model.Epoch(t.epochs.unclean), t.policy()) != Redundant {
+	if s.Fate(new(t.partition()), model.Epoch(max(t.epochs.unclean, t.restartEpoch)), t.policy()) != Redundant {
 		return
 	}
 	t.checkDeletion(n)
@@ -100,7 +108,7 @@ func (t *step) checkDeletion(stray *node) {
 		holds := func(n *node) bool {
 			return n.roles&isSpare == 0 && int(n.log.shared(stray.log)) > offset && int(n.synced) > offset
 		}
-		t.require(t.everCommitted&(1<<r.id) == 0 || t.count(holds) > 0 || t.undetected, copyIsRedundant)
+		t.require(t.everCommitted&(1<<r.id) == 0 || t.count(holds) > 0, copyIsRedundant)
 	}
 }
 

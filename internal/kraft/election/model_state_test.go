@@ -176,6 +176,7 @@ type epochs struct{ leader, unclean int8 }
 type state struct {
 	nodes                [maxNodes]node
 	epochs, stale        epochs
+	restartEpoch         int8
 	waited, steppingDown bool
 	used                 bound
 
@@ -215,7 +216,7 @@ func (s *state) renumberEpochs() {
 				visit(&l.records[i].epoch)
 			}
 		}
-		for _, e := range [...]*int8{&s.epochs.leader, &s.epochs.unclean, &s.stale.leader, &s.stale.unclean} {
+		for _, e := range [...]*int8{&s.epochs.leader, &s.epochs.unclean, &s.stale.leader, &s.stale.unclean, &s.restartEpoch} {
 			visit(e)
 		}
 		inLog(&s.committed)

@@ -142,6 +142,9 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 		UncleanEpoch: model.Epoch(m.UncleanEpoch), Unverified: toNodeIDs(m.Unverified), SteppingDown: m.SteppingDown,
 		Demoted: toNodeIDs(m.Demoted), KeepsDemotedOut: m.KeepsDemotedOut,
 	}
+	if p.RestartEpoch = model.Epoch(m.RestartEpoch); m.RestartEpoch < 0 {
+		p.RestartEpoch = p.LeaderEpoch // This is also the safe value for a snapshot whose writer does not know the field.
+	}
 	p.noteUncleanElection()
 	switch n := int(m.PartitionID); {
 	case n == len(t.Partitions):
@@ -190,10 +193,18 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 		p.Leader = model.NodeID(m.Leader)
 		p.LeaderEpoch++
 		p.noteUncleanElection()
+		if was := t.Partitions[m.PartitionID]; p.Leader != model.NoNode && !was.isRunningInSync(p.Leader) {
+			p.RestartEpoch = p.LeaderEpoch
+		}
 	}
 	p.PartitionEpoch++
 	t.Partitions[m.PartitionID] = &p
 	return nil
+}
+
+// isRunningInSync reports whether a replica is in the ISR of a partition that has a leader. A restart would have removed it.
+func (p *Partition) isRunningInSync(n model.NodeID) bool {
+	return p.Leader != model.NoNode && slices.Contains(p.ISR, n)
 }
 
 // noteUncleanElection records the epoch of an uncleanly elected leader in UncleanEpoch. The Recovery field is not

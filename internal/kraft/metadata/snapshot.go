@@ -78,6 +78,9 @@ func (p *Partition) record(topic model.TopicID, index int32) *wire.PartitionReco
 	if len(p.Demoted) > 0 {
 		m.Demoted, m.KeepsDemotedOut = toInt32s(p.Demoted), p.KeepsDemotedOut
 	}
+	if p.RestartEpoch != p.LeaderEpoch {
+		m.RestartEpoch = int32(p.RestartEpoch)
+	}
 	if len(p.Unverified) > 0 {
 		m.Unverified = toInt32s(p.Unverified)
 	}

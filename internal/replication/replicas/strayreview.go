@@ -154,7 +154,7 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 		log.Confirmed = c.confirmedBy(v.leaderEnd, cfg.Compact, p.UncleanEpoch)
 	}
 	state := election.Partition{Leader: p.Leader, Epoch: p.LeaderEpoch, Unverified: p.Unverified}
-	switch fate := log.Fate(&state, p.UncleanEpoch, election.Policy{}); {
+	switch fate := log.Fate(&state, max(p.UncleanEpoch, p.RestartEpoch), election.Policy{}); {
 	case fate == election.AwaitsReplicas:
 		return keptForReplicas
 	case fate == election.AwaitsConfirmation:

@@ -123,6 +123,26 @@ func TestStrayIsDeletedOnlyWithProof(t *testing.T) {
 	})
 }
 
+// The stray log has two records above its high watermark, which the leader lacks. The new replica may have committed
+// them, but can have lost them only in a restart.
+func TestStrayTailIsKeptIfTheLeaderMayHaveLostIt(t *testing.T) {
+	f := func(restarts bool, leaderEnd int64, want ...string) {
+		t.Helper()
+		w, _ := tenRecordsFixture(t, &leaderEnd)
+		w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.Isr = []int32{1, 2}, []int32{1, 2} })
+		w.mustAppend("x", 0, 100, 2)
+		w.flush()
+		if w.assignTo("x", 2); restarts {
+			w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = -1 })
+			w.assignTo("x", 2)
+		}
+		w.wantKept(want...)
+	}
+	f(false, 10)
+	f(true, 10, keptUnique)
+	f(true, 12)
+}
+
 func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {
 	w, _ := tenRecordsFixture(t, new(int64(10)))
 	var batches []byte
