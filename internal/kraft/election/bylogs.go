@@ -188,7 +188,7 @@ func (u *update) emptyReplica() model.NodeID {
 // Nor does an incomplete target of a move that is down, because a move must not make a partition less available.
 func (u *update) isAbsent(n model.NodeID) bool {
 	l, node := u.reportOf(n), u.event.Node(n)
-	isAwaited := node.Registered && (node.Live || node.Starting || !u.isBeingCopied(n))
+	isAwaited := node.Registered && (node.Live || node.Starting || !u.IsBeingCopied(n))
 	return isAwaited && (l == nil || l.DirectoryGone || !node.Live && !l.isMissing())
 }
 

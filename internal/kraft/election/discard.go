@@ -57,6 +57,31 @@ func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) b
 	return false
 }
 
+// MissedTombstones reports whether a log that ends at end must start over, because its source has removed tombstones that
+// the log never received. own and source are the offsets below which the two logs may lack tombstones.
+func MissedTombstones(end, own, source model.Offset) bool { return source > max(own, end) }
+
+// MayStartOver reports whether a follower may empty its log for that reason. An ISR member could be elected meanwhile.
+func MayStartOver(inSync bool) bool { return !inSync }
+
+// Target describes the log of a replica that a move is adding.
+type Target struct {
+	InSync bool
+	End    model.Offset
+	// Reported is the highest log end offset that the replica may have sent to the leader, and LeaderCommitted is the high
+	// watermark that it has received. Each is model.NoOffset if there was none in this leader epoch and broker epoch.
+	Reported, LeaderCommitted model.Offset
+	// Redundant says that [Stray.Fate] would allow the log's deletion.
+	Redundant bool
+}
+
+// MayDiscard reports whether a target may empty its log to make room. The ISR must have its records, and the leader must
+// have no reason to add it to the ISR.
+func (t Target) MayDiscard() bool {
+	mayJoin := t.Reported != model.NoOffset && t.Reported >= t.LeaderCommitted
+	return !t.InSync && !mayJoin && (t.Redundant || t.End <= t.LeaderCommitted)
+}
+
 // Stray describes a log that its node no longer uses as a replica of its partition.
 type Stray struct {
 	// HighWatermark may be outdated, because it comes from a checkpoint, or because a later leader has committed more.

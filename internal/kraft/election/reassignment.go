@@ -10,7 +10,7 @@ import (
 // are in sync. An abandoned target that is still incomplete is dropped at once, because it would otherwise pass for one
 // of the old replicas.
 func (p *Partition) Reassign(to []model.NodeID) {
-	old, kept := without(p.Replicas, p.Adding), without(p.Replicas, filter(p.Adding, p.isBeingCopied))
+	old, kept := without(p.Replicas, p.Adding), without(p.Replicas, filter(p.Adding, p.IsBeingCopied))
 	p.Adding, p.Removing = slices.Sorted(slices.Values(without(to, old))), slices.Sorted(slices.Values(without(kept, to)))
 	p.Replicas = slices.Concat(to, p.Removing)
 }
@@ -25,15 +25,15 @@ func (p *Partition) CancelAfterHandover() {
 // isCanceled reports whether the partition is in the state that CancelAfterHandover leaves.
 func (p *Partition) isCanceled() bool { return slices.ContainsFunc(p.Adding, in(p.Removing)) }
 
-// isBeingCopied reports whether a reassignment is adding a replica that may have only a part of the log.
-func (p *Partition) isBeingCopied(n model.NodeID) bool {
+// IsBeingCopied reports whether a reassignment is adding a replica that may have only a part of the log.
+func (p *Partition) IsBeingCopied(n model.NodeID) bool {
 	return slices.Contains(p.Adding, n) && !p.listsAsEligible(n)
 }
 
 // countsAsReplica reports whether an unclean election may fall back on a replica's log. A partition that enables unclean
 // elections accepts the loss of what a lagging replica lacks, not of all that a move has yet to copy.
 func (u *update) countsAsReplica(n model.NodeID) bool {
-	return !u.isBeingCopied(n) || u.event.Forced || !u.off.allows(ruleTargetIsNotYetReplica)
+	return !u.IsBeingCopied(n) || u.event.Forced || !u.off.allows(ruleTargetIsNotYetReplica)
 }
 
 // completeReassignment ends a reassignment whose remaining replicas can do without the others. It returns the election's

@@ -28,7 +28,7 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 		if r != nil {
 			addDamage(&dir, r.Damage())
 			addStrays(&dir, r.KeptStrays())
-			dir.RetentionPercent = r.RetentionPercent()
+			dir.RetentionPercent, dir.AwaitingRoom = r.RetentionPercent(), r.AwaitingRoom(d.Path())
 		}
 		dirs = append(dirs, dir)
 	}

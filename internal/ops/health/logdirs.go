@@ -32,6 +32,8 @@ type LogDir struct {
 	Strays     []Stray `json:"strays,omitempty"`
 	// RetentionPercent is the broker's log.retention.disk.percent, or 0 if it is off.
 	RetentionPercent int `json:"retentionDiskPercent,omitempty"`
+	// AwaitingRoom counts the targets of moves that wait for room below that limit.
+	AwaitingRoom int `json:"awaitingRoom,omitempty"`
 	// Version and RemoteStorage describe the whole broker. The report is a list for compatibility, so its first entry carries them.
 	Version       string         `json:"version,omitempty"`
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
@@ -112,6 +114,10 @@ func (n *Node) logDirProblems() (problems []string) {
 		}
 		if d.OfflinePartitions > 0 {
 			problems = append(problems, fmt.Sprintf("node %d has %s (%s); its log says why", n.ID, phrase.Count(d.OfflinePartitions, "offline replica"), strings.Join(d.Offline, ", ")))
+		}
+		if d.AwaitingRoom > 0 {
+			problems = append(problems, fmt.Sprintf("%s for room below log.retention.disk.percent in log directory %s of node %d; add space or raise the limit",
+				phrase.Plural(int64(d.AwaitingRoom), "move waits", "moves wait"), d.Path, n.ID))
 		}
 		if d.DamagedPartitions > 0 {
 			ranges := make([]string, len(d.Damage))

@@ -36,12 +36,20 @@ type LeaderProgress struct {
 	Start         model.Offset // The leader's log start offset.
 }
 
-// Position returns this follower's fetch position.
+// Position returns this follower's fetch position, and assumes that the leader learns of it.
 //
 // It fails with ErrNotFollower or ErrOffline.
 func (p *Partition) Position() (Position, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	at, err := p.positionLocked()
+	if err == nil && (at.Epoch != p.mu.reported.Epoch || at.End > p.mu.reported.End) {
+		p.mu.reported = EpochEnd{Epoch: at.Epoch, End: at.End}
+	}
+	return at, err
+}
+
+func (p *Partition) positionLocked() (Position, error) {
 	log := p.Log()
 	at := Position{
 		Leader: p.mu.replica.Leader(), Epoch: p.mu.replica.Epoch(),

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -50,18 +51,28 @@ func (p *Partition) ConfirmDurable(end model.Offset) error {
 	return nil
 }
 
-// DiscardIncomplete empties the target of a move, and reports whether it did. It does so only below the high watermark of
-// a current leader, which proves that the ISR has all of its records, and that this replica is not about to join the ISR.
-func (p *Partition) DiscardIncomplete() (emptied bool, err error) {
-	at, err := p.Position()
-	if err == nil {
-		err = p.truncate(at, func(log *commitlog.Log) error {
-			isBehind := p.mu.alignedEpoch == at.Epoch && log.End() < p.mu.leaderCommitted
-			if emptied = isBehind && !p.mu.replica.InSync() && log.Size() > 0; !emptied {
-				return nil
-			}
-			return log.TruncateFullyAndStartAt(log.LogStart(), commitlog.ReasonSuperseded)
-		})
+// DiscardIncomplete empties the target of a move if [election.Target.MayDiscard] allows it, and reports whether it did.
+// redundant, if not nil, is a position at which the leader has confirmed the log's records.
+func (p *Partition) DiscardIncomplete(redundant *Position) (emptied bool, err error) {
+	p.mu.Lock()
+	at, err := p.positionLocked()
+	p.mu.Unlock()
+	if err != nil {
+		return false, err
 	}
+	err = p.truncate(at, func(log *commitlog.Log) error {
+		t := election.Target{InSync: p.mu.replica.InSync(), End: at.End, Reported: model.NoOffset, LeaderCommitted: model.NoOffset}
+		t.Redundant = redundant != nil && redundant.Epoch == at.Epoch && redundant.End == at.End && redundant.LastEpoch == at.LastEpoch
+		if p.mu.reported.Epoch == at.Epoch {
+			t.Reported = p.mu.reported.End
+		}
+		if p.mu.alignedEpoch == at.Epoch {
+			t.LeaderCommitted = p.mu.leaderCommitted
+		}
+		if emptied = log.Size() > 0 && t.MayDiscard(); !emptied {
+			return nil
+		}
+		return log.TruncateFullyAndStartAt(log.LogStart(), commitlog.ReasonSuperseded)
+	})
 	return emptied && err == nil, err
 }

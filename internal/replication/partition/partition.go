@@ -124,7 +124,9 @@ type Partition struct {
 		alignedEpoch      model.Epoch // The epoch in which this log is known not to diverge from the leader's.
 		// leaderCommitted is the high watermark in the last fetch response.
 		leaderCommitted model.Offset
-		since           model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
+		// reported is the highest log end offset that Position has returned in a leader epoch.
+		reported EpochEnd
+		since    model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
 		// stable is the last stable offset as of the latest rise of the high watermark. heldBack is set if an open
 		// transaction kept it below the high watermark.
 		stable   model.Offset
@@ -161,7 +163,7 @@ func Open(o Options) (*Partition, error) {
 	p.mu.integrity.Doubt = log.Doubt() // The replay sets a doubt if it lacks a producer snapshot, so read it again.
 	p.mu.integrity.publish()
 	p.admitLoadedProducersLocked()
-	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()
+	p.mu.alignedEpoch, p.mu.reported.Epoch, p.mu.start.durable = model.NoEpoch, model.NoEpoch, log.LogStart()
 	p.mu.replica = isr.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
@@ -33,7 +34,7 @@ func checkSourceTombstones(log *commitlog.Log, sourceEnd model.Offset) (ok bool,
 	switch {
 	case max(own, sourceEnd) <= end || own == sourceEnd:
 		return true, nil
-	case sourceEnd > max(own, end) && log.Size() > 0:
+	case election.MissedTombstones(end, own, sourceEnd) && log.Size() > 0:
 		return false, nil
 	}
 	return true, log.SetRemovedEnd(max(end, sourceEnd))
@@ -51,7 +52,7 @@ func (p *Partition) CheckLeaderTombstones(at Position, removedEnd, leaderStart m
 	if ok, err := checkSourceTombstones(log, removedEnd); ok || err != nil {
 		return false, err
 	}
-	if p.IsInSync() {
+	if !election.MayStartOver(p.IsInSync()) {
 		return false, ErrMissedTombstones
 	}
 	return true, p.truncate(at, func(log *commitlog.Log) error {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
@@ -27,8 +28,8 @@ func (in *incoming) init(d *disk) {
 
 // isIncoming reports whether a reassignment is adding the local replica, which has yet to catch up.
 func (r *Replicas) isIncoming(p *metadata.Partition) bool {
-	self := r.opts.Self
-	return slices.Contains(p.Adding, self) && !slices.Contains(p.ISR, self) && !slices.Contains(p.ELR, self)
+	state := election.Partition{Adding: p.Adding, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
+	return state.IsBeingCopied(r.opts.Self)
 }
 
 // track notes the assignment that a replica has just been given.
@@ -110,25 +111,26 @@ func (in *incoming) resume() error {
 	return nil
 }
 
-// discardPausedReplicas empties the paused replicas on the disk's file system, and reports whether there was one. They can
-// be copied again, unlike the records that the trimmer would delete in their place.
-func (d *disk) discardPausedReplicas() (discarded bool) {
-	for _, o := range d.sameFileSystem() {
-		for _, x := range o.incoming.all() {
-			o.incoming.mu.Lock()
-			_, isPaused := o.incoming.mu.paused[x.ID]
-			o.incoming.mu.Unlock()
-			if !isPaused {
-				continue
-			}
-			if emptied, _ := x.DiscardIncomplete(); emptied { // A disk error takes the replica offline, which is logged.
-				discarded = true
-				o.checkpoints.markStale(x.ID)
-				d.owner.opts.Log.Warn("emptied a new replica that waits for room, because other logs need the space", "topic", x.ID.Topic, "partition", x.ID.Index)
-			}
+// waiting returns the replicas that wait for room.
+func (in *incoming) waiting() (all []*replica) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for p := range in.mu.paused {
+		if x := in.mu.copying[p]; x != nil {
+			all = append(all, x)
 		}
 	}
-	return discarded
+	return all
+}
+
+// AwaitingRoom counts the targets of moves in a log directory that wait for room below log.retention.disk.percent.
+func (r *Replicas) AwaitingRoom(dir string) int {
+	for _, d := range r.disks {
+		if d.dir.Path() == dir {
+			return len(d.incoming.waiting())
+		}
+	}
+	return 0
 }
 
 // exemptBytes returns the size of the logs on the disk's file system that are not replicas yet, or no longer: incoming

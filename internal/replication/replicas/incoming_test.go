@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func TestStrayLogsDisplaceNoRecords(t *testing.T) {
@@ -66,39 +67,76 @@ func TestReturningDirectoryDoesNotReplaceANewerLog(t *testing.T) {
 	}
 }
 
-// With a limit of 98%, the 900 kB of x are more than half of the space above it.
-func TestExemptLogsCannotFillTheDisk(t *testing.T) {
-	for _, isStray := range []bool{true, false} {
-		w, mems := trimmerFixture(t, 98, "/a")
-		w.start()
-		w.create("live", 1, smallSegments)
-		w.mustAppend("live", 0, 90_000, 10)
-		if isStray {
-			w.create("x", 1, smallSegments)
-			w.mustAppend("x", 0, 90_000, 10)
-			w.flush()
-			w.assignTo("x", 2)
-		} else {
-			w.createOn("x", 2)
-			w.startAdding("x")
-			p := w.mustPartition("x", 0)
-			w.ok(w.mustPartition("live", 0).Log().Scan(0, func(b record.Batch) error {
-				at, err := p.Position()
-				w.ok(err)
-				return p.Replicate(at, b, partition.LeaderProgress{HighWatermark: 20}, w.now)
-			}))
-			w.flush()
-		}
+// crowdedFixture returns a node with a live log, and a function that leaves its disk nearly full and runs the trimmer. With
+// a limit of 98%, the 900 kB of x are more than half of the space above it.
+func crowdedFixture(t *testing.T, leaderEnd *int64) (w *fixture, fill func() (hasRoom bool)) {
+	w, mems := trimmerFixture(t, 98, "/a")
+	w.withLeaderAt(leaderEnd)
+	w.start()
+	w.create("live", 1, smallSegments)
+	w.mustAppend("live", 0, 90_000, 10)
+	return w, func() bool {
 		u, err := mems["/a"].DiskUsage("/")
 		w.ok(err)
 		capacity := u.Used + 1000
 		mems["/a"].SetCapacity(capacity)
 		w.disks[0].incoming.pause(w.disks[0].incoming.all()...)
 		w.runTrimmers()
+		w.reviewWaitingTargets(t.Context())
+		if w.runTrimmers(); w.logStarts("live")[0] > 0 {
+			t.Error("live records were deleted")
+		}
 		u, err = mems["/a"].DiskUsage("/")
 		w.ok(err)
-		if start := w.logStarts("live")[0]; u.Free < capacity/100 || (start > 0) != isStray {
-			t.Errorf("stray %t: %d of %d bytes are free, and the live log starts at %d", isStray, u.Free, capacity, start)
-		}
+		return u.Free >= capacity/100
 	}
+}
+
+func TestStrayLogsDisplaceNoRecordsOnAFullDisk(t *testing.T) {
+	w, fill := crowdedFixture(t, new(int64(-1)))
+	w.create("x", 1, smallSegments)
+	w.mustAppend("x", 0, 90_000, 10)
+	w.flush()
+	w.assignTo("x", 2)
+	fill()
+	w.wantKept(keptForLeader)
+}
+
+// The target has ten records.
+func TestWaitingTargetMakesRoomOnlyWithProof(t *testing.T) {
+	f := func(name string, highWatermark model.Offset, then func(*fixture), leaderEnd int64, want bool) {
+		t.Run(name, func(t *testing.T) {
+			w, fill := crowdedFixture(t, &leaderEnd)
+			w.createOn("x", 2)
+			w.startAdding("x")
+			p := w.mustPartition("x", 0)
+			w.ok(w.mustPartition("live", 0).Log().Scan(0, func(b record.Batch) error {
+				at, err := p.Position()
+				w.ok(err)
+				return p.Replicate(at, b, partition.LeaderProgress{HighWatermark: highWatermark}, w.now)
+			}))
+			w.flush()
+			then(w)
+			if hasRoom, end := fill(), w.mustPartition("x", 0).End(); hasRoom != want || (end == 0) != want {
+				t.Errorf("the target ends at %d, and the disk has room: %t", end, hasRoom)
+			}
+		})
+	}
+	nothing := func(*fixture) {}
+	fetch := func(w *fixture) {
+		_, err := w.mustPartition("x", 0).Position()
+		w.ok(err)
+	}
+	restart := func(w *fixture) {
+		w.stop()
+		w.start()
+	}
+	newEpoch := func(w *fixture) { w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = 2 }) }
+	f("behind", 20, fetch, -1, true)
+	f("paused at its last batch", 10, nothing, -1, true)
+	f("about to join the ISR", 10, fetch, 10, false)
+	f("after a restart", 20, restart, 20, true)
+	f("in a new epoch", 20, newEpoch, 20, true)
+	f("leader unreachable", 20, newEpoch, -1, false)
+	f("leader lacks records", 20, restart, 9, false)
 }

@@ -76,7 +76,7 @@ func contentsOf(l *commitlog.Log, highWatermark model.Offset) (c *strayContents,
 	return c, nil
 }
 
-// runStrayReview reviews the stray logs until ctx ends.
+// runStrayReview reviews the stray logs, and the targets of moves that crowd a disk, until ctx ends.
 func (r *Replicas) runStrayReview(ctx context.Context) {
 	var again <-chan time.Time
 	for wait := strayPause; ; wait = min(2*wait, strayInterval) {
@@ -87,7 +87,7 @@ func (r *Replicas) runStrayReview(ctx context.Context) {
 			wait = strayPause
 		case <-again:
 		}
-		if again = nil; len(r.strays.all()) > 0 {
+		if again = nil; r.reviewWaitingTargets(ctx) || len(r.strays.all()) > 0 {
 			r.reviewStrays(ctx)
 			again = time.After(wait)
 			backoff.Sleep(ctx, strayPause)
@@ -149,24 +149,30 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 		return keptUnreadable
 	}
 	c := v.contents
-	log := election.Stray{HighWatermark: c.highWatermark, End: c.end, LastEpoch: c.lastEpoch, Confirmed: model.NoOffset}
-	if v.confirmedIn == p.LeaderEpoch {
-		log.Confirmed = c.confirmedBy(v.leaderEnd, cfg.Compact, p.UncleanEpoch)
-	}
-	state := election.Partition{Leader: p.Leader, Epoch: p.LeaderEpoch, Unverified: p.Unverified}
-	switch fate := log.Fate(&state, max(p.UncleanEpoch, p.RestartEpoch), election.Policy{}); {
+	switch fate, confirmed := v.fate(p, cfg); {
 	case fate == election.AwaitsReplicas:
 		return keptForReplicas
 	case fate == election.AwaitsConfirmation:
 		return keptForLeader
 	case fate != election.Redundant:
 		return keptUnique
-	case c.lastEpoch != model.NoEpoch && r.awaitsOwnReplica(t, s.index, log.Confirmed):
+	case c.lastEpoch != model.NoEpoch && r.awaitsOwnReplica(t, s.index, confirmed):
 		return keptForReplicas
 	case p.UncleanEpoch > 0 && r.opts.Now().Before(c.asideUntil):
 		return keptAside
 	}
 	return ""
+}
+
+// fate applies [election.Stray.Fate] to a log that has been read. It also returns the offset that the leader has confirmed.
+func (v *strayReview) fate(p *metadata.Partition, cfg *config.Topic) (election.Fate, model.Offset) {
+	c := v.contents
+	log := election.Stray{HighWatermark: c.highWatermark, End: c.end, LastEpoch: c.lastEpoch, Confirmed: model.NoOffset}
+	if v.confirmedIn == p.LeaderEpoch {
+		log.Confirmed = c.confirmedBy(v.leaderEnd, cfg.Compact, p.UncleanEpoch)
+	}
+	state := election.Partition{Leader: p.Leader, Epoch: p.LeaderEpoch, Unverified: p.Unverified}
+	return log.Fate(&state, max(p.UncleanEpoch, p.RestartEpoch), election.Policy{}), log.Confirmed
 }
 
 // read recovers a stray log to learn what it holds.

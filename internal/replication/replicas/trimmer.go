@@ -28,8 +28,8 @@ import (
 // producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file that is
 // being read is freed when the read ends.
 //
-// It deletes no records for the logs that [disk.exemptBytes] counts, unless they threaten to fill the disk. For those it
-// only evicts uploaded segments.
+// It deletes no records for the logs that [disk.exemptBytes] counts, even if they fill the disk. For those it only evicts
+// uploaded segments, and empties the targets of moves that wait for room.
 //
 // If deleting frees no space, as under a file system snapshot, it stops until the file system has freed some.
 //
@@ -253,6 +253,7 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 		return
 	}
 	for tries := 0; ctx.Err() == nil; {
+		t.disk.discardWaitingTargets()
 		done := t.done.Load()
 		_, removed := t.removals()
 		over, exempt, err := t.measure()
@@ -344,22 +345,11 @@ func (t *trimmer) excessBytes() (int64, error) {
 	return u.Above(t.percent.Load()) - held, nil
 }
 
-// measure returns the bytes by which usage exceeds the limit if the exempt bytes are left out, and those bytes. If they
-// threaten to fill the disk, it first empties the incoming replicas that are paused.
+// measure returns the bytes by which usage exceeds the limit if the exempt bytes are left out, and those bytes.
 func (t *trimmer) measure() (over, exempt int64, err error) {
 	exempt = t.disk.exemptBytes()
 	over, err = t.excessBytes()
 	exempt = max(exempt, t.disk.exemptBytes()) // The logs may have grown or gone meanwhile.
-	if exempt > 0 && over > 0 {
-		// These logs get half of the space above the limit at most, or the disk would fill while the others grow.
-		u, usageErr := t.disk.dir.Usage()
-		if most := (u.Free + over) / 2; usageErr == nil && min(over, exempt) > most {
-			if t.disk.discardPausedReplicas() {
-				return t.measure()
-			}
-			exempt = most
-		}
-	}
 	return over - exempt, exempt, err
 }
 

@@ -52,6 +52,9 @@ func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
 			if h.Node(3).Behind > 0 || !strings.Contains(strings.Join(h.Warnings, ";"), "no progress") {
 				t.Errorf("%+v; %q", h.Node(3), h.Warnings)
 			}
+			if !strings.Contains(h.Verdict(), "1 move waits for room") {
+				t.Errorf("the status is %q", h.Verdict())
+			}
 			topics, err := a.Topics(ctx, moving.Topic)
 			must(t, err)
 			if lookup.OmitAdding(ctx, a, topics); !slices.Equal(topics[0].Partitions[0].Replicas, []model.NodeID{1}) {

@@ -1,0 +1,91 @@
+package replicas
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The target of a move that waits for room is emptied before it lets the disk fill, because it can be copied again. Its last
+// fetch usually proves that the ISR has its records. After a restart or a new leader epoch, the leader is asked instead.
+
+// isCrowded reports whether the exempt logs take more than half of the space above log.retention.disk.percent.
+func (d *disk) isCrowded() bool {
+	percent := d.trimmer.percent.Load()
+	u, err := d.dir.Usage()
+	if err != nil || percent == 0 {
+		return false
+	}
+	over := u.Above(percent)
+	return min(over, d.exemptBytes()) > (u.Free+over)/2
+}
+
+// crowdingTargets returns the waiting targets that should give up their space on this disk.
+func (d *disk) crowdingTargets() (all []*replica) {
+	for _, x := range d.incoming.waiting() {
+		if x.Log().Size() > 0 {
+			all = append(all, x)
+		}
+	}
+	if len(all) == 0 || !d.isCrowded() {
+		return nil
+	}
+	return all
+}
+
+// discardWaitingTargets empties the crowding targets on the disk's file system, or leaves them to the review.
+func (d *disk) discardWaitingTargets() {
+	for _, o := range d.sameFileSystem() {
+		for _, x := range o.crowdingTargets() {
+			if !o.discardTarget(x, nil) {
+				d.owner.strays.signal()
+			}
+		}
+	}
+}
+
+func (d *disk) discardTarget(x *replica, redundant *partition.Position) bool {
+	emptied, _ := x.DiscardIncomplete(redundant) // A disk error takes the replica offline, which is logged.
+	if emptied {
+		d.checkpoints.markStale(x.ID)
+		d.owner.opts.Log.Warn("emptied a new replica that waits for room, because other logs need the space", "topic", x.ID.Topic, "partition", x.ID.Index)
+	}
+	return emptied
+}
+
+// reviewWaitingTargets empties the crowding targets that could be deleted if they were stray logs. It reports whether it
+// had any to review.
+func (r *Replicas) reviewWaitingTargets(ctx context.Context) bool {
+	image := r.image.Load()
+	if b := image.Broker(r.opts.Self); r.opts.BrokerEpoch != nil && (b == nil || b.Epoch != r.brokerEpoch()) {
+		return false // The image may not show yet that a target joined the ISR before the restart.
+	}
+	var targets []*replica
+	var logs []*stray
+	for _, d := range r.disks {
+		for _, x := range d.crowdingTargets() {
+			t := image.TopicByID(x.id)
+			if t == nil || int(x.ID.Index) >= len(t.Partitions) {
+				continue
+			}
+			p := t.Partitions[x.ID.Index]
+			if c, err := contentsOf(x.Log(), x.HighWatermark()); err == nil && r.isIncoming(p) && !p.AwaitsElection() {
+				s := &stray{strayKey: strayKey{x.id, x.ID.Index}, review: strayReview{contents: c, confirmedIn: model.NoEpoch}}
+				targets, logs = append(targets, x), append(logs, s)
+			}
+		}
+	}
+	if len(targets) == 0 {
+		return false
+	}
+	r.askLeaders(ctx, image, logs)
+	for i, x := range targets {
+		p, v := image.TopicByID(x.id).Partitions[x.ID.Index], &logs[i].review
+		if fate, _ := v.fate(p, x.Config()); fate == election.Redundant {
+			x.disk.discardTarget(x, &partition.Position{Epoch: p.LeaderEpoch, End: v.contents.end, LastEpoch: v.contents.lastEpoch})
+		}
+	}
+	return true
+}
