@@ -27,6 +27,8 @@ type LeaderDecision struct {
 	Epoch            model.Epoch
 	Leader           model.NodeID
 	Unclean, Waiting bool
+	// ReadOnly says that the leader only serves reads during the wait.
+	ReadOnly bool
 	// Remedy is the command that ends a wait, or "".
 	Reason, Remedy string
 }

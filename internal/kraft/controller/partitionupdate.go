@@ -157,7 +157,7 @@ func (v *partitionUpdate) elect() {
 	}
 	if v.onDecision != nil && d.Reason != election.StillLeader {
 		v.onDecision(LeaderDecision{
-			Topic: v.topic.ID, Partition: v.index, Epoch: v.LeaderEpoch, Leader: v.Leader, Unclean: d.Reason.IsUnclean(),
+			Topic: v.topic.ID, Partition: v.index, Epoch: v.LeaderEpoch, Leader: v.Leader, Unclean: d.Reason.IsUnclean(), ReadOnly: v.IsReadOnly(),
 			Waiting: d.Reason.IsWait(), Reason: d.String(), Remedy: d.Remedy(model.Partition{Topic: v.topic.Name, Index: v.index}),
 		})
 	}

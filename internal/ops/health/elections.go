@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
@@ -41,15 +40,15 @@ func (h *Cluster) nameElections(meta *wire.MetadataResponse) {
 
 // WaitingWithLeader returns the partitions that wait for an unclean election although they have a leader. Kafka has none.
 func WaitingWithLeader(ctx context.Context, b cluster.Broker) (map[model.Partition]bool, error) {
-	return waitingWithLeader(ctx, b, "")
+	return waitingWithLeader(ctx, b, func(wire.DescribeQuorumResponseElection) bool { return true })
 }
 
 // ReadOnly returns those of [WaitingWithLeader] whose leader only serves reads.
 func ReadOnly(ctx context.Context, b cluster.Broker) (map[model.Partition]bool, error) {
-	return waitingWithLeader(ctx, b, "reads only")
+	return waitingWithLeader(ctx, b, func(e wire.DescribeQuorumResponseElection) bool { return e.ReadOnly || isLegacyReadOnly(e.Reason) })
 }
 
-func waitingWithLeader(ctx context.Context, b cluster.Broker, reasonPrefix string) (map[model.Partition]bool, error) {
+func waitingWithLeader(ctx context.Context, b cluster.Broker, matches func(wire.DescribeQuorumResponseElection) bool) (map[model.Partition]bool, error) {
 	q := quorumRequest()
 	q.IncludeAllWaits = true
 	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
@@ -57,7 +56,7 @@ func waitingWithLeader(ctx context.Context, b cluster.Broker, reasonPrefix strin
 		return nil, err
 	}
 	h := Cluster{elections: slices.DeleteFunc(r.Elections, func(e wire.DescribeQuorumResponseElection) bool {
-		return !e.Waiting || e.LeaderID < 0 || !strings.HasPrefix(e.Reason, reasonPrefix)
+		return !e.Waiting || e.LeaderID < 0 || !matches(e)
 	})}
 	if len(h.elections) == 0 {
 		return nil, nil

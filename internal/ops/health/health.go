@@ -71,7 +71,9 @@ type Node struct {
 	Leads  int    `json:"leads"`
 	Copies int    `json:"copies"`
 	Behind int    `json:"behind"`
-	// Hidden counts the replicas of topics that the caller may not describe. They are included in Copies.
+	// Adding counts the targets of moves that are not in sync yet. They are not included in Copies.
+	Adding int `json:"adding,omitempty"`
+	// Hidden counts the replicas of topics that the caller may not describe. They are included in Copies or Adding.
 	Hidden int `json:"hidden,omitempty"`
 	// Chains counts the node's roles in chain replication. It is nil if the cluster has no chains.
 	Chains *Roles `json:"chains,omitempty"`
@@ -432,7 +434,8 @@ func (h *Cluster) attachCounts(r *wire.DescribeQuorumResponse) {
 	h.Partitions, h.Leaderless, h.Behind = int(r.PartitionCount), int(r.OfflinePartitionCount), int(r.UnderReplicatedPartitionCount)
 	for _, c := range r.ReplicaCounts {
 		n := h.Node(c.NodeID)
-		n.Copies, n.Leads, n.Behind, n.Hidden = int(c.Replicas), int(c.Leaders), int(c.OutOfSync), int(c.Hidden)
+		n.Copies, n.Adding = int(c.Replicas-c.Adding), int(c.Adding)
+		n.Leads, n.Behind, n.Hidden = int(c.Leaders), int(c.OutOfSync), int(c.Hidden)
 	}
 }
 
@@ -456,9 +459,13 @@ func (h *Cluster) count(t *wire.MetadataResponseTopic) {
 			h.Behind++
 		}
 		for _, id := range p.ReplicaNodes {
-			n := h.Node(id)
-			n.Copies++
-			if !slices.Contains(p.IsrNodes, id) && !slices.Contains(adding, id) {
+			switch n := h.Node(id); {
+			case slices.Contains(p.IsrNodes, id):
+				n.Copies++
+			case slices.Contains(adding, id):
+				n.Adding++
+			default:
+				n.Copies++
 				n.Behind++
 			}
 		}

@@ -172,7 +172,7 @@ func (l *Layout) countReplicas(ctx context.Context, a *admin.Client, id model.No
 	})
 	switch {
 	case h.CoversAllTopics():
-		return node.Copies, node.Hidden, nil
+		return node.Copies + node.Adding, node.Hidden, nil
 	case err == nil || errors.Is(err, conn.ErrUnsupported):
 		return 0, l.survey.Unlisted[id], nil
 	}

@@ -72,6 +72,7 @@ func (h *quorumHandler) addElections(r *wire.DescribeQuorumResponse, allWaits bo
 	for _, d := range h.leaderDecisions(h.image(), allWaits) {
 		r.Elections = append(r.Elections, wire.DescribeQuorumResponseElection{
 			TopicID: d.Topic, PartitionIndex: d.Partition, LeaderID: int32(d.Leader), Reason: d.Reason, Waiting: d.Waiting, Remedy: d.Remedy,
+			ReadOnly: d.ReadOnly,
 		})
 	}
 }

@@ -29,6 +29,7 @@ func (h *quorumHandler) addReplicaCounts(c *call, r *wire.DescribeQuorumResponse
 					nodes[id] = n
 				}
 				n.Replicas++
+				n.Adding += oneIf(slices.Contains(p.Adding, id) && !slices.Contains(p.ISR, id))
 				n.Leaders += oneIf(p.Leader == id)
 				n.OutOfSync += oneIf(!slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id))
 				n.Hidden += oneIf(hidden)

@@ -49,7 +49,7 @@ func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
 		o.do(func(ctx context.Context, a *admin.Client) error {
 			h, err := health.Examine(ctx, a.Cluster(), time.Now())
 			must(t, err)
-			if h.Node(3).Behind > 0 || !strings.Contains(strings.Join(h.Warnings, ";"), "no progress") {
+			if n := h.Node(3); n.Behind > 0 || n.Copies != 1 || n.Adding != 1 || !strings.Contains(strings.Join(h.Warnings, ";"), "no progress") {
 				t.Errorf("%+v; %q", h.Node(3), h.Warnings)
 			}
 			if !strings.Contains(h.Verdict(), "1 move waits for room") {
