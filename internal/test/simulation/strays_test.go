@@ -1,18 +1,23 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func TestReturningNodeDeletesItsStraysAndRegainsItsShare(t *testing.T) {
@@ -65,5 +70,36 @@ func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
 		o.set(dynconfig.BrokerDefaults(), "log.retention.disk.percent", "50")
 		o.expect(10*time.Second, "below the limit", 0, 0, 2)
 		scrapeAll(t, o.Cluster).expect(t, "after the move", map[string]int{"datadir_percent_deleted_bytes_total": 0, "datadir_stray_bytes": 0})
+	})
+}
+
+// The ACLs deny everything to the nodes' hosts, so only the cluster key authorizes the copying, the handover and the
+// confirmation of the stray log.
+func TestMoveWithTLSAndACLs(t *testing.T) {
+	options := []string{
+		"cluster.balancer=off", keyOption(bytes.Repeat([]byte("K"), clustertls.KeyBytes)),
+		"authorizer.class.name=" + config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true",
+	}
+	withRacks(t, "- - -", options, func(o *operator) {
+		w := newWriter(o.net, 0, o.rng, o.seeds)
+		defer w.close()
+		const topic, cluster, literal, all, deny, allow = 2, 4, 3, 2, 2, 3
+		q := wire.NewCreateAclsRequest()
+		for kind, name := range map[int8]string{topic: "*", cluster: "kafka-cluster"} {
+			for host, permission := range map[string]int8{"*": allow, "10.0.0.1": deny, "10.0.0.2": deny, "10.0.0.3": deny} {
+				x := wire.Extend(&q.Creations)
+				x.ResourceType, x.ResourceName, x.ResourcePatternType = kind, name, literal
+				x.Principal, x.Host, x.Operation, x.PermissionType = "User:*", host, all, permission
+			}
+		}
+		must(t, w.succeed(o.seeds[0], q), w.create(1, nil))
+		for i, n := range o.nodes {
+			o.do(moveTo(model.Partition{Topic: w.topic}, 0, model.NodeID(i+1)))
+			time.Sleep(5 * time.Second)
+			if r := w.produceAcksOne(t, n); r.ErrorCode != 0 || r.BaseOffset != int64(i) {
+				t.Errorf("node %d must have %d records, but responds with %+v", i+1, i, r)
+			}
+			scrapeAll(t, o.Cluster).expect(t, fmt.Sprint("after the move to node ", i+1), map[string]int{"datadir_stray_bytes": 0})
+		}
 	})
 }
