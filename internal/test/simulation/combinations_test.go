@@ -304,8 +304,7 @@ func (s *combinationRun) awaitDrained(id model.NodeID) {
 	s.awaitPartitions("the drain", func(p *metadata.Partition) bool { return !slices.Contains(p.Replicas, id) })
 }
 
-// awaitRest waits until all replicas are in sync, and the logs that have moved are deleted. After an unclean election,
-// such a log may be the last copy of its records.
+// awaitRest waits until all replicas are in sync, and the logs that have moved are deleted.
 func (s *combinationRun) awaitRest() {
 	s.awaitPartitions("full ISRs", func(p *metadata.Partition) bool {
 		return !p.AwaitsElection() && len(p.Replicas) == s.replicas && len(p.ISR) == s.replicas
@@ -316,7 +315,7 @@ func (s *combinationRun) awaitRest() {
 				entries, err := n.disk.ReadDir(dir)
 				must(s.t, err)
 				for _, e := range entries {
-					if log, ok := logOfPath(e.Name); ok && log.Kind == datadir.Stray && s.partitions()[log.Partition.Index].UncleanEpoch == 0 {
+					if log, ok := logOfPath(e.Name); ok && log.Kind == datadir.Stray && !s.mayBeLastCopy(log.Partition, segmentsAt(n.disk, dir+"/"+e.Name)) {
 						return fmt.Errorf("node %d has %s/%s", i+1, dir, e.Name)
 					}
 				}
@@ -325,4 +324,28 @@ func (s *combinationRun) awaitRest() {
 		return nil
 	})
 	time.Sleep(2 * time.Second) // A log that has moved to another directory is deleted meanwhile.
+}
+
+// mayBeLastCopy reports whether a stray log may have committed records that the partition has lost. Without an unclean
+// election, the leader must lack the log's last batch, and some leader must have restarted since that was written.
+func (s *combinationRun) mayBeLastCopy(id model.Partition, stray map[string][]byte) bool {
+	p, end, epoch := s.partitions()[id.Index], model.NoOffset, model.NoEpoch
+	if p.UncleanEpoch > 0 || p.Leader == model.NoNode {
+		return p.UncleanEpoch > 0
+	}
+	for _, segment := range stray {
+		for b := range intactBatches(segment) {
+			end, epoch = max(end, b.End()), max(epoch, b.LeaderEpoch())
+		}
+	}
+	for _, dir := range s.dirs {
+		for _, segment := range segmentsAt(s.nodes[p.Leader-1].disk, dir+"/"+id.String()) {
+			for b := range intactBatches(segment) {
+				if b.End() >= end && b.LeaderEpoch() == epoch {
+					return false
+				}
+			}
+		}
+	}
+	return epoch != model.NoEpoch && epoch < p.RestartEpoch
 }
