@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
@@ -58,7 +59,7 @@ func (c clusterAdapter) Secure(ctx context.Context, to clustertls.Step, dryRun b
 	return c.b.controller.Secure(ctx, to, dryRun)
 }
 
-// Serve routes an inter-broker request: a metadata quorum request to the quorum, a
+// Serve routes an inter-broker request: a metadata quorum request to the quorum, a ping to the pinger, a
 // probe to the inter-broker client, and any other request to the local controller. If this node is not the active
 // controller, it first tries to forward a broker registration there, because a joining node may contact any node.
 func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Response {
@@ -68,6 +69,8 @@ func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Respon
 	}
 	if h, ok := req.(*wire.BrokerHeartbeatRequest); ok && h.LookAt >= 0 {
 		return b.client.ServeProbe(ctx, model.NodeID(h.LookAt))
+	} else if ok && nodehealth.IsPing(h) {
+		return b.member.Pinger.Serve(h)
 	}
 	if req.Key() == wire.BrokerRegistrationKey && !b.client.IsController() {
 		if resp, err := b.quorum.Ask(ctx, req); err == nil {
@@ -110,7 +113,7 @@ func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, err
 // rules returns this node's controller rules.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
-		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.diskReports.Storage,
+		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
 		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
@@ -142,5 +145,5 @@ func (b *Broker) logDirReport(id model.NodeID) []byte {
 	if id == b.NodeID() {
 		return health.EncodeLogDirs(b.diskMonitor.Load().Report(b.replicas.Load()))
 	}
-	return b.diskReports.LogDirReport(id)
+	return b.nodeHealth.LogDirReport(id)
 }

@@ -93,8 +93,8 @@ type Broker struct {
 	logReports     *controller.LogReports
 	elections      active.Elections
 	balancer       *active.Balancer
-	askingSelf     atomic.Bool  // The balancer is waiting for this node's disks.
-	diskReports    active.Disks // The disk reports that brokers have sent to this node while it was the active controller.
+	askingSelf     atomic.Bool   // The balancer is waiting for this node's disks.
+	nodeHealth     active.Health // The reports that brokers have sent to this node while it was the active controller.
 	controller     *active.Controller
 	member         *lifecycle.Member
 	budget         *listener.Budget

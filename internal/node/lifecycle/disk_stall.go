@@ -27,17 +27,21 @@ func (m *Member) WatchDisks(ctx context.Context) {
 		select {
 		case <-m.Disks.Changes():
 			m.HeartbeatAfter(0)
+		case <-m.Pinger.Replaced():
 		case <-recheck:
 		case <-ctx.Done():
 			return
 		}
 		// If the node is out of space and no controller responds, no leadership has moved, so the node keeps serving reads.
 		// This happens when the disks of all nodes are full.
-		if (m.Disks.BlockedDir(1) != "" || m.Quorum.OutOfSpace() && m.heartbeatVoters(ctx)) && m.sendsHeartbeats() {
+		if (m.isDiskHung() || m.Quorum.OutOfSpace() && m.heartbeatVoters(ctx)) && m.sendsHeartbeats() {
 			m.waitOutStall(ctx)
 		}
 	}
 }
+
+// isDiskHung reports whether a disk has been blocked for so long that the controller moves this node's leaderships.
+func (m *Member) isDiskHung() bool { return m.Pinger.IsReplaced() || m.Disks.BlockedDir(1) != "" }
 
 // MetadataMayBeStale reports whether a stalled or full disk may be keeping the node's metadata out of date.
 func (m *Member) MetadataMayBeStale() bool { return m.diskBlocked.Load() }
@@ -49,7 +53,7 @@ func (m *Member) waitOutStall(ctx context.Context) {
 	defer m.diskBlocked.Store(false)
 	// Clients would otherwise wait for their request timeout before they look for a new leader.
 	m.Listeners.DisconnectAll(errDiskStalled)
-	for ; ctx.Err() == nil && (m.Disks.BlockedDir(1) != "" || m.Quorum.OutOfSpace()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
+	for ; ctx.Err() == nil && (m.isDiskHung() || m.Quorum.OutOfSpace()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
 		m.heartbeatVoters(ctx)
 	}
 	shortCtx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)

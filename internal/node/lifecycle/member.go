@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/node/pinger"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -37,6 +38,7 @@ type Components struct {
 	Quorum     *quorum.Quorum
 	Controller *active.Controller
 	Client     *interbroker.Client
+	Pinger     *pinger.Pinger
 	Listeners  Listeners
 	// Replicas returns nil until the replicas are open.
 	Replicas func() *replicas.Replicas
@@ -88,6 +90,9 @@ func (m *Member) StartBackgroundTasks(ctx context.Context) {
 	}
 	m.Go(func() { m.Quorum.RequestToBecomeVoter(ctx) })
 	m.Go(func() { m.trackInSync(ctx) })
+	if !m.Config.Cluster.ControllerOnly {
+		m.Go(func() { m.Pinger.Run(ctx) })
+	}
 }
 
 // Publish applies a new metadata image.

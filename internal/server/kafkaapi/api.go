@@ -78,8 +78,7 @@ type Options struct {
 	ClusterTLS *clustertls.Manager
 	// InterBrokerUsers holds this node's SASL identity for each listener on which nodes authenticate.
 	InterBrokerUsers map[string]*authn.InterBrokerUser
-	// Isolated reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
-	// timeout. Nil means never.
+	// Isolated reports whether this node has lost its lease or its session with the controller; nil is never.
 	Isolated func() bool
 	// Starting is set for the API that serves a node before it has loaded its metadata and opened its partitions.
 	Starting bool
