@@ -24,7 +24,7 @@ import (
 // clusterAdapter implements [kafkaapi.Cluster], and routes inter-broker requests to the component that serves them.
 type clusterAdapter struct{ b *Broker }
 
-func (c clusterAdapter) Leads() bool { return c.b.client.IsController() }
+func (c clusterAdapter) Leads() bool { return c.b.member.Borrower.IsController() }
 
 func (c clusterAdapter) BrokerEpoch() int64 { return c.b.client.BrokerEpoch() }
 
@@ -34,14 +34,14 @@ func (c clusterAdapter) LocalImage() *metadata.Image { return c.b.quorum.HintIma
 
 func (c clusterAdapter) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.isServing() }
 
-func (c clusterAdapter) CatchUp(ctx context.Context) error { return c.b.client.CatchUp(ctx) }
+func (c clusterAdapter) CatchUp(ctx context.Context) error { return c.b.member.Borrower.CatchUp(ctx) }
 
 func (c clusterAdapter) CertificatePrincipal(listener string) string {
 	return c.b.auth.CertificatePrincipal(listener)
 }
 
 func (c clusterAdapter) Ask(ctx context.Context, req wire.Request) (wire.Response, error) {
-	return c.b.client.SendToController(ctx, req)
+	return c.b.member.Borrower.SendToController(ctx, req)
 }
 
 func (c clusterAdapter) AskNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
@@ -91,6 +91,7 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 		BackupAges: func(_ context.Context, body []byte) ([]byte, error) { return b.backupCoverage.Serve(body), nil },
 		SchemaLog:  func(ctx context.Context, body []byte) ([]byte, error) { return b.schemas().topic.Serve(ctx, body), nil },
 		Mirror:     func(ctx context.Context, body []byte) ([]byte, error) { return b.mirrors.ServeNode(ctx, body) },
+		Image:      func(_ context.Context, body []byte) ([]byte, error) { return b.member.LendImage(body) },
 		HTTP:       b.serveForwardedHTTP,
 	}
 }

@@ -49,16 +49,35 @@ func (m *Member) MetadataMayBeStale() bool { return m.diskBlocked.Load() }
 // waitOutStall sends clients to other nodes until the disk can be written again and the node has caught
 // up with the metadata log.
 func (m *Member) waitOutStall(ctx context.Context) {
+	stopBorrowing := m.Borrower.Start(ctx)
+	defer stopBorrowing()
 	m.diskBlocked.Store(true)
 	defer m.diskBlocked.Store(false)
-	// Clients would otherwise wait for their request timeout before they look for a new leader.
-	m.Listeners.DisconnectAll(errDiskStalled)
+	m.Go(func() { m.failWaitingRequests(ctx) })
 	for ; ctx.Err() == nil && (m.isDiskHung() || m.Quorum.OutOfSpace()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
 		m.heartbeatVoters(ctx)
 	}
 	shortCtx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)
 	defer cancel()
 	_ = m.Client.CatchUp(shortCtx) // Without a controller, the rules for an isolated node apply.
+}
+
+// failWaitingRequests keeps clients from waiting for their request timeout before they look for a new leader. It first waits
+// briefly for current metadata, so that the errors name that leader.
+func (m *Member) failWaitingRequests(ctx context.Context) {
+	const metadataWait, responseWait = 250 * time.Millisecond, 100 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, metadataWait)
+	defer cancel()
+	_ = m.Borrower.CatchUp(ctx) // Clients retry if the errors name the old leader.
+	m.Listeners.Interrupt(responseWait, errDiskStalled)
+}
+
+// LendImage gives this node's metadata to a stalled node, unless it may be stale too.
+func (m *Member) LendImage(request []byte) ([]byte, error) {
+	if m.MetadataMayBeStale() {
+		return nil, wire.BrokerNotAvailable
+	}
+	return m.Client.LendImage(request)
 }
 
 // heartbeatVoters sends a heartbeat to every other voter, and reports whether a controller accepted it. Only the

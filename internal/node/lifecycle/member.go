@@ -27,8 +27,8 @@ type Listeners interface {
 	Endpoints() []metadata.Endpoint
 	// IsBoundTo reports whether a listener accepts connections at the given local address.
 	IsBoundTo(name string, ip net.IP, port int) bool
-	// DisconnectAll closes every connection, for the given reason.
-	DisconnectAll(reason error)
+	// Interrupt wakes every waiting request, and resets the connections of those that still wait after grace.
+	Interrupt(grace time.Duration, reason error)
 }
 
 // Components are the parts of a node that exist once its data directories are open.
@@ -54,6 +54,8 @@ type Components struct {
 type Member struct {
 	node
 	Components
+	// Borrower has current metadata while [Member.MetadataMayBeStale].
+	Borrower  *interbroker.Borrower
 	self      model.NodeID
 	clusterID string
 
@@ -72,7 +74,7 @@ type Member struct {
 // NewMember returns a Member that has not registered yet.
 func NewMember(o Options, c Components) *Member {
 	m := &Member{
-		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(),
+		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(), Borrower: interbroker.NewBorrower(c.Client),
 		otherNodes: make(chan struct{}, 1), heartbeatAfter: make(chan model.Offset, 1),
 	}
 	m.mayBeWiped.Store(c.NewCluster)

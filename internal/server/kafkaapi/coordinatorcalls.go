@@ -27,6 +27,7 @@ type coordinatorCall struct {
 	key       coordinatorKey // Zero unless the request is for one group or transactional id.
 	responder *responder
 	call      call
+	rejected  func(wire.ErrorCode) wire.Response // If not nil, it ends the wait when the node stalls.
 	mu        sync.Mutex
 	build     func() wire.Response
 }
@@ -64,6 +65,9 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 	p.mu.Lock()
 	resp := p.build
 	p.mu.Unlock()
+	if resp == nil && p.rejected != nil && p.responder.isStalled() {
+		resp = func() wire.Response { return p.rejected(wire.NotCoordinator) }
+	}
 	if resp != nil {
 		r := resp()
 		if p.key.kind != "" {
@@ -79,6 +83,7 @@ func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 // submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
 func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
 	p := x.newCoordinatorCall(c)
+	p.rejected = rejected
 	p.auditAs(key, c.client)
 	err := of.Submit(shard, in, func(resp any, err error) {
 		if err != nil {

@@ -24,11 +24,10 @@ import (
 // consumer that has read all of them is told to look for another leader.
 
 // leadership reports whether this node may have lost the leadership of a partition without learning of it, because the
-// node is isolated or stalled.
+// node is isolated.
 type leadership struct {
 	*nodeView
 	isolated func() bool
-	stalled  func() bool
 
 	followers followerActivity
 }
