@@ -152,6 +152,9 @@ func hasNotControllerError(resp wire.Response) (found bool) {
 
 // SendToNode sends a request to another node.
 func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	if isForLeader(req.Key()) {
+		return c.sendToLeader(ctx, id, req)
+	}
 	return c.send(ctx, c.control, id, req)
 }
 
