@@ -34,7 +34,7 @@ func leaderRacksIn(configs map[string]string) (racks []string, isSet bool) {
 }
 
 func isBalancerSetting(key string) bool {
-	return key == leaderRacksKey || key == "cluster.demoted" || strings.HasPrefix(key, "cluster.balancer")
+	return key == leaderRacksKey || strings.HasPrefix(key, "cluster.balancer")
 }
 
 // BalancerPolicy returns the cluster's policy, and whether the balancer is paused.

@@ -13,8 +13,7 @@ import (
 
 // HealthPolicy returns the settings for demotions and leases. Both need every node to take part.
 func (r Rules) HealthPolicy(image *metadata.Image) nodehealth.Policy {
-	isKafka := func(voter model.NodeID) bool { return image.Node(voter) == nil }
-	if !image.SupportsNodeHealth() || r.Voters != nil && slices.ContainsFunc(r.Voters(), isKafka) {
+	if !r.knowsDemotions(image) {
 		return nodehealth.Policy{}
 	}
 	c := &r.effective(image).Cluster
@@ -115,4 +114,10 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 		}
 	}
 	return all
+}
+
+// knowsDemotions reports whether no broker or voter runs Kafka or an earlier release.
+func (r Rules) knowsDemotions(image *metadata.Image) bool {
+	isKafka := func(voter model.NodeID) bool { return image.Node(voter) == nil }
+	return image.SupportsNodeHealth() && (r.Voters == nil || !slices.ContainsFunc(r.Voters(), isKafka))
 }

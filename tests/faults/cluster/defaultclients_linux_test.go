@@ -94,7 +94,7 @@ func startOwnClient(ctx context.Context, bootstrap, topic string) {
 }
 
 func startLibrdkafka(ctx context.Context, bootstrap, topic string) {
-	common := kafka.ConfigMap{"bootstrap.servers": bootstrap}
+	common := kafka.ConfigMap{"bootstrap.servers": bootstrap, "log_level": 0}
 	send := func(p *kafka.Producer) error {
 		delivered := make(chan kafka.Event, 1)
 		if err := p.Produce(&kafka.Message{TopicPartition: kafka.TopicPartition{Topic: &topic}}, delivered); err != nil {
