@@ -23,28 +23,32 @@ const (
 	borrowTimeout = 5 * time.Second
 )
 
-// Borrower keeps another node's metadata image in memory while a stalled or full disk keeps this node from following
+// Borrower keeps another node's metadata image in memory while a disk or a cut link keeps this node from following
 // the metadata log. The image only informs responses to clients: replicas, coordinators and the quorum never see it.
 //
 // Its methods that share a name with those of [Client] do the same, but rely on the borrowed metadata if there is any.
 type Borrower struct {
 	client *Client
 	latest atomic.Pointer[loan]
+	// failed has the nodes that did not respond when they were last asked. Only the borrowing goroutine uses it while it runs.
+	failed map[model.NodeID]bool
 }
 
 // NewBorrower returns a Borrower that has not started.
-func NewBorrower(c *Client) *Borrower { return &Borrower{client: c} }
+func NewBorrower(c *Client) *Borrower {
+	return &Borrower{client: c, failed: map[model.NodeID]bool{}}
+}
 
 // Start borrows images until ctx ends or stop is called. The node's own image stands in until the first response.
 func (b *Borrower) Start(ctx context.Context) (stop func()) {
-	own := &loan{image: b.client.quorum.Image(), controller: b.client.quorum.Status().Leader}
-	b.latest.Store(own)
+	b.latest.CompareAndSwap(nil, &loan{image: b.client.quorum.Image(), controller: b.client.quorum.Status().Leader})
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer b.latest.Store(nil)
-		for last := own; ctx.Err() == nil; {
+		defer clear(b.failed)
+		for last := b.latest.Load(); ctx.Err() == nil; {
 			began := time.Now()
 			next := b.borrow(ctx, last)
 			b.latest.Store(next)
@@ -61,7 +65,11 @@ func (b *Borrower) Start(ctx context.Context) (stop func()) {
 // borrow asks one node after the other until one knows the active controller. It returns nil if no node lends its image.
 func (b *Borrower) borrow(ctx context.Context, last *loan) (next *loan) {
 	for _, id := range b.lenders(last) {
-		if l, err := b.borrowFrom(ctx, id, last.image); err == nil {
+		if next != nil && b.failed[id] {
+			break
+		}
+		l, err := b.borrowFrom(ctx, id, last.image)
+		if b.failed[id] = err != nil; err == nil {
 			if last, next = l, l; l.controller != model.NoNode {
 				break
 			}
@@ -70,18 +78,22 @@ func (b *Borrower) borrow(ctx context.Context, last *loan) (next *loan) {
 	return next
 }
 
-// lenders returns the nodes to ask. The active controller comes first, because its image is the newest.
-func (b *Borrower) lenders(last *loan) (ids []model.NodeID) {
+// lenders returns the nodes to ask. The active controller comes first, because its image is the newest, and nodes
+// that have failed come last.
+func (b *Borrower) lenders(last *loan) []model.NodeID {
+	var ids, failed []model.NodeID
 	for _, n := range last.image.Nodes() {
 		switch {
 		case n.ID == b.client.self || !n.Supports(metadata.NodeHealthVersion):
+		case b.failed[n.ID]:
+			failed = append(failed, n.ID)
 		case n.ID == last.controller:
 			ids = slices.Insert(ids, 0, n.ID)
 		case !n.Fenced:
 			ids = append(ids, n.ID)
 		}
 	}
-	return ids
+	return append(ids, failed...)
 }
 
 func (b *Borrower) borrowFrom(ctx context.Context, id model.NodeID, known *metadata.Image) (*loan, error) {

@@ -66,7 +66,7 @@ type Member struct {
 	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
 	lastHeartbeat atomic.Pointer[time.Time]
 	notInSync     atomic.Pointer[string] // What the node has yet to catch up on since startup.
-	diskBlocked   atomic.Bool            // A stalled or full disk may be keeping the metadata out of date.
+	isStalled     atomic.Bool            // See MetadataMayBeStale.
 	mayBeWiped    atomic.Bool            // Enables the check in detectWipedDisk.
 	restored      atomic.Bool            // Set by detectRestoredBackup if the directory is a restored backup.
 }

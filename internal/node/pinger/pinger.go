@@ -42,6 +42,7 @@ type Pinger struct {
 	leaseUntil atomic.Pointer[time.Time]
 	isReplaced atomic.Bool
 	replaced   chan struct{}
+	leaseLost  chan struct{}
 	sending    sync.WaitGroup
 	mu         struct {
 		lockorder.Mutex[lockorder.Observations]
@@ -55,7 +56,7 @@ type Pinger struct {
 
 // New returns a Pinger that answers pings. Call Run to send some.
 func New(o Options) *Pinger {
-	p := &Pinger{Options: o, lease: nodehealth.Lease(o.SessionTimeout), replaced: make(chan struct{}, 1)}
+	p := &Pinger{Options: o, lease: nodehealth.Lease(o.SessionTimeout), replaced: make(chan struct{}, 1), leaseLost: make(chan struct{}, 1)}
 	p.mu.controller = model.NoNode
 	return p
 }
@@ -71,6 +72,16 @@ func (p *Pinger) IsReplaced() bool { return p.isReplaced.Load() }
 
 // Replaced is signaled when IsReplaced becomes true. It is for a single receiver.
 func (p *Pinger) Replaced() <-chan struct{} { return p.replaced }
+
+// LeaseLost is signaled with each ping that the node sends without a lease, unless a disk hangs. It is for a single receiver.
+func (p *Pinger) LeaseLost() <-chan struct{} { return p.leaseLost }
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
 
 // Serve answers a ping, and keeps q.
 func (p *Pinger) Serve(q *wire.BrokerHeartbeatRequest) *wire.BrokerHeartbeatResponse {
@@ -165,6 +176,9 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 		p.isReplaced.Store(false)
 	}
 	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.HasLostLease(), millis(p.mu.connectedFor()), p.mu.report(now)
+	if !q.Ping.HoldsLease && !p.mu.isHung {
+		signal(p.leaseLost)
+	}
 	due, isController := p.mu.begin(image, p.Self, p.mu.controller, now), p.mu.controller == p.Self
 	p.mu.Unlock()
 	for _, l := range due {
@@ -197,10 +211,7 @@ func (p *Pinger) applyResult(r *wire.BrokerHeartbeatResponsePingResult, sent tim
 	case model.Epoch(r.ControllerEpoch) < p.mu.controllerEpoch:
 	case p.mu.isHung:
 		if r.Demoted && !p.isReplaced.Swap(true) {
-			select {
-			case p.replaced <- struct{}{}:
-			default:
-			}
+			signal(p.replaced)
 		}
 	case r.GrantsLease && (!p.HasLostLease() || p.Quorum.Image().End() >= model.Offset(r.MetadataEndOffset)):
 		p.leaseUntil.Store(new(sent.Add(p.lease)))

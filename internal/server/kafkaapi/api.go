@@ -82,7 +82,7 @@ type Options struct {
 	Isolated func() bool
 	// Starting is set for the API that serves a node before it has loaded its metadata and opened its partitions.
 	Starting bool
-	// Stalled reports whether a hung disk may be keeping this node's metadata out of date; nil is never.
+	// Stalled reports whether a hung disk or a cut link may be keeping this node's metadata out of date; nil is never.
 	Stalled func() bool
 	// BorrowedImage, if not nil, returns another node's metadata while this one is stalled, or nil.
 	BorrowedImage func() *metadata.Image

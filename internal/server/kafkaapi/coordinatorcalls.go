@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 
@@ -109,6 +110,9 @@ type shardInput struct {
 // errs[i] are the result of inputs[i].
 func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
 	p := x.newCoordinatorCall(c)
+	p.rejected = func(e wire.ErrorCode) wire.Response {
+		return whole(make([]any, len(inputs)), slices.Repeat([]error{e}, len(inputs)))
+	}
 	got, errs := make([]any, len(inputs)), make([]error, len(inputs))
 	var mu sync.Mutex
 	left := len(inputs) + 1 // This function holds one extra count until all inputs are submitted.

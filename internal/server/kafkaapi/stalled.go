@@ -14,7 +14,8 @@ import (
 // holds a partition's lock. The controller moves leadership away from the node, but its replicas and coordinators do not
 // learn of that. The guards below therefore keep requests away from them, except for the partitions that have no other
 // in-sync replica. The handlers read an image that is borrowed from another node, so they name the new leaders and
-// coordinators, and enforce the current ACLs.
+// coordinators, and enforce the current ACLs. A node that has been fenced, but cannot reach the controller to learn of it, counts
+// as stalled too.
 
 func (v *nodeView) isStalled() bool { return v.stalled != nil && v.stalled() }
 
