@@ -118,3 +118,13 @@ func (p *produceOp) acknowledged(w produceWait) (done bool, err error) {
 	}
 	return w.partition.Acknowledged(w.end, w.epoch)
 }
+
+// recheckPartitions applies the stallGuard to a ShareFetch that was waiting when the node stalled.
+func (f *shareFetchOp) recheckPartitions() {
+	image := f.handler.image()
+	for i := range f.parts {
+		if p := &f.parts[i]; p.err == nil {
+			p.err = f.checkPartition(image.TopicByID(p.slot.Topic), p.slot.Index)
+		}
+	}
+}
