@@ -21,7 +21,9 @@ const (
 	healthyPeriod = 6 * time.Second
 	// A load runs for clientWarmUp before that, and for jvmWarmUp on a new Kafka cluster.
 	clientWarmUp, jvmWarmUp = 3 * time.Second, 30 * time.Second
-	degradedColumns         = "%-29s  %-8s  %-12s  %-39s  %6v  %4v  %-19s  %s\n"
+	// restPerPartition lets the nodes finish the work that creating or electing a partition leaves behind.
+	restPerPartition = 2 * time.Millisecond
+	degradedColumns  = "%-29s  %-8s  %-12s  %-39s  %6v  %4v  %-19s  %s\n"
 )
 
 // degradedSystem is a Barnabas binary, or Kafka if binary is empty.
@@ -94,6 +96,7 @@ type trial struct {
 
 // run prints the row, and leaves a healthy cluster.
 func (t *trial) run(ctx context.Context, name string) error {
+	sleep(ctx, time.Duration(t.partitions)*restPerPartition)
 	if err := errors.Join(t.chooseNodes(ctx), t.syncVolumes()); err != nil {
 		return err
 	}
