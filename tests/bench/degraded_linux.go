@@ -161,7 +161,7 @@ func (t *trial) degrade(ctx context.Context) (result string, met bool, all write
 func (t *trial) repair(ctx context.Context) (map[int32]int64, error) {
 	for _, id := range t.bad {
 		if t.killed || t.cluster[id-1].isBarnabas {
-			if err := t.restart(id); err != nil {
+			if err := t.restart(ctx, id); err != nil {
 				return nil, err
 			}
 		}

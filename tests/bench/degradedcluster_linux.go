@@ -192,13 +192,16 @@ func (c *degradedCluster) heal() {
 }
 
 // restart starts a node again, which may be running or have been killed.
-func (c *degradedCluster) restart(id int32) error {
+func (c *degradedCluster) restart(ctx context.Context, id int32) error {
 	b := c.cluster[id-1]
 	b.stop()
-	if err := c.network.on(id, b.Again); err != nil || !b.isBarnabas {
+	if err := c.network.on(id, b.Again); err != nil {
 		return err
 	}
-	return b.await()
+	return retryUntilSettled(ctx, func() error {
+		_, err := c.partitionsAt(ctx, id)
+		return err
+	})
 }
 
 func (c *degradedCluster) remove() {
