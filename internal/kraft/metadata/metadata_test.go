@@ -332,3 +332,23 @@ func BenchmarkApply(b *testing.B) {
 		})
 	}
 }
+
+func TestRestartEpochSurvivesASnapshot(t *testing.T) {
+	records := []Record{topic("t", 1), partitionRecord(1, 0, func(m *wire.PartitionRecord) {
+		m.Leader, m.LeaderEpoch, m.Replicas, m.Isr = 1, 5, []int32{1, 2}, []int32{1, 2}
+	})}
+	elect := func(want model.Epoch, leader int32, isr ...int32) {
+		t.Helper()
+		records = append(records, partitionChange(1, 0, func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr = leader, isr }))
+		p := apply(t, records...).Topic("t").Partitions[0]
+		restored := apply(t, topic("t", 1), Record{Message: p.record(id(1), 0)}).Topic("t").Partitions[0]
+		if p.RestartEpoch != want || restored.RestartEpoch != want {
+			t.Errorf("got %d, and %d from a snapshot; want %d", p.RestartEpoch, restored.RestartEpoch, want)
+		}
+	}
+	elect(5, 2, 2) // Nothing is known about the epochs before the first record.
+	elect(7, 1, 1)
+	elect(7, -1, 1)
+	elect(9, 1, 1, 2)
+	elect(9, 2, 1, 2)
+}
