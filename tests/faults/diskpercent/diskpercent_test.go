@@ -217,9 +217,8 @@ func TestUsageStaysNearLimitUnderLoad(t *testing.T) {
 	produceSome(t, n, "quiet")
 	w := watchFS(t, dir)
 	go read(t, n, "bulk")
-	until := time.Now().Add(loadDuration)
-	if taken := produce(t, n, "bulk", []int32{0, 1, 2, 3}, until); taken < 2*fsSize {
-		t.Errorf("only %d bytes were produced: too few to fill anything", taken)
+	for taken := int64(0); taken < 2*fsSize && !t.Failed(); { // A busy machine needs several rounds to fill the disk twice.
+		taken += produce(t, n, "bulk", []int32{0, 1, 2, 3}, time.Now().Add(loadDuration))
 	}
 	w.check(t)
 	// The same holds after a restart with the disk at the limit.
