@@ -77,6 +77,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 		if err != nil {
 			return usage.Errorf("the address of the schema registry: %w", err)
 		}
+		registry.Warn = func(warning string) { cmd.PrintErrln("barnabas: warning:", warning) }
 		options.Registry = func(*gateway.Caller) *serde.Registry { return registry }
 	}
 	if err := f.WithSession(cmd.Context(), func(*admin.Client) error { return nil }); err != nil {

@@ -191,5 +191,6 @@ func (d *Document) addSchemas(ctx context.Context, registry *serde.Registry) (wa
 		}
 		d.Schemas[subject] = entry
 	}
+	d.upgradeLegacySchemas()
 	return warnings, nil
 }

@@ -216,7 +216,7 @@ func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
 			continue
 		}
 		j := slices.IndexFunc(alternatives.branches, func(other *node) bool {
-			return alternatives.exclusive && other != branch && !requiresUndeclared(other, w) && !c.excludes(other, w)
+			return alternatives.exclusive && other != branch && !c.requiresUndeclared(other, w) && !c.excludes(other, w)
 		})
 		if j < 0 {
 			return nil
@@ -226,13 +226,17 @@ func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
 	return problems
 }
 
-// requiresUndeclared reports whether n requires a property that the writer's objects do not declare. Users add an
+// requiresUndeclared reports whether n requires a property that the writer's objects do not describe. Users add an
 // event type to a topic by adding such a oneOf branch. The change is therefore allowed, although an object with
 // additional properties could match both the old and the new branch.
-func requiresUndeclared(n *node, w valueSet) bool {
+func (c *comparison) requiresUndeclared(n *node, w valueSet) bool {
 	other := valuesOf(n)
-	return other.types&w.types == objectType && len(w.declared()) > 0 && other.has(func(n *node) bool {
-		return slices.ContainsFunc(n.required, func(name string) bool { return !w.declares(name) && !w.requires(name) })
+	if other.types&w.types != objectType || len(w.declared()) == 0 {
+		return false
+	}
+	writers := w.applicable()
+	return !slices.ContainsFunc(writers, listsContainers) && other.has(func(n *node) bool {
+		return slices.ContainsFunc(n.required, func(name string) bool { return !c.describes(writers, name) })
 	})
 }
 

@@ -27,13 +27,17 @@ func (c *comparison) describing(w valueSet) []*node {
 	if !c.lenient {
 		return nil
 	}
-	return closure(slices.Concat(w.nodes, w.possible), func(n *node) []*node {
+	return w.applicable()
+}
+
+func (s valueSet) applicable() []*node {
+	return closure(slices.Concat(s.nodes, s.possible), func(n *node) []*node {
 		next := append([]*node{n.ref, n.then, n.otherwise}, n.allOf...)
 		for _, name := range slices.Sorted(maps.Keys(n.dependentSchemas)) {
 			next = append(next, n.dependentSchemas[name])
 		}
 		for _, branches := range [][]*node{n.anyOf, n.oneOf} {
-			if isChosen := w.has(func(n *node) bool { return slices.Contains(branches, n) }); !isChosen {
+			if isChosen := s.has(func(n *node) bool { return slices.Contains(branches, n) }); !isChosen {
 				next = append(next, branches...)
 			}
 		}

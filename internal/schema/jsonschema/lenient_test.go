@@ -19,6 +19,7 @@ func TestBothPolicies(t *testing.T) {
 	}
 	oneOf := func(first, rest string) string { return `{"oneOf":[` + first + `,` + rest + `]}` }
 	const needsA, needsB, texts = `"required":["a"]`, `"required":["b"]`, `"additionalProperties":{"type":"string"}`
+	const object = `"type":"object",`
 	const nested = `"anyOf":[{"properties":{"p":{"properties":{` + a + `}}}}]`
 	for _, x := range []struct {
 		writer, reader  string
@@ -32,6 +33,9 @@ func TestBothPolicies(t *testing.T) {
 		{oneOf(with(needsA, a), with(needsB, b)), oneOf(with(needsA, aNumber), with(needsB, b)), false, false},
 		{oneOf(with(needsA, a), with(needsB, b)), oneOf(with(needsA, a+","+c), with(needsB, b)), false, true},
 		{oneOf(with(needsA, a+","+c), with(needsB, b)), oneOf(with(needsA, a), with(needsB, b)), true, true}, // See requiresUndeclared.
+		{with(object+texts, a), oneOf(with(object+texts, a), with(needsB, b)), false, false},
+		{with(object+`"anyOf":[`+open(b)+`]`, a), oneOf(open(a), with(needsB, b)), false, false},
+		{with(object+`"enum":[{"b":"x"}]`, a), oneOf(open(a), with(needsB, b)), false, false},
 		{with(texts, b), with(texts, b+","+aNumber), false, false},
 		{with(texts, b), with(texts, b+","+a), true, true},
 		{`{"additionalProperties":` + open(a) + `}`, `{"additionalProperties":` + open(aNumber) + `}`, false, false},

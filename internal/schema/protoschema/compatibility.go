@@ -9,9 +9,9 @@ import (
 )
 
 // Incompatibilities returns the reasons why reader cannot read everything that writer can write. Fields are matched
-// by number and messages by name.
-func Incompatibilities(reader, writer *Schema) []string {
-	c := &comparison{compared: map[[2]protoreflect.FullName]bool{}}
+// by number and messages by name. If lenient is set, it assumes that bytes are UTF-8.
+func Incompatibilities(reader, writer *Schema, lenient bool) []string {
+	c := &comparison{lenient: lenient, compared: map[[2]protoreflect.FullName]bool{}}
 	if r, w := reader.File.Package(), writer.File.Package(); r != w {
 		c.report("PACKAGE_CHANGED", writer.File, "the reader's package is %q", r)
 		return c.reasons
@@ -21,6 +21,7 @@ func Incompatibilities(reader, writer *Schema) []string {
 }
 
 type comparison struct {
+	lenient  bool
 	compared map[[2]protoreflect.FullName]bool
 	reasons  []string
 }
@@ -135,6 +136,8 @@ func (c *comparison) field(reader, writer protoreflect.FieldDescriptor) {
 			kind = "FIELD_KIND_CHANGED"
 		}
 		c.report(kind, reader, "%s cannot be read as %s", writer.Kind(), reader.Kind())
+	case !c.lenient && writer.Kind() == protoreflect.BytesKind && reader.Kind() == protoreflect.StringKind && reader.Syntax() != protoreflect.Proto2:
+		c.report("FIELD_SCALAR_KIND_CHANGED", reader, "a string rejects bytes that are not UTF-8; if all are, set the compatibilityPolicy LENIENT")
 	case r != nil && localName(r) != localName(w) && !(r.IsMapEntry() && w.IsMapEntry()):
 		c.report("FIELD_NAMED_TYPE_CHANGED", reader, "%s cannot be read as %s", w.FullName(), r.FullName())
 	case r != nil:

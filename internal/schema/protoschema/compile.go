@@ -34,6 +34,8 @@ type Schema struct {
 	// Types resolves extensions and google.protobuf.Any. It has the types of the file, of its imports and of this
 	// program.
 	Types *dynamicpb.Types
+	// IsDescriptor and HasPlaceholders describe the text that was compiled.
+	IsDescriptor, HasPlaceholders bool
 	// undeclared describes the custom options that File lacks, because no extension declares them. If there are any, source
 	// is the schema's text.
 	undeclared []string

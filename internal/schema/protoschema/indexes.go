@@ -13,8 +13,9 @@ import (
 // A record names its message by indexes: a position in the file, then one in each enclosing message. Confluent's
 // serializers disagree on whether the entry type of a map field takes a position:
 //
-//   - Java counts it if the schema's text declares it as a message, as the text of a generated class does.
-//   - Python and Go always count it.
+//   - Java counts it if the schema's text declares it as a message, as the text of a generated class does, unless it
+//     normalizes schemas.
+//   - Python and Go always count it. Go registers a text that does not say where the entry type is.
 //   - JavaScript never does.
 //
 // A schema's own numbering is Java's, which Confluent's REST Proxy uses too.
@@ -32,7 +33,7 @@ func (s *Schema) findEntries(text string) {
 		return nil
 	})
 	if _, isDescriptor := decodeDescriptor(text); isDescriptor {
-		s.declared = s.entries
+		s.declared, s.IsDescriptor = s.entries, true
 	} else if mayDeclareEntries(text) {
 		_, file, _ := parseSource(fileName, text) // The text has been compiled.
 		_ = walk.DescriptorProtos(file, func(name protoreflect.FullName, d proto.Message) error {
@@ -43,6 +44,7 @@ func (s *Schema) findEntries(text string) {
 			// The parser sets the option only in the types that it derives from map fields.
 			if ok && s.entries[name] && !m.GetOptions().GetMapEntry() {
 				s.declared[name] = true
+				s.HasPlaceholders = s.HasPlaceholders || placeholderFor(m) != ""
 			}
 			return nil
 		})
@@ -50,6 +52,13 @@ func (s *Schema) findEntries(text string) {
 	if s.counted = s.declared; s.isLegacyText(text) {
 		s.counted = s.entries
 	}
+}
+
+// CountingNoEntries returns the schema in the numbering that gives no entry type a position.
+func (s *Schema) CountingNoEntries() *Schema {
+	renumbered := *s
+	renumbered.declared, renumbered.counted = nil, nil
+	return &renumbered
 }
 
 // shifts describes how far the counted entry types move the index of each message. It is empty if they move none.
@@ -78,8 +87,35 @@ func (s *Schema) MessagesAt(indexes []int64) (found []protoreflect.MessageDescri
 			found = append(found, m)
 		}
 		if len(indexes) == 1 { // Only nested messages can follow a map field.
-			break
+			return found
 		}
+	}
+	if len(s.declared) == 0 {
+		found = appendShifted(found, s.File.Messages(), indexes)
+	}
+	return found
+}
+
+// maxCandidates bounds how often a record is decoded in search of its message.
+const maxCandidates = 16
+
+// appendShifted adds the messages that have the indexes if only some of the preceding entry types count. Go's serializer
+// prints all fields before the nested messages, but counts only the maps that precede a message in the original file.
+func appendShifted(found []protoreflect.MessageDescriptor, among protoreflect.MessageDescriptors, indexes []int64) []protoreflect.MessageDescriptor {
+	var lowest int64
+	for m := range all(among) {
+		switch {
+		case lowest > indexes[0] || len(found) >= maxCandidates:
+			return found
+		case m.IsMapEntry():
+			continue
+		case int64(m.Index()) < indexes[0]:
+		case len(indexes) > 1:
+			found = appendShifted(found, m.Messages(), indexes[1:])
+		case !slices.Contains(found, m):
+			found = append(found, m)
+		}
+		lowest++
 	}
 	return found
 }

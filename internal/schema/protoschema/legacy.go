@@ -14,3 +14,13 @@ func (s *Schema) isLegacyText(text string) bool {
 func (s *Schema) LegacyNormalized() string {
 	return cmp.Or(s.source, s.print(&printer{normalize: true}))
 }
+
+// UpgradeLegacyText returns a text that is numbered as a stored one is, even if it is registered as a new schema.
+func UpgradeLegacyText(stored string, imports map[string]string) string {
+	s, err := Compile(stored, imports)
+	if err != nil || !s.isLegacyText(stored) {
+		return stored
+	}
+	s.declared = s.counted
+	return s.Canonical()
+}

@@ -21,7 +21,7 @@ func TestGoAndJavaNumberTheTextOfADescriptorAlike(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := derived.Canonical()
-		if again, err := Compile(text, files); err != nil || again.Canonical() != text || Incompatibilities(derived, again) != nil {
+		if again, err := Compile(text, files); err != nil || again.Canonical() != text || Incompatibilities(derived, again, false) != nil {
 			t.Fatalf("%s does not compile to the same schema: %v", text, err)
 		}
 		files["event.proto"] = text

@@ -25,10 +25,9 @@ func (s *Schema) Canonical() string {
 }
 
 // Normalized is like Canonical, and also sorts imports, fields and enum values. It keeps the order of messages,
-// because records identify their message by its position. It has no placeholders, because Java's serializer
-// counts no entry type when it normalizes.
+// because records identify their message by its position.
 func (s *Schema) Normalized() string {
-	return cmp.Or(s.source, s.print(&printer{normalize: true, spacesAfterMaps: true}))
+	return cmp.Or(s.source, s.print(&printer{normalize: true, spacesAfterMaps: true, counted: s.declared}))
 }
 
 type printer struct {

@@ -107,14 +107,14 @@ func TestCompatibilityRules(t *testing.T) {
 		{`oneof o { int32 a = 1; int32 b = 2; }`, `oneof o { int32 a = 1; } optional int32 b = 2;`, "FIELD_MOVED_TO_EXISTING_ONEOF"},
 		{`} package p; message B {`, ``, "PACKAGE_CHANGED"},
 	} {
-		got := strings.Join(Incompatibilities(mustCompile(t, "message A {"+c.reader+"}"), mustCompile(t, "message A {"+c.writer+"}")), "; ")
+		got := strings.Join(Incompatibilities(mustCompile(t, "message A {"+c.reader+"}"), mustCompile(t, "message A {"+c.writer+"}"), false), "; ")
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s reading %s: got %q, want %q", c.reader, c.writer, got, c.want)
 		}
 	}
 }
 
-// randomValue returns values that every type of an encoding group can hold: the number 1, and text.
+// randomValue returns the number 1, which every numeric type can hold, text, or bytes that are no text.
 func randomValue(f protoreflect.FieldDescriptor, random *rand.Rand, depth int) protoreflect.Value {
 	switch f.Kind() {
 	case protoreflect.MessageKind:
@@ -123,7 +123,7 @@ func randomValue(f protoreflect.FieldDescriptor, random *rand.Rand, depth int) p
 		return protoreflect.ValueOfEnum(1)
 	}
 	return protoreflect.ValueOf(map[string]any{
-		"bool": true, "string": "K.", "bytes": []byte("K."), "float": float32(1), "fixed32": uint32(1), "uint64": uint64(1),
+		"bool": true, "string": "K.", "bytes": []byte("K.\xff"), "float": float32(1), "fixed32": uint32(1), "uint64": uint64(1),
 		"int32": int32(1), "sint32": int32(1), "sfixed32": int32(1), "int64": int64(1), "sint64": int64(1),
 	}[f.Kind().String()])
 }
@@ -164,7 +164,7 @@ func TestCompatibleReaderDecodesTheWritersData(t *testing.T) {
 	for seed := range seeds.Each(t, 500) {
 		readerText, writerText := schematest.ProtobufPair(seed)
 		reader, writer := mustCompile(t, readerText), mustCompile(t, writerText)
-		if checkPrinting(t, writer); Incompatibilities(reader, writer) != nil {
+		if checkPrinting(t, writer); Incompatibilities(reader, writer, false) != nil {
 			continue
 		}
 		compatible++
@@ -196,7 +196,7 @@ func FuzzCompile(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, text string) {
 		if s, err := Compile(text, nil); err == nil {
 			s.Normalized()
-			Incompatibilities(s, s)
+			Incompatibilities(s, s, false)
 		}
 	})
 }
@@ -211,8 +211,17 @@ func TestImportedMessageMayChangeItsPackage(t *testing.T) {
 		return s
 	}
 	for fieldType, want := range map[string]bool{"int64": true, "string": false} {
-		if got := Incompatibilities(importing("new", fieldType), importing("old.v1", "int64")); (got == nil) != want {
+		if got := Incompatibilities(importing("new", fieldType), importing("old.v1", "int64"), false); (got == nil) != want {
 			t.Errorf("%s: got %v", fieldType, got)
+		}
+	}
+}
+
+func TestOnlyLenientAssumesThatBytesAreText(t *testing.T) {
+	text, raw := mustCompile(t, `syntax = "proto3"; message A { string a = 1; }`), mustCompile(t, `syntax = "proto3"; message A { bytes a = 1; }`)
+	for _, lenient := range []bool{false, true} {
+		if got := Incompatibilities(text, raw, lenient); (got == nil) != lenient || Incompatibilities(raw, text, lenient) != nil {
+			t.Errorf("lenient %v: got %v", lenient, got)
 		}
 	}
 }

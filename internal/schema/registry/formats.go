@@ -101,7 +101,7 @@ func incompatibilities(reader, writer parsed, lenient bool) []string {
 	case *avroschema.Schema:
 		return avroschema.Incompatibilities(r, writer.(*avroschema.Schema))
 	case *protoschema.Schema:
-		return protoschema.Incompatibilities(r, writer.(*protoschema.Schema))
+		return protoschema.Incompatibilities(r, writer.(*protoschema.Schema), lenient)
 	}
 	return jsonschema.Incompatibilities(reader.(*jsonschema.Schema), writer.(*jsonschema.Schema), lenient)
 }
@@ -165,16 +165,21 @@ type Candidate struct {
 	normalize bool
 	sentText  string
 	digests   func() *digests // Most lookups find an equal text, and need none.
+	// confluentNumbering is the numbering of the text that Confluent's registry would store.
+	confluentNumbering digest
 }
 
-func (s *State) newCandidate(subject string, content Content, normalize bool) (*Candidate, error) {
-	sent, err := s.parse(ContextOf(subject), &content, true)
+func (s *State) newCandidate(subject string, q Submission, normalize bool) (*Candidate, error) {
+	sent, err := s.parse(ContextOf(subject), &q.Content, true)
 	if err != nil {
 		return nil, errInvalidSchema(err)
 	}
-	c := &Candidate{Content: content, parsed: sent, normalize: normalize, sentText: content.Text}
-	if c.Text = sent.Canonical(); normalize {
-		c.Text = sent.Normalized()
+	c := &Candidate{Content: q.Content, parsed: sent, normalize: normalize, sentText: q.Text}
+	if schema, ok := sent.(*protoschema.Schema); ok {
+		c.parsed, c.confluentNumbering = q.asSenderNumbers(schema), confluentNumbering(schema, normalize)
+	}
+	if c.Text = c.parsed.Canonical(); normalize {
+		c.Text = c.parsed.Normalized()
 	}
 	if normalize || c.Type == ProtobufType { // What counts is the text that is stored, and it must compile too.
 		if c.parsed, err = s.parse(ContextOf(subject), &c.Content, true); err != nil {

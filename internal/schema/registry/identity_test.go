@@ -6,9 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
 	"github.com/barnabas-log/barnabas/internal/schema/schematest"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // takeOver returns a node that starts from another registry's versions.
@@ -128,4 +130,41 @@ func TestOnlyAnImportMayReferenceADeletedVersion(t *testing.T) {
 	expect(t, n.submit("a", Submission{Content: letter}), "error 42201")
 	n.setMode("b", ImportMode)
 	expect(t, n.submit("b", Submission{ID: 2, Content: letter}), "version 1, ID 2")
+}
+
+func TestNewSchemaIsNumberedAsItsSenderWrites(t *testing.T) {
+	source, derived := protobuf(mapField+eventMessages), protobuf(mapSpelledOut+eventMessages)
+	schema, err := protoschema.Compile(derived.Text, nil)
+	must(t, err)
+	descriptor, err := schema.Serialized()
+	must(t, err)
+	for name, c := range map[string]struct {
+		sent               Submission
+		registryNormalizes bool
+		atIndex1           string
+		inConfluent        Content
+	}{
+		"Java":                 {Submission{Content: derived}, false, "Paid", derived},
+		"normalizing Java":     {Submission{Content: derived, Normalize: true}, false, "Refunded", source},
+		"normalizing registry": {Submission{Content: derived}, true, "Paid", source},
+		"normalizing Python":   {Submission{Content: protobuf(descriptor), Normalize: true}, false, "Paid", source},
+		"JavaScript":           {Submission{Content: protobuf(descriptor), Client: "javascript/1.10.1"}, false, "Refunded", derived},
+		"export of 0.6.0":      {Submission{Content: protobuf(protoschema.UpgradeLegacyText(schematest.LegacyEvent, nil))}, false, "Paid", derived},
+	} {
+		submit := func(n testNode) *Version {
+			_, err := n.Write(t.Context(), false, func(*State) (Change, error) {
+				return Change{records: []record.Record{put(newKey(configKey, "", 0), ScopeConfig{Normalize: &c.registryNormalizes})}}, nil
+			}, nil)
+			must(t, err)
+			return n.mustSubmit("a", c.sent)
+		}
+		stored, err := protoschema.Compile(submit(takeOver(t)).Text, nil)
+		must(t, err)
+		if got := stored.MessagesAt([]int64{0, 1})[0].Name(); string(got) != c.atIndex1 {
+			t.Errorf("%s: the indexes 0, 1 name %s, want %s", name, got, c.atIndex1)
+		}
+		if got := submit(takeOver(t, Version{Subject: "old", ID: 7, Content: c.inConfluent})).ID; got != 7 {
+			t.Errorf("%s: the ID is %d after a take-over, want 7", name, got)
+		}
+	}
 }

@@ -24,9 +24,9 @@ type digests struct {
 	// durable covers how the schema reads data. It is stored, so it must be the same in every build.
 	durable digest
 
-	// canonical and declaresMapEntries describe the spelling.
-	canonical          digest
-	declaresMapEntries bool
+	// canonical, declaresMapEntries and hasPlaceholders describe the spelling.
+	canonical                           digest
+	declaresMapEntries, hasPlaceholders bool
 }
 
 func newDigests(p parsed) *digests {
@@ -37,6 +37,7 @@ func newDigests(p parsed) *digests {
 		d.declarations, d.normalized = digestOf(schema.Declarations(false), options), digestOf(normalized, options)
 		d.numbering, d.readNumbering = digestOf(declared), digestOf(read)
 		d.durable, d.declaresMapEntries = digestOf(normalized, declared), schema.DeclaresMapEntries()
+		d.hasPlaceholders = schema.HasPlaceholders
 		return d
 	}
 	d.durable = digestOf(p.Normalized())
@@ -72,6 +73,9 @@ type likeness int
 
 const (
 	different likeness = iota
+	// sameForConfluent has other message indexes than the sender writes. But Confluent's registry may have given the
+	// sender this ID, and another one would move its keys to other partitions.
+	sameForConfluent
 	sameIfInlined
 	sameSchema
 	sameMapSpelling
@@ -95,8 +99,12 @@ func (s *State) compare(c *Candidate, v *Version) likeness {
 		return sameStoredText
 	}
 	switch own, stored := c.digests(), s.digestsOf(v); {
-	case !own.isNumberedLike(stored),
-		own.declarations != stored.declarations && (!c.normalize || own.normalized != stored.normalized):
+	case own.declarations != stored.declarations && (!c.normalize || own.normalized != stored.normalized):
+		return different
+	case !own.isNumberedLike(stored):
+		if stored.numbering == c.confluentNumbering && !stored.hasPlaceholders {
+			return sameForConfluent
+		}
 		return different
 	case !sameReferences:
 		return sameIfInlined

@@ -51,13 +51,13 @@ func (s *State) identify(subject string, q Submission, versions []*Version) (fou
 				number != "" && number != "0" && number != cmp.Or(v.Metadata.Property(versionProperty), fmt.Sprint(v.Version))
 		})
 	}
-	mayRenumber := q.Normalize && q.Type == ProtobufType // See protoschema.Schema.Normalized.
+	mayRenumber := q.Normalize && q.Type == ProtobufType // See asSenderNumbers.
 	for _, v := range slices.Backward(versions) {
 		if !mayRenumber && v.Type == q.Type && v.Text == q.Text && slices.Equal(v.References, q.References) {
 			return v, nil, nil
 		}
 	}
-	if c, err = s.newCandidate(subject, q.Content, q.Normalize || settings.Normalize != nil && *settings.Normalize); err != nil {
+	if c, err = s.newCandidate(subject, q, q.Normalize || settings.Normalize != nil && *settings.Normalize); err != nil {
 		return nil, nil, err
 	}
 	return s.match(c, versions), c, nil
@@ -221,7 +221,8 @@ func (s *State) CandidateFor(subject string, q Submission) (*Candidate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.newCandidate(subject, pinned, q.Normalize)
+	q.Content = pinned
+	return s.newCandidate(subject, q, q.Normalize)
 }
 
 // ComparedVersions returns the versions that a new schema has to be compatible with.

@@ -17,6 +17,8 @@ type Submission struct {
 	// Force skips the compatibility check.
 	Force     bool `json:"-"`
 	Normalize bool `json:"-"`
+	// Client is the header Confluent-Client-Version, such as javascript/1.10.1.
+	Client string `json:"-"`
 	// clearsMetadata and clearsRules are set if the member is an empty object, which inherits nothing.
 	clearsMetadata, clearsRules bool
 }

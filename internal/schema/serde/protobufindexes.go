@@ -48,7 +48,7 @@ func (p protobuf) warnIfAmbiguous(chosen protoreflect.MessageDescriptor, others 
 	for _, other := range others {
 		if p.warn != nil && !p.warned.Load() && p.fits(other, data) && !p.warned.Swap(true) {
 			p.warn(fmt.Sprintf("a record is read as %s, but may be %s: serializers disagree on the index of a message that is nested after a map field; "+
-				"produce top-level messages instead", chosen.FullName(), other.FullName()))
+				"declare nested messages before map fields, or produce top-level messages instead", chosen.FullName(), other.FullName()))
 		}
 	}
 }

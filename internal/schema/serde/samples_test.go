@@ -83,12 +83,12 @@ func TestEveryWritersNestedMessageIsRead(t *testing.T) {
 			fetched, _ := source.Serialized()
 			descriptor, _ := derived.Serialized()
 			for text, countsEntries := range map[string]bool{
-				source.Canonical(): false, f.Stored: false, fetched: false, derived.Normalized(): false,
-				derived.Canonical(): true, f.Derived: true, compile(descriptor).Canonical(): true,
+				source.Canonical(): false, f.Stored: false, fetched: false, derived.CountingNoEntries().Normalized(): false,
+				derived.Normalized(): true, derived.Canonical(): true, f.Derived: true, compile(descriptor).Canonical(): true,
 			} {
 				c := sampleCodec(t, "PROTOBUF", text)
 				for _, m := range f.Nested {
-					if countsEntries || !alike && text == source.Canonical() { // Go registers source text, and counts entries.
+					if countsEntries || !alike && (text == source.Canonical() || text == f.Stored) { // Go registers source text, and counts entries.
 						expectJSON(t, c, m.WithEntries, m.JSON)
 					}
 					if !countsEntries || !alike { // JavaScript registers a descriptor, and counts no entries.

@@ -106,7 +106,7 @@ func (q *request) readSubmission() (s registry.Submission, err error) {
 	if err := s.Prepare(); err != nil {
 		return s, err
 	}
-	s.Normalize = q.flag("normalize")
+	s.Normalize, s.Client = q.flag("normalize"), q.http.Header.Get("Confluent-Client-Version")
 	if err := registry.CheckSubject(q.subject); err != nil {
 		return s, err
 	}

@@ -39,13 +39,12 @@ type crossing struct {
 	registry *serde.Registry
 }
 
-// crossWithClient runs a client's script on generated keys. countsEntries says whether its message indexes count map
-// entry types, as the descriptors that it registers do.
-func crossWithClient(t *testing.T, urls []string, broker string, countsEntries bool, script func(url, file string) []string) {
+// crossWithClient runs a client's script on generated keys.
+func crossWithClient(t *testing.T, urls []string, broker string, script func(url, file string) []string) {
 	registry, err := serde.New(urls[2], time.Minute)
 	must(t, err)
 	x := crossing{t, urls, broker, registry}
-	cases := x.generate(countsEntries)
+	cases := x.generate()
 	runClient := func() []string {
 		file := filepath.Join(t.TempDir(), "cases.json")
 		text, err := json.Marshal(cases)
@@ -67,11 +66,11 @@ func crossWithClient(t *testing.T, urls []string, broker string, countsEntries b
 	runClient()
 }
 
-func (x crossing) generate(alike bool) (cases []crossCase) {
+func (x crossing) generate() (cases []crossCase) {
 	x.register("Seal", "AVRO", schematest.AvroSeal)
 	x.register("wax.proto", "PROTOBUF", schematest.ProtobufSeal)
 	for seed := range uint64(6) {
-		avro, file := schematest.AvroSample(seed), schematest.ProtobufSample(seed, alike)
+		avro, file := schematest.AvroSample(seed), schematest.ProtobufSample(seed, true)
 		a := crossCase{Topic: fmt.Sprint("avro", seed), Type: "AVRO", Schema: avro.Schema, JSON: avro.JSON(0), sample: &avro}
 		p := crossCase{
 			Topic: fmt.Sprint("protobuf", seed), Type: "PROTOBUF", Schema: x.descriptor(file.Derived), Import: x.descriptor(schematest.ProtobufSeal),

@@ -78,7 +78,7 @@ func TestConfluentPython(t *testing.T) {
 	run("venv/bin/mypy", "--strict", "--follow-imports", "skip", "--ignore-missing-imports", "clients.py", "cross.py")
 	urls, broker := startClusterWithBroker(t)
 	expectLetters(t, urls[0], run("venv/bin/python", append([]string{"clients.py"}, urls...)...), 36)
-	crossWithClient(t, urls, broker, true, func(url, file string) []string { return run("venv/bin/python", "cross.py", url, file) })
+	crossWithClient(t, urls, broker, func(url, file string) []string { return run("venv/bin/python", "cross.py", url, file) })
 }
 
 func TestConfluentJavaScript(t *testing.T) {
@@ -89,7 +89,7 @@ func TestConfluentJavaScript(t *testing.T) {
 	run("node_modules/.bin/tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck", "--module", "nodenext", "--types", "node", "clients.js", "cross.js")
 	urls, broker := startClusterWithBroker(t)
 	expectLetters(t, urls[0], run(js, append([]string{"clients.js"}, urls...)...), 5)
-	crossWithClient(t, urls, broker, false, func(url, file string) []string { return run(js, "cross.js", url, file) })
+	crossWithClient(t, urls, broker, func(url, file string) []string { return run(js, "cross.js", url, file) })
 }
 
 func TestJava(t *testing.T) {

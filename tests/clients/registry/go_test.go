@@ -20,6 +20,7 @@ func TestGoClients(t *testing.T) {
 	t.Parallel()
 	urls := startCluster(t)
 	t.Run("confluent", func(t *testing.T) { testConfluentGo(t, urls) })
+	t.Run("numbering", func(t *testing.T) { testGoNumbering(t, urls[0]) })
 	t.Run("franz-go", func(t *testing.T) { testFranzGo(t, urls) })
 }
 
