@@ -38,7 +38,8 @@ type Client struct {
 func New(c Cluster) *Client { return &Client{c: c} }
 
 // Once returns a client that does not retry: an unreachable broker or an offline partition is an error immediately.
-// Use it in interactive tools and in programs that poll.
+// Use it in interactive tools and in programs that poll. Only a change waits for a controller failover, as long as some
+// broker is reachable.
 func (c *Client) Once() *Client { return &Client{c.c, true} }
 
 // Cluster returns the cluster that the client was created with.
@@ -171,12 +172,6 @@ func codeOf(err error) wire.ErrorCode {
 	code := wire.None
 	errors.As(err, &code)
 	return code
-}
-
-// sendToController sends a request to the controller. With KRaft, any broker forwards it.
-func sendToController[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
-	stale := func() { _, _ = c.c.Nodes(ctx) } // Refreshes the cached controller.
-	return sendWithRetry[R](ctx, c, of, c.c.Controller, stale, req)
 }
 
 // sendToAny sends a request to any broker.
