@@ -61,6 +61,8 @@ type Options struct {
 	Alive func()
 	// While IsInitializing returns true, the node serves clients but does not report that it is ready. It may be nil.
 	IsInitializing func() bool
+	// DeclaredTopics are those of --init, which are never auto-created.
+	DeclaredTopics []string
 }
 
 // drainTimeout is how long connections have to drain pending responses at shutdown.

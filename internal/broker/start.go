@@ -327,7 +327,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
-		ExecuteMirrorCommand: b.mirrors.Execute, BorrowedImage: b.member.Borrower.Image,
+		ExecuteMirrorCommand: b.mirrors.Execute, BorrowedImage: b.member.Borrower.Image, DeclaredTopics: b.opts.DeclaredTopics,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)

@@ -72,6 +72,8 @@ type Options struct {
 	Now                          func() time.Time
 	Log                          *slog.Logger
 	Loggers                      Loggers // Nil if there are no loggers to describe or alter.
+	// DeclaredTopics are never auto-created.
+	DeclaredTopics []string
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
 	// ClusterTLS authenticates nodes by the cluster key. It is nil if there is no key.

@@ -95,7 +95,7 @@ func (a *API) initHandlers() {
 	}
 	a.metadata = metadataHandler{
 		nodeView: &a.view, auth: &a.auth, controller: &a.controller, stateTopics: &a.stateTopics,
-		replicas: localReplicas{o.Replicas}, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster,
+		replicas: localReplicas{o.Replicas}, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster, declaredTopics: o.DeclaredTopics,
 	}
 	a.topics = topicHandler{
 		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, controller: &a.controller,

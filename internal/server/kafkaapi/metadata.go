@@ -20,6 +20,7 @@ type metadataHandler struct {
 	replicas       localReplicas
 	offersRegistry func(*call) bool
 	cluster        Cluster
+	declaredTopics []string
 }
 
 // metadata returns the brokers and topics.
