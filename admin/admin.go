@@ -32,15 +32,21 @@ type Cluster interface {
 type Client struct {
 	c    Cluster
 	once bool
+	// awaitsFailover exempts changes from once.
+	awaitsFailover bool
 }
 
 // New returns a client. It does not need to be closed.
 func New(c Cluster) *Client { return &Client{c: c} }
 
 // Once returns a client that does not retry: an unreachable broker or an offline partition is an error immediately.
-// Use it in interactive tools and in programs that poll. Only a change waits for a controller failover, as long as some
-// broker is reachable.
-func (c *Client) Once() *Client { return &Client{c.c, true} }
+// Use it in interactive tools and in programs that poll.
+func (c *Client) Once() *Client { return &Client{c: c.c, once: true} }
+
+// OnceExceptFailover is like [Client.Once], but repeats a change across a controller failover while some broker is reachable.
+func (c *Client) OnceExceptFailover() *Client {
+	return &Client{c: c.c, once: true, awaitsFailover: true}
+}
 
 // Cluster returns the cluster that the client was created with.
 func (c *Client) Cluster() Cluster { return c.c }

@@ -26,9 +26,9 @@ func sendToController[R wire.Response](ctx context.Context, c *Client, of string
 func sendAcrossFailover[R wire.Response](ctx context.Context, c *Client, of string, find func(context.Context) (cluster.Broker, error), req wire.Request) (
 	resp R, wasRepeated bool, err error,
 ) {
-	retry := cluster.Retry
-	if req.Key() == wire.ListPartitionReassignmentsKey { // Programs poll it.
-		retry = c.retry
+	retry := c.retry
+	if c.awaitsFailover && req.Key() != wire.ListPartitionReassignmentsKey { // That one changes nothing.
+		retry = cluster.Retry
 	}
 	// The controller responds to a change of voters with a timeout if it postpones the change.
 	expectsTimeout := req.Key() == wire.AddRaftVoterKey || req.Key() == wire.RemoveRaftVoterKey

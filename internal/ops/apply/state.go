@@ -138,7 +138,8 @@ func readSettings(ctx context.Context, a *admin.Client, kind admin.ResourceKind,
 				case x.Source == source:
 					overrides[r.Name][x.Name] = x.Value
 				default:
-					inherited[r.Name][x.Name] = x
+					name := strings.Clone(x.Name) // The response also holds the documentation of every setting.
+					inherited[r.Name][name] = admin.Setting{Name: name, Value: new(strings.Clone(*x.Value)), Source: x.Source}
 				}
 			}
 		}
