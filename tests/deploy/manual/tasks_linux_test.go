@@ -203,7 +203,7 @@ func TestDeploySecureMonitorAndMigrate(t *testing.T) {
 	o.env = ours
 	o.follow("migrate.md", "Mirror into a new cluster", steps{"--source": func(c command) { o.sh(strings.Replace(c.line, ":9092", ":19092", 1)) }})
 	must(t, k.Stop())
-	o.await("barnabas group lag billing --ca ca.pem --user admin | grep payments", "600")
+	o.await("barnabas group lag billing --ca ca.pem --user admin | grep payments", " 400 ")
 	o.sh("echo paid | barnabas produce payments --ca ca.pem --user admin")
 }
 
