@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -79,7 +78,7 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 	if err := c.fillInDefaults(ctx, req.Topics); err != nil {
 		return nil, err
 	}
-	resp, wasRepeated, err := sendAcrossFailover[*wire.CreateTopicsResponse](ctx, c, "create topics", c.c.Controller, req)
+	resp, err := sendToController[*wire.CreateTopicsResponse](ctx, c, "create topics", req)
 	if err != nil {
 		return nil, err
 	}
@@ -93,10 +92,6 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 			created = append(created, Created{strings.Clone(t.Name), model.TopicID(t.TopicID), t.NumPartitions, t.ReplicationFactor})
 		}
 		failed.add(model.NoNode, "topic "+t.Name, t.ErrorCode, t.ErrorMessage)
-		if wasRepeated && !check && t.ErrorCode == int16(wire.TopicAlreadyExists) { // It stays an error, because the topic may be another client's.
-			last := failed[len(failed)-1]
-			last.Err = fmt.Errorf("%w (%w)", last.Err, ErrRepeated)
-		}
 	}
 	return created, failed.orNil()
 }
@@ -107,7 +102,7 @@ func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
 	defer cancel()
 	req := wire.NewDeleteTopicsRequest()
 	req.TimeoutMs, req.TopicNames = requestTimeoutMs(ctx), names
-	resp, wasRepeated, err := sendAcrossFailover[*wire.DeleteTopicsResponse](ctx, c, "delete topics", c.c.Controller, req)
+	resp, err := sendToController[*wire.DeleteTopicsResponse](ctx, c, "delete topics", req)
 	if err != nil {
 		return err
 	}
@@ -116,7 +111,7 @@ func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
 		t := &resp.Responses[i]
 		if t.Name != nil {
 			c.c.Forget(*t.Name)
-			failed.add(model.NoNode, "topic "+*t.Name, unlessOwnEffect(t.ErrorCode, wasRepeated, wire.UnknownTopicOrPartition), t.ErrorMessage)
+			failed.add(model.NoNode, "topic "+*t.Name, t.ErrorCode, t.ErrorMessage)
 		}
 	}
 	return failed.orNil()
@@ -150,7 +145,7 @@ func (c *Client) addPartitions(ctx context.Context, topic string, total int32, c
 	req.TimeoutMs, req.ValidateOnly = requestTimeoutMs(ctx), check
 	t := wire.Extend(&req.Topics)
 	t.Name, t.Count, t.Assignments = topic, total, nil
-	resp, wasRepeated, err := sendAcrossFailover[*wire.CreatePartitionsResponse](ctx, c, "topic "+topic, c.c.Controller, req)
+	resp, err := sendToController[*wire.CreatePartitionsResponse](ctx, c, "topic "+topic, req)
 	if err != nil {
 		return err
 	}
@@ -158,11 +153,6 @@ func (c *Client) addPartitions(ctx context.Context, topic string, total int32, c
 	var failed Errors
 	for i := range resp.Results {
 		failed.add(model.NoNode, "topic "+resp.Results[i].Name, resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage)
-	}
-	if wasRepeated && !check && errors.Is(failed, wire.InvalidPartitions) {
-		if found, _ := c.Topics(ctx, topic); len(found) == 1 && len(found[0].Partitions) == int(total) {
-			return nil
-		}
 	}
 	return failed.orNil()
 }

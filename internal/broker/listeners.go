@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -410,11 +409,9 @@ func (l *listeners) interBrokerEndpoint() (name, host string, port uint16) {
 	return e.Listener, e.Host, e.Port
 }
 
-// Interrupt implements [lifecycle.Listeners].
-func (l *listeners) Interrupt(grace time.Duration, reason error) {
-	var all sync.WaitGroup
+// DisconnectAll implements [lifecycle.Listeners].
+func (l *listeners) DisconnectAll(reason error) {
 	for _, server := range l.servers() {
-		all.Go(func() { server.Interrupt(grace, reason) })
+		server.CloseAll(reason)
 	}
-	all.Wait()
 }

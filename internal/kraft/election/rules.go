@@ -27,7 +27,6 @@ const (
 	ruleAwaitRemovedReplicas
 	ruleLeaderHandsOver
 	ruleStrayNeedsProof
-	ruleSlowIsBetterThanUnavailable
 
 	allRules rules = 1<<iota - 1
 )

@@ -111,7 +111,6 @@ func anyNode(int, float64) bool { return true }
 // log.retention.disk.percent. Such a node is always at its limit, so waiting for room would not help.
 func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usage float64) bool) (int, Obstacle) {
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
-	waitsForDemoted := false
 	for i := range l.nodes {
 		n := &l.nodes[i]
 		if n.Down || n.Drained || p.has(i) || slices.Contains(p.Offline, n.ID) {
@@ -122,10 +121,6 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			continue
 		}
 		usage := n.usageWith(p.bytes)
-		if n.Demoted {
-			waitsForDemoted = waitsForDemoted || suits(i, usage)
-			continue
-		}
 		lacksMeasurement := l.cluster.Measured && !n.isMeasured()
 		if lacksMeasurement && (why != Rebuild || !n.open) {
 			if suits(i, usage) {
@@ -162,13 +157,10 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			best, bestClass, bestLoad = i, class, load
 		}
 	}
-	switch {
-	case best >= 0:
-		return best, ""
-	case waitsForDemoted:
-		return -1, IsDemoted
+	if best < 0 {
+		return -1, obstacle
 	}
-	return -1, obstacle
+	return best, ""
 }
 
 // crowding ranks a node by how far it is above its shares of a topic, of all replicas and of bytes.

@@ -53,8 +53,6 @@ type Conn struct {
 		bytes   int  // The size of the ready responses in queue.
 		writing bool // A goroutine is in flush.
 		closed  bool
-		// answered counts the responses that have left the queue.
-		answered int
 	}
 	space     *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
 	sender    sender
@@ -287,7 +285,6 @@ func (c *Conn) recycleLocked(n int) {
 			c.mu.free = append(c.mu.free, a)
 		}
 	}
-	c.mu.answered += n
 	rest := copy(c.mu.queue, c.mu.queue[n:])
 	clear(c.mu.queue[rest:])
 	c.mu.queue = c.mu.queue[:rest]
@@ -337,9 +334,7 @@ func (c *Conn) busy() bool {
 }
 
 // close closes the connection and records the first reason given. The reader then cleans up.
-func (c *Conn) close(cause error) { c.end(cause, c.hangUp) }
-
-func (c *Conn) end(cause error, closeSocket func()) {
+func (c *Conn) close(cause error) {
 	c.closeOnce.Do(func() {
 		c.closeErr = cause
 		c.mu.Lock()
@@ -347,7 +342,7 @@ func (c *Conn) end(cause error, closeSocket func()) {
 		c.space.Broadcast()
 		c.mu.Unlock()
 		close(c.closedCh)
-		closeSocket()
+		c.hangUp()
 	})
 }
 

@@ -8,13 +8,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -30,11 +29,8 @@ type Quorum interface {
 type Options struct {
 	Quorum Quorum
 	Rules  controller.Rules
-	// Health receives the brokers' reports; Rules.Storage and Rules.Leaving should read from it. It may be nil.
-	Health *Health
-	// IsUndisputed and Resign are those of [quorum.Quorum]. Only clusters that support node health need them.
-	IsUndisputed func() bool
-	Resign       func(ctx context.Context, maySucceed func(model.NodeID) bool) bool
+	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
+	Disks *Disks
 	// Elections, if not nil, must be the receiver of Rules.OnLeaderDecision. The controller logs the decisions that it collects.
 	Elections *Elections
 	Self      model.NodeID
@@ -65,11 +61,13 @@ type Options struct {
 // Controller serves other nodes while this node leads the quorum.
 type Controller struct {
 	opts         Options
-	tasksDue     chan struct{} // Signaled when the metadata image or a verdict has changed.
-	selfDemoted  chan struct{} // Signaled when this node should resign.
+	imageChanged chan struct{} // Signaled when the metadata image has changed.
 	probeTrigger chan struct{} // Signaled when a broker may have crashed.
 	securing     chan struct{} // Holds a token while Secure is running.
-	starting     startingBrokers
+	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
+	deadline atomic.Int64
+	arrivals arrivals
+	starting startingBrokers
 
 	// Owned by the quorum's event loop, which runs one proposal at a time.
 	term           model.Epoch
@@ -80,13 +78,10 @@ type Controller struct {
 
 // New returns a Controller. Call Run to start its background tasks.
 func New(o Options) *Controller {
-	if o.Health == nil {
-		o.Health = new(Health)
+	if o.Disks == nil {
+		o.Disks = new(Disks)
 	}
-	return &Controller{
-		opts: o, tasksDue: make(chan struct{}, 1), selfDemoted: make(chan struct{}, 1),
-		probeTrigger: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch,
-	}
+	return &Controller{opts: o, imageChanged: make(chan struct{}, 1), probeTrigger: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
 }
 
 // Serve answers a request that nodes send to the active controller: BrokerRegistration,
@@ -94,9 +89,7 @@ func New(o Options) *Controller {
 // AssignReplicasToDirs.
 func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 	if heartbeat, ok := q.(*wire.BrokerHeartbeatRequest); ok {
-		c.opts.Health.with(func(j *nodehealth.Judge) {
-			j.Arrived(model.NodeID(heartbeat.BrokerID), heartbeat.BrokerEpoch, c.opts.Now())
-		})
+		c.recordArrival(heartbeat)
 	}
 	var resp wire.Response
 	err := c.decide(ctx, func(image *metadata.Image) (records []metadata.Record) {
@@ -105,7 +98,12 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 		case *wire.BrokerRegistrationRequest:
 			records, resp = c.register(image, q, now)
 		case *wire.BrokerHeartbeatRequest:
-			records, resp = c.heartbeat(ctx, image, q, now)
+			var a *wire.BrokerHeartbeatResponse
+			if records, a = c.liveness.Heartbeat(image, q, now); a.ErrorCode == 0 {
+				c.trackConnection(ctx, q)
+				records = c.afterHeartbeat(image, q, records)
+			}
+			resp = a
 		case *wire.AlterPartitionRequest:
 			records, resp = c.opts.Rules.AlterPartition(image, q)
 		case *wire.AllocateProducerIDsRequest:
@@ -138,8 +136,7 @@ func (c *Controller) AwaitPropagation(ctx context.Context) error {
 	for {
 		behind := false
 		err := c.decide(ctx, func(image *metadata.Image) []metadata.Record {
-			hasSession := c.opts.Health.at(c.opts.Now(), (*nodehealth.Judge).HasSession)
-			behind = slices.ContainsFunc(c.liveness.BrokersBehind(image, end), func(b *metadata.Broker) bool { return hasSession(b.ID) })
+			behind = c.liveness.AnyBrokerBehind(image, end, c.opts.Now())
 			return nil
 		})
 		if err != nil || !behind {
@@ -157,17 +154,14 @@ func (c *Controller) AwaitPropagation(ctx context.Context) error {
 // concurrently may have chosen the same id.
 func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
 	rules := c.opts.Rules
-	rules.Silent = c.opts.Health.at(now, func(j *nodehealth.Judge, id model.NodeID, now time.Time) bool {
-		return j.IsFailing(id, now) || j.IsUnheard(id)
-	})
-	hasSession := c.opts.Health.at(now, (*nodehealth.Judge).HasSession)
+	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
 	rules.Logs.SetTime(now)
 	records, resp := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
-		return hasSession(id) || now.Sub(c.registeredAt[id]) < c.opts.SessionTimeout
+		return c.liveness.HasSession(id, now) || now.Sub(c.registeredAt[id]) < c.opts.SessionTimeout
 	})
 	if resp.ErrorCode == 0 {
 		c.registeredAt[model.NodeID(q.BrokerID)] = now
-		c.opts.Health.logDirs.Delete(model.NodeID(q.BrokerID))
+		c.opts.Disks.reports.Delete(model.NodeID(q.BrokerID))
 	}
 	return records, resp
 }
@@ -179,14 +173,17 @@ func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) [
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
 			c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}
-			c.liveness = controller.NewLiveness(c.opts.Rules)
-			timing := nodehealth.Options{Self: c.opts.Self, SessionTimeout: c.opts.SessionTimeout, HeartbeatInterval: c.opts.HeartbeatInterval}
-			c.opts.Health.beginTerm(term, nodehealth.NewJudge(timing, image, c.opts.Now()))
+			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
+			c.opts.Disks.reports.Clear()
 			c.starting.each(c.opts.Rules.Logs.Registered)
 			c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
 		}
-		c.opts.Health.with(func(j *nodehealth.Judge) { j.Track(image, c.opts.Now()) })
+		c.applyArrivals()
 		records := compute(image)
+		c.deadline.Store(0)
+		if d := c.liveness.Deadline(); !d.IsZero() {
+			c.deadline.Store(d.UnixNano())
+		}
 		return records, nil
 	})
 }
@@ -222,7 +219,10 @@ func (c *Controller) Publish(image *metadata.Image) {
 		return
 	}
 	c.starting.observe(image, c.opts.Now())
-	signal(c.tasksDue)
+	select {
+	case c.imageChanged <- struct{}{}:
+	default:
+	}
 }
 
 // expectsHeartbeats reports whether this node expects heartbeats from a broker on another node.
@@ -236,10 +236,9 @@ const leadershipCheckInterval = time.Second
 
 // Run performs the background tasks until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	running.Go(func() { c.detectCrashes(ctx) })
-	running.Go(func() { c.resignWhenDemoted(ctx) })
+	var prober sync.WaitGroup
+	defer prober.Wait()
+	prober.Go(func() { c.detectCrashes(ctx) })
 	var balanced, elected time.Time
 	timer := time.NewTimer(leadershipCheckInterval)
 	defer timer.Stop()
@@ -251,19 +250,16 @@ func (c *Controller) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.tasksDue:
+		case <-c.imageChanged:
 		case <-timer.C:
 		}
 		if _, leads := c.opts.Quorum.Leads(); !leads || !c.expectsHeartbeats(c.opts.Quorum.Image()) {
 			balanced = time.Time{}
+			c.deadline.Store(0)
 			continue
 		}
 		now := c.opts.Now()
-		if c.opts.Quorum.Image().Broker(c.opts.Self).IsDemoted() {
-			signal(c.selfDemoted)
-		}
-		c.runTask(ctx, c.recordVerdicts)
-		c.runTask(ctx, c.applyHealth)
+		c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.expireSessions(image, now) })
 		c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.opts.Rules.ActOnLogReports(image, now) })
 		if now.Sub(elected) >= c.opts.UncleanInterval {
 			elected = now
@@ -286,16 +282,25 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
+// expireSessions fences brokers whose sessions have expired and moves their leadership.
+func (c *Controller) expireSessions(image *metadata.Image, now time.Time) []metadata.Record {
+	records := c.liveness.Expire(image, now)
+	for _, e := range c.liveness.TakeExtensions() {
+		c.opts.Log.Warn("not fencing a broker yet, because the heartbeats of most brokers are late: check the cluster's CPU and network", "node", e.Node, "grace", e.By.Round(time.Second))
+	}
+	for _, r := range records {
+		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
+			c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", b.BrokerID)
+		}
+	}
+	return records
+}
+
 // nextTaskDelay returns the time until the next task is due.
 func (c *Controller) nextTaskDelay() time.Duration {
 	wait := leadershipCheckInterval
-	if _, leads := c.opts.Quorum.Leads(); leads {
-		now := c.opts.Now()
-		c.opts.Health.with(func(j *nodehealth.Judge) {
-			if d := j.Deadline(now); !d.IsZero() {
-				wait = min(wait, d.Sub(now))
-			}
-		})
+	if d := c.deadline.Load(); d != 0 {
+		wait = min(wait, time.Unix(0, d).Sub(c.opts.Now()))
 	}
 	return max(wait, time.Millisecond)
 }
