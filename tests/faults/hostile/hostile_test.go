@@ -90,8 +90,8 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 		p.peak.Store(p.resident())
 		a := &attack{addr: n.Addr}
 		if i >= firstBomb {
- a.timeout = bombTimeout
-}
+			a.timeout = bombTimeout
+		}
 		began, used := time.Now(), p.node.CPU()
 		a.run(t, seed+uint64(i), k.n, k.cut, k.make)
 		took := time.Since(began)

@@ -32,7 +32,7 @@ const bombTimeout = 2 * time.Minute
 // that the broker closes.
 type attack struct {
 	addr     string
-	timeout time.Duration // 0 means responseTimeout.
+	timeout  time.Duration // 0 means responseTimeout.
 	sent     atomic.Int64
 	answered atomic.Int64
 	closed   atomic.Int64
