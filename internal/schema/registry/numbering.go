@@ -16,7 +16,7 @@ func (q *Submission) asSenderNumbers(schema *protoschema.Schema) *protoschema.Sc
 	return schema
 }
 
-// confluentNumbering returns the numbering of the text that Confluent's registry stores for a schema, whoever sends it.
+// confluentNumbering returns the numbering of the text that Confluent's registry stores for a schema from any client.
 func confluentNumbering(schema *protoschema.Schema, normalize bool) digest {
 	if normalize && !schema.HasPlaceholders {
 		schema = schema.CountingNoEntries()
