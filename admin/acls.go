@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -81,8 +82,27 @@ func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
 	return out, failed.orNil()
 }
 
-// AddACLs creates ACLs. Creating an existing one has no effect.
+// maxACLsPerRequest is Kafka's limit for the records of one operation.
+const maxACLsPerRequest = 10_000
+
+// inParts calls send for as many ACLs at a time as Kafka takes, and merges the errors.
+func inParts(ctx context.Context, acls []ACL, send func(context.Context, []ACL) error) error {
+	if len(acls) <= maxACLsPerRequest {
+		return send(ctx, acls)
+	}
+	var failed Errors
+	for part := range slices.Chunk(acls, maxACLsPerRequest) {
+		failed.join(model.NoNode, send(ctx, part))
+	}
+	return failed.orNil()
+}
+
+// AddACLs creates ACLs. Creating an existing one has no effect. More than 10,000 do not take effect together.
 func (c *Client) AddACLs(ctx context.Context, acls ...ACL) error {
+	return inParts(ctx, acls, c.addACLs)
+}
+
+func (c *Client) addACLs(ctx context.Context, acls []ACL) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewCreateAclsRequest()
@@ -104,6 +124,10 @@ func (c *Client) AddACLs(ctx context.Context, acls ...ACL) error {
 
 // DeleteACLs deletes exactly the given ACLs.
 func (c *Client) DeleteACLs(ctx context.Context, acls ...ACL) error {
+	return inParts(ctx, acls, c.deleteACLs)
+}
+
+func (c *Client) deleteACLs(ctx context.Context, acls []ACL) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDeleteAclsRequest()
@@ -194,13 +218,13 @@ func (c *Client) RemovePassword(ctx context.Context, user string, mechanism Scra
 func (c *Client) alterScram(ctx context.Context, req *wire.AlterUserScramCredentialsRequest) error {
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	resp, err := sendToController[*wire.AlterUserScramCredentialsResponse](ctx, c, "users", req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.AlterUserScramCredentialsResponse](ctx, c, "users", c.c.Controller, req)
 	if err != nil {
 		return err
 	}
 	var failed Errors
 	for _, r := range resp.Results {
-		failed.add(model.NoNode, "user "+strings.Clone(r.User), r.ErrorCode, r.ErrorMessage)
+		failed.add(model.NoNode, "user "+strings.Clone(r.User), unlessOwnEffect(r.ErrorCode, wasRepeated, wire.ResourceNotFound), r.ErrorMessage)
 	}
 	return failed.orNil()
 }

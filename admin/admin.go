@@ -32,6 +32,8 @@ type Cluster interface {
 type Client struct {
 	c    Cluster
 	once bool
+	// awaitsFailover exempts changes from once.
+	awaitsFailover bool
 }
 
 // New returns a client. It does not need to be closed.
@@ -39,7 +41,12 @@ func New(c Cluster) *Client { return &Client{c: c} }
 
 // Once returns a client that does not retry: an unreachable broker or an offline partition is an error immediately.
 // Use it in interactive tools and in programs that poll.
-func (c *Client) Once() *Client { return &Client{c.c, true} }
+func (c *Client) Once() *Client { return &Client{c: c.c, once: true} }
+
+// OnceExceptFailover is like [Client.Once], but repeats a change across a controller failover while some broker is reachable.
+func (c *Client) OnceExceptFailover() *Client {
+	return &Client{c: c.c, once: true, awaitsFailover: true}
+}
 
 // Cluster returns the cluster that the client was created with.
 func (c *Client) Cluster() Cluster { return c.c }
@@ -171,12 +178,6 @@ func codeOf(err error) wire.ErrorCode {
 	code := wire.None
 	errors.As(err, &code)
 	return code
-}
-
-// sendToController sends a request to the controller. With KRaft, any broker forwards it.
-func sendToController[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
-	stale := func() { _, _ = c.c.Nodes(ctx) } // Refreshes the cached controller.
-	return sendWithRetry[R](ctx, c, of, c.c.Controller, stale, req)
 }
 
 // sendToAny sends a request to any broker.

@@ -2,12 +2,14 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -238,15 +240,20 @@ func (c *Client) changeSettings(ctx context.Context, changes map[Resource][]Chan
 				}
 			}
 		}
-		var failed Errors
-		err := sendToNode(ctx, c, id, "settings", req, func(resp *wire.IncrementalAlterConfigsResponse) {
-			for i := range resp.Responses {
-				x := &resp.Responses[i]
-				failed.add(id, Resource{ResourceKind(x.ResourceType), x.ResourceName}.String(), x.ErrorCode, x.ErrorMessage)
+		resp, _, err := sendAcrossFailover[*wire.IncrementalAlterConfigsResponse](ctx, c, "settings", func(ctx context.Context) (cluster.Broker, error) {
+			if id == model.NoNode {
+				return c.c, nil
 			}
-		})
-		if err != nil {
+			return c.c.Node(ctx, id)
+		}, req)
+		if err != nil && id != model.NoNode {
+			return Errors{{id, "settings", errors.Unwrap(err)}}
+		} else if err != nil {
 			return err
+		}
+		var failed Errors
+		for _, x := range resp.Responses {
+			failed.add(id, Resource{ResourceKind(x.ResourceType), x.ResourceName}.String(), x.ErrorCode, x.ErrorMessage)
 		}
 		return failed.orNil()
 	})

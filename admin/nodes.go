@@ -175,7 +175,7 @@ func (c *Client) Reassign(ctx context.Context, to map[model.Partition][]model.No
 			}
 		}
 	})
-	resp, err := sendToController[*wire.AlterPartitionReassignmentsResponse](ctx, c, "reassignment", req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.AlterPartitionReassignmentsResponse](ctx, c, "reassignment", c.c.Controller, req)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,8 @@ func (c *Client) Reassign(ctx context.Context, to map[model.Partition][]model.No
 	failed.add(model.NoNode, "reassignment", resp.ErrorCode, resp.ErrorMessage)
 	for _, t := range resp.Responses {
 		for _, p := range t.Partitions {
-			failed.add(model.NoNode, model.Partition{Topic: t.Name, Index: p.PartitionIndex}.String(), p.ErrorCode, p.ErrorMessage)
+			code := unlessOwnEffect(p.ErrorCode, wasRepeated, wire.NoReassignmentInProgress)
+			failed.add(model.NoNode, model.Partition{Topic: t.Name, Index: p.PartitionIndex}.String(), code, p.ErrorMessage)
 		}
 	}
 	return failed.orNil()
@@ -257,12 +258,12 @@ func (c *Client) Unregister(ctx context.Context, id model.NodeID) error {
 	defer cancel()
 	req := wire.NewUnregisterBrokerRequest()
 	req.BrokerID = int32(id)
-	resp, err := sendToController[*wire.UnregisterBrokerResponse](ctx, c, "unregister node "+strconv.Itoa(int(id)), req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.UnregisterBrokerResponse](ctx, c, "unregister node "+strconv.Itoa(int(id)), c.c.Controller, req)
 	if err != nil {
 		return err
 	}
 	var failed Errors
-	failed.add(model.NoNode, "unregister node "+strconv.Itoa(int(id)), resp.ErrorCode, resp.ErrorMessage)
+	failed.add(model.NoNode, "unregister node "+strconv.Itoa(int(id)), unlessOwnEffect(resp.ErrorCode, wasRepeated, wire.BrokerIDNotRegistered), resp.ErrorMessage)
 	return failed.orNil()
 }
 
@@ -273,12 +274,12 @@ func (c *Client) UnregisterController(ctx context.Context, id model.NodeID) erro
 	req := wire.NewUnregisterControllerRequest()
 	req.ControllerID = int32(id)
 	of := "unregister controller " + strconv.Itoa(int(id))
-	resp, err := sendToController[*wire.UnregisterControllerResponse](ctx, c, of, req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.UnregisterControllerResponse](ctx, c, of, c.c.Controller, req)
 	if err != nil {
 		return err
 	}
 	var failed Errors
-	failed.add(model.NoNode, of, resp.ErrorCode, resp.ErrorMessage)
+	failed.add(model.NoNode, of, unlessOwnEffect(resp.ErrorCode, wasRepeated, wire.ControllerIDNotRegistered), resp.ErrorMessage)
 	return failed.orNil()
 }
 

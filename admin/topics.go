@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,7 +79,7 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 	if err := c.fillInDefaults(ctx, req.Topics); err != nil {
 		return nil, err
 	}
-	resp, err := sendToController[*wire.CreateTopicsResponse](ctx, c, "create topics", req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.CreateTopicsResponse](ctx, c, "create topics", c.c.Controller, req)
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +93,10 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 			created = append(created, Created{strings.Clone(t.Name), model.TopicID(t.TopicID), t.NumPartitions, t.ReplicationFactor})
 		}
 		failed.add(model.NoNode, "topic "+t.Name, t.ErrorCode, t.ErrorMessage)
+		if wasRepeated && !check && t.ErrorCode == int16(wire.TopicAlreadyExists) { // It stays an error, because the topic may be another client's.
+			last := failed[len(failed)-1]
+			last.Err = fmt.Errorf("%w (%w)", last.Err, ErrRepeated)
+		}
 	}
 	return created, failed.orNil()
 }
@@ -102,7 +107,7 @@ func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
 	defer cancel()
 	req := wire.NewDeleteTopicsRequest()
 	req.TimeoutMs, req.TopicNames = requestTimeoutMs(ctx), names
-	resp, err := sendToController[*wire.DeleteTopicsResponse](ctx, c, "delete topics", req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.DeleteTopicsResponse](ctx, c, "delete topics", c.c.Controller, req)
 	if err != nil {
 		return err
 	}
@@ -111,7 +116,7 @@ func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
 		t := &resp.Responses[i]
 		if t.Name != nil {
 			c.c.Forget(*t.Name)
-			failed.add(model.NoNode, "topic "+*t.Name, t.ErrorCode, t.ErrorMessage)
+			failed.add(model.NoNode, "topic "+*t.Name, unlessOwnEffect(t.ErrorCode, wasRepeated, wire.UnknownTopicOrPartition), t.ErrorMessage)
 		}
 	}
 	return failed.orNil()
@@ -145,7 +150,7 @@ func (c *Client) addPartitions(ctx context.Context, topic string, total int32, c
 	req.TimeoutMs, req.ValidateOnly = requestTimeoutMs(ctx), check
 	t := wire.Extend(&req.Topics)
 	t.Name, t.Count, t.Assignments = topic, total, nil
-	resp, err := sendToController[*wire.CreatePartitionsResponse](ctx, c, "topic "+topic, req)
+	resp, wasRepeated, err := sendAcrossFailover[*wire.CreatePartitionsResponse](ctx, c, "topic "+topic, c.c.Controller, req)
 	if err != nil {
 		return err
 	}
@@ -153,6 +158,11 @@ func (c *Client) addPartitions(ctx context.Context, topic string, total int32, c
 	var failed Errors
 	for i := range resp.Results {
 		failed.add(model.NoNode, "topic "+resp.Results[i].Name, resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage)
+	}
+	if wasRepeated && !check && errors.Is(failed, wire.InvalidPartitions) {
+		if found, _ := c.Topics(ctx, topic); len(found) == 1 && len(found[0].Partitions) == int(total) {
+			return nil
+		}
 	}
 	return failed.orNil()
 }

@@ -120,6 +120,14 @@ groups:
           summary: "The disk of {{ $labels.dir }} on {{ $labels.instance }} does not complete writes."
           description: Check the device and its mount. In-sync replicas on other brokers have taken over, and this broker rejoins when the disk responds.
 
+      - alert: BarnabasNodeDegraded
+        # The alert lasts while the node recovers, so that a flapping node raises it only once for each fault.
+        expr: max by (job, broker, evidence) (barnabas_broker_demoted{cause!="manual"}) == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: "Node {{ $labels.broker }} is degraded: {{ $labels.evidence }}."
+          description: The controller has moved its leaderships and taken it out of the ISRs, and it returns by itself once it is healthy. Check its disks and its network, and do not stop another broker meanwhile. If the fault lasts, replace the disk or drain the node.
+
       - alert: BarnabasLogDamaged
         # Damage that another replica can repair is gone within seconds.
         expr: barnabas_replicas_damaged_partitions > 0

@@ -4,18 +4,21 @@ package wire
 
 // BrokerHeartbeatRequest is Kafka's BrokerHeartbeat request, key 63: versions 0-2, flexible from 0.
 type BrokerHeartbeatRequest struct {
-	BrokerID              int32                              // versions 0+
-	BrokerEpoch           int64                              // versions 0+, default -1
-	CurrentMetadataOffset int64                              // versions 0+
-	WantFence             bool                               // versions 0+
-	WantShutDown          bool                               // versions 0+
-	OfflineLogDirs        []UUID                             // versions 1+, tag 0
-	CordonedLogDirs       []UUID                             // versions 2+, nullable 2+, default null, tag 1
-	LookAt                int32                              // versions 0+, default -1, tag 10000
-	FullLogDirs           []UUID                             // versions 0+, tag 10001
-	DiskStalled           bool                               // versions 0+, tag 10002
-	LogDirReport          []byte                             // versions 0+, tag 10003
-	ReplicaLogs           []BrokerHeartbeatRequestReplicaLog // versions 0+, tag 10004
+	BrokerID              int32                                   // versions 0+
+	BrokerEpoch           int64                                   // versions 0+, default -1
+	CurrentMetadataOffset int64                                   // versions 0+
+	WantFence             bool                                    // versions 0+
+	WantShutDown          bool                                    // versions 0+
+	OfflineLogDirs        []UUID                                  // versions 1+, tag 0
+	CordonedLogDirs       []UUID                                  // versions 2+, nullable 2+, default null, tag 1
+	LookAt                int32                                   // versions 0+, default -1, tag 10000
+	FullLogDirs           []UUID                                  // versions 0+, tag 10001
+	DiskStalled           bool                                    // versions 0+, tag 10002
+	LogDirReport          []byte                                  // versions 0+, tag 10003
+	ReplicaLogs           []BrokerHeartbeatRequestReplicaLog      // versions 0+, tag 10004
+	Ping                  BrokerHeartbeatRequestPing              // versions 0+, tag 10005
+	Disks                 []BrokerHeartbeatRequestDiskObservation // versions 0+, tag 10006
+	Links                 []BrokerHeartbeatRequestLinkObservation // versions 0+, tag 10007
 }
 
 // NewBrokerHeartbeatRequest returns a BrokerHeartbeatRequest with Kafka's defaults.
@@ -62,6 +65,9 @@ func (m *BrokerHeartbeatRequest) Reset() {
 	m.DiskStalled = false
 	m.LogDirReport = nil
 	m.ReplicaLogs = m.ReplicaLogs[:0]
+	m.Ping.Reset()
+	m.Disks = m.Disks[:0]
+	m.Links = m.Links[:0]
 }
 
 func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -97,6 +103,15 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		tags++
 	}
 	if len(m.ReplicaLogs) != 0 {
+		tags++
+	}
+	if !m.Ping.isDefault() {
+		tags++
+	}
+	if len(m.Disks) != 0 {
+		tags++
+	}
+	if len(m.Links) != 0 {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -152,6 +167,36 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		}
 		dst = closeTag(dst, start)
 	}
+	if !m.Ping.isDefault() {
+		dst = openTag(dst, 10005)
+		start := len(dst)
+		if dst, err = m.Ping.appendTo(dst, version); err != nil {
+			return dst, err
+		}
+		dst = closeTag(dst, start)
+	}
+	if len(m.Disks) != 0 {
+		dst = openTag(dst, 10006)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Disks), true)
+		for i := range m.Disks {
+			if dst, err = m.Disks[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
+	if len(m.Links) != 0 {
+		dst = openTag(dst, 10007)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Links), true)
+		for i := range m.Links {
+			if dst, err = m.Links[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -168,6 +213,9 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 	m.DiskStalled = false
 	m.LogDirReport = nil
 	m.ReplicaLogs = m.ReplicaLogs[:0]
+	m.Ping.Reset()
+	m.Disks = m.Disks[:0]
+	m.Links = m.Links[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -221,6 +269,30 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 			m.ReplicaLogs = sized(r, m.ReplicaLogs, r.arrayLen(true, false, 60))
 			for i := range m.ReplicaLogs {
 				m.ReplicaLogs[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
+		case 10005:
+			end := r.enter(size)
+			m.Ping.readFrom(r, version)
+			r.leave(end)
+		case 10006:
+			end := r.enter(size)
+			m.Disks = sized(r, m.Disks, r.arrayLen(true, false, 21))
+			for i := range m.Disks {
+				m.Disks[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
+		case 10007:
+			end := r.enter(size)
+			m.Links = sized(r, m.Links, r.arrayLen(true, false, 33))
+			for i := range m.Links {
+				m.Links[i].readFrom(r, version)
 				if r.failed() {
 					return
 				}
@@ -384,13 +456,144 @@ func (m *BrokerHeartbeatRequestEpochStart) readFrom(r *Reader, version int16) {
 	r.SkipTags()
 }
 
+// BrokerHeartbeatRequestPing is Kafka's Ping, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestPing struct {
+	LeaseMs     int32 // versions 0+
+	HoldsLease  bool  // versions 0+
+	ConnectedMs int32 // versions 0+
+	CpuDelayMs  int32 // versions 0+
+	DiskLoad    int64 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestPing) Reset() {
+	m.LeaseMs = 0
+	m.HoldsLease = false
+	m.ConnectedMs = 0
+	m.CpuDelayMs = 0
+	m.DiskLoad = 0
+}
+
+func (m *BrokerHeartbeatRequestPing) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.LeaseMs)
+	dst = AppendBool(dst, m.HoldsLease)
+	dst = AppendInt32(dst, m.ConnectedMs)
+	dst = AppendInt32(dst, m.CpuDelayMs)
+	dst = AppendInt64(dst, m.DiskLoad)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestPing) readFrom(r *Reader, version int16) {
+	m.LeaseMs = r.Int32()
+	m.HoldsLease = r.Bool()
+	m.ConnectedMs = r.Int32()
+	m.CpuDelayMs = r.Int32()
+	m.DiskLoad = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatRequestPing) isDefault() bool {
+	return !(m.LeaseMs != 0 ||
+		m.HoldsLease ||
+		m.ConnectedMs != 0 ||
+		m.CpuDelayMs != 0 ||
+		m.DiskLoad != 0)
+}
+
+// BrokerHeartbeatRequestDiskObservation is Kafka's DiskObservation, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestDiskObservation struct {
+	Path          string // versions 0+
+	LatencyMicros int64  // versions 0+
+	SlowForMs     int32  // versions 0+
+	BlockedMs     int32  // versions 0+
+	Hung          bool   // versions 0+
+	Stalls        int16  // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestDiskObservation) Reset() {
+	m.Path = ""
+	m.LatencyMicros = 0
+	m.SlowForMs = 0
+	m.BlockedMs = 0
+	m.Hung = false
+	m.Stalls = 0
+}
+
+func (m *BrokerHeartbeatRequestDiskObservation) appendTo(dst []byte, version int16) ([]byte, error) {
+	if len(m.Path) > maxTextBytes {
+		return dst, errLong("BrokerHeartbeatRequestDiskObservation", "Path", version)
+	}
+	dst = AppendCompactString(dst, m.Path)
+	dst = AppendInt64(dst, m.LatencyMicros)
+	dst = AppendInt32(dst, m.SlowForMs)
+	dst = AppendInt32(dst, m.BlockedMs)
+	dst = AppendBool(dst, m.Hung)
+	dst = AppendInt16(dst, m.Stalls)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestDiskObservation) readFrom(r *Reader, version int16) {
+	m.Path = r.Text(true)
+	m.LatencyMicros = r.Int64()
+	m.SlowForMs = r.Int32()
+	m.BlockedMs = r.Int32()
+	m.Hung = r.Bool()
+	m.Stalls = r.Int16()
+	r.SkipTags()
+}
+
+// BrokerHeartbeatRequestLinkObservation is Kafka's LinkObservation, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestLinkObservation struct {
+	NodeID        int32 // versions 0+
+	BrokerEpoch   int64 // versions 0+
+	LeaseMs       int32 // versions 0+
+	LatencyMicros int64 // versions 0+
+	SlowForMs     int32 // versions 0+
+	UnansweredMs  int32 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestLinkObservation) Reset() {
+	m.NodeID = 0
+	m.BrokerEpoch = 0
+	m.LeaseMs = 0
+	m.LatencyMicros = 0
+	m.SlowForMs = 0
+	m.UnansweredMs = 0
+}
+
+func (m *BrokerHeartbeatRequestLinkObservation) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.NodeID)
+	dst = AppendInt64(dst, m.BrokerEpoch)
+	dst = AppendInt32(dst, m.LeaseMs)
+	dst = AppendInt64(dst, m.LatencyMicros)
+	dst = AppendInt32(dst, m.SlowForMs)
+	dst = AppendInt32(dst, m.UnansweredMs)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestLinkObservation) readFrom(r *Reader, version int16) {
+	m.NodeID = r.Int32()
+	m.BrokerEpoch = r.Int64()
+	m.LeaseMs = r.Int32()
+	m.LatencyMicros = r.Int64()
+	m.SlowForMs = r.Int32()
+	m.UnansweredMs = r.Int32()
+	r.SkipTags()
+}
+
 // BrokerHeartbeatResponse is Kafka's BrokerHeartbeat response, key 63: versions 0-2, flexible from 0.
 type BrokerHeartbeatResponse struct {
-	ThrottleTimeMs int32 // versions 0+
-	ErrorCode      int16 // versions 0+
-	IsCaughtUp     bool  // versions 0+
-	IsFenced       bool  // versions 0+, default true
-	ShouldShutDown bool  // versions 0+
+	ThrottleTimeMs int32                             // versions 0+
+	ErrorCode      int16                             // versions 0+
+	IsCaughtUp     bool                              // versions 0+
+	IsFenced       bool                              // versions 0+, default true
+	ShouldShutDown bool                              // versions 0+
+	Ping           BrokerHeartbeatResponsePingResult // versions 0+, tag 10000
 }
 
 // NewBrokerHeartbeatResponse returns a BrokerHeartbeatResponse with Kafka's defaults.
@@ -427,15 +630,29 @@ func (m *BrokerHeartbeatResponse) Reset() {
 	m.IsCaughtUp = false
 	m.IsFenced = true
 	m.ShouldShutDown = false
+	m.Ping.Reset()
 }
 
 func (m *BrokerHeartbeatResponse) appendTo(dst []byte, version int16) ([]byte, error) {
+	var err error
 	dst = AppendInt32(dst, m.ThrottleTimeMs)
 	dst = AppendInt16(dst, m.ErrorCode)
 	dst = AppendBool(dst, m.IsCaughtUp)
 	dst = AppendBool(dst, m.IsFenced)
 	dst = AppendBool(dst, m.ShouldShutDown)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if !m.Ping.isDefault() {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if !m.Ping.isDefault() {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		if dst, err = m.Ping.appendTo(dst, version); err != nil {
+			return dst, err
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -445,7 +662,18 @@ func (m *BrokerHeartbeatResponse) readFrom(r *Reader, version int16) {
 	m.IsCaughtUp = r.Bool()
 	m.IsFenced = r.Bool()
 	m.ShouldShutDown = r.Bool()
-	r.SkipTags()
+	m.Ping.Reset()
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Ping.readFrom(r, version)
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // EachError implements [Response].
@@ -453,4 +681,54 @@ func (m *BrokerHeartbeatResponse) EachError(each func(ErrorCode)) {
 	if m.ErrorCode != 0 {
 		each(ErrorCode(m.ErrorCode))
 	}
+}
+
+// BrokerHeartbeatResponsePingResult is Kafka's PingResult, inside BrokerHeartbeatResponse.
+type BrokerHeartbeatResponsePingResult struct {
+	LeaseMs           int32 // versions 0+
+	ControllerID      int32 // versions 0+
+	ControllerEpoch   int32 // versions 0+
+	GrantsLease       bool  // versions 0+
+	Demoted           bool  // versions 0+
+	MetadataEndOffset int64 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatResponsePingResult) Reset() {
+	m.LeaseMs = 0
+	m.ControllerID = 0
+	m.ControllerEpoch = 0
+	m.GrantsLease = false
+	m.Demoted = false
+	m.MetadataEndOffset = 0
+}
+
+func (m *BrokerHeartbeatResponsePingResult) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.LeaseMs)
+	dst = AppendInt32(dst, m.ControllerID)
+	dst = AppendInt32(dst, m.ControllerEpoch)
+	dst = AppendBool(dst, m.GrantsLease)
+	dst = AppendBool(dst, m.Demoted)
+	dst = AppendInt64(dst, m.MetadataEndOffset)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatResponsePingResult) readFrom(r *Reader, version int16) {
+	m.LeaseMs = r.Int32()
+	m.ControllerID = r.Int32()
+	m.ControllerEpoch = r.Int32()
+	m.GrantsLease = r.Bool()
+	m.Demoted = r.Bool()
+	m.MetadataEndOffset = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatResponsePingResult) isDefault() bool {
+	return !(m.LeaseMs != 0 ||
+		m.ControllerID != 0 ||
+		m.ControllerEpoch != 0 ||
+		m.GrantsLease ||
+		m.Demoted ||
+		m.MetadataEndOffset != 0)
 }

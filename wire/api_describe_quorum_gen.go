@@ -195,6 +195,7 @@ type DescribeQuorumResponse struct {
 	ErrorMessage                  *string                              // versions 2+, nullable 2+, ignorable
 	Topics                        []DescribeQuorumResponseTopicData    // versions 0+
 	Nodes                         []DescribeQuorumResponseNode         // versions 2+
+	Demotions                     []DescribeQuorumResponseDemotion     // versions 0+, tag 10040
 	Balancer                      []byte                               // versions 0+, tag 10030
 	LogDirReports                 []DescribeQuorumResponseLogDirReport // versions 0+, tag 10000
 	PartitionCount                int32                                // versions 0+, default -1, tag 10020
@@ -237,6 +238,7 @@ func (m *DescribeQuorumResponse) Reset() {
 	m.ErrorMessage = new("")
 	m.Topics = m.Topics[:0]
 	m.Nodes = m.Nodes[:0]
+	m.Demotions = m.Demotions[:0]
 	m.Balancer = nil
 	m.LogDirReports = m.LogDirReports[:0]
 	m.PartitionCount = -1
@@ -293,6 +295,9 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 	if len(m.Balancer) != 0 {
 		tags++
 	}
+	if len(m.Demotions) != 0 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if len(m.LogDirReports) != 0 {
 		dst = openTag(dst, 10000)
@@ -345,6 +350,17 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 		dst = appendBlob(dst, m.Balancer, true, false)
 		dst = closeTag(dst, start)
 	}
+	if len(m.Demotions) != 0 {
+		dst = openTag(dst, 10040)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Demotions), true)
+		for i := range m.Demotions {
+			if dst, err = m.Demotions[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -373,6 +389,7 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 	} else {
 		m.Nodes = m.Nodes[:0]
 	}
+	m.Demotions = m.Demotions[:0]
 	m.Balancer = nil
 	m.LogDirReports = m.LogDirReports[:0]
 	m.PartitionCount = -1
@@ -428,6 +445,16 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 		case 10030:
 			end := r.enter(size)
 			m.Balancer = r.blob(true, false)
+			r.leave(end)
+		case 10040:
+			end := r.enter(size)
+			m.Demotions = sized(r, m.Demotions, r.arrayLen(true, false, 17))
+			for i := range m.Demotions {
+				m.Demotions[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
 			r.leave(end)
 		default:
 			r.skip(size)
@@ -730,6 +757,46 @@ func (m *DescribeQuorumResponseListener) readFrom(r *Reader, version int16) {
 	m.Name = r.Text(true)
 	m.Host = r.Text(true)
 	m.Port = r.Uint16()
+	r.SkipTags()
+}
+
+// DescribeQuorumResponseDemotion is Kafka's Demotion, inside DescribeQuorumResponse.
+type DescribeQuorumResponseDemotion struct {
+	NodeID   int32  // versions 0+
+	Cause    int8   // versions 0+
+	Evidence string // versions 0+
+	Count    int16  // versions 0+
+	SinceMs  int64  // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *DescribeQuorumResponseDemotion) Reset() {
+	m.NodeID = 0
+	m.Cause = 0
+	m.Evidence = ""
+	m.Count = 0
+	m.SinceMs = 0
+}
+
+func (m *DescribeQuorumResponseDemotion) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.NodeID)
+	dst = AppendInt8(dst, m.Cause)
+	if len(m.Evidence) > maxTextBytes {
+		return dst, errLong("DescribeQuorumResponseDemotion", "Evidence", version)
+	}
+	dst = AppendCompactString(dst, m.Evidence)
+	dst = AppendInt16(dst, m.Count)
+	dst = AppendInt64(dst, m.SinceMs)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *DescribeQuorumResponseDemotion) readFrom(r *Reader, version int16) {
+	m.NodeID = r.Int32()
+	m.Cause = r.Int8()
+	m.Evidence = r.Text(true)
+	m.Count = r.Int16()
+	m.SinceMs = r.Int64()
 	r.SkipTags()
 }
 

@@ -4,12 +4,13 @@ package wire
 
 // BrokerRegistrationChangeRecord is a cluster metadata record, type 17: versions 0-3, flexible from 0.
 type BrokerRegistrationChangeRecord struct {
-	BrokerID             int32  // versions 0+
-	BrokerEpoch          int64  // versions 0+
-	Fenced               int8   // versions 0+, tag 0
-	InControlledShutdown int8   // versions 1+, tag 1
-	LogDirs              []UUID // versions 2+, tag 2
-	CordonedLogDirs      []UUID // versions 3+, nullable 3+, default null, tag 3
+	BrokerID             int32                                  // versions 0+
+	BrokerEpoch          int64                                  // versions 0+
+	Fenced               int8                                   // versions 0+, tag 0
+	InControlledShutdown int8                                   // versions 1+, tag 1
+	LogDirs              []UUID                                 // versions 2+, tag 2
+	CordonedLogDirs      []UUID                                 // versions 3+, nullable 3+, default null, tag 3
+	Demotion             BrokerRegistrationChangeRecordDemotion // versions 0+, tag 10000
 }
 
 // NewBrokerRegistrationChangeRecord returns a BrokerRegistrationChangeRecord with Kafka's defaults.
@@ -49,9 +50,11 @@ func (m *BrokerRegistrationChangeRecord) Reset() {
 	m.InControlledShutdown = 0
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
+	m.Demotion.Reset()
 }
 
 func (m *BrokerRegistrationChangeRecord) appendTo(dst []byte, version int16) ([]byte, error) {
+	var err error
 	dst = AppendInt32(dst, m.BrokerID)
 	dst = AppendInt64(dst, m.BrokerEpoch)
 	if !(version >= 1) && m.InControlledShutdown != 0 {
@@ -74,6 +77,9 @@ func (m *BrokerRegistrationChangeRecord) appendTo(dst []byte, version int16) ([]
 		tags++
 	}
 	if version >= 3 && m.CordonedLogDirs != nil {
+		tags++
+	}
+	if !m.Demotion.isDefault() {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -103,6 +109,14 @@ func (m *BrokerRegistrationChangeRecord) appendTo(dst []byte, version int16) ([]
 		}
 		dst = closeTag(dst, start)
 	}
+	if !m.Demotion.isDefault() {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		if dst, err = m.Demotion.appendTo(dst, version); err != nil {
+			return dst, err
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -113,6 +127,7 @@ func (m *BrokerRegistrationChangeRecord) readFrom(r *Reader, version int16) {
 	m.InControlledShutdown = 0
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
+	m.Demotion.Reset()
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -154,8 +169,55 @@ func (m *BrokerRegistrationChangeRecord) readFrom(r *Reader, version int16) {
 				m.CordonedLogDirs[i] = r.UUID()
 			}
 			r.leave(end)
+		case 10000:
+			end := r.enter(size)
+			m.Demotion.readFrom(r, version)
+			r.leave(end)
 		default:
 			r.skip(size)
 		}
 	}
+}
+
+// BrokerRegistrationChangeRecordDemotion is Kafka's Demotion, inside BrokerRegistrationChangeRecord.
+type BrokerRegistrationChangeRecordDemotion struct {
+	Cause    int8   // versions 0+
+	Evidence string // versions 0+
+	Count    int16  // versions 0+
+	SinceMs  int64  // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerRegistrationChangeRecordDemotion) Reset() {
+	m.Cause = 0
+	m.Evidence = ""
+	m.Count = 0
+	m.SinceMs = 0
+}
+
+func (m *BrokerRegistrationChangeRecordDemotion) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt8(dst, m.Cause)
+	if len(m.Evidence) > maxTextBytes {
+		return dst, errLong("BrokerRegistrationChangeRecordDemotion", "Evidence", version)
+	}
+	dst = AppendCompactString(dst, m.Evidence)
+	dst = AppendInt16(dst, m.Count)
+	dst = AppendInt64(dst, m.SinceMs)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerRegistrationChangeRecordDemotion) readFrom(r *Reader, version int16) {
+	m.Cause = r.Int8()
+	m.Evidence = r.Text(true)
+	m.Count = r.Int16()
+	m.SinceMs = r.Int64()
+	r.SkipTags()
+}
+
+func (m *BrokerRegistrationChangeRecordDemotion) isDefault() bool {
+	return !(m.Cause != 0 ||
+		m.Evidence != "" ||
+		m.Count != 0 ||
+		m.SinceMs != 0)
 }

@@ -17,6 +17,8 @@ type PartitionChangeRecord struct {
 	LastKnownElr           []int32 // versions 2+, nullable 2+, default null, tag 7
 	Unverified             []int32 // versions 0+, tag 10001
 	SteppingDown           bool    // versions 0+, tag 10002
+	Demoted                []int32 // versions 0+, tag 10003
+	KeepsDemotedOut        bool    // versions 0+, tag 10004
 }
 
 // NewPartitionChangeRecord returns a PartitionChangeRecord with Kafka's defaults.
@@ -63,6 +65,8 @@ func (m *PartitionChangeRecord) Reset() {
 	m.LastKnownElr = nil
 	m.Unverified = m.Unverified[:0]
 	m.SteppingDown = false
+	m.Demoted = m.Demoted[:0]
+	m.KeepsDemotedOut = false
 }
 
 func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -109,6 +113,12 @@ func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, err
 		tags++
 	}
 	if m.SteppingDown {
+		tags++
+	}
+	if len(m.Demoted) != 0 {
+		tags++
+	}
+	if m.KeepsDemotedOut {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -196,6 +206,19 @@ func (m *PartitionChangeRecord) appendTo(dst []byte, version int16) ([]byte, err
 		dst = AppendTag(dst, 10002, 1)
 		dst = AppendBool(dst, m.SteppingDown)
 	}
+	if len(m.Demoted) != 0 {
+		dst = openTag(dst, 10003)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Demoted), true)
+		for _, v := range m.Demoted {
+			dst = AppendInt32(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
+	if m.KeepsDemotedOut {
+		dst = AppendTag(dst, 10004, 1)
+		dst = AppendBool(dst, m.KeepsDemotedOut)
+	}
 	return dst, nil
 }
 
@@ -213,6 +236,8 @@ func (m *PartitionChangeRecord) readFrom(r *Reader, version int16) {
 	m.LastKnownElr = nil
 	m.Unverified = m.Unverified[:0]
 	m.SteppingDown = false
+	m.Demoted = m.Demoted[:0]
+	m.KeepsDemotedOut = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -323,6 +348,17 @@ func (m *PartitionChangeRecord) readFrom(r *Reader, version int16) {
 		case 10002:
 			end := r.enter(size)
 			m.SteppingDown = r.Bool()
+			r.leave(end)
+		case 10003:
+			end := r.enter(size)
+			m.Demoted = sized(r, m.Demoted, r.arrayLen(true, false, 4))
+			for i := range m.Demoted {
+				m.Demoted[i] = r.Int32()
+			}
+			r.leave(end)
+		case 10004:
+			end := r.enter(size)
+			m.KeepsDemotedOut = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

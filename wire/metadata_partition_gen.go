@@ -20,6 +20,8 @@ type PartitionRecord struct {
 	UncleanEpoch           int32   // versions 0+, tag 10000
 	Unverified             []int32 // versions 0+, tag 10001
 	SteppingDown           bool    // versions 0+, tag 10002
+	Demoted                []int32 // versions 0+, tag 10003
+	KeepsDemotedOut        bool    // versions 0+, tag 10004
 	RestartEpoch           int32   // versions 0+, default -1, tag 10010
 }
 
@@ -68,6 +70,8 @@ func (m *PartitionRecord) Reset() {
 	m.UncleanEpoch = 0
 	m.Unverified = m.Unverified[:0]
 	m.SteppingDown = false
+	m.Demoted = m.Demoted[:0]
+	m.KeepsDemotedOut = false
 	m.RestartEpoch = -1
 }
 
@@ -126,6 +130,12 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if m.SteppingDown {
 		tags++
 	}
+	if len(m.Demoted) != 0 {
+		tags++
+	}
+	if m.KeepsDemotedOut {
+		tags++
+	}
 	if m.RestartEpoch != -1 {
 		tags++
 	}
@@ -168,6 +178,19 @@ func (m *PartitionRecord) appendTo(dst []byte, version int16) ([]byte, error) {
 	if m.SteppingDown {
 		dst = AppendTag(dst, 10002, 1)
 		dst = AppendBool(dst, m.SteppingDown)
+	}
+	if len(m.Demoted) != 0 {
+		dst = openTag(dst, 10003)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Demoted), true)
+		for _, v := range m.Demoted {
+			dst = AppendInt32(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
+	if m.KeepsDemotedOut {
+		dst = AppendTag(dst, 10004, 1)
+		dst = AppendBool(dst, m.KeepsDemotedOut)
 	}
 	if m.RestartEpoch != -1 {
 		dst = AppendTag(dst, 10010, 4)
@@ -212,6 +235,8 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 	m.UncleanEpoch = 0
 	m.Unverified = m.Unverified[:0]
 	m.SteppingDown = false
+	m.Demoted = m.Demoted[:0]
+	m.KeepsDemotedOut = false
 	m.RestartEpoch = -1
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
@@ -264,6 +289,17 @@ func (m *PartitionRecord) readFrom(r *Reader, version int16) {
 		case 10002:
 			end := r.enter(size)
 			m.SteppingDown = r.Bool()
+			r.leave(end)
+		case 10003:
+			end := r.enter(size)
+			m.Demoted = sized(r, m.Demoted, r.arrayLen(true, false, 4))
+			for i := range m.Demoted {
+				m.Demoted[i] = r.Int32()
+			}
+			r.leave(end)
+		case 10004:
+			end := r.enter(size)
+			m.KeepsDemotedOut = r.Bool()
 			r.leave(end)
 		case 10010:
 			end := r.enter(size)

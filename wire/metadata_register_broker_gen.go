@@ -15,6 +15,7 @@ type RegisterBrokerRecord struct {
 	InControlledShutdown bool                                 // versions 1+
 	LogDirs              []UUID                               // versions 3+, tag 0
 	CordonedLogDirs      []UUID                               // versions 4+, nullable 4+, default null, tag 1
+	Demotion             RegisterBrokerRecordDemotion         // versions 0+, tag 10000
 }
 
 // NewRegisterBrokerRecord returns a RegisterBrokerRecord with Kafka's defaults.
@@ -57,6 +58,7 @@ func (m *RegisterBrokerRecord) Reset() {
 	m.InControlledShutdown = false
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
+	m.Demotion.Reset()
 }
 
 func (m *RegisterBrokerRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -104,6 +106,9 @@ func (m *RegisterBrokerRecord) appendTo(dst []byte, version int16) ([]byte, erro
 	if version >= 4 && m.CordonedLogDirs != nil {
 		tags++
 	}
+	if !m.Demotion.isDefault() {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if version >= 3 && len(m.LogDirs) != 0 {
 		dst = openTag(dst, 0)
@@ -120,6 +125,14 @@ func (m *RegisterBrokerRecord) appendTo(dst []byte, version int16) ([]byte, erro
 		dst = appendLen(dst, sliceLen(m.CordonedLogDirs), true)
 		for _, v := range m.CordonedLogDirs {
 			dst = AppendUUID(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
+	if !m.Demotion.isDefault() {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		if dst, err = m.Demotion.appendTo(dst, version); err != nil {
+			return dst, err
 		}
 		dst = closeTag(dst, start)
 	}
@@ -158,6 +171,7 @@ func (m *RegisterBrokerRecord) readFrom(r *Reader, version int16) {
 	}
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
+	m.Demotion.Reset()
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -186,6 +200,10 @@ func (m *RegisterBrokerRecord) readFrom(r *Reader, version int16) {
 			for i := range m.CordonedLogDirs {
 				m.CordonedLogDirs[i] = r.UUID()
 			}
+			r.leave(end)
+		case 10000:
+			end := r.enter(size)
+			m.Demotion.readFrom(r, version)
 			r.leave(end)
 		default:
 			r.skip(size)
@@ -262,4 +280,47 @@ func (m *RegisterBrokerRecordBrokerFeature) readFrom(r *Reader, version int16) {
 	m.MinSupportedVersion = r.Int16()
 	m.MaxSupportedVersion = r.Int16()
 	r.SkipTags()
+}
+
+// RegisterBrokerRecordDemotion is Kafka's Demotion, inside RegisterBrokerRecord.
+type RegisterBrokerRecordDemotion struct {
+	Cause    int8   // versions 0+
+	Evidence string // versions 0+
+	Count    int16  // versions 0+
+	SinceMs  int64  // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *RegisterBrokerRecordDemotion) Reset() {
+	m.Cause = 0
+	m.Evidence = ""
+	m.Count = 0
+	m.SinceMs = 0
+}
+
+func (m *RegisterBrokerRecordDemotion) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt8(dst, m.Cause)
+	if len(m.Evidence) > maxTextBytes {
+		return dst, errLong("RegisterBrokerRecordDemotion", "Evidence", version)
+	}
+	dst = AppendCompactString(dst, m.Evidence)
+	dst = AppendInt16(dst, m.Count)
+	dst = AppendInt64(dst, m.SinceMs)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *RegisterBrokerRecordDemotion) readFrom(r *Reader, version int16) {
+	m.Cause = r.Int8()
+	m.Evidence = r.Text(true)
+	m.Count = r.Int16()
+	m.SinceMs = r.Int64()
+	r.SkipTags()
+}
+
+func (m *RegisterBrokerRecordDemotion) isDefault() bool {
+	return !(m.Cause != 0 ||
+		m.Evidence != "" ||
+		m.Count != 0 ||
+		m.SinceMs != 0)
 }

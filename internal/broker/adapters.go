@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
@@ -23,7 +24,7 @@ import (
 // clusterAdapter implements [kafkaapi.Cluster], and routes inter-broker requests to the component that serves them.
 type clusterAdapter struct{ b *Broker }
 
-func (c clusterAdapter) Leads() bool { return c.b.client.IsController() }
+func (c clusterAdapter) Leads() bool { return c.b.member.Borrower.IsController() }
 
 func (c clusterAdapter) BrokerEpoch() int64 { return c.b.client.BrokerEpoch() }
 
@@ -33,14 +34,14 @@ func (c clusterAdapter) LocalImage() *metadata.Image { return c.b.quorum.HintIma
 
 func (c clusterAdapter) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.isServing() }
 
-func (c clusterAdapter) CatchUp(ctx context.Context) error { return c.b.client.CatchUp(ctx) }
+func (c clusterAdapter) CatchUp(ctx context.Context) error { return c.b.member.Borrower.CatchUp(ctx) }
 
 func (c clusterAdapter) CertificatePrincipal(listener string) string {
 	return c.b.auth.CertificatePrincipal(listener)
 }
 
 func (c clusterAdapter) Ask(ctx context.Context, req wire.Request) (wire.Response, error) {
-	return c.b.client.SendToController(ctx, req)
+	return c.b.member.Borrower.SendToController(ctx, req)
 }
 
 func (c clusterAdapter) AskNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
@@ -58,7 +59,7 @@ func (c clusterAdapter) Secure(ctx context.Context, to clustertls.Step, dryRun b
 	return c.b.controller.Secure(ctx, to, dryRun)
 }
 
-// Serve routes an inter-broker request: a metadata quorum request to the quorum, a
+// Serve routes an inter-broker request: a metadata quorum request to the quorum, a ping to the pinger, a
 // probe to the inter-broker client, and any other request to the local controller. If this node is not the active
 // controller, it first tries to forward a broker registration there, because a joining node may contact any node.
 func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Response {
@@ -68,6 +69,8 @@ func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Respon
 	}
 	if h, ok := req.(*wire.BrokerHeartbeatRequest); ok && h.LookAt >= 0 {
 		return b.client.ServeProbe(ctx, model.NodeID(h.LookAt))
+	} else if ok && nodehealth.IsPing(h) {
+		return b.member.Pinger.Serve(h)
 	}
 	if req.Key() == wire.BrokerRegistrationKey && !b.client.IsController() {
 		if resp, err := b.quorum.Ask(ctx, req); err == nil {
@@ -88,6 +91,7 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 		BackupAges: func(_ context.Context, body []byte) ([]byte, error) { return b.backupCoverage.Serve(body), nil },
 		SchemaLog:  func(ctx context.Context, body []byte) ([]byte, error) { return b.schemas().topic.Serve(ctx, body), nil },
 		Mirror:     func(ctx context.Context, body []byte) ([]byte, error) { return b.mirrors.ServeNode(ctx, body) },
+		Image:      func(_ context.Context, body []byte) ([]byte, error) { return b.member.LendImage(body) },
 		HTTP:       b.serveForwardedHTTP,
 	}
 }
@@ -110,7 +114,7 @@ func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, err
 // rules returns this node's controller rules.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
-		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.diskReports.Storage,
+		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
 		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
@@ -142,5 +146,5 @@ func (b *Broker) logDirReport(id model.NodeID) []byte {
 	if id == b.NodeID() {
 		return health.EncodeLogDirs(b.diskMonitor.Load().Report(b.replicas.Load()))
 	}
-	return b.diskReports.LogDirReport(id)
+	return b.nodeHealth.LogDirReport(id)
 }

@@ -13,7 +13,7 @@ import (
 func (b *Broker) runBalancer(ctx context.Context) {
 	b.balancer.Run(ctx, active.BalancerOptions{
 		Quorum: b.quorum, Rules: b.rules(), Voters: b.quorum.VoterIDs, Ask: b.askAboutLogDirs, Now: b.opts.Now, Log: b.log("broker"),
-		DiskLimit: func(id model.NodeID) int { return health.RetentionPercentIn(b.diskReports.LogDirReport(id)) },
+		DiskLimit: func(id model.NodeID) int { return health.RetentionPercentIn(b.nodeHealth.LogDirReport(id)) },
 	})
 }
 

@@ -61,6 +61,8 @@ type Options struct {
 	Alive func()
 	// While IsInitializing returns true, the node serves clients but does not report that it is ready. It may be nil.
 	IsInitializing func() bool
+	// DeclaredTopics are those of --init, which are never auto-created.
+	DeclaredTopics []string
 }
 
 // drainTimeout is how long connections have to drain pending responses at shutdown.
@@ -93,8 +95,8 @@ type Broker struct {
 	logReports     *controller.LogReports
 	elections      active.Elections
 	balancer       *active.Balancer
-	askingSelf     atomic.Bool  // The balancer is waiting for this node's disks.
-	diskReports    active.Disks // The disk reports that brokers have sent to this node while it was the active controller.
+	askingSelf     atomic.Bool   // The balancer is waiting for this node's disks.
+	nodeHealth     active.Health // The reports that brokers have sent to this node while it was the active controller.
 	controller     *active.Controller
 	member         *lifecycle.Member
 	budget         *listener.Budget

@@ -27,6 +27,9 @@ func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 		o.OIDC, o.LoginFailed = oauth.NewLogin(oidc), b.api.LogFailedAuthentication
 		o.LoggedIn = func(u oauth.User) {
 			b.log("broker").Info("console login with OpenID Connect", "name", u.Name, "user", u.ActsAs)
+			if u.Warning != "" {
+				b.log("broker").Warn("cannot map the groups of a console login", "name", u.Name, "reason", u.Warning)
+			}
 		}
 	}
 	return console.Register(g, o)
@@ -43,7 +46,9 @@ func (b *Broker) recordHistory(ctx context.Context) {
 
 func (b *Broker) recentEvents() (events []console.Event) {
 	for _, e := range b.loggers.Recent() {
-		events = append(events, console.Event(e))
+		if e.Message != "access allowed" { // Viewing a page causes such checks, and a change has an event of its own.
+			events = append(events, console.Event(e))
+		}
 	}
 	return events
 }
@@ -66,7 +71,10 @@ func (b *Broker) ConsoleURL() string {
 
 func (b *Broker) traffic() console.Traffic {
 	stats := b.api.Stats()
-	t := console.Traffic{ProducedBytes: stats.ProducedBytes.Load(), FetchedBytes: stats.FetchedBytes.Load(), Records: stats.ProducedRecords.Load()}
+	t := console.Traffic{
+		ProducedBytes: stats.ProducedBytes.Load(), Records: stats.ProducedRecords.Load(),
+		ReplicatedBytes: stats.ReplicatedBytes.Load(), FetchedBytes: stats.FetchedBytes.Load(),
+	}
 	stats.APIs(func(key wire.Key, api *kafkaapi.APIStats) {
 		if key == wire.ProduceKey {
 			t.SetProduceLatency(api.Total)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -409,9 +410,11 @@ func (l *listeners) interBrokerEndpoint() (name, host string, port uint16) {
 	return e.Listener, e.Host, e.Port
 }
 
-// DisconnectAll implements [lifecycle.Listeners].
-func (l *listeners) DisconnectAll(reason error) {
+// Interrupt implements [lifecycle.Listeners].
+func (l *listeners) Interrupt(grace time.Duration, reason error) {
+	var all sync.WaitGroup
 	for _, server := range l.servers() {
-		server.CloseAll(reason)
+		all.Go(func() { server.Interrupt(grace, reason) })
 	}
+	all.Wait()
 }

@@ -70,5 +70,5 @@ func (b *Broker) serveRegistryTunnel(ctx context.Context, client acl.Client, req
 	if err != nil {
 		return gateway.ForwardedError(gateway.Errorf(50301, "node %d: %v", b.NodeID(), err))
 	}
-	return g.ServeTunneled(ctx, gateway.Identity(client), request, "/subjects", "/schemas", "/compatibility", "/config", "/v1/metadata")
+	return g.ServeTunneled(ctx, gateway.Identity(client), request, "/subjects", "/schemas", "/compatibility", "/config", "/mode", "/v1/metadata")
 }

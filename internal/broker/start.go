@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
+	"github.com/barnabas-log/barnabas/internal/node/pinger"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
@@ -233,18 +234,23 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 	b.configs = kafkaapi.NewConfigs(b.config, b.NodeID())
 	b.logReports = controller.NewLogReports(cluster.SessionTimeout)
 	b.controller = active.New(active.Options{
-		Quorum: b.quorum, Rules: b.rules(), Disks: &b.diskReports, Elections: &b.elections, Self: b.NodeID(), ClusterID: b.ClusterID(),
+		Quorum: b.quorum, Rules: b.rules(), Health: &b.nodeHealth, Elections: &b.elections, Self: b.NodeID(), ClusterID: b.ClusterID(),
 		SessionTimeout: cluster.SessionTimeout, RebalanceInterval: cluster.Rebalance, UncleanInterval: cluster.UncleanInterval,
-		HeartbeatInterval: cluster.HeartbeatInterval,
-		Probe:             b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
+		HeartbeatInterval: cluster.HeartbeatInterval, IsUndisputed: b.quorum.IsUndisputed, Resign: b.quorum.Resign,
+		Probe: b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 		RequestTrust: func(ctx context.Context, id model.NodeID, request []byte) ([]byte, error) {
 			return b.member.SendTLSRequest(ctx, id, request)
 		},
 	})
 	b.client.Attach(b.quorum, b.controller.Serve)
 	disks := logdirs.NewMonitor(b.dirs, b.disk, &b.backups, b.config.LogDirStallTimeout)
+	rules := b.rules()
+	pings := pinger.New(pinger.Options{
+		Self: b.NodeID(), SessionTimeout: cluster.SessionTimeout, Quorum: b.quorum, Controller: b.controller, Client: b.client, Disks: disks,
+		IsEnabled: func(image *metadata.Image) bool { return rules.HealthPolicy(image).Automatic },
+	})
 	b.member = lifecycle.NewMember(b.lifecycleOptions(), lifecycle.Components{
-		Dirs: b.dirs, Disks: disks, Quorum: b.quorum, Controller: b.controller, Client: b.client, Listeners: &b.listeners,
+		Dirs: b.dirs, Disks: disks, Quorum: b.quorum, Controller: b.controller, Client: b.client, Pinger: pings, Listeners: &b.listeners,
 		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail,
 	})
 	b.diskMonitor.Store(disks)
@@ -321,7 +327,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
-		ExecuteMirrorCommand: b.mirrors.Execute,
+		ExecuteMirrorCommand: b.mirrors.Execute, BorrowedImage: b.member.Borrower.Image, DeclaredTopics: b.opts.DeclaredTopics,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)

@@ -7,12 +7,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func writeDefinitions(t *testing.T, text string) string {
@@ -70,12 +73,18 @@ func TestServeInitLogsRisks(t *testing.T) {
 	t.Error("the log does not warn of the deny ACL")
 }
 
-// Nodes with the same file wait for each other instead of lowering the replication factor.
+// Nodes with the same file wait for each other instead of lowering the replication factor, and let no producer create the topic.
 func TestServeInitWaitsForBrokers(t *testing.T) {
 	t.Parallel()
 	at := serveProcess(t, t.Cleanup, t.TempDir(), "-o", "controlled.shutdown.enable=false")
 	flags := []string{"--init", writeDefinitions(t, "topics: {orders: {replication-factor: 3}}"), "--join", at, "-o", "controlled.shutdown.enable=false"}
-	serveProcess(t, t.Cleanup, t.TempDir(), flags...)
+	client := conn.New(serveProcess(t, t.Cleanup, t.TempDir(), flags...), conn.Options{})
+	defer client.Close()
+	asProducer := wire.NewMetadataRequest()
+	asProducer.AllowAutoTopicCreation, asProducer.Topics = true, []wire.MetadataRequestTopic{{Name: new("orders")}}
+	if _, err := client.Do(t.Context(), asProducer); err != nil {
+		t.Fatal(err)
+	}
 	mustFail(t, at, "topic describe orders", "orders")
 	serveProcess(t, t.Cleanup, t.TempDir(), flags...)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
@@ -100,4 +109,16 @@ func TestInitChangesNothingThatExists(t *testing.T) {
 topics: {orders: {partitions: 1, config: {retention.ms: 5}}, notes: {}}
 acls: [{principal: "User:a", topic: orders, allow: read}]`))
 	mustRun(t, at, "export --only topics", "notes:", "partitions: 3", `retention.ms: "1000"`)
+}
+
+func TestDeletedUserStaysDeletedAfterARestart(t *testing.T) {
+	t.Parallel()
+	var stop func()
+	dir, file := t.TempDir(), writeDefinitions(t, "users: {billing: {password: a}, olga: {password: b}}")
+	at := serveProcess(t, func(f func()) { stop = sync.OnceFunc(f); t.Cleanup(stop) }, dir, "--init", file)
+	mustRun(t, at, "user remove billing")
+	stop()
+	if out := mustRun(t, serveProcess(t, t.Cleanup, dir, "--init", file), "user list", "olga"); strings.Contains(out, "billing") {
+		t.Errorf("the user has returned:\n%s", out)
+	}
 }

@@ -176,6 +176,14 @@ func nodeRows() []row {
 			"DNS SRV records that list addresses for cluster.join, such as srv:_barnabas._tcp.example.com.",
 		},
 		{
+			"node.health.enable", Boolean, "true", nil, ours, works,
+			"Lets the controller demote a broker that is much slower than the others or partly unreachable, and fence a silent one before its session expires.",
+		},
+		{
+			"cluster.demoted", List, "", nodes, ours, works,
+			"Ids of nodes that give up their leaderships and leave the ISRs, but keep their replicas; barnabas cluster demote adds them.",
+		},
+		{
 			"cluster.drained", List, "", nodes, ours, works,
 			"Ids of nodes that get no replicas; barnabas cluster drain adds them.",
 		},

@@ -58,6 +58,10 @@ type Cluster struct {
 
 	// Drained lists the nodes that get no new replicas (cluster.drained).
 	Drained []int32
+	// Demoted lists the nodes that an operator has demoted (cluster.demoted).
+	Demoted []int32
+	// NodeHealth says that nodes ping each other, and that the controller acts on the results (node.health.enable).
+	NodeHealth bool
 	// Chains assigns ranges of topic names to chains (cluster.chains).
 	Chains []Chain
 	// Maintenance maps nodes to the time until which their replicas are not rebuilt (cluster.maintenance).
@@ -137,11 +141,7 @@ func (b *Broker) fillCluster() {
 		Mode: mode.text, Paused: b.bool("cluster.balancer.paused"), Delay: b.millis("cluster.balancer.delay.ms"),
 		RackDelay: b.millis("replica.replacement.rack.delay.ms"), LeaderRacks: racks.list,
 	}
-	drained, _ := b.value("cluster.drained")
-	for _, n := range drained.list {
-		id, _ := strconv.ParseInt(n, 10, 32) // The value has been validated.
-		b.Cluster.Drained = append(b.Cluster.Drained, int32(id))
-	}
+	b.Cluster.Drained, b.Cluster.Demoted, b.Cluster.NodeHealth = b.nodeIDs("cluster.drained"), b.nodeIDs("cluster.demoted"), b.bool("node.health.enable")
 	chains, _ := b.value(ChainsKey)
 	b.Cluster.Chains, _ = ParseChains(chains.list) // The value has been validated.
 	maintenance, _ := b.value("cluster.maintenance")
@@ -193,4 +193,13 @@ func (b *Broker) fillNodeListener() error {
 		}
 	}
 	return nil
+}
+
+func (b *Broker) nodeIDs(key string) (ids []int32) {
+	nodes, _ := b.value(key)
+	for _, n := range nodes.list {
+		id, _ := strconv.ParseInt(n, 10, 32) // The value has been validated.
+		ids = append(ids, int32(id))
+	}
+	return ids
 }

@@ -34,6 +34,21 @@ type OIDC struct {
 // GroupUser is the user as whom the members of one of the issuer's groups act.
 type GroupUser struct{ Group, User string }
 
+// parseGroupUsers parses pairs GROUP=USER. Unless its commas are escaped, an LDAP name looks like several pairs.
+func parseGroupUsers(key, text string) (all []GroupUser, _ error) {
+	unescape := strings.NewReplacer("%2C", ",", "%2c", ",")
+	for _, pair := range splitList(text) {
+		i := strings.LastIndex(pair, "=")
+		attribute, _, _ := strings.Cut(strings.ToUpper(pair), "=")
+		continuesName := len(all) > 0 && strings.EqualFold(all[len(all)-1].Group, "CN") && slices.Contains([]string{"CN", "OU", "O", "DC"}, attribute)
+		if i <= 0 || i == len(pair)-1 || continuesName {
+			return nil, invalid(key, pair, "want GROUP=USER, with %2C for a comma in the group")
+		}
+		all = append(all, GroupUser{unescape.Replace(strings.TrimSpace(pair[:i])), strings.TrimSpace(pair[i+1:])})
+	}
+	return all, nil
+}
+
 // fillOIDC must run after the listeners are set.
 func (b *Broker) fillOIDC() error {
 	const prefix = "http.console.oidc."
@@ -42,12 +57,9 @@ func (b *Broker) fillOIDC() error {
 		return v.text
 	}
 	o := OIDC{text("issuer.url"), text("client.id"), text("client.secret"), text("user.claim"), text("groups.claim"), splitList(text("scopes")), nil}
-	for _, pair := range splitList(text("group.users")) {
-		i := strings.LastIndex(pair, "=")
-		if i <= 0 || i == len(pair)-1 {
-			return invalid(prefix+"group.users", pair, "want GROUP=USER")
-		}
-		o.GroupUsers = append(o.GroupUsers, GroupUser{strings.TrimSpace(pair[:i]), strings.TrimSpace(pair[i+1:])})
+	var err error
+	if o.GroupUsers, err = parseGroupUsers(prefix+"group.users", text("group.users")); err != nil {
+		return err
 	}
 	authenticates := func(l Listener) bool {
 		return !slices.Contains(b.Cluster.Controllers, l.Name) && b.AuthenticatesClients(l)

@@ -85,3 +85,16 @@ func keepingMore(a, b value) string {
 	}
 	return a.String()
 }
+
+// DescribesRecords reports whether a topic setting belongs with the records when they move to another cluster. The others
+// concern the cluster's replication, disks or vendor.
+func DescribesRecords(name string) bool {
+	switch name {
+	case "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
+		"min.compaction.lag.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio",
+		"segment.bytes", "segment.ms", "segment.jitter.ms", "segment.index.bytes", "index.interval.bytes",
+		"max.message.bytes", "max.decompressed.message.bytes":
+		return true
+	}
+	return strings.HasPrefix(name, "compression.") || strings.HasPrefix(name, "message.timestamp.")
+}

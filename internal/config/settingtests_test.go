@@ -108,6 +108,7 @@ func proofs() map[string]string {
 		"test/simulation.TestSessionSettings":         "broker.session.timeout.ms broker.heartbeat.interval.ms",
 		"test/simulation.TestUncleanElectionSettings": "unclean.leader.election.interval.ms",
 		"test/simulation.TestRebalanceSettings":       "auto.leader.rebalance.enable leader.imbalance.check.interval.seconds",
+		"test/simulation.TestNodeHealthSettings":      "node.health.enable cluster.demoted",
 		"test/simulation.TestBalancerSettings":        "cluster.balancer cluster.balancer.paused cluster.balancer.delay.ms",
 		"test/simulation.TestLeaderRackSetting":       "leader.preferred.racks",
 		"test/simulation.TestClusterSurvivesEachRack": "replica.replacement.rack.delay.ms",

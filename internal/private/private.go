@@ -23,6 +23,7 @@ const (
 	ActAs        Message = "\xffbarnabas act as 1\n"
 	HTTP         Message = "\xffbarnabas http 1\n"
 	Mirror       Message = "\xffbarnabas mirror 1\n"
+	Image        Message = "\xffbarnabas image 1\n"
 )
 
 // Envelope returns the request that carries the message with the given body.

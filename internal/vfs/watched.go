@@ -11,7 +11,24 @@ type Watched struct {
 	calls calls
 }
 
-type calls struct{ begun, ended atomic.Uint64 }
+type calls struct {
+	begun, ended          atomic.Uint64
+	bytes, entries, syncs atomic.Int64
+	fileSystemSyncs       atomic.Int32
+}
+
+// Work is what a file system has been asked to do so far.
+type Work struct {
+	// Bytes have been written, or loaded into the page cache. Entries are the files and directories created or removed.
+	Bytes, Entries, Syncs int64
+	// SyncsFileSystem says that a whole file system is being synced now.
+	SyncsFileSystem bool
+}
+
+// Work returns the totals of all calls that have begun.
+func (w *Watched) Work() Work {
+	return Work{w.calls.bytes.Load(), w.calls.entries.Load(), w.calls.syncs.Load(), w.calls.fileSystemSyncs.Load() > 0}
+}
 
 func (c *calls) begin() { c.begun.Add(1) }
 func (c *calls) end()   { c.ended.Add(1) }
@@ -53,6 +70,7 @@ func (w *Watched) OpenWrite(name string) (File, error) {
 func (w *Watched) Create(name string) (File, error) {
 	w.calls.begin()
 	defer w.calls.end()
+	w.calls.entries.Add(1)
 	return w.file(w.fs.Create(name))
 }
 
@@ -67,6 +85,7 @@ func (w *Watched) Rename(from, to string) error {
 func (w *Watched) Remove(name string) error {
 	w.calls.begin()
 	defer w.calls.end()
+	w.calls.entries.Add(1)
 	return w.fs.Remove(name)
 }
 
@@ -74,6 +93,7 @@ func (w *Watched) Remove(name string) error {
 func (w *Watched) RemoveAll(name string) error {
 	w.calls.begin()
 	defer w.calls.end()
+	w.calls.entries.Add(1)
 	return w.fs.RemoveAll(name)
 }
 
@@ -81,6 +101,7 @@ func (w *Watched) RemoveAll(name string) error {
 func (w *Watched) MkdirAll(name string) error {
 	w.calls.begin()
 	defer w.calls.end()
+	w.calls.entries.Add(1)
 	return w.fs.MkdirAll(name)
 }
 
@@ -109,6 +130,7 @@ func (w *Watched) SetModTime(name string, millis int64) error {
 func (w *Watched) SyncDir(name string) error {
 	w.calls.begin()
 	defer w.calls.end()
+	w.calls.syncs.Add(1)
 	return w.fs.SyncDir(name)
 }
 
@@ -116,6 +138,8 @@ func (w *Watched) SyncDir(name string) error {
 func (w *Watched) SyncFS(name string) error {
 	w.calls.begin()
 	defer w.calls.end()
+	w.calls.fileSystemSyncs.Add(1)
+	defer w.calls.fileSystemSyncs.Add(-1)
 	return w.fs.SyncFS(name)
 }
 
@@ -170,6 +194,8 @@ type watchedLock struct {
 func (l watchedLock) SyncFS() error {
 	l.calls.begin()
 	defer l.calls.end()
+	l.calls.fileSystemSyncs.Add(1)
+	defer l.calls.fileSystemSyncs.Add(-1)
 	return l.syncer.SyncFS()
 }
 
@@ -188,12 +214,14 @@ func (f watchedFile) ReadAt(b []byte, off int64) (int, error) {
 func (f watchedFile) Load(off, n int64) error {
 	f.calls.begin()
 	defer f.calls.end()
+	f.calls.bytes.Add(n)
 	return f.File.Load(off, n)
 }
 
 func (f watchedFile) WriteAt(b []byte, off int64) (int, error) {
 	f.calls.begin()
 	defer f.calls.end()
+	f.calls.bytes.Add(int64(len(b)))
 	return f.File.WriteAt(b, off)
 }
 
@@ -212,6 +240,7 @@ func (f watchedFile) Truncate(size int64) error {
 func (f watchedFile) Sync() error {
 	f.calls.begin()
 	defer f.calls.end()
+	f.calls.syncs.Add(1)
 	return f.File.Sync()
 }
 

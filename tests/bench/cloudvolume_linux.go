@@ -30,6 +30,9 @@ const (
 	volumeBurst          = 10 * time.Millisecond // How much of the limits an idle volume saves up.
 )
 
+// slowVolumeLatency is that of a degraded volume. It is not stretched.
+const slowVolumeLatency = 200 * time.Millisecond
+
 // volume is a real file system on an emulated block device: a loop device whose file this process serves with FUSE. Only
 // other processes may use it, because the kernel would wait forever if this one were killed while waiting for itself.
 type volume struct {
@@ -40,6 +43,8 @@ type volume struct {
 	iops, bandwidth rateLimit
 	throttled       atomic.Bool
 	poweredOff      atomic.Bool // Writes are lost.
+	slow            atomic.Bool // Each operation takes slowVolumeLatency.
+	hung            atomic.Bool // No operation ends.
 }
 
 // rateLimit is a token bucket whose tokens are time.
@@ -59,6 +64,12 @@ func (r *rateLimit) reserve(cost time.Duration) time.Duration {
 }
 
 func (v *volume) serve(bytes int) {
+	for v.hung.Load() {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if v.slow.Load() {
+		time.Sleep(slowVolumeLatency - stretched(volumeLatency))
+	}
 	if v.throttled.Load() {
 		transfer := time.Duration(bytes) * time.Second / volumeBytesPerSecond
 		time.Sleep(max(v.iops.reserve(time.Second/volumeIOPS), v.bandwidth.reserve(transfer)) + stretched(volumeLatency))

@@ -20,13 +20,15 @@ var (
 	program        = flag.String("barnabas", "../barnabas", "the binary to measure")
 	dir            = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
 	withKafka      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only           = flag.String("only", "", "run the loads whose name contains this; with -production or -end-to-end, the systems; with -cloud, a pattern")
+	only           = flag.String("only", "", "run the loads whose name contains this; with -production or -end-to-end, the systems; with -cloud or -degraded, a pattern")
 	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
 	endToEnd       = flag.Int("end-to-end", 0, "measure the latency of three replicas of this many partitions with franz-go instead")
-	against        = flag.String("against", "", "another Barnabas binary to measure in turn, with the loads of one node, -production, -end-to-end or -cloud")
+	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -production, -end-to-end, -cloud or -degraded")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
+	degraded       = flag.Int("degraded", 0, "measure slow and half-reachable nodes with this many partitions instead; needs root")
+	steadyRate     = flag.Int("rate", 100, "with -degraded: records per second")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
 	seconds        = flag.Float64("seconds", 4, "with -production or -end-to-end: how long to measure each of the three runs at a rate")
 	warmUpRounds   = flag.Int("warm-up", 200, "with -production: the most rounds for which to warm up")
@@ -175,6 +177,9 @@ func run() error {
 	}
 	if *cloud != "" {
 		return compareCloud()
+	}
+	if *degraded > 0 {
+		return compareDegraded(*degraded)
 	}
 	if *chainMode {
 		return compareChains()

@@ -31,6 +31,55 @@ const ours = `{
 			{"name": "Doubt", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 0},
 			{"name": "Repairing", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 1},
 			{"name": "DirectoryGone", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 2}
+		]},
+		{"name": "Ping", "type": "Ping", "versions": "0+", "taggedVersions": "0+", "tag": 10005, "fields": [
+			{"name": "LeaseMs", "type": "int32", "versions": "0+"},
+			{"name": "HoldsLease", "type": "bool", "versions": "0+"},
+			{"name": "ConnectedMs", "type": "int32", "versions": "0+"},
+			{"name": "CpuDelayMs", "type": "int32", "versions": "0+"},
+			{"name": "DiskLoad", "type": "int64", "versions": "0+"}
+		]},
+		{"name": "Disks", "type": "[]DiskObservation", "versions": "0+", "taggedVersions": "0+", "tag": 10006, "fields": [
+			{"name": "Path", "type": "string", "versions": "0+"},
+			{"name": "LatencyMicros", "type": "int64", "versions": "0+"},
+			{"name": "SlowForMs", "type": "int32", "versions": "0+"},
+			{"name": "BlockedMs", "type": "int32", "versions": "0+"},
+			{"name": "Hung", "type": "bool", "versions": "0+"},
+			{"name": "Stalls", "type": "int16", "versions": "0+"}
+		]},
+		{"name": "Links", "type": "[]LinkObservation", "versions": "0+", "taggedVersions": "0+", "tag": 10007, "fields": [
+			{"name": "NodeId", "type": "int32", "versions": "0+"},
+			{"name": "BrokerEpoch", "type": "int64", "versions": "0+"},
+			{"name": "LeaseMs", "type": "int32", "versions": "0+"},
+			{"name": "LatencyMicros", "type": "int64", "versions": "0+"},
+			{"name": "SlowForMs", "type": "int32", "versions": "0+"},
+			{"name": "UnansweredMs", "type": "int32", "versions": "0+"}
+		]}
+	],
+	"BrokerHeartbeatResponse": [
+		{"name": "Ping", "type": "PingResult", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
+			{"name": "LeaseMs", "type": "int32", "versions": "0+"},
+			{"name": "ControllerId", "type": "int32", "versions": "0+"},
+			{"name": "ControllerEpoch", "type": "int32", "versions": "0+"},
+			{"name": "GrantsLease", "type": "bool", "versions": "0+"},
+			{"name": "Demoted", "type": "bool", "versions": "0+"},
+			{"name": "MetadataEndOffset", "type": "int64", "versions": "0+"}
+		]}
+	],
+	"RegisterBrokerRecord": [
+		{"name": "Demotion", "type": "Demotion", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
+			{"name": "Cause", "type": "int8", "versions": "0+"},
+			{"name": "Evidence", "type": "string", "versions": "0+"},
+			{"name": "Count", "type": "int16", "versions": "0+"},
+			{"name": "SinceMs", "type": "int64", "versions": "0+"}
+		]}
+	],
+	"BrokerRegistrationChangeRecord": [
+		{"name": "Demotion", "type": "Demotion", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
+			{"name": "Cause", "type": "int8", "versions": "0+"},
+			{"name": "Evidence", "type": "string", "versions": "0+"},
+			{"name": "Count", "type": "int16", "versions": "0+"},
+			{"name": "SinceMs", "type": "int64", "versions": "0+"}
 		]}
 	],
 	"BrokerRegistrationRequest": [
@@ -46,11 +95,15 @@ const ours = `{
 		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
 		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
 		{"name": "SteppingDown", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002},
+		{"name": "Demoted", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10003},
+		{"name": "KeepsDemotedOut", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10004},
 		{"name": "RestartEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10010, "default": "-1"}
 	],
 	"PartitionChangeRecord": [
 		{"name": "Unverified", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
-		{"name": "SteppingDown", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002}
+		{"name": "SteppingDown", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002},
+		{"name": "Demoted", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10003},
+		{"name": "KeepsDemotedOut", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10004}
 	],
 	"UnregisterBrokerRequest": [
 		{"name": "IfReplicasBelow", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020}
@@ -65,6 +118,13 @@ const ours = `{
 		{"name": "Origin", "type": "int8", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 	],
 	"DescribeQuorumResponse": [
+		{"name": "Demotions", "type": "[]Demotion", "versions": "0+", "taggedVersions": "0+", "tag": 10040, "fields": [
+			{"name": "NodeId", "type": "int32", "versions": "0+"},
+			{"name": "Cause", "type": "int8", "versions": "0+"},
+			{"name": "Evidence", "type": "string", "versions": "0+"},
+			{"name": "Count", "type": "int16", "versions": "0+"},
+			{"name": "SinceMs", "type": "int64", "versions": "0+"}
+		]},
 		{"name": "Balancer", "type": "bytes", "versions": "0+", "taggedVersions": "0+", "tag": 10030},
 		{"name": "LogDirReports", "type": "[]LogDirReport", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
 			{"name": "NodeId", "type": "int32", "versions": "0+"},

@@ -153,7 +153,7 @@ func (p *Plan) isBrokerSettingKept(m *wire.ConfigRecord) bool {
 		p.warn("left out %s=%s, which names nodes of the old cluster: add nodes, and run 'barnabas chain create' again", m.Name, *m.Value)
 		return false
 	}
-	return m.Name != "cluster.maintenance" && m.Name != "cluster.drained"
+	return m.Name != "cluster.maintenance" && m.Name != "cluster.drained" && m.Name != "cluster.demoted"
 }
 
 // records returns the topic's metadata with every partition on one node.

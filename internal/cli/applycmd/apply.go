@@ -106,6 +106,9 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("%w\nnothing was changed", err)
 	}
+	if f.check && !plan.Differs() {
+		plan.Steps = plan.Steps[:0]
+	}
 	if !f.JSON {
 		printPlan(cmd.OutOrStdout(), plan)
 	}
@@ -131,7 +134,7 @@ func printPlan(out io.Writer, plan *apply.Plan) {
 
 // confirm is stricter than other commands: a script must say --yes, because the harm is hidden in a file.
 func (f *applyFlags) confirm(cmd *cobra.Command, plan *apply.Plan) error {
-	if f.check && len(plan.Steps)+len(plan.Skipped) > 0 {
+	if f.check && plan.Differs() {
 		return errors.New("the cluster differs from the file")
 	}
 	isSettled := f.yes || f.dryRun

@@ -20,8 +20,8 @@ func New() *cobra.Command {
 	}
 	f.Add(cmd)
 	cmdline.AddSection(cmd, "Monitoring", newClusterStatusCmd(f), newClusterHealthCmd(f))
-	cmdline.AddSection(cmd, "Maintenance", newClusterRebalanceCmd(f), newClusterMaintenanceCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f),
-		newClusterVotersCmd(f), newClusterFeaturesCmd(f))
+	cmdline.AddSection(cmd, "Maintenance", newClusterRebalanceCmd(f), newClusterMaintenanceCmd(f), newClusterDemoteCmd(f), newClusterDrainCmd(f),
+		newClusterRemoveCmd(f), newClusterVotersCmd(f), newClusterFeaturesCmd(f))
 	cmdline.AddSection(cmd, "Security", newClusterSecureCmd(f), newClusterKeyCmd(f))
 	cmdline.AddSection(cmd, "Disaster recovery", newClusterRecoverCmd(f), newClusterRestoreCmd(f), newClusterReclaimCmd(f))
 	cmd.AddCommand(newClusterSpreadCmd(f))

@@ -21,11 +21,10 @@ func newClusterSpreadCmd(f *connect.Flags) *cobra.Command {
 		Long: `This command remains for existing scripts. Use "barnabas topic set-replication-factor" instead.
 
 Increase the replication factor of the named topics, or of all non-internal topics, to --copies. Topics created while the cluster
-had one node have one replica. New replicas go to other racks first, then to the least loaded nodes. Leaders do not change.
+had one node have one replica. New replicas go to other racks first, then to the least loaded nodes.
 
 The command waits until the replicas are in sync. It then sets min.insync.replicas=2 on topics that have three or more replicas
-and do not override it, so that one node can fail without data loss or downtime. If the command is interrupted, the reassignments
-continue, but you must run it again to apply that setting.
+and do not override it, so that one node can fail without data loss or downtime. If the command is interrupted, run it again.
 
 A partition without a leader cannot get new replicas. The command names it, and fails if it still has no leader after --timeout.`,
 		Example: "  barnabas cluster spread\n  barnabas cluster spread letters audit --copies 3",
@@ -46,6 +45,9 @@ A partition without a leader cannot get new replicas. The command names it, and 
 
 func spread(cmd *cobra.Command, f *connect.Flags, topics []string, factor int) error {
 	o := reassign.Options{Timeout: f.Timeout, Progress: func(p reassign.Progress) {
+		if p.Total > 0 {
+			cmd.PrintErrf("%d of %s done\n", p.Done, phrase.Count(p.Total, "partition"))
+		}
 		if len(p.Leaderless) > 0 {
 			cmd.PrintErrf("waiting for a leader of %s\n", phrase.List(p.Leaderless))
 		}

@@ -56,8 +56,8 @@ func newClusterHealthCmd(f *connect.Flags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Show the cluster's status, and fail if it has problems",
-		Long: `Print the same report as "cluster status". Exit code 1 if a node is down, a partition is offline or under-replicated, a move is
-stalled, or a disk needs attention. Warnings, such as an uneven load, do not change the exit code.
+		Long: `Print the same report as "cluster status". Exit code 1 if a node is down or demoted, a partition is offline or under-replicated,
+a move is stalled, or a disk needs attention. Warnings, such as an uneven load, do not change the exit code.
 
 With --without, report only whether those nodes and racks can be stopped now. Exit code 1 if that would stop the metadata quorum,
 or writes with acks=all to any partition. If a rack's name is also a node's id, write rack:NAME or node:ID.`,
@@ -190,7 +190,7 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 
 // printGoals prints what the cluster would survive, the goals that are not met, and the moves that pursue them.
 func printGoals(out io.Writer, h *health.Cluster) error {
-	lines := []string{h.DescribeSurvival(), h.MixedVersions()}
+	lines := append(h.DescribeDemotions(time.Now()), h.DescribeSurvival(), h.MixedVersions())
 	for _, w := range h.Warnings {
 		lines = append(lines, "Warning: "+w+".")
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/survival"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
@@ -35,7 +36,7 @@ func judgeWithout(names []string) judge {
 			return verdict{result: check, failure: fmt.Sprintf("cannot tell whether %s can be stopped: %v", what, err), print: func(io.Writer) error { return nil }}, nil
 		}
 		v := verdict{print: func(out io.Writer) error {
-			_, err := fmt.Fprintf(out, "Without %s, %s.\n", describeNodes(check.Loss), check.Loss)
+			_, err := fmt.Fprintf(out, "Without %s, %s.%s\n", describeNodes(check.Loss), check.Loss, phrase.If(check.ReadOnly > 0, h.DemotionCaveat()))
 			return err
 		}}
 		if check.CanStop = check.IsHarmless(); !check.CanStop {

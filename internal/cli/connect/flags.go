@@ -244,9 +244,9 @@ func (f *Flags) WithCluster(ctx context.Context, do func(ctx context.Context, m 
 	return do(ctx, m)
 }
 
-// WithAdmin calls do with an admin client and the request timeout. Failures are reported at once.
+// WithAdmin calls do with an admin client and the request timeout. Failures other than a controller failover are reported at once.
 func (f *Flags) WithAdmin(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
-	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m).Once()) })
+	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m).OnceExceptFailover()) })
 }
 
 // WithRetries is like [Flags.WithAdmin], but the client retries until the request timeout, unless a broker rejects the

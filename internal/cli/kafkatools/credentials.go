@@ -38,10 +38,13 @@ func alterCredentials(ctx context.Context, a *admin.Client, entities []entity, c
 		return err
 	}
 	for _, q := range requests {
-		r, err := cluster.Request[*wire.AlterUserScramCredentialsResponse](ctx, a.Cluster(), q)
-		if err == nil && len(r.Results) > 0 {
-			err = cluster.ResponseError(r.Results[0].ErrorCode, r.Results[0].ErrorMessage)
-		}
+		err := cluster.Retry(ctx, func() error { // The admin client cannot choose the iterations.
+			r, err := cluster.Request[*wire.AlterUserScramCredentialsResponse](ctx, a.Cluster(), q)
+			if err == nil && len(r.Results) > 0 {
+				err = cluster.ResponseError(r.Results[0].ErrorCode, r.Results[0].ErrorMessage)
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}

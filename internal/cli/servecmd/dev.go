@@ -129,6 +129,9 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 		if d.racks != nil {
 			args = append(args, "-o", "broker.rack="+d.racks[i])
 		}
+		for _, topic := range f.definitions.TopicNames() {
+			args = append(args, "--declared-topic="+topic)
+		}
 		for _, o := range f.options {
 			args = append(args, "-o", o)
 		}

@@ -39,7 +39,7 @@ func (f *devFlags) runWithFaults(cmd *cobra.Command) error {
 	defer socket.Close()
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 	settings := append([]string{"listeners=PLAINTEXT://" + f.listen, "http.listen=" + f.firstHTTPAddress()}, f.options...)
-	c, err := faultcluster.Start(ctx, faultcluster.Options{Nodes: f.nodes, Racks: f.racksOfNodes(), Settings: settings, Log: log})
+	c, err := faultcluster.Start(ctx, faultcluster.Options{Nodes: f.nodes, Racks: f.racksOfNodes(), Settings: settings, DeclaredTopics: f.definitions.TopicNames(), Log: log})
 	if err != nil {
 		return err
 	}

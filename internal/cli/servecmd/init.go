@@ -78,7 +78,7 @@ func initialize(ctx context.Context, b *broker.Broker, cfg *config.Broker, file 
 }
 
 func runInit(ctx context.Context, m *cluster.Map, file *apply.File, changed, warn func(string)) error {
-	plan, err := apply.Init(ctx, m, file)
+	plan, err := apply.InitAtStartup(ctx, m, file)
 	if err != nil {
 		return fmt.Errorf("--init: %w", err)
 	}

@@ -34,6 +34,7 @@ import (
 type Flags struct {
 	dataDir, listen, advertise, join, discover, expect, gossip, gossipJoin, file, http, nodeID, logLevel, logFormat string
 	pprof, dev, dafka, renameStrayLogs                                                                              bool
+	declaredTopics                                                                                                  []string
 	initFile                                                                                                        string
 	compatibleImage                                                                                                 bool
 	options                                                                                                         []string
@@ -68,6 +69,8 @@ that order of precedence.`,
 	}
 	f.Add(cmd)
 	cmd.Flags().StringVar(&f.initFile, "init", "", initUsage)
+	cmd.Flags().StringArrayVar(&f.declaredTopics, "declared-topic", nil, "a `topic` that \"dev cluster --init\" creates")
+	cmd.Flags().Lookup("declared-topic").Hidden = true
 	return cmd
 }
 
@@ -217,6 +220,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	})()
 	var initialized atomic.Bool
 	b, err := broker.Start(broker.Options{
+		DeclaredTopics: append(definitions.TopicNames(), f.declaredTopics...),
 		IsInitializing: func() bool { return definitions != nil && !initialized.Load() },
 		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: sdnotify.Watchdog(), Abort: stopping,
 	})

@@ -64,9 +64,9 @@ func newTopicCreateCmd(f *connect.Flags) *cobra.Command {
 func createTopics(cmd *cobra.Command, f *connect.Flags, topics []admin.NewTopic, ifNotExists bool) error {
 	var created []admin.Created
 	var rejected map[string]error
-	var wasRepeated bool
 	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
-		created, rejected, wasRepeated, err = createAcrossFailover(ctx, a.Create, topics)
+		created, err = a.Create(ctx, topics...)
+		rejected, err = adminerr.Split(err)
 		return err
 	})
 	if err != nil {
@@ -83,7 +83,7 @@ func createTopics(cmd *cobra.Command, f *connect.Flags, topics []admin.NewTopic,
 		switch i := slices.IndexFunc(created, func(m admin.Created) bool { return m.Name == t.Name }); {
 		case i >= 0:
 			err = showCreated(cmd.OutOrStdout(), f, created[i])
-		case (ifNotExists || wasRepeated) && errors.Is(err, wire.TopicAlreadyExists):
+		case ifNotExists && errors.Is(err, wire.TopicAlreadyExists), errors.Is(err, admin.ErrRepeated):
 			err = showExists(cmd.OutOrStdout(), f, t.Name)
 		case err != nil:
 			err = fmt.Errorf("create %s: %w", t.Name, err)
@@ -91,21 +91,6 @@ func createTopics(cmd *cobra.Command, f *connect.Flags, topics []admin.NewTopic,
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
-}
-
-// createAcrossFailover repeats the request once if the controller lost its leadership meanwhile. The first request may have
-// created the topics, so it is no error if they exist by then.
-func createAcrossFailover(ctx context.Context, create func(context.Context, ...admin.NewTopic) ([]admin.Created, error), topics []admin.NewTopic) (
-	created []admin.Created, rejected map[string]error, wasRepeated bool, err error,
-) {
-	for ; ; wasRepeated = true {
-		created, err = create(ctx, topics...)
-		isUncertain := errors.Is(err, wire.RequestTimedOut) && ctx.Err() == nil
-		if wasRepeated || !isUncertain {
-			rejected, err = adminerr.Split(err)
-			return created, rejected, wasRepeated, err
-		}
-	}
 }
 
 func showCreated(out io.Writer, f *connect.Flags, t admin.Created) error {

@@ -26,7 +26,9 @@ type Options struct {
 	// Settings are broker settings, key=value. listeners, advertised.listeners and http.listen take one address. Its port is that
 	// of node 1, and the other nodes use the following ones; 0 chooses free ports.
 	Settings []string
-	Log      *slog.Logger
+	// DeclaredTopics are never auto-created.
+	DeclaredTopics []string
+	Log            *slog.Logger
 }
 
 // Cluster is a running cluster, whose nodes have the ids 1 to Options.Nodes. It is safe for concurrent use. Methods return when
@@ -34,6 +36,7 @@ type Options struct {
 type Cluster struct {
 	nodes       []*node
 	racks       []string
+	declared    []string // Options.DeclaredTopics.
 	rules       rules.Set
 	encrypted   bool           // Clients use TLS.
 	credentials sasl.Mechanism // For the admin client; nil in a cluster without security.
@@ -53,7 +56,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if o.Nodes < 1 || o.Nodes > MaxNodes {
 		return nil, fmt.Errorf("%d nodes: want 1 to %d", o.Nodes, MaxNodes)
 	}
-	c := &Cluster{racks: o.Racks}
+	c := &Cluster{racks: o.Racks, declared: o.DeclaredTopics}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.changed.Store(new(make(chan struct{})))
 	defer func() {

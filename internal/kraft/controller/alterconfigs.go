@@ -335,13 +335,23 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			// A value for one broker would stop applying when another node becomes the controller.
 			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
-		case isBalancerSetting(key) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
+		case (isBalancerSetting(key) || key == demotedKey) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			return &config.InvalidError{Message: key + " cannot be set for one broker: set it for the cluster."}
+		case key == demotedKey && addsToList(before[key], value) && !r.knowsDemotions(image):
+			return &config.InvalidError{Message: "No node can be demoted while one runs Kafka or an earlier release."}
 		case set && len(value) > maxValueLength:
 			return &config.InvalidError{Message: "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes."}
 		}
 	}
 	return r.checkResource(image, of, before, after)
+}
+
+const demotedKey = "cluster.demoted"
+
+// addsToList reports whether a list setting gets an entry that it did not have.
+func addsToList(before, after string) bool {
+	had := strings.Split(before, ",")
+	return slices.ContainsFunc(strings.Split(after, ","), func(entry string) bool { return entry != "" && !slices.Contains(had, entry) })
 }
 
 func (r Rules) checkResource(image *metadata.Image, of metadata.Resource, before, after map[string]string) error {

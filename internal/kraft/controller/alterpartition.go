@@ -120,6 +120,9 @@ func (r Rules) validateISRChange(
 			// The replica may have caught up, but its disk is full or stalled, so it cannot append the next record.
 			return wire.IneligibleReplica
 		}
+		if !slices.Contains(p.ISR, b.ID) && p.KeepsDemotedOut && slices.Contains(p.Demoted, b.ID) {
+			return wire.IneligibleReplica
+		}
 	}
 	return wire.None
 }

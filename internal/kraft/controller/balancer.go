@@ -256,7 +256,7 @@ func (b *Balancer) describeNodes(s *Survey, c *planner.Cluster, facts *planner.F
 			f.OfflineFor = s.Now.Sub(h.offlineSince)
 		}
 		if x := s.Image.Broker(id); x != nil {
-			f.Cordoned, f.Unwritable = b.rules.isCordoned(s.Image, x), b.rules.isUnwritable(x)
+			f.Cordoned, f.Unwritable, f.Demoted = b.rules.isCordoned(s.Image, x), b.rules.isUnwritable(x), x.IsDemoted() && !h.state.down
 			f.DiskLimit = cmp.Or(s.DiskLimits[id], b.rules.configuredDiskLimit(s.Image, id))
 		}
 		facts.Nodes = append(facts.Nodes, f)

@@ -129,7 +129,7 @@ func (r Rules) StartMoves(planned, image *metadata.Image, moves []planner.Move) 
 	policy, paused := r.BalancerPolicy(image)
 	policies, open := r.policies(image), map[model.NodeID]bool{}
 	for _, b := range r.unfencedBrokers(image) {
-		open[b.ID] = true
+		open[b.ID] = !b.IsDemoted()
 	}
 	explicit, displaced, own := newMarks(image, explicitReplicasKey), newMarks(image, displacedKey), newMarks(image, ownMovesKey)
 	for _, m := range moves {

@@ -67,13 +67,16 @@ func isOnline(p *metadata.Partition, of model.NodeID, online []model.UUID) bool 
 	return i < 0 || i >= len(p.Directories) || p.Directories[i].IsZero() || slices.Contains(online, p.Directories[i])
 }
 
-// newPartitionChange returns a PartitionChangeRecord that changes nothing yet. It copies the partition's unverified
-// replicas and SteppingDown, because every change record replaces those.
+// newPartitionChange returns a PartitionChangeRecord that changes nothing yet. It copies the fields that every
+// change record replaces.
 func newPartitionChange(t *metadata.Topic, index int32) *wire.PartitionChangeRecord {
 	m := wire.NewPartitionChangeRecord()
 	m.TopicID, m.PartitionID, m.SteppingDown = t.ID, index, t.Partitions[index].SteppingDown
 	if unverified := t.Partitions[index].Unverified; len(unverified) > 0 {
 		m.Unverified = toInt32s(unverified)
+	}
+	if p := t.Partitions[index]; len(p.Demoted) > 0 {
+		m.Demoted, m.KeepsDemotedOut = toInt32s(p.Demoted), p.KeepsDemotedOut
 	}
 	return m
 }

@@ -48,7 +48,7 @@ func (c *testCluster) failDirectory(id model.NodeID, dir model.UUID) []metadata.
 	image, now := c.tracker.Image(), time.Unix(1e9, 0)
 	q := wire.NewBrokerHeartbeatRequest()
 	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset, q.OfflineLogDirs = int32(id), image.Broker(id).Epoch, int64(image.End())-1, []model.UUID{dir}
-	records, _ := NewLiveness(c.rules, image, id, sessionTimeout, now).Heartbeat(image, q, now)
+	records, _ := newTerm(c.rules, image, id, now).Heartbeat(image, q, now)
 	return records
 }
 

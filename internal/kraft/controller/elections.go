@@ -71,7 +71,7 @@ func (r Rules) electLeader(
 	case hasLeader && e == Unclean && !isNewEpoch:
 		// The partition has a leader, and no follower refuses to truncate for it, so an unclean election would change nothing.
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
-	case e == Preferred && v.SteppingDown && slices.Contains(v.ISR, v.Replicas[0]):
+	case e == Preferred && v.SteppingDown && slices.Contains(without(v.ISR, v.Demoted), v.Replicas[0]):
 		// The election has begun, and ends when the preferred replica has caught up.
 	case v.AwaitsElection() || !isNewEpoch:
 		reason := wire.PreferredLeaderNotAvailable

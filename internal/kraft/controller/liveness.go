@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -10,106 +9,64 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Liveness tracks broker sessions for the active controller. It is a state machine that lasts for one controller
-// term:
+// Liveness changes the state of brokers, as their heartbeats and the verdicts of package nodehealth require. It is a
+// state machine that lasts for one controller term:
 //
 //	registered: fenced ──heartbeat that has seen the registration──▶ unfenced
-//	unfenced ──no heartbeat for a session──▶ fenced
+//	unfenced ──found to be down──▶ fenced
 //	unfenced ──wants to stop──▶ stopping ──leads nothing, and all know──▶ fenced, may stop
 //
 // Its methods return records to propose, and responses to send once those are committed. Repeating a call on
 // another image is harmless. The caller must serialize calls.
 type Liveness struct {
-	rules      Rules
-	self       model.NodeID
-	timeout    time.Duration
-	sessions   map[model.NodeID]*session // Only registered brokers have a session.
-	lateness   map[model.NodeID]lateness
-	extensions []Extension
-	// lastCrash is when a broker was last declared dead before its session expired.
-	lastCrash time.Time
+	rules    Rules
+	sessions map[model.NodeID]*session
+	settled  settledHealth
 }
 
-// session is a broker's heartbeat session.
+// session is the progress of a broker's incarnation.
 type session struct {
 	// handoverDeadline is when a stopping broker loses the leaderships that it has not handed over yet.
 	handoverDeadline time.Time
+	// steppingDownSince is since when a demoted broker has had leaderships to hand over.
+	steppingDownSince time.Time
 
-	epoch     int64     // The broker epoch.
-	expiresAt time.Time // When the session ends, unless a heartbeat renews it.
-	// sparedUntil is set if the session has expired but the broker was given more time; see [Liveness.grace]. It is when
-	// the broker is checked again.
-	sparedUntil    time.Time
-	hasCrashed     bool // The session was ended by the evidence of a crash.
+	epoch          int64 // The broker epoch.
 	metadataOffset model.Offset
 	// handoffOffset is the metadata log end offset at the time when a broker in controlled shutdown had handed off its
 	// last leadership, or 0.
 	handoffOffset model.Offset
-	hasHeartbeat  bool // A heartbeat has arrived in this term.
-	direct        bool // The broker is reachable without a proxy; see [DirectVersion].
-	crashEvidence
 }
 
-// renew makes a session last at least until the given time.
-func (s *session) renew(until time.Time) {
-	if s.sparedUntil, s.hasCrashed = (time.Time{}), false; until.After(s.expiresAt) {
-		s.expiresAt = until
-	}
-}
-
-// checkAt returns when the broker may next be fenced.
-func (s *session) checkAt() time.Time {
-	if s.sparedUntil.After(s.expiresAt) {
-		return s.sparedUntil
-	}
-	return s.expiresAt
-}
-
-// NewLiveness starts a controller term. No heartbeat has arrived yet, so every unfenced broker gets a full session.
-func NewLiveness(r Rules, image *metadata.Image, self model.NodeID, timeout time.Duration, now time.Time) *Liveness {
-	l := &Liveness{rules: r, self: self, timeout: timeout, sessions: map[model.NodeID]*session{}, lateness: map[model.NodeID]lateness{}}
-	for _, b := range image.Brokers() {
-		if !b.Fenced {
-			l.sessionOf(b, now)
-		}
-	}
-	return l
+// NewLiveness starts a controller term.
+func NewLiveness(r Rules) *Liveness {
+	return &Liveness{rules: r, sessions: map[model.NodeID]*session{}}
 }
 
 // sessionOf returns a broker's session. It starts a new session for a new incarnation.
-func (l *Liveness) sessionOf(b *metadata.Broker, now time.Time) *session {
+func (l *Liveness) sessionOf(b *metadata.Broker) *session {
 	s := l.sessions[b.ID]
 	if s == nil || s.epoch != b.Epoch {
-		s = &session{epoch: b.Epoch, expiresAt: now.Add(l.timeout), direct: b.Supports(DirectVersion), crashEvidence: crashEvidence{disconnected: true, stopping: b.Stopping}}
+		s = &session{epoch: b.Epoch}
 		l.sessions[b.ID] = s
 	}
 	return s
 }
 
-// HasSession reports whether a broker's session is unexpired.
-func (l *Liveness) HasSession(id model.NodeID, now time.Time) bool {
-	s := l.sessions[id]
-	return s != nil && now.Before(s.expiresAt)
+// BrokersBehind returns the unfenced brokers that have yet to apply the metadata up to an offset.
+func (l *Liveness) BrokersBehind(image *metadata.Image, end model.Offset) []*metadata.Broker {
+	return slices.DeleteFunc(image.Brokers(), func(b *metadata.Broker) bool { return b.Fenced || l.sessionOf(b).metadataOffset >= end })
 }
 
-// AnyBrokerBehind reports whether any live broker has yet to apply the metadata up to an offset.
-func (l *Liveness) AnyBrokerBehind(image *metadata.Image, end model.Offset, now time.Time) bool {
-	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool {
-		return !b.Fenced && l.HasSession(b.ID, now) && l.sessions[b.ID].metadataOffset < end
-	})
-}
-
-// Heartbeat renews a broker's session and handles its fencing and shutdown requests.
+// Heartbeat handles a broker's fencing and shutdown requests.
 func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, now time.Time) ([]metadata.Record, *wire.BrokerHeartbeatResponse) {
 	resp := wire.NewBrokerHeartbeatResponse()
 	if resp.ErrorCode = int16(checkBrokerEpoch(image, q.BrokerID, q.BrokerEpoch)); resp.ErrorCode != 0 {
 		return nil, resp
 	}
 	b := image.Broker(model.NodeID(q.BrokerID))
-	s := l.sessionOf(b, now)
-	s.renew(now.Add(l.timeout))
+	s := l.sessionOf(b)
 	s.metadataOffset = model.Offset(q.CurrentMetadataOffset) + 1
-	s.hasHeartbeat, s.crashEvidence = true, crashEvidence{stopping: q.WantShutDown}
 	l.rules.Logs.update(q, b, now)
 	resp.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
 
@@ -149,7 +106,8 @@ func (l *Liveness) isNeededForMinISR(image *metadata.Image, b *metadata.Broker) 
 				continue
 			}
 			needed = needed || slices.ContainsFunc(without(p.Replicas, slices.Concat(p.ISR, p.Adding)), func(n model.NodeID) bool {
-				return hasOnlineReplica(image.Broker(n), p) && !l.rules.hasHealthierISRMember(image, p, n)
+				other := image.Broker(n)
+				return hasOnlineReplica(other, p) && other.Demotion.Cause < metadata.Unreachable && !l.rules.hasHealthierISRMember(image, p, n)
 			})
 		}
 		return !needed
@@ -169,9 +127,8 @@ func (l *Liveness) mayStop(image *metadata.Image, b *metadata.Broker, s *session
 	if s.handoffOffset == 0 {
 		s.handoffOffset = image.End()
 	}
-	return !slices.ContainsFunc(image.Brokers(), func(other *metadata.Broker) bool {
-		behind := l.sessions[other.ID] == nil || l.sessions[other.ID].metadataOffset < s.handoffOffset
-		return behind && !other.Fenced && other.ID != b.ID && !l.rules.storage(other.ID).Stalled
+	return !slices.ContainsFunc(l.BrokersBehind(image, s.handoffOffset), func(other *metadata.Broker) bool {
+		return other.ID != b.ID && !l.rules.storage(other.ID).Stalled
 	})
 }
 
@@ -182,67 +139,4 @@ func leadsAnyPartition(image *metadata.Image, id model.NodeID) (found bool) {
 		return !found
 	})
 	return found
-}
-
-// Expire fences all brokers with expired sessions in one batch, so that none of them is elected leader. It never
-// fences this node.
-func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Record {
-	for id, s := range l.sessions {
-		if b := image.Broker(id); b == nil || b.Fenced && !now.Before(s.expiresAt) {
-			delete(l.sessions, id)
-		}
-	}
-	maps.DeleteFunc(l.lateness, func(id model.NodeID, _ lateness) bool { return image.Broker(id) == nil })
-	var silent []*metadata.Broker
-	for _, b := range image.Brokers() {
-		if b.Fenced || b.ID == l.self {
-			continue
-		}
-		s := l.sessionOf(b, now)
-		late := now.Sub(s.checkAt())
-		switch {
-		case late < 0:
-		case late > l.timeout/2:
-			// The check is very late, so this node was paused and could not receive heartbeats. Give the broker a new session.
-			s.renew(now.Add(l.timeout))
-		case !s.hasCrashed && now.Before(s.expiresAt.Add(l.grace(b.ID, now))):
-			if s.sparedUntil.IsZero() {
-				l.extensions = append(l.extensions, Extension{b.ID, l.grace(b.ID, now)})
-			}
-			s.sparedUntil = now.Add(l.timeout / 8)
-		default:
-			s.expiresAt = now.Add(l.timeout / 8) // Check again shortly, in case the fencing records are not committed.
-			next := *b
-			next.Fenced = true
-			silent = append(silent, &next)
-		}
-	}
-	rules := l.rules
-	// Count a missing connection only after a heartbeat in this term. Right after a controller failover, healthy brokers
-	// have not connected yet either.
-	rules.Silent = func(id model.NodeID) bool {
-		s := l.sessions[id]
-		return s != nil && (s.hasHeartbeat && s.disconnected || l.isOverdue(s, now))
-	}
-	return rules.changeBrokers(image, silent...)
-}
-
-// Silent reports whether a broker has no connection to this controller or has missed heartbeats.
-func (l *Liveness) Silent(id model.NodeID, now time.Time) bool {
-	s := l.sessions[id]
-	return s != nil && (s.disconnected || l.isOverdue(s, now))
-}
-
-func (l *Liveness) isOverdue(s *session, now time.Time) bool {
-	return s.expiresAt.Sub(now) < l.timeout/2
-}
-
-// Deadline returns when Expire must next be called, or the zero time if never.
-func (l *Liveness) Deadline() (first time.Time) {
-	for id, s := range l.sessions {
-		if id != l.self && (first.IsZero() || s.checkAt().Before(first)) {
-			first = s.checkAt()
-		}
-	}
-	return first
 }

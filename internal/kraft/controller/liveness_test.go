@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -18,14 +19,36 @@ const sessionTimeout = 9 * time.Second
 type sessionCluster struct {
 	*testCluster
 	now time.Time
+	*controllerTerm
+}
+
+// controllerTerm connects the state machines of a controller term, as package active does.
+type controllerTerm struct {
 	*Liveness
+	*nodehealth.Judge
+}
+
+func newTerm(r Rules, image *metadata.Image, self model.NodeID, now time.Time) *controllerTerm {
+	o := nodehealth.Options{Self: self, SessionTimeout: sessionTimeout, HeartbeatInterval: 2 * time.Second}
+	return &controllerTerm{NewLiveness(r), nodehealth.NewJudge(o, image, now)}
+}
+
+func (c *controllerTerm) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, now time.Time) ([]metadata.Record, *wire.BrokerHeartbeatResponse) {
+	c.Judge.Heartbeat(image, q, now)
+	return c.Liveness.Heartbeat(image, q, now)
+}
+
+func (c *controllerTerm) Expire(image *metadata.Image, now time.Time) []metadata.Record {
+	rules := c.rules
+	rules.Silent = func(id model.NodeID) bool { return c.IsFailing(id, now) }
+	return rules.Fence(image, c.Down(image, false, now))
 }
 
 func newSessionCluster(t *testing.T, brokers ...byte) *sessionCluster {
 	t.Helper()
 	l := &sessionCluster{testCluster: newCluster(t), now: time.Unix(1e9, 0)}
 	l.testCluster.rules.Place = func(model.Partition) model.UUID { return model.UUID{1} }
-	l.Liveness = NewLiveness(l.testCluster.rules, l.tracker.Image(), 1, sessionTimeout, l.now)
+	l.controllerTerm = newTerm(l.testCluster.rules, l.tracker.Image(), 1, l.now)
 	for _, id := range brokers {
 		l.register(registrationRequest(id), noSession)
 		l.heartbeat(model.NodeID(id))
@@ -44,6 +67,7 @@ func (l *sessionCluster) heartbeat(id model.NodeID, change ...func(*wire.BrokerH
 	}
 	records, resp := l.Heartbeat(image, q, l.now)
 	l.apply(records)
+	l.Track(l.tracker.Image(), l.now)
 	return resp
 }
 
@@ -101,7 +125,7 @@ func TestHeartbeatControlsBrokerFencing(t *testing.T) {
 func TestSessionExpiryFencesBroker(t *testing.T) {
 	l := newSessionCluster(t, 1, 2, 3)
 	l.create(topicOn(2, 3, 1))
-	if got := l.Deadline(); !got.Equal(l.now.Add(sessionTimeout)) {
+	if got := l.Deadline(l.now); !got.Equal(l.now.Add(sessionTimeout)) {
 		t.Errorf("deadline %v", got.Sub(l.now))
 	}
 	l.advance(sessionTimeout / 2)
@@ -128,10 +152,10 @@ func TestFencingIsRetried(t *testing.T) {
 	l := newSessionCluster(t, 1, 2)
 	l.now = l.now.Add(sessionTimeout)
 	for range 2 {
-		if len(l.Expire(l.tracker.Image(), l.now)) != 1 || !l.Deadline().After(l.now) {
-			t.Fatalf("deadline %v", l.Deadline().Sub(l.now))
+		if len(l.Expire(l.tracker.Image(), l.now)) != 1 || !l.Deadline(l.now).After(l.now) {
+			t.Fatalf("deadline %v", l.Deadline(l.now).Sub(l.now))
 		}
-		l.now = l.Deadline()
+		l.now = l.Deadline(l.now)
 	}
 }
 
@@ -140,7 +164,7 @@ func TestFencingIsRetried(t *testing.T) {
 func TestNewControllerWaitsFullSession(t *testing.T) {
 	l := newSessionCluster(t, 1, 2)
 	l.now = l.now.Add(time.Hour)
-	l.Liveness = NewLiveness(l.testCluster.rules, l.tracker.Image(), 1, sessionTimeout, l.now)
+	l.controllerTerm = newTerm(l.testCluster.rules, l.tracker.Image(), 1, l.now)
 	f := func(what string, after time.Duration, live ...model.NodeID) {
 		t.Helper()
 		if l.advance(after); !cmp.Equal(l.liveBrokers(), live) {
@@ -207,7 +231,7 @@ func (l *sessionCluster) restartDirect(id model.NodeID) {
 	l.t.Helper()
 	q := registrationRequest(byte(id))
 	q.IncarnationID[1]++
-	q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: DirectVersion, MaxSupportedVersion: 1})
+	q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: nodehealth.DirectVersion, MaxSupportedVersion: 1})
 	l.register(q, noSession)
 	l.heartbeat(id)
 }
@@ -228,8 +252,8 @@ func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 		for _, e := range events {
 			e(l)
 		}
-		if dead != l.Deadline().Equal(l.now) {
-			t.Errorf("%s: deadline in %v", what, l.Deadline().Sub(l.now))
+		if dead != l.Deadline(l.now).Equal(l.now) {
+			t.Errorf("%s: deadline in %v", what, l.Deadline(l.now).Sub(l.now))
 		}
 		l.advance(0)
 		if got := l.tracker.Image().Broker(2).Fenced; got != dead {
@@ -275,7 +299,7 @@ func TestLateHeartbeatsExtendSessions(t *testing.T) {
 		for elapsed := time.Duration(0); elapsed < 2*time.Minute; elapsed += time.Second {
 			for id, gap := range every {
 				if elapsed%gap == 0 { // The heartbeat arrives, but a busy controller never processes it.
-					l.Arrived(Arrival{id, l.tracker.Image().Broker(id).Epoch, l.now}, interval)
+					l.Arrived(id, l.tracker.Image().Broker(id).Epoch, l.now)
 				}
 			}
 			if l.advance(time.Second); l.tracker.Image().Broker(5).Fenced {
@@ -298,7 +322,7 @@ func TestCrashIsDetectedWhileHeartbeatsAreLate(t *testing.T) {
 	l.restartDirect(2)
 	for range 3 {
 		for _, id := range ids(1, 3, 4) {
-			l.Arrived(Arrival{id, l.tracker.Image().Broker(id).Epoch, l.now}, time.Second)
+			l.Arrived(id, l.tracker.Image().Broker(id).Epoch, l.now)
 		}
 		l.advance(sessionTimeout / 2)
 	}

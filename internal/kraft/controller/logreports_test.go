@@ -28,7 +28,7 @@ func newReportingCluster(t *testing.T, syncsByDefault bool, configs ...string) *
 	}
 	rules := &l.testCluster.rules
 	rules.Logs, rules.OnLeaderDecision = NewLogReports(sessionTimeout), func(d LeaderDecision) { l.last = d }
-	l.Liveness = NewLiveness(*rules, l.tracker.Image(), 1, sessionTimeout, l.now)
+	l.controllerTerm = newTerm(*rules, l.tracker.Image(), 1, l.now)
 	for id := byte(1); id <= 3; id++ {
 		l.start(id, true)
 		l.heartbeat(model.NodeID(id))

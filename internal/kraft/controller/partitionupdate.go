@@ -45,7 +45,7 @@ type electionPolicy struct {
 	readOnlyLeaders  bool // Every node supports read-only leaders. All must, because any of them may become the controller.
 	handsOver        bool // Every node supports leaders that are stepping down.
 	reports          *LogReports
-	silent           func(model.NodeID) bool
+	silent, leaving  func(model.NodeID) bool
 	onDecision       func(LeaderDecision)
 }
 
@@ -61,7 +61,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
-		of.readOnlyLeaders, of.handsOver = readOnlyLeaders, handsOver
+		of.readOnlyLeaders, of.handsOver, of.leaving = readOnlyLeaders, handsOver, r.Leaving
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -121,6 +121,7 @@ func (v *partitionUpdate) electionView() election.Partition {
 	return election.Partition{
 		Leader: was.Leader, Epoch: was.LeaderEpoch, PartitionEpoch: was.PartitionEpoch, Replicas: v.Replicas, Adding: v.Adding, Removing: v.Removing,
 		ISR: was.ISR, ELR: was.ELR, LastKnownELR: v.LastKnownELR, Unverified: was.Unverified, SteppingDown: was.SteppingDown,
+		Demoted: v.Demoted,
 	}
 }
 
@@ -135,6 +136,7 @@ func (v *partitionUpdate) elect() {
 		ReadOnlyLeaders: v.readOnlyLeaders, HandsOver: v.handsOver,
 	})
 	v.Leader, v.LeaderEpoch, v.SteppingDown = after.Leader, after.Epoch, after.SteppingDown
+	v.KeepsDemotedOut = after.KeepsDemotedOut
 	v.Replicas, v.Adding, v.Removing = after.Replicas, after.Adding, after.Removing
 	v.realignDirectories(before.Replicas)
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
@@ -169,7 +171,7 @@ func (v *partitionUpdate) node(n model.NodeID) election.Node {
 	// A broker that has returned without the replica's directory has no log to wait for.
 	isStarting := v.reports.isStarting(n) && b != nil && isOnline(&v.Partition, n, b.Directories)
 	return election.Node{
-		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live,
+		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live, Leaving: len(v.Demoted) > 0 && v.leaving != nil && v.leaving(n),
 		Silent: v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.leader, v.original),
 	}
 }
@@ -205,6 +207,10 @@ func (v *partitionUpdate) record() (m *wire.PartitionChangeRecord, changed bool)
 	differ(&m.EligibleLeaderReplicas, v.ELR, v.original.ELR)
 	differ(&m.LastKnownElr, v.LastKnownELR, v.original.LastKnownELR)
 	differ(&m.Unverified, v.Unverified, v.original.Unverified)
+	differ(&m.Demoted, v.Demoted, v.original.Demoted)
+	if v.KeepsDemotedOut != v.original.KeepsDemotedOut {
+		m.KeepsDemotedOut, changed = v.KeepsDemotedOut, true
+	}
 	if v.LeaderEpoch != v.original.LeaderEpoch {
 		m.Leader, changed = int32(v.Leader), true
 	}

@@ -48,7 +48,7 @@ func (p *placement) place(t planner.NewPartitions, configs map[string]string) ([
 func (r Rules) newPlacer(image *metadata.Image, brokers []*metadata.Broker) *planner.Placer {
 	nodes := make([]planner.Node, len(brokers))
 	for i, b := range brokers {
-		nodes[i] = planner.Node{ID: b.ID, Rack: rackOf(b), Down: !isLive(image, b.ID), Unwritable: r.isUnwritable(b)}
+		nodes[i] = planner.Node{ID: b.ID, Rack: rackOf(b), Down: !isLive(image, b.ID), Unwritable: r.isUnwritable(b), Demoted: b.IsDemoted()}
 	}
 	var rooms map[model.NodeID]planner.Room
 	if r.Rooms != nil {

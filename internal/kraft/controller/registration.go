@@ -16,16 +16,12 @@ import (
 // acks=all. A crash then loses no committed record.
 const SyncedVersion = "barnabas.synced.version"
 
-// DirectVersion is a Barnabas feature that a broker registers if other nodes reach it without a proxy. A refused
-// connection then means that the broker is not listening. See [Liveness.ProbeRefused].
-const DirectVersion = "barnabas.direct.version"
-
 // SupportedFeatures are the features that a broker registers with.
 func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	out := append(featuresOf(append(Features(), KRaft())), metadata.Feature{Name: metadata.ControllerVersion, Max: 1},
 		metadata.Feature{Name: LogReportsVersion, Max: 1}, metadata.Feature{Name: metadata.GroupTypesVersion, Max: 1},
 		metadata.Feature{Name: metadata.MirrorVersion, Max: metadata.LatestMirrorVersion}, metadata.Feature{Name: ElectionsVersion, Max: 1},
-		metadata.Feature{Name: HandoverVersion, Max: 1})
+		metadata.Feature{Name: HandoverVersion, Max: 1}, metadata.Feature{Name: metadata.NodeHealthVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}
@@ -50,7 +46,7 @@ func featuresOf(list []Feature) []metadata.Feature {
 }
 
 // BrokerRegistration registers a new or returning broker. hasSession reports whether the registered incarnation's
-// session is unexpired ([Liveness.HasSession]). The broker stays fenced until its heartbeats show that it has
+// session is unexpired. The broker stays fenced until its heartbeats show that it has
 // applied its registration.
 //
 // An incarnation with the same directories replaces the old one immediately, because two processes cannot lock one

@@ -140,7 +140,7 @@ type simulation struct {
 	now           time.Time
 	rules         Rules
 	tracker       *metadata.Tracker
-	liveness      *Liveness
+	liveness      *controllerTerm
 	images        []*metadata.Image // Every image so far, because brokers see them late.
 	nodes         []*simBroker
 	inFlight      []func() // Requests in flight.
@@ -207,7 +207,7 @@ func newSimulation(b *config.Broker, seed uint64, disabledRule safetyRule) *simu
 	}
 	w.tracker = metadata.NewTracker(metadata.Empty())
 	w.apply(Format())
-	w.liveness = NewLiveness(w.rules, w.image(), 0, sessionTimeout, w.now)
+	w.liveness = newTerm(w.rules, w.image(), 0, w.now)
 	for _, n := range w.nodes {
 		w.start(n)
 		w.showMetadata(n, len(w.images))
@@ -378,7 +378,7 @@ func (w *simulation) injectFault(n *simBroker) {
 		b.Fenced = true
 		w.apply(w.rules.changeBrokers(w.image(), &b))
 	case p < 13:
-		w.liveness = NewLiveness(w.rules, w.image(), 0, sessionTimeout, w.now)
+		w.liveness = newTerm(w.rules, w.image(), 0, w.now)
 	case p < 15:
 		w.apply(w.rules.PreferLeaders(w.image()))
 	case p < 17:

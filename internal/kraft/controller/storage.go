@@ -4,23 +4,9 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 )
-
-// Storage is the disk state that a broker reported in its last heartbeat. The zero value is healthy.
-//
-// Kafka's metadata records cannot express a directory that recovers, so this state lives only in the active
-// controller's memory. Its effects are ordinary partition changes.
-type Storage struct {
-	// Full are the log directories that have no space for records.
-	Full []model.UUID
-	// Stalled is set if a disk hangs. This impairs the replicas on all of the broker's disks, because they share the
-	// broker's replica fetchers and the goroutine that applies metadata.
-	Stalled bool
-}
-
-// Impaired reports whether any replica of the broker may be unable to append.
-func (s Storage) Impaired() bool { return s.Stalled || len(s.Full) > 0 }
 
 // impairment ranks how badly a replica's disk is impaired; lower is healthier.
 type impairment int
@@ -31,9 +17,9 @@ const (
 	stalled
 )
 
-func (r Rules) storage(id model.NodeID) Storage {
+func (r Rules) storage(id model.NodeID) nodehealth.Storage {
 	if r.Storage == nil {
-		return Storage{}
+		return nodehealth.Storage{}
 	}
 	return r.Storage(id)
 }
@@ -79,27 +65,6 @@ func (r Rules) hasHealthierISRMember(image *metadata.Image, p *metadata.Partitio
 	return own != writable && slices.ContainsFunc(p.ISR, func(other model.NodeID) bool {
 		return hasOnlineReplica(image.Broker(other), p) && r.impairmentOf(image, p, other) < own
 	})
-}
-
-// RemoveImpaired removes a broker's replica from each ISR that has a member with a healthier disk, which also moves
-// the leadership. The replicas rejoin through AlterPartition once the broker reports a healthy disk.
-func (r Rules) RemoveImpaired(image *metadata.Image, id model.NodeID) []metadata.Record {
-	if !r.storage(id).Impaired() {
-		return nil
-	}
-	var records []metadata.Record
-	policies := r.policies(image)
-	image.Topics("", func(t *metadata.Topic) bool {
-		for i, p := range t.Partitions {
-			if len(records) < maxAlteredPartitions && slices.Contains(p.ISR, id) && r.hasHealthierISRMember(image, p, id) {
-				v := newPartitionUpdate(image, policies(t), t, int32(i))
-				v.ISR = without(v.ISR, []model.NodeID{id})
-				records = append(records, v.build()...)
-			}
-		}
-		return len(records) < maxAlteredPartitions
-	})
-	return records
 }
 
 // initialISR is the ISR of a new partition: the live replicas with the healthiest disks.

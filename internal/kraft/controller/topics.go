@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -30,7 +31,9 @@ type Rules struct {
 	// IsBalancerMove, if not nil, reports whether the balancer has asked a broker to move a replica between its directories.
 	IsBalancerMove func(model.NodeID, model.Partition) bool
 	// Storage returns the state of a broker's disks; nil means that all are healthy.
-	Storage func(model.NodeID) Storage
+	Storage func(model.NodeID) nodehealth.Storage
+	// Leaving, if not nil, reports whether a broker has asked to shut down.
+	Leaving func(model.NodeID) bool
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
 	// OnLeaderDecision, if not nil, is called for each decision about a leader. The decision's records are not committed

@@ -14,7 +14,7 @@ func (u *update) electByISR() Decision {
 	if len(complete) == 0 {
 		complete = u.ELR
 	}
-	electable := func(n model.NodeID) bool { return slices.Contains(complete, n) && u.isLive(n) && !u.refusesToLead(n) }
+	electable := u.avoidingDemoted(func(n model.NodeID) bool { return slices.Contains(complete, n) && u.isLive(n) && !u.refusesToLead(n) })
 	prefersFirst := u.event.Preferred && electable(u.Replicas[0])
 	if !prefersFirst && electable(u.before.Leader) {
 		return u.keepLeader()

@@ -39,6 +39,8 @@ const (
 	compact
 	deleteRecords
 	rollBack
+	demote
+	replaceDemoted
 
 	loseTail
 	loseTailDetected
@@ -72,6 +74,7 @@ func (e event) String() string {
 		handOver: "the leader hands over to node %d", beginShutdown: "node %d begins a controlled shutdown", endShutdown: "node %d ends its shutdown",
 		move: "a move excludes node %d", prefer: "node %d is preferred", deleteStray: "node %d deletes its stray log",
 		compact: "node %d compacts", deleteRecords: "leader %d deletes records", rollBack: "node %d is rolled back to a snapshot",
+		demote: "node %d is demoted or promoted", replaceDemoted: "demoted leader %d is replaced without a handover",
 	}[e.kind]
 	if e.kind == tick || e.kind == timeout || e.kind == forceElection {
 		return fmt.Sprintf(text, "")
@@ -111,7 +114,7 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 	case repair:
 		possible = isOpen && n.repairing
 	case tick, timeout:
-		possible = i == 0 && s.count(func(n *node) bool { return n.report.valid || n.roles&isRemoving != 0 }) > 0
+		possible = i == 0 && s.count(func(n *node) bool { return n.report.valid || n.roles&isRemoving != 0 || n.demoted }) > 0
 	case produce:
 		possible = isOpen && n.leads && s.used.records < c.records
 	case start:
@@ -148,6 +151,10 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 		possible = s.used.stepDowns < c.stepDowns && n.roles&(inISR|isLeader|isRemoving) == inISR
 	case beginShutdown:
 		possible = s.used.stepDowns < c.stepDowns && isOpen && !n.isolated && !n.fenced && !n.stopping
+	case demote:
+		possible = s.used.demotions < c.demotions && n.roles&isSpare == 0
+	case replaceDemoted:
+		possible = n.demoted && n.roles&isLeader != 0 && s.steppingDown
 	case endShutdown:
 		possible = n.stopping && n.down == up && !n.isolated && n.roles&isLeader == 0
 	case handOver:
@@ -209,6 +216,12 @@ func (t *step) run() {
 		t.update(Event{Preferred: true})
 	case beginShutdown:
 		t.beginShutdown(i)
+	case demote:
+		t.used.demotions++
+		n.demoted = !n.demoted
+		t.updateForDemotion(Event{})
+	case replaceDemoted:
+		t.updateForDemotion(Event{HandedOver: true})
 	case endShutdown:
 		t.goDown(n)
 	case handOver:
@@ -244,6 +257,7 @@ func (t *step) partition() Partition {
 		Leader: model.NodeID(t.leader(false)), Epoch: model.Epoch(t.epochs.leader), PartitionEpoch: 1, ISR: t.having(inISR, false),
 		ELR: t.having(inELR, false), LastKnownELR: t.having(isLastLeader, false), Unverified: t.having(isUnverified, false),
 		Replicas: t.replicaOrder(false), Adding: t.having(isAdding, false), Removing: t.having(isRemoving, false), SteppingDown: t.steppingDown,
+		Demoted: t.demotedNodes(),
 	}
 }
 
@@ -317,7 +331,7 @@ func (c condition) expand() Condition {
 func (t *step) publish(p *Partition, d Decision) {
 	was := t.epochs
 	changed := p.Epoch != model.Epoch(was.leader) || p.SteppingDown != t.steppingDown
-	t.steppingDown = p.SteppingDown
+	t.steppingDown, t.keepsDemotedOut = p.SteppingDown, p.KeepsDemotedOut
 	for i := range t.replicas {
 		var r roles
 		if !slices.Contains(p.Replicas, model.NodeID(i)) {
@@ -484,6 +498,7 @@ func (t *step) leaderMachine(i, candidate int) *isr.Replica {
 		Epoch: model.Epoch(t.epochsOf(n).leader), Leader: model.NodeID(i), ISR: t.having(inISR, n.isolated),
 		Replicas: t.replicaOrder(n.isolated), ReadOnly: t.isReadOnly(n.isolated),
 		Adding: len(t.having(isAdding, n.isolated)), BeingAdded: t.rolesOf(i, n.isolated)&isAdding != 0 && !t.unsyncedTargets, ReceivedAt: now,
+		Demoted: t.demotedNodes(), KeepsDemotedOut: t.keepsDemotedOut,
 	}
 	r.Handle(isr.Assigned{Assignment: a, End: model.Offset(n.epochStart), Synced: model.Offset(min(n.synced, n.epochStart))})
 	if a.SteppingDown = n.steppingDown && candidate < 0; a.SteppingDown {

@@ -128,7 +128,7 @@ func (t *step) checkPlannedElection(d Decision) {
 			return n != next && n.report.valid && !n.report.missing && n.report.log.shared(next.log) == n.report.log.end
 		}) > 0, targetIsComplete)
 	}
-	if i := t.leader(false); i >= 0 && t.nodes[i].leads && !t.nodes[i].fenced && d.Reason == FirstComplete {
+	if i := t.leader(false); i >= 0 && t.nodes[i].leads && !t.nodes[i].fenced && d.Reason == FirstComplete && t.kind != replaceDemoted {
 		acknowledged := t.nodes[i].log.end
 		if t.nodes[i].steppingDown {
 			acknowledged = t.nodes[i].handoverEnd

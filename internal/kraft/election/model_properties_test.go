@@ -26,6 +26,8 @@ const (
 	asAvailableAsKafka = "as available as Kafka: Kafka takes records, and the partition waits without evidence"
 	survivesKills      = "kills cost nothing: a replica of the last ISR is back with all it wrote, and the partition waits"
 	hasWayOut          = "way out: a forced election does not end the wait"
+	slowIsAvailable    = "slow is better than unavailable: a demotion keeps a partition from committing"
+	demotedYields      = "demoted yields: a demoted replica keeps leading, although another is in sync"
 	settles            = "no livelock: the system's own work never ends"
 )
 
@@ -211,8 +213,8 @@ func (t *step) checkSettled() exception {
 			running++
 		}
 	}
-	if running == t.replicas {
-		isStuck := len(t.having(inISR, false)) < t.assigned() || t.steppingDown || t.having(isAdding|isRemoving, false) != nil
+	if keptOut := t.checkSettledDemotions(); running == t.replicas {
+		isStuck := len(t.having(inISR, false))+keptOut < t.assigned() || t.steppingDown || t.having(isAdding|isRemoving, false) != nil
 		// These need an administrator: records that no replica can repair, two histories that were both committed, and the
 		// disk of the only complete replica, which may only be unmounted.
 		needsDecision := t.decision.Reason == AwaitRepair || t.decision.Reason == AwaitTruncation && t.undetected ||

@@ -47,6 +47,7 @@ type bound struct {
 	stepDowns   int8 // Preferred elections and controlled shutdowns.
 	compactions int8 // Records that a cleaner removes.
 	deletions   int8 // DeleteRecords requests.
+	demotions   int8 // Demotions and their ends.
 	rollbacks   int8 // Rollbacks of a stopped node to a snapshot from when it ran.
 }
 
@@ -158,6 +159,7 @@ type node struct {
 	// These are the controller's. staleRoles are the roles that the isolated node believes this one to have.
 	roles, staleRoles          roles
 	fenced, starting, stopping bool
+	demoted                    bool
 	report                     report
 
 	// These exist only for the properties.
@@ -178,6 +180,7 @@ type state struct {
 	epochs, stale        epochs
 	restartEpoch         int8
 	waited, steppingDown bool
+	keepsDemotedOut      bool
 	used                 bound
 
 	// committed are the records that some leader has committed, except those that an unclean election has given up.

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-var boundFlag = flag.String("bound", "", "explore this bound instead of the quick ones: RECORDS,OUTAGES,FAULTS,ISOLATIONS[,MOVES,STEPDOWNS,COMPACTIONS,DELETIONS]")
+var boundFlag = flag.String("bound", "", "explore this bound instead of the quick ones: RECORDS,OUTAGES,FAULTS,ISOLATIONS[,MOVES,STEPDOWNS,COMPACTIONS,DELETIONS,DEMOTIONS]")
 
 // explorer visits every reachable state breadth first, so the first violation has a shortest trace.
 type explorer struct {
@@ -219,6 +219,7 @@ func TestModel(t *testing.T) {
 		setups(bound{records: 1, outages: 1, stepDowns: 1})[:4],
 		setups(bound{records: 1, outages: 2, deletions: 1})[:1],
 		setups(bound{records: 1, outages: 2, rollbacks: 1})[2:3],
+		setups(bound{records: 1, outages: 1, demotions: 1}),
 		[]setup{compactedMove(false), compactedMove(true)},
 	)
 	if isFullRun := seeds.Count(10) >= 10; isFullRun {
@@ -228,14 +229,18 @@ func TestModel(t *testing.T) {
 			setups(bound{records: 1, outages: 1, moves: 2}),
 			setups(bound{records: 1, outages: 1, stepDowns: 1})[4:],
 			setups(bound{records: 2, outages: 2, deletions: 1})[:1],
+			setups(bound{records: 1, demotions: 2, isolations: 1})[6:7],
+			setups(bound{records: 1, demotions: 2, stepDowns: 1})[6:7],
+			setups(bound{records: 1, demotions: 2, moves: 1}),
+			setups(bound{records: 1, outages: 2, demotions: 1})[6:7],
 			[]setup{repairAfterOutage()},
 		)
 	}
 	if *boundFlag != "" {
 		var b bound
-		n, _ := fmt.Sscanf(*boundFlag, "%d,%d,%d,%d,%d,%d,%d,%d", &b.records, &b.outages, &b.faults, &b.isolations, &b.moves, &b.stepDowns, &b.compactions, &b.deletions)
+		n, _ := fmt.Sscanf(*boundFlag, "%d,%d,%d,%d,%d,%d,%d,%d,%d", &b.records, &b.outages, &b.faults, &b.isolations, &b.moves, &b.stepDowns, &b.compactions, &b.deletions, &b.demotions)
 		if n < 4 || b.records > maxRecords {
-			t.Fatalf("-bound %s: want four to eight numbers, and at most %d records", *boundFlag, maxRecords)
+			t.Fatalf("-bound %s: want four to nine numbers, and at most %d records", *boundFlag, maxRecords)
 		}
 		all = setups(b)
 	}
@@ -319,6 +324,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"a target is not yet a replica", ruleTargetIsNotYetReplica, unclean, targetIsComplete},
 		{"a target syncs", 0, unsynced, targetIsSynced},
 		{"a replica that is being removed is awaited", ruleAwaitRemovedReplicas, repairAfterOutage(), asSafeAsKafka},
+		{"slow is better than unavailable", ruleSlowIsBetterThanUnavailable, two(2, true, bound{demotions: 1}), slowIsAvailable},
 		{"a leader hands over", ruleLeaderHandsOver, moving(three(1, true, bound{records: 1})), handoverKeeps},
 		{"a stray log needs proof", ruleStrayNeedsProof, moving(two(1, true, bound{records: 1, outages: 1, faults: 1})), copyIsRedundant},
 	} {

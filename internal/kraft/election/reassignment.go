@@ -44,7 +44,10 @@ func (u *update) completeReassignment(d Decision) Decision {
 	}
 	replicas := without(u.Replicas, u.Removing)
 	if slices.Contains(u.Removing, u.Leader) {
-		i := slices.IndexFunc(replicas, func(n model.NodeID) bool { return slices.Contains(u.ISR, n) && u.isLive(n) })
+		// The leader hands over to a demoted follower only if it has no other, so the move may have to wait.
+		i := slices.IndexFunc(replicas, u.avoidingDemoted(func(n model.NodeID) bool {
+			return n != u.before.Leader && slices.Contains(u.ISR, n) && u.isLive(n)
+		}))
 		if i < 0 {
 			return d
 		}

@@ -27,6 +27,7 @@ const (
 	ruleAwaitRemovedReplicas
 	ruleLeaderHandsOver
 	ruleStrayNeedsProof
+	ruleSlowIsBetterThanUnavailable
 
 	allRules rules = 1<<iota - 1
 )

@@ -21,6 +21,9 @@ type Partition struct {
 	Unverified []model.NodeID
 	// SteppingDown says that a planned change of leader waits for [Event.HandedOver].
 	SteppingDown bool
+	// Demoted are the replicas on demoted brokers. Update does not change the list, but derives KeepsDemotedOut from it.
+	Demoted         []model.NodeID
+	KeepsDemotedOut bool
 }
 
 // IsReadOnly reports whether the leader only serves reads while the election waits. It accepts no records, and no
@@ -65,6 +68,8 @@ type Node struct {
 	Live bool
 	// Stopping says that the replica is not live only because its broker is in controlled shutdown.
 	Stopping bool
+	// Leaving says that the broker has asked to shut down.
+	Leaving bool
 	// Silent says that the broker is probably down, although its session has not expired.
 	Silent bool
 	// Starting says that the broker has returned recently, and may still be opening its logs.
@@ -129,6 +134,7 @@ func decide(before Partition, e Event, policy Policy, postpones bool) (Partition
 	// are final before the election relies on them.
 	u.selectReports()
 	u.shrinkISR()
+	u.removeDemoted()
 	u.updateEligible()
 	d := u.elect()
 	u.apply(d)
@@ -269,7 +275,7 @@ func (u *update) reportOf(n model.NodeID) *Report {
 
 func (u *update) isLive(n model.NodeID) bool {
 	node := u.event.Node(n)
-	return node.Live || node.Stopping && u.postpones && n == u.before.Leader
+	return node.Live || node.Stopping && u.isHandingOver(n)
 }
 
 // in returns a function that reports whether a node is in list.

@@ -140,6 +140,7 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 		ELR: toNodeIDs(m.EligibleLeaderReplicas), LastKnownELR: toNodeIDs(m.LastKnownElr),
 		Recovery: m.LeaderRecoveryState, Directories: slices.Clone(m.Directories), Created: created,
 		UncleanEpoch: model.Epoch(m.UncleanEpoch), Unverified: toNodeIDs(m.Unverified), SteppingDown: m.SteppingDown,
+		Demoted: toNodeIDs(m.Demoted), KeepsDemotedOut: m.KeepsDemotedOut,
 	}
 	if p.RestartEpoch = model.Epoch(m.RestartEpoch); m.RestartEpoch < 0 {
 		p.RestartEpoch = p.LeaderEpoch // This is also the safe value for a snapshot whose writer does not know the field.
@@ -181,6 +182,7 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 	set(&p.ELR, m.EligibleLeaderReplicas)
 	set(&p.LastKnownELR, m.LastKnownElr)
 	p.Unverified, p.SteppingDown = toNodeIDs(m.Unverified), m.SteppingDown
+	p.Demoted, p.KeepsDemotedOut = toNodeIDs(m.Demoted), m.KeepsDemotedOut
 	if len(m.Directories) > 0 {
 		p.Directories = slices.Clone(m.Directories)
 	}
@@ -338,7 +340,7 @@ func (b *builder) copyBrokers() {
 func (b *builder) register(m *wire.RegisterBrokerRecord) {
 	n := &Broker{
 		ID: model.NodeID(m.BrokerID), Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID,
-		Fenced: m.Fenced, Stopping: m.InControlledShutdown, Directories: slices.Clone(m.LogDirs),
+		Fenced: m.Fenced, Stopping: m.InControlledShutdown, Directories: slices.Clone(m.LogDirs), Demotion: demotionOf(m.Demotion),
 	}
 	if m.Rack != nil {
 		rack := strings.Clone(*m.Rack)
@@ -364,6 +366,9 @@ func (b *builder) changeBroker(m *wire.BrokerRegistrationChangeRecord) error {
 		}
 		if m.InControlledShutdown == 1 {
 			n.Stopping = true
+		}
+		if m.Demotion.SinceMs != 0 {
+			n.Demotion = demotionOf(wire.RegisterBrokerRecordDemotion(m.Demotion))
 		}
 		if len(m.LogDirs) > 0 {
 			n.Directories = slices.Clone(m.LogDirs)

@@ -66,6 +66,10 @@ type Partition struct {
 	// SteppingDown says that a planned change of leader waits until the successor has caught up. Like Unverified, it is
 	// replaced by every change record.
 	SteppingDown bool
+	// Demoted are the replicas on demoted brokers, which lead only if no other can. KeepsDemotedOut says that the partition
+	// can do without them, so they may not join the ISR. Every change record replaces both.
+	KeepsDemotedOut bool
+	Demoted         []model.NodeID
 	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a
 	// snapshot fetched from the leader, package quorum fills in what it knows.
 	Created model.Offset
@@ -112,6 +116,7 @@ type Broker struct {
 	Stopping    bool // In controlled shutdown.
 	Directories []model.UUID
 	Features    []Feature // Supported features.
+	Demotion    Demotion
 }
 
 // Feature is the range of levels that a broker supports for a feature.

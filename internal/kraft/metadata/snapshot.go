@@ -75,6 +75,9 @@ func (p *Partition) record(topic model.TopicID, index int32) *wire.PartitionReco
 	m.RemovingReplicas, m.AddingReplicas = toInt32s(p.Removing), toInt32s(p.Adding)
 	m.LeaderRecoveryState, m.Directories = p.Recovery, p.Directories
 	m.UncleanEpoch, m.SteppingDown = int32(p.UncleanEpoch), p.SteppingDown
+	if len(p.Demoted) > 0 {
+		m.Demoted, m.KeepsDemotedOut = toInt32s(p.Demoted), p.KeepsDemotedOut
+	}
 	if p.RestartEpoch != p.LeaderEpoch {
 		m.RestartEpoch = int32(p.RestartEpoch)
 	}
@@ -94,6 +97,7 @@ func (n *Broker) record() (wire.MetadataRecord, int16) {
 	m := wire.NewRegisterBrokerRecord()
 	m.BrokerID, m.BrokerEpoch, m.IncarnationID = int32(n.ID), n.Epoch, n.Incarnation
 	m.Rack, m.Fenced, m.InControlledShutdown, m.LogDirs = n.Rack, n.Fenced, n.Stopping, n.Directories
+	m.Demotion = n.Demotion.Wire()
 	for _, e := range n.Endpoints {
 		m.EndPoints = append(m.EndPoints, wire.RegisterBrokerRecordBrokerEndpoint{
 			Name: e.Listener, Host: e.Host, Port: e.Port, SecurityProtocol: e.Security,

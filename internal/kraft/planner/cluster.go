@@ -34,6 +34,8 @@ type Node struct {
 	Cordoned bool
 	// Unwritable means that the node's disks are full or stalled.
 	Unwritable bool
+	// Demoted means that the node keeps its replicas, even outside the ISR, but gets no new ones and no leaderships.
+	Demoted bool
 	// Voter means that the node votes in the metadata quorum, and MayVote that it could.
 	Voter, MayVote bool
 	// ControllerOnly means that the node is not a broker.
@@ -153,7 +155,9 @@ func (n *Node) TakesReplicas() bool {
 	return n.canLead() && !n.Cordoned && !allCordoned
 }
 
-func (n *Node) canLead() bool { return !n.Down && !n.Drained && !n.Unwritable && !n.ControllerOnly }
+func (n *Node) canLead() bool {
+	return !n.Down && !n.Drained && !n.Unwritable && !n.Demoted && !n.ControllerOnly
+}
 
 // Mode selects the goals that a plan pursues.
 type Mode string

@@ -61,7 +61,7 @@ func (p *Placer) Place(t NewPartitions) [][]model.NodeID {
 }
 
 // candidates returns the brokers to place replicas on, for a replication factor. Brokers that cannot write are left out
-// if there are enough others, and are otherwise marked as down. Brokers that are nearly full are marked as down too. A
+// if there are enough others, and are otherwise marked as down. So are brokers that are demoted or nearly full. A
 // broker that is down is used last in its rack, and never leads. Neither rule applies if it would leave no broker up.
 func (p *Placer) candidates(factor int) []Node {
 	all := slices.DeleteFunc(slices.Clone(p.brokers), func(n Node) bool { return n.Unwritable })
@@ -74,12 +74,18 @@ func (p *Placer) candidates(factor int) []Node {
 			}
 		}
 	}
-	if slices.ContainsFunc(all, func(n Node) bool { return !n.Down && !p.rooms[n.ID].IsNearlyFull }) {
-		for i, n := range all {
-			all[i].Down = n.Down || p.rooms[n.ID].IsNearlyFull
+	markDown(all, func(n Node) bool { return n.Demoted })
+	markDown(all, func(n Node) bool { return p.rooms[n.ID].IsNearlyFull })
+	return all
+}
+
+// markDown marks the nodes to avoid as down, unless that would leave none up.
+func markDown(nodes []Node, avoids func(Node) bool) {
+	if slices.ContainsFunc(nodes, func(n Node) bool { return !n.Down && !avoids(n) }) {
+		for i, n := range nodes {
+			nodes[i].Down = n.Down || avoids(n)
 		}
 	}
-	return all
 }
 
 // maxTallied is the largest cluster, in partitions, whose replicas are counted for a request. Counting that many takes

@@ -60,7 +60,7 @@ func (l *layout) mayBalance() bool {
 	ok := anyKnown && !l.copiesData()
 	for i, n := range l.nodes {
 		switch {
-		case n.outage != "" && !n.Drained && n.replicas > 0:
+		case (n.outage != "" || n.Demoted) && !n.Drained && n.replicas > 0:
 			ok = false
 		case n.open && !n.isMeasured() && anyKnown:
 			l.note(Bytes, l.nodeSubject(i), UnknownDisks, nil)

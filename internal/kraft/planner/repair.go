@@ -111,6 +111,7 @@ func anyNode(int, float64) bool { return true }
 // log.retention.disk.percent. Such a node is always at its limit, so waiting for room would not help.
 func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usage float64) bool) (int, Obstacle) {
 	best, bestClass, bestLoad, obstacle := -1, 0, 0.0, NoNode
+	waitsForDemoted := false
 	for i := range l.nodes {
 		n := &l.nodes[i]
 		if n.Down || n.Drained || p.has(i) || slices.Contains(p.Offline, n.ID) {
@@ -121,6 +122,10 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			continue
 		}
 		usage := n.usageWith(p.bytes)
+		if n.Demoted {
+			waitsForDemoted = waitsForDemoted || suits(i, usage)
+			continue
+		}
 		lacksMeasurement := l.cluster.Measured && !n.isMeasured()
 		if lacksMeasurement && (why != Rebuild || !n.open) {
 			if suits(i, usage) {
@@ -157,10 +162,13 @@ func (l *layout) bestTarget(p *part, from int, why Reason, suits func(n int, usa
 			best, bestClass, bestLoad = i, class, load
 		}
 	}
-	if best < 0 {
-		return -1, obstacle
+	switch {
+	case best >= 0:
+		return best, ""
+	case waitsForDemoted:
+		return -1, IsDemoted
 	}
-	return best, ""
+	return -1, obstacle
 }
 
 // crowding ranks a node by how far it is above its shares of a topic, of all replicas and of bytes.

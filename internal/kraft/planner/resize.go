@@ -31,7 +31,10 @@ func Resize(c *Cluster, factor int, selects func(*Partition) bool) (map[model.Pa
 			continue
 		}
 		for len(p.nodes) < factor {
-			to, _ := l.bestTarget(p, -1, Requested, anyNode)
+			to, obstacle := l.bestTarget(p, -1, Requested, anyNode)
+			if obstacle == IsDemoted {
+				return nil, fmt.Errorf("cannot add a replica of %s: %s", p.Partition.Partition, obstacle.Explain())
+			}
 			if to < 0 {
 				return nil, cmp.Or(CheckFactor(c, factor), fmt.Errorf("no node has room for another replica of %s", p.Partition.Partition))
 			}

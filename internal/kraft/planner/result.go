@@ -62,6 +62,7 @@ const (
 	NoRoom        Obstacle = "no-room"
 	UnknownRoom   Obstacle = "unknown-room"
 	IsCordoned    Obstacle = "cordoned"
+	IsDemoted     Obstacle = "demoted"
 	IsExplicit    Obstacle = "explicit"
 	NotInSync     Obstacle = "not-in-sync"
 	MissingRack   Obstacle = "missing-rack"
@@ -93,6 +94,8 @@ func (o Obstacle) Explain() string {
 		return "a node that could take replicas does not report its log directories"
 	case IsCordoned:
 		return "the nodes that could take replicas are cordoned"
+	case IsDemoted:
+		return "a node that could take replicas is demoted"
 	case IsExplicit:
 		return "the replicas were assigned explicitly"
 	case NotInSync:

@@ -99,6 +99,7 @@ type NodeFacts struct {
 	OfflineFor time.Duration `json:"offlineForNs,omitempty"`
 	Cordoned   bool          `json:"cordoned,omitempty"`
 	Unwritable bool          `json:"unwritable,omitempty"`
+	Demoted    bool          `json:"demoted,omitempty"`
 	MayVote    bool          `json:"mayVote,omitempty"`
 	DiskLimit  int           `json:"diskLimit,omitempty"`
 }
@@ -116,7 +117,7 @@ type TopicFacts struct {
 func (c *Cluster) Add(f *Facts) {
 	for _, facts := range f.Nodes {
 		if n := c.Node(facts.ID); n != nil {
-			n.For, n.LastOutage, n.OfflineFor = facts.For, facts.LastOutage, facts.OfflineFor
+			n.For, n.LastOutage, n.OfflineFor, n.Demoted = facts.For, facts.LastOutage, facts.OfflineFor, facts.Demoted
 			n.Cordoned, n.Unwritable, n.MayVote, n.DiskLimit = facts.Cordoned, facts.Unwritable, facts.MayVote, facts.DiskLimit
 		}
 	}

@@ -107,15 +107,17 @@ func (o *Options) setDefaults() {
 
 // Quorum is the metadata log of a node.
 type Quorum struct {
-	opts              Options
-	fs                vfs.FS
-	dir               string
-	self              raft.Replica
-	log               *commitlog.Log
-	image             atomic.Pointer[metadata.Image]
-	changed           atomic.Pointer[chan struct{}] // Closed when image changes.
-	view              atomic.Pointer[view]
-	lastLed           atomic.Pointer[view]           // The last view with a leader that AskLastLeader has seen.
+	opts    Options
+	fs      vfs.FS
+	dir     string
+	self    raft.Replica
+	log     *commitlog.Log
+	image   atomic.Pointer[metadata.Image]
+	changed atomic.Pointer[chan struct{}] // Closed when image changes.
+	view    atomic.Pointer[view]
+	lastLed atomic.Pointer[view] // The last view with a leader that AskLastLeader has seen.
+	// resignedEpoch is the latest epoch in which Resign has told the voters to elect another leader.
+	resignedEpoch     atomic.Int64
 	members           atomic.Pointer[[]Member]       // The quorum's members; valid only while this node leads.
 	candidates        atomic.Pointer[[]model.NodeID] // The nodes that were ready to become voters when this node last led.
 	queue             chan *proposal

@@ -95,8 +95,10 @@ type (
 	// Elections guards the controller's recent decisions about leaders.
 	Elections [615]struct{}
 
-	// Arrivals guards the heartbeats that the controller has yet to take note of.
-	Arrivals [617]struct{}
+	// NodeHealth guards the controller's verdicts on the nodes.
+	NodeHealth [617]struct{}
+	// Observations guards what a node has measured of its disks, or of its links.
+	Observations [618]struct{}
 	// RemovedTopics guards the set of topics that the metadata log has recorded as deleted.
 	RemovedTopics [620]struct{}
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
@@ -33,6 +34,8 @@ type Client struct {
 	fetch   fetchPools
 	// monitoring carries lag queries, so that a slow one delays no other request.
 	monitoring *peers.Peers
+	// pings has connections of its own, so that they measure the link and not a queue of requests.
+	pings *peers.Peers
 	// spare holds the idle connection pools that SendAlone reuses.
 	spare       chan *peers.Peers
 	peerOptions peers.Options
@@ -52,6 +55,9 @@ func NewClient(self model.NodeID, cfg *config.Broker, dialer *Dialer) *Client {
 	o.RequestTimeout = cfg.Cluster.Fetch.Timeout
 	c := &Client{self: self, config: cfg, dialer: dialer, control: peers.New(o), monitoring: peers.New(o)}
 	c.peerOptions, c.spare = o, make(chan *peers.Peers, maxSparePools)
+	o.RequestTimeout, o.MaxBackoff = nodehealth.Lease(cfg.Cluster.SessionTimeout), nodehealth.PingInterval/4
+	o.ConnectTimeout = o.RequestTimeout
+	c.pings = peers.New(o)
 	c.epoch.Store(-1)
 	return c
 }
@@ -83,7 +89,7 @@ func (c *Client) Redial() {
 }
 
 func (c *Client) pools() []*peers.Peers {
-	return append(c.fetch.all(), c.control, c.monitoring)
+	return append(c.fetch.all(), c.control, c.monitoring, c.pings)
 }
 
 // IsController reports whether this node is the active controller.
@@ -146,12 +152,20 @@ func hasNotControllerError(resp wire.Response) (found bool) {
 
 // SendToNode sends a request to another node.
 func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	if isForLeader(req.Key()) {
+		return c.sendToLeader(ctx, id, req)
+	}
 	return c.send(ctx, c.control, id, req)
 }
 
 // SendMonitoring sends a request that a metrics scrape needs.
 func (c *Client) SendMonitoring(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
 	return c.send(ctx, c.monitoring, id, req)
+}
+
+// Ping sends a ping to the address from which this node would replicate.
+func (c *Client) Ping(ctx context.Context, id model.NodeID, req *wire.BrokerHeartbeatRequest) (*wire.BrokerHeartbeatResponse, error) {
+	return peers.As[*wire.BrokerHeartbeatResponse](c.send(ctx, c.pings, id, req))
 }
 
 func (c *Client) send(ctx context.Context, pool *peers.Peers, id model.NodeID, req wire.Request) (wire.Response, error) {
@@ -184,6 +198,7 @@ func (c *Client) ForgetRestarted(before, after *metadata.Image) {
 			p.Forget(address)
 		}
 		c.monitoring.Forget(address)
+		c.pings.Forget(address)
 		if now, err := NodeAddress(after, old.ID, listeners); err != nil || now != address {
 			c.control.Forget(address)
 		}

@@ -76,6 +76,7 @@ func (p *promotion) checkTopicsLeftOut() error {
 	if len(names) > 0 {
 		p.warnings = append(p.warnings, "topics of the source that are left out: "+phrase.List(names))
 	}
+	p.warnings = append(p.warnings, deletedAfterPromotion(image, p.def)...)
 	return err
 }
 
@@ -164,8 +165,8 @@ func (p *promotion) checkGroups(ctx context.Context, earlier groupListing, stabl
 	return err
 }
 
-// checkStaleOffsets warns of mirrored group offsets that the source no longer has. They are kept here, because they may
-// only have expired on the source.
+// checkStaleOffsets reports mirrored group offsets that the source no longer has. Only the operator knows whether they have
+// expired there, or were deleted so that the group starts again.
 func (p *promotion) checkStaleOffsets(ctx context.Context, source groupListing) {
 	q, queries := &group.MirroredGroups{Topics: map[string]bool{}}, map[model.NodeID]message{}
 	for _, t := range p.topics {
@@ -191,7 +192,7 @@ func (p *promotion) checkStaleOffsets(ctx context.Context, source groupListing) 
 		}
 	}
 	if slices.Sort(stale); len(stale) > 0 {
-		addOnce(&p.warnings, "groups that continue from mirrored offsets which the source no longer has, unless you delete those here: %s", phrase.List(stale))
+		addOnce(&p.problems, "groups that continue from mirrored offsets which the source no longer has, unless you delete those here: %s", phrase.List(stale))
 	}
 }
 

@@ -48,7 +48,7 @@ func handoverRecord(image *metadata.Image, t *metadata.MirrorTopic, acls *aclInd
 	h := storedHandover{Settings: map[string]string{}, ACLs: append(acls.of(t.Name), acls.topicless...)}
 	h.ACLs = h.ACLs[:min(len(h.ACLs), handoverACLs)]
 	for name, value := range image.Config(topicResource(t.Name)) {
-		if isCopied(name) && value != t.SourceSetting(name) {
+		if config.DescribesRecords(name) && value != t.SourceSetting(name) {
 			h.Settings[name] = value
 		}
 	}

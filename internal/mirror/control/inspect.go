@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -146,7 +147,10 @@ func (v *supervisor) compareSettings(t *metadata.MirrorTopic, described []admin.
 		})
 		return
 	}
-	own := v.Quorum.Image().Config(topicResource(t.Name))
+	own := maps.Clone(v.Quorum.Image().Config(topicResource(t.Name)))
+	if key := "min.insync.replicas"; own[key] == config.StoredDefaultMinISR {
+		own[key] = strings.TrimPrefix(config.StoredDefaultMinISR, "+")
+	}
 	copied, _ := v.copiedSettings(described)
 	values := map[string]string{}
 	for name := range own {

@@ -31,7 +31,7 @@ func vendorPrefix(topic string) string {
 	}
 	for _, prefix := range []string{
 		"__amazon_msk", "_confluent", "__confluent", "_redpanda", "__redpanda", "__strimzi", "strimzi.cruisecontrol",
-		"__CruiseControl", "__KafkaCruiseControl",
+		"__CruiseControl", "__KafkaCruiseControl", "__barnabas_init",
 	} {
 		if strings.HasPrefix(topic, prefix) {
 			return prefix

@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -19,19 +18,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/wire"
 )
-
-// isCopied reports whether a mirror copies a topic setting. It copies the settings that describe the records, but not
-// those that concern the cluster's replication, disks or vendor.
-func isCopied(name string) bool {
-	switch name {
-	case "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
-		"min.compaction.lag.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio",
-		"segment.bytes", "segment.ms", "segment.jitter.ms", "segment.index.bytes", "index.interval.bytes",
-		"max.message.bytes", "max.decompressed.message.bytes":
-		return true
-	}
-	return strings.HasPrefix(name, "compression.") || strings.HasPrefix(name, "message.timestamp.")
-}
 
 // describedTopics is how many topics one DescribeConfigs request names.
 const describedTopics = 500
@@ -62,7 +48,7 @@ func describeSettings(ctx context.Context, client *sourceclient.Client, topics [
 func (s *Service) copiedSettings(described []admin.Setting) (values map[string]string, unsupported []string) {
 	values = map[string]string{}
 	for _, x := range described {
-		if x.Value != nil && isCopied(x.Name) {
+		if x.Value != nil && config.DescribesRecords(x.Name) {
 			values[x.Name] = *x.Value
 		} else if x.Source == admin.OfTopic {
 			unsupported = append(unsupported, x.Name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -16,6 +17,7 @@ func (v *supervisor) status(ctx context.Context, def *metadata.Mirror, topics []
 	all := v.poll(ctx, v.name, filter(topics, isReadOnly))
 	s := mirror.Status{Mirror: *def, OffsetsAgeSeconds: -1, MirrorTopics: statusOf(topics, all), Notes: v.openTransactions(ctx, topics, all)}
 	s.Unencrypted = v.Quorum.Image().MirrorCredentials(def).AreExposed()
+	s.Notes = append(s.Notes, deletedAfterPromotion(v.Quorum.Image(), def)...)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s.LocalGroups = slices.Sorted(maps.Keys(v.localGroups)); def.State != metadata.MirrorStopped {
@@ -28,6 +30,20 @@ func (v *supervisor) status(ctx context.Context, def *metadata.Mirror, topics []
 		s.OffsetsAgeSeconds = int64(v.Now().Sub(v.offsetsAt).Seconds())
 	}
 	return s
+}
+
+// deletedAfterPromotion returns a note if this cluster lacks topics that the mirror has released, as after a rehearsal.
+func deletedAfterPromotion(image *metadata.Image, def *metadata.Mirror) []string {
+	var names []string
+	for key := range image.Config(def.Resource()) {
+		if topic, ok := strings.CutPrefix(key, mirror.ReleasedKey); ok && image.Topic(topic) == nil {
+			names = append(names, topic)
+		}
+	}
+	if slices.Sort(names); len(names) == 0 {
+		return nil
+	}
+	return []string{"topics that were promoted and then deleted here, and that only a new mirror copies again: " + phrase.List(names)}
 }
 
 func (v *supervisor) topicStatus(ctx context.Context, topics []*metadata.MirrorTopic) []mirror.TopicStatus {

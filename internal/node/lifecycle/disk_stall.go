@@ -15,9 +15,10 @@ import (
 // stalledHeartbeatInterval is how often a stalled broker sends heartbeats to the voters.
 const stalledHeartbeatInterval = 500 * time.Millisecond
 
-var errDiskStalled = errors.New("a log directory is stalled or full")
+var errStalled = errors.New("a log directory is stalled or full, or the controller is out of reach")
 
-// WatchDisks reports full and stalled log directories to the controller until ctx ends.
+// WatchDisks reports full and stalled log directories to the controller until ctx ends. It sends clients away while such a
+// directory, or a cut link to the controller, keeps the node from learning that it has been replaced.
 func (m *Member) WatchDisks(ctx context.Context) {
 	for {
 		var recheck <-chan time.Time
@@ -27,34 +28,61 @@ func (m *Member) WatchDisks(ctx context.Context) {
 		select {
 		case <-m.Disks.Changes():
 			m.HeartbeatAfter(0)
+		case <-m.Pinger.Replaced():
+		case <-m.Pinger.LeaseLost():
+			if m.Borrower.DiscoverFencing(ctx) {
+				m.Log.Warn("another broker reports that this one is fenced: sending clients away until it reaches the controller")
+				m.waitOutStall(ctx)
+			}
 		case <-recheck:
 		case <-ctx.Done():
 			return
 		}
 		// If the node is out of space and no controller responds, no leadership has moved, so the node keeps serving reads.
 		// This happens when the disks of all nodes are full.
-		if (m.Disks.BlockedDir(1) != "" || m.Quorum.OutOfSpace() && m.heartbeatVoters(ctx)) && m.sendsHeartbeats() {
+		if (m.isDiskHung() || m.Quorum.OutOfSpace() && m.heartbeatVoters(ctx)) && m.sendsHeartbeats() {
 			m.waitOutStall(ctx)
 		}
 	}
 }
 
-// MetadataMayBeStale reports whether a stalled or full disk may be keeping the node's metadata out of date.
-func (m *Member) MetadataMayBeStale() bool { return m.diskBlocked.Load() }
+// isDiskHung reports whether a disk has been blocked for so long that the controller moves this node's leaderships.
+func (m *Member) isDiskHung() bool { return m.Pinger.IsReplaced() || m.Disks.BlockedDir(1) != "" }
 
-// waitOutStall sends clients to other nodes until the disk can be written again and the node has caught
-// up with the metadata log.
+// MetadataMayBeStale reports whether a disk or a cut link may be keeping the node's metadata out of date.
+func (m *Member) MetadataMayBeStale() bool { return m.isStalled.Load() }
+
+// waitOutStall sends clients to other nodes until the node can follow the metadata log again, and has caught up.
 func (m *Member) waitOutStall(ctx context.Context) {
-	m.diskBlocked.Store(true)
-	defer m.diskBlocked.Store(false)
-	// Clients would otherwise wait for their request timeout before they look for a new leader.
-	m.Listeners.DisconnectAll(errDiskStalled)
-	for ; ctx.Err() == nil && (m.Disks.BlockedDir(1) != "" || m.Quorum.OutOfSpace()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
+	stopBorrowing := m.Borrower.Start(ctx)
+	defer stopBorrowing()
+	m.isStalled.Store(true)
+	defer m.isStalled.Store(false)
+	m.Go(func() { m.failWaitingRequests(ctx) })
+	for ; ctx.Err() == nil && (m.isDiskHung() || m.Quorum.OutOfSpace() || m.Borrower.HasUnknownFencing()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
 		m.heartbeatVoters(ctx)
 	}
 	shortCtx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)
 	defer cancel()
 	_ = m.Client.CatchUp(shortCtx) // Without a controller, the rules for an isolated node apply.
+}
+
+// failWaitingRequests keeps clients from waiting for their request timeout before they look for a new leader. It first waits
+// briefly for current metadata, so that the errors name that leader.
+func (m *Member) failWaitingRequests(ctx context.Context) {
+	const metadataWait, responseWait = 250 * time.Millisecond, 100 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, metadataWait)
+	defer cancel()
+	_ = m.Borrower.CatchUp(ctx) // Clients retry if the errors name the old leader.
+	m.Listeners.Interrupt(responseWait, errStalled)
+}
+
+// LendImage gives this node's metadata to a stalled node, unless it may be stale too.
+func (m *Member) LendImage(request []byte) ([]byte, error) {
+	if m.MetadataMayBeStale() {
+		return nil, wire.BrokerNotAvailable
+	}
+	return m.Client.LendImage(request)
 }
 
 // heartbeatVoters sends a heartbeat to every other voter, and reports whether a controller accepted it. Only the

@@ -101,7 +101,7 @@ func nextHeartbeatTimeout(took, last, session time.Duration) time.Duration {
 func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool, timeout time.Duration) (*wire.BrokerHeartbeatResponse, error) {
 	req := m.heartbeatRequest()
 	req.WantShutDown = wantShutDown
-	if r := m.Replicas(); r != nil && !req.DiskStalled { // A report needs the partition's lock, which a stalled disk can block.
+	if r := m.Replicas(); r != nil && !req.DiskStalled && !m.Pinger.IsReplaced() { // A report needs the partition's lock, which a stalled disk can block.
 		req.ReplicaLogs = r.LogReports()
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -170,9 +170,10 @@ func (m *Member) waitForNextHeartbeat(ctx context.Context, d time.Duration, epoc
 	}
 }
 
-// IsIsolated reports whether this node is isolated: no controller has responded within the session timeout, so
-// leadership may have moved.
-func (m *Member) IsIsolated() bool {
+// IsIsolated reports whether this node is isolated: it has lost its lease or its session, so leadership may have moved.
+func (m *Member) IsIsolated() bool { return m.Pinger.HasLostLease() || m.hasLostSession() }
+
+func (m *Member) hasLostSession() bool {
 	lastResponse := m.lastHeartbeat.Load()
 	return lastResponse != nil && m.Now().Sub(*lastResponse) > m.Config.Cluster.SessionTimeout && m.sendsHeartbeats()
 }
@@ -180,7 +181,7 @@ func (m *Member) IsIsolated() bool {
 // recordHeartbeat records that the controller acknowledged a heartbeat and considers this node alive. An isolated node
 // must first catch up with the metadata before it leads again.
 func (m *Member) recordHeartbeat(ctx context.Context, sent time.Time) {
-	if !m.IsIsolated() || m.Client.CatchUp(ctx) == nil {
+	if !m.hasLostSession() || m.Client.CatchUp(ctx) == nil {
 		m.lastHeartbeat.Store(&sent)
 	}
 }

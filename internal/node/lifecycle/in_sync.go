@@ -111,7 +111,7 @@ func replicasOf(image *metadata.Image, node model.NodeID) pendingReplicas {
 	return all
 }
 
-// update drops the replicas that are in their ISR or no longer assigned to the node, and returns how many of the
+// update drops the replicas that are in their ISR, kept out of it, or no longer assigned, and returns how many of the
 // rest can catch up. Replicas of offline partitions are not counted: they cannot catch up, and they would block a
 // rolling update that may be the fix.
 func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID) (behind int) {
@@ -122,7 +122,7 @@ func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID) 
 			continue
 		}
 		switch p := t.Partitions[key.index]; {
-		case slices.Contains(p.ISR, node) || !slices.Contains(p.Replicas, node):
+		case slices.Contains(p.ISR, node) || !slices.Contains(p.Replicas, node), p.KeepsDemotedOut && slices.Contains(p.Demoted, node):
 			delete(pending, key)
 		case p.Leader != model.NoNode:
 			behind++

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/node/pinger"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -26,8 +27,8 @@ type Listeners interface {
 	Endpoints() []metadata.Endpoint
 	// IsBoundTo reports whether a listener accepts connections at the given local address.
 	IsBoundTo(name string, ip net.IP, port int) bool
-	// DisconnectAll closes every connection, for the given reason.
-	DisconnectAll(reason error)
+	// Interrupt wakes every waiting request, and resets the connections of those that still wait after grace.
+	Interrupt(grace time.Duration, reason error)
 }
 
 // Components are the parts of a node that exist once its data directories are open.
@@ -37,6 +38,7 @@ type Components struct {
 	Quorum     *quorum.Quorum
 	Controller *active.Controller
 	Client     *interbroker.Client
+	Pinger     *pinger.Pinger
 	Listeners  Listeners
 	// Replicas returns nil until the replicas are open.
 	Replicas func() *replicas.Replicas
@@ -52,6 +54,8 @@ type Components struct {
 type Member struct {
 	node
 	Components
+	// Borrower has current metadata while [Member.MetadataMayBeStale].
+	Borrower  *interbroker.Borrower
 	self      model.NodeID
 	clusterID string
 
@@ -62,7 +66,7 @@ type Member struct {
 	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
 	lastHeartbeat atomic.Pointer[time.Time]
 	notInSync     atomic.Pointer[string] // What the node has yet to catch up on since startup.
-	diskBlocked   atomic.Bool            // A stalled or full disk may be keeping the metadata out of date.
+	isStalled     atomic.Bool            // See MetadataMayBeStale.
 	mayBeWiped    atomic.Bool            // Enables the check in detectWipedDisk.
 	restored      atomic.Bool            // Set by detectRestoredBackup if the directory is a restored backup.
 }
@@ -70,7 +74,7 @@ type Member struct {
 // NewMember returns a Member that has not registered yet.
 func NewMember(o Options, c Components) *Member {
 	m := &Member{
-		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(),
+		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(), Borrower: interbroker.NewBorrower(c.Client),
 		otherNodes: make(chan struct{}, 1), heartbeatAfter: make(chan model.Offset, 1),
 	}
 	m.mayBeWiped.Store(c.NewCluster)
@@ -88,6 +92,9 @@ func (m *Member) StartBackgroundTasks(ctx context.Context) {
 	}
 	m.Go(func() { m.Quorum.RequestToBecomeVoter(ctx) })
 	m.Go(func() { m.trackInSync(ctx) })
+	if !m.Config.Cluster.ControllerOnly {
+		m.Go(func() { m.Pinger.Run(ctx) })
+	}
 }
 
 // Publish applies a new metadata image.

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
@@ -250,8 +251,8 @@ func (m *Member) registerAgain(ctx context.Context) error {
 	return m.registerBroker(ctx)
 }
 
-// directFeature is the feature of a node that is reached without a proxy: see [controller.DirectVersion].
-var directFeature = metadata.Feature{Name: controller.DirectVersion, Max: 1}
+// directFeature is the feature of a node that is reached without a proxy: see [nodehealth.DirectVersion].
+var directFeature = metadata.Feature{Name: nodehealth.DirectVersion, Max: 1}
 
 // isDirect reports whether this node's advertised address is its bound address rather than a proxy. It returns
 // false if the host does not resolve quickly.

@@ -16,7 +16,7 @@ import (
 // tickInterval is how often the probes are evaluated.
 const tickInterval = time.Second
 
-// Monitor detects log directories that are full or stalled.
+// Monitor detects log directories that are full or stalled, and measures their latency.
 //
 // The latency of real I/O cannot distinguish a hung disk from a busy one, because syncing a large segment takes many
 // seconds on a healthy disk. A directory therefore counts as stalled only if one tiny operation of its probe does
@@ -30,14 +30,21 @@ type Monitor struct {
 	timeout int                // The stall timeout in ticks.
 	log     *slog.Logger
 	changes chan struct{}
+
+	// stallTime is how long a round must take to count as a brief stall. After twice that time, the disk counts as hung.
+	stallTime   time.Duration
+	comparisons atomic.Int32 // How many more calls of Sample measure an idle disk.
+	load        loadMeter
 }
 
 // monitoredDir is one directory and its probe.
 type monitoredDir struct {
 	*datadir.Dir
-	probe  *datadir.Probe
-	rounds chan bool // Starts a round, which writes if the value is true.
-	busy   atomic.Bool
+	probe     *datadir.Probe
+	rounds    chan bool                 // Starts a round, which writes if the value is true.
+	began     atomic.Pointer[time.Time] // When the running round began, or nil.
+	latency   latency
+	checkedAt time.Time // When the probe last checked the free space. Only its goroutine uses this.
 
 	// blocked is the number of ticks for which the probe has been in the same operation.
 	blocked atomic.Int64
@@ -54,6 +61,7 @@ type monitoredDir struct {
 // NewMonitor returns a Monitor for all directories of a Set.
 func NewMonitor(set *Set, calls *vfs.Watched, backups *uploader.Counters, timeout time.Duration) *Monitor {
 	m := &Monitor{set: set, calls: calls, backups: backups, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: make(chan struct{}, 1)}
+	m.stallTime = max(timeout/5, time.Second)
 	for _, d := range set.All() {
 		m.dirs = append(m.dirs, &monitoredDir{Dir: d, probe: d.NewProbe(calls.Unwatched()), rounds: make(chan bool, 1)})
 	}
@@ -65,11 +73,14 @@ func (m *Monitor) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	for _, d := range m.dirs {
-		defer close(d.rounds)
 		probes.Go(func() {
-			for write := range d.rounds {
-				d.probe.Round(write)
-				d.busy.Store(false)
+			for {
+				select {
+				case write := <-d.rounds:
+					m.measure(d, write)
+				case <-ctx.Done():
+					return
+				}
 			}
 		})
 	}
@@ -94,7 +105,7 @@ func (m *Monitor) Run(ctx context.Context) {
 
 // check evaluates a directory's probe and starts its next round if the last one has ended.
 func (m *Monitor) check(d *monitoredDir, suspect bool) {
-	progress, idle := d.probe.Progress(), !d.busy.Load()
+	progress, idle := d.probe.Progress(), !d.isRunningFor(tickInterval/2)
 	switch {
 	case idle:
 		d.blocked.Store(0)
@@ -106,10 +117,19 @@ func (m *Monitor) check(d *monitoredDir, suspect bool) {
 	d.progress = progress
 	m.updateStalled(d)
 	m.updateFull(d)
-	if idle {
-		d.busy.Store(true)
-		d.rounds <- suspect || d.stalled.Load()
+	d.startRound(suspect || d.stalled.Load())
+}
+
+// startRound starts a round of the probe, unless one is running.
+func (d *monitoredDir) startRound(write bool) {
+	if d.began.CompareAndSwap(nil, new(time.Now())) {
+		d.rounds <- write
 	}
+}
+
+func (d *monitoredDir) isRunningFor(least time.Duration) bool {
+	began := d.began.Load()
+	return began != nil && time.Since(*began) >= least
 }
 
 func (m *Monitor) updateStalled(d *monitoredDir) {

@@ -5,12 +5,19 @@ package logdirs
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
 // ownerAdvice names the owner of a directory if that is another user, as with a volume that was prepared for another image.
 func ownerAdvice(path string) string {
 	info, err := os.Stat(path)
+	which := "it"
+	for err != nil && filepath.Dir(path) != path { // The directory has yet to be created, or its parent hides it.
+		path = filepath.Dir(path)
+		which = path
+		info, err = os.Stat(path)
+	}
 	if err != nil {
 		return ""
 	}
@@ -18,5 +25,5 @@ func ownerAdvice(path string) string {
 	if !ok || int(stat.Uid) == os.Geteuid() {
 		return ""
 	}
-	return fmt.Sprintf(` (it belongs to user %d, and this process runs as user %d; in a compose file, set user: "%[1]d")`, stat.Uid, os.Geteuid())
+	return fmt.Sprintf(` (%s belongs to user %d, and this process runs as user %d; in a compose file, set user: "%[2]d")`, which, stat.Uid, os.Geteuid())
 }

@@ -111,6 +111,7 @@ func (c *scrape) collect(s sink) {
 	c.collectDisks(s)
 	c.collectCluster(s)
 	c.collectBalancer(s)
+	c.collectDemotions(s)
 	c.collectActivity(s)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 )
@@ -44,6 +45,7 @@ type subjectEntry struct {
 type versionEntry struct {
 	Version    int32             `json:"version"              yaml:"version"`
 	Type       string            `json:"type"                 yaml:"type"`
+	Force      bool              `json:"force,omitempty"      yaml:"force,omitempty"`
 	References []serde.Reference `json:"references,omitempty" yaml:"references,omitempty"`
 	Schema     string            `json:"schema"               yaml:"schema"`
 }
@@ -69,6 +71,7 @@ func Export(ctx context.Context, t Target, sections []string) (d *Document, warn
 			return nil, nil, fmt.Errorf("read the %s: %w", section, err)
 		}
 	}
+	s.spellOutInherited()
 	warnings = append(warnings, d.addTopics(s.Topics)...)
 	d.Groups, d.Users = map[string]topicEntry{}, map[string]userEntry{}
 	for name, settings := range s.Groups {
@@ -83,7 +86,13 @@ func Export(ctx context.Context, t Target, sections []string) (d *Document, warn
 		}
 		d.Users[name] = entry
 	}
-	d.addACLs(s.ACLs)
+	d.addACLs(slices.DeleteFunc(s.ACLs, func(a admin.ACL) bool {
+		err := checkCanMatch(a)
+		if err != nil {
+			warnings = append(warnings, fmt.Sprintf("%v, so it is left out", err))
+		}
+		return err != nil
+	}))
 	d.addQuotas(s.Quotas)
 	return d, warnings, nil
 }
@@ -166,9 +175,9 @@ func (d *Document) addSchemas(ctx context.Context, registry *serde.Registry) (wa
 	if err := registry.Do(ctx, http.MethodGet, "subjects", nil, &subjects); err != nil {
 		return nil, err
 	}
-	d.Schemas = map[string]subjectEntry{}
+	f := &File{Schemas: map[string]Subject{}}
 	for _, subject := range subjects {
-		var entry subjectEntry
+		var entry Subject
 		var versions []int
 		if entry.Compatibility, _, err = compatibilityOf(ctx, registry, subject); err != nil {
 			return nil, err
@@ -187,10 +196,35 @@ func (d *Document) addSchemas(ctx context.Context, registry *serde.Registry) (wa
 			if s.RuleSet != nil || len(s.Metadata) > 0 {
 				warnings = append(warnings, fmt.Sprintf("the rules and metadata of version %d of subject %s are left out", version, phrase.Printable(subject)))
 			}
-			entry.Versions = append(entry.Versions, versionEntry{int32(version), strings.ToLower(cmp.Or(s.Type, "AVRO")), s.References, s.Text})
+			entry.Versions = append(entry.Versions, serde.Schema{Subject: subject, Version: int32(version), Type: cmp.Or(s.Type, "AVRO"), References: s.References, Text: s.Text})
 		}
-		d.Schemas[subject] = entry
+		f.Schemas[subject] = entry
 	}
-	d.upgradeLegacySchemas()
+	d.Schemas = map[string]subjectEntry{}
+	for _, subject := range subjects {
+		warnings = append(warnings, d.addSubject(ctx, newSchemaChecker(registry, f), subject)...)
+	}
 	return warnings, nil
+}
+
+// addSubject writes a subject so that an empty registry accepts its history, whatever levels it had in the past.
+func (d *Document) addSubject(ctx context.Context, c *schemaChecker, name string) (warnings []string) {
+	subject := c.file.Schemas[name]
+	entry := subjectEntry{Compatibility: subject.Compatibility}
+	var earlier []*serde.Schema
+	for i := range subject.Versions {
+		s := &subject.Versions[i]
+		v := versionEntry{Version: s.Version, Type: strings.ToLower(s.Type), References: s.References, Schema: s.Text}
+		parsed, err := c.parse(ctx, s)
+		if err != nil {
+			warnings = append(warnings, fmt.Sprintf("version %d of subject %s cannot be applied: %v", s.Version, phrase.Printable(name), err))
+		}
+		if protobuf, ok := parsed.(*protoschema.Schema); ok {
+			v.Schema = protobuf.UpgradeLegacyText(s.Text)
+		}
+		v.Force = err == nil && c.checkFollows(ctx, s, earlier, subjectRules{Level: subject.Compatibility}) != nil
+		earlier, entry.Versions = append(earlier, s), append(entry.Versions, v)
+	}
+	d.Schemas[name] = entry
+	return warnings
 }

@@ -52,11 +52,21 @@ type Subject struct {
 	// Versions are in ascending order. Their numbers matter only to the references within the file, because a registry
 	// assigns its own.
 	Versions []serde.Schema
+	// Forced has the numbers of the versions that are registered without a compatibility check.
+	Forced map[int32]bool
 }
 
 // IsEmpty reports whether the file defines nothing.
 func (f *File) IsEmpty() bool {
 	return len(f.Topics)+len(f.Groups)+len(f.Users)+len(f.ACLs)+len(f.Quotas)+len(f.Schemas) == 0
+}
+
+// TopicNames returns the names of the topics. The file may be nil.
+func (f *File) TopicNames() []string {
+	if f == nil {
+		return nil
+	}
+	return sortedKeys(f.Topics)
 }
 
 // BrokersNeeded returns the largest replication factor in the file.

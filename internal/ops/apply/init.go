@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -18,7 +19,37 @@ const registryTimeout = 30 * time.Second
 
 // Init creates what a cluster lacks of a file, and changes nothing else. Schemas go to the built-in registry. Several
 // callers may run it at the same time. It returns the plan that it has executed.
-func Init(ctx context.Context, m *cluster.Map, f *File) (*Plan, error) {
+func Init(ctx context.Context, m *cluster.Map, f *File) (*Plan, error) { return create(ctx, m, f, nil) }
+
+// InitAtStartup is like [Init], but creates each user and ACL only once in the life of a cluster.
+func InitAtStartup(ctx context.Context, m *cluster.Map, f *File) (*Plan, error) {
+	access := &File{Users: f.Users, ACLs: f.ACLs}
+	have, err := read(ctx, Target{Admin: admin.New(m)}, access, Options{})
+	if err != nil {
+		return nil, err
+	}
+	keys := have.grantKeys(f)
+	if len(keys) == 0 {
+		return Init(ctx, m, f)
+	}
+	granted, topicErr := readGranted(ctx, m)
+	if missing, _ := diff(access, have, Options{OnlyCreate: true}); topicErr != nil && len(missing.Steps) > 0 {
+		return nil, fmt.Errorf("cannot tell new users and ACLs from deleted ones without the topic %s: %w", GrantedTopic, topicErr)
+	}
+	p, err := create(ctx, m, f, granted)
+	if err != nil {
+		return p, err
+	}
+	if topicErr == nil {
+		topicErr = writeGranted(ctx, m, slices.DeleteFunc(keys, func(key string) bool { return granted[key] }))
+	}
+	if topicErr != nil { // Everything exists, so this must not keep a node from starting.
+		p.Skipped = append(p.Skipped, fmt.Sprintf("users and ACLs that you delete before the next start may return: topic %s: %v", GrantedTopic, topicErr))
+	}
+	return p, nil
+}
+
+func create(ctx context.Context, m *cluster.Map, f *File, granted map[string]bool) (*Plan, error) {
 	t := Target{Admin: admin.New(m)}
 	if len(f.Schemas) > 0 {
 		transport, err := tunnel.Open(ctx, m)
@@ -30,7 +61,7 @@ func Init(ctx context.Context, m *cluster.Map, f *File) (*Plan, error) {
 		}
 		t.Registry = serde.NewWithClient(&http.Client{Transport: transport, Timeout: registryTimeout})
 	}
-	p, err := NewPlan(ctx, t, f, Options{OnlyCreate: true})
+	p, err := NewPlan(ctx, t, f, Options{OnlyCreate: true, granted: granted})
 	if err == nil {
 		err = p.Validate(ctx, t)
 	}

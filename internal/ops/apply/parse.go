@@ -282,25 +282,25 @@ func (p *parser) schemas(n *yaml.Node) {
 	p.Schemas = map[string]Subject{}
 	for _, e := range p.entries(n) {
 		x := p.fields(e.value, "compatibility", "versions")
-		s := Subject{Compatibility: strings.ToUpper(p.name(x["compatibility"]))}
+		s := Subject{Compatibility: strings.ToUpper(p.name(x["compatibility"])), Forced: map[int32]bool{}}
 		levels := []string{"", "NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"}
 		if !slices.Contains(levels, s.Compatibility) {
 			p.fail(x["compatibility"], "unknown compatibility %q: want %s", s.Compatibility, strings.Join(levels[1:], ", "))
 		}
 		last := int32(0)
 		for _, item := range p.list(x["versions"]) {
-			v := p.schema(item)
+			v, isForced := p.schema(item)
 			if v.Subject, v.Version = e.key.Value, cmp.Or(v.Version, last+1); v.Version <= last {
 				p.fail(item, "version %d follows version %d: list them in ascending order", v.Version, last)
 			}
-			last, s.Versions = v.Version, append(s.Versions, v)
+			last, s.Forced[v.Version], s.Versions = v.Version, isForced, append(s.Versions, v)
 		}
 		p.Schemas[e.key.Value] = s
 	}
 }
 
-func (p *parser) schema(n *yaml.Node) serde.Schema {
-	x := p.fields(n, "version", "type", "schema", "file", "references")
+func (p *parser) schema(n *yaml.Node) (_ serde.Schema, isForced bool) {
+	x := p.fields(n, "version", "type", "schema", "file", "references", "force")
 	s := serde.Schema{Version: int32(p.count(x["version"], 32)), Type: strings.ToUpper(p.name(x["type"])), Text: p.name(x["schema"])}
 	if (x["schema"] == nil) == (x["file"] == nil) {
 		p.fail(n, "want either schema or file")
@@ -321,5 +321,5 @@ func (p *parser) schema(n *yaml.Node) serde.Schema {
 		}
 		s.References = append(s.References, serde.Reference{Name: p.name(r["name"]), Subject: p.name(r["subject"]), Version: int(p.count(r["version"], 32))})
 	}
-	return s
+	return s, x["force"] != nil && p.flag(x["force"])
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
@@ -20,6 +21,8 @@ type Options struct {
 	SetPasswords bool
 	// Moves configures the changes of replication factors.
 	Moves reassign.Options
+	// granted has the users and ACLs that have existed before, and that must not be created again.
+	granted map[string]bool
 }
 
 func (o *Options) prunes(name string) bool { return o.Prune != "" && strings.HasPrefix(name, o.Prune) }
@@ -33,6 +36,10 @@ type Step struct {
 	// check validates the step without changing anything, and returns further risks. It may be nil.
 	check func(context.Context, Target) ([]string, error)
 	run   func(context.Context, Target) error
+	// altersCluster says that the step needs ALTER on the cluster, for a request that has no dry run.
+	altersCluster bool
+	// isInEffect says that the step only sets values that the topic inherits, so that they outlast a change of the default.
+	isInEffect bool
 }
 
 // Plan is the difference between a file and a cluster.
@@ -40,6 +47,11 @@ type Plan struct {
 	Steps []*Step `json:"steps"`
 	// Skipped lists the differences that cannot be removed, and that do not keep the other steps from running.
 	Skipped []string `json:"skipped,omitempty"`
+}
+
+// Differs reports whether the cluster behaves otherwise than the file says.
+func (p *Plan) Differs() bool {
+	return len(p.Skipped) > 0 || slices.ContainsFunc(p.Steps, func(s *Step) bool { return !s.isInEffect })
 }
 
 // NewPlan reads a cluster and returns the steps that make it match a file.
@@ -71,18 +83,19 @@ type differ struct {
 }
 
 // diff orders the steps so that an interruption leaves clients with more than they had, not less: whatever is revoked or
-// deleted comes last.
+// deleted comes last. Topics are deleted before the ACLs that may permit that.
 func diff(want *File, have *state, o Options) (*Plan, error) {
 	d := &differ{Plan: Plan{Steps: []*Step{}}, Options: o, want: want, have: have}
+	d.checkPrunePrefix()
 	d.users()
 	d.topics()
 	d.groups()
 	d.schemas()
 	d.quotas()
 	d.grantACLs()
+	d.pruneTopics()
 	d.pruneACLs()
 	d.pruneUsers()
-	d.pruneTopics()
 	return &d.Plan, errors.Join(d.errs...)
 }
 
@@ -96,6 +109,11 @@ func (d *differ) add(run func(context.Context, Target) error, format string, arg
 // nothing, and returns all errors.
 func (p *Plan) Validate(ctx context.Context, t Target) error {
 	var errs []error
+	if i := slices.IndexFunc(p.Steps, func(s *Step) bool { return s.altersCluster }); i >= 0 {
+		if err := checkMayAlterCluster(ctx, t); err != nil {
+			errs = append(errs, p.Steps[i].explain(err))
+		}
+	}
 	for _, s := range p.Steps {
 		if s.check == nil {
 			continue

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
+	"time"
 
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // versionID is a version of a subject, by its number in the file.
@@ -19,6 +21,10 @@ type versionID struct {
 }
 
 func idOf(s *serde.Schema) versionID { return versionID{s.Subject, s.Version} }
+
+func referenced(s *serde.Schema, r serde.Reference) versionID {
+	return versionID{s.SubjectOf(r), int32(r.Version)}
+}
 
 // orderSchemas returns the file's schemas so that each follows its earlier versions and those that it references.
 func (f *File) orderSchemas() (ordered []*serde.Schema, err error) {
@@ -37,8 +43,8 @@ func (f *File) orderSchemas() (ordered []*serde.Schema, err error) {
 			visit(subject, index-1)
 		}
 		for _, r := range s.References {
-			if i := f.indexOf(r); i >= 0 {
-				visit(r.Subject, i)
+			if i := f.indexOf(referenced(s, r)); i >= 0 {
+				visit(s.SubjectOf(r), i)
 			}
 		}
 		states[idOf(s)], ordered = done, append(ordered, s)
@@ -52,8 +58,8 @@ func (f *File) orderSchemas() (ordered []*serde.Schema, err error) {
 }
 
 // indexOf returns the position of a referenced version in its subject, or -1 if the file does not define it.
-func (f *File) indexOf(r serde.Reference) int {
-	return slices.IndexFunc(f.Schemas[r.Subject].Versions, func(s serde.Schema) bool { return int(s.Version) == r.Version })
+func (f *File) indexOf(id versionID) int {
+	return slices.IndexFunc(f.Schemas[id.subject].Versions, func(s serde.Schema) bool { return s.Version == id.version })
 }
 
 // registryState is what a registry has of a file's schemas.
@@ -77,10 +83,10 @@ func isNotFound(err error) bool {
 func (r *registryState) request(f *File, s *serde.Schema) *serde.Schema {
 	q := &serde.Schema{Type: s.Type, Text: s.Text, References: slices.Clone(s.References)}
 	for i, ref := range q.References {
-		if f.indexOf(ref) < 0 {
+		if f.indexOf(referenced(s, ref)) < 0 {
 			continue
 		}
-		if q.References[i].Version = int(r.versions[versionID{ref.Subject, int32(ref.Version)}]); q.References[i].Version == 0 {
+		if q.References[i].Version = int(r.versions[referenced(s, ref)]); q.References[i].Version == 0 {
 			return nil
 		}
 	}
@@ -145,16 +151,22 @@ func (d *differ) schemas() {
 	changesLevel := map[string]bool{}
 	for _, subject := range sortedKeys(d.want.Schemas) {
 		want := d.want.Schemas[subject]
+		d.checkLatest(want.Versions)
 		if want.Compatibility == r.compatibility[subject] || d.OnlyCreate && (r.exists[subject] || r.hasOwnLevel[subject]) {
 			continue
 		}
 		changesLevel[subject] = true
 		d.add(func(ctx context.Context, t Target) error {
-			return t.Registry.Do(ctx, http.MethodPut, serde.Path("config", subject), map[string]string{"compatibility": want.Compatibility}, new(any))
-		}, "change the compatibility of subject %s from %s to %s", phrase.Printable(subject), r.compatibility[subject], want.Compatibility)
+			return acrossFailover(ctx, func() error {
+				return t.Registry.Do(ctx, http.MethodPut, serde.Path("config", subject), map[string]string{"compatibility": want.Compatibility}, new(any))
+			})
+		}, "change the compatibility of subject %s from %s to %s", phrase.Printable(subject), r.compatibility[subject], want.Compatibility,
+		).check = func(ctx context.Context, t Target) ([]string, error) {
+			return nil, checkMode(ctx, t.Registry, subject, "READONLY")
+		}
 	}
 	ordered, _ := d.want.orderSchemas() // Parse has rejected cycles.
-	isFollowUp, skipped := map[string]bool{}, map[versionID]bool{}
+	planned, skipped := map[string][]*serde.Schema{}, map[versionID]bool{}
 	for _, s := range ordered {
 		if r.versions[idOf(s)] != 0 {
 			continue
@@ -164,23 +176,64 @@ func (d *differ) schemas() {
 			d.Skipped = append(d.Skipped, fmt.Sprintf("version %d of subject %s is not registered, because %s", s.Version, phrase.Printable(s.Subject), why))
 			continue
 		}
-		step := d.add(func(ctx context.Context, t Target) error {
-			q := r.request(d.want, s)
-			if q == nil {
-				return errors.New("the registry does not return a referenced schema that it has accepted")
+		earlier := planned[s.Subject]
+		d.add(func(ctx context.Context, t Target) error {
+			return acrossFailover(ctx, func() error { return r.register(ctx, t.Registry, d.want, s) })
+		}, "register version %d of subject %s%s", s.Version, phrase.Printable(s.Subject), phrase.If(d.want.isForced(s), " without a compatibility check"),
+		).check = func(ctx context.Context, t Target) ([]string, error) {
+			if err := checkMode(ctx, t.Registry, s.Subject, "READONLY", "IMPORT"); err != nil {
+				return nil, err
 			}
-			if err := t.Registry.Do(ctx, http.MethodPost, serde.Path("subjects", s.Subject, "versions"), q, new(any)); err != nil {
-				return err
-			}
-			return r.lookUp(ctx, t.Registry, d.want, s)
-		}, "register version %d of subject %s", s.Version, phrase.Printable(s.Subject))
-		// The registry compares a schema only with what it has now, at the level that it has now.
-		if q := r.request(d.want, s); q != nil && !changesLevel[s.Subject] && !isFollowUp[s.Subject] {
-			step.check = func(ctx context.Context, t Target) ([]string, error) {
+			if q := r.request(d.want, s); q != nil && !changesLevel[s.Subject] && earlier == nil && !d.want.isForced(s) {
 				return nil, checkCompatible(ctx, t.Registry, s.Subject, q)
 			}
+			return nil, newSchemaChecker(t.Registry, d.want).checkAfter(ctx, s, earlier)
 		}
-		isFollowUp[s.Subject] = true
+		planned[s.Subject] = append(earlier, s)
+	}
+}
+
+func (f *File) isForced(s *serde.Schema) bool { return f.Schemas[s.Subject].Forced[s.Version] }
+
+func (r *registryState) register(ctx context.Context, registry *serde.Registry, f *File, s *serde.Schema) error {
+	q := r.request(f, s)
+	if q == nil {
+		return errors.New("the registry does not return a referenced schema that it has accepted")
+	}
+	if err := registry.Do(ctx, http.MethodPost, serde.Path("subjects", s.Subject, "versions")+phrase.If(f.isForced(s), "?force=true"), q, new(any)); err != nil {
+		return err
+	}
+	return r.lookUp(ctx, registry, f, s)
+}
+
+// acrossFailover repeats a change for up to a minute, while the registry is unreachable or has no leader.
+func acrossFailover(ctx context.Context, change func() error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	_ = cluster.Retry(ctx, func() error {
+		err = change()
+		if response, ok := errors.AsType[*serde.ResponseError](err); ok && response.Status >= http.StatusInternalServerError {
+			return wire.LeaderNotAvailable
+		}
+		return err
+	})
+	return err
+}
+
+// repeatsLast reports whether the last version has the text of an earlier one, as after a change of its metadata.
+func repeatsLast(versions []serde.Schema) bool {
+	last := len(versions) - 1
+	return slices.ContainsFunc(versions[:last], func(s serde.Schema) bool { return s.Text == versions[last].Text })
+}
+
+// checkLatest reports a subject whose versions the registry has in another order, so that clients get another latest one.
+func (d *differ) checkLatest(versions []serde.Schema) {
+	if len(versions) == 0 || repeatsLast(versions) {
+		return
+	}
+	numbers, last := d.have.registry.versions, idOf(&versions[len(versions)-1])
+	if numbers[last] != 0 && slices.ContainsFunc(versions, func(s serde.Schema) bool { return numbers[idOf(&s)] > numbers[last] }) {
+		d.Skipped = append(d.Skipped, fmt.Sprintf("the registry has the versions of subject %s in another order", phrase.Printable(last.subject)))
 	}
 }
 
@@ -189,8 +242,11 @@ func (d *differ) reasonToSkip(s *serde.Schema, skipped map[versionID]bool) strin
 	if d.OnlyCreate && d.have.registry.exists[s.Subject] {
 		return "the subject exists"
 	}
+	if versions := d.want.Schemas[s.Subject].Versions; d.have.registry.versions[idOf(&versions[len(versions)-1])] != 0 && !repeatsLast(versions) {
+		return "it would replace the file's last version as the latest"
+	}
 	for _, r := range s.References {
-		if skipped[versionID{r.Subject, int32(r.Version)}] {
+		if skipped[referenced(s, r)] {
 			return "a schema that it references is missing"
 		}
 	}
@@ -206,7 +262,7 @@ func checkCompatible(ctx context.Context, registry *serde.Registry, subject stri
 	case isNotFound(err):
 		return nil
 	case err == nil && !verdict.IsCompatible:
-		return errors.New("it is invalid or incompatible: " + phrase.Printable(strings.Join(verdict.Messages, "; ")))
+		return rejectedSchema(verdict.Messages...)
 	default:
 		return err
 	}

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func (d *differ) users() {
@@ -29,6 +32,8 @@ func (d *differ) users() {
 		case len(missing) == 0:
 		case exists && d.OnlyCreate: // The password may have been changed since, and a restart must not revive the file's.
 			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s exists, so %s is not added: run barnabas apply", user, strings.Join(names, " and ")))
+		case d.granted[userKey(name)]:
+			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s was deleted, and stays deleted: run barnabas apply to create it again", user))
 		case want.Password == "":
 			d.Skipped = append(d.Skipped, fmt.Sprintf("user %s needs a password, and the file has none", user))
 		case exists:
@@ -53,13 +58,15 @@ func missingMechanisms(want, have User) []admin.Scram {
 }
 
 func (d *differ) setPassword(user string, mechanisms []admin.Scram, change string) {
-	d.add(func(ctx context.Context, t Target) error {
+	s := d.add(func(ctx context.Context, t Target) error {
 		password, err := d.want.password(user)
 		for i := 0; i < len(mechanisms) && err == nil; i++ { // Kafka rejects two changes of one user in a request.
 			err = t.Admin.SetPassword(ctx, user, password, mechanisms[i])
 		}
 		return err
-	}, "%s", change).check = func(context.Context, Target) ([]string, error) {
+	}, "%s", change)
+	s.altersCluster = true
+	s.check = func(context.Context, Target) ([]string, error) {
 		_, err := d.want.password(user)
 		return nil, err
 	}
@@ -70,12 +77,13 @@ func (d *differ) pruneUsers() {
 		if _, listed := d.want.Users[name]; listed || !d.prunes(name) {
 			continue
 		}
-		d.add(func(ctx context.Context, t Target) (err error) {
+		s := d.add(func(ctx context.Context, t Target) (err error) {
 			for _, m := range d.have.Users[name].Mechanisms {
-				err = errors.Join(err, t.Admin.RemovePassword(ctx, name, m))
+				err = errors.Join(err, adminerr.Except(t.Admin.RemovePassword(ctx, name, m), wire.ResourceNotFound))
 			}
 			return err
-		}, "delete user %s", phrase.Printable(name)).Risks = []string{fmt.Sprintf("user %s can no longer authenticate", phrase.Printable(name))}
+		}, "delete user %s", phrase.Printable(name))
+		s.altersCluster, s.Risks = true, []string{fmt.Sprintf("user %s can no longer authenticate", phrase.Printable(name))}
 	}
 }
 
@@ -109,9 +117,15 @@ func without(all, others []admin.ACL) []admin.ACL {
 	return slices.DeleteFunc(slices.Clone(all), func(a admin.ACL) bool { return known[a] })
 }
 
-// grantACLs adds all ACLs in one request, so that a resource's first ACL does not lock out the principal of its second.
+// grantACLs adds all ACLs in one step, so that a resource's first ACL does not lock out the principal of its second.
 func (d *differ) grantACLs() {
-	missing := without(d.want.ACLs, d.have.ACLs)
+	missing := slices.DeleteFunc(without(d.want.ACLs, d.have.ACLs), func(a admin.ACL) bool {
+		wasDeleted := d.granted[aclKey(a)] && !d.have.hasNoAuthorizer
+		if wasDeleted {
+			d.Skipped = append(d.Skipped, describeACL(a)+" was deleted, and stays deleted: run barnabas apply to create it again")
+		}
+		return wasDeleted
+	})
 	switch {
 	case len(missing) == 0:
 		return
@@ -122,12 +136,13 @@ func (d *differ) grantACLs() {
 		d.errs = append(d.errs, errors.New("the file has ACLs, but the cluster has no authorizer: set authorizer.class.name on the brokers"))
 		return
 	}
-	s := &Step{run: func(ctx context.Context, t Target) error { return t.Admin.AddACLs(ctx, missing...) }}
+	s := &Step{altersCluster: true, run: func(ctx context.Context, t Target) error { return t.Admin.AddACLs(ctx, missing...) }}
 	guarded := map[string]bool{}
 	for _, a := range d.have.ACLs {
 		guarded[describeResource(a)] = true
 	}
 	for _, a := range missing {
+		d.errs = append(d.errs, checkCanMatch(a))
 		s.Changes = append(s.Changes, "add "+describeACL(a))
 		if a.Deny {
 			s.Risks = append(s.Risks, "this can lock clients out, whatever other ACLs allow: add "+describeACL(a))
@@ -146,7 +161,7 @@ func (d *differ) pruneACLs() {
 	if len(stale) == 0 {
 		return
 	}
-	s := &Step{run: func(ctx context.Context, t Target) error { return t.Admin.DeleteACLs(ctx, stale...) }}
+	s := &Step{altersCluster: true, run: func(ctx context.Context, t Target) error { return t.Admin.DeleteACLs(ctx, stale...) }}
 	for _, a := range stale {
 		s.Changes = append(s.Changes, "delete "+describeACL(a))
 	}
@@ -177,13 +192,8 @@ func (d *differ) changeQuotas(e admin.Entity, want, have map[string]float64) {
 			set[key], details = want[key], append(details, key+"="+formatLimit(want[key])+phrase.If(exists, " (was "+formatLimit(old)+")"))
 		}
 	}
-	// The user decides whose quota it is. Only a quota for all users belongs to its client id.
-	owner := e["user"]
-	if owner == nil {
-		owner = e["client-id"]
-	}
 	for _, key := range sortedKeys(have) {
-		if _, listed := want[key]; !listed && owner != nil && d.prunes(*owner) {
+		if _, listed := want[key]; !listed && d.prunesQuotas(e) {
 			unset, details = append(unset, key), append(details, fmt.Sprintf("remove %s (was %s)", key, formatLimit(have[key])))
 		}
 	}
@@ -201,4 +211,10 @@ func (d *differ) changeQuotas(e admin.Entity, want, have map[string]float64) {
 	}, "change the quotas of %s: %s", entityKey(e), strings.Join(details, ", ")).check = func(ctx context.Context, t Target) ([]string, error) {
 		return nil, t.Admin.CheckQuotas(ctx, e, set, unset...)
 	}
+}
+
+// prunesQuotas goes by the user. Only a quota for all users belongs to its client id.
+func (o *Options) prunesQuotas(e admin.Entity) bool {
+	owner := cmp.Or(e["user"], e["client-id"])
+	return owner != nil && o.prunes(*owner)
 }

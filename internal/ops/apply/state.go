@@ -34,6 +34,12 @@ type state struct {
 	// allowsByDefault is allow.everyone.if.no.acl.found.
 	allowsByDefault bool
 	registry        registryState
+	// topicDefaults has the settings that each topic inherits.
+	topicDefaults map[string]map[string]admin.Setting
+	// isResizing has the topics whose replication factor a reassignment has yet to reach.
+	isResizing map[string]bool
+	// raisesMinISR is the result of the function of that name. It is read only if it matters.
+	raisesMinISR bool
 }
 
 // isInternal reports whether a topic belongs to the cluster or to a tool, which by convention begins its name with "_".
@@ -69,14 +75,15 @@ func (s *state) readTopics(ctx context.Context, a *admin.Client, wanted func(clu
 	for _, t := range topics {
 		names = append(names, t.Name)
 	}
-	settings, err := readOverrides(ctx, a, admin.TopicResource, admin.OfTopic, names)
-	s.Topics = map[string]Topic{}
+	settings, inherited, err := readSettings(ctx, a, admin.TopicResource, admin.OfTopic, names)
+	s.Topics, s.topicDefaults, s.isResizing = map[string]Topic{}, inherited, map[string]bool{}
 	for _, t := range topics {
 		factors := map[int16]bool{}
 		for _, p := range t.Partitions {
 			factor := len(p.Replicas)
 			if m, ok := moving[model.Partition{Topic: t.Name, Index: p.Index}]; ok {
 				factor = len(m.Replicas) - len(m.Removing)
+				s.isResizing[t.Name] = s.isResizing[t.Name] || len(m.Adding) != len(m.Removing)
 			}
 			factors[int16(factor)] = true
 		}
@@ -85,6 +92,9 @@ func (s *state) readTopics(ctx context.Context, a *admin.Client, wanted func(clu
 			x.ReplicationFactor = slices.Collect(maps.Keys(factors))[0]
 		}
 		s.Topics[t.Name] = x
+	}
+	if i := slices.IndexFunc(names, s.mayLackDefaultMinISR); i >= 0 {
+		s.raisesMinISR = raisesMinISR(ctx, a, names[i])
 	}
 	return err
 }
@@ -102,12 +112,14 @@ func (s *state) readGroups(ctx context.Context, a *admin.Client, names []string,
 			}
 		}
 	}
-	s.Groups, err = readOverrides(ctx, a, admin.GroupResource, admin.OfGroup, names)
+	s.Groups, _, err = readSettings(ctx, a, admin.GroupResource, admin.OfGroup, names)
 	return err
 }
 
-func readOverrides(ctx context.Context, a *admin.Client, kind admin.ResourceKind, source admin.Source, names []string) (map[string]Settings, error) {
-	all := map[string]Settings{}
+func readSettings(ctx context.Context, a *admin.Client, kind admin.ResourceKind, source admin.Source, names []string) (
+	overrides map[string]Settings, inherited map[string]map[string]admin.Setting, _ error,
+) {
+	overrides, inherited = map[string]Settings{}, map[string]map[string]admin.Setting{}
 	const perRequest = 500 // A response has every setting of every resource.
 	for chunk := range slices.Chunk(names, perRequest) {
 		var resources []admin.Resource
@@ -116,18 +128,23 @@ func readOverrides(ctx context.Context, a *admin.Client, kind admin.ResourceKind
 		}
 		found, err := a.Settings(ctx, resources)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for r, settings := range found {
-			all[r.Name] = Settings{}
+			overrides[r.Name], inherited[r.Name] = Settings{}, map[string]admin.Setting{}
 			for _, x := range settings {
-				if x.Source == source && x.Value != nil && !isThrottle(x.Name) {
-					all[r.Name][x.Name] = x.Value
+				switch {
+				case x.Value == nil || isThrottle(x.Name):
+				case x.Source == source:
+					overrides[r.Name][x.Name] = x.Value
+				default:
+					name := strings.Clone(x.Name) // The response also holds the documentation of every setting.
+					inherited[r.Name][name] = admin.Setting{Name: name, Value: new(strings.Clone(*x.Value)), Source: x.Source}
 				}
 			}
 		}
 	}
-	return all, nil
+	return overrides, inherited, nil
 }
 
 func (s *state) readUsers(ctx context.Context, a *admin.Client) error {

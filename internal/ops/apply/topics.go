@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
@@ -20,6 +23,7 @@ import (
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 func (d *differ) topics() {
+	d.checkCollisions()
 	for _, name := range sortedKeys(d.want.Topics) {
 		want := d.want.Topics[name]
 		have, exists := d.have.Topics[name]
@@ -28,7 +32,7 @@ func (d *differ) topics() {
 			d.createTopic(name, want)
 		case !d.OnlyCreate:
 			// New partitions inherit the replication factor, and a higher min.insync.replicas needs the replicas first.
-			d.changeReplicationFactor(name, want.ReplicationFactor, have.ReplicationFactor)
+			d.changeReplicationFactor(name, want, have)
 			d.addPartitions(name, want.Partitions, have.Partitions)
 			d.changeSettings(dynconfig.OfTopic(name), want.Config, have.Config)
 		}
@@ -56,29 +60,74 @@ func (d *differ) createTopic(name string, want Topic) {
 		}
 		return err
 	}
-	d.add(func(ctx context.Context, t Target) error { return unlessExists(t.Admin.CreateTopics(ctx, topic)) },
-		"create topic %s%s", phrase.Printable(name), phrase.If(details != nil, ": "+strings.Join(details, ", ")),
+	d.add(func(ctx context.Context, t Target) error {
+		return unlessReached(ctx, t, name, want, unlessExists(t.Admin.CreateTopics(ctx, topic)))
+	}, "create topic %s%s", phrase.Printable(name), phrase.If(details != nil, ": "+strings.Join(details, ", ")),
 	).check = func(ctx context.Context, t Target) ([]string, error) {
 		return nil, unlessExists(t.Admin.CheckTopics(ctx, topic))
 	}
 }
 
-func (d *differ) changeReplicationFactor(name string, want, have int16) {
-	if want == 0 || want == have {
+// unlessReached drops the error of a change that has taken effect. A broker forwards a request again if the controller
+// fails, and the next controller may reject it as a duplicate.
+func unlessReached(ctx context.Context, t Target, name string, want Topic, err error) error {
+	if !errors.Is(err, wire.TopicAlreadyExists) && !errors.Is(err, wire.InvalidPartitions) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if cluster.Retry(ctx, func() error {
+		p, err := NewPlan(ctx, t, &File{Topics: map[string]Topic{name: want}}, Options{})
+		if err == nil && len(p.Steps) > 0 {
+			return wire.UnknownTopicOrPartition // The broker's metadata may lag behind the controller's.
+		}
+		return err
+	}) != nil {
+		return err
+	}
+	return nil
+}
+
+// changeReplicationFactor also gives the topic the min.insync.replicas that it would have if the file had created it.
+func (d *differ) changeReplicationFactor(name string, want, have Topic) {
+	factor := want.ReplicationFactor
+	adoptsDefault := factor >= replicasForDefaultMinISR && want.Config[dynconfig.MinISRKey] == nil && d.have.inherited(name, dynconfig.MinISRKey) == "1"
+	adopt := func(ctx context.Context, t Target) error {
+		return reassign.AdoptDefaultMinISR(ctx, t.Admin, name, d.Moves)
+	}
+	if factor == 0 || factor == have.ReplicationFactor && !d.have.isResizing[name] {
+		if adoptsDefault && d.have.lacksDefaultMinISR(name) {
+			d.add(adopt, "raise min.insync.replicas of topic %s to 2, as for a new topic", name).
+				check = func(ctx context.Context, t Target) ([]string, error) { return nil, checkTwoInSync(ctx, t, name) }
+		}
 		return
 	}
-	plan := func(ctx context.Context, t Target) (reassign.Plan, error) {
-		return reassign.PlanReplicationFactor(ctx, t.Admin, []string{name}, int(want))
+	plan := func(ctx context.Context, t Target) (p reassign.Plan, err error) {
+		err = d.Moves.Step(ctx, func(ctx context.Context) error {
+			return cluster.Retry(ctx, func() error {
+				p, err = reassign.PlanReplicationFactor(ctx, t.Admin, []string{name}, int(factor))
+				return err
+			})
+		})
+		return p, err
 	}
-	d.add(func(ctx context.Context, t Target) error {
+	from := phrase.If(have.ReplicationFactor > 0 && have.ReplicationFactor != factor, fmt.Sprint(" from ", have.ReplicationFactor))
+	s := d.add(func(ctx context.Context, t Target) error {
 		p, err := plan(ctx, t)
-		if err != nil {
+		if err == nil {
+			err = reassign.Execute(ctx, t.Admin, p, d.Moves)
+		}
+		if err != nil || !adoptsDefault {
 			return err
 		}
-		return reassign.Execute(ctx, t.Admin, p, d.Moves)
-	}, "change the replication factor of topic %s%s to %d", name, phrase.If(have > 0, fmt.Sprint(" from ", have)), want,
-	).check = func(ctx context.Context, t Target) ([]string, error) {
+		return adopt(ctx, t)
+	}, "change the replication factor of topic %s%s to %d", name, from, factor)
+	s.altersCluster = true
+	s.check = func(ctx context.Context, t Target) ([]string, error) {
 		p, err := plan(ctx, t)
+		if err == nil && adoptsDefault {
+			err = dynconfig.Alter(ctx, t.Admin, dynconfig.OfTopic(name), &dynconfig.Alteration{Unset: []string{dynconfig.MinISRKey}, DryRun: true})
+		}
 		return reassign.ReplicationEffects(p.Moves), err
 	}
 }
@@ -89,7 +138,9 @@ func (d *differ) addPartitions(name string, want, have int32) {
 	case want < have:
 		d.errs = append(d.errs, fmt.Errorf("topic %s has %d partitions, and cannot be reduced to %d", name, have, want))
 	default:
-		s := d.add(func(ctx context.Context, t Target) error { return t.Admin.AddPartitions(ctx, name, want) }, "grow topic %s from %d to %d partitions", name, have, want)
+		s := d.add(func(ctx context.Context, t Target) error {
+			return unlessReached(ctx, t, name, Topic{Partitions: want}, t.Admin.AddPartitions(ctx, name, want))
+		}, "grow topic %s from %d to %d partitions", name, have, want)
 		s.Risks = []string{fmt.Sprintf("with more partitions, the keys of topic %s map to other partitions, which breaks their order", name)}
 		s.check = func(ctx context.Context, t Target) ([]string, error) {
 			return nil, t.Admin.CheckPartitions(ctx, name, want)
@@ -123,8 +174,11 @@ func (d *differ) changeSettings(r dynconfig.Resource, want, have Settings) {
 	if a.IsEmpty() {
 		return
 	}
-	d.add(func(ctx context.Context, t Target) error { return dynconfig.Alter(ctx, t.Admin, r, &a) }, "change %s: %s", r, strings.Join(details, ", ")).
-		check = func(ctx context.Context, t Target) ([]string, error) {
+	s := d.add(func(ctx context.Context, t Target) error { return dynconfig.Alter(ctx, t.Admin, r, &a) }, "change %s: %s", r, strings.Join(details, ", "))
+	s.isInEffect = r.Kind != dynconfig.Group && len(a.Unset) == 0 && !slices.ContainsFunc(a.Set, func(p dynconfig.Pair) bool {
+		return p.Value == "" || !isSameValue(d.have.inherited(r.Name, p.Key), p.Value)
+	})
+	s.check = func(ctx context.Context, t Target) ([]string, error) {
 		dryRun := a
 		dryRun.DryRun = true
 		return configeffects.Describe(ctx, t.Admin, r, &a), dynconfig.Alter(ctx, t.Admin, r, &dryRun)
@@ -156,11 +210,14 @@ func (d *differ) pruneTopics() {
 		if _, listed := d.want.Topics[name]; listed || !d.prunes(name) || isFromDafka(d.have.Topics[name]) {
 			continue
 		}
-		if protected := d.have.Topics[name].Config["deletion.protection"]; protected != nil && strings.EqualFold(*protected, "true") {
+		if protected := cmp.Or(d.have.Topics[name].Config[protectionKey], new(d.have.inherited(name, protectionKey))); strings.EqualFold(*protected, "true") {
 			d.errs = append(d.errs, fmt.Errorf("topic %s is not in the file, but has deletion.protection", name))
 			continue
 		}
-		d.add(func(ctx context.Context, t Target) error { return t.Admin.DeleteTopics(ctx, name) }, "delete topic %s", name).
-			Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}
+		s := d.add(func(ctx context.Context, t Target) error {
+			return adminerr.Except(t.Admin.DeleteTopics(ctx, name), wire.UnknownTopicOrPartition)
+		}, "delete topic %s", name)
+		s.check = func(ctx context.Context, t Target) ([]string, error) { return nil, checkMayDelete(ctx, t, name) }
+		s.Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}
 	}
 }

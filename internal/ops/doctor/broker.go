@@ -87,6 +87,7 @@ func (d *doctor) checkBalancer(b *health.Balancer) {
 }
 
 func (d *doctor) checkHealth(h *health.Cluster) {
+	d.lagIsExplained = h.DemotionsExplainLag()
 	if h.Controller == model.NoNode {
 		d.change("cluster", "start the voters that are down: docs/operating/recovery.md", "there is no active controller")
 	}
@@ -96,6 +97,10 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 			d.note(check, "start it before its maintenance ends", "down for maintenance until %s", n.Maintenance.Format(time.RFC3339))
 		case n.Fenced:
 			d.change(check, fmt.Sprintf("start it, or remove it permanently: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
+		case n.Demotion != nil && n.Demotion.IsManual():
+			d.note(check, "it "+n.DemotionEnd(time.Now()), "%s; it %s", n.DemotionReason(), n.DemotionEffect())
+		case n.Demotion != nil:
+			d.change(check, "check its disks and its network; it "+n.DemotionEnd(time.Now()), "%s; it %s", n.DemotionReason(), n.DemotionEffect())
 		}
 		for _, problem := range n.RemoteStorageProblems() {
 			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)
@@ -137,7 +142,7 @@ func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) 
 	switch {
 	case n.Offline > 0:
 		d.change(check, "check its log for a failed disk or a missing directory", "%d of %s offline", n.Offline, phrase.Count(n.Partitions, "partition"))
-	case n.UnderReplicated > 0:
+	case n.UnderReplicated > 0 && !d.lagIsExplained:
 		d.note(check, "check that the other brokers are up and keeping up", "%d partitions are under-replicated", n.UnderReplicated)
 	}
 	for _, x := range n.Directories {

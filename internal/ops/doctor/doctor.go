@@ -86,6 +86,8 @@ func Run(ctx context.Context, a *admin.Client, o Options) []Finding {
 type doctor struct {
 	Options
 	findings []Finding
+	// lagIsExplained means that only demoted nodes are out of sync, so the leaders need no finding of their own.
+	lagIsExplained bool
 }
 
 func (d *doctor) ok(check, format string, a ...any) {

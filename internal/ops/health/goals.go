@@ -155,5 +155,6 @@ func (h *Cluster) DescribeSurvival() string {
 		return ""
 	}
 	isPartial := slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Hidden > 0 })
-	return h.Survival.String() + phrase.If(isPartial, " This leaves out the topics that you may not describe.")
+	return h.Survival.String() + phrase.If(!h.Survival.Survives(), h.DemotionCaveat()) +
+		phrase.If(isPartial, " This leaves out the topics that you may not describe.")
 }

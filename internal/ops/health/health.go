@@ -79,6 +79,8 @@ type Node struct {
 	Chains *Roles `json:"chains,omitempty"`
 	// Drained means that the node receives no replicas.
 	Drained bool `json:"drained,omitempty"`
+	// Demotion is nil unless the broker is running and demoted.
+	Demotion *Demotion `json:"demotion,omitempty"`
 	// Maintenance is when the node's maintenance mode ends, or nil. Until then its replicas are not rebuilt
 	// elsewhere.
 	Maintenance *time.Time `json:"maintenance,omitempty"`
@@ -95,6 +97,9 @@ func (n *Node) State(now time.Time) string {
 	state := "up"
 	if n.Fenced {
 		state = "down"
+	}
+	if n.Demotion != nil {
+		state += ", " + n.Demotion.State()
 	}
 	for _, s := range []DirState{DirFull, DirStalled, DirOffline} {
 		if slices.ContainsFunc(n.LogDirs, func(d LogDir) bool { return d.State == s }) {
@@ -388,6 +393,7 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	h.findControllers(r)
 	h.attachLogDirs(r.LogDirReports)
 	h.attachCounts(r)
+	h.attachDemotions(r.Demotions)
 	h.elections = r.Elections
 	return &r.Topics[0].Partitions[0], nil
 }
@@ -501,6 +507,9 @@ func (h *Cluster) findProblems() {
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
 		report(n.Fenced && n.Maintenance == nil, "node %d is down", n.ID)
 		report(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
+		if n.Demotion != nil {
+			report(true, "node %d is %s", n.ID, n.DemotionReason())
+		}
 		h.Problems = append(h.Problems, n.logDirProblems()...)
 		h.Problems = append(h.Problems, n.RemoteStorageProblems()...)
 	}
@@ -517,7 +526,7 @@ func (h *Cluster) findProblems() {
 
 func (h *Cluster) findPartitionProblems() {
 	h.reportIf(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", phrase.Count(h.Leaderless, "partition"))
-	h.reportIf(h.Behind > 0, "%s under-replicated", phrase.Count(h.Behind, "partition"))
+	h.reportIf(h.Behind > 0 && !h.DemotionsExplainLag(), "%s under-replicated", phrase.Count(h.Behind, "partition"))
 }
 
 func (h *Cluster) reportIf(bad bool, format string, args ...any) {

@@ -192,13 +192,23 @@ func EndDrain(ctx context.Context, a *admin.Client, id model.NodeID) error {
 // setDrained adds a node to the cluster's list of drained nodes or removes it. Kafka has no such list, so a drained Kafka
 // broker may get new partitions.
 func setDrained(ctx context.Context, a *admin.Client, id model.NodeID, drained bool) error {
-	entry := []dynconfig.Pair{{Key: health.Drained, Value: strconv.Itoa(int(id))}}
+	return ignoreUnknownList(setListed(ctx, a, health.Drained, id, drained))
+}
+
+// setListed adds a node to a cluster-wide setting that lists nodes, or removes it.
+func setListed(ctx context.Context, a *admin.Client, key string, id model.NodeID, listed bool) error {
+	entry := []dynconfig.Pair{{Key: key, Value: strconv.Itoa(int(id))}}
 	change := &dynconfig.Alteration{Subtract: entry}
-	if drained {
+	if listed {
 		change = &dynconfig.Alteration{Append: entry}
 	}
-	if err := dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), change); !errors.Is(err, wire.InvalidConfig) {
-		return err
+	return dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), change)
+}
+
+// ignoreUnknownList drops the error of setListed for a setting that Kafka or an earlier release does not have.
+func ignoreUnknownList(err error) error {
+	if errors.Is(err, wire.InvalidConfig) {
+		return nil
 	}
-	return nil
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/voters"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -144,6 +145,9 @@ func (r *Removal) unregister(ctx context.Context, a *admin.Client, maxReplicas i
 		return cluster.ResponseError(response.ErrorCode, response.ErrorMessage)
 	})
 	if err != nil && !errors.Is(err, wire.BrokerIDNotRegistered) && !errors.Is(err, wire.ControllerIDNotRegistered) {
+		return err
+	}
+	if err := ignoreUnknownList(setListed(ctx, a, health.Demoted, r.node, false)); err != nil {
 		return err
 	}
 	return setDrained(ctx, a, r.node, false) // A controller-only node may have been a broker before.

@@ -30,6 +30,7 @@ type Change struct {
 type followerState struct {
 	Follower
 	inISR   bool // The follower is in the ISR.
+	demoted bool
 	joining bool // The in-flight ISR change adds this follower.
 	// end and synced are the follower's log end offset and synced offset. They are model.NoOffset until the follower
 	// reports them in this epoch.
@@ -88,6 +89,7 @@ func (r *Replica) assign(in Assigned) {
 			p.lastCaughtUp = lagging[i].lastCaughtUp // Otherwise each new epoch would reset a hung follower's lag timer.
 		}
 		p.inISR, p.joining = slices.Contains(in.ISR, id), p.joining && !changed
+		p.demoted = slices.Contains(in.Demoted, id)
 		r.followers = append(r.followers, p)
 	}
 }
@@ -129,8 +131,11 @@ func (r *Replica) recordFetch(in FollowerFetched) {
 // isAboutToJoin reports whether a replica outside the ISR is keeping up and will qualify with one of its next reports. The
 // high watermark waits for such a replica; otherwise the replica could never reach it while producers write.
 func (r *Replica) isAboutToJoin(p *followerState) bool {
+	if p.inISR || p.demoted && r.assigned.KeepsDemotedOut {
+		return false
+	}
 	last := r.now.Add(-min(joinTimeout, r.settings.MaxLag))
-	return !p.inISR && !p.lastCaughtUp.Before(last) && !p.lastReport.Before(last) && p.rejectedAt.Before(last)
+	return !p.lastCaughtUp.Before(last) && !p.lastReport.Before(last) && p.rejectedAt.Before(last)
 }
 
 // canJoin reports whether a replica may be added to the ISR. The replica must have reached the high watermark. It
@@ -145,7 +150,8 @@ func (r *Replica) isLagging(p *followerState) bool {
 	if p.lastCaughtUp.IsZero() {
 		p.lastCaughtUp = r.now // The follower was in sync when the epoch began.
 	}
-	return r.replicatedEnd(p.end, p.synced) < r.end && r.now.Sub(p.lastCaughtUp) > r.settings.MaxLag || r.isOverdueSuccessor(p)
+	isBehind := r.replicatedEnd(p.end, p.synced) < r.end && r.now.Sub(p.lastCaughtUp) > r.settings.MaxLag
+	return isBehind && !r.isToBlame() || r.isOverdueSuccessor(p)
 }
 
 // PreferredReadReplica returns the in-sync follower with the highest log end offset. It considers only followers for

@@ -20,12 +20,21 @@ func (r *Replica) CanStepDown() bool {
 	return r.IsSteppingDown() && !r.changePending && (r.hasHandedOver() || r.isOverdueSuccessor(r.successor()))
 }
 
-// successor returns the follower that the controller is going to elect, which is the first one in the ISR, or nil.
-func (r *Replica) successor() *followerState {
-	if i := slices.IndexFunc(r.followers, func(p followerState) bool { return p.inISR }); i >= 0 {
-		return &r.followers[i]
+// isToBlame reports whether this leader is being replaced because it is demoted. Its followers then lag through no fault
+// of their own.
+func (r *Replica) isToBlame() bool {
+	return r.IsSteppingDown() && slices.Contains(r.assigned.Demoted, r.self)
+}
+
+// successor returns the follower that the controller is going to elect, or nil. That is the first one in the ISR, unless
+// it is demoted and another is not.
+func (r *Replica) successor() (next *followerState) {
+	for i := range r.followers {
+		if p := &r.followers[i]; p.inISR && (next == nil || next.demoted && !p.demoted) {
+			next = p
+		}
 	}
-	return nil
+	return next
 }
 
 // canSucceed reports whether a follower is in the ISR, and has every record that this leader may have acknowledged.
@@ -49,7 +58,7 @@ func (r *Replica) isOverdueSuccessor(p *followerState) bool {
 	if slices.ContainsFunc(r.followers, r.canSucceed) {
 		return isSpare || r.assigned.Stopping
 	}
-	return isSpare && r.assigned.Adding > 0
+	return isSpare && r.assigned.Adding > 0 && !r.isToBlame()
 }
 
 // PausedUntil returns the time until which a leader that is stepping down appends no batches with acks=1. After that, it

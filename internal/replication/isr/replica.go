@@ -25,6 +25,9 @@ type Assignment struct {
 	SteppingDown bool
 	// Stopping says that this replica's broker is in controlled shutdown. It is kept up to date only while SteppingDown is set.
 	Stopping bool
+	// Demoted are the replicas on demoted brokers. KeepsDemotedOut says that they may not join the ISR.
+	Demoted         []model.NodeID
+	KeepsDemotedOut bool
 	// ReceivedAt is when this replica learned of the assignment.
 	ReceivedAt time.Time
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.

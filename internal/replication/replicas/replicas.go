@@ -102,6 +102,7 @@ type Replicas struct {
 
 	// changing is held while creating, opening, moving or removing partitions.
 	changing lockorder.Mutex[lockorder.PartitionChanges]
+	releases releases // Guarded by changing.
 
 	mu struct {
 		lockorder.RWMutex[lockorder.PartitionTable]
@@ -395,7 +396,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		r.announceShutdown(image)
 	}
 	if len(toRelease) > 0 {
-		r.fetchers.Apply() // The followers of new leaders must not wait for the syncs.
+		r.fetchers.Apply() // Stop fetching before the logs are closed.
 		r.releaseReplicas(toRelease)
 	}
 	r.strays.signal()
@@ -449,6 +450,7 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 				removed = append(removed, removedReplica{name, x})
 			}
 		case x == nil || r.mayRecreate(x, p):
+			r.releases.await(name)
 			if d := r.diskFor(name, p, x == nil); d != nil {
 				add = append(add, newPartition{d, name, to.ID})
 			} else {
@@ -605,6 +607,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 func (r *Replicas) removeTopic(t *metadata.Topic) {
 	for i := range t.Partitions {
 		p := model.Partition{Topic: t.Name, Index: int32(i)}
+		r.releases.await(p)
 		for _, s := range r.strays.of(t.ID, p.Index) {
 			s.topicDeleted.Store(true)
 		}
@@ -680,6 +683,7 @@ func (r *Replicas) Resign() { r.each(func(x *replica) { x.Resign() }) }
 
 // Close stores recovery points, closes every log and records a clean shutdown. Run must have returned.
 func (r *Replicas) Close(brokerEpoch int64) error {
+	r.awaitReleases()
 	var errs []error
 	for _, m := range r.moves.finishing {
 		// Sync the old logs of unfinished moves, because the source disk's journal may be removed before the new log is synced.
@@ -700,7 +704,10 @@ func (r *Replicas) closeOldLogs() {
 }
 
 // Abandon closes all files after a failed startup, without recording a clean shutdown.
-func (r *Replicas) Abandon() { r.closeAll() }
+func (r *Replicas) Abandon() {
+	r.awaitReleases()
+	r.closeAll()
+}
 
 func (r *Replicas) closeAll() {
 	r.closeOldLogs()

@@ -27,6 +27,8 @@ import (
 
 // fixture is one node's replica manager on in-memory disks, with a clock and cluster metadata that the test controls.
 type fixture struct {
+	// releasesLate lets a metadata change return before the replicas that it removes are stray logs.
+	releasesLate bool
 	*Replicas
 	t       testing.TB
 	fs      vfs.FS
@@ -123,6 +125,9 @@ func (w *fixture) apply(records ...metadata.Record) {
 	}
 	if w.Replicas != nil {
 		w.Publish(d, w.tracker.Image())
+		if !w.releasesLate {
+			w.awaitReleases()
+		}
 	}
 }
 

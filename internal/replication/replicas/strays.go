@@ -2,8 +2,6 @@ package replicas
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 	"slices"
 	"sync/atomic"
 
@@ -114,19 +112,6 @@ func (r *Replicas) KeptStrays() (kept []KeptStray) {
 	}
 	slices.SortFunc(kept, func(a, b KeptStray) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name)) })
 	return kept
-}
-
-// strayWorkers is how many replicas become stray at a time. Their syncs then share the file system's commits.
-const strayWorkers = 16
-
-// releaseReplicas turns the replicas that reassignments have removed into stray logs. They have left the table.
-func (r *Replicas) releaseReplicas(removed []removedReplica) {
-	parallelFor(strayWorkers, len(removed), func(i int) {
-		p, x := removed[i].partition, removed[i].replica
-		if _, err := x.disk.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
-		}
-	})
 }
 
 // makeStray closes a replica on which all work has stopped, and renames its directory to -stray.

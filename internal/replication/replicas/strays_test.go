@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -141,6 +142,36 @@ func TestStrayTailIsKeptIfTheLeaderMayHaveLostIt(t *testing.T) {
 	f(false, 10)
 	f(true, 10, keptUnique)
 	f(true, 12)
+}
+
+// A slow disk holds up only those later changes that concern the removed replica.
+func TestPublishDoesNotWaitForARemovedReplica(t *testing.T) {
+	f := func(next func(*fixture), want ...string) {
+		synctest.Test(t, func(t *testing.T) {
+			proceed := make(chan struct{})
+			w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(op vfs.Op) error {
+				if op.Kind == vfs.OpCreate && strings.Contains(op.Path, datadir.StrayFile) {
+					<-proceed
+				}
+				return nil
+			}))
+			w.releasesLate = true
+			w.start()
+			w.create("x", 1)
+			w.mustAppend("x", 0, 100, 10)
+			w.flush()
+			w.assignTo("x", 2)
+			w.create("other", 1)
+			time.AfterFunc(time.Second, func() { close(proceed) })
+			next(w)
+			if len(w.strays.all()) != 1 {
+				t.Error("the next change did not wait for the stray log")
+			}
+			w.wantKept(want...)
+		})
+	}
+	f(func(w *fixture) { w.startAdding("x") }, keptForLeader)
+	f(func(w *fixture) { w.remove("x") })
 }
 
 func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {

@@ -15,12 +15,10 @@ func (s *Schema) LegacyNormalized() string {
 	return cmp.Or(s.source, s.print(&printer{normalize: true}))
 }
 
-// UpgradeLegacyText returns a text that is numbered as a stored one is, even if it is registered as a new schema.
-func UpgradeLegacyText(stored string, imports map[string]string) string {
-	s, err := Compile(stored, imports)
-	if err != nil || !s.isLegacyText(stored) {
+// UpgradeLegacyText returns a text that is numbered as the schema's stored one is, even if it is registered anew.
+func (s *Schema) UpgradeLegacyText(stored string) string {
+	if !s.isLegacyText(stored) {
 		return stored
 	}
-	s.declared = s.counted
-	return s.Canonical()
+	return s.print(&printer{spacesAfterMaps: true, counted: s.entries})
 }

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
-	"github.com/barnabas-log/barnabas/internal/schema/jsonschema"
 	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
@@ -24,12 +23,6 @@ const (
 	maxReferences      = 1000
 	maxReferencedBytes = 16 << 20
 )
-
-// parsed is a schema of one of the three types.
-type parsed interface {
-	Canonical() string
-	Normalized() string
-}
 
 // dependencies are the schemas that a schema references, directly or not.
 type dependencies struct {
@@ -68,7 +61,7 @@ func (d *dependencies) add(s *State, context string, c *Content) error {
 
 // parse parses a schema with its references. isNew enables checks that a schema stored by another registry might
 // fail.
-func (s *State) parse(context string, c *Content, isNew bool) (parsed, error) {
+func (s *State) parse(context string, c *Content, isNew bool) (serde.Parsed, error) {
 	if strings.TrimSpace(c.Text) == "" {
 		return nil, errors.New(`"schema" is empty`)
 	}
@@ -76,34 +69,15 @@ func (s *State) parse(context string, c *Content, isNew bool) (parsed, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch c.typeName() {
-	case AvroType:
-		return avroschema.Parse(c.Text, d.Ordered, isNew)
-	case JsonType:
-		return jsonschema.Parse(c.Text, d.ByName)
-	case ProtobufType:
-		return protoschema.Compile(c.Text, d.ByName)
-	}
-	return nil, fmt.Errorf("the schemaType %q is not AVRO, JSON or PROTOBUF", c.Type)
+	return d.Parse(isNew)
 }
 
-func (s *State) parseStored(v *Version) (parsed, error) {
+func (s *State) parseStored(v *Version) (serde.Parsed, error) {
 	p, err := s.parse(ContextOf(v.Subject), &v.Content, false)
 	if err != nil {
 		return nil, fmt.Errorf("version %d of %s cannot be parsed: %w", v.Version, v.Subject, err)
 	}
 	return p, nil
-}
-
-// incompatibilities returns the reasons why reader cannot read the data of writer, which has the same type.
-func incompatibilities(reader, writer parsed, lenient bool) []string {
-	switch r := reader.(type) {
-	case *avroschema.Schema:
-		return avroschema.Incompatibilities(r, writer.(*avroschema.Schema))
-	case *protoschema.Schema:
-		return protoschema.Incompatibilities(r, writer.(*protoschema.Schema), lenient)
-	}
-	return jsonschema.Incompatibilities(reader.(*jsonschema.Schema), writer.(*jsonschema.Schema), lenient)
 }
 
 // HasFormat reports whether a format applies to the type of the schema.
@@ -161,7 +135,7 @@ func (v *Version) Encoded() []byte {
 // Candidate is a schema from a request, with its text as it would be stored.
 type Candidate struct {
 	Content
-	parsed    parsed
+	parsed    serde.Parsed
 	normalize bool
 	sentText  string
 	digests   func() *digests // Most lookups find an equal text, and need none.

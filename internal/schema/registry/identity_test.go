@@ -136,6 +136,8 @@ func TestNewSchemaIsNumberedAsItsSenderWrites(t *testing.T) {
 	source, derived := protobuf(mapField+eventMessages), protobuf(mapSpelledOut+eventMessages)
 	schema, err := protoschema.Compile(derived.Text, nil)
 	must(t, err)
+	legacy, err := protoschema.Compile(schematest.LegacyEvent, nil)
+	must(t, err)
 	descriptor, err := schema.Serialized()
 	must(t, err)
 	for name, c := range map[string]struct {
@@ -149,7 +151,7 @@ func TestNewSchemaIsNumberedAsItsSenderWrites(t *testing.T) {
 		"normalizing registry": {Submission{Content: derived}, true, "Paid", source},
 		"normalizing Python":   {Submission{Content: protobuf(descriptor), Normalize: true}, false, "Paid", source},
 		"JavaScript":           {Submission{Content: protobuf(descriptor), Client: "javascript/1.10.1"}, false, "Refunded", derived},
-		"export of 0.6.0":      {Submission{Content: protobuf(protoschema.UpgradeLegacyText(schematest.LegacyEvent, nil))}, false, "Paid", derived},
+		"export of 0.6.0":      {Submission{Content: protobuf(legacy.UpgradeLegacyText(schematest.LegacyEvent))}, false, "Paid", derived},
 	} {
 		submit := func(n testNode) *Version {
 			_, err := n.Write(t.Context(), false, func(*State) (Change, error) {

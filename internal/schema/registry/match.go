@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
 	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 type digest [sha256.Size]byte
@@ -29,7 +30,7 @@ type digests struct {
 	declaresMapEntries, hasPlaceholders bool
 }
 
-func newDigests(p parsed) *digests {
+func newDigests(p serde.Parsed) *digests {
 	d := &digests{canonical: digestOf(p.Canonical())}
 	if schema, ok := p.(*protoschema.Schema); ok {
 		normalized, options := schema.Declarations(true), schema.UndeclaredOptions()

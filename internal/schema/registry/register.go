@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -241,8 +242,7 @@ func (s *State) ComparedVersions(subject string, c *Candidate) []*Version {
 // newest version that c is incompatible with.
 func (s *State) CheckCompatibility(subject string, c *Candidate, versions []*Version) (reasons []string) {
 	settings := s.ConfigFor(subject)
-	direction, lenient := strings.TrimSuffix(settings.Level, "_TRANSITIVE"), settings.Policy == lenientPolicy
-	if direction == "NONE" {
+	if settings.Level == "NONE" {
 		return nil
 	}
 	for _, v := range slices.Backward(versions) {
@@ -253,17 +253,7 @@ func (s *State) CheckCompatibility(subject string, c *Candidate, versions []*Ver
 		if err != nil {
 			return []string{err.Error()}
 		}
-		if direction != "FORWARD" {
-			for _, reason := range incompatibilities(c.parsed, old, lenient) {
-				reasons = append(reasons, fmt.Sprintf("the new schema cannot read version %d (%s): %s", v.Version, settings.Level, reason))
-			}
-		}
-		if direction != "BACKWARD" {
-			for _, reason := range incompatibilities(old, c.parsed, lenient) {
-				reasons = append(reasons, fmt.Sprintf("version %d cannot read the new schema (%s): %s", v.Version, settings.Level, reason))
-			}
-		}
-		if len(reasons) > 0 {
+		if reasons = serde.Incompatibilities(c.parsed, old, v.Version, settings.Level, settings.Policy == lenientPolicy); len(reasons) > 0 {
 			break
 		}
 	}

@@ -242,11 +242,7 @@ func (r *Registry) collect(ctx context.Context, s *Schema, into *Source) error {
 		if len(into.ByName) == maxReferences {
 			return fmt.Errorf("it needs more than %d others", maxReferences)
 		}
-		other := &Schema{Subject: ref.Subject}
-		if rest, inContext := strings.CutPrefix(s.Subject, ":."); inContext && !strings.HasPrefix(ref.Subject, ":.") {
-			name, _, _ := strings.Cut(rest, ":")
-			other.Subject = ":." + name + ":" + ref.Subject
-		}
+		other := &Schema{Subject: s.SubjectOf(ref)}
 		// Records may still use a schema after it or its references have been soft-deleted.
 		if err := r.Do(ctx, http.MethodGet, Path("subjects", other.Subject, "versions", fmt.Sprint(ref.Version))+"?deleted=true", nil, other); err != nil {
 			return fmt.Errorf("%s, to which it refers: %w", ref.Name, err)

@@ -25,6 +25,15 @@ type Reference struct {
 	Version int    `json:"version"`
 }
 
+// SubjectOf returns the subject of one of the schema's references, which is relative to the schema's context.
+func (s *Schema) SubjectOf(r Reference) string {
+	if rest, inContext := strings.CutPrefix(s.Subject, ":."); inContext && !strings.HasPrefix(r.Subject, ":.") {
+		name, _, _ := strings.Cut(rest, ":")
+		return ":." + name + ":" + r.Subject
+	}
+	return r.Subject
+}
+
 // RuleSet holds the rules that Confluent's serializers apply to each record.
 type RuleSet struct {
 	DomainRules   []Rule `json:"domainRules,omitempty"`

@@ -84,6 +84,8 @@ func (l *Login) Begin(ctx context.Context, a Attempt) (string, error) {
 type User struct {
 	// Name is the value of the user claim. ActsAs is the principal's name, which differs if one of the person's groups is mapped.
 	Name, ActsAs string
+	// Warning says why the groups could not be mapped, or is "".
+	Warning string
 }
 
 // Finish redeems an authorization code, and returns the user that the issuer names. The error is for the log.
@@ -152,7 +154,32 @@ func mergeClaims(token, info map[string]any) map[string]any {
 }
 
 func (l *Login) lacksGroups(claims map[string]any) bool {
-	return len(l.settings.GroupUsers) > 0 && claims[l.settings.GroupsClaim] == nil
+	return len(l.settings.GroupUsers) > 0 && claimAt(claims, l.settings.GroupsClaim) == nil
+}
+
+// claimAt returns a claim by its name, or by a path such as realm_access.roles. Names can have dots too.
+func claimAt(claims map[string]any, path string) any {
+	value := claims[path]
+	for i := 0; i < len(path) && value == nil; i++ {
+		if inner, ok := claims[path[:i]].(map[string]any); ok && path[i] == '.' {
+			value = claimAt(inner, path[i+1:])
+		}
+	}
+	return value
+}
+
+func (l *Login) whyNoGroups(claims map[string]any) string {
+	switch claim := l.settings.GroupsClaim; {
+	case !l.lacksGroups(claims):
+		if _, isObject := claimAt(claims, claim).(map[string]any); isObject && len(l.settings.GroupUsers) > 0 {
+			return fmt.Sprintf("the claim %s is an object: name its list, as in %[1]s.roles", claim)
+		}
+		return ""
+	case claimAt(claims, "_claim_names."+claim) != nil:
+		return "the issuer only links to the groups, as Entra ID does for more than 200: have it send roles, or only the application's groups"
+	default:
+		return "the issuer sent no claim " + claim
+	}
 }
 
 // isEmailVerified tells whether the issuer vouches for the address, because some let users enter any. Microsoft Entra ID
@@ -173,11 +200,11 @@ func (l *Login) userOf(claims map[string]any) (user User, err error) {
 	case claim == "email" && !isEmailVerified(claims):
 		return User{}, fmt.Errorf("oauth: the issuer has not verified the email address %q", user.Name)
 	}
-	groups, isList := claims[l.settings.GroupsClaim].([]any)
+	groups, isList := claimAt(claims, l.settings.GroupsClaim).([]any)
 	if !isList {
-		groups = []any{claims[l.settings.GroupsClaim]}
+		groups = []any{claimAt(claims, l.settings.GroupsClaim)}
 	}
-	user.ActsAs = user.Name
+	user.ActsAs, user.Warning = user.Name, l.whyNoGroups(claims)
 	if i := slices.IndexFunc(l.settings.GroupUsers, func(g config.GroupUser) bool { return slices.Contains(groups, any(g.Group)) }); i >= 0 {
 		user.ActsAs = l.settings.GroupUsers[i].User
 	}

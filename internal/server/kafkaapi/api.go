@@ -72,19 +72,22 @@ type Options struct {
 	Now                          func() time.Time
 	Log                          *slog.Logger
 	Loggers                      Loggers // Nil if there are no loggers to describe or alter.
+	// DeclaredTopics are never auto-created.
+	DeclaredTopics []string
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
 	// ClusterTLS authenticates nodes by the cluster key. It is nil if there is no key.
 	ClusterTLS *clustertls.Manager
 	// InterBrokerUsers holds this node's SASL identity for each listener on which nodes authenticate.
 	InterBrokerUsers map[string]*authn.InterBrokerUser
-	// Isolated reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
-	// timeout. Nil means never.
+	// Isolated reports whether this node has lost its lease or its session with the controller; nil is never.
 	Isolated func() bool
 	// Starting is set for the API that serves a node before it has loaded its metadata and opened its partitions.
 	Starting bool
-	// Stalled reports whether a hung disk may be keeping this node's metadata out of date; nil is never.
+	// Stalled reports whether a hung disk or a cut link may be keeping this node's metadata out of date; nil is never.
 	Stalled func() bool
+	// BorrowedImage, if not nil, returns another node's metadata while this one is stalled, or nil.
+	BorrowedImage func() *metadata.Image
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
 	LogDirReport func(model.NodeID) []byte
 	// LeaderDecisions, if not nil, returns this controller's recent elections, and what some or all partitions wait for.
@@ -128,13 +131,13 @@ func New(o Options) *API {
 	a := &API{opts: o}
 	a.view = nodeView{
 		self: o.Self, clusterID: o.ClusterID, config: o.Config, configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self)),
-		image: o.Metadata.Image, awaitImage: o.Metadata.AwaitOffset, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
+		image: a.opts.newestImage, stalled: o.Stalled, awaitImage: o.Metadata.AwaitOffset, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
 	}
 	a.opts.Rules.Effective = a.view.configs.In
-	a.opts.Replicas = stallGuard{o.Replicas, &a.leadership}
-	a.opts.Groups = leaseGuard{o.Groups, &a.leadership, controller.OffsetsTopic}
-	a.opts.Transactions = leaseGuard{o.Transactions, &a.leadership, controller.TransactionsTopic}
-	a.opts.Shares = leaseGuard{o.Shares, &a.leadership, controller.ShareStateTopic}
+	a.opts.Replicas = stallGuard{o.Replicas, &a.view, o.Metadata.Image}
+	a.opts.Groups = a.guard(o.Groups, controller.OffsetsTopic)
+	a.opts.Transactions = a.guard(o.Transactions, controller.TransactionsTopic)
+	a.opts.Shares = a.guard(o.Shares, controller.ShareStateTopic)
 	a.shareState = a.newShareStateClient()
 	a.shareLeader = a.newShareLeader()
 	a.throttle.init(o.Config, o.Now())
@@ -144,6 +147,11 @@ func New(o Options) *API {
 	a.privateMessages = privateMessages(o.Private, &a.handlers)
 	a.Publish(nil, o.Metadata.Image())
 	return a
+}
+
+// guard keeps requests away from a coordinator while this node may have been replaced without learning of it.
+func (a *API) guard(c Coordinator, topic string) Coordinator {
+	return leaseGuard{coordinatorStallGuard{c, &a.view, topic}, &a.leadership, topic}
 }
 
 // Publish updates quotas, client metrics subscriptions and share partitions from a new image. A nil delta means that

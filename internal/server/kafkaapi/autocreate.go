@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,12 @@ func (h *metadataHandler) autoCreate(c *call, q *wire.MetadataRequest) {
 	for i := range q.Topics {
 		name := *q.Topics[i].Name
 		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !h.auth.isVisible(c, acl.Topic, name) || !h.auth.authorizeCreate(c, name) {
+			continue
+		}
+		if slices.Contains(h.declaredTopics, name) {
+			if h.logLimit.allow() {
+				h.log.Info("topic not auto-created, because --init declares it", "topic", name)
+			}
 			continue
 		}
 		if err := mirror.CheckUnclaimed(image, name); err != nil {

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 
@@ -27,6 +28,7 @@ type coordinatorCall struct {
 	key       coordinatorKey // Zero unless the request is for one group or transactional id.
 	responder *responder
 	call      call
+	rejected  func(wire.ErrorCode) wire.Response // If not nil, it ends the wait when the node stalls.
 	mu        sync.Mutex
 	build     func() wire.Response
 }
@@ -64,6 +66,9 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 	p.mu.Lock()
 	resp := p.build
 	p.mu.Unlock()
+	if resp == nil && p.rejected != nil && p.responder.isStalled() {
+		resp = func() wire.Response { return p.rejected(wire.NotCoordinator) }
+	}
 	if resp != nil {
 		r := resp()
 		if p.key.kind != "" {
@@ -79,6 +84,7 @@ func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 // submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
 func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
 	p := x.newCoordinatorCall(c)
+	p.rejected = rejected
 	p.auditAs(key, c.client)
 	err := of.Submit(shard, in, func(resp any, err error) {
 		if err != nil {
@@ -104,6 +110,9 @@ type shardInput struct {
 // errs[i] are the result of inputs[i].
 func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
 	p := x.newCoordinatorCall(c)
+	p.rejected = func(e wire.ErrorCode) wire.Response {
+		return whole(make([]any, len(inputs)), slices.Repeat([]error{e}, len(inputs)))
+	}
 	got, errs := make([]any, len(inputs)), make([]error, len(inputs))
 	var mu sync.Mutex
 	left := len(inputs) + 1 // This function holds one extra count until all inputs are submitted.

@@ -91,7 +91,7 @@ func (a *API) SeesAllNames(client acl.Client) bool {
 	isDenied := func(t acl.ResourceType, name string) bool {
 		return slices.ContainsFunc(needed[t], func(o acl.Operation) bool { return !a.Permits(client, o, t, name) })
 	}
-	for b := range a.opts.Metadata.Image().ACLs().All() { // An ACL can make an exception from the wildcard.
+	for b := range a.view.image().ACLs().All() { // An ACL can make an exception from the wildcard.
 		if isDenied(b.Type, b.Name) {
 			return false
 		}

@@ -15,8 +15,14 @@ type logDirHandler struct {
 	disks     Disks
 }
 
+// logDirsWithError is the first DescribeLogDirs version with a top-level error (KIP-784).
+const logDirsWithError = 3
+
 // describeLogDirs lists the replicas in each log directory (KIP-113).
 func (h *logDirHandler) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
+	if h.isStalled() && c.Version >= logDirsWithError {
+		return &wire.DescribeLogDirsResponse{ErrorCode: int16(wire.KafkaStorageError)}
+	}
 	return h.logDirsResponse(q, func(err error) int16 { return h.responder.codeOf(err, c) })
 }
 

@@ -55,6 +55,9 @@ func (h *quorumHandler) describeQuorum(c *call, q *wire.DescribeQuorumRequest) w
 	if q.IncludeLogDirReports && h.leaderDecisions != nil {
 		h.addElections(r, q.IncludeAllWaits)
 	}
+	if q.IncludeLogDirReports {
+		h.addDemotions(r)
+	}
 	if q.IncludeReplicaCounts {
 		h.addReplicaCounts(c, r)
 	}
@@ -74,6 +77,16 @@ func (h *quorumHandler) addElections(r *wire.DescribeQuorumResponse, allWaits bo
 			TopicID: d.Topic, PartitionIndex: d.Partition, LeaderID: int32(d.Leader), Reason: d.Reason, Waiting: d.Waiting, Remedy: d.Remedy,
 			ReadOnly: d.ReadOnly,
 		})
+	}
+}
+
+func (h *quorumHandler) addDemotions(r *wire.DescribeQuorumResponse) {
+	for _, b := range h.image().Brokers() {
+		if d := b.Demotion; b.IsDemoted() {
+			r.Demotions = append(r.Demotions, wire.DescribeQuorumResponseDemotion{
+				NodeID: int32(b.ID), Cause: int8(d.Cause), Evidence: d.Evidence, Count: d.Count, SinceMs: d.SinceMillis,
+			})
+		}
 	}
 }
 

@@ -141,7 +141,7 @@ type fetchOp struct {
 	awaitsRemote bool // Some partition is waiting for remote storage.
 	remoteLoads  int  // The partitions whose remote records are being loaded, or are loaded and do not fit the response.
 
-	isolated      bool          // No controller has acknowledged this node for a session timeout.
+	isolated      bool          // This node has lost its lease or its session.
 	throttleRate  int64         // The throttle rate for an out-of-sync follower, in bytes per second.
 	yield         time.Duration // For how long an out-of-sync follower should keep yielding to producers.
 	throttledFor  time.Duration // The time until throttled records may be sent; 0 if none are withheld.

@@ -64,7 +64,7 @@ func (a *API) initServices() {
 		metadataLog: o.Metadata, rules: o.Rules,
 	}
 	a.stateTopics = stateTopics{nodeView: &a.view, controller: &a.controller, rules: o.Rules}
-	a.leadership = leadership{nodeView: &a.view, isolated: o.Isolated, stalled: o.Stalled}
+	a.leadership = leadership{nodeView: &a.view, isolated: o.Isolated}
 	a.router = groupRouter{nodeView: &a.view, responder: &a.responder, auth: &a.auth, groupCoordinator: o.Groups}
 	a.verifier = txnVerifier{
 		nodeView: &a.view, replicas: localReplicas{o.Replicas}, cluster: o.Cluster, txnCoordinator: o.Transactions,
@@ -95,7 +95,7 @@ func (a *API) initHandlers() {
 	}
 	a.metadata = metadataHandler{
 		nodeView: &a.view, auth: &a.auth, controller: &a.controller, stateTopics: &a.stateTopics,
-		replicas: localReplicas{o.Replicas}, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster,
+		replicas: localReplicas{o.Replicas}, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster, declaredTopics: o.DeclaredTopics,
 	}
 	a.topics = topicHandler{
 		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, controller: &a.controller,

@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,24 +10,24 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node is isolated when no controller has acknowledged it for a session timeout. It then cannot know the state of
+// A node is isolated when it has lost its lease or its session with the controller. It then cannot know the state of
 // its partitions. If all other in-sync replicas of a partition still fetch from the node, no other leader can exist.
 // Otherwise those replicas may have a new leader or may be down, and the node cannot tell which. It then rejects
 // writes, which would be lost or never acknowledged. It still serves committed records, which remain committed. A
 // consumer that has read all of them is told to look for another leader.
 
 // leadership reports whether this node may have lost the leadership of a partition without learning of it, because the
-// node is isolated or stalled.
+// node is isolated.
 type leadership struct {
 	*nodeView
 	isolated func() bool
-	stalled  func() bool
 
 	followers followerActivity
 }
@@ -75,12 +76,16 @@ func (c *followerActivity) fetchedSince(id model.NodeID, t time.Time) bool {
 	return ok && at.(*atomic.Int64).Load() >= t.UnixNano()
 }
 
-// isIsolated reports whether no controller has acknowledged this node for a session timeout.
+// isIsolated reports whether this node has lost its lease or its session.
 func (l *leadership) isIsolated() bool { return l.isolated != nil && l.isolated() }
 
-// mayBeLedElsewhere reports whether a partition may have a new leader that an isolated node would not know of.
+// mayBeLedElsewhere reports whether a partition may have a new leader that an isolated node would not know of. A
+// new leader takes all followers with it, so the silence of all counts sooner than that of one.
 func (l *leadership) mayBeLedElsewhere(p *metadata.Partition) bool {
-	return l.lacksFollower(p, l.now().Add(-l.config.Cluster.SessionTimeout))
+	now, session := l.now(), l.config.Cluster.SessionTimeout
+	since := now.Add(-max(nodehealth.Lease(session), l.followerTimeout()))
+	isDeserted := len(p.ISR) > 1 && !slices.ContainsFunc(p.ISR, func(id model.NodeID) bool { return l.followers.fetchedSince(id, since) })
+	return isDeserted || l.lacksFollower(p, now.Add(-session))
 }
 
 // mayHaveStaleState is mayBeLedElsewhere for state that a new leader can overwrite, such as committed offsets and

@@ -20,6 +20,7 @@ type metadataHandler struct {
 	replicas       localReplicas
 	offersRegistry func(*call) bool
 	cluster        Cluster
+	declaredTopics []string
 }
 
 // metadata returns the brokers and topics.
@@ -221,6 +222,9 @@ func (h *metadataHandler) leader(c *call, t *metadata.Topic, index int) (model.N
 
 // brokenHere reports whether this node's replica is on a failed disk.
 func (h *metadataHandler) brokenHere(t *metadata.Topic, index int) bool {
+	if h.isStalled() { // The replica's lock may be waiting for the disk.
+		return false
+	}
 	replica, err := h.replicas.Partition(model.Partition{Topic: t.Name, Index: int32(index)})
 	return err != nil || replica.Err() != nil
 }

@@ -17,7 +17,8 @@ type nodeView struct {
 	clusterID string
 	config    *config.Broker // The static configuration.
 	configs   *Configs
-	image     func() *metadata.Image // See [Metadata.Image].
+	image     func() *metadata.Image // See [Metadata.Image] and [Options.BorrowedImage].
+	stalled   func() bool            // See [Options.Stalled].
 	now       func() time.Time
 	log       *slog.Logger
 	logLimit  *logLimit

@@ -13,7 +13,7 @@ type PrivateHandler func(ctx context.Context, body []byte) ([]byte, error)
 
 // PrivateHandlers serve the private messages that belong to other components of the node.
 type PrivateHandlers struct {
-	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror PrivateHandler
+	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror, Image PrivateHandler
 	// HTTP serves a client's serialized HTTP request.
 	HTTP func(ctx context.Context, client acl.Client, request []byte) []byte
 }
@@ -61,6 +61,7 @@ func privateMessages(h PrivateHandlers, own *handlers) []privateMessage {
 		{private.RemotePrefix, asNode, unmetered, own.fetch.serveRemotePrefix},
 		{private.SchemaLog, asNode, afterStartup | unmetered, delegate(h.SchemaLog)},
 		{private.Mirror, asNode, afterStartup | unmetered, delegate(h.Mirror)},
+		{private.Image, asNode, afterStartup | unmetered, delegate(h.Image)},
 		// A startup session is replaced later, which would give the connection a node's permissions again.
 		{private.ActAs, asClient, afterStartup | unmetered, own.nodes.serveActAs},
 		{private.HTTP, asClient, afterStartup | unmetered, own.nodes.serveForwardedHTTP},

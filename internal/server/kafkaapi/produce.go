@@ -393,7 +393,7 @@ func (p *produceOp) Poll(*listener.Response) {
 	overdue, ends := !now.Before(p.deadline), !now.Before(p.diskDeadline)
 	left := p.waits[:0]
 	for _, w := range p.waits {
-		done, err := w.partition.Acknowledged(w.end, w.epoch)
+		done, err := p.acknowledged(w)
 		if !done && err == nil {
 			if !ends && !(overdue && w.partition.HasRecordsBefore(w.end)) {
 				left = append(left, w)

@@ -66,7 +66,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 		s.api.responder.malformed(a, h, s.conn.sasl.rejection())
 	} else if h.Key != wire.ApiVersionsKey && s.api.peers.lacksClusterKey(&s.conn) {
 		s.api.responder.malformed(a, h, errClusterKeyRequired)
-	} else if op := s.api.operations.find(h); op != nil && s.api.leadership.isStalled() && !servedWhileStalled(op) {
+	} else if op := s.api.operations.find(h); op != nil && s.api.view.isStalled() && !s.api.servesWhileStalled(op, h.Version) {
 		s.api.stats.unanswered(h.Key)
 		a.Hangup()
 	} else if op != nil && (!op.nodesOnly || s.api.peers.isPeer(&s.conn)) {

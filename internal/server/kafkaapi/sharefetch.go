@@ -163,6 +163,8 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	}
 	if !f.attached {
 		f.attach()
+	} else if f.handler.isStalled() {
+		f.recheckPartitions()
 	}
 	if f.handler.leadership.isIsolated() {
 		f.rejectStalePartitions()

@@ -148,6 +148,9 @@ func (r *shareRequest) checkPartition(t *metadata.Topic, index int32) error {
 		return wire.TopicAuthorizationFailed
 	case index < 0 || int(index) >= len(t.Partitions):
 		return wire.UnknownTopicOrPartition
+	case r.handler.isStalled(): // A share partition that is loaded has its replica already, and would bypass the stallGuard.
+		_, err := r.handler.replicas.replicaOf(t, index)
+		return err
 	}
 	return nil
 }

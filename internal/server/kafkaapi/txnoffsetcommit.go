@@ -62,6 +62,7 @@ func (h *txnHandler) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 		return
 	}
 	in, p := h.router.groupInput(c, q), h.responder.newCoordinatorCall(c)
+	p.rejected = rejected
 	p.auditAs(coordinatorKey{"group", q.GroupID}, c.client)
 	give := func(resp any, err error) {
 		if err != nil {

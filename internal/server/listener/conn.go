@@ -53,6 +53,8 @@ type Conn struct {
 		bytes   int  // The size of the ready responses in queue.
 		writing bool // A goroutine is in flush.
 		closed  bool
+		// answered counts the responses that have left the queue.
+		answered int
 	}
 	space     *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
 	sender    sender
@@ -285,6 +287,7 @@ func (c *Conn) recycleLocked(n int) {
 			c.mu.free = append(c.mu.free, a)
 		}
 	}
+	c.mu.answered += n
 	rest := copy(c.mu.queue, c.mu.queue[n:])
 	clear(c.mu.queue[rest:])
 	c.mu.queue = c.mu.queue[:rest]
@@ -334,7 +337,9 @@ func (c *Conn) busy() bool {
 }
 
 // close closes the connection and records the first reason given. The reader then cleans up.
-func (c *Conn) close(cause error) {
+func (c *Conn) close(cause error) { c.end(cause, c.hangUp) }
+
+func (c *Conn) end(cause error, closeSocket func()) {
 	c.closeOnce.Do(func() {
 		c.closeErr = cause
 		c.mu.Lock()
@@ -342,7 +347,7 @@ func (c *Conn) close(cause error) {
 		c.space.Broadcast()
 		c.mu.Unlock()
 		close(c.closedCh)
-		c.hangUp()
+		closeSocket()
 	})
 }
 

@@ -36,7 +36,8 @@ type Probe struct {
 	dir      *Dir
 	fs       vfs.FS
 	progress atomic.Uint64
-	clear    int // Consecutive rounds that found free space.
+	clear    int  // Consecutive rounds that found free space.
+	isLow    bool // The last check found little free space.
 }
 
 // NewProbe returns a probe that reaches the directory through fs.
@@ -45,18 +46,14 @@ func (d *Dir) NewProbe(fs vfs.FS) *Probe { return &Probe{dir: d, fs: fs} }
 // Progress counts the completed steps of all rounds. Any goroutine may call it.
 func (p *Probe) Progress() uint64 { return p.progress.Load() }
 
-// Round probes the directory once, and blocks for as long as the disk does. If write is false it changes nothing on
-// disk, so that an idle disk stays idle.
-func (p *Probe) Round(write bool) {
+// Check updates [Dir.OutOfSpace], and should be called once a second. It changes nothing on disk, so that an idle disk
+// stays idle. Like Write, it blocks for as long as the disk does.
+func (p *Probe) Check() {
 	// Removing a file blocks on a frozen file system, even if the file does not exist.
 	_ = p.fs.Remove(p.path(probeFile))
 	p.progress.Add(1)
-	low := p.checkSpace()
+	p.isLow = p.checkSpace()
 	p.progress.Add(1)
-	if write {
-		p.writeThrough(low)
-		p.progress.Add(1)
-	}
 }
 
 func (p *Probe) path(name string) string { return filepath.Join(p.dir.path, name) }
@@ -95,11 +92,12 @@ func (p *Probe) canAllocate() bool {
 	return !vfs.IsNoSpace(err)
 }
 
-// writeThrough makes the device write one block. It overwrites part of the reserve file, because that needs no
+// Write makes the device write one block. It overwrites part of the reserve file, because that needs no
 // allocation and so does not wait for the file system's journal. When space is low it does not touch the reserve,
 // because an open descriptor would keep freeReserve from freeing the space.
-func (p *Probe) writeThrough(low bool) {
-	if !low {
+func (p *Probe) Write() {
+	defer p.progress.Add(1)
+	if !p.isLow {
 		if f, err := p.fs.OpenWrite(p.path(ReserveFile)); err == nil {
 			defer f.Close()
 			_, _ = f.WriteAt([]byte{0}, 0)

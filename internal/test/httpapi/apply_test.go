@@ -79,8 +79,9 @@ func randomFile(t *testing.T, rng *rand.Rand, round int) *apply.File {
 			users[name] = object{"password": "secret", "mechanisms": []string{"SCRAM-SHA-256"}}
 			quotas = append(quotas, object{"user": name, "default": pick("client-id", []string{}), "limits": object{pick("producer_byte_rate", "consumer_byte_rate").(string): pick("1MiB", 5e9)}})
 		}
+		resource := pick([2]string{"topic", "t"}, [2]string{"topic", "t*"}, [2]string{"group", "t"}, [2]string{"group", "t*"}, [2]string{"group", "t**"}).([2]string)
 		acls = append(acls, object{
-			"principal": "User:" + name, pick("topic", "group").(string): pick("t", "t*", "t**"), "host": pick("*", "10.0.0.1"), pick("allow", "deny").(string): pick("read", []string{"read", "describe"}),
+			"principal": "User:" + name, resource[0]: resource[1], "host": pick("*", "10.0.0.1"), pick("allow", "deny").(string): pick("read", []string{"read", "describe"}),
 		})
 	}
 	text, err := json.Marshal(object{"topics": topics, "groups": groups, "users": users, "acls": acls, "quotas": quotas})

@@ -250,6 +250,24 @@ func TestPromotionNamesOffsetsThatTheSourceLacks(t *testing.T) {
 		target.commit("trial", orders, 1)
 		eventually(t, func() error { return cmp.Or(target.hasCommit("gone", orders, 2), target.hasCommit("kept", orders, 2)) })
 		must(t, source.admin.DeleteGroups(source.ctx, "gone"))
-		must(t, cmp.Or(lacks(target.rehearse().Warnings, want), lacks(target.do(mirror.Command{Op: mirror.Promote}).Warnings, want)))
+		must(t, cmp.Or(lacks(target.rehearse().Problems, want), lacks(target.try(mirror.Promote), "gone in orders; --force")))
+		must(t, cmp.Or(target.admin.DeleteGroups(target.ctx, "gone"), target.try(mirror.Promote)))
+	})
+}
+
+func TestTopicDeletedAfterARehearsalIsNamed(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		const want = "only a new mirror copies again: results"
+		source.createTopic("results", 1)
+		mirrorOrders(source, target)
+		must(t, cmp.Or(target.try(mirror.Promote, "results"), target.admin.DeleteTopics(target.ctx, "results")))
+		must(t, cmp.Or(lacks(target.status().Notes, want), lacks(target.do(mirror.Command{Op: mirror.Promote}).Warnings, want)))
+	})
+}
+
+func TestDefaultMinISRIsNoDifference(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target, "min.insync.replicas=2")
+		must(t, differ("differences", target.report().Differences, "[]"))
 	})
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,7 +16,7 @@ const maxOutage = 15 * time.Second
 
 // changes returns what may happen during a move. Those that are listed twice are twice as likely.
 func (s *combinationRun) changes() []func() {
-	all := []func(){s.reassign, s.electPreferred, s.restartCleanly}
+	all := []func(){s.reassign, s.electPreferred, s.restartCleanly, s.demoteOrPromote}
 	if len(s.dirs) > 1 {
 		all = append(all, s.moveToOtherDir)
 	}
@@ -24,7 +25,7 @@ func (s *combinationRun) changes() []func() {
 	}
 	if s.faults {
 		crash := func(count int) func() { return func() { s.crashAndRestart(s.victims()[:count]) } }
-		all = append(all, crash(1), crash(1), crash(2), crash(combinationNodes), s.crashBesideStaleReplica, s.partitionNetwork, s.partitionNetwork)
+		all = append(all, crash(1), crash(1), crash(2), crash(combinationNodes), s.crashBesideStaleReplica, s.partitionNetwork, s.partitionNetwork, s.slowDownLinks)
 	}
 	return all
 }
@@ -86,9 +87,30 @@ func (s *combinationRun) moveToOtherDir() {
 	})
 }
 
+// demoteOrPromote demotes a node by hand, or ends that demotion. Other changes happen in between.
+func (s *combinationRun) demoteOrPromote() {
+	if s.hasDemoted {
+		s.promote()
+		return
+	}
+	id := s.victims()[0] + 1
+	s.logf("demoting node %d", id)
+	s.setNodes("cluster.demoted", fmt.Sprint(id))
+	s.hasDemoted = true
+}
+
+func (s *combinationRun) promote() {
+	if s.hasDemoted {
+		s.logf("ending the demotion")
+		s.setNodes("cluster.demoted", "")
+		s.hasDemoted = false
+	}
+}
+
 // restartCleanly is a step of a rolling restart. If it is planned, it waits for the previous node to catch up.
 func (s *combinationRun) restartCleanly() {
 	if !s.faults {
+		s.promote()
 		s.awaitPartitions("the previous restart", func(p *metadata.Partition) bool {
 			return !slices.ContainsFunc(p.Replicas, func(id model.NodeID) bool { return !slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id) })
 		})
@@ -186,6 +208,14 @@ func (s *combinationRun) partitionNetwork() {
 	s.logf("healing the links")
 }
 
+func (s *combinationRun) slowDownLinks() {
+	i := s.victims()[0]
+	s.logf("slowing down the links of node %d", i+1)
+	s.net.setDelay(s.nodes[i].name, 200*time.Millisecond+10*s.latency)
+	time.Sleep(6 * time.Second)
+	s.net.setDelay(s.nodes[i].name, 0)
+}
+
 // exceedDiskLimit lets other files take a node over log.retention.disk.percent for a while.
 func (s *combinationRun) exceedDiskLimit() {
 	const duration = 2 * time.Second
@@ -207,7 +237,7 @@ func (s *combinationRun) outageWithoutRoom() {
 	for i := range s.nodes {
 		s.leaveRoom(i, room)
 	}
-	s.setDrained("")
+	s.setNodes("cluster.drained", "")
 	i := int(oneOf(s.rng, s.partitions()...).Replicas[0]) - 1
 	s.crashNode(i, kill, 0)
 	time.Sleep(3 * s.rebuildDelay)

@@ -130,6 +130,7 @@ type combinationRun struct {
 	auditor    *auditor
 	stores     [combinationNodes]*attachedStore
 	otherBytes [combinationNodes]sync.Map // See volumes.
+	hasDemoted bool                       // Whether cluster.demoted lists a node.
 }
 
 func newCombinationRun(t *testing.T, seed uint64) *combinationRun {
@@ -239,6 +240,7 @@ func (s *combinationRun) changeUnderLoad() {
 		oneOf(s.rng, s.changes()...)()
 		s.sleepRandom(4 * time.Second)
 	}
+	s.promote()
 	s.awaitDrained(s.drainNext())
 }
 
@@ -246,7 +248,7 @@ func (s *combinationRun) changeUnderLoad() {
 func (s *combinationRun) drainNext() model.NodeID {
 	id := oneOf(s.rng, oneOf(s.rng, s.partitions()...).Replicas...)
 	s.logf("draining node %d", id)
-	s.setDrained(fmt.Sprint(id))
+	s.setNodes("cluster.drained", fmt.Sprint(id))
 	return id
 }
 
@@ -268,10 +270,10 @@ func (s *combinationRun) awaitMoment() {
 
 func isAddingReplicas(p *metadata.Partition) bool { return len(p.Adding) > 0 }
 
-func (s *combinationRun) setDrained(nodes string) {
-	s.eventually("setting cluster.drained", func() error {
+func (s *combinationRun) setNodes(key, nodes string) {
+	s.eventually("setting "+key, func() error {
 		return s.try(func(ctx context.Context, a *admin.Client) error {
-			return dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: "cluster.drained", Value: nodes}}})
+			return dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: key, Value: nodes}}})
 		})
 	})
 }

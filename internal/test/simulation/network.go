@@ -17,8 +17,10 @@ type network struct {
 		sync.Mutex
 		rng       *rand.Rand
 		listeners map[string]*listener
-		cuts      map[link]chan struct{} // Closed when the link heals.
-		slow      time.Duration          // Maximum latency.
+		cuts      map[link]chan struct{}   // Closed when the link heals.
+		blocks    map[link]chan struct{}   // Like cuts, for both directions of the connections that were opened over a link.
+		delays    map[string]time.Duration // Added to each round trip of a host.
+		slow      time.Duration            // Maximum latency.
 	}
 	// tap sees all bytes. It must be set before the first host is created.
 	tap func(link, []byte)
@@ -38,6 +40,7 @@ func newNetwork(seed uint64) *network {
 	n := &network{buffers: sync.Pool{New: func() any { return new([maxTransfer]byte) }}}
 	n.mu.rng = rand.New(rand.NewPCG(seed, 9))
 	n.mu.listeners, n.mu.cuts = map[string]*listener{}, map[link]chan struct{}{}
+	n.mu.blocks, n.mu.delays = map[link]chan struct{}{}, map[string]time.Duration{}
 	return n
 }
 
@@ -59,6 +62,28 @@ func (n *network) heal(w link) {
 	}
 }
 
+// blockConnections holds back the connections that w.from has opened or will open to w.to, as a firewall does. Those
+// that w.to opens keep working.
+func (n *network) blockConnections(w link) (unblock func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	unblocked := make(chan struct{})
+	n.mu.blocks[w] = unblocked
+	return func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		delete(n.mu.blocks, w)
+		close(unblocked)
+	}
+}
+
+// setDelay lengthens the round trips between a host and all others.
+func (n *network) setDelay(host string, delay time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.delays[host] = delay
+}
+
 // setMaxLatency sets the maximum latency of all links.
 func (n *network) setMaxLatency(limit time.Duration) {
 	n.mu.Lock()
@@ -66,10 +91,11 @@ func (n *network) setMaxLatency(limit time.Duration) {
 	n.mu.slow = limit
 }
 
-// traverse blocks until bytes have crossed a link. It returns false if cancelled is closed while the link is cut.
-func (n *network) traverse(w link, cancelled <-chan struct{}) bool {
+// traverse blocks until bytes have crossed the link w, on a connection that was opened over the link opened.
+// It returns false if cancelled is closed while the link is cut.
+func (n *network) traverse(w, opened link, cancelled <-chan struct{}) bool {
 	for {
-		cut, late := n.linkState(w)
+		cut, late := n.linkState(w, opened)
 		if cut == nil {
 			time.Sleep(late)
 			return true
@@ -84,7 +110,7 @@ func (n *network) traverse(w link, cancelled <-chan struct{}) bool {
 
 // linkState returns, for a cut link, a channel that is closed when the link heals. For any other link it returns the
 // latency.
-func (n *network) linkState(w link) (cut chan struct{}, late time.Duration) {
+func (n *network) linkState(w, opened link) (cut chan struct{}, late time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, w := range []link{w, {w.from, ""}, {"", w.to}} {
@@ -92,7 +118,8 @@ func (n *network) linkState(w link) (cut chan struct{}, late time.Duration) {
 			return c, 0
 		}
 	}
-	return nil, time.Duration(n.mu.rng.Int64N(int64(n.mu.slow) + 1))
+	delay := max(n.mu.delays[w.from], n.mu.delays[w.to]) / 2
+	return n.mu.blocks[opened], delay + time.Duration(n.mu.rng.Int64N(int64(n.mu.slow)+1))
 }
 
 // host is the network stack of one incarnation of a machine.
@@ -178,7 +205,7 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 		to, address = machine, net.JoinHostPort(machine, port)
 	}
 	forth, back := link{h.name, to}, link{to, h.name}
-	if !h.net.traverse(forth, ctx.Done()) || !h.net.traverse(back, ctx.Done()) {
+	if !h.net.traverse(forth, forth, ctx.Done()) || !h.net.traverse(back, forth, ctx.Done()) {
 		return nil, context.Cause(ctx)
 	}
 	h.net.mu.Lock()
@@ -202,13 +229,13 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	go h.forward(forth, out, in)
-	go d.host.forward(back, in, out)
+	go h.forward(forth, forth, out, in)
+	go d.host.forward(back, forth, in, out)
 	return near, nil
 }
 
 // forward forwards one direction of a connection, including its close.
-func (h *host) forward(w link, from, to net.Conn) {
+func (h *host) forward(w, opened link, from, to net.Conn) {
 	defer to.Close()
 	defer from.Close()
 	buffer := h.net.buffers.Get().(*[maxTransfer]byte)
@@ -216,7 +243,7 @@ func (h *host) forward(w link, from, to net.Conn) {
 	b := buffer[:]
 	for {
 		n, err := from.Read(b)
-		h.net.traverse(w, nil)
+		h.net.traverse(w, opened, nil)
 		if err != nil || h.isSilent() {
 			return
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
@@ -253,4 +254,20 @@ func TestSlowDisk(t *testing.T) {
 	}
 	f("below the timeout", 3500*time.Millisecond, nil, 0)
 	f("above the timeout", 3500*time.Millisecond, []string{"log.dir.stall.timeout.ms=2000"}, 1)
+}
+
+// Without leases, only its stalled disk tells the leader that the sessions of a share group must go elsewhere.
+func TestStalledLeaderRedirectsShareSessions(t *testing.T) {
+	withQueue(t, shareSetup("node.health.enable=false", "broker.session.timeout.ms=60000"), func(t *testing.T, c *Cluster, w *writer) {
+		w.putMany(t, 3)
+		w.newQueue(t, "g", fromEarliest)
+		old, err := c.leader(w, 0)
+		must(t, err, c.Settle())
+		idle, waiting := w.join(t, "g", "a"), w.join(t, "g", "b")
+		idle.expect(t, "0-2x1")
+		defer hangDisk(old)()
+		waiting.request.MaxWaitMs = 25000
+		waiting.expect(t, wire.NotLeaderOrFollower)
+		idle.expect(t, wire.NotLeaderOrFollower, acknowledge(0, 2, sharepartition.Accept))
+	})
 }

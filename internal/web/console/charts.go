@@ -19,6 +19,8 @@ type Traffic struct {
 	ProducedBytes uint64 `json:"producedBytes"`
 	FetchedBytes  uint64 `json:"fetchedBytes"`
 	Records       uint64 `json:"records"`
+	// ReplicatedBytes is the part of FetchedBytes that went to followers.
+	ReplicatedBytes uint64 `json:"replicatedBytes"`
 	// LatencyCounts[i] is the number of Produce requests that took at most LatencyBounds[i] seconds. An extra last
 	// element counts all requests.
 	LatencyBounds []float64 `json:"latencyBounds"`
@@ -79,6 +81,8 @@ func sumTraffic(byNode map[model.NodeID]Traffic) sample {
 	for _, t := range byNode {
 		s.Values["produced"] += int64(t.ProducedBytes)
 		s.Values["fetched"] += int64(t.FetchedBytes)
+		s.Values["consumed"] += int64(t.FetchedBytes - t.ReplicatedBytes)
+		s.Values["replicated"] += int64(t.ReplicatedBytes)
 		s.Values["records"] += int64(t.Records)
 		if slices.Equal(t.LatencyBounds, s.LatencyBounds) && len(t.LatencyCounts) == len(s.LatencyCounts) {
 			for i, n := range t.LatencyCounts {

@@ -82,6 +82,17 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 	return s, nil
 }
 
+// Demotions says what the demoted nodes have given up, and until when.
+func (s *clusterStatus) Demotions() []string { return s.DescribeDemotions(time.Now()) }
+
+// DemotionNotice is all there is to know about the node's demotion, or "".
+func (n nodeRow) DemotionNotice() string {
+	if n.Demotion == nil {
+		return ""
+	}
+	return fmt.Sprintf("Node %d is %s. It %s. It %s.", n.ID, n.DemotionReason(), n.DemotionEffect(), n.DemotionEnd(time.Now()))
+}
+
 type overviewPage struct {
 	*clusterStatus
 	Sentence, Tone string
@@ -114,13 +125,17 @@ func (s *clusterStatus) sentence() (text, tone string) {
 			down++
 		}
 	}
-	switch {
+	switch demoted := s.DemotedNodes(); {
 	case s.IsComplete && s.Controller < 0:
 		return "The cluster has no active controller.", "bad"
 	case s.Leaderless > 0:
 		return are(s.Leaderless, "partition") + " offline.", "bad"
 	case down > 0:
 		return are(down, "node") + " down, but every partition has a leader.", "warn"
+	case len(demoted) == 1:
+		return fmt.Sprintf("Node %d is %s, but every partition has a leader.", demoted[0].ID, demoted[0].Demotion.State()), "warn"
+	case len(demoted) > 1:
+		return are(len(demoted), "node") + " demoted, but every partition has a leader.", "warn"
 	case s.Behind > 0:
 		return are(s.Behind, "partition") + " under-replicated.", "warn"
 	case len(s.Problems) > 0:

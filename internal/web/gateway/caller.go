@@ -104,13 +104,14 @@ func (g *Gateway) authenticate(r *http.Request) (*Caller, error) {
 
 func (g *Gateway) authenticateWith(r *http.Request, credentials Credentials) (*Caller, error) {
 	user, until, err := g.opts.Backend.Authenticate(r.Context(), credentials)
+	host := hostToCheck(r, g.opts.Hosts)
 	switch {
 	case errors.Is(err, ErrUnauthenticated):
 		return nil, Errorf(40101, "%v", err)
 	case err != nil:
 		return nil, Errorf(50301, "%v", err)
-	case user == Anonymous && !servesHost(g.opts.Hosts, r.Host):
-		return nil, Errorf(40302, "the host name %q is not allowed without authentication: add it to http.api.hosts", r.Host)
+	case user == Anonymous && !servesHost(g.opts.Hosts, host):
+		return nil, Errorf(40302, "the host name %q is not allowed without authentication: add it to http.api.hosts", host)
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // The zero address matches only ACLs for any host.
 	return &Caller{Identity: Identity{User: user, Host: peer.Addr().Unmap().WithZone("")}, Until: until, gateway: g, credentials: &credentials}, nil
@@ -141,10 +142,19 @@ func servesHost(hosts []string, host string) bool {
 	return slices.ContainsFunc(hosts, func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) })
 }
 
+// hostToCheck returns the name that servesHost must allow. That is the forwarded one if only it shows that a page has the
+// same origin, because the page could have pointed its name at the proxy.
+func hostToCheck(r *http.Request, hosts []string) string {
+	if page, ok := forwardedPage(r); ok && servesHost(hosts, r.Host) {
+		return page
+	}
+	return r.Host
+}
+
 // RejectWebPages gives another server without authentication the gateway's protection against requests from web pages.
 func RejectWebPages(r *http.Request, hosts []string) error {
-	if !servesHost(hosts, r.Host) {
-		return Errorf(40303, "the host name %q is not allowed: use an IP address or localhost", r.Host)
+	if host := hostToCheck(r, hosts); !servesHost(hosts, host) {
+		return Errorf(40303, "the host name %q is not allowed: use an IP address or localhost", host)
 	}
 	return checkOrigin(r)
 }
@@ -158,6 +168,9 @@ func checkOrigin(r *http.Request) error {
 	var protection http.CrossOriginProtection
 	if external := externalURL(r); external != nil { // The proxy may have replaced the Host header.
 		_ = protection.AddTrustedOrigin(external.Scheme + "://" + external.Host) // The URL was validated with the settings.
+	}
+	if _, ok := forwardedPage(r); ok {
+		return nil
 	}
 	if protection.Check(r) != nil || (site == "cross-site" || site == "same-site") && !isLink {
 		return Errorf(40303, "cross-origin requests are not allowed")

@@ -79,6 +79,16 @@ func isOwnHost(r *http.Request, host string) bool {
 	return strings.EqualFold(host, r.Host) || external != nil && strings.EqualFold(host, external.Host)
 }
 
+// forwardedPage returns the host of the page that has sent a request, if only the Forwarded header shows that the request
+// went to the same host. Browsers send no Sec-Fetch-Site over plain HTTP, and a page cannot send Forwarded to another origin.
+func forwardedPage(r *http.Request) (host string, ok bool) {
+	if host = forwarded(r, "host"); host == "" || r.Header.Get("Sec-Fetch-Site") != "" || isOwnHost(r, host) {
+		return "", false
+	}
+	page, err := url.Parse(r.Header.Get("Origin"))
+	return host, err == nil && strings.EqualFold(page.Host, host)
+}
+
 // forwarded returns a parameter of the Forwarded header (RFC 7239), or "".
 func forwarded(r *http.Request, parameter string) string {
 	for pair := range strings.SplitSeq(firstElement(r, "Forwarded"), ";") {

@@ -27,3 +27,23 @@ func TestBaseURLFollowsTheFirstProxy(t *testing.T) {
 		t.Errorf("with a forwarded host: %s", BaseURL(r))
 	}
 }
+
+func TestFormIsAcceptedThroughAProxyThatReplacesHost(t *testing.T) {
+	for _, c := range []struct {
+		origin, forwarded string
+		want              bool
+	}{
+		{"http://ops.example.com", "host=ops.example.com", true},
+		{"http://other.example.com", "host=ops.example.com", false},
+		{"http://other.example.com", "host=other.example.com", false},
+		{"http://ops.example.com", "", false},
+		{"null", "proto=http", false},
+	} {
+		r := httptest.NewRequest("POST", "http://127.0.0.1:9644/console/login", nil)
+		r.Header.Set("Origin", c.origin)
+		r.Header.Set("Forwarded", c.forwarded)
+		if err := RejectWebPages(r, []string{"ops.example.com"}); (err == nil) != c.want {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

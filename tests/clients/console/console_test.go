@@ -66,10 +66,11 @@ func startCluster(t *testing.T, httpAddress string) string {
 		"controlled.shutdown.enable=false", "share.coordinator.state.topic.num.partitions=1",
 	}
 	return node.Cluster{Size: 3, Options: common, OptionsOf: func(id int) []string {
+		rack := fmt.Sprint("broker.rack=europe-central-availability-zone-", id)
 		if id > 1 {
-			return []string{fmt.Sprint("node.id=", id)}
+			return []string{fmt.Sprint("node.id=", id), rack}
 		}
-		return []string{"node.id=1", "http.listen=" + httpAddress, "dafka.enable=true", "dafka.config=" + startMesh(t)}
+		return []string{"node.id=1", rack, "http.listen=" + httpAddress, "dafka.enable=true", "dafka.config=" + startMesh(t)}
 	}}.Start(t)[0].Addr
 }
 

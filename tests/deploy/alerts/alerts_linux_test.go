@@ -89,7 +89,8 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		c.write(faults, "only-on-3", 4)
 		c.faulty.hanging.Store(true)
 		c.fillDisk(faults, 2, 0.93)
-	}, `GroupBehind group="lazy",topic="old"`, at(2, "TransactionHangs"), "CoordinatorsFull", at(2, "DiskAlmostFull"), at(2, "DiskFullSoon"), at(3, "DiskStalled"))
+	}, `GroupBehind group="lazy",topic="old"`, at(2, "TransactionHangs"), "CoordinatorsFull", at(2, "DiskAlmostFull"), at(2, "DiskFullSoon"), at(3, "DiskStalled"),
+		`NodeDegraded broker="3",evidence=~"its syncs.+"`)
 	p.expectFiring(func() {
 		c.faulty.broken.Store(true)
 		c.faulty.hanging.Store(false)

@@ -105,20 +105,8 @@ func TestOperatingProceduresWork(t *testing.T) {
 		return
 	}
 	defer o.killAll()
-	http := o.section("observability.md", "Scrape metrics").settings
-	o.deploy(append(http, "group.initial.rebalance.delay.ms=0")...)
-
-	o.follow("observability.md", "Scrape metrics", steps{
-		"curl": func(c command) { o.run(command{strings.ReplaceAll(c.line, "127.0.0.1", "10.0.0.1"), c.output}) },
-	})
+	o.deploy("group.initial.rebalance.delay.ms=0")
 	o.sh("barnabas consume orders --group billing --from-beginning -n 400")
-	o.follow("observability.md", "Check from the command line", steps{
-		"barnabas top": func(c command) {
-			_, interrupt := o.start(c.line, "orders")
-			interrupt()
-		},
-	})
-	o.follow("observability.md", "Logs", nil)
 
 	o.follow("upgrade.md", "Perform a rolling restart", steps{"systemctl": func(command) { o.restart(3) }})
 	o.follow("upgrade.md", "Perform a rolling upgrade", steps{"dpkg": func(command) { // tests/compat/released starts from an old binary.
@@ -173,7 +161,8 @@ func TestGrowASingleNode(t *testing.T) {
 	o.await("barnabas topic describe orders", "[1 2 3]")
 }
 
-func TestSecuringProcedureWorks(t *testing.T) {
+func TestDeploySecureMonitorAndMigrate(t *testing.T) {
+	fetchKafka(t)
 	o := newOperator(t)
 	if o == nil {
 		return
@@ -207,6 +196,37 @@ func TestSecuringProcedureWorks(t *testing.T) {
 			o.sh("! " + strings.Replace(c.line, "olga", "olga:wrong", 1))
 		},
 	})
+	o.monitor()
+
+	ours := slices.Clone(o.env)
+	k, _ := o.startKafka("10.0.0.5", "payments")
+	o.env = ours
+	o.follow("migrate.md", "Mirror into a new cluster", steps{"--source": func(c command) { o.sh(strings.Replace(c.line, ":9092", ":19092", 1)) }})
+	must(t, k.Stop())
+	o.await("barnabas group lag billing --ca ca.pem --user admin | grep payments", " 400 ")
+	o.sh("echo paid | barnabas produce payments --ca ca.pem --user admin")
+}
+
+// monitor follows the page with a real Prometheus, which must scrape all nodes.
+func (o *operator) monitor() {
+	o.follow("observability.md", "Scrape metrics", nil)
+	page, err := os.ReadFile("../../../docs/operating/observability.md")
+	must(o.t, err)
+	rules, err := os.ReadFile("../../../deploy/alerts.yml")
+	must(o.t, err)
+	config := regexp.MustCompile(`(?s) +rule_files:.*?\n\n`).FindString(string(page)) + "       global: {scrape_interval: 5s}\n"
+	must(o.t, os.WriteFile(filepath.Join(o.dir, "prometheus.yml"), []byte(config), 0o600))
+	must(o.t, os.WriteFile(filepath.Join(o.dir, "alerts.yml"), rules, 0o600))
+	_, stop := o.start(node.Tool(o.t, "prometheus")+" --config.file=prometheus.yml --storage.tsdb.path=tsdb --web.listen-address=127.0.0.1:9090", "Server is ready")
+	defer stop()
+	o.follow("observability.md", "Check from the command line", steps{
+		"barnabas top": func(c command) {
+			_, interrupt := o.start(c.line, "orders")
+			interrupt()
+		},
+	})
+	o.follow("observability.md", "Logs", nil)
+	o.await("curl -s 127.0.0.1:9090/api/v1/query -d 'query=count(barnabas_metadata_under_replicated_partitions)'", `,"3"]`)
 }
 
 func TestRecoverOfflinePartitions(t *testing.T) {
@@ -267,14 +287,14 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	o.checkOrders()
 }
 
-// startKafka starts Apache Kafka as node 1 with a dynamic quorum, and writes the topic orders to it.
-func (o *operator) startKafka() (k *kafka.Broker, file string) {
+// startKafka starts Apache Kafka as node 1 with a dynamic quorum, and writes a topic to it.
+func (o *operator) startKafka(host, topic string) (k *kafka.Broker, file string) {
 	dir := o.t.TempDir()
-	properties := strings.Join([]string{
-		"process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=10.0.0.1:9093", "controller.listener.names=CONTROLLER",
-		"listeners=PLAINTEXT://0.0.0.0:19092,CONTROLLER://10.0.0.1:9093", "advertised.listeners=PLAINTEXT://10.0.0.1:19092,CONTROLLER://10.0.0.1:9093",
+	properties := strings.ReplaceAll(strings.Join([]string{
+		"process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=HOST:9093", "controller.listener.names=CONTROLLER",
+		"listeners=PLAINTEXT://0.0.0.0:19092,CONTROLLER://HOST:9093", "advertised.listeners=PLAINTEXT://HOST:19092,CONTROLLER://HOST:9093",
 		"log.dirs=" + dir + "/data", "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
-	}, "\n")
+	}, "\n"), "HOST", host)
 	file = filepath.Join(dir, "server.properties")
 	must(o.t, os.WriteFile(file, []byte(properties), 0o644))
 	format, err := kafka.Java(kafka.Server, "kafka.tools.StorageTool", "format", "--standalone", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file)
@@ -282,9 +302,9 @@ func (o *operator) startKafka() (k *kafka.Broker, file string) {
 	must(o.t, format.Run())
 	k, err = kafka.Start(dir, 19092, properties)
 	must(o.t, err)
-	o.sh("export BARNABAS_BROKERS=10.0.0.1:19092")
-	o.sh("barnabas topic create orders --timeout 2m && seq 1000 | barnabas produce orders")
-	o.sh("barnabas consume orders --group billing --from-beginning -n 400 --timeout 2m")
+	o.sh("export BARNABAS_BROKERS=" + host + ":19092")
+	o.sh("barnabas topic create " + topic + " --timeout 2m && seq 1000 | barnabas produce " + topic)
+	o.sh("barnabas consume " + topic + " --group billing --from-beginning -n 400 --timeout 2m")
 	return k, file
 }
 
@@ -301,7 +321,7 @@ func TestMigrateAClusterFromKafka(t *testing.T) {
 		return
 	}
 	defer o.killAll()
-	k, _ := o.startKafka()
+	k, _ := o.startKafka("10.0.0.1", "orders")
 	o.follow("migrate.md", "Migrate a cluster without downtime", steps{
 		"serve": func(c command) {
 			for _, id := range []string{"12", "13", "14"} {
@@ -322,7 +342,7 @@ func TestMigrateANodeInPlace(t *testing.T) {
 	if o == nil {
 		return
 	}
-	k, file := o.startKafka()
+	k, file := o.startKafka("10.0.0.1", "orders")
 	must(t, k.Stop())
 	o.follow("migrate.md", "Migrate a single node in place", steps{
 		"serve": func(c command) { o.start(strings.ReplaceAll(c.line, "/etc/kafka/server.properties", file), "is ready") },

@@ -27,6 +27,9 @@ func TestMain(m *testing.M) {
 		runLibrdkafkaClient(os.Args[2:])
 		return
 	}
+	if len(os.Args) == 4 && os.Args[1] == onDefaults {
+		runOnDefaults(os.Args[2], os.Args[3])
+	}
 	node.Main(m)
 }
 

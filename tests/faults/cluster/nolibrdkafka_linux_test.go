@@ -5,3 +5,5 @@ package cluster
 import "log"
 
 func runLibrdkafkaClient([]string) { log.Fatal("librdkafka needs cgo") }
+
+func runOnDefaults(_, _ string) { runLibrdkafkaClient(nil) }

@@ -65,11 +65,7 @@ func (c *cluster) fillDiskOfLeader(id int) {
 // awaitStatus waits until cluster status, asked of another node, shows the state of a node's disk.
 func (c *cluster) awaitStatus(id int, state string) {
 	c.t.Helper()
-	other := fmt.Sprintf("%v:%d", c.net.address(id%len(c.nodes)+1), clientsPort)
-	c.awaitOutput(fmt.Sprintf("log directory %s of node %d is %s", c.nodes[id].Data, id, state), func() string {
-		out, _ := exec.Command(node.Binary(c.t), "cluster", "status", "--brokers", other).CombinedOutput()
-		return string(out)
-	})
+	c.awaitCommand(id%len(c.nodes)+1, "cluster status", fmt.Sprintf("log directory %s of node %d is %s", c.nodes[id].Data, id, state))
 }
 
 // awaitPage waits until a node serves an HTTP page with that status and text.

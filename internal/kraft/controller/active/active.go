@@ -8,12 +8,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -29,8 +30,11 @@ type Quorum interface {
 type Options struct {
 	Quorum Quorum
 	Rules  controller.Rules
-	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
-	Disks *Disks
+	// Health receives the brokers' reports; Rules.Storage and Rules.Leaving should read from it. It may be nil.
+	Health *Health
+	// IsUndisputed and Resign are those of [quorum.Quorum]. Only clusters that support node health need them.
+	IsUndisputed func() bool
+	Resign       func(ctx context.Context, maySucceed func(model.NodeID) bool) bool
 	// Elections, if not nil, must be the receiver of Rules.OnLeaderDecision. The controller logs the decisions that it collects.
 	Elections *Elections
 	Self      model.NodeID
@@ -61,13 +65,11 @@ type Options struct {
 // Controller serves other nodes while this node leads the quorum.
 type Controller struct {
 	opts         Options
-	imageChanged chan struct{} // Signaled when the metadata image has changed.
+	tasksDue     chan struct{} // Signaled when the metadata image or a verdict has changed.
+	selfDemoted  chan struct{} // Signaled when this node should resign.
 	probeTrigger chan struct{} // Signaled when a broker may have crashed.
 	securing     chan struct{} // Holds a token while Secure is running.
-	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
-	deadline atomic.Int64
-	arrivals arrivals
-	starting startingBrokers
+	starting     startingBrokers
 
 	// Owned by the quorum's event loop, which runs one proposal at a time.
 	term           model.Epoch
@@ -78,10 +80,13 @@ type Controller struct {
 
 // New returns a Controller. Call Run to start its background tasks.
 func New(o Options) *Controller {
-	if o.Disks == nil {
-		o.Disks = new(Disks)
+	if o.Health == nil {
+		o.Health = new(Health)
 	}
-	return &Controller{opts: o, imageChanged: make(chan struct{}, 1), probeTrigger: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch}
+	return &Controller{
+		opts: o, tasksDue: make(chan struct{}, 1), selfDemoted: make(chan struct{}, 1),
+		probeTrigger: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch,
+	}
 }
 
 // Serve answers a request that nodes send to the active controller: BrokerRegistration,
@@ -89,7 +94,9 @@ func New(o Options) *Controller {
 // AssignReplicasToDirs.
 func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 	if heartbeat, ok := q.(*wire.BrokerHeartbeatRequest); ok {
-		c.recordArrival(heartbeat)
+		c.opts.Health.with(func(j *nodehealth.Judge) {
+			j.Arrived(model.NodeID(heartbeat.BrokerID), heartbeat.BrokerEpoch, c.opts.Now())
+		})
 	}
 	var resp wire.Response
 	err := c.decide(ctx, func(image *metadata.Image) (records []metadata.Record) {
@@ -98,12 +105,7 @@ func (c *Controller) Serve(ctx context.Context, q wire.Request) wire.Response {
 		case *wire.BrokerRegistrationRequest:
 			records, resp = c.register(image, q, now)
 		case *wire.BrokerHeartbeatRequest:
-			var a *wire.BrokerHeartbeatResponse
-			if records, a = c.liveness.Heartbeat(image, q, now); a.ErrorCode == 0 {
-				c.trackConnection(ctx, q)
-				records = c.afterHeartbeat(image, q, records)
-			}
-			resp = a
+			records, resp = c.heartbeat(ctx, image, q, now)
 		case *wire.AlterPartitionRequest:
 			records, resp = c.opts.Rules.AlterPartition(image, q)
 		case *wire.AllocateProducerIDsRequest:
@@ -136,7 +138,8 @@ func (c *Controller) AwaitPropagation(ctx context.Context) error {
 	for {
 		behind := false
 		err := c.decide(ctx, func(image *metadata.Image) []metadata.Record {
-			behind = c.liveness.AnyBrokerBehind(image, end, c.opts.Now())
+			hasSession := c.opts.Health.at(c.opts.Now(), (*nodehealth.Judge).HasSession)
+			behind = slices.ContainsFunc(c.liveness.BrokersBehind(image, end), func(b *metadata.Broker) bool { return hasSession(b.ID) })
 			return nil
 		})
 		if err != nil || !behind {
@@ -154,14 +157,17 @@ func (c *Controller) AwaitPropagation(ctx context.Context) error {
 // concurrently may have chosen the same id.
 func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationRequest, now time.Time) ([]metadata.Record, wire.Response) {
 	rules := c.opts.Rules
-	rules.Silent = func(id model.NodeID) bool { return c.liveness.Silent(id, now) }
+	rules.Silent = c.opts.Health.at(now, func(j *nodehealth.Judge, id model.NodeID, now time.Time) bool {
+		return j.IsFailing(id, now) || j.IsUnheard(id)
+	})
+	hasSession := c.opts.Health.at(now, (*nodehealth.Judge).HasSession)
 	rules.Logs.SetTime(now)
 	records, resp := rules.BrokerRegistration(image, c.opts.ClusterID, q, func(id model.NodeID) bool {
-		return c.liveness.HasSession(id, now) || now.Sub(c.registeredAt[id]) < c.opts.SessionTimeout
+		return hasSession(id) || now.Sub(c.registeredAt[id]) < c.opts.SessionTimeout
 	})
 	if resp.ErrorCode == 0 {
 		c.registeredAt[model.NodeID(q.BrokerID)] = now
-		c.opts.Disks.reports.Delete(model.NodeID(q.BrokerID))
+		c.opts.Health.logDirs.Delete(model.NodeID(q.BrokerID))
 	}
 	return records, resp
 }
@@ -173,17 +179,14 @@ func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) [
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
 			c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}
-			c.liveness = controller.NewLiveness(c.opts.Rules, image, c.opts.Self, c.opts.SessionTimeout, c.opts.Now())
-			c.opts.Disks.reports.Clear()
+			c.liveness = controller.NewLiveness(c.opts.Rules)
+			timing := nodehealth.Options{Self: c.opts.Self, SessionTimeout: c.opts.SessionTimeout, HeartbeatInterval: c.opts.HeartbeatInterval}
+			c.opts.Health.beginTerm(term, nodehealth.NewJudge(timing, image, c.opts.Now()))
 			c.starting.each(c.opts.Rules.Logs.Registered)
 			c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
 		}
-		c.applyArrivals()
+		c.opts.Health.with(func(j *nodehealth.Judge) { j.Track(image, c.opts.Now()) })
 		records := compute(image)
-		c.deadline.Store(0)
-		if d := c.liveness.Deadline(); !d.IsZero() {
-			c.deadline.Store(d.UnixNano())
-		}
 		return records, nil
 	})
 }
@@ -219,10 +222,7 @@ func (c *Controller) Publish(image *metadata.Image) {
 		return
 	}
 	c.starting.observe(image, c.opts.Now())
-	select {
-	case c.imageChanged <- struct{}{}:
-	default:
-	}
+	signal(c.tasksDue)
 }
 
 // expectsHeartbeats reports whether this node expects heartbeats from a broker on another node.
@@ -236,9 +236,10 @@ const leadershipCheckInterval = time.Second
 
 // Run performs the background tasks until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
-	var prober sync.WaitGroup
-	defer prober.Wait()
-	prober.Go(func() { c.detectCrashes(ctx) })
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { c.detectCrashes(ctx) })
+	running.Go(func() { c.resignWhenDemoted(ctx) })
 	var balanced, elected time.Time
 	timer := time.NewTimer(leadershipCheckInterval)
 	defer timer.Stop()
@@ -250,16 +251,19 @@ func (c *Controller) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.imageChanged:
+		case <-c.tasksDue:
 		case <-timer.C:
 		}
 		if _, leads := c.opts.Quorum.Leads(); !leads || !c.expectsHeartbeats(c.opts.Quorum.Image()) {
 			balanced = time.Time{}
-			c.deadline.Store(0)
 			continue
 		}
 		now := c.opts.Now()
-		c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.expireSessions(image, now) })
+		if c.opts.Quorum.Image().Broker(c.opts.Self).IsDemoted() {
+			signal(c.selfDemoted)
+		}
+		c.runTask(ctx, c.recordVerdicts)
+		c.runTask(ctx, c.applyHealth)
 		c.runTask(ctx, func(image *metadata.Image) []metadata.Record { return c.opts.Rules.ActOnLogReports(image, now) })
 		if now.Sub(elected) >= c.opts.UncleanInterval {
 			elected = now
@@ -282,25 +286,16 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// expireSessions fences brokers whose sessions have expired and moves their leadership.
-func (c *Controller) expireSessions(image *metadata.Image, now time.Time) []metadata.Record {
-	records := c.liveness.Expire(image, now)
-	for _, e := range c.liveness.TakeExtensions() {
-		c.opts.Log.Warn("not fencing a broker yet, because the heartbeats of most brokers are late: check the cluster's CPU and network", "node", e.Node, "grace", e.By.Round(time.Second))
-	}
-	for _, r := range records {
-		if b, ok := r.Message.(*wire.BrokerRegistrationChangeRecord); ok {
-			c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", b.BrokerID)
-		}
-	}
-	return records
-}
-
 // nextTaskDelay returns the time until the next task is due.
 func (c *Controller) nextTaskDelay() time.Duration {
 	wait := leadershipCheckInterval
-	if d := c.deadline.Load(); d != 0 {
-		wait = min(wait, time.Unix(0, d).Sub(c.opts.Now()))
+	if _, leads := c.opts.Quorum.Leads(); leads {
+		now := c.opts.Now()
+		c.opts.Health.with(func(j *nodehealth.Judge) {
+			if d := j.Deadline(now); !d.IsZero() {
+				wait = min(wait, d.Sub(now))
+			}
+		})
 	}
 	return max(wait, time.Millisecond)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -86,7 +87,7 @@ func (c *testCluster) start(id model.NodeID) {
 	q := wire.NewBrokerRegistrationRequest()
 	q.BrokerID, q.ClusterID, q.LogDirs = int32(id), "c", []model.UUID{{byte(id)}}
 	rand.Read(q.IncarnationID[:])
-	for _, f := range append(controller.Features(), controller.Feature{Name: controller.DirectVersion, Max: 1}) {
+	for _, f := range append(controller.Features(), controller.Feature{Name: nodehealth.DirectVersion, Max: 1}) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	resp := c.active.Serve(c.run, q).(*wire.BrokerRegistrationResponse)

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// When a process crashes, its connections close and its port refuses new ones. Liveness selects the brokers to
-// probe and evaluates the results: see [controller.Liveness.ProbeRefused].
+// When a process crashes, its connections close and its port refuses new ones. The judge selects the brokers to
+// probe and evaluates the results: see [nodehealth.Judge.ProbeRefused].
 
 const (
 	// minProbeInterval is the minimum interval between probes. It is longer than a live broker takes to reopen its
@@ -43,12 +44,7 @@ func (c *Controller) trackConnection(ctx context.Context, q *wire.BrokerHeartbea
 }
 
 // triggerProbe triggers a check for crashed brokers.
-func (c *Controller) triggerProbe() {
-	select {
-	case c.probeTrigger <- struct{}{}:
-	default:
-	}
-}
+func (c *Controller) triggerProbe() { signal(c.probeTrigger) }
 
 // detectCrashes probes brokers that may have crashed, until ctx ends.
 func (c *Controller) detectCrashes(ctx context.Context) {
@@ -87,18 +83,18 @@ func (c *Controller) suspects(ctx context.Context) (suspects []*metadata.Broker)
 		now := c.opts.Now()
 		for id, l := range c.heartbeatConns {
 			if l.ctx.Err() != nil {
-				c.liveness.Disconnected(id, l.epoch, now)
+				c.opts.Health.with(func(j *nodehealth.Judge) { j.Disconnected(id, l.epoch, now) })
 				delete(c.heartbeatConns, id)
 			}
 		}
-		suspects = c.liveness.Suspects(image, now)
+		c.opts.Health.with(func(j *nodehealth.Judge) { suspects = j.Suspects(image, now) })
 		return nil
 	})
 	return suspects
 }
 
 // probeBroker probes a broker from this node and from one other node. It fences the broker if the results show that
-// it has crashed; see [controller.Liveness.ProbeRefused].
+// it has crashed; see [nodehealth.Judge.ProbeRefused].
 func (c *Controller) probeBroker(ctx context.Context, b *metadata.Broker) {
 	witnesses := []model.NodeID{c.opts.Self}
 	err := c.probe(ctx, c.opts.Self, b.ID)
@@ -111,14 +107,14 @@ func (c *Controller) probeBroker(ctx context.Context, b *metadata.Broker) {
 	c.runTask(ctx, func(image *metadata.Image) []metadata.Record {
 		now := c.opts.Now()
 		if err == nil {
-			c.liveness.ProbeSucceeded(b.ID, b.Epoch, now)
+			c.opts.Health.with(func(j *nodehealth.Judge) { j.ProbeSucceeded(b.ID, b.Epoch, now) })
 		}
 		if isConnectionRefused(err) {
 			for _, by := range witnesses {
-				c.liveness.ProbeRefused(b.ID, b.Epoch, by, now)
+				c.opts.Health.with(func(j *nodehealth.Judge) { j.ProbeRefused(b.ID, b.Epoch, by, now) })
 			}
 		}
-		return c.expireSessions(image, now)
+		return c.recordVerdicts(image)
 	})
 }
 

@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // EventLog logs the changes in availability that an operator follows during an outage: partitions that go offline or
-// come back, ISR changes, and brokers that return and catch up.
+// come back, ISR changes, demotions, and brokers that return and catch up.
 //
 // It compares committed metadata images, so it does not matter which decision caused a change. Every node tracks the
 // state and only the active controller logs, so a controller failover in the middle of an outage loses no event.
@@ -48,9 +49,11 @@ func (e *EventLog) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d.Brokers {
 		logRegistrations(log, d.From, image)
 		e.trackBrokers(log, d.From, image)
+		e.trackDemotions(log, d.From, image)
 	}
 	for _, b := range image.Brokers() {
-		if e.catchingUp[b.ID] && isInEveryISR(image, b.ID) {
+		// A demoted broker stays out of the ISRs, so its partitions would be searched in vain for every image.
+		if e.catchingUp[b.ID] && !b.IsDemoted() && isInEveryISR(image, b.ID) {
 			delete(e.catchingUp, b.ID)
 			log.Info("broker is in sync: it is in the ISR of all its partitions", "node", b.ID)
 		}
@@ -83,6 +86,24 @@ func (e *EventLog) trackBrokers(log *slog.Logger, before, image *metadata.Image)
 		if e.down[old.ID] && !now.Fenced {
 			e.down[old.ID], e.catchingUp[old.ID] = false, true
 			log.Info("broker is back: it is unfenced and its replicas are catching up", "node", old.ID)
+		}
+	}
+}
+
+func (e *EventLog) trackDemotions(log *slog.Logger, before, image *metadata.Image) {
+	const action = "it hands over its partitions, and leaves the ISRs that can do without it"
+	for _, b := range image.Brokers() {
+		switch old, d := before.Broker(b.ID), b.Demotion; {
+		case old == nil || old.Demotion.Cause == d.Cause:
+		case d.Cause == metadata.Manual:
+			log.Info("node is demoted by an operator: "+action, "node", b.ID)
+		case d.Cause == metadata.Recovering:
+			log.Info("node is recovering: it returns if it stays healthy", "node", b.ID, "within", nodehealth.HealthyPeriod(d.Count))
+		case b.IsDemoted():
+			log.Warn("node is degraded: "+action, "node", b.ID, "cause", d.Cause.String(), "evidence", d.Evidence)
+		case !b.Fenced: // A restart ends a demotion too, but is logged as a registration.
+			e.catchingUp[b.ID] = true
+			log.Info("node is back: its demotion has ended, and it may rejoin the ISRs", "node", b.ID)
 		}
 	}
 }

@@ -93,6 +93,8 @@ func (c *partitionChanges) log(log *slog.Logger, image *metadata.Image) {
 		reason := "the replica lags, or its disk is full, stalled or failed"
 		if b := image.Broker(n); b == nil || b.Fenced || b.Stopping {
 			reason = "the broker is down or shutting down"
+		} else if b.IsDemoted() {
+			reason = "the broker is demoted"
 		}
 		line(log.Info, "ISR shrank", c.left[n], "node", n, "reason", reason)
 	}

@@ -94,7 +94,7 @@ const createChart = (figure) => {
         ...(unit === "bytes" && { incrs: Array.from({ length: 45 }, (_, i) => 2 ** i) }),
       },
     ],
-    series: [{}, ...names.map((_, i) => ({ stroke: color(i ? "second" : "accent"), fill: color(i ? "second" : "accent", 0.08), width: 1.5, points: { show: false } }))],
+    series: [{}, ...["accent", "second", "muted"].slice(0, names.length).map((hue) => ({ stroke: color(hue), fill: color(hue, 0.08), width: 1.5, points: { show: false } }))],
   }, [[], ...names.map(() => [])], figure);
   new ResizeObserver(() => plot.setSize({ width: readout.clientWidth, height: chartHeight })).observe(readout);
   return (samples) => plot.setData([samples.map((s) => s.time / 1000), ...names.map((name) => samples.map((s, i) => valueAt(name, unit, samples[i - 1], s)))]);

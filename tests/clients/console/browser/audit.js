@@ -44,6 +44,7 @@ const audit = async (page, name) => {
   assert.equal(await page.locator("main img, main script, dialog img, b[hx-get]").count(), 0, `${name} has text as markup`);
   await page.evaluate(axe.source);
   const found = await violations(page, {});
+  if (await page.locator(".table:has(.nodes)").evaluateAll((all) => all.some((t) => t.scrollWidth > t.clientWidth))) found.push("the table of nodes is cut off");
   await screenshot(page, `${name}-light`);
   await page.emulateMedia({ colorScheme: "dark" });
   found.push(...(await violations(page, { runOnly: ["color-contrast"] })));

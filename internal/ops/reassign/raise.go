@@ -18,13 +18,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// RaisePlan is the result of [PlanRaiseAll].
+// RaisePlan is the result of [PlanRaise].
 type RaisePlan struct {
 	Plan
 	// Topics are those whose partitions all have enough replicas once the plan is executed.
 	Topics []string
 	// leaderless are the partitions that cannot get the replicas they lack, because those would have nothing to fetch.
 	leaderless []string
+	// catchingUp are the other partitions with too few in-sync replicas.
+	catchingUp []string
 }
 
 // Incomplete returns an error if the plan leaves partitions with too few replicas.
@@ -32,18 +34,14 @@ func (p RaisePlan) Incomplete() error {
 	if len(p.leaderless) == 0 {
 		return nil
 	}
-	return leaderlessError(p.leaderless)
-}
-
-func leaderlessError(partitions []string) error {
 	return fmt.Errorf("cannot add replicas to %s without a leader (%s): start the nodes that have their replicas, and run the command again",
-		phrase.Count(len(partitions), "partition"), phrase.List(partitions))
+		phrase.Count(len(p.leaderless), "partition"), phrase.List(p.leaderless))
 }
 
-// PlanRaiseAll plans to give all topics at least factor replicas. It leaves out internal topics, which the controller grows by
+// PlanRaise plans to give topics at least factor replicas. None means all but internal topics, which the controller grows by
 // itself, and those whose chain decides their replicas. It does not change the cluster: pass the plan to [Execute], and then
 // its topics to [RaiseMinISR].
-func PlanRaiseAll(ctx context.Context, a *admin.Client, factor int) (plan RaisePlan, err error) {
+func PlanRaise(ctx context.Context, a *admin.Client, topics []string, factor int) (plan RaisePlan, err error) {
 	if factor < 2 {
 		return plan, usage.Errorf("replication factor %d: want 2 or more, because --all lowers none", factor)
 	}
@@ -57,7 +55,7 @@ func PlanRaiseAll(ctx context.Context, a *admin.Client, factor int) (plan RaiseP
 	}
 	covered := map[string]bool{}
 	for _, t := range all {
-		covered[t.Name] = !t.Internal && l.ChainOf(t.Name) == nil
+		covered[t.Name] = slices.Contains(topics, t.Name) || len(topics) == 0 && !t.Internal && l.ChainOf(t.Name) == nil
 	}
 	// Partitions that have exactly factor replicas are selected too, so that the plan waits for an interrupted run's moves.
 	targets, err := planner.Resize(l.survey.Cluster, factor, func(p *planner.Partition) bool {
@@ -70,6 +68,8 @@ func PlanRaiseAll(ctx context.Context, a *admin.Client, factor int) (plan RaiseP
 	plan.Plan, err = l.plan(planner.Adjusted, func(p planner.Partition) ([]model.NodeID, error) {
 		if covered[p.Topic] && len(p.Replicas) < factor && p.Leader == model.NoNode {
 			isOffline[p.Topic], plan.leaderless = true, append(plan.leaderless, p.Partition.String())
+		} else if covered[p.Topic] && len(p.ISR) < factor && p.Leader != model.NoNode {
+			plan.catchingUp = append(plan.catchingUp, p.Partition.String())
 		}
 		return targets[p.Partition], nil
 	})
@@ -115,6 +115,17 @@ func raiseMinISR(ctx context.Context, a *admin.Client, topic string, factor int)
 	}
 	err = dynconfig.Alter(ctx, a, target, &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: dynconfig.MinISRKey, Value: "2"}}})
 	return err == nil, err
+}
+
+// AdoptDefaultMinISR gives a topic that does not set min.insync.replicas the value of a new topic with as many replicas.
+// The controller chooses that value whenever the setting is removed.
+func AdoptDefaultMinISR(ctx context.Context, a *admin.Client, topic string, o Options) error {
+	return o.Step(ctx, func(ctx context.Context) error {
+		if err := requireTwoInSync(ctx, a, topic); err != nil {
+			return err
+		}
+		return dynconfig.Alter(ctx, a, dynconfig.OfTopic(topic), &dynconfig.Alteration{Unset: []string{dynconfig.MinISRKey}})
+	})
 }
 
 // requireTwoInSync waits until each partition has two in-sync replicas. A broker's metadata may lag behind a reassignment that

@@ -1,4 +1,4 @@
-package controller
+package nodehealth
 
 import (
 	"slices"
@@ -29,7 +29,6 @@ const (
 // lateness is how late the heartbeats of a broker's incarnation have recently been. It is kept after the session ends,
 // so that a heartbeat that arrives after the broker was wrongly fenced is measured too.
 type lateness struct {
-	epoch     int64
 	arrivedAt time.Time
 	delay     time.Duration // The delay at the time arrivedAt. It fades from then on.
 }
@@ -38,32 +37,26 @@ func (x lateness) at(now time.Time) time.Duration {
 	return max(0, x.delay-now.Sub(x.arrivedAt)/fadeFactor)
 }
 
-// Arrival is a heartbeat that has reached the controller's node.
-type Arrival struct {
-	Node  model.NodeID
-	Epoch int64
-	At    time.Time
-}
-
 // Arrived renews a broker's session as soon as its heartbeat has reached this node. The heartbeat may still be queued,
-// or its sender may have timed out. A busy controller thus does not fence brokers because of its own backlog. interval
-// is the time between a broker's heartbeats.
-func (l *Liveness) Arrived(a Arrival, interval time.Duration) {
-	next := lateness{epoch: a.Epoch, arrivedAt: a.At}
-	if last, ok := l.lateness[a.Node]; ok && last.epoch == a.Epoch {
-		next.delay = min(max(a.At.Sub(last.arrivedAt)-interval, last.at(a.At)), l.timeout)
+// or its sender may have timed out. A busy controller thus does not fence brokers because of its own backlog.
+func (j *Judge) Arrived(id model.NodeID, epoch int64, now time.Time) {
+	n := j.find(id, epoch)
+	if n == nil {
+		return
 	}
-	l.lateness[a.Node] = next
-	if s := l.sessions[a.Node]; s != nil && s.epoch == a.Epoch {
-		s.renew(a.At.Add(l.timeout))
+	next := lateness{arrivedAt: now}
+	if last := n.lateness; !last.arrivedAt.IsZero() {
+		next.delay = min(max(now.Sub(last.arrivedAt)-j.HeartbeatInterval, last.at(now)), j.SessionTimeout)
 	}
+	n.lateness, n.heardAt, n.hasCrashed = next, now, false
+	n.renew(now.Add(j.SessionTimeout))
 }
 
 // grace returns how long a broker may remain silent after its session has expired.
-func (l *Liveness) grace(silent model.NodeID, now time.Time) time.Duration {
+func (j *Judge) grace(silent *node, now time.Time) time.Duration {
 	var delays []time.Duration
-	for id, x := range l.lateness {
-		if id != silent && (now.Sub(x.arrivedAt) < l.timeout/2 || x.at(now) > 0) {
+	for _, n := range j.nodes {
+		if x := n.lateness; n != silent && (now.Sub(x.arrivedAt) < j.SessionTimeout/2 || x.at(now) > 0) {
 			delays = append(delays, x.at(now))
 		}
 	}
@@ -72,7 +65,7 @@ func (l *Liveness) grace(silent model.NodeID, now time.Time) time.Duration {
 	}
 	slices.Sort(delays)
 	typical := delays[(len(delays)-1)/2] // More than half are at least this late.
-	if typical < l.timeout/jitterDivisor {
+	if typical < j.SessionTimeout/jitterDivisor {
 		return 0
 	}
 	return graceFactor * typical
@@ -86,8 +79,8 @@ type Extension struct {
 
 // TakeExtensions returns the sessions that were extended since the last call. A session is returned only once for each
 // period in which its broker is silent.
-func (l *Liveness) TakeExtensions() []Extension {
-	all := l.extensions
-	l.extensions = nil
+func (j *Judge) TakeExtensions() []Extension {
+	all := j.extensions
+	j.extensions = nil
 	return all
 }

@@ -1,0 +1,123 @@
+package controller
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// HealthPolicy returns the settings for demotions and leases. Both need every node to take part.
+func (r Rules) HealthPolicy(image *metadata.Image) nodehealth.Policy {
+	if !r.knowsDemotions(image) {
+		return nodehealth.Policy{}
+	}
+	c := &r.effective(image).Cluster
+	return nodehealth.Policy{Automatic: c.NodeHealth, Manual: c.Demoted}
+}
+
+// Fence fences brokers in one batch, so that none of them is elected leader.
+func (r Rules) Fence(image *metadata.Image, outages []nodehealth.Outage) []metadata.Record {
+	var fenced []*metadata.Broker
+	for _, o := range outages {
+		next := *image.Broker(o.Node)
+		next.Fenced = true
+		fenced = append(fenced, &next)
+	}
+	return r.changeBrokers(image, fenced...)
+}
+
+// Demote records demotions and their ends. [Liveness.ApplyHealth] then changes the partitions.
+func Demote(image *metadata.Image, verdicts []nodehealth.Verdict) (records []metadata.Record) {
+	for _, v := range verdicts {
+		m := wire.NewBrokerRegistrationChangeRecord()
+		m.BrokerID, m.BrokerEpoch, m.Demotion = int32(v.Node), image.Broker(v.Node).Epoch, wire.BrokerRegistrationChangeRecordDemotion(v.Wire())
+		records = append(records, metadata.Record{Message: m, Version: brokerChangeVersion})
+	}
+	return records
+}
+
+// condition is what ApplyHealth knows of a broker besides the partitions. The zero value is healthy.
+type condition struct {
+	isDemoted, isImpaired, isLeaving bool
+	// isOverdue says that a demoted broker has had its time to hand over.
+	isOverdue bool
+}
+
+// settledHealth is the input for which ApplyHealth last found nothing to do. It saves most scans of the partitions.
+type settledHealth struct {
+	end        model.Offset
+	conditions map[model.NodeID]condition
+}
+
+// ApplyHealth brings the partitions in line with the demotions in the image and with the state of the disks. Replicas that
+// leave an ISR rejoin it through AlterPartition. The caller repeats the call until there are no more records.
+// revokeLease is [nodehealth.Judge.RevokeLease].
+func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) (records []metadata.Record) {
+	conditions := l.conditions(image, revokeLease, now)
+	if was := l.settled; was.end > 0 && maps.Equal(conditions, was.conditions) && (len(conditions) == 0 || was.end == image.End()) {
+		return nil
+	}
+	policies, steppingDown := l.rules.policies(image), map[model.NodeID]bool{}
+	image.Topics("", func(t *metadata.Topic) bool {
+		of := policies(t)
+		for i, p := range t.Partitions {
+			isAffected := len(p.Demoted) > 0 || slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
+				return conditions[n].isDemoted || conditions[n].isImpaired
+			})
+			steppingDown[p.Leader] = steppingDown[p.Leader] || p.SteppingDown
+			if !isAffected || len(records) >= maxAlteredPartitions {
+				continue
+			}
+			v := newPartitionUpdate(image, of, t, int32(i))
+			v.Demoted = slices.DeleteFunc(slices.Clone(p.Replicas), func(n model.NodeID) bool { return !conditions[n].isDemoted })
+			v.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(n model.NodeID) bool {
+				return conditions[n].isImpaired && l.rules.hasHealthierISRMember(image, p, n)
+			})
+			v.handedOver = conditions[p.Leader].isOverdue
+			records = append(records, v.build()...)
+		}
+		return true
+	})
+	for _, b := range image.Brokers() {
+		if s := l.sessionOf(b); !b.IsDemoted() || !steppingDown[b.ID] {
+			s.steppingDownSince = time.Time{}
+		} else if s.steppingDownSince.IsZero() {
+			s.steppingDownSince = now
+		}
+	}
+	// A further directory can fill up without a change of the conditions.
+	hasImpaired := slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return conditions[b.ID].isImpaired })
+	if l.settled = (settledHealth{}); len(records) == 0 && !hasImpaired {
+		l.settled = settledHealth{image.End(), conditions}
+	}
+	return records
+}
+
+// conditions returns the conditions of the brokers that are not healthy.
+func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) map[model.NodeID]condition {
+	all := map[model.NodeID]condition{}
+	for _, b := range image.Brokers() {
+		c := condition{isDemoted: b.IsDemoted()}
+		if !b.Fenced {
+			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.Leaving != nil && l.rules.Leaving(b.ID)
+		}
+		if since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause); c.isDemoted && (limit == 0 || !since.IsZero()) {
+			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit
+		}
+		if c != (condition{}) {
+			all[b.ID] = c
+		}
+	}
+	return all
+}
+
+// knowsDemotions reports whether no broker or voter runs Kafka or an earlier release.
+func (r Rules) knowsDemotions(image *metadata.Image) bool {
+	isKafka := func(voter model.NodeID) bool { return image.Node(voter) == nil }
+	return image.SupportsNodeHealth() && (r.Voters == nil || !slices.ContainsFunc(r.Voters(), isKafka))
+}

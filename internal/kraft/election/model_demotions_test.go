@@ -1,0 +1,33 @@
+package election
+
+import "github.com/barnabas-log/barnabas/model"
+
+// The model has no clock, so any node may be demoted at any moment, and an isolated one fenced or replaced at once.
+
+func (s *state) demotedNodes() (nodes []model.NodeID) {
+	for i := range s.nodes {
+		if s.nodes[i].demoted && s.nodes[i].roles&isSpare == 0 {
+			nodes = append(nodes, model.NodeID(i))
+		}
+	}
+	return nodes
+}
+
+func (t *step) updateForDemotion(e Event) {
+	// Reports that arrived earlier may change the ISR too.
+	couldCommit := t.canCommit(t.setup) && t.count(func(n *node) bool { return n.report.valid || n.stopping }) == 0
+	t.update(e)
+	t.require(!couldCommit || t.canCommit(t.setup), slowIsAvailable)
+}
+
+// checkSettledDemotions judges the demoted replicas of a settled state, and returns how many are kept out of the ISR.
+func (t *step) checkSettledDemotions() (keptOut int) {
+	if leader := t.leader(false); t.canCommit(t.setup) && t.nodes[leader].demoted {
+		t.require(t.count(func(n *node) bool { return n.roles&inISR != 0 && !n.demoted }) == 0, demotedYields)
+	}
+	if !t.keepsDemotedOut {
+		return 0
+	}
+	t.require(t.canCommit(t.setup), slowIsAvailable)
+	return len(t.demotedNodes())
+}

@@ -1,0 +1,160 @@
+package nodehealth
+
+import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// session is a broker's heartbeat session.
+type session struct {
+	expiresAt time.Time // When the session ends, unless a heartbeat renews it.
+	// recheckAt is when a broker is judged again, after it was given more time or was found to be down.
+	recheckAt    time.Time
+	isExtended   bool // See [Judge.grace].
+	hasHeartbeat bool // A heartbeat has arrived in this term.
+	stopping     bool // The broker has asked to shut down.
+	isDown       bool // The broker was found to be down, and no heartbeat has been answered since.
+}
+
+// renew makes a session last at least until the given time.
+func (s *session) renew(until time.Time) {
+	if s.recheckAt, s.isExtended = (time.Time{}), false; until.After(s.expiresAt) {
+		s.expiresAt = until
+	}
+}
+
+// dueAt returns when the session is next checked.
+func (s *session) dueAt() time.Time {
+	if s.recheckAt.IsZero() {
+		return s.expiresAt
+	}
+	return s.recheckAt
+}
+
+// Outage is the verdict that a broker is down.
+type Outage struct {
+	Node     model.NodeID
+	Evidence string
+}
+
+// Down returns the unfenced brokers that must be fenced now, which never include the controller. usesLeases is
+// node.health.enable.
+func (j *Judge) Down(image *metadata.Image, usesLeases bool, now time.Time) (outages []Outage) {
+	j.Track(image, now)
+	for _, b := range image.Brokers() {
+		if b.Fenced || b.ID == j.Self {
+			continue
+		}
+		n, evidence := j.nodes[b.ID], ""
+		switch {
+		case n.isDown && now.Before(n.recheckAt):
+		case n.hasCrashed:
+			evidence = "its process has crashed"
+		case usesLeases && j.hasLostLease(n, now):
+			evidence = "it has been silent for " + describe(now.Sub(n.heardAt))
+		case j.hasLostSession(n, now):
+			evidence = "its session has expired"
+		}
+		if evidence != "" {
+			n.isDown, n.recheckAt = true, now.Add(j.SessionTimeout/8) // The fencing records may not be committed.
+			outages = append(outages, Outage{b.ID, evidence})
+		}
+	}
+	return outages
+}
+
+// hasLostSession reports whether a session has expired, and extends it instead if the broker is not to blame.
+func (j *Judge) hasLostSession(n *node, now time.Time) bool {
+	late := now.Sub(n.dueAt())
+	if late < 0 {
+		return false
+	}
+	if late > j.SessionTimeout/2 { // The controller was paused, and could not receive heartbeats.
+		n.renew(now.Add(j.SessionTimeout))
+		return false
+	}
+	grace := j.grace(n, now)
+	if !now.Before(n.expiresAt.Add(grace)) {
+		return true
+	}
+	if !n.isExtended && grace > 0 {
+		j.extensions = append(j.extensions, Extension{n.broker.ID, grace})
+	}
+	n.isExtended, n.recheckAt = true, now.Add(j.SessionTimeout/8)
+	return false
+}
+
+// hasLostLease reports whether a broker is silent in a cluster that is otherwise punctual, and knows by now that it may
+// be replaced.
+func (j *Judge) hasLostLease(n *node, now time.Time) bool {
+	silence := now.Sub(n.heardAt)
+	if silence < Lease(j.SessionTimeout) || n.report != nil && n.isShortOfCPU() {
+		return false
+	}
+	lease, unfenced, punctual, hearing, missing := n.lease(), 0, 0, 0, 0
+	for _, other := range j.nodes {
+		if other.broker.Fenced {
+			continue
+		}
+		if unfenced++; !other.isPunctual(now) {
+			continue
+		}
+		punctual++
+		if link := other.linkTo(n); link != nil {
+			lease = max(lease, millis(link.LeaseMs)) // A new controller may never have heard from the broker itself.
+			if link.UnansweredMs == 0 {
+				hearing++
+			} else if millis(link.UnansweredMs) > PingInterval && other.broker.ID != j.Self {
+				missing++
+			}
+		}
+	}
+	if hearing > 0 || missing == 0 {
+		lease *= 2
+	}
+	return lease > 0 && silence >= lease && 2*punctual > unfenced
+}
+
+// Deadline returns when Down must next be called, or the zero time if never.
+func (j *Judge) Deadline(now time.Time) (first time.Time) {
+	for id, n := range j.nodes {
+		if id == j.Self || n.broker.Fenced && (n.isDown || !now.Before(n.expiresAt)) {
+			continue
+		}
+		due := n.dueAt()
+		if n.broker.Supports(metadata.NodeHealthVersion) {
+			for _, leases := range []time.Duration{1, 2} {
+				if end := n.heardAt.Add(leases * Lease(j.SessionTimeout)); end.After(now) && end.Before(due) {
+					due = end
+				}
+			}
+		}
+		if first.IsZero() || due.Before(first) {
+			first = due
+		}
+	}
+	return first
+}
+
+// HasSession reports whether a broker's session is unexpired.
+func (j *Judge) HasSession(id model.NodeID, now time.Time) bool {
+	return j.nodes[id] != nil && now.Before(j.nodes[id].expiresAt)
+}
+
+// IsFailing reports whether a broker has lost its connection to the controller, or has missed heartbeats or pings.
+func (j *Judge) IsFailing(id model.NodeID, now time.Time) bool {
+	n := j.nodes[id]
+	if n == nil {
+		return false
+	}
+	missesPings := n.lease() > 0 && now.Sub(n.heardAt) > max(maxPingGap, n.lease()/2)
+	return n.hasHeartbeat && n.disconnected || n.expiresAt.Sub(now) < j.SessionTimeout/2 || missesPings
+}
+
+// IsUnheard reports whether a broker has sent no heartbeat in this term. Right after a controller failover, that is also
+// true of healthy brokers.
+func (j *Judge) IsUnheard(id model.NodeID) bool {
+	return j.nodes[id] != nil && !j.nodes[id].hasHeartbeat
+}

@@ -1,0 +1,108 @@
+package pinger
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// fanOut is how many brokers with healthy links are pinged at a time. They take turns, so that the number of pings grows
+// no faster than the cluster.
+const fanOut = 4
+
+// links holds the results of a broker's pings.
+type links struct {
+	to   map[model.NodeID]*link
+	turn int
+	// Some node has answered in every lease between connectedAt and answeredAt.
+	connectedAt, answeredAt time.Time
+}
+
+// link holds the results of the pings to one incarnation of a node.
+type link struct {
+	node    model.NodeID
+	epoch   int64
+	leaseMs int32
+	meter   nodehealth.Meter
+	// unansweredSince is the time of the first ping since the last response, or zero.
+	unansweredSince time.Time
+	// isCurrent says that the node had its turn in the latest round.
+	isCurrent, isInFlight bool
+}
+
+func (l *link) isSuspect() bool { return !l.unansweredSince.IsZero() || l.meter.SlowFor() > 0 }
+
+// begin starts a round, and returns the links on which to send a ping.
+func (all *links) begin(image *metadata.Image, self, controller model.NodeID, now time.Time) (due []*link) {
+	maps.DeleteFunc(all.to, func(id model.NodeID, l *link) bool { return image.Node(id) == nil || image.Node(id).Epoch != l.epoch })
+	for _, l := range all.to {
+		l.isCurrent = false
+	}
+	// Each broker starts with the one after itself, so that all are pinged equally often.
+	brokers := slices.DeleteFunc(image.Brokers(), func(b *metadata.Broker) bool { return b.Fenced && b.ID != self })
+	own := max(0, slices.IndexFunc(brokers, func(b *metadata.Broker) bool { return b.ID == self }))
+	others := slices.DeleteFunc(slices.Concat(brokers[own:], brokers[:own]), func(b *metadata.Broker) bool { return b.ID == self || b.ID == controller })
+	all.turn += fanOut
+	for i, b := range others {
+		l := all.linkTo(b)
+		l.isCurrent = l.isSuspect() || (i+all.turn)%len(others) < fanOut
+	}
+	if c := image.Node(controller); c != nil && controller != self {
+		all.linkTo(c).isCurrent = true
+	}
+	for _, l := range all.to {
+		switch {
+		case !l.isCurrent:
+			l.unansweredSince = time.Time{}
+		case !l.isInFlight:
+			if l.unansweredSince.IsZero() {
+				l.unansweredSince = now
+			}
+			l.isInFlight, due = true, append(due, l)
+		}
+	}
+	return due
+}
+
+func (all *links) linkTo(n *metadata.Broker) *link {
+	if all.to[n.ID] == nil {
+		all.to[n.ID] = &link{node: n.ID, epoch: n.Epoch}
+	}
+	return all.to[n.ID]
+}
+
+// answered records a response that has just arrived.
+func (all *links) answered(l *link, sent time.Time, peerLeaseMs int32, lease time.Duration) {
+	now := time.Now()
+	l.meter.AddPing(now.Sub(sent), now)
+	l.unansweredSince, l.leaseMs = time.Time{}, peerLeaseMs
+	if now.Sub(all.answeredAt) > lease {
+		all.connectedAt = now
+	}
+	all.answeredAt = now
+}
+
+func (all *links) connectedFor() time.Duration { return all.answeredAt.Sub(all.connectedAt) }
+
+// report describes the links of the latest round.
+func (all *links) report(now time.Time) (out []wire.BrokerHeartbeatRequestLinkObservation) {
+	for _, l := range all.to {
+		if !l.isCurrent {
+			continue
+		}
+		o := wire.BrokerHeartbeatRequestLinkObservation{
+			NodeID: int32(l.node), BrokerEpoch: l.epoch, LeaseMs: l.leaseMs,
+			LatencyMicros: l.meter.Latency().Microseconds(), SlowForMs: millis(l.meter.SlowFor()),
+		}
+		if !l.unansweredSince.IsZero() {
+			o.UnansweredMs = millis(now.Sub(l.unansweredSince))
+		}
+		out = append(out, o)
+	}
+	return out
+}

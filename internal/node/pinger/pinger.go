@@ -1,0 +1,230 @@
+// Package pinger is a broker's side of node health (docs/node-health.md). It pings other nodes, reports what it measures
+// to the active controller, and keeps the lease that the controller grants in return. It waits for no disk, and judges
+// nothing: that is the job of package nodehealth.
+package pinger
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Options configure a [Pinger].
+type Options struct {
+	Self           model.NodeID
+	SessionTimeout time.Duration
+	// IsEnabled reports whether the settings and the nodes of an image allow pings.
+	IsEnabled  func(*metadata.Image) bool
+	Quorum     *quorum.Quorum
+	Controller *active.Controller
+	Client     *interbroker.Client
+	Disks      *logdirs.Monitor
+}
+
+// Pinger sends and answers pings. It is safe for concurrent use.
+type Pinger struct {
+	Options
+	lease time.Duration
+	// leaseUntil is nil while the node sends no pings, and so needs no lease.
+	leaseUntil atomic.Pointer[time.Time]
+	isReplaced atomic.Bool
+	replaced   chan struct{}
+	leaseLost  chan struct{}
+	sending    sync.WaitGroup
+	mu         struct {
+		lockorder.Mutex[lockorder.Observations]
+		links
+		// controller is the quorum's leader in controllerEpoch. A node whose disk hangs learns of it only from other nodes.
+		controller      model.NodeID
+		controllerEpoch model.Epoch
+		isHung          bool
+	}
+}
+
+// New returns a Pinger that answers pings. Call Run to send some.
+func New(o Options) *Pinger {
+	p := &Pinger{Options: o, lease: nodehealth.Lease(o.SessionTimeout), replaced: make(chan struct{}, 1), leaseLost: make(chan struct{}, 1)}
+	p.mu.controller = model.NoNode
+	return p
+}
+
+// HasLostLease reports whether the controller may have replaced this node as a leader without its knowledge.
+func (p *Pinger) HasLostLease() bool {
+	until := p.leaseUntil.Load()
+	return until != nil && time.Until(*until) <= 0
+}
+
+// IsReplaced reports whether a disk hangs, and the controller has demoted this node. Its metadata may not show that.
+func (p *Pinger) IsReplaced() bool { return p.isReplaced.Load() }
+
+// Replaced is signaled when IsReplaced becomes true. It is for a single receiver.
+func (p *Pinger) Replaced() <-chan struct{} { return p.replaced }
+
+// LeaseLost is signaled with each ping that the node sends without a lease, unless a disk hangs. It is for a single receiver.
+func (p *Pinger) LeaseLost() <-chan struct{} { return p.leaseLost }
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Serve answers a ping, and keeps q.
+func (p *Pinger) Serve(q *wire.BrokerHeartbeatRequest) *wire.BrokerHeartbeatResponse {
+	if slices.ContainsFunc(q.Disks, isSuspect) {
+		p.Disks.Compare()
+	}
+	resp := wire.NewBrokerHeartbeatResponse()
+	leader, epoch := p.Quorum.Leader()
+	resp.Ping.ControllerID, resp.Ping.ControllerEpoch = int32(leader), int32(epoch)
+	if p.leaseUntil.Load() != nil {
+		resp.Ping.LeaseMs = millis(p.lease)
+	}
+	p.Controller.Ping(q, &resp.Ping)
+	return resp
+}
+
+type disk = wire.BrokerHeartbeatRequestDiskObservation
+
+func isSuspect(d disk) bool { return d.SlowForMs > 0 || d.BlockedMs > 0 || d.Stalls > 0 }
+
+// Run sends pings whenever the cluster uses them, until ctx ends.
+func (p *Pinger) Run(ctx context.Context) {
+	for {
+		image := p.Quorum.Image()
+		if p.isUsedIn(image) {
+			p.pingWhileUsed(ctx)
+		} else if p.Quorum.AwaitOffset(ctx, image.End()+1) != nil {
+			return
+		}
+		if ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// isUsedIn reports whether the cluster uses pings. The image does not list Kafka's controllers.
+func (p *Pinger) isUsedIn(image *metadata.Image) bool {
+	leader, _ := p.Quorum.Leader()
+	return interbroker.HasOtherNodes(image) && (leader == model.NoNode || image.Node(leader) != nil) && p.IsEnabled(image)
+}
+
+func (p *Pinger) pingWhileUsed(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	p.mu.Lock()
+	p.mu.links = links{to: map[model.NodeID]*link{}}
+	p.mu.Unlock()
+	p.leaseUntil.Store(new(time.Now().Add(p.lease)))
+	defer func() {
+		cancel()
+		p.sending.Wait()
+		p.leaseUntil.Store(nil)
+		p.isReplaced.Store(false)
+	}()
+	tick := time.NewTicker(logdirs.SampleInterval)
+	defer tick.Stop()
+	var cpuDelay time.Duration
+	for round := 0; ; round++ {
+		var due time.Time
+		select {
+		case due = <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		runtime.Gosched() // A timer jumps the scheduler's queue, in which the handlers of pings have to wait.
+		cpuDelay = max(time.Since(due), cpuDelay*15/16)
+		disks, load := p.Disks.Sample()
+		// Producers may be waiting for a suspect disk, so it is reported at twice the rate.
+		if slices.ContainsFunc(disks, isSuspect) {
+			p.Disks.Compare()
+		} else if round%int(nodehealth.PingInterval/logdirs.SampleInterval) != 0 {
+			continue
+		}
+		image := p.Quorum.Image()
+		if !p.isUsedIn(image) {
+			return
+		}
+		q := wire.NewBrokerHeartbeatRequest()
+		q.BrokerID, q.BrokerEpoch, q.Disks = int32(p.Self), p.Client.BrokerEpoch(), disks
+		q.Ping = wire.BrokerHeartbeatRequestPing{LeaseMs: millis(p.lease), CpuDelayMs: millis(cpuDelay), DiskLoad: load}
+		p.pingAll(ctx, image, q)
+	}
+}
+
+// pingAll completes the report q, and sends it to the controller and to the brokers whose turn it is.
+func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.BrokerHeartbeatRequest) {
+	now := time.Now()
+	p.mu.Lock()
+	p.learnControllerLocked(p.Quorum.Leader())
+	if p.mu.isHung = slices.ContainsFunc(q.Disks, func(d disk) bool { return d.Hung }); p.mu.isHung {
+		p.leaseUntil.Store(&now)
+	} else {
+		p.isReplaced.Store(false)
+	}
+	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.HasLostLease(), millis(p.mu.connectedFor()), p.mu.report(now)
+	if !q.Ping.HoldsLease && !p.mu.isHung {
+		signal(p.leaseLost)
+	}
+	due, isController := p.mu.begin(image, p.Self, p.mu.controller, now), p.mu.controller == p.Self
+	p.mu.Unlock()
+	for _, l := range due {
+		p.sending.Go(func() { p.ping(ctx, l, q) })
+	}
+	if isController {
+		p.applyResult(&p.Serve(q).Ping, now)
+	}
+}
+
+func (p *Pinger) ping(ctx context.Context, l *link, q *wire.BrokerHeartbeatRequest) {
+	sent := time.Now()
+	resp, err := p.Client.Ping(ctx, l.node, q)
+	p.mu.Lock()
+	if l.isInFlight = false; err == nil {
+		p.mu.answered(l, sent, resp.Ping.LeaseMs, p.lease)
+	}
+	p.mu.Unlock()
+	if err == nil {
+		p.applyResult(&resp.Ping, sent)
+	}
+}
+
+// applyResult applies the response to a ping that was sent at the given time.
+func (p *Pinger) applyResult(r *wire.BrokerHeartbeatResponsePingResult, sent time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.learnControllerLocked(model.NodeID(r.ControllerID), model.Epoch(r.ControllerEpoch))
+	switch {
+	case model.Epoch(r.ControllerEpoch) < p.mu.controllerEpoch:
+	case p.mu.isHung:
+		if r.Demoted && !p.isReplaced.Swap(true) {
+			signal(p.replaced)
+		}
+	case r.GrantsLease && (!p.HasLostLease() || p.Quorum.Image().End() >= model.Offset(r.MetadataEndOffset)):
+		p.leaseUntil.Store(new(sent.Add(p.lease)))
+	case r.Demoted:
+		p.leaseUntil.Store(&sent)
+	}
+}
+
+func (p *Pinger) learnControllerLocked(id model.NodeID, epoch model.Epoch) {
+	if id != model.NoNode && epoch >= p.mu.controllerEpoch {
+		p.mu.controller, p.mu.controllerEpoch = id, epoch
+	}
+}
+
+// millis converts a duration for a ping. The limit keeps it from overflowing.
+func millis(d time.Duration) int32 { return int32(min(d, 20*24*time.Hour).Milliseconds()) }

@@ -1,0 +1,120 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Demoted is the cluster-wide setting that lists the nodes that an operator has demoted.
+const Demoted = "cluster.demoted"
+
+// Demotion says why a running broker gives up its leaderships and leaves the ISRs.
+type Demotion struct {
+	// Cause is a name from docs/node-health.md, such as "slow-disk". Since is when it last changed.
+	Cause string    `json:"cause"`
+	Since time.Time `json:"since"`
+	// Evidence describes the fault, and HealthySeconds is how long the broker must be without it to return. A manual
+	// demotion has neither.
+	Evidence       string `json:"evidence,omitempty"`
+	HealthySeconds int64  `json:"healthySeconds,omitempty"`
+}
+
+// IsManual reports whether the broker is demoted only because an operator has asked for it.
+func (d *Demotion) IsManual() bool { return d.Cause == metadata.Manual.String() }
+
+func (d *Demotion) isRecovering() bool { return d.Cause == metadata.Recovering.String() }
+
+// State returns "demoted", "recovering" or "degraded".
+func (d *Demotion) State() string {
+	switch {
+	case d.IsManual():
+		return "demoted"
+	case d.isRecovering():
+		return "recovering"
+	}
+	return "degraded"
+}
+
+// attachDemotions skips fenced brokers, which are reported as down.
+func (h *Cluster) attachDemotions(all []wire.DescribeQuorumResponseDemotion) {
+	for _, x := range all {
+		d := &Demotion{Cause: metadata.DemotionCause(x.Cause).String(), Since: time.UnixMilli(x.SinceMs).UTC(), Evidence: x.Evidence}
+		if !d.IsManual() {
+			d.HealthySeconds = int64(nodehealth.HealthyPeriod(x.Count).Seconds())
+		}
+		if n := h.Node(x.NodeID); !n.Fenced {
+			n.Demotion = d
+		}
+	}
+}
+
+// DemotedNodes returns the brokers that have a [Demotion].
+func (h *Cluster) DemotedNodes() []*Node {
+	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *Node) bool { return n.Demotion == nil })
+}
+
+// DemotionsExplainLag reports whether replicas are out of sync, but only on demoted brokers.
+func (h *Cluster) DemotionsExplainLag() bool {
+	explained := 0
+	for _, n := range h.Nodes {
+		if n.Demotion == nil && n.Behind > 0 {
+			return false
+		}
+		explained += n.Behind
+	}
+	return explained >= max(h.Behind, 1)
+}
+
+// DemotionReason completes the sentence "Node 2 is " for a demoted node.
+func (n *Node) DemotionReason() string {
+	switch d := n.Demotion; {
+	case d.IsManual():
+		return "demoted by an operator"
+	case d.isRecovering():
+		return "recovering from a fault (" + phrase.Printable(d.Evidence) + ")"
+	default:
+		return "degraded: " + phrase.Printable(d.Evidence)
+	}
+}
+
+// DemotionEffect says what a demoted node has given up, in a sentence without its subject.
+func (n *Node) DemotionEffect() string {
+	leads := "leads no partition"
+	if n.Leads > 0 {
+		leads = "still leads " + phrase.Count(n.Leads, "partition")
+	}
+	return fmt.Sprintf("%s, has left %d of %s, and keeps its replicas", leads, n.Behind, phrase.Count(n.Copies, "ISR"))
+}
+
+// DemotionEnd says when a demoted node returns, in a sentence without its subject.
+func (n *Node) DemotionEnd(now time.Time) string {
+	d := n.Demotion
+	period := time.Duration(d.HealthySeconds) * time.Second
+	switch {
+	case d.IsManual():
+		return fmt.Sprintf("returns after 'barnabas cluster demote %d --end'", n.ID)
+	case d.isRecovering():
+		return "returns within " + phrase.Duration(min(period, d.Since.Add(period).Sub(now))) + " if it stays healthy"
+	}
+	return "returns once it has been healthy for " + phrase.Duration(period)
+}
+
+// DescribeDemotions says for each demoted node what it has given up, and until when. The reasons are among the problems.
+func (h *Cluster) DescribeDemotions(now time.Time) (sentences []string) {
+	for _, n := range h.DemotedNodes() {
+		sentences = append(sentences, fmt.Sprintf("Node %d is demoted: it %s. It %s.", n.ID, n.DemotionEffect(), n.DemotionEnd(now)))
+	}
+	return sentences
+}
+
+// DemotionCaveat qualifies a statement on what the cluster would survive. It is "", or a sentence after a space.
+func (h *Cluster) DemotionCaveat() string {
+	isOut := slices.ContainsFunc(h.DemotedNodes(), func(n *Node) bool { return n.Behind > 0 })
+	return phrase.If(isOut, " Demoted replicas would rejoin the ISRs, but only if they can catch up.")
+}

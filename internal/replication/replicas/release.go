@@ -1,0 +1,77 @@
+package replicas
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// strayWorkers is how many replicas become stray at a time. Their syncs then share the file system's commits.
+const strayWorkers = 16
+
+// releases tracks the removed replicas that are becoming stray logs. That takes several syncs each, so it happens in the
+// background: clients learn of the new leaders only once Publish has returned. If the node fails first, its next startup
+// finds the logs unassigned.
+type releases struct {
+	// done has a channel for each partition, which is closed once its directory is renamed. Batches end in order, and last
+	// is the channel of the latest.
+	done map[model.Partition]chan struct{}
+	last chan struct{}
+}
+
+// await waits until a partition's former replica, if any, is a stray log.
+func (s *releases) await(p model.Partition) {
+	if done := s.done[p]; done != nil {
+		<-done
+	}
+}
+
+// begin adds a batch. The caller waits for previous unless it is nil, and closes done at the end.
+func (s *releases) begin(removed []removedReplica) (previous, done chan struct{}) {
+	if s.done == nil {
+		s.done = map[model.Partition]chan struct{}{}
+	}
+	maps.DeleteFunc(s.done, func(_ model.Partition, done chan struct{}) bool {
+		select {
+		case <-done:
+			return true
+		default:
+			return false
+		}
+	})
+	previous, s.last = s.last, make(chan struct{})
+	for _, x := range removed {
+		s.done[x.partition] = s.last
+	}
+	return previous, s.last
+}
+
+// releaseReplicas starts to turn the replicas that reassignments have removed into stray logs. They have left the table.
+// The caller holds changing.
+func (r *Replicas) releaseReplicas(removed []removedReplica) {
+	previous, done := r.releases.begin(removed)
+	go func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		parallelFor(strayWorkers, len(removed), func(i int) {
+			p, x := removed[i].partition, removed[i].replica
+			if _, err := x.disk.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				r.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
+			}
+		})
+	}()
+}
+
+// awaitReleases waits until all replicas that were removed so far are stray logs.
+func (r *Replicas) awaitReleases() {
+	r.changing.Lock()
+	last := r.releases.last
+	r.changing.Unlock()
+	if last != nil {
+		<-last
+	}
+}

@@ -1,0 +1,124 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+func (c *testCluster) differs(f *apply.File) bool {
+	c.t.Helper()
+	plan, err := apply.NewPlan(c.t.Context(), c.applyTarget(), f, apply.Options{})
+	must(c.t, err)
+	return plan.Differs()
+}
+
+func TestPlanThatCannotCompleteIsRejectedFirst(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, append([]string{"deletion.protection=true"}, secured...)...)
+	c.applyFile(parseDefinitions(t, `
+topics: {kept.a: {}, free.a: {config: {deletion.protection: false}}}
+acls: [{principal: "User:olga", cluster: true, allow: describe}, {principal: "User:olga", topic: "*", allow: [describe, describe-configs]}]
+schemas: {s: {compatibility: none, versions: [{schema: '"int"'}, {schema: '"long"'}]}}`), apply.Options{}, 9)
+	must(t, c.applyTarget().Registry.Do(t.Context(), http.MethodPut, "mode/frozen", map[string]string{"mode": "READONLY"}, new(any)))
+	expect := func(target apply.Target, file, prune, want string) {
+		t.Helper()
+		plan, err := apply.NewPlan(t.Context(), target, parseDefinitions(t, file), apply.Options{Prune: prune})
+		if err == nil {
+			err = plan.Validate(t.Context(), target)
+		}
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", file, err, want)
+		}
+	}
+	for _, x := range [][3]string{
+		{`topics: {new: {}}`, "kept.", "has deletion.protection"},
+		{`topics: {new: {}}`, "free.", "<nil>"},
+		{`topics: {new: {}}`, "free.*", "not a pattern"},
+		{`topics: {c.d: {}, c_d: {}}`, "", "collides"},
+		{`acls: [{principal: "User:a", topic: t, allow: read, host: 10.0.0.0/33}]`, "", "CIDR"},
+		{`acls: [{principal: "User:a", topic: t, deny: read, host: app.example.com}]`, "", "can match nothing"},
+		{`acls: [{principal: "User:a", topic: "*.pii", deny: read}]`, "", "can match nothing"},
+		{`acls: [{principal: "user:a", topic: t, deny: read}]`, "", "can match nothing"},
+		{`acls: [{principal: "User:a", cluster: "*", allow: alter}]`, "", "can match nothing"},
+		{`schemas: {n: {compatibility: full, versions: [{schema: '{'}]}}`, "", "invalid"},
+		{`schemas: {s: {compatibility: full, versions: [{schema: '"double"'}]}}`, "", "version 2 cannot read"},
+		{`schemas: {s: {compatibility: backward, versions: [{schema: '"double"'}]}}`, "", "<nil>"},
+		{`schemas: {n: {versions: [{schema: '"int"'}, {schema: '"string"'}]}}`, "", "cannot read version 1"},
+		{`schemas: {n: {versions: [{schema: '"int"'}]}, m: {versions: [{schema: '["Z"]', references: [{name: Z, subject: n, version: 1}]}]}}`, "", "invalid"},
+		{`schemas: {frozen: {versions: [{schema: '"int"'}]}}`, "", "READONLY"},
+	} {
+		expect(c.applyTarget(), x[0], x[1], x[2])
+	}
+	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	must(t, err)
+	defer olga.Close()
+	expect(apply.Target{Admin: olga.Admin()}, `users: {a: {password: b}}`, "", "you need ALTER")
+	expect(apply.Target{Admin: olga.Admin()}, `topics: {kept.a: {}}`, "free.", "you need DELETE")
+	if !c.differs(parseDefinitions(t, `schemas: {s: {versions: [{schema: '"long"'}, {schema: '"int"'}]}}`)) {
+		t.Error("a subject matches although it has another latest version")
+	}
+}
+
+func TestExportAppliesToAnEmptyCluster(t *testing.T) {
+	t.Parallel()
+	source, target := startCluster(t, 1, "log.retention.hours=-1", "message.max.bytes=5000000"), startCluster(t, 1)
+	source.applyFile(parseDefinitions(t, `
+topics: {orders: {}}
+schemas: {s: {compatibility: none, versions: [{schema: '"int"'}, {schema: '"string"'}]}}`), apply.Options{}, 9)
+	source.applyFile(parseDefinitions(t, `schemas: {s: {compatibility: full}}`), apply.Options{}, 9)
+	f := source.export("topics", "schemas")
+	if target.applyFile(f, apply.Options{}, 9); source.differs(f) || target.differs(f) {
+		t.Error("a cluster differs from the export")
+	}
+	want := parseDefinitions(t, `topics: {orders: {config: {retention.ms: -1, max.message.bytes: 5000000}}}`)
+	if target.differs(want) || len(f.Topics["orders"].Config) != 2 || len(f.Schemas["s"].Versions) != 2 {
+		t.Errorf("exported %+v", f)
+	}
+}
+
+func TestGrownTopicIsLikeANewOne(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	c.applyFile(parseDefinitions(t, `topics: {grown: {replication-factor: 1}, interrupted: {replication-factor: 1}}`), apply.Options{}, 9)
+	moves, err := reassign.PlanReplicationFactor(t.Context(), c.kafka.Admin(), []string{"interrupted"}, 3)
+	must(t, err)
+	must(t, reassign.Execute(t.Context(), c.kafka.Admin(), moves, reassign.Options{}))
+	if c.awaitMetadata(); !c.differs(parseDefinitions(t, `topics: {interrupted: {replication-factor: 3}}`)) || c.differs(c.export("topics")) {
+		t.Error("min.insync.replicas=1 must differ from a new topic's, and be exported")
+	}
+	f := parseDefinitions(t, `topics: {grown: &three {replication-factor: 3}, interrupted: *three, created: *three}`)
+	c.applyFile(f, apply.Options{}, 9)
+	for name := range f.Topics {
+		got, err := c.kafka.Admin().DescribeSettings(t.Context(), admin.Resource{Kind: admin.TopicResource, Name: name}, admin.DescribeOptions{Names: []string{"min.insync.replicas"}})
+		if must(t, err); *got[0].Value != "2" || got[0].Source != admin.OfDefault {
+			t.Errorf("%s has min.insync.replicas=%s from the source %d", name, *got[0].Value, got[0].Source)
+		}
+	}
+}
+
+func TestInitDoesNotReviveAccess(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, secured...)
+	start := func(users string) *apply.Plan {
+		plan, err := apply.InitAtStartup(t.Context(), c.kafka.Cluster(), parseDefinitions(t, `{acls: [{principal: "User:a", topic: t, allow: read}], users: {`+users+`}}`))
+		must(t, err)
+		c.awaitMetadata()
+		return plan
+	}
+	start("a: {password: x, mechanisms: SCRAM-SHA-256}")
+	must(t, c.kafka.Admin().RemovePassword(t.Context(), "a", admin.ScramSHA256))
+	must(t, c.kafka.Admin().DeleteACLs(t.Context(), c.export("acls").ACLs...))
+	c.awaitMetadata()
+	plan, got := start("a: {password: x}, b: {password: y}"), c.export("users", "acls")
+	if got.Users["a"].Mechanisms != nil || got.Users["b"].Mechanisms == nil || len(got.ACLs) > 0 || strings.Count(fmt.Sprint(plan.Skipped), "stays deleted") != 2 {
+		t.Errorf("the cluster has %+v, and the log %q", got, plan.Skipped)
+	}
+}
