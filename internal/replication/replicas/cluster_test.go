@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
@@ -46,6 +47,7 @@ type testCluster struct {
 		nodes   map[model.NodeID]*testNode
 		tracker *metadata.Tracker
 		live    *controller.Liveness
+		judge   *nodehealth.Judge
 		rules   controller.Rules
 		fault   func(from, to model.NodeID) error // Nil means no network faults. Called under the lock.
 		fetches int
@@ -103,7 +105,9 @@ func withCluster(t *testing.T, n int, do func(*testCluster), options ...string) 
 		elr.Name, elr.FeatureLevel = controller.ELRVersion, 1
 		c.apply(metadata.Record{Message: elr})
 		c.mu.rules = controller.Rules{Config: c.config(1), Logs: controller.NewLogReports(9 * time.Second)}
-		c.mu.live = controller.NewLiveness(c.mu.rules, c.mu.tracker.Image(), controllerID, 9*time.Second, time.Now())
+		c.mu.live = controller.NewLiveness(c.mu.rules)
+		health := nodehealth.Options{Self: controllerID, SessionTimeout: 9 * time.Second, HeartbeatInterval: 2 * time.Second}
+		c.mu.judge = nodehealth.NewJudge(health, c.mu.tracker.Image(), time.Now())
 		ctx, cancel := context.WithCancel(context.Background())
 		c.clock.Go(func() { c.expire(ctx) })
 		defer func() {
@@ -134,7 +138,9 @@ func (c *testCluster) expire(ctx context.Context) {
 	for ctx.Err() == nil {
 		backoff.Sleep(ctx, 500*time.Millisecond)
 		c.mu.Lock()
-		c.applyLocked(c.mu.live.Expire(c.mu.tracker.Image(), time.Now())...)
+		image, rules, now := c.mu.tracker.Image(), c.mu.rules, time.Now()
+		rules.Silent = func(id model.NodeID) bool { return c.mu.judge.IsFailing(id, now) }
+		c.applyLocked(rules.Fence(image, c.mu.judge.Down(image, false, now))...)
 		c.applyLocked(c.mu.rules.ActOnLogReports(c.mu.tracker.Image(), time.Now())...)
 		c.mu.Unlock()
 	}
@@ -336,8 +342,9 @@ func (c *testCluster) callController(from *testNode, q wire.Request) (resp wire.
 	var records []metadata.Record
 	switch q := q.(type) {
 	case *wire.BrokerRegistrationRequest:
-		records, resp = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.live.HasSession(id, now) })
+		records, resp = rules.BrokerRegistration(image, "", q, func(id model.NodeID) bool { return c.mu.judge.HasSession(id, now) })
 	case *wire.BrokerHeartbeatRequest:
+		c.mu.judge.Heartbeat(image, q, now)
 		records, resp = c.mu.live.Heartbeat(image, q, now)
 	case *wire.AlterPartitionRequest:
 		records, resp = rules.AlterPartition(image, q)

@@ -39,7 +39,7 @@ func (w *fixture) withController() {
 			case *wire.AssignReplicasToDirsRequest:
 				records, resp = rules.AssignReplicasToDirs(image, q)
 			case *wire.BrokerHeartbeatRequest:
-				records, resp = controller.NewLiveness(rules, image, 1, time.Minute, w.now).Heartbeat(image, q, w.now)
+				records, resp = controller.NewLiveness(rules).Heartbeat(image, q, w.now)
 			}
 			if len(records) == 0 {
 				return resp, nil
