@@ -57,3 +57,16 @@ func TestElectionsDoNotOverflow(t *testing.T) {
 		t.Errorf("epoch %d, role %d", got, m.Role())
 	}
 }
+
+// A leader whose disk hangs ends its epoch before its own state shows that, and other voters may hear of it later.
+func TestVoterDoesNotReturnToALeaderThatResigned(t *testing.T) {
+	m, now, self, leader := machineAt(5, 3), time.Unix(0, 0), Replica{ID: 1}, Replica{ID: 2}
+	m.Serve(now, Request{Kind: BeginEpoch, From: leader, To: self, Epoch: 5})
+	m.Serve(now, Request{Kind: EndEpoch, From: leader, To: self, Epoch: 5, Successors: []Replica{self}})
+	m.Tick(now)
+	m.HandleResponse(now, Request{Kind: PreVote, To: leader, Epoch: 5}, Response{Epoch: 5, Leader: leader.ID})
+	m.HandleResponse(now, Request{Kind: PreVote, To: Replica{ID: 3}, Epoch: 5}, Response{Epoch: 5, Leader: model.NoNode, Granted: true})
+	if m.Role() != Candidate {
+		t.Errorf("role %d, state %+v", m.Role(), m.PersistentState())
+	}
+}

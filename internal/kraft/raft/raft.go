@@ -88,6 +88,8 @@ type Machine struct {
 	fetchSequence   int                 // The sequence number of the newest fetch.
 	fetching        bool
 	fetched         bool // A fetch from the current leader has succeeded.
+	// endedEpoch is the latest epoch whose leader has resigned. Responses that still name that leader are outdated.
+	endedEpoch model.Epoch
 
 	epochStartOffset model.Offset // Where the leader's epoch begins.
 	members          map[Replica]*Member

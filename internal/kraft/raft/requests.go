@@ -223,7 +223,7 @@ func (m *Machine) observeLeader(now time.Time, epoch model.Epoch, leader model.N
 	if leader == m.opts.Self.ID {
 		leader = model.NoNode // This replica was the leader of that epoch before it restarted or resigned, and must not follow itself.
 	}
-	lacksLeader := epoch == m.state.Epoch && m.state.Leader == model.NoNode
+	lacksLeader := epoch == m.state.Epoch && m.state.Leader == model.NoNode && epoch != m.endedEpoch
 	switch {
 	case leader != model.NoNode && (isNewer || lacksLeader):
 		m.becomeFollower(now, epoch, leader)

@@ -30,7 +30,8 @@ func (m *Machine) Serve(now time.Time, r Request) Response {
 	case BeginEpoch:
 		m.observeLeader(now, r.Epoch, r.From.ID)
 	case EndEpoch:
-		if m.role == Follower && m.state.Leader == r.From.ID {
+		if m.role != Leader && m.state.Leader == r.From.ID {
+			m.endedEpoch = r.Epoch
 			m.becomeUnattached(now, r.Epoch)
 		}
 		if m.role == Unattached { // The replica may already be Unattached, because a fetch response can announce the resignation first.
