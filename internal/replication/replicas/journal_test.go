@@ -295,6 +295,26 @@ func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 	w.expectRecords(1, 2)
 }
 
+// Producers pause during a failover. A sync of the file system would then delay the election, and them after it.
+func TestPauseOfProducersStartsNoUnpacedWork(t *testing.T) {
+	for pause, want := range map[time.Duration]bool{5 * time.Second: false, time.Minute: true} {
+		w, syncsAll := newJournalFixture(t), false
+		w.write()
+		w.now = w.now.Add(journalMaxAge)
+		w.write()
+		w.fault = func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncFS {
+				syncsAll = true
+			}
+			return nil
+		}
+		w.pass(pause)
+		if w.ok(w.disks[0].takeRecoveryPoints()); syncsAll != want {
+			t.Errorf("after %v without writes, the file system is synced: %v", pause, syncsAll)
+		}
+	}
+}
+
 // A large append is synced in its own file, unless that would write much journaled data too. The writeback limits that data.
 func TestLargeAppends(t *testing.T) {
 	w := newJournalFixture(t)

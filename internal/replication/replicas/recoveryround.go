@@ -37,12 +37,12 @@ func (r *recoveryRound) run() error {
 		}
 	}
 	var err error
-	if d.hasLiveIO() {
+	if !d.isFree() {
 		err = m.takeWith(r.next(d.writeback.batchSize()), func(p []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
 			return commitlog.FinishAllPaced(p, d.writeback.pacer())
 		})
 	} else {
-		all := r.next(len(r.pending))
+		all := r.next(recoveryPointBatch)
 		logs := make([]*commitlog.Log, len(all))
 		for i, x := range all {
 			logs[i] = x.Log()
@@ -80,7 +80,7 @@ func (r *recoveryRound) dueLogs() (due []*replica) {
 		}
 	})
 	if len(synced) > maxFrequentRecoveryPoints && !m.dueByBytes() {
-		isRationed := r.disk.hasLiveIO() && !r.disk.journal.speed.isFast()
+		isRationed := !r.disk.isFree() && !r.disk.journal.speed.isFast()
 		if isRationed || now.Sub(r.lastFull).Abs() < slowRecoveryPointInterval {
 			synced = slices.DeleteFunc(synced, func(x *replica) bool { return !isOverdue(x) })
 			if isRationed {

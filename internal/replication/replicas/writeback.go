@@ -129,7 +129,7 @@ func (w *writeback) syncSomeLogs(f *journalFile) bool {
 	// Sync without pacing if no producer would be delayed. Also do so for many small logs on a fast disk, where the
 	// system calls for pacing would take longer than the writes.
 	pacingCostsMore := w.disk.journal.speed.isFast() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes
-	if !w.disk.hasLiveIO() || pacingCostsMore {
+	if w.disk.isFree() || !w.disk.hasLiveIO() && w.urgentBytes() > 0 || pacingCostsMore {
 		return n > 0 && w.succeeded(w.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))))
 	}
 	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))

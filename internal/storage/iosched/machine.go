@@ -14,6 +14,8 @@ const (
 	// liveMemory is how long a disk counts as having live I/O after a live write. A producer that sends a few records a
 	// second expects the same latency as a busy one.
 	liveMemory = time.Second
+	// pauseMemory is how long the producers of a disk may only be waiting for a failover.
+	pauseMemory = 15 * time.Second
 	// jitter is a delay of live writes that is always tolerated. On a local SSD it is less than the network adds.
 	jitter = 100 * time.Microsecond
 	// pageBytes divides every partial grant, so that consecutive pieces of a file share no page.

@@ -55,6 +55,14 @@ func (s *Scheduler) LiveFor() time.Duration {
 	return s.mu.liveFor(now)
 }
 
+// ExpectsLive reports whether the disk has live I/O, or has had some so recently that it may only have paused.
+func (s *Scheduler) ExpectsLive() bool {
+	now := s.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return now.Sub(s.mu.lastLive).Abs() < pauseMemory
+}
+
 // NoteUnsynced reports an append that a producer waits for, but that is acknowledged without a sync. It takes no lock.
 func (s *Scheduler) NoteUnsynced() {
 	if now := s.now().UnixMilli(); s.unsyncedAt.Load() != now {
