@@ -26,6 +26,13 @@ func (r *Replica) isToBlame() bool {
 	return r.IsSteppingDown() && slices.Contains(r.assigned.Demoted, r.self)
 }
 
+// RefusesProducers reports whether a demoted leader sends its producers away while it hands over. It may be slow to learn
+// of its successor, and would hold their requests until then, only to truncate their records. The limit matters only
+// if no controller completes the handover.
+func (r *Replica) RefusesProducers(now time.Time) bool {
+	return r.isToBlame() && now.Sub(r.handoverBegan) < 10*successorTimeout
+}
+
 // successor returns the follower that the controller is going to elect, or nil. That is the first one in the ISR, unless
 // it is demoted and another is not.
 func (r *Replica) successor() (next *followerState) {

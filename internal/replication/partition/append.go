@@ -156,6 +156,9 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
 	}
+	if t.acksAll && t.check.Origin == producerstate.Client && p.mu.replica.RefusesProducers(now) {
+		return a, ErrNotLeader
+	}
 	if a.AwaitsCommit = t.acksLeader && p.mu.replica.IsSteppingDown(); a.AwaitsCommit && now.Before(p.mu.replica.PausedUntil()) {
 		return a, &PausedError{p.mu.replica.PausedUntil()}
 	}
