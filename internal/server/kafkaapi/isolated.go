@@ -88,11 +88,31 @@ func (l *leadership) mayBeLedElsewhere(p *metadata.Partition) bool {
 	return isDeserted || l.lacksFollower(p, now.Add(-session))
 }
 
-// mayHaveStaleState is mayBeLedElsewhere for state that a new leader can overwrite, such as committed offsets and
-// acknowledgements. Followers keep fetching until there is a new leader, and any response after that point is wrong,
-// so the timeout is shorter than for records.
-func (l *leadership) mayHaveStaleState(p *metadata.Partition) bool {
-	return l.lacksFollower(p, l.now().Add(-l.followerTimeout()))
+// certainty is what a leader knows about state that a successor can overwrite, such as committed offsets and
+// acknowledgements.
+type certainty uint8
+
+const (
+	stateIsCurrent certainty = iota
+	stateAwaitsFollowers
+	stateMayBeStale
+)
+
+// certaintyAt tells whether a partition had no other leader at the given time. An isolated node knows that once all
+// electable replicas have fetched again. A demoted leader is replaced one partition at a time while its followers go on
+// fetching, and may be slow to learn of it.
+func (l *leadership) certaintyAt(p *metadata.Partition, at time.Time) certainty {
+	switch {
+	case p.SteppingDown && slices.Contains(p.Demoted, l.self):
+		return stateMayBeStale
+	case !l.isIsolated():
+		return stateIsCurrent
+	case l.lacksFollower(p, l.now().Add(-l.followerTimeout())):
+		return stateMayBeStale
+	case l.lacksFollower(p, at):
+		return stateAwaitsFollowers
+	}
+	return stateIsCurrent
 }
 
 // followerTimeout is how long a follower may go without fetching: two fetch waits, but at least a second.
@@ -101,18 +121,28 @@ func (l *leadership) followerTimeout() time.Duration {
 	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
 }
 
-// followerPoll is how often awaitFollowers checks for fetches.
+// followerPoll is how often a request that awaits the followers checks for their fetches.
 const followerPoll = 10 * time.Millisecond
 
-// awaitFollowers waits until all electable replicas have fetched again, which proves that the partition had no other
-// leader at the time of the call. It returns false if one has stopped fetching.
-func (l *leadership) awaitFollowers(p *metadata.Partition) bool {
-	for began := l.now(); l.lacksFollower(p, began); time.Sleep(followerPoll) {
-		if l.mayHaveStaleState(p) {
-			return false
+// confirm reports whether a leader epoch was a partition's latest at the time of the call. It may wait for the followers.
+func (l *leadership) confirm(id model.Partition, epoch model.Epoch) bool {
+	began := l.now()
+	// A node that reconnects meanwhile may learn of another leader.
+	for p := l.partition(id); p != nil && p.LeaderEpoch == epoch; p = l.partition(id) {
+		if c := l.certaintyAt(p, began); c != stateAwaitsFollowers {
+			return c == stateIsCurrent
 		}
+		time.Sleep(followerPoll)
 	}
-	return true
+	return false
+}
+
+// partition returns a partition's metadata, or nil.
+func (l *leadership) partition(id model.Partition) *metadata.Partition {
+	if t := l.image().Topic(id.Topic); t != nil && id.Index >= 0 && int(id.Index) < len(t.Partitions) {
+		return t.Partitions[id.Index]
+	}
+	return nil
 }
 
 // lacksFollower reports whether an electable replica has not fetched from this node since the given time.
@@ -138,39 +168,27 @@ type leaseGuard struct {
 
 // Submit implements [Coordinator].
 func (d leaseGuard) Submit(shard int32, in any, done coordinator.Done) error {
-	if d.mayBeLedElsewhere(shard) {
-		return coordinator.ErrNotCoordinator
-	}
-	if d.leadership.isIsolated() && readsOffsets(in) {
-		done = d.confirmLeadership(shard, done)
+	id := model.Partition{Topic: d.topic, Index: shard}
+	if p := d.leadership.partition(id); p != nil {
+		switch c := d.leadership.certaintyAt(p, d.leadership.now()); {
+		case c == stateMayBeStale:
+			return coordinator.ErrNotCoordinator
+		case c == stateAwaitsFollowers && readsOffsets(in): // Writes wait for the followers anyway.
+			done = d.afterConfirmation(id, p.LeaderEpoch, done)
+		}
 	}
 	return d.Coordinator.Submit(shard, in, done)
 }
 
-// mayBeLedElsewhere reports whether a shard may be led elsewhere.
-func (d leaseGuard) mayBeLedElsewhere(shard int32) bool {
-	if !d.leadership.isIsolated() {
-		return false
-	}
-	t := d.leadership.image().Topic(d.topic)
-	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.leadership.mayHaveStaleState(t.Partitions[shard])
-}
-
-// confirmLeadership delays a response until the followers have fetched again. That proves that no follower had
-// another leader when the response was built. Writes do not need this, because they wait for the followers anyway.
-func (d leaseGuard) confirmLeadership(shard int32, done coordinator.Done) coordinator.Done {
+// afterConfirmation delays a response until this node is known to have led the shard when the response was built.
+func (d leaseGuard) afterConfirmation(id model.Partition, epoch model.Epoch, done coordinator.Done) coordinator.Done {
 	return func(resp any, err error) {
-		if err != nil {
-			done(nil, err)
-			return
-		}
-		time.AfterFunc(d.leadership.config.Cluster.Fetch.Wait+d.leadership.followerTimeout(), func() {
-			if !d.leadership.isIsolated() || d.mayBeLedElsewhere(shard) { // A node that has reconnected may have learned of another leader.
-				done(nil, coordinator.ErrNotCoordinator)
-				return
+		go func() {
+			if err == nil && !d.leadership.confirm(id, epoch) {
+				resp, err = nil, coordinator.ErrNotCoordinator
 			}
-			done(resp, nil)
-		})
+			done(resp, err)
+		}()
 	}
 }
 

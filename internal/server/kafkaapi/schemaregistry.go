@@ -12,11 +12,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// TrustedReplica returns this node's replica of a partition, unless the node is isolated and the partition may have a
-// leader that it does not know of. An isolated node waits for the next fetch of each follower to find out.
+// TrustedReplica returns this node's replica of a partition, unless the partition may have a leader that the node does
+// not know of. An isolated node waits for the next fetch of each follower to find out.
 func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
-	t := a.opts.Metadata.Image().Topic(p.Topic)
-	if t != nil && int(p.Index) < len(t.Partitions) && a.leadership.isIsolated() && !a.leadership.awaitFollowers(t.Partitions[p.Index]) {
+	if known := a.leadership.partition(p); known != nil && !a.leadership.confirm(p, known.LeaderEpoch) {
 		return nil, partition.ErrNotLeader
 	}
 	return a.opts.Replicas.Partition(p)

@@ -50,8 +50,10 @@ type shareFetchOp struct {
 	parts    []sharePart
 	first    int // The partition that is tried first. It changes with each request, so that none starves.
 	attached bool
-	buffer   *shareleader.Buffer
-	bytes    int
+	// awaitsFollowers is set while an isolated node confirms that it still leads, which can outlast the deadline.
+	awaitsFollowers bool
+	buffer          *shareleader.Buffer
+	bytes           int
 
 	backlogWait     *partition.FetchWait // The wait for minBytes, on the replicas in backlogReplicas.
 	backlogReplicas []*partition.Partition
@@ -93,8 +95,17 @@ func (h *shareFetchHandler) serveShareFetch(c *call, state *shareFetchState) {
 		return
 	}
 	f.call.park(h.now())
-	state.timer.set(f.deadline.Sub(now), c.response)
+	f.setTimer(now)
 	c.response.Park(f)
+}
+
+// setTimer schedules the next attempt, in case nothing else wakes the fetch.
+func (f *shareFetchOp) setTimer(now time.Time) {
+	wait := f.deadline.Sub(now)
+	if f.awaitsFollowers {
+		wait = followerPoll
+	}
+	f.state.timer.set(wait, f.call.response)
 }
 
 // useSession validates the request, collects its acknowledgements, and returns the partitions of its share session.
@@ -166,8 +177,8 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	} else if f.handler.isStalled() {
 		f.recheckPartitions()
 	}
-	if f.handler.leadership.isIsolated() {
-		f.rejectStalePartitions()
+	if f.checkLeadership(); f.awaitsFollowers {
+		return false
 	}
 	if f.cancelBacklogWait(); f.minBytes > 0 && !late && f.mayWait() && f.awaitBacklog() {
 		return false
@@ -222,14 +233,25 @@ func (f *shareFetchOp) attach() {
 	}
 }
 
-// rejectStalePartitions fails the partitions whose records another leader may have had acknowledged. It runs before
+// checkLeadership fails the partitions whose records another leader may have had acknowledged. It runs before
 // each acquisition, because a fetch can wait for longer than a failover takes.
-func (f *shareFetchOp) rejectStalePartitions() {
+func (f *shareFetchOp) checkLeadership() {
 	image := f.handler.image()
+	f.awaitsFollowers = false
+	var t *metadata.Topic
 	for i := range f.parts {
 		p := &f.parts[i]
-		if t := image.TopicByID(p.slot.Topic); p.err == nil && t != nil && f.handler.leadership.mayHaveStaleState(t.Partitions[p.slot.Index]) {
+		if t == nil || t.ID != p.slot.Topic {
+			t = image.TopicByID(p.slot.Topic)
+		}
+		if p.err != nil || t == nil {
+			continue
+		}
+		switch f.handler.leadership.certaintyAt(t.Partitions[p.slot.Index], f.call.began) {
+		case stateMayBeStale:
 			p.err = wire.NotLeaderOrFollower
+		case stateAwaitsFollowers:
+			f.awaitsFollowers = true
 		}
 	}
 }
@@ -320,9 +342,12 @@ func (f *shareFetchOp) stopWaiting() {
 
 // Poll tries again. See [listener.Pending].
 func (f *shareFetchOp) Poll(*listener.Response) {
-	if f.isComplete(f.handler.now()) {
+	now, awaited := f.handler.now(), f.awaitsFollowers
+	if f.isComplete(now) {
 		f.state.timer.stop()
 		f.send()
+	} else if awaited || f.awaitsFollowers {
+		f.setTimer(now)
 	}
 }
 

@@ -3,10 +3,13 @@ package simulation
 import (
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
+	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -37,6 +40,8 @@ func (h *healthRun) checkNothingStale(fault nodeFault, old, other *node) {
 	must(t, h.Settle())
 	h.leadEverything(old)
 	register(old, "long")
+	member := h.cloneWriter(w).join(t, "g", "a")
+	member.expect(t, "")
 	w.putMany(t, 3)
 	must(t, w.commit(0), w.checkCommittedAt(old.address(), 0))
 	h.startLoad(other)
@@ -62,6 +67,12 @@ func (h *healthRun) checkNothingStale(fault nodeFault, old, other *node) {
 			t.Error("the former leader denies that the new schema exists")
 		}
 	})
+	next := w.join(t, "g", "b")
+	next.expect(t, "0-2x1")
+	next.expect(t, "", acknowledge(0, 2, sp.Accept))
+	if got := member.acquire(); strings.HasPrefix(got, "0-") {
+		t.Errorf("the former leader delivers the accepted records %s", got)
+	}
 }
 
 // A slow leader is far ahead of its followers, and must let them catch up before it is replaced.
@@ -93,4 +104,24 @@ func TestSlowLeaderHandsOverAcksOneRecords(t *testing.T) {
 	f("slow disk", slowDisk(slowTime), false)
 	f("slow links", slowLinks(slowTime), false)
 	f("slow links of the controller", slowLinks(slowTime), true)
+}
+
+// A slow leader learns late of its successor. Records that it took until then would have to be truncated on the slow disk.
+func TestSlowLeaderSendsProducersAwayDuringItsHandover(t *testing.T) {
+	healthSetup{options: []string{"cluster.balancer=off"}}.run(t, func(h *healthRun) {
+		old, w := h.others[0], h.addPlainWriter(h.t, 1, nil)
+		h.leadEverything(old)
+		h.startLoad(h.first)
+		h.inject(slowDisk(3*slowTime), old)
+		h.within(3*reactionTime, h.leadsNothing(old))
+		b := record.NewBuilder(record.BuilderOptions{})
+		must(h.t, b.Add(record.Record{Timestamp: time.Now().UnixMilli()}))
+		_, batch, err := b.Build(nil)
+		must(h.t, err)
+		began := time.Now()
+		r, err := w.sendTo(old.address(), 0, batch, -1, nil)
+		if took := time.Since(began); err != nil || wire.ErrorCode(r.ErrorCode) != wire.NotLeaderOrFollower || took > slowTime {
+			h.t.Errorf("after %v: %+v, %v", took, r, err)
+		}
+	})
 }

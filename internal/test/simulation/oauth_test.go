@@ -79,7 +79,7 @@ func TestNodesAuthenticateWithOAuth(t *testing.T) {
 			t.Errorf("partitions were %s, and are %s", before, after)
 		}
 		time.Sleep(25 * time.Second)
-		if w.produce(0) == nil {
+		if w.produce(1) == nil { // A rejected batch leaves a gap in the sequence numbers of its partition.
 			t.Error("nodes replicate with expired tokens")
 		}
 		for range 2 {
