@@ -46,7 +46,7 @@ func TestDefaults(t *testing.T) {
 		Cluster: Cluster{
 			Listener: "PLAINTEXT", SessionTimeout: 9 * time.Second, HeartbeatInterval: 2 * time.Second, Rebalance: 5 * time.Minute, UncleanInterval: 5 * time.Minute, Replacement: 10 * time.Minute,
 			Balancer:        Balancer{Mode: "auto", Delay: time.Minute, RackDelay: time.Hour},
-			ElectionTimeout: time.Second, QuorumFetch: 2 * time.Second,
+			ElectionTimeout: time.Second, QuorumFetch: 2 * time.Second, NodeHealth: true,
 			Lag: 30 * time.Second, Throttle: Throttle{Unlimited, Unlimited},
 			Fetch: ReplicaFetch{1, 500 * time.Millisecond, 1, 1 << 20, 10 << 20, time.Second, 30 * time.Second},
 		},

@@ -22,7 +22,7 @@ const (
 	// A load runs for clientWarmUp before that, and for jvmWarmUp on a new Kafka cluster.
 	clientWarmUp, jvmWarmUp = 3 * time.Second, 30 * time.Second
 	// restPerPartition lets the nodes finish the work that creating or electing a partition leaves behind.
-	restPerPartition = 2 * time.Millisecond
+	restPerPartition = 3 * time.Millisecond
 	degradedColumns  = "%-29s  %-8s  %-12s  %-39s  %6v  %4v  %-19s  %s\n"
 )
 

@@ -59,12 +59,15 @@ func (m *Monitor) measure(d *monitoredDir, write bool) {
 // Compare measures the directories for a while, because a disk of this or another broker seems slow.
 func (m *Monitor) Compare() { m.comparisons.Store(int32(sampleMemory / SampleInterval)) }
 
+// IsComparing reports whether [Monitor.Compare] is in effect.
+func (m *Monitor) IsComparing() bool { return m.comparisons.Load() > 0 }
+
 // Sample returns the latencies of the directories and their load in bytes a second, and starts the next measurements. It
 // is for one goroutine, and waits for no disk. Disks that nobody waits for or compares stay idle.
 func (m *Monitor) Sample() (disks []wire.BrokerHeartbeatRequestDiskObservation, load int64) {
 	now, work := time.Now(), m.calls.Work()
 	_, inProgress := m.calls.Calls()
-	isCompared := m.comparisons.Load() > 0 && m.comparisons.Add(-1) >= 0
+	isCompared := m.IsComparing() && m.comparisons.Add(-1) >= 0
 	for _, d := range m.dirs {
 		disks = append(disks, m.observe(d, work.SyncsFileSystem, now))
 		if inProgress > 0 || isCompared {

@@ -148,10 +148,11 @@ func (p *Pinger) pingWhileUsed(ctx context.Context) {
 		runtime.Gosched() // A timer jumps the scheduler's queue, in which the handlers of pings have to wait.
 		cpuDelay = max(time.Since(due), cpuDelay*15/16)
 		disks, load := p.Disks.Sample()
-		// Producers may be waiting for a suspect disk, so it is reported at twice the rate.
 		if slices.ContainsFunc(disks, isSuspect) {
 			p.Disks.Compare()
-		} else if round%int(nodehealth.PingInterval/logdirs.SampleInterval) != 0 {
+		}
+		// Producers may be waiting for a suspect disk, so the brokers that compare theirs report at twice the rate.
+		if !p.Disks.IsComparing() && round%int(nodehealth.PingInterval/logdirs.SampleInterval) != 0 {
 			continue
 		}
 		image := p.Quorum.Image()
