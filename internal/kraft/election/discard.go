@@ -61,9 +61,6 @@ func (r *Replica) MayTruncate(epoch model.Epoch, from, committed model.Offset) b
 // the log never received. own and source are the offsets below which the two logs may lack tombstones.
 func MissedTombstones(end, own, source model.Offset) bool { return source > max(own, end) }
 
-// MayStartOver reports whether a follower may empty its log for that reason. An ISR member could be elected meanwhile.
-func MayStartOver(inSync bool) bool { return !inSync }
-
 // Target describes the log of a replica that a move is adding.
 type Target struct {
 	InSync bool
@@ -92,6 +89,9 @@ type Stray struct {
 	// or compaction. The leader must have said so in the partition's current leader epoch. It is model.NoOffset if the
 	// leader has not.
 	Confirmed model.Offset
+	// Presumed is what Confirmed would be if the gaps that compaction has left in the leader's log had held this log's
+	// records. After a loss, they may have held others at the same offsets.
+	Presumed model.Offset
 }
 
 // Fate says whether a stray log may be deleted, or why not.
@@ -116,9 +116,9 @@ const (
 func (s Stray) Fate(p *Partition, lossEpoch model.Epoch, policy Policy) Fate {
 	// If leadership has only passed between running ISR members, the records that the leader lacks were never committed.
 	// Otherwise, or if the metadata is older than the log, any of them may have been.
-	committed := s.HighWatermark
+	committed, held := s.HighWatermark, max(s.Confirmed, s.Presumed)
 	if lossEpoch > s.LastEpoch || s.LastEpoch > p.Epoch {
-		committed = s.End
+		committed, held = s.End, s.Confirmed
 	}
 	switch {
 	case s.LastEpoch == model.NoEpoch || !policy.off.allows(ruleStrayNeedsProof):
@@ -127,7 +127,7 @@ func (s Stray) Fate(p *Partition, lossEpoch model.Epoch, policy Policy) Fate {
 		return AwaitsReplicas
 	case s.Confirmed == model.NoOffset:
 		return AwaitsConfirmation
-	case s.Confirmed < committed:
+	case held < committed:
 		return HasUniqueRecords
 	}
 	return Redundant

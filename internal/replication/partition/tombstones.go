@@ -52,7 +52,7 @@ func (p *Partition) CheckLeaderTombstones(at Position, removedEnd, leaderStart m
 	if ok, err := checkSourceTombstones(log, removedEnd); ok || err != nil {
 		return false, err
 	}
-	if !election.MayStartOver(p.IsInSync()) {
+	if p.IsInSync() { // It could be elected while its log is empty.
 		return false, ErrMissedTombstones
 	}
 	return true, p.truncate(at, func(log *commitlog.Log) error {

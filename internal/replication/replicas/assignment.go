@@ -21,18 +21,26 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	if r.assignedDir(p) == controller.LostDirectory { // The replica may have been rebuilt since it was reported as lost.
 		r.wakeDirReporter()
 	}
-	eligible := election.Partition{Leader: p.Leader, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
 	x.Assign(isr.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
 		BeingAdded: slices.Contains(p.Adding, r.opts.Self), SteppingDown: p.SteppingDown, ReceivedAt: r.opts.Now(),
 		Demoted: p.Demoted, KeepsDemotedOut: p.KeepsDemotedOut,
-		Replaced: election.IsReplaced(&eligible, r.opts.Self, x.Config().FsyncAcks),
+		Replaced: election.IsReplaced(electionView(p), r.opts.Self, x.Config().FsyncAcks),
 		Stopping: r.isStopping(r.image.Load()),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
 	r.trackTiering(x)
+}
+
+// electionView returns a partition's metadata as package election sees it.
+func electionView(p *metadata.Partition) *election.Partition {
+	return &election.Partition{
+		Leader: p.Leader, Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Replicas: p.Replicas, Adding: p.Adding, Removing: p.Removing,
+		ISR: p.ISR, ELR: p.ELR, LastKnownELR: p.LastKnownELR, Unverified: p.Unverified, SteppingDown: p.SteppingDown,
+		Demoted: p.Demoted, KeepsDemotedOut: p.KeepsDemotedOut,
+	}
 }
 
 // reassign applies a partition's current assignment again, after a repair or a check of remote storage that kept it from leading.

@@ -63,6 +63,7 @@ type disk struct {
 	incoming          incoming
 	cleanerCheckpoint cleanerCheckpoint
 	checkpoints       checkpoints
+	releases          releases // Guarded by Replicas.changing.
 }
 
 func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, error) {

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
@@ -28,8 +27,7 @@ func (in *incoming) init(d *disk) {
 
 // isIncoming reports whether a reassignment is adding the local replica, which has yet to catch up.
 func (r *Replicas) isIncoming(p *metadata.Partition) bool {
-	state := election.Partition{Adding: p.Adding, ISR: p.ISR, ELR: p.ELR, Unverified: p.Unverified}
-	return state.IsBeingCopied(r.opts.Self)
+	return electionView(p).IsBeingCopied(r.opts.Self)
 }
 
 // track notes the assignment that a replica has just been given.

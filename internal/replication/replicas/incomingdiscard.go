@@ -5,7 +5,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/model"
 )
 
 // The target of a move that waits for room is emptied before it lets the disk fill, because it can be copied again. Its last
@@ -63,7 +62,7 @@ func (r *Replicas) reviewWaitingTargets(ctx context.Context) bool {
 		return false // The image may not show yet that a target joined the ISR before the restart.
 	}
 	var targets []*replica
-	var logs []*stray
+	var proofs []*redundancyProof
 	for _, d := range r.disks {
 		for _, x := range d.crowdingTargets() {
 			t := image.TopicByID(x.id)
@@ -72,19 +71,18 @@ func (r *Replicas) reviewWaitingTargets(ctx context.Context) bool {
 			}
 			p := t.Partitions[x.ID.Index]
 			if c, err := contentsOf(x.Log(), x.HighWatermark()); err == nil && r.isIncoming(p) && !p.AwaitsElection() {
-				s := &stray{strayKey: strayKey{x.id, x.ID.Index}, review: strayReview{contents: c, confirmedIn: model.NoEpoch}}
-				targets, logs = append(targets, x), append(logs, s)
+				targets, proofs = append(targets, x), append(proofs, newRedundancyProof(strayKey{x.id, x.ID.Index}, c))
 			}
 		}
 	}
 	if len(targets) == 0 {
 		return false
 	}
-	r.askLeaders(ctx, image, logs)
+	r.askLeaders(ctx, image, proofs)
 	for i, x := range targets {
-		p, v := image.TopicByID(x.id).Partitions[x.ID.Index], &logs[i].review
-		if fate, _ := v.fate(p, x.Config()); fate == election.Redundant {
-			x.disk.discardTarget(x, &partition.Position{Epoch: p.LeaderEpoch, End: v.contents.end, LastEpoch: v.contents.lastEpoch})
+		p, proof := image.TopicByID(x.id).Partitions[x.ID.Index], proofs[i]
+		if proof.fate(p) == election.Redundant {
+			x.disk.discardTarget(x, &partition.Position{Epoch: p.LeaderEpoch, End: proof.end, LastEpoch: proof.lastEpoch})
 		}
 	}
 	return true

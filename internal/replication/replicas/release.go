@@ -8,10 +8,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// strayWorkers is how many replicas become stray at a time. Their syncs then share the file system's commits.
+// strayWorkers is how many replicas of a disk become stray at a time. Their syncs then share the file system's commits.
 const strayWorkers = 16
 
-// releases tracks the removed replicas that are becoming stray logs. That takes several syncs each, so it happens in the
+// releases tracks a disk's removed replicas that are becoming stray logs. That takes several syncs each, so it happens in the
 // background: clients learn of the new leaders only once Publish has returned. If the node fails first, its next startup
 // finds the logs unassigned.
 type releases struct {
@@ -19,13 +19,6 @@ type releases struct {
 	// is the channel of the latest.
 	done map[model.Partition]chan struct{}
 	last chan struct{}
-}
-
-// await waits until a partition's former replica, if any, is a stray log.
-func (s *releases) await(p model.Partition) {
-	if done := s.done[p]; done != nil {
-		<-done
-	}
 }
 
 // begin adds a batch. The caller waits for previous unless it is nil, and closes done at the end.
@@ -51,7 +44,17 @@ func (s *releases) begin(removed []removedReplica) (previous, done chan struct{}
 // releaseReplicas starts to turn the replicas that reassignments have removed into stray logs. They have left the table.
 // The caller holds changing.
 func (r *Replicas) releaseReplicas(removed []removedReplica) {
-	previous, done := r.releases.begin(removed)
+	byDisk := map[*disk][]removedReplica{}
+	for _, x := range removed {
+		byDisk[x.replica.disk] = append(byDisk[x.replica.disk], x)
+	}
+	for d, some := range byDisk {
+		d.release(some)
+	}
+}
+
+func (d *disk) release(removed []removedReplica) {
+	previous, done := d.releases.begin(removed)
 	go func() {
 		defer close(done)
 		if previous != nil {
@@ -59,19 +62,31 @@ func (r *Replicas) releaseReplicas(removed []removedReplica) {
 		}
 		parallelFor(strayWorkers, len(removed), func(i int) {
 			p, x := removed[i].partition, removed[i].replica
-			if _, err := x.disk.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				r.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
+			if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
+				d.checkDiskError(err)
 			}
 		})
 	}()
 }
 
+// awaitRelease waits until a partition's former replica, if any, is a stray log. The caller holds changing.
+func (r *Replicas) awaitRelease(p model.Partition) {
+	for _, d := range r.disks {
+		if done := d.releases.done[p]; done != nil {
+			<-done
+		}
+	}
+}
+
 // awaitReleases waits until all replicas that were removed so far are stray logs.
 func (r *Replicas) awaitReleases() {
-	r.changing.Lock()
-	last := r.releases.last
-	r.changing.Unlock()
-	if last != nil {
-		<-last
+	for _, d := range r.disks {
+		r.changing.Lock()
+		last := d.releases.last
+		r.changing.Unlock()
+		if last != nil {
+			<-last
+		}
 	}
 }

@@ -102,7 +102,6 @@ type Replicas struct {
 
 	// changing is held while creating, opening, moving or removing partitions.
 	changing lockorder.Mutex[lockorder.PartitionChanges]
-	releases releases // Guarded by changing.
 
 	mu struct {
 		lockorder.RWMutex[lockorder.PartitionTable]
@@ -450,7 +449,7 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 				removed = append(removed, removedReplica{name, x})
 			}
 		case x == nil || r.mayRecreate(x, p):
-			r.releases.await(name)
+			r.awaitRelease(name)
 			if d := r.diskFor(name, p, x == nil); d != nil {
 				add = append(add, newPartition{d, name, to.ID})
 			} else {
@@ -607,7 +606,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 func (r *Replicas) removeTopic(t *metadata.Topic) {
 	for i := range t.Partitions {
 		p := model.Partition{Topic: t.Name, Index: int32(i)}
-		r.releases.await(p)
+		r.awaitRelease(p)
 		for _, s := range r.strays.of(t.ID, p.Index) {
 			s.topicDeleted.Store(true)
 		}

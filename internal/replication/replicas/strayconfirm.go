@@ -2,34 +2,37 @@ package replicas
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // confirmTimeout limits how long a leader that hangs delays the deletion of other stray logs.
 const confirmTimeout = 5 * time.Second
 
-// askLeaders asks the leaders where the last epochs of stray logs end. A leader responds only in the leader epoch that
+// askLeaders asks the leaders where the last epochs of logs end. A leader responds only in the leader epoch that
 // the image has. The next review asks again for the logs that got no response.
-func (r *Replicas) askLeaders(ctx context.Context, image *metadata.Image, logs []*stray) {
+func (r *Replicas) askLeaders(ctx context.Context, image *metadata.Image, logs []*redundancyProof) {
 	// A request can name a partition only once, so a second log of a partition waits for the next review.
-	byLeader := map[model.NodeID]map[model.Partition]*stray{}
+	byLeader := map[model.NodeID]map[model.Partition]*redundancyProof{}
 	for _, s := range logs {
 		t := image.TopicByID(s.topic)
 		name, p := model.Partition{Topic: t.Name, Index: s.index}, t.Partitions[s.index]
 		switch {
 		case p.Leader == r.opts.Self:
-			r.askOwnReplica(name, p.LeaderEpoch, s)
+			r.askOwnReplica(ctx, image, s)
 		case r.opts.SendToBroker == nil:
 		case byLeader[p.Leader] == nil:
-			byLeader[p.Leader] = map[model.Partition]*stray{name: s}
+			byLeader[p.Leader] = map[model.Partition]*redundancyProof{name: s}
 		default:
 			byLeader[p.Leader][name] = s
 		}
@@ -43,18 +46,19 @@ func (r *Replicas) askLeaders(ctx context.Context, image *metadata.Image, logs [
 	asking.Wait()
 }
 
-func (r *Replicas) askOwnReplica(p model.Partition, epoch model.Epoch, s *stray) {
-	x, err := r.PartitionOf(s.topic, p)
+func (r *Replicas) askOwnReplica(ctx context.Context, image *metadata.Image, s *redundancyProof) {
+	t := image.TopicByID(s.topic)
+	x, err := r.PartitionOf(t.ID, model.Partition{Topic: t.Name, Index: s.index})
 	if err != nil {
 		return
 	}
-	if end, err := x.EpochEnd(epoch, s.review.contents.lastEpoch); err == nil {
-		s.review.leaderEnd, s.review.confirmedIn = end, epoch
+	if end, err := x.EpochEnd(t.Partitions[s.index].LeaderEpoch, s.lastEpoch); err == nil {
+		r.confirm(ctx, image, s, end)
 	}
 }
 
-func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader model.NodeID, logs map[model.Partition]*stray) {
-	epochOf := func(s *stray) model.Epoch { return image.TopicByID(s.topic).Partitions[s.index].LeaderEpoch }
+func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader model.NodeID, logs map[model.Partition]*redundancyProof) {
+	epochOf := func(s *redundancyProof) model.Epoch { return image.TopicByID(s.topic).Partitions[s.index].LeaderEpoch }
 	q, positions := wire.NewOffsetForLeaderEpochRequest(), map[string]int{}
 	q.ReplicaID = int32(r.opts.Self)
 	for name, s := range logs {
@@ -63,7 +67,7 @@ func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader 
 			wire.Extend(&q.Topics).Topic = name.Topic
 		}
 		p := wire.Extend(&q.Topics[positions[name.Topic]].Partitions)
-		p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = s.index, int32(epochOf(s)), int32(s.review.contents.lastEpoch)
+		p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = s.index, int32(epochOf(s)), int32(s.lastEpoch)
 	}
 	response, err := peers.As[*wire.OffsetForLeaderEpochResponse](r.sendBulk(ctx, leader, q))
 	if err != nil {
@@ -73,11 +77,59 @@ func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader 
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			if s := logs[model.Partition{Topic: t.Topic, Index: p.Partition}]; s != nil && p.ErrorCode == 0 {
-				s.review.leaderEnd = partition.EpochEnd{Epoch: model.Epoch(p.LeaderEpoch), End: model.Offset(p.EndOffset)}
-				s.review.confirmedIn = epochOf(s)
+				r.confirm(ctx, image, s, partition.EpochEnd{Epoch: model.Epoch(p.LeaderEpoch), End: model.Offset(p.EndOffset)})
 			}
 		}
 	}
+}
+
+// confirm adds to a proof where the log's last epoch ends on the leader. If only the doubt about compaction would then keep
+// the log, it looks at the leader's batches. One leader writes in an epoch, so a batch of that epoch at or after the log's
+// last offset proves that the two logs have the same history.
+func (r *Replicas) confirm(ctx context.Context, image *metadata.Image, s *redundancyProof, leaderEnd partition.EpochEnd) {
+	t := image.TopicByID(s.topic)
+	cfg, err := r.topicConfig(image, t.Name)
+	if err != nil {
+		return
+	}
+	p := t.Partitions[s.index]
+	s.confirmed, s.presumed = s.confirmedBy(leaderEnd, cfg.Compact)
+	if s.confirmedIn = p.LeaderEpoch; s.presumed < s.end || s.fate(p) != election.HasUniqueRecords {
+		return
+	}
+	batch, err := r.leaderBatchFrom(ctx, t, s.index, s.end-1)
+	switch isDeleted := errors.As(err, new(deletedError)); {
+	case isDeleted && cfg.Delete, err == nil && batch.LeaderEpoch() == s.lastEpoch:
+		s.confirmed = s.end
+	case err != nil && !isDeleted:
+		s.confirmedIn = model.NoEpoch // The next review asks again.
+	}
+}
+
+// leaderBatchFrom returns the leader's first batch that ends after an offset, or a deletedError.
+func (r *Replicas) leaderBatchFrom(ctx context.Context, t *metadata.Topic, index int32, from model.Offset) (record.Batch, error) {
+	const maxBytes = 1 // A read returns at least one batch.
+	if leader := t.Partitions[index].Leader; leader != r.opts.Self {
+		p, err := r.fetchForRepair(ctx, leader, t.ID, index, from, maxBytes)
+		if err != nil {
+			return nil, err
+		}
+		batch, _, err := record.Next(p.Records)
+		return batch, err
+	}
+	x, err := r.PartitionOf(t.ID, model.Partition{Topic: t.Name, Index: index})
+	if err != nil {
+		return nil, err
+	}
+	if start := x.Log().Start(); start > from {
+		return nil, deletedError{start}
+	}
+	got, _, err := x.ReadForRepair(from, maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	batch, _, err := record.Next(got.Batches)
+	return batch, err
 }
 
 // awaitsOwnReplica reports whether this node has a replica of a stray log's partition that does not hold the records
@@ -89,25 +141,4 @@ func (r *Replicas) awaitsOwnReplica(t *metadata.Topic, index int32, end model.Of
 	}
 	x, err := r.PartitionOf(t.ID, model.Partition{Topic: t.Name, Index: index})
 	return err != nil || !slices.Contains(p.ISR, r.opts.Self) || x.ConfirmDurable(end) != nil
-}
-
-// confirmedBy returns the offset up to which the leader has the log's records, or has deleted them by the topic's policy.
-// leader is its response for the log's last epoch. If retention has deleted that epoch, it ends at the log start offset.
-func (c *strayContents) confirmedBy(leader partition.EpochEnd, isCompacted bool, uncleanEpoch model.Epoch) model.Offset {
-	// A leader that got its log from a compacted replica lacks the epochs whose records were all removed, and its other
-	// epochs may seem to start later than they did. After an unclean election, that could hide a divergence.
-	switch {
-	case leader.Epoch == model.NoEpoch || leader.End < 0:
-		return 0
-	case isCompacted && uncleanEpoch <= c.lastEpoch:
-		return min(leader.End, c.end)
-	case isCompacted && leader.End > c.end:
-		return 0
-	}
-	for _, e := range c.epochs {
-		if e.Epoch > leader.Epoch {
-			return min(leader.End, e.Start)
-		}
-	}
-	return min(leader.End, c.end)
 }

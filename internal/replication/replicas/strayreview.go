@@ -38,42 +38,9 @@ const (
 
 // strayReview is what the review knows of a stray log. Only the review uses it.
 type strayReview struct {
-	since    time.Time
-	contents *strayContents // Nil until the log has been read.
-	err      error          // Why the log could not be read or renamed.
-	// leaderEnd is where the log's last epoch ends on the leader of the epoch confirmedIn.
-	leaderEnd   partition.EpochEnd
-	confirmedIn model.Epoch
-}
-
-// strayContents describes the records of a stray log.
-type strayContents struct {
-	highWatermark, end model.Offset
-	lastEpoch          model.Epoch
-	epochs             []commitlog.EpochStart
-	asideUntil         time.Time
-}
-
-func contentsOf(l *commitlog.Log, highWatermark model.Offset) (c *strayContents, err error) {
-	c = &strayContents{highWatermark: min(highWatermark, l.End()), end: l.End(), lastEpoch: model.NoEpoch, asideUntil: l.AsideUntil()}
-	if c.epochs, err = l.Epochs(); err != nil {
-		return nil, err
-	}
-	if l.LogStart() == c.end {
-		if highWatermark > c.end && !c.asideUntil.IsZero() {
-			return nil, errors.New("recovery has set aside all its records")
-		}
-		return c, nil
-	}
-	for _, e := range c.epochs {
-		if e.Start < c.end {
-			c.lastEpoch = e.Epoch
-		}
-	}
-	if c.lastEpoch == model.NoEpoch {
-		return nil, errors.New("its records have no leader epoch")
-	}
-	return c, nil
+	since time.Time
+	proof *redundancyProof // Nil until the log has been read.
+	err   error            // Why the log could not be read or renamed.
 }
 
 // runStrayReview reviews the stray logs, and the targets of moves that crowd a disk, until ctx ends.
@@ -101,7 +68,11 @@ func (r *Replicas) reviewStrays(ctx context.Context) {
 	all := r.strays.all()
 	image := r.image.Load()
 	unconfirmed := r.settleStrays(ctx, image, all)
-	r.askLeaders(ctx, image, unconfirmed)
+	proofs := make([]*redundancyProof, len(unconfirmed))
+	for i, s := range unconfirmed {
+		proofs[i] = s.review.proof
+	}
+	r.askLeaders(ctx, image, proofs)
 	r.settleStrays(ctx, r.image.Load(), unconfirmed)
 }
 
@@ -142,21 +113,24 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 	}
 	p, v := t.Partitions[s.index], &s.review
 	cfg, err := r.topicConfig(image, t.Name)
-	if err == nil && v.contents == nil && (v.err == nil || isShortage(v.err)) {
-		v.contents, v.err = s.read(cfg)
+	if err == nil && v.proof == nil && (v.err == nil || isShortage(v.err)) {
+		var contents *logContents
+		if contents, v.err = s.read(cfg); contents != nil {
+			v.proof = newRedundancyProof(s.strayKey, contents)
+		}
 	}
-	if err != nil || v.contents == nil {
+	if err != nil || v.proof == nil {
 		return keptUnreadable
 	}
-	c := v.contents
-	switch fate, confirmed := v.fate(p, cfg); {
+	c := v.proof
+	switch fate := c.fate(p); {
 	case fate == election.AwaitsReplicas:
 		return keptForReplicas
 	case fate == election.AwaitsConfirmation:
 		return keptForLeader
 	case fate != election.Redundant:
 		return keptUnique
-	case c.lastEpoch != model.NoEpoch && r.awaitsOwnReplica(t, s.index, confirmed):
+	case c.lastEpoch != model.NoEpoch && r.awaitsOwnReplica(t, s.index, c.presumed):
 		return keptForReplicas
 	case p.UncleanEpoch > 0 && r.opts.Now().Before(c.asideUntil):
 		return keptAside
@@ -164,19 +138,8 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 	return ""
 }
 
-// fate applies [election.Stray.Fate] to a log that has been read. It also returns the offset that the leader has confirmed.
-func (v *strayReview) fate(p *metadata.Partition, cfg *config.Topic) (election.Fate, model.Offset) {
-	c := v.contents
-	log := election.Stray{HighWatermark: c.highWatermark, End: c.end, LastEpoch: c.lastEpoch, Confirmed: model.NoOffset}
-	if v.confirmedIn == p.LeaderEpoch {
-		log.Confirmed = c.confirmedBy(v.leaderEnd, cfg.Compact, p.UncleanEpoch)
-	}
-	state := election.Partition{Leader: p.Leader, Epoch: p.LeaderEpoch, Unverified: p.Unverified}
-	return log.Fate(&state, max(p.UncleanEpoch, p.RestartEpoch), election.Policy{}), log.Confirmed
-}
-
 // read recovers a stray log to learn what it holds.
-func (s *stray) read(cfg *config.Topic) (c *strayContents, err error) {
+func (s *stray) read(cfg *config.Topic) (c *logContents, err error) {
 	stored, ok, err := s.disk.strayCheckpoint(s.name)
 	if err != nil {
 		return nil, err

@@ -54,13 +54,15 @@ func (t *strayTable) signal() {
 }
 
 // add enters a -stray directory. If contents is nil, the review reads the log.
-func (t *strayTable) add(d *disk, name string, contents *strayContents) {
+func (t *strayTable) add(d *disk, name string, contents *logContents) {
 	l, _ := datadir.ParseLogDir(name)
 	s := &stray{strayKey: strayKey{index: l.Partition.Index}, disk: d, name: name, bytes: d.dir.LogBytes(name)}
-	s.review = strayReview{contents: contents, since: d.owner.opts.Now(), confirmedIn: model.NoEpoch}
 	if id, known, err := d.dir.TopicID(name); err == nil && known {
 		s.topic = id
 		s.topicDeleted.Store(d.owner.wasRemoved(id))
+	}
+	if s.review.since = d.owner.opts.Now(); contents != nil {
+		s.review.proof = newRedundancyProof(s.strayKey, contents)
 	}
 	d.strayBytes.Add(s.bytes)
 	t.mu.Lock()
@@ -127,9 +129,13 @@ func (d *disk) makeStray(p model.Partition, x *replica) (name string, err error)
 func (d *disk) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark model.Offset) (name string, err error) {
 	defer d.incoming.forget(p)
 	defer d.forgetCheckpoints(p)
-	var contents *strayContents
+	var contents *logContents
 	// The journal drops the entries of a closed log, so the log's own files must have them first.
-	if log.Err() == nil && (!log.DependsOnJournal(log.End()) || log.Sync() == nil) {
+	if err = log.Err(); err == nil && log.DependsOnJournal(log.End()) {
+		err = log.Sync()
+		d.checkDiskError(err)
+	}
+	if err == nil {
 		contents, _ = contentsOf(log, highWatermark) // After an error, the review reads the log again.
 	}
 	log.Close() // If a full disk has no space for the indexes, recovery rebuilds them.
@@ -138,7 +144,11 @@ func (d *disk) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark
 }
 
 // renameToStray renames a log that is not open. The log takes its checkpoint entries with it, because opening it needs them.
-func (d *disk) renameToStray(p model.Partition, c datadir.StrayCheckpoint, contents *strayContents) (string, error) {
+func (d *disk) renameToStray(p model.Partition, c datadir.StrayCheckpoint, contents *logContents) (string, error) {
+	if err := d.failure(); err != nil {
+		// The journal may have records that the log lacks. The next startup restores them, but only to a log with this name.
+		return "", err
+	}
 	name, notStored, err := d.dir.RenameToStray(p, c, d.owner.opts.Random)
 	if err != nil {
 		return "", err

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -144,6 +145,53 @@ func TestStrayTailIsKeptIfTheLeaderMayHaveLostIt(t *testing.T) {
 	f(true, 12)
 }
 
+// The leader may have lost the stray log's last records in a restart, and given their offsets to others. If those were
+// compacted before the partition moved again, the new leader's epochs do not show that. Only its batches do.
+func TestCompactionDoesNotHideALossFromAStray(t *testing.T) {
+	f := func(name string, restarts bool, leaderEnd int64, fetched func(*fixture, *wire.FetchResponsePartitionData), want ...string) {
+		t.Run(name, func(t *testing.T) {
+			w, _ := tenRecordsFixture(t, &leaderEnd)
+			send := w.opts.SendToBroker
+			w.opts.SendBulk = func(ctx context.Context, to model.NodeID, lane int, q wire.Request) (wire.Response, error) {
+				if _, isFetch := q.(*wire.FetchRequest); !isFetch {
+					return send(ctx, to, lane, q)
+				}
+				r := wire.NewFetchResponse()
+				fetched(w, wire.Extend(&wire.Extend(&r.Responses).Partitions))
+				return r, nil
+			}
+			topic := metadata.Resource{Type: metadata.ResourceTopic, Name: "x"}
+			w.apply(metadata.Record{Message: metadata.ConfigRecord(topic, "cleanup.policy", new("compact,delete"))})
+			w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.Isr = []int32{1, 2}, []int32{1, 2} })
+			if w.assignTo("x", 2); restarts {
+				w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = -1 })
+				w.assignTo("x", 2)
+			}
+			w.wantKept(want...)
+		})
+	}
+	batchAt := func(offset model.Offset, epoch model.Epoch) func(*fixture, *wire.FetchResponsePartitionData) {
+		return func(w *fixture, p *wire.FetchResponsePartitionData) {
+			b := w.batch(1)
+			b.SetBaseOffset(offset)
+			b.SetLeaderEpoch(epoch)
+			p.Records = b
+		}
+	}
+	startsAt := func(start int64) func(*fixture, *wire.FetchResponsePartitionData) {
+		return func(_ *fixture, p *wire.FetchResponsePartitionData) {
+			p.ErrorCode, p.LogStartOffset = int16(wire.OffsetOutOfRange), start
+		}
+	}
+	f("a gap without a restart", false, 15, batchAt(15, 1))
+	f("a gap", true, 15, batchAt(15, 3), keptUnique)
+	f("a gap that ends with the log", true, 10, batchAt(10, 3), keptUnique)
+	f("the last batch", true, 10, batchAt(9, 0))
+	f("a later batch of the same epoch", true, 15, batchAt(12, 0))
+	f("deleted by retention", true, 15, startsAt(10))
+	f("truncated meanwhile", true, 15, startsAt(0), keptForLeader)
+}
+
 // A slow disk holds up only those later changes that concern the removed replica.
 func TestPublishDoesNotWaitForARemovedReplica(t *testing.T) {
 	f := func(next func(*fixture), want ...string) {
@@ -172,6 +220,49 @@ func TestPublishDoesNotWaitForARemovedReplica(t *testing.T) {
 	}
 	f(func(w *fixture) { w.startAdding("x") }, keptForLeader)
 	f(func(w *fixture) { w.remove("x") })
+}
+
+func TestHungDiskDoesNotHoldUpTheReleasesOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proceed := make(chan struct{})
+		defer close(proceed)
+		w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(op vfs.Op) error {
+			if op.Kind == vfs.OpCreate && strings.HasPrefix(op.Path, "/a/x-0/"+datadir.StrayFile) {
+				<-proceed
+			}
+			return nil
+		}))
+		w.paths, w.releasesLate = []string{"/a", "/b"}, true
+		w.start()
+		w.create("x", 1)
+		w.usePlacement = true
+		w.create("y", 1)
+		w.assignTo("x", 2)
+		w.assignTo("y", 2)
+		synctest.Wait()
+		if all := w.strays.all(); len(all) != 1 || all[0].disk != w.disks[1] {
+			t.Errorf("got %d stray logs, want the one in /b", len(all))
+		}
+	})
+}
+
+// The journal restores no records to a stray log, so a log that cannot be synced must keep its name.
+func TestRemovedReplicaOnAFailingDiskKeepsItsJournaledRecords(t *testing.T) {
+	mem, fault := vfs.NewMem(), &dirFault{kind: vfs.OpSync, dir: "/a/x-0/0"}
+	w := newFixture(t, vfs.NewFaulty(mem, fault.hook))
+	w.withLeaderAt(new(int64(9)))
+	w.start()
+	w.create("x", 1)
+	w.mustAppend("x", 0, 100, 10)
+	w.flush()
+	fault.err = syscall.EIO
+	if w.assignTo("x", 2); w.disks[0].failure() == nil {
+		t.Error("the directory is online after a failed sync")
+	}
+	w.fs = mem.DurableClone(func(string) bool { return true })
+	w.kill()
+	w.start()
+	w.wantKept(keptUnique)
 }
 
 func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {
@@ -233,18 +324,19 @@ func TestSupersededStrayIsNotRestored(t *testing.T) {
 }
 
 func TestWhatALeaderConfirms(t *testing.T) {
-	c := strayContents{end: 200, lastEpoch: 3, epochs: []commitlog.EpochStart{{Epoch: 1}, {Epoch: 3, Start: 100}}}
-	f := func(name string, epoch model.Epoch, end model.Offset, isCompacted bool, unclean model.Epoch, want model.Offset) {
+	c := logContents{end: 200, lastEpoch: 3, epochs: []commitlog.EpochStart{{Epoch: 1}, {Epoch: 3, Start: 100}}}
+	f := func(name string, epoch model.Epoch, end model.Offset, isCompacted bool, want, wantPresumed model.Offset) {
 		t.Helper()
-		if got := c.confirmedBy(partition.EpochEnd{Epoch: epoch, End: end}, isCompacted, unclean); got != want {
-			t.Errorf("%s: got %d, want %d", name, got, want)
+		got, presumed := c.confirmedBy(partition.EpochEnd{Epoch: epoch, End: end}, isCompacted)
+		if got != want || presumed != wantPresumed {
+			t.Errorf("%s: got %d and %d, want %d and %d", name, got, presumed, want, wantPresumed)
 		}
 	}
-	f("longer, or deleted by retention", 3, 500, false, 4, 200)
-	f("shorter", 3, 150, false, 0, 150)
-	f("other records of an earlier epoch", 2, 500, false, 4, 100)
+	f("longer, or deleted by retention", 3, 500, false, 200, 200)
+	f("shorter", 3, 150, false, 150, 150)
+	f("other records of an earlier epoch", 2, 500, false, 100, 100)
 	f("unknown epoch", -1, -1, false, 0, 0)
 	f("epoch removed by compaction", 1, 250, true, 0, 200)
-	f("compaction may hide a divergence", 3, 250, true, 4, 0)
-	f("compacted, with the same end", 3, 200, true, 4, 200)
+	f("compaction may hide a divergence", 3, 250, true, 0, 200)
+	f("compacted, with the same end", 3, 200, true, 0, 200)
 }
