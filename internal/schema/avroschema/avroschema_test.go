@@ -2,9 +2,13 @@ package avroschema
 
 import (
 	"encoding/binary"
+	"errors"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/twmb/avro"
 
@@ -58,7 +62,9 @@ func appendRandom(b []byte, s *Schema, random *rand.Rand) []byte {
 		return append(b, 0, 0, 0, 0x3f)
 	case "double":
 		return append(b, 0, 0, 0, 0, 0, 0, 0, 0x3f)
-	case "bytes", "string":
+	case "bytes":
+		return append(b, 2, 0xff)
+	case "string":
 		return append(b, 2, 'K')
 	case "fixed":
 		return append(b, make([]byte, s.size)...)
@@ -81,22 +87,50 @@ func appendRandom(b []byte, s *Schema, random *rand.Rand) []byte {
 	return b
 }
 
+// hasInvalidString makes the check that Python's readers make, and that the Go library omits.
+func hasInvalidString(value any) bool {
+	switch v := value.(type) {
+	case string:
+		return !utf8.ValidString(v)
+	case []any:
+		return slices.ContainsFunc(v, hasInvalidString)
+	case map[string]any:
+		return hasInvalidString(slices.Collect(maps.Values(v)))
+	}
+	return false
+}
+
+func TestOnlyLenientAssumesThatBytesAreText(t *testing.T) {
+	for _, form := range []string{`"T"`, `["null","T"]`, `{"type":"map","values":"T"}`} {
+		text, raw := mustParse(t, strings.ReplaceAll(form, "T", "string")), mustParse(t, strings.ReplaceAll(form, "T", "bytes"))
+		if got := Incompatibilities(text, raw, false); len(got) != 1 || !strings.Contains(got[0], "LENIENT") {
+			t.Errorf("%s: got %v, want the advice to use LENIENT", form, got)
+		}
+		if got := slices.Concat(Incompatibilities(text, raw, true), Incompatibilities(raw, text, false)); len(got) > 0 {
+			t.Errorf("%s: got %v", form, got)
+		}
+	}
+}
+
 func TestCompatibleReaderDecodesTheWritersData(t *testing.T) {
 	compatible := 0
 	for seed := range seeds.Each(t, 2000) {
 		readerText, writerText := schematest.AvroPair(seed)
 		reader, writer := mustParse(t, readerText), mustParse(t, writerText)
-		if again := mustParse(t, writer.Canonical()); again.Canonical() != writer.Canonical() || Incompatibilities(again, writer) != nil {
+		if again := mustParse(t, writer.Canonical()); again.Canonical() != writer.Canonical() || Incompatibilities(again, writer, false) != nil {
 			t.Fatalf("printing changes %s", writerText)
 		}
-		if Incompatibilities(reader, writer) != nil {
+		if Incompatibilities(reader, writer, false) != nil {
 			continue
 		}
 		compatible++
 		resolved, err := avro.Resolve(avro.MustParse(writerText), avro.MustParse(readerText))
 		random := rand.New(rand.NewPCG(seed, 0))
 		for i := 0; i < 20 && err == nil; i++ {
-			_, err = resolved.Decode(appendRandom(nil, writer, random), new(any))
+			var value any
+			if _, err = resolved.Decode(appendRandom(nil, writer, random), &value); hasInvalidString(value) {
+				err = errors.New("a string is not UTF-8")
+			}
 		}
 		if err != nil {
 			t.Errorf("%v\nreader %s\nwriter %s", err, readerText, writerText)
@@ -114,7 +148,7 @@ func FuzzParse(f *testing.F) {
 		r, readerErr := Parse(reader, nil, true)
 		w, writerErr := Parse(writer, nil, true)
 		if readerErr == nil && writerErr == nil {
-			Incompatibilities(r, w)
+			Incompatibilities(r, w, false)
 			mustParse(t, r.Normalized())
 		}
 	})
@@ -127,7 +161,7 @@ func TestAddedFieldNeedsAValidDefault(t *testing.T) {
 		`["string","null"],"default":null`: true, `"double","default":"NaN"`: true,
 	} {
 		reader := mustParse(t, record+`{"name":"f","type":`+field+`}]}`)
-		if got := Incompatibilities(reader, mustParse(t, record+`]}`)); (got == nil) != want || Incompatibilities(reader, reader) != nil {
+		if got := Incompatibilities(reader, mustParse(t, record+`]}`), false); (got == nil) != want || Incompatibilities(reader, reader, false) != nil {
 			t.Errorf("%s: got %v", field, got)
 		}
 	}
@@ -143,8 +177,25 @@ func TestDefaultIsCompatibleIfTheLibraryCanUseIt(t *testing.T) {
 		if err == nil {
 			_, err = schema.Decode(nil, new(any))
 		}
-		if got := Incompatibilities(mustParse(t, reader), mustParse(t, writer)); (got == nil) != (err == nil) {
+		if got := Incompatibilities(mustParse(t, reader), mustParse(t, writer), false); (got == nil) != (err == nil) {
 			t.Fatalf("%s: got %v, and the library %v", reader, got, err)
+		}
+	}
+}
+
+func TestDecimalKeepsItsScaleAndItsDigits(t *testing.T) {
+	for _, head := range []string{`"type":"bytes"`, `"type":"fixed","name":"F","size":8`} {
+		with := func(digits string) *Schema {
+			return mustParse(t, `["null",{`+head+`,"logicalType":"decimal",`+digits+`}]`)
+		}
+		writer := with(`"precision":6,"scale":2`)
+		for digits, want := range map[string]bool{
+			`"precision":6,"scale":2`: true, `"precision":9,"scale":2`: true,
+			`"precision":5,"scale":2`: false, `"precision":9,"scale":3`: false, `"precision":6`: false,
+		} {
+			if got := Incompatibilities(with(digits), writer, false); (got == nil) != want || Incompatibilities(with(digits), writer, true) != nil {
+				t.Errorf("%s with %s: got %v", head, digits, got)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package avroschema
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -12,10 +13,12 @@ import (
 const maxProblems = 20
 
 // Incompatibilities returns the reasons why reader cannot read everything that writer can write, by the schema
-// resolution rules of the specification.
-func Incompatibilities(reader, writer *Schema) []string {
+// resolution rules of the specification. Those let bytes become a string, which readers reject or garble unless the bytes
+// are UTF-8. Only a lenient comparison assumes that they are. Like Apache Avro, it also ignores decimals.
+func Incompatibilities(reader, writer *Schema, lenient bool) []string {
+	r := &resolver{lenient: lenient, results: map[pair][]problem{}, defaults: meter{left: maxDefaultsBytes}}
 	var reasons []string
-	for _, p := range (&resolver{results: map[pair][]problem{}, defaults: meter{left: maxDefaultsBytes}}).resolve(reader, writer) {
+	for _, p := range r.resolve(reader, writer) {
 		reasons = append(reasons, fmt.Sprintf("%s at %s: %s", p.kind, cmp.Or(p.path, "/"), p.text))
 	}
 	return reasons
@@ -27,6 +30,7 @@ type problem struct{ kind, path, text string }
 type pair struct{ reader, writer *Schema }
 
 type resolver struct {
+	lenient bool
 	// results caches the problems of each pair of records. A pair that is still being compared has an entry without
 	// problems, which ends the recursion.
 	results  map[pair][]problem
@@ -43,6 +47,8 @@ func (r *resolver) resolve(reader, writer *Schema) (problems []problem) {
 		return problems[:min(len(problems), maxProblems)]
 	case reader.kind == "union":
 		return r.resolveBranch(reader, writer)
+	case !r.lenient && writer.kind == "bytes" && reader.kind == "string":
+		return []problem{{"TYPE_MISMATCH", "", "a string cannot hold bytes that are not UTF-8; if all are, set the compatibilityPolicy LENIENT"}}
 	case reader.kind != writer.kind:
 		if isPromotion(writer.kind, reader.kind) {
 			return nil
@@ -54,6 +60,8 @@ func (r *resolver) resolve(reader, writer *Schema) (problems []problem) {
 		return []problem{{"NAME_MISMATCH", "", fmt.Sprintf("%s cannot be read as %s, which has no such alias", writer.name, reader.name)}}
 	case reader.size != writer.size:
 		return []problem{{"FIXED_SIZE_MISMATCH", "", fmt.Sprintf("%d bytes cannot be read as %d bytes", writer.size, reader.size)}}
+	case !r.lenient && (reader.kind == "bytes" || reader.kind == "fixed"):
+		return resolveDecimal(reader, writer)
 	case reader.kind == "enum":
 		return resolveSymbols(reader, writer)
 	case reader.kind == "record":
@@ -79,7 +87,7 @@ func (r *resolver) resolveBranch(union, writer *Schema) []problem {
 		if len(problems) == 0 {
 			return nil
 		}
-		if branch.kind == writer.kind && namesMatch(branch, writer) {
+		if branch.kind == writer.kind && namesMatch(branch, writer) || isPromotion(writer.kind, branch.kind) {
 			closest = problems
 		}
 	}
@@ -87,6 +95,34 @@ func (r *resolver) resolveBranch(union, writer *Schema) []problem {
 		return closest
 	}
 	return []problem{{"MISSING_UNION_BRANCH", "", fmt.Sprintf("the reader's union has no branch for %s", writer.TypeName())}}
+}
+
+// resolveDecimal rejects another scale, with which 12.34 is read as 1.234, and a lower precision. The specification also
+// rejects a higher precision, but that changes no value.
+func resolveDecimal(reader, writer *Schema) []problem {
+	r, w := decimalOf(reader), decimalOf(writer)
+	if r == nil || w == nil || r.scale == w.scale && r.precision >= w.precision {
+		return nil
+	}
+	text := fmt.Sprintf("decimal(%d,%d) cannot be read as decimal(%d,%d); if consumers use only the writer's schema, set the compatibilityPolicy LENIENT",
+		w.precision, w.scale, r.precision, r.scale)
+	return []problem{{"TYPE_MISMATCH", "", text}}
+}
+
+type decimal struct{ precision, scale int64 }
+
+// decimalOf returns nil unless a type has the logical type decimal.
+func decimalOf(s *Schema) *decimal {
+	if logical, _ := s.properties.Get("logicalType"); logical != "decimal" {
+		return nil
+	}
+	number := func(name string) int64 {
+		value, _ := s.properties.Get(name)
+		text, _ := value.(json.Number)
+		n, _ := text.Int64() // An absent scale is 0.
+		return n
+	}
+	return &decimal{number("precision"), number("scale")}
 }
 
 func resolveSymbols(reader, writer *Schema) []problem {

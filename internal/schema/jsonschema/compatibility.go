@@ -208,27 +208,32 @@ func (s valueSet) divisions() (all [][]valueSet) {
 
 func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
 	problems := problemf("COMBINED_TYPE_NARROWED", "no alternative of the reader accepts all of the writer's values of type %v", w.types.names())
+	isCovered := false
 	for i, branch := range alternatives.branches {
 		if failed := c.covers(branch, w); len(failed) > 0 {
-			if !c.isEmpty(w.and(branch), 0) {
+			if !isCovered && !c.isEmpty(w.and(branch), 0) {
 				problems = failed
 			}
 			continue
 		}
 		j := slices.IndexFunc(alternatives.branches, func(other *node) bool {
-			return alternatives.exclusive && other != branch && !c.requiresUndeclared(other, w) && !c.excludes(other, w)
+			return alternatives.exclusive && other != branch && !(c.lenient && c.requiresUndeclared(other, w)) && !c.excludes(other, w)
 		})
 		if j < 0 {
 			return nil
 		}
+		isCovered = true
 		problems = problemf("ONE_OF_AMBIGUOUS", "a value may match both alternative %d and %d of oneOf", i, j)
+		if c.requiresUndeclared(alternatives.branches[j], w) {
+			problems[0].text += ", because the writer allows undeclared properties; use anyOf, or compatibilityPolicy LENIENT"
+		}
 	}
 	return problems
 }
 
 // requiresUndeclared reports whether n requires a property that the writer's objects do not describe. Users add an
-// event type to a topic by adding such a oneOf branch. The change is therefore allowed, although an object with
-// additional properties could match both the old and the new branch.
+// event type to a topic by adding such a oneOf branch. Only an object with undeclared properties can match both the
+// old and the new branch.
 func (c *comparison) requiresUndeclared(n *node, w valueSet) bool {
 	other := valuesOf(n)
 	if other.types&w.types != objectType || len(w.declared()) == 0 {

@@ -71,7 +71,8 @@ func TestCompatibilityRules(t *testing.T) {
 		{`{"type":["string","null"]}`, `{"oneOf":[{"type":"null"},{"type":"string"}]}`, ""},
 		{`{"oneOf":[{"type":"null"}]}`, `{"oneOf":[{"type":"null"},{"type":"string"}]}`, "COMBINED_TYPE_NARROWED"},
 		{`{"oneOf":[{"type":"integer"},{"type":"number"}]}`, `{"type":"integer"}`, "ONE_OF_AMBIGUOUS"},
-		{`{"oneOf":[` + eventA + `,` + eventB + `]}`, `{"oneOf":[` + eventA + `]}`, ""},
+		{`{"oneOf":[` + eventA + `,` + eventB + `]}`, `{"oneOf":[` + eventA + `]}`, "ONE_OF_AMBIGUOUS at #: a value may match both alternative 0 and 1 of oneOf, because"},
+		{`{"anyOf":[` + eventA + `,` + eventB + `]}`, `{"oneOf":[` + eventA + `]}`, ""},
 		{`{` + closed + `,"properties":{"a":{"type":"string"}}}`, `{` + closed + `}`, ""},
 		{`{` + closed + `}`, `{` + closed + `,"properties":{"a":{}}}`, "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL at #/properties/a"},
 		{`{"type":"object"}`, eventA, ""},
@@ -142,10 +143,7 @@ func TestCompatibleReaderAcceptsTheWritersValues(t *testing.T) {
 			if (writer.Validate([]byte(keyOf(value))) == nil) != isWritten {
 				t.Fatalf("the validators disagree on %s for %s", keyOf(value), writerText)
 			}
-			err := reads.Validate(value)
-			// See requiresUndeclared for the one exception.
-			isException := err != nil && strings.Contains(err.Error(), "against both") && strings.Contains(keyOf(value), "{") && strings.Contains(readerText, `"required"`)
-			if isWritten && err != nil && !isException {
+			if err := reads.Validate(value); isWritten && err != nil {
 				t.Fatalf("%s: %v\nreader %s\nwriter %s", keyOf(value), err, readerText, writerText)
 			}
 		}

@@ -20,6 +20,7 @@ func TestBothPolicies(t *testing.T) {
 	oneOf := func(first, rest string) string { return `{"oneOf":[` + first + `,` + rest + `]}` }
 	const needsA, needsB, texts = `"required":["a"]`, `"required":["b"]`, `"additionalProperties":{"type":"string"}`
 	const object = `"type":"object",`
+	tagged := func(tag string) string { return with(object+needsA, `"a":{"const":`+tag+`}`) }
 	const nested = `"anyOf":[{"properties":{"p":{"properties":{` + a + `}}}}]`
 	for _, x := range []struct {
 		writer, reader  string
@@ -32,7 +33,10 @@ func TestBothPolicies(t *testing.T) {
 		{oneOf(open(a), `{"type":"null"}`), oneOf(open(aNumber), `{"type":"null"}`), false, false},
 		{oneOf(with(needsA, a), with(needsB, b)), oneOf(with(needsA, aNumber), with(needsB, b)), false, false},
 		{oneOf(with(needsA, a), with(needsB, b)), oneOf(with(needsA, a+","+c), with(needsB, b)), false, true},
-		{oneOf(with(needsA, a+","+c), with(needsB, b)), oneOf(with(needsA, a), with(needsB, b)), true, true}, // See requiresUndeclared.
+		{oneOf(with(needsA, a+","+c), with(needsB, b)), oneOf(with(needsA, a), with(needsB, b)), false, true},
+		{with(object+needsA, a), oneOf(with(object+needsA, a), with(object+needsB, b)), false, true},
+		{closed(a), oneOf(closed(a), with(object+needsB, b)), true, true},
+		{oneOf(tagged("1"), tagged("2")), oneOf(tagged("1"), tagged("2")+","+tagged("3")), true, true},
 		{with(object+texts, a), oneOf(with(object+texts, a), with(needsB, b)), false, false},
 		{with(object+`"anyOf":[`+open(b)+`]`, a), oneOf(open(a), with(needsB, b)), false, false},
 		{with(object+`"enum":[{"b":"x"}]`, a), oneOf(open(a), with(needsB, b)), false, false},

@@ -233,6 +233,7 @@ func (g *generator) jsonObject(place string, depth int) string {
 	keywords := []string{
 		g.one(place+"type", "", `"type":"object"`),
 		g.one(place+"properties", "", `"properties":{`+join(properties)+`}`),
+		g.one(place+"required", "", "", `"required":["a"]`, `"required":["b"]`),
 		g.one(place+"others", "", "", `"additionalProperties":false`, `"additionalProperties":`+scalar("others"), `"patternProperties":{"^a":`+scalar("pattern")+`}`),
 	}
 	if depth > 0 {

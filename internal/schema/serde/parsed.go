@@ -46,7 +46,7 @@ func Incompatibilities(next, old Parsed, version int32, level string, lenient bo
 func whyUnreadable(reader, writer Parsed, lenient bool) []string {
 	switch r := reader.(type) {
 	case *avroschema.Schema:
-		return avroschema.Incompatibilities(r, writer.(*avroschema.Schema))
+		return avroschema.Incompatibilities(r, writer.(*avroschema.Schema), lenient)
 	case *protoschema.Schema:
 		return protoschema.Incompatibilities(r, writer.(*protoschema.Schema), lenient)
 	}

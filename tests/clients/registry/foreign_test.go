@@ -122,7 +122,7 @@ func compareWithApacheAvro(t *testing.T, judge *exec.Cmd) {
 		writer, err := avroschema.Parse(writerText, nil, true)
 		must(t, err)
 		verdict := "INCOMPATIBLE"
-		if avroschema.Incompatibilities(reader, writer) == nil {
+		if avroschema.Incompatibilities(reader, writer, true) == nil { // Apache Avro assumes that bytes are UTF-8.
 			verdict = "COMPATIBLE"
 			compatible++
 		}
