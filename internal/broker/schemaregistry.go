@@ -53,6 +53,7 @@ func (b *Broker) registerSchemaRegistry(g *gateway.Gateway) {
 	api := &registryapi.API{
 		Registry: b.schemas().registry, ClusterID: b.ClusterID(),
 		ConfluentDialect: controller.UsesConfluentDialect(b.Image(), b.config.HTTPAPI.Dialect),
+		HasLegacyBrokers: func() bool { return b.Image().HasLegacyRegistry() },
 		MayDescribe: func(client gateway.Identity, topic string) bool {
 			return b.api.MayDescribeTopic(acl.Client(client), topic)
 		},

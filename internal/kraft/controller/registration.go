@@ -21,7 +21,8 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	out := append(featuresOf(append(Features(), KRaft())), metadata.Feature{Name: metadata.ControllerVersion, Max: 1},
 		metadata.Feature{Name: LogReportsVersion, Max: 1}, metadata.Feature{Name: metadata.GroupTypesVersion, Max: 1},
 		metadata.Feature{Name: metadata.MirrorVersion, Max: metadata.LatestMirrorVersion}, metadata.Feature{Name: ElectionsVersion, Max: 1},
-		metadata.Feature{Name: HandoverVersion, Max: 1}, metadata.Feature{Name: metadata.NodeHealthVersion, Max: 1})
+		metadata.Feature{Name: HandoverVersion, Max: 1}, metadata.Feature{Name: metadata.NodeHealthVersion, Max: 1},
+		metadata.Feature{Name: metadata.SchemasVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}

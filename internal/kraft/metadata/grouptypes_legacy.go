@@ -17,9 +17,12 @@ func NeedsGroupTypes(feature string) bool {
 
 // PredatesGroupTypes reports whether a node runs a Barnabas release without share groups and streams groups. The
 // earliest releases registered no features at all.
-func (b *Broker) PredatesGroupTypes() bool {
+func (b *Broker) PredatesGroupTypes() bool { return b.predates(GroupTypesVersion) }
+
+// predates reports whether the broker runs a release of Barnabas that lacks a feature. It is false for Kafka.
+func (b *Broker) predates(feature string) bool {
 	return len(b.Features) == 0 ||
-		!b.Supports(GroupTypesVersion) && slices.ContainsFunc(b.Features, func(f Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
+		!b.Supports(feature) && slices.ContainsFunc(b.Features, func(f Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
 }
 
 // supportsGroupTypes reports whether all registered nodes implement share groups and streams groups.

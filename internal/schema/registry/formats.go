@@ -137,6 +137,7 @@ type Candidate struct {
 	Content
 	parsed    serde.Parsed
 	normalize bool
+	sent      serde.Parsed
 	sentText  string
 	digests   func() *digests // Most lookups find an equal text, and need none.
 	// confluentNumbering is the numbering of the text that Confluent's registry would store.
@@ -148,7 +149,7 @@ func (s *State) newCandidate(subject string, q Submission, normalize bool) (*Can
 	if err != nil {
 		return nil, errInvalidSchema(err)
 	}
-	c := &Candidate{Content: q.Content, parsed: sent, normalize: normalize, sentText: q.Text}
+	c := &Candidate{Content: q.Content, parsed: sent, normalize: normalize, sent: sent, sentText: q.Text}
 	if schema, ok := sent.(*protoschema.Schema); ok {
 		c.parsed, c.confluentNumbering = q.asSenderNumbers(schema), confluentNumbering(schema, normalize)
 	}
