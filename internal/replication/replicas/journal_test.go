@@ -315,6 +315,23 @@ func TestPauseOfProducersStartsNoUnpacedWork(t *testing.T) {
 	}
 }
 
+func TestReturningProducersEndAnUnpacedRound(t *testing.T) {
+	w := newJournalFixture(t)
+	w.create("y", recoveryPointBatch)
+	for i := range int32(recoveryPointBatch) {
+		w.mustAppend("y", i, 100, 1)
+	}
+	w.write()
+	w.pass(slowRecoveryPointInterval)
+	d := w.disks[0]
+	w.ok(d.recoveryRound.run())
+	w.mustAppend("x", 0, 100, 1)
+	w.flush()
+	if w.ok(d.takeRecoveryPoints()); d.recoveryPoints.grownCount() < journalParts {
+		t.Errorf("only %d logs are left for later rounds", d.recoveryPoints.grownCount())
+	}
+}
+
 // A large append is synced in its own file, unless that would write much journaled data too. The writeback limits that data.
 func TestLargeAppends(t *testing.T) {
 	w := newJournalFixture(t)
@@ -448,7 +465,7 @@ func TestJournalIsKeptAfterFailedSync(t *testing.T) {
 	f("paced sync", vfs.OpSync, "*.log", func(_ *journalFixture, d *disk) { _ = d.emptyJournal() })
 	f("idle", vfs.OpSyncFS, "*", func(w *journalFixture, _ *disk) { w.pass(journalMaxAge) })
 	f("recovery points", vfs.OpSyncFS, "*", func(w *journalFixture, d *disk) {
-		w.now = w.now.Add(time.Second)
+		w.now = w.now.Add(time.Minute)
 		_ = d.takeRecoveryPoints()
 	})
 	f("stop", vfs.OpSyncFS, "*", func(w *journalFixture, _ *disk) {

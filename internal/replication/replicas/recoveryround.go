@@ -23,9 +23,10 @@ const (
 // recoveryRound schedules the periodic recovery points of a disk. While producers are using the disk, a round takes them
 // in paced batches, and the maintenance loop does its other jobs in between. Only the maintenance loop uses it.
 type recoveryRound struct {
-	disk     *disk
-	pending  []*replica
-	lastFull time.Time // The start of the last round that included all grown logs with durability=fsync.
+	disk      *disk
+	pending   []*replica
+	lastFull  time.Time // The start of the last round that included all grown logs with durability=fsync.
+	beganFree bool      // The round began while no producer needed the disk.
 }
 
 // run begins a round unless one is in progress, and takes its next step.
@@ -35,13 +36,17 @@ func (r *recoveryRound) run() error {
 		if r.pending = r.dueLogs(); len(r.pending) == 0 {
 			return nil
 		}
+		r.beganFree = d.isFree()
 	}
 	var err error
-	if !d.isFree() {
+	switch {
+	case r.beganFree && r.isRationed(): // The other logs wait for their turns.
+		r.pending = nil
+	case !d.isFree():
 		err = m.takeWith(r.next(d.writeback.batchSize()), func(p []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
 			return commitlog.FinishAllPaced(p, d.writeback.pacer())
 		})
-	} else {
+	default:
 		all := r.next(recoveryPointBatch)
 		logs := make([]*commitlog.Log, len(all))
 		for i, x := range all {
@@ -56,6 +61,9 @@ func (r *recoveryRound) run() error {
 	r.pending = nil
 	return errors.Join(err, m.write(false))
 }
+
+// isRationed reports whether [rationedRecoveryPoints] applies to a round of many logs.
+func (r *recoveryRound) isRationed() bool { return !r.disk.isFree() && !r.disk.journal.speed.isFast() }
 
 // next removes up to n logs from the round, and returns those that are still online.
 func (r *recoveryRound) next(n int) []*replica {
@@ -80,7 +88,7 @@ func (r *recoveryRound) dueLogs() (due []*replica) {
 		}
 	})
 	if len(synced) > maxFrequentRecoveryPoints && !m.dueByBytes() {
-		isRationed := !r.disk.isFree() && !r.disk.journal.speed.isFast()
+		isRationed := r.isRationed()
 		if isRationed || now.Sub(r.lastFull).Abs() < slowRecoveryPointInterval {
 			synced = slices.DeleteFunc(synced, func(x *replica) bool { return !isOverdue(x) })
 			if isRationed {
