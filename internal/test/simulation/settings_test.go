@@ -68,7 +68,7 @@ func timeUntil(c *Cluster, w *writer, limit time.Duration, condition func(*wire.
 	return time.Since(began)
 }
 
-// A silent node is fenced when its session expires, and so is a live node whose heartbeats are too infrequent.
+// A silent node is fenced when its lease or its session expires, and so is a live node whose heartbeats are too infrequent.
 func TestSessionSettings(t *testing.T) {
 	timeToFence := func(options ...string) (after time.Duration) {
 		withNodes(t, options, func(c *Cluster, w *writer) {
@@ -77,10 +77,14 @@ func TestSessionSettings(t *testing.T) {
 		})
 		return after
 	}
-	if byDefault := timeToFence(); byDefault < 5*time.Second || byDefault > 12*time.Second {
+	if late := timeToFence("broker.session.timeout.ms=24000"); late < 5*time.Second || late > 8*time.Second {
+		t.Errorf("with a lease of 6 s a dead node is fenced after %v", late)
+	}
+	const noLeases = "node.health.enable=false"
+	if byDefault := timeToFence(noLeases); byDefault < 5*time.Second || byDefault > 12*time.Second {
 		t.Errorf("a dead node is fenced after %v, want 9 s from its last heartbeat", byDefault)
 	}
-	if soon := timeToFence("broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"); soon > 4*time.Second {
+	if soon := timeToFence(noLeases, "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"); soon > 4*time.Second {
 		t.Errorf("with a session of 3 s a dead node is fenced after %v", soon)
 	}
 	withNodes(t, []string{"broker.heartbeat.interval.ms=20000"}, func(c *Cluster, w *writer) {
