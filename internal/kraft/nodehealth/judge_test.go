@@ -133,6 +133,7 @@ func TestNoFalseAlarmInAWeek(t *testing.T) {
 				event(id, m)
 			}
 			if w.run(PingInterval); w.verdicts > 0 {
+				t.Logf("in round %d", w.rounds)
 				w.expect(0, "")
 			}
 		}

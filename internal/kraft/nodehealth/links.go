@@ -65,7 +65,11 @@ func (j *Judge) addLinkFaults(f faults, all []*node, now time.Time) {
 				others = append(others, l.latency)
 			}
 		}
-		if worst := longest(links); len(others) > 0 && worst.badFor >= n.patience() {
+		isFault := func(l link) bool { // The work of either end can fill a link's queue.
+			other := l.otherEnd(n)
+			return l.badFor >= n.patience() && (!other.isBusy() || n.isBusy() || n.isDegraded())
+		}
+		if worst := longest(links); len(others) > 0 && slices.ContainsFunc(links, isFault) {
 			f.add(n, metadata.SlowLinks, "its round trips to %s take %s, against %s between the others", listPeers(n, links), describe(worst.latency), describe(median(others)))
 		}
 	}

@@ -19,6 +19,10 @@ const (
 	maxStep = 750 * time.Millisecond
 )
 
+// RecentCPUDelay adds a broker's latest wait for a CPU to the value that it reports. The value fades more slowly than a
+// [Meter] forgets the latencies that the waits have caused.
+func RecentCPUDelay(recent, latest time.Duration) time.Duration { return max(latest, recent*15/16) }
+
 // Meter summarizes the latencies that a broker measures of a disk or a link. Brokers report this summary, so a new
 // controller has the evidence with their first pings. The zero value has no measurements.
 type Meter struct {

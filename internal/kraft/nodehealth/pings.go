@@ -16,8 +16,8 @@ const (
 	gapMemory  = 10 * time.Second
 	// minLease lets a broker miss three pings.
 	minLease = 4 * PingInterval
-	// maxCPUDelay is the wait for a CPU beyond which a broker might miss its pings for no other reason.
-	maxCPUDelay = PingInterval / 2
+	// MaxCPUDelay is the wait for a CPU beyond which a broker might miss its pings for no other reason.
+	MaxCPUDelay = PingInterval / 2
 )
 
 // Lease returns for how long after sending a ping a broker may rely on the controller's promise not to replace it.
@@ -75,7 +75,7 @@ func (p *pings) lease() time.Duration {
 	return millis(p.report.Ping.LeaseMs)
 }
 
-func (p *pings) isShortOfCPU() bool { return millis(p.report.Ping.CpuDelayMs) > maxCPUDelay }
+func (p *pings) isShortOfCPU() bool { return millis(p.report.Ping.CpuDelayMs) > MaxCPUDelay }
 
 func (p *pings) isPunctual(now time.Time) bool {
 	return p.report != nil && now.Sub(p.reportedAt) <= maxPingGap && now.Sub(p.gapEndedAt) > gapMemory && !p.isShortOfCPU()

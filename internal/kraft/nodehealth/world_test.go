@@ -43,6 +43,7 @@ type machine struct {
 	links              []Meter
 	unanswered         []time.Duration
 	blocked, connected time.Duration
+	recentCPUDelay     time.Duration
 	peakLoad           int64
 	peakAt             time.Time
 	report             wire.BrokerHeartbeatRequest
@@ -113,6 +114,9 @@ func (w *world) run(d time.Duration) {
 
 func (w *world) measure(id int) {
 	m := w.machines[id]
+	for range 2 { // A broker samples twice per ping.
+		m.recentCPUDelay = RecentCPUDelay(m.recentCPUDelay, m.cpuDelay)
+	}
 	if m.load >= m.peakLoad || w.now.Sub(m.peakAt) > 36*time.Second {
 		m.peakLoad, m.peakAt = m.load, w.now
 	}
@@ -132,7 +136,7 @@ func (w *world) send(id int) {
 	m, in := w.machines[id], func(d time.Duration) int32 { return int32(d / ms) }
 	q := &m.report
 	q.BrokerID, q.BrokerEpoch, q.Links = int32(id), w.broker(id).Epoch, q.Links[:0]
-	q.Ping = wire.BrokerHeartbeatRequestPing{LeaseMs: in(Lease(sessionTimeout)), ConnectedMs: in(m.connected), CpuDelayMs: in(m.cpuDelay), DiskLoad: m.peakLoad}
+	q.Ping = wire.BrokerHeartbeatRequestPing{LeaseMs: in(Lease(sessionTimeout)), ConnectedMs: in(m.connected), CpuDelayMs: in(m.recentCPUDelay), DiskLoad: m.peakLoad}
 	q.Disks = append(q.Disks[:0], disk{
 		LatencyMicros: m.disk.Latency().Microseconds(), SlowForMs: in(m.disk.SlowFor()), BlockedMs: in(m.blocked), Hung: m.blocked > 2*time.Second, Stalls: m.stalls,
 	})

@@ -24,7 +24,7 @@ type latency struct {
 	measuredAt time.Time
 	// blocked is how long the probe's round has lasted. It counts calls of Sample, so a pause of the process adds nothing.
 	blocked time.Duration
-	// isExcused says that the node has synced a whole file system during the round.
+	// isExcused says that the node has synced a whole file system, or was short of CPU, during the round.
 	isExcused bool
 	stalls    []time.Time
 }
@@ -64,12 +64,12 @@ func (m *Monitor) IsComparing() bool { return m.comparisons.Load() > 0 }
 
 // Sample returns the latencies of the directories and their load in bytes a second, and starts the next measurements. It
 // is for one goroutine, and waits for no disk. Disks that nobody waits for or compares stay idle.
-func (m *Monitor) Sample() (disks []wire.BrokerHeartbeatRequestDiskObservation, load int64) {
+func (m *Monitor) Sample(cpuDelay time.Duration) (disks []wire.BrokerHeartbeatRequestDiskObservation, load int64) {
 	now, work := time.Now(), m.calls.Work()
 	_, inProgress := m.calls.Calls()
 	isCompared := m.IsComparing() && m.comparisons.Add(-1) >= 0
 	for _, d := range m.dirs {
-		disks = append(disks, m.observe(d, work.SyncsFileSystem, now))
+		disks = append(disks, m.observe(d, work.SyncsFileSystem || cpuDelay > nodehealth.MaxCPUDelay, now))
 		if inProgress > 0 || isCompared {
 			d.startRound(true)
 		}

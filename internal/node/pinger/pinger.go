@@ -146,8 +146,8 @@ func (p *Pinger) pingWhileUsed(ctx context.Context) {
 			return
 		}
 		runtime.Gosched() // A timer jumps the scheduler's queue, in which the handlers of pings have to wait.
-		cpuDelay = max(time.Since(due), cpuDelay*15/16)
-		disks, load := p.Disks.Sample()
+		cpuDelay = nodehealth.RecentCPUDelay(cpuDelay, time.Since(due))
+		disks, load := p.Disks.Sample(cpuDelay)
 		if slices.ContainsFunc(disks, isSuspect) {
 			p.Disks.Compare()
 		}
