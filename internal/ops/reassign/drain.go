@@ -156,11 +156,12 @@ func (r *DrainReport) plan(l *Layout) (plan Plan, hosted int) {
 	r.Stay, r.Leaderless, r.obstacle = 0, 0, ""
 	for _, f := range result.Findings {
 		switch f.Obstacle {
+		case "":
 		case planner.NoLeader:
 			r.Leaderless += f.Partitions
 		case planner.NoNode:
 			r.Stay += f.Partitions
-		case planner.NoRoom, planner.UnknownRoom, planner.IsCordoned:
+		default:
 			r.Stay, r.obstacle = r.Stay+f.Partitions, f.Obstacle
 		}
 	}

@@ -127,12 +127,16 @@ func (r *RebalancePlan) summarize(l *Layout) {
 				load.Before.add(p, n == leader)
 			}
 		}
+		next := after[0]
+		if n := l.survey.Cluster.Node(next); n != nil && n.Demoted && slices.Contains(after, leader) {
+			next = leader
+		}
 		for _, n := range after {
 			if load := loads[n]; load != nil {
-				load.After.add(p, n == after[0])
+				load.After.add(p, n == next)
 			}
 		}
-		if after[0] != leader && !l.isDown(after[0]) {
+		if next != leader && !l.isDown(next) {
 			r.NewLeaders++
 			r.notPreferred = append(r.notPreferred, p.Partition)
 		}
