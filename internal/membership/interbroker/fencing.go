@@ -18,7 +18,7 @@ const inquiryTimeout = 500 * time.Millisecond
 // link to the controller is cut. If so, the caller must call Start, which continues from the image that shows it.
 func (b *Borrower) DiscoverFencing(ctx context.Context) bool {
 	own := b.client.quorum.Image()
-	if self := own.Broker(b.client.self); self == nil || self.Fenced || self.IsDemoted() {
+	if self := own.Broker(b.client.self); self == nil || self.Fenced {
 		return false // The broker knows why it has no lease.
 	}
 	witness := b.findWitness(ctx, own)

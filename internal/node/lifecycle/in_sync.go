@@ -39,7 +39,7 @@ func (m *Member) trackInSync(ctx context.Context) {
 	pending := replicasOf(m.Quorum.Image(), m.self)
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, inSyncCheckInterval) {
 		reason := ""
-		if behind := pending.update(m.Quorum.Image(), m.self); behind > 0 {
+		if behind := pending.update(m.Quorum.Image(), m.self, m.hasCaughtUp); behind > 0 {
 			reason = fmt.Sprintf("replicas of this node that are not back in their ISR: %d", behind)
 		} else if m.hasStaleVoter() {
 			reason = "the metadata quorum still lists this node's previous disk as a voter"
@@ -50,6 +50,15 @@ func (m *Member) trackInSync(ctx context.Context) {
 			return
 		}
 	}
+}
+
+func (m *Member) hasCaughtUp(id model.Partition) bool {
+	replicas := m.Replicas()
+	if replicas == nil {
+		return false
+	}
+	p, err := replicas.Partition(id)
+	return err == nil && p.HasCaughtUp()
 }
 
 // catchUpUnfenced catches up with the metadata log, and fails if the resulting image shows this broker as fenced. An
@@ -111,10 +120,10 @@ func replicasOf(image *metadata.Image, node model.NodeID) pendingReplicas {
 	return all
 }
 
-// update drops the replicas that are in their ISR, kept out of it, or no longer assigned, and returns how many of the
-// rest can catch up. Replicas of offline partitions are not counted: they cannot catch up, and they would block a
-// rolling update that may be the fix.
-func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID) (behind int) {
+// update drops the replicas that are in their ISR, would be but for a demotion, or are no longer assigned.
+// It returns how many of the rest can catch up. Replicas of offline partitions are not counted: they cannot catch
+// up, and they would block a rolling update that may be the fix.
+func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID, hasCaughtUp func(model.Partition) bool) (behind int) {
 	for key := range pending {
 		t := image.TopicByID(key.topic)
 		if t == nil {
@@ -122,7 +131,8 @@ func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID) 
 			continue
 		}
 		switch p := t.Partitions[key.index]; {
-		case slices.Contains(p.ISR, node) || !slices.Contains(p.Replicas, node), p.KeepsDemotedOut && slices.Contains(p.Demoted, node):
+		case slices.Contains(p.ISR, node) || !slices.Contains(p.Replicas, node),
+			p.KeepsDemotedOut && slices.Contains(p.Demoted, node) && hasCaughtUp(model.Partition{Topic: t.Name, Index: int32(key.index)}):
 			delete(pending, key)
 		case p.Leader != model.NoNode:
 			behind++

@@ -74,7 +74,7 @@ func TestWhichReplicasDelayReadiness(t *testing.T) {
 	f := func(name string, want int, images ...*metadata.Image) {
 		pending, behind := replicasOf(images[0], 2), 0
 		for _, image := range images {
-			behind = pending.update(image, 2)
+			behind = pending.update(image, 2, func(model.Partition) bool { return true })
 		}
 		if behind != want {
 			t.Errorf("%s: %d replicas are behind, want %d", name, behind, want)

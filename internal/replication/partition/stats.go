@@ -28,3 +28,10 @@ func (p *Partition) Stats() Stats {
 	n.Bytes, n.Segments = p.Log().Size(), p.Log().Segments()
 	return n
 }
+
+// HasCaughtUp reports whether this follower has all that its current leader had committed at the last fetch.
+func (p *Partition) HasCaughtUp() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.alignedEpoch == p.mu.replica.Epoch() && p.Log().End() >= p.mu.leaderCommitted
+}
