@@ -28,7 +28,7 @@ var (
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
 	degraded       = flag.Int("degraded", 0, "measure slow and half-reachable nodes with this many partitions instead; needs root")
-	steadyRate     = flag.Int("rate", 100, "with -degraded: records per second")
+	steadyRate     = flag.Int("rate", 20, "with -degraded: records per second")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
 	seconds        = flag.Float64("seconds", 4, "with -production or -end-to-end: how long to measure each of the three runs at a rate")
 	warmUpRounds   = flag.Int("warm-up", 200, "with -production: the most rounds for which to warm up")

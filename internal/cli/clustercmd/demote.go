@@ -18,7 +18,7 @@ func newClusterDemoteCmd(f *connect.Flags) *cobra.Command {
 		Use:   "demote NODE",
 		Short: "Move leadership off a node, without moving data",
 		Long: `Move leadership off a node and take it out of the ISRs, so that no client waits for it. The node keeps its replicas and keeps
-replicating. It stays in an ISR that needs it for min.insync.replicas, and leads a partition if no other replica can.
+replicating. It stays in an ISR that needs it for min.insync.replicas or a failover, and leads a partition if no other replica can.
 
 The controller demotes slow and unreachable nodes by itself. Use this command for a fault that only clients can see. The demotion
 lasts until --end, even if the node restarts.`,

@@ -61,7 +61,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
-		of.readOnlyLeaders, of.handsOver, of.leaving = readOnlyLeaders, handsOver, r.Leaving
+		of.readOnlyLeaders, of.handsOver, of.leaving = readOnlyLeaders, handsOver, r.isLeaving
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}

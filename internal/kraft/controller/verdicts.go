@@ -74,7 +74,7 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 				continue
 			}
 			v := newPartitionUpdate(image, of, t, int32(i))
-			v.Demoted = slices.DeleteFunc(slices.Clone(p.Replicas), func(n model.NodeID) bool { return !conditions[n].isDemoted })
+			v.Demoted = demotedReplicas(image, p)
 			v.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(n model.NodeID) bool {
 				return conditions[n].isImpaired && l.rules.hasHealthierISRMember(image, p, n)
 			})
@@ -98,13 +98,28 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 	return records
 }
 
+// demotedReplicas returns the replicas that a partition should do without. If that would be all that it has or is moving
+// to, it uses those that still work.
+func demotedReplicas(image *metadata.Image, p *metadata.Partition) []model.NodeID {
+	demoted := slices.DeleteFunc(slices.Clone(p.Replicas), func(n model.NodeID) bool { return !image.Broker(n).IsDemoted() })
+	if len(without(without(p.Replicas, p.Removing), demoted)) > 0 {
+		return demoted
+	}
+	return slices.DeleteFunc(demoted, func(n model.NodeID) bool { return image.Broker(n).Demotion.Cause < metadata.Unreachable })
+}
+
+// isLeaving reports whether a broker should leave its ISRs as soon as other replicas can take its place.
+func (r Rules) isLeaving(id model.NodeID) bool {
+	return r.storage(id).Impaired() || r.Leaving != nil && r.Leaving(id)
+}
+
 // conditions returns the conditions of the brokers that are not healthy.
 func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) map[model.NodeID]condition {
 	all := map[model.NodeID]condition{}
 	for _, b := range image.Brokers() {
 		c := condition{isDemoted: b.IsDemoted()}
 		if !b.Fenced {
-			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.Leaving != nil && l.rules.Leaving(b.ID)
+			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.isLeaving(b.ID)
 		}
 		if since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause); c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit

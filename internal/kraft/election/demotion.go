@@ -15,6 +15,7 @@ func (u *update) removeDemoted() {
 }
 
 // canSpareDemoted reports whether all other replicas are in sync and will stay so, and are enough to commit records.
+// One is never enough: if it failed, the demoted replica would have no leader to catch up with.
 func (u *update) canSpareDemoted() bool {
 	if len(u.Demoted) == 0 || !u.wasWritable() {
 		return false
@@ -31,7 +32,7 @@ func (u *update) canSpareDemoted() bool {
 	if !u.off.allows(ruleSlowIsBetterThanUnavailable) {
 		return len(reliable) > 0
 	}
-	return len(reliable) == len(others) && len(reliable) >= max(u.requiredISR(u.MinISR), 1)
+	return len(reliable) == len(others) && len(reliable) >= max(u.requiredISR(u.MinISR), 2)
 }
 
 // isHandingOver reports whether a replica is the leader, and no planned change may replace it yet.

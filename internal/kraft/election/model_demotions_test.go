@@ -16,7 +16,9 @@ func (s *state) demotedNodes() (nodes []model.NodeID) {
 func (t *step) updateForDemotion(e Event) {
 	// Reports that arrived earlier may change the ISR too.
 	couldCommit := t.canCommit(t.setup) && t.count(func(n *node) bool { return n.report.valid || n.stopping }) == 0
+	inSync := len(t.having(inISR, false))
 	t.update(e)
+	t.require(!couldCommit || !t.keepsDemotedOut || len(t.having(inISR, false)) >= min(inSync, 2), slowIsAvailable)
 	t.require(!couldCommit || t.canCommit(t.setup), slowIsAvailable)
 }
 

@@ -26,7 +26,7 @@ const (
 	asAvailableAsKafka = "as available as Kafka: Kafka takes records, and the partition waits without evidence"
 	survivesKills      = "kills cost nothing: a replica of the last ISR is back with all it wrote, and the partition waits"
 	hasWayOut          = "way out: a forced election does not end the wait"
-	slowIsAvailable    = "slow is better than unavailable: a demotion keeps a partition from committing"
+	slowIsAvailable    = "slow is better than unavailable: a demotion keeps a partition from committing or from failing over"
 	demotedYields      = "demoted yields: a demoted replica keeps leading, although another is in sync"
 	settles            = "no livelock: the system's own work never ends"
 )

@@ -68,7 +68,7 @@ type Node struct {
 	Live bool
 	// Stopping says that the replica is not live only because its broker is in controlled shutdown.
 	Stopping bool
-	// Leaving says that the broker has asked to shut down.
+	// Leaving says that the broker has asked to shut down, or has a disk that takes no records.
 	Leaving bool
 	// Silent says that the broker is probably down, although its session has not expired.
 	Silent bool

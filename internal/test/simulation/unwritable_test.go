@@ -225,7 +225,7 @@ func TestAllDisksFull(t *testing.T) {
 	})
 }
 
-// A broker with a slow disk stays in the ISR as long as one small sync takes less than log.dir.stall.timeout.ms.
+// Unless it is demoted, a broker stays in the ISR as long as one small sync takes less than log.dir.stall.timeout.ms.
 // With a slower disk it leaves the ISR once, and does not rejoin between two syncs.
 func TestSlowDisk(t *testing.T) {
 	f := func(name string, slowAfter time.Duration, options []string, wantChanges int) {
@@ -252,8 +252,9 @@ func TestSlowDisk(t *testing.T) {
 			})
 		})
 	}
-	f("below the timeout", 3500*time.Millisecond, nil, 0)
-	f("above the timeout", 3500*time.Millisecond, []string{"log.dir.stall.timeout.ms=2000"}, 1)
+	f("demoted", 3500*time.Millisecond, nil, 1)
+	f("below the timeout", 3500*time.Millisecond, []string{"node.health.enable=false"}, 0)
+	f("above the timeout", 3500*time.Millisecond, []string{"node.health.enable=false", "log.dir.stall.timeout.ms=2000"}, 1)
 }
 
 // Without leases, only its stalled disk tells the leader that the sessions of a share group must go elsewhere.
