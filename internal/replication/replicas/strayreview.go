@@ -123,8 +123,9 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 		return keptUnreadable
 	}
 	c := v.proof
+	hasAside := r.opts.Now().Before(c.asideUntil)
 	switch fate := c.fate(p); {
-	case fate == election.AwaitsReplicas:
+	case fate == election.AwaitsReplicas, hasAside && p.AwaitsElection():
 		return keptForReplicas
 	case fate == election.AwaitsConfirmation:
 		return keptForLeader
@@ -132,7 +133,7 @@ func (r *Replicas) reasonToKeep(image *metadata.Image, s *stray) string {
 		return keptUnique
 	case c.lastEpoch != model.NoEpoch && r.awaitsOwnReplica(t, s.index, c.presumed):
 		return keptForReplicas
-	case p.UncleanEpoch > 0 && r.opts.Now().Before(c.asideUntil):
+	case p.UncleanEpoch > 0 && hasAside:
 		return keptAside
 	}
 	return ""
@@ -150,6 +151,8 @@ func (s *stray) read(cfg *config.Topic) (c *logContents, err error) {
 	err = s.disk.withLogOptions(foundLog{s.disk, datadir.LogDir{Name: s.name}}, o, func(l *commitlog.Log) (err error) {
 		if !ok { // Any record may have been committed.
 			stored.HighWatermark = l.End()
+		} else if !cfg.FsyncAcks { // A power failure may have taken committed records that were not synced, which is no damage.
+			stored.HighWatermark = min(stored.HighWatermark, max(l.End(), o.RecoveryPoint.Offset, o.KafkaRecoveryPoint))
 		}
 		c, err = contentsOf(l, stored.HighWatermark)
 		return err

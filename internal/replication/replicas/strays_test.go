@@ -285,6 +285,28 @@ func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {
 	w.wantKept()
 }
 
+// The power fails before the first sector is written, so recovery sets aside all that follows it.
+func TestStrayThatWasNeverSyncedIsNotKeptForGood(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.withLeaderAt(new(int64(10)))
+	w.start()
+	w.create("x", 1, "durability=os")
+	w.mustAppend("x", 0, 100, 10)
+	w.assignTo("x", 2)
+	segment := w.strays.all()[0].path() + "/00000000000000000000.log"
+	w.kill()
+	batches, err := vfs.ReadFile(mem, segment, 1<<20)
+	w.ok(err)
+	clear(batches[:512])
+	w.ok(vfs.WriteFile(mem, segment, batches))
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = -1 })
+	w.start()
+	w.wantKept(keptForReplicas)
+	w.assignTo("x", 2)
+	w.wantKept()
+}
+
 func TestUnreadableStrayIsKeptUntilItsTopicIsDeleted(t *testing.T) {
 	w, mem := tenRecordsFixture(t, new(int64(10)))
 	w.assignTo("x", 2)
