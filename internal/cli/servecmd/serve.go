@@ -304,17 +304,13 @@ func effectiveSettings(cfg *config.Broker) string {
 	return strings.Join(s, " ")
 }
 
-// limitMemory sets the garbage collector's memory limit unless GOMEMLIMIT is set. The limit covers the memory for
-// in-flight requests, plus the same amount for everything else. A fifth of the available memory is left for the
-// kernel, mainly for sockets, because a process that reaches its cgroup limit is killed.
+// limitMemory sets the garbage collector's memory limit unless GOMEMLIMIT is set. A fifth of the available memory is left
+// for the kernel, mainly for sockets, because a process that reaches its cgroup limit is killed. The limit is never a
+// guess, because the collector runs constantly once the live heap exceeds it.
 func limitMemory(log *slog.Logger, cfg *config.Broker) {
 	usable, known := config.SystemMemory()
-	if os.Getenv("GOMEMLIMIT") == "" {
-		limit := 2*cfg.InFlightBytes + 256<<20
-		if known {
-			limit = min(limit, usable/5*4)
-		}
-		debug.SetMemoryLimit(limit)
+	if known && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(usable / 5 * 4)
 	}
 	log.Debug("memory", "usable", usable, "requests", cfg.InFlightBytes, "coordinators", cfg.Coordinators.MemoryBytes, "heap", debug.SetMemoryLimit(-1))
 }

@@ -61,22 +61,7 @@ func TestBrokerStaysWithinCgroupMemoryLimit(t *testing.T) {
 	buildStatic(t, binary)
 	for name, files := range cgroupLimitFiles {
 		t.Run(name, func(t *testing.T) {
-			root := t.TempDir()
-			if err := os.Mkdir(filepath.Join(root, "data"), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			for file, text := range files {
-				file = filepath.Join(root, file)
-				if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := os.Link(binary, filepath.Join(root, "barnabas")); err != nil {
-				t.Fatal(err)
-			}
+			root := rootWith(t, binary, files)
 			var stderr bytes.Buffer
 			serve := node.Serve{Data: "/data", Options: []string{"log.level=debug"}}
 			broker := startInRoot(t, root, &stderr, append([]string{"/barnabas"}, serve.Args()...)...)
@@ -91,6 +76,36 @@ func TestBrokerStaysWithinCgroupMemoryLimit(t *testing.T) {
 			}
 		})
 	}
+	t.Run("MemoryHigh sets the heap limit, and the memory for requests does not", func(t *testing.T) {
+		root := rootWith(t, binary, map[string]string{
+			"proc/self/cgroup":                           "0::/barnabas.service\n",
+			"proc/self/mountinfo":                        "35 24 0:30 / /sys/fs/cgroup rw shared:9 - cgroup2 cgroup2 rw\n",
+			"sys/fs/cgroup/barnabas.service/memory.max":  "max\n",
+			"sys/fs/cgroup/barnabas.service/memory.high": "1073741824\n",
+		})
+		var stderr bytes.Buffer
+		serve := node.Serve{Data: "/data", Options: []string{"log.level=debug", "queued.max.request.bytes=104857600"}}
+		broker := startInRoot(t, root, &stderr, append([]string{"/barnabas"}, serve.Args()...)...)
+		awaitReady(t, broker)
+		must(t, broker.Stop(time.Minute))
+		if want := fmt.Sprintf(" heap=%d\n", 1024*mib/5*4); !strings.Contains(stderr.String(), want) {
+			t.Errorf("the log lacks %q:\n%s", want, stderr.String())
+		}
+	})
+}
+
+// rootWith returns a root directory with the binary, a data directory and the given files.
+func rootWith(t *testing.T, binary string, files map[string]string) string {
+	t.Helper()
+	root := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(root, "data"), 0o755))
+	for file, text := range files {
+		file = filepath.Join(root, file)
+		must(t, os.MkdirAll(filepath.Dir(file), 0o755))
+		must(t, os.WriteFile(file, []byte(text), 0o644))
+	}
+	must(t, os.Link(binary, filepath.Join(root, "barnabas")))
+	return root
 }
 
 // sendLargeRequests sends concurrent Produce requests for an unknown topic that add up to more than twice the limit, and waits
