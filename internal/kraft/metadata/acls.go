@@ -26,8 +26,7 @@ func aclFromRecord(m *wire.AccessControlEntryRecord) acl.Binding {
 	}
 }
 
-// addACL and removeACL queue changes for flushACLs, so that adding ten thousand ACLs does not rebuild the list ten
-// thousand times.
+// addACL and removeACL queue changes for flushACLs, so that a batch of ten thousand changes makes one new list.
 func (b *builder) addACL(r acl.Binding) {
 	if len(b.removedACLs) > 0 {
 		b.flushACLs()

@@ -27,7 +27,6 @@ type builder struct {
 	delta       Delta
 	owner       *ownerToken
 	ownBrokers  bool
-	ownOthers   bool
 	configured  map[Resource]bool // Resources that the delta already lists, and whose maps the builder owns.
 	addedACLs   []acl.Binding     // Queued until flushACLs applies them.
 	removedACLs map[model.UUID]bool
@@ -58,7 +57,7 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 		b.setConfig(m)
 	case *wire.ClientQuotaRecord:
 		if !b.setQuota(m) {
-			b.retainRecord(r)
+			b.retained.put(r)
 		}
 	case *wire.ProducerIDsRecord:
 		b.nextPID = model.ProducerID(m.NextProducerID)
@@ -78,26 +77,20 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 	case *wire.ClearElrRecord:
 		return b.clearELR(m)
 	case *wire.NoOpRecord:
-	case *wire.UserScramCredentialRecord:
-		b.removeScram(m.Name, m.Mechanism)
-		b.retainRecord(r)
 	case *wire.RemoveUserScramCredentialRecord:
-		b.removeScram(m.Name, m.Mechanism)
+		b.retained.remove(scramKey(m.Name, m.Mechanism))
 	case *wire.AccessControlEntryRecord:
 		b.addACL(aclFromRecord(m))
 	case *wire.RemoveAccessControlEntryRecord:
 		b.removeACL(m.ID)
-	case *wire.DelegationTokenRecord:
-		b.removeToken(m.TokenID)
-		b.retainRecord(r)
 	case *wire.RemoveDelegationTokenRecord:
-		b.removeToken(m.TokenID)
+		b.retained.remove(tokenKey(m.TokenID))
 	case *wire.RegisterControllerRecord:
 		b.registerController(offset, r, m)
 	case *wire.UnregisterControllerRecord:
 		b.removeController(m.ControllerID)
-	default:
-		b.retainRecord(r)
+	default: // This includes SCRAM credentials and delegation tokens.
+		b.retained.put(r)
 	}
 	return nil
 }
@@ -386,21 +379,6 @@ func (b *builder) editBroker(id model.NodeID, edit func(*Broker)) error {
 	b.copyBrokers()
 	b.brokers[id] = &n
 	return nil
-}
-
-// retainRecord keeps an uninterpreted record for the next snapshot. The message is encoded and decoded again, so
-// that it does not keep the original buffer alive.
-func (b *builder) retainRecord(r Record) {
-	raw, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
-	if err != nil {
-		return // Cannot happen: the record was just decoded.
-	}
-	if !b.ownOthers {
-		b.otherRecords, b.ownOthers = slices.Clone(b.otherRecords), true
-	}
-	if m, v, err := wire.ReadMetadataRecord(raw); err == nil {
-		b.otherRecords = append(b.otherRecords, Record{m, v})
-	}
 }
 
 func toNodeIDs(ids []int32) []model.NodeID {

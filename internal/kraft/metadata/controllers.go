@@ -25,10 +25,12 @@ func (i *Image) HasControllers() bool { return len(i.controllers) > 0 }
 
 // HasControllerRegistrations is like HasControllers, but it also counts Kafka controllers, including former ones.
 func (i *Image) HasControllerRegistrations() bool {
-	return slices.ContainsFunc(i.otherRecords, func(r Record) bool {
-		_, ok := r.Message.(*wire.RegisterControllerRecord)
-		return ok
-	})
+	for r := range i.retained.all {
+		if _, ok := r.Message.(*wire.RegisterControllerRecord); ok {
+			return true
+		}
+	}
+	return false
 }
 
 // Node returns a broker or a controller, or nil.
@@ -52,7 +54,7 @@ func (i *Image) Nodes() []*Broker {
 // registerController records the registration of a Barnabas or Kafka controller.
 func (b *builder) registerController(offset model.Offset, r Record, m *wire.RegisterControllerRecord) {
 	b.removeController(m.ControllerID)
-	b.retainRecord(r)
+	b.retained.put(r)
 	n := &Broker{ID: model.NodeID(m.ControllerID), Epoch: int64(offset), Incarnation: m.IncarnationID}
 	if m.Rack != "" {
 		n.Rack = new(strings.Clone(m.Rack))
@@ -70,11 +72,7 @@ func (b *builder) registerController(offset model.Offset, r Record, m *wire.Regi
 
 // removeController drops a controller's previous registration and gives the builder its own controllers map.
 func (b *builder) removeController(id int32) {
-	b.otherRecords = slices.DeleteFunc(slices.Clone(b.otherRecords), func(r Record) bool {
-		m, ok := r.Message.(*wire.RegisterControllerRecord)
-		return ok && m.ControllerID == id
-	})
-	b.ownOthers = true
+	b.retained.remove(controllerKey(id))
 	b.controllers = maps.Clone(b.controllers)
 	delete(b.controllers, model.NodeID(id))
 }

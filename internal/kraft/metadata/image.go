@@ -147,10 +147,8 @@ type Image struct {
 	nextPID        model.ProducerID
 	acls           *acl.List
 	partitionCount int // Partitions of all topics.
-	// otherRecords holds records that are scanned linearly (such as SCRAM credentials) or not interpreted. They are
-	// retained in order so that snapshots preserve them.
-	otherRecords []Record
-	// controllers holds the dedicated Barnabas controllers. Their records are in otherRecords.
+	retained       retainedRecords
+	// controllers holds the dedicated Barnabas controllers. Their records are in retained.
 	controllers map[model.NodeID]*Broker
 }
 
@@ -167,6 +165,7 @@ func Empty() *Image {
 		byID:     newTree(lessID),
 		configs:  newTree(lessConfigs),
 		quotas:   newTree(lessQuota),
+		retained: retainedRecords{inOrder: newTree(lessSequence), byKey: newTree(lessKey)},
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
 
@@ -253,5 +252,6 @@ func (i *Image) NextProducerID() model.ProducerID { return i.nextPID }
 func (i *Image) clone() *Image {
 	c := *i
 	c.byName, c.byID, c.configs, c.quotas = cloneTree(i.byName), cloneTree(i.byID), cloneTree(i.configs), cloneTree(i.quotas)
+	c.retained = i.retained.clone()
 	return &c
 }

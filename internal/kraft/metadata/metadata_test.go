@@ -86,7 +86,7 @@ func describeImage(i *Image) (out []string) {
 		addLine("quota %+v %v", q.Entity, q.Values)
 		return true
 	})
-	for _, r := range i.otherRecords {
+	for r := range i.retained.all {
 		addLine("other %T %+v", r.Message, r.Message)
 	}
 	return out

@@ -68,8 +68,8 @@ func TestUnknownQuotaEntityIsRetained(t *testing.T) {
 	x := wire.Extend(&m.Entity)
 	x.EntityType = "planet"
 	i := apply(t, Record{Message: m})
-	if len(i.otherRecords) != 1 {
-		t.Errorf("%d records retained", len(i.otherRecords))
+	if i.retained.inOrder.Len() != 1 {
+		t.Errorf("%d records retained", i.retained.inOrder.Len())
 	}
 	i.Quotas(func(q *Quota) bool {
 		t.Errorf("%+v", q)

@@ -16,30 +16,17 @@ const (
 
 // ScramKeys returns a user's SCRAM credential for a mechanism, or nil.
 func (i *Image) ScramKeys(user string, mechanism int8) *wire.UserScramCredentialRecord {
-	for _, r := range i.otherRecords {
-		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Name == user && m.Mechanism == mechanism {
-			return m
-		}
-	}
-	return nil
+	m, _ := i.retained.get(scramKey(user, mechanism)).(*wire.UserScramCredentialRecord)
+	return m
 }
 
 // ScramCredentials calls each for every credential of a mechanism.
 func (i *Image) ScramCredentials(mechanism int8, each func(*wire.UserScramCredentialRecord)) {
-	for _, r := range i.otherRecords {
+	for r := range i.retained.all {
 		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Mechanism == mechanism {
 			each(m)
 		}
 	}
-}
-
-// removeScram drops a credential that is replaced or removed.
-func (b *builder) removeScram(user string, mechanism int8) {
-	b.otherRecords = slices.DeleteFunc(slices.Clone(b.otherRecords), func(r Record) bool {
-		m, ok := r.Message.(*wire.UserScramCredentialRecord)
-		return ok && m.Name == user && m.Mechanism == mechanism
-	})
-	b.ownOthers = true
 }
 
 // ScramCredential is the non-secret part of a SCRAM credential.
@@ -51,7 +38,7 @@ type ScramCredential struct {
 // ScramUsers returns the SCRAM credentials by user, and the sorted user names.
 func (i *Image) ScramUsers() (users map[string][]ScramCredential, names []string) {
 	users = map[string][]ScramCredential{}
-	for _, r := range i.otherRecords {
+	for r := range i.retained.all {
 		if m, ok := r.Message.(*wire.UserScramCredentialRecord); ok {
 			users[m.Name] = append(users[m.Name], ScramCredential{m.Mechanism, m.Iterations})
 		}

@@ -19,7 +19,7 @@ func (i *Image) Snapshot() []Record {
 	for _, n := range i.Brokers() {
 		add(n.record())
 	}
-	out = append(out, i.otherRecords...)
+	out = slices.AppendSeq(out, i.retained.all)
 	i.byName.Scan(func(t *Topic) bool {
 		topic := wire.NewTopicRecord()
 		topic.Name, topic.TopicID = t.Name, t.ID

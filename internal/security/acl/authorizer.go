@@ -40,7 +40,7 @@ func (j *Authorizer) authorize(client Client, o Operation, t ResourceType, name 
 	s := search{client: client, operation: o}
 	if l := j.ACLs; l != nil {
 		if withLiteral {
-			s.checkResource(l.literalACLs(t, name))
+			s.checkResource(l.find(t, Literal, name))
 		}
 		for r := l.prefixedACLs(t, name); r != nil; r = l.prefixedACLs(t, r.name[:len(r.name)-1]) {
 			s.checkResource(r)
@@ -49,7 +49,7 @@ func (j *Authorizer) authorize(client Client, o Operation, t ResourceType, name 
 			}
 		}
 		if name != Wildcard {
-			s.checkResource(l.literalACLs(t, Wildcard))
+			s.checkResource(l.find(t, Literal, Wildcard))
 		}
 	}
 	switch {
@@ -85,39 +85,32 @@ func (j *Authorizer) AuthorizeAny(client Client, o Operation, t ResourceType) bo
 	if v := j.Authorize(client, o, t, ""); v.Allowed || v.ACL != nil || j.ACLs == nil {
 		return v.Allowed
 	}
-	i, _ := j.ACLs.find(t, 0, "")
-	for _, r := range j.ACLs.resources[i:] {
-		if r.kind != t {
-			break
+	for _, section := range j.ACLs.sections {
+		if section.kind != t {
+			continue
 		}
-		s := search{client: client, operation: o}
-		if s.checkResource(r); s.allow != nil && s.deny == nil && j.authorize(client, o, t, r.name, r.pattern == Literal).Allowed {
-			return true
+		for r := range section.resources.all {
+			s := search{client: client, operation: o}
+			if s.checkResource(r); s.allow != nil && s.deny == nil && j.authorize(client, o, t, r.name, section.pattern == Literal).Allowed {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// literalACLs returns the literal ACLs for a name, or nil.
-func (l *List) literalACLs(t ResourceType, name string) *resource {
-	if i, ok := l.find(t, Literal, name); ok {
-		return l.resources[i]
-	}
-	return nil
-}
-
 // prefixedACLs returns the prefixed ACLs for the longest prefix of name that has any, or nil.
 func (l *List) prefixedACLs(t ResourceType, name string) *resource {
+	resources := l.resourcesOf(t, Prefixed)
+	if resources == nil {
+		return nil
+	}
 	for {
-		i, ok := l.find(t, Prefixed, name)
-		if ok {
-			return l.resources[i]
+		r := resources.floor(name)
+		if r == nil || strings.HasPrefix(name, r.name) {
+			return r
 		}
-		if i == 0 || l.resources[i-1].kind != t || l.resources[i-1].pattern != Prefixed {
-			return nil
-		}
-		before := l.resources[i-1] // Any remaining prefix of name is also a prefix of this entry.
-		name = name[:commonPrefixLen(name, before.name)]
+		name = name[:commonPrefixLen(name, r.name)] // Any remaining prefix of name is also a prefix of r's name.
 	}
 }
 

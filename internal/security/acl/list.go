@@ -10,28 +10,24 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// List holds a cluster's ACLs. It is immutable; nil is empty.
+// List holds a cluster's ACLs. It is immutable; nil is empty. A changed list shares the unchanged resources with its
+// original.
 type List struct {
-	resources []*resource // Sorted.
-	count     int
+	sections []section // Sorted by resource type and pattern type.
+	count    int
+}
+
+// section holds the resources of one resource type and pattern type.
+type section struct {
+	kind      ResourceType
+	pattern   Pattern
+	resources resourceTree
 }
 
 // resource holds the ACLs of one resource pattern, sorted by compare.
 type resource struct {
-	kind    ResourceType
-	pattern Pattern
 	name    string
 	entries []*entry
-}
-
-func (r *resource) compare(t ResourceType, p Pattern, name string) int {
-	switch {
-	case r.kind != t:
-		return cmp.Compare(r.kind, t)
-	case r.pattern != p:
-		return cmp.Compare(r.pattern, p)
-	}
-	return strings.Compare(r.name, name)
 }
 
 // entry is an ACL with its parsed host.
@@ -51,97 +47,125 @@ func (l *List) Len() int {
 // All iterates over the ACLs, ordered by resource pattern.
 func (l *List) All() iter.Seq[*Binding] {
 	return func(yield func(*Binding) bool) {
-		for e := range l.entries() {
-			if !yield(&e.Binding) {
-				return
-			}
-		}
-	}
-}
-
-func (l *List) entries() iter.Seq[*entry] {
-	return func(yield func(*entry) bool) {
 		if l == nil {
 			return
 		}
-		for _, r := range l.resources {
-			for _, e := range r.entries {
-				if !yield(e) {
-					return
+		for _, s := range l.sections {
+			for r := range s.resources.all {
+				for _, e := range r.entries {
+					if !yield(&e.Binding) {
+						return
+					}
 				}
 			}
 		}
 	}
 }
 
-// find returns the index at which a resource is or would be inserted, and whether it exists.
-func (l *List) find(t ResourceType, p Pattern, name string) (int, bool) {
-	low, high := 0, len(l.resources)
-	for low < high {
-		mid := int(uint(low+high) >> 1)
-		switch c := l.resources[mid].compare(t, p, name); {
-		case c == 0:
-			return mid, true
-		case c < 0:
-			low = mid + 1
-		default:
-			high = mid
+// resourcesOf returns the resources of a section, or nil if there is no such section.
+func (l *List) resourcesOf(t ResourceType, p Pattern) resourceTree {
+	for _, s := range l.sections {
+		if s.kind == t && s.pattern == p {
+			return s.resources
 		}
 	}
-	return low, false
+	return nil
+}
+
+// find returns the ACLs of a resource pattern, or nil.
+func (l *List) find(t ResourceType, p Pattern, name string) *resource {
+	if resources := l.resourcesOf(t, p); resources != nil {
+		return resources.get(name)
+	}
+	return nil
+}
+
+// clone returns a list that may be changed until it is published.
+func (l *List) clone() *List {
+	if l == nil {
+		return new(List)
+	}
+	c := &List{slices.Clone(l.sections), l.count}
+	for i, s := range c.sections {
+		c.sections[i].resources = s.resources.clone()
+	}
+	return c
 }
 
 // With returns a list with the given ACLs added. Duplicates of existing ACLs are ignored.
 func (l *List) With(acls ...Binding) *List {
-	all := make([]*entry, 0, l.Len()+len(acls))
-	for r := range l.entries() {
-		all = append(all, r)
-	}
-	for _, r := range acls {
-		e := &entry{Binding: r}
+	added := make([]*entry, len(acls))
+	for i, r := range acls {
+		added[i] = &entry{Binding: r}
 		if r.Host != Wildcard {
-			e.network, _ = ParseHost(r.Host)
+			added[i].network, _ = ParseHost(r.Host)
 		}
-		all = append(all, e)
 	}
-	slices.SortStableFunc(all, func(a, b *entry) int { return cmp.Or(a.compareResource(&b.Binding), compare(&a.Binding, &b.Binding)) })
-	return listOf(slices.CompactFunc(all, func(a, b *entry) bool {
-		return a.compareResource(&b.Binding) == 0 && compare(&a.Binding, &b.Binding) == 0
-	}))
-}
-
-// listOf builds a List from sorted entries.
-func listOf(all []*entry) *List {
-	l := &List{count: len(all)}
-	for len(all) > 0 {
-		n := slices.IndexFunc(all, func(e *entry) bool { return e.compareResource(&all[0].Binding) != 0 })
+	slices.SortStableFunc(added, func(a, b *entry) int { return cmp.Or(a.compareResource(&b.Binding), compare(&a.Binding, &b.Binding)) })
+	l = l.clone()
+	for len(added) > 0 {
+		n := slices.IndexFunc(added, func(e *entry) bool { return e.compareResource(&added[0].Binding) != 0 })
 		if n < 0 {
-			n = len(all)
+			n = len(added)
 		}
-		l.resources = append(l.resources, &resource{all[0].Type, all[0].Pattern, all[0].Name, all[:n:n]})
-		all = all[n:]
+		l.add(added[:n])
+		added = added[n:]
 	}
 	return l
 }
 
-// Has reports whether the list has an ACL equal to r, ignoring IDs.
-func (l *List) Has(r *Binding) bool {
+// add adds sorted entries of one resource pattern.
+func (l *List) add(added []*entry) {
+	first := added[0]
+	resources := l.resourcesOf(first.Type, first.Pattern)
+	if resources == nil {
+		resources = newResourceTree()
+		l.sections = append(l.sections, section{first.Type, first.Pattern, resources})
+		slices.SortFunc(l.sections, func(a, b section) int { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.pattern, b.pattern)) })
+	}
+	r := &resource{name: first.Name}
+	if old := resources.get(r.name); old != nil {
+		r.entries = slices.Clip(old.entries) // The first insertion then makes a copy.
+	}
+	for _, e := range added {
+		if i, exists := r.indexOf(&e.Binding); !exists {
+			r.entries = slices.Insert(r.entries, i, e)
+			l.count++
+		}
+	}
+	resources.put(r)
+}
+
+// indexOf returns the index at which an ACL is or would be inserted, and whether it exists.
+func (r *resource) indexOf(b *Binding) (int, bool) {
+	return slices.BinarySearchFunc(r.entries, b, func(e *entry, b *Binding) int { return compare(&e.Binding, b) })
+}
+
+// Has reports whether the list has an ACL equal to b, ignoring IDs.
+func (l *List) Has(b *Binding) (exists bool) {
 	if l == nil {
 		return false
 	}
-	i, ok := l.find(r.Type, r.Pattern, r.Name)
-	return ok && slices.ContainsFunc(l.resources[i].entries, func(e *entry) bool { return compare(&e.Binding, r) == 0 })
+	if r := l.find(b.Type, b.Pattern, b.Name); r != nil {
+		_, exists = r.indexOf(b)
+	}
+	return exists
 }
 
 // Without returns a list without the ACLs that have the given IDs.
 func (l *List) Without(ids map[model.UUID]bool) *List {
-	var left []*entry
-	for e := range l.entries() {
-		if !ids[e.ID] {
-			left = append(left, e)
+	isRemoved := func(e *entry) bool { return ids[e.ID] }
+	rest := l.clone()
+	for i, s := range rest.sections {
+		for r := range l.sections[i].resources.all {
+			if slices.ContainsFunc(r.entries, isRemoved) {
+				kept := slices.DeleteFunc(slices.Clone(r.entries), isRemoved)
+				s.resources.put(&resource{r.name, kept})
+				rest.count -= len(r.entries) - len(kept)
+			}
 		}
 	}
-	return listOf(left)
+	return rest
 }
 
 // Filter selects ACLs. Nil fields and the Any values match everything.
