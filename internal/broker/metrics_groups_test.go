@@ -2,8 +2,10 @@ package broker
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
@@ -65,6 +67,43 @@ func TestGroupLagIsBounded(t *testing.T) {
 			if !strings.Contains(page, "\nbarnabas_group_"+want+"\n") {
 				t.Errorf("no %s", want)
 			}
+		}
+	})
+}
+
+// A scrape keeps only the largest lags, and makes no more than a compact copy of the committed offsets.
+func TestScrapeOfManyOffsets(t *testing.T) {
+	const topics, partitions, groups = 10, 20, 3 * metrics.MaxLagSeries / 10
+	withBroker(t, []string{"offsets.topic.num.partitions=1"}, func(w *fixture) {
+		req := wire.NewOffsetCommitRequest()
+		for i := range topics {
+			topic := wire.Extend(&req.Topics)
+			topic.Name = fmt.Sprint("t", i)
+			w.createPartitionedTopic(topic.Name, partitions)
+			w.produceValues(topic.Name, "a")
+			for p := range int32(partitions) {
+				wire.Extend(&topic.Partitions).PartitionIndex = p
+			}
+		}
+		w.awaitCoordinator(groupCoordinator, "g")
+		for i := range groups {
+			req.GroupID = fmt.Sprint("g", i)
+			for _, topic := range req.Topics {
+				topic.Partitions[0].CommittedOffset = int64(min(i%3, 1)) // Every third group has a lag of 1.
+			}
+			roundTripVersion[*wire.OffsetCommitResponse](w.mainClient(), req, 8).EachError(func(e wire.ErrorCode) { w.t.Fatal(e) })
+		}
+		synctest.Wait()
+		var before, after runtime.MemStats
+		var total int64
+		runtime.ReadMemStats(&before)
+		w.b.metricSources.Load().EachLag(func(_, _ string, records int64) { total += records })
+		runtime.ReadMemStats(&after)
+		if each := (after.TotalAlloc - before.TotalAlloc) / (topics * partitions * groups); each > 80 || total != metrics.MaxLagSeries {
+			t.Errorf("%d bytes allocated for each offset; the reported lags add up to %d", each, total)
+		}
+		if _, page := httpGet(t, w.b, "/metrics"); !strings.Contains(page, fmt.Sprintf("\nbarnabas_group_lags_hidden %d\n", 2*metrics.MaxLagSeries)) {
+			t.Error("the number of hidden lags is wrong")
 		}
 	})
 }

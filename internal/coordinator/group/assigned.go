@@ -1,33 +1,16 @@
 package group
 
-import (
-	"github.com/barnabas-log/barnabas/model"
-)
-
-// AssignedPartitions is an input that asks which partitions are assigned to the members of the shard's groups. The
-// reply is an [Assignments].
-type AssignedPartitions struct{}
-
-// Assignments are the assigned partitions by group, in no particular order. Share groups are left out. A classic
-// group's leader can assign any partition, also twice or one that does not exist.
-type Assignments map[string][]model.Partition
-
-func (m *Machine) assignments() Assignments {
-	all := Assignments{}
-	for id, g := range m.groups {
-		add := func(topic string, index int32) {
-			all[id] = append(all[id], model.Partition{Topic: topic, Index: index})
-		}
-		switch {
-		case g.consumer != nil:
-			m.consumer.eachAssigned(g.consumer, add)
-		case g.streams != nil:
-			g.streams.eachAssigned(add)
-		case g.classic != nil:
-			g.classic.eachAssigned(add)
-		}
+// eachAssigned visits the partitions that are assigned to a group's members, except in a share group. A classic group's
+// leader can assign any partition, also twice or one that does not exist.
+func (m *Machine) eachAssigned(g *group, visit func(topic string, index int32)) {
+	switch {
+	case g.consumer != nil:
+		m.consumer.eachAssigned(g.consumer, visit)
+	case g.streams != nil:
+		g.streams.eachAssigned(visit)
+	case g.classic != nil:
+		g.classic.eachAssigned(visit)
 	}
-	return all
 }
 
 func (m *consumerManager) eachAssigned(c *consumerGroup, visit func(topic string, index int32)) {

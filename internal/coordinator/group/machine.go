@@ -159,8 +159,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 		m.mirrorOffsets(to, &in)
 	case MirroredGroups:
 		m.reply(to, m.mirroredGroups(in))
-	case AssignedPartitions:
-		m.reply(to, m.assignments())
+	case Summarize:
+		m.reply(to, m.summarize())
 	case MetadataUpdate:
 		m.updateMetadata(in)
 	case ShareStateCall:

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 func activityMetrics() []metric {
@@ -67,14 +67,14 @@ func (c *scrape) collectActivity(s sink) {
 	s.counter("group_expired_members_total", c.Coordinators.GroupEvents.ExpiredMembers.Load())
 }
 
-func collectGroupStates(s sink, lists map[int32]*wire.ListGroupsResponse) {
+func collectGroupStates(s sink, summaries []*group.Summary) {
 	counts := map[[2]string]int64{}
 	for _, state := range []string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"} {
 		counts[[2]string{"classic", state}] = 0 // Kafka's dashboards expect these series to exist.
 	}
-	for _, list := range lists {
-		for _, g := range list.Groups {
-			counts[[2]string{g.GroupType, g.GroupState}]++
+	for _, summary := range summaries {
+		for g, n := range summary.Counts {
+			counts[[2]string{g.Type, g.State}] += n
 		}
 	}
 	for labels, n := range counts {

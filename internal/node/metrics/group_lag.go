@@ -3,7 +3,7 @@ package metrics
 import (
 	"cmp"
 	"errors"
-	"maps"
+	"iter"
 	"slices"
 	"time"
 
@@ -12,7 +12,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // MaxLagSeries bounds the group and topic pairs whose lag is exported. Clients can create any number of groups, and each
@@ -31,9 +30,12 @@ func groupMetrics() []metric {
 
 // lag is a group's consumer lag in one topic.
 type lag struct {
-	group, topic    string
+	*group.TopicPositions
+	// unacknowledged is a share group's lag at each position, before deleted records are subtracted. It is nil for other
+	// groups.
+	unacknowledged  []int64
+	logs            []lagResult // The topic's partitions, by index.
 	records, missed int64
-	behind          []lagProbe // The first unread offset of each partition that has unread records.
 }
 
 // position is the offset at which a group resumes reading a partition.
@@ -42,142 +44,139 @@ type position struct {
 	offset  model.Offset
 }
 
-func (c *scrape) listGroups() map[int32]*wire.ListGroupsResponse {
-	requests := map[int32]any{}
-	for _, shard := range c.Coordinators.Groups.Shards() {
-		requests[shard] = group.Request{Body: wire.NewListGroupsRequest()}
-	}
-	return queryGroupShards[*wire.ListGroupsResponse](c, requests)
-}
-
-// sortedLags returns the largest lag first.
-func (c *scrape) sortedLags(lists map[int32]*wire.ListGroupsResponse) []lag {
-	lags := c.lags(lists)
-	slices.SortFunc(lags, func(a, b lag) int {
-		return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
-	})
-	return lags
-}
-
 // EachLag visits the values of the metric group_lag_records.
 func (s *Sources) EachLag(visit func(group, topic string, records int64)) {
 	c := &scrape{Sources: s, now: time.Now}
-	lags := c.sortedLags(c.listGroups())
-	for _, l := range lags[:min(len(lags), MaxLagSeries)] {
-		visit(l.group, l.topic, l.records)
+	lags, _ := c.largestLags(c.summarizeGroups())
+	for _, l := range lags {
+		visit(l.Group, l.Topic, l.records)
 	}
 }
 
 func (c *scrape) collectGroups(s sink) {
-	lists := c.listGroups()
-	collectGroupStates(s, lists)
-	lags := c.sortedLags(lists)
-	shown := lags[:min(len(lags), MaxLagSeries)]
+	summaries := c.summarizeGroups()
+	collectGroupStates(s, summaries)
+	shown, hidden := c.largestLags(summaries)
 	probes := map[lagProbe]bool{}
 	for _, l := range shown {
-		for _, p := range l.behind {
+		for p := range l.firstUnread {
 			probes[p] = true
 		}
 	}
 	timestamps := c.probeLeaders(probes)
 	for _, l := range shown {
 		var oldest int64
-		for _, p := range l.behind {
+		for p := range l.firstUnread {
 			if at := timestamps[p].UnreadSince; at > 0 && (oldest == 0 || at < oldest) {
 				oldest = at
 			}
 		}
-		s.gauge("group_lag_records", l.records, escapeLabel(l.group), escapeLabel(l.topic))
-		s.send("group_lag_seconds", c.age(oldest), escapeLabel(l.group), escapeLabel(l.topic))
-		s.gauge("group_lag_missed_records", l.missed, escapeLabel(l.group), escapeLabel(l.topic))
+		s.gauge("group_lag_records", l.records, escapeLabel(l.Group), escapeLabel(l.Topic))
+		s.send("group_lag_seconds", c.age(oldest), escapeLabel(l.Group), escapeLabel(l.Topic))
+		s.gauge("group_lag_missed_records", l.missed, escapeLabel(l.Group), escapeLabel(l.Topic))
 	}
-	s.gauge("group_lags_hidden", int64(len(lags)-len(shown)))
+	s.gauge("group_lags_hidden", int64(hidden))
 }
 
-// cursor is where a group is in a partition.
-type cursor struct {
-	offset model.Offset // The committed offset or a share group's start offset, or model.NoOffset.
-	// unacknowledged is a share group's lag before deleted records are subtracted.
-	unacknowledged int64
-	isShare        bool
-}
-
-// cursors are the cursors of groups, by group and partition.
-type cursors map[string]map[model.Partition]cursor
-
-func (all cursors) set(group string, p model.Partition, at cursor) {
-	if all[group] == nil {
-		all[group] = map[model.Partition]cursor{}
+// largestLags compares the groups' positions with the logs at the partitions' leaders. It returns up to MaxLagSeries
+// lags, the largest first, and the number of the others.
+func (c *scrape) largestLags(summaries []*group.Summary) (largest []lag, hidden int) {
+	trim := func() {
+		slices.SortFunc(largest, compareLags)
+		n := min(len(largest), MaxLagSeries)
+		largest, hidden = largest[:n], hidden+len(largest)-n
 	}
-	all[group][p] = at
-}
-
-// groupCursors returns the cursors of the groups that this node coordinates.
-func (c *scrape) groupCursors(lists map[int32]*wire.ListGroupsResponse) cursors {
-	var shareGroups []string
-	fetches, assignments := map[int32]any{}, map[int32]any{}
-	for shard, list := range lists {
-		req := wire.NewOffsetFetchRequest()
-		for _, g := range list.Groups {
-			if g.GroupType == "share" {
-				shareGroups = append(shareGroups, g.GroupID)
-				continue
+	all := c.unmeasuredLags(summaries)
+	logs := c.probeLogs(all)
+	for l := range all {
+		switch {
+		case !l.measure(logs[l.Topic]):
+		case hidden > 0 && compareLags(l, largest[MaxLagSeries-1]) > 0: // The last trim kept enough larger lags.
+			hidden++
+		default:
+			if largest = append(largest, l); len(largest) == 2*MaxLagSeries {
+				trim()
 			}
-			req.Groups = append(req.Groups, wire.OffsetFetchRequestGroup{GroupID: g.GroupID, MemberEpoch: -1})
 		}
-		fetches[shard], assignments[shard] = group.Request{Body: req, Version: offsetFetchVersion}, group.AssignedPartitions{}
 	}
-	all := c.shareCursors(shareGroups)
-	assigned := queryGroupShards[group.Assignments](c, assignments)
-	for shard, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, fetches) {
-		for _, g := range offsets.Groups {
-			for _, p := range assigned[shard][g.GroupID] {
-				all.set(g.GroupID, p, cursor{offset: model.NoOffset})
-			}
-			for _, t := range g.Topics {
-				for _, p := range t.Partitions {
-					if p.CommittedOffset >= 0 {
-						all.set(g.GroupID, model.Partition{Topic: t.Name, Index: p.PartitionIndex}, cursor{offset: model.Offset(p.CommittedOffset)})
-					}
+	trim()
+	return largest, hidden
+}
+
+func compareLags(a, b lag) int {
+	return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
+}
+
+// unmeasuredLags returns the positions of all groups, including share groups.
+func (c *scrape) unmeasuredLags(summaries []*group.Summary) iter.Seq[lag] {
+	shares := c.shareLags(summaries)
+	return func(yield func(lag) bool) {
+		for _, s := range summaries {
+			for i := range s.Topics {
+				if !yield(lag{TopicPositions: &s.Topics[i]}) {
+					return
 				}
 			}
 		}
+		slices.Values(shares)(yield)
 	}
-	return all
 }
 
-// lags compares the cursors of the groups that this node coordinates with the logs at the partitions' leaders.
-func (c *scrape) lags(lists map[int32]*wire.ListGroupsResponse) (all []lag) {
-	groups, probes := c.groupCursors(lists), map[lagProbe]bool{}
-	for _, partitions := range groups {
-		for p := range partitions {
-			probes[lagProbe{p.Topic, p.Index, model.NoOffset}] = true
+// probeLogs returns the state of the partitions in which a group has a position, by topic and index.
+func (c *scrape) probeLogs(lags iter.Seq[lag]) map[string][]lagResult {
+	image := c.Quorum.Image()
+	logs, probed, probes := map[string][]lagResult{}, map[string][]bool{}, map[lagProbe]bool{}
+	for l := range lags {
+		isProbed, seen := probed[l.Topic]
+		if !seen {
+			if t := image.Topic(l.Topic); t != nil {
+				isProbed = make([]bool, len(t.Partitions))
+			}
+			probed[l.Topic], logs[l.Topic] = isProbed, make([]lagResult, len(isProbed))
 		}
-	}
-	logs := c.probeLeaders(probes)
-	for group, partitions := range groups {
-		byTopic := map[string]lag{}
-		for p, at := range partitions {
-			if log := logs[lagProbe{p.Topic, p.Index, model.NoOffset}]; log.Known {
-				l := byTopic[p.Topic]
-				l.group, l.topic = group, p.Topic
-				l.add(p, at, log)
-				byTopic[p.Topic] = l
+		for _, p := range l.Positions {
+			if i := p.Partition; i >= 0 && int(i) < len(isProbed) && !isProbed[i] {
+				isProbed[i], probes[lagProbe{l.Topic, i, model.NoOffset}] = true, true
 			}
 		}
-		all = slices.AppendSeq(all, maps.Values(byTopic))
 	}
-	return all
+	for p, result := range c.probeLeaders(probes) {
+		logs[p.Topic][p.Partition] = result
+	}
+	return logs
 }
 
-func (l *lag) add(p model.Partition, at cursor, log lagResult) {
-	records, missed := consumerlag.Of(at.offset, log.LogStart, log.HighWatermark)
-	if at.isShare { // The start offset trails the acknowledgements, so it does not show what was missed.
-		records, missed = min(records, at.unacknowledged), 0
+// measure adds up the lag in a topic's partitions, and reports whether it is known in any of them.
+func (l *lag) measure(logs []lagResult) (isKnown bool) {
+	l.logs = logs
+	for i := range l.Positions {
+		if records, missed, ok := l.at(i); ok {
+			l.records, l.missed, isKnown = l.records+records, l.missed+missed, true
+		}
 	}
-	l.records, l.missed = l.records+records, l.missed+missed
-	if records > 0 {
-		l.behind = append(l.behind, lagProbe{p.Topic, p.Index, max(at.offset, log.LogStart)})
+	return isKnown
+}
+
+// at returns the lag at position i.
+func (l *lag) at(i int) (records, missed int64, isKnown bool) {
+	p := l.Positions[i]
+	if p.Partition < 0 || int(p.Partition) >= len(l.logs) || !l.logs[p.Partition].Known {
+		return 0, 0, false
+	}
+	log := &l.logs[p.Partition]
+	records, missed = consumerlag.Of(p.Offset, log.LogStart, log.HighWatermark)
+	if l.unacknowledged != nil { // The start offset trails the acknowledgements, so it does not show what was missed.
+		records, missed = min(records, l.unacknowledged[i]), 0
+	}
+	return records, missed, true
+}
+
+// firstUnread iterates over the first unread offset of each partition that has unread records.
+func (l *lag) firstUnread(yield func(lagProbe) bool) {
+	for i, p := range l.Positions {
+		if records, _, _ := l.at(i); records > 0 && !yield(lagProbe{l.Topic, p.Partition, max(p.Offset, l.logs[p.Partition].LogStart)}) {
+			return
+		}
 	}
 }
 
@@ -227,31 +226,23 @@ func (p position) evictedSince() int64 {
 // lagTimeout is how long a scrape waits for coordinators and for leaders. Those that do not respond are omitted.
 const lagTimeout = time.Second
 
-// offsetFetchVersion is the last OffsetFetch version that identifies topics by name.
-const offsetFetchVersion = 9
-
-// queryGroupShards sends each group shard its request and returns the responses that arrive in time.
-func queryGroupShards[R any](c *scrape, requests map[int32]any) map[int32]R {
-	type shardResponse struct {
-		shard int32
-		resp  any
-	}
-	responses := make(chan shardResponse, len(requests))
+// summarizeGroups returns the summaries of the group shards that respond in time.
+func (c *scrape) summarizeGroups() (all []*group.Summary) {
+	shards := c.Coordinators.Groups.Shards()
+	responses := make(chan any, len(shards))
 	waiting := 0
-	for shard, req := range requests {
-		done := func(resp any, _ error) { responses <- shardResponse{shard, resp} }
-		if c.Coordinators.Groups.Submit(shard, req, done) == nil {
+	for _, shard := range shards {
+		if c.Coordinators.Groups.Submit(shard, group.Summarize{}, func(resp any, _ error) { responses <- resp }) == nil {
 			waiting++
 		}
 	}
 	timeout := time.NewTimer(lagTimeout)
 	defer timeout.Stop()
-	all := map[int32]R{}
 	for ; waiting > 0; waiting-- {
 		select {
-		case t := <-responses:
-			if r, ok := t.resp.(R); ok {
-				all[t.shard] = r
+		case resp := <-responses:
+			if s, ok := resp.(*group.Summary); ok {
+				all = append(all, s)
 			}
 		case <-timeout.C:
 			return all
