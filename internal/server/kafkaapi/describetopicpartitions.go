@@ -111,10 +111,11 @@ func (h *metadataHandler) describePartitions(c *call, r *wire.DescribeTopicParti
 	for i := first; i < end; i++ {
 		p := t.Partitions[i]
 		y := wire.Extend(&x.Partitions)
-		leader, _ := h.leader(c, t, i) // Kafka returns no error here; the leader ID shows that there is none.
+		locator := h.locator(c, h.image())
+		leader, _ := locator.leader(t, i) // Kafka returns no error here; the leader ID shows that there is none.
 		y.PartitionIndex, y.LeaderID, y.LeaderEpoch = int32(i), int32(leader), int32(p.LeaderEpoch)
 		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
 		y.EligibleLeaderReplicas, y.LastKnownElr = ints(p.ELR), ints(p.LastKnownELR)
-		y.OfflineReplicas = h.offline(t, i)
+		y.OfflineReplicas = locator.offline(t, i)
 	}
 }

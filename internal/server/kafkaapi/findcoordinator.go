@@ -73,7 +73,7 @@ func (h *metadataHandler) coordinatorOf(c *call, keyType int8, key string) coord
 	if err != nil {
 		return noCoordinator(code(err))
 	}
-	leader, e := h.leader(c, t, int(coordinator.Partition(key, int32(len(t.Partitions)))))
+	leader, e := h.locator(c, h.image()).leader(t, int(coordinator.Partition(key, int32(len(t.Partitions)))))
 	if e != wire.None {
 		return noCoordinator(wire.CoordinatorNotAvailable)
 	}

@@ -21,6 +21,7 @@ type metadataHandler struct {
 	offersRegistry func(*call) bool
 	cluster        Cluster
 	declaredTopics []string
+	listings       listingCache
 }
 
 // metadata returns the brokers and topics.
@@ -43,13 +44,7 @@ func (h *metadataHandler) metadata(c *call, q *wire.MetadataRequest) wire.Respon
 	}
 	switch {
 	case all:
-		r.Topics = slices.Grow(r.Topics, image.TopicCount())
-		image.Topics("", func(t *metadata.Topic) bool {
-			if h.auth.isVisible(c, acl.Topic, t.Name) {
-				h.topicMetadata(r, c, q, t)
-			}
-			return true
-		})
+		return h.allTopics(image, r, c, q)
 	case byID:
 		h.topicsByID(image, r, c, q)
 	default:
@@ -122,7 +117,7 @@ func (h *metadataHandler) topicsByID(image *metadata.Image, r *wire.MetadataResp
 		}
 		t, e := image.TopicByID(id), wire.UnknownTopicID
 		if t != nil && h.auth.authorizeTopic(c, acl.Describe, t.Name) {
-			h.topicMetadata(r, c, q, t)
+			h.topicMetadata(image, r, c, q, t)
 			continue
 		}
 		if t != nil {
@@ -146,7 +141,7 @@ func (h *metadataHandler) topicsByName(image *metadata.Image, r *wire.MetadataRe
 			continue
 		}
 		if t := image.Topic(*name); t != nil {
-			h.topicMetadata(r, c, q, t)
+			h.topicMetadata(image, r, c, q, t)
 			continue
 		}
 		x := wire.Extend(&r.Topics)
@@ -164,60 +159,12 @@ func (h *metadataHandler) topicsByName(image *metadata.Image, r *wire.MetadataRe
 	}
 }
 
-func (h *metadataHandler) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.MetadataRequest, t *metadata.Topic) {
+func (h *metadataHandler) topicMetadata(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest, t *metadata.Topic) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, controller.IsInternalTopic(t.Name)
+	h.locator(c, image).describeTopic(x, t, c.Version)
 	if q.IncludeTopicAuthorizedOperations {
 		x.TopicAuthorizedOperations = h.auth.authorizedOperations(c, acl.Topic, t.Name)
 	}
-	x.Partitions = slices.Grow(x.Partitions, len(t.Partitions))
-	for i, p := range t.Partitions {
-		y := wire.Extend(&x.Partitions)
-		leader, e := h.leader(c, t, i)
-		if e == wire.ListenerNotFound && c.Version < 6 {
-			e = wire.LeaderNotAvailable
-		}
-		y.ErrorCode, y.PartitionIndex = int16(e), int32(i)
-		y.LeaderID, y.LeaderEpoch = int32(leader), int32(p.LeaderEpoch)
-		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
-		y.OfflineReplicas = h.offline(t, i)
-		if c.Version == 0 {
-			h.omitUnreachableReplicas(c, y)
-		}
-	}
-}
-
-// omitUnreachableReplicas is for version 0, whose clients expect every replica to be among the response's brokers.
-func (h *metadataHandler) omitUnreachableReplicas(c *call, p *wire.MetadataResponsePartition) {
-	isUnreachable := func(id int32) bool {
-		b := h.image().Broker(model.NodeID(id))
-		if b == nil || b.Fenced {
-			return true
-		}
-		_, ok := h.address(c.conn, b)
-		return !ok
-	}
-	if p.ErrorCode == 0 && slices.ContainsFunc(p.ReplicaNodes, isUnreachable) {
-		p.ErrorCode = int16(wire.ReplicaNotAvailable)
-	}
-	p.ReplicaNodes, p.IsrNodes = slices.DeleteFunc(p.ReplicaNodes, isUnreachable), slices.DeleteFunc(p.IsrNodes, isUnreachable)
-}
-
-// leader returns the leader to report for a partition, or an error code.
-func (h *metadataHandler) leader(c *call, t *metadata.Topic, index int) (model.NodeID, wire.ErrorCode) {
-	p := t.Partitions[index]
-	if p.Leader == model.NoNode {
-		return model.NoNode, wire.LeaderNotAvailable
-	}
-	if b := h.image().Broker(p.Leader); b == nil {
-		return model.NoNode, wire.LeaderNotAvailable
-	} else if _, ok := h.address(c.conn, b); !ok {
-		return model.NoNode, wire.ListenerNotFound
-	}
-	if p.Leader == h.self && h.brokenHere(t, index) {
-		return model.NoNode, wire.LeaderNotAvailable
-	}
-	return p.Leader, wire.None
 }
 
 // brokenHere reports whether this node's replica is on a failed disk.
@@ -229,12 +176,76 @@ func (h *metadataHandler) brokenHere(t *metadata.Topic, index int) bool {
 	return err != nil || replica.Err() != nil
 }
 
+// locator tells the client of one connection where the partitions of an image are. Whatever else its results come to
+// depend on must be added to [listingKey].
+type locator struct {
+	node     *nodeView
+	conn     *connection
+	image    *metadata.Image
+	isBroken func(t *metadata.Topic, index int) bool // See brokenHere.
+}
+
+func (h *metadataHandler) locator(c *call, image *metadata.Image) locator {
+	return locator{h.nodeView, c.conn, image, h.brokenHere}
+}
+
+func (l locator) describeTopic(x *wire.MetadataResponseTopic, t *metadata.Topic, version int16) {
+	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, controller.IsInternalTopic(t.Name)
+	x.Partitions = slices.Grow(x.Partitions, len(t.Partitions))
+	for i, p := range t.Partitions {
+		y := wire.Extend(&x.Partitions)
+		leader, e := l.leader(t, i)
+		if e == wire.ListenerNotFound && version < 6 {
+			e = wire.LeaderNotAvailable
+		}
+		y.ErrorCode, y.PartitionIndex = int16(e), int32(i)
+		y.LeaderID, y.LeaderEpoch = int32(leader), int32(p.LeaderEpoch)
+		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
+		y.OfflineReplicas = l.offline(t, i)
+		if version == 0 {
+			l.omitUnreachableReplicas(y)
+		}
+	}
+}
+
+// omitUnreachableReplicas is for version 0, whose clients expect every replica to be among the response's brokers.
+func (l locator) omitUnreachableReplicas(p *wire.MetadataResponsePartition) {
+	isUnreachable := func(id int32) bool {
+		b := l.image.Broker(model.NodeID(id))
+		if b == nil || b.Fenced {
+			return true
+		}
+		_, ok := l.node.address(l.conn, b)
+		return !ok
+	}
+	if p.ErrorCode == 0 && slices.ContainsFunc(p.ReplicaNodes, isUnreachable) {
+		p.ErrorCode = int16(wire.ReplicaNotAvailable)
+	}
+	p.ReplicaNodes, p.IsrNodes = slices.DeleteFunc(p.ReplicaNodes, isUnreachable), slices.DeleteFunc(p.IsrNodes, isUnreachable)
+}
+
+// leader returns the leader to report for a partition, or an error code.
+func (l locator) leader(t *metadata.Topic, index int) (model.NodeID, wire.ErrorCode) {
+	p := t.Partitions[index]
+	if p.Leader == model.NoNode {
+		return model.NoNode, wire.LeaderNotAvailable
+	}
+	if b := l.image.Broker(p.Leader); b == nil {
+		return model.NoNode, wire.LeaderNotAvailable
+	} else if _, ok := l.node.address(l.conn, b); !ok {
+		return model.NoNode, wire.ListenerNotFound
+	}
+	if p.Leader == l.node.self && l.isBroken(t, index) {
+		return model.NoNode, wire.LeaderNotAvailable
+	}
+	return p.Leader, wire.None
+}
+
 // offline returns a partition's offline replicas.
-func (h *metadataHandler) offline(t *metadata.Topic, index int) []int32 {
-	image := h.image()
+func (l locator) offline(t *metadata.Topic, index int) []int32 {
 	var out []int32
 	for _, n := range t.Partitions[index].Replicas {
-		if b := image.Broker(n); b == nil || b.Fenced || n == h.self && h.brokenHere(t, index) {
+		if b := l.image.Broker(n); b == nil || b.Fenced || n == l.node.self && l.isBroken(t, index) {
 			out = append(out, int32(n))
 		}
 	}

@@ -43,8 +43,10 @@ func (x *responder) replyIn(c *call, version int16, r wire.Response) {
 		version, correlation = c.envelope.Version, c.envelope.CorrelationID
 		r, err = c.wrapInEnvelope(r)
 	}
-	var out []byte
-	if err == nil {
+	var out, shared []byte
+	if listing, ok := r.(*listingResponse); ok {
+		out, shared = listing.frame(c.response.Buffer(), version, correlation)
+	} else if err == nil {
 		out, err = wire.AppendResponse(c.response.Buffer(), version, correlation, r)
 	}
 	if err != nil { // A broker bug: the response cannot be encoded in this version.
@@ -53,6 +55,6 @@ func (x *responder) replyIn(c *call, version int16, r wire.Response) {
 		c.response.Hangup()
 		return
 	}
-	x.stats.responded(c, now, len(out))
-	c.response.Send(out)
+	x.stats.responded(c, now, len(out)+len(shared))
+	c.response.SendShared(out, shared)
 }

@@ -281,7 +281,7 @@ func (c *Conn) pollLocked() bool {
 
 func (c *Conn) recycleLocked(n int) {
 	for _, a := range c.mu.queue[:n] {
-		c.mu.bytes -= len(a.out)
+		c.mu.bytes -= a.heldBytes()
 		a.reset()
 		if len(c.mu.free) < maxFree {
 			c.mu.free = append(c.mu.free, a)

@@ -31,6 +31,7 @@ type Response struct {
 	buf     *buffer
 	out     []byte
 	views   []insertedView
+	shared  []byte // Sent after out.
 	pending Pending
 	woken   atomic.Bool
 	state   responseState // Guarded by conn.mu once the response is queued.
@@ -82,6 +83,16 @@ func (a *Response) Send(out []byte) {
 	a.complete(responseReady)
 }
 
+// SendShared is Send for a frame that ends with bytes that other responses use too. They are not copied, and must never
+// change.
+func (a *Response) SendShared(out, shared []byte) {
+	a.shared = shared
+	a.Send(out)
+}
+
+// heldBytes is the memory that the response keeps alive until it is sent.
+func (a *Response) heldBytes() int { return len(a.out) + len(a.shared) }
+
 // Skip completes the response without sending anything, as acks=0 requires.
 func (a *Response) Skip() { a.complete(responseSkip) }
 
@@ -124,7 +135,7 @@ func (a *Response) complete(s responseState) {
 	}
 	a.state = s
 	a.pending = nil
-	a.conn.mu.bytes += len(a.out)
+	a.conn.mu.bytes += a.heldBytes()
 	a.conn.mu.Unlock()
 }
 
@@ -147,7 +158,7 @@ func (a *Response) reset() {
 			a.buf = nil
 		}
 	}
-	a.out, a.pending, a.state = nil, nil, responseOpen
+	a.out, a.shared, a.pending, a.state = nil, nil, nil, responseOpen
 	a.woken.Store(false)
 }
 

@@ -35,12 +35,10 @@ type sender struct {
 func (s *sender) send(run []*Response) error {
 	began := time.Now()
 	s.setDeadline(began)
-	buffer := coalesceBuffers.Get().(*[maxCoalescedBytes]byte)
-	s.coalesced = buffer[:0]
+	s.borrowBuffer()
 	defer func() {
 		s.setCork(false)
-		s.coalesced = nil
-		coalesceBuffers.Put(buffer)
+		s.returnBuffer()
 		s.conn.server.stats.Sends.Observe(time.Since(began))
 	}()
 	for _, a := range run {
@@ -53,6 +51,13 @@ func (s *sender) send(run []*Response) error {
 		}
 	}
 	return s.writeCoalesced()
+}
+
+func (s *sender) borrowBuffer() { s.coalesced = coalesceBuffers.Get().(*[maxCoalescedBytes]byte)[:0] }
+
+func (s *sender) returnBuffer() {
+	coalesceBuffers.Put((*[maxCoalescedBytes]byte)(s.coalesced[:maxCoalescedBytes]))
+	s.coalesced = nil
 }
 
 // setDeadline sets the write deadline to the idle timeout, so that a client that stops reading cannot hold views and
@@ -88,8 +93,25 @@ func (s *sender) sendResponse(a *Response) error {
 		}
 		at = p.position
 	}
-	_, err := s.Write(a.out[at:])
-	return err
+	if _, err := s.Write(a.out[at:]); err != nil || len(a.shared) == 0 {
+		return err
+	}
+	return s.sendView(sharedView(a.shared))
+}
+
+// sharedView is the shared end of a response.
+type sharedView []byte
+
+// Size implements [View].
+func (v sharedView) Size() int { return len(v) }
+
+// Close implements [View].
+func (v sharedView) Close() {}
+
+// WriteTo implements [View].
+func (v sharedView) WriteTo(w io.Writer) (int64, error) {
+	n, err := w.Write(v)
+	return int64(n), err
 }
 
 // sendView coalesces a small view. A large one is written directly to the connection, so that it can use sendfile.
@@ -104,6 +126,8 @@ func (s *sender) sendView(v View) (err error) {
 		if err := s.writeCoalesced(); err != nil {
 			return err
 		}
+		s.returnBuffer() // Thousands of connections may be waiting here for slow clients.
+		defer s.borrowBuffer()
 		n, err = v.WriteTo(s.conn.net)
 		s.conn.server.stats.BytesOut.Add(uint64(n))
 	}

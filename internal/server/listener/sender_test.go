@@ -61,3 +61,32 @@ func TestSmallViewsShareOneWrite(t *testing.T) {
 	f(3, true, 1000, 1<<20, 1000, 1000)
 	f(3, true, 30<<10, 30<<10, 30<<10, 30<<10) // On a TCP socket, the first two writes are one writev.
 }
+
+type observedConn struct {
+	recordingConn
+	onWrite func([]byte)
+}
+
+func (c *observedConn) Write(b []byte) (int, error) {
+	c.onWrite(b)
+	return c.recordingConn.Write(b)
+}
+
+// A connection that waits for a slow client holds neither a copy of the shared bytes nor a buffer. The bytes still count
+// against its queue, because it may be the only one that keeps them alive.
+func TestSharedBytesAreCountedButNotCopied(t *testing.T) {
+	shared, socket := bytes.Repeat([]byte("s"), maxCoalescedPiece), &observedConn{}
+	c := newConn(NewServer(Options{Budget: NewBudget(1 << 20)}), socket)
+	socket.onWrite = func(b []byte) {
+		if len(b) >= len(shared) && (&b[0] != &shared[0] || c.sender.coalesced != nil || c.mu.bytes < len(shared)) {
+			t.Errorf("copied: %v; buffer of %d bytes; %d bytes counted", &b[0] != &shared[0], cap(c.sender.coalesced), c.mu.bytes)
+		}
+	}
+	c.enqueue().SendShared([]byte("own"), shared)
+	c.flush()
+	c.enqueue().Send([]byte("next")) // This reuses the Response.
+	c.flush()
+	if string(socket.bytes) != "own"+string(shared)+"next" || c.mu.bytes != 0 {
+		t.Errorf("sent %d bytes, and %d are still counted", len(socket.bytes), c.mu.bytes)
+	}
+}
