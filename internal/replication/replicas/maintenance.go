@@ -19,7 +19,7 @@ const (
 	recoveryPointBytesPerLog = 4 << 20
 	maxRecoveryPointBytes    = 512 << 20
 	asideCheckInterval       = time.Hour
-	// idleAfter is how long after the last append a partition's files are closed.
+	// idleAfter is how long a segment must be unused before its file is closed.
 	idleAfter = 30 * time.Second
 )
 
@@ -142,14 +142,9 @@ func (d *disk) flushDue() error {
 	return nil
 }
 
-// closeIdleFiles closes the files of partitions without recent appends.
+// closeIdleFiles closes the segments that were not used since its last run, also in partitions that are being written.
 func (d *disk) closeIdleFiles() error {
-	now := d.owner.opts.Now()
-	d.each(func(x *replica) {
-		if x.IdleTime(now) >= idleAfter {
-			x.Log().Idle()
-		}
-	})
+	d.each(func(x *replica) { x.Log().Idle() })
 	return nil
 }
 
