@@ -36,6 +36,7 @@ func TestFailedAuthenticationsAreContained(t *testing.T) {
 	}
 	const users = `.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="castle";`
 	t.Setenv("GOGC", "50")
+	t.Setenv("GOMEMLIMIT", "456MiB") // The measured memory must not depend on the size of the machine.
 	n := node.Start(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0",
 		"ssl.keystore.location=../../../internal/security/keystore/testdata/server.pem", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER",
 		"listener.name.sasl_plaintext"+users, "listener.name.sasl_ssl"+users, "connection.failed.authentication.delay.ms=0",
