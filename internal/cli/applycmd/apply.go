@@ -98,7 +98,7 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	f.Moves = moves.Options(cmd, &f.Flags, f.throttle)
+	f.Caller, f.Moves = f.Resolved.User, moves.Options(cmd, &f.Flags, f.throttle)
 	plan, err := apply.NewPlan(ctx, target, file, f.Options)
 	if err == nil && !f.check { // A check needs neither secrets nor the right to change anything.
 		err = plan.Validate(ctx, target)

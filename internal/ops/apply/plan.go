@@ -19,6 +19,8 @@ type Options struct {
 	OnlyCreate bool
 	// SetPasswords also sets the passwords of users that exist. They cannot be read, so they never count as different.
 	SetPasswords bool
+	// Caller is the SASL user that runs the plan, or "".
+	Caller string
 	// Moves configures the changes of replication factors.
 	Moves reassign.Options
 	// granted has the users and ACLs that have existed before, and that must not be created again.
@@ -80,10 +82,12 @@ type differ struct {
 	want *File
 	have *state
 	errs []error
+	// callerSteps invalidate the credentials with which the plan runs.
+	callerSteps []*Step
 }
 
 // diff orders the steps so that an interruption leaves clients with more than they had, not less: whatever is revoked or
-// deleted comes last. Topics are deleted before the ACLs that may permit that.
+// deleted comes last.
 func diff(want *File, have *state, o Options) (*Plan, error) {
 	d := &differ{Plan: Plan{Steps: []*Step{}}, Options: o, want: want, have: have}
 	d.checkPrunePrefix()
@@ -92,10 +96,7 @@ func diff(want *File, have *state, o Options) (*Plan, error) {
 	d.groups()
 	d.schemas()
 	d.quotas()
-	d.grantACLs()
-	d.pruneTopics()
-	d.pruneACLs()
-	d.pruneUsers()
+	d.grantAndPrune()
 	return &d.Plan, errors.Join(d.errs...)
 }
 

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -162,7 +164,7 @@ func (d *differ) schemas() {
 			})
 		}, "change the compatibility of subject %s from %s to %s", phrase.Printable(subject), r.compatibility[subject], want.Compatibility,
 		).check = func(ctx context.Context, t Target) ([]string, error) {
-			return nil, checkMode(ctx, t.Registry, subject, "READONLY")
+			return nil, cmp.Or(checkMayChangeSubject(ctx, t, acl.AlterConfigs, subject), checkMode(ctx, t.Registry, subject, "READONLY"))
 		}
 	}
 	ordered, _ := d.want.orderSchemas() // Parse has rejected cycles.
@@ -181,7 +183,11 @@ func (d *differ) schemas() {
 			return acrossFailover(ctx, func() error { return r.register(ctx, t.Registry, d.want, s) })
 		}, "register version %d of subject %s%s", s.Version, phrase.Printable(s.Subject), phrase.If(d.want.isForced(s), " without a compatibility check"),
 		).check = func(ctx context.Context, t Target) ([]string, error) {
-			if err := checkMode(ctx, t.Registry, s.Subject, "READONLY", "IMPORT"); err != nil {
+			err := cmp.Or(checkMayChangeSubject(ctx, t, acl.Write, s.Subject), checkMode(ctx, t.Registry, s.Subject, "READONLY", "IMPORT"))
+			if err == nil && d.want.isForced(s) {
+				err = checkMayChangeSubject(ctx, t, acl.AlterConfigs, s.Subject)
+			}
+			if err != nil {
 				return nil, err
 			}
 			if q := r.request(d.want, s); q != nil && !changesLevel[s.Subject] && earlier == nil && !d.want.isForced(s) {

@@ -58,18 +58,19 @@ func missingMechanisms(want, have User) []admin.Scram {
 }
 
 func (d *differ) setPassword(user string, mechanisms []admin.Scram, change string) {
-	s := d.add(func(ctx context.Context, t Target) error {
+	s := &Step{Changes: []string{change}, altersCluster: true}
+	s.run = func(ctx context.Context, t Target) error {
 		password, err := d.want.password(user)
 		for i := 0; i < len(mechanisms) && err == nil; i++ { // Kafka rejects two changes of one user in a request.
 			err = t.Admin.SetPassword(ctx, user, password, mechanisms[i])
 		}
 		return err
-	}, "%s", change)
-	s.altersCluster = true
+	}
 	s.check = func(context.Context, Target) ([]string, error) {
 		_, err := d.want.password(user)
 		return nil, err
 	}
+	d.addUserStep(user, s)
 }
 
 func (d *differ) pruneUsers() {
@@ -77,13 +78,15 @@ func (d *differ) pruneUsers() {
 		if _, listed := d.want.Users[name]; listed || !d.prunes(name) {
 			continue
 		}
-		s := d.add(func(ctx context.Context, t Target) (err error) {
+		s := &Step{Changes: []string{"delete user " + phrase.Printable(name)}, altersCluster: true}
+		s.run = func(ctx context.Context, t Target) (err error) {
 			for _, m := range d.have.Users[name].Mechanisms {
 				err = errors.Join(err, adminerr.Except(t.Admin.RemovePassword(ctx, name, m), wire.ResourceNotFound))
 			}
 			return err
-		}, "delete user %s", phrase.Printable(name))
-		s.altersCluster, s.Risks = true, []string{fmt.Sprintf("user %s can no longer authenticate", phrase.Printable(name))}
+		}
+		s.Risks = []string{fmt.Sprintf("user %s can no longer authenticate", phrase.Printable(name))}
+		d.addUserStep(name, s)
 	}
 }
 
@@ -117,8 +120,8 @@ func without(all, others []admin.ACL) []admin.ACL {
 	return slices.DeleteFunc(slices.Clone(all), func(a admin.ACL) bool { return known[a] })
 }
 
-// grantACLs adds all ACLs in one step, so that a resource's first ACL does not lock out the principal of its second.
-func (d *differ) grantACLs() {
+// missingACLs returns the ACLs to create.
+func (d *differ) missingACLs() []admin.ACL {
 	missing := slices.DeleteFunc(without(d.want.ACLs, d.have.ACLs), func(a admin.ACL) bool {
 		wasDeleted := d.granted[aclKey(a)] && !d.have.hasNoAuthorizer
 		if wasDeleted {
@@ -127,13 +130,19 @@ func (d *differ) grantACLs() {
 		return wasDeleted
 	})
 	switch {
-	case len(missing) == 0:
-		return
-	case d.have.hasNoAuthorizer && d.OnlyCreate: // A test may use the file of a secured cluster.
+	case len(missing) == 0 || !d.have.hasNoAuthorizer:
+		return missing
+	case d.OnlyCreate: // A test may use the file of a secured cluster.
 		d.Skipped = append(d.Skipped, "the ACLs are not created, because the cluster has no authorizer")
-		return
-	case d.have.hasNoAuthorizer:
+	default:
 		d.errs = append(d.errs, errors.New("the file has ACLs, but the cluster has no authorizer: set authorizer.class.name on the brokers"))
+	}
+	return nil
+}
+
+// grantACLs adds ACLs in one step, so that a resource's first ACL does not lock out the principal of its second.
+func (d *differ) grantACLs(missing []admin.ACL) {
+	if len(missing) == 0 {
 		return
 	}
 	s := &Step{altersCluster: true, run: func(ctx context.Context, t Target) error { return t.Admin.AddACLs(ctx, missing...) }}

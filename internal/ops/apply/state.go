@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -31,9 +32,11 @@ type state struct {
 	File
 	// hasNoAuthorizer means that the cluster cannot store ACLs.
 	hasNoAuthorizer bool
-	// allowsByDefault is allow.everyone.if.no.acl.found.
-	allowsByDefault bool
-	registry        registryState
+	// allowsByDefault and deniesByDefault are the values of allow.everyone.if.no.acl.found. Neither is set if it is unknown.
+	allowsByDefault, deniesByDefault bool
+	// lacksDelete has the topics to prune on which the caller has no DELETE.
+	lacksDelete map[string]bool
+	registry    registryState
 	// topicDefaults has the settings that each topic inherits.
 	topicDefaults map[string]map[string]admin.Setting
 	// isResizing has the topics whose replication factor a reassignment has yet to reach.
@@ -161,9 +164,10 @@ func (s *state) readACLs(ctx context.Context, a *admin.Client) (err error) {
 		s.hasNoAuthorizer = true
 		return nil
 	}
-	if nodes, _ := a.Cluster().Nodes(ctx); len(nodes) > 0 { // Only a warning depends on this.
+	if nodes, _ := a.Cluster().Nodes(ctx); len(nodes) > 0 {
 		const key = "allow.everyone.if.no.acl.found"
-		s.allowsByDefault = strings.EqualFold(dynconfig.BrokerValues(ctx, a, nodes[0].ID, key)[key], "true")
+		value := dynconfig.BrokerValues(ctx, a, nodes[0].ID, key)[key]
+		s.allowsByDefault, s.deniesByDefault = strings.EqualFold(value, "true"), strings.EqualFold(value, "false")
 	}
 	return err
 }
@@ -199,6 +203,10 @@ func read(ctx context.Context, t Target, f *File, o Options) (*state, error) {
 			return nil, fmt.Errorf("read the %s: %w", section.name, err)
 		}
 	}
+	s.lacksDelete = topicsWithout(ctx, t.Admin, acl.Delete, slices.DeleteFunc(sortedKeys(s.Topics), func(name string) bool {
+		_, listed := f.Topics[name]
+		return listed
+	}))
 	return s, nil
 }
 

@@ -205,7 +205,8 @@ func isSameValue(a, b string) bool {
 	return slices.Equal(x, y) || isPolicy && slices.Equal([]string{x[1], x[0]}, y)
 }
 
-func (d *differ) pruneTopics() {
+// staleTopics returns the topics to prune.
+func (d *differ) staleTopics() (stale []string) {
 	for _, name := range sortedKeys(d.have.Topics) {
 		if _, listed := d.want.Topics[name]; listed || !d.prunes(name) || isFromDafka(d.have.Topics[name]) {
 			continue
@@ -214,10 +215,22 @@ func (d *differ) pruneTopics() {
 			d.errs = append(d.errs, fmt.Errorf("topic %s is not in the file, but has deletion.protection", name))
 			continue
 		}
+		stale = append(stale, name)
+	}
+	return stale
+}
+
+// deleteTopics adds a step for each topic. Earlier steps have created the added ACLs.
+func (d *differ) deleteTopics(names []string, added []admin.ACL) {
+	for _, name := range names {
 		s := d.add(func(ctx context.Context, t Target) error {
 			return adminerr.Except(t.Admin.DeleteTopics(ctx, name), wire.UnknownTopicOrPartition)
 		}, "delete topic %s", name)
-		s.check = func(ctx context.Context, t Target) ([]string, error) { return nil, checkMayDelete(ctx, t, name) }
+		if d.have.lacksDelete[name] {
+			s.check = func(ctx context.Context, t Target) ([]string, error) {
+				return nil, checkGetsDelete(ctx, t, name, added)
+			}
+		}
 		s.Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}
 	}
 }

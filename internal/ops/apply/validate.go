@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -93,16 +96,48 @@ func checkMayAlterCluster(ctx context.Context, t Target) error {
 	return nil
 }
 
-func checkMayDelete(ctx context.Context, t Target, topic string) error {
+// topicsWithout returns the topics on which the caller lacks an operation. Without a response it returns none.
+func topicsWithout(ctx context.Context, a *admin.Client, o acl.Operation, topics []string) map[string]bool {
+	if len(topics) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	q := wire.NewMetadataRequest()
 	q.AllowAutoTopicCreation, q.IncludeTopicAuthorizedOperations = false, true
-	wire.Extend(&q.Topics).Name = &topic
-	r, err := cluster.Request[*wire.MetadataResponse](ctx, t.Admin.Cluster(), q)
-	// A client that may alter the cluster can have DELETE there, which is not listed, or get it from the plan.
-	if err == nil && len(r.Topics) == 1 && lacks(r.Topics[0].TopicAuthorizedOperations, acl.Delete) && checkMayAlterCluster(ctx, t) != nil {
-		return fmt.Errorf("%w: you need DELETE on the topic", wire.TopicAuthorizationFailed)
+	for _, name := range topics {
+		wire.Extend(&q.Topics).Name = &name
+	}
+	r, err := cluster.Request[*wire.MetadataResponse](ctx, a.Cluster(), q)
+	if err != nil {
+		return nil
+	}
+	denied := map[string]bool{}
+	for _, t := range r.Topics {
+		if t.Name != nil && lacks(t.TopicAuthorizedOperations, o) {
+			denied[*t.Name] = true
+		}
+	}
+	return denied
+}
+
+// aroundTopic matches what a subject adds to the name of its topic: a context and a suffix.
+var aroundTopic = regexp.MustCompile(`^:\.[^:]*:|-(key|value)$`)
+
+// checkMayChangeSubject checks WRITE or ALTER_CONFIGS on a subject. Its topic's ACLs are only a hint, because the subject may
+// be an alias or in another registry. So a request with an invalid body confirms the denial. That request is not sent
+// first, because the built-in registry creates its topic for any write.
+func checkMayChangeSubject(ctx context.Context, t Target, o acl.Operation, subject string) error {
+	if len(topicsWithout(ctx, t.Admin, o, []string{aroundTopic.ReplaceAllString(subject, "")})) == 0 {
+		return nil
+	}
+	method, path := http.MethodPut, serde.Path("config", subject)
+	if o == acl.Write {
+		method, path = http.MethodPost, serde.Path("subjects", subject, "versions")
+	}
+	err := t.Registry.Do(ctx, method, path, []int{0}, new(any))
+	if response, ok := errors.AsType[*serde.ResponseError](err); ok && response.Status == http.StatusForbidden {
+		return err
 	}
 	return nil
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/sasl"
 )
 
@@ -62,8 +65,60 @@ schemas: {s: {compatibility: none, versions: [{schema: '"int"'}, {schema: '"long
 	defer olga.Close()
 	expect(apply.Target{Admin: olga.Admin()}, `users: {a: {password: b}}`, "", "you need ALTER")
 	expect(apply.Target{Admin: olga.Admin()}, `topics: {kept.a: {}}`, "free.", "you need DELETE")
+	transport, err := tunnel.Open(t.Context(), olga.Cluster())
+	must(t, err)
+	reader := apply.Target{Admin: olga.Admin(), Registry: serde.NewWithClient(&http.Client{Transport: transport})}
+	expect(reader, `schemas: {n-value: {versions: [{schema: '"int"'}]}}`, "", fmt.Sprint("needs the ACL ", acl.Write))
+	expect(reader, `schemas: {s: {compatibility: full}}`, "", fmt.Sprint("needs the ACL ", acl.AlterConfigs))
 	if !c.differs(parseDefinitions(t, `schemas: {s: {versions: [{schema: '"long"'}, {schema: '"int"'}]}}`)) {
 		t.Error("a subject matches although it has another latest version")
+	}
+}
+
+func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
+	t.Parallel()
+	const (
+		before = `{topics: {x.old: {}}, users: {x.ci: {password: old}, x.gone: {password: old}}, acls: [{principal: "User:a", group: x.g, allow: read}, %s]}`
+		all    = `{principal: "User:x.ci", cluster: true, allow: [alter, describe]}, {principal: "User:x.ci", topic: "*", allow: all}`
+		alter  = `{principal: "User:x.ci", cluster: true, allow: [alter, describe]}, {principal: "User:x.ci", topic: "*", allow: [describe, describe-configs]}`
+		others = `{principal: "User:a", topic: "x.*", allow: all}, {principal: "User:a", cluster: true, allow: all}`
+	)
+	for name, x := range map[string]struct{ rights, users, acls, rejection string }{
+		"first ACLs":       {"", "x.ci: {}", others, ""},
+		"denials":          {all, "x.ci: {}", `{principal: "User:*", topic: "x.*", deny: all}, {principal: "User:*", cluster: true, deny: alter}`, ""},
+		"own password":     {all, "x.ci: {password: new}", "", ""},
+		"own user":         {"", "", others, ""},
+		"gains on topic":   {alter, "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete}`, ""},
+		"gains on cluster": {alter, "x.ci: {}", `{principal: "User:x.ci", cluster: true, allow: all}`, ""},
+		"never may delete": {alter, "x.ci: {}", "", "you need DELETE"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startCluster(t, 1, append([]string{fmt.Sprint("allow.everyone.if.no.acl.found=", x.rights == "")}, secured...)...)
+			c.applyFile(parseDefinitions(t, fmt.Sprintf(before, x.rights)), apply.Options{}, 9)
+			caller, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.ScramSHA256("x.ci", "old")))
+			must(t, err)
+			defer caller.Close()
+			target, f := apply.Target{Admin: caller.Admin()}, parseDefinitions(t, fmt.Sprintf("{topics: {}, users: {%s}, acls: [%s]}", x.users, x.acls))
+			plan, err := apply.NewPlan(t.Context(), target, f, apply.Options{Prune: "x.", SetPasswords: true, Caller: "x.ci"})
+			must(t, err)
+			if err = plan.Validate(t.Context(), target); x.rejection != "" {
+				if !strings.Contains(fmt.Sprint(err), x.rejection) {
+					t.Errorf("got %v, want %q", err, x.rejection)
+				}
+				return
+			}
+			must(t, err)
+			for i, s := range plan.Steps[1:] {
+				if strings.HasSuffix(plan.Steps[i].Changes[0], "user x.ci") && !strings.HasSuffix(s.Changes[0], "on the cluster") {
+					t.Errorf("%q runs without valid credentials", s.Changes)
+				}
+			}
+			_, err = plan.Run(t.Context(), target)
+			must(t, err)
+			if c.awaitMetadata(); c.applyFile(f, apply.Options{Prune: "x."}, 0) > 0 {
+				t.Error("the cluster differs from the file")
+			}
+		})
 	}
 }
 
