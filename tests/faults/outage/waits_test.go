@@ -115,8 +115,10 @@ func (l *letters) requireRecords(before string) {
 	l.t.Helper()
 	l.must("z\n", "produce letters")
 	want := strings.Join(strings.Split(before+"z", ""), "\n") + "\n"
-	if got := l.must("", fmt.Sprint("consume letters --from-beginning -n ", len(before)+1)); got != want {
-		l.t.Errorf("the topic holds %q, want %q", got, want)
+	cmd := exec.CommandContext(l.t.Context(), node.Binary(l.t), "consume", "letters", "--from-beginning", "-n", fmt.Sprint(len(before)+1), "-b", l.voter.Addr)
+	cmd.Stderr = l.t.Output() // On a busy machine, it notes that the broker is slow to respond.
+	if got, err := cmd.Output(); err != nil || string(got) != want {
+		l.t.Errorf("the topic holds %q, want %q: %v", got, want, err)
 	}
 }
 

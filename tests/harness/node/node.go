@@ -104,6 +104,9 @@ func (n *Node) launch() {
 		file = Binary(n.t)
 	}
 	serve := Serve{Addr: n.Addr, Data: n.Data, Config: n.Config, Options: n.options}
+	if serve.Addr == "" && serve.usesAddr() { // Another test could get an ephemeral port while this node is down.
+		serve.Addr = FreeAddr(n.t)
+	}
 	if err := n.process.Start(exec.Command(file, serve.Args()...)); err != nil {
 		n.t.Fatal(err)
 	}

@@ -17,23 +17,26 @@ type Serve struct {
 // Args returns the arguments of the binary.
 func (s Serve) Args() []string {
 	args := []string{"serve"}
-	sets := func(key string) bool {
-		return slices.ContainsFunc(s.Options, func(o string) bool { return strings.HasPrefix(o, key+"=") })
-	}
 	if s.Config != "" {
 		args = append(args, "--config", s.Config)
 	}
-	if s.Config == "" && !sets("listeners") {
+	if s.usesAddr() {
 		args = append(args, "--listen", cmp.Or(s.Addr, "127.0.0.1:0"))
 	}
-	if s.Config == "" && !sets("log.dirs") {
+	if s.Config == "" && !s.sets("log.dirs") {
 		args = append(args, "--data-dir", s.Data)
 	}
-	if !sets("http.listen") {
+	if !s.sets("http.listen") {
 		args = append(args, "--http", "off")
 	}
 	for _, o := range s.Options {
 		args = append(args, "-o", o)
 	}
 	return args
+}
+
+func (s Serve) usesAddr() bool { return s.Config == "" && !s.sets("listeners") }
+
+func (s Serve) sets(key string) bool {
+	return slices.ContainsFunc(s.Options, func(o string) bool { return strings.HasPrefix(o, key+"=") })
 }
