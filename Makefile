@@ -24,8 +24,12 @@ TEST       = $(GO) test -json -tags ranked -vet off -toolexec 'env GOGC=400 GOME
 SKIP_SLOW  = -skip '^($(shell grep ^Test internal/test/slow.txt | paste -s -d '|' -))$$'
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
-# Tests that start brokers and other clients, one package at a time.
+# Tests that start brokers and other clients, by default one package at a time.
 BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
+# These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
+ALONE      = faults/cluster faults/busy faults/hostile faults/txn compat/quota clients/console
+# The others mostly wait, so they overlap. These start first, because they take the longest.
+LONGEST    = compat/released deploy/kubernetes deploy/manual clients/thirdparty compat/mixed compat/formats
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.
@@ -35,7 +39,9 @@ WORKSPACE  = . tests examples $(OBSERVERS)
 SHARED     = GOWORK="$(CURDIR)/bin/go.work"
 MODULES    = $(WORKSPACE) tools
 # These tests are long and use one core, so they start first.
-SIMULATED  = ./internal/test/simulation ./internal/test/sweep
+SIMULATED  = ./internal/test/simulation ./internal/test/mirroring ./internal/test/sweep
+# CI runs these checks for lost records with all their seeds and bounds. Other tests get those only in test-long.
+THOROUGH   = -run '^Test(Combinations|Sweep|Model)$$' ./internal/test/simulation ./internal/test/sweep ./internal/kraft/election
 # Tests of state machines start no goroutines, so the race detector has nothing to find in them.
 MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
 # The packages of PKG, except for the given directories.
@@ -46,7 +52,7 @@ except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-degraded bench-go bench-kafka fuzz \
-	test-simulated test-rest test-long test-combinations test-model govulncheck \
+	test-simulated test-rest test-alone test-overlapping test-rounds test-long test-combinations test-model govulncheck \
 	test-worlds test-slow test-stress test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
 help:
@@ -55,8 +61,8 @@ help:
 	@echo 'make static        build ./barnabas without a C library, for any Linux'
 	@echo 'make release       build archives, packages, images and checksums in $(DIST)'
 	@echo 'make test          the quick tests; they need only Go'
-	@echo 'make test-all      every test, with all seeds; needs root and the packages that .ci/run installs'
-	@echo 'make test-long     more seeds, larger models, and all simulations under the race detector; needs only Go'
+	@echo 'make test-all      every test; needs root and the packages that .ci/run installs'
+	@echo 'make test-long     more seeds and rounds, larger models, and all simulations under the race detector; needs only Go'
 	@echo 'make test-combinations  simulated moves under random features and faults, for 2,000 new seeds or SEEDS=N-M'
 	@echo 'make govulncheck   look for known vulnerabilities; needs the internet'
 	@echo 'make golden        regenerate golden files and generated pages'
@@ -120,23 +126,26 @@ test: $(REPORT) bin/go.work
 	@{ $(TEST) -p 4 $(SKIP_SLOW) $(TEST_PKG) $(FAILED); \
 	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
 	(cd tools && $(TEST) ./...) $(FAILED); \
-	($(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
+	(export $(SHARED); $(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:
 	@$(MAKE) test-rest
 	@$(MAKE) test-simulated
 	@$(MAKE) test-clients
 
-# The two halves of test, with the slow tests and all seeds. The first runs in virtual time, so CI can run it beside other tests.
-test-simulated test-rest: export BARNABAS_WORLDS = 1
-test-simulated: PKG = $(SIMULATED)
-test-simulated: test-unit
+# The two halves of test, with the slow tests. The first runs in virtual time, so CI can run it beside other tests.
+test-simulated: $(REPORT)
+	@{ $(TEST) $(SIMULATED) $(FAILED); BARNABAS_WORLDS=1 $(TEST) $(THOROUGH) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=1
+
 test-rest: TEST_PKG = $(call except,$(SIMULATED))
 test-rest: SKIP_SLOW =
 test-rest: test
 
 test-long:
-	@$(MAKE) -k test-combinations test-model test-worlds race-simulated WORLDS=3 RACE_SAMPLE=.
+	@$(MAKE) -k test-combinations test-model test-worlds test-rounds race-simulated WORLDS=3 RACE_SAMPLE=.
+
+test-rounds: $(REPORT)
+	@{ (export BARNABAS_ROUNDS=50; $(BLACK_BOX) -run '^Test(AckedRecordsSurviveKill|ExactlyOnce)' ./faults/crash ./faults/txn) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_ROUNDS=50
 
 test-combinations: $(REPORT)
 	@seeds=$(SEEDS); echo "seeds $$seeds"; \
@@ -148,8 +157,15 @@ test-model: $(REPORT)
 test-unit: $(REPORT)
 	@{ $(TEST) $(PKG) $(FAILED); } 2>&1 | $(REPORT)
 
-test-clients: $(REPORT)
-	@{ ($(BLACK_BOX) $$($(GO) list $(ALL_TAGS) ./... | grep -v /smoke$$)) $(FAILED); } 2>&1 | $(REPORT)
+test-clients:
+	@$(MAKE) -k -j 1 test-alone test-overlapping
+
+test-alone: $(REPORT)
+	@{ ($(BLACK_BOX) $(ALONE:%=./%)) $(FAILED); } 2>&1 | $(REPORT)
+
+test-overlapping: PKG = $(ALL_TAGS) ./...
+test-overlapping: $(REPORT)
+	@{ ($(BLACK_BOX) -p 3 $(LONGEST:%=./%) $(call except,$(addprefix tests/,smoke $(ALONE) $(LONGEST)))) $(FAILED); } 2>&1 | $(REPORT)
 
 test-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=$(WORLDS) $(TEST) -timeout 60m -count 1 $(PKG) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=$(WORLDS)
@@ -195,7 +211,8 @@ test-later: $(REPORT)
 RACE_OMIT = $(MACHINES) internal/test/lint
 RACE_PKG  = $(call except,$(RACE_OMIT))
 # Under the detector all simulations take half an hour, so only test-long runs more than these.
-RACE_SAMPLE = Combinations|RandomFaults|UnderFaults|AreAtomic|SurvivesCrashes|AllNodesStartAtOnce|RepairsDataLoss|RestoredStateIs|TestSweep
+RACE_SAMPLE = Combinations|RandomFaults|UnderFaults|AreAtomic|SurvivesCrashes|AllNodesStartAtOnce|RepairsDataLoss|RestoredStateIs|TestSweep|$(MIRROR_SAMPLE)
+MIRROR_SAMPLE = CrashesOnBothSides|AgainstAModel|FailoverAndFailback|EveryReplicaIsReconciled|VerifyPasses
 # These tests try every input or a huge one from a single goroutine, which takes minutes under the detector.
 EVERY_INPUT = CrashAtEveryOperation|AnyFlippedBit|AgreesWithFullScan|IndependentOfWindowBoundaries
 HUGE_INPUT  = BombsCostAWindow|BombsAreBounded|StreamsLargeBatches|ZstdWithLargeWindow

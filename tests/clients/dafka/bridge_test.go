@@ -423,7 +423,7 @@ func TestBridgeStoresRecordsOnceAcrossKills(t *testing.T) {
 			}
 		})
 	}
-	for round := range node.Rounds(t, 3, 3) {
+	for round := range node.Rounds(t, 3) {
 		stored := uint64(min(each, 2000*(round+1)))
 		b.await("records are stored", func() bool { return b.endOffset(producers[0]) >= stored })
 		b.node.Kill()
@@ -620,7 +620,7 @@ func TestPublishedTopicSurvivesBrokerKills(t *testing.T) {
 	})
 	defer producing.Wait()
 	consumer := b.consumer("orders")
-	kills := node.Rounds(t, 3, 3)
+	kills := node.Rounds(t, 3)
 	for i := range all {
 		r, err := consumer.Next(testContext(t))
 		if err != nil {

@@ -104,7 +104,7 @@ func (m *processMesh) produce(number, lines int, dir string, limit time.Duration
 // Towers, stores and producers are killed repeatedly. The records of a producer that exited successfully are stored
 // once and in order; of a killed producer, a prefix is stored.
 func TestRecordsSurviveRandomKills(t *testing.T) {
-	rounds := node.Rounds(t, 6, 6)
+	rounds := node.Rounds(t, 6)
 	m := newProcessMesh(t, 2)
 	var mu sync.Mutex
 	runs, seed := map[int]producerRun{}, seeds.One(t)

@@ -210,7 +210,7 @@ func TestSequencesAreNotReusedAfterKill(t *testing.T) {
 	live := m.consumer("letters")
 	dir := t.TempDir()
 	random := rand.New(rand.NewPCG(seeds.One(t), 0))
-	for i := range node.Rounds(t, 8, 8) {
+	for i := range node.Rounds(t, 8) {
 		m.produce(i, 3000, dir, time.Duration(30+random.IntN(300))*time.Millisecond)
 	}
 	m.stores = append(m.stores, spawn(t, append([]string{"store", "--data-dir", t.TempDir()}, m.flags...)...))

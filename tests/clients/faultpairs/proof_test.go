@@ -79,7 +79,7 @@ func TestPairsInJava(t *testing.T) {
 	must(t, err)
 	classes := t.TempDir()
 	path := filepath.Join(jars, "*") + ":" + classes
-	run(t, node.Tool(t, "javac"), "-Xlint:all,-path,-processing", "-Werror", "-cp", path, "-d", classes, "Pairs.java")
+	run(t, node.Tool(t, "javac"), "-J-XX:TieredStopAtLevel=1", "-Xlint:all,-path,-processing", "-Werror", "-cp", path, "-d", classes, "Pairs.java")
 	runPairs(t, java, "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", path, "Pairs")
 }
 

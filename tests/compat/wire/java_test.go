@@ -250,7 +250,7 @@ func echo(t *testing.T, in *bytes.Buffer) []string {
 	t.Helper()
 	jars := kafkaJars(t)
 	classes := t.TempDir()
-	compile := exec.Command("javac", "-nowarn", "-cp", filepath.Join(jars, "*"), "-d", classes, "java/Echo.java")
+	compile := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-cp", filepath.Join(jars, "*"), "-d", classes, "java/Echo.java")
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("javac: %v\n%s", err, out)
 	}

@@ -39,7 +39,7 @@ func TestCopyOfLiveDirectoryKeepsAckedRecords(t *testing.T) {
 	f := func(name, durability string, copy func(t *testing.T, from, to string)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for range max(1, node.Rounds(t, 1, 1)/50) { // BARNABAS_ROUNDS is sized for rounds that take milliseconds.
+			for range max(1, node.Rounds(t, 1)/50) { // BARNABAS_ROUNDS is sized for rounds that take milliseconds.
 				copyOnce(t, durability, copy)
 			}
 		})

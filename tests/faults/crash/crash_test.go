@@ -45,7 +45,7 @@ func TestAckedRecordsSurviveKill(t *testing.T) {
 		writers[p] = w
 		running.Go(func() { w.run(ctx) })
 	}
-	for round := range node.Rounds(t, 5, 50) {
+	for round := range node.Rounds(t, 10) {
 		time.Sleep(time.Duration(r.IntN(400)) * time.Millisecond)
 		n.Kill()
 		n.Again()

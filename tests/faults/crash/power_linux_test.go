@@ -23,7 +23,7 @@ func TestAckedRecordsSurvivePowerLoss(t *testing.T) {
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	const loads = 20 // Cuts per recorded load.
-	for left := node.Rounds(t, 4, 4); left > 0 && !t.Failed(); left -= loads {
+	for left := node.Rounds(t, 4); left > 0 && !t.Failed(); left -= loads {
 		t.Run("load", func(t *testing.T) { powerCuts(t, r, min(left, loads)) })
 	}
 }

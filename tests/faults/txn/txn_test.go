@@ -111,7 +111,7 @@ func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
 		copying.Go(func() { w.runCopiers(ctx, i) })
 	}
 	r := w.random(0)
-	for round := range node.Rounds(t, 4, 30) {
+	for round := range node.Rounds(t, 10) {
 		w.progress(round)
 		time.Sleep(time.Duration(r.IntN(500)) * time.Millisecond)
 		if r.IntN(4) == 0 {

@@ -134,7 +134,7 @@ func Compile(c ClassPath, file, to string) error {
 	if err != nil {
 		return err
 	}
-	out, err := exec.Command("javac", "-d", to, "-cp", filepath.Join(dir, "*"), file).CombinedOutput()
+	out, err := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-d", to, "-cp", filepath.Join(dir, "*"), file).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("kafka: compile %s: %w\n%s", file, err, out)
 	}

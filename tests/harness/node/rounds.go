@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Rounds returns how often a test repeats its fault: BARNABAS_ROUNDS if that is set, and otherwise one of the defaults.
-func Rounds(t *testing.T, locally, inCI int) int {
+// Rounds returns how often a test repeats its fault: BARNABAS_ROUNDS if that is set, and otherwise the usual number.
+func Rounds(t *testing.T, usual int) int {
 	t.Helper()
 	if s := os.Getenv("BARNABAS_ROUNDS"); s != "" {
 		n, err := strconv.Atoi(s)
@@ -16,8 +16,5 @@ func Rounds(t *testing.T, locally, inCI int) int {
 		}
 		return n
 	}
-	if os.Getenv("CI") == "true" {
-		return inCI
-	}
-	return locally
+	return usual
 }
