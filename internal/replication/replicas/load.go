@@ -3,6 +3,7 @@ package replicas
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -93,6 +94,9 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		if t != nil {
 			d.owner.markOffline(d, l.Partition, t.ID, err)
 		}
+	case t == nil && !known && image.Topic(l.Partition.Topic) != nil && d.isUnfinished(l.Name):
+		// The node crashed while it created a replica that has been reassigned since.
+		d.checkDiskError(d.renameForDeletion(l.Partition))
 	case isReassigned:
 		d.renameReassigned(l)
 	case t == nil || known && id != t.ID:
@@ -110,6 +114,12 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		}
 		d.owner.open(image, d, l.Partition, t.ID, true)
 	}
+}
+
+// isUnfinished reports whether a directory is known to hold nothing but the beginnings of its topic id.
+func (d *disk) isUnfinished(name string) bool {
+	files, err := d.dir.FS().ReadDir(d.dir.LogPath(name))
+	return err == nil && !slices.ContainsFunc(files, func(f vfs.Info) bool { return !strings.HasPrefix(f.Name, datadir.PartitionMetaFile) })
 }
 
 // isEmptyLog reports whether a directory is known to have no records.

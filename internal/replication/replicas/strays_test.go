@@ -307,6 +307,19 @@ func TestStrayThatWasNeverSyncedIsNotKeptForGood(t *testing.T) {
 	w.wantKept()
 }
 
+// A node is killed before a new replica has its topic id, and the partition moves away. Any other file keeps the directory.
+func TestUnfinishedDirectoryDoesNotBecomeAStray(t *testing.T) {
+	for file, want := range map[string][]string{datadir.PartitionMetaFile + ".tmp": nil, "notes": {keptUnknown}} {
+		w, mem := tenRecordsFixture(t, new(int64(10)))
+		w.create("other", 1) // A single node does not start if all its logs are unknown.
+		w.stop()
+		w.assignTo("x", 2)
+		w.ok(errors.Join(mem.RemoveAll("/a/x-0"), mem.MkdirAll("/a/x-0"), vfs.WriteFile(mem, "/a/x-0/"+file, make([]byte, 1000))))
+		w.start()
+		w.wantKept(want...)
+	}
+}
+
 func TestUnreadableStrayIsKeptUntilItsTopicIsDeleted(t *testing.T) {
 	w, mem := tenRecordsFixture(t, new(int64(10)))
 	w.assignTo("x", 2)
