@@ -41,24 +41,24 @@ func contentsOf(l *commitlog.Log, highWatermark model.Offset) (c *logContents, e
 	return c, nil
 }
 
-// confirmedBy returns what the leader's end offset for the log's last epoch says, in the terms of [election.Stray]. If
+// presumedBy returns [election.Stray.Presumed], given the leader's end offset for the log's last epoch. If
 // retention has deleted that epoch, it ends at the log start offset.
-func (c *logContents) confirmedBy(leader partition.EpochEnd, isCompacted bool) (confirmed, presumed model.Offset) {
+func (c *logContents) presumedBy(leader partition.EpochEnd, isCompacted bool) model.Offset {
 	shared := min(leader.End, c.end)
 	switch {
 	case leader.Epoch == model.NoEpoch || leader.End < 0:
-		return 0, 0
+		return 0
 	case isCompacted:
 		// A leader that got its log from a compacted replica lacks the epochs whose records were all removed, and its other
 		// epochs may seem to start later than they did.
-		return 0, shared
+		return shared
 	}
 	for _, e := range c.epochs {
 		if e.Epoch > leader.Epoch {
 			shared = min(shared, e.Start)
 		}
 	}
-	return shared, shared
+	return shared
 }
 
 // redundancyProof collects the evidence that a partition can do without a stray log, or without the target of a move.

@@ -84,8 +84,8 @@ func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader 
 }
 
 // confirm adds to a proof where the log's last epoch ends on the leader. If only the doubt about compaction would then keep
-// the log, it looks at the leader's batches. One leader writes in an epoch, so a batch of that epoch at or after the log's
-// last offset proves that the two logs have the same history.
+// the log, it looks at the leader's batches, whatever the cleanup policy is by now. One leader writes in an epoch, so a
+// batch of that epoch at or after the log's last offset proves that the two logs have the same history.
 func (r *Replicas) confirm(ctx context.Context, image *metadata.Image, s *redundancyProof, leaderEnd partition.EpochEnd) {
 	t := image.TopicByID(s.topic)
 	cfg, err := r.topicConfig(image, t.Name)
@@ -93,7 +93,7 @@ func (r *Replicas) confirm(ctx context.Context, image *metadata.Image, s *redund
 		return
 	}
 	p := t.Partitions[s.index]
-	s.confirmed, s.presumed = s.confirmedBy(leaderEnd, cfg.Compact)
+	s.confirmed, s.presumed = 0, s.presumedBy(leaderEnd, cfg.Compact)
 	if s.confirmedIn = p.LeaderEpoch; s.presumed < s.end || s.fate(p) != election.HasUniqueRecords {
 		return
 	}

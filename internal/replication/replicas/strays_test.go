@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -25,11 +26,20 @@ import (
 // withLeaderAt makes every other broker a leader on which each epoch ends at *end. It is unreachable if that is negative.
 func (w *fixture) withLeaderAt(end *int64) {
 	w.optionHooks = append(w.optionHooks, func(o *Options) {
+		var epoch atomic.Int32
 		o.SendToBroker = func(_ context.Context, _ model.NodeID, _ int, q wire.Request) (wire.Response, error) {
 			if *end < 0 {
 				return nil, errNetwork
 			}
+			if fetch, ok := q.(*wire.FetchRequest); ok {
+				b, r := w.batch(1), wire.NewFetchResponse()
+				b.SetBaseOffset(model.Offset(fetch.Topics[0].Partitions[0].FetchOffset))
+				b.SetLeaderEpoch(model.Epoch(epoch.Load()))
+				wire.Extend(&wire.Extend(&r.Responses).Partitions).Records = b
+				return r, nil
+			}
 			in, r := q.(*wire.OffsetForLeaderEpochRequest).Topics[0], wire.NewOffsetForLeaderEpochResponse()
+			epoch.Store(in.Partitions[0].LeaderEpoch)
 			t := wire.Extend(&r.Topics)
 			p := wire.Extend(&t.Partitions)
 			t.Topic, p.LeaderEpoch, p.EndOffset = in.Topic, in.Partitions[0].LeaderEpoch, *end
@@ -148,6 +158,7 @@ func TestStrayTailIsKeptIfTheLeaderMayHaveLostIt(t *testing.T) {
 // The leader may have lost the stray log's last records in a restart, and given their offsets to others. If those were
 // compacted before the partition moved again, the new leader's epochs do not show that. Only its batches do.
 func TestCompactionDoesNotHideALossFromAStray(t *testing.T) {
+	policy := "compact,delete"
 	f := func(name string, restarts bool, leaderEnd int64, fetched func(*fixture, *wire.FetchResponsePartitionData), want ...string) {
 		t.Run(name, func(t *testing.T) {
 			w, _ := tenRecordsFixture(t, &leaderEnd)
@@ -161,7 +172,7 @@ func TestCompactionDoesNotHideALossFromAStray(t *testing.T) {
 				return r, nil
 			}
 			topic := metadata.Resource{Type: metadata.ResourceTopic, Name: "x"}
-			w.apply(metadata.Record{Message: metadata.ConfigRecord(topic, "cleanup.policy", new("compact,delete"))})
+			w.apply(metadata.Record{Message: metadata.ConfigRecord(topic, "cleanup.policy", new(policy))})
 			w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.Isr = []int32{1, 2}, []int32{1, 2} })
 			if w.assignTo("x", 2); restarts {
 				w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = -1 })
@@ -190,6 +201,8 @@ func TestCompactionDoesNotHideALossFromAStray(t *testing.T) {
 	f("a later batch of the same epoch", true, 15, batchAt(12, 0))
 	f("deleted by retention", true, 15, startsAt(10))
 	f("truncated meanwhile", true, 15, startsAt(0), keptForLeader)
+	policy = "delete"
+	f("a gap from an earlier policy", true, 15, batchAt(15, 3), keptUnique)
 }
 
 // A slow disk holds up only those later changes that concern the removed replica.
@@ -360,18 +373,18 @@ func TestSupersededStrayIsNotRestored(t *testing.T) {
 
 func TestWhatALeaderConfirms(t *testing.T) {
 	c := logContents{end: 200, lastEpoch: 3, epochs: []commitlog.EpochStart{{Epoch: 1}, {Epoch: 3, Start: 100}}}
-	f := func(name string, epoch model.Epoch, end model.Offset, isCompacted bool, want, wantPresumed model.Offset) {
+	f := func(name string, epoch model.Epoch, end model.Offset, isCompacted bool, want model.Offset) {
 		t.Helper()
-		got, presumed := c.confirmedBy(partition.EpochEnd{Epoch: epoch, End: end}, isCompacted)
-		if got != want || presumed != wantPresumed {
-			t.Errorf("%s: got %d and %d, want %d and %d", name, got, presumed, want, wantPresumed)
+		got := c.presumedBy(partition.EpochEnd{Epoch: epoch, End: end}, isCompacted)
+		if got != want {
+			t.Errorf("%s: got %d, want %d", name, got, want)
 		}
 	}
-	f("longer, or deleted by retention", 3, 500, false, 200, 200)
-	f("shorter", 3, 150, false, 150, 150)
-	f("other records of an earlier epoch", 2, 500, false, 100, 100)
-	f("unknown epoch", -1, -1, false, 0, 0)
-	f("epoch removed by compaction", 1, 250, true, 0, 200)
-	f("compaction may hide a divergence", 3, 250, true, 0, 200)
-	f("compacted, with the same end", 3, 200, true, 0, 200)
+	f("longer, or deleted by retention", 3, 500, false, 200)
+	f("shorter", 3, 150, false, 150)
+	f("other records of an earlier epoch", 2, 500, false, 100)
+	f("unknown epoch", -1, -1, false, 0)
+	f("epoch removed by compaction", 1, 250, true, 200)
+	f("compaction may hide a divergence", 3, 250, true, 200)
+	f("compacted, with the same end", 3, 200, true, 200)
 }
