@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -24,17 +25,27 @@ const wipedFile = "barnabas-wiped"
 // applies only to a single node that bootstrapped its cluster in this incarnation. It does not stop a node with
 // pre-existing data, or a node on an ephemeral port, where a matching address is a coincidence.
 func (m *Member) detectWipedDisk(req wire.Request) {
-	var cluster *string
-	switch q := req.(type) {
-	case *wire.VoteRequest:
-		cluster = q.ClusterID
-	case *wire.BeginQuorumEpochRequest:
-		cluster = q.ClusterID
-	}
+	cluster := quorumClusterOf(req)
 	if cluster == nil || *cluster == m.clusterID || m.Config.InterBrokerListener().Port == 0 || !m.isAlone() || !m.mayBeWiped.Swap(false) {
 		return
 	}
 	m.stopPermanently(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))
+}
+
+// quorumClusterOf returns the cluster id of a request that a voter sends to another, or nil. It checks the topic, because
+// even a body of zeros decodes as such a request.
+func quorumClusterOf(req wire.Request) *string {
+	switch q := req.(type) {
+	case *wire.VoteRequest:
+		if len(q.Topics) == 1 && q.Topics[0].TopicName == metadata.LogTopic {
+			return q.ClusterID
+		}
+	case *wire.BeginQuorumEpochRequest:
+		if len(q.Topics) == 1 && q.Topics[0].TopicName == metadata.LogTopic {
+			return q.ClusterID
+		}
+	}
+	return nil
 }
 
 // detectRestoredBackup stops a node that has only ever been a sole voter, if another node of the same cluster
