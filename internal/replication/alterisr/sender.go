@@ -23,8 +23,8 @@ const (
 	// lagCheckInterval is how often leaders check for lagging followers.
 	lagCheckInterval = time.Second
 	// maxBatch limits the ISR changes in one request, so that the controller can serve other requests in
-	// between.
-	maxBatch = 1000
+	// between. A leader behind a slow link needs a round trip for each batch of its handovers.
+	maxBatch = 5000
 )
 
 // Options configure a [Sender].
