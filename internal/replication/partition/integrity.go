@@ -129,6 +129,10 @@ func (p *Partition) LogReport() (LogReport, error) {
 	}}
 	// A leader does not report a pending repair, because it is repaired while it keeps leading.
 	r.Repairing = r.Repairing && !p.mu.replica.IsLeader()
+	if p.mu.remote.check != NoRemoteCheck {
+		// The election has accepted this log as it is. Reporting its loss would repeat the election before the check can end.
+		r.Lost, r.Repairing = false, false
+	}
 	if p.Config().FsyncAcks {
 		r.End = max(r.Start, log.SyncedEnd())
 	}

@@ -95,6 +95,25 @@ func TestEmptyFollowerLeadsWithoutRemoteStorage(t *testing.T) {
 	}
 }
 
+// A report of the loss would depose the replica, and a heartbeat is faster than remote storage.
+func TestAcceptedLossIsNotReportedDuringTheRemoteCheck(t *testing.T) {
+	p := open(t, vfs.NewMem(), tieredConfig(t))
+	offline := isr.Assignment{Epoch: 2, Leader: model.NoNode, Replicas: []model.NodeID{1, 2}}
+	p.Assign(offline)
+	p.mu.integrity.Lost = true
+	f := func(a isr.Assignment, wantLost bool) {
+		t.Helper()
+		p.Assign(a)
+		if r, err := p.LogReport(); err != nil || r.Lost != wantLost {
+			t.Errorf("in epoch %d: %+v, %v", a.Epoch, r, err)
+		}
+	}
+	f(isr.Assignment{Epoch: 3, Leader: 1, ISR: []model.NodeID{1}, Replicas: offline.Replicas}, true)
+	f(isr.Assignment{Epoch: 4, UncleanEpoch: 4, Leader: 1, ISR: []model.NodeID{1}, Replicas: offline.Replicas}, false)
+	offline.Epoch = 5
+	f(offline, true)
+}
+
 // Two segments are lost, of which the first is uploaded. Its records must be read from remote storage, also if the log is
 // opened again before it has a new recovery point.
 func TestPlaceholderDoesNotHideUploadedRecords(t *testing.T) {
