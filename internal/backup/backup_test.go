@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -106,8 +107,8 @@ func TestSignatureCoversTheWholeBackup(t *testing.T) {
 		{"dG9waWM=", "dG9waWQ=", ErrPassword},
 		{"00042", "00043", ErrPassword},
 		{"castle", "cattle", ErrPassword},
-		{" 600000 ", " 0 ", ErrCorrupt},
-		{" 600000 ", " 999999999 ", ErrCorrupt},
+		{fmt.Sprintf(" %d ", iterations), " 0 ", ErrCorrupt},
+		{fmt.Sprintf(" %d ", iterations), " 999999999 ", ErrCorrupt},
 		{"aes-256-gcm", "none", ErrCorrupt},
 	} {
 		r, _ := gzip.NewReader(bytes.NewReader(body))

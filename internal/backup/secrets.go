@@ -15,10 +15,10 @@ import (
 var ErrPassword = errors.New("wrong password for the backup")
 
 const (
-	// iterations is OWASP's recommendation for PBKDF2 with SHA-256.
-	iterations = 600_000
+	// recommendedIterations is OWASP's recommendation for PBKDF2 with SHA-256.
+	recommendedIterations = 600_000
 	// maxIterations keeps a foreign object from occupying the reader for hours.
-	maxIterations = 20 * iterations
+	maxIterations = 20 * recommendedIterations
 )
 
 // Secrets describes the metadata records that hold credentials.
