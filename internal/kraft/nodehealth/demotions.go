@@ -35,7 +35,7 @@ func HandoverTime(cause metadata.DemotionCause) time.Duration {
 	return 10 * time.Second
 }
 
-// Policy holds the settings for demotions. The zero value demotes nobody.
+// Policy holds the settings for demotions. The zero value demotes no broker.
 type Policy struct {
 	// Automatic is node.health.enable, and Manual is cluster.demoted.
 	Automatic bool

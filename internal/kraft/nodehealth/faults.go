@@ -57,8 +57,8 @@ func (n *node) peers(all []*node) []*node {
 	return peers
 }
 
-// patience returns how long the broker must be slow.
-func (n *node) patience() time.Duration {
+// minSlowTime returns how long the broker must be slow.
+func (n *node) minSlowTime() time.Duration {
 	switch {
 	case n.broker.Demotion.Cause > metadata.Recovering:
 		return emerging
@@ -115,7 +115,7 @@ func (f faults) addDiskFaults(n *node, all []*node) {
 			f.add(n, metadata.HungDisk, "its syncs%s do not return, while those of the others take %s", where, describe(usual))
 		case d.Stalls >= minStalls && others.Stalls == 0 && !n.isShortOfCPU():
 			f.add(n, metadata.StallingDisk, "its syncs%s have stalled %d times in %s, unlike those of the others", where, d.Stalls, describe(StallMemory))
-		case millis(d.SlowForMs) >= n.patience() && latency >= max(SlowSync, slowFactor*usual, n.cpuExcuse()):
+		case millis(d.SlowForMs) >= n.minSlowTime() && latency >= max(SlowSync, slowFactor*usual, n.cpuExcuse()):
 			f.add(n, metadata.SlowDisk, "its syncs%s take %s, against %s on the others", where, describe(latency), describe(usual))
 		}
 	}

@@ -67,7 +67,7 @@ func (j *Judge) addLinkFaults(f faults, all []*node, now time.Time) {
 		}
 		isFault := func(l link) bool { // The work of either end can fill a link's queue.
 			other := l.otherEnd(n)
-			return l.badFor >= n.patience() && (!other.isBusy() || n.isBusy() || n.isDegraded())
+			return l.badFor >= n.minSlowTime() && (!other.isBusy() || n.isBusy() || n.isDegraded())
 		}
 		if worst := longest(links); len(others) > 0 && slices.ContainsFunc(links, isFault) {
 			f.add(n, metadata.SlowLinks, "its round trips to %s take %s, against %s between the others", listPeers(n, links), describe(worst.latency), describe(median(others)))
@@ -84,7 +84,7 @@ func longest(links []link) link {
 	return slices.MaxFunc(links, func(a, b link) int { return cmp.Compare(a.badFor, b.badFor) })
 }
 
-// blame assigns each bad link to one of its ends, so that few brokers are blamed. It blames nobody if that would be half
+// blame assigns each bad link to one of its ends, so that few brokers are blamed. It blames none if that would be half
 // of the brokers.
 func (j *Judge) blame(links []link, brokers int) map[*node][]link {
 	blamed := map[*node][]link{}

@@ -63,7 +63,7 @@ func (m *Monitor) Compare() { m.comparisons.Store(int32(sampleMemory / SampleInt
 func (m *Monitor) IsComparing() bool { return m.comparisons.Load() > 0 }
 
 // Sample returns the latencies of the directories and their load in bytes a second, and starts the next measurements. It
-// is for one goroutine, and waits for no disk. Disks that nobody waits for or compares stay idle.
+// is for one goroutine, and waits for no disk. It leaves idle disks alone, unless they are being compared.
 func (m *Monitor) Sample(cpuDelay time.Duration) (disks []wire.BrokerHeartbeatRequestDiskObservation, load int64) {
 	now, work := time.Now(), m.calls.Work()
 	_, inProgress := m.calls.Calls()

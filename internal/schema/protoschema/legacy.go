@@ -18,7 +18,7 @@ func (s *Schema) LegacyNormalized() string {
 	return cmp.Or(s.source, s.print(&printer{normalize: true}))
 }
 
-// UpgradeLegacyText returns a text that is numbered as the schema's stored one is, even if it is registered anew.
+// UpgradeLegacyText returns a text that is numbered as the schema's stored one is, even if it is registered again.
 func (s *Schema) UpgradeLegacyText(stored string) string {
 	if !s.isLegacyText(stored) {
 		return stored

@@ -50,7 +50,7 @@ func (n *node) delaySyncs(wait func()) {
 }
 
 // syncsUnderMutex reports whether the caller truncates or closes a log, or takes recovery points. Those syncs cannot
-// take virtual time, which stands still while another goroutine waits for the mutex.
+// take virtual time, which does not advance while another goroutine waits for the mutex.
 func syncsUnderMutex() bool {
 	var callers [32]uintptr
 	return slices.ContainsFunc(callers[:runtime.Callers(0, callers[:])], func(pc uintptr) bool {
