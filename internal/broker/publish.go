@@ -43,7 +43,7 @@ func (b *Broker) reconfigure(d *metadata.Delta, i *metadata.Image) {
 // applyLimitsAndACLs applies new connection limits, and triggers a heartbeat to tell the controller that new ACLs are
 // enforced.
 func (b *Broker) applyLimitsAndACLs(d *metadata.Delta, i *metadata.Image) {
-	if d.Quotas || changesBrokerConfig(d) {
+	if d.IPQuotas || changesBrokerConfig(d) {
 		b.limits.Load().apply(i)
 	}
 	if d.ACLs {

@@ -71,7 +71,13 @@ func (e Entity) Clone() Entity { return Entity{e.User.clone(), e.Client.clone(),
 // Compare orders entities by user, client ID and address. In each, absent sorts first, then the default, then
 // names.
 func (e Entity) Compare(o Entity) int {
-	return cmp.Or(e.User.compare(o.User), e.Client.compare(o.Client), e.IP.compare(o.IP))
+	if c := e.User.compare(o.User); c != 0 {
+		return c
+	}
+	if c := e.Client.compare(o.Client); c != 0 {
+		return c
+	}
+	return e.IP.compare(o.IP)
 }
 
 func (p Part) compare(o Part) int {

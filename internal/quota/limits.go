@@ -1,25 +1,58 @@
 package quota
 
-// Limits holds the quotas of one kind by user and client ID. It is immutable once in use. The zero value has no
-// quotas.
+// Limits holds the quotas of one kind by user and client ID. It is immutable once in use: change a [Limits.Clone]. The
+// zero value has no quotas.
 type Limits struct {
-	bounds map[Entity]float64
-	levels [levels]bool // Whether bounds has any entity of that level.
+	bounds boundTree     // Nil until the first Set.
+	levels [levels]int32 // The number of entities of each level in bounds.
 }
 
 // NewLimits returns the limits of some entities.
 func NewLimits(bounds map[Entity]float64) Limits {
-	l := Limits{bounds: bounds}
-	for e := range bounds {
-		for i := range l.levels {
-			l.levels[i] = l.levels[i] || ofLevel(i, e)
-		}
+	var l Limits
+	for e, v := range bounds {
+		l.Set(e, v)
 	}
 	return l
 }
 
+// Clone returns limits that can be changed without affecting l. It takes constant time, because the two share whatever
+// has not changed. The original must not be changed afterwards.
+func (l *Limits) Clone() Limits {
+	c := *l
+	if c.bounds != nil {
+		c.bounds = c.bounds.clone()
+	}
+	return c
+}
+
+// Set sets the quota of an entity.
+func (l *Limits) Set(e Entity, bound float64) {
+	if l.bounds == nil {
+		l.bounds = newBoundTree()
+	}
+	if isNew := l.bounds.set(e, bound); isNew {
+		l.count(e, 1)
+	}
+}
+
+// Delete removes the quota of an entity, if it has one.
+func (l *Limits) Delete(e Entity) {
+	if l.bounds != nil && l.bounds.delete(e) {
+		l.count(e, -1)
+	}
+}
+
+func (l *Limits) count(e Entity, change int32) {
+	for i := range l.levels {
+		if ofLevel(i, e) {
+			l.levels[i] += change
+		}
+	}
+}
+
 // None reports whether no quota is set.
-func (l *Limits) None() bool { return len(l.bounds) == 0 }
+func (l *Limits) None() bool { return l.bounds == nil || l.bounds.len() == 0 }
 
 // levels is the number of entity levels, from most to least specific. The first level with a quota for a client
 // applies (KIP-55).
@@ -58,14 +91,14 @@ type account struct{ user, client string }
 // apply to an empty client ID.
 func (l *Limits) find(user, client string) (bound float64, a account, ok bool) {
 	for i := range levels {
-		if !l.levels[i] {
+		if l.levels[i] == 0 {
 			continue
 		}
 		e := atLevel(i, user, client)
 		if !e.Client.Absent() && client == "" {
 			continue
 		}
-		if bound, ok = l.bounds[e]; !ok {
+		if bound, ok = l.bounds.get(e); !ok {
 			continue
 		}
 		if !e.User.Absent() {

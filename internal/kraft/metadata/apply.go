@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -27,6 +28,7 @@ type builder struct {
 	delta       Delta
 	owner       *ownerToken
 	ownBrokers  bool
+	ownLimits   [quota.Kinds]bool
 	configured  map[Resource]bool // Resources that the delta already lists, and whose maps the builder owns.
 	addedACLs   []acl.Binding     // Queued until flushACLs applies them.
 	removedACLs map[model.UUID]bool

@@ -13,6 +13,8 @@ type Delta struct {
 	Configs []Resource
 	// Quotas is set if a client quota changed, and Brokers if a registration did.
 	Quotas, Brokers bool
+	// IPQuotas is set if one of the changed quotas is that of an IP address.
+	IPQuotas bool
 	// ACLs is set if an ACL changed.
 	ACLs bool
 }

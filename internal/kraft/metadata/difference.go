@@ -6,7 +6,7 @@ import (
 
 // Difference computes the delta to an image that was loaded from a snapshot rather than built from records.
 func Difference(from, to *Image) *Delta {
-	d := &Delta{From: from, Removed: true, Quotas: true, Brokers: true, ACLs: from.acls != to.acls}
+	d := &Delta{From: from, Removed: true, Quotas: true, IPQuotas: true, Brokers: true, ACLs: from.acls != to.acls}
 	from.byID.Scan(func(t *Topic) bool {
 		if to.TopicByID(t.ID) != t {
 			d.addTopic(t.ID)

@@ -30,7 +30,7 @@ func TestCostOfAnAdditionDoesNotGrowWithTheImage(t *testing.T) {
 			return ConfigRecord(Resource{ResourceGroup, name}, "k", new("v"))
 		},
 		"quotas": func(name string, _ model.UUID) wire.MetadataRecord {
-			return QuotaRecord(quota.Entity{User: quota.Named(name)}, "k", new(1.0))
+			return QuotaRecord(quota.Entity{User: quota.Named(name)}, quota.Produce.Key(), new(1.0))
 		},
 		"users": func(name string, _ model.UUID) wire.MetadataRecord {
 			return &wire.UserScramCredentialRecord{Name: name}
@@ -48,6 +48,7 @@ func TestCostOfAnAdditionDoesNotGrowWithTheImage(t *testing.T) {
 					if _, err := tracker.Apply(model.Offset(i), []Record{{Message: m}}); err != nil {
 						t.Fatal(err)
 					}
+					tracker.Image().Limits(quota.Produce) // A broker does this after each change of a quota.
 				}
 			})
 			return adding, allocatedBy(func() {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -142,6 +143,7 @@ type Image struct {
 	byID           tree[*Topic]
 	configs        tree[*configs]
 	quotas         tree[*Quota]
+	limits         [quota.Kinds]quota.Limits // The same quotas by kind.
 	brokers        map[model.NodeID]*Broker
 	features       map[string]int16
 	nextPID        model.ProducerID

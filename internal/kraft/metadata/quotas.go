@@ -32,16 +32,7 @@ func (i *Image) Quota(e quota.Entity) map[string]float64 {
 }
 
 // Limits returns the user and client quotas of one kind, in the form that a quota meter uses.
-func (i *Image) Limits(k quota.Kind) quota.Limits {
-	bounds := map[quota.Entity]float64{}
-	i.Quotas(func(q *Quota) bool {
-		if v, ok := q.Values[k.Key()]; ok {
-			bounds[q.Entity] = v
-		}
-		return true
-	})
-	return quota.NewLimits(bounds)
-}
+func (i *Image) Limits(k quota.Kind) quota.Limits { return i.limits[k] }
 
 // The entity types of Kafka's ClientQuotaRecord and of its requests.
 const (
@@ -105,6 +96,7 @@ func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 		}
 		*component = QuotaPart(m.Entity[i].EntityName)
 	}
+	e = e.Clone()
 	values := maps.Clone(b.Quota(e))
 	if m.Remove {
 		delete(values, m.Key)
@@ -117,10 +109,29 @@ func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 	if len(values) == 0 {
 		b.quotas.Delete(&Quota{Entity: e})
 	} else {
-		b.quotas.Set(&Quota{e.Clone(), values})
+		b.quotas.Set(&Quota{e, values})
 	}
+	b.setLimit(e, m)
 	b.delta.Quotas = true
+	b.delta.IPQuotas = b.delta.IPQuotas || !e.IP.Absent()
 	return true
+}
+
+// setLimit applies a record to the limits of its kind, if the kind is known.
+func (b *builder) setLimit(e quota.Entity, m *wire.ClientQuotaRecord) {
+	k, ok := quota.KindOf(m.Key)
+	if !ok {
+		return
+	}
+	l := &b.limits[k]
+	if !b.ownLimits[k] {
+		*l, b.ownLimits[k] = l.Clone(), true
+	}
+	if m.Remove {
+		l.Delete(e)
+	} else {
+		l.Set(e, m.Value)
+	}
 }
 
 func (i *Image) snapshotQuotas(add func(wire.MetadataRecord, int16)) {

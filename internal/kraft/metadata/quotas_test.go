@@ -61,6 +61,22 @@ func TestQuotaLimitsAreSeparateByKind(t *testing.T) {
 	}
 }
 
+// A meter may still be using the limits of an earlier image.
+func TestQuotaChangeLeavesEarlierLimitsAlone(t *testing.T) {
+	user, ip := quota.Entity{User: quota.Named("u")}, quota.Entity{IP: quota.Default()}
+	k := NewTracker(apply(t, Record{Message: QuotaRecord(user, quota.Fetch.Key(), new(1.0))}))
+	d, err := k.Apply(10, []Record{{Message: QuotaRecord(user, quota.Fetch.Key(), nil)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if before, after := d.From.Limits(quota.Fetch), k.Image().Limits(quota.Fetch); before.None() || !after.None() || d.IPQuotas {
+		t.Errorf("no limits before: %v, after: %v; IP quotas changed: %v", before.None(), after.None(), d.IPQuotas)
+	}
+	if d, err = k.Apply(11, []Record{{Message: QuotaRecord(ip, quota.Connection.Key(), new(1.0))}}); err != nil || !d.IPQuotas {
+		t.Errorf("%+v, %v", d, err)
+	}
+}
+
 // A quota record with an unknown entity type is retained for readers that know the type.
 func TestUnknownQuotaEntityIsRetained(t *testing.T) {
 	m := wire.NewClientQuotaRecord()
