@@ -51,7 +51,7 @@ except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%
 # lets all targets share one build cache. For a debugger, use "go build".
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
 
-.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-degraded bench-go bench-kafka fuzz \
+.PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-degraded bench-overload bench-go bench-kafka fuzz \
 	test-simulated test-rest test-alone test-overlapping test-rounds test-long test-combinations test-model govulncheck \
 	test-worlds test-slow test-stress test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
@@ -70,6 +70,7 @@ help:
 	@echo 'make bench         measure a broker against the limits of this machine'
 	@echo 'make bench-compare run the headline loads on this tree and on the previous release in turn; half of them need root'
 	@echo 'make bench-degraded  measure a cluster with a slow or half-reachable node (PARTITIONS=10000 FLAGS=-kafka); needs root'
+	@echo 'make bench-overload  measure nodes that thousands of clients overload, on one core (FLAGS=-kafka); needs root'
 	@echo 'make bench-go      benchmarks of the hot paths (PKG=./record COUNT=10)'
 	@echo 'make bench-kafka   run the same loads on Barnabas and Apache Kafka; needs Java and Maven'
 	@echo 'make fuzz          every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
@@ -292,6 +293,9 @@ bench-compare: barnabas bin/release-$(AGAINST)
 PARTITIONS ?= 12
 bench-degraded: barnabas
 	@cd tests && $(GO) run ./bench -degraded $(PARTITIONS) $(FLAGS)
+
+bench-overload: barnabas bin/release-$(AGAINST)
+	@cd tests && $(GO) run -exec 'taskset -c 0' ./bench -overload -against ../bin/release-$(AGAINST) $(FLAGS)
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka

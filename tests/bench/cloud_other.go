@@ -7,3 +7,7 @@ import "errors"
 func compareCloud() error { return errors.New("-cloud needs Linux") }
 
 func compareDegraded(int) error { return errors.New("-degraded needs Linux") }
+
+func compareOverload() error { return errors.New("-overload needs Linux") }
+
+func runBystander(string) error { return errors.New("-bystander needs Linux") }

@@ -20,15 +20,18 @@ var (
 	program        = flag.String("barnabas", "../barnabas", "the binary to measure")
 	dir            = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
 	withKafka      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only           = flag.String("only", "", "run the loads whose name contains this; with -production or -end-to-end, the systems; with -cloud or -degraded, a pattern")
+	only           = flag.String("only", "", "run the loads whose name contains this; with -production or -end-to-end, the systems; with -cloud, -degraded or -overload, a pattern")
 	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
 	endToEnd       = flag.Int("end-to-end", 0, "measure the latency of three replicas of this many partitions with franz-go instead")
-	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -production, -end-to-end, -cloud or -degraded")
+	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -production, -end-to-end, -cloud, -degraded or -overload")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
 	degraded       = flag.Int("degraded", 0, "measure slow and half-reachable nodes with this many partitions instead; needs root")
 	steadyRate     = flag.Int("rate", 20, "with -degraded: records per second")
+	overloadMode   = flag.Bool("overload", false, "measure nodes that thousands of clients overload instead; needs root")
+	nodeLogs       = flag.Bool("logs", false, "with -overload: print the end of each node's log")
+	bystander      = flag.String("bystander", "", "run only the producer that -overload starts, with this address")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
 	seconds        = flag.Float64("seconds", 4, "with -production or -end-to-end: how long to measure each of the three runs at a rate")
 	warmUpRounds   = flag.Int("warm-up", 200, "with -production: the most rounds for which to warm up")
@@ -40,7 +43,7 @@ var (
 	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
 	fleetNodes     = flag.Int("nodes", 0, "measure a cluster of this many nodes in three racks instead, with 240 partitions for each")
-	scale          = flag.Float64("scale", 1, "multiply the amount of data by this factor")
+	scale          = flag.Float64("scale", 1, "multiply the amount of data, or with -overload the number of clients, by this factor")
 )
 
 // load is one benchmark of a broker, with the baseline that it is compared to.
@@ -158,6 +161,9 @@ func main() {
 }
 
 func run() error {
+	if *bystander != "" {
+		return runBystander(*bystander)
+	}
 	if *dir == "" {
 		tmp, err := os.MkdirTemp("", "barnabas-bench-*")
 		if err != nil {
@@ -180,6 +186,9 @@ func run() error {
 	}
 	if *degraded > 0 {
 		return compareDegraded(*degraded)
+	}
+	if *overloadMode {
+		return compareOverload()
 	}
 	if *chainMode {
 		return compareChains()
