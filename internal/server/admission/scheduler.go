@@ -1,0 +1,211 @@
+package admission
+
+import (
+	"math"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/histogram"
+	"github.com/barnabas-log/barnabas/internal/quota/fairqueue"
+)
+
+const (
+	// checkInterval is how often a busy node looks for a backlog. A look and a round cost about 10 µs.
+	checkInterval = 2 * time.Millisecond
+	// lateRound is the backlog from which turns are queued. A shorter one harms no client, and queueing costs CPU.
+	lateRound = 3 * time.Millisecond
+	// A chain lasts half as long as the round before it, within these limits. So clients still get a good part of a
+	// processor that the node's own work keeps busy, such as compaction.
+	minChain = 500 * time.Microsecond
+	maxChain = 10 * time.Millisecond
+	// forcedPoll is the time after which the runtime looks at the network even if no processor is idle.
+	forcedPoll = 10 * time.Millisecond
+	// maxCharge limits what one turn is charged. A longer one has probably waited, for example for a disk, and its
+	// client should not fall behind for that.
+	maxCharge = 100 * time.Millisecond
+)
+
+// The weights of the classes of work. New connections are not starved, because an administrator needs one to find out
+// what overloads the node. Those that have begun go first, so that they finish before their clients give up.
+const (
+	establishedWeight    = 12
+	authenticatingWeight = 3
+	connectingWeight     = 1
+)
+
+// Backlog is what the scheduler can observe of the runtime.
+type Backlog interface {
+	// Runnable returns the number of goroutines that wait for a processor.
+	Runnable() int
+	// Drain returns once a goroutine that waits for the network would have run.
+	Drain()
+}
+
+// Scheduler admits the turns of all clients of a node. A nil Scheduler admits everything at once.
+type Scheduler struct {
+	// Established, Authenticating and Connecting are the parents of all flows: of identified clients, of connections that
+	// have begun their handshake or authentication, and of new ones.
+	Established, Authenticating, Connecting fairqueue.Flow
+
+	waits   histogram.Durations
+	waiting atomic.Int64
+	backlog Backlog
+	created time.Time
+	// queueFrom is the time from which turns are queued, and nextCheck the time of the next look for a backlog. Both are in
+	// nanoseconds after created.
+	queueFrom, nextCheck atomic.Int64
+	dispatcher           sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		root          fairqueue.Flow
+		isDispatching bool
+	}
+}
+
+// never is the queueFrom of a scheduler whose dispatcher does not run.
+const never = math.MaxInt64
+
+// New returns a scheduler. The caller must close it after its last turn.
+func New(b Backlog) *Scheduler {
+	s := &Scheduler{backlog: b, created: time.Now()}
+	s.queueFrom.Store(never)
+	s.Established.Init(&s.mu.root, establishedWeight)
+	s.Authenticating.Init(&s.mu.root, authenticatingWeight)
+	s.Connecting.Init(&s.mu.root, connectingWeight)
+	return s
+}
+
+// Close waits for the dispatcher.
+func (s *Scheduler) Close() { s.dispatcher.Wait() }
+
+// Stats returns the number of turns that wait now, and how long the granted ones have waited.
+func (s *Scheduler) Stats() (waiting int64, waits histogram.Counts) {
+	if s == nil {
+		return 0, histogram.Counts{}
+	}
+	return s.waiting.Load(), s.waits.Counts()
+}
+
+// IsShort reports whether the CPU is short, so that work must call [Turn.Await] before it runs.
+func (s *Scheduler) IsShort(now time.Time) bool {
+	if s == nil {
+		return false
+	}
+	at := int64(now.Sub(s.created))
+	if from := s.queueFrom.Load(); from != never {
+		return at >= from
+	}
+	if due := s.nextCheck.Load(); at >= due && s.nextCheck.CompareAndSwap(due, at+int64(checkInterval)) && s.backlog.Runnable() > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.startDispatcherLocked() {
+			s.queueFrom.Store(at + int64(lateRound))
+		}
+	}
+	return false
+}
+
+// startDispatcherLocked returns false if the dispatcher is running already.
+func (s *Scheduler) startDispatcherLocked() bool {
+	if s.mu.isDispatching {
+		return false
+	}
+	s.mu.isDispatching = true
+	s.dispatcher.Go(func() {
+		for began := time.Now(); ; {
+			s.backlog.Drain()
+			now := time.Now()
+			if !s.endRound(now.Sub(began), now) {
+				return
+			}
+			began = now
+		}
+	})
+	return true
+}
+
+// endRound starts chains. It returns false if nothing waits, so that the dispatcher ends.
+func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.root.IsIdle() && took < lateRound {
+		s.mu.isDispatching = false
+		s.queueFrom.Store(never)
+		return false
+	}
+	chains := 1
+	if took >= forcedPoll { // No processor was idle, so no further round will follow soon.
+		chains = runtime.GOMAXPROCS(0)
+	}
+	if s.mu.root.IsIdle() {
+		s.queueFrom.Store(int64(now.Sub(s.created) + lateRound))
+	}
+	for range chains {
+		s.grantLocked(now, now.Add(min(max(took/2, minChain), maxChain)))
+	}
+	return true
+}
+
+// grantLocked begins the next turn, if one waits, as part of a chain that ends at the given time.
+func (s *Scheduler) grantLocked(now, chainEnd time.Time) {
+	if w := s.mu.root.Pop(now); w != nil {
+		w.Work.(*Turn).granted <- chainEnd
+	}
+}
+
+// Turn is one goroutine's permission to work for a client. Its zero value is ready for use, and it can be used again after End.
+type Turn struct {
+	waiter  fairqueue.Waiter
+	granted chan time.Time // Receives the end of the chain.
+	// These are set while a granted turn runs.
+	scheduler *Scheduler
+	flow      *fairqueue.Flow
+	chainEnd  time.Time
+}
+
+// Await waits in a flow until the turn is granted. It returns false if stop is closed first. An urgent turn goes ahead of
+// the others in its flow.
+func (t *Turn) Await(s *Scheduler, flow *fairqueue.Flow, isUrgent bool, stop <-chan struct{}) bool {
+	if t.granted == nil {
+		t.waiter.Work, t.granted = t, make(chan time.Time, 1)
+	}
+	began := time.Now()
+	s.waiting.Add(1)
+	defer s.waiting.Add(-1)
+	s.mu.Lock()
+	flow.Push(&t.waiter, isUrgent, began)
+	s.startDispatcherLocked()
+	s.queueFrom.Store(0)
+	s.mu.Unlock()
+	select {
+	case t.chainEnd = <-t.granted:
+		t.scheduler, t.flow = s, flow
+		s.waits.Observe(time.Since(began))
+		return true
+	case <-stop:
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !t.waiter.Remove() { // The grant raced with the stop. Its chain ends here, and the next round starts another.
+		<-t.granted
+	}
+	return false
+}
+
+// End charges the CPU time of a granted turn, and grants the next one. It does nothing if the work did not have to wait.
+func (t *Turn) End(cost time.Duration, now time.Time) {
+	s := t.scheduler
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.flow.Charge(min(cost, maxCharge))
+	if now.Before(t.chainEnd) {
+		s.grantLocked(now, t.chainEnd)
+	}
+	t.scheduler, t.flow = nil, nil
+}
