@@ -29,7 +29,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
-	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/internal/web/console"
@@ -99,7 +98,7 @@ type Broker struct {
 	nodeHealth     active.Health // The reports that brokers have sent to this node while it was the active controller.
 	controller     *active.Controller
 	member         *lifecycle.Member
-	budget         *listener.Budget
+	clientWork     clientWork
 	limits         atomic.Pointer[connectionLimits]
 	replicas       atomic.Pointer[replicas.Replicas]
 	coordinators   *shardhost.Host
@@ -207,6 +206,7 @@ func (b *Broker) stop() error {
 	b.cancel()
 	b.api.Close()
 	b.running.Wait()
+	b.clientWork.close()
 	b.client.Close()
 	return errors.Join(b.quorum.Close(), b.replicas.Load().Close(b.client.BrokerEpoch()), b.dirs.CloseMetadata())
 }
@@ -228,6 +228,7 @@ func (b *Broker) abortStartup() {
 		b.api.Close()
 	}
 	b.running.Wait()
+	b.clientWork.close()
 	if b.client != nil {
 		b.client.Close()
 	}

@@ -49,6 +49,7 @@ func (l *connectionLimits) apply(image *metadata.Image) {
 	excess := l.gate.Update(listener.Limits{
 		Connections: cfg.MaxConnections, PerAddress: cfg.MaxConnectionsPerIP, Rate: cfg.MaxConnectionRate,
 		Overrides: l.perIPOverrides(cfg, unknown), Listeners: listenerLimits(cfg), Addresses: l.ipQuotas(image, unknown),
+		Memory: connectionMemory(cfg),
 	})
 	for _, s := range l.servers {
 		excess -= s.Shed(excess)
@@ -80,7 +81,25 @@ func listenerLimits(cfg *config.Broker) map[string]listener.ListenerLimits {
 	for name, l := range cfg.ListenerLimits {
 		out[name] = listener.ListenerLimits{Connections: l.MaxConnections, Rate: l.MaxConnectionRate}
 	}
+	for _, l := range cfg.AllListeners() {
+		if cfg.Cluster.IsForNodes(l.Name) {
+			own, ok := out[l.Name]
+			if !ok {
+				own = listener.ListenerLimits{Connections: listener.Unlimited, Rate: listener.Unlimited}
+			}
+			own.IsForNodes = true
+			out[l.Name] = own
+		}
+	}
 	return out
+}
+
+// connectionMemory returns the memory that connections may use, or 0 if the operator has chosen their number.
+func connectionMemory(cfg *config.Broker) int64 {
+	if cfg.MaxConnections != listener.Unlimited {
+		return 0
+	}
+	return cfg.MemoryBytes() / 4 * 3
 }
 
 func (l *connectionLimits) perIPOverrides(cfg *config.Broker, unknown map[string]bool) map[netip.Addr]int {

@@ -46,11 +46,12 @@ func (b *Broker) Gateway() (*gateway.Gateway, error) {
 	}
 	clientListener, _ := b.clientListener()
 	backend := httpbackend.New(h.ctx, httpbackend.Options{
-		Self: b.NodeID(), Config: b.config, Listener: clientListener, API: b.api, Image: b.quorum.Image, Nodes: b.client, Budget: b.budget,
+		Self: b.NodeID(), Config: b.config, Listener: clientListener, API: b.api, Image: b.quorum.Image, Nodes: b.client, Budget: b.clientWork.budget,
+		Accounts: b.clientWork.accounts, Scheduler: b.clientWork.scheduler,
 	})
 	h.gateway = gateway.New(gateway.Options{
 		Backend: backend, Hosts: b.ownHostNames(), MaxBodyBytes: b.config.HTTPAPI.MaxBodyBytes, Log: b.log("api"),
-		NewClaim: func() gateway.Claim { return b.budget.NewBodyClaim() }, ReauthInterval: b.api.ReauthInterval,
+		NewClaim: func() gateway.Claim { return b.clientWork.budget.NewBodyClaim() }, ReauthInterval: b.api.ReauthInterval,
 		ExternalURL: b.config.HTTPAPI.ExternalURL,
 	})
 	h.stops = append(h.stops, backend.Stop, func(context.Context) { h.gateway.Close() })

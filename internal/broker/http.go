@@ -121,7 +121,7 @@ func (b nodeStatus) ExamineCluster(ctx context.Context) (*health.Cluster, error)
 	name, at := b.clientListener()
 	ctx, cancel := context.WithCancel(ctx)
 	inProcess := listener.NewServer(listener.Options{
-		Budget: b.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: httpapi.ClusterTimeout, Name: name, Lane: kafkaapi.Lane,
+		Budget: b.clientWork.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: httpapi.ClusterTimeout, Name: name, Lane: kafkaapi.Lane,
 		Open: b.api.InternalSessionFactory(ctx, name, at), Dropped: b.connectionDropped,
 	})
 	defer inProcess.Stop(ctx)

@@ -67,6 +67,16 @@ func (b *Broker) Bound() (all []BoundListener) {
 	return all
 }
 
+// sockets returns the sockets of the open listeners.
+func (l *listeners) sockets() (all []net.Listener) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range l.mu.open {
+		all = append(all, d.socket)
+	}
+	return all
+}
+
 func (l *listeners) init(b *Broker) { l.b, l.changed = b, make(chan struct{}, 1) }
 
 // openAll opens the configured listeners at startup. A dynamic setting must not prevent startup, because it could
@@ -220,7 +230,8 @@ func (l *listeners) startServer(ctx context.Context, d *openListener, limits *co
 	c := l.b.config
 	ctx, d.cancelRequests = context.WithCancel(ctx)
 	d.server = listener.NewServer(listener.Options{
-		Budget: l.b.budget, MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
+		Budget: l.b.clientWork.budget, Accounts: l.b.clientWork.accounts, Scheduler: l.b.clientWork.scheduler,
+		MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
 		Name: d.Name, Gate: limits.gate,
 		SendBuffer: c.SendBufferBytes, ReceiveBuffer: c.ReceiveBufferBytes,
 		Lane: kafkaapi.Lane, TLS: d.tlsConfig(), OptionalTLS: l.b.auth.OptionalTLS(d.Listener),

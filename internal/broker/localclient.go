@@ -17,7 +17,7 @@ func (b *Broker) WithLocalClient(ctx context.Context, do func(*cluster.Map) erro
 	defer cancel()
 	clientListener, _ := b.clientListener()
 	backend := httpbackend.New(ctx, httpbackend.Options{
-		Self: b.NodeID(), Config: b.config, Listener: clientListener, API: b.api, Image: b.quorum.Image, Nodes: b.client, Budget: b.budget,
+		Self: b.NodeID(), Config: b.config, Listener: clientListener, API: b.api, Image: b.quorum.Image, Nodes: b.client, Budget: b.clientWork.budget,
 	})
 	defer backend.Stop(ctx)
 	id := gateway.Identity{User: gateway.Anonymous, Host: netip.AddrFrom4([4]byte{127, 0, 0, 1})}

@@ -26,7 +26,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/pinger"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
-	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -266,6 +265,9 @@ func (b *Broker) register(ctx context.Context) error {
 	if err := b.listeners.openAll(b.configFor(b.quorum.Image())); err != nil {
 		return err
 	}
+	if err := b.openClientWork(); err != nil {
+		return err
+	}
 	if err := b.member.AnnounceByGossip(); err != nil {
 		return err
 	}
@@ -321,7 +323,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	r := b.replicas.Load()
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
-		Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
+		Accounts: b.clientWork.accounts, Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		LeaderDecisions: b.elections.Decisions, BalancerReport: b.balancerReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
@@ -344,7 +346,6 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 
 // acceptConnections starts the servers of the open listeners.
 func (b *Broker) acceptConnections(ctx context.Context) {
-	b.budget = listener.NewBudget(b.config.InFlightBytes)
 	limits := newConnectionLimits(ctx, b, b.quorum.Image())
 	b.limits.Store(limits)
 	limits.apply(b.quorum.Image())
@@ -363,7 +364,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
-		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups,
+		API: b.api, Listeners: b.listeners.servers, Budget: b.clientWork.budget, Scheduler: b.clientWork.scheduler, Bridge: b.bridge, Backups: &b.backups,
 		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status, Certificates: b.certificateChains,
 	})
 	b.recordHistory(ctx)

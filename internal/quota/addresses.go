@@ -44,7 +44,7 @@ func shortAddress(text string) (netip.Addr, bool) {
 	return netip.AddrFrom4([4]byte{byte(all >> 24), byte(all >> 16), byte(all >> 8), byte(all)}), true
 }
 
-// Addresses returns per-address limits for a connection [Meter]. The meter treats each address as a client ID
+// Addresses returns per-address limits for an [AddressMeter]. The meter treats each address as a client ID
 // without a user.
 func Addresses(bounds map[Part]float64) Limits {
 	clients := make(map[Entity]float64, len(bounds))

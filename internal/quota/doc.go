@@ -2,9 +2,8 @@
 // connections (KIP-13, 124, 219, 257, 546, 599, 612).
 //
 // It is a state machine without I/O. [Limits] holds the quotas and resolves a client's quota in Kafka's order of
-// precedence. A [Rate] measures usage in samples, a [Bucket] in tokens. A [Meter] keeps one for each client with a
-// quota and converts usage to a throttle time. Clients are untrusted, so the number tracked is bounded and idle
-// ones expire.
+// precedence. A [Rate] measures usage in samples, a [Bucket] in tokens. A [Usage] holds them for one account, and
+// converts usage to a throttle time. The package accounts keeps one for each client that has a quota.
 //
 // The package must not depend on requests, sockets or how throttling is enforced.
 package quota

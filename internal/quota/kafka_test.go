@@ -44,17 +44,13 @@ func replay(t *testing.T, use []string) string {
 		return v
 	}
 	w := Window{int(num(use[1])), time.Duration(num(use[2])) * time.Second}
-	began := time.Unix(0, 0)
-	limits := NewLimits(map[Entity]float64{{Client: Default()}: num(use[3])})
-	rates, buckets := NewMeter(Produce, w, began), NewMutations(w, began)
-	rates.SetLimits(limits)
-	buckets.SetLimits(limits)
+	u, q := new(Usage), Quota{Kind: Produce, Window: w, Bound: num(use[3])}
 	var out []string
 	for i := 4; i < len(use); i += 2 {
-		now, v := time.UnixMilli(int64(num(use[i]))), num(use[i+1])
-		wait := rates.Charge(now, "", "c", v)
+		now, v := int64(num(use[i])), num(use[i+1])
+		wait := u.Charge(q, v, now)
 		if use[0] != "rate" {
-			wait, _ = buckets.Charge(now, "", "c", v, use[0] == "strict")
+			wait, _ = u.ChargeMutations(q, v, use[0] == "strict", now)
 		}
 		out = append(out, strconv.FormatInt(wait.Milliseconds(), 10))
 	}

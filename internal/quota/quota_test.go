@@ -1,9 +1,9 @@
 package quota
 
 import (
-	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -70,18 +70,20 @@ func TestThrottledClientGetsItsQuota(t *testing.T) {
 	}
 }
 
+func quotaOf(kind Kind, bound float64) Quota {
+	return Quota{Kind: kind, Window: defaultWindow, Bound: bound}
+}
+
 func runThrottledClient(t *testing.T, rng *rand.Rand, seed uint64) {
 	t.Helper()
 	bound := float64(1000 + rng.IntN(1_000_000))
 	largest := bound * (0.01 + 3*rng.Float64())
-	began := time.Unix(1_700_000_000, 0)
-	m := NewMeter(Produce, defaultWindow, began)
-	m.SetLimits(NewLimits(map[Entity]float64{{User: Default()}: bound}))
+	began, q, u := time.Unix(1_700_000_000, 0), quotaOf(Produce, bound), new(Usage)
 	now, sent, waited := began, 0.0, time.Duration(0)
 	for now.Sub(began) < 5*time.Minute {
 		v := largest * rng.Float64()
 		sent += v
-		wait := m.Charge(now, "u", "c", v)
+		wait := u.Charge(q, v, now.Sub(began).Milliseconds())
 		waited += wait
 		now = now.Add(wait + time.Millisecond)
 	}
@@ -98,76 +100,62 @@ func runThrottledClient(t *testing.T, rng *rand.Rand, seed uint64) {
 // The throttle time of the request quota is at most one sample, so that one slow request does not block a client
 // for long.
 func TestRequestWaitIsBounded(t *testing.T) {
-	now := time.Unix(0, 0)
-	m := NewMeter(Request, defaultWindow, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 1}))
-	if wait := m.Charge(now, "u", "c", 1e6); wait != time.Second {
+	var u Usage
+	if wait := u.Charge(quotaOf(Request, 1), 1e6, 0); wait != time.Second {
 		t.Errorf("%v", wait)
 	}
-	m = NewMeter(Produce, defaultWindow, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 1}))
-	if wait := m.Charge(now, "u", "c", 1e6); wait != 999_990*time.Second {
+	if wait := u.Charge(quotaOf(Produce, 1), 1e6, 0); wait != 999_990*time.Second {
 		t.Errorf("%v", wait)
 	}
-	if wait := m.Charge(now, "u", "c", 1e300); wait.Milliseconds() != 1<<31-1 {
+	if wait := u.Charge(quotaOf(Produce, 1), 1e300, 0); wait.Milliseconds() != 1<<31-1 {
 		t.Errorf("a throttle time that does not fit in a response: %v", wait)
 	}
 }
 
 // Refunded usage does not count, and recorded usage counts at the next charge.
 func TestRefundedUsageDoesNotCountButRecordedDoes(t *testing.T) {
-	now := time.Unix(0, 0)
-	m := NewMeter(Fetch, defaultWindow, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 10}))
-	largest, _ := m.MaxPerRequest("u", "c")
+	var u Usage
+	limits := NewLimits(map[Entity]float64{{Client: Named("c")}: 10})
+	q, _ := limits.Find(Fetch, defaultWindow, "u", "c")
+	largest := q.MaxPerRequest()
 	if largest != 100 {
 		t.Errorf("largest %v", largest)
 	}
-	if wait := m.Charge(now, "u", "c", largest); wait != 0 {
+	if wait := u.Charge(q, largest, 0); wait != 0 {
 		t.Errorf("the largest waits %v", wait)
 	}
-	if wait := m.Charge(now, "u", "c", 10); wait != time.Second {
+	if wait := u.Charge(q, 10, 0); wait != time.Second {
 		t.Errorf("%v", wait)
 	}
-	m.Record(now, "u", "c", -110)
-	if r := m.Rate(now, "u", "c"); r != 0 {
+	u.Charge(q, -110, 0)
+	if r := u.rates[Fetch].Measure(defaultWindow, 0); r != 0 {
 		t.Errorf("rate %v", r)
 	}
-	m.Record(now, "u", "c", 200)
-	if wait := m.Charge(now, "u", "c", 0); wait != 10*time.Second {
+	u.Charge(q, 200, 0)
+	if wait := u.Charge(q, 0, 0); wait != 10*time.Second {
 		t.Errorf("%v", wait)
 	}
-	if _, limited := m.MaxPerRequest("u", "other"); limited || m.Charge(now, "u", "other", 1e9) != 0 || m.Rate(now, "u", "other") != 0 {
+	if _, limited := limits.Find(Fetch, defaultWindow, "u", "other"); limited {
 		t.Error("another client's quota applies")
 	}
 }
 
 func TestLimitChangeKeepsUsage(t *testing.T) {
-	now := time.Unix(0, 0)
-	m := NewMeter(Produce, defaultWindow, now)
-	set := func(v float64) { m.SetLimits(NewLimits(map[Entity]float64{{User: Named("u")}: v})) }
-	set(1000)
-	if wait := m.Charge(now, "u", "c", 1000); wait != 0 {
+	var u Usage
+	if wait := u.Charge(quotaOf(Produce, 1000), 1000, 0); wait != 0 {
 		t.Errorf("%v", wait)
 	}
-	set(50)
-	if wait := m.Charge(now, "u", "c", 0); wait != 10*time.Second {
-		t.Errorf("%v", wait)
-	}
-	m.SetLimits(Limits{})
-	if wait := m.Charge(now, "u", "c", 1e9); wait != 0 {
+	if wait := u.Charge(quotaOf(Produce, 50), 0, 0); wait != 10*time.Second {
 		t.Errorf("%v", wait)
 	}
 }
 
 // Strict mutations are rejected while the bucket is overdrawn, and take no tokens.
 func TestStrictMutationsAreRejectedWhileOverdrawn(t *testing.T) {
-	now := time.Unix(0, 0)
-	m := NewMutations(defaultWindow, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{User: Named("u")}: 1}))
-	f := func(v float64, strict bool, wait time.Duration, refused bool) {
+	u, now := new(Usage), int64(0)
+	f := func(v float64, strict bool, wait time.Duration, rejected bool) {
 		t.Helper()
-		if w, r := m.Charge(now, "u", "c", v, strict); w != wait || r != refused {
+		if w, r := u.ChargeMutations(quotaOf(Mutation, 1), v, strict, now); w != wait || r != rejected {
 			t.Errorf("%v, %v", w, r)
 		}
 	}
@@ -175,47 +163,42 @@ func TestStrictMutationsAreRejectedWhileOverdrawn(t *testing.T) {
 	f(5, true, 0, false)
 	f(5, true, 5*time.Second, true)
 	f(1, false, 6*time.Second, false)
-	now = now.Add(7 * time.Second)
+	now += 7000
 	f(1, true, 0, false)
-	if _, refused := m.Charge(now, "other", "c", 1e9, true); refused {
-		t.Error("another client's quota applies")
-	}
-	if m.Clients() != 1 {
-		t.Errorf("%d clients", m.Clients())
+	if !u.WasCharged(Mutation) || u.WasCharged(Produce) {
+		t.Error("the wrong kinds count as charged")
 	}
 }
 
-// A client that keeps changing its name cannot exhaust memory, and idle accounts expire.
-func TestAccountsAreBounded(t *testing.T) {
-	now := time.Unix(0, 0)
-	m := NewMeter(Produce, defaultWindow, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Default()}: 1}))
-	m.Charge(now, "u", "first", 1e6)
-	for i := range 3 * maxAccounts {
+// Clients with many addresses cannot exhaust memory, and idle addresses expire.
+func TestAddressesAreBounded(t *testing.T) {
+	m, limits := NewAddressMeter(defaultWindow), Addresses(map[Part]float64{Default(): 1})
+	address := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}) }
+	first, busy := address(0), address(1)
+	m.Admit(&limits, first, 0)
+	for i := range 3 * maxAddresses {
 		if i%1000 == 0 {
-			m.Charge(now, "u", "busy", 1)
+			m.Admit(&limits, busy, 0)
 		}
-		m.Charge(now, "u", fmt.Sprint(i), 1)
+		m.Admit(&limits, address(2+i), 0)
 	}
-	if n := m.Clients(); n != maxAccounts {
-		t.Errorf("%d clients", n)
+	if n := len(m.byAddress); n != maxAddresses {
+		t.Errorf("%d addresses", n)
 	}
-	if m.Rate(now, "u", "first") != 0 || m.Rate(now, "u", "busy") == 0 {
-		t.Error("the evicted account was not the least recently used")
+	if m.byAddress[first] != nil || m.Admit(&limits, busy, 0) == 0 {
+		t.Error("the evicted address was not the least recently used")
 	}
-	m.Charge(now.Add(2*time.Hour), "u", "late", 1)
-	if n := m.Clients(); n != 1 {
-		t.Errorf("%d clients after two hours", n)
+	m.Admit(&limits, first, (2 * time.Hour).Milliseconds())
+	if n := len(m.byAddress); n != 1 {
+		t.Errorf("%d addresses after two hours", n)
 	}
 }
 
 // A clock that jumps back causes no throttle time longer than the window.
 func TestClockGoesBack(t *testing.T) {
-	now := time.Unix(2_000_000_000, 0)
-	m := NewMeter(Produce, defaultWindow, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Default()}: 1000}))
-	m.Charge(now, "u", "c", 500)
-	if wait := m.Charge(now.Add(-10*365*24*time.Hour), "u", "c", 500); wait > time.Minute || wait < 0 {
+	u, q := new(Usage), quotaOf(Produce, 1000)
+	u.Charge(q, 500, 0)
+	if wait := u.Charge(q, 500, -(10 * 365 * 24 * time.Hour).Milliseconds()); wait > time.Minute || wait < 0 {
 		t.Errorf("%v", wait)
 	}
 }
@@ -246,13 +229,13 @@ func TestEntities(t *testing.T) {
 func BenchmarkCharge(b *testing.B) {
 	f := func(name string, l Limits) {
 		b.Run(name, func(b *testing.B) {
-			now := time.Now()
-			m := NewMeter(Produce, defaultWindow, now)
-			m.SetLimits(l)
+			u, now := new(Usage), int64(0)
 			b.ReportAllocs()
 			for b.Loop() {
-				now = now.Add(time.Millisecond)
-				m.Charge(now, "ANONYMOUS", "client", 100)
+				now++
+				if q, ok := l.Find(Produce, defaultWindow, "ANONYMOUS", "client"); ok {
+					u.Charge(q, 100, now)
+				}
 			}
 		})
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
@@ -51,6 +52,7 @@ type Sources struct {
 	// Listeners returns the running servers by listener name.
 	Listeners  func() iter.Seq2[string, *listener.Server]
 	Budget     *listener.Budget
+	Scheduler  *admission.Scheduler
 	Bridge     *bridge.Bridge // Nil without dafka.enable.
 	Mirrors    *control.Service
 	Backups    *uploader.Counters

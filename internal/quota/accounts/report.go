@@ -80,8 +80,8 @@ type Client struct {
 	User string `json:"user"`
 	// ClientID is the client id, or else the application if ClientIDs is not 0.
 	ClientID string `json:"clientId"`
-	// Application is the client id with "*" in place of each word that contains a digit. Libraries number their client ids,
-	// so "producer-*" stands for all producers of one program.
+	// Application is the client id with "*" in place of everything from its first number or random word. Libraries number
+	// their client ids, so "producer-*" stands for all producers of one program.
 	Application string `json:"application"`
 	// ClientIDs is the number of client ids that this entry sums up, or 0 if it has a single one.
 	ClientIDs int `json:"clientIds,omitempty"`

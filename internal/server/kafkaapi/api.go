@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -61,6 +62,8 @@ type Options struct {
 	Configs   *Configs       // If nil, the API creates its own cache.
 	Metadata  Metadata
 	Replicas  Replicas
+	// Accounts is the table in which the listeners count. If it is nil, the API keeps its own, only for quotas.
+	Accounts *accounts.Table
 	// YieldTime returns how much longer this node prioritizes producers; nil means never. Followers that are catching up
 	// receive the value.
 	YieldTime func() time.Duration
@@ -140,7 +143,7 @@ func New(o Options) *API {
 	a.opts.Shares = a.guard(o.Shares, controller.ShareStateTopic)
 	a.shareState = a.newShareStateClient()
 	a.shareLeader = a.newShareLeader()
-	a.throttle.init(o.Config, o.Now())
+	a.throttle.init(o.Config, cmp.Or(o.Accounts, accounts.NewTable(nil, o.Now())))
 	a.initServices()
 	a.initHandlers()
 	a.operations = newTable(&a.handlers)

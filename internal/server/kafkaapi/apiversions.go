@@ -85,6 +85,7 @@ func (h *versionsHandler) checkClientSoftware(c *call, q *wire.ApiVersionsReques
 		return wire.InvalidRequest
 	}
 	c.conn.setSoftware(q)
+	c.meter.SetLibrary(q.ClientSoftwareName, q.ClientSoftwareVersion)
 	if c.Version < 5 {
 		return wire.None
 	}

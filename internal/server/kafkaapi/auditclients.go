@@ -55,9 +55,9 @@ func (a *auditor) auditCoordinated(c *call, of coordinatorKey, r wire.Response) 
 type coordinatorKey struct{ kind, id string }
 
 // auditAs has the call's outcome logged. It copies the id, which would otherwise keep the whole request in memory during a
-// rebalance. withOwnedRequest has already copied the client id.
-func (p *coordinatorCall) auditAs(key coordinatorKey, client string) {
-	p.key, p.call.client = coordinatorKey{key.kind, strings.Clone(loglimit.Shorten(key.id))}, client
+// rebalance.
+func (p *coordinatorCall) auditAs(key coordinatorKey) {
+	p.key = coordinatorKey{key.kind, strings.Clone(loglimit.Shorten(key.id))}
 }
 
 // logOutOfRange logs a fetch after which a consumer resets its position, and so skips or repeats records.

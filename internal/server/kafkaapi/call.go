@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
@@ -35,7 +36,7 @@ type connection struct {
 	serving         sync.WaitGroup // Tracks background work such as serveNode's.
 
 	// Used by Handle only.
-	client   string     // The last client ID that quotaClientID copied.
+	payer    payer
 	software software   // The client's reported software name and version.
 	instance model.UUID // The client metrics instance that was created on this connection (KIP-714).
 
@@ -54,9 +55,12 @@ type call struct {
 	// conn is the connection on which the request arrived. For a forwarded request it is that of the forwarding node, so
 	// the caller is identified by user and host below.
 	conn   *connection
-	client string // Client id.
+	client string // The client id. Unlike the header's, it does not point into the request buffer.
 	user   string
 	host   netip.Addr
+	// meter and account count the request. They may be nil, and are for a forwarded request, which its first node has counted.
+	meter   *accounts.Meter
+	account *accounts.Account
 	// byToken means that the client authenticated with a delegation token.
 	byToken bool
 	// quotaExempt exempts the request from the request time quota, because the client is not authenticated yet or the

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
@@ -37,7 +36,7 @@ type coordinatorCall struct {
 // buffer.
 func (x *responder) newCoordinatorCall(c *call) *coordinatorCall {
 	p := &coordinatorCall{responder: x, call: *c}
-	p.call.client, p.call.ClientID = x.quotaClientID(c), nil
+	p.call.ClientID = nil
 	return p
 }
 
@@ -85,7 +84,7 @@ func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
 	p := x.newCoordinatorCall(c)
 	p.rejected = rejected
-	p.auditAs(key, c.client)
+	p.auditAs(key)
 	err := of.Submit(shard, in, func(resp any, err error) {
 		if err != nil {
 			p.complete(rejected(code(err)))
@@ -150,7 +149,7 @@ func splitMemoryCharge(inputs []shardInput) {
 	}
 }
 
-// withOwnedRequest wraps a handler whose request outlives the frame. It copies the request and the client ID.
+// withOwnedRequest wraps a handler whose request outlives the frame. It copies the request.
 func withOwnedRequest[Q wire.Request](serve func(*call, Q)) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
@@ -161,7 +160,6 @@ func withOwnedRequest[Q wire.Request](serve func(*call, Q)) func(*session, *call
 			s.api.responder.malformed(c.response, c.RequestHeader, err)
 			return
 		}
-		c.client = strings.Clone(c.client)
 		serve(c, q)
 	}
 }

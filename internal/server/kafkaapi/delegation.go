@@ -43,6 +43,7 @@ func (h *nodeHandler) serveForwardedHTTP(c *call, q privateRequest) {
 func (conn *connection) actAs(client acl.Client, listenerName string) {
 	conn.user, conn.host, conn.listener, conn.delegated = client.User, client.Host, listenerName, true
 	conn.sasl, conn.interBrokerUser, conn.clusterCert, conn.names, conn.tlsUndecided = nil, nil, nil, nil, false
+	conn.payer = payer{}
 }
 
 // DelegatedSessionFactory is SessionFactory for the in-process connections of an HTTP client. They are already

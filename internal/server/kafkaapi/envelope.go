@@ -2,6 +2,7 @@ package kafkaapi
 
 import (
 	"net/netip"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -40,7 +41,7 @@ func (s *session) serveEnvelope(c *call) {
 	outer.ClientID = nil
 	*c = call{RequestHeader: h, conn: c.conn, response: c.response, began: c.began, user: user, byToken: byToken, host: decodeHost(q.ClientHostAddress), bytes: len(s.conn.frame), envelope: &outer}
 	if h.ClientID != nil {
-		c.client = *h.ClientID
+		c.client = strings.Clone(*h.ClientID)
 	}
 	s.run(op, c)
 }

@@ -54,6 +54,7 @@ func (h *fetchHandler) serveFetch(c *call, state *fetchState) {
 		return
 	}
 	if isOfMetadataLog(q) && h.peers.isPeer(c.conn) {
+		c.conn.identifyNode()
 		h.nodes.serveNode(c, body)
 		return
 	}
@@ -77,7 +78,9 @@ func (h *fetchHandler) serveFetch(c *call, state *fetchState) {
 	if last := f.lastResponse(); last != nil {
 		h.leadership.followers.recordFetch(f.follower, h.image(), last.Load())
 	}
+	f.namesTopics = f.follower.ID == model.NoNode && !f.skipsPartitions() && state.idleTopics.isDue(c.began)
 	f.readAll()
+	f.namesTopics = false
 	if f.isSatisfied() {
 		f.send()
 		return
@@ -92,6 +95,7 @@ type fetchState struct {
 	parts   keyIndex[partKey]
 
 	ops                     freeList[fetchOp]
+	idleTopics              idleTopics
 	lastSessionlessResponse atomic.Int64 // See fetchOp.lastResponse.
 }
 
@@ -125,6 +129,8 @@ type fetchOp struct {
 	durableStart bool
 	// hidesMirrorBatches is set for a consumer that would mishandle the batches that a mirror has added.
 	hidesMirrorBatches bool
+	// namesTopics makes readAll tell the client's account of all topics, also those without records.
+	namesTopics bool
 
 	// The fetch session, if any, and whether the response is incremental.
 	inSession   *fetchSession
@@ -181,7 +187,7 @@ func (p *fetchPart) hasResult() bool {
 // begin reads the request's top-level fields. It returns false for an unknown isolation level.
 func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
-	f.call.client, f.call.ClientID = f.handler.responder.quotaClientID(c), nil // Both strings aliased the request frame, which is reused.
+	f.call.ClientID = nil // It aliased the request frame, which is reused.
 	f.maxBytes = min(int(q.MaxBytes), int(f.handler.config.FetchMaxBytes))
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
 	f.follower, f.durableStart = followerOf(q), q.DurableLogStart
@@ -190,8 +196,9 @@ func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.isolation, known = isolationOf(q.IsolationLevel)
 	if f.follower.ID != model.NoNode && f.handler.peers.isPeer(c.conn) {
 		f.isolation, f.call.quotaExempt = partition.ReadToLogEnd, true
+		c.conn.identifyNode()
 	} else {
-		f.maxBytes = f.handler.throttle.fetch.maxPerRequest(c.user, c.client, f.maxBytes)
+		f.maxBytes = f.handler.throttle.fetch.maxPerRequest(c, f.maxBytes)
 	}
 	f.hidesMirrorBatches = f.isolation != partition.ReadToLogEnd && mishandlesMirrorBatches(c.Version, q)
 	f.minBytes = min(int(q.MinBytes), f.maxBytes)
@@ -284,6 +291,9 @@ func (f *fetchOp) readAll() {
 		if i == 0 || p.topic != f.parts[i-1].topic || p.id != f.parts[i-1].id {
 			t = f.topic(image, p)
 			denied = f.authorize(p, t)
+			if f.namesTopics && t != nil && denied == nil {
+				f.call.meter.Fetched(t.Name, 0)
+			}
 		}
 		f.readPartition(p, t, denied, left)
 		switch {
@@ -606,13 +616,13 @@ func (f *fetchOp) send() {
 func (f *fetchOp) charge(now time.Time) {
 	h, c := f.handler, &f.call
 	h.responder.chargeTime(c, now)
-	if f.follower.ID != model.NoNode || !h.throttle.fetch.enabled.Load() {
+	if f.follower.ID != model.NoNode || !h.throttle.fetch.isEnabled() {
 		return
 	}
 	size := float64(f.size())
-	c.mute(h.throttle.fetch.charge(now, c.user, c.client, size))
+	c.mute(h.throttle.fetch.charge(c, size, now))
 	if c.throttleTime > 0 {
-		h.throttle.fetch.refund(now, c.user, c.client, size)
+		h.throttle.fetch.refund(c, size, now)
 	}
 }
 

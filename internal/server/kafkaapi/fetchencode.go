@@ -175,7 +175,7 @@ func (f *fetchOp) partCode(p *fetchPart) int16 {
 	if code == int16(wire.OffsetOutOfRange) && f.follower.ID < 0 && p.partition != nil {
 		f.handler.auditor.logOutOfRange(&f.call, p.partition, &p.request)
 	}
-	f.handler.stats.failed(f.call.Key, wire.ErrorCode(code))
+	f.handler.stats.failed(&f.call, wire.ErrorCode(code))
 	return code
 }
 

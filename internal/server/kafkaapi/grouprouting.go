@@ -41,6 +41,7 @@ func (gr *groupRouter) submitAsMember(c *call, id string, body wire.Request, rej
 
 // submitToGroup submits a request to a group's shard. rejected builds the response for an error.
 func (gr *groupRouter) submitToGroup(c *call, id string, body wire.Request, rejected func(wire.ErrorCode) wire.Response) {
+	countJoin(c, id, body)
 	shard := gr.groupShard(id)
 	if shard < 0 {
 		gr.responder.reply(c, rejected(wire.NotCoordinator))

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
@@ -65,14 +66,15 @@ func newNode(t testing.TB, options ...string) *node {
 		tracker: metadata.NewTracker(metadata.Empty()), parts: map[model.Partition]*partition.Partition{}, config: b,
 	}
 	random := rand.NewChaCha8([32]byte{1})
+	table := accounts.NewTable(nil, time.Now())
 	n.api = New(Options{
-		Self: 1, ClusterID: "cluster", Config: b, Metadata: n, Replicas: n, Disks: n, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Accounts: table, Self: 1, ClusterID: "cluster", Config: b, Metadata: n, Replicas: n, Disks: n, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Rules:  controller.Rules{Config: b, Place: func(model.Partition) model.UUID { return model.UUID{1} }, Random: random},
 		Groups: coordinator.NewRuntime(coordinator.Options{}), Transactions: coordinator.NewRuntime(coordinator.Options{}),
 		Shares: coordinator.NewRuntime(coordinator.Options{}),
 	})
 	n.server = listener.NewServer(listener.Options{
-		Budget: listener.NewBudget(64 << 20), MaxFrame: 8 << 20, Lane: Lane, Open: n.api.SessionFactory(t.Context(), config.Listener{Name: "PLAINTEXT"}, Address{"here", 9092}), Dropped: n.api.Dropped,
+		Accounts: table, Budget: listener.NewBudget(64 << 20), MaxFrame: 8 << 20, Lane: Lane, Open: n.api.SessionFactory(t.Context(), config.Listener{Name: "PLAINTEXT"}, Address{"here", 9092}), Dropped: n.api.Dropped,
 	})
 	n.ran.Go(func() { _ = n.server.Run(n.pipes) })
 	n.change(func(i *metadata.Image) ([]metadata.Record, error) {

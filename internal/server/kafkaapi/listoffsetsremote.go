@@ -55,7 +55,7 @@ func (h *partitionHandler) serveListOffsets(c *call) {
 	}
 	now := h.now()
 	op := &listOffsetsOp{handler: h, call: *c, request: q, response: response, pending: pending, deadline: now.Add(timeout)}
-	op.call.client, op.call.ClientID = h.responder.quotaClientID(c), nil
+	op.call.ClientID = nil
 	op.call.park(now)
 	op.timer.set(min(timeout, remoteLookupRetry), c.response)
 	c.response.Park(op)

@@ -177,8 +177,7 @@ type produceWait struct {
 
 func (p *produceOp) begin(c *call, q *wire.ProduceRequest) {
 	p.call, p.acks, p.failed = *c, q.Acks, false
-	p.call.client = p.handler.responder.quotaClientID(c)
-	p.call.ClientID = nil // Both client and ClientID pointed into the request buffer.
+	p.call.ClientID = nil // It pointed into the request buffer.
 	p.response.Reset()
 	p.waits, p.count = p.waits[:0], 0
 }
@@ -288,6 +287,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 	h.stats.ProducedBatches.Add(1)
 	h.stats.ProducedBytes.Add(uint64(size))
 	h.stats.ProducedRecords.Add(uint64(at.End - at.Base))
+	c.meter.Produced(t.Name, size)
 	traffic := h.stats.topics.of(t.Name)
 	traffic.ProducedBytes.Add(uint64(size))
 	traffic.ProducedRecords.Add(uint64(at.End - at.Base))
@@ -334,7 +334,7 @@ func (p *produceOp) reject(c *call, out *wire.ProduceResponsePartitionProduceRes
 	p.failed = true
 	p.handler.stats.ProduceErrors.Add(1)
 	out.ErrorCode = p.handler.responder.codeOf(err, c)
-	p.handler.stats.failed(c.Key, wire.ErrorCode(out.ErrorCode))
+	p.handler.stats.failed(c, wire.ErrorCode(out.ErrorCode))
 	out.BaseOffset, out.LogAppendTimeMs = -1, -1
 	var (
 		r *record.Error
@@ -407,7 +407,7 @@ func (p *produceOp) Poll(*listener.Response) {
 			p.failed = true
 			out.ErrorCode = p.handler.responder.codeOf(err, &p.call)
 			p.handler.stats.ProduceErrors.Add(1)
-			p.handler.stats.failed(p.call.Key, wire.ErrorCode(out.ErrorCode))
+			p.handler.stats.failed(&p.call, wire.ErrorCode(out.ErrorCode))
 		}
 	}
 	p.waits = left

@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -18,6 +19,7 @@ type responder struct {
 // malformed closes the connection of a client that cannot be understood.
 func (x *responder) malformed(a *listener.Response, h wire.RequestHeader, err error) {
 	x.stats.Malformed.Add(1)
+	a.Conn().Meter().Add(&accounts.Counts{Errors: 1})
 	x.stats.unanswered(h.Key)
 	if x.logLimit.allow() {
 		x.log.Warn("invalid request, closing the connection", "peer", a.Conn().RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
@@ -36,7 +38,7 @@ func (x *responder) replyIn(c *call, version int16, r wire.Response) {
 	}
 	c.setThrottleTime(r)
 	if c.Key != wire.ProduceKey { // Produce counts its errors where they occur.
-		r.EachError(func(e wire.ErrorCode) { x.stats.failed(c.Key, e) })
+		r.EachError(func(e wire.ErrorCode) { x.stats.failed(c, e) })
 	}
 	correlation, err := c.CorrelationID, error(nil)
 	if c.envelope != nil {

@@ -305,6 +305,7 @@ func (h *authnHandler) identify(conn *connection) bool {
 func (h *authnHandler) failAuthentication(conn *connection, err error, r *wire.SaslAuthenticateResponse) {
 	conn.sasl.failed, conn.sasl.exchange = true, nil
 	h.stats.FailedAuthentications.Add(1)
+	conn.socket.Waited(conn.sasl.settings.FailureDelay)
 	select {
 	case <-time.After(conn.sasl.settings.FailureDelay):
 	case <-conn.ctx.Done():

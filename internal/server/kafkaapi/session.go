@@ -55,11 +55,20 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 		s.api.responder.malformed(a, h, err)
 		return
 	}
-	c := &s.call
-	*c = call{RequestHeader: h, conn: &s.conn, response: a, user: s.conn.user, host: s.conn.host, byToken: s.conn.byToken, began: s.api.opts.Now(), bytes: len(frame)}
+	client := ""
 	if h.ClientID != nil {
-		c.client = *h.ClientID
+		client = *h.ClientID
 	}
+	if !s.identify(client) {
+		a.Hangup()
+		return
+	}
+	socket, c := s.conn.socket, &s.call
+	*c = call{
+		RequestHeader: h, conn: &s.conn, response: a, client: s.conn.payer.client, user: s.conn.user, host: s.conn.host,
+		meter: socket.Meter(), account: socket.Meter().Account(), byToken: s.conn.byToken, began: s.api.opts.Now(), bytes: len(frame),
+	}
+	countRequest(h.Key, socket.Counts())
 	c.quotaExempt = s.conn.sasl != nil && !s.conn.sasl.authenticated
 	s.api.stats.received(h.Key, len(frame))
 	if s.conn.sasl != nil && !s.conn.sasl.admits(h.Key, c.began) {
@@ -76,6 +85,10 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	} else {
 		s.api.responder.malformed(a, h, errNotServed)
 	}
+	socket.Waited(c.idle)
+	if h.Key == wire.SaslAuthenticateKey || h.Key == wire.ApiVersionsKey || h.Key == wire.EnvelopeKey {
+		s.identify(client) // These requests tell who the peer is, and the next one should wait in the right queue.
+	}
 	*c = call{}
 }
 
@@ -83,6 +96,9 @@ var errNotServed = errors.New("api: unsupported API key or version")
 
 // run checks the API's required cluster permission and then handles the request.
 func (s *session) run(op *operation, c *call) {
+	if op.nodesOnly { // Kafka's nodes do not name Barnabas as their software.
+		s.conn.identifyNode()
+	}
 	if op.needs == 0 || s.api.auth.authorizeCluster(c, op.needs) {
 		op.serve(s, c)
 		return

@@ -22,12 +22,10 @@ func (f *shareFetchOp) send() {
 	}
 	r, now := f.response(), h.now()
 	h.responder.chargeTime(c, now)
-	if h.throttle.fetch.enabled.Load() {
-		c.mute(h.throttle.fetch.charge(now, c.user, c.client, float64(fetchOverhead+fetchPartOverhead*len(r.Responses)+f.bytes)))
-	}
+	c.mute(h.throttle.fetch.charge(c, float64(fetchOverhead+fetchPartOverhead*len(r.Responses)+f.bytes), now))
 	r.ThrottleTimeMs = int32(c.throttleTime.Milliseconds())
-	r.EachError(func(e wire.ErrorCode) { h.stats.failed(c.Key, e) })
-	h.countShared(r)
+	r.EachError(func(e wire.ErrorCode) { h.stats.failed(c, e) })
+	f.countSent(now)
 	buffer := f.buffer // The first view takes it over.
 	out, viewBytes := appendShareFetchResponse(c.response.Buffer(), c.RequestHeader, r, func(at int, records []byte) {
 		c.response.Insert(at, bufferView{records, buffer})
@@ -141,6 +139,9 @@ type bufferView struct {
 
 // Size implements [listener.View].
 func (v bufferView) Size() int { return len(v.records) }
+
+// Memory makes the records count against the listener's budget.
+func (v bufferView) Memory() []byte { return v.records }
 
 // WriteTo implements [listener.View].
 func (v bufferView) WriteTo(w io.Writer) (int64, error) {

@@ -40,8 +40,9 @@ func (a *API) shareSettings(image *metadata.Image, group string) config.ShareDel
 
 // shareFetchState is what a connection keeps between its ShareFetch and ShareAcknowledge requests.
 type shareFetchState struct {
-	sessions shareleader.Connection // The share sessions that end with this connection.
-	timer    deadlineTimer          // The deadline of the parked ShareFetch, of which there is at most one.
+	sessions   shareleader.Connection // The share sessions that end with this connection.
+	timer      deadlineTimer          // The deadline of the parked ShareFetch, of which there is at most one.
+	idleTopics idleTopics
 }
 
 // shareRequest is what ShareFetch and ShareAcknowledge have in common: a share session and acknowledgements.
@@ -64,7 +65,7 @@ type shareAck struct {
 
 func (r *shareRequest) init(h *shareFetchHandler, c *call, state *shareFetchState) {
 	r.handler, r.state, r.call = h, state, *c
-	r.call.client, r.call.ClientID = h.responder.quotaClientID(c), nil
+	r.call.ClientID = nil
 }
 
 // checkShareMember authorizes a request and validates the fields that identify its member.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -79,9 +80,11 @@ func (s *Stats) responded(c *call, now time.Time, bytes int) {
 // unanswered counts a request that gets no response.
 func (s *Stats) unanswered(k wire.Key) { s.apis[apiSlot(k)].unanswered.Add(1) }
 
-func (s *Stats) failed(k wire.Key, e wire.ErrorCode) {
+// failed counts an error code of a response.
+func (s *Stats) failed(c *call, e wire.ErrorCode) {
 	if e != wire.None {
-		s.errors[apiSlot(k)][max(0, min(int(e), maxCode-1))].Add(1) // UNKNOWN_SERVER_ERROR (-1) is counted at index 0.
+		c.meter.Add(&accounts.Counts{Errors: 1})
+		s.errors[apiSlot(c.Key)][max(0, min(int(e), maxCode-1))].Add(1) // UNKNOWN_SERVER_ERROR (-1) is counted at index 0.
 	}
 }
 

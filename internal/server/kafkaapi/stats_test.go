@@ -113,7 +113,7 @@ func TestUnknownAPIKeysAreNotMiscounted(t *testing.T) {
 	for _, k := range []wire.Key{-32768, -1, apiSlots, apiSlots + wire.MetadataKey, 32767} {
 		s.received(k, 10)
 		s.unanswered(k)
-		s.failed(k, wire.UnknownServerError)
+		s.failed(&call{RequestHeader: wire.RequestHeader{Key: k}}, wire.UnknownServerError)
 	}
 	s.APIs(func(k wire.Key, a *APIStats) { t.Errorf("%v: %+v", k, a) })
 	s.Errors(func(k wire.Key, e wire.ErrorCode, n uint64) {

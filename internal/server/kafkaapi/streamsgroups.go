@@ -52,6 +52,7 @@ func (h *streamsGroupHandler) streamsGroupHeartbeat(c *call, q *wire.StreamsGrou
 		h.responder.reply(c, r)
 		return
 	}
+	countJoin(c, q.GroupID, q)
 	shard := h.groupShard(q.GroupID)
 	if shard < 0 {
 		h.responder.reply(c, streamsHeartbeatError(wire.NotCoordinator, nil))

@@ -2,7 +2,6 @@ package kafkaapi
 
 import (
 	"reflect"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/quota"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -21,37 +21,33 @@ const anonymous = "ANONYMOUS"
 // throttle enforces user and client quotas. A throttled client gets its response at once, with the throttle time,
 // and its connection is muted for that time (KIP-219).
 type throttle struct {
-	produce, fetch, request meter
-	mutation                mutationMeter
+	accounts                          *accounts.Table
+	produce, fetch, request, mutation meter
 
 	mu  sync.Mutex
 	end model.Offset // The end offset of the newest image whose limits are enforced.
 }
 
-// meter is a quota.Meter that is safe for concurrent use.
+// meter charges one kind of quota to the clients' accounts.
 type meter struct {
-	enabled atomic.Bool // Whether any quota is set. Usually none is, and that case must cost nothing.
-	mu      sync.Mutex
-	rates   *quota.Meter
-	throttled
+	kind     quota.Kind
+	window   quota.Window
+	accounts *accounts.Table
+	limits   atomic.Pointer[quota.Limits] // Nil if no quota is set. That is the usual case, and must cost nothing.
+	// responses and nanos count the throttled responses and their total throttle time.
+	responses, nanos atomic.Uint64
 }
 
-// throttled counts throttled responses and their total throttle time.
-type throttled struct{ Responses, Nanos atomic.Uint64 }
+func (t *throttle) meters() []*meter { return []*meter{&t.produce, &t.fetch, &t.request, &t.mutation} }
 
-func (t *throttled) count(wait time.Duration) {
-	if wait > 0 {
-		t.Responses.Add(1)
-		t.Nanos.Add(uint64(wait))
+// init prepares the meters, without quotas.
+func (t *throttle) init(cfg *config.Broker, table *accounts.Table) {
+	t.end, t.accounts = -1, table
+	t.produce.kind, t.fetch.kind, t.request.kind, t.mutation.kind = quota.Produce, quota.Fetch, quota.Request, quota.Mutation
+	for _, m := range t.meters() {
+		m.accounts, m.window = table, quota.Window{Samples: cfg.QuotaSamples, Length: cfg.QuotaSample}
 	}
-}
-
-// init creates the meters, without quotas.
-func (t *throttle) init(cfg *config.Broker, now time.Time) {
-	t.end = -1
-	w := quota.Window{Samples: cfg.QuotaSamples, Length: cfg.QuotaSample}
-	t.produce.rates, t.fetch.rates, t.request.rates = quota.NewMeter(quota.Produce, w, now), quota.NewMeter(quota.Fetch, w, now), quota.NewMeter(quota.Request, w, now)
-	t.mutation.buckets = quota.NewMutations(quota.Window{Samples: cfg.MutationSamples, Length: cfg.MutationSample}, now)
+	t.mutation.window = quota.Window{Samples: cfg.MutationSamples, Length: cfg.MutationSample}
 }
 
 // set applies an image's quotas, unless a newer image was already applied.
@@ -62,91 +58,63 @@ func (t *throttle) set(image *metadata.Image) {
 		return
 	}
 	t.end = image.End()
-	for kind, m := range map[quota.Kind]*meter{quota.Produce: &t.produce, quota.Fetch: &t.fetch, quota.Request: &t.request} {
-		l := image.Limits(kind)
-		m.mu.Lock()
-		m.rates.SetLimits(l)
-		m.mu.Unlock()
-		m.enabled.Store(!l.None())
+	for _, m := range t.meters() {
+		if l := image.Limits(m.kind); l.None() {
+			m.limits.Store(nil)
+		} else {
+			m.limits.Store(&l)
+		}
 	}
-	l := image.Limits(quota.Mutation)
-	t.mutation.mu.Lock()
-	t.mutation.buckets.SetLimits(l)
-	t.mutation.mu.Unlock()
-	t.mutation.enabled.Store(!l.None())
 }
 
-// charge records a client's usage and returns its throttle time.
-func (m *meter) charge(now time.Time, user, client string, v float64) time.Duration {
-	if !m.enabled.Load() {
+func (m *meter) isEnabled() bool { return m.limits.Load() != nil }
+
+// quotaOf returns the caller's quota, or false if it has none.
+func (m *meter) quotaOf(c *call) (quota.Quota, bool) {
+	if l := m.limits.Load(); l != nil {
+		return l.Find(m.kind, m.window, c.user, c.client)
+	}
+	return quota.Quota{}, false
+}
+
+func (m *meter) accountOf(c *call, now time.Time) *accounts.Account {
+	if c.account != nil {
+		return c.account
+	}
+	return m.accounts.Find(c.user, c.client, now)
+}
+
+// charge records the caller's usage and returns its throttle time.
+func (m *meter) charge(c *call, v float64, now time.Time) time.Duration {
+	q, ok := m.quotaOf(c)
+	if !ok {
 		return 0
 	}
-	m.mu.Lock()
-	wait := m.rates.Charge(now, user, client, v)
-	m.mu.Unlock()
+	wait := m.accountOf(c, now).Charge(q, v, now)
 	m.count(wait)
 	return wait
 }
 
 // refund reverses a charge for something that the client did not receive.
-func (m *meter) refund(now time.Time, user, client string, v float64) {
-	m.mu.Lock()
-	m.rates.Record(now, user, client, -v)
-	m.mu.Unlock()
+func (m *meter) refund(c *call, v float64, now time.Time) {
+	if q, ok := m.quotaOf(c); ok {
+		m.accountOf(c, now).Charge(q, -v, now)
+	}
 }
 
-// maxPerRequest caps n at what a client can use at once without certainly being throttled.
-func (m *meter) maxPerRequest(user, client string, n int) int {
-	if !m.enabled.Load() {
-		return n
+func (m *meter) count(wait time.Duration) {
+	if wait > 0 {
+		m.responses.Add(1)
+		m.nanos.Add(uint64(wait))
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if most, limited := m.rates.MaxPerRequest(user, client); limited && most < float64(n) {
-		return int(most)
+}
+
+// maxPerRequest caps n at what the caller can use at once without certainly being throttled.
+func (m *meter) maxPerRequest(c *call, n int) int {
+	if q, ok := m.quotaOf(c); ok && q.MaxPerRequest() < float64(n) {
+		return int(q.MaxPerRequest())
 	}
 	return n
-}
-
-func (m *meter) clients() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.rates.Clients()
-}
-
-// mutationMeter is like meter, for the controller mutation quota.
-type mutationMeter struct {
-	enabled atomic.Bool
-	mu      sync.Mutex
-	buckets *quota.Mutations
-	throttled
-}
-
-func (m *mutationMeter) charge(now time.Time, user, client string, n int, strict bool) (wait time.Duration, rejected bool) {
-	if !m.enabled.Load() {
-		return 0, false
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.buckets.Charge(now, user, client, float64(n), strict)
-}
-
-func (m *mutationMeter) clients() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.buckets.Clients()
-}
-
-// quotaClientID returns a copy of the client ID for charging quotas after the frame is released, or "" if no quota needs
-// it.
-func (x *responder) quotaClientID(c *call) string {
-	if !x.throttle.fetch.enabled.Load() && !x.throttle.request.enabled.Load() {
-		return ""
-	}
-	if c.conn.client != c.client {
-		c.conn.client = strings.Clone(c.client)
-	}
-	return c.conn.client
 }
 
 // mute records a call's throttle time and mutes its connection. A forwarding node's connection is not muted,
@@ -162,13 +130,13 @@ func (c *call) mute(wait time.Duration) {
 
 // chargeProduce counts the bytes of a Produce.
 func (h *produceHandler) chargeProduce(c *call) {
-	c.mute(h.throttle.produce.charge(c.began, c.user, c.client, float64(c.bytes)))
+	c.mute(h.throttle.produce.charge(c, float64(c.bytes), c.began))
 }
 
 // chargeTime charges a request's processing time to the request quota.
 func (x *responder) chargeTime(c *call, now time.Time) {
-	if x.throttle.request.enabled.Load() && !c.quotaExempt && (c.envelope != nil || !x.peers.isNode(c.conn)) {
-		c.mute(x.throttle.request.charge(now, c.user, c.client, percent(c.processing(now))))
+	if x.throttle.request.isEnabled() && !c.quotaExempt && (c.envelope != nil || !x.peers.isNode(c.conn)) {
+		c.mute(x.throttle.request.charge(c, percent(c.processing(now)), now))
 	}
 	x.auditor.logThrottled(c)
 }
@@ -197,8 +165,7 @@ func throttleTimeOf(r wire.Response) time.Duration {
 // mutations applies the controller mutation quota to one request (KIP-599).
 type mutations struct {
 	link   *controllerLink
-	user   string
-	client string // A copy, because it may be charged after the request was abandoned.
+	caller call // A copy, because it may be charged after the request was abandoned.
 	strict bool
 
 	mu    sync.Mutex
@@ -208,15 +175,18 @@ type mutations struct {
 // mutations starts quota tracking for a request that changes topics. From version strictFrom on, clients understand
 // THROTTLING_QUOTA_EXCEEDED and excess changes are rejected. Older clients succeed and are throttled afterwards.
 func (l *controllerLink) mutations(c *call, strictFrom int16) *mutations {
-	return &mutations{link: l, user: c.user, client: strings.Clone(c.client), strict: c.Version >= strictFrom}
+	return &mutations{link: l, caller: call{user: c.user, client: c.client, account: c.account}, strict: c.Version >= strictFrom}
 }
 
 // charge records partitions that are about to be created or deleted. An error means that the change must be
 // rejected.
 func (m *mutations) charge(partitions int) error {
-	l := m.link
-	now := l.now()
-	wait, rejected := l.throttle.mutation.charge(now, m.user, m.client, partitions, m.strict)
+	meter, now := &m.link.throttle.mutation, m.link.now()
+	q, ok := meter.quotaOf(&m.caller)
+	if !ok {
+		return nil
+	}
+	wait, rejected := meter.accountOf(&m.caller, now).ChargeMutations(q, float64(partitions), m.strict, now)
 	if wait > 0 {
 		m.mu.Lock()
 		m.until = now.Add(wait)
@@ -255,15 +225,9 @@ type Throttled struct {
 }
 
 // Throttled returns the statistics of each kind of quota.
-func (a *API) Throttled() []Throttled {
-	t := &a.throttle
-	of := func(k quota.Kind, x *throttled, clients int) Throttled {
-		return Throttled{k, x.Responses.Load(), time.Duration(x.Nanos.Load()), clients}
+func (a *API) Throttled() (all []Throttled) {
+	for _, m := range a.throttle.meters() {
+		all = append(all, Throttled{m.kind, m.responses.Load(), time.Duration(m.nanos.Load()), m.accounts.Charged(m.kind)})
 	}
-	return []Throttled{
-		of(quota.Produce, &t.produce.throttled, t.produce.clients()),
-		of(quota.Fetch, &t.fetch.throttled, t.fetch.clients()),
-		of(quota.Request, &t.request.throttled, t.request.clients()),
-		of(quota.Mutation, &t.mutation.throttled, t.mutation.clients()),
-	}
+	return all
 }

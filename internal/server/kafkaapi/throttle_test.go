@@ -437,7 +437,6 @@ func TestNoQuotaCostsNothing(t *testing.T) {
 // quotaChecks runs the quota checks of a Produce request.
 func (n *node) quotaChecks(c *call, now time.Time) {
 	n.api.produce.chargeProduce(c)
-	n.api.responder.quotaClientID(c)
 	n.api.responder.chargeTime(c, now)
 	c.setThrottleTime(nil)
 }

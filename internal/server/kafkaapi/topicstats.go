@@ -3,8 +3,10 @@ package kafkaapi
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -65,21 +67,43 @@ func (f *fetchOp) countSent() {
 		stats.ReplicatedBytes.Add(uint64(f.bytes))
 		return
 	}
+	isEmpty := f.bytes == 0 && f.failed == wire.None
 	for i := range f.parts {
-		if p := &f.parts[i]; p.read.View.Size() > 0 {
-			stats.topics.of(p.partition.ID.Topic).ConsumedBytes.Add(uint64(p.read.View.Size()))
+		p := &f.parts[i]
+		isEmpty = isEmpty && p.err == nil
+		if n := p.read.View.Size(); n > 0 {
+			stats.countConsumed(&f.call, p.partition.ID.Topic, n)
 		}
+	}
+	if isEmpty {
+		f.call.meter.Add(&accounts.Counts{EmptyFetches: 1})
 	}
 }
 
-// countShared counts the records of a ShareFetch response by topic.
-func (h *shareFetchHandler) countShared(r *wire.ShareFetchResponse) {
-	for _, sent := range r.Responses {
-		t := h.image().TopicByID(sent.TopicID)
-		for i := range sent.Partitions {
-			if n := len(sent.Partitions[i].Records); n > 0 && t != nil {
-				h.stats.topics.of(t.Name).ConsumedBytes.Add(uint64(n))
-			}
+// countSent counts the records of a ShareFetch response by topic.
+func (f *shareFetchOp) countSent(now time.Time) {
+	image, namesTopics, isEmpty := f.handler.image(), f.state.idleTopics.isDue(now), f.bytes == 0
+	for i := range f.parts {
+		p := &f.parts[i]
+		isEmpty = isEmpty && p.err == nil
+		n := len(p.fetched.Records)
+		if n == 0 && (!namesTopics || p.err != nil) {
+			continue
+		}
+		switch t := image.TopicByID(p.slot.PartitionID.Topic); {
+		case t == nil:
+		case n == 0:
+			f.call.meter.Fetched(t.Name, 0)
+		default:
+			f.handler.stats.countConsumed(&f.call, t.Name, n)
 		}
 	}
+	if isEmpty && len(f.acks) == 0 {
+		f.call.meter.Add(&accounts.Counts{EmptyFetches: 1})
+	}
+}
+
+func (s *Stats) countConsumed(c *call, topic string, bytes int) {
+	s.topics.of(topic).ConsumedBytes.Add(uint64(bytes))
+	c.meter.Fetched(topic, bytes)
 }

@@ -63,7 +63,7 @@ func (h *txnHandler) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 	}
 	in, p := h.router.groupInput(c, q), h.responder.newCoordinatorCall(c)
 	p.rejected = rejected
-	p.auditAs(coordinatorKey{"group", q.GroupID}, c.client)
+	p.auditAs(coordinatorKey{"group", q.GroupID})
 	give := func(resp any, err error) {
 		if err != nil {
 			p.complete(rejected(code(err)))

@@ -2,8 +2,10 @@ package listener
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
@@ -17,27 +19,43 @@ const smallFrame = 16 << 10
 // second, or sixteen requests of Kafka's sasl.server.max.receive.size.
 const maxUnauthenticatedBytes = 8 << 20
 
-// Budget bounds the bytes of all frames in flight.
+// maxNodeBytes limits the frames of other nodes that do not fit a connection's buffer. The largest ones are those that
+// name each of thousands of partitions, and forwarded HTTP requests.
+const maxNodeBytes = 32 << 20
+
+// Budget bounds the memory of all requests and responses in flight.
 type Budget struct {
 	large, small pool
 	// unauthenticated is not part of the total, so that authenticated clients never wait for unauthenticated ones.
 	unauthenticated pool
+	// nodes is not part of the total either, so that other nodes never wait for clients.
+	nodes pool
 	// bodies is the pool for HTTP request bodies. It is separate because a body stays in memory while the Produce
 	// request built from it waits for memory.
 	bodies pool
-	// Waits records how often and how long frames waited for memory.
-	Waits histogram.Durations
+
+	responses  responseMemory
+	allowances allowances
+
+	// Waits records how often and how long frames waited for memory. ResponseWaits does so for the memory of responses.
+	Waits, ResponseWaits histogram.Durations
 }
 
-// NewBudget returns a budget of total bytes. A sixteenth of it is reserved for small frames, and the reserve holds
-// at least sixteen of them.
-func NewBudget(total int64) *Budget {
+// NewBudget returns a budget of total bytes for requests, and without a limit for responses.
+func NewBudget(total int64) *Budget { return NewNodeBudget(total, math.MaxInt64) }
+
+// NewNodeBudget returns the budget of a node that has the given memory, with total bytes for requests. A sixteenth of
+// those is reserved for small frames, and the reserve holds at least sixteen of them.
+func NewNodeBudget(total, memory int64) *Budget {
 	reserve := max(total/16, 16*smallFrame)
 	b := &Budget{}
 	b.large.init(max(total-reserve, 1))
 	b.small.init(reserve)
 	b.bodies.init(max(total/4, 1))
 	b.unauthenticated.init(maxUnauthenticatedBytes)
+	b.nodes.init(maxNodeBytes)
+	b.responses.limit, b.responses.shared = memory/8, map[*byte]int{}
+	b.allowances.limit = memory / 16
 	return b
 }
 
@@ -46,6 +64,11 @@ func (b *Budget) InUse() int64 { return b.large.inUse() + b.small.inUse() + b.bo
 
 // Total returns the size of the budget in bytes.
 func (b *Budget) Total() int64 { return b.large.total + b.small.total }
+
+// ResponseBytes returns the memory of the unread responses, and the limit above which clients begin to wait.
+func (b *Budget) ResponseBytes() (used, limit int64) {
+	return b.responses.used.Load(), b.responses.limit
+}
 
 // BodyClaim is the memory that an HTTP request body holds.
 type BodyClaim struct {
@@ -89,29 +112,32 @@ type claim struct {
 // try charges n more bytes if that is possible without waiting.
 func (c *claim) try(n int) bool {
 	p := c.pool
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	if !p.isContended.Load() && p.takeFree(c, n) {
+		return true
+	}
+	p.lock()
+	defer p.unlock()
 	return p.tryLocked(c, n)
 }
 
 func (c *claim) acquire(n int, stop <-chan struct{}) bool {
 	p := c.pool
-	p.mu.Lock()
+	p.lock()
 	if p.tryLocked(c, n) {
-		p.mu.Unlock()
+		p.unlock()
 		return true
 	}
 	t := &budgetWaiter{c, n, make(chan struct{})}
 	q := p.queueLocked(c)
 	*q = append(*q, t)
-	p.mu.Unlock()
+	p.unlock()
 	select {
 	case <-t.granted:
 		return true
 	case <-stop:
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.lock()
+	defer p.unlock()
 	if i := slices.Index(*q, t); i >= 0 {
 		*q = slices.Delete(*q, i, i+1)
 		p.grantLocked()
@@ -123,10 +149,15 @@ func (c *claim) acquire(n int, stop <-chan struct{}) bool {
 // release returns the claim's memory to the pool.
 func (c *claim) release() {
 	p := c.pool
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mu.used -= int64(c.held)
-	c.held = 0
+	if c.held == 0 {
+		return
+	}
+	p.used.Add(-int64(c.held))
+	if c.held = 0; !p.isContended.Load() {
+		return
+	}
+	p.lock()
+	defer p.unlock()
 	if p.mu.overdrawn == c {
 		p.mu.overdrawn = nil
 	}
@@ -136,9 +167,12 @@ func (c *claim) release() {
 // pool is a FIFO semaphore of bytes, in which claims that already hold memory take priority.
 type pool struct {
 	total int64
-	mu    struct {
+	used  atomic.Int64
+	// isContended is set while a claim waits or overdraws, or the lock is held. Otherwise claims take no lock. A waiter sets
+	// it before it reads used, and a release reads it after changing used, so one of the two notices the other.
+	isContended atomic.Bool
+	mu          struct {
 		sync.Mutex
-		used int64
 		// Claims in growing hold memory and need more. Claims in waiting hold none yet.
 		growing, waiting []*budgetWaiter
 		// overdrawn is the one claim that may exceed the total. Without it, partial frames could hold all memory
@@ -155,10 +189,27 @@ type budgetWaiter struct {
 
 func (p *pool) init(total int64) { p.total = total }
 
-func (p *pool) inUse() int64 {
+func (p *pool) inUse() int64 { return p.used.Load() }
+
+func (p *pool) lock() {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.used
+	p.isContended.Store(true)
+}
+
+func (p *pool) unlock() {
+	p.isContended.Store(len(p.mu.growing)+len(p.mu.waiting) > 0 || p.mu.overdrawn != nil)
+	p.mu.Unlock()
+}
+
+// takeFree charges n bytes to a claim if they are within the total.
+func (p *pool) takeFree(c *claim, n int) bool {
+	for used := p.used.Load(); used+int64(n) <= p.total; used = p.used.Load() {
+		if p.used.CompareAndSwap(used, used+int64(n)) {
+			c.held += n
+			return true
+		}
+	}
+	return false
 }
 
 // queueLocked returns the queue in which c waits.
@@ -177,14 +228,17 @@ func (p *pool) tryLocked(c *claim, n int) bool {
 // takeLocked charges n bytes to a claim if they are available, if no other claim holds memory, or if the claim may
 // overdraw.
 func (p *pool) takeLocked(c *claim, n int) bool {
-	if p.mu.used+int64(n) > p.total && p.mu.used > int64(c.held) {
+	if p.takeFree(c, n) {
+		return true
+	}
+	if p.used.Load() > int64(c.held) {
 		if c.held == 0 || p.mu.overdrawn != nil && p.mu.overdrawn != c {
 			return false
 		}
 		p.mu.overdrawn = c
 	}
 	c.held += n
-	p.mu.used += int64(n)
+	p.used.Add(int64(n))
 	return true
 }
 

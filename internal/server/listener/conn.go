@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
 // Limits on what one connection may have outstanding. At a limit, the server stops reading from a client that sends
@@ -34,6 +36,7 @@ type Conn struct {
 	socket           net.Conn
 	net              net.Conn                 // The socket, or TLS over it. The choice is made before the first request.
 	tlsConn          atomic.Pointer[tls.Conn] // Nil without TLS.
+	handshaker       handshaker
 	server           *Server
 	session          Session
 	frames           frameReader
@@ -45,6 +48,17 @@ type Conn struct {
 	nextRequestWaits atomic.Bool  // The next request is waiting for the parked responses.
 	lane             Lane         // The lane of the last request. Only the reader uses it.
 	authTimer        *time.Timer  // Closes the connection if the client does not authenticate in time. Only the reader uses it.
+
+	reader, writer worker
+	meter          *accounts.Meter
+	host           *host
+	isNode         atomic.Bool
+	hasResponded   atomic.Bool  // Something has been sent to the client, if only a part of the TLS handshake.
+	chargedBytes   atomic.Int64 // What the unsent responses count against the budget.
+	output         output
+	// These are set while the connection uses the reserve and is unidentified. Only the reader uses them.
+	reserveShare int
+	reserveTimer *time.Timer
 
 	mu struct {
 		sync.Mutex
@@ -98,9 +112,12 @@ func (c *Conn) serve() {
 	c.drain(err)
 	c.close(err)
 	c.LimitUnauthenticated(0, 0)
+	c.leaveReserve()
 	writer.Wait()
 	c.releaseUnsent()
+	c.output.close()
 	c.session.Close()
+	c.meter.Close(time.Now())
 	c.frames.close()
 	if !isNormalClose(c.closeErr) {
 		c.server.opts.Dropped(c.RemoteAddr(), c.closeErr)
@@ -120,13 +137,16 @@ func (c *Conn) read() error {
 			c.frames.release()
 			return errStopped
 		}
+		c.reader.counts.Requests++
+		c.reader.counts.BytesIn += int64(4 + len(frame))
 		c.session.Handle(frame, a)
 		c.frames.release()
 		if c.hangingUp.Load() {
 			return errHangup
 		}
-		if c.frames.unauthenticated || !c.frames.hasFrame() { // Do not accumulate responses for an unauthenticated client.
-			c.flush()
+		// Do not accumulate responses for an unauthenticated client, or while memory is short.
+		if c.frames.unauthenticated || !c.frames.hasFrame() || c.reader.isOverdue() || c.server.opts.Budget.responses.isShort() {
+			c.reader.pause()
 		}
 	}
 }
@@ -136,7 +156,9 @@ func (c *Conn) write() {
 	for {
 		select {
 		case <-c.wake:
-			c.flush()
+			if c.writer.admit() {
+				c.writer.pause()
+			}
 		case <-c.closedCh:
 			return
 		}
@@ -158,7 +180,7 @@ func (c *Conn) awaitEarlierResponses(head []byte) error {
 	}
 	c.nextRequestWaits.Store(true)
 	defer c.nextRequestWaits.Store(false)
-	c.flush()
+	c.reader.pause()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, a := range c.mu.queue {
@@ -183,18 +205,20 @@ func (c *Conn) wakeWriter() {
 	}
 }
 
-// enqueue reserves the next slot in the response queue, waiting for space. It returns nil if the connection has
-// closed.
+// enqueue reserves the next slot in the response queue, waiting for space and for a turn. It returns nil if the connection
+// has closed.
 func (c *Conn) enqueue() *Response {
+	if !c.reader.admit() {
+		return nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.mu.queue) >= maxQueued || c.mu.bytes >= maxQueuedBytes {
+	if c.isFullLocked() {
 		c.mu.Unlock()
-		c.flush()
+		c.reader.pause()
+		c.awaitSpace()
+		c.reader.admit() // It fails only if the connection has closed.
 		c.mu.Lock()
-		for !c.mu.closed && (len(c.mu.queue) >= maxQueued || c.mu.bytes >= maxQueuedBytes) {
-			c.space.Wait()
-		}
 	}
 	if c.mu.closed {
 		return nil
@@ -209,9 +233,21 @@ func (c *Conn) enqueue() *Response {
 	return a
 }
 
+func (c *Conn) isFullLocked() bool {
+	return len(c.mu.queue) >= maxQueued || c.mu.bytes >= maxQueuedBytes
+}
+
+func (c *Conn) awaitSpace() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.mu.closed && c.isFullLocked() {
+		c.space.Wait()
+	}
+}
+
 // flush writes the ready responses at the head of the queue. If another goroutine is already flushing, it returns
 // at once.
-func (c *Conn) flush() {
+func (c *Conn) flush(w *worker) {
 	c.mu.Lock()
 	if c.mu.writing || c.mu.closed {
 		c.mu.Unlock()
@@ -229,9 +265,9 @@ func (c *Conn) flush() {
 		run := c.mu.queue[:n]
 		hangup := run[n-1].state == responseHangup
 		c.mu.Unlock()
-		err := c.sender.send(run)
+		err := c.sender.send(w, run)
 		for _, a := range run {
-			a.closeViews()
+			a.release()
 		}
 		c.mu.Lock()
 		c.recycleLocked(n)
@@ -302,7 +338,7 @@ const maxLinger = 5 * time.Second
 // calls close. A half-closed client may still be reading, which only a write can reveal, so its last requests get
 // maxLinger to complete.
 func (c *Conn) drain(cause error) {
-	c.flush()
+	c.reader.pause()
 	switch {
 	case errors.Is(cause, errStopped), errors.Is(cause, errHangup), errors.Is(cause, errFrameSize):
 	case cause != io.EOF: // The connection broke, or ended in the middle of a request.
@@ -361,7 +397,7 @@ func (c *Conn) releaseUnsent() {
 		if a.pending != nil {
 			a.pending.Cancel()
 		}
-		a.closeViews()
+		a.release()
 	}
 }
 
@@ -381,11 +417,12 @@ func isNormalClose(err error) bool {
 func newConn(s *Server, nc net.Conn) *Conn {
 	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
 	c.sender = sender{conn: c, cork: corker(nc)}
+	c.reader.conn, c.writer.conn, c.output.conn = c, c, c
 	c.muted.created = time.Now()
 	c.space = sync.NewCond(&c.mu)
 	c.frames = frameReader{
 		conn: nc, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,
-		stop: c.closedCh, busy: c.busy, flush: c.flush, stopping: &c.stopping,
+		stop: c.closedCh, busy: c.busy, worker: &c.reader, isNode: &c.isNode, stopping: &c.stopping,
 		muted: &c.muted, awaitUnmuted: c.awaitUnmuted, awaitTurn: c.awaitEarlierResponses,
 	}
 	if s.opts.TLS != nil {

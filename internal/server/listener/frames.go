@@ -40,6 +40,14 @@ var (
 	errShed      = errors.New("listener: connection closed to enforce max.connections")
 )
 
+// turns is the part of a [worker] that reading frames needs.
+type turns interface {
+	admit() bool
+	isOverdue() bool
+	pause()
+	transferred(n int, took time.Duration)
+}
+
 // frameReader splits a connection's byte stream into requests. It is used by one goroutine.
 type frameReader struct {
 	conn   net.Conn
@@ -49,7 +57,8 @@ type frameReader struct {
 	body   time.Duration // How long bodyStep bytes of a request's body may take to arrive.
 	stop   <-chan struct{}
 	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
-	flush  func()      // Sends the ready responses. Called before waiting for the budget.
+	worker turns
+	isNode *atomic.Bool
 
 	unauthenticated bool // Frames are limited and use a separate pool; see [Conn.LimitUnauthenticated].
 
@@ -107,12 +116,21 @@ func (f *frameReader) next() (frame []byte, err error) {
 	if err := f.waitWhileMuted(); err != nil { // The connection may have been muted during the waits above.
 		return nil, err
 	}
+	if !f.worker.admit() { // The request waits before it holds any memory.
+		return nil, errStopped
+	}
 	f.claim = f.budget.claim(n)
-	if f.unauthenticated {
+	isOrdinary := false
+	switch {
+	case f.unauthenticated:
 		f.claim.pool = &f.budget.unauthenticated
+	case f.isNode.Load():
+		f.claim.pool = &f.budget.nodes
+	default:
+		isOrdinary = true
 	}
 	if f.w-f.r >= 4+n { // The whole frame is in the buffer, so return it without copying.
-		if !f.unauthenticated && !f.charge(n) { // A typical SASL request fits the buffer, and so never waits for other clients.
+		if isOrdinary && !f.charge(n) { // SASL requests and heartbeats fit the buffer, and so never wait for other requests.
 			return nil, errStopped
 		}
 		frame = f.buf[f.r+4 : f.r+4+n : f.r+4+n]
@@ -134,6 +152,9 @@ func (f *frameReader) next() (frame []byte, err error) {
 		return nil, err
 	}
 	f.largest = min(max(f.largest, n), trustedBody)
+	if f.worker.isOverdue() { // Reading has waited for the client or used up the turn.
+		f.worker.pause()
+	}
 	return f.heldBody.b[:n:n], nil
 }
 
@@ -172,7 +193,7 @@ func (f *frameReader) charge(n int) bool {
 	if f.claim.try(n) {
 		return true
 	}
-	f.flush()
+	f.worker.pause()
 	return f.budget.acquire(&f.claim, n, f.stop)
 }
 
@@ -196,7 +217,9 @@ func (f *frameReader) readBody(have, n int) error {
 			return err
 		}
 		end := min(f.claim.held, have+bodyStep)
-		if _, err := io.ReadFull(f.conn, f.heldBody.b[have:end]); err != nil {
+		began := time.Now()
+		_, err := io.ReadFull(f.conn, f.heldBody.b[have:end])
+		if f.worker.transferred(end-have, time.Since(began)); err != nil {
 			return f.bodyError(err)
 		}
 		have = end

@@ -33,7 +33,7 @@ func FuzzFrames(f *testing.F) {
 		c := &frameReader{
 			awaitTurn: func([]byte) error { return nil },
 			conn:      &splitConn{left: stream, r: rand.New(rand.NewPCG(seed, 0))}, budget: budget, max: maxFrame,
-			idle: time.Hour, body: time.Hour, busy: func() bool { return false }, flush: func() {}, stopping: new(atomic.Bool), muted: &mute{},
+			idle: time.Hour, body: time.Hour, busy: func() bool { return false }, worker: freeTurns{}, isNode: new(atomic.Bool), stopping: new(atomic.Bool), muted: &mute{},
 		}
 		defer c.close()
 		for left := stream; ; {
@@ -73,7 +73,7 @@ func TestMemoryFollowsReceivedBytes(t *testing.T) {
 	c := &frameReader{
 		awaitTurn: func([]byte) error { return nil },
 		conn:      &splitConn{left: stream, r: rand.New(rand.NewPCG(seeds.One(t), 0))}, budget: NewBudget(1 << 30), max: claims,
-		idle: time.Hour, body: time.Hour, busy: func() bool { return false }, flush: func() {}, stopping: new(atomic.Bool), muted: &mute{},
+		idle: time.Hour, body: time.Hour, busy: func() bool { return false }, worker: freeTurns{}, isNode: new(atomic.Bool), stopping: new(atomic.Bool), muted: &mute{},
 	}
 	if _, err := c.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Fatal(err)
@@ -119,3 +119,11 @@ func (c *splitConn) Read(b []byte) (int, error) {
 }
 
 func (c *splitConn) SetReadDeadline(time.Time) error { return nil }
+
+// freeTurns admits everything at once.
+type freeTurns struct{}
+
+func (freeTurns) admit() bool                    { return true }
+func (freeTurns) isOverdue() bool                { return false }
+func (freeTurns) pause()                         {}
+func (freeTurns) transferred(int, time.Duration) {}

@@ -25,10 +25,27 @@ type Limits struct {
 	Listeners map[string]ListenerLimits
 	// Addresses limits new connections per second for each IP address.
 	Addresses quota.Limits
+	// Memory limits the estimated memory of all connections in bytes, unless it is 0.
+	Memory int64
 }
 
 // ListenerLimits are those of one listener.
-type ListenerLimits struct{ Connections, Rate int }
+type ListenerLimits struct {
+	Connections, Rate int
+	// IsForNodes exempts the listener from the limits of the whole node, as Kafka does with the inter-broker listener.
+	IsForNodes bool
+}
+
+// The estimated memory of a connection: its goroutines, its buffers and its socket.
+const (
+	plainConnectionBytes = 32 << 10
+	tlsConnectionBytes   = 64 << 10
+)
+
+// The last of reserveParts parts of the memory for connections, and of their file descriptors, is the reserve. An
+// application gets none of it if it has more than one of reserveParts of all connections. So one that leaks connections
+// locks out neither nodes, nor administrators, nor other applications.
+const reserveParts = 16
 
 // NoLimits returns limits that admit every connection.
 func NoLimits() Limits {
@@ -46,11 +63,12 @@ type Gate struct {
 		sync.Mutex
 		limits     Limits
 		total      int
+		memory     int64
 		byListener map[string]int
 		byAddress  map[netip.Addr]int
 		rate       quota.Rate
 		rates      map[string]*quota.Rate // Keyed by listener name.
-		addresses  *quota.Meter
+		addresses  *quota.AddressMeter
 		changed    chan struct{} // Closed and replaced when there may be space.
 	}
 }
@@ -60,7 +78,7 @@ type Gate struct {
 func NewGate(w quota.Window, l Limits) *Gate {
 	g := &Gate{window: w, created: time.Now()}
 	g.mu.byListener, g.mu.byAddress, g.mu.rates = map[string]int{}, map[netip.Addr]int{}, map[string]*quota.Rate{}
-	g.mu.addresses = quota.NewMeter(quota.Connection, w, g.created)
+	g.mu.addresses = quota.NewAddressMeter(w)
 	g.mu.changed = make(chan struct{})
 	g.Update(l)
 	return g
@@ -71,7 +89,6 @@ func (g *Gate) Update(l Limits) (excess int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.limits = l
-	g.mu.addresses.SetLimits(l.Addresses)
 	g.wakeLocked()
 	return max(0, g.mu.total-l.Connections)
 }
@@ -81,13 +98,16 @@ func (g *Gate) wakeLocked() {
 	g.mu.changed = make(chan struct{})
 }
 
-// admission is the gate's decision on a connection.
-type admission struct {
+// verdict is the gate's decision on a connection.
+type verdict struct {
 	admitted bool
 	// wait delays closing a rejected connection, so that the client does not reconnect at once.
 	wait time.Duration
 	// limit names the limit that has rejected the connection. It is nil during shutdown.
 	limit error
+	// connections is the number of open connections, and isReserve whether this one uses the reserve of memory.
+	connections int
+	isReserve   bool
 }
 
 var (
@@ -97,19 +117,19 @@ var (
 
 // enter waits until a listener may take another connection, then admits or rejects it. The caller must call leave
 // for an admitted connection.
-func (g *Gate) enter(listener string, from netip.Addr, halt <-chan struct{}) admission {
+func (g *Gate) enter(listener string, from netip.Addr, bytes int64, halt <-chan struct{}) verdict {
 	if wait := g.recordConnection(listener); wait > 0 && !sleep(wait, halt, nil) {
-		return admission{}
+		return verdict{}
 	}
 	for {
-		v, changed := g.decide(listener, from)
+		v, changed := g.decide(listener, from, bytes)
 		if changed == nil {
 			return v
 		}
 		select {
 		case <-changed:
 		case <-halt:
-			return admission{}
+			return verdict{}
 		}
 	}
 }
@@ -124,7 +144,7 @@ func (g *Gate) recordConnection(listener string) time.Duration {
 	r := g.rateLocked(listener)
 	r.Record(g.window, 1, now)
 	ms := int64(0)
-	if bound := g.mu.limits.Rate; bound < Unlimited {
+	if bound := g.mu.limits.Rate; bound < Unlimited && !g.listenerLocked(listener).IsForNodes {
 		ms = g.mu.rate.Wait(g.window, float64(bound), now)
 	}
 	if bound := g.listenerLocked(listener).Rate; bound < Unlimited {
@@ -148,38 +168,40 @@ func (g *Gate) listenerLocked(name string) ListenerLimits {
 	if l, ok := g.mu.limits.Listeners[name]; ok {
 		return l
 	}
-	return ListenerLimits{Unlimited, Unlimited}
+	return ListenerLimits{Connections: Unlimited, Rate: Unlimited}
 }
 
 // decide admits or rejects a connection. If there is no free slot, it returns a channel to wait on instead.
-func (g *Gate) decide(listener string, from netip.Addr) (admission, <-chan struct{}) {
+func (g *Gate) decide(listener string, from netip.Addr, bytes int64) (verdict, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	l := &g.mu.limits
-	if g.mu.total >= l.Connections || g.mu.byListener[listener] >= g.listenerLocked(listener).Connections {
-		return admission{}, g.mu.changed
+	l, own := &g.mu.limits, g.listenerLocked(listener)
+	if g.mu.total >= l.Connections && !own.IsForNodes || g.mu.byListener[listener] >= own.Connections {
+		return verdict{}, g.mu.changed
+	}
+	if l.Memory > 0 && g.mu.memory+bytes > l.Memory && !own.IsForNodes {
+		return verdict{limit: errCrowded}, nil
 	}
 	if !l.Addresses.None() {
 		if wait := g.addressWaitLocked(listener, from); wait > 0 {
-			return admission{wait: wait, limit: errAddressRate}, nil
+			return verdict{wait: wait, limit: errAddressRate}, nil
 		}
 	}
 	if g.mu.byAddress[from] >= g.perAddressLocked(from) {
-		return admission{limit: errAddressLimit}, nil
+		return verdict{limit: errAddressLimit}, nil
 	}
 	g.mu.total++
+	g.mu.memory += bytes
 	g.mu.byListener[listener]++
 	g.mu.byAddress[from]++
-	return admission{admitted: true}, nil
+	return verdict{admitted: true, connections: g.mu.total, isReserve: l.Memory > 0 && g.mu.memory > l.Memory-l.Memory/reserveParts}, nil
 }
 
 // addressWaitLocked records a connection from an address and returns its throttle time. A throttled connection does
 // not count toward the address, listener or node rate.
 func (g *Gate) addressWaitLocked(listener string, from netip.Addr) time.Duration {
-	now, name := time.Now(), from.String()
-	wait := g.mu.addresses.Charge(now, "", name, 1)
+	wait := g.mu.addresses.Admit(&g.mu.limits.Addresses, from, g.nowMillis())
 	if wait > 0 {
-		g.mu.addresses.Record(now, "", name, -1)
 		g.mu.rate.Record(g.window, -1, g.nowMillis())
 		g.rateLocked(listener).Record(g.window, -1, g.nowMillis())
 	}
@@ -194,10 +216,11 @@ func (g *Gate) perAddressLocked(from netip.Addr) int {
 }
 
 // leave frees the slot of a connection that has ended.
-func (g *Gate) leave(listener string, from netip.Addr) {
+func (g *Gate) leave(listener string, from netip.Addr, bytes int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.total--
+	g.mu.memory -= bytes
 	g.mu.byListener[listener]--
 	if g.mu.byAddress[from]--; g.mu.byAddress[from] == 0 {
 		delete(g.mu.byAddress, from)
@@ -205,10 +228,11 @@ func (g *Gate) leave(listener string, from netip.Addr) {
 	g.wakeLocked()
 }
 
-// addressOf returns the IP address of a, or the zero Addr if a is not a TCP address.
+// addressOf returns the IP address of a, or the zero Addr if it has none.
 func addressOf(a net.Addr) netip.Addr {
 	if t, ok := a.(*net.TCPAddr); ok {
 		return t.AddrPort().Addr().Unmap().WithZone("")
 	}
-	return netip.Addr{}
+	host, _ := netip.ParseAddr(a.String()) // An in-process connection names its HTTP client's address.
+	return host
 }

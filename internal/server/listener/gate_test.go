@@ -64,7 +64,7 @@ func TestConnectionsBeyondLimitWait(t *testing.T) {
 // A listener has its own limit.
 func TestListenerHasOwnConnectionLimit(t *testing.T) {
 	limit := func(l *Limits) {
-		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {1, Unlimited}, "OTHER": {0, Unlimited}}
+		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {Connections: 1, Rate: Unlimited}, "OTHER": {Rate: Unlimited}}
 	}
 	withGate(t, limit, func(t *testing.T, w *fixture, _ *Gate) {
 		a, b := w.dial(), w.dial()
@@ -152,7 +152,9 @@ func TestConnectionsAboveRateAreDelayed(t *testing.T) {
 		})
 	}
 	f(func(l *Limits) { l.Rate = 2 })
-	f(func(l *Limits) { l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {Unlimited, 2}} })
+	f(func(l *Limits) {
+		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {Connections: Unlimited, Rate: 2}}
+	})
 }
 
 // An address that connects too fast is rejected after a delay, and other addresses are unaffected.

@@ -31,6 +31,13 @@ const (
 	opHold         = 'b' // Handle waits for the test: the frame stays in use.
 	opMute         = 'm' // Respond at once, and mute the connection for muteFor.
 	opAuthenticate = 'i' // Respond at once, and treat the client as authenticated.
+	opIdentify     = 'n' // Respond at once. The payload is the client id, or nodeName.
+	opWork         = 'w' // Respond after workTime.
+)
+
+const (
+	nodeName = "node"
+	workTime = time.Millisecond
 )
 
 const largeResponse = 1 << 20
@@ -127,7 +134,8 @@ func (w *fixture) checkEnd() {
 	w.views.check(w.t, "views")
 	w.parks.check(w.t, "parked responses")
 	w.opens.check(w.t, "sessions")
-	if n := w.budget.InUse() + w.budget.unauthenticated.inUse(); n != 0 {
+	b := w.budget
+	if n := b.InUse() + b.unauthenticated.inUse() + b.nodes.inUse() + b.responses.used.Load() + b.allowances.used.Load() + b.allowances.holders.Load(); n != 0 {
 		w.t.Errorf("%d bytes are charged without any connection", n)
 	}
 	if n := w.server.Stats().Open.Load(); n != 0 {
@@ -193,6 +201,16 @@ func (s *session) Handle(frame []byte, a *Response) {
 		a.Send(append(a.Buffer(), expectedResponse(frame)...))
 	case opAuthenticate:
 		a.Conn().LimitUnauthenticated(0, 0)
+		a.Send(append(a.Buffer(), expectedResponse(frame)...))
+	case opIdentify:
+		if name := string(frame[5:]); name == nodeName {
+			a.Conn().IdentifyNode()
+		} else {
+			a.Conn().IdentifyClient("user", name)
+		}
+		a.Send(append(a.Buffer(), expectedResponse(frame)...))
+	case opWork:
+		time.Sleep(workTime)
 		a.Send(append(a.Buffer(), expectedResponse(frame)...))
 	case opHold:
 		<-s.w.hold

@@ -3,6 +3,8 @@ package listener
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
 // mute is the time until which a connection is not read. It throttles a client that exceeds its quota (KIP-219).
@@ -41,6 +43,7 @@ func (m *mute) remaining() time.Duration {
 func (c *Conn) Mute(d time.Duration) {
 	if d > 0 {
 		c.server.stats.Mutes.Add(1)
+		c.meter.Add(&accounts.Counts{Throttled: d})
 		c.muted.set(d)
 	}
 }
@@ -54,7 +57,7 @@ func (c *Conn) awaitUnmuted() error {
 	}
 	c.server.stats.Muted.Add(1)
 	defer c.server.stats.Muted.Add(-1)
-	c.flush()
+	c.reader.pause()
 	idle := c.server.opts.Idle
 	for began := time.Now(); left > 0; left = c.muted.remaining() {
 		if idle > 0 {

@@ -3,6 +3,8 @@ package listener
 import (
 	"io"
 	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
 // View is a part of a response that writes its own bytes, such as a section of a file.
@@ -13,6 +15,14 @@ type View interface {
 	WriteTo(w io.Writer) (int64, error)
 	// Close releases the bytes. It is called exactly once, whether or not they were written.
 	Close()
+}
+
+// memoryOf returns the bytes of a view that are in memory, which it tells with a method Memory. It returns nil for other views.
+func memoryOf(v View) []byte {
+	if m, ok := v.(interface{ Memory() []byte }); ok {
+		return m.Memory()
+	}
+	return nil
 }
 
 // Pending is a delayed response.
@@ -35,6 +45,9 @@ type Response struct {
 	pending Pending
 	woken   atomic.Bool
 	state   responseState // Guarded by conn.mu once the response is queued.
+	// charged is what the response counts against the budget and against its payer, which may be nil.
+	charged int
+	payer   *accounts.Account
 }
 
 type responseState int8
@@ -80,6 +93,7 @@ func (a *Response) ViewBytes() int {
 // usually built on Buffer.
 func (a *Response) Send(out []byte) {
 	a.out = out
+	a.charge()
 	a.complete(responseReady)
 }
 
@@ -92,6 +106,9 @@ func (a *Response) SendShared(out, shared []byte) {
 
 // heldBytes is the memory that the response keeps alive until it is sent.
 func (a *Response) heldBytes() int { return len(a.out) + len(a.shared) }
+
+// size is the number of bytes to send.
+func (a *Response) size() int { return a.heldBytes() + a.ViewBytes() }
 
 // Skip completes the response without sending anything, as acks=0 requires.
 func (a *Response) Skip() { a.complete(responseSkip) }
@@ -139,9 +156,10 @@ func (a *Response) complete(s responseState) {
 	a.conn.mu.Unlock()
 }
 
-// closeViews releases the views. It must not run under conn.mu, because it may take locks that callers of Park
+// release frees the views and the memory. It must not run under conn.mu, because it may take locks that callers of Park
 // hold.
-func (a *Response) closeViews() {
+func (a *Response) release() {
+	a.refund()
 	for i := range a.views {
 		a.views[i].view.Close()
 		a.views[i] = insertedView{}
@@ -149,7 +167,7 @@ func (a *Response) closeViews() {
 	a.views = a.views[:0]
 }
 
-// reset prepares a used Response, whose views are closed, for reuse. It keeps the buffer unless that grew large.
+// reset prepares a used Response, which is released, for reuse. It keeps the buffer unless that grew large.
 func (a *Response) reset() {
 	if a.buf != nil && a.out != nil {
 		if cap(a.out) <= maxReusedBuffer {

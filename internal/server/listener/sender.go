@@ -1,8 +1,10 @@
 package listener
 
 import (
+	"cmp"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -15,6 +17,8 @@ const (
 	maxCoalescedBytes = 64 << 10
 	// maxTLSRecord is the size at which TLS splits a write.
 	maxTLSRecord = 16 << 10
+	// maxBlock is the most that is copied or encrypted at once. It fits the CPU's cache, and takes a fraction of a turn.
+	maxBlock = 256 << 10
 )
 
 var coalesceBuffers = sync.Pool{New: func() any { return new([maxCoalescedBytes]byte) }}
@@ -23,6 +27,12 @@ var coalesceBuffers = sync.Pool{New: func() any { return new([maxCoalescedBytes]
 // [Conn.flush] uses it.
 type sender struct {
 	conn *Conn
+	// worker and allowance are those of the current send.
+	worker    *worker
+	allowance int
+	// written is the number of bytes since writingSince. Neither has been charged to the worker yet.
+	written      int
+	writingSince time.Time
 	// coalesced holds the bytes for the next write. It is borrowed during send, so that idle connections have no buffer.
 	coalesced []byte
 	scratch   net.Buffers
@@ -32,14 +42,27 @@ type sender struct {
 }
 
 // send writes a run of ready responses.
-func (s *sender) send(run []*Response) error {
+func (s *sender) send(w *worker, run []*Response) error {
+	size := 0
+	for _, a := range run {
+		size += a.size()
+	}
+	s.worker, s.allowance = w, s.conn.output.acquire(size)
+	if !s.conn.hasResponded.Load() {
+		s.conn.hasResponded.Store(true)
+	}
 	began := time.Now()
+	s.written, s.writingSince = 0, began
 	s.setDeadline(began)
 	s.borrowBuffer()
+	s.conn.output.writes.Add(1)
 	defer func() {
 		s.setCork(false)
 		s.returnBuffer()
-		s.conn.server.stats.Sends.Observe(time.Since(began))
+		s.conn.output.writes.Add(1)
+		took := time.Since(began)
+		s.account(began.Add(took))
+		s.conn.server.stats.Sends.Observe(took)
 	}()
 	for _, a := range run {
 		if a.state != responseReady {
@@ -51,6 +74,28 @@ func (s *sender) send(run []*Response) error {
 		}
 	}
 	return s.writeCoalesced()
+}
+
+// account charges what has been written to the worker's turn.
+func (s *sender) account(now time.Time) {
+	s.worker.transferred(s.written, now.Sub(s.writingSince))
+	s.worker.counts.BytesOut += int64(s.written)
+	s.conn.server.stats.BytesOut.Add(uint64(s.written))
+	s.written, s.writingSince = 0, now
+}
+
+// wrote records a part of a large response. It lets other clients have the CPU if the turn has lasted long enough.
+func (s *sender) wrote(n int) error {
+	s.written += n
+	s.conn.output.writes.Add(2)
+	if w := s.worker; w.began.IsZero() || w.isOverdue() {
+		s.account(time.Now())
+		if w.end(); !w.begin(true) {
+			return errStopped
+		}
+		s.writingSince = w.began
+	}
+	return nil
 }
 
 func (s *sender) borrowBuffer() { s.coalesced = coalesceBuffers.Get().(*[maxCoalescedBytes]byte)[:0] }
@@ -93,43 +138,28 @@ func (s *sender) sendResponse(a *Response) error {
 		}
 		at = p.position
 	}
-	if _, err := s.Write(a.out[at:]); err != nil || len(a.shared) == 0 {
+	if _, err := s.Write(a.out[at:]); err != nil {
 		return err
 	}
-	return s.sendView(sharedView(a.shared))
+	_, err := s.Write(a.shared)
+	return err
 }
 
-// sharedView is the shared end of a response.
-type sharedView []byte
-
-// Size implements [View].
-func (v sharedView) Size() int { return len(v) }
-
-// Close implements [View].
-func (v sharedView) Close() {}
-
-// WriteTo implements [View].
-func (v sharedView) WriteTo(w io.Writer) (int64, error) {
-	n, err := w.Write(v)
-	return int64(n), err
-}
-
-// sendView coalesces a small view. A large one is written directly to the connection, so that it can use sendfile.
+// sendView coalesces a small view, and writes a large one directly.
 func (s *sender) sendView(v View) (err error) {
 	var n int64
-	switch size := v.Size(); {
+	switch size, memory := v.Size(), memoryOf(v); {
 	case size == 0:
+	case memory != nil:
+		_, err = s.Write(memory)
+		return err
 	case size < maxCoalescedPiece:
 		n, err = v.WriteTo(s)
 	default:
-		s.setCork(true)
-		if err := s.writeCoalesced(); err != nil {
+		err = s.writeDirectly(func() (err error) {
+			n, err = s.writeFile(v)
 			return err
-		}
-		s.returnBuffer() // Thousands of connections may be waiting here for slow clients.
-		defer s.borrowBuffer()
-		n, err = v.WriteTo(s.conn.net)
-		s.conn.server.stats.BytesOut.Add(uint64(n))
+		})
 	}
 	if err == nil && n != int64(v.Size()) {
 		return io.ErrShortWrite
@@ -137,25 +167,77 @@ func (s *sender) sendView(v View) (err error) {
 	return err
 }
 
-// Write coalesces b if it is small and fits. Otherwise it writes the coalesced bytes and b together.
-func (s *sender) Write(b []byte) (int, error) {
-	if len(b) < maxCoalescedPiece && len(s.coalesced)+len(b) <= maxCoalescedBytes {
-		s.coalesced = append(s.coalesced, b...)
-		return len(b), nil
-	}
+// writeDirectly writes the coalesced bytes, and then calls write without holding their buffer. Thousands of connections may
+// be waiting there for slow clients.
+func (s *sender) writeDirectly(write func() error) error {
 	s.setCork(true)
-	s.scratch = s.scratch[:0]
-	if len(s.coalesced) > 0 {
-		s.scratch = append(s.scratch, s.coalesced)
+	if err := s.writeCoalesced(); err != nil {
+		return err
 	}
-	s.scratch = append(s.scratch, b)
-	s.conn.server.stats.BytesOut.Add(uint64(len(s.coalesced) + len(b)))
-	s.coalesced = s.coalesced[:0]
-	pieces := s.scratch
-	if _, err := pieces.WriteTo(s.conn.net); err != nil {
+	s.returnBuffer()
+	defer s.borrowBuffer()
+	return write()
+}
+
+// writeFile lets a view write itself to the socket, so that it can use sendfile. For TLS it reads the view in blocks that
+// fit the allowance.
+func (s *sender) writeFile(v View) (sent int64, err error) {
+	file, ok := v.(io.ReaderAt)
+	if !ok || !s.conn.IsEncrypted() {
+		sent, err = v.WriteTo(s.conn.net)
+		return sent, cmp.Or(err, s.wrote(int(sent)))
+	}
+	size := min(s.allowance/4, maxBlock)
+	buf := getBuffer(size)
+	defer putBuffer(buf)
+	for sent < int64(v.Size()) {
+		block := buf.b[:min(size, v.Size()-int(sent))]
+		if n, err := file.ReadAt(block, sent); n < len(block) {
+			return sent, err
+		}
+		if err := s.writeBlocks(block); err != nil {
+			return sent, err
+		}
+		sent += int64(len(block))
+	}
+	return sent, nil
+}
+
+// writeBlocks writes b in parts, between which the turn may end.
+func (s *sender) writeBlocks(b []byte) error {
+	for block := range slices.Chunk(b, maxBlock) {
+		n, err := s.conn.net.Write(block)
+		if err := cmp.Or(err, s.wrote(n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Write coalesces b if it is small, and otherwise writes it directly.
+func (s *sender) Write(b []byte) (int, error) {
+	var err error
+	if len(b) >= maxCoalescedPiece {
+		err = s.writeDirectly(func() error { return s.writeBlocks(b) })
+	} else if len(s.coalesced)+len(b) <= maxCoalescedBytes {
+		s.coalesced = append(s.coalesced, b...)
+	} else {
+		s.setCork(true)
+		err = s.writeTogether(b)
+	}
+	if err != nil {
 		return 0, err
 	}
 	return len(b), nil
+}
+
+// writeTogether writes the coalesced bytes and b in one system call.
+func (s *sender) writeTogether(b []byte) error {
+	s.scratch = append(s.scratch[:0], s.coalesced, b)
+	s.coalesced = s.coalesced[:0]
+	pieces := s.scratch
+	n, err := pieces.WriteTo(s.conn.net)
+	return cmp.Or(err, s.wrote(int(n)))
 }
 
 func (s *sender) writeCoalesced() error {
@@ -165,7 +247,7 @@ func (s *sender) writeCoalesced() error {
 	if len(s.coalesced) > maxTLSRecord && s.conn.tlsConn.Load() != nil {
 		s.setCork(true)
 	}
-	s.conn.server.stats.BytesOut.Add(uint64(len(s.coalesced)))
+	s.written += len(s.coalesced)
 	_, err := s.conn.net.Write(s.coalesced)
 	s.coalesced = s.coalesced[:0]
 	return err

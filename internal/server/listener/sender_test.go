@@ -45,7 +45,7 @@ func TestSmallViewsShareOneWrite(t *testing.T) {
 			want, a.out = append(want, piece...), append(a.out, piece[:40]...)
 			a.Insert(len(a.out), bytesView(piece[40:]))
 		}
-		if err := c.sender.send([]*Response{a}); err != nil || !bytes.Equal(socket.bytes, want) {
+		if err := c.sender.send(&c.reader, []*Response{a}); err != nil || !bytes.Equal(socket.bytes, want) {
 			t.Fatalf("views %v: sent %d bytes that differ from the %d expected; error %v", viewSizes, len(socket.bytes), len(want), err)
 		}
 		if got := c.server.stats.BytesOut.Load(); got != uint64(len(want)) {
@@ -83,9 +83,9 @@ func TestSharedBytesAreCountedButNotCopied(t *testing.T) {
 		}
 	}
 	c.enqueue().SendShared([]byte("own"), shared)
-	c.flush()
+	c.reader.pause()
 	c.enqueue().Send([]byte("next")) // This reuses the Response.
-	c.flush()
+	c.reader.pause()
 	if string(socket.bytes) != "own"+string(shared)+"next" || c.mu.bytes != 0 {
 		t.Errorf("sent %d bytes, and %d are still counted", len(socket.bytes), c.mu.bytes)
 	}

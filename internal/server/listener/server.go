@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,11 +15,18 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/quota"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/internal/quota/fairqueue"
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
 
 // Options say how a server treats its connections.
 type Options struct {
 	Budget *Budget
+	// Accounts counts what clients do, unless it is nil.
+	Accounts *accounts.Table
+	// Scheduler admits the work for clients, unless it is nil. It needs Accounts.
+	Scheduler *admission.Scheduler
 	// MaxFrame is the greatest request in bytes (socket.request.max.bytes).
 	MaxFrame int
 	// Idle is how long a connection may be silent (connections.max.idle.ms); 0
@@ -58,6 +66,8 @@ type Stats struct {
 	Rejected, Throttled atomic.Uint64
 	// FailedHandshakes counts failed TLS handshakes, but not port probes, which just disconnect.
 	FailedHandshakes atomic.Uint64
+	// NotReading counts the connections that were closed because they held scarce memory without reading.
+	NotReading atomic.Uint64
 	// WaitNanos is the sum of the finished waits for the gate. See AcceptWait.
 	WaitNanos atomic.Uint64
 	waits     acceptWaits
@@ -73,10 +83,13 @@ type Stats struct {
 type Server struct {
 	opts  Options
 	stats Stats
+	// connecting and authenticating are the parents of the hosts' flows, so that each listener has its share.
+	connecting, authenticating fairqueue.Flow
 
 	mu struct {
 		sync.Mutex
 		conns     map[*Conn]struct{}
+		hosts     map[netip.Addr]*host
 		delayed   map[net.Conn]*time.Timer // Connections that were rejected but are not closed yet.
 		listeners []net.Listener
 		stopped   bool
@@ -98,6 +111,11 @@ func NewServer(opts Options) *Server {
 	}
 	s := &Server{opts: opts, stopCh: make(chan struct{}), descriptors: fdreserve.ClientLimit()}
 	s.mu.conns, s.mu.delayed = map[*Conn]struct{}{}, map[net.Conn]*time.Timer{}
+	s.mu.hosts = map[netip.Addr]*host{}
+	if opts.Scheduler != nil {
+		s.connecting.Init(&opts.Scheduler.Connecting, 1)
+		s.authenticating.Init(&opts.Scheduler.Authenticating, 1)
+	}
 	return s
 }
 
@@ -133,7 +151,8 @@ func (s *Server) Run(l net.Listener) error {
 // Admit starts a connection, once the gate lets it in.
 func (s *Server) Admit(nc net.Conn) {
 	s.stats.Accepted.Add(1)
-	if fdreserve.DescriptorOf(nc) >= s.descriptors {
+	descriptor := fdreserve.DescriptorOf(nc)
+	if descriptor >= s.descriptors {
 		s.opts.Dropped(nc.RemoteAddr(), errDescriptors)
 		s.reject(nc, 0)
 		return
@@ -141,7 +160,7 @@ func (s *Server) Admit(nc net.Conn) {
 	s.tune(nc)
 	from := addressOf(nc.RemoteAddr())
 	endWait := s.stats.beginAcceptWait()
-	v := s.opts.Gate.enter(s.opts.Name, from, s.stopCh)
+	v := s.opts.Gate.enter(s.opts.Name, from, s.connectionBytes(), s.stopCh)
 	endWait()
 	if !v.admitted {
 		if v.limit != nil {
@@ -153,25 +172,58 @@ func (s *Server) Admit(nc net.Conn) {
 	s.mu.Lock()
 	if s.mu.stopped {
 		s.mu.Unlock()
-		s.opts.Gate.leave(s.opts.Name, from)
+		s.opts.Gate.leave(s.opts.Name, from, s.connectionBytes())
 		s.reject(nc, 0)
 		return
 	}
 	c := newConn(s, nc)
-	s.mu.conns[c] = struct{}{}
+	s.addLocked(c, from)
 	s.running.Add(1)
 	s.mu.Unlock()
 	s.stats.Open.Add(1)
+	c.meter = s.opts.Accounts.Open(from, time.Now())
+	c.output.restrict()
+	if s.opts.Accounts != nil && (v.isReserve || descriptor >= s.descriptors-s.descriptors/reserveParts) {
+		c.enterReserve(max(v.connections/reserveParts, minReserveShare))
+	}
 	c.session = s.opts.Open(c)
 	go func() {
 		defer s.running.Done()
 		c.serve()
 		s.stats.Open.Add(-1)
-		s.mu.Lock()
-		delete(s.mu.conns, c)
-		s.mu.Unlock()
-		s.opts.Gate.leave(s.opts.Name, from)
+		s.remove(c, from)
+		s.opts.Gate.leave(s.opts.Name, from, s.connectionBytes())
 	}()
+}
+
+// minReserveShare is more than the connections of an ordinary client, for a node whose descriptors are used by its logs.
+const minReserveShare = 16
+
+func (s *Server) connectionBytes() int64 {
+	if s.opts.TLS != nil {
+		return tlsConnectionBytes
+	}
+	return plainConnectionBytes
+}
+
+func (s *Server) addLocked(c *Conn, from netip.Addr) {
+	s.mu.conns[c] = struct{}{}
+	if c.host = s.mu.hosts[from]; c.host == nil {
+		c.host = new(host)
+		c.host.connecting.Init(&s.connecting, 1)
+		c.host.authenticating.Init(&s.authenticating, 1)
+		s.mu.hosts[from] = c.host
+	}
+	c.host.connections++
+}
+
+func (s *Server) remove(c *Conn, from netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.mu.conns, c)
+	if c.host.connections--; c.host.connections == 0 {
+		delete(s.mu.hosts, from)
+	}
 }
 
 // maxDelayed limits the rejected connections whose close is delayed, for at most a second. Any more indicate a

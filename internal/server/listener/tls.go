@@ -2,6 +2,7 @@ package listener
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -10,10 +11,12 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// handshakeTimeout is the TLS handshake timeout. Until the handshake completes, the peer is unidentified.
+// handshakeTimeout is the TLS handshake timeout. Until the handshake completes, the peer is unidentified. The time for
+// which the node makes the client wait does not count.
 const handshakeTimeout = 10 * time.Second
 
 // handshakeRecord is the first byte of a TLS handshake. A Kafka request starting with it would exceed 350 MiB.
@@ -21,9 +24,10 @@ const handshakeRecord = 0x16
 
 // enableTLS routes all traffic through TLS.
 func (c *Conn) enableTLS(over net.Conn, config *tls.Config) {
-	g := &tlsWriteBuffer{Conn: over}
+	c.handshaker = handshaker{Conn: over, owner: c}
+	g := &tlsWriteBuffer{Conn: &c.handshaker}
 	t := tls.Server(g, config)
-	c.net, c.frames.conn, c.sender.cork = t, t, g.hold
+	c.net, c.frames.conn, c.sender.cork = t, t, func(on bool) { g.hold(on, min(c.sender.allowance/4, maxTLSWrite)) }
 	c.tlsConn.Store(t)
 }
 
@@ -60,9 +64,7 @@ func (c *Conn) handshake() error {
 	if t == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
-	defer cancel()
-	err := t.HandshakeContext(ctx)
+	err := c.handshaker.run(t)
 	if err != nil && !isNormalClose(err) {
 		c.server.stats.FailedHandshakes.Add(1)
 	}
@@ -70,6 +72,64 @@ func (c *Conn) handshake() error {
 		return fmt.Errorf("listener: the client does not speak TLS: %w", err)
 	}
 	return err
+}
+
+// handshaker is the connection below TLS. During the handshake it makes the work on each of the client's messages wait
+// for a turn, and ends the turn before it waits for the next message.
+type handshaker struct {
+	net.Conn
+	owner *Conn
+	// timer ends the handshake at deadline. Only the reader uses them, and isRunning tells when.
+	timer     *time.Timer
+	deadline  time.Time
+	isRunning atomic.Bool
+}
+
+var errHandshakeTimeout = errors.New("listener: the TLS handshake has timed out")
+
+func (h *handshaker) run(t *tls.Conn) error {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	h.deadline, h.timer = time.Now().Add(handshakeTimeout), time.AfterFunc(handshakeTimeout, func() { cancel(errHandshakeTimeout) })
+	defer h.timer.Stop()
+	h.isRunning.Store(true)
+	defer h.isRunning.Store(false)
+	defer h.owner.reader.end()
+	if err := t.HandshakeContext(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+func (h *handshaker) Read(b []byte) (int, error) {
+	if !h.isRunning.Load() {
+		return h.Conn.Read(b)
+	}
+	c := h.owner
+	c.reader.end()
+	n, err := h.Conn.Read(b)
+	if n == 0 {
+		return 0, err
+	}
+	left := time.Until(h.deadline)
+	h.timer.Stop()
+	if !c.reader.begin(false) || c.stopping.Load() {
+		return 0, errStopped
+	}
+	// A signature would be wasted on a client that gave up while it waited.
+	if c.reader.counts.Queued > 0 && !c.hasResponded.Load() && hasPeerClosed(c.socket) {
+		return 0, io.EOF
+	}
+	h.deadline = c.reader.began.Add(left)
+	h.timer.Reset(left)
+	return n, err
+}
+
+func (h *handshaker) Write(b []byte) (int, error) {
+	if h.isRunning.Load() {
+		h.owner.hasResponded.Store(true)
+	}
+	return h.Conn.Write(b)
 }
 
 // IsEncrypted reports whether the connection uses TLS.
@@ -104,18 +164,16 @@ func (c *Conn) hangUp() {
 	c.server.running.Go(func() { t.Close() })
 }
 
-// tlsWriteBytes is the size of one buffered write. Without buffering, TLS writes each 16 KiB record separately, and
+// maxTLSWrite is the greatest size of one buffered write. Without buffering, TLS writes each 16 KiB record separately, and
 // the system calls cost more than the encryption.
-const tlsWriteBytes = 128 << 10
-
-var tlsWritePool = sync.Pool{New: func() any { b := make([]byte, 0, tlsWriteBytes); return &b }}
+const maxTLSWrite = 128 << 10
 
 // tlsWriteBuffer buffers TLS records while a response is sent in pieces, as corker does for plaintext connections.
 type tlsWriteBuffer struct {
 	net.Conn
 
 	mu  sync.Mutex // Needed because the reading goroutine also writes TLS alerts.
-	buf *[]byte    // Nil while nothing is held.
+	buf *buffer    // Nil while nothing is held.
 	err error      // The error of an earlier write.
 }
 
@@ -128,35 +186,35 @@ func (g *tlsWriteBuffer) Write(b []byte) (int, error) {
 		}
 		return g.Conn.Write(b)
 	}
-	if len(*g.buf)+len(b) > tlsWriteBytes {
+	if len(g.buf.b)+len(b) > cap(g.buf.b) {
 		g.flushLocked()
 	}
 	if g.err != nil {
 		return 0, g.err
 	}
-	*g.buf = append(*g.buf, b...)
+	g.buf.b = append(g.buf.b, b...)
 	return len(b), nil
 }
 
 func (g *tlsWriteBuffer) flushLocked() {
-	if g.err == nil && len(*g.buf) > 0 {
-		if _, g.err = g.Conn.Write(*g.buf); g.err != nil {
+	if g.err == nil && len(g.buf.b) > 0 {
+		if _, g.err = g.Conn.Write(g.buf.b); g.err != nil {
 			g.Conn.Close() // The sender has already been told that the write succeeded, so close the socket to make the reader notice the failure.
 		}
 	}
-	*g.buf = (*g.buf)[:0]
+	g.buf.b = g.buf.b[:0]
 }
 
-func (g *tlsWriteBuffer) hold(on bool) {
+// hold starts to buffer about size bytes, or writes what is buffered and stops.
+func (g *tlsWriteBuffer) hold(on bool, size int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if on {
-		g.buf = tlsWritePool.Get().(*[]byte)
+		g.buf = getBuffer(size)
+		g.buf.b = g.buf.b[:0]
 		return
 	}
 	g.flushLocked()
-	if cap(*g.buf) == tlsWriteBytes {
-		tlsWritePool.Put(g.buf)
-	}
+	putBuffer(g.buf)
 	g.buf = nil
 }

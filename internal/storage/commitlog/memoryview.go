@@ -37,3 +37,14 @@ func (f memoryFile) Close() error {
 	}
 	return nil
 }
+
+// Memory returns the view's bytes if they are in memory, and nil if they are in a file.
+func (v View) Memory() []byte {
+	if v.size == 0 {
+		return nil
+	}
+	if f, ok := v.file.File.(memoryFile); ok {
+		return f.batches[v.pos:][:v.size]
+	}
+	return nil
+}

@@ -19,7 +19,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
@@ -43,6 +45,9 @@ type Options struct {
 	Image    func() *metadata.Image
 	Nodes    *interbroker.Client
 	Budget   *listener.Budget
+	// Accounts and Scheduler are those of [listener.Options].
+	Accounts  *accounts.Table
+	Scheduler *admission.Scheduler
 }
 
 // Backend implements [gateway.Backend].
@@ -55,7 +60,7 @@ type Backend struct {
 func New(ctx context.Context, o Options) *Backend {
 	clientOf := func(c *listener.Conn) acl.Client { return acl.Client(c.RemoteAddr().(clientAddress)) }
 	return &Backend{opts: o, local: listener.NewServer(listener.Options{
-		Budget: o.Budget, MaxFrame: int(o.Config.RequestMaxBytes), Name: o.Listener, Lane: kafkaapi.Lane,
+		Budget: o.Budget, Accounts: o.Accounts, Scheduler: o.Scheduler, MaxFrame: int(o.Config.RequestMaxBytes), Name: o.Listener, Lane: kafkaapi.Lane,
 		Open: o.API.DelegatedSessionFactory(ctx, o.Listener, clientOf), Dropped: o.API.Dropped,
 	})}
 }

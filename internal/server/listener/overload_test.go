@@ -1,0 +1,298 @@
+package listener
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/internal/server/admission"
+)
+
+// fakeBacklog is a runtime in which each round takes five milliseconds of virtual time while it is busy.
+type fakeBacklog struct{ isBusy atomic.Bool }
+
+func (b *fakeBacklog) Runnable() int {
+	if b.isBusy.Load() {
+		return 100
+	}
+	return 0
+}
+
+func (b *fakeBacklog) Drain() {
+	if b.isBusy.Load() {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// withScheduler runs a test with a server that keeps accounts, on a node that is short of CPU.
+func withScheduler(t *testing.T, opts Options, f func(t *testing.T, w *fixture, cpu *fakeBacklog)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		cpu := new(fakeBacklog)
+		cpu.isBusy.Store(true)
+		opts.Scheduler = admission.New(cpu)
+		defer opts.Scheduler.Close()
+		defer cpu.isBusy.Store(false)
+		opts.Accounts = accounts.NewTable(&opts.Scheduler.Established, time.Now())
+		inBubble(t, opts, func(t *testing.T, w *fixture) { f(t, w, cpu) })
+	})
+}
+
+// named returns a connection that has named its client, and reads only when the test does.
+func (w *fixture) named(name string) *client {
+	c := w.dialWithoutReading("10.0.0.1")
+	c.roundTrip(request(opIdentify, 0, []byte(name)...))
+	return c
+}
+
+func (c *client) roundTrip(frame []byte) bool {
+	if _, err := c.Write(frame); err != nil {
+		return false
+	}
+	_, err := io.ReadFull(c, make([]byte, 16))
+	return err == nil
+}
+
+// loads are connections that each send one request after the other.
+type loads struct {
+	running sync.WaitGroup
+	stopped atomic.Bool
+}
+
+func (l *loads) add(w *fixture, connections int, name func(i int) string) (served *atomic.Int64) {
+	served = new(atomic.Int64)
+	for i := range connections {
+		l.running.Go(func() {
+			for c := w.named(name(i)); !l.stopped.Load() && c.roundTrip(request(opWork, 0)); {
+				served.Add(1)
+			}
+		})
+	}
+	return served
+}
+
+func (l *loads) stop() {
+	l.stopped.Store(true)
+	l.running.Wait()
+}
+
+func constant(name string) func(int) string { return func(int) string { return name } }
+
+// measure returns how much each counter grows within a second, after a second to settle.
+func measure(counters ...*atomic.Int64) (growth []int64) {
+	time.Sleep(time.Second)
+	for _, c := range counters {
+		c.Store(0)
+	}
+	time.Sleep(time.Second)
+	for _, c := range counters {
+		growth = append(growth, c.Load())
+	}
+	return growth
+}
+
+func TestClientsShareTheCPUAndNodesGoFirst(t *testing.T) {
+	withScheduler(t, Options{}, func(t *testing.T, w *fixture, cpu *fakeBacklog) {
+		var l loads
+		defer l.stop()
+		many, few := l.add(w, 200, constant("many")), l.add(w, 3, constant("few"))
+		numbered := l.add(w, 100, func(i int) string { return fmt.Sprint("numbered-", i) })
+		node := l.add(w, 1, constant(nodeName))
+		got := measure(many, few, numbered, node)
+		if least, most := slices.Min(got[:3]), slices.Max(got[:3]); least == 0 || most > least+least/10 {
+			t.Errorf("the clients were served %v times", got[:3])
+		}
+		if want := int64(time.Second/workTime) - 1; got[3] < want {
+			t.Errorf("the node was served %d times, want %d", got[3], want)
+		}
+		cpu.isBusy.Store(false)
+		if got, want := measure(many)[0], 199*int64(time.Second/workTime); got < want {
+			t.Errorf("after the overload, a client was served %d times, want %d", got, want)
+		}
+	})
+}
+
+func TestBlockedHandlersAndSlowPeersHoldNoTurn(t *testing.T) {
+	withScheduler(t, Options{}, func(t *testing.T, w *fixture, _ *fakeBacklog) {
+		var l loads
+		defer l.stop()
+		defer close(w.hold)
+		served := l.add(w, 10, constant("steady"))
+		before := measure(served)[0]
+		for range 20 {
+			w.named("blocked").send(request(opHold, 0))
+			w.named("not reading").send(request(opLarge, 0))
+			w.named("slow").send(request(opEcho, 0, make([]byte, 100<<10)...)[:50<<10])
+		}
+		if after := measure(served)[0]; before == 0 || after < before-before/10 {
+			t.Errorf("served %d times, and %d before", after, before)
+		}
+	})
+}
+
+func TestNewConnectionsGetASmallShare(t *testing.T) {
+	withScheduler(t, Options{}, func(t *testing.T, w *fixture, _ *fakeBacklog) {
+		var l loads
+		defer l.stop()
+		established, connected := l.add(w, 10, constant("established")), new(atomic.Int64)
+		for range 300 {
+			l.running.Go(func() {
+				for !l.stopped.Load() {
+					c := w.dialWithoutReading("10.0.0.2")
+					c.roundTrip(request(opWork, 0))
+					c.Close()
+					connected.Add(1)
+				}
+			})
+		}
+		if got := measure(established, connected); got[1] == 0 || got[0] < 8*got[1] {
+			t.Errorf("%d requests on established connections, and %d on new ones", got[0], got[1])
+		}
+		before := connected.Load()
+		if w.named("administrator"); connected.Load() > before+2 {
+			t.Errorf("a connection from another address has waited for %d new ones", connected.Load()-before)
+		}
+	})
+}
+
+func withAccounts(t *testing.T, opts Options, f func(t *testing.T, w *fixture)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		opts.Accounts = accounts.NewTable(nil, time.Now())
+		inBubble(t, opts, f)
+	})
+}
+
+func TestUnreadResponsesAreBounded(t *testing.T) {
+	const limit = 8 * largeResponse
+	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 8*limit)}, func(t *testing.T, w *fixture) {
+		var stalled []*client
+		for range 30 {
+			stalled = append(stalled, w.named("stalled"))
+		}
+		for _, c := range stalled {
+			c.send(request(opLarge, 0))
+			synctest.Wait()
+		}
+		time.Sleep(time.Second)
+		if used, _ := w.budget.ResponseBytes(); used <= limit || used > limit+2*largeResponse {
+			t.Errorf("responses hold %d bytes", used)
+		}
+		if began := time.Now(); !w.named("other").roundTrip(request(opEcho, 0)) || time.Since(began) > 0 {
+			t.Error("another application has waited")
+		}
+		if n := w.server.Stats().NotReading.Load(); n > 0 {
+			t.Errorf("%d connections were closed after a short pause", n)
+		}
+		time.Sleep(5 * time.Minute)
+		whole := 0
+		for _, c := range stalled {
+			if _, err := io.ReadFull(c, make([]byte, 4+largeResponse)); err == nil {
+				whole++
+			}
+		}
+		// Those that fit the limit may pause for as long as they like.
+		if closed := int(w.server.Stats().NotReading.Load()); whole == 0 || whole > 8 || whole+closed != len(stalled) {
+			t.Errorf("%d whole responses, and %d closed connections", whole, closed)
+		}
+	})
+}
+
+func TestSlowReadersAreDelayedButNotClosed(t *testing.T) {
+	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 16*largeResponse)}, func(t *testing.T, w *fixture) {
+		var readers sync.WaitGroup
+		for range 10 {
+			c := w.named("slow")
+			readers.Go(func() {
+				c.send(request(opLarge, 0))
+				for left := int64(4 + largeResponse); left > 0; time.Sleep(time.Second) {
+					n, err := io.CopyN(io.Discard, c, min(left, 100<<10))
+					if left -= n; err != nil {
+						t.Errorf("%d bytes before the end: %v", left, err)
+						return
+					}
+				}
+			})
+		}
+		readers.Wait()
+		if w.budget.ResponseWaits.Counts().Sum == 0 {
+			t.Error("no request has waited for memory")
+		}
+	})
+}
+
+func TestNodesDoNotWaitForClientsMemory(t *testing.T) {
+	withAccounts(t, Options{Budget: NewNodeBudget(1<<20, 8*largeResponse)}, func(t *testing.T, w *fixture) {
+		defer close(w.hold)
+		node, ordinary := w.named(nodeName), w.named("ordinary")
+		for _, name := range []string{"a", "b"} {
+			w.named(name).send(request(opLarge, 0))
+		}
+		synctest.Wait()
+		ordinary.send(request(opEcho, 0))
+		ordinary.SetReadDeadline(time.Now().Add(time.Second))
+		if _, err := ordinary.Read(make([]byte, 1)); err == nil {
+			t.Error("a client was served at twice the limit for responses")
+		}
+		holder := w.dial()
+		holder.send(request(opHold, 0, make([]byte, 1<<20)...))
+		if began := time.Now(); !node.roundTrip(request(opEcho, 0, make([]byte, 100<<10)...)) || time.Since(began) > 0 {
+			t.Error("the node has waited")
+		}
+	})
+}
+
+func TestAllowancesStayWithinTheirLimit(t *testing.T) {
+	p := allowances{limit: 32 << 20}
+	var first, last int
+	for i := range 1000 {
+		p.holders.Add(1)
+		if last = p.resize(minAllowance); i == 0 {
+			first = last
+		}
+	}
+	if used := p.used.Load(); first != maxAllowance || last != minAllowance || used > p.limit {
+		t.Errorf("the first got %d bytes, the last %d, and all %d", first, last, used)
+	}
+}
+
+func TestLeakingApplicationLeavesRoomForOthers(t *testing.T) {
+	const room = 320
+	limits := NoLimits()
+	limits.Memory = room * plainConnectionBytes
+	withAccounts(t, Options{Gate: NewGate(defaultWindow, limits)}, func(t *testing.T, w *fixture) {
+		for i := range 2 * room {
+			w.named(fmt.Sprint("leak-", i))
+			synctest.Wait()
+		}
+		if open := w.server.Stats().Open.Load(); open != room-room/reserveParts || !errors.Is(w.dropped()[0], errCrowded) {
+			t.Errorf("%d connections are open; dropped %v", open, w.dropped())
+		}
+		other, node, silent := w.named("other"), w.named(nodeName), w.dial()
+		time.Sleep(2 * reserveTimeout)
+		if !other.roundTrip(request(opEcho, 0)) || !node.roundTrip(request(opEcho, 0)) || !silent.closed() {
+			t.Error("the wrong connections have the reserve")
+		}
+	})
+}
+
+func TestListenerForNodesIsExemptFromNodeLimits(t *testing.T) {
+	limit := func(l *Limits) {
+		l.Connections, l.Rate, l.Memory = 1, 1, 1
+		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {Connections: Unlimited, Rate: Unlimited, IsForNodes: true}}
+	}
+	withGate(t, limit, func(t *testing.T, w *fixture, _ *Gate) {
+		for i := range 50 {
+			if !w.dial().isServed() {
+				t.Fatalf("connection %d is not served", i)
+			}
+		}
+	})
+}

@@ -1,0 +1,13 @@
+//go:build !linux
+
+package listener
+
+import "net"
+
+func corker(net.Conn) func(on bool) { return func(bool) {} }
+
+func limitUnsent(net.Conn, int) {}
+
+func unsentBytes(net.Conn) int { return 0 }
+
+func hasPeerClosed(net.Conn) bool { return false }

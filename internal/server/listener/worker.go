@@ -1,0 +1,109 @@
+package listener
+
+import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/internal/quota/fairqueue"
+	"github.com/barnabas-log/barnabas/internal/server/admission"
+)
+
+// maxTurn is how long a connection may go on with pipelined requests or a large response before it asks for a new turn.
+// It is long enough for many small responses to share a write.
+const maxTurn = time.Millisecond
+
+// worker is the reader or the writer of a connection. All that it does for the client happens in turns, which are
+// admitted here and charged to the client's account. A turn ends before any wait that the connection knows of.
+type worker struct {
+	conn   *Conn
+	turn   admission.Turn
+	began  time.Time     // When the turn began, or zero between turns.
+	idle   time.Duration // The time that the turn has spent waiting.
+	counts accounts.Counts
+}
+
+// admit begins a turn for new work, unless one has begun. It waits while the node is short of CPU, or of memory for the
+// client's responses. It returns false if the connection has ended.
+func (w *worker) admit() bool {
+	if !w.began.IsZero() {
+		return true
+	}
+	for delay := time.Duration(0); ; {
+		// Memory is checked within the turn. Otherwise thousands of requests could pass the check before one uses any.
+		if !w.begin(w == &w.conn.writer) {
+			return false
+		}
+		if !w.conn.mustWaitForMemory() {
+			return true
+		}
+		w.end()
+		if delay = nextMemoryDelay(delay); !w.awaitMemory(delay) {
+			return false
+		}
+	}
+}
+
+// begin begins a turn. One that finishes earlier work goes ahead of the client's new requests.
+func (w *worker) begin(isFinishing bool) bool {
+	c, now := w.conn, time.Now()
+	if s := c.server.opts.Scheduler; s.IsShort(now) && !c.isNode.Load() {
+		flow, isNew := c.flow()
+		if !w.turn.Await(s, flow, isNew || isFinishing, c.closedCh) {
+			return false
+		}
+		queued := now
+		now = time.Now()
+		w.counts.Queued += now.Sub(queued)
+	}
+	w.began, w.idle = now, 0
+	c.meter.Advance(now)
+	return true
+}
+
+// end ends the turn, if one has begun.
+func (w *worker) end() {
+	if w.began.IsZero() {
+		return
+	}
+	elapsed := time.Since(w.began)
+	w.counts.CPU = max(elapsed-w.idle, 0)
+	if elapsed > time.Second { // The counts belong to the present, not to the start of a long wait.
+		w.conn.meter.Advance(w.began.Add(elapsed))
+	}
+	w.conn.meter.Add(&w.counts)
+	w.turn.End(w.counts.CPU, w.began.Add(elapsed))
+	w.began, w.counts = time.Time{}, accounts.Counts{}
+}
+
+// isOverdue reports whether the turn has lasted long enough.
+func (w *worker) isOverdue() bool { return !w.began.IsZero() && time.Since(w.began) >= maxTurn }
+
+// pause sends the ready responses and ends the turn. The worker calls it before it waits.
+func (w *worker) pause() {
+	w.conn.flush(w)
+	w.end()
+}
+
+// transferred records that reading or writing n bytes took the given time. A transfer that is slower than TLS on a slow
+// core has waited for the client, and that is not CPU time.
+func (w *worker) transferred(n int, took time.Duration) {
+	const perCall, perByte = 50 * time.Microsecond, 2 * time.Nanosecond
+	w.idle += max(0, took-perCall-time.Duration(n)*perByte)
+}
+
+// host has the flows of the connections from one address whose clients are not identified yet.
+type host struct {
+	connections                int // Guarded by the server's lock.
+	connecting, authenticating fairqueue.Flow
+}
+
+// flow returns the flow in which the connection waits, and whether its client is still unidentified.
+func (c *Conn) flow() (f *fairqueue.Flow, isNew bool) {
+	switch a := c.meter.Account(); {
+	case a != nil:
+		return a.Flow(), false
+	case c.hasResponded.Load():
+		return &c.host.authenticating, true
+	}
+	return &c.host.connecting, true
+}
