@@ -15,8 +15,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxProposals bounds the proposal queue. Further callers block in Propose.
-const maxProposals = 256
+const (
+	// maxProposals bounds each proposal queue. Further callers block.
+	maxProposals = 256
+	// maxGroupTime is how long a group commit takes further proposals of clients. Votes and fetches wait meanwhile, and a
+	// leader that answers no fetches is deposed.
+	maxGroupTime = 20 * time.Millisecond
+)
 
 // proposal is a pending change. Both Run and a proposer that gives up try to claim it. decide is called only if Run
 // claims it first.
@@ -36,22 +41,23 @@ type proposal struct {
 // was called, the change may still take effect. Propose returns ErrNotLeader if this node is not the active
 // controller, and ErrLeadershipLost if it lost leadership and the outcome is unknown.
 func (q *Quorum) Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	return q.propose(ctx, &proposal{decide: decide})
+	return q.propose(ctx, q.clientQueue, &proposal{decide: decide})
 }
 
-// Decide is like Propose, but returns as soon as the records are committed. It is for callers that do not read this
-// node's image and should not wait while the node creates thousands of logs.
+// Decide is Propose for the cluster's own work, such as heartbeats and ISR changes. It goes before the proposals that are
+// waiting. It returns as soon as the records are committed, so that the caller does not wait while this node creates
+// thousands of logs.
 func (q *Quorum) Decide(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	return q.propose(ctx, &proposal{decide: decide, skipPublishWait: true})
+	return q.propose(ctx, q.nodeQueue, &proposal{decide: decide, skipPublishWait: true})
 }
 
-func (q *Quorum) propose(ctx context.Context, p *proposal) error {
+func (q *Quorum) propose(ctx context.Context, queue chan<- *proposal, p *proposal) error {
 	if err := ctx.Err(); err != nil { // Check first, or select could pick at random and run a request whose context has expired.
 		return err
 	}
 	p.decided, p.done = make(chan struct{}), make(chan error, 1)
 	select {
-	case q.queue <- p:
+	case queue <- p:
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-q.stopped:
@@ -160,10 +166,10 @@ func (q *Quorum) eventLoop(ctx context.Context) error {
 			// Release the caller only after processEffects. It may send a response that grants a vote, and a vote that a
 			// crash can undo could be cast twice in one epoch.
 			c.done <- err == nil
-		case p := <-q.proposals():
-			if err = q.resignIfOverdue(); err == nil {
-				err = q.groupCommit(p)
-			}
+		case p := <-q.ifReady(q.nodeQueue, maxUnpublished):
+			err = q.groupCommit(p)
+		case p := <-q.ifReady(q.clientQueue, maxUnpublishedOfClients):
+			err = q.groupCommit(p)
 		}
 		if err != nil {
 			return err
@@ -192,14 +198,13 @@ func (q *Quorum) nextDeadline() time.Time {
 	return due
 }
 
-// proposals returns the proposal queue, or nil while the publisher is backed up or this node is a leader that is
-// not active yet.
-func (q *Quorum) proposals() <-chan *proposal {
-	publisherIsBehind := len(q.publishQueue)+len(q.pending) >= cap(q.publishQueue)
-	if publisherIsBehind || q.raft.Role() == raft.Leader && !q.isActive {
+// ifReady returns a proposal queue. It returns nil while limit changes are unpublished, or while this node is a leader
+// that is not active yet.
+func (q *Quorum) ifReady(queue <-chan *proposal, limit int) <-chan *proposal {
+	if len(q.publishQueue)+len(q.pending) >= limit || q.raft.Role() == raft.Leader && !q.isActive {
 		return nil
 	}
-	return q.queue
+	return queue
 }
 
 // processEffects carries out the effects of the state machine's latest input. Once it returns, requests may be sent.
@@ -310,9 +315,20 @@ func (q *Quorum) sync() error {
 // groupCommit processes a proposal and those queued after it with a single sync. Even rejections wait for the sync,
 // because they may depend on a change that a crash would undo.
 func (q *Quorum) groupCommit(first *proposal) error {
+	if err := q.resignIfOverdue(); err != nil {
+		return err
+	}
+	began := q.opts.Now()
 	q.evaluateProposal(first)
-	for n := 1; n < maxProposals && len(q.queue) > 0 && len(q.publishQueue)+len(q.pending) < cap(q.publishQueue); n++ {
-		q.evaluateProposal(<-q.queue) // This is the only receiver.
+	for range maxProposals - 1 {
+		queue := q.ifReady(q.nodeQueue, maxUnpublished)
+		if len(queue) == 0 && q.opts.Now().Sub(began) < maxGroupTime {
+			queue = q.ifReady(q.clientQueue, maxUnpublishedOfClients)
+		}
+		if len(queue) == 0 {
+			break
+		}
+		q.evaluateProposal(<-queue) // This is the only receiver.
 	}
 	if !q.isActive {
 		return nil

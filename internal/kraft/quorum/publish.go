@@ -10,8 +10,12 @@ import (
 // records if the node read a long log at startup, or if the snapshot interval has passed.
 const snapshotCheckInterval = 10 * time.Second
 
-// maxUnpublished bounds the images waiting to be published. Proposals wait while it is reached.
-const maxUnpublished = 2 * maxProposals
+const (
+	// maxUnpublished bounds the images waiting to be published. Proposals wait while it is reached.
+	maxUnpublished = 2 * maxProposals
+	// maxUnpublishedOfClients is the part of it that clients may fill. The rest is for heartbeats and ISR changes.
+	maxUnpublishedOfClients = maxProposals
+)
 
 // publish applies images in order until publishQueue is closed. It creates directories and opens logs, so it runs apart
 // from the event loop. A proposal completes only after its image and all earlier ones are visible, because a

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -81,7 +83,8 @@ func TestSlowPublisherDoesNotBlockProposals(t *testing.T) {
 	})
 }
 
-// Proposals wait while too many images are unpublished, and all complete once the publisher catches up.
+// Proposals wait while too many images are unpublished, and all complete once the publisher catches up. The
+// cluster's own changes do not wait for them.
 func TestUnpublishedImagesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
@@ -93,14 +96,59 @@ func TestUnpublishedImagesAreBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		// The publisher may hold one more.
-		if held := len(n.publishQueue); held < maxUnpublished-1 || held > maxUnpublished || len(n.queue) != maxProposals {
-			t.Errorf("%d images and %d proposals wait", held, len(n.queue))
+		if held := len(n.publishQueue); held < maxUnpublishedOfClients-1 || held > maxUnpublishedOfClients || len(n.clientQueue) != maxProposals {
+			t.Errorf("%d images and %d proposals wait", held, len(n.clientQueue))
+		}
+		shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := n.Decide(shortCtx, createTopic("of-a-node", 0)); err != nil {
+			t.Error(err)
 		}
 		close(open)
 		for range all {
 			if err := <-results; err != nil {
 				t.Fatal(err)
 			}
+		}
+	})
+}
+
+// Each proposal of a client takes 10 ms here. A heartbeat waits for one or two, and a vote or a fetch for a few groups.
+func TestNodesGoBeforeQueuedProposals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := make(chan struct{})
+		close(open)
+		n := startRunning(t, open)
+		var evaluated atomic.Int32
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		for range 4 * maxProposals {
+			clients.Go(func() {
+				_ = n.Propose(t.Context(), func(*metadata.Image) ([]metadata.Record, error) { // Only the order matters.
+					time.Sleep(10 * time.Millisecond)
+					evaluated.Add(1)
+					return nil, nil
+				})
+			})
+		}
+		time.Sleep(55 * time.Millisecond)
+		var ahead int32
+		before := evaluated.Load()
+		err := n.Decide(t.Context(), func(*metadata.Image) ([]metadata.Record, error) {
+			ahead = evaluated.Load() - before
+			return nil, nil
+		})
+		if err != nil || ahead > 2 {
+			t.Errorf("a heartbeat waited for %d proposals; error %v", ahead, err)
+		}
+		time.Sleep(55 * time.Millisecond)
+		before = evaluated.Load()
+		n.runOnLoop(t.Context(), func() error {
+			ahead = evaluated.Load() - before
+			return nil
+		})
+		if ahead > 100 { // The event loop chooses at random between a call and the next group of two.
+			t.Errorf("a vote waited for %d proposals", ahead)
 		}
 	})
 }

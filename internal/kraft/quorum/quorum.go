@@ -120,7 +120,8 @@ type Quorum struct {
 	resignedEpoch     atomic.Int64
 	members           atomic.Pointer[[]Member]       // The quorum's members; valid only while this node leads.
 	candidates        atomic.Pointer[[]model.NodeID] // The nodes that were ready to become voters when this node last led.
-	queue             chan *proposal
+	nodeQueue         chan *proposal                 // The calls of Decide.
+	clientQueue       chan *proposal                 // The calls of Propose.
 	commitTimes       histogram.Durations
 	calls             chan loopCall
 	publishQueue      chan pendingChange
@@ -183,7 +184,8 @@ func Open(o Options, format []metadata.Record) (*Quorum, error) {
 	o.setDefaults()
 	q := &Quorum{
 		opts: o, fs: o.Dir.FS(), dir: o.Dir.LogPath(datadir.MetadataLog), self: raft.Replica{ID: o.Self, Directory: o.Dir.Meta().Directory},
-		queue: make(chan *proposal, maxProposals), calls: make(chan loopCall), publishQueue: make(chan pendingChange, maxUnpublished), publishQueueSpace: make(chan struct{}, 1),
+		nodeQueue: make(chan *proposal, maxProposals), clientQueue: make(chan *proposal, maxProposals),
+		calls: make(chan loopCall), publishQueue: make(chan pendingChange, maxUnpublished), publishQueueSpace: make(chan struct{}, 1),
 		stopped: make(chan struct{}), beat: make(chan struct{}), publishBeat: make(chan struct{}),
 		unreachable:   map[model.NodeID]*unreachableVoter{},
 		catchUpOffset: model.NoOffset, voterToRemove: raft.NoReplica(), preferred: raft.NoReplica(), bootstrapRecords: format, builder: record.NewBuilder(record.BuilderOptions{}),

@@ -23,6 +23,7 @@ import (
 type Quorum interface {
 	Leads() (model.Epoch, bool)
 	Image() *metadata.Image
+	Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
 	Decide(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
 }
 
@@ -137,10 +138,12 @@ func (c *Controller) AwaitPropagation(ctx context.Context) error {
 	defer t.Stop()
 	for {
 		behind := false
-		err := c.decide(ctx, func(image *metadata.Image) []metadata.Record {
+		// Any number of clients may be waiting here, so they do not use the queue of heartbeats.
+		err := c.opts.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+			c.track(image)
 			hasSession := c.opts.Health.at(c.opts.Now(), (*nodehealth.Judge).HasSession)
 			behind = slices.ContainsFunc(c.liveness.BrokersBehind(image, end), func(b *metadata.Broker) bool { return hasSession(b.ID) })
-			return nil
+			return nil, nil
 		})
 		if err != nil || !behind {
 			return err
@@ -172,23 +175,26 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 	return records, resp
 }
 
-// decide proposes the records that compute returns for the latest image. If a new term has begun, it first
-// initializes the per-term state.
+// decide proposes the records that compute returns for the latest image.
 func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) []metadata.Record) error {
 	defer c.logElections()
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
-			c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}
-			c.liveness = controller.NewLiveness(c.opts.Rules)
-			timing := nodehealth.Options{Self: c.opts.Self, SessionTimeout: c.opts.SessionTimeout, HeartbeatInterval: c.opts.HeartbeatInterval}
-			c.opts.Health.beginTerm(term, nodehealth.NewJudge(timing, image, c.opts.Now()))
-			c.starting.each(c.opts.Rules.Logs.Registered)
-			c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
-		}
-		c.opts.Health.with(func(j *nodehealth.Judge) { j.Track(image, c.opts.Now()) })
-		records := compute(image)
-		return records, nil
+		c.track(image)
+		return compute(image), nil
 	})
+}
+
+// track brings the per-term state up to date, and initializes it if a new term has begun. It runs on the event loop.
+func (c *Controller) track(image *metadata.Image) {
+	if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
+		c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}
+		c.liveness = controller.NewLiveness(c.opts.Rules)
+		timing := nodehealth.Options{Self: c.opts.Self, SessionTimeout: c.opts.SessionTimeout, HeartbeatInterval: c.opts.HeartbeatInterval}
+		c.opts.Health.beginTerm(term, nodehealth.NewJudge(timing, image, c.opts.Now()))
+		c.starting.each(c.opts.Rules.Logs.Registered)
+		c.triggerProbe() // Probe brokers that have sent no heartbeat yet, such as the previous controller.
+	}
+	c.opts.Health.with(func(j *nodehealth.Judge) { j.Track(image, c.opts.Now()) })
 }
 
 // errorResponse returns the error response for a failed request. The sending node then looks up the controller again

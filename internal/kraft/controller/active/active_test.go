@@ -192,6 +192,11 @@ func (c *testCluster) Decide(_ context.Context, decide func(*metadata.Image) ([]
 	return nil
 }
 
+// Propose implements [active.Quorum].
+func (c *testCluster) Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	return c.Decide(ctx, decide)
+}
+
 // awaitFenced waits until a broker is fenced, and returns how long that took.
 func (c *testCluster) awaitFenced(id model.NodeID) time.Duration {
 	c.t.Helper()
