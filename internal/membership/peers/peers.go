@@ -2,7 +2,7 @@
 // interpret requests or map nodes to addresses.
 //
 // After a failure an address is in exponential backoff, during which requests fail at once. Then one request probes
-// the address, and only that caller waits.
+// the address, and only that caller waits. The failure of a request that was made for a client delays no other kind.
 package peers
 
 import (
@@ -93,14 +93,19 @@ type Peers struct {
 
 // peer is the state of one address. It is guarded by the lock of Peers.
 type peer struct {
-	lanes        [laneCount]*conn.Conn
-	lastUsed     time.Time       // When the last request ended.
-	failures     int             // Consecutive failures.
-	backoffUntil time.Time       // End of the backoff.
-	probing      [laneCount]bool // A probe request is in flight.
-	lastErr      error           // Error of the last failure.
+	lanes    [laneCount]*conn.Conn
+	backoffs [laneCount]laneBackoff
+	lastUsed time.Time // When the last request ended.
 	// inFlight holds the cancel functions of the requests in flight.
 	inFlight map[*context.CancelCauseFunc]struct{}
+}
+
+// laneBackoff holds the recent failures that apply to one lane of a peer.
+type laneBackoff struct {
+	failures  int       // Consecutive failures.
+	until     time.Time // End of the backoff.
+	lastErr   error     // Error of the last failure.
+	isProbing bool      // A probe request is in flight.
 }
 
 // New returns Peers without connections.
@@ -205,13 +210,18 @@ const (
 	heartbeatLane             // Heartbeats, which must not queue behind ISR changes when the controller is busy.
 	fetchLane                 // Fetches that wait for records.
 	reportLane                // Offset reports, sent while the replica fetcher waits for records.
-	forwardLane               // Requests made on behalf of clients.
 	markerLane                // Transaction markers, which wait until they are committed.
-	verifyLane                // Requests that wait for a transaction coordinator.
-	shareLane                 // Requests that wait for a share coordinator.
-	produceLane               // Dead-letter records, which wait until they are committed.
+	// Clients cause the requests of the following lanes, and can overload them.
+	forwardLane // Requests made on behalf of clients.
+	catchUpLane // Queries for the end of the metadata log, one of which follows each forwarded request.
+	offsetsLane // ListOffsets, which may wait for remote storage.
+	verifyLane  // Requests that wait for a transaction coordinator.
+	shareLane   // Requests that wait for a share coordinator.
+	produceLane // Dead-letter records, which wait until they are committed.
 	laneCount
 )
+
+func (l lane) servesClients() bool { return l >= forwardLane }
 
 func laneOf(req wire.Request) lane {
 	switch req.Key() {
@@ -225,10 +235,14 @@ func laneOf(req wire.Request) lane {
 		return heartbeatLane
 	case wire.FetchSnapshotKey:
 		return fetchLane
-	case wire.EnvelopeKey, wire.MetadataKey, wire.FindCoordinatorKey:
+	case wire.EnvelopeKey, wire.MetadataKey, wire.FindCoordinatorKey, wire.CreateTopicsKey:
 		return forwardLane
+	case wire.DescribeQuorumKey:
+		return catchUpLane
 	case wire.WriteTxnMarkersKey:
 		return markerLane
+	case wire.ListOffsetsKey:
+		return offsetsLane
 	case wire.AddPartitionsToTxnKey:
 		return verifyLane
 	case wire.InitializeShareGroupStateKey, wire.ReadShareGroupStateKey, wire.WriteShareGroupStateKey, wire.DeleteShareGroupStateKey,
@@ -289,11 +303,11 @@ func (p *Peers) begin(address string, l lane, abort *context.CancelCauseFunc) (*
 		x = p.connect(address)
 		p.mu.peers[address] = x
 	}
-	if x.failures > 0 {
-		if x.probing[l] || time.Now().Before(x.backoffUntil) {
-			return nil, &backoffError{address, x.lastErr}
+	if b := &x.backoffs[l]; b.failures > 0 {
+		if b.isProbing || time.Now().Before(b.until) {
+			return nil, &backoffError{address, b.lastErr}
 		}
-		x.probing[l] = true
+		b.isProbing = true
 	}
 	x.inFlight[abort] = struct{}{}
 	return x, nil
@@ -323,16 +337,19 @@ func (p *Peers) end(ctx context.Context, x *peer, l lane, abort *context.CancelC
 		p.dropLocked(x)
 	}
 	x.lastUsed = now
-	x.probing[l] = false
-	switch {
-	case err == nil || errors.Is(err, conn.ErrUnsupported):
-		x.failures, x.lastErr = 0, nil
-	case errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, conn.ErrClosed):
-		// Canceled locally, which says nothing about the peer.
-	case now.Before(x.backoffUntil): // Concurrent failures count once.
-	default:
-		x.backoffUntil = now.Add(min(p.opts.MaxBackoff, p.opts.Backoff<<min(x.failures, 16)))
-		x.failures++
-		x.lastErr = err
+	x.backoffs[l].isProbing = false
+	for other := range laneCount {
+		switch b := &x.backoffs[other]; {
+		case err == nil || errors.Is(err, conn.ErrUnsupported):
+			b.failures, b.until, b.lastErr = 0, time.Time{}, nil
+		case errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, conn.ErrClosed):
+			// Canceled locally, which says nothing about the peer.
+		case l.servesClients() && other != l:
+		case now.Before(b.until): // Concurrent failures count once.
+		default:
+			b.until = now.Add(min(p.opts.MaxBackoff, p.opts.Backoff<<min(b.failures, 16)))
+			b.failures++
+			b.lastErr = err
+		}
 	}
 }

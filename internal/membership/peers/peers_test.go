@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -90,12 +91,13 @@ func (n *network) serve(address string, nc net.Conn) {
 		if f, ok := req.(*wire.FetchRequest); ok && f.MaxWaitMs > 0 {
 			waits = true
 		}
+		waits = waits || slices.Contains(requestsForClients(), h.Key)
 		if err != nil || n.stateOf(address) == silent || waits {
 			continue
 		}
 		a := req.NewResponse()
 		if v, ok := a.(*wire.ApiVersionsResponse); ok {
-			for _, k := range []wire.Key{wire.ApiVersionsKey, wire.BrokerHeartbeatKey, wire.FetchKey} {
+			for _, k := range append(requestsForClients(), wire.ApiVersionsKey, wire.BrokerHeartbeatKey, wire.FetchKey, wire.AlterPartitionKey) {
 				api, _ := wire.LookupAPI(k)
 				v.ApiKeys = append(v.ApiKeys, wire.ApiVersionsResponseApiVersion{ApiKey: int16(k), MinVersion: api.MinVersion, MaxVersion: api.MaxVersion})
 			}
@@ -108,6 +110,11 @@ func (n *network) serve(address string, nc net.Conn) {
 			return
 		}
 	}
+}
+
+// requestsForClients returns requests that a node sends for its clients. The network's nodes never respond to them.
+func requestsForClients() []wire.Key {
+	return []wire.Key{wire.EnvelopeKey, wire.CreateTopicsKey, wire.DescribeQuorumKey, wire.ListOffsetsKey, wire.AddPartitionsToTxnKey}
 }
 
 // withPeers runs a test in a synctest bubble, and checks that Close leaves nothing running.
@@ -286,6 +293,33 @@ func TestWaitingFetchDelaysNoOtherRequest(t *testing.T) {
 		fetch.Wait()
 		if took := time.Since(began); took != 30*time.Second {
 			t.Errorf("a fetch timed out after %v", took)
+		}
+	})
+}
+
+func TestRequestsForClientsDelayNoNodeRequest(t *testing.T) {
+	withPeers(t, func(t *testing.T, n *network, p *peers.Peers) {
+		n.setState("a", responding)
+		for _, key := range requestsForClients() {
+			api, _ := wire.LookupAPI(key)
+			failed := make(chan error, 1)
+			go func() {
+				_, err := p.Send(t.Context(), "a", api.NewRequest())
+				failed <- err
+			}()
+			synctest.Wait()
+			if _, err := p.Send(t.Context(), "a", wire.NewAlterPartitionRequest()); err != nil || len(failed) > 0 {
+				t.Errorf("an ISR change waited for %s; error %v", key, err)
+			}
+			if err := <-failed; !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%s: %v", key, err)
+			}
+			if _, err := p.Send(t.Context(), "a", api.NewRequest()); !errors.Is(err, peers.ErrBackoff) {
+				t.Errorf("%s after its timeout: %v", key, err)
+			}
+			if err := sendHeartbeat(t, p, "a"); err != nil {
+				t.Errorf("a heartbeat after the timeout of %s: %v", key, err)
+			}
 		}
 	})
 }
