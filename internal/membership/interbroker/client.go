@@ -227,22 +227,32 @@ func FirstEndpoint(endpoints []metadata.Endpoint, listeners []string) (metadata.
 
 // CatchUp waits until this node has applied everything that the active controller had committed at the time of the call.
 func (c *Client) CatchUp(ctx context.Context) error {
+	end, err := c.CommittedOffset(ctx)
+	if err != nil {
+		return err
+	}
+	return c.quorum.AwaitOffset(ctx, end)
+}
+
+// CommittedOffset asks the active controller for the high watermark of the metadata log. It returns 0 if this node is the
+// active controller.
+func (c *Client) CommittedOffset(ctx context.Context) (model.Offset, error) {
 	req := wire.NewDescribeQuorumRequest()
 	t := wire.Extend(&req.Topics)
 	t.TopicName = metadata.LogTopic
 	wire.Extend(&t.Partitions).PartitionIndex = 0
 	resp, err := c.SendToController(ctx, req)
 	if errors.Is(err, errLocalController) {
-		return nil
+		return 0, nil
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	r, ok := resp.(*wire.DescribeQuorumResponse)
 	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return errors.New("broker: the controller did not describe the quorum")
+		return 0, errors.New("broker: the controller did not describe the quorum")
 	}
-	return c.quorum.AwaitOffset(ctx, model.Offset(r.Topics[0].Partitions[0].HighWatermark))
+	return model.Offset(r.Topics[0].Partitions[0].HighWatermark), nil
 }
 
 // HasOtherNodes reports whether a cluster has more than one node.

@@ -26,6 +26,7 @@ func (m *Member) StartHeartbeats(ctx context.Context) {
 	}
 	unfenced := make(chan struct{})
 	onUnfenced := sync.OnceFunc(func() { close(unfenced) })
+	m.Go(func() { m.catchUpAfterLostSessions(ctx) })
 	m.Go(func() { m.runHeartbeats(heartbeatCtx, onUnfenced) })
 	select {
 	case <-unfenced:
@@ -115,7 +116,7 @@ func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool, timeout t
 	case err != nil:
 		m.LocalAddress.Forget()
 	case !resp.IsFenced:
-		m.recordHeartbeat(ctx, sent)
+		m.recordHeartbeat(sent)
 	}
 	return resp, err
 }
@@ -151,8 +152,8 @@ func (m *Member) HeartbeatAfter(end model.Offset) {
 // waitForNextHeartbeat waits until the next heartbeat is due. It returns early if a heartbeat is requested, or if the quorum epoch
 // has changed since the last one, because a new controller has no heartbeats yet.
 func (m *Member) waitForNextHeartbeat(ctx context.Context, d time.Duration, epoch model.Epoch) {
-	t := time.NewTimer(d)
-	defer t.Stop()
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
 	for {
 		if _, now := m.Quorum.Leader(); now != epoch {
 			return
@@ -160,28 +161,12 @@ func (m *Member) waitForNextHeartbeat(ctx context.Context, d time.Duration, epoc
 		select {
 		case <-m.otherNodes:
 		case end := <-m.heartbeatAfter:
-			_ = m.Quorum.AwaitOffset(ctx, end)
-			return
-		case <-t.C:
+			if m.Quorum.AwaitOffset(ctx, end) != nil { // The regular heartbeat is due, and must not wait for the metadata.
+				m.HeartbeatAfter(end)
+			}
 			return
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// IsIsolated reports whether this node is isolated: it has lost its lease or its session, so leadership may have moved.
-func (m *Member) IsIsolated() bool { return m.Pinger.HasLostLease() || m.hasLostSession() }
-
-func (m *Member) hasLostSession() bool {
-	lastResponse := m.lastHeartbeat.Load()
-	return lastResponse != nil && m.Now().Sub(*lastResponse) > m.Config.Cluster.SessionTimeout && m.sendsHeartbeats()
-}
-
-// recordHeartbeat records that the controller acknowledged a heartbeat and considers this node alive. An isolated node
-// must first catch up with the metadata before it leads again.
-func (m *Member) recordHeartbeat(ctx context.Context, sent time.Time) {
-	if !m.hasLostSession() || m.Client.CatchUp(ctx) == nil {
-		m.lastHeartbeat.Store(&sent)
 	}
 }

@@ -63,19 +63,19 @@ type Member struct {
 	heartbeatAfter   chan model.Offset // Requests a heartbeat once the metadata is applied up to this offset.
 	stopHeartbeats   context.CancelFunc
 	heartbeatTimeout time.Duration // Owned by runHeartbeats.
-	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
-	lastHeartbeat atomic.Pointer[time.Time]
-	notInSync     atomic.Pointer[string] // What the node has yet to catch up on since startup.
-	isStalled     atomic.Bool            // See MetadataMayBeStale.
-	mayBeWiped    atomic.Bool            // Enables the check in detectWipedDisk.
-	restored      atomic.Bool            // Set by detectRestoredBackup if the directory is a restored backup.
+	sessionBegan     chan struct{}
+	session          atomic.Pointer[session] // Nil until a controller has acknowledged a heartbeat.
+	notInSync        atomic.Pointer[string]  // What the node has yet to catch up on since startup.
+	isStalled        atomic.Bool             // See MetadataMayBeStale.
+	mayBeWiped       atomic.Bool             // Enables the check in detectWipedDisk.
+	restored         atomic.Bool             // Set by detectRestoredBackup if the directory is a restored backup.
 }
 
 // NewMember returns a Member that has not registered yet.
 func NewMember(o Options, c Components) *Member {
 	m := &Member{
 		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(), Borrower: interbroker.NewBorrower(c.Client),
-		otherNodes: make(chan struct{}, 1), heartbeatAfter: make(chan model.Offset, 1),
+		otherNodes: make(chan struct{}, 1), heartbeatAfter: make(chan model.Offset, 1), sessionBegan: make(chan struct{}, 1),
 	}
 	m.mayBeWiped.Store(c.NewCluster)
 	return m

@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"strings"
@@ -9,6 +11,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // fencingCounter counts the brokers that the controllers fence.
@@ -101,5 +106,48 @@ func TestStarvedBrokersAreNotFenced(t *testing.T) {
 		c.nodes[1].start(3)
 		must(t, c.nodes[1].await())
 		must(t, c.writers[0].produce(0))
+	})
+}
+
+// A node that returns from a fencing may need a long time to apply what it has missed. Its heartbeats must continue
+// meanwhile, and it must not rely on its outdated metadata.
+func TestNodeThatAppliesMetadataSlowlyIsNotFencedAgain(t *testing.T) {
+	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
+		must(t, c.AddWriter(3))
+		w := c.writers[0]
+		must(t, cmp.Or(w.produce(0), c.Settle()))
+		n, err := c.leader(w, 0)
+		must(t, err)
+		controller, id := c.nodes[len(c.nodes)-1].current.broker, n.current.broker.NodeID()
+
+		applied := make(chan struct{})
+		n.fault.Store(new(func(op vfs.Op) error {
+			if op.Kind == vfs.OpMkdir {
+				<-applied
+			}
+			return nil
+		}))
+		must(t, c.AddWriter(3))
+		for _, other := range c.nodes {
+			c.net.cut(link{n.name, other.name})
+		}
+		time.Sleep(20 * time.Second)
+		if !controller.Image().Broker(id).Fenced {
+			t.Error("the node was not fenced")
+		}
+		for _, other := range c.nodes {
+			c.net.heal(link{n.name, other.name})
+		}
+		time.Sleep(20 * time.Second)
+		for began := time.Now(); time.Since(began) < time.Minute && !t.Failed(); time.Sleep(50 * time.Millisecond) {
+			if controller.Image().Broker(id).Fenced {
+				t.Error("the node was fenced again")
+			}
+		}
+		if _, err := w.fetch(n.address(), 0, w.parts[0].acked); !errors.Is(err, wire.NotLeaderOrFollower) {
+			t.Errorf("a consumer at the log end of the former leader gets %v", err)
+		}
+		close(applied)
+		must(t, c.Settle())
 	})
 }
