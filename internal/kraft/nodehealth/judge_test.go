@@ -34,9 +34,12 @@ func TestVerdicts(t *testing.T) {
 	f("slow under load", "abc", 16*time.Second, "1:slow-disk", "", underLoad)
 	f("short of CPU", "abc", never, "", "", func(m []*machine) { m[1].cpuDelay = 300 * ms })
 	f("hung disk", "abc", soon, "1:hung-disk", "", func(m []*machine) { m[1].isHung = true })
+	f("hung for as long as it waits for a CPU", "abc", 7*time.Second, "", "", func(m []*machine) { m[1].isHung, m[1].cpuDelay = true, 2*time.Second })
+	f("hung for longer", "abc", 9*time.Second, "1:hung-disk", "", func(m []*machine) { m[1].isHung, m[1].cpuDelay = true, 2*time.Second })
 	f("most disks hung", "abc", never, "", "", func(m []*machine) { m[1].isHung, m[2].isHung = true, true })
 	f("one stall", "abc", never, "", "", func(m []*machine) { m[1].stalls = 1 })
 	f("two stalls", "abc", PingInterval, "1:stalling-disk", "", func(m []*machine) { m[1].stalls = 2 })
+	f("two stalls while short of CPU", "abc", never, "", "", func(m []*machine) { m[1].stalls, m[1].cpuDelay = 2, 300*ms })
 	f("slow links", "abc", soon, "1:slow-links", "its round trips to nodes 0 and 2 take 201 ms, against 2 ms between the others", func(m []*machine) { m[1].delay = 200 * ms })
 	f("all links slow", "abc", never, "", "", func(m []*machine) { m[1].delay, m[2].delay = 200*ms, 200*ms })
 	f("no incoming connections", "abc", soon, "1:unreachable", "nodes 0 and 2 cannot reach it", func(m []*machine) { m[1].blocks[0], m[1].blocks[2] = true, true })
@@ -50,6 +53,16 @@ func TestVerdicts(t *testing.T) {
 	f("silent while others lack CPU", "abc", 8*time.Second, "", "", func(m []*machine) { m[1].isSilent, m[2].cpuDelay = true, time.Second })
 	f("briefly cut from the controller", "abc", 4*time.Second, "", "", func(m []*machine) { m[0].blocks[1] = true })
 	f("cut from the controller", "abc", 5*time.Second, "1:down", "", func(m []*machine) { m[0].blocks[1] = true })
+}
+
+// A broker that has reported a lack of CPU may miss its pings, so it keeps its whole session.
+func TestBrokerThatLacksCPUIsNotFencedForItsLease(t *testing.T) {
+	w := newWorld(t, "abc")
+	w.machines[1].cpuDelay = time.Second
+	w.run(heartbeatInterval)
+	w.machines[1].isSilent = true
+	w.expect(sessionTimeout-heartbeatInterval-PingInterval, "")
+	w.expect(heartbeatInterval+2*PingInterval, "1:down")
 }
 
 func TestHealthyPeriodGrowsWithEachRelapse(t *testing.T) {

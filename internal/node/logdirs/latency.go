@@ -27,6 +27,7 @@ type latency struct {
 	// isExcused says that the node has synced a whole file system, or was short of CPU, during the round.
 	isExcused bool
 	stalls    []time.Time
+	progress  uint64 // That of the probe at the last call of Sample.
 }
 
 // measure runs one round of a directory's probe.
@@ -69,7 +70,7 @@ func (m *Monitor) Sample(cpuDelay time.Duration) (disks []wire.BrokerHeartbeatRe
 	_, inProgress := m.calls.Calls()
 	isCompared := m.IsComparing() && m.comparisons.Add(-1) >= 0
 	for _, d := range m.dirs {
-		disks = append(disks, m.observe(d, work.SyncsFileSystem || cpuDelay > nodehealth.MaxCPUDelay, now))
+		disks = append(disks, m.observe(d, work.SyncsFileSystem, cpuDelay > nodehealth.MaxCPUDelay, now))
 		if inProgress > 0 || isCompared {
 			d.startRound(true)
 		}
@@ -77,12 +78,16 @@ func (m *Monitor) Sample(cpuDelay time.Duration) (disks []wire.BrokerHeartbeatRe
 	return disks, m.load.update(work)
 }
 
-func (m *Monitor) observe(d *monitoredDir, isExcused bool, now time.Time) wire.BrokerHeartbeatRequestDiskObservation {
+func (m *Monitor) observe(d *monitoredDir, syncsFileSystem, isShortOfCPU bool, now time.Time) wire.BrokerHeartbeatRequestDiskObservation {
 	l := &d.latency
 	l.Lock()
 	defer l.Unlock()
-	if d.isRunningFor(SampleInterval / 2) {
-		l.blocked, l.isExcused = l.blocked+SampleInterval, l.isExcused || isExcused
+	progress := d.probe.Progress()
+	if isShortOfCPU && progress != l.progress { // The disk responds, and the probe's waits for a CPU must not add up to a hang.
+		l.blocked = 0
+	}
+	if l.progress = progress; d.isRunningFor(SampleInterval / 2) {
+		l.blocked, l.isExcused = l.blocked+SampleInterval, l.isExcused || syncsFileSystem || isShortOfCPU
 	}
 	l.stalls = slices.DeleteFunc(l.stalls, func(at time.Time) bool { return now.Sub(at) > nodehealth.StallMemory })
 	o := wire.BrokerHeartbeatRequestDiskObservation{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,15 +14,20 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// tickInterval is how often the probes are evaluated.
-const tickInterval = time.Second
+const (
+	// tickInterval is how often the probes are evaluated.
+	tickInterval = time.Second
+	// turnsPerStep is how often a probe may have to wait for a CPU in one step: at its start, and after each system call.
+	turnsPerStep = 4
+)
 
 // Monitor detects log directories that are full or stalled, and measures their latency.
 //
 // The latency of real I/O cannot distinguish a hung disk from a busy one, because syncing a large segment takes many
 // seconds on a healthy disk. A directory therefore counts as stalled only if one tiny operation of its probe does
 // not return within the timeout. Like the watchdog, the monitor counts ticks rather than elapsed time, so suspending
-// the process does not make a disk look stalled.
+// the process does not make a disk look stalled. Neither does a lack of CPU: before each tick, the monitor waits for a
+// CPU as often as a probe may have to.
 type Monitor struct {
 	set     *Set
 	dirs    []*monitoredDir
@@ -30,6 +36,7 @@ type Monitor struct {
 	timeout int                // The stall timeout in ticks.
 	log     *slog.Logger
 	changes chan struct{}
+	yield   func() // Waits behind the goroutines that are ready to run.
 
 	// stallTime is how long a round must take to count as a brief stall. After twice that time, the disk counts as hung.
 	stallTime   time.Duration
@@ -61,6 +68,7 @@ type monitoredDir struct {
 // NewMonitor returns a Monitor for all directories of a Set.
 func NewMonitor(set *Set, calls *vfs.Watched, backups *uploader.Counters, timeout time.Duration) *Monitor {
 	m := &Monitor{set: set, calls: calls, backups: backups, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: make(chan struct{}, 1)}
+	m.yield = runtime.Gosched
 	m.stallTime = max(timeout/5, time.Second)
 	for _, d := range set.All() {
 		m.dirs = append(m.dirs, &monitoredDir{Dir: d, probe: d.NewProbe(calls.Unwatched()), rounds: make(chan bool, 1)})
@@ -91,6 +99,9 @@ func (m *Monitor) Run(ctx context.Context) {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
+		}
+		for range turnsPerStep {
+			m.yield() // A timer jumps the scheduler's queue, in which the probes have to wait.
 		}
 		// A hung device still accepts writes into the page cache, so only a sync reveals the hang. A sync costs I/O, so the
 		// probe does one only while the broker seems to be waiting for a disk.
