@@ -54,6 +54,10 @@ type Origin struct {
 // Sized is an input that reports how much memory it holds while it is queued for its shard.
 type Sized interface{ HeldBytes() int }
 
+// Completion is an input with which a node finishes work that has already been accepted, such as a transaction marker. A
+// shard's queue has room for it even if it rejects the requests of clients. It does not overtake them.
+type Completion interface{ IsCompletion() }
+
 // Effects is the result of handling an input.
 type Effects struct {
 	// Batches are appended in order, each atomically. The machine must keep each within [Options.MaxBatch]. Their

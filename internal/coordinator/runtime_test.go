@@ -441,7 +441,19 @@ func TestQueueIsBounded(t *testing.T) {
 	if err := s.submit(readInput{}, nil); err != ErrUnavailable {
 		t.Fatalf("the queue took one more: %v", err)
 	}
+	for range maxQueue {
+		if err := s.submit(completionInput{}, nil); err != nil {
+			t.Fatalf("clients have left no room for a completion: %v", err)
+		}
+	}
+	if err := s.submit(completionInput{}, nil); err != ErrUnavailable {
+		t.Fatalf("the queue took one more completion: %v", err)
+	}
 }
+
+type completionInput struct{}
+
+func (completionInput) IsCompletion() {}
 
 func TestCloseFailsAllPendingInputs(t *testing.T) {
 	withRuntime(t, true, func(s *fixture) {

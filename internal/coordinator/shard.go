@@ -12,7 +12,7 @@ import (
 )
 
 // maxQueue limits the inputs queued for a shard. A shard handles a few hundred thousand inputs a second. If its
-// queue is this long, it would respond only after its clients have timed out.
+// queue is this long, it would respond only after its clients have timed out. As many again may be a [Completion].
 const maxQueue = 16 << 10
 
 // reloadPause is the delay before a shard reloads after a failure, so that a full disk does not cause a replay for
@@ -95,6 +95,10 @@ func (s *shard) isStopped() bool {
 }
 
 func (s *shard) submit(in any, done Done) error {
+	limit := maxQueue
+	if _, ok := in.(Completion); ok {
+		limit *= 2
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -102,7 +106,7 @@ func (s *shard) submit(in any, done Done) error {
 		return ErrNotCoordinator
 	case s.mu.state == loading:
 		return ErrLoading
-	case len(s.mu.queue) >= maxQueue:
+	case len(s.mu.queue) >= limit:
 		s.runtime.stats.Failed.Add(1)
 		return ErrUnavailable
 	}

@@ -50,6 +50,9 @@ type Marker struct {
 	TransactionVersion int16
 }
 
+// IsCompletion implements [coordinator.Completion].
+func (Marker) IsCompletion() {}
+
 // MetadataUpdate is an input with changed topics, brokers, features or group configs. It has no reply.
 type MetadataUpdate struct {
 	Image *metadata.Image

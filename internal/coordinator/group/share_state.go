@@ -32,6 +32,9 @@ type ShareStateCall struct {
 	call *stateCall
 }
 
+// IsCompletion implements [coordinator.Completion].
+func (ShareStateCall) IsCompletion() {}
+
 // ShareStateTimeout is how long the driver may work on a [ShareStateCall]. It is below the request timeout of Kafka's
 // clients. The machine waits a little longer, so that two calls of one group do not overlap.
 const ShareStateTimeout = 20 * time.Second

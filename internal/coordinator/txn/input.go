@@ -43,9 +43,15 @@ type MarkersWritten struct {
 	Partitions []model.Partition
 }
 
+// IsCompletion implements [coordinator.Completion].
+func (MarkersWritten) IsCompletion() {}
+
 // ProducerIDs is an input with unused producer IDs in [First, End). One is submitted for every [NeedProducerIDs]. An
 // empty block means that no IDs are available now. Its reply, if any, is nil.
 type ProducerIDs struct{ First, End model.ProducerID }
+
+// IsCompletion implements [coordinator.Completion].
+func (ProducerIDs) IsCompletion() {}
 
 // ConfigUpdate is an input with changed settings or features. Its reply, if any, is nil.
 type ConfigUpdate struct {
