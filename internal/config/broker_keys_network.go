@@ -87,7 +87,7 @@ func listenerRows() []row {
 		},
 		{
 			"max.incremental.fetch.session.cache.slots", Int, "1000", atLeast(0), readOnly, works,
-			"Maximum number of cached fetch sessions.",
+			"Maximum number of cached fetch sessions of consumers. Followers have as many again.",
 		},
 		{
 			"max.request.partition.size.limit", Int, "2000", atLeast(1), readOnly, works,

@@ -34,7 +34,7 @@ type fetchHandler struct {
 	tiering    *tiering.Manager
 	yieldTime  func() time.Duration
 
-	fetchSessions       *fetchSessionCache
+	fetchSessions       fetchSessionCaches
 	replicationThrottle replicationThrottle
 }
 
@@ -214,7 +214,7 @@ func followerOf(q *wire.FetchRequest) isr.Follower {
 
 // resolvePartitions determines the partitions to fetch, from the request or from its fetch session.
 func (f *fetchOp) resolvePartitions(q *wire.FetchRequest) wire.ErrorCode {
-	sessions := f.handler.fetchSessions
+	sessions := f.handler.fetchSessions.of(f)
 	switch {
 	case f.call.Version < fetchInSessions || q.SessionEpoch == finalEpoch:
 		sessions.remove(q.SessionID)
@@ -649,7 +649,7 @@ func (f *fetchOp) sendThrottled(now time.Time) {
 	f.markUnsent()
 	f.release()
 	if f.inSession != nil && !f.incremental {
-		f.handler.fetchSessions.remove(f.sessionID)
+		f.inSession.owner.remove(f.sessionID)
 		f.sessionID = 0
 	}
 	r := wire.NewFetchResponse()

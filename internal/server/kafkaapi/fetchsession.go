@@ -22,15 +22,38 @@ const (
 // evictAfter is how long a fetch session is protected from eviction.
 const evictAfter = 2 * time.Minute
 
-// maxCachedParts limits the partitions in all fetch sessions, because a client can name any number. At about 250
-// bytes each, they take 64 MiB. Beyond the limit, fetches get no session, which every client handles.
-const maxCachedParts = 1 << 18
+// cachedPartBytes is about how much memory a partition in a fetch session takes.
+const cachedPartBytes = 256
+
+// fetchSessionCaches keeps the sessions of followers apart from those of consumers, so that consumers can neither evict
+// them, nor leave no room for them, nor hold their lock.
+type fetchSessionCaches struct{ consumers, followers *fetchSessionCache }
+
+// newFetchSessionCaches limits each cache to the given number of sessions, and to a sixteenth of the node's memory.
+func newFetchSessionCaches(slots int, memoryBytes int64, now func() time.Time) fetchSessionCaches {
+	const minParts = 1 << 16
+	parts := int(max(memoryBytes/16/cachedPartBytes, minParts))
+	return fetchSessionCaches{newFetchSessionCache(slots, parts, now), newFetchSessionCache(slots, parts, now)}
+}
+
+// of returns the cache for a fetch. Only a connection from a node reads to the log end, whatever replica id a request has.
+func (c fetchSessionCaches) of(f *fetchOp) *fetchSessionCache {
+	if f.isolation == partition.ReadToLogEnd {
+		return c.followers
+	}
+	return c.consumers
+}
+
+func (c fetchSessionCaches) len() int { return c.consumers.len() + c.followers.len() }
 
 // fetchSessionCache is the fetch session cache, which lets fetchers send only changes.
 type fetchSessionCache struct {
 	max int
-	now func() time.Time
-	mu  struct {
+	// maxParts limits the partitions in all sessions, because a client can name any number. Beyond the limit, fetches get no
+	// session, which every client handles.
+	maxParts int
+	now      func() time.Time
+	mu       struct {
 		sync.Mutex
 		byID  map[int32]*fetchSession
 		used  list.List // Holds *fetchSession values, the least recently used first.
@@ -38,8 +61,8 @@ type fetchSessionCache struct {
 	}
 }
 
-func newFetchSessionCache(slots int, now func() time.Time) *fetchSessionCache {
-	s := &fetchSessionCache{max: slots, now: now}
+func newFetchSessionCache(slots, parts int, now func() time.Time) *fetchSessionCache {
+	s := &fetchSessionCache{max: slots, maxParts: parts, now: now}
 	s.mu.byID = map[int32]*fetchSession{}
 	return s
 }
@@ -109,7 +132,10 @@ func (p *fetchPart) key(byID bool) partKey {
 // create creates a busy session for the partitions of f. It returns nil if the cache is full.
 func (s *fetchSessionCache) create(f *fetchOp) *fetchSession {
 	now := s.now()
-	x := &fetchSession{owner: s, byID: f.byID(), created: now, lastUsed: now, busy: true, epoch: 1}
+	x := &fetchSession{owner: s, byID: f.byID(), created: now, lastUsed: now, busy: true, epoch: 1, size: len(f.parts)}
+	if !s.add(x, now) { // This comes first, because a client without a session asks for one with every fetch.
+		return nil
+	}
 	if f.isolation == partition.ReadToLogEnd {
 		x.watch = &sessionWatch{lastCheck: now}
 	} else {
@@ -117,36 +143,48 @@ func (s *fetchSessionCache) create(f *fetchOp) *fetchSession {
 	}
 	x.index = make(map[partKey]*cachedPart, len(f.parts))
 	x.put(f.parts)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.makeRoomLocked(x, now) {
-		return nil
-	}
-	for x.id == 0 || s.mu.byID[x.id] != nil {
-		x.id = rand.Int32N(1<<31-1) + 1 // This is random enough for KIP-227.
-	}
-	s.mu.byID[x.id] = x
-	x.size = len(x.parts)
-	s.mu.parts += x.size
-	x.element = s.mu.used.PushBack(x)
 	for i := range f.parts {
 		f.parts[i].cached = x.index[f.parts[i].key(x.byID)]
 	}
 	return x
 }
 
-// makeRoomLocked makes room as Kafka does: it evicts a stale session, or else a smaller one that is older than
-// evictAfter.
-func (s *fetchSessionCache) makeRoomLocked(x *fetchSession, now time.Time) bool {
-	if s.max <= 0 || len(x.parts) > maxCachedParts {
+// add gives a busy session its id and its place in the cache, and reports whether there was room.
+func (s *fetchSessionCache) add(x *fetchSession, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.makeRoomLocked(x, now) {
 		return false
 	}
-	for s.mu.parts+len(x.parts) > maxCachedParts {
+	for x.id == 0 || s.mu.byID[x.id] != nil {
+		x.id = rand.Int32N(1<<31-1) + 1 // This is random enough for KIP-227.
+	}
+	s.mu.byID[x.id] = x
+	s.mu.parts += x.size
+	x.element = s.mu.used.PushBack(x)
+	return true
+}
+
+// makeRoomForPartsLocked evicts stale sessions until n more partitions fit, and reports whether they do.
+func (s *fetchSessionCache) makeRoomForPartsLocked(n int, now time.Time) bool {
+	if n > s.maxParts {
+		return false
+	}
+	for s.mu.parts+n > s.maxParts {
 		oldest := s.mu.used.Front().Value.(*fetchSession)
 		if oldest.busy || now.Sub(oldest.lastUsed) <= evictAfter {
 			return false
 		}
 		s.removeLocked(oldest)
+	}
+	return true
+}
+
+// makeRoomLocked makes room as Kafka does: it evicts a stale session, or else a smaller one that is older than
+// evictAfter.
+func (s *fetchSessionCache) makeRoomLocked(x *fetchSession, now time.Time) bool {
+	if s.max <= 0 || !s.makeRoomForPartsLocked(x.size, now) {
+		return false
 	}
 	if len(s.mu.byID) < s.max {
 		return true
@@ -163,7 +201,7 @@ func (s *fetchSessionCache) makeRoomLocked(x *fetchSession, now time.Time) bool 
 			least = y
 		}
 	}
-	if least == nil || least.size >= len(x.parts) {
+	if least == nil || least.size >= x.size {
 		return false
 	}
 	s.removeLocked(least)
@@ -226,6 +264,11 @@ func (s *fetchSessionCache) resume(f *fetchOp, q *wire.FetchRequest) wire.ErrorC
 
 	x.update(f, q)
 	s.mu.Lock()
+	if !s.makeRoomForPartsLocked(len(x.parts)-x.size, x.lastUsed) { // The client falls back to full fetches.
+		s.removeLocked(x)
+		s.mu.Unlock()
+		return wire.FetchSessionIDNotFound
+	}
 	s.mu.parts += len(x.parts) - x.size
 	x.size = len(x.parts)
 	if x.size == 0 { // As in Kafka, a session with no partitions left is closed.

@@ -56,10 +56,10 @@ const modelSlots = 4
 func TestFetchSessionCacheMatchesModel(t *testing.T) {
 	for seed := range uint64(60) {
 		w := &sessionSimulation{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
-		w.cache = newFetchSessionCache(modelSlots, func() time.Time { return w.now })
+		w.cache = newFetchSessionCache(modelSlots, 1<<18, func() time.Time { return w.now })
 		view := &nodeView{config: &config.Broker{FetchMaxBytes: 1 << 20}, now: func() time.Time { return w.now }, image: metadata.Empty}
 		noQuotas := new(throttle)
-		w.handler = &fetchHandler{nodeView: view, responder: &responder{throttle: noQuotas}, peers: new(peerPolicy), throttle: noQuotas, fetchSessions: w.cache}
+		w.handler = &fetchHandler{nodeView: view, responder: &responder{throttle: noQuotas}, peers: new(peerPolicy), throttle: noQuotas, fetchSessions: fetchSessionCaches{w.cache, w.cache}}
 		for range 400 {
 			w.step(fmt.Sprintf("seed %d", seed))
 			if t.Failed() {
@@ -353,7 +353,7 @@ func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
 // Sessions that have been unused for an hour must not keep new ones out of the cache.
 func TestIdleFetchSessionsAreEvicted(t *testing.T) {
 	now := time.Unix(1000, 0)
-	s := newFetchSessionCache(1000, func() time.Time { return now })
+	s := newFetchSessionCache(1000, 1<<18, func() time.Time { return now })
 	for i := range 10 {
 		f := &fetchOp{isolation: partition.ReadToLogEnd}
 		for p := range int32(50_000) {
@@ -365,5 +365,69 @@ func TestIdleFetchSessionsAreEvicted(t *testing.T) {
 		}
 		x.busy = false
 		now = now.Add(time.Hour)
+	}
+}
+
+// sessionFetcher sends the fetches of one session to a handler's caches.
+type sessionFetcher struct {
+	handler   *fetchHandler
+	isolation partition.Isolation
+	id, epoch int32
+	parts     int32
+}
+
+// add fetches n more partitions. The request has a replica id, which a consumer can set too.
+func (s *sessionFetcher) add(n int) wire.ErrorCode {
+	q := wire.NewFetchRequest()
+	q.ReplicaID, q.SessionID, q.SessionEpoch = 2, s.id, s.epoch
+	topic := wire.Extend(&q.Topics)
+	for range n {
+		wire.Extend(&topic.Partitions).Partition = s.parts
+		s.parts++
+	}
+	f := &fetchOp{handler: s.handler, state: new(fetchState), isolation: s.isolation, follower: followerOf(q)}
+	f.call.Version = fetchByID
+	rejected := f.resolvePartitions(q)
+	if s.id = f.sessionID; f.inSession != nil {
+		s.epoch++
+		f.inSession.release()
+	}
+	return rejected
+}
+
+func newSessionHandler(slots, parts int, now *time.Time) *fetchHandler {
+	clock := func() time.Time { return *now }
+	return &fetchHandler{
+		nodeView:      &nodeView{now: clock, image: metadata.Empty},
+		fetchSessions: fetchSessionCaches{newFetchSessionCache(slots, parts, clock), newFetchSessionCache(slots, parts, clock)},
+	}
+}
+
+func TestConsumersTakeNoFetchSessionFromFollowers(t *testing.T) {
+	now := time.Unix(1000, 0)
+	h := newSessionHandler(1, 100, &now)
+	consumer, follower := sessionFetcher{handler: h}, sessionFetcher{handler: h, isolation: partition.ReadToLogEnd}
+	consumer.add(100)
+	if follower.add(1); consumer.id == 0 || follower.id == 0 {
+		t.Fatalf("the consumer has session %d, the follower %d", consumer.id, follower.id)
+	}
+	now = now.Add(2 * evictAfter)
+	for range 3 {
+		(&sessionFetcher{handler: h}).add(50)
+	}
+	if err := follower.add(1); err != wire.None {
+		t.Errorf("the follower gets %v", err)
+	}
+}
+
+// A consumer starts with few partitions, and adds more as its assignment grows.
+func TestGrowingFetchSessionsStayWithinTheLimit(t *testing.T) {
+	now := time.Unix(1000, 0)
+	h := newSessionHandler(10, 100, &now)
+	a, b := sessionFetcher{handler: h}, sessionFetcher{handler: h}
+	got := []wire.ErrorCode{a.add(1), b.add(1), a.add(60), b.add(60), a.add(39)}
+	want := []wire.ErrorCode{wire.None, wire.None, wire.None, wire.FetchSessionIDNotFound, wire.None}
+	if parts := h.fetchSessions.consumers.mu.parts; !slices.Equal(got, want) || parts != 100 {
+		t.Errorf("%d partitions are cached after %v", parts, got)
 	}
 }

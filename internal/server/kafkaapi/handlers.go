@@ -87,7 +87,7 @@ func (a *API) initHandlers() {
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
 		leadership: &a.leadership, nodes: &a.nodes, replicas: localReplicas{o.Replicas}, throttle: &a.throttle,
 		stats: &a.stats, starting: o.Starting, tiering: o.Tiering, yieldTime: o.YieldTime,
-		fetchSessions: newFetchSessionCache(o.Config.FetchSessions, o.Now),
+		fetchSessions: newFetchSessionCaches(o.Config.FetchSessions, o.Config.MemoryBytes(), o.Now),
 	}
 	a.partitions = partitionHandler{
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, replicas: localReplicas{o.Replicas},
