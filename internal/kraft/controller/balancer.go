@@ -211,7 +211,7 @@ func describePartitions(image *metadata.Image) (*planner.Cluster, []partitionKey
 	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			x := planner.Partition{
-				Partition: model.Partition{Topic: t.Name, Index: int32(i)}, Replicas: targetReplicas(p), Adding: p.Adding, Removing: p.Removing, ISR: p.ISR, Leader: p.Leader,
+				Partition: model.Partition{Topic: t.Name, Index: int32(i)}, Replicas: p.TargetReplicas(), Adding: p.Adding, Removing: p.Removing, ISR: p.ISR, Leader: p.Leader,
 			}
 			if p.IsReadOnly() { // Such a leader has no followers, and waits for the very replicas that a rebuild would remove.
 				x.Leader = model.NoNode

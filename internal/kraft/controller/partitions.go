@@ -90,7 +90,7 @@ func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m P
 	}
 	added := planner.NewPartitions{Count: more, Factor: want}
 	for _, p := range t.Partitions {
-		added.Siblings = append(added.Siblings, targetReplicas(p))
+		added.Siblings = append(added.Siblings, p.TargetReplicas())
 	}
 	return placement.place(added, image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
 }

@@ -55,19 +55,7 @@ func (r Rules) newPlacer(image *metadata.Image, brokers []*metadata.Broker) *pla
 		rooms = r.Rooms()
 	}
 	policy, _ := r.BalancerPolicy(image)
-	return planner.NewPlacer(nodes, rooms, func(yield func([]model.NodeID) bool) {
-		image.Topics("", func(t *metadata.Topic) bool {
-			return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return !yield(targetReplicas(p)) })
-		})
-	}, policy)
-}
-
-// targetReplicas returns the replicas that a partition has once a reassignment in progress completes.
-func targetReplicas(p *metadata.Partition) []model.NodeID {
-	if len(p.Removing) == 0 {
-		return p.Replicas
-	}
-	return without(p.Replicas, p.Removing)
+	return planner.NewPlacer(nodes, rooms, image.Assignments, policy)
 }
 
 func rackOf(b *metadata.Broker) string {

@@ -44,7 +44,7 @@ func (b *builder) removeACL(id model.UUID) {
 	b.removedACLs[id] = true
 }
 
-// flushACLs applies the queued ACL changes. It must be called before the image is published.
+// flushACLs applies the queued ACL changes.
 func (b *builder) flushACLs() {
 	if len(b.addedACLs) == 0 && len(b.removedACLs) == 0 {
 		return

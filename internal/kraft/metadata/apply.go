@@ -32,10 +32,18 @@ type builder struct {
 	configured  map[Resource]bool // Resources that the delta already lists, and whose maps the builder owns.
 	addedACLs   []acl.Binding     // Queued until flushACLs applies them.
 	removedACLs map[model.UUID]bool
+	assigned    map[string]*assignment // Changes of the counts, queued until flushAssignments applies them.
 }
 
 func newBuilder(from *Image) *builder {
 	return &builder{Image: from.clone(), delta: Delta{From: from}, owner: new(ownerToken)}
+}
+
+// finish applies the queued changes, and returns the image.
+func (b *builder) finish() *Image {
+	b.flushACLs()
+	b.flushAssignments()
+	return b.Image
 }
 
 // ownerToken marks the topics that a builder owns and may mutate until the image is published. The token outlives the
@@ -145,8 +153,9 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 	case n == len(t.Partitions):
 		t.Partitions = append(t.Partitions, p)
 		b.partitionCount++
+		b.countAssignment(p, 1)
 	case n >= 0 && n < len(t.Partitions):
-		t.Partitions[n] = p
+		b.replacePartition(t, n, p)
 	default:
 		return fmt.Errorf("%w: topic %q has %d partitions, so partition %d does not exist", ErrRecord, t.Name, len(t.Partitions), n)
 	}
@@ -193,7 +202,7 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 		}
 	}
 	p.PartitionEpoch++
-	t.Partitions[m.PartitionID] = &p
+	b.replacePartition(t, int(m.PartitionID), &p)
 	return nil
 }
 
@@ -240,6 +249,9 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 	b.configs.Delete(&configs{resource: mirrorResourceOf(t)})
 	b.configs.Delete(&configs{resource: Resource{ResourcePlacement, t.ID.String()}})
 	b.partitionCount -= len(t.Partitions)
+	for _, p := range t.Partitions {
+		b.countAssignment(p, -1)
+	}
 	b.delta.Removed = true
 	b.delta.addTopic(t.ID)
 	return nil

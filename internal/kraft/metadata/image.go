@@ -149,6 +149,7 @@ type Image struct {
 	nextPID        model.ProducerID
 	acls           *acl.List
 	partitionCount int // Partitions of all topics.
+	assignments    tree[*assignment]
 	retained       retainedRecords
 	// controllers holds the dedicated Barnabas controllers. Their records are in retained.
 	controllers map[model.NodeID]*Broker
@@ -171,6 +172,7 @@ func Empty() *Image {
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
 
+		assignments: newTree(lessAssignment),
 		controllers: map[model.NodeID]*Broker{},
 	}
 }

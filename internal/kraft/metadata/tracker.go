@@ -61,8 +61,7 @@ func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 	if t.open != nil {
 		return nil, nil
 	}
-	b.flushACLs()
-	t.image = b.Image
+	t.image = b.finish()
 	return &b.delta, nil
 }
 
@@ -87,7 +86,6 @@ func FromSnapshot(end model.Offset, records []Record) (*Image, error) {
 			return nil, fmt.Errorf("metadata: snapshot %d: %w", end, err)
 		}
 	}
-	b.flushACLs()
 	b.end = end
-	return b.Image, nil
+	return b.finish(), nil
 }

@@ -44,7 +44,7 @@ func TestPlacerUsesDemotedNodeLast(t *testing.T) {
 		t.Helper()
 		c := newCluster(t, racks)
 		c.demote(1)
-		for _, replicas := range NewPlacer(c.Nodes, nil, slices.Values([][]model.NodeID{}), automatic).Place(NewPartitions{Count: 12, Factor: factor}) {
+		for _, replicas := range NewPlacer(c.Nodes, nil, func(func([]model.NodeID, int) bool) {}, automatic).Place(NewPartitions{Count: 12, Factor: factor}) {
 			if replicas[0] == 1 || slices.Contains(replicas, 1) != isNeeded {
 				t.Errorf("racks %q: a partition has the replicas %v", racks, replicas)
 			}

@@ -22,7 +22,7 @@ type Placer struct {
 	brokers  []Node
 	rooms    map[model.NodeID]Room
 	policy   Policy
-	existing iter.Seq[[]model.NodeID]
+	existing iter.Seq2[[]model.NodeID, int]
 
 	// layout and all are built on first use. all counts the cluster's partitions, including those that this placer has placed.
 	layout    *layout
@@ -31,8 +31,8 @@ type Placer struct {
 }
 
 // NewPlacer returns a placer over the brokers that accept replicas, of which at least one must be up. rooms is from the
-// latest plan, and may be nil. existing yields the replicas of each of the cluster's partitions.
-func NewPlacer(brokers []Node, rooms map[model.NodeID]Room, existing iter.Seq[[]model.NodeID], p Policy) *Placer {
+// latest plan, and may be nil. existing yields the cluster's replica lists, and how many partitions have each.
+func NewPlacer(brokers []Node, rooms map[model.NodeID]Room, existing iter.Seq2[[]model.NodeID, int], p Policy) *Placer {
 	return &Placer{brokers: brokers, rooms: rooms, policy: p, existing: existing}
 }
 
@@ -88,8 +88,8 @@ func markDown(nodes []Node, avoids func(Node) bool) {
 	}
 }
 
-// maxTallied is the largest cluster, in partitions, whose replicas are counted for a request. Counting that many takes
-// about a millisecond. In a larger cluster, one topic hardly changes the totals.
+// maxTallied is the largest cluster, in partitions, whose replicas are counted for a request. With many brokers, that
+// can take a millisecond. In a larger cluster, one topic hardly changes the totals.
 const maxTallied = 20_000
 
 func (p *Placer) prepare(ordinal int) {
@@ -102,8 +102,8 @@ func (p *Placer) prepare(ordinal int) {
 	p.layout = newLayout(c, p.policy)
 	p.all = newTally(p.layout)
 	if p.isTallied = p.policy.Mode == Balance && ordinal <= maxTallied; p.isTallied {
-		for replicas := range p.existing {
-			p.all.add(p.layout, replicas)
+		for replicas, partitions := range p.existing {
+			p.all.add(p.layout, replicas, partitions)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (p *Placer) improve(t NewPartitions, placed [][]model.NodeID) {
 	for i, replicas := range slices.Concat(placed, slices.DeleteFunc(slices.Clone(t.Siblings), hasUnavailable)) {
 		isSibling := i >= len(placed)
 		if isSibling {
-			siblings.add(l, replicas)
+			siblings.add(l, replicas, 1)
 		}
 		parts = append(parts, Partition{Replicas: replicas, ISR: replicas, Leader: replicas[0], LeaderRacks: t.LeaderRacks, Explicit: isSibling})
 	}
@@ -139,7 +139,7 @@ func (p *Placer) improve(t NewPartitions, placed [][]model.NodeID) {
 		for at, n := range l.parts[i].nodes {
 			replicas[at] = l.nodes[n].ID
 		}
-		p.all.add(l, replicas)
+		p.all.add(l, replicas, 1)
 	}
 }
 
@@ -188,20 +188,20 @@ func newTally(l *layout) tally {
 	return tally{replicas: make([]float64, len(l.nodes)), leaders: make([]float64, len(l.nodes)), byFactor: make([]float64, len(l.nodes)+1)}
 }
 
-func (t *tally) add(l *layout, replicas []model.NodeID) {
-	factor := 0
+func (t *tally) add(l *layout, replicas []model.NodeID, partitions int) {
+	factor, count := 0, float64(partitions)
 	for at, id := range replicas {
 		n, known := l.index[id]
 		if !known || !l.nodes[n].open {
 			continue
 		}
-		if t.replicas[n]++; at == 0 {
-			t.leaders[n]++
+		if t.replicas[n] += count; at == 0 {
+			t.leaders[n] += count
 		}
 		factor++
 	}
-	t.byFactor[factor]++
-	t.partitions++
+	t.byFactor[factor] += count
+	t.partitions += partitions
 }
 
 func (t *tally) replicaGauge(l *layout) gauge {

@@ -10,8 +10,8 @@ import (
 )
 
 func (c *testCluster) placer(p Policy) *Placer {
-	return NewPlacer(c.Nodes, Plan(&c.Cluster, p).Rooms, func(yield func([]model.NodeID) bool) {
-		for i := 0; i < len(c.Partitions) && yield(c.Partitions[i].Replicas); i++ {
+	return NewPlacer(c.Nodes, Plan(&c.Cluster, p).Rooms, func(yield func([]model.NodeID, int) bool) {
+		for i := 0; i < len(c.Partitions) && yield(c.Partitions[i].Replicas, 1); i++ {
 		}
 	}, p)
 }
