@@ -38,7 +38,7 @@ func TokenTime(timestamp int64) time.Time {
 	return time.UnixMilli(min(timestamp, latest.UnixMilli()))
 }
 
-// CreateToken creates a token and removes expired ones.
+// CreateToken creates a token.
 func CreateToken(image *metadata.Image, owner, requester string, renewers []string, lifetime time.Duration, l TokenLifetime, now time.Time, random io.Reader) (records []metadata.Record, t *wire.DelegationTokenRecord, err error) {
 	if err := requireLevel(image, tokenLevel, "Delegation tokens need metadata.version 3.6-IV2 or later."); err != nil {
 		return nil, nil, err
@@ -59,17 +59,16 @@ func CreateToken(image *metadata.Image, owner, requester string, renewers []stri
 	t.TokenID, t.Owner, t.Requester, t.Renewers = id.String(), owner, requester, renewers
 	t.IssueTimestamp, t.MaxTimestamp = now.UnixMilli(), timestampAfter(now, lifetime)
 	t.ExpirationTimestamp = min(t.MaxTimestamp, timestampAfter(now, l.Renewal))
-	return append(ExpiredTokens(image, now), metadata.Record{Message: t}), t, nil
+	return []metadata.Record{{Message: t}}, t, nil
 }
 
-// ExpiredTokens returns the records that remove expired tokens. It returns at most as many as fit in one batch,
-// leaving room for one more record.
+// ExpiredTokens returns the records that remove expired tokens. It returns at most as many as fit in one batch.
 func ExpiredTokens(image *metadata.Image, now time.Time) (records []metadata.Record) {
 	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
 		if t.ExpirationTimestamp < now.UnixMilli() {
 			records = append(records, removedToken(t.TokenID))
 		}
-		return len(records) < maxRecords-1
+		return len(records) < maxRecords
 	})
 	return records
 }
