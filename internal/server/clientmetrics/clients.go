@@ -35,7 +35,7 @@ const (
 type Clients struct {
 	MaxBytes int // telemetry.max.bytes
 
-	subscriptions []*Subscription
+	subscriptions map[string]*Subscription
 	version       int // Incremented when the subscriptions change.
 	byID          map[model.UUID]*list.Element
 	order         list.List // Holds *client, most recently used first.
@@ -58,7 +58,7 @@ type client struct {
 
 // NewClients returns an empty cache without subscriptions.
 func NewClients(maxBytes int) *Clients {
-	return &Clients{MaxBytes: maxBytes, byID: map[model.UUID]*list.Element{}}
+	return &Clients{subscriptions: map[string]*Subscription{}, MaxBytes: maxBytes, byID: map[model.UUID]*list.Element{}}
 }
 
 // Len returns the number of cached client instances.
@@ -66,7 +66,20 @@ func (c *Clients) Len() int { return c.order.Len() }
 
 // SetSubscriptions replaces the subscriptions. Each client sees the change at its next request.
 func (c *Clients) SetSubscriptions(all []*Subscription) {
-	c.subscriptions = all
+	clear(c.subscriptions)
+	for _, s := range all {
+		c.subscriptions[s.Name] = s
+	}
+	c.version++
+}
+
+// SetSubscription adds or replaces one subscription, or removes it if s is nil.
+func (c *Clients) SetSubscription(name string, s *Subscription) {
+	if s == nil {
+		delete(c.subscriptions, name)
+	} else {
+		c.subscriptions[name] = s
+	}
 	c.version++
 }
 

@@ -118,7 +118,7 @@ type mergedSubscription struct {
 }
 
 // forClient merges all subscriptions that apply to a client.
-func forClient(all []*Subscription, i *Identity) mergedSubscription {
+func forClient(all map[string]*Subscription, i *Identity) mergedSubscription {
 	w := mergedSubscription{interval: DefaultInterval}
 	for _, s := range all {
 		if s.matches(i) {

@@ -165,7 +165,7 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 	}
 	isMetrics := func(r metadata.Resource) bool { return r.Type == metadata.ResourceClientMetrics }
 	if d == nil || slices.ContainsFunc(d.Configs, isMetrics) {
-		a.telemetry.subscribe(image)
+		a.telemetry.subscribe(d, image)
 	}
 	if d != nil && d.Removed {
 		a.stats.topics.forgetDeleted(image)

@@ -54,27 +54,41 @@ func (m *clientMetrics) init(maxBytes int) {
 	m.totals.Totals = clientmetrics.NewTotals()
 }
 
-// subscribe applies an image's subscriptions, unless a newer image was already applied. Invalid subscriptions are
-// ignored.
-func (h *telemetryHandler) subscribe(image *metadata.Image) {
+// subscribe applies an image's subscriptions, unless a newer image was already applied. With a delta, it parses only
+// those that have changed.
+func (h *telemetryHandler) subscribe(d *metadata.Delta, image *metadata.Image) {
 	m := &h.metrics
 	m.clients.Lock()
 	defer m.clients.Unlock()
 	if image.End() <= m.clients.end {
 		return
 	}
-	m.clients.end = image.End()
-	var all []*clientmetrics.Subscription
-	image.Configs(metadata.ResourceClientMetrics, func(name string, values map[string]string) bool {
-		s, err := clientmetrics.ParseSubscription(name, values)
-		if err != nil {
-			h.log.Warn("ignoring invalid client metrics subscription", "err", err)
+	if d == nil || m.clients.end < 0 {
+		m.clients.SetSubscriptions(nil)
+		image.Configs(metadata.ResourceClientMetrics, func(name string, values map[string]string) bool {
+			m.clients.SetSubscription(name, h.parseSubscription(name, values))
 			return true
+		})
+	} else {
+		for _, r := range d.Configs {
+			if r.Type == metadata.ResourceClientMetrics {
+				m.clients.SetSubscription(r.Name, h.parseSubscription(r.Name, image.Config(r)))
+			}
 		}
-		all = append(all, s)
-		return true
-	})
-	m.clients.SetSubscriptions(all)
+	}
+	m.clients.end = image.End()
+}
+
+// parseSubscription returns nil for a subscription that is deleted or invalid.
+func (h *telemetryHandler) parseSubscription(name string, values map[string]string) *clientmetrics.Subscription {
+	if values == nil {
+		return nil
+	}
+	s, err := clientmetrics.ParseSubscription(name, values)
+	if err != nil {
+		h.log.Warn("ignoring invalid client metrics subscription", "err", err)
+	}
+	return s
 }
 
 // identity returns the client attributes that subscription selectors match against.
