@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -23,8 +21,10 @@ func (d *differ) grantAndPrune() {
 		topics, first = split(topics, func(name string) bool { return d.have.lacksDelete[name] })
 	}
 	var last []admin.ACL
-	if (d.Prune != "" || d.callerSteps != nil) && d.mayRevoke(missing, admin.ACLResourceCluster) && !d.needsClusterDelete(topics, missing) {
+	var late []string
+	if (d.Prune != "" || d.callerSteps != nil) && d.mayRevoke(missing, admin.ACLResourceCluster) {
 		last, missing = split(missing, isOnCluster)
+		late, topics = split(topics, func(name string) bool { return d.needsACLs(name, missing, last) })
 	}
 	d.deleteTopics(first, nil)
 	d.grantACLs(missing)
@@ -33,15 +33,21 @@ func (d *differ) grantAndPrune() {
 	d.pruneUsers()
 	d.Steps = append(d.Steps, d.callerSteps...)
 	d.grantACLs(last) // The connection to the controller outlasts the caller's credentials.
+	d.deleteTopics(late, slices.Concat(missing, last))
 }
 
 func isOnCluster(a admin.ACL) bool { return a.Resource == admin.ACLResourceCluster }
 
-// needsClusterDelete reports whether the deletion of a topic may depend on a new ACL of the cluster.
-func (d *differ) needsClusterDelete(topics []string, added []admin.ACL) bool {
-	return slices.ContainsFunc(topics, func(name string) bool {
-		return d.have.lacksDelete[name] && slices.ContainsFunc(added, func(a admin.ACL) bool { return isOnCluster(a) && allowsDelete(a, name) })
-	})
+// needsACLs reports whether the caller is more likely to be allowed to delete a topic after the last ACLs than before them.
+func (d *differ) needsACLs(topic string, earlier, last []admin.ACL) bool {
+	if !d.have.lacksDelete[topic] {
+		return false
+	}
+	all := slices.Concat(earlier, last)
+	callers := possibleCallers(d.Caller, d.have.ACLs, all)
+	before, _ := deleteRight{topic, d.have.ACLs, earlier, d.have.mayBeKafka}.holders(callers)
+	after, _ := deleteRight{topic, d.have.ACLs, all, d.have.mayBeKafka}.holders(callers)
+	return after > before
 }
 
 func split[T any](all []T, selects func(T) bool) (selected, others []T) {
@@ -70,28 +76,22 @@ func (d *differ) addUserStep(user string, s *Step) {
 }
 
 // checkGetsDelete is for a caller without DELETE on a topic. It needs that from the ACLs that the plan has added by then, or
-// on the cluster, where brokers do not list it.
-func checkGetsDelete(ctx context.Context, t Target, topic string, added []admin.ACL) error {
+// on the cluster, where brokers do not list it. It returns a risk if that depends on a principal or address that is unknown.
+func (d *differ) checkGetsDelete(ctx context.Context, t Target, topic string, added []admin.ACL) ([]string, error) {
 	denied := fmt.Errorf("%w: you need DELETE on the topic", wire.TopicAuthorizationFailed)
 	if checkMayAlterCluster(ctx, t) != nil {
-		return denied
+		return nil, denied
 	}
 	existing, err := t.Admin.ACLs(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	ofCluster, _ := split(existing, isOnCluster)
-	// With allow.everyone.if.no.acl.found, Kafka lets everyone delete topics until the cluster has an ACL.
-	if len(ofCluster) == 0 || slices.ContainsFunc(append(ofCluster, added...), func(a admin.ACL) bool { return allowsDelete(a, topic) }) {
-		return nil
+	callers := possibleCallers(d.Caller, existing, added)
+	switch possible, certain := (deleteRight{topic, existing, added, d.have.mayBeKafka}).holders(callers); {
+	case possible == 0:
+		return nil, denied
+	case certain < len(callers):
+		return []string{"the plan stops at topic " + topic + " unless an ACL allows DELETE to your principal and address"}, nil
 	}
-	return denied
-}
-
-func allowsDelete(a admin.ACL, topic string) bool {
-	if a.Deny || a.Operation != admin.ACLOperationDelete && a.Operation != admin.ACLOperationAll {
-		return false
-	}
-	matches := a.Name == topic || a.Name == acl.Wildcard || a.Prefixed && strings.HasPrefix(topic, a.Name)
-	return isOnCluster(a) || a.Resource == admin.ACLResourceTopic && matches
+	return nil, nil
 }

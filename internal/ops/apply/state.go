@@ -36,6 +36,7 @@ type state struct {
 	allowsByDefault, deniesByDefault bool
 	// lacksDelete has the topics to prune on which the caller has no DELETE.
 	lacksDelete map[string]bool
+	mayBeKafka  bool // It is read only if lacksDelete has a topic.
 	registry    registryState
 	// topicDefaults has the settings that each topic inherits.
 	topicDefaults map[string]map[string]admin.Setting
@@ -207,7 +208,14 @@ func read(ctx context.Context, t Target, f *File, o Options) (*state, error) {
 		_, listed := f.Topics[name]
 		return listed
 	}))
+	s.mayBeKafka = len(s.lacksDelete) > 0 && !isBarnabas(ctx, t.Admin)
 	return s, nil
+}
+
+// isBarnabas reports whether a broker describes a setting that Kafka lacks.
+func isBarnabas(ctx context.Context, a *admin.Client) bool {
+	nodes, _ := a.Cluster().Nodes(ctx) // Without a response, the cluster may be either.
+	return len(nodes) > 0 && dynconfig.BrokerValues(ctx, a, nodes[0].ID, dynconfig.DiskPercentKey)[dynconfig.DiskPercentKey] != ""
 }
 
 // entityKey identifies a quota entity.

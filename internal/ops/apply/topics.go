@@ -228,7 +228,7 @@ func (d *differ) deleteTopics(names []string, added []admin.ACL) {
 		}, "delete topic %s", name)
 		if d.have.lacksDelete[name] {
 			s.check = func(ctx context.Context, t Target) ([]string, error) {
-				return nil, checkGetsDelete(ctx, t, name, added)
+				return d.checkGetsDelete(ctx, t, name, added)
 			}
 		}
 		s.Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}

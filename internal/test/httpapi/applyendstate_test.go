@@ -81,19 +81,25 @@ func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
 		before = `{topics: {x.old: {}}, users: {x.ci: {password: old}, x.gone: {password: old}}, acls: [{principal: "User:a", group: x.g, allow: read}, %s]}`
 		all    = `{principal: "User:x.ci", cluster: true, allow: [alter, describe]}, {principal: "User:x.ci", topic: "*", allow: all}`
 		alter  = `{principal: "User:x.ci", cluster: true, allow: [alter, describe]}, {principal: "User:x.ci", topic: "*", allow: [describe, describe-configs]}`
+		open   = `{principal: "User:x.ci", topic: x.old, allow: [describe, describe-configs]}` // The cluster has no ACLs.
 		others = `{principal: "User:a", topic: "x.*", allow: all}, {principal: "User:a", cluster: true, allow: all}`
 	)
 	for name, x := range map[string]struct{ rights, users, acls, rejection string }{
-		"first ACLs":       {"", "x.ci: {}", others, ""},
-		"denials":          {all, "x.ci: {}", `{principal: "User:*", topic: "x.*", deny: all}, {principal: "User:*", cluster: true, deny: alter}`, ""},
-		"own password":     {all, "x.ci: {password: new}", "", ""},
-		"own user":         {"", "", others, ""},
-		"gains on topic":   {alter, "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete}`, ""},
-		"gains on cluster": {alter, "x.ci: {}", `{principal: "User:x.ci", cluster: true, allow: all}`, ""},
-		"never may delete": {alter, "x.ci: {}", "", "you need DELETE"},
+		"first ACLs":                   {"", "x.ci: {}", others, ""},
+		"denials":                      {all, "x.ci: {}", `{principal: "User:*", topic: "x.*", deny: all}, {principal: "User:*", cluster: true, deny: alter}`, ""},
+		"own password":                 {all, "x.ci: {password: new}", "", ""},
+		"own user":                     {"", "", others, ""},
+		"gains on topic":               {alter, "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete}`, ""},
+		"gains on cluster":             {alter, "x.ci: {}", `{principal: "User:x.ci", cluster: true, allow: all}`, ""},
+		"another gains":                {alter, "x.ci: {}", others, "you need DELETE"},
+		"gains and is denied":          {alter, "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete}, {principal: "User:*", topic: x.old, deny: delete}`, "you need DELETE"},
+		"gains delete and loses alter": {alter, "x.ci: {password: new}", `{principal: "User:x.ci", cluster: true, allow: all}, {principal: "User:x.ci", cluster: true, deny: alter}`, ""},
+		"open cluster":                 {open, "x.ci: {}", open, "you need DELETE"},
+		"gains on an open cluster":     {open, "x.ci: {}", `{principal: "User:x.ci", cluster: true, allow: all}`, ""},
+		"never may delete":             {alter, "x.ci: {}", "", "you need DELETE"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := startCluster(t, 1, append([]string{fmt.Sprint("allow.everyone.if.no.acl.found=", x.rights == "")}, secured...)...)
+			c := startCluster(t, 1, append([]string{fmt.Sprint("allow.everyone.if.no.acl.found=", x.rights == "" || x.rights == open)}, secured...)...)
 			c.applyFile(parseDefinitions(t, fmt.Sprintf(before, x.rights)), apply.Options{}, 9)
 			caller, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.ScramSHA256("x.ci", "old")))
 			must(t, err)
