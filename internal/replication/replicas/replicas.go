@@ -403,7 +403,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	r.notePublished(image)
 	for _, id := range delta.Topics {
 		if from, to := delta.From.TopicByID(id), image.TopicByID(id); from != nil && to != nil && len(from.Partitions) != len(to.Partitions) {
-			r.configure(image, to.Name) // Limits shared across the topic's partitions must be divided again.
+			r.divideLimits(image, to.Name)
 		}
 	}
 	for _, c := range delta.Configs {

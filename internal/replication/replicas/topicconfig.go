@@ -85,6 +85,13 @@ func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic stri
 	return &c, nil
 }
 
+// divideLimits reconfigures a topic that has got more partitions, if they share a limit.
+func (r *Replicas) divideLimits(image *metadata.Image, topic string) {
+	if cfg, err := r.topicConfig(image, topic); err == nil && cfg.TopicBytes >= 0 {
+		r.configure(image, topic)
+	}
+}
+
 // configure gives a topic's partitions their configuration.
 func (r *Replicas) configure(image *metadata.Image, topic string) {
 	t := image.Topic(topic)
