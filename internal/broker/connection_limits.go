@@ -114,6 +114,9 @@ func (l *connectionLimits) perIPOverrides(cfg *config.Broker, unknown map[string
 
 // ipQuotas returns the connection rate quotas by IP address.
 func (l *connectionLimits) ipQuotas(image *metadata.Image, unknown map[string]bool) quota.Limits {
+	if limits, ok := image.AddressLimits(); ok {
+		return limits
+	}
 	bounds := map[quota.Part]float64{}
 	image.Quotas(func(q *metadata.Quota) bool {
 		v, ok := q.Values[quota.Connection.Key()]

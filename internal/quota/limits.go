@@ -54,6 +54,17 @@ func (l *Limits) count(e Entity, change int32) {
 // None reports whether no quota is set.
 func (l *Limits) None() bool { return l.bounds == nil || l.bounds.len() == 0 }
 
+// AddressEntity returns the entity under which [Addresses] holds the quota of an IP entity. It returns false for a host
+// name, and for an address that has another spelling than connections report.
+func AddressEntity(ip Part) (Entity, bool) {
+	if name, isNamed := ip.Name(); isNamed {
+		if a, ok := ParseAddress(name); !ok || a.Unmap().WithZone("").String() != name {
+			return Entity{}, false
+		}
+	}
+	return Entity{Client: ip}, true
+}
+
 // levels is the number of entity levels, from most to least specific. The first level with a quota for a client
 // applies (KIP-55).
 const levels = 8

@@ -144,6 +144,7 @@ type Image struct {
 	configs        tree[*configs]
 	quotas         tree[*Quota]
 	limits         [quota.Kinds]quota.Limits // The same quotas by kind.
+	hostQuotas     int                       // The connection quotas that are not in limits; see AddressLimits.
 	brokers        map[model.NodeID]*Broker
 	features       map[string]int16
 	nextPID        model.ProducerID

@@ -34,6 +34,12 @@ func (i *Image) Quota(e quota.Entity) map[string]float64 {
 // Limits returns the user and client quotas of one kind, in the form that a quota meter uses.
 func (i *Image) Limits(k quota.Kind) quota.Limits { return i.limits[k] }
 
+// AddressLimits returns the connection quotas in the form of [quota.Addresses]. It returns false if one of them has a name
+// that the caller must first resolve to addresses.
+func (i *Image) AddressLimits() (quota.Limits, bool) {
+	return i.limits[quota.Connection], i.hostQuotas == 0
+}
+
 // The entity types of Kafka's ClientQuotaRecord and of its requests.
 const (
 	QuotaUser     = "user"
@@ -97,6 +103,7 @@ func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 		*component = QuotaPart(m.Entity[i].EntityName)
 	}
 	e = e.Clone()
+	b.setLimit(e, m)
 	values := maps.Clone(b.Quota(e))
 	if m.Remove {
 		delete(values, m.Key)
@@ -111,17 +118,24 @@ func (b *builder) setQuota(m *wire.ClientQuotaRecord) bool {
 	} else {
 		b.quotas.Set(&Quota{e, values})
 	}
-	b.setLimit(e, m)
 	b.delta.Quotas = true
 	b.delta.IPQuotas = b.delta.IPQuotas || !e.IP.Absent()
 	return true
 }
 
-// setLimit applies a record to the limits of its kind, if the kind is known.
+// setLimit applies a record to the limits of its kind, if the kind is known. The quotas must not have changed yet.
 func (b *builder) setLimit(e quota.Entity, m *wire.ClientQuotaRecord) {
 	k, ok := quota.KindOf(m.Key)
 	if !ok {
 		return
+	}
+	if k == quota.Connection {
+		address, isAddress := quota.AddressEntity(e.IP)
+		if !isAddress {
+			b.countHostQuota(e, m)
+			return
+		}
+		e = address
 	}
 	l := &b.limits[k]
 	if !b.ownLimits[k] {
@@ -131,6 +145,15 @@ func (b *builder) setLimit(e quota.Entity, m *wire.ClientQuotaRecord) {
 		l.Delete(e)
 	} else {
 		l.Set(e, m.Value)
+	}
+}
+
+func (b *builder) countHostQuota(e quota.Entity, m *wire.ClientQuotaRecord) {
+	switch _, exists := b.Quota(e)[m.Key]; {
+	case exists && m.Remove:
+		b.hostQuotas--
+	case !exists && !m.Remove:
+		b.hostQuotas++
 	}
 }
 

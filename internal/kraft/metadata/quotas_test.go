@@ -77,6 +77,21 @@ func TestQuotaChangeLeavesEarlierLimitsAlone(t *testing.T) {
 	}
 }
 
+func TestAddressLimitsAreCompleteWithoutNamesToResolve(t *testing.T) {
+	record := func(name string, value *float64) Record {
+		return Record{Message: QuotaRecord(quota.Entity{IP: quota.Named(name)}, quota.Connection.Key(), value)}
+	}
+	for name, want := range map[string]bool{"10.0.0.1": true, "::1": true, "localhost": false, "127.1": false, "::ffff:10.0.0.1": false, "0::1": false} {
+		set := []Record{record(name, nil), record(name, new(1.0)), record(name, new(2.0))}
+		if l, ok := apply(t, set...).AddressLimits(); ok != want || l.None() == want {
+			t.Errorf("%s: complete: %v, empty: %v", name, ok, l.None())
+		}
+		if l, ok := apply(t, append(set, record(name, nil))...).AddressLimits(); !ok || !l.None() {
+			t.Errorf("after the removal of %s: complete: %v, empty: %v", name, ok, l.None())
+		}
+	}
+}
+
 // A quota record with an unknown entity type is retained for readers that know the type.
 func TestUnknownQuotaEntityIsRetained(t *testing.T) {
 	m := wire.NewClientQuotaRecord()
