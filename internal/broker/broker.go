@@ -42,7 +42,7 @@ type Options struct {
 	FS     vfs.FS
 	Log    *slog.Logger
 	Now    func() time.Time
-	// Listen opens a listener; nil is net.Listen.
+	// Listen opens a listener; nil is net.Listen. Any other network counts as simulated, so no client waits for the CPU.
 	Listen func(network, address string) (net.Listener, error)
 	// ListenHTTP is Listen for http.listen.
 	ListenHTTP func(network, address string) (net.Listener, error)

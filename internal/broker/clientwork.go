@@ -1,10 +1,9 @@
 package broker
 
 import (
-	"net"
-	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/server/admission"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
@@ -19,11 +18,9 @@ type clientWork struct {
 	backlog   *admission.RuntimeBacklog
 }
 
-// openClientWork prepares for the clients of the listeners that are open.
-func (b *Broker) openClientWork() (err error) {
-	w := &b.clientWork
-	w.budget = listener.NewNodeBudget(b.config.InFlightBytes, b.config.MemoryBytes())
-	if !slices.ContainsFunc(b.listeners.sockets(), isTCP) {
+func (w *clientWork) open(c *config.Broker, isSimulated bool) (err error) {
+	w.budget = listener.NewNodeBudget(c.InFlightBytes, c.MemoryBytes())
+	if isSimulated {
 		w.accounts = accounts.NewTable(nil, time.Now())
 		return nil
 	}
@@ -33,11 +30,6 @@ func (b *Broker) openClientWork() (err error) {
 	w.scheduler = admission.New(w.backlog)
 	w.accounts = accounts.NewTable(&w.scheduler.Established, time.Now())
 	return nil
-}
-
-func isTCP(l net.Listener) bool {
-	_, ok := l.(*net.TCPListener)
-	return ok
 }
 
 // close must follow the end of all connections.

@@ -67,16 +67,6 @@ func (b *Broker) Bound() (all []BoundListener) {
 	return all
 }
 
-// sockets returns the sockets of the open listeners.
-func (l *listeners) sockets() (all []net.Listener) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, d := range l.mu.open {
-		all = append(all, d.socket)
-	}
-	return all
-}
-
 func (l *listeners) init(b *Broker) { l.b, l.changed = b, make(chan struct{}, 1) }
 
 // openAll opens the configured listeners at startup. A dynamic setting must not prevent startup, because it could

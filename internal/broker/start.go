@@ -33,7 +33,8 @@ import (
 
 // Start starts a node. The node is serving when Start returns, and serves until Stop is called.
 func Start(o Options) (*Broker, error) {
-	if o.Listen == nil {
+	isSimulated := o.Listen != nil
+	if !isSimulated {
 		o.Listen = net.Listen
 	}
 	if o.Dial == nil {
@@ -52,6 +53,9 @@ func Start(o Options) (*Broker, error) {
 	b.watchdog = watchdog.New(disk, b.log("broker"), o.Alive)
 	b.localAddress.Log = b.log("broker")
 	b.listeners.init(b)
+	if err := b.clientWork.open(b.config, isSimulated); err != nil {
+		return nil, fmt.Errorf("broker: %w", err)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	b.cancel = cancel
 	if err := b.start(ctx); err != nil {
@@ -263,9 +267,6 @@ func (b *Broker) register(ctx context.Context) error {
 		return err
 	}
 	if err := b.listeners.openAll(b.configFor(b.quorum.Image())); err != nil {
-		return err
-	}
-	if err := b.openClientWork(); err != nil {
 		return err
 	}
 	if err := b.member.AnnounceByGossip(); err != nil {

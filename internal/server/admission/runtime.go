@@ -40,7 +40,7 @@ func (b *RuntimeBacklog) Drain() {
 	var one [1]byte
 	isWritten := false
 	// A plain Read would find the byte without waiting for the poller.
-	err := b.raw.Read(func(uintptr) (done bool) {
+	_ = b.raw.Read(func(uintptr) (done bool) {
 		if isWritten {
 			return true
 		}
@@ -51,9 +51,7 @@ func (b *RuntimeBacklog) Drain() {
 	if isWritten {
 		_, _ = b.reader.Read(one[:])
 	}
-	if err != nil || !isWritten || runtime.GOOS == "windows" {
-		runtime.Gosched()
-	}
+	runtime.Gosched() // The connections that the poller has woken at the same time must be in the queue before one is chosen.
 }
 
 // Close releases the pipe.

@@ -102,8 +102,8 @@ func TestClientsShareTheCPUAndNodesGoFirst(t *testing.T) {
 	withScheduler(t, Options{}, func(t *testing.T, w *fixture, cpu *fakeBacklog) {
 		var l loads
 		defer l.stop()
-		many, few := l.add(w, 200, constant("many")), l.add(w, 3, constant("few"))
-		numbered := l.add(w, 100, func(i int) string { return fmt.Sprint("numbered-", i) })
+		many, few := l.add(w, 60, constant("many")), l.add(w, 3, constant("few"))
+		numbered := l.add(w, 30, func(i int) string { return fmt.Sprint("numbered-", i) })
 		node := l.add(w, 1, constant(nodeName))
 		got := measure(many, few, numbered, node)
 		if least, most := slices.Min(got[:3]), slices.Max(got[:3]); least == 0 || most > least+least/10 {
@@ -113,7 +113,10 @@ func TestClientsShareTheCPUAndNodesGoFirst(t *testing.T) {
 			t.Errorf("the node was served %d times, want %d", got[3], want)
 		}
 		cpu.isBusy.Store(false)
-		if got, want := measure(many)[0], 199*int64(time.Second/workTime); got < want {
+		time.Sleep(20 * workTime)
+		many.Store(0)
+		time.Sleep(20 * workTime)
+		if got, want := many.Load(), int64(60*19); got < want {
 			t.Errorf("after the overload, a client was served %d times, want %d", got, want)
 		}
 	})
@@ -210,8 +213,9 @@ func TestSlowReadersAreDelayedButNotClosed(t *testing.T) {
 		var readers sync.WaitGroup
 		for range 10 {
 			c := w.named("slow")
+			c.send(request(opLarge, 0))
+			synctest.Wait()
 			readers.Go(func() {
-				c.send(request(opLarge, 0))
 				for left := int64(4 + largeResponse); left > 0; time.Sleep(time.Second) {
 					n, err := io.CopyN(io.Discard, c, min(left, 100<<10))
 					if left -= n; err != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -85,11 +84,11 @@ type Server struct {
 	stats Stats
 	// connecting and authenticating are the parents of the hosts' flows, so that each listener has its share.
 	connecting, authenticating fairqueue.Flow
+	hosts                      hosts
 
 	mu struct {
 		sync.Mutex
 		conns     map[*Conn]struct{}
-		hosts     map[netip.Addr]*host
 		delayed   map[net.Conn]*time.Timer // Connections that were rejected but are not closed yet.
 		listeners []net.Listener
 		stopped   bool
@@ -111,7 +110,7 @@ func NewServer(opts Options) *Server {
 	}
 	s := &Server{opts: opts, stopCh: make(chan struct{}), descriptors: fdreserve.ClientLimit()}
 	s.mu.conns, s.mu.delayed = map[*Conn]struct{}{}, map[net.Conn]*time.Timer{}
-	s.mu.hosts = map[netip.Addr]*host{}
+	s.hosts.init(&s.connecting, &s.authenticating)
 	if opts.Scheduler != nil {
 		s.connecting.Init(&opts.Scheduler.Connecting, 1)
 		s.authenticating.Init(&opts.Scheduler.Authenticating, 1)
@@ -177,11 +176,11 @@ func (s *Server) Admit(nc net.Conn) {
 		return
 	}
 	c := newConn(s, nc)
-	s.addLocked(c, from)
+	s.mu.conns[c] = struct{}{}
 	s.running.Add(1)
 	s.mu.Unlock()
 	s.stats.Open.Add(1)
-	c.meter = s.opts.Accounts.Open(from, time.Now())
+	c.host, c.meter = s.hosts.add(from), s.opts.Accounts.Open(from, time.Now())
 	c.output.restrict()
 	if s.opts.Accounts != nil && (v.isReserve || descriptor >= s.descriptors-s.descriptors/reserveParts) {
 		c.enterReserve(max(v.connections/reserveParts, minReserveShare))
@@ -191,7 +190,10 @@ func (s *Server) Admit(nc net.Conn) {
 		defer s.running.Done()
 		c.serve()
 		s.stats.Open.Add(-1)
-		s.remove(c, from)
+		s.mu.Lock()
+		delete(s.mu.conns, c)
+		s.mu.Unlock()
+		s.hosts.remove(from)
 		s.opts.Gate.leave(s.opts.Name, from, s.connectionBytes())
 	}()
 }
@@ -204,26 +206,6 @@ func (s *Server) connectionBytes() int64 {
 		return tlsConnectionBytes
 	}
 	return plainConnectionBytes
-}
-
-func (s *Server) addLocked(c *Conn, from netip.Addr) {
-	s.mu.conns[c] = struct{}{}
-	if c.host = s.mu.hosts[from]; c.host == nil {
-		c.host = new(host)
-		c.host.connecting.Init(&s.connecting, 1)
-		c.host.authenticating.Init(&s.authenticating, 1)
-		s.mu.hosts[from] = c.host
-	}
-	c.host.connections++
-}
-
-func (s *Server) remove(c *Conn, from netip.Addr) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.mu.conns, c)
-	if c.host.connections--; c.host.connections == 0 {
-		delete(s.mu.hosts, from)
-	}
 }
 
 // maxDelayed limits the rejected connections whose close is delayed, for at most a second. Any more indicate a

@@ -91,12 +91,6 @@ func (w *worker) transferred(n int, took time.Duration) {
 	w.idle += max(0, took-perCall-time.Duration(n)*perByte)
 }
 
-// host has the flows of the connections from one address whose clients are not identified yet.
-type host struct {
-	connections                int // Guarded by the server's lock.
-	connecting, authenticating fairqueue.Flow
-}
-
 // flow returns the flow in which the connection waits, and whether its client is still unidentified.
 func (c *Conn) flow() (f *fairqueue.Flow, isNew bool) {
 	switch a := c.meter.Account(); {

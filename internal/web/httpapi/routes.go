@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
@@ -46,6 +47,8 @@ type Options struct {
 	// CertificatesReloaded receives the result of each reload of the listener's certificates.
 	CertificatesReloaded func(error)
 	Log                  *slog.Logger
+	// Scheduler makes requests wait while the CPU is short, unless it is nil.
+	Scheduler *admission.Scheduler
 	// Listen opens the listener; nil is net.Listen.
 	Listen func(network, address string) (net.Listener, error)
 }

@@ -51,7 +51,7 @@ func Listen(o Options) (*Server, error) {
 		o.Log.Warn("cannot serve metrics: the port is in use", "err", err)
 		return nil, nil
 	}
-	l = fdreserve.Guard(l, fdreserve.HTTPLimit(), o.Log)
+	l = listener.AdmitReads(fdreserve.Guard(l, fdreserve.HTTPLimit(), o.Log), o.Scheduler, headerTimeout)
 	var certificates *keystore.Reloader
 	if c.HTTPTLS {
 		if certificates, err = keystore.Open(c.TLS(config.HTTPListener), o.CertificatesReloaded); err != nil {
@@ -87,6 +87,8 @@ const (
 	// WriteTimeout is how long a client may take to read a response, far more than Prometheus waits. Without it, a
 	// client that does not read would hold one of the MaxScrapes slots. Profiles add their own duration.
 	WriteTimeout = 30 * time.Second
+	// headerTimeout is how long a client may take for its TLS handshake, or for the headers of a request.
+	headerTimeout = 5 * time.Second
 	// idleTimeout is how long a connection may be idle: a few scrape intervals.
 	idleTimeout = 5 * time.Minute
 )
@@ -94,7 +96,7 @@ const (
 // NewHTTPServer returns an HTTP server with timeouts that bound how long any client can hold a connection.
 func NewHTTPServer(handler http.Handler, logger *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler: handler, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: WriteTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(errorLog{logger}, "", 0),
+		Handler: handler, ReadHeaderTimeout: headerTimeout, WriteTimeout: WriteTimeout, IdleTimeout: idleTimeout, ErrorLog: log.New(errorLog{logger}, "", 0),
 	}
 }
 

@@ -1,0 +1,55 @@
+package listener
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"testing"
+	"time"
+)
+
+func tcpPair(t *testing.T) (client, server net.Conn) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if client, err = net.Dial("tcp", l.Addr().String()); err != nil {
+		t.Fatal(err)
+	}
+	if server, err = l.Accept(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close(); server.Close() })
+	return client, server
+}
+
+func TestSocketOfAStalledClientHoldsNoMoreThanIsCharged(t *testing.T) {
+	_, server := tcpPair(t)
+	limitUnsent(server, minAllowance/2)
+	for unsentBytes(server) < minAllowance/2 {
+		server.SetWriteDeadline(time.Now().Add(50 * time.Millisecond))
+		if _, err := server.Write(make([]byte, 8<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("the write has ended with %v", err)
+		}
+	}
+	if unsent := unsentBytes(server); unsent > sendOverhead {
+		t.Errorf("the socket holds %d unsent bytes", unsent)
+	}
+}
+
+func TestClosedPeerIsSeenBehindUnreadData(t *testing.T) {
+	client, server := tcpPair(t)
+	client.Write([]byte("hello"))
+	if _, err := io.ReadFull(server, make([]byte, 1)); err != nil || hasPeerClosed(server) {
+		t.Fatalf("an open connection counts as closed; error %v", err)
+	}
+	client.Close()
+	for deadline := time.Now().Add(time.Minute); !hasPeerClosed(server); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the close is not seen")
+		}
+	}
+}
