@@ -21,7 +21,9 @@ type Meter struct {
 		sync.Mutex
 		pending Counts
 		topics  []pendingTopic
-		details details
+		// firstTopic backs topics while there is only one, which saves most requests a cache miss.
+		firstTopic [1]pendingTopic
+		details    details
 		// payer gets the counts. It is the client's account, or else that of all unauthenticated connections. It is nil for
 		// a node, and after Close.
 		payer       *Account
@@ -42,7 +44,7 @@ func (t *Table) Open(from netip.Addr, now time.Time) *Meter {
 	}
 	m := &Meter{table: t}
 	m.second.Store(now.Unix())
-	m.mu.isNew, m.mu.hasNewFacts = true, true
+	m.mu.topics, m.mu.isNew, m.mu.hasNewFacts = m.mu.firstTopic[:0], true, true
 	if from.IsValid() {
 		m.mu.details.addresses = []netip.Addr{from}
 	}
@@ -131,9 +133,12 @@ func (m *Meter) leaveLocked(now time.Time) {
 
 // Advance dates what is counted from now on. The connection calls it before each piece of work.
 func (m *Meter) Advance(now time.Time) {
-	if m == nil || m.second.Load() == now.Unix() {
-		return
+	if m != nil && m.second.Load() != now.Unix() {
+		m.advance(now)
 	}
+}
+
+func (m *Meter) advance(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.mu.isNew { // The counts of a handshake wait for the client's name.

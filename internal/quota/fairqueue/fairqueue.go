@@ -14,8 +14,9 @@ import (
 
 // Flow is a node of the tree. It has either children or waiters. The zero Flow is a root, and must not be copied once used.
 type Flow struct {
-	parent *Flow
-	weight int
+	parent   *Flow
+	weight   int
+	isPaused bool
 
 	// served is the flow's virtual time: the time that it has been charged, divided by its weight. It is never behind the
 	// parent's clock when the flow starts to wait, so an idle flow saves nothing up.
@@ -58,17 +59,45 @@ func (f *Flow) Push(w *Waiter, isUrgent bool, now time.Time) {
 	} else {
 		w.enqueue(&f.ordinary)
 	}
-	for ; wasIdle && f.parent != nil; f = f.parent {
-		wasIdle = f.parent.IsIdle()
+	if wasIdle {
+		f.enter()
+	}
+}
+
+// enter makes a flow that has begun to wait known to the flows above it.
+func (f *Flow) enter() {
+	for isNew := true; isNew && f.parent != nil && !f.isPaused; f = f.parent {
+		isNew = f.parent.IsIdle()
 		f.parent.arrivals++
 		f.served, f.arrival = max(f.served, f.parent.clock), f.parent.arrivals
 		heap.Push(&f.parent.waiting, f)
 	}
 }
 
+// leave undoes enter.
+func (f *Flow) leave() {
+	for isLast := true; isLast && f.parent != nil && !f.isPaused; f = f.parent {
+		heap.Remove(&f.parent.waiting, f.position)
+		isLast = f.parent.IsIdle()
+	}
+}
+
+// SetPaused hides the flow's waiters from the flows above it, or shows them again.
+func (f *Flow) SetPaused(isPaused bool) {
+	if f.isPaused == isPaused {
+		return
+	}
+	if !f.IsIdle() {
+		f.leave()
+	}
+	if f.isPaused = isPaused; !f.IsIdle() {
+		f.enter()
+	}
+}
+
 func (w *Waiter) enqueue(queue *list.List) { w.queue, w.element = queue, queue.PushBack(w) }
 
-// IsIdle reports whether nothing waits in the flow or below it.
+// IsIdle reports whether nothing waits in the flow or below it, except in paused flows.
 func (f *Flow) IsIdle() bool { return len(f.waiting)+f.urgent.Len()+f.ordinary.Len() == 0 }
 
 // Pop removes and returns the next waiter below a root, or nil if there is none.
@@ -99,8 +128,8 @@ func (w *Waiter) Remove() bool {
 		return false
 	}
 	w.queue.Remove(w.element)
-	for f := w.flow; f.parent != nil && f.IsIdle(); f = f.parent {
-		heap.Remove(&f.parent.waiting, f.position)
+	if w.flow.IsIdle() {
+		w.flow.leave()
 	}
 	w.flow, w.queue, w.element = nil, nil, nil
 	return true
@@ -110,7 +139,7 @@ func (w *Waiter) Remove() bool {
 func (f *Flow) Charge(cost time.Duration) {
 	for ; f.parent != nil; f = f.parent {
 		f.served += cost / time.Duration(f.weight)
-		if !f.IsIdle() {
+		if !f.IsIdle() && !f.isPaused {
 			heap.Fix(&f.parent.waiting, f.position)
 		}
 	}

@@ -97,6 +97,24 @@ func TestUrgencyExpires(t *testing.T) {
 	}
 }
 
+func TestPausedFlowKeepsItsWaiters(t *testing.T) {
+	var root Flow
+	paused, now := child(&root, 1), time.Time{}
+	inner, first, second, removed := child(paused, 1), new(Waiter), new(Waiter), new(Waiter)
+	inner.Push(first, false, now)
+	paused.SetPaused(true)
+	inner.Push(second, false, now)
+	child(paused, 1).Push(removed, false, now)
+	inner.Charge(time.Second)
+	if !removed.Remove() || !root.IsIdle() || root.Pop(now) != nil {
+		t.Error("a waiter of the paused flow is visible")
+	}
+	paused.SetPaused(false)
+	if root.Pop(now) != first || root.Pop(now) != second || !root.IsIdle() {
+		t.Error("the waiters are not served in order")
+	}
+}
+
 func TestEachWaiterLeavesExactlyOnce(t *testing.T) {
 	for seed := range seeds.Each(t, 100) {
 		random := rand.New(rand.NewPCG(seed, 0))

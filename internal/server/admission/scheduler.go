@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// checkInterval is how often a busy node looks for a backlog. A look and a round cost about 10 µs.
-	checkInterval = 2 * time.Millisecond
+	// checkInterval is how often a busy node looks for a backlog. A look and a round cost about 30 µs.
+	checkInterval = 10 * time.Millisecond
 	// lateRound is the backlog from which turns are queued. A shorter one harms no client, and queueing costs CPU.
-	lateRound = 3 * time.Millisecond
+	lateRound = 5 * time.Millisecond
 	// A chain lasts half as long as the round before it, within these limits. So clients still get a good part of a
 	// processor that the node's own work keeps busy, such as compaction.
 	minChain = 500 * time.Microsecond
@@ -52,6 +52,7 @@ type Scheduler struct {
 	waits   histogram.Durations
 	waiting atomic.Int64
 	backlog Backlog
+	cores   int
 	created time.Time
 	// queueFrom is the time from which turns are queued, and nextCheck the time of the next look for a backlog. Both are in
 	// nanoseconds after created.
@@ -62,6 +63,7 @@ type Scheduler struct {
 		sync.Mutex
 		root          fairqueue.Flow
 		isDispatching bool
+		handshakes    int // The turns of the kind Handshake that run.
 	}
 }
 
@@ -70,7 +72,7 @@ const never = math.MaxInt64
 
 // New returns a scheduler. The caller must close it after its last turn.
 func New(b Backlog) *Scheduler {
-	s := &Scheduler{backlog: b, created: time.Now()}
+	s := &Scheduler{backlog: b, cores: runtime.GOMAXPROCS(0), created: time.Now()}
 	s.queueFrom.Store(never)
 	s.Established.Init(&s.mu.root, establishedWeight)
 	s.Authenticating.Init(&s.mu.root, authenticatingWeight)
@@ -108,6 +110,15 @@ func (s *Scheduler) IsShort(now time.Time) bool {
 	return false
 }
 
+// dispatchLocked makes sure that the waiting turns are granted, and that no others overtake them.
+func (s *Scheduler) dispatchLocked() {
+	if !s.mu.root.IsIdle() {
+		s.startDispatcherLocked()
+		s.queueFrom.Store(0)
+		s.nextCheck.Store(0) // The backlog may return as soon as the dispatcher has ended.
+	}
+}
+
 // startDispatcherLocked returns false if the dispatcher is running already.
 func (s *Scheduler) startDispatcherLocked() bool {
 	if s.mu.isDispatching {
@@ -138,7 +149,7 @@ func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
 	}
 	chains := 1
 	if took >= forcedPoll { // No processor was idle, so no further round will follow soon.
-		chains = runtime.GOMAXPROCS(0)
+		chains = s.cores
 	}
 	if s.mu.root.IsIdle() {
 		s.queueFrom.Store(int64(now.Sub(s.created) + lateRound))
@@ -152,13 +163,41 @@ func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
 // grantLocked begins the next turn, if one waits, as part of a chain that ends at the given time.
 func (s *Scheduler) grantLocked(now, chainEnd time.Time) {
 	if w := s.mu.root.Pop(now); w != nil {
-		w.Work.(*Turn).granted <- chainEnd
+		t := w.Work.(*Turn)
+		s.countLocked(t, 1)
+		t.granted <- chainEnd
 	}
 }
+
+// countLocked counts a turn that begins or ends. Handshakes leave one processor to all other work, because a signature can
+// take 10 ms, and a request would wait that long at each of its steps.
+func (s *Scheduler) countLocked(t *Turn, change int) {
+	if t.kind == Handshake {
+		s.mu.handshakes += change
+		s.Connecting.SetPaused(s.mu.handshakes >= max(s.cores-1, 1))
+		if change < 0 {
+			s.dispatchLocked()
+		}
+	}
+}
+
+// Kind is the kind of work that a turn is for.
+type Kind int8
+
+const (
+	// Ordinary work waits at the end of its flow.
+	Ordinary Kind = iota
+	// Urgent work goes ahead of the ordinary work in its flow, if it has arrived within the last second.
+	Urgent
+	// Handshake is urgent work in a flow below Connecting that needs a turn even if the CPU is not short. It must not
+	// wait for anything.
+	Handshake
+)
 
 // Turn is one goroutine's permission to work for a client. Its zero value is ready for use, and it can be used again after End.
 type Turn struct {
 	waiter  fairqueue.Waiter
+	kind    Kind
 	granted chan time.Time // Receives the end of the chain.
 	// These are set while a granted turn runs.
 	scheduler *Scheduler
@@ -166,9 +205,8 @@ type Turn struct {
 	chainEnd  time.Time
 }
 
-// Await waits in a flow until the turn is granted. It returns false if stop is closed first. An urgent turn goes ahead of
-// the others in its flow.
-func (t *Turn) Await(s *Scheduler, flow *fairqueue.Flow, isUrgent bool, stop <-chan struct{}) bool {
+// Await waits in a flow until the turn is granted. It returns false if stop is closed first.
+func (t *Turn) Await(s *Scheduler, flow *fairqueue.Flow, kind Kind, stop <-chan struct{}) bool {
 	if t.granted == nil {
 		t.waiter.Work, t.granted = t, make(chan time.Time, 1)
 	}
@@ -176,9 +214,9 @@ func (t *Turn) Await(s *Scheduler, flow *fairqueue.Flow, isUrgent bool, stop <-c
 	s.waiting.Add(1)
 	defer s.waiting.Add(-1)
 	s.mu.Lock()
-	flow.Push(&t.waiter, isUrgent, began)
-	s.startDispatcherLocked()
-	s.queueFrom.Store(0)
+	t.kind = kind
+	flow.Push(&t.waiter, kind != Ordinary, began)
+	s.dispatchLocked()
 	s.mu.Unlock()
 	select {
 	case t.chainEnd = <-t.granted:
@@ -191,19 +229,24 @@ func (t *Turn) Await(s *Scheduler, flow *fairqueue.Flow, isUrgent bool, stop <-c
 	defer s.mu.Unlock()
 	if !t.waiter.Remove() { // The grant raced with the stop. Its chain ends here, and the next round starts another.
 		<-t.granted
+		s.countLocked(t, -1)
 	}
 	return false
 }
 
 // End charges the CPU time of a granted turn, and grants the next one. It does nothing if the work did not have to wait.
-func (t *Turn) End(cost time.Duration, now time.Time) {
-	s := t.scheduler
-	if s == nil {
-		return
+func (t *Turn) End(cost time.Duration) {
+	if t.scheduler != nil {
+		t.end(cost)
 	}
+}
+
+func (t *Turn) end(cost time.Duration) {
+	s, now := t.scheduler, time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.flow.Charge(min(cost, maxCharge))
+	s.countLocked(t, -1)
 	if now.Before(t.chainEnd) {
 		s.grantLocked(now, t.chainEnd)
 	}

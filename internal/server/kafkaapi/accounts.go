@@ -16,6 +16,9 @@ type payer struct {
 	client          string // A copy of the latest client id, which outlives the request.
 }
 
+// isCurrent reports whether the listener knows the sender of a request with this client id.
+func (p *payer) isCurrent(client string) bool { return p.isKnown && p.client == client }
+
 // identify tells the listener whose connection it is, as far as that is known. It returns false if the listener has closed
 // the connection.
 func (s *session) identify(client string) bool {
@@ -24,7 +27,10 @@ func (s *session) identify(client string) bool {
 		p.client, p.isKnown = strings.Clone(client), false
 	}
 	switch {
-	case p.isNode || conn.sasl != nil && !conn.sasl.authenticated:
+	case p.isNode:
+		p.isKnown = true
+		return true
+	case conn.sasl != nil && !conn.sasl.authenticated:
 		return true
 	case s.api.peers.isNode(conn):
 		conn.identifyNode()

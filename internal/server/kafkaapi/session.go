@@ -59,7 +59,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	if h.ClientID != nil {
 		client = *h.ClientID
 	}
-	if !s.identify(client) {
+	if !s.conn.payer.isCurrent(client) && !s.identify(client) {
 		a.Hangup()
 		return
 	}

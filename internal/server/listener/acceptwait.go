@@ -4,7 +4,30 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
+
+// acceptTurns admits the work of one accepting goroutine. Starting thousands of connections at once would hold up the node
+// as their requests would.
+type acceptTurns struct {
+	server *Server
+	turn   admission.Turn
+	began  time.Time
+}
+
+// await returns when the next connection may be started, or the server stops.
+func (a *acceptTurns) await() {
+	if s := a.server; time.Since(a.began) >= maxTurn {
+		a.end()
+		if s.opts.Scheduler.IsShort(time.Now()) {
+			a.turn.Await(s.opts.Scheduler, &s.accepting, admission.Ordinary, s.stopCh)
+		}
+		a.began = time.Now()
+	}
+}
+
+func (a *acceptTurns) end() { a.turn.End(maxTurn) }
 
 // acceptWaits has the start times of the connections that are waiting for the gate. There is one per accepting goroutine at most.
 type acceptWaits struct {

@@ -10,6 +10,11 @@
 // A request is handled only when no earlier response is parked, or the client could see older state after newer.
 // See [Options].Lane for the exceptions. A client that half-closes its connection still gets its responses.
 //
+// # CPU
+//
+// Both goroutines work in turns, which worker.admit admits and which are charged to the client's account. The session
+// tells whose connection it is with [Conn.IdentifyClient] or [Conn.IdentifyNode]. Nodes never wait for a turn.
+//
 // # Memory
 //
 // All frames being read or handled, on all connections, share one [Budget]. A frame is first charged once 8 KiB of
@@ -21,5 +26,8 @@
 // When the budget is exhausted, reading pauses and TCP applies backpressure. One frame at a time may exceed the
 // budget, so that partial frames cannot deadlock. Frames of up to smallFrame bytes have their own reserve, so that
 // heartbeats and fetches proceed while large produce requests wait. Unauthenticated clients share a separate small
-// budget: see [Conn.LimitUnauthenticated].
+// budget: see [Conn.LimitUnauthenticated]. So do nodes.
+//
+// The Budget also counts the responses that clients have not read (responsememory.go), and the socket and TLS buffers
+// that carry them (output.go). The [Gate] limits the connections themselves.
 package listener

@@ -77,7 +77,7 @@ func (c *foreignConn) Read(b []byte) (int, error) {
 	if isNew {
 		flow = &c.host.connecting
 	}
-	if !c.turn.Await(c.listener.scheduler, flow, true, c.closed) {
+	if !c.turn.Await(c.listener.scheduler, flow, admission.Urgent, c.closed) {
 		return 0, net.ErrClosed
 	}
 	began := time.Now()
@@ -109,8 +109,7 @@ func (c *foreignConn) endTurn(isResponse bool) (hasResponded bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.began.IsZero() {
-		now := time.Now()
-		c.turn.End(min(now.Sub(c.mu.began), maxForeignCharge), now)
+		c.turn.End(min(time.Since(c.mu.began), maxForeignCharge))
 		c.mu.began = time.Time{}
 	}
 	c.mu.hasResponded = c.mu.hasResponded || isResponse

@@ -67,12 +67,9 @@ type progress struct {
 // restrict gives the socket the smallest allowance.
 func (o *output) restrict() { limitUnsent(o.conn.socket, minAllowance/2) }
 
-// acquire returns the allowance for sending n bytes.
-func (o *output) acquire(n int) int {
+// acquire returns the allowance for sending large responses.
+func (o *output) acquire() int {
 	c := o.conn
-	if n <= smallSend && c.chargedBytes.Load() == 0 {
-		return minAllowance
-	}
 	if c.isNode.Load() {
 		return maxAllowance
 	}

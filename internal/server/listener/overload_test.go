@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
 
-// fakeBacklog is a runtime in which each round takes five milliseconds of virtual time while it is busy.
+// fakeBacklog is a runtime in which each round takes six milliseconds of virtual time while it is busy.
 type fakeBacklog struct{ isBusy atomic.Bool }
 
 func (b *fakeBacklog) Runnable() int {
@@ -27,7 +27,7 @@ func (b *fakeBacklog) Runnable() int {
 
 func (b *fakeBacklog) Drain() {
 	if b.isBusy.Load() {
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(6 * time.Millisecond)
 	}
 }
 

@@ -37,14 +37,15 @@ type Pending interface {
 // Response is one response's slot in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
 // be called before Handle returns. A parked response is completed by its Pending.
 type Response struct {
-	conn    *Conn
-	buf     *buffer
-	out     []byte
-	views   []insertedView
-	shared  []byte // Sent after out.
-	pending Pending
-	woken   atomic.Bool
-	state   responseState // Guarded by conn.mu once the response is queued.
+	conn      *Conn
+	buf       *buffer
+	out       []byte
+	views     []insertedView
+	viewBytes int
+	shared    []byte // Sent after out.
+	pending   Pending
+	woken     atomic.Bool
+	state     responseState // Guarded by conn.mu once the response is queued.
 	// charged is what the response counts against the budget and against its payer, which may be nil.
 	charged int
 	payer   *accounts.Account
@@ -78,16 +79,11 @@ func (a *Response) Buffer() []byte {
 // inserted in order. The response takes ownership of v.
 func (a *Response) Insert(at int, v View) {
 	a.views = append(a.views, insertedView{at, v})
+	a.viewBytes += v.Size()
 }
 
 // ViewBytes is the size of all views inserted.
-func (a *Response) ViewBytes() int {
-	n := 0
-	for _, p := range a.views {
-		n += p.view.Size()
-	}
-	return n
-}
+func (a *Response) ViewBytes() int { return a.viewBytes }
 
 // Send completes the response with a whole frame: size, header and body, except for the parts in views. out is
 // usually built on Buffer.
@@ -159,12 +155,14 @@ func (a *Response) complete(s responseState) {
 // release frees the views and the memory. It must not run under conn.mu, because it may take locks that callers of Park
 // hold.
 func (a *Response) release() {
-	a.refund()
+	if a.charged > 0 {
+		a.refund()
+	}
 	for i := range a.views {
 		a.views[i].view.Close()
 		a.views[i] = insertedView{}
 	}
-	a.views = a.views[:0]
+	a.views, a.viewBytes = a.views[:0], 0
 }
 
 // reset prepares a used Response, which is released, for reuse. It keeps the buffer unless that grew large.

@@ -48,7 +48,7 @@ func (m *responseMemory) share(b []byte, change int) {
 // charge counts the memory of a completed response. The buffer that a connection reuses is part of its fixed cost.
 func (a *Response) charge() {
 	c, bytes := a.conn, 0
-	if c.isNode.Load() {
+	if cap(a.out) <= maxReusedBuffer && a.size() <= maxReusedBuffer || c.isNode.Load() {
 		return
 	}
 	if cap(a.out) > maxReusedBuffer {
@@ -69,10 +69,8 @@ func (a *Response) charge() {
 
 // refund undoes charge.
 func (a *Response) refund() {
-	if a.charged > 0 {
-		a.addCharge(-1)
-		a.charged, a.payer = 0, nil
-	}
+	a.addCharge(-1)
+	a.charged, a.payer = 0, nil
 }
 
 func (a *Response) addCharge(sign int) {
@@ -87,16 +85,13 @@ func (a *Response) addCharge(sign int) {
 	}
 }
 
-// mustWaitForMemory reports whether the connection may not build another response now.
+// mustWaitForMemory reports whether the connection may not build another response while memory is short.
 func (c *Conn) mustWaitForMemory() bool {
 	m := &c.server.opts.Budget.responses
-	if !m.isShort() || c.stopping.Load() {
-		return false
-	}
 	// A connection with charged responses goes on, because they may be queued behind one that is still to be built. Its
 	// queue has its own limit.
 	a := c.meter.Account()
-	if a == nil || c.chargedBytes.Load() > 0 {
+	if a == nil || c.chargedBytes.Load() > 0 || c.stopping.Load() {
 		return false
 	}
 	return m.used.Load() > 2*m.limit || a.AddMemory(0) > m.limit/heavyShare

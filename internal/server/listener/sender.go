@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
 
 const (
@@ -30,9 +32,11 @@ type sender struct {
 	// worker and allowance are those of the current send.
 	worker    *worker
 	allowance int
-	// written is the number of bytes since writingSince. Neither has been charged to the worker yet.
-	written      int
-	writingSince time.Time
+	// began is the start of the current send. The worker has been charged for the first accounted of it, and is yet to be
+	// charged for written bytes.
+	began     time.Time
+	accounted time.Duration
+	written   int
 	// coalesced holds the bytes for the next write. It is borrowed during send, so that idle connections have no buffer.
 	coalesced []byte
 	scratch   net.Buffers
@@ -43,16 +47,19 @@ type sender struct {
 
 // send writes a run of ready responses.
 func (s *sender) send(w *worker, run []*Response) error {
-	size := 0
+	size, charged := 0, 0
 	for _, a := range run {
-		size += a.size()
+		size, charged = size+a.size(), charged+a.charged
 	}
-	s.worker, s.allowance = w, s.conn.output.acquire(size)
+	s.worker, s.allowance = w, minAllowance
+	if size > smallSend || charged > 0 {
+		s.allowance = s.conn.output.acquire()
+	}
 	if !s.conn.hasResponded.Load() {
 		s.conn.hasResponded.Store(true)
 	}
 	began := time.Now()
-	s.written, s.writingSince = 0, began
+	s.began, s.written, s.accounted = began, 0, 0
 	s.setDeadline(began)
 	s.borrowBuffer()
 	s.conn.output.writes.Add(1)
@@ -61,7 +68,7 @@ func (s *sender) send(w *worker, run []*Response) error {
 		s.returnBuffer()
 		s.conn.output.writes.Add(1)
 		took := time.Since(began)
-		s.account(began.Add(took))
+		s.account(took - s.accounted)
 		s.conn.server.stats.Sends.Observe(took)
 	}()
 	for _, a := range run {
@@ -77,23 +84,23 @@ func (s *sender) send(w *worker, run []*Response) error {
 }
 
 // account charges what has been written to the worker's turn.
-func (s *sender) account(now time.Time) {
-	s.worker.transferred(s.written, now.Sub(s.writingSince))
+func (s *sender) account(took time.Duration) {
+	s.worker.transferred(s.written, took)
 	s.worker.counts.BytesOut += int64(s.written)
 	s.conn.server.stats.BytesOut.Add(uint64(s.written))
-	s.written, s.writingSince = 0, now
+	s.written = 0
 }
 
 // wrote records a part of a large response. It lets other clients have the CPU if the turn has lasted long enough.
 func (s *sender) wrote(n int) error {
 	s.written += n
 	s.conn.output.writes.Add(2)
-	if w := s.worker; w.began.IsZero() || w.isOverdue() {
-		s.account(time.Now())
-		if w.end(); !w.begin(true) {
+	if w := s.worker; !w.isWorking || w.isOverdue() {
+		s.account(time.Since(s.began) - s.accounted)
+		if w.end(); !w.begin(admission.Urgent) {
 			return errStopped
 		}
-		s.writingSince = w.began
+		s.accounted = w.began.Sub(s.began)
 	}
 	return nil
 }
@@ -138,7 +145,7 @@ func (s *sender) sendResponse(a *Response) error {
 		}
 		at = p.position
 	}
-	if _, err := s.Write(a.out[at:]); err != nil {
+	if _, err := s.Write(a.out[at:]); err != nil || len(a.shared) == 0 {
 		return err
 	}
 	_, err := s.Write(a.shared)

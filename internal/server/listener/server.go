@@ -84,6 +84,7 @@ type Server struct {
 	stats Stats
 	// connecting and authenticating are the parents of the hosts' flows, so that each listener has its share.
 	connecting, authenticating fairqueue.Flow
+	accepting                  fairqueue.Flow
 	hosts                      hosts
 
 	mu struct {
@@ -114,6 +115,7 @@ func NewServer(opts Options) *Server {
 	if opts.Scheduler != nil {
 		s.connecting.Init(&opts.Scheduler.Connecting, 1)
 		s.authenticating.Init(&opts.Scheduler.Authenticating, 1)
+		s.accepting.Init(&s.authenticating, 1)
 	}
 	return s
 }
@@ -131,6 +133,8 @@ func (s *Server) Run(l net.Listener) error {
 	}
 	s.mu.listeners = append(s.mu.listeners, l)
 	s.mu.Unlock()
+	turns := acceptTurns{server: s}
+	defer turns.end()
 	for delay := time.Duration(0); ; {
 		nc, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -143,6 +147,7 @@ func (s *Server) Run(l net.Listener) error {
 			continue
 		}
 		delay = 0
+		turns.await()
 		s.Admit(nc)
 	}
 }

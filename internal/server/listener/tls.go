@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
 
 // handshakeTimeout is the TLS handshake timeout. Until the handshake completes, the peer is unidentified. The time for
@@ -113,11 +115,15 @@ func (h *handshaker) Read(b []byte) (int, error) {
 	}
 	left := time.Until(h.deadline)
 	h.timer.Stop()
-	if !c.reader.begin(false) || c.stopping.Load() {
+	kind := admission.Urgent
+	if !c.hasResponded.Load() {
+		kind = admission.Handshake
+	}
+	if !c.reader.begin(kind) || c.stopping.Load() {
 		return 0, errStopped
 	}
 	// A signature would be wasted on a client that gave up while it waited.
-	if c.reader.counts.Queued > 0 && !c.hasResponded.Load() && hasPeerClosed(c.socket) {
+	if kind == admission.Handshake && hasPeerClosed(c.socket) {
 		return 0, io.EOF
 	}
 	h.deadline = c.reader.began.Add(left)
@@ -126,8 +132,9 @@ func (h *handshaker) Read(b []byte) (int, error) {
 }
 
 func (h *handshaker) Write(b []byte) (int, error) {
-	if h.isRunning.Load() {
-		h.owner.hasResponded.Store(true)
+	// The first write is the reader's, and follows the signature. It may wait for the client, so the turn ends before it.
+	if h.isRunning.Load() && !h.owner.hasResponded.Swap(true) {
+		h.owner.reader.end()
 	}
 	return h.Conn.Write(b)
 }

@@ -15,25 +15,29 @@ const maxTurn = time.Millisecond
 // worker is the reader or the writer of a connection. All that it does for the client happens in turns, which are
 // admitted here and charged to the client's account. A turn ends before any wait that the connection knows of.
 type worker struct {
-	conn   *Conn
-	turn   admission.Turn
-	began  time.Time     // When the turn began, or zero between turns.
-	idle   time.Duration // The time that the turn has spent waiting.
-	counts accounts.Counts
+	conn      *Conn
+	turn      admission.Turn
+	isWorking bool
+	began     time.Time     // When the turn began.
+	idle      time.Duration // The time that the turn has spent waiting.
+	counts    accounts.Counts
 }
 
 // admit begins a turn for new work, unless one has begun. It waits while the node is short of CPU, or of memory for the
 // client's responses. It returns false if the connection has ended.
-func (w *worker) admit() bool {
-	if !w.began.IsZero() {
-		return true
+func (w *worker) admit() bool { return w.isWorking || w.admitAgain() }
+
+func (w *worker) admitAgain() bool {
+	kind := admission.Ordinary
+	if w == &w.conn.writer { // It finishes earlier requests.
+		kind = admission.Urgent
 	}
 	for delay := time.Duration(0); ; {
 		// Memory is checked within the turn. Otherwise thousands of requests could pass the check before one uses any.
-		if !w.begin(w == &w.conn.writer) {
+		if !w.begin(kind) {
 			return false
 		}
-		if !w.conn.mustWaitForMemory() {
+		if !w.conn.server.opts.Budget.responses.isShort() || !w.conn.mustWaitForMemory() {
 			return true
 		}
 		w.end()
@@ -43,26 +47,29 @@ func (w *worker) admit() bool {
 	}
 }
 
-// begin begins a turn. One that finishes earlier work goes ahead of the client's new requests.
-func (w *worker) begin(isFinishing bool) bool {
+// begin begins a turn. It returns false if the connection has ended.
+func (w *worker) begin(kind admission.Kind) bool {
 	c, now := w.conn, time.Now()
-	if s := c.server.opts.Scheduler; s.IsShort(now) && !c.isNode.Load() {
+	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(now) && !c.isNode.Load() {
 		flow, isNew := c.flow()
-		if !w.turn.Await(s, flow, isNew || isFinishing, c.closedCh) {
+		if isNew {
+			kind = max(kind, admission.Urgent)
+		}
+		if !w.turn.Await(s, flow, kind, c.closedCh) {
 			return false
 		}
 		queued := now
 		now = time.Now()
 		w.counts.Queued += now.Sub(queued)
 	}
-	w.began, w.idle = now, 0
+	w.isWorking, w.began, w.idle = true, now, 0
 	c.meter.Advance(now)
 	return true
 }
 
 // end ends the turn, if one has begun.
 func (w *worker) end() {
-	if w.began.IsZero() {
+	if !w.isWorking {
 		return
 	}
 	elapsed := time.Since(w.began)
@@ -71,12 +78,12 @@ func (w *worker) end() {
 		w.conn.meter.Advance(w.began.Add(elapsed))
 	}
 	w.conn.meter.Add(&w.counts)
-	w.turn.End(w.counts.CPU, w.began.Add(elapsed))
-	w.began, w.counts = time.Time{}, accounts.Counts{}
+	w.turn.End(w.counts.CPU)
+	w.isWorking, w.counts = false, accounts.Counts{}
 }
 
 // isOverdue reports whether the turn has lasted long enough.
-func (w *worker) isOverdue() bool { return !w.began.IsZero() && time.Since(w.began) >= maxTurn }
+func (w *worker) isOverdue() bool { return w.isWorking && time.Since(w.began) >= maxTurn }
 
 // pause sends the ready responses and ends the turn. The worker calls it before it waits.
 func (w *worker) pause() {

@@ -1,0 +1,84 @@
+package admission
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/fairqueue"
+)
+
+// fixedBacklog is a runtime in which every round takes the same time.
+type fixedBacklog struct {
+	runnable int
+	round    time.Duration
+}
+
+func (b fixedBacklog) Runnable() int { return b.runnable }
+func (b fixedBacklog) Drain()        { time.Sleep(b.round) }
+
+func flowBelow(parent *fairqueue.Flow) *fairqueue.Flow {
+	f := new(fairqueue.Flow)
+	f.Init(parent, 1)
+	return f
+}
+
+// The lock is held throughout, so a look that needed it would deadlock.
+func TestIdleNodeTakesNoLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(fixedBacklog{})
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for range 100 {
+			if time.Sleep(time.Millisecond); s.IsShort(time.Now()) {
+				t.Fatal("the CPU is short")
+			}
+			new(Turn).End(time.Millisecond)
+		}
+	})
+}
+
+func TestQuickRoundsQueueNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(fixedBacklog{runnable: 50, round: lateRound / 2})
+		defer s.Close()
+		for range 1000 {
+			if time.Sleep(100 * time.Microsecond); s.IsShort(time.Now()) {
+				t.Fatal("the CPU is short")
+			}
+		}
+	})
+}
+
+func TestHandshakesLeaveAProcessorFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(fixedBacklog{round: time.Microsecond})
+		defer s.Close()
+		s.cores = 4
+		connecting, finish, giveUp := flowBelow(&s.Connecting), make(chan struct{}), make(chan struct{})
+		var begun atomic.Int64
+		for i := range 20 {
+			go func() {
+				var turn Turn
+				stop := map[bool]chan struct{}{true: giveUp}[i >= 10]
+				if turn.Await(s, connecting, Handshake, stop) {
+					begun.Add(1)
+					<-finish
+					turn.End(time.Millisecond)
+				}
+			}()
+			synctest.Wait()
+		}
+		if time.Sleep(time.Second); begun.Load() != 3 || s.IsShort(time.Now()) {
+			t.Errorf("%d handshakes run, and other work has to wait: %v", begun.Load(), s.IsShort(time.Now()))
+		}
+		close(giveUp)
+		synctest.Wait()
+		close(finish)
+		time.Sleep(time.Second)
+		if waiting, _ := s.Stats(); begun.Load() != 10 || waiting != 0 {
+			t.Errorf("%d handshakes have run, and %d wait", begun.Load(), waiting)
+		}
+	})
+}
