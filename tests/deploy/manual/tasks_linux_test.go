@@ -42,7 +42,7 @@ func TestReadmeCommandsWork(t *testing.T) {
 			_, stop = o.start(c.line, "is ready")
 		},
 	})
-	o.follow("quotas.md", "Quotas", nil)
+	o.follow("quotas.md", "Set a quota", nil)
 	stop()
 
 	var started string
