@@ -10,7 +10,9 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -207,6 +209,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		}
 	}
 	limitMemory(log, cfg)
+	addProcessorForTLS(cfg)
 	log.Debug("configuration", "settings", effectiveSettings(cfg))
 	// The command's context has caught signals since the process started, so one that arrived before this point still counts.
 	stopping := make(chan struct{})
@@ -313,6 +316,14 @@ func limitMemory(log *slog.Logger, cfg *config.Broker) {
 		debug.SetMemoryLimit(usable / 5 * 4)
 	}
 	log.Debug("memory", "usable", usable, "requests", cfg.InFlightBytes, "coordinators", cfg.Coordinators.MemoryBytes, "heap", debug.SetMemoryLimit(-1))
+}
+
+// addProcessorForTLS gives Go a second processor on a single core, unless GOMAXPROCS is set. The kernel can then interrupt a
+// signature for a request, which Go does only after 10 ms. Without TLS, the second one would only cost CPU.
+func addProcessorForTLS(cfg *config.Broker) {
+	if runtime.GOMAXPROCS(0) == 1 && os.Getenv("GOMAXPROCS") == "" && slices.ContainsFunc(cfg.AllListeners(), config.Listener.Encrypted) {
+		runtime.GOMAXPROCS(2)
+	}
 }
 
 // warnUnreachable logs a warning if the broker cannot know the address at which clients reach it.

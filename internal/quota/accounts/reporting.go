@@ -21,7 +21,10 @@ const (
 // Report returns the clients that are connected or were active within the long period.
 func (t *Table) Report(q Query, now time.Time) *Report {
 	age := now.Sub(t.created)
-	r := &Report{RecentPeriod: min(covered(now, recentBucket), age), LongPeriod: min(covered(now, longBucket), age), Cores: runtime.GOMAXPROCS(0)}
+	r := &Report{
+		RecentPeriod: min(covered(now, recentBucket), age), LongPeriod: min(covered(now, longBucket), age),
+		Cores: min(runtime.GOMAXPROCS(0), runtime.NumCPU()),
+	}
 	t.mu.Lock()
 	meters := slices.Collect(maps.Keys(t.meters))
 	t.mu.Unlock()
