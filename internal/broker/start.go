@@ -362,6 +362,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	b.startTieringController(ctx)
 	b.startBackups(ctx)
 	b.running.Go(func() { b.warnOfOutages(ctx) })
+	b.running.Go(func() { b.clientWork.warnOfOverload(ctx, b.log("broker")) })
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
