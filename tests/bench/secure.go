@@ -7,14 +7,9 @@ import (
 	"crypto/cipher"
 	"crypto/ecdsa"
 	"crypto/elliptic"
-	"crypto/hmac"
-	"crypto/pbkdf2"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -31,7 +26,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/sasl"
+	"github.com/barnabas-log/barnabas/tests/harness/crowd"
 	"github.com/barnabas-log/barnabas/tests/harness/process"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -212,7 +207,7 @@ func (g secureBroker) authenticateDuring(f func() error) (rate float64, cost tim
 	errs, began := make([]error, clients), time.Now()
 	for i := range clients {
 		all.Go(func() {
-			for m := new(cachedScram); !over.Load() && errs[i] == nil; {
+			for m := crowd.Scram(loginUser, loginPassword); !over.Load() && errs[i] == nil; {
 				time.Sleep(time.Until(began.Add(time.Duration(count.Add(1)) * time.Second / loginRate)))
 				c := conn.New(g.sasl.addr, conn.Options{SASL: m})
 				_, errs[i] = c.Version(context.Background(), wire.MetadataKey)
@@ -226,44 +221,6 @@ func (g secureBroker) authenticateDuring(f func() error) (rate float64, cost tim
 	after, err := cluster{g.sasl}.cpu()
 	n := max(1, count.Load())
 	return float64(n) / time.Since(began).Seconds(), (after - before) / time.Duration(n), errors.Join(append(errs, failed, err)...)
-}
-
-// cachedScram is a SCRAM-SHA-256 client for one connection at a time. It caches the salted password, because
-// deriving it for every connection would use up the cores that the broker is measured on.
-type cachedScram struct{ salted []byte }
-
-// Name implements [sasl.Mechanism].
-func (*cachedScram) Name() string { return "SCRAM-SHA-256" }
-
-// Begin implements [sasl.Mechanism].
-func (s *cachedScram) Begin(context.Context) (sasl.Exchange, error) { return s, nil }
-
-// Next implements [sasl.Exchange].
-func (s *cachedScram) Next(text []byte) (_ []byte, done bool, err error) {
-	const first = "n=" + loginUser + ",r=bench"
-	if len(text) == 0 {
-		return []byte("n,," + first), false, nil
-	}
-	if text[0] == 'v' {
-		return nil, true, nil
-	}
-	nonce, salt64, rounds := "", "", 0
-	if _, err := fmt.Sscanf(strings.ReplaceAll(string(text), ",", " "), "r=%s s=%s i=%d", &nonce, &salt64, &rounds); err != nil {
-		return nil, false, err
-	}
-	if s.salted == nil {
-		salt, _ := base64.StdEncoding.DecodeString(salt64) // A malformed salt makes the authentication fail.
-		s.salted, err = pbkdf2.Key(sha256.New, loginPassword, salt, rounds, sha256.Size)
-	}
-	mac := func(key []byte, text string) []byte {
-		m := hmac.New(sha256.New, key)
-		m.Write([]byte(text))
-		return m.Sum(nil)
-	}
-	key, last := mac(s.salted, "Client Key"), "c=biws,r="+nonce
-	stored := sha256.Sum256(key)
-	subtle.XORBytes(key, key, mac(stored[:], first+","+string(text)+","+last))
-	return []byte(last + ",p=" + base64.StdEncoding.EncodeToString(key)), false, err
 }
 
 // opensslSpeed returns OpenSSL's cost of encrypting TLS records, in CPU-seconds per gigabyte.

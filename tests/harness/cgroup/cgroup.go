@@ -60,10 +60,10 @@ func (g *Group) set(file string, value int64) error {
 	return os.WriteFile(filepath.Join(g.dir, file), strconv.AppendInt(nil, value, 10), 0o644)
 }
 
-// Launcher returns a shell script that runs a program in the group, with the script's arguments. A server reads its
-// limit when it starts, so it cannot be moved there later.
-func (g *Group) Launcher(program string) string {
-	return fmt.Sprintf("#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n", g.dir, program)
+// Launcher returns a shell script that runs a command in the group, with the script's arguments added. A server reads
+// its limit when it starts, so it cannot be moved there later.
+func (g *Group) Launcher(command ...string) string {
+	return fmt.Sprintf("#!/bin/sh\necho $$ >'%s/cgroup.procs' && exec '%s' \"$@\"\n", g.dir, strings.Join(command, "' '"))
 }
 
 // Command returns a command that runs another one in the group.

@@ -12,12 +12,15 @@ import (
 	"net"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/barnabas-log/barnabas/sasl"
 )
 
 // Endpoint is a listener, and how to connect to it.
 type Endpoint struct {
 	Addr string
-	TLS  *tls.Config // Nil means plaintext.
+	TLS  *tls.Config    // Nil means plaintext.
+	SASL sasl.Mechanism // Nil means no authentication.
 	// Dial, if not nil, opens the TCP connections.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
@@ -29,8 +32,8 @@ type Conn struct {
 	formatter      *kmsg.RequestFormatter
 }
 
-// Open returns a connection that has completed its handshake and an ApiVersions request. The context bounds only
-// those.
+// Open returns a connection that has completed its handshake, an ApiVersions request and its authentication. The
+// context bounds only those.
 func (e Endpoint) Open(ctx context.Context, clientID string) (*Conn, error) {
 	dial := e.Dial
 	if dial == nil {
@@ -47,6 +50,9 @@ func (e Endpoint) Open(ctx context.Context, clientID string) (*Conn, error) {
 	c.reader = bufio.NewReader(c.stream)
 	keep := context.AfterFunc(ctx, c.Close)
 	_, err = c.Exchange(c.Encode(&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "crowd", ClientSoftwareVersion: "1.0"}))
+	if err == nil && e.SASL != nil {
+		err = c.authenticate(ctx, e.SASL)
+	}
 	if !keep() {
 		return nil, ctx.Err()
 	}
