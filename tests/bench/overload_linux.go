@@ -114,11 +114,13 @@ func (r overloadRow) run(ctx context.Context, s overloadSystem) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, eventTimeout)
+	event, cancel := context.WithTimeout(ctx, eventTimeout)
 	defer cancel()
-	result, err := r.measure(c, ctx, clients)
+	result, err := r.measure(c, event, clients)
 	if kills, _ := c.target.memory.Kills(); kills > 0 {
-		return fmt.Sprintf("%d clients: killed for lack of memory; %s", clients, result), nil
+		result, err = "killed for lack of memory; "+result, nil
+	} else if err != nil && event.Err() != nil {
+		result, err = fmt.Sprintf("not over after %v, when %v; %s", eventTimeout, err, result), ctx.Err()
 	}
 	return fmt.Sprintf("%d clients: %s", clients, result), err
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -95,6 +97,10 @@ type costLoad struct {
 
 // compareRequestCost prints the ratio of the brokers' CPU time per request, with its standard error.
 func compareRequestCost(ctx context.Context, systems [2]overloadSystem) error {
+	// Releases may choose different numbers of processors, which would hide the cost of the requests themselves.
+	if err := os.Setenv("GOMAXPROCS", fmt.Sprint(runtime.NumCPU())); err != nil {
+		return err
+	}
 	produce, err := crowd.ProduceRequest(bystanderTopic, 0, 100)
 	if err != nil {
 		return err
