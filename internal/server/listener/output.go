@@ -19,11 +19,12 @@ const (
 const (
 	// outputInterval is how often a connection that sends large responses checks its client's progress.
 	outputInterval = time.Second
-	// maxStalledChecks is the number of checks without progress after which a connection is closed if memory is short.
-	maxStalledChecks = 5
+	// maxChecks is the number of checks without progress after which a connection is closed if memory is short. If memory is
+	// exhausted, a client that is merely slow is closed too, because all others wait for it.
+	maxChecks = 5
 )
 
-var errNotReading = errors.New("listener: the client has stopped reading, and the memory for responses is used up")
+var errNotReading = errors.New("listener: the client does not read its responses in time, and the memory for responses is used up")
 
 // allowances divides the memory for sending among the connections. Each has minAllowance without asking.
 type allowances struct {
@@ -50,10 +51,11 @@ type output struct {
 
 	mu struct {
 		sync.Mutex
-		timer         *time.Timer
-		allowance     int // 0 unless the connection is a holder. The timer runs while it is.
-		checked       progress
-		stalledChecks int
+		timer     *time.Timer
+		allowance int // 0 unless the connection is a holder. The timer runs while it is.
+		checked   progress
+		// These count the latest checks that found a write in progress, and that also found no progress.
+		writingChecks, stalledChecks int
 	}
 }
 
@@ -78,7 +80,7 @@ func (o *output) acquire() int {
 	defer o.mu.Unlock()
 	if o.mu.allowance == 0 {
 		pool.holders.Add(1)
-		o.mu.allowance, o.mu.stalledChecks = minAllowance, 0
+		o.mu.allowance = minAllowance
 		o.mu.timer = time.AfterFunc(outputInterval, o.check)
 	}
 	if allowance := pool.resize(o.mu.allowance); allowance != o.mu.allowance {
@@ -100,13 +102,11 @@ func (o *output) check() {
 	now, isCharged := progress{o.writes.Load(), unsentBytes(c.socket)}, c.chargedBytes.Load() > 0
 	isQuiet := now == o.mu.checked
 	o.mu.checked = now
-	if isQuiet && now.writes%2 == 1 {
-		o.mu.stalledChecks++
-	} else {
-		o.mu.stalledChecks = 0
-	}
-	switch {
-	case o.mu.stalledChecks >= maxStalledChecks && isCharged && c.server.opts.Budget.responses.isShort():
+	isWriting := now.writes%2 == 1
+	o.mu.writingChecks = countIf(isWriting, o.mu.writingChecks)
+	o.mu.stalledChecks = countIf(isWriting && isQuiet, o.mu.stalledChecks)
+	switch m := &c.server.opts.Budget.responses; {
+	case isCharged && (o.mu.stalledChecks >= maxChecks && m.isShort() || o.mu.writingChecks >= maxChecks && m.isExhausted()):
 		c.server.stats.NotReading.Add(1)
 		c.reset(errNotReading) // A reset frees the socket's buffer at once.
 	case isQuiet && !isCharged && now.unsent <= minAllowance/2:
@@ -115,6 +115,14 @@ func (o *output) check() {
 	default:
 		o.mu.timer.Reset(outputInterval)
 	}
+}
+
+// countIf continues or ends a run of events.
+func countIf(continues bool, length int) int {
+	if continues {
+		return length + 1
+	}
+	return 0
 }
 
 // release returns the allowance and lifts the socket's limit, because the peer is a node.

@@ -208,6 +208,27 @@ func TestUnreadResponsesAreBounded(t *testing.T) {
 	})
 }
 
+// readSlowly takes ten seconds to read a large response.
+func (c *client) readSlowly() error {
+	for left := int64(4 + largeResponse); left > 0; time.Sleep(time.Second) {
+		n, err := io.CopyN(io.Discard, c, min(left, 100<<10))
+		if left -= n; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestSlowReaderCannotHoldUpAllClients(t *testing.T) {
+	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 2*largeResponse)}, func(t *testing.T, w *fixture) {
+		slow := w.named("slow")
+		slow.send(request(opLarge, 0))
+		if err := slow.readSlowly(); err == nil || !w.named("other").roundTrip(request(opEcho, 0)) {
+			t.Errorf("the slow reader has ended with %v", err)
+		}
+	})
+}
+
 func TestSlowReadersAreDelayedButNotClosed(t *testing.T) {
 	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 16*largeResponse)}, func(t *testing.T, w *fixture) {
 		var readers sync.WaitGroup
@@ -216,12 +237,8 @@ func TestSlowReadersAreDelayedButNotClosed(t *testing.T) {
 			c.send(request(opLarge, 0))
 			synctest.Wait()
 			readers.Go(func() {
-				for left := int64(4 + largeResponse); left > 0; time.Sleep(time.Second) {
-					n, err := io.CopyN(io.Discard, c, min(left, 100<<10))
-					if left -= n; err != nil {
-						t.Errorf("%d bytes before the end: %v", left, err)
-						return
-					}
+				if err := c.readSlowly(); err != nil {
+					t.Error(err)
 				}
 			})
 		}

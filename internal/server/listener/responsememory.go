@@ -19,7 +19,8 @@ const (
 
 // responseMemory counts the memory of the responses that clients have not read yet. The size of a response is unknown until
 // it has been built, so nothing is reserved for it. Instead, above the limit, the applications that hold the most get no
-// further responses, and connections that have stopped reading are closed. At twice the limit, all clients wait.
+// further responses, and connections that have stopped reading are closed. At twice the limit, all clients wait,
+// and slow connections are closed too.
 type responseMemory struct {
 	limit int64
 	used  atomic.Int64
@@ -30,6 +31,8 @@ type responseMemory struct {
 }
 
 func (m *responseMemory) isShort() bool { return m.used.Load() > m.limit }
+
+func (m *responseMemory) isExhausted() bool { return m.used.Load() > 2*m.limit }
 
 // share changes the number of responses that use a shared slice.
 func (m *responseMemory) share(b []byte, change int) {
@@ -94,7 +97,7 @@ func (c *Conn) mustWaitForMemory() bool {
 	if a == nil || c.chargedBytes.Load() > 0 || c.stopping.Load() {
 		return false
 	}
-	return m.used.Load() > 2*m.limit || a.AddMemory(0) > m.limit/heavyShare
+	return m.isExhausted() || a.AddMemory(0) > m.limit/heavyShare
 }
 
 // nextMemoryDelay doubles the time between a connection's attempts. Waking all connections whenever memory is freed
