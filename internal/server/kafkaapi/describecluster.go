@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -20,8 +21,8 @@ const (
 // describeCluster lists the brokers or the controllers.
 func (h *metadataHandler) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
 	r := wire.NewDescribeClusterResponse()
-	if q.EndpointType == tunnel.EndpointType && h.offersRegistry(c) {
-		r.EndpointType = tunnel.EndpointType
+	if q.EndpointType == clientreport.EndpointType || q.EndpointType == tunnel.EndpointType && h.offersRegistry(c) {
+		r.EndpointType = q.EndpointType
 		return r
 	}
 	switch q.EndpointType {

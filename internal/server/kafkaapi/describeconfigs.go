@@ -36,6 +36,9 @@ func (h *configHandler) describeConfigs(c *call, q *wire.DescribeConfigsRequest)
 	if r := h.tunnels.serveRegistryTunnel(c, q); r != nil {
 		return r
 	}
+	if r := h.tunnels.serveClientReport(c, q); r != nil {
+		return r
+	}
 	r := wire.NewDescribeConfigsResponse()
 	image := h.image()
 	described := 0

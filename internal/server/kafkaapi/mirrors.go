@@ -11,9 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tunnelHandler serves the mirror commands and schema registry requests that clients send inside DescribeConfigs.
+// tunnelHandler serves the requests that clients send inside DescribeConfigs: for mirrors, schemas and reports of clients.
 type tunnelHandler struct {
 	*nodeView
+	responder              *responder
 	auditor                *auditor
 	auth                   *accessControl
 	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result

@@ -1,0 +1,148 @@
+// Package clientreport carries a node's report of its clients over a Kafka connection, as package tunnel does for the
+// schema registry. It has both ends of the exchange, and knows neither who may see a report nor what it means.
+package clientreport
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// EndpointType is that of the DescribeCluster request which asks whether a broker has reports. ResourceType is that of
+// the DescribeConfigs request for a report.
+const (
+	EndpointType = 124
+	ResourceType = 124
+)
+
+// These limits keep a report cheap enough to request every second from an overloaded node.
+const (
+	// MaxClients limits the clients in a report. Those with the most CPU time are kept.
+	MaxClients = 1000
+	// maxTopics limits the topics of one client. The busiest ones are kept.
+	maxTopics = 20
+	// maxBytes limits the JSON of all clients, whose names can be long.
+	maxBytes = 1 << 20
+)
+
+// ErrNotSupported means that the broker is Kafka, or a release without reports.
+var ErrNotSupported = errors.New("only Barnabas 0.7.0 and later report their clients")
+
+// Request is the message that asks for a report.
+type Request struct {
+	// Topic, if not empty, selects the clients that use this topic.
+	Topic string `json:"topic,omitempty"`
+}
+
+// Probe returns [ErrNotSupported] unless the broker has reports. Call it before [Fetch], because Kafka logs an error
+// for each request with an unknown resource type.
+func Probe(ctx context.Context, b cluster.Broker) error {
+	q := wire.NewDescribeClusterRequest()
+	q.EndpointType = EndpointType
+	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, b, q)
+	switch {
+	case errors.Is(err, conn.ErrUnsupported) || errors.As(err, new(*wire.EncodeError)): // An old broker lacks the request or the field.
+		return ErrNotSupported
+	case err != nil:
+		return err
+	case r.ErrorCode != 0 || r.EndpointType != EndpointType:
+		return ErrNotSupported
+	}
+	return nil
+}
+
+// Fetch returns a broker's report. If the broker rejects the request, the error is a [wire.ErrorCode].
+func Fetch(ctx context.Context, b cluster.Broker, q Request) (*accounts.Report, error) {
+	text, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	if text, err = tunnel.Exchange(ctx, b, ResourceType, text); err != nil {
+		return nil, err
+	}
+	return decode(text)
+}
+
+// ParseRequest decodes the config names of a request for a report.
+func ParseRequest(names []string) (q Request, err error) {
+	text, err := tunnel.Join(names)
+	if err == nil {
+		err = json.Unmarshal(text, &q)
+	}
+	return q, err
+}
+
+// Rejection returns the response that fails a request for a report.
+func Rejection(code wire.ErrorCode) *wire.DescribeConfigsResponse {
+	r := tunnel.Reply(ResourceType, nil)
+	r.Results[0].ErrorCode = int16(code)
+	return r
+}
+
+// Reply returns the response that carries as many of a report's clients as fit. It modifies the report.
+func Reply(r *accounts.Report) *wire.DescribeConfigsResponse {
+	var clients []json.RawMessage
+	size := 0
+	for i := range r.Clients {
+		c := &r.Clients[i]
+		keepBusiestTopics(c)
+		mapNames(c, url.QueryEscape)
+		text, _ := json.Marshal(c) // Strings and integers always have an encoding.
+		if size += len(text); size > maxBytes {
+			r.Omitted += len(r.Clients) - i
+			break
+		}
+		clients = append(clients, text)
+	}
+	text, _ := json.Marshal(struct {
+		*accounts.Report
+		Clients []json.RawMessage `json:"clients"`
+	}{r, clients})
+	return tunnel.Reply(ResourceType, text)
+}
+
+func keepBusiestTopics(c *accounts.Client) {
+	if len(c.Topics) > maxTopics {
+		slices.SortStableFunc(c.Topics, func(a, b accounts.Topic) int {
+			return cmp.Compare(b.ProducedBytes+b.FetchedBytes, a.ProducedBytes+a.FetchedBytes)
+		})
+		c.Topics = c.Topics[:maxTopics]
+	}
+}
+
+func decode(text []byte) (*accounts.Report, error) {
+	r := new(accounts.Report)
+	err := json.Unmarshal(text, r)
+	for i := range r.Clients {
+		mapNames(&r.Clients[i], func(escaped string) string {
+			name, invalid := url.QueryUnescape(escaped)
+			err = cmp.Or(err, invalid)
+			return name
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("invalid report of clients: %w", err)
+	}
+	return r, nil
+}
+
+// mapNames replaces each string that a client has chosen. These travel percent-encoded, because JSON would replace
+// invalid UTF-8, and so turn one client's name into that of another.
+func mapNames(c *accounts.Client, f func(string) string) {
+	for _, name := range []*string{&c.User, &c.ClientID, &c.Application, &c.Library, &c.Version, &c.Group} {
+		*name = f(*name)
+	}
+	for i := range c.Topics {
+		c.Topics[i].Name = f(c.Topics[i].Name)
+	}
+}

@@ -1,0 +1,118 @@
+package clients
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+)
+
+type counts = accounts.Counts
+
+func reportOf(clients ...accounts.Client) *accounts.Report {
+	r := &accounts.Report{RecentPeriod: 5 * time.Second, LongPeriod: 5 * time.Minute, Clients: clients}
+	for i := range clients {
+		r.Recent.Add(&clients[i].Recent)
+	}
+	return r
+}
+
+func client(connections int, recent, long counts) accounts.Client {
+	return accounts.Client{
+		User: "olga", ClientID: "app", Application: "app", Group: "readers", Addresses: []string{"10.0.0.7"},
+		Connections: connections, Recent: recent, Long: long,
+	}
+}
+
+func TestMistakes(t *testing.T) {
+	for _, test := range []struct {
+		name         string
+		connections  int
+		recent, long counts
+		want         Mistake
+	}{
+		{"an idle consumer", 1, counts{EmptyFetches: 10}, counts{EmptyFetches: 600}, ""},
+		{"an idle consumer that waits for 100 ms", 1, counts{EmptyFetches: 50}, counts{EmptyFetches: 3000}, ""},
+		{"2,000 idle consumers", 2000, counts{EmptyFetches: 20_000}, counts{EmptyFetches: 1_200_000, MetadataRequests: 2000}, ""},
+		{"2,000 idle consumers of an overloaded node", 2000, counts{EmptyFetches: 4000, Queued: 8000 * time.Second}, counts{}, ""},
+		{"2,000 idle consumers that have just stopped", 0, counts{EmptyFetches: 20_000}, counts{}, ""},
+		{"2,000 consumers whose long wait has just ended", 2000, counts{EmptyFetches: 2000, Queued: 20_000 * time.Second}, counts{}, ""},
+		{"a consumer of a busy topic", 1, counts{Fetches: 50_000, EmptyFetches: 3}, counts{}, ""},
+		{"a throttled consumer", 1, counts{Fetches: 1000, EmptyFetches: 500, Throttled: 4 * time.Second}, counts{}, ""},
+		{"a consumer that does not wait", 3, counts{EmptyFetches: 20_000}, counts{}, BusyPolling},
+		{"2,000 of them overload the node", 2000, counts{EmptyFetches: 30_000, Queued: 9500 * time.Second}, counts{}, BusyPolling},
+
+		{"500 clients start", 1000, counts{MetadataRequests: 1500, Connects: 1500}, counts{MetadataRequests: 1500, Connects: 1500, ProducerIDs: 500, Produces: 500}, ""},
+		{"a failover of ten seconds", 1, counts{MetadataRequests: 50}, counts{MetadataRequests: 100}, ""},
+		{"an outage that is over", 1, counts{}, counts{MetadataRequests: 1000}, ""},
+		{"metadata for each record", 2, counts{MetadataRequests: 500}, counts{MetadataRequests: 30_000}, ConstantMetadata},
+
+		{"500 busy producers have come and gone", 0, counts{}, counts{Connects: 1000, ProducerIDs: 500, Produces: 50_000, Requests: 53_000}, ""},
+		{"a probe of the port", 0, counts{}, counts{Connects: 3000, Requests: 3000}, ""},
+		{"short-lived producers", 2, counts{}, counts{Connects: 1000, ProducerIDs: 500, Produces: 500, MetadataRequests: 1000, Requests: 3000}, ProducerPerMessage},
+		{"short-lived connections", 1, counts{MetadataRequests: 20}, counts{Connects: 1000, Produces: 500, MetadataRequests: 1000, Requests: 2500}, ConnectionPerMessage},
+
+		{"a rolling restart of 50 cooperative members", 50, counts{}, counts{Connects: 50, Joins: 4 * 50 * 50}, ""},
+		{"a group that has stopped", 0, counts{}, counts{Joins: 1000}, ""},
+		{"a member that misses its poll interval", 6, counts{}, counts{Joins: 90}, ConstantRebalancing},
+		{"a member that crashes every five seconds", 4, counts{}, counts{Connects: 120, Joins: 180}, ConstantRebalancing},
+	} {
+		var got Mistake
+		for _, f := range findMistakes([]*accounts.Report{reportOf(client(test.connections, test.recent, test.long))}) {
+			got += f.Mistake
+		}
+		if got != test.want {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+func TestQuotaCommands(t *testing.T) {
+	poller := func(user, id string, ids int) accounts.Client {
+		c := client(1, counts{EmptyFetches: 20_000, CPU: 2 * time.Second}, counts{})
+		c.User, c.ClientID, c.ClientIDs = user, id, ids
+		return c
+	}
+	innocent := client(1, counts{CPU: time.Second}, counts{})
+	innocent.ClientID, innocent.Application = "other", "other"
+	churner := client(0, counts{Connects: 1000}, counts{Connects: 1000, ProducerIDs: 500, Produces: 500})
+	for want, tests := range map[string][][]accounts.Client{
+		"--user olga --client app request_percentage=1":        {{poller("olga", "app", 0), innocent}},
+		"--user ANONYMOUS --client app-1 request_percentage=1": {{poller(anonymous, "app-1", 0)}},
+		"--user='CN=a b' --client='-x' request_percentage=1":   {{poller("CN=a b", "-x", 0)}},
+		"--user olga request_percentage=2":                     {{poller("olga", "app-1", 0), poller("olga", "app-2", 0)}},
+		"--user olga request_percentage=50":                    {{poller("olga", "app-*", 30), innocent}},
+		"--ip 10.0.0.7 connection_creation_rate=20":            {{churner}},
+		"--user olga request_percentage=1": {
+			{poller("olga", "", 0)}, {poller("olga", "a\nb", 0)}, {poller("olga", "\xff", 0)}, {poller("olga", strings.Repeat("a", shortenedID), 0)},
+		},
+		"": {{poller(anonymous, "app-*", 30)}, {poller("\x1b[2J", "app", 0)}},
+	} {
+		for _, clients := range tests {
+			f := findMistakes([]*accounts.Report{reportOf(clients...)})[0]
+			if got := strings.TrimPrefix(f.Command, "barnabas quota set "); got != want || !canType(fmt.Sprint(f.Subject, f.Quota, f.Command)) {
+				t.Errorf("got %q for %q, want %q", got, f.Subject, want)
+			}
+		}
+	}
+}
+
+func TestOwnToolsAreNotBlamed(t *testing.T) {
+	c := client(1, counts{MetadataRequests: 500}, counts{MetadataRequests: 30_000})
+	c.ClientID = "barnabas-http"
+	if got := findMistakes([]*accounts.Report{reportOf(c)}); len(got) > 0 {
+		t.Error(got)
+	}
+}
+
+func TestAShellReadsNamesAsTheyAre(t *testing.T) {
+	for _, name := range []string{`a'b`, `'; echo x; '`, "$(echo x)`echo y`", `a\`, `\'`, `a  "b" *`, "~", "-x", "!é"} {
+		word := flag("client", name)
+		if got, err := exec.Command("sh", "-c", "printf '[%s]' "+word).Output(); err != nil || string(got) != "[--client="+name+"]" {
+			t.Errorf("%s is read as %s: %v", word, got, err)
+		}
+	}
+}

@@ -1,0 +1,235 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// View is the clients of a cluster. Clients choose the strings in it, which may contain any bytes. Findings, and the
+// results of all methods, are printable.
+type View struct {
+	// Clients has those with the most CPU time first.
+	Clients  []*Client     `json:"clients"`
+	Findings []Finding     `json:"findings"`
+	Missing  []MissingNode `json:"missingNodes"`
+	// Omitted is the greatest number of clients that a node has left out of its report.
+	Omitted int `json:"omitted"`
+}
+
+// MissingNode is a broker whose clients a view lacks.
+type MissingNode struct {
+	Node   model.NodeID `json:"node"`
+	Reason string       `json:"reason"`
+}
+
+// Client is one user and client id on all nodes, or the sum of an application's client ids. Rates cover the last five seconds.
+type Client struct {
+	User string `json:"user"`
+	// ClientID is a pattern such as "producer-*" if ClientIDs is not 0. It then stands for at least that many client ids.
+	ClientID  string `json:"clientId"`
+	ClientIDs int    `json:"clientIds,omitempty"`
+	// Addresses has those of some of the latest connections.
+	Addresses   []string `json:"addresses"`
+	Library     string   `json:"library"`
+	Version     string   `json:"version"`
+	Groups      []string `json:"groups"`
+	Connections int      `json:"connections"`
+	// CPUPercent is relative to one core, and SharePercent to the CPU time of all clients.
+	CPUPercent   float64 `json:"cpuPercent"`
+	SharePercent float64 `json:"sharePercent"`
+	Connects     float64 `json:"connectsPerSecond"`
+	Requests     float64 `json:"requestsPerSecond"`
+	BytesIn      float64 `json:"bytesInPerSecond"`
+	BytesOut     float64 `json:"bytesOutPerSecond"`
+	Errors       float64 `json:"errorsPerSecond"`
+	// Throttled is the time that quotas have imposed on all connections, and Queued their wait for an overloaded node.
+	Throttled float64 `json:"throttledSecondsPerSecond"`
+	Queued    float64 `json:"queuedSecondsPerSecond"`
+	Topics    []Topic `json:"topics"`
+
+	application application
+}
+
+// Topic is a client's use of a topic. Produces and Fetches cover the last five minutes.
+type Topic struct {
+	Name          string  `json:"name"`
+	Produces      bool    `json:"produces"`
+	Fetches       bool    `json:"fetches"`
+	ProducedBytes float64 `json:"producedBytesPerSecond"`
+	FetchedBytes  float64 `json:"fetchedBytesPerSecond"`
+}
+
+// application identifies the clients of one program.
+type application struct{ user, name string }
+
+// clientKey identifies a client on all nodes. A client id can look like the pattern of a sum.
+type clientKey struct {
+	user, id string
+	isSum    bool
+}
+
+func applicationOf(c *accounts.Client) application { return application{c.User, c.Application} }
+
+func keyOf(c *accounts.Client) clientKey { return clientKey{c.User, c.ClientID, c.ClientIDs > 0} }
+
+func perSecond(n int64, period time.Duration) float64 {
+	return float64(n) / max(period, time.Second).Seconds() // A node that has just started would report huge rates.
+}
+
+func cpuPercent(c *accounts.Counts, period time.Duration) float64 {
+	return 100 * perSecond(int64(c.CPU), period) / float64(time.Second)
+}
+
+func newView(topic string, reports []nodeReport, missing []MissingNode) *View {
+	v := &View{Clients: []*Client{}, Missing: append([]MissingNode{}, missing...)}
+	byKey, totalCPU := map[clientKey]*Client{}, 0.0
+	var all []*accounts.Report
+	for _, node := range reports {
+		r := node.selected
+		all, v.Omitted = append(all, node.all), max(v.Omitted, r.Omitted)
+		totalCPU += cpuPercent(&r.Recent, r.RecentPeriod)
+		for i := range r.Clients {
+			from := &r.Clients[i]
+			c := byKey[keyOf(from)]
+			if c == nil {
+				c = &Client{User: from.User, ClientID: from.ClientID, Addresses: []string{}, Groups: []string{}, Topics: []Topic{}, application: applicationOf(from)}
+				byKey[keyOf(from)], v.Clients = c, append(v.Clients, c)
+			}
+			c.add(from, r.RecentPeriod)
+		}
+	}
+	for _, c := range v.Clients {
+		if totalCPU > 0 {
+			c.SharePercent = min(100, 100*c.CPUPercent/totalCPU)
+		}
+	}
+	slices.SortFunc(v.Clients, func(a, b *Client) int {
+		return cmp.Or(cmp.Compare(b.CPUPercent, a.CPUPercent), cmp.Compare(b.Connections, a.Connections),
+			strings.Compare(a.ClientID, b.ClientID), strings.Compare(a.User, b.User))
+	})
+	v.addGroups(all)
+	v.Findings = slices.DeleteFunc(findMistakes(all), func(f Finding) bool {
+		return topic != "" && !slices.ContainsFunc(v.Clients, func(c *Client) bool { return c.application == f.application })
+	})
+	return v
+}
+
+// add adds what one node has reported about the client.
+func (c *Client) add(from *accounts.Client, period time.Duration) {
+	c.ClientIDs = max(c.ClientIDs, from.ClientIDs)
+	c.Addresses = addSorted(c.Addresses, from.Addresses...)
+	if c.Library == "" {
+		c.Library, c.Version = from.Library, from.Version
+	}
+	n := &from.Recent
+	c.Connections += from.Connections
+	c.CPUPercent += cpuPercent(n, period)
+	c.Connects += perSecond(n.Connects, period)
+	c.Requests += perSecond(n.Requests, period)
+	c.BytesIn += perSecond(n.BytesIn, period)
+	c.BytesOut += perSecond(n.BytesOut, period)
+	c.Errors += perSecond(n.Errors, period)
+	c.Throttled += perSecond(int64(n.Throttled), period) / float64(time.Second)
+	c.Queued += perSecond(int64(n.Queued), period) / float64(time.Second)
+	for _, use := range from.Topics {
+		i, exists := slices.BinarySearchFunc(c.Topics, use.Name, func(t Topic, name string) int { return strings.Compare(t.Name, name) })
+		if !exists {
+			c.Topics = slices.Insert(c.Topics, i, Topic{Name: use.Name})
+		}
+		t := &c.Topics[i]
+		t.Produces, t.Fetches = t.Produces || use.Produces, t.Fetches || use.Fetches
+		t.ProducedBytes += perSecond(use.ProducedBytes, period)
+		t.FetchedBytes += perSecond(use.FetchedBytes, period)
+	}
+}
+
+// addGroups takes each client's groups from their coordinators. One node may sum up the client ids that another lists.
+func (v *View) addGroups(reports []*accounts.Report) {
+	members := map[application][]*accounts.Client{}
+	for _, r := range reports {
+		for i := range r.Clients {
+			if m := &r.Clients[i]; m.Group != "" {
+				members[applicationOf(m)] = append(members[applicationOf(m)], m)
+			}
+		}
+	}
+	for _, c := range v.Clients {
+		for _, m := range members[c.application] {
+			if m.ClientID == c.ClientID || m.ClientIDs > 0 || c.ClientIDs > 0 {
+				c.Groups = addSorted(c.Groups, m.Group)
+			}
+		}
+	}
+}
+
+// addSorted adds elements to a sorted set.
+func addSorted(set []string, elements ...string) []string {
+	for _, e := range elements {
+		if i, exists := slices.BinarySearch(set, e); !exists {
+			set = slices.Insert(set, i, e)
+		}
+	}
+	return set
+}
+
+// Warnings returns sentences that say what the view lacks.
+func (v *View) Warnings() (warnings []string) {
+	for _, m := range v.Missing {
+		warnings = append(warnings, fmt.Sprintf("the clients of node %d are missing: %s", m.Node, m.Reason))
+	}
+	if v.Omitted > 0 {
+		warnings = append(warnings, fmt.Sprintf("a node has left out %s with the least CPU time", phrase.Count(v.Omitted, "client")))
+	}
+	return warnings
+}
+
+// Name returns the client id, or the pattern and the number of client ids that it stands for.
+func (c *Client) Name() string {
+	return displayName(c.ClientID) + phrase.If(c.ClientIDs > 0, " ("+phrase.Count(c.ClientIDs, "id")+")")
+}
+
+func displayName(name string) string { return cmp.Or(phrase.Printable(name), `""`) }
+
+// Software returns the library and its version, or "" if the client has not sent them.
+func (c *Client) Software() string {
+	return strings.TrimSpace(phrase.Printable(c.Library) + " " + phrase.Printable(c.Version))
+}
+
+// Address returns one address and the number of the others, or "" if none is known.
+func (c *Client) Address() string { return firstOf(c.Addresses) }
+
+// Group returns one group and the number of the others, or "" if the client has joined none that the caller may describe.
+func (c *Client) Group() string { return firstOf(c.Groups) }
+
+func firstOf(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return phrase.Printable(names[0]) + phrase.If(len(names) > 1, fmt.Sprintf(" +%d", len(names)-1))
+}
+
+// Use returns the client's use of a topic, which is empty if there is none.
+func (c *Client) Use(topic string) Topic {
+	if i := slices.IndexFunc(c.Topics, func(t Topic) bool { return t.Name == topic }); i >= 0 {
+		return c.Topics[i]
+	}
+	return Topic{}
+}
+
+// Role returns what the client does with the topic, in one word.
+func (t Topic) Role() string {
+	switch {
+	case t.Produces && t.Fetches:
+		return "both"
+	case t.Produces:
+		return "producer"
+	}
+	return "consumer"
+}
