@@ -41,7 +41,7 @@ func TestConsoleDemandsTheProtocolsRights(t *testing.T) {
 			"describe topics",
 			[][2]int8{{topic, admin.ACLOperationDescribe}},
 			[]string{"salaries"},
-			events + records + "/topics/{topic}/partitions /topics/{topic}/consumers /topics/{topic}/settings /topics/{topic}/produce /transactions/hanging /schema /new-schema", "",
+			events + records + "/topics/{topic}/partitions /topics/{topic}/consumers /topics/{topic}/clients /topics/{topic}/settings /topics/{topic}/produce /transactions/hanging /schema /new-schema", "",
 		},
 		{"read topics", [][2]int8{{topic, admin.ACLOperationRead}}, []string{"top-secret"}, records + "/transactions/hanging", "/topics/{topic}/records/{partition}/{offset} /group/reset /transactions/abort"},
 		{"write topics", [][2]int8{{topic, admin.ACLOperationWrite}}, nil, "", "/topics/{topic}/produce /topics/{topic}/records/{partition}/{offset} /schemas"},
@@ -61,7 +61,7 @@ func TestConsoleDemandsTheProtocolsRights(t *testing.T) {
 			[][2]int8{{whole, admin.ACLOperationDescribe}},
 			[]string{"amalia", "klamm"},
 			events + "/traffic /traffic/node /traffic/history /traffic/history/node /disk-io/node /cluster/nodes/{node}/drain /cluster/rebalance" +
-				" /cluster/reassignments /cluster/chains /cluster/mirrors /users /acls /acls/check", "",
+				" /cluster/reassignments /cluster/chains /cluster/mirrors /clients /topics/{topic}/clients /users /acls /acls/check", "",
 		},
 		{"describe the cluster's settings", [][2]int8{{whole, admin.ACLOperationDescribeConfigs}}, []string{"76543", "barnaby"}, events + "/cluster/chains /cluster/rebalance /cluster/nodes/{node}/drain /quotas", ""},
 		{

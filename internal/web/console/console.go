@@ -129,6 +129,7 @@ func routes() map[string]func(*request) error {
 		"POST /console/topics/{topic}/trim":       (*request).deleteRecords,
 		"POST /console/topics/{topic}/partitions": (*request).addPartitions,
 		"GET /console/topics/{topic}/consumers":   (*request).showTopicConsumers,
+		"GET /console/topics/{topic}/clients":     (*request).showTopicClients,
 		"GET /console/topics/{topic}/settings":    (*request).showTopicSettings,
 		"POST /console/topics/{topic}/settings":   (*request).alterTopicSetting,
 
@@ -148,6 +149,8 @@ func routes() map[string]func(*request) error {
 		"POST /console/group/delete": (*request).deleteGroup,
 		"GET /console/group/reset":   (*request).showOffsetReset,
 		"POST /console/group/reset":  (*request).resetOffsets,
+
+		"GET /console/clients": (*request).showClients,
 
 		"GET /console/transactions":         (*request).showTransactions,
 		"GET /console/transactions/hanging": (*request).showHangingTransactions,

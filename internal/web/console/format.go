@@ -30,6 +30,7 @@ func templateFuncs() template.FuncMap {
 		"time": formatTime, "age": formatAge, "name": phrase.Printable, "humanSetting": humanSetting, "tone": toneOf,
 		"decoders": decoderNames, "lower": strings.ToLower, "join": strings.Join, "hasNode": slices.Contains[[]model.NodeID],
 		"url": withQuery, "topicURL": topicURL, "groupURL": groupURL, "post": postAttributes, "refresh": refreshAttributes,
+		"refreshEvery": refreshEveryAttributes, "rate": formatRate,
 		"list": func(items ...any) []any { return items },
 	}
 }
@@ -133,7 +134,9 @@ func postAttributes(target string) template.HTMLAttr {
 }
 
 // refreshAttributes makes an element refresh itself from the page's URL.
-func refreshAttributes(v view, id string) template.HTMLAttr {
-	return template.HTMLAttr(fmt.Sprintf(`id="%s" hx-get="%s" hx-select="#%[1]s" hx-trigger="every 5s" hx-sync="this:drop" hx-swap="outerMorph" data-background`,
-		id, template.HTMLEscapeString(v.URL.RequestURI())))
+func refreshAttributes(v view, id string) template.HTMLAttr { return refreshEveryAttributes(v, id, 5) }
+
+func refreshEveryAttributes(v view, id string, seconds int) template.HTMLAttr {
+	return template.HTMLAttr(fmt.Sprintf(`id="%s" hx-get="%s" hx-select="#%[1]s" hx-trigger="every %[3]ds" hx-sync="this:drop" hx-swap="outerMorph" data-background`,
+		id, template.HTMLEscapeString(v.URL.RequestURI()), seconds))
 }

@@ -43,6 +43,11 @@ func (v view) MayCreateTopics() bool {
 // MayPlan reports whether the user may see the plan of a drain or a rebalance.
 func (v view) MayPlan() bool { return v.request.permits(acl.Describe, acl.Cluster, acl.ClusterName) }
 
+// SeesClients reports whether the user may see the cluster's clients.
+func (v view) SeesClients() bool {
+	return v.request.permits(acl.Describe, acl.Cluster, acl.ClusterName)
+}
+
 // HasEvents reports whether the user may see events.
 func (v view) HasEvents() bool { return v.request.hasEvents() }
 

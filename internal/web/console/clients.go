@@ -1,0 +1,92 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
+	"github.com/barnabas-log/barnabas/internal/ops/clients"
+)
+
+// maxFindings keeps the table of clients within reach.
+const maxFindings = 3
+
+type clientsPage struct {
+	listing[*clients.Client]
+	Sort     string
+	Findings []clients.Finding
+	// MoreFindings is the number of findings that the page leaves out.
+	MoreFindings int
+	// IsUnsupported means that no broker can report its clients.
+	IsUnsupported bool
+}
+
+// clientFigures are the figures that the table can be sorted by.
+var clientFigures = map[string]func(*clients.Client) float64{
+	"cpu":         func(c *clients.Client) float64 { return c.CPUPercent },
+	"connections": func(c *clients.Client) float64 { return float64(c.Connections) },
+	"requests":    func(c *clients.Client) float64 { return c.Requests },
+	"in":          func(c *clients.Client) float64 { return c.BytesIn },
+	"out":         func(c *clients.Client) float64 { return c.BytesOut },
+	"errors":      func(c *clients.Client) float64 { return c.Errors },
+	"throttled":   func(c *clients.Client) float64 { return c.Throttled },
+	"queued":      func(c *clients.Client) float64 { return c.Queued },
+}
+
+// collectClients returns the clients of a topic, or all of them if topic is empty, and a page without rows.
+func (r *request) collectClients(topic string) ([]*clients.Client, clientsPage, error) {
+	view, err := clients.Collect(r.ctx, r.caller.Cluster(), topic)
+	if errors.Is(err, clientreport.ErrNotSupported) {
+		return nil, clientsPage{IsUnsupported: true}, nil
+	} else if err != nil {
+		return nil, clientsPage{}, err
+	}
+	r.warnings = append(r.warnings, view.Warnings()...)
+	findings := filter(r, view.Findings, func(f clients.Finding) string { return f.Subject })
+	shown := min(len(findings), maxFindings)
+	return view.Clients, clientsPage{Findings: findings[:shown], MoreFindings: len(findings) - shown}, nil
+}
+
+func (r *request) showClients() error {
+	by, err := r.choice("sort", "cpu", "connections", "requests", "in", "out", "errors", "throttled", "queued")
+	if err != nil {
+		return err
+	}
+	rows, page, err := r.collectClients("")
+	if err != nil {
+		return err
+	}
+	rows = filter(r, rows, func(c *clients.Client) string {
+		return strings.Join(slices.Concat([]string{c.Name(), c.User, c.Software()}, c.Addresses, c.Groups), "\n")
+	})
+	figure := clientFigures[by]
+	slices.SortStableFunc(rows, func(a, b *clients.Client) int { return cmp.Compare(figure(b), figure(a)) })
+	page.listing, page.Sort = paginate(r, rows), by
+	return r.show("clients", "Clients", page)
+}
+
+func (r *request) showTopicClients() error {
+	t, err := r.topic()
+	if err != nil {
+		return err
+	}
+	rows, page, err := r.collectClients(t.Name)
+	if err != nil {
+		return err
+	}
+	sortDescending(rows, func(c *clients.Client) int64 { return int64(c.Use(t.Name).ProducedBytes + c.Use(t.Name).FetchedBytes) })
+	page.listing = paginate(r, rows)
+	return r.show("topic-clients", t.Name+": clients", topicPage[clientsPage]{t, page})
+}
+
+// formatRate shows a decimal only where rounding would hide that something happens.
+func formatRate(perSecond float64) string {
+	if perSecond > 0 && math.Round(perSecond) == 0 {
+		return fmt.Sprintf("%.1f", perSecond)
+	}
+	return formatNumber(int64(math.Round(perSecond)))
+}
