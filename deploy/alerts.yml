@@ -252,7 +252,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is rejecting connections."
-          description: An address has reached max.connections.per.ip or its quota. Raise the limit, or find the client that leaks connections.
+          description: An address has reached max.connections.per.ip or its quota. Raise the limit, or find the client that leaks connections (barnabas top clients --sort conns).
 
       - alert: BarnabasCertificateExpires
         expr: barnabas_listener_certificate_expiring == 1
@@ -268,7 +268,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} accepts few or no connections on {{ $labels.listener }}."
-          description: max.connections or max.connection.creation.rate is reached. Raise it, or find the clients that open so many connections.
+          description: max.connections or max.connection.creation.rate is reached. Raise it, or find the clients that open so many connections (barnabas top clients --sort connects/s).
 
       - alert: BarnabasRequestMemoryShort
         expr: rate(barnabas_listener_frame_wait_seconds_count[5m]) > 1
@@ -284,7 +284,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Groups, offsets and transactional ids on {{ $labels.instance }} use {{ $value | humanizePercentage }} of their memory limit."
-          description: New ones are rejected at 80%. Delete unused groups, find the client that keeps creating them, or raise coordinator.memory.max.bytes.
+          description: New ones are rejected at 80%. Delete unused groups, find the client that keeps creating them (barnabas top clients), or raise coordinator.memory.max.bytes.
 
       - alert: BarnabasClientsThrottled
         expr: sum by (job, key) (rate(barnabas_quota_throttle_seconds_total[15m])) > 1
@@ -292,7 +292,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Clients are throttled by {{ $labels.key }}."
-          description: If that is not intended, raise their quota (barnabas quota list, barnabas quota set).
+          description: barnabas top clients --sort throttled names them. If that is not intended, raise their quota (barnabas quota set).
 
       - alert: BarnabasRemoteStorageFails
         expr: barnabas_remote_failing_partitions > 0

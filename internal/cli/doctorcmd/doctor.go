@@ -32,7 +32,8 @@ func New() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check a machine and a broker, and recommend fixes",
 		Long: `Check this machine and the broker named by --brokers: open file limits, memory, the clock, disk speed and usage, whether syncs
-reach the disk, whether clients can reach every advertised address, and which ports are open without authentication.
+reach the disk, whether clients can reach every advertised address, and which ports are open without authentication. It also
+names misconfigured clients, with the setting that fixes each and a quota command that limits it.
 
 The command checks the directories in --data-dir, or else those of the broker if it runs on this machine. It measures disks with
 small writes and up to 64 MiB in an unnamed temporary file. Without a broker it checks only the machine.
@@ -102,6 +103,9 @@ func findingsPrinter(findings []doctor.Finding, coloured bool) func(io.Writer) e
 			fmt.Fprintf(out, "%s  %-*s%s%s\n", word[x.Level], longest, x.Title(), between, output.Wrap(x.Found, indent, width))
 			if x.Advice != "" {
 				fmt.Fprintf(out, "%s→ %s\n", indent, output.Wrap(x.Advice, indent+"  ", width))
+			}
+			if x.Command != "" {
+				fmt.Fprintf(out, "%s  %s\n", indent, x.Command)
 			}
 		}
 		return nil

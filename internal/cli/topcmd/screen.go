@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/term"
@@ -32,6 +33,10 @@ func (t *top) live(ctx context.Context, out io.Writer) error {
 	keys := make(chan string)
 	go sendKeys(ctx, os.Stdin, keys) // Runs until exit, because a terminal read cannot be canceled.
 	samples := make(chan sampleResult, 1)
+	var sampling sync.WaitGroup
+	defer sampling.Wait()
+	sampleCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	next := time.After(0) // nil while a sample is being taken
 	var sampleErr error
 	for {
@@ -47,7 +52,8 @@ func (t *top) live(ctx context.Context, out io.Writer) error {
 			return nil
 		case <-next:
 			next = nil
-			go func(view *topView) { samples <- takeSample(ctx, t.a, view) }(t.view)
+			a, view := t.a, t.view
+			sampling.Go(func() { samples <- takeSample(sampleCtx, a, view) })
 		case result := <-samples:
 			t.accept(result)
 			sampleErr, next = result.err, time.After(t.every)
@@ -108,9 +114,9 @@ func (t *top) handleKey(key string) {
 	case "G", "\x1b[F", "\x1b[4~":
 		t.firstRow = math.MaxInt32
 	}
-	for _, v := range topViews() {
+	for _, v := range t.views {
 		if string(v.key) == key && v.name != t.view.name {
-			*t = top{a: t.a, every: t.every, view: v, sort: v.liveSort}
+			*t = top{a: t.a, every: t.every, views: t.views, view: v, sort: v.liveSort}
 		}
 	}
 }
@@ -127,7 +133,7 @@ func (t *top) draw(out io.Writer, sampleErr error) error {
 
 // render returns the lines of a screen: the header, a page of rows, and a status line.
 func (t *top) render(screenWidth, screenHeight int, sampleErr error) []string {
-	status := "t topics  g groups  n nodes  s sort  r reverse  q quit"
+	status := "t topics  g groups  n nodes  c clients  s sort  r reverse  q quit"
 	if sampleErr != nil {
 		status = phrase.Printable(sampleErr.Error())
 	}
@@ -135,7 +141,9 @@ func (t *top) render(screenWidth, screenHeight int, sampleErr error) []string {
 		return []string{shorten(status, screenWidth)}
 	}
 	rows := t.rows()
-	t.pageRows = max(1, screenHeight-2)
+	notes := t.now.notes()
+	notes = notes[:min(len(notes), screenHeight/4)]
+	t.pageRows = max(1, screenHeight-2-len(notes))
 	t.firstRow = max(0, min(t.firstRow, len(rows)-t.pageRows))
 	last := min(len(rows), t.firstRow+t.pageRows)
 	if len(rows) > t.pageRows {
@@ -155,6 +163,9 @@ func (t *top) render(screenWidth, screenHeight int, sampleErr error) []string {
 			}
 		}
 		lines = append(lines, strings.TrimRight(line.String(), " "))
+	}
+	for _, note := range notes {
+		lines = append(lines, shorten(note, screenWidth))
 	}
 	return append(lines, shorten(status, screenWidth))
 }
@@ -178,7 +189,7 @@ func fitColumns(header []any, rows [][]any, sortColumn, screenWidth int) []int {
 	}
 	for i := 0; len(rows) > 0 && i < len(header); i++ {
 		switch rows[0][i].(type) {
-		case string, nameCell:
+		case string, nameCell, clientCell:
 			minimums[i] = min(widths[i], minTextWidth)
 		}
 	}
@@ -199,8 +210,21 @@ func fitColumns(header []any, rows [][]any, sortColumn, screenWidth int) []int {
 	if total(minimums) > screenWidth && sortColumn != 0 {
 		widths[sortColumn], minimums[sortColumn] = 0, 0
 	}
+	// The widest name is narrowed first, so that one long name does not cut off those of another column.
 	for i := range widths {
-		widths[i] = max(minimums[i], widths[i]-max(0, total(widths)-screenWidth))
+		widths[i] = max(minimums[i], min(widths[i], screenWidth))
+	}
+	for total(widths) > screenWidth {
+		widest := -1
+		for i := range widths {
+			if widths[i] > minimums[i] && (widest < 0 || widths[i] >= widths[widest]) {
+				widest = i
+			}
+		}
+		if widest < 0 {
+			break
+		}
+		widths[widest]--
 	}
 	widths[0] = min(widths[0], screenWidth)
 	return widths

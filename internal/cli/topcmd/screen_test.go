@@ -18,7 +18,7 @@ func newGroupsTop(t *testing.T) *top {
 		s.groups = append(s.groups, admin.ListedGroup{Group: name, State: "PreparingRebalance"})
 		s.offsets[name] = []groups.Offset{{Topic: "letters", Lag: int64(100008 * i)}}
 	}
-	view := &top{view: topViews()[1], now: s, before: s}
+	view := &top{view: topViews(nil, "")[1], now: s, before: s}
 	if err := view.setSort("", true); err != nil {
 		t.Fatal(err)
 	}

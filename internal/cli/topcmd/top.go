@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/clients"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -27,28 +28,25 @@ func New() *cobra.Command {
 	f := new(connect.Flags)
 	var every time.Duration
 	var once bool
-	var sortBy string
-	views := topViews()
-	names := slices.Collect(func(yield func(string) bool) {
-		for _, v := range views {
-			if !yield(v.name) {
-				return
-			}
-		}
-	})
+	var sortBy, topic string
+	var names []string
+	for _, v := range topViews(nil, "") {
+		names = append(names, v.name)
+	}
 	cmd := &cobra.Command{
-		Use:   "top [topics|groups|nodes]",
-		Short: "Watch topics, groups and nodes",
-		Long: `Watch topics, groups and nodes: current write and read rates, sizes, and lag.
+		Use:   "top [topics|groups|nodes|clients]",
+		Short: "Watch topics, groups, nodes and clients",
+		Long: `Watch topics, groups, nodes and clients: current write and read rates, sizes, and lag.
 
-The busiest topics and the groups with the most lag come first. Keys: t, g and n show topics, groups and nodes; s sorts by the next
-column; r reverses the order; the arrow keys, j, k, Page Up, Page Down, Home and End scroll; q quits.
+Keys: t, g, n and c select the view; s sorts by the next column; r reverses the order; the arrow and page keys scroll; q quits.
 
-With --once, or if the output is not a terminal, the table is printed once, sorted by name, with the rates of one interval. --json
-also prints once: the time, and the rows under the name of the view.`,
+With --once or --json, or if the output is not a terminal, the table is printed once, sorted by name. Clients are sorted by CPU, in
+percent of one core. SHARE is their part of all clients' CPU time. THROTTLED and QUEUED are the average number of connections that
+wait for a quota, and for an overloaded broker.`,
 		Example: `  barnabas top
   barnabas top groups --every 10s
   barnabas top topics --once
+  barnabas top clients --topic letters
   barnabas top groups --json | jq .groups`,
 		Args:      cmdline.Args(cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs)),
 		ValidArgs: names,
@@ -58,13 +56,22 @@ also prints once: the time, and the rows under the name of the view.`,
 			}
 			m := f.Open()
 			defer m.Close()
-			t := &top{a: admin.New(m), every: every, view: views[0]}
-			if len(a) > 0 {
-				t.view = views[slices.Index(names, a[0])]
+			watcher := clients.NewWatcher(cmd.Context(), m, topic)
+			defer watcher.Close()
+			t := &top{a: admin.New(m), every: every, views: topViews(watcher, topic)}
+			if t.view = t.views[0]; len(a) > 0 {
+				t.view = t.views[slices.Index(names, a[0])]
+			}
+			showsClients := t.view.name == clientsViewName
+			if cmd.Flags().Changed("topic") && (topic == "" || !showsClients) {
+				return usage.Errorf("--topic selects the clients of a topic: want barnabas top clients --topic NAME")
 			}
 			once = once || f.JSON || !output.IsTerminal(cmd.OutOrStdout()) || !output.IsTerminal(cmd.InOrStdin())
-			if err := t.setSort(sortBy, !once); err != nil {
+			if err := t.setSort(sortBy, !once || showsClients); err != nil {
 				return err
+			}
+			if once && showsClients {
+				return t.clientsOnce(cmd.Context(), f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			if once {
 				return t.once(cmd.Context(), f, cmd.OutOrStdout())
@@ -76,6 +83,7 @@ also prints once: the time, and the rows under the name of the view.`,
 	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "refresh interval")
 	cmd.Flags().BoolVar(&once, "once", false, "print the table once")
 	cmd.Flags().StringVar(&sortBy, "sort", "", "`column` to sort by, such as lag or bytes")
+	cmd.Flags().StringVar(&topic, "topic", "", "show only the clients that produce to this `topic` or fetch from it")
 	return cmd
 }
 
@@ -83,6 +91,7 @@ also prints once: the time, and the rows under the name of the view.`,
 type top struct {
 	a       *admin.Client
 	every   time.Duration
+	views   []*topView
 	view    *topView
 	before  *sample // the previous sample, nil at first
 	now     *sample
@@ -150,8 +159,8 @@ func (t *top) rows() [][]any {
 	return rows
 }
 
-// table returns the current view as text.
-func (t *top) table() (string, error) {
+// writeTable prints the current view. The buffer keeps a narrow terminal from getting a line for each cell.
+func (t *top) writeTable(out io.Writer) error {
 	var b bytes.Buffer
 	err := output.WriteTable(&b, strings.Join(t.view.header, "\t"), func(out io.Writer) {
 		for _, row := range t.rows() {
@@ -162,7 +171,10 @@ func (t *top) table() (string, error) {
 			fmt.Fprintln(out, strings.Join(words, "\t"))
 		}
 	})
-	return b.String(), err
+	if err == nil {
+		_, err = b.WriteTo(out)
+	}
+	return err
 }
 
 // compareCells sorts text and node ids ascending, and figures descending.
@@ -172,6 +184,10 @@ func compareCells(a, b any) int {
 		return strings.Compare(x, b.(string))
 	case nameCell:
 		return strings.Compare(x.String(), b.(nameCell).String())
+	case clientCell:
+		return strings.Compare(x.String(), b.(clientCell).String())
+	case figure:
+		return cmp.Compare(b.(figure).value, x.value)
 	case model.NodeID:
 		return cmp.Compare(x, b.(model.NodeID))
 	case int:
@@ -192,13 +208,7 @@ func (t *top) once(ctx context.Context, flags *connect.Flags, out io.Writer) err
 	}
 	f := takeSample(ctx, t.a, t.view)
 	t.accept(f)
-	return errors.Join(f.err, flags.Print(out, t.jsonView(), func(out io.Writer) error {
-		text, err := t.table()
-		if err == nil {
-			_, err = io.WriteString(out, text)
-		}
-		return err
-	}))
+	return errors.Join(f.err, flags.Print(out, t.jsonView(), t.writeTable))
 }
 
 // jsonView returns the current view in the form for JSON output.

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/clients"
 	"github.com/barnabas-log/barnabas/internal/ops/groups"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
@@ -27,6 +28,7 @@ type sample struct {
 	offsets map[string][]groups.Offset
 	nodes   admin.Overview
 	dirs    map[model.NodeID][]admin.LogDir
+	clients *clients.View
 }
 
 // topView is one of the tables that top can show. Each row is a slice of cells, and numeric cells sort numerically.
@@ -43,7 +45,8 @@ type topView struct {
 	rows func(now, before *sample) [][]any
 }
 
-func topViews() []*topView {
+// topViews returns all views. The view of clients shows those that w watches.
+func topViews(w *clients.Watcher, topic string) []*topView {
 	return []*topView{
 		{
 			"topics", 't',
@@ -66,6 +69,7 @@ func topViews() []*topView {
 			[]string{"node", "address", "rack", "leads", "copies", "bytes", "free"},
 			sampleNodes, nodeRows,
 		},
+		clientsView(w, topic),
 	}
 }
 

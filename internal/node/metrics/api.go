@@ -25,11 +25,11 @@ func apiMetrics() []metric {
 		{"api_rejected_bytes_total", counter, "Bytes of record batches that were not appended. Outside a failover, the log names the " +
 			"producers.", nil},
 		{"api_failed_authentications_total", counter, "Failed SASL and HTTP authentications. The log has the causes.", nil},
-		{"api_fetched_bytes_total", counter, "Bytes of record batches sent to consumers and to followers. If it is far more than replication and the known consumers explain, find the client that keeps re-reading topics.", nil},
+		{"api_fetched_bytes_total", counter, "Bytes of record batches sent to consumers and to followers. If it is far more than replication and the known consumers explain, run barnabas top clients --sort out/s.", nil},
 		{"api_fetch_errors_total", counter, "Partitions in Fetch responses that had an error. If it rises, api_errors_total has the error codes.", nil},
 		{"api_fetch_sessions", gauge, "Cached incremental fetch sessions. At max.incremental.fetch.session.cache.slots, further clients send full fetch requests: raise the limit.", nil},
 		{"coordinator_memory_bytes", gauge, "Approximate memory used by groups, committed offsets and transactional ids. New ones are rejected at 80 percent of the " +
-			"limit: delete unused groups (barnabas group list), find the client that keeps creating them, or raise " +
+			"limit: delete unused groups (barnabas group list), find their creator (barnabas top clients), or raise " +
 			"coordinator.memory.max.bytes.", nil},
 		{"coordinator_memory_limit_bytes", gauge, "Memory limit of the coordinators. If coordinator_memory_bytes approaches it, raise coordinator.memory.max.bytes or add memory.", nil},
 		{"coordinator_refusals_total", counter, "New groups, members, offsets or transactional ids that were rejected at the coordinator memory limit. If it rises, see coordinator_memory_bytes.", nil},

@@ -14,7 +14,7 @@ func clusterMetrics() []metric {
 		{"metadata_topics", gauge, "Topics in the cluster. If it grows unexpectedly, clients create topics by mistake: set auto.create.topics.enable=false.", nil},
 		{"metadata_partitions", gauge, "Partitions in the cluster. Tens of thousands slow down startup, so use fewer partitions per topic.", nil},
 		{"metadata_brokers", gauge, "Registered brokers, by state. Restart or unregister a fenced broker.", []string{"state"}},
-		{"metadata_offset", gauge, "Log end offset of the metadata log, which grows with every change of topics or configs. If it never stops growing, find the client that makes the changes.", nil},
+		{"metadata_offset", gauge, "Log end offset of the metadata log, which grows with every change of topics or configs. If it never stops growing, look for its cause in barnabas top clients.", nil},
 		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every controller election, and with every start of a single node. If it keeps rising, look in the logs for restarts and network trouble.", nil},
 		{"metadata_controller", gauge, "1 on the active controller and 0 on all other nodes. If the sum over a cluster is not 1, check that a majority of voters is up and connected.", []string{"cluster"}},
 		{"metadata_voters", gauge, "Voters of the metadata quorum. With fewer than three, no voter may fail.", nil},

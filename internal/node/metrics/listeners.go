@@ -14,7 +14,7 @@ func listenerMetrics() []metric {
 		{"listener_connections", gauge, "Open client connections. At max.connections, new ones wait: raise the limit, or find the client that leaks connections with barnabas top clients.", labels},
 		{"listener_connections_accepted_total", counter, "Connections accepted. A high rate means that a client does not reuse its connections.", labels},
 		{"listener_connections_refused_total", counter, "Connections closed at once because of max.connections.per.ip, an IP quota, or a lack of memory or file descriptors. Raise the limit if the clients are legitimate.", labels},
-		{"listener_connections_throttled_total", counter, "Refused connections that exceeded the connection_creation_rate quota of their IP address. Find the client that reconnects so often.", labels},
+		{"listener_connections_throttled_total", counter, "Refused connections that exceeded the connection_creation_rate quota of their IP address. Run barnabas top clients --sort connects/s.", labels},
 		{"listener_accept_wait_seconds_total", counter, "Time that the acceptor was blocked by max.connections or max.connection.creation.rate. A rate near 1 means that no connection is accepted: raise these limits.", labels},
 		{"listener_failed_handshakes_total", counter, "Failed TLS handshakes. The log names the clients and the causes.", labels},
 		{"listener_certificate_expiry_seconds", gauge, "Time until the first certificate in a listener's chain expires, or +Inf without TLS. Below 0, clients cannot connect: renew the certificate.", labels},

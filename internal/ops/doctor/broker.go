@@ -57,6 +57,7 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 		d.checkNode(ctx, a, x)
 		seen = append(seen, x)
 	}
+	d.checkClients(ctx, a)
 	return seen
 }
 

@@ -30,6 +30,8 @@ type Finding struct {
 	Level  Level  `json:"level"`
 	Found  string `json:"found"`
 	Advice string `json:"advice,omitempty"` // what to change
+	// Command, if not empty, is what the advice leads up to. It must be printed on one line, to be pasted into a shell.
+	Command string `json:"command,omitempty"`
 }
 
 // fsyncCheck starts the name of the check that syncs reach a disk. Programs select findings by it.
@@ -91,15 +93,15 @@ type doctor struct {
 }
 
 func (d *doctor) ok(check, format string, a ...any) {
-	d.findings = append(d.findings, Finding{check, OK, fmt.Sprintf(format, a...), ""})
+	d.findings = append(d.findings, Finding{Check: check, Level: OK, Found: fmt.Sprintf(format, a...)})
 }
 
 func (d *doctor) note(check, advice, format string, a ...any) {
-	d.findings = append(d.findings, Finding{check, Note, fmt.Sprintf(format, a...), advice})
+	d.findings = append(d.findings, Finding{Check: check, Level: Note, Found: fmt.Sprintf(format, a...), Advice: advice})
 }
 
 func (d *doctor) change(check, advice, format string, a ...any) {
-	d.findings = append(d.findings, Finding{check, Change, fmt.Sprintf(format, a...), advice})
+	d.findings = append(d.findings, Finding{Check: check, Level: Change, Found: fmt.Sprintf(format, a...), Advice: advice})
 }
 
 // directories returns DataDirs if that is set, and otherwise the directories of the local brokers.

@@ -79,7 +79,7 @@ func (d *doctor) checkOpenFiles(local []*brokerNode) {
 		switch {
 		case limit <= 0:
 		case open > limit/5*4:
-			d.change(check, "raise LimitNOFILE of the broker's service, and look for clients that do not close connections", "node %d has %d open of %d", n.ID, open, limit)
+			d.change(check, "raise LimitNOFILE of the broker's service, and look for clients that do not close connections: barnabas top clients --sort conns", "node %d has %d open of %d", n.ID, open, limit)
 		default:
 			d.ok(check, "node %d has %d open of %d", n.ID, open, limit)
 		}
