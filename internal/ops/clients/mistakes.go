@@ -88,7 +88,8 @@ func (u usage) pollsBusily() bool {
 	if u.Connections == 0 || u.Recent.Throttled > 0 || u.Recent.EmptyFetches < max(busyFetchesPerSecond, 2*int64(u.Connections)) {
 		return false
 	}
-	// A connection that waits for an overloaded node cannot poll, so that time does not count.
+	// A connection that waits for an overloaded node cannot poll, so that time does not count. New connections count
+	// twice, because the wait that they report may have begun before the period.
 	connected := time.Duration(int64(u.Connections)+u.Recent.Connects) * u.report.RecentPeriod
 	return perSecond(u.Recent.EmptyFetches, connected-min(u.Recent.Queued, connected)) >= busyFetchesPerSecond
 }
@@ -104,8 +105,8 @@ type total struct {
 	connections int64
 	long        accounts.Counts
 	longPeriod  time.Duration
-	// emptyFetches and metadataRequests are recent rates.
-	emptyFetches, metadataRequests float64
+	// These are recent rates.
+	connects, emptyFetches, metadataRequests float64
 }
 
 func sum(usages []usage) (t total) {
@@ -113,6 +114,7 @@ func sum(usages []usage) (t total) {
 		t.connections += int64(u.Connections)
 		t.long.Add(&u.Long)
 		t.longPeriod = max(t.longPeriod, u.report.LongPeriod)
+		t.connects += perSecond(u.Recent.Connects, u.report.RecentPeriod)
 		t.emptyFetches += perSecond(u.Recent.EmptyFetches, u.report.RecentPeriod)
 		t.metadataRequests += perSecond(u.Recent.MetadataRequests, u.report.RecentPeriod)
 	}
@@ -185,6 +187,8 @@ func mistakesOf(usages []usage) (findings []Finding) {
 	}
 	var f Finding
 	switch t := sum(usages); {
+	case t.connects == 0: // Many clients that ran briefly and have stopped look like one that keeps reconnecting.
+		return findings
 	case t.churnsProducers():
 		f = newFinding(ProducerPerMessage, usages, "%d new producers for %d produce requests in %s", t.long.ProducerIDs, t.long.Produces, phrase.Duration(t.longPeriod))
 	case t.churnsConnections():

@@ -50,10 +50,11 @@ func TestMistakes(t *testing.T) {
 		{"an outage that is over", 1, counts{}, counts{MetadataRequests: 1000}, ""},
 		{"metadata for each record", 2, counts{MetadataRequests: 500}, counts{MetadataRequests: 30_000}, ConstantMetadata},
 
-		{"500 busy producers have come and gone", 0, counts{}, counts{Connects: 1000, ProducerIDs: 500, Produces: 50_000, Requests: 53_000}, ""},
-		{"a probe of the port", 0, counts{}, counts{Connects: 3000, Requests: 3000}, ""},
-		{"short-lived producers", 2, counts{}, counts{Connects: 1000, ProducerIDs: 500, Produces: 500, MetadataRequests: 1000, Requests: 3000}, ProducerPerMessage},
-		{"short-lived connections", 1, counts{MetadataRequests: 20}, counts{Connects: 1000, Produces: 500, MetadataRequests: 1000, Requests: 2500}, ConnectionPerMessage},
+		{"500 busy producers have come and gone", 0, counts{Connects: 5}, counts{Connects: 1000, ProducerIDs: 500, Produces: 50_000, Requests: 53_000}, ""},
+		{"2,000 consumers ran for a few seconds", 0, counts{}, counts{Connects: 2000, Fetches: 13_000, Requests: 13_000}, ""},
+		{"a probe of the port", 0, counts{Connects: 50}, counts{Connects: 3000, Requests: 3000}, ""},
+		{"short-lived producers", 2, counts{Connects: 20}, counts{Connects: 1000, ProducerIDs: 500, Produces: 500, MetadataRequests: 1000, Requests: 3000}, ProducerPerMessage},
+		{"short-lived connections", 1, counts{Connects: 20, MetadataRequests: 20}, counts{Connects: 1000, Produces: 500, MetadataRequests: 1000, Requests: 2500}, ConnectionPerMessage},
 
 		{"a rolling restart of 50 cooperative members", 50, counts{}, counts{Connects: 50, Joins: 4 * 50 * 50}, ""},
 		{"a group that has stopped", 0, counts{}, counts{Joins: 1000}, ""},

@@ -81,7 +81,7 @@ func connectionQuota(guilty []usage) (sentence, command string) {
 		address, err := netip.ParseAddr(text)
 		return err != nil || address.Zone() != ""
 	})
-	if len(addresses) == 0 || most == 0 { // A client that has stopped needs no quota.
+	if len(addresses) == 0 {
 		return "", ""
 	}
 	sentence = "until then, limit the new connections of all clients at its address"
