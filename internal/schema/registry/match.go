@@ -3,7 +3,6 @@ package registry
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -131,16 +130,17 @@ func (s *State) differsOnlyInNumbering(c *Candidate, v *Version) bool {
 
 // match returns the last of the versions that are most like the candidate, or nil if none has its schema.
 func (s *State) match(c *Candidate, versions []*Version) (found *Version) {
-	hasOtherText := func(v *Version) bool { return v.Text != c.Text && v.Text != c.sentText }
 	best := different
 	// The versions with an equal text come first, because they usually save parsing the others.
-	for _, group := range [][]*Version{slices.DeleteFunc(slices.Clone(versions), hasOtherText), versions} {
-		compared := map[int32]bool{}
-		for _, v := range slices.Backward(group) {
-			if compared[v.ID] {
+	for _, needsEqualText := range []bool{true, false} {
+		parsed := map[int32]bool{} // Each ID is parsed at most once.
+		for _, v := range slices.Backward(versions) {
+			if needsEqualText && v.Text != c.Text && v.Text != c.sentText || parsed[v.ID] {
 				continue
 			}
-			compared[v.ID] = true
+			if v.derived.digests.Load() == nil {
+				parsed[v.ID] = true
+			}
 			if l := s.compare(c, v); l > best {
 				found, best = v, l
 			}
@@ -150,36 +150,4 @@ func (s *State) match(c *Candidate, versions []*Version) (found *Version) {
 		}
 	}
 	return found
-}
-
-// maxSampledWords bounds the searches in each stored schema.
-const maxSampledWords = 200
-
-var (
-	word = regexp.MustCompile(`\\?\w+`)
-	// respelled matches the words that a canonical text may have although its source does not: escapes, numbers and keywords.
-	respelled = regexp.MustCompile(`^([\\\d].*|namespace|syntax|proto2|optional|map|to|max|key|value|true|false|inf|nan)$`)
-)
-
-// withWordsOf drops the versions that cannot have the candidate's schema, because they lack one of its words. Parsing all
-// schemas of a large registry instead would outlast a request.
-func withWordsOf(c *Candidate, versions []*Version) []*Version {
-	text := c.Text
-	if schema, ok := c.parsed.(*protoschema.Schema); ok { // Its text may have comments, or spell out map entries.
-		text = schema.Declarations(false)
-	}
-	words := word.FindAllString(text, -1)
-	slices.Sort(words)
-	words = slices.DeleteFunc(slices.Compact(words), respelled.MatchString)
-	words = words[:min(len(words), maxSampledWords)]
-	return slices.DeleteFunc(versions, func(v *Version) bool {
-		if isDescriptor := v.Type == ProtobufType && !strings.ContainsAny(v.Text, ";{"); isDescriptor {
-			return false
-		}
-		i := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(v.Text, w) })
-		if i > 0 {
-			words[0], words[i] = words[i], words[0] // The next version probably lacks this word too.
-		}
-		return i >= 0
-	})
 }

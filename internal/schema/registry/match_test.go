@@ -91,3 +91,51 @@ func BenchmarkFirstRegistration(b *testing.B) {
 		})
 	}
 }
+
+func TestIndexOfWordsFindsWhatAScanWould(t *testing.T) {
+	s := newState()
+	store := func(subject string, id int32, text string) {
+		s.setVersion(&Version{Subject: subject, Version: 1, ID: id, Content: Content{Text: text}, derived: new(derived)})
+	}
+	enum := func(name, doc string) string {
+		return fmt.Sprintf(`{"type":"enum","name":"%s","doc":"%s","symbols":["X"]}`, name, doc)
+	}
+	f := func(subject, text string, want int32) {
+		t.Helper()
+		if c, err := s.snapshot().Register(subject, Submission{Content: Content{Text: text}}); err != nil || c.Response.(*Version).ID != want {
+			t.Errorf("%s in %s: got %+v, %v; want the ID %d", text, subject, c.Response, err, want)
+		}
+	}
+	for i := range int32(1000) {
+		store(fmt.Sprint("filler", i), 100+i, enum(fmt.Sprint("Filler", i), ""))
+	}
+	f("new", enum("Filler7", ""), 107)
+	if ids := s.words.find(s, "", []string{"enum", "Filler7"}); len(ids) > 10 {
+		t.Errorf("%d schemas are examined", len(ids))
+	}
+	store("later", 2000, enum("Later", `caf\u00e9au lait\/cream`))
+	f("new", enum("Later", "caféau lait/cream"), 2000)
+	store("imported", 5, enum("Imported", ""))
+	f("new", enum("Imported", ""), 5)
+	store(":.other:a", 107, enum("Elsewhere", ""))
+	f(":.other:new", enum("Elsewhere", ""), 107)
+	f("new", enum("Elsewhere", ""), 2001)
+	s.removeVersion("later", 1)
+	f("new", enum("Later", "caféau lait/cream"), 2001)
+}
+
+// BenchmarkNextVersion registers one more version of a subject that has 2,000.
+func BenchmarkNextVersion(b *testing.B) {
+	s := newState()
+	schema := func(i int32) Content {
+		return Content{Text: fmt.Sprintf(`{"type":"record","name":"R","fields":[{"name":"f%d","type":"int","default":0}]}`, i)}
+	}
+	for i := range int32(2000) {
+		s.setVersion(&Version{Subject: "s", Version: i + 1, ID: i + 1, Content: schema(i), derived: new(derived)})
+	}
+	for b.Loop() {
+		if _, err := s.Register("s", Submission{Content: schema(2000)}); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

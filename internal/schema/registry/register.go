@@ -116,7 +116,7 @@ func (s *State) Register(subject string, q Submission) (Change, error) {
 			live = nil // Only a new version can change what later ones inherit.
 		}
 	}
-	found, c, err := s.identify(subject, q, slices.DeleteFunc(slices.Clone(live), func(v *Version) bool {
+	found, c, err := s.identify(subject, q, slices.DeleteFunc(live, func(v *Version) bool {
 		return q.ID > 0 && v.ID != q.ID || q.Version > 0 && v.Version != q.Version
 	}))
 	if found != nil || err != nil {
@@ -160,8 +160,8 @@ func (s *State) Register(subject string, q Submission) (Change, error) {
 		return Change{}, err
 	}
 	v.Content, v.GUID = c.Content, c.guid()
-	if same := inContext(s.versionsWithID(v.ID), ContextOf(subject)); len(same) > 0 { // An ID must always map to the same schema text.
-		v.Content, v.GUID = same[0].Content, same[0].GUID
+	if same := s.firstWithID(ContextOf(subject), v.ID); same != nil { // An ID must always map to the same schema text.
+		v.Content, v.GUID = same.Content, same.GUID
 	}
 	return Change{[]record.Record{put(newKey(schemaKey, subject, v.Version), v)}, v}, nil
 }
@@ -177,7 +177,7 @@ func (s *State) withSameContent(c *Candidate, versions []*Version) *Version {
 }
 
 func (s *State) assignID(context string, c *Candidate) (int32, error) {
-	if same := s.withSameContent(c, withWordsOf(c, s.versionsIn(context))); same != nil {
+	if same := s.withSameContent(c, s.withWordsOf(context, c)); same != nil {
 		return same.ID, nil
 	}
 	if s.HighestID(context) == math.MaxInt32 {
@@ -230,15 +230,17 @@ func (s *State) CandidateFor(subject string, q Submission) (*Candidate, error) {
 }
 
 // ComparedVersions returns the versions that a new schema has to be compatible with.
-func (s *State) ComparedVersions(subject string, c *Candidate) []*Version {
-	settings, versions := s.ConfigFor(subject), s.VersionsOf(subject, false)
-	if group := settings.Group; group != "" {
-		versions = slices.DeleteFunc(versions, func(v *Version) bool { return v.Metadata.Property(group) != c.Metadata.Property(group) })
-	}
-	if strings.HasSuffix(settings.Level, "_TRANSITIVE") {
-		return versions
-	}
-	return versions[max(len(versions)-1, 0):]
+func (s *State) ComparedVersions(subject string, c *Candidate) (versions []*Version) {
+	settings := s.ConfigFor(subject)
+	group, isTransitive := settings.Group, strings.HasSuffix(settings.Level, "_TRANSITIVE")
+	s.bySubject.Descend(&Version{Subject: subject, Version: math.MaxInt32}, func(v *Version) bool {
+		if v.Subject == subject && !v.Deleted && (group == "" || v.Metadata.Property(group) == c.Metadata.Property(group)) {
+			versions = append(versions, v)
+		}
+		return v.Subject == subject && (isTransitive || len(versions) == 0)
+	})
+	slices.Reverse(versions)
+	return versions
 }
 
 // CheckCompatibility checks c against versions at the subject's compatibility level. It returns the reasons for the

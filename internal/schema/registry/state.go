@@ -54,6 +54,10 @@ type State struct {
 	// written.
 	spellings sortedMap[[]string]
 
+	words *wordIndex
+	// lateIDs counts the IDs that have appeared after a higher one, as imports do. The index of words would miss them.
+	lateIDs int
+
 	epoch       model.Epoch // The leader epoch at the last read.
 	hasWholeLog bool        // The leader had no uncommitted records at the last read.
 }
@@ -70,17 +74,21 @@ func newState() *State {
 		byGUID:    tree(func(a, b *Version) int { return strings.Compare(a.GUID, b.GUID) }),
 		configs:   new(btree.Map[string, ScopeConfig]), modes: new(btree.Map[string, string]),
 		highestIDs: new(btree.Map[string, int32]), retiredIDs: new(btree.Map[string, string]), spellings: new(btree.Map[string, []string]),
+		words: new(wordIndex),
 	}
 }
 
 func (s *State) snapshot() *State {
 	return &State{
 		cloneTree(s.bySubject), cloneTree(s.byID), cloneTree(s.byGUID), cloneMap(s.configs), cloneMap(s.modes),
-		cloneMap(s.highestIDs), cloneMap(s.retiredIDs), cloneMap(s.spellings), s.epoch, s.hasWholeLog,
+		cloneMap(s.highestIDs), cloneMap(s.retiredIDs), cloneMap(s.spellings), s.words, s.lateIDs, s.epoch, s.hasWholeLog,
 	}
 }
 
 func (s *State) setVersion(v *Version) {
+	if context := ContextOf(v.Subject); v.ID <= s.HighestID(context) && s.firstWithID(context, v.ID) == nil {
+		s.lateIDs++
+	}
 	s.removeVersion(v.Subject, v.Version)
 	s.bySubject.Set(v)
 	s.byID.Set(v)
@@ -153,6 +161,17 @@ func (s *State) versionsIn(scope string) []*Version {
 // versionsWithID returns the versions that have an ID, in all contexts.
 func (s *State) versionsWithID(id int32) []*Version {
 	return collect(s.byID, &Version{ID: id}, func(v *Version) bool { return v.ID == id })
+}
+
+// firstWithID returns a version that has an ID in a context, or nil.
+func (s *State) firstWithID(context string, id int32) (found *Version) {
+	s.byID.Ascend(&Version{ID: id}, func(v *Version) bool {
+		if v.ID == id && ContextOf(v.Subject) == context {
+			found = v
+		}
+		return v.ID == id && found == nil
+	})
+	return found
 }
 
 // VersionsWithGUID returns the versions that have a GUID, in all contexts.
