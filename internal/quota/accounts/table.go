@@ -77,7 +77,7 @@ func (t *Table) childLocked(parent *Account, siblings map[string]*Account, name 
 		t.referLocked(parent)
 	}
 	if parent == nil || parent.parent == nil {
-		a.children = map[string]*Account{}
+		a.children, a.atController = map[string]*Account{}, make(chan struct{}, maxAtController)
 	}
 	return a
 }

@@ -158,6 +158,7 @@ func (l *controllerLink) sendToController(c *call, q wire.Request, timeout time.
 	defer func() { c.idle += l.now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
+	defer c.account.AwaitController(ctx)()
 	resp, err := l.cluster.Ask(ctx, q)
 	if err != nil {
 		return nil, err

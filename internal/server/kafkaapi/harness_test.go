@@ -43,6 +43,8 @@ type node struct {
 	maxPartitions int
 	// slow and slowLog are the nanoseconds that a partition lookup and a metadata change take.
 	slow, slowLog atomic.Int64
+	// proposals is the number of metadata changes in progress.
+	proposals atomic.Int64
 	// lookups counts how often a partition was looked for.
 	lookups atomic.Int64
 	// appliedImage, if set, is an older image that the node has applied.
@@ -111,6 +113,8 @@ func (n *node) Epoch() model.Epoch { return 0 }
 var errFull = errors.New("too many partitions for a test")
 
 func (n *node) Propose(_ context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+	n.proposals.Add(1)
+	defer n.proposals.Add(-1)
 	sleepNanos(&n.slowLog)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -15,6 +15,7 @@ func (l *controllerLink) propose(c *call, timeoutMs int32, decide func(*metadata
 	timeout := min(time.Duration(timeoutMs)*time.Millisecond, adminTimeout)
 	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
+	defer c.account.AwaitController(ctx)()
 	var before *metadata.Image
 	var records []metadata.Record
 	err := l.metadataLog.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {

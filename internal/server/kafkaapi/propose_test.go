@@ -51,6 +51,33 @@ func TestNewControllerSeesUnappliedMetadata(t *testing.T) {
 	}
 }
 
+func TestOneApplicationCannotFillTheControllersQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, "durability=os")
+		n.topic("t", 1)
+		n.topic("other", 1)
+		n.slowLog.Store(int64(time.Second))
+		var storm []*client
+		for range 100 {
+			storm = append(storm, n.dial())
+			storm[len(storm)-1].write(deleteTopic("t"), 6)
+		}
+		administrator := n.dial()
+		administrator.id = "administrator"
+		administrator.write(deleteTopic("other"), 6)
+		synctest.Wait()
+		if got := n.proposals.Load(); got != 32+1 {
+			t.Errorf("%d requests are at the controller", got)
+		}
+		n.slowLog.Store(0)
+		for _, c := range append(storm, administrator) {
+			if e := decode[*wire.DeleteTopicsResponse](t, c.frame(), 6).Responses[0].ErrorCode; e != 0 && e != int16(wire.UnknownTopicOrPartition) {
+				t.Errorf("a deletion has failed with %v", wire.ErrorCode(e))
+			}
+		}
+	})
+}
+
 func deleteTopic(name string) *wire.DeleteTopicsRequest {
 	q := wire.NewDeleteTopicsRequest()
 	q.TimeoutMs = 5000
