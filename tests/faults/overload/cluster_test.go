@@ -1,0 +1,201 @@
+//go:build integration
+
+package overload
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-log/barnabas/tests/harness/cgroup"
+	"github.com/barnabas-log/barnabas/tests/harness/crowd"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+const (
+	// chartMemory is the Helm chart's default limit. The chart requests half a core and sets no limit for it. Here the
+	// three nodes share one core.
+	chartMemory = 2 << 30
+	password    = "castle"
+	// stepTimeout ends any step that hangs. It is not a performance target.
+	stepTimeout = 2 * time.Minute
+)
+
+// member is a node with its cgroup and the address of its HTTP port.
+type member struct {
+	*node.Node
+	memory *cgroup.Group
+	http   string
+}
+
+// cluster is secured as the manual describes: mTLS between nodes, and SCRAM over TLS and ACLs for clients.
+type cluster struct {
+	members []member
+	// target is node 1. It is the active controller, and leads all partitions that clients use.
+	target      member
+	certificate string
+	tls         *tls.Config
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eventually repeats a step until it succeeds.
+func eventually(t *testing.T, step func() error) {
+	t.Helper()
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(100 * time.Millisecond) {
+		if err := step(); err == nil || time.Now().After(end) {
+			must(t, err)
+			return
+		}
+	}
+}
+
+func startCluster(t *testing.T, users ...string) *cluster {
+	c := &cluster{certificate: filepath.Join(t.TempDir(), "broker.pem")}
+	var err error
+	c.tls, err = crowd.WriteCertificate(c.certificate)
+	must(t, err)
+	for range 3 {
+		c.addMember(t)
+	}
+	c.target = c.members[0]
+	unsecured := func(words string) {
+		_, err := run(t, append(strings.Fields(words), "-b", c.target.Addrs[1])...)
+		must(t, err)
+	}
+	for _, user := range append(users, "admin", bystander) {
+		unsecured("user add " + user + " --mechanism SCRAM-SHA-256 --password " + password)
+	}
+	unsecured("acl allow * read topic *")
+	unsecured("acl allow " + bystander + " write topic " + bystander)
+	eventually(t, func() error {
+		if voters := c.target.metrics(t)["barnabas_metadata_voters"]; voters != 3 {
+			return fmt.Errorf("the quorum has %v voters", voters)
+		}
+		return nil
+	})
+	_, err = c.administer(t, "cluster secure")
+	must(t, err)
+	c.createTopic(t, bystander, 1, 1, 2, 3)
+	c.fill(t, bystander, 1, 1)
+	return c
+}
+
+func (c *cluster) addMember(t *testing.T) {
+	memory, err := cgroup.New(chartMemory)
+	must(t, err)
+	t.Cleanup(func() { must(t, memory.Remove()) })
+	m := member{memory: memory, http: node.FreeAddr(t)}
+	options := []string{
+		fmt.Sprintf("listeners=CLIENTS://%s,NODES://%s", node.FreeAddr(t), node.FreeAddr(t)), "inter.broker.listener.name=NODES",
+		"listener.security.protocol.map=CLIENTS:SASL_SSL,NODES:PLAINTEXT", "ssl.keystore.location=" + c.certificate, "sasl.enabled.mechanisms=SCRAM-SHA-256",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin;User:ANONYMOUS", "http.listen=" + m.http,
+	}
+	if len(c.members) > 0 {
+		options = append(options, "cluster.join="+c.members[0].Addrs[1])
+	}
+	m.Node = node.New(t, options...)
+	m.Program = filepath.Join(t.TempDir(), "launch")
+	must(t, os.WriteFile(m.Program, []byte(memory.Launcher(node.Tool(t, "taskset"), "-c", fmt.Sprint(firstCore(t)), node.Binary(t))), 0o755))
+	m.Again()
+	t.Cleanup(func() {
+		if !t.Failed() { // The last controlled shutdown would wait for a quorum.
+			m.Kill()
+		}
+	})
+	c.members = append(c.members, m)
+}
+
+func firstCore(t *testing.T) (core int) {
+	var allowed unix.CPUSet
+	must(t, unix.SchedGetaffinity(0, &allowed))
+	for !allowed.IsSet(core) {
+		core++
+	}
+	return core
+}
+
+func run(t *testing.T, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, node.Binary(t), args...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), "BARNABAS_PASSWORD="+password), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("barnabas %s: %w: %s%s", strings.Join(args, " "), err, out, &stderr)
+	}
+	return out, nil
+}
+
+// administer runs a command, which opens new connections to the target.
+func (c *cluster) administer(t *testing.T, words string) ([]byte, error) {
+	return run(t, append(strings.Fields(words), "-b", c.target.Addr, "--ca", c.certificate, "--user", "admin", "--sasl", "SCRAM-SHA-256", "--timeout", stepTimeout.String())...)
+}
+
+func (c *cluster) endpoint(user string) crowd.Endpoint {
+	return crowd.Endpoint{Addr: c.target.Addr, TLS: c.tls, SASL: crowd.Scram(user, password)}
+}
+
+// open returns a connection to the target, which closes when the test ends.
+func open(t *testing.T, e crowd.Endpoint, clientID string) *crowd.Conn {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	conn, err := e.Open(ctx, clientID)
+	must(t, err)
+	t.Cleanup(conn.Close)
+	return conn
+}
+
+// connect connects a user's clients. They resume a TLS session, which saves most of the CPU time.
+func (c *cluster) connect(ctx context.Context, t *testing.T, user string, clients int) *crowd.Crowd {
+	t.Helper()
+	e := c.endpoint(user)
+	e.TLS = e.TLS.Clone()
+	e.TLS.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+	open(t, e, "consumer-g-0").Close()
+	all, err := e.Connect(ctx, "consumer-g", clients)
+	must(t, err)
+	return all
+}
+
+func (c *cluster) createTopic(t *testing.T, name string, partitions int32, replicas ...int32) {
+	t.Helper()
+	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
+	for p := range partitions {
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
+	}
+	conn := open(t, c.endpoint("admin"), "setup")
+	defer conn.Close()
+	r, err := conn.Request(&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: int32(stepTimeout.Milliseconds())})
+	must(t, err)
+	must(t, kerr.ErrorForCode(r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode))
+}
+
+// fill writes one record to each of a topic's first partitions.
+func (c *cluster) fill(t *testing.T, topic string, partitions int32, size int) {
+	t.Helper()
+	conn := open(t, c.endpoint("admin"), "setup")
+	defer conn.Close()
+	for p := range partitions {
+		q, err := crowd.ProduceRequest(topic, p, size)
+		eventually(t, func() error { return cmp.Or(err, conn.Produce(q)) })
+	}
+}
