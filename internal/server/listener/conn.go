@@ -56,6 +56,8 @@ type Conn struct {
 	hasResponded   atomic.Bool  // Something has been sent to the client, if only a part of the TLS handshake.
 	chargedBytes   atomic.Int64 // What the unsent responses count against the budget.
 	output         output
+	// hasSmallResponses describes the lane of the requests that are being handled or are parked.
+	hasSmallResponses atomic.Bool
 	// These are set while the connection uses the reserve and is unidentified. Only the reader uses them.
 	reserveShare int
 	reserveTimer *time.Timer
@@ -175,7 +177,8 @@ func (c *Conn) awaitEarlierResponses(head []byte) error {
 	}
 	last := c.lane
 	c.lane = c.server.opts.Lane(head)
-	if c.parked.Load() == 0 || c.lane == last && c.lane != NoPipelining {
+	defer c.hasSmallResponses.Store(c.lane != NoPipelining) // Until the wait ends, the writer works for the earlier lane.
+	if c.parked.Load() == 0 || c.lane == last && c.lane > NoPipelining {
 		return nil
 	}
 	c.nextRequestWaits.Store(true)

@@ -5,8 +5,10 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/quota/fairqueue"
 	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
@@ -17,12 +19,12 @@ const maxForeignCharge = 10 * time.Millisecond
 // AdmitReads makes the TCP connections of another server, such as the HTTP server, wait for a turn whenever data arrives.
 // Their handshakes and requests then cannot starve the node either. Together they have the share of one user, which their
 // addresses share in turn, so a probe does not wait behind a busy application. A new connection that has waited for longer
-// than the server's timeout is dropped.
+// than the server's timeout is dropped. So is one from an address that would fill the reserve of file descriptors.
 func AdmitReads(l net.Listener, s *admission.Scheduler, timeout time.Duration) net.Listener {
 	if s == nil {
 		return l
 	}
-	a := &foreignListener{Listener: l, scheduler: s, timeout: timeout}
+	a := &foreignListener{Listener: l, scheduler: s, timeout: timeout, descriptors: fdreserve.ClientLimit()}
 	a.flow.Init(&s.Established, 1)
 	a.hosts.init(&a.flow, &a.flow)
 	return a
@@ -34,17 +36,27 @@ type foreignListener struct {
 	timeout   time.Duration
 	flow      fairqueue.Flow
 	hosts     hosts
+	open      atomic.Int64
+	// descriptors is the lowest file descriptor that Kafka connections may not use.
+	descriptors uintptr
 }
 
 // Accept implements [net.Listener].
 func (l *foreignListener) Accept() (net.Conn, error) {
-	nc, err := l.Listener.Accept()
-	tcp, ok := nc.(*net.TCPConn)
-	if !ok {
-		return nc, err
+	for {
+		nc, err := l.Listener.Accept()
+		tcp, ok := nc.(*net.TCPConn)
+		if !ok {
+			return nc, err
+		}
+		from := addressOf(tcp.RemoteAddr())
+		c := &foreignConn{TCPConn: tcp, listener: l, from: from, host: l.hosts.add(from), closed: make(chan struct{})}
+		isCrowding := uintptr(l.open.Add(1)) > l.descriptors/reserveParts && l.hosts.connectionsOf(c.host) > minReserveShare
+		if !isCrowding || !isInReserve(fdreserve.DescriptorOf(tcp), l.descriptors) {
+			return c, nil
+		}
+		c.Close()
 	}
-	from := addressOf(tcp.RemoteAddr())
-	return &foreignConn{TCPConn: tcp, listener: l, from: from, host: l.hosts.add(from), closed: make(chan struct{})}, nil
 }
 
 // foreignConn begins a turn when a read returns, and ends it with the next write or the next data.
@@ -98,6 +110,7 @@ func (c *foreignConn) Write(b []byte) (int, error) {
 func (c *foreignConn) Close() error {
 	c.closeOnce.Do(func() {
 		close(c.closed)
+		c.listener.open.Add(-1)
 		c.listener.hosts.remove(c.from)
 	})
 	c.endTurn(false)

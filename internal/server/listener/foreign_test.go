@@ -64,3 +64,38 @@ func TestForeignReadsWaitForATurn(t *testing.T) {
 	f(time.Hour, nil)
 	f(-1, errWaitedTooLong)
 }
+
+func TestForeignLeakLeavesTheReserve(t *testing.T) {
+	s := admission.New(make(stuckBacklog))
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := AdmitReads(tcp, s, time.Hour).(*foreignListener)
+	l.descriptors = 0 // All descriptors are in the reserve.
+	accepted := make(chan net.Conn, 2*minReserveShare)
+	go func() {
+		defer close(accepted)
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			accepted <- c
+			c.Write([]byte{1})
+		}
+	}()
+	for i := range 2 * minReserveShare {
+		client, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if _, err := client.Read(make([]byte, 1)); (err == nil) != (i < minReserveShare) {
+			t.Errorf("connection %d: %v", i, err)
+		}
+	}
+	l.Close()
+	for c := range accepted {
+		c.Close()
+	}
+	if n := l.open.Load(); n != 0 {
+		t.Errorf("%d connections are still counted", n)
+	}
+}

@@ -40,6 +40,12 @@ func (h *hosts) add(from netip.Addr) *host {
 	return x
 }
 
+func (h *hosts) connectionsOf(x *host) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return x.connections
+}
+
 // remove undoes add.
 func (h *hosts) remove(from netip.Addr) {
 	h.mu.Lock()

@@ -19,9 +19,11 @@ const (
 const (
 	// outputInterval is how often a connection that sends large responses checks its client's progress.
 	outputInterval = time.Second
-	// maxChecks is the number of checks without progress after which a connection is closed if memory is short. If memory is
-	// exhausted, a client that is merely slow is closed too, because all others wait for it.
-	maxChecks = 5
+	// maxStalledChecks is the number of checks without progress after which a connection is closed if memory is short.
+	maxStalledChecks = 5
+	// maxWritingChecks limits one send if memory is exhausted, because all clients wait for it. It matches the Java client's
+	// request.timeout.ms. With a short limit, a saturated network would have every response cut off and requested again.
+	maxWritingChecks = 30
 )
 
 var errNotReading = errors.New("listener: the client does not read its responses in time, and the memory for responses is used up")
@@ -54,7 +56,7 @@ type output struct {
 		timer     *time.Timer
 		allowance int // 0 unless the connection is a holder. The timer runs while it is.
 		checked   progress
-		// These count the latest checks that found a write in progress, and that also found no progress.
+		// These count the latest checks that found the same send in progress, and that also found no progress.
 		writingChecks, stalledChecks int
 	}
 }
@@ -78,6 +80,7 @@ func (o *output) acquire() int {
 	pool := &c.server.opts.Budget.allowances
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.mu.writingChecks = 0
 	if o.mu.allowance == 0 {
 		pool.holders.Add(1)
 		o.mu.allowance = minAllowance
@@ -106,7 +109,7 @@ func (o *output) check() {
 	o.mu.writingChecks = countIf(isWriting, o.mu.writingChecks)
 	o.mu.stalledChecks = countIf(isWriting && isQuiet, o.mu.stalledChecks)
 	switch m := &c.server.opts.Budget.responses; {
-	case isCharged && (o.mu.stalledChecks >= maxChecks && m.isShort() || o.mu.writingChecks >= maxChecks && m.isExhausted()):
+	case isCharged && (o.mu.stalledChecks >= maxStalledChecks && m.isShort() || o.mu.writingChecks >= maxWritingChecks && m.isExhausted()):
 		c.server.stats.NotReading.Add(1)
 		c.reset(errNotReading) // A reset frees the socket's buffer at once.
 	case isQuiet && !isCharged && now.unsent <= minAllowance/2:

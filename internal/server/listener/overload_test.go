@@ -208,10 +208,10 @@ func TestUnreadResponsesAreBounded(t *testing.T) {
 	})
 }
 
-// readSlowly takes ten seconds to read a large response.
-func (c *client) readSlowly() error {
+// readSlowly takes about the given number of seconds to read a large response.
+func (c *client) readSlowly(seconds int64) error {
 	for left := int64(4 + largeResponse); left > 0; time.Sleep(time.Second) {
-		n, err := io.CopyN(io.Discard, c, min(left, 100<<10))
+		n, err := io.CopyN(io.Discard, c, min(left, largeResponse/seconds))
 		if left -= n; err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func TestSlowReaderCannotHoldUpAllClients(t *testing.T) {
 	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 2*largeResponse)}, func(t *testing.T, w *fixture) {
 		slow := w.named("slow")
 		slow.send(request(opLarge, 0))
-		if err := slow.readSlowly(); err == nil || !w.named("other").roundTrip(request(opEcho, 0)) {
+		if err := slow.readSlowly(60); err == nil || !w.named("other").roundTrip(request(opEcho, 0)) {
 			t.Errorf("the slow reader has ended with %v", err)
 		}
 	})
@@ -237,7 +237,7 @@ func TestSlowReadersAreDelayedButNotClosed(t *testing.T) {
 			c.send(request(opLarge, 0))
 			synctest.Wait()
 			readers.Go(func() {
-				if err := c.readSlowly(); err != nil {
+				if err := c.readSlowly(10); err != nil {
 					t.Error(err)
 				}
 			})
@@ -245,6 +245,50 @@ func TestSlowReadersAreDelayedButNotClosed(t *testing.T) {
 		readers.Wait()
 		if w.budget.ResponseWaits.Counts().Sum == 0 {
 			t.Error("no request has waited for memory")
+		}
+	})
+}
+
+func TestManyApplicationsOnASlowNetworkMakeProgress(t *testing.T) {
+	f := func(limit int64, mayOthersWait bool) {
+		t.Helper()
+		withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 8*limit)}, func(t *testing.T, w *fixture) {
+			var clients []*client
+			for i := range 52 {
+				clients = append(clients, w.named(string(rune('a'+i%26))))
+			}
+			var readers sync.WaitGroup
+			defer readers.Wait()
+			for _, c := range clients {
+				c.send(request(opLarge, 0))
+				synctest.Wait()
+				readers.Go(func() {
+					if err := c.readSlowly(10); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			if began := time.Now(); !w.named("other").roundTrip(request(opEcho, 0)) || time.Since(began) > 0 && !mayOthersWait {
+				t.Error("an application that holds no memory has waited")
+			}
+		})
+	}
+	f(20*largeResponse, false)
+	f(4*largeResponse, true)
+}
+
+func TestSmallResponsesDoNotWaitForMemory(t *testing.T) {
+	lane := func(head []byte) Lane { return map[byte]Lane{opEcho: SmallResponse, opWork: 1}[head[0]] }
+	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 2*largeResponse), Lane: lane}, func(t *testing.T, w *fixture) {
+		c := w.named("shared")
+		w.named("shared").send(request(opLarge, 0))
+		synctest.Wait()
+		if !c.roundTrip(request(opEcho, 0)) || !c.roundTrip(request(opWork, 0)) || w.budget.ResponseWaits.Counts().Sum > 0 {
+			t.Error("a request with a small response has waited")
+		}
+		c.send(request(opLarge, 0))
+		if synctest.Wait(); w.budget.ResponseWaits.Counts().Sum == 0 {
+			t.Error("a request with a large response has not waited")
 		}
 	})
 }

@@ -13,14 +13,12 @@ const (
 	// sendOverhead is what a larger response holds at least while its client does not read: the smallest allowance, and
 	// the packet that the kernel accepts beyond it.
 	sendOverhead = minAllowance + 64<<10
-	// heavyShare is the part of the limit from which an application waits first.
-	heavyShare = 16
 )
 
 // responseMemory counts the memory of the responses that clients have not read yet. The size of a response is unknown until
 // it has been built, so nothing is reserved for it. Instead, above the limit, the applications that hold the most get no
 // further responses, and connections that have stopped reading are closed. At twice the limit, all clients wait,
-// and slow connections are closed too.
+// and very slow connections are closed too. Requests whose responses are always small never wait.
 type responseMemory struct {
 	limit int64
 	used  atomic.Int64
@@ -33,6 +31,11 @@ type responseMemory struct {
 func (m *responseMemory) isShort() bool { return m.used.Load() > m.limit }
 
 func (m *responseMemory) isExhausted() bool { return m.used.Load() > 2*m.limit }
+
+// allowed returns how much an application may hold and still get a response while memory is short. It falls from a
+// sixteenth of the limit to nothing at one and a half times the limit. With a fixed share, a few dozen applications would
+// exhaust the memory, and those that hold nothing would wait with them.
+func (m *responseMemory) allowed() int64 { return max(m.limit+m.limit/2-m.used.Load(), 0) / 8 }
 
 // share changes the number of responses that use a shared slice.
 func (m *responseMemory) share(b []byte, change int) {
@@ -94,10 +97,10 @@ func (c *Conn) mustWaitForMemory() bool {
 	// A connection with charged responses goes on, because they may be queued behind one that is still to be built. Its
 	// queue has its own limit.
 	a := c.meter.Account()
-	if a == nil || c.chargedBytes.Load() > 0 || c.stopping.Load() {
+	if a == nil || c.hasSmallResponses.Load() || c.chargedBytes.Load() > 0 || c.stopping.Load() {
 		return false
 	}
-	return m.isExhausted() || a.AddMemory(0) > m.limit/heavyShare
+	return m.isExhausted() || a.AddMemory(0) > m.allowed()
 }
 
 // nextMemoryDelay doubles the time between a connection's attempts. Waking all connections whenever memory is freed

@@ -94,7 +94,8 @@ func (s *sender) account(took time.Duration) {
 // wrote records a part of a large response. It lets other clients have the CPU if the turn has lasted long enough.
 func (s *sender) wrote(n int) error {
 	s.written += n
-	s.conn.output.writes.Add(2)
+	s.conn.output.writes.Add(1) // While it waits for a turn, the connection does not wait for its client.
+	defer s.conn.output.writes.Add(1)
 	if w := s.worker; !w.isWorking || w.isOverdue() {
 		s.account(time.Since(s.began) - s.accounted)
 		if w.end(); !w.begin(admission.Urgent) {

@@ -55,8 +55,12 @@ type Options struct {
 // Lane is a class of requests that do not wait for each other's responses.
 type Lane int8
 
-// NoPipelining is the lane of requests that wait for all earlier responses.
-const NoPipelining Lane = 0
+// The requests of these lanes wait for all earlier responses. Other lanes are positive. Only in NoPipelining may a response
+// be much larger than its request, so only its requests wait for the memory of responses.
+const (
+	NoPipelining  Lane = 0
+	SmallResponse Lane = -1
+)
 
 // Stats counts what a server has seen.
 type Stats struct {
@@ -187,7 +191,7 @@ func (s *Server) Admit(nc net.Conn) {
 	s.stats.Open.Add(1)
 	c.host, c.meter = s.hosts.add(from), s.opts.Accounts.Open(from, time.Now())
 	c.output.restrict()
-	if s.opts.Accounts != nil && (v.isReserve || descriptor >= s.descriptors-s.descriptors/reserveParts) {
+	if s.opts.Accounts != nil && (v.isReserve || isInReserve(descriptor, s.descriptors)) {
 		c.enterReserve(max(v.connections/reserveParts, minReserveShare))
 	}
 	c.session = s.opts.Open(c)
@@ -202,6 +206,9 @@ func (s *Server) Admit(nc net.Conn) {
 		s.opts.Gate.leave(s.opts.Name, from, s.connectionBytes())
 	}()
 }
+
+// isInReserve reports whether a file descriptor is in the last part of those below limit, or beyond it.
+func isInReserve(descriptor, limit uintptr) bool { return descriptor >= limit-limit/reserveParts }
 
 // minReserveShare is more than the connections of an ordinary client, for a node whose descriptors are used by its logs.
 const minReserveShare = 16
