@@ -61,11 +61,15 @@ type output struct {
 	}
 }
 
-// progress changes while a client reads. The writes alone would not show a slow client, because a full socket accepts more
-// only once it is half empty.
+// progress changes while a client reads. The writes alone would not show a slow client, because one of them can last for
+// a whole response. Nor would the unsent bytes, because such a write keeps refilling the socket to the same level.
 type progress struct {
-	writes uint64
-	unsent int
+	writes, acknowledged uint64
+	unsent               int
+}
+
+func (o *output) progress() progress {
+	return progress{o.writes.Load(), acknowledgedBytes(o.conn.socket), unsentBytes(o.conn.socket)}
 }
 
 // restrict gives the socket the smallest allowance.
@@ -102,7 +106,7 @@ func (o *output) check() {
 	if o.mu.allowance == 0 {
 		return
 	}
-	now, isCharged := progress{o.writes.Load(), unsentBytes(c.socket)}, c.chargedBytes.Load() > 0
+	now, isCharged := o.progress(), c.chargedBytes.Load() > 0
 	isQuiet := now == o.mu.checked
 	o.mu.checked = now
 	isWriting := now.writes%2 == 1

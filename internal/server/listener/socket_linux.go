@@ -52,6 +52,16 @@ func unsentBytes(c net.Conn) (n int) {
 	return n
 }
 
+// acknowledgedBytes returns the bytes that the peer has received so far, or 0 if that is unknown.
+func acknowledgedBytes(c net.Conn) (n uint64) {
+	control(c, func(fd int) {
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			n = info.Bytes_acked
+		}
+	})
+	return n
+}
+
 // hasPeerClosed reports whether the peer is known to have closed the connection, even if data remains to be read.
 func hasPeerClosed(c net.Conn) (closed bool) {
 	control(c, func(fd int) {

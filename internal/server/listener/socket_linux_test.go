@@ -40,6 +40,21 @@ func TestSocketOfAStalledClientHoldsNoMoreThanIsCharged(t *testing.T) {
 	}
 }
 
+func TestReadingIsProgressWithinOneWrite(t *testing.T) {
+	client, server := tcpPair(t)
+	o := output{conn: &Conn{socket: server}}
+	before := o.progress()
+	server.Write([]byte("hello")) // The socket is empty before and after, and the writes are not counted.
+	if _, err := io.ReadFull(client, make([]byte, 5)); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(time.Minute); o.progress() == before; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the client's progress is not seen")
+		}
+	}
+}
+
 func TestClosedPeerIsSeenBehindUnreadData(t *testing.T) {
 	client, server := tcpPair(t)
 	client.Write([]byte("hello"))

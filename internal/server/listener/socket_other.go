@@ -10,4 +10,6 @@ func limitUnsent(net.Conn, int) {}
 
 func unsentBytes(net.Conn) int { return 0 }
 
+func acknowledgedBytes(net.Conn) uint64 { return 0 }
+
 func hasPeerClosed(net.Conn) bool { return false }
