@@ -87,6 +87,16 @@ func cpuPercent(c *accounts.Counts, period time.Duration) float64 {
 	return 100 * perSecond(int64(c.CPU), period) / float64(time.Second)
 }
 
+// cpuScale returns the factor that makes a node's clients use no more than its cores. The node measures elapsed time, and
+// so counts many times over when handlers wait for each other, as those that decompress large batches do.
+func cpuScale(r *accounts.Report) float64 {
+	most := 100 * float64(r.Cores)
+	if total := cpuPercent(&r.Recent, r.RecentPeriod); most > 0 && total > most {
+		return most / total
+	}
+	return 1
+}
+
 func newView(topic string, reports []nodeReport, missing []MissingNode) *View {
 	v := &View{Clients: []*Client{}, Missing: append([]MissingNode{}, missing...)}
 	byKey, totalCPU := map[clientKey]*Client{}, 0.0
@@ -94,7 +104,8 @@ func newView(topic string, reports []nodeReport, missing []MissingNode) *View {
 	for _, node := range reports {
 		r := node.selected
 		all, v.Omitted = append(all, node.all), max(v.Omitted, r.Omitted)
-		totalCPU += cpuPercent(&r.Recent, r.RecentPeriod)
+		scale := cpuScale(r)
+		totalCPU += scale * cpuPercent(&r.Recent, r.RecentPeriod)
 		for i := range r.Clients {
 			from := &r.Clients[i]
 			c := byKey[keyOf(from)]
@@ -103,6 +114,7 @@ func newView(topic string, reports []nodeReport, missing []MissingNode) *View {
 				byKey[keyOf(from)], v.Clients = c, append(v.Clients, c)
 			}
 			c.add(from, r.RecentPeriod)
+			c.CPUPercent += scale * cpuPercent(&from.Recent, r.RecentPeriod)
 		}
 	}
 	for _, c := range v.Clients {
@@ -121,7 +133,7 @@ func newView(topic string, reports []nodeReport, missing []MissingNode) *View {
 	return v
 }
 
-// add adds what one node has reported about the client.
+// add adds what one node has reported about the client, except for its CPU time.
 func (c *Client) add(from *accounts.Client, period time.Duration) {
 	c.ClientIDs = max(c.ClientIDs, from.ClientIDs)
 	c.Addresses = addSorted(c.Addresses, from.Addresses...)
@@ -130,7 +142,6 @@ func (c *Client) add(from *accounts.Client, period time.Duration) {
 	}
 	n := &from.Recent
 	c.Connections += from.Connections
-	c.CPUPercent += cpuPercent(n, period)
 	c.Connects += perSecond(n.Connects, period)
 	c.Requests += perSecond(n.Requests, period)
 	c.BytesIn += perSecond(n.BytesIn, period)

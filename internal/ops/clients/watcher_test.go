@@ -110,3 +110,13 @@ func TestNodesAreMerged(t *testing.T) {
 		t.Errorf("got %d clients\n%s", len(got), diff)
 	}
 }
+
+func TestClientsUseNoMoreThanTheCores(t *testing.T) {
+	heavy, light := client(200, counts{CPU: 120 * time.Second}, counts{}), client(1, counts{CPU: 40 * time.Second}, counts{})
+	light.ClientID = "light"
+	r := reportOf(heavy, light)
+	r.Cores = 2
+	if got := newView("", []nodeReport{{r, r}}, nil).Clients; got[0].CPUPercent != 150 || got[0].SharePercent != 75 || got[1].CPUPercent != 50 {
+		t.Errorf("got %+v and %+v", got[0], got[1])
+	}
+}
