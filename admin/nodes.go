@@ -105,6 +105,9 @@ type LogDirDetail struct {
 	Cordoned bool
 	// Future holds the replicas in Bytes that are still being moved here from another directory.
 	Future map[model.Partition]bool
+	// Reserved is the part of Total, in bytes, that is neither used nor free, because only the superuser may fill it. df
+	// leaves it out of its percentage. It is 0 from brokers that do not report it, which includes Kafka.
+	Reserved int64
 }
 
 // DescribeLogDirs describes the log directories of one broker in detail. Unlike [Client.LogDirs], it returns an
@@ -113,14 +116,14 @@ func (c *Client) DescribeLogDirs(ctx context.Context, id model.NodeID) ([]LogDir
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeLogDirsRequest()
-	req.Topics = nil
+	req.Topics, req.IncludeReservedBytes = nil, true
 	var dirs []LogDirDetail
 	var failed Errors
 	err := sendToNode(ctx, c, id, "log directories", req, func(resp *wire.DescribeLogDirsResponse) {
 		failed.add(id, "log directories", resp.ErrorCode, nil)
 		for i := range resp.Results {
 			r := &resp.Results[i]
-			d := LogDirDetail{LogDir: logDirOf(r), Cordoned: r.IsCordoned, Future: map[model.Partition]bool{}}
+			d := LogDirDetail{LogDir: logDirOf(r), Cordoned: r.IsCordoned, Reserved: r.ReservedBytes, Future: map[model.Partition]bool{}}
 			for _, t := range r.Topics {
 				for _, p := range t.Partitions {
 					if p.IsFutureKey {

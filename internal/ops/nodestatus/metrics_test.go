@@ -3,6 +3,8 @@ package nodestatus
 import (
 	"strings"
 	"testing"
+
+	"github.com/barnabas-log/barnabas/admin"
 )
 
 func TestParseMetrics(t *testing.T) {
@@ -48,5 +50,12 @@ func TestFullDirectoryIsDetectedFromMetrics(t *testing.T) {
 	n.applyMetrics(m)
 	if a, b := n.Directories[0], n.Directories[1]; !a.Full || b.Full {
 		t.Errorf("%+v, %+v", a, b)
+	}
+}
+
+func TestUsageLeavesOutReservedBlocksWithoutMetrics(t *testing.T) {
+	d := new(collector).directory(admin.LogDirDetail{LogDir: admin.LogDir{Total: 100, Free: 30}, Reserved: 60})
+	if percent, ok := d.Usage(); percent != 25 || !ok {
+		t.Errorf("got %v%%, want the 10 of 40 bytes that df counts", percent)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -172,6 +173,10 @@ func (n *Node) applyMetrics(m *metrics) {
 
 func (s *collector) directory(dir admin.LogDirDetail) Directory {
 	d := Directory{Path: dir.Path, DiskBytes: dir.Total, DiskFreeBytes: dir.Free, Cordoned: dir.Cordoned, Full: dir.Total > 0 && dir.Free == 0}
+	if dir.Reserved > 0 {
+		percent := vfs.Usage{Used: dir.Total - dir.Free - dir.Reserved, Free: dir.Free}.Percent()
+		d.UsedPercent = &percent
+	}
 	if dir.Err != nil {
 		d.Err = dir.Err.Error()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,16 +21,17 @@ const nodeTimeout = 3 * time.Second
 type disk struct {
 	Path        string
 	Total, Free int64
+	reserved    int64
 	Err         error
 	replicas    []wire.DescribeLogDirsResponseDescribeLogDirsTopic
 }
 
-// UsedPercent is -1 if the broker does not report the size.
+// UsedPercent is the usage as df computes it, or -1 if the broker does not report the size.
 func (d disk) UsedPercent() int64 {
 	if d.Total <= 0 || d.Free < 0 {
 		return -1
 	}
-	return int64(100 * float64(d.Total-d.Free) / float64(d.Total))
+	return int64(vfs.Usage{Used: d.Total - d.Free - d.reserved, Free: d.Free}.Percent())
 }
 
 // disks describes the log directories of all live brokers. Unlike admin.Client.LogDirs it asks for the sizes of only the
@@ -52,7 +54,7 @@ func (r *request) allDisks() map[model.NodeID][]disk {
 }
 
 func (r *request) describeLogDirs(q *wire.DescribeLogDirsRequest) map[model.NodeID][]disk {
-	q.IncludeRemoteSizes = true
+	q.IncludeRemoteSizes, q.IncludeReservedBytes = true, true
 	return askEachNode(r, "Disk usage", func(ctx context.Context, id model.NodeID) (disks []disk, err error) {
 		b, err := r.caller.Cluster().Node(ctx, id)
 		if err != nil {
@@ -66,7 +68,7 @@ func (r *request) describeLogDirs(q *wire.DescribeLogDirsRequest) map[model.Node
 			return nil, err
 		}
 		for _, d := range response.Results {
-			disks = append(disks, disk{d.LogDir, d.TotalBytes, d.UsableBytes, cluster.ResponseError(d.ErrorCode, nil), d.Topics})
+			disks = append(disks, disk{d.LogDir, d.TotalBytes, d.UsableBytes, d.ReservedBytes, cluster.ResponseError(d.ErrorCode, nil), d.Topics})
 		}
 		return disks, nil
 	})
