@@ -193,9 +193,6 @@ func (f *Faulty) SyncDir(name string) error {
 	return f.do(OpSyncDir, name, func() error { return f.fs.SyncDir(name) })
 }
 
-// SyncsFS implements FS.
-func (f *Faulty) SyncsFS(name string) bool { return f.fs.SyncsFS(name) }
-
 // SyncFS implements FS.
 func (f *Faulty) SyncFS(name string) error {
 	return f.writeBack(OpSyncFS, name, f.fs, func() error { return f.fs.SyncFS(name) })
@@ -220,8 +217,8 @@ func (f *Faulty) Birth(name string) (uint64, error) {
 	return f.fs.Birth(name)
 }
 
-// PageCache implements FS.
-func (f *Faulty) PageCache(name string) uint64 { return f.fs.PageCache(name) }
+// Capabilities implements FS.
+func (f *Faulty) Capabilities(dir string) Capabilities { return f.fs.Capabilities(dir) }
 
 type faultyFile struct {
 	File
@@ -231,7 +228,7 @@ type faultyFile struct {
 
 func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.faulty.hook(Op{OpRead, f.name}); err != nil {
-		return 0, err
+		return 0, pathError(opRead, f.name, err)
 	}
 	return f.File.ReadAt(p, off)
 }

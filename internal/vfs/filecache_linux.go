@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,7 +18,7 @@ const maxAdvice = 128 << 10
 // cacheState is what an open file remembers for [FileCache].
 type cacheState struct {
 	identify       sync.Once
-	usesPageCache  bool
+	seesCache      bool
 	checkReadahead sync.Once
 	loadsHugePages bool
 	// wroteAt is when the last write through this file ended, and outside is the last modification time that was later. Both
@@ -30,18 +29,13 @@ type cacheState struct {
 	countsDiskReads atomic.Bool
 }
 
-// hasCachestat reports whether the kernel has that call, which Linux 6.5 added, and whether the process may use it.
-var hasCachestat = sync.OnceValue(func() bool {
-	return unix.Cachestat(math.MaxUint32, &unix.CachestatRange{}, &unix.Cachestat_t{}, 0) == unix.EBADF
-})
-
 func (f osFile) ReadAt(b []byte, off int64) (int, error) {
-	if !f.cache.countsDiskReads.Load() {
+	if !f.cache.countsDiskReads.Load() || !f.seesCache() {
 		return f.File.ReadAt(b, off)
 	}
 	// Without cachestat, Cached takes three system calls. A read that may not wait takes none more than the read itself. It
 	// is only second best, because newer kernels start their readahead for it, and a fast disk may finish that in time.
-	if !hasCachestat() && f.readWithoutWaiting(b, off) {
+	if !thisKernel().cachestat && f.readWithoutWaiting(b, off) {
 		return len(b), nil
 	}
 	if cached, known := f.Cached(off, int64(len(b))); known && cached < int64(len(b)) {
@@ -63,6 +57,12 @@ func (f osFile) WriteAt(b []byte, off int64) (int, error) {
 	f.cache.wroteAt.Store(math.MaxInt64)
 	n, err := f.File.WriteAt(b, off)
 	f.cache.wroteAt.Store(time.Now().UnixNano())
+	if n == 0 && off > 0 && Classify(err) == FailedDisk {
+		// To append to a page that is not cached, the kernel reads it first, and reports a failure of that read as the write's.
+		if _, readErr := f.File.ReadAt(make([]byte, 1), off-1); IsUnreadable(readErr) {
+			return 0, readErr
+		}
+	}
 	return n, err
 }
 
@@ -83,28 +83,29 @@ func (f osFile) lastOutsideWrite() int64 {
 	return f.cache.outside.Load()
 }
 
-func (f osFile) Cached(off, n int64) (int64, bool) {
+// seesCache is [Capabilities.SeesCache] for the file's file system.
+func (f osFile) seesCache() bool {
 	f.cache.identify.Do(func() {
 		var st unix.Statfs_t
-		f.cache.usesPageCache = unix.Fstatfs(int(f.fd), &st) == nil && usesPageCache(uint32(st.Type))
+		f.cache.seesCache = unix.Fstatfs(int(f.fd), &st) == nil && capabilitiesOf(uint32(st.Type), thisKernel()).SeesCache
 	})
-	if !f.cache.usesPageCache || n <= 0 {
-		return 0, f.cache.usesPageCache
+	return f.cache.seesCache
+}
+
+func (f osFile) Cached(off, n int64) (int64, bool) {
+	if !f.seesCache() || n <= 0 {
+		return 0, f.seesCache()
 	}
 	page := int64(os.Getpagesize())
 	first, end := off/page, (off+n+page-1)/page
-	// cachestat is the cheaper call, but it only counts. It needs Linux 6.5, and sees nothing through an overlay.
+	// cachestat is the cheaper call, but it only counts. It sees nothing through an overlay.
 	var stat unix.Cachestat_t
-	if unix.Cachestat(uint(f.fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &stat, 0) == nil && int64(stat.Cache) >= end-first {
+	span := unix.CachestatRange{Off: uint64(off), Len: uint64(n)}
+	if thisKernel().cachestat && unix.Cachestat(uint(f.fd), &span, &stat, 0) == nil && int64(stat.Cache) >= end-first {
 		return n, true
 	}
 	missing, ok := f.firstMissingPage(first, end, page)
 	return min(max(missing*page-off, 0), n), ok
-}
-
-// usesPageCache reports whether a type of file system is known to serve reads from the page cache. ZFS, for one, does not.
-func usesPageCache(kind uint32) bool {
-	return syncsAll(kind) || kind == unix.TMPFS_MAGIC || kind == unix.OVERLAYFS_SUPER_MAGIC
 }
 
 // firstMissingPage returns the number of the first page in [from, end) that is not cached, or end.
@@ -112,13 +113,7 @@ func (f osFile) firstMissingPage(from, end, page int64) (missing int64, ok bool)
 	var resident [1024]byte
 	for from < end {
 		pages := min(end-from, int64(len(resident)))
-		length := uintptr(pages * page)
-		address, err := unix.MmapPtr(int(f.fd), from*page, nil, length, unix.PROT_READ, unix.MAP_SHARED)
-		if err != nil {
-			return 0, false
-		}
-		_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(address), length, uintptr(unsafe.Pointer(&resident)))
-		if unix.MunmapPtr(address, length) != nil || errno != 0 {
+		if !mincore(int(f.fd), from*page, unix.MAP_SHARED, resident[:pages]) {
 			return 0, false
 		}
 		for _, flags := range resident[:pages] {

@@ -3,8 +3,6 @@ package vfs
 import (
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -51,11 +49,6 @@ func (f osFile) readaheadIsBelow(bytes int) bool {
 	if unix.Fstat(int(f.fd), &st) != nil {
 		return false
 	}
-	device := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev)))
-	text, err := os.ReadFile(device + "/bdi/read_ahead_kb")
-	if err != nil { // A partition has the size of its disk.
-		text, _ = os.ReadFile(device + "/../bdi/read_ahead_kb")
-	}
-	kib, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	return err == nil && kib<<10 < bytes
+	kib, known := deviceSetting(&st, "bdi/read_ahead_kb")
+	return known && kib<<10 < bytes
 }

@@ -29,8 +29,9 @@ type Mem struct {
 		used, capacity int64
 		// now is the clock of modification times, in milliseconds since 1970.
 		now int64
-		// plain is set by SetLimitedFeatures.
-		plain bool
+		// capabilities has a PageCache of 0 or 1. cannotAllocate is set by SetLimitedFeatures.
+		capabilities   Capabilities
+		cannotAllocate bool
 		// remounts counts the times that the page cache was lost.
 		remounts uint64
 		// copies counts the calls of MarkAsCopy.
@@ -48,6 +49,8 @@ type node struct {
 	// evicted are the pages that are not cached. writes counts the modifications.
 	evicted map[int64]bool
 	writes  int64
+	// unreadable are the pages that SetUnreadable has damaged.
+	unreadable map[int64]bool
 	// blank means that the file was preallocated and has only zeros. data and synced then point into the shared zeros
 	// buffer, so creating, syncing and cloning a large reserve file copies nothing.
 	blank bool
@@ -78,6 +81,7 @@ func NewMem() *Mem {
 	m := &Mem{}
 	m.mu.root = newDir()
 	m.mu.locks = map[string]bool{}
+	m.mu.capabilities = Capabilities{FileSystem: "memory", SeesCache: true, WritesRanges: true, SyncsFS: true, PageCache: 1}
 	return m
 }
 
@@ -95,7 +99,15 @@ func (m *Mem) SetCapacity(bytes int64) {
 func (m *Mem) SetLimitedFeatures() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.plain = true
+	m.mu.cannotAllocate, m.mu.capabilities.SeesCache, m.mu.capabilities.SyncsFS = true, false, false
+}
+
+// SetCapabilities changes what the file system reports and does. Of PageCache, it matters only whether it is 0.
+func (m *Mem) SetCapabilities(c Capabilities) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c.PageCache = min(c.PageCache, 1)
+	m.mu.capabilities = c
 }
 
 // SetTime sets the modification time of later changes, in milliseconds since
@@ -342,13 +354,6 @@ func (n *node) syncDir() {
 	n.pending = nil
 }
 
-// SyncsFS implements FS.
-func (m *Mem) SyncsFS(string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return !m.mu.plain
-}
-
 // SyncFS implements FS.
 func (m *Mem) SyncFS(name string) error {
 	m.mu.Lock()
@@ -356,7 +361,7 @@ func (m *Mem) SyncFS(name string) error {
 	if _, err := m.findLocked("syncfs", name); err != nil {
 		return err
 	}
-	if m.mu.plain {
+	if !m.mu.capabilities.SyncsFS {
 		return nil
 	}
 	m.mu.root.syncAll()
@@ -441,14 +446,16 @@ func (m *Mem) MarkAsCopy() {
 	m.mu.remounts++
 }
 
-// PageCache implements FS.
-func (m *Mem) PageCache(string) uint64 {
+// Capabilities implements FS.
+func (m *Mem) Capabilities(string) Capabilities {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.mu.remounts + 1
+	c := m.mu.capabilities
+	c.PageCache *= m.mu.remounts + 1
+	return c
 }
 
-// Remount changes the result of PageCache, as when a volume is attached again or rolled back to a snapshot.
+// Remount changes [Capabilities.PageCache], as when a volume is attached again or rolled back to a snapshot.
 func (m *Mem) Remount() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -461,8 +468,8 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := NewMem()
-	c.mu.now, c.mu.plain, c.mu.remounts = m.mu.now, m.mu.plain, m.mu.remounts+1
-	c.mu.copies = m.mu.copies
+	c.mu.now, c.mu.remounts = m.mu.now, m.mu.remounts+1
+	c.mu.copies, c.mu.capabilities, c.mu.cannotAllocate = m.mu.copies, m.mu.capabilities, m.mu.cannotAllocate
 	// Vary the survival probability per crash. With a fixed probability, crashes that keep or lose nearly everything
 	// would never be tested.
 	keep := [...]float64{0, 0.1, 0.5, 0.9, 1}[rng.IntN(5)]
@@ -526,7 +533,7 @@ func (n *node) crashFile(rng *rand.Rand, keep float64) *node {
 		}
 	}
 	c := newFile()
-	c.modTime = n.modTime
+	c.modTime, c.unreadable = n.modTime, maps.Clone(n.unreadable)
 	if c.blank = n.blank; c.blank {
 		c.data = zeros()[:size]
 	} else {
@@ -569,8 +576,8 @@ func (m *Mem) KillClone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := NewMem()
-	c.mu.now, c.mu.capacity, c.mu.plain, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.plain, m.mu.remounts
-	c.mu.copies = m.mu.copies
+	c.mu.now, c.mu.capacity, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.remounts
+	c.mu.copies, c.mu.capabilities, c.mu.cannotAllocate = m.mu.copies, m.mu.capabilities, m.mu.cannotAllocate
 	c.mu.root = m.mu.root.clone(map[*node]*node{})
 	c.mu.used = c.mu.root.size()
 	return c
@@ -583,7 +590,7 @@ func (n *node) clone(seen map[*node]*node) *node {
 	if c := seen[n]; c != nil {
 		return c
 	}
-	c := &node{modTime: n.modTime}
+	c := &node{modTime: n.modTime, unreadable: maps.Clone(n.unreadable)}
 	seen[n] = c
 	if !n.isDir() {
 		c.data, c.synced, c.dirty, c.blank = n.data, n.synced, maps.Clone(n.dirty), n.blank

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"sync"
 	"syscall"
 )
@@ -36,8 +37,12 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if off >= int64(len(f.node.data)) {
 		return 0, io.EOF
 	}
-	n := copy(p, f.node.data[off:])
+	end := min(off+int64(len(p)), int64(len(f.node.data)))
+	n := copy(p, f.node.data[off:f.node.readableEnd(off, end)])
 	f.noteReadLocked(off, int64(n))
+	if off+int64(n) < end {
+		return n, pathError(opRead, f.name, syscall.EIO)
+	}
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -52,6 +57,9 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	}
 	if !f.write {
 		return 0, pathError("write", f.name, syscall.EBADF)
+	}
+	if !f.node.overwriteUnreadable(off, off+int64(len(p))) {
+		return 0, pathError(opRead, f.name, syscall.EIO)
 	}
 	n := len(p)
 	if grow := off + int64(n) - int64(len(f.node.data)); grow > 0 && f.mem.mu.capacity > 0 {
@@ -102,6 +110,7 @@ func (m *Mem) resizeLocked(n *node, size int) {
 	old := len(n.data)
 	m.mu.used += int64(size - old)
 	n.modTime = m.mu.now
+	maps.DeleteFunc(n.unreadable, func(page int64, _ bool) bool { return page*pageSize >= int64(size) })
 	if size > maxBlank {
 		n.unshare()
 	}
@@ -181,7 +190,7 @@ func (f *memFile) Size() (int64, error) {
 func (f *memFile) Allocate(n int64) error {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
-	if f.mem.mu.plain {
+	if f.mem.mu.cannotAllocate {
 		return pathError("allocate", f.name, errors.ErrUnsupported)
 	}
 	grow := n - int64(len(f.node.data))

@@ -1,5 +1,7 @@
 package vfs
 
+import "syscall"
+
 // In a Mem, every page is cached until Evict is called for it, and again once it has been read or written.
 
 func (f *memFile) Cached(off, n int64) (int64, bool) {
@@ -11,13 +13,16 @@ func (f *memFile) Cached(off, n int64) (int64, bool) {
 			end = p * pageSize
 		}
 	}
-	return max(end-off, 0), !f.mem.mu.plain
+	return max(f.node.readableEnd(off, end)-off, 0), f.mem.mu.capabilities.SeesCache
 }
 
 func (f *memFile) Load(off, n int64) error {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
 	f.node.cache(off, n)
+	if f.node.readableEnd(off, off+n) < off+n {
+		return pathError(opRead, f.name, syscall.EIO)
+	}
 	return f.checkLocked("load")
 }
 
@@ -60,4 +65,40 @@ func (f *memFile) Version() int64 {
 func (f *memFile) countWriteLocked() {
 	f.node.writes++
 	f.knownWrites++
+}
+
+// SetUnreadable makes the page at an offset of a file fail with EIO, as after a bad sector or a wrong checksum on Btrfs. The
+// damage survives crashes. It ends when all of the page is overwritten or truncated.
+func (m *Mem) SetUnreadable(name string, off int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n, err := m.findLocked("damage", name)
+	if err == nil {
+		n.unreadable = map[int64]bool{off / pageSize: true}
+	}
+	return err
+}
+
+// readableEnd returns the position in [from, to] up to which reads succeed.
+func (n *node) readableEnd(from, to int64) int64 {
+	for page := range n.unreadable {
+		if (page+1)*pageSize > from {
+			to = min(to, max(from, page*pageSize))
+		}
+	}
+	return to
+}
+
+// overwriteUnreadable reports false if a write would keep some bytes of an unreadable page, and so would have to read it.
+func (n *node) overwriteUnreadable(from, to int64) bool {
+	for page := range n.unreadable {
+		switch start, end := page*pageSize, (page+1)*pageSize; {
+		case to <= start || end <= from || from == to:
+		case from <= start && to >= min(end, int64(len(n.data))):
+			delete(n.unreadable, page)
+		default:
+			return false
+		}
+	}
+	return true
 }

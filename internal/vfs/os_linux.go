@@ -2,9 +2,7 @@ package vfs
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,35 +14,6 @@ const setLock = unix.F_OFD_SETLK
 // noAccessTime keeps reads from updating a file's inode. Even with relatime, every read after a write would do so,
 // which means every fetch of a caught-up consumer.
 const noAccessTime = unix.O_NOATIME
-
-// SyncsFS implements FS.
-func (OS) SyncsFS(name string) bool {
-	var st unix.Statfs_t
-	err := ignoringEINTR(func() error { return unix.Statfs(name, &st) })
-	return err == nil && syncsAll(uint32(st.Type)) && reportsErrors()
-}
-
-// syncsAll reports whether syncfs is known to write all dirty data on this type of file system. FUSE returns
-// success without forwarding the call, and 9p and overlays sometimes do the same.
-func syncsAll(kind uint32) bool {
-	switch kind {
-	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC:
-		return true
-	}
-	return false
-}
-
-// reportsErrors reports whether the kernel is 5.8 or later. In earlier ones, syncfs succeeds even if data could not
-// be written.
-var reportsErrors = sync.OnceValue(func() bool {
-	var name unix.Utsname
-	if unix.Uname(&name) != nil {
-		return false
-	}
-	var major, minor int
-	n, _ := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor)
-	return n == 2 && (major > 5 || major == 5 && minor >= 8)
-})
 
 // SyncFS implements FS.
 func (OS) SyncFS(name string) error {

@@ -15,29 +15,51 @@ func TestBlockSizePrefersFragmentSize(t *testing.T) {
 	}
 }
 
-// syncfs is used only on file systems where it is known to work.
-func TestSyncfsIsUsedOnlyWhereKnownToWork(t *testing.T) {
-	f := func(kind uint32, want bool) {
+func TestCapabilitiesAreOnlyThoseKnownToWork(t *testing.T) {
+	f := func(kind uint32, k kernel, want Capabilities) {
 		t.Helper()
-		if got := syncsAll(kind); got != want {
-			t.Fatalf("%#x: %v", kind, got)
+		if got := capabilitiesOf(kind, k); got != want {
+			t.Errorf("%#x on %+v: %v", kind, k, got)
 		}
 	}
-	f(unix.EXT4_SUPER_MAGIC, true)
-	f(unix.BTRFS_SUPER_MAGIC, true)
-	f(unix.FUSE_SUPER_MAGIC, false)
-	f(unix.NFS_SUPER_MAGIC, false)
-	f(unix.V9FS_MAGIC, false)
-	f(unix.OVERLAYFS_SUPER_MAGIC, false)
+	current := kernel{mincore: true, cachestat: true, syncfsReportsErrors: true}
+	f(unix.EXT4_SUPER_MAGIC, current, Capabilities{FileSystem: "ext4", SeesCache: true, WritesRanges: true, SyncsFS: true})
+	f(unix.BTRFS_SUPER_MAGIC, kernel{}, Capabilities{FileSystem: "btrfs", WritesRanges: true})
+	f(unix.OVERLAYFS_SUPER_MAGIC, current, Capabilities{FileSystem: "overlay", SeesCache: true})
+	f(zfsMagic, current, Capabilities{FileSystem: "zfs"})
+	for _, kind := range []uint32{unix.FUSE_SUPER_MAGIC, unix.NFS_SUPER_MAGIC, unix.V9FS_MAGIC} {
+		f(kind, current, Capabilities{})
+	}
+	for release, want := range map[string]bool{"4.4.0": false, "5.14.0-503.el9": false, "5.16.20": false, "5.17.0": true, "6.1.0-9-amd64": true, "": false} {
+		if got := syncfsReportsErrors(release); got != want {
+			t.Errorf("syncfs of %q reports errors: %v", release, got)
+		}
+	}
+}
+
+func TestUnknownSeccompFilterIsAssumedToKill(t *testing.T) {
+	f := func(want, looksLikeContainer bool, env map[string]string) {
+		t.Helper()
+		if got := filterReturnsErrors(func(name string) string { return env[name] }, looksLikeContainer); got != want {
+			t.Errorf("%v, %v: %v", looksLikeContainer, env, got)
+		}
+	}
+	f(false, false, nil)
+	f(true, true, nil)
+	f(true, false, map[string]string{"KUBERNETES_SERVICE_HOST": "x"})
+	f(true, false, map[string]string{"container": "podman"})
+	f(false, true, map[string]string{"INVOCATION_ID": "1"})
+	f(true, false, map[string]string{"INVOCATION_ID": "1", "SECCOMP_RETURNS_ERRORS": "true"})
+	f(false, true, map[string]string{"SECCOMP_RETURNS_ERRORS": "false"})
 }
 
 // A file system has an identity only if a rollback would change it.
 func TestMountIdentity(t *testing.T) {
-	const all, zfs = unix.STATX_BTIME | unix.STATX_MNT_ID_UNIQUE, 0x2fc12fc1
+	const all = unix.STATX_BTIME | unix.STATX_MNT_ID_UNIQUE
 	identity := func(kind, mask uint32, mount uint64, subvolume int32) string {
 		return mountIdentity(kind, unix.Fsid{Val: [2]int32{1, subvolume}}, &unix.Statx_t{Mask: mask, Mnt_id: mount})
 	}
-	for _, kind := range []uint32{zfs, unix.OVERLAYFS_SUPER_MAGIC, unix.NFS_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC, 1} {
+	for _, kind := range []uint32{zfsMagic, unix.OVERLAYFS_SUPER_MAGIC, unix.NFS_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC, 1} {
 		if got := identity(kind, all, 1, 1); got != "" {
 			t.Errorf("%#x has the identity %q", kind, got)
 		}

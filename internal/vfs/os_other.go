@@ -13,9 +13,6 @@ const setLock = unix.F_SETLK
 // noAccessTime is a flag that only Linux has.
 const noAccessTime = 0
 
-// SyncsFS implements FS: sync(2) may return before anything is written.
-func (OS) SyncsFS(string) bool { return false }
-
 // SyncFS implements FS.
 func (OS) SyncFS(string) error { return unix.Sync() }
 

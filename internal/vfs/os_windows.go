@@ -35,9 +35,6 @@ func (OS) Stat(name string) (Info, error) {
 // SyncDir implements FS. It does nothing: NTFS journals directory changes and offers no call to flush them.
 func (OS) SyncDir(string) error { return nil }
 
-// SyncsFS implements FS.
-func (OS) SyncsFS(string) bool { return false }
-
 // SyncFS implements FS.
 func (OS) SyncFS(string) error { return errWindows }
 

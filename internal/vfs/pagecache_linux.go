@@ -10,16 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PageCache implements FS. It combines the kernel's boot id with the identity of the mounted file system.
-func (OS) PageCache(name string) uint64 {
+// pageCacheID returns [Capabilities.PageCache]. It combines the kernel's boot id with the identity of the mounted file system.
+func pageCacheID(dir string, fs *unix.Statfs_t) uint64 {
 	var file unix.Statx_t
-	var fs unix.Statfs_t
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	err = errors.Join(err,
-		ignoringEINTR(func() error {
-			return unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_BTIME, &file)
-		}),
-		ignoringEINTR(func() error { return unix.Statfs(name, &fs) }))
+	err = errors.Join(err, ignoringEINTR(func() error {
+		return unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_BTIME, &file)
+	}))
 	if err != nil {
 		return 0
 	}

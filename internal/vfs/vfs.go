@@ -38,11 +38,8 @@ type FS interface {
 	// SyncDir makes the entries of a directory durable.
 	SyncDir(name string) error
 	// SyncFS makes everything durable on the file system that holds name. One call costs less than many calls of
-	// File.Sync. Whether it reports write errors that another descriptor has not yet seen depends on the system.
+	// File.Sync. Many file systems return success without doing anything; see [Capabilities].
 	SyncFS(name string) error
-	// SyncsFS reports whether SyncFS is known to work, and to report write errors, on the file system that holds
-	// name. Many file systems return success without doing anything.
-	SyncsFS(name string) bool
 	// Lock takes an exclusive advisory lock on a file, creating the file if necessary. The lock excludes other
 	// processes, including a Kafka broker, until it is closed. Lock returns ErrLocked instead of waiting. If the
 	// returned Closer has its own SyncFS method, prefer that to FS.SyncFS, because it misses no write error.
@@ -52,14 +49,12 @@ type FS interface {
 	// Birth returns a number that identifies a file or directory for its lifetime. It survives renames and differs
 	// for copies. It derives from the inode number and, if available, the birth time.
 	Birth(name string) (uint64, error)
-	// PageCache returns a number that identifies the page cache of the file system that holds name, or 0 if it is
-	// unknown or a rollback could go unnoticed. It is the same for all processes, also in containers, until the file system
-	// is unmounted or rolled back, or the kernel stops.
-	PageCache(name string) uint64
+	// Capabilities probes the file system that holds a directory. It changes nothing.
+	Capabilities(dir string) Capabilities
 }
 
 // File is an open file. It has no seek position; reads and writes take an offset. Methods may be called
-// concurrently, except that Close must be last.
+// concurrently, except that Close must be last. A write that continues an unreadable page fails with that page's read error.
 type File interface {
 	io.ReaderAt
 	io.WriterAt

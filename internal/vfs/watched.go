@@ -143,13 +143,6 @@ func (w *Watched) SyncFS(name string) error {
 	return w.fs.SyncFS(name)
 }
 
-// SyncsFS implements FS.
-func (w *Watched) SyncsFS(name string) bool {
-	w.calls.begin()
-	defer w.calls.end()
-	return w.fs.SyncsFS(name)
-}
-
 // Lock implements FS.
 func (w *Watched) Lock(name string) (io.Closer, error) {
 	w.calls.begin()
@@ -175,11 +168,11 @@ func (w *Watched) Birth(name string) (uint64, error) {
 	return w.fs.Birth(name)
 }
 
-// PageCache implements FS.
-func (w *Watched) PageCache(name string) uint64 {
+// Capabilities implements FS.
+func (w *Watched) Capabilities(dir string) Capabilities {
 	w.calls.begin()
 	defer w.calls.end()
-	return w.fs.PageCache(name)
+	return w.fs.Capabilities(dir)
 }
 
 // syncer is an optional interface of a lock; see FS.Lock.

@@ -3,6 +3,7 @@
 package logdirs
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -97,10 +98,19 @@ func (s *Set) checkDuplicateID(d *datadir.Dir) error {
 // openDir locks and opens a directory.
 func (s *Set) openDir(path string, want datadir.Identity) (*datadir.Dir, error) {
 	d, err := datadir.Open(s.fs, path, want, rand.Reader)
-	if err == nil && !d.HasReserve() {
+	if err != nil {
+		return nil, ExplainError(path, err)
+	}
+	if !d.HasReserve() {
 		s.log.Warn(datadir.NoReserveWarning, "dir", path)
 	}
-	return d, ExplainError(path, err)
+	// The full set is normal, and not worth an Info line.
+	level := slog.LevelInfo
+	if c := d.Capabilities(); c.SeesCache && c.WritesRanges && c.SyncsFS && c.PageCache != 0 {
+		level = slog.LevelDebug
+	}
+	s.log.Log(context.Background(), level, "file system capabilities", "dir", path, "capabilities", d.Capabilities().String())
+	return d, nil
 }
 
 // AddMetaChecksums calls [datadir.Dir.AddMetaChecksum] for each directory. After a failure, the next start tries again.

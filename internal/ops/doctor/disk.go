@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -60,6 +61,25 @@ func (d *doctor) checkDir(dir string) {
 	}
 	d.checkSpeed(dir, measured)
 	d.checkSyncDurability(dir, disk, measured)
+	d.checkCapabilities(dir, disk, vfs.OS{}.Capabilities(at))
+}
+
+// maxWritebackTarget is the kernel's default for an SSD. It uses 75 ms for a disk that reports itself as rotating, as virtio
+// disks do, and then lets its writeback delay the syncs that producers wait for by that long.
+const maxWritebackTarget = 2 * time.Millisecond
+
+func (d *doctor) checkCapabilities(dir string, disk diskInfo, c vfs.Capabilities) {
+	check := "file system " + dir
+	isSolidState := disk.virtual || !disk.rotating
+	switch {
+	case !c.SeesCache || !c.WritesRanges || !c.SyncsFS:
+		d.note(check, "the broker is safe but slower here; it is fastest on ext4 or XFS with Linux 5.17 or later", "%v", c)
+	case isSolidState && (c.WritebackTarget < 0 || c.WritebackTarget > maxWritebackTarget):
+		d.note(check, fmt.Sprintf("with hundreds of active partitions on an SSD, write %d to /sys/block/%s/queue/wbt_lat_usec",
+			maxWritebackTarget.Microseconds(), cmp.Or(disk.device, "DEVICE")), "%v", c)
+	default:
+		d.ok(check, "%v", c)
+	}
 }
 
 // nearestExisting returns dir or its nearest existing ancestor.

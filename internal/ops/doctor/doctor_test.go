@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -163,4 +164,23 @@ func TestDirectoryWithoutMetaPropertiesIsNew(t *testing.T) {
 	f(Change, "damaged")
 	write("version=1\nnode.id=7\ncluster.id=c\n")
 	f(OK, "of node 7, cluster c, 2 partitions")
+}
+
+func TestCapabilities(t *testing.T) {
+	f := func(disk diskInfo, c vfs.Capabilities, want Level) {
+		t.Helper()
+		d := newTestDoctor()
+		d.checkCapabilities("/a", disk, c)
+		if got := d.onlyFinding(t); got.Level != want {
+			t.Errorf("%+v on %+v", got, disk)
+		}
+	}
+	throttledAt := func(target time.Duration) vfs.Capabilities {
+		return vfs.Capabilities{SeesCache: true, WritesRanges: true, SyncsFS: true, WritebackTarget: target}
+	}
+	f(diskInfo{}, throttledAt(2*time.Millisecond), OK)
+	f(diskInfo{}, throttledAt(-1), Note)
+	f(diskInfo{rotating: true, virtual: true}, throttledAt(75*time.Millisecond), Note)
+	f(diskInfo{rotating: true}, throttledAt(75*time.Millisecond), OK)
+	f(diskInfo{}, vfs.Capabilities{FileSystem: "zfs"}, Note)
 }

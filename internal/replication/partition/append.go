@@ -224,7 +224,7 @@ func (p *Partition) appendFailedLocked(err error, w *wakeList) error {
 		return err
 	case errors.Is(err, commitlog.ErrTooLarge):
 		return ErrTooLargeForSegment
-	case p.Log().Err() == nil && vfs.IsOutOfResources(err):
+	case p.Log().Err() == nil && vfs.Classify(err) == vfs.Transient:
 		return offlineError(err)
 	}
 	return p.failLocked(err, w)

@@ -245,7 +245,7 @@ func (p *Partition) readFailed(err error) error {
 		return ErrNotLeader
 	case errors.Is(err, commitlog.ErrDamaged): // The log stays online, so that it can be repaired.
 		return err
-	case vfs.IsOutOfResources(err):
+	case vfs.Classify(err) == vfs.Transient:
 		return offlineError(err)
 	}
 	p.Fail(err)

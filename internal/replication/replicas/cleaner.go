@@ -12,7 +12,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -308,11 +307,6 @@ func isInterruption(err error) bool {
 		}
 	}
 	return false
-}
-
-// isShortage reports whether err is a transient lack of disk space, file descriptors or memory.
-func isShortage(err error) bool {
-	return errors.Is(err, commitlog.ErrNoSpace) || vfs.IsNoSpace(err) || vfs.IsOutOfResources(err)
 }
 
 // compactionFreeBytes is the disk space that compaction leaves free for other writers.

@@ -3,12 +3,13 @@ package replicas
 import (
 	"errors"
 	"fmt"
-	"syscall"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A log directory fails as a whole, as in Kafka, because after a disk error the state of its other files is
+// A log directory fails as a whole, as in Kafka, because after a failed write the state of its other files is
 // unknown. Its partitions go offline, those in other directories stay available, and the controller is notified so
 // that clients see the partitions as leaderless. The node stops if the directory holds the metadata log or is the
 // last one.
@@ -74,32 +75,30 @@ func (r *Replicas) online() (ids []model.UUID) {
 	return ids
 }
 
-// checkDiskError fails the disk if an error on one file indicates a disk failure. If the error is inconclusive, it
-// probes the disk. If no file descriptor is left for the probe, the disk stays online until the next error.
+// checkDiskError fails the disk if an error on one file shows that the disk has failed. If the error may concern only that
+// file, as when it is missing, corrupt or unreadable, it probes the directory.
 func (d *disk) checkDiskError(err error) {
-	if err == nil || isShortage(err) || d.failure() != nil {
-		return
+	switch {
+	case err == nil || isShortage(err) || d.failure() != nil:
+	case vfs.Classify(err) == vfs.FailedDisk:
+		d.fail(err)
+	default:
+		d.probe()
 	}
-	if !isDiskErrno(err) {
-		// A file is missing or corrupt. That may affect only this file, or the disk may have been removed.
-		if err = d.dir.Check(); err == nil || isShortage(err) {
-			return
-		}
-	}
-	d.fail(err)
 }
 
-// isDiskErrno reports whether err is an errno that indicates a disk failure.
-func isDiskErrno(err error) bool {
-	var e syscall.Errno
-	if !errors.As(err, &e) {
-		return false
+// probe fails the disk if the directory was removed, replaced or has become unreadable. If no file descriptor is left for
+// the probe, the disk stays online until the next error.
+func (d *disk) probe() {
+	if err := d.dir.Check(); err != nil && !isShortage(err) {
+		d.fail(err)
 	}
-	switch e {
-	case syscall.EIO, syscall.EROFS, syscall.ENXIO, syscall.ENODEV, syscall.ESTALE, syscall.ENOTCONN, syscall.EBADMSG:
-		return true
-	}
-	return false
+}
+
+// isShortage reports whether err is a transient lack of disk space, file descriptors or memory.
+func isShortage(err error) bool {
+	fault := vfs.Classify(err)
+	return fault == vfs.Full || fault == vfs.Transient || errors.Is(err, commitlog.ErrNoSpace)
 }
 
 func (r *Replicas) failedDisks() (failed []*disk) {

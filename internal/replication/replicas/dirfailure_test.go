@@ -126,9 +126,10 @@ func TestFailedLogDirTakesOnlyItsPartitionsOffline(t *testing.T) {
 	f("reading", vfs.OpRead, syscall.EIO, func(w *fixture) {
 		r, err := w.mustPartition("x", 3).Read(partition.ReadRequest{From: 1, MaxBytes: 1, MinOneBatch: true, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
 		r.View.Close()
-		if !errors.Is(err, partition.ErrOffline) {
-			t.Errorf("reading: %v", err)
+		if !errors.Is(err, commitlog.ErrDamaged) || w.disks[1].failure() != nil {
+			t.Errorf("reading: one error is no evidence about the directory: %v, %v", err, w.disks[1].failure())
 		}
+		w.scrubber.verifyAndRepair(t.Context(), model.Partition{Topic: "x", Index: 3}, 0) // It finds that nothing is readable.
 	})
 	f("a checkpoint", vfs.OpRename, syscall.EIO, func(w *fixture) {
 		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.writeHighWatermarks}})

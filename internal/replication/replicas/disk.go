@@ -173,8 +173,8 @@ func withAssignment(o commitlog.Options, p *metadata.Partition) commitlog.Option
 	return o
 }
 
-// failUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory. Such errors are only
-// logged, because the operation is retried.
+// failUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory, or one unreadable
+// file. Such errors are only logged, because the operation is retried.
 func (d *disk) failUnlessTransient(what string, err error) {
 	switch {
 	case err == nil:
@@ -182,6 +182,9 @@ func (d *disk) failUnlessTransient(what string, err error) {
 		d.owner.opts.Log.Error("disk full", "dir", d.dir.Path(), "doing", what, "err", err)
 	case isShortage(err):
 		d.owner.opts.Log.Error("out of file descriptors or memory", "dir", d.dir.Path(), "doing", what, "err", err)
+	case vfs.IsUnreadable(err):
+		d.owner.opts.Log.Error("cannot read file", "dir", d.dir.Path(), "doing", what, "err", err)
+		d.probe()
 	default:
 		d.fail(err)
 	}

@@ -22,8 +22,8 @@
 //
 // # Log directory failure
 //
-// Any disk error takes all partitions of that log directory offline, and no others. The failure is reported to the
-// controller. See dirfailure.go.
+// A failed write takes all partitions of that log directory offline, and no others. A failed read does so only if the
+// directory fails a probe too. The failure is reported to the controller. See dirfailure.go.
 //
 // # Stray logs
 //

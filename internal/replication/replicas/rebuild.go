@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -38,7 +39,9 @@ func (r *Replicas) needsRebuild(x *replica, err error, failures int) bool {
 	// but the damage can prevent that.
 	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(deletedError)) && failures > reportRepairAfter
 	_, dirErr := x.disk.dir.FS().Stat(x.Log().Dir())
-	return evicted || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
+	// The repair itself may need an unreadable file, such as an index that it has to continue.
+	isBlocked := vfs.IsUnreadable(err) && failures > reportRepairAfter
+	return evicted || isBlocked || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
 }
 
 // awaitsRebuild reports whether a replica is broken and has not been rebuilt yet.

@@ -107,7 +107,7 @@ func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
 			log.Error("corrupt records in log segment", "firstOffset", d.From, "lastOffset", d.To-1,
 				"dir", x.Log().Dir(), "segment", d.File(), "position", d.Position, "err", d.Err, "action", action)
 		}
-		x.disk.checkDiskError(x.disk.dir.Check()) // Probe the disk, because files also go missing when it is unmounted.
+		x.disk.probe() // Files also go missing or become unreadable when the whole disk does.
 	}
 }
 

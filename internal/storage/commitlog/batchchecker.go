@@ -125,10 +125,9 @@ func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
 			want = min(want, max(int64(n), c.aheadTo-pos))
 		}
 		got, err := c.file.ReadAt(c.buf[:want], pos)
-		if got < n {
+		if c.at, c.filled = pos, got; got < n {
 			return nil, noEOF(err)
 		}
-		c.at, c.filled = pos, got
 	}
 	return c.buf[pos-c.at:][:n], nil
 }
@@ -185,8 +184,12 @@ func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(i
 	for pos++; pos+record.HeaderSize <= c.end; pos++ {
 		head, err := c.bytes(pos, record.HeaderSize)
 		if err != nil {
-			c.filled = 0
-			pos += scrubBlock / 16 // The page is unreadable, or the file ends early.
+			// A page is unreadable, or the file ends early. Only a scrub skips it: recovery would remove what it cannot read.
+			lastOfPage := (pos + int64(c.filled)) | (vfs.BlockSize - 1)
+			if _, _, err := verify(pos); err != nil && !isMalformed(err) {
+				return 0, err
+			}
+			pos = lastOfPage
 		} else if b := record.Batch(head); looksLikeHeader(b, from, to) {
 			if size, bad, err := verify(pos); bad == nil && (err != nil || !c.mayBePartlyZeroed(pos, size)) {
 				return pos, err

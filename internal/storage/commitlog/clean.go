@@ -263,7 +263,7 @@ func (p *cleanPass) forEachBatch(ctx context.Context, s *segment, from model.Off
 	for p.reader.more() {
 		pos := p.reader.pos
 		b, err := p.reader.read()
-		if isMalformed(err) {
+		if isDamage(err) {
 			return p.l.markSuspect(s, err)
 		} else if err != nil {
 			return err

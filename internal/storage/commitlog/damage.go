@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"sort"
 
@@ -92,6 +93,18 @@ func isMalformed(err error) bool {
 		errors.Is(err, errInvalidHeader) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*Damage)))
 }
 
+// isDamage reports whether an error concerns only some bytes of a file, which are wrong or unreadable. A repair treats both
+// alike. Code that removes records or derives lasting state must use isMalformed, because unreadable bytes may be intact.
+func isDamage(err error) bool { return isMalformed(err) || vfs.IsUnreadable(err) }
+
+// unlessDamage is unlessMalformed for callers that can also do without unreadable bytes.
+func unlessDamage(err error) error {
+	if isDamage(err) {
+		return nil
+	}
+	return err
+}
+
 // unlessMalformed returns err, or nil if err reports malformed data. It is for header scans whose partial result is
 // good enough. Damage must not prevent appends or startup, or the log could never be repaired.
 func unlessMalformed(err error) error {
@@ -150,7 +163,7 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	if !looksCleaned && size > 0 && neverCleaned {
 		return m.end, true, nil
 	}
-	offsets, times, err := l.readIndexes(s)
+	offsets, times, _, err := l.readIndexes(s)
 	beyond := slices.ContainsFunc(offsets, func(e IndexEntry) bool { return e.Position >= size }) ||
 		slices.ContainsFunc(times, func(e TimeEntry) bool { return e.Offset >= m.end })
 	return m.end, beyond, err
@@ -185,23 +198,26 @@ func (l *Log) wasOverwritten(s *segment, file vfs.File, size int64) bool {
 	return err == nil && fileSize != size && l.isOtherVersion(s, fileSize)
 }
 
-// readIndexes returns all entries of a segment's offset index and time index.
-func (l *Log) readIndexes(s *segment) ([]IndexEntry, []TimeEntry, error) {
+// readIndexes returns all entries of a segment's offset index and time index. If one of them is not entirely readable, it
+// returns the entries before the damage, and that file's suffix.
+func (l *Log) readIndexes(s *segment) (_ []IndexEntry, _ []TimeEntry, unreadable string, _ error) {
 	l.mu.Lock()
 	indexes := [...]sparseIndex{s.offsets, s.times}
 	l.mu.Unlock()
 	var raw [len(indexes)][]byte
 	for i, x := range indexes {
 		b, err := vfs.ReadFile(l.fs, x.path(), maxIndexFile)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, err
+		if vfs.IsUnreadable(err) {
+			unreadable = filepath.Ext(x.path())
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, nil, "", err
 		}
 		if !x.unknown {
 			b = append(b[:min(len(b), x.inFile*x.width)], x.tail...)
 		}
 		raw[i] = b
 	}
-	return ParseIndex(raw[0], s.base), ParseTimeIndex(raw[1], s.base), nil
+	return ParseIndex(raw[0], s.base), ParseTimeIndex(raw[1], s.base), unreadable, nil
 }
 
 // epochHistory is a snapshot of the leader epoch checkpoint.

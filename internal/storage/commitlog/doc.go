@@ -30,9 +30,10 @@
 //
 // # Damage
 //
-// ReadVerified and a Scrubber find corrupt and missing batches, Damaged lists them, and a Repairer replaces them with batches
-// that the caller fetches from another replica. Damage does not take the log offline, or keep it from opening; see
-// planRecovery. What Kafka's files lack is in StateFile, and records are removed only with a Reason.
+// ReadVerified and a Scrubber find corrupt, unreadable and missing batches, Damaged lists them, and a Repairer replaces them
+// with batches that the caller fetches from another replica. Damage does not take the log offline, or keep it from opening;
+// see planRecovery. The exception is a read error in the range that Open recovers, which must not be mistaken for a torn
+// write. What Kafka's files lack is in StateFile, and records are removed only with a Reason.
 //
 // # Disk scheduling
 //

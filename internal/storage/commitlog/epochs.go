@@ -94,6 +94,8 @@ func (l *Log) loadEpochsLocked() error {
 	var damage error
 	if err == nil {
 		list, damage = ParseEpochs(b)
+	} else if vfs.IsUnreadable(err) {
+		damage = err
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	} else if l.epochs.required {

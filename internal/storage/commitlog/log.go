@@ -276,7 +276,14 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 		return err
 	}
 	defer h.release()
-	if n, err := h.WriteAt(b, s.size); err != nil {
+	if n, err := h.WriteAt(b, s.size); n == 0 && s.size > 0 && vfs.IsUnreadable(err) {
+		// The segment's last page cannot be read, and so cannot be continued. Leave it to the repair.
+		l.markSuspect(s, err)
+		if err := l.rollTo(l.End()); err != nil {
+			return err
+		}
+		return l.appendBatches(b, in)
+	} else if err != nil {
 		return l.undoWrite(h, s, n, err)
 	}
 	// Publish only after the write, because readers read up to the published size without a lock.

@@ -12,7 +12,7 @@ import (
 // they were appended moments ago, and the follower verifies them again, so they are returned without being read.
 func (l *Log) ReadUncommitted(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	if int64(from) >= l.appendedFrom.Load() {
-		if v, err := l.Read(from, limit, maxBytes, minOneBatch); !isMalformed(err) && !errors.Is(err, fs.ErrNotExist) {
+		if v, err := l.Read(from, limit, maxBytes, minOneBatch); !isDamage(err) && !errors.Is(err, fs.ErrNotExist) {
 			return v, err
 		}
 	}
@@ -28,7 +28,7 @@ func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch b
 }
 
 // readIntact calls read for the segment that holds offset `from`, and then for the following segments until one returns
-// data. It turns malformed data into ErrDamaged. If read returns a view with a different file handle than it was given,
+// data. It turns malformed and unreadable data into ErrDamaged. If read returns a view with a different file handle than it was given,
 // that view must hold its own reference.
 func (l *Log) readIntact(from, limit model.Offset, read func(readState) (View, error)) (View, error) {
 	for at := from; ; {
@@ -54,7 +54,7 @@ func (l *Log) readIntact(from, limit model.Offset, read func(readState) (View, e
 		r.file.release()
 		switch {
 		case changed:
-		case isMalformed(err):
+		case isDamage(err):
 			return View{}, l.wrap("read", l.markSuspect(r.segment, err))
 		case err != nil || !v.past:
 			return View{from: from, end: from}, l.wrap("read", err)
@@ -215,7 +215,6 @@ func (r checkerReader) ReadAt(p []byte, off int64) (int, error) {
 		if b, err := r.c.bytes(off, len(p)); err == nil {
 			return copy(p, b), nil
 		}
-		r.c.filled = 0
 	}
 	return r.c.file.ReadAt(p, off)
 }

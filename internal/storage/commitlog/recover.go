@@ -281,7 +281,7 @@ func (o *opener) rebuildIndexes(s *segment) error {
 	for sc.next() {
 		s.indexHeader(sc.header, sc.pos, sc.size, o.given.IndexInterval)
 	}
-	if err := unlessMalformed(sc.err); err != nil {
+	if err := unlessDamage(sc.err); err != nil {
 		return err
 	}
 	s.size, s.synced = size, size

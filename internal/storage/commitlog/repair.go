@@ -6,11 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -145,6 +147,10 @@ func (r *repair) segment(ctx context.Context, s *segment) error {
 	r.l.mu.Lock()
 	damage := s.health.damage
 	r.l.mu.Unlock()
+	if slices.ContainsFunc(damage, func(d DamagedRange) bool { return r.isReadableAgain(s, d) }) {
+		r.l.markSuspect(s, errReadableAgain)
+		return nil
+	}
 	var rest []DamagedRange
 	var errs []error
 	for _, d := range damage {
@@ -169,6 +175,24 @@ func (r *repair) segment(ctx context.Context, s *segment) error {
 	return r.rewriteSegment(ctx, s, rest)
 }
 
+// errReadableAgain is the reason for another scrub of a segment, which then finds less damage or none.
+var errReadableAgain = errors.New("an unreadable range can be read again")
+
+// isReadableAgain reports whether a range was damaged only by a read error that has passed, as when a network volume was
+// briefly unreachable. A log without other replicas would otherwise withhold intact records until the next periodic scrub.
+func (r *repair) isReadableAgain(s *segment, d DamagedRange) bool {
+	if !vfs.IsUnreadable(d.Err) {
+		return false
+	}
+	h, err := r.l.openFile(s)
+	if err != nil {
+		return false
+	}
+	defer h.release()
+	n, _ := io.Copy(io.Discard, io.NewSectionReader(h, d.Position, d.End-d.Position))
+	return n == d.End-d.Position
+}
+
 // overwrite repairs a range in place in the segment file. It reports false if the replacement differs from the
 // original batches, because the indexes would then no longer match.
 func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (done bool, err error) {
@@ -183,7 +207,10 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 	}
 	defer h.release()
 	old := make([]byte, size)
-	n, _ := h.ReadAt(old, d.Position) // Bytes that cannot be read count as different from the replacement.
+	n, err := h.ReadAt(old, d.Position) // Missing bytes count as different from the replacement.
+	if vfs.IsUnreadable(err) {
+		return false, nil // A new file avoids the bad blocks, which the kernel may have to read in order to overwrite them.
+	}
 	canFixEpochLocally := errors.Is(d.Err, errLeaderEpoch) && r.opts.Fetch == nil && n == len(old)
 	if canFixEpochLocally {
 		err := eachBatch(old, func(b record.Batch) error {

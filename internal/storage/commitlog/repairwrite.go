@@ -102,7 +102,7 @@ func (x *segmentRewrite) copyIntact(ctx context.Context, s *segment, from, to in
 	defer h.release()
 	for x.reader.open(h, s.base, from, to); x.reader.more(); {
 		b, err := x.reader.read()
-		if isMalformed(err) {
+		if isDamage(err) {
 			return x.l.markSuspect(s, err)
 		} else if err != nil {
 			return err

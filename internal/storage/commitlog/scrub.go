@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"syscall"
 
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
@@ -253,13 +252,11 @@ func (x *segmentScrub) walk() error {
 	return nil
 }
 
-// batchAt verifies the batch at a position, without regard to its neighbours. An unreadable sector counts as
-// ordinary damage, because rewriting it lets the disk remap it.
+// batchAt verifies the batch at a position, without regard to its neighbours. Unreadable bytes are damage too.
 func (x *segmentScrub) batchAt(pos int64) (size int64, bad, err error) {
 	c := &x.checker
 	size, bad, err = c.batchAt(pos)
-	if isMalformed(err) || errors.Is(err, syscall.EIO) {
-		c.filled = 0
+	if isDamage(err) {
 		return 0, err, nil
 	}
 	if err == nil && bad == nil && c.header.LastOffset() >= x.end {

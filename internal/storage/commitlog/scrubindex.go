@@ -31,7 +31,7 @@ type indexScrub struct {
 
 func (i *indexScrub) load(x *segmentScrub) (err error) {
 	i.last.Offset, i.lastTime, i.maxTime = model.NoOffset, record.NoTimestamp, record.NoTimestamp
-	i.offsets, i.times, err = x.log.readIndexes(x.segment)
+	i.offsets, i.times, i.wrong, err = x.log.readIndexes(x.segment)
 	return err
 }
 
@@ -108,11 +108,12 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 	l, markers := x.log, t.markers
 	t.markers, t.segments = nil, append(t.segments, x.segment)
 	b, err := vfs.ReadFile(l.fs, l.path(x.segment.base, txnSuffix), maxTxnIndex)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	unreadable := vfs.IsUnreadable(err)
+	if err != nil && !unreadable && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	stored, err := ParseAborted(b)
-	wrong, correct := err != nil, []AbortedTxn{}
+	wrong, correct := err != nil || unreadable, []AbortedTxn{}
 	for _, m := range markers {
 		i := slices.IndexFunc(stored, func(e AbortedTxn) bool { return e.Last == m.Last })
 		switch {

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"cmp"
 
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -16,10 +17,10 @@ func (l *Log) loadTimes(s *segment) error {
 	if known {
 		return nil
 	}
-	if err := l.loadIndex(offsets, isValidOffsetEntry); err != nil {
+	if err := l.loadIndex(offsets, isValidOffsetEntry); unlessDamage(err) != nil {
 		return err
 	}
-	if err := l.loadIndex(times, isValidTimeEntry); err != nil {
+	if err := l.loadIndex(times, isValidTimeEntry); unlessDamage(err) != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -45,6 +46,7 @@ func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (max
 		return 0, 0, err
 	}
 	defer h.release()
+	var e [timeWidth]byte
 	scan := func(pos int64) error {
 		sc := newScanner(h, pos, size)
 		defer sc.close()
@@ -53,12 +55,20 @@ func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (max
 				maxTime, at = ts, sc.header.LastOffset()
 			}
 		}
-		return unlessMalformed(sc.err)
+		if !vfs.IsUnreadable(sc.err) {
+			return unlessMalformed(sc.err)
+		}
+		// The unreadable batches may be the newest. Assume the latest time that they can plausibly have, so that retention
+		// does not delete them early.
+		l.markSuspect(s, sc.err)
+		info, err := l.fs.Stat(l.path(s.base, logSuffix))
+		indexed, _ := entryTime(e[:])
+		maxTime = max(maxTime, indexed, info.ModTime)
+		return err
 	}
 	maxTime, at = record.NoTimestamp, s.base
-	var e [timeWidth]byte
 	if ok, err := times.last(l.fs, &e); err != nil || !ok {
-		err = cmp.Or(unlessMalformed(err), scan(0))
+		err = cmp.Or(unlessDamage(err), scan(0))
 		return maxTime, at, err
 	}
 	pos, confirmed := l.confirmTimeEntry(readState{file: h, segment: s, base: s.base, size: size, offsets: offsets}, e[:])
@@ -104,7 +114,7 @@ func (l *Log) loadFirstTime(s *segment) error {
 	if err == nil {
 		s.firstKnown, s.firstTime = true, ts
 	}
-	return unlessMalformed(err)
+	return unlessDamage(err)
 }
 
 // firstTime is the max timestamp of the first batch of a file.

@@ -52,8 +52,10 @@ func (l *Log) LatestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, 
 	return 0, nil, false, nil
 }
 
+// readSnapshot returns the readable part of a snapshot. If that is not all of it, the caller finds the checksum wrong.
 func (l *Log) readSnapshot(at model.Offset) ([]byte, error) {
-	return vfs.ReadFile(l.fs, l.path(at, snapshotSuffix), maxSnapshot)
+	b, err := vfs.ReadFile(l.fs, l.path(at, snapshotSuffix), maxSnapshot)
+	return b, unlessDamage(err)
 }
 
 // ReplayFrom returns the offset from which to replay batches to rebuild the producer state. The replay also

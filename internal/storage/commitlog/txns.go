@@ -189,7 +189,7 @@ func (l *Log) readAborted(s *segment) (list []AbortedTxn, intact bool, err error
 		return nil, false, errGone // The file that was read may belong to a replacement segment.
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, false, err
+		return nil, false, unlessDamage(err)
 	}
 	list, intact = l.state.Load().checkedAborted(s.base, b)
 	return list, intact, nil

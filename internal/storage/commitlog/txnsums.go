@@ -197,7 +197,7 @@ func (l *Log) followTxns(s *segment, txns *txnTracker) error {
 	if err = cmp.Or(err, readErr); err == nil && len(holes) > 0 {
 		return l.markSuspect(s, holes[0].Err)
 	}
-	if errors.Is(err, fs.ErrNotExist) || isMalformed(err) {
+	if errors.Is(err, fs.ErrNotExist) || isDamage(err) {
 		return l.markSuspect(s, err)
 	}
 	return err

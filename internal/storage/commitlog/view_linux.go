@@ -48,7 +48,7 @@ func (v View) sendFile(w io.Writer) (sent int64, done bool, err error) {
 			case err == unix.EINTR:
 			case err == unix.EAGAIN:
 				return false
-			case err == unix.EINVAL, err == unix.ENOSYS: // The file system or a sandbox does not support sendfile.
+			case err == unix.EINVAL, err == unix.ENOSYS, err == unix.EPERM: // The file system or a sandbox does not support sendfile.
 				done = false
 				return true
 			case err != nil:

@@ -87,10 +87,12 @@ func (d *Dir) Checkpoint(file string) (Offsets, error) {
 
 func (d *Dir) readCheckpointFile(file string) (Offsets, error) {
 	b, err := d.readText(file)
-	if err != nil {
+	var offsets Offsets
+	if err == nil {
+		offsets, err = ParseOffsets(b)
+	} else if !vfs.IsUnreadable(err) {
 		return nil, err
 	}
-	offsets, err := ParseOffsets(b)
 	if err != nil {
 		return nil, fmt.Errorf("datadir: %s: %w: %w", filepath.Join(d.path, file), ErrDamaged, err)
 	}

@@ -30,6 +30,8 @@ type Dir struct {
 	owner owner
 	// disowned is set by Disown, which must not wait for a write of MarksFile that hangs.
 	disowned atomic.Bool
+	// capabilities are probed once, by Open.
+	capabilities vfs.Capabilities
 	// noSyncFS is set if syncfs is unavailable or has failed, so that files must be synced individually.
 	noSyncFS atomic.Bool
 	// syncGuard is used for every syncfs, because they share the descriptor of the lock file.
@@ -56,8 +58,8 @@ func Open(fs vfs.FS, path string, want Identity, random io.Reader) (*Dir, error)
 	if err != nil {
 		return nil, fmt.Errorf("datadir: %w", err)
 	}
-	d := &Dir{fs: fs, path: path, lock: lock}
-	d.noSyncFS.Store(!fs.SyncsFS(path))
+	d := &Dir{fs: fs, path: path, lock: lock, capabilities: fs.Capabilities(path)}
+	d.noSyncFS.Store(!d.capabilities.SyncsFS)
 	err = d.checkOwner(want.Store)
 	if err == nil {
 		err = d.loadOrWriteMeta(want, random)
@@ -113,7 +115,7 @@ func OpenAsIs(fs vfs.FS, path string) (*Dir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("datadir: %w", err)
 	}
-	d := &Dir{fs: fs, path: path}
+	d := &Dir{fs: fs, path: path, capabilities: fs.Capabilities(path)}
 	if d.meta, err = ParseMeta(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(path, MetaFile), err)
 	}
@@ -155,12 +157,16 @@ func (d *Dir) FS() vfs.FS { return d.fs }
 // Meta is the identity found or written at Open.
 func (d *Dir) Meta() Meta { return d.meta }
 
+// Capabilities returns what the directory's file system is known to support.
+func (d *Dir) Capabilities() vfs.Capabilities { return d.capabilities }
+
 // Close unlocks the directory. It does not record a clean shutdown; WriteCleanShutdown does.
 func (d *Dir) Close() error { return d.lock.Close() }
 
 // Check verifies that the directory still exists and has the same directory id. An error means that the disk was
 // removed or has failed.
 func (d *Dir) Check() error {
+	d.ReadFromDevice() // A cached copy of the file would say nothing about the device.
 	b, err := vfs.ReadFile(d.fs, filepath.Join(d.path, MetaFile), maxTextFile)
 	if err != nil {
 		return fmt.Errorf("datadir: %w", err)
@@ -201,7 +207,7 @@ func (d *Dir) CleanShutdownEpoch() int64 {
 // removes the clean shutdown file. Call it before any write, so that a later crash is detected.
 func (d *Dir) ConsumeCleanShutdown() (brokerEpoch int64, wasClean bool, err error) {
 	b, err := d.readText(CleanFile)
-	if err != nil {
+	if err != nil && !vfs.IsUnreadable(err) {
 		return -1, false, err
 	}
 	err = d.fs.Remove(filepath.Join(d.path, CleanFile))

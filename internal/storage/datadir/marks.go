@@ -63,7 +63,7 @@ func (d *Dir) loadMarksLocked() error {
 		return nil
 	}
 	b, err := d.readText(MarksFile)
-	if err != nil {
+	if err != nil && !vfs.IsUnreadable(err) { // An unreadable file is like a corrupt one: the logs are then read in full.
 		return err
 	}
 	m, damage := parseMarks(b)
@@ -96,7 +96,7 @@ func (d *Dir) copiedPoints() RecoveryPoints {
 // fingerprint returns that of the directory as it is now.
 func (d *Dir) fingerprint() (fingerprint, error) {
 	checkpoint, err := d.readText(RecoveryPointFile)
-	if err != nil {
+	if err != nil && !vfs.IsUnreadable(err) {
 		return fingerprint{}, err
 	}
 	birth, err := d.fs.Birth(d.path)

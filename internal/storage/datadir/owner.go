@@ -13,7 +13,7 @@ import (
 // owner identifies the process that wrote MarksFile. The zero value means unknown.
 type owner struct {
 	brokerEpoch int64
-	// pageCache is [vfs.FS.PageCache]. It differs after a reboot, and after the volume was detached or rolled back.
+	// pageCache is [vfs.Capabilities.PageCache]. It differs after a reboot, and after the volume was detached or rolled back.
 	pageCache uint64
 	// birth is [vfs.FS.Birth] of MarksFile itself, which is a new file after each write. It reveals a backup that was
 	// restored into the original directory.
@@ -28,7 +28,7 @@ const disownedAt = 1000
 // RecordOwner names this process in MarksFile from now on, and at once if now is set. Call it only when the logs have no
 // traces of an earlier power failure, which the next process would otherwise take for damage.
 func (d *Dir) RecordOwner(brokerEpoch int64, now bool) error {
-	o := owner{brokerEpoch: brokerEpoch, pageCache: d.fs.PageCache(d.path)}
+	o := owner{brokerEpoch: brokerEpoch, pageCache: d.capabilities.PageCache}
 	d.recoveryPointsMu.Lock()
 	defer d.recoveryPointsMu.Unlock()
 	if o.pageCache == 0 || brokerEpoch < 0 {
@@ -74,7 +74,7 @@ func (d *Dir) KilledEpoch() int64 {
 	}
 	o := d.marks.owner
 	birth, err := d.fs.Birth(filepath.Join(d.path, MarksFile))
-	if err != nil || o.pageCache == 0 || o.pageCache != d.fs.PageCache(d.path) || o.birth != birth {
+	if err != nil || o.pageCache == 0 || o.pageCache != d.capabilities.PageCache || o.birth != birth {
 		return -1
 	}
 	if info, err := d.fs.Stat(filepath.Join(d.path, MarksFile)); err != nil || info.ModTime == disownedAt {

@@ -20,8 +20,12 @@ type volumes struct {
 	isSingle   bool
 }
 
-// SyncsFS is false for several directories, because a sync of the whole simulated disk would cover the others too.
-func (v volumes) SyncsFS(string) bool { return v.isSingle }
+// Capabilities lacks SyncsFS for several directories, because a sync of the whole simulated disk would cover the others too.
+func (v volumes) Capabilities(dir string) vfs.Capabilities {
+	c := v.FS.Capabilities(dir)
+	c.SyncsFS = v.isSingle
+	return c
+}
 
 func (v volumes) DiskUsage(dir string) (vfs.Usage, error) {
 	used := int64(volumeBytes / 100)

@@ -74,10 +74,16 @@ func rankOf(kind string, salt uint64) float64 {
 	return rank
 }
 
-// damage changes a file in one of the ways that are possible for it, and says how.
-func (c *cluster) damage(rng *rand.Rand, f file, older []snapshot) string {
+// damage changes a file in one of the ways that are possible for it, and says how. If unreadable is set, that is a read
+// error wherever there can be one.
+func (c *cluster) damage(rng *rand.Rand, f file, older []snapshot, unreadable bool) string {
 	content, exists := c.current().read(f)
 	used := max(len(bytes.TrimRight(content, "\x00")), min(len(content), sectorSize)) // Some files are preallocated.
+	if f.node != inBucket && used > 0 && unreadable {
+		at := rng.IntN(used)
+		must(c.machines.Disk(f.node).SetUnreadable(f.path, int64(at)))
+		return fmt.Sprintf("page at byte %d of %d unreadable", at, len(content))
+	}
 	for {
 		switch way := rng.IntN(8); {
 		case way < 3 && used > 0:

@@ -2,7 +2,8 @@
 // lists every file on their disks and in their bucket, and damages one file in each seeded case. Each replica then leads
 // in turn, and must serve every acknowledged record and no aborted or deleted one. The damaged node must either heal, or
 // name the damage and destroy nothing. In some cases the node starts from a copy of its directory that lacks files, and
-// "barnabas log verify" must have reported whatever the node then finds.
+// "barnabas log verify" must have reported whatever the node then finds. In others the damage is a page whose
+// reads fail, or the file systems lack some capabilities.
 //
 // "make test" runs a sample, and "make sweep" a long run. The test binary has these flags:
 //

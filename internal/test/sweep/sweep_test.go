@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 var (
@@ -73,6 +74,10 @@ type sweepCase struct {
 	late    bool
 	// copied means that the damaged node starts from a copy of its directory, and that the damage is missing files.
 	copied bool
+	// unreadable means that the damage is a page whose reads fail.
+	unreadable bool
+	// limited, if not nil, are the capabilities of all file systems in this case.
+	limited *vfs.Capabilities
 
 	file         file
 	role, damage string
@@ -85,6 +90,10 @@ func newCase(seed uint64) *sweepCase {
 		running: rng.IntN(4) == 0, ending: [...]ending{stop, kill, powerCut}[rng.IntN(3)], late: rng.IntN(6) == 0,
 	}
 	s.copied = !s.running && seed%4 == 3
+	s.unreadable = !s.copied && seed%5 == 1
+	if n := seed / 3; seed%3 == 2 { // These cases go through all combinations of capabilities.
+		s.limited = &vfs.Capabilities{SeesCache: n&1 != 0, SyncsFS: n&2 != 0, PageCache: n & 4}
+	}
 	return s
 }
 
@@ -99,6 +108,12 @@ func (s *sweepCase) circumstances() string {
 	}
 	if s.copied {
 		moment += ", in a copy"
+	}
+	if s.unreadable {
+		moment += ", by a read error"
+	}
+	if s.limited != nil {
+		moment += fmt.Sprintf(", on [%v]", s.limited)
 	}
 	if s.late {
 		moment += ", an intact node late"
@@ -115,6 +130,11 @@ var pairKinds = regexp.MustCompile(`^(pair-0/|barnabas-(journal|marks))`)
 // run returns no outcome if the cluster has no file of the wanted kinds.
 func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome, err error) {
 	leaders := l.leaders
+	if s.limited != nil {
+		for _, disk := range c.current().disks {
+			disk.SetCapabilities(*s.limited)
+		}
+	}
 	if s.running {
 		c.start(allNodes...)
 		err := inOrder(c.awaitISR, func() error { return c.write(2) }, func() (err error) { leaders, err = c.leaders(); return err })
@@ -124,6 +144,10 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		synctest.Wait()
 	}
 	isWanted := func(kind string) bool {
+		// A node does not start with an unreadable journal, and one of two replicas commits nothing by itself.
+		if s.unreadable && s.variant == paired && strings.HasPrefix(kind, "barnabas-journal") {
+			return false
+		}
 		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind)) &&
 			(s.variant != mirroring || mirrorKinds.MatchString(kind)) && !(s.copied && strings.HasPrefix(kind, "bucket/"))
 	}
@@ -144,7 +168,7 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 	if s.copied {
 		s.damage = c.copyWithout(s.rng, s.file)
 	} else {
-		s.damage = c.damage(s.rng, s.file, l.older)
+		s.damage = c.damage(s.rng, s.file, l.older, s.unreadable)
 	}
 	c.note("%v", s)
 	c.sacrifice(s.file)
