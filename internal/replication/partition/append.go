@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -279,42 +280,34 @@ func (p *Partition) NeedsFlush(now time.Time) bool {
 	return p.mu.unflushed > 0 && now.Sub(p.mu.unflushedAt) >= p.config.Load().FlushInterval
 }
 
-// Syncing describes a sync in progress: what the log will have on disk when it completes.
-type Syncing struct {
-	commitlog.PendingSync
-	Log *commitlog.Log // The log that is being synced. A move may replace the partition's log meanwhile.
-	// NewBytes is how many bytes were appended since the last sync began.
-	NewBytes int64
-}
-
 // BeginSync captures the data to sync. Later appends make the partition dirty again. The caller syncs without
 // holding the partition's lock and then calls FinishSync.
-func (p *Partition) BeginSync() (Syncing, error) { return p.BeginSyncOn(p.Disk()) }
+func (p *Partition) BeginSync() (disk.Sync, error) { return p.BeginSyncOn(p.Disk()) }
 
 // BeginSyncOn is BeginSync for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory, whose disk must be synced instead.
-func (p *Partition) BeginSyncOn(h Disk) (Syncing, error) {
+func (p *Partition) BeginSyncOn(h Disk) (disk.Sync, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.Disk() != h {
-		return Syncing{}, ErrMoved
+		return disk.Sync{}, ErrMoved
 	}
 	log := p.Log()
 	s, err := log.BeginSync()
 	if err != nil {
-		return Syncing{}, err
+		return disk.Sync{}, err
 	}
 	gained := p.mu.appended - p.mu.syncing
 	// Clear dirty under the same lock as log.BeginSync. Every append is then either covered by this sync or queues the
 	// partition for the next one.
 	p.mu.dirty, p.mu.unflushed, p.mu.syncing = false, 0, p.mu.appended
-	return Syncing{s, log, gained}, nil
+	return disk.Sync{PendingSync: s, Log: log, NewBytes: gained}, nil
 }
 
 // FinishSync records the outcome of a sync started by BeginSync. An error takes the partition offline: a failed sync is
 // never retried, because the kernel may have discarded the dirty pages. Errors are ignored if the log has been
 // closed or the partition has moved to another log.
-func (p *Partition) FinishSync(s Syncing, err error) {
+func (p *Partition) FinishSync(s disk.Sync, err error) {
 	if err := s.Log.FinishSync(s.PendingSync, err); err != nil {
 		if !errors.Is(err, commitlog.ErrClosed) && s.Log == p.Log() {
 			p.Fail(err)

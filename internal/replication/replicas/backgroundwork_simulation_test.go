@@ -107,7 +107,7 @@ func (m *backgroundWorkModel) runUntilCrash(steps int) {
 // runDiskJobs runs the jobs of a disk's flusher and maintenance loop in random order.
 func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *disk, rng *rand.Rand) {
 	jobs := []func() error{
-		func() error { d.flusher.flush(); return nil },
+		func() error { d.io.Flush(); return nil },
 		d.emptyJournal, d.recoveryRound.run, d.retention.check, d.retention.deleteBelowLogStart, d.retention.remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
 	}
 	for ctx.Err() == nil {

@@ -32,15 +32,6 @@ func (d *disk) sameFileSystem() []*disk {
 	return slices.DeleteFunc(slices.Clone(d.owner.disks), func(o *disk) bool { return o.device != d.device })
 }
 
-// hasLiveIO reports whether producers are waiting for the disk, or were a moment ago.
-func (d *disk) hasLiveIO() bool { return d.device.LiveFor() > 0 }
-
-// isFree reports whether work may begin that cannot be paced, such as a sync of the whole file system. On a slow disk that
-// can take a minute, so a failover's pause in the traffic must not set it off.
-func (d *disk) isFree() bool {
-	return !d.hasLiveIO() && (d.journal.speed.isFast() || !d.device.ExpectsLive())
-}
-
 // YieldTime returns how much longer replicas that catch up should hold back for the producers on any disk of this broker.
 func (r *Replicas) YieldTime() (longest time.Duration) {
 	for _, d := range r.disks {

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -21,7 +22,7 @@ import (
 type disk struct {
 	owner           *Replicas
 	dir             *datadir.Dir
-	flusher         *flusher
+	io              *diskio.Disk      // Makes the appends durable.
 	device          *commitlog.Device // The I/O scheduler, shared by all directories on one file system.
 	partitionCount  atomic.Int64      // Number of partitions here.
 	planned         int64             // Partitions assigned here but not created yet; guarded by the partition table's lock.
@@ -55,9 +56,7 @@ type disk struct {
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints    recoveryPoints
 	recoveryRound     recoveryRound
-	journal           journal
-	writeback         writeback
-	kernelWriteback   kernelWriteback
+	journalRestore    journalRestore
 	retention         retention
 	trimmer           *trimmer
 	incoming          incoming
@@ -68,9 +67,11 @@ type disk struct {
 
 func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, error) {
 	k := &disk{owner: r, dir: d, device: device, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
-	k.journal.init(k)
-	k.writeback.init(k)
-	k.kernelWriteback.disk = k
+	k.io = diskio.New(diskio.Options{
+		Dir: d, Device: device, Owner: k, Start: r.tasks.start, Now: r.opts.Now, Log: r.opts.Log,
+		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
+	})
+	k.journalRestore.disk = k
 	k.recoveryRound = recoveryRound{disk: k, lastFull: r.opts.Now()}
 	k.trimmer = newTrimmer(k)
 	k.trimmer.reconfigure(r.config.Load())
@@ -79,7 +80,6 @@ func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, err
 	k.checkpoints.init(k)
 	k.mu.uncreated, k.mu.retryable = map[model.Partition]struct{}{}, map[model.Partition]bool{}
 	k.mu.broken = map[model.Partition]bool{}
-	k.flusher = newFlusher(k)
 	var err error
 	if k.recovery, err = d.TakeRecovery(); err != nil {
 		return nil, err
@@ -281,7 +281,7 @@ func (d *disk) close(brokerEpoch int64) error {
 	}
 	d.checkDiskError(err)
 	// Close the journal before the logs. It syncs the logs that rely on it, and would treat a closed log as deleted.
-	err = errors.Join(err, d.journal.close())
+	err = errors.Join(err, d.io.Close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
 	if err == nil && unrecorded == nil && d.failure() == nil {
 		err = d.dir.WriteCleanShutdown(brokerEpoch)
@@ -299,6 +299,6 @@ func (d *disk) closeFailed() {
 	for _, x := range d.all() {
 		x.Close()
 	}
-	d.journal.abandon()
+	d.io.Abandon()
 	d.dir.Close()
 }

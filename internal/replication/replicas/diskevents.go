@@ -1,15 +1,21 @@
 package replicas
 
 import (
+	"errors"
+	"time"
+
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// disk implements [partition.Disk] for its partitions.
+// disk implements [partition.Disk] for its partitions, and [diskio.Owner] for the work that syncs them.
 
 // NeedsSync queues a partition for the flusher.
-func (d *disk) NeedsSync(p *partition.Partition) { d.flusher.add(p) }
+func (d *disk) NeedsSync(p *partition.Partition) { d.io.Queue(p) }
 
 // LogGrew records that a partition has data above its recovery point.
 func (d *disk) LogGrew(p *partition.Partition) {
@@ -58,3 +64,43 @@ func (d *disk) LeaderInDoubt(p *partition.Partition, follower model.NodeID) {
 
 // ISRChangeReady queues a leader's ISR change.
 func (d *disk) ISRChangeReady(p *partition.Partition) { d.owner.isrChanges.Notify(p) }
+
+// BeginSync implements [diskio.Owner].
+func (d *disk) BeginSync(of diskio.Partition) (diskio.Sync, bool) {
+	p := of.(*partition.Partition)
+	s, err := p.BeginSyncOn(d)
+	if err != nil && !errors.Is(err, commitlog.ErrClosed) && !errors.Is(err, partition.ErrMoved) { // Those mean deleted, or on another disk.
+		p.Fail(err)
+	}
+	return s, err == nil
+}
+
+// Identify implements [diskio.Owner].
+func (d *disk) Identify(p diskio.Partition) (datadir.JournalKey, *diskio.LogState) {
+	if x := d.replicaOf(p.(*partition.Partition)); x != nil {
+		return datadir.JournalKey{Partition: x.ID, TopicID: x.id}, &x.ioState
+	}
+	return datadir.JournalKey{}, nil
+}
+
+// Synced implements [diskio.Owner].
+func (d *disk) Synced(took time.Duration, newBytes int64, partitions int) {
+	d.owner.stats.recordFlush(took, newBytes, partitions)
+	d.recoveryPoints.addSyncedBytes(newBytes)
+}
+
+// CheckError implements [diskio.Owner].
+func (d *disk) CheckError(err error) { d.checkDiskError(err) }
+
+// Failure implements [diskio.Owner].
+func (d *disk) Failure() error { return d.failure() }
+
+// forestallKernelWriteback gives the disk the logs that have dirty pages.
+func (d *disk) forestallKernelWriteback() error {
+	d.io.ForestallKernelWriteback(d.recoveryPoints.grownCount() > maxFrequentRecoveryPoints, func(do func(diskio.GrownLog)) {
+		d.recoveryPoints.eachGrown(func(x *replica) {
+			do(diskio.GrownLog{Log: x.Log(), State: &x.ioState, SyncedOnAppend: x.Config().FsyncAcks})
+		})
+	})
+	return nil
+}

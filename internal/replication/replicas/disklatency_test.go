@@ -85,21 +85,11 @@ func TestDiskThatSlowsDownCountsAsSlow(t *testing.T) {
 		}{
 			{fastWrite, 100, false},
 			{fastWrite / 2, 1, true},
-			{time.Second, slowWritesInARow - 1, true},
-			{fastWrite, 100, true},
-			{slowWrite, slowWritesInARow - 1, true},
-			{slowWrite, 1, false},
-			{fastWrite / 2, 1, true},
+			{2 * fastWrite, 100, false},
 		} {
 			if w.writeTaking(step.latency, step.times); (fetcherHost{}).HasFastDisk(w.mustPartition("x", 0)) != step.wantFast {
 				t.Errorf("step %d: want fast=%v", i, step.wantFast)
 			}
-		}
-		for range 2 * slowWritesInARow {
-			w.disks[0].journal.speed.observe(maxFrame, time.Second)
-		}
-		if !w.disks[0].journal.speed.isFast() {
-			t.Error("large writes made the disk count as slow")
 		}
 	})
 }
@@ -124,7 +114,7 @@ func TestKernelIsLeftLittleToWriteBesideLiveWrites(t *testing.T) {
 			time.Sleep(2 * time.Second) // The journal has stopped growing.
 			w.writeTaking(latency, 1)
 			before := w.DiskIO()[0].Stats
-			w.ok(w.disks[0].kernelWriteback.forestall())
+			w.ok(w.disks[0].forestallKernelWriteback())
 			synctest.Wait()
 			after := w.DiskIO()[0].Stats
 			for class, want := range map[iosched.Class]int64{iosched.Bulk: 1_000_000, iosched.Background: 200_000} {

@@ -4,12 +4,9 @@
 //
 // # Goroutines
 //
-// Each log directory has six. The flusher makes small appends durable by group commit, using the journal. Its two lanes
-// sync the large appends of in-sync replicas and of those that catch up, as the disk's scheduler admits them.
-// The writeback syncs the journaled logs later, and prepares the journal's files.
+// Each log directory has six. Four of them belong to package disk, and make the appends durable.
 // The maintenance loop writes recovery points and checkpoints, applies retention and removes deleted files. The
-// trimmer keeps the file system below log.retention.disk.percent. Two more run on demand, to forestall the
-// kernel's writeback (kernelwriteback.go). Partitions have no goroutines of their own.
+// trimmer keeps the file system below log.retention.disk.percent. Partitions have no goroutines of their own.
 // Movers copy partitions between log directories. One log cleaner serves all directories: its workers compact the
 // dirtiest log and record their progress in the directory's cleaner-offset-checkpoint. A partition is not compacted
 // while it moves.

@@ -65,7 +65,7 @@ func (w *journalFixture) writeLarge() {
 // pass lets time pass, and then runs the writeback.
 func (w *journalFixture) pass(d time.Duration) {
 	w.now = w.now.Add(d)
-	w.disks[0].writeback.catchUp(w.t.Context(), w.opts.Now)
+	w.disks[0].io.WriteBack(w.t.Context(), w.opts.Now)
 }
 
 // takeRecoveryPoints completes a round of recovery points, however many logs have grown.
@@ -81,7 +81,7 @@ func (d *disk) takeRecoveryPoints() error {
 // emptyJournal does the writeback and takes the recovery points that are due after a minute.
 func (d *disk) emptyJournal() error {
 	later := d.owner.opts.Now().Add(journalMaxAge)
-	d.writeback.catchUp(context.Background(), func() time.Time { return later })
+	d.io.WriteBack(context.Background(), func() time.Time { return later })
 	return cmp.Or(d.failure(), d.takeRecoveryPoints())
 }
 
@@ -541,3 +541,11 @@ func TestWritebackFollowsTheDisk(t *testing.T) {
 		}
 	}
 }
+
+// These are limits of package disk, which the tests here cross.
+const (
+	journalMaxAge  = time.Minute
+	largeAppend    = 256 << 10
+	writebackBytes = 4 << 20
+	fastWrite      = 400 * time.Microsecond
+)

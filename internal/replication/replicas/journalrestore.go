@@ -10,11 +10,20 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
+// journalRestore replays a disk's journal at startup. Its fields are written only then.
+type journalRestore struct {
+	disk *disk
+	// unrestored holds the entries that startup could not restore.
+	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
+	// damage describes the damage that startup found in the journal, or is "". If it is set, any log may lack records.
+	damage string
+}
+
 // restore replays the journal into the logs, before anything else opens them, and then removes it.
-func (j *journal) restore() error {
+func (j *journalRestore) restore() error {
 	d := j.disk
 	// The journal counts as incomplete until every step has succeeded, so that an early return keeps its files.
-	j.incomplete = true
+	d.io.SetJournalIncomplete(true)
 	contents, err := d.dir.ReadJournal()
 	if err != nil {
 		return err
@@ -49,13 +58,14 @@ func (j *journal) restore() error {
 	if err != nil || len(j.unrestored) > 0 {
 		return err
 	}
-	j.incomplete, j.unrestored = false, nil
+	j.unrestored = nil
+	d.io.SetJournalIncomplete(false)
 	return d.dir.RemoveJournal()
 }
 
 // doubtAllLogs handles a damaged journal. The lost entries may belong to any log, so it makes restore open every log and
 // set its [commitlog.Log.Doubt].
-func (j *journal) doubtAllLogs(damage error) error {
+func (j *journalRestore) doubtAllLogs(damage error) error {
 	d := j.disk
 	d.owner.opts.Log.Error("the journal is damaged, so logs may lack their newest records", "dir", d.dir.Path(), "err", damage)
 	j.damage = damage.Error()
@@ -70,12 +80,12 @@ func (j *journal) doubtAllLogs(damage error) error {
 }
 
 // hasUnrestoredEntries reports whether a log has journal entries that startup could not restore.
-func (j *journal) hasUnrestoredEntries(p model.Partition, topic model.TopicID) bool {
+func (j *journalRestore) hasUnrestoredEntries(p model.Partition, topic model.TopicID) bool {
 	return j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}] != nil
 }
 
 // restoreRemaining replays a log's remaining journal entries. An existing log must not be opened until this succeeds.
-func (j *journal) restoreRemaining(p model.Partition) error {
+func (j *journalRestore) restoreRemaining(p model.Partition) error {
 	if len(j.unrestored) == 0 {
 		return nil
 	}
@@ -90,7 +100,7 @@ func (j *journal) restoreRemaining(p model.Partition) error {
 	return nil
 }
 
-func (j *journal) restoreOne(of datadir.JournalKey, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
+func (j *journalRestore) restoreOne(of datadir.JournalKey, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
 	d, name := j.disk, of.Partition.String()
 	if id, known, err := d.topicID(of.Partition); err != nil || !known || id != of.TopicID {
 		return 0, err // If err is nil, the log was deleted or moved to another disk.

@@ -31,7 +31,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
 		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
 		{every: flushCheckInterval(c), do: d.flushDue},
-		{every: time.Second, do: d.kernelWriteback.forestall},
+		{every: time.Second, do: d.forestallKernelWriteback},
 		{every: time.Second, do: d.recoverFromFullDisk},
 		{every: recoveryPointInterval, do: d.logOfflinePartitions},
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},
@@ -58,7 +58,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		case d.heartbeat <- struct{}{}:
 			continue
 		case <-tick.C:
-			d.writeback.signal()
+			d.io.WakeWriteback()
 		case <-d.wake:
 			d.expediteJobs(jobs)
 		}
@@ -136,7 +136,7 @@ func (d *disk) flushDue() error {
 	now := d.owner.opts.Now()
 	d.recoveryPoints.eachGrown(func(x *replica) {
 		if x.NeedsFlush(now) {
-			d.flusher.add(x.Partition)
+			d.io.Queue(x.Partition)
 		}
 	})
 	return nil

@@ -23,9 +23,10 @@ func (r *Replicas) Probes() []Probe {
 	}
 	for _, d := range r.disks {
 		dir := d.dir.Path()
+		appends, flusher := d.io.Liveness()
 		steps = append(steps,
-			lockProbe("marks of "+dir, &d.recoveryPoints.mu), lockProbe("retention of "+dir, &d.retention.mu), lockProbe("appends of "+dir, &d.flusher.mu),
-			LoopProbe("keeper of "+dir, d.heartbeat), LoopProbe("flusher of "+dir, d.flusher.heartbeat))
+			lockProbe("marks of "+dir, &d.recoveryPoints.mu), lockProbe("retention of "+dir, &d.retention.mu), lockProbe("appends of "+dir, appends),
+			LoopProbe("keeper of "+dir, d.heartbeat), LoopProbe("flusher of "+dir, flusher))
 	}
 	return steps
 }

@@ -156,7 +156,7 @@ func (m *recoveryPoints) finishAtOnce(pending []*commitlog.PendingRecoveryPoint)
 	if m.disk.dir.SyncFor(len(pending)) == nil {
 		return commitlog.FinishAll(pending, nil)
 	}
-	return commitlog.FinishAll(pending, m.disk.syncFS)
+	return commitlog.FinishAll(pending, m.disk.io.SyncFS)
 }
 
 func (m *recoveryPoints) takeWith(batch []*replica, finish finishFunc) error {

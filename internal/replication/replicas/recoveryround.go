@@ -36,15 +36,16 @@ func (r *recoveryRound) run() error {
 		if r.pending = r.dueLogs(); len(r.pending) == 0 {
 			return nil
 		}
-		r.beganFree = d.isFree()
+		r.beganFree = d.io.IsFree()
 	}
 	var err error
 	switch {
 	case r.beganFree && r.isRationed(): // The other logs wait for their turns.
 		r.pending = nil
-	case !d.isFree():
-		err = m.takeWith(r.next(d.writeback.batchSize()), func(p []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
-			return commitlog.FinishAllPaced(p, d.writeback.pacer())
+	case !d.io.IsFree():
+		n, pacer := d.io.PacedBatch()
+		err = m.takeWith(r.next(n), func(p []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
+			return commitlog.FinishAllPaced(p, pacer)
 		})
 	default:
 		all := r.next(recoveryPointBatch)
@@ -52,7 +53,7 @@ func (r *recoveryRound) run() error {
 		for i, x := range all {
 			logs[i] = x.Log()
 		}
-		err = errors.Join(d.writeback.writeOutLarge(logs), m.take(all, recoveryPointBatch))
+		err = errors.Join(d.io.WriteOutLarge(logs), m.take(all, recoveryPointBatch))
 	}
 	if len(r.pending) > 0 {
 		d.wakeMaintenance()
@@ -63,7 +64,7 @@ func (r *recoveryRound) run() error {
 }
 
 // isRationed reports whether [rationedRecoveryPoints] applies to a round of many logs.
-func (r *recoveryRound) isRationed() bool { return !r.disk.isFree() && !r.disk.journal.speed.isFast() }
+func (r *recoveryRound) isRationed() bool { return !r.disk.io.IsFree() && !r.disk.io.IsFast() }
 
 // next removes up to n logs from the round, and returns those that are still online.
 func (r *recoveryRound) next(n int) []*replica {

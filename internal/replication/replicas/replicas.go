@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -122,8 +123,8 @@ type replica struct {
 	err  error // If set, Partition is nil.
 
 	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
-	lastPacedSync     atomic.Int64 // When a pacedLane last synced the log, in Unix nanoseconds.
-	offlineLogged     bool         // The replica has been logged as offline. Owned by the maintenance loop.
+	ioState           diskio.LogState
+	offlineLogged     bool // The replica has been logged as offline. Owned by the maintenance loop.
 }
 
 // Open opens the replicas that the image assigns to this node.
@@ -167,7 +168,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 			d.recordOwner(image)
 		}
 		// Restore the journal before anything opens a log. Without its journaled records, a log would look as if it had lost them.
-		d.loadErr = d.journal.restore()
+		d.loadErr = d.journalRestore.restore()
 	}
 	assigned := r.assignedPartitions(image)
 	dirs, failed := r.listLogs()
@@ -507,7 +508,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		// Store the applied offset only after the directories are durable. Otherwise, after a power failure, startup
 		// would treat a missing directory as lost and not as new.
 		d.failUnlessTransient("applied", d.writeApplied(image.End()))
-		d.writeback.signal() // Wake the writeback, so that it creates a journal file before the first append.
+		d.io.WakeWriteback() // Wake the writeback, so that it creates a journal file before the first append.
 	}
 }
 
@@ -571,7 +572,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	options.Crashed = found && !d.recovery.Clean
 	if found {
 		options.HighWatermark = d.recovery.HighWatermarks[p]
-		err = d.journal.restoreRemaining(p)
+		err = d.journalRestore.restoreRemaining(p)
 	}
 	if err == nil {
 		err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes, which must succeed on a full disk.
@@ -656,8 +657,7 @@ func (r *Replicas) stopReplication(p model.Partition, x *replica) {
 func (r *Replicas) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, d := range r.disks {
-		all.Go(func() { d.flusher.run(ctx) })
-		all.Go(func() { d.writeback.run(ctx) })
+		all.Go(func() { d.io.Run(ctx) })
 		all.Go(func() { d.runMaintenance(ctx) })
 		all.Go(func() { d.trimmer.run(ctx) })
 	}
@@ -712,7 +712,7 @@ func (r *Replicas) closeAll() {
 	r.closeOldLogs()
 	r.eachOpened(func(x *replica) { x.Close() })
 	for _, d := range r.disks {
-		d.journal.abandon()
+		d.io.Abandon()
 	}
 }
 

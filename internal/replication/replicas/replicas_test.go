@@ -211,7 +211,7 @@ func (w *fixture) mustAppend(topic string, index int32, bytes, times int) {
 // flush syncs what is dirty, as the flushers do.
 func (w *fixture) flush() {
 	for _, d := range w.disks {
-		d.flusher.flush()
+		d.io.Flush()
 	}
 }
 

@@ -38,14 +38,14 @@ type fetcherHost struct{ *Replicas }
 
 func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
 	if d, ok := p.Disk().(*disk); ok {
-		return d.flusher.nextFlush()
+		return d.io.NextFlush()
 	}
 	return nil
 }
 
 func (fetcherHost) HasFastDisk(p *partition.Partition) bool {
 	d, ok := p.Disk().(*disk)
-	return ok && d.journal.speed.isFast()
+	return ok && d.io.IsFast()
 }
 
 func (fetcherHost) SyncCatchUp(p *partition.Partition) {

@@ -31,7 +31,7 @@ func TestLargeAppendDoesNotHoldUpSmallOnes(t *testing.T) {
 		w.flush() // The last live write is a small one.
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
-		running.Go(func() { w.disks[0].flusher.run(ctx) })
+		running.Go(func() { w.disks[0].io.Run(ctx) })
 		w.mustAppend("x", 0, 900<<10, 1)
 		synctest.Wait()
 		w.mustAppend("x", 0, 100, 1)
@@ -40,7 +40,7 @@ func TestLargeAppendDoesNotHoldUpSmallOnes(t *testing.T) {
 		if large, small := w.highWatermark("x", 0), w.highWatermark("x", 1); large != 1 || small != 3 {
 			t.Errorf("high watermarks %d and %d, want 1 and 3", large, small)
 		}
-		flushed := w.disks[0].flusher.nextFlush()
+		flushed := w.disks[0].io.NextFlush()
 		synctest.Wait()
 		select {
 		case <-flushed:

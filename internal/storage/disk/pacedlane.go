@@ -1,9 +1,8 @@
-package replicas
+package disk
 
 import (
 	"context"
 
-	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
@@ -56,7 +55,7 @@ func (l *pacedLane) flush() {
 		return
 	}
 	defer l.handBack(group)
-	began, pacer := d.owner.opts.Now(), d.device.NewPacer(l.class)
+	began, pacer := d.now(), d.device.NewPacer(l.class)
 	if d.hasLiveIO() {
 		begun := make([]*commitlog.PendingSync, len(group))
 		for i := range group {
@@ -66,7 +65,7 @@ func (l *pacedLane) flush() {
 		pacer.Pause()
 	}
 	// The syncs begin again, so that they cover everything that has been appended by now.
-	partitions, newBytes := make([]*partition.Partition, len(group)), int64(0)
+	partitions, newBytes := make([]Partition, len(group)), int64(0)
 	f.mu.Lock()
 	for i, x := range group {
 		partitions[i], newBytes, f.mu.paced[x.partition] = x.partition, newBytes+x.syncing.NewBytes, false
@@ -74,13 +73,13 @@ func (l *pacedLane) flush() {
 	f.mu.Unlock()
 	syncs := f.beginSyncs(partitions, nil)
 	finishSyncs(syncs, func(s []*commitlog.PendingSync) []error { return commitlog.FlushAll(s, pacer) })
-	now := d.owner.opts.Now()
+	now := d.now()
 	for _, x := range syncs {
-		if r := d.replicaOf(x.partition); r != nil {
+		if _, r := d.owner.Identify(x.partition); r != nil {
 			r.lastPacedSync.Store(now.UnixNano())
 		}
 	}
-	f.recordGroup(now.Sub(began), newBytes+newBytesOf(syncs), len(syncs))
+	d.owner.Synced(now.Sub(began), newBytes+newBytesOf(syncs), len(syncs))
 }
 
 // handBack returns partitions to the flusher, and queues those that have become dirty again.

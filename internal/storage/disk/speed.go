@@ -1,4 +1,4 @@
-package replicas
+package disk
 
 import (
 	"sync/atomic"
@@ -15,17 +15,17 @@ const (
 	smallWrite       = 64 << 10
 )
 
-// diskSpeed tells a fast disk from a slow one. One fast write is enough, because slower ones may reflect the load. The verdict
+// speed tells a fast disk from a slow one. One fast write is enough, because slower ones may reflect the load. The verdict
 // is not final, though: a volume slows down when its burst credits are spent, or when a cache in front of it is full.
-type diskSpeed struct {
+type speed struct {
 	// untilSlow is how many more slow writes it takes to count as slow.
 	untilSlow atomic.Int32
 }
 
-func (s *diskSpeed) isFast() bool { return s.untilSlow.Load() > 0 }
+func (s *speed) isFast() bool { return s.untilSlow.Load() > 0 }
 
 // observe learns from a durable write.
-func (s *diskSpeed) observe(bytes int64, took time.Duration) {
+func (s *speed) observe(bytes int64, took time.Duration) {
 	switch wasFast := s.isFast(); {
 	case took <= 0: // The clock is too coarse, or was set back.
 	case took < fastWrite, took < slowWrite && wasFast:

@@ -1,4 +1,4 @@
-package replicas
+package disk
 
 import (
 	"errors"
@@ -49,7 +49,7 @@ func (j *journal) grow(waitingBytes int64) (bool, error) {
 	d := j.disk
 	used, free, files := j.usage()
 	size := min(max(used+free, minJournalFileBytes, 2*waitingBytes), j.maxFileBytes())
-	wanted := waitingBytes > 0 || free < size/2 && d.partitionCount.Load() > 0
+	wanted := waitingBytes > 0 || free < size/2 && d.hasLogs()
 	atLimit := used+free+size > j.limit || files == datadir.MaxJournalFiles
 	if !wanted || atLimit || d.dir.RejectsAppends() || d.dir.LowOnSpace() {
 		return false, nil
@@ -104,7 +104,7 @@ func (j *journal) recycle(f *journalFile) error {
 	if err := f.Recycle(files, pacer.Turn); err != nil {
 		return err
 	}
-	now := j.disk.owner.opts.Now()
+	now := j.disk.now()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	f.since, f.endOffsets = now, map[*commitlog.Log]model.Offset{}

@@ -1,4 +1,4 @@
-package replicas
+package disk
 
 import (
 	"slices"
@@ -23,7 +23,7 @@ const (
 //
 //	free ──the flusher needs room──▶ current ──it is full or old──▶ used ──its logs are synced──▶ free
 type journal struct {
-	disk  *disk
+	disk  *Disk
 	limit int64 // The maximum total size of the journal's files.
 	mu    struct {
 		lockorder.Mutex[lockorder.Journal]
@@ -36,13 +36,9 @@ type journal struct {
 		// large are the logs with at least writebackBytes of data that is durable only in the journal.
 		large map[*commitlog.Log]struct{}
 	}
-	speed diskSpeed
-	// incomplete is set if startup could not restore all entries. The journal is then not used, and its files are left
-	// for the next startup. unrestored holds those entries. Both fields are written only at startup.
+	speed speed
+	// incomplete is written only at startup; see [Disk.SetJournalIncomplete].
 	incomplete bool
-	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
-	// damage describes the damage that startup found in the journal, or is "". If it is set, any log may lack records.
-	damage string
 	// Owned by the flusher.
 	frame   datadir.Frame
 	inFrame []pendingSync
@@ -56,7 +52,7 @@ type journalFile struct {
 	since      time.Time                       // When it became current or free. The journal's lock guards it.
 }
 
-func (j *journal) init(d *disk) {
+func (j *journal) init(d *Disk) {
 	j.disk, j.limit, j.mu.large = d, d.dir.JournalLimit(), map[*commitlog.Log]struct{}{}
 }
 
@@ -67,18 +63,18 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 	usable := j.isUsable()
 	for i := range group {
 		x := &group[i]
-		r := j.disk.replicaOf(x.partition)
+		key, r := j.disk.owner.Identify(x.partition)
 		if !usable || r == nil || !j.suits(x.syncing.NewBytes) {
 			rest = append(rest, *x)
 			continue
 		}
-		size := datadir.EntrySize(r.ID, x.syncing.NewBytes)
+		size := datadir.EntrySize(key.Partition, x.syncing.NewBytes)
 		needsNewFrame := f == nil || size > j.frame.Room() || j.frame.Size() >= maxFrame
 		if needsNewFrame {
 			rest = j.finishFrame(f, rest)
 			f = j.beginFrame(size)
 		}
-		if usable = f != nil; usable && j.frame.Add(r.ID, r.id, &x.syncing.PendingSync) {
+		if usable = f != nil; usable && j.frame.Add(key.Partition, key.TopicID, &x.syncing.PendingSync) {
 			j.inFrame = append(j.inFrame, *x)
 		} else {
 			rest = append(rest, *x)
@@ -87,7 +83,7 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 	return j.finishFrame(f, rest)
 }
 
-func (j *journal) isUsable() bool { return !j.incomplete && j.disk.failure() == nil }
+func (j *journal) isUsable() bool { return !j.incomplete && j.disk.owner.Failure() == nil }
 
 // suits reports whether a log's new bytes are small enough for the journal: less than a quarter of its largest file.
 func (j *journal) suits(newBytes int64) bool { return newBytes < j.maxFileBytes()/4 }
@@ -107,7 +103,7 @@ func (j *journal) beginFrame(size int64) *journalFile {
 
 // claimFile returns a file with room for an entry of the given size for the flusher to write, or nil.
 func (j *journal) claimFile(size int64) *journalFile {
-	now := j.disk.owner.opts.Now()
+	now := j.disk.now()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.mu.current == nil || j.mu.current.Room() < size {
@@ -134,7 +130,7 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 	}
 	if err := j.timeWrite(j.frame.Size(), func() error { return f.Write(&j.frame) }); err != nil {
 		// The caller syncs the logs' own files instead. That may work even on a full disk, because their space is already allocated.
-		j.disk.checkDiskError(err)
+		j.disk.owner.CheckError(err)
 		return append(rest, j.inFrame...)
 	}
 	// The frame is durable, so its appends may now be acknowledged. Each log is recorded in endOffsets before
@@ -153,10 +149,10 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 
 // timeWrite runs a durable write, and learns the disk's speed from it.
 func (j *journal) timeWrite(bytes int64, write func() error) error {
-	began := j.disk.owner.opts.Now()
+	began := j.disk.now()
 	err := write()
 	if err == nil {
-		j.speed.observe(bytes, j.disk.owner.opts.Now().Sub(began))
+		j.speed.observe(bytes, j.disk.now().Sub(began))
 	}
 	return err
 }

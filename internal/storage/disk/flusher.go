@@ -1,14 +1,12 @@
-package replicas
+package disk
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
-	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
@@ -17,31 +15,31 @@ import (
 // their waiters while the next group forms. There is no timer: the disk's own latency is the batch window.
 // It passes partitions with large appends on to a [pacedLane].
 type flusher struct {
-	disk *disk
+	disk *Disk
 	mu   struct {
 		lockorder.Mutex[lockorder.Dirty]
-		dirty   []*partition.Partition
+		dirty   []Partition
 		awaited chan struct{} // See nextFlush; nil if there are no waiters.
 		// paced are the partitions whose sync was passed to a lane and has not finished. The value is true if the
 		// partition has become dirty again since.
-		paced map[*partition.Partition]bool
+		paced map[Partition]bool
 	}
 	bulk, catchUp pacedLane
 	wake          chan struct{}
-	heartbeat     chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
+	heartbeat     chan struct{} // The loop sends on this channel while it is idle.
 	// These slices are reused for each group, to avoid allocations.
-	group              []*partition.Partition
+	group              []Partition
 	syncs, unjournaled []pendingSync
 }
 
 type pendingSync struct {
-	partition *partition.Partition
-	syncing   partition.Syncing
+	partition Partition
+	syncing   Sync
 }
 
-func newFlusher(d *disk) *flusher {
+func newFlusher(d *Disk) *flusher {
 	f := &flusher{disk: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
-	f.mu.paced = map[*partition.Partition]bool{}
+	f.mu.paced = map[Partition]bool{}
 	f.bulk = pacedLane{flusher: f, class: iosched.Bulk, wake: make(chan struct{}, 1)}
 	f.catchUp = pacedLane{flusher: f, class: iosched.CatchUp, wake: make(chan struct{}, 1)}
 	return f
@@ -49,7 +47,7 @@ func newFlusher(d *disk) *flusher {
 
 // add queues a dirty partition. Each partition is added once per group, so the queue is bounded by the number of
 // partitions.
-func (f *flusher) add(p *partition.Partition) {
+func (f *flusher) add(p Partition) {
 	f.mu.Lock()
 	f.mu.dirty = append(f.mu.dirty, p)
 	f.mu.Unlock()
@@ -112,15 +110,15 @@ func (f *flusher) flushLive() {
 		return
 	}
 	d, newBytes := f.disk, newBytesOf(f.syncs)
-	began := d.owner.opts.Now()
+	began := d.now()
 	f.unjournaled = d.journal.sync(f.syncs, f.unjournaled[:0])
 	finishSyncs(f.unjournaled, d.flushAtOnce)
-	took := d.owner.opts.Now().Sub(began)
+	took := d.now().Sub(began)
 	if newBytes > 0 { // The group may have no new bytes if a lane has synced them already.
 		d.device.ObserveLive(newBytes, took)
 		d.kernelWriteback.startCanaryIfWanted()
 	}
-	f.recordGroup(took, newBytes, len(f.syncs))
+	d.owner.Synced(took, newBytes, len(f.syncs))
 	clear(f.syncs)
 	clear(f.unjournaled)
 }
@@ -134,7 +132,7 @@ func (f *flusher) takeGroup() (lanesAreBusy bool) {
 	if len(f.mu.paced) == 0 {
 		return false
 	}
-	f.group = slices.DeleteFunc(f.group, func(p *partition.Partition) bool {
+	f.group = slices.DeleteFunc(f.group, func(p Partition) bool {
 		_, paced := f.mu.paced[p]
 		if paced {
 			f.mu.paced[p] = true
@@ -145,16 +143,12 @@ func (f *flusher) takeGroup() (lanesAreBusy bool) {
 }
 
 // beginSyncs begins a sync for each partition of the group that is still online on this disk, and appends it to syncs.
-func (f *flusher) beginSyncs(group []*partition.Partition, syncs []pendingSync) []pendingSync {
-	if f.disk.failure() != nil {
+func (f *flusher) beginSyncs(group []Partition, syncs []pendingSync) []pendingSync {
+	if f.disk.owner.Failure() != nil {
 		return syncs
 	}
 	for _, p := range group {
-		switch s, err := p.BeginSyncOn(f.disk); {
-		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved): // The partition was deleted, or moved to another disk.
-		case err != nil:
-			p.Fail(err)
-		default:
+		if s, ok := f.disk.owner.BeginSync(p); ok {
 			syncs = append(syncs, pendingSync{p, s})
 		}
 	}
@@ -179,8 +173,8 @@ func (f *flusher) passToLane(x pendingSync) bool {
 // delay the small appends there.
 const bulkMemory = time.Second
 
-func (f *flusher) hasBulkProducer(x *replica) bool {
-	return f.disk.owner.opts.Now().Sub(time.Unix(0, x.lastPacedSync.Load())).Abs() < bulkMemory
+func (f *flusher) hasBulkProducer(x *LogState) bool {
+	return f.disk.now().Sub(time.Unix(0, x.lastPacedSync.Load())).Abs() < bulkMemory
 }
 
 // isLarge reports whether a log's new bytes should be synced by a lane instead of the journal. A large append still goes
@@ -191,7 +185,7 @@ func (f *flusher) isLarge(x pendingSync) bool {
 	if n < largeAppend/4 {
 		return false
 	}
-	if r := f.disk.replicaOf(x.partition); r != nil && f.hasBulkProducer(r) {
+	if _, r := f.disk.owner.Identify(x.partition); r != nil && f.hasBulkProducer(r) {
 		return true
 	}
 	return n >= largeAppend && (x.syncing.Log.UnsyncedBytes() < 4*n || !f.disk.journal.suits(n))
@@ -202,11 +196,6 @@ func newBytesOf(syncs []pendingSync) (bytes int64) {
 		bytes += syncs[i].syncing.NewBytes
 	}
 	return bytes
-}
-
-func (f *flusher) recordGroup(took time.Duration, newBytes int64, partitions int) {
-	f.disk.owner.stats.recordFlush(took, newBytes, partitions)
-	f.disk.recoveryPoints.addSyncedBytes(newBytes)
 }
 
 func (f *flusher) notifyWaiters() {
@@ -238,20 +227,20 @@ func finishSyncs(some []pendingSync, flush func([]*commitlog.PendingSync) []erro
 const syncFSLogs = 128
 
 // flushAtOnce makes logs durable as fast as it can, and returns an error or nil for each.
-func (d *disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
+func (d *Disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
 	switch {
 	case len(syncs) == 1:
 		return []error{syncs[0].Flush()}
 	case len(syncs) >= syncFSLogs && d.dir.HasSyncFS():
-		return slices.Repeat([]error{d.syncFS()}, len(syncs))
+		return slices.Repeat([]error{d.SyncFS()}, len(syncs))
 	}
 	return commitlog.FlushAll(syncs, &commitlog.Pacer{})
 }
 
-// syncFS syncs the whole file system. It checks an error for a disk failure at once, because later syncs of single files
+// SyncFS syncs the whole file system. It checks an error for a disk failure at once, because later syncs of single files
 // may not report that error again. The writeback would then recycle journal files that are still needed.
-func (d *disk) syncFS() error {
+func (d *Disk) SyncFS() error {
 	err := d.dir.SyncFS()
-	d.checkDiskError(err)
+	d.owner.CheckError(err)
 	return err
 }

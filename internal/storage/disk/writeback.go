@@ -1,4 +1,4 @@
-package replicas
+package disk
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 // writeback keeps free files ready for a disk's journal. It syncs the logs that rely on the journal as late as it can,
 // so that their writes are large. These syncs are background I/O, unless the journal is about to be full.
 type writeback struct {
-	disk *disk
+	disk *Disk
 	wake chan struct{}
 	// turn is a lock that is held during each step. If the flusher runs out of journal space, it runs steps itself and
 	// sets urgent meanwhile.
@@ -35,7 +36,7 @@ type writeback struct {
 	urgent atomic.Bool
 }
 
-func (w *writeback) init(d *disk) {
+func (w *writeback) init(d *Disk) {
 	w.disk, w.wake, w.turn = d, make(chan struct{}, 1), make(chan struct{}, 1)
 }
 
@@ -53,7 +54,7 @@ func (w *writeback) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
-			w.catchUp(ctx, w.disk.owner.opts.Now)
+			w.catchUp(ctx, w.disk.now)
 		}
 	}
 }
@@ -74,7 +75,7 @@ func (w *writeback) makeRoom(size int64) *journalFile {
 	w.turn <- struct{}{}
 	defer func() { <-w.turn }()
 	for {
-		if f := w.disk.journal.claimFile(size); f != nil || !w.step(w.disk.owner.opts.Now(), size) {
+		if f := w.disk.journal.claimFile(size); f != nil || !w.step(w.disk.now(), size) {
 			return f
 		}
 	}
@@ -112,9 +113,9 @@ func (w *writeback) step(now time.Time, waitingBytes int64) bool {
 
 // succeeded reports whether err is nil, and otherwise handles it. The work is tried again within a second.
 func (w *writeback) succeeded(err error) bool {
-	if err != nil && !isShortage(err) && w.disk.failure() == nil {
-		w.disk.owner.opts.Log.Error("cannot maintain the journal", "dir", w.disk.dir.Path(), "err", err)
-		w.disk.checkDiskError(err)
+	if fault := vfs.Classify(err); err != nil && fault != vfs.Full && fault != vfs.Transient && w.disk.owner.Failure() == nil {
+		w.disk.log.Error("cannot maintain the journal", "dir", w.disk.dir.Path(), "err", err)
+		w.disk.owner.CheckError(err)
 	}
 	return err == nil
 }
@@ -129,7 +130,7 @@ func (w *writeback) syncSomeLogs(f *journalFile) bool {
 	// Sync without pacing if no producer would be delayed. Also do so for many small logs on a fast disk, where the
 	// system calls for pacing would take longer than the writes.
 	pacingCostsMore := w.disk.journal.speed.isFast() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes
-	if w.disk.isFree() || !w.disk.hasLiveIO() && w.urgentBytes() > 0 || pacingCostsMore {
+	if w.disk.IsFree() || !w.disk.hasLiveIO() && w.urgentBytes() > 0 || pacingCostsMore {
 		return n > 0 && w.succeeded(w.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))))
 	}
 	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))
@@ -166,7 +167,7 @@ func (w *writeback) syncPaced(logs []*commitlog.Log) error {
 
 func (w *writeback) syncAtOnce(logs []*commitlog.Log) error {
 	err := cmp.Or(w.writeOutLarge(logs), syncLogs(logs, w.disk.flushAtOnce))
-	w.disk.checkDiskError(err)
+	w.disk.owner.CheckError(err)
 	return err
 }
 

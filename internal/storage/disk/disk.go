@@ -1,0 +1,139 @@
+package disk
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+)
+
+// Sync describes a sync in progress: what the log will have on disk when it completes.
+type Sync struct {
+	commitlog.PendingSync
+	Log *commitlog.Log // The log that is being synced. A move may replace the partition's log meanwhile.
+	// NewBytes is how many bytes were appended since the last sync began.
+	NewBytes int64
+}
+
+// Partition is the writer of a log. It must be comparable.
+type Partition interface {
+	// FinishSync receives the outcome of a sync that [Owner.BeginSync] has begun.
+	FinishSync(s Sync, err error)
+	// IsInSync reports false for a replica that is catching up, whose syncs have a lower priority.
+	IsInSync() bool
+}
+
+// LogState is what a Disk remembers about one log. The owner keeps it, so that it ends with the log.
+type LogState struct {
+	lastPacedSync atomic.Int64 // When a pacedLane last synced the log, in Unix nanoseconds.
+}
+
+// Owner knows the partitions of a Disk. Its methods are called concurrently.
+type Owner interface {
+	// BeginSync captures the data to sync. It reports false if the partition is offline, or has left the disk.
+	BeginSync(Partition) (Sync, bool)
+	// Identify returns a partition's name in the journal, and its state. The state is nil if the partition has left the disk.
+	Identify(Partition) (datadir.JournalKey, *LogState)
+	// Synced reports a group of syncs that has ended.
+	Synced(took time.Duration, newBytes int64, partitions int)
+	// CheckError receives the result of an I/O operation, which may be nil. If the disk has failed, Failure says so from then on.
+	CheckError(error)
+	// Failure returns why the disk has failed, or nil.
+	Failure() error
+}
+
+// Options configure a Disk. All are required.
+type Options struct {
+	Dir    *datadir.Dir
+	Device *commitlog.Device
+	Owner  Owner
+	// HasLogs reports whether the directory has any partition, and so needs a journal.
+	HasLogs func() bool
+	// Start runs a task in a new goroutine, and must not block.
+	Start func(task func(context.Context))
+	Now   func() time.Time
+	Log   *slog.Logger
+}
+
+// Disk syncs the logs of one data directory. It is safe for concurrent use.
+type Disk struct {
+	dir     *datadir.Dir
+	device  *commitlog.Device
+	owner   Owner
+	hasLogs func() bool
+	start   func(task func(context.Context))
+	now     func() time.Time
+	log     *slog.Logger
+
+	flusher         *flusher
+	journal         journal
+	writeback       writeback
+	kernelWriteback kernelWriteback
+}
+
+// New returns a Disk that does nothing until Run is called.
+func New(o Options) *Disk {
+	d := &Disk{dir: o.Dir, device: o.Device, owner: o.Owner, hasLogs: o.HasLogs, start: o.Start, now: o.Now, log: o.Log}
+	d.journal.init(d)
+	d.writeback.init(d)
+	d.flusher, d.kernelWriteback.disk = newFlusher(d), d
+	return d
+}
+
+// SetJournalIncomplete says whether the journal has entries that startup has not restored. If so, it is not used, and its
+// files are left for the next startup. It must not be called after Run.
+func (d *Disk) SetJournalIncomplete(incomplete bool) { d.journal.incomplete = incomplete }
+
+// Run works until ctx ends, and then flushes once more.
+func (d *Disk) Run(ctx context.Context) {
+	var writeback sync.WaitGroup
+	writeback.Go(func() { d.writeback.run(ctx) })
+	d.flusher.run(ctx)
+	writeback.Wait()
+}
+
+// Flush syncs all queued partitions, for a caller that does not use Run.
+func (d *Disk) Flush() { d.flusher.flush() }
+
+// WriteBack does the writeback's work that is due at a time, for a caller that does not use Run.
+func (d *Disk) WriteBack(ctx context.Context, now func() time.Time) { d.writeback.catchUp(ctx, now) }
+
+// Close removes the journal after Run has returned, unless a log relies on it. The logs must still be open.
+func (d *Disk) Close() error { return d.journal.close() }
+
+// Abandon closes the journal's files without removing them or syncing any log.
+func (d *Disk) Abandon() { d.journal.abandon() }
+
+// Queue has a partition synced with the next group.
+func (d *Disk) Queue(p Partition) { d.flusher.add(p) }
+
+// NextFlush returns a channel that is closed when a group has ended, which need not include the caller's appends.
+func (d *Disk) NextFlush() <-chan struct{} { return d.flusher.nextFlush() }
+
+// WakeWriteback must be called every second, and after the first log was created.
+func (d *Disk) WakeWriteback() { d.writeback.signal() }
+
+// Liveness returns the lock that appends take, and a channel on which the flusher sends whenever it is idle.
+func (d *Disk) Liveness() (sync.Locker, <-chan struct{}) { return &d.flusher.mu, d.flusher.heartbeat }
+
+// IsFast reports whether the disk has the latency of a local SSD.
+func (d *Disk) IsFast() bool { return d.journal.speed.isFast() }
+
+// hasLiveIO reports whether producers are waiting for the disk, or were a moment ago.
+func (d *Disk) hasLiveIO() bool { return d.device.LiveFor() > 0 }
+
+// IsFree reports whether work may begin that cannot be paced, such as a sync of the whole file system. On a slow disk that
+// can take a minute, so a failover's pause in the traffic must not set it off.
+func (d *Disk) IsFree() bool { return !d.hasLiveIO() && (d.IsFast() || !d.device.ExpectsLive()) }
+
+// PacedBatch returns how many logs background work should sync together, and a pacer for them.
+func (d *Disk) PacedBatch() (logs int, _ *commitlog.Pacer) {
+	return d.writeback.batchSize(), d.writeback.pacer()
+}
+
+// WriteOutLarge must be called before many logs are synced at once. It leaves that sync little data to write.
+func (d *Disk) WriteOutLarge(logs []*commitlog.Log) error { return d.writeback.writeOutLarge(logs) }
