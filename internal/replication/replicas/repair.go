@@ -28,6 +28,10 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	if x == nil || x.err != nil || x.Err() != nil {
 		return true
 	}
+	// Files also go missing or become unreadable when the whole disk does. A scrub would try each of their pages.
+	if x.disk.probe(); x.disk.failure() != nil {
+		return true
+	}
 	var err error
 	for round := 0; ; round++ {
 		// Scrub after a failed repair too, because it may have restored some of the ranges.
@@ -107,7 +111,6 @@ func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
 			log.Error("corrupt records in log segment", "firstOffset", d.From, "lastOffset", d.To-1,
 				"dir", x.Log().Dir(), "segment", d.File(), "position", d.Position, "err", d.Err, "action", action)
 		}
-		x.disk.probe() // Files also go missing or become unreadable when the whole disk does.
 	}
 }
 
