@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -17,7 +18,7 @@ func (d *disk) topicID(p model.Partition) (id model.TopicID, known bool, err err
 		return id, known, err
 	}
 	created := d.shouldExist(t.Partitions[p.Index].Created) && d.owner.assignedDir(t.Partitions[p.Index]) == d.id()
-	damaged := errors.Is(err, datadir.ErrDamaged) || err == nil && (!known || differInOneCharacter(id, t.ID))
+	damaged := errors.Is(err, datadir.ErrDamaged) || vfs.IsUnreadable(err) || err == nil && (!known || differInOneCharacter(id, t.ID))
 	// If the directory is gone, RestoreTopicID fails and the original result is returned.
 	if !created || !damaged || d.dir.RestoreTopicID(p, t.ID) != nil {
 		return id, known, err

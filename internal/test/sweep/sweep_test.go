@@ -144,8 +144,8 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		synctest.Wait()
 	}
 	isWanted := func(kind string) bool {
-		// A node does not start with an unreadable journal, and one of two replicas commits nothing by itself.
-		if s.unreadable && s.variant == paired && strings.HasPrefix(kind, "barnabas-journal") {
+		// A log does not open without its journal and its state. With two replicas, it may be the only complete one.
+		if s.unreadable && s.variant == paired && (strings.HasPrefix(kind, "barnabas-journal") || strings.HasSuffix(kind, "/barnabas-state")) {
 			return false
 		}
 		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind)) &&
