@@ -3,7 +3,6 @@ package accounts
 import (
 	"cmp"
 	"container/list"
-	"context"
 	"net/netip"
 	"slices"
 	"sync"
@@ -30,9 +29,9 @@ type Account struct {
 
 	acrossUsers atomic.Pointer[Account] // See Table.acrossUsersOf.
 	connections atomic.Int64            // Includes those of the children.
-	// Only applications have these. See AddMemory and AwaitController.
-	memory       atomic.Int64
-	atController chan struct{}
+	// Only applications have these. See AddMemory and Enter.
+	memory atomic.Int64
+	places [queues]chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -56,23 +55,6 @@ func (a *Account) ApplicationConnections() int { return int(a.parent.connections
 
 // AddMemory changes the bytes that the responses of the client's application hold, and returns the result.
 func (a *Account) AddMemory(bytes int) int64 { return a.parent.memory.Add(int64(bytes)) }
-
-// maxAtController is enough requests to share the controller's syncs, and few enough to be served within a second.
-const maxAtController = 32
-
-// AwaitController waits until the client's application has few enough requests at the controller, or until ctx ends. The
-// controller serves them in order, so an administrator would otherwise wait behind thousands. The caller calls done after
-// its request. A nil Account never waits.
-func (a *Account) AwaitController(ctx context.Context) (done func()) {
-	if a != nil {
-		select {
-		case a.parent.atController <- struct{}{}:
-			return func() { <-a.parent.atController }
-		case <-ctx.Done():
-		}
-	}
-	return func() {}
-}
 
 func (a *Account) addConnections(n int64) {
 	a.connections.Add(n)

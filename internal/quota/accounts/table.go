@@ -77,7 +77,10 @@ func (t *Table) childLocked(parent *Account, siblings map[string]*Account, name 
 		t.referLocked(parent)
 	}
 	if parent == nil || parent.parent == nil {
-		a.children, a.atController = map[string]*Account{}, make(chan struct{}, maxAtController)
+		a.children = map[string]*Account{}
+		for q := range a.places {
+			a.places[q] = make(chan struct{}, maxPlaces)
+		}
 	}
 	return a
 }

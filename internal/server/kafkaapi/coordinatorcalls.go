@@ -2,13 +2,16 @@ package kafkaapi
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -80,12 +83,39 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 // Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
 func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 
+const (
+	// largeCommit is the size of an OffsetCommit request with a few hundred partitions.
+	largeCommit = 8 << 10
+	// maxPlaceWait is the request timeout of Kafka's clients. After it, the request's client has probably left.
+	maxPlaceWait = 30 * time.Second
+)
+
+// enterCoordinators limits an application's requests that can keep a shard busy for long. Those of members are cheap, and
+// may wait for each other, so they must not be limited.
+func (x *responder) enterCoordinators(c *call) (leave func()) {
+	switch c.Key {
+	case wire.OffsetFetchKey, wire.ListGroupsKey, wire.DescribeGroupsKey, wire.ConsumerGroupDescribeKey, wire.ShareGroupDescribeKey,
+		wire.StreamsGroupDescribeKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey:
+	default:
+		if c.Key != wire.OffsetCommitKey || c.bytes < largeCommit {
+			return func() {}
+		}
+	}
+	began := x.now()
+	defer func() { c.idle += x.now().Sub(began) }()
+	ctx, cancel := context.WithTimeout(c.conn.ctx, maxPlaceWait)
+	defer cancel()
+	return c.account.Enter(ctx, accounts.Coordinators)
+}
+
 // submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
 func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
+	leave := x.enterCoordinators(c)
 	p := x.newCoordinatorCall(c)
 	p.rejected = rejected
 	p.auditAs(key)
 	err := of.Submit(shard, in, func(resp any, err error) {
+		leave()
 		if err != nil {
 			p.complete(rejected(code(err)))
 			return
@@ -93,6 +123,7 @@ func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard in
 		p.complete(resp.(wire.Response))
 	})
 	if err != nil {
+		leave()
 		x.reply(c, rejected(code(err)))
 		return
 	}
@@ -108,6 +139,7 @@ type shardInput struct {
 // submitAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
 // errs[i] are the result of inputs[i].
 func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
+	leave := x.enterCoordinators(c)
 	p := x.newCoordinatorCall(c)
 	p.rejected = func(e wire.ErrorCode) wire.Response {
 		return whole(make([]any, len(inputs)), slices.Repeat([]error{e}, len(inputs)))
@@ -123,6 +155,7 @@ func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whol
 			got[i], errs[i] = resp, err
 		}
 		if left--; left == 0 {
+			leave()
 			p.completeWith(func() wire.Response { return whole(got, errs) })
 		}
 	}

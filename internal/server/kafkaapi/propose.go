@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
 // propose commits a metadata change within the client's timeout. The records that decide returns outlive the
@@ -15,7 +16,7 @@ func (l *controllerLink) propose(c *call, timeoutMs int32, decide func(*metadata
 	timeout := min(time.Duration(timeoutMs)*time.Millisecond, adminTimeout)
 	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
-	defer c.account.AwaitController(ctx)()
+	defer c.account.Enter(ctx, accounts.Controller)()
 	var before *metadata.Image
 	var records []metadata.Record
 	err := l.metadataLog.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -73,6 +74,47 @@ func TestOneApplicationCannotFillTheControllersQueue(t *testing.T) {
 		for _, c := range append(storm, administrator) {
 			if e := decode[*wire.DeleteTopicsResponse](t, c.frame(), 6).Responses[0].ErrorCode; e != 0 && e != int16(wire.UnknownTopicOrPartition) {
 				t.Errorf("a deletion has failed with %v", wire.ErrorCode(e))
+			}
+		}
+	})
+}
+
+// heldCoordinator takes requests, and completes them when the test says so.
+type heldCoordinator struct {
+	Coordinator
+	done chan coordinator.Done
+}
+
+func (h heldCoordinator) Shards() []int32 { return []int32{0} }
+
+func (h heldCoordinator) Submit(_ int32, _ any, done coordinator.Done) error {
+	h.done <- done
+	return nil
+}
+
+func TestOneApplicationCannotFillTheCoordinatorsQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, held := newNode(t), heldCoordinator{done: make(chan coordinator.Done, 200)}
+		n.replace(func(o *Options) { o.Groups = held })
+		var all []*client
+		for i := range 101 {
+			c := n.dial()
+			if i == 100 {
+				c.id = "another"
+			}
+			c.write(wire.NewListGroupsRequest(), 4)
+			all = append(all, c)
+		}
+		if synctest.Wait(); len(held.done) != 32+1 {
+			t.Errorf("%d requests are at the coordinator", len(held.done))
+		}
+		began := time.Now()
+		for range all {
+			(<-held.done)(wire.NewListGroupsResponse(), nil)
+		}
+		for _, c := range all {
+			if c.frame() == nil || time.Since(began) > 0 {
+				t.Fatal("a request did not get the next free place")
 			}
 		}
 	})
