@@ -88,7 +88,7 @@ func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m P
 	if nodes, err := r.chainAssignment(image, t.Name, more); nodes != nil || err != nil {
 		return nodes, err
 	}
-	added := planner.NewPartitions{Count: more, Factor: want}
+	added := planner.NewPartitions{Count: more, Factor: want, Siblings: make([][]model.NodeID, 0, len(t.Partitions))}
 	for _, p := range t.Partitions {
 		added.Siblings = append(added.Siblings, p.TargetReplicas())
 	}

@@ -86,6 +86,9 @@ const (
 
 // compare decides whether a version has the candidate's schema, for lookups, new IDs and imports alike.
 func (s *State) compare(c *Candidate, v *Version) likeness {
+	if stored := v.derived.digests.Load(); stored != nil && v.Text != c.Text && !c.hasDeclarations(stored) {
+		return different // This is the result for nearly all versions of a subject.
+	}
 	references := v.References
 	if c.normalize {
 		references = sortedReferences(references)
@@ -99,7 +102,7 @@ func (s *State) compare(c *Candidate, v *Version) likeness {
 		return sameStoredText
 	}
 	switch own, stored := c.digests(), s.digestsOf(v); {
-	case own.declarations != stored.declarations && (!c.normalize || own.normalized != stored.normalized):
+	case !c.hasDeclarations(stored):
 		return different
 	case !own.isNumberedLike(stored):
 		if stored.numbering == c.confluentNumbering && !stored.hasPlaceholders {
@@ -116,6 +119,11 @@ func (s *State) compare(c *Candidate, v *Version) likeness {
 		return sameMapSpelling
 	}
 	return sameCanonicalText
+}
+
+func (c *Candidate) hasDeclarations(stored *digests) bool {
+	own := c.digests()
+	return own.declarations == stored.declarations || c.normalize && own.normalized == stored.normalized
 }
 
 func (d *digests) isNumberedLike(stored *digests) bool {

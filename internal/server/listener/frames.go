@@ -316,10 +316,9 @@ func (f *frameReader) setIdleDeadline() {
 		}
 		return
 	}
-	want := time.Now().Add(f.idle)
-	if want.Sub(f.deadline) > f.idle/16 {
-		f.conn.SetReadDeadline(want)
-		f.deadline = want
+	if f.deadline.IsZero() || f.idle-time.Until(f.deadline) > f.idle/16 {
+		f.deadline = time.Now().Add(f.idle)
+		f.conn.SetReadDeadline(f.deadline)
 	}
 }
 
