@@ -33,6 +33,7 @@ var cloudLoads = []cloudLoad{
 	{produceLoad{name: "hundred", partitions: 100}, 10_000, 120, nil},
 	{produceLoad: produceLoad{name: "small", partitions: 100, batch: 16 << 10, connections: 16, bytes: 4e8}},
 	{produceLoad: produceLoad{name: "large", partitions: 3, batch: 256 << 10, connections: 3, bytes: 3e8}},
+	{produceLoad: produceLoad{name: "wide", partitions: 16, batch: 512 << 10, connections: 16, bytes: 6e8}},
 	{produceLoad{name: "thousand", partitions: 1000}, 5000, 170, nil},
 	{produceLoad{name: "compaction", partitions: 6}, 2500, 600, coldCompacted},
 }
@@ -44,7 +45,8 @@ type cloudResult struct {
 }
 
 func (r cloudResult) String() string {
-	switch share := r.mbps * 1e6 * float64(*stretch) / volumeBytesPerSecond; {
+	_, bytesPerSecond := volumeLimits()
+	switch share := r.mbps * 1e6 * float64(*stretch) / float64(bytesPerSecond); {
 	case r.mbps == 0:
 		return r.latency.String()
 	case r.latency.Records == 0:

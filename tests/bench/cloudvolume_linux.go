@@ -20,14 +20,21 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
-// The limits of a baseline cloud volume, such as gp3, in real time.
+// volumeLimits returns the operations and bytes per second of real time: those of a baseline cloud volume, such as gp3, or
+// of one with the most that can be provisioned.
+func volumeLimits() (iops, bytesPerSecond int64) {
+	if *fastVolume {
+		return 80_000, 2e9
+	}
+	return 3000, 125e6
+}
+
+// What all volumes have in common, in real time.
 const (
-	volumeBytes          = 8 << 30
-	volumeIOPS           = 3000
-	volumeBytesPerSecond = 125e6
-	volumeLatency        = time.Millisecond
-	volumeMaxRequestKiB  = 256
-	volumeBurst          = 10 * time.Millisecond // How much of the limits an idle volume saves up.
+	volumeBytes         = 8 << 30
+	volumeLatency       = time.Millisecond
+	volumeMaxRequestKiB = 256
+	volumeBurst         = 10 * time.Millisecond // How much of the limits an idle volume saves up.
 )
 
 // slowVolumeLatency is that of a degraded volume. It is not stretched.
@@ -71,8 +78,9 @@ func (v *volume) serve(bytes int) {
 		time.Sleep(slowVolumeLatency - stretched(volumeLatency))
 	}
 	if v.throttled.Load() {
-		transfer := time.Duration(bytes) * time.Second / volumeBytesPerSecond
-		time.Sleep(max(v.iops.reserve(time.Second/volumeIOPS), v.bandwidth.reserve(transfer)) + stretched(volumeLatency))
+		iops, bytesPerSecond := volumeLimits()
+		transfer := time.Duration(bytes) * time.Second / time.Duration(bytesPerSecond)
+		time.Sleep(max(v.iops.reserve(time.Second/time.Duration(iops)), v.bandwidth.reserve(transfer)) + stretched(volumeLatency))
 	}
 }
 

@@ -26,6 +26,7 @@ var (
 	endToEnd       = flag.Int("end-to-end", 0, "measure the latency of three replicas of this many partitions with franz-go instead")
 	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -production, -end-to-end, -cloud, -degraded or -overload")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
+	fastVolume     = flag.Bool("fast", false, "with -cloud: volumes of 2 GB/s and 80,000 operations a second; use with -stretch 80")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
 	degraded       = flag.Int("degraded", 0, "measure slow and half-reachable nodes with this many partitions instead; needs root")
 	steadyRate     = flag.Int("rate", 20, "with -degraded: records per second")
