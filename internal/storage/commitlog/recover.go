@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -286,6 +287,10 @@ func (o *opener) rebuildIndexes(s *segment) error {
 	}
 	s.size, s.synced = size, size
 	s.indexMaxTime()
+	if vfs.IsUnreadable(sc.err) {
+		s.timesKnown = false // The batches that were not read may be newer.
+		o.markSuspect(s, sc.err)
+	}
 	o.event(Event{Kind: EventIndexRebuilt, Segment: s.base})
 	return o.flushIndexes(s)
 }

@@ -147,14 +147,20 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 }
 
 // hasExpired reports whether all records of a sealed segment are older than t. If the segment's last records are
-// missing, their age is unknown, so the next segment must be older than t too. Otherwise the log start offset would rise
-// too early, and once this replica leads, the intact replicas would delete those records too.
+// missing or unreadable, their age is unknown, so the next segment must be older than t too. Otherwise the log start offset
+// would rise too early, and once this replica leads, the intact replicas would delete those records too.
 func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
+	if err := l.loadTimes(s); err != nil {
+		return false, err
+	}
+	guessed := l.hasGuessedTimes(s) // Ask before olderThan, because the real time may replace the guess at any moment.
 	if old, err := l.olderThan(s, t); err != nil || !old {
 		return false, err
 	}
 	if old, err := l.olderThan(next, t); err == nil && old {
 		return true, nil
+	} else if guessed {
+		return false, nil
 	}
 	_, end, err := l.intactEndBelow(s, next.base)
 	if err != nil {

@@ -156,6 +156,9 @@ func (x *segmentScrub) publish(err error) (current bool) {
 	h := &x.segment.health
 	h.suspect, h.damage, h.aborted = false, x.damage, x.aborted
 	h.tailAccepted, h.epochsDiffer = x.sealed, x.epochsDiffer
+	if x.segment.timesGuessed && x.sealed && len(x.damage) == 0 {
+		x.segment.timesKnown = false // The read error has passed.
+	}
 	if x.txns != nil {
 		h.scrubbedTo = x.end
 	}

@@ -27,19 +27,35 @@ func (l *Log) loadTimes(s *segment) error {
 	offs, tms := s.offsets, s.times
 	l.mu.Unlock()
 	ts, at, err := l.findTimes(s, offs, tms, size)
+	guessed := vfs.IsUnreadable(err)
+	if guessed {
+		// The unreadable batches may be the newest. Assume the latest time that they can plausibly have.
+		defer l.markSuspect(s, err) // The scrub must find the guess stored, in order to discard it.
+		var info vfs.Info
+		info, err = l.fs.Stat(l.path(s.base, logSuffix))
+		ts = max(ts, info.ModTime)
+	}
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !s.timesKnown {
-		s.timesKnown, s.maxTime, s.maxTimeOffset = true, ts, at
+		s.timesKnown, s.timesGuessed, s.maxTime, s.maxTimeOffset = true, guessed, ts, at
 	}
 	return nil
 }
 
+// hasGuessedTimes reports whether loadTimes could only estimate a segment's greatest timestamp.
+func (l *Log) hasGuessedTimes(s *segment) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return s.timesGuessed
+}
+
 // findTimes returns the largest timestamp, from the last time index entry and the batches after it. Retention depends
-// on the result, so the entry counts only if its batch confirms it. Otherwise findTimes scans all headers.
+// on the result, so the entry counts only if its batch confirms it. Otherwise findTimes scans all headers. If some
+// are unreadable, it returns the largest timestamp that it has seen along with the error.
 func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (maxTime int64, at model.Offset, err error) {
 	h, err := l.openFile(s)
 	if err != nil {
@@ -55,16 +71,10 @@ func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (max
 				maxTime, at = ts, sc.header.LastOffset()
 			}
 		}
-		if !vfs.IsUnreadable(sc.err) {
-			return unlessMalformed(sc.err)
+		if indexed, _ := entryTime(e[:]); vfs.IsUnreadable(sc.err) {
+			maxTime = max(maxTime, indexed)
 		}
-		// The unreadable batches may be the newest. Assume the latest time that they can plausibly have, so that retention
-		// does not delete them early.
-		l.markSuspect(s, sc.err)
-		info, err := l.fs.Stat(l.path(s.base, logSuffix))
-		indexed, _ := entryTime(e[:])
-		maxTime = max(maxTime, indexed, info.ModTime)
-		return err
+		return unlessMalformed(sc.err)
 	}
 	maxTime, at = record.NoTimestamp, s.base
 	if ok, err := times.last(l.fs, &e); err != nil || !ok {

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -63,7 +64,12 @@ func (l *Log) maxTimestamp() (TimePoint, error) {
 	if best == nil {
 		return noPoint, nil
 	}
-	return l.searchSegment(best, ts)
+	guessed := l.hasGuessedTimes(best)
+	p, err := l.searchSegment(best, ts)
+	if err == nil && p.Offset < 0 && guessed {
+		err = l.lookupFailed(best, errors.New("the greatest timestamp is unknown after a read error"))
+	}
+	return p, err
 }
 
 func (l *Log) segmentsFromStart() []*segment {
@@ -115,8 +121,22 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 	})
 	if err == errFound {
 		err = nil
+	} else if isDamage(err) {
+		err = l.lookupFailed(s, err)
 	}
 	return point, err
+}
+
+// lookupFailed returns the error for a lookup that ran into damage. If that damage is known already, it requests no
+// scrub, because each retry of the client would then have the whole segment read again.
+func (l *Log) lookupFailed(s *segment, reason error) error {
+	l.mu.Lock()
+	known := len(s.health.damage) > 0
+	l.mu.Unlock()
+	if known {
+		return fmt.Errorf("%w: %w", ErrDamaged, reason)
+	}
+	return l.markSuspect(s, reason)
 }
 
 func (l *Log) isTimeEntryConfirmed(s *segment, entry []byte) bool {

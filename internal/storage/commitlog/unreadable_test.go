@@ -107,7 +107,7 @@ func TestRetentionKeepsUnreadableRecordsThatAreNotDue(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := s.open(t)
-	for _, tc := range []struct{ now, want int }{{19_500, 0}, {20_500, 1}} {
+	for _, tc := range []struct{ now, want int }{{19_500, 0}, {20_500, 0}, {40_500, 1}} {
 		if n, err := l.Retain(time.UnixMilli(int64(tc.now)), Retention{Age: time.Second, Limit: l.End()}); n != tc.want || err != nil {
 			t.Errorf("at %d: deleted %d segments: %v", tc.now, n, err)
 		}

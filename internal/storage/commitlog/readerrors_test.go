@@ -1,0 +1,67 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// failReads returns a file system on which reads of the matching files fail until failing is cleared.
+func failReads(fs vfs.FS, pattern string) (_ vfs.FS, failing *atomic.Bool) {
+	failing = new(atomic.Bool)
+	failing.Store(true)
+	return vfs.NewFaulty(fs, func(o vfs.Op) error {
+		if failing.Load() && o.Matches(vfs.OpRead, pattern) {
+			return syscall.EIO
+		}
+		return nil
+	}), failing
+}
+
+func TestReadErrorLeavesNoWrongTimestamp(t *testing.T) {
+	for _, modTime := range []int64{1000, 100_000} { // These lie before and after the timestamps of the records.
+		for _, lacksIndexes := range []bool{false, true} {
+			t.Run(fmt.Sprint(modTime, lacksIndexes), func(t *testing.T) {
+				s := pagedLog(t)
+				err := s.fs.SetModTime("/d/"+FileName(0, logSuffix), modTime)
+				if lacksIndexes {
+					err = errors.Join(err, s.fs.Remove("/d/"+FileName(0, indexSuffix)), s.fs.Remove("/d/"+FileName(0, timeSuffix)))
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				fs, failing := failReads(s.fs, FileName(0, ".*"))
+				l := mustOpen(t, fs, Options{RecoveryPoint: s.recoveryPoint})
+				expectNoDeletion := func() {
+					t.Helper()
+					if n, err := l.Retain(time.UnixMilli(15_000), Retention{Age: time.Second, Limit: l.End()}); n != 0 || err != nil {
+						t.Fatalf("deleted %d segments: %v", n, err)
+					}
+				}
+				expectNoDeletion()
+				if _, err := l.OffsetForTime(500); !errors.Is(err, ErrDamaged) {
+					t.Errorf("lookup in the unreadable segment: %v", err)
+				}
+				failing.Store(false)
+				expectNoDeletion()
+				if p, err := l.MaxTimestamp(); p.Offset != 39 && !errors.Is(err, ErrDamaged) {
+					t.Errorf("greatest timestamp before the scrub: %+v, %v", p, err)
+				}
+				if err := NewScrubber(l).Scrub(t.Context(), ScrubOptions{SuspectOnly: true}); err != nil {
+					t.Fatal(err)
+				}
+				expectNoDeletion()
+				found, err := l.OffsetForTime(15_000)
+				greatest, greatestErr := l.MaxTimestamp()
+				if found.Offset != 15 || greatest.Offset != 39 {
+					t.Errorf("by time: %+v, %v; greatest timestamp: %+v, %v", found, err, greatest, greatestErr)
+				}
+			})
+		}
+	}
+}
