@@ -3,12 +3,15 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // failReads returns a file system on which reads of the matching files fail until failing is cleared.
@@ -64,4 +67,55 @@ func TestReadErrorLeavesNoWrongTimestamp(t *testing.T) {
 			})
 		}
 	}
+}
+
+const abortedCount = 10
+
+func appendAbortedTxn(t *testing.T, l *Log) {
+	t.Helper()
+	txn := record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}
+	first, _ := mustAppend(t, l, keyedBatch(t, txn, 1000, "a="+strings.Repeat("v", 2000)), 0)
+	marker, end := mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1001), 0)
+	if err := l.AppendAborted(AbortedTxn{ProducerID: 1, First: first, Last: marker, LastStable: end}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// abortedLog has one segment with abortedCount aborted transactions of two offsets and about half a page each.
+func abortedLog(t *testing.T) storedLog {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{IndexInterval: 100})
+	for range abortedCount {
+		appendAbortedTxn(t, l)
+	}
+	return store(t, fs, l)
+}
+
+func expectAborted(t *testing.T, l *Log, count int) {
+	t.Helper()
+	list, err := l.Aborted(0, l.End())
+	for i, x := range list {
+		if x.First != model.Offset(2*i) || x.Last != x.First+1 {
+			t.Errorf("entry %d is %+v", i, x)
+		}
+	}
+	if len(list) != count || err != nil {
+		t.Errorf("%d of %d aborted transactions: %v", len(list), count, err)
+	}
+}
+
+func TestRepairKeepsAbortsOfAnUnreadableTransactionIndex(t *testing.T) {
+	s := abortedLog(t)
+	l := s.open(t)
+	seal(t, l)
+	s = store(t, s.fs, l)
+	replica := s.clone().open(t)
+	s.setUnreadable(t, FileName(0, logSuffix), 8192)
+	s.setUnreadable(t, FileName(0, txnSuffix), 0)
+	l = s.open(t)
+	mustScrub(t, l)
+	if err := NewRepairer(l).Repair(t.Context(), RepairOptions{Fetch: fetchFrom(replica), RecoveryPoint: s.recoveryPoint}); err != nil {
+		t.Fatal(err)
+	}
+	expectAborted(t, l, abortedCount)
 }

@@ -18,18 +18,23 @@ type segmentRewrite struct {
 	writer *cleanWriter
 	// aborted is the transaction index of the damaged segment.
 	aborted []AbortedTxn
+	// unknownFrom is the offset from which aborted may lack entries, because that index is damaged too.
+	unknownFrom model.Offset
 }
+
+// maxAbortedFetch is how many bytes of batches fetchAborted looks through before the copying continues.
+const maxAbortedFetch = 1 << 20
 
 // rewriteSegment replaces a sealed segment. If the only damage is missing records after the segment's last batch, it
 // writes those records to a new segment instead.
 func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []DamagedRange) error {
 	first := damage[0]
 	insert := errors.Is(first.Err, errMissing) && first.From > s.base
-	x := &segmentRewrite{repair: r, writer: r.newWriter(s.base)}
+	x := &segmentRewrite{repair: r, writer: r.newWriter(s.base), unknownFrom: r.endOf(s)}
 	if insert {
 		x.writer = r.newWriter(first.From)
 	} else {
-		x.aborted = r.abortedIn(s)
+		x.aborted, x.unknownFrom = r.abortedIn(s)
 	}
 	next, err := x.fill(ctx, s, damage, insert)
 	if err == nil {
@@ -53,19 +58,45 @@ func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []Damage
 	return nil
 }
 
-// abortedIn returns the transaction index of a segment. If it cannot be read, the other
-// replica and the next full scrub supply its entries.
-func (r *repair) abortedIn(s *segment) []AbortedTxn {
-	stored, _ := r.l.abortedIn(s)
+// abortedIn returns the transaction index of a segment, and the offset from which it may be incomplete.
+func (r *repair) abortedIn(s *segment) (_ []AbortedTxn, unknownFrom model.Offset) {
+	stored, err := r.l.abortedIn(s)
+	unknownFrom = r.endOf(s)
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
 	// Prefer the index that a scrub has corrected. The segment may have grown since that scrub, so add the stored
 	// entries that lie past it.
 	correct := s.health.aborted
-	if correct == nil {
-		return stored
+	switch {
+	case correct == nil && err != nil:
+		return nil, s.base
+	case correct == nil:
+		return stored, unknownFrom
+	case err != nil:
+		unknownFrom = s.health.scrubbedTo
 	}
-	return slices.Concat(correct, slices.DeleteFunc(slices.Clone(stored), func(t AbortedTxn) bool { return t.Last < s.health.scrubbedTo }))
+	stored = slices.DeleteFunc(slices.Clone(stored), func(t AbortedTxn) bool { return t.Last < s.health.scrubbedTo })
+	return slices.Concat(correct, stored), unknownFrom
+}
+
+// fetchAborted gets the index entries of an abort marker, and of some that follow it, from the other replica. Without its
+// entry, the new segment would show the aborted records to read_committed consumers.
+func (x *segmentRewrite) fetchAborted(ctx context.Context, marker, end model.Offset) error {
+	bytes := 0
+	reached, err := x.fetch(ctx, DamagedRange{From: marker, To: end}, func(b record.Batch, txn *AbortedTxn) (bool, error) {
+		if !x.epochs.matches(b) {
+			return false, fmt.Errorf("replacement at offset %d: %w", b.BaseOffset(), ErrOtherEpoch)
+		}
+		if txn != nil && b.IsControl() {
+			x.aborted = append(x.aborted, AbortedTxn{ProducerID: b.ProducerID(), First: txn.First, Last: b.BaseOffset()})
+		}
+		x.unknownFrom, bytes = b.End(), bytes+len(b)
+		return bytes < maxAbortedFetch, nil
+	})
+	if x.unknownFrom = max(x.unknownFrom, reached); x.unknownFrom > marker {
+		return nil // The other replica may be damaged further on, where this one is intact.
+	}
+	return err
 }
 
 // fill writes the new file and returns the offset up to which the file is complete. That is the base offset of the
@@ -106,6 +137,11 @@ func (x *segmentRewrite) copyIntact(ctx context.Context, s *segment, from, to in
 			return x.l.markSuspect(s, err)
 		} else if err != nil {
 			return err
+		}
+		if b.BaseOffset() >= x.unknownFrom && b.IsControl() && isAbortMarker(b) {
+			if err := x.fetchAborted(ctx, b.BaseOffset(), x.endOf(s)); err != nil {
+				return err
+			}
 		}
 		if err := x.add(ctx, b, nil); err != nil {
 			return err
