@@ -111,10 +111,27 @@ func (l *Log) ForgetAborted(marker model.Offset) error {
 // writeAborted writes the entries of list from index at on to the transaction index, and installs list as the
 // segment's entries. The caller holds append.
 func (l *Log) writeAborted(s *segment, list []AbortedTxn, at int) error {
+	l.mu.Lock()
+	isDamaged := s.txnsUnwritten
+	l.mu.Unlock()
+	err := l.writeAbortedFile(s, list, at, isDamaged)
+	if vfs.IsUnreadable(err) {
+		err = l.writeAbortedFile(s, list, 0, true)
+	}
+	return err
+}
+
+// writeAbortedFile implements writeAborted. A damaged file is emptied first: to overwrite part of a page, the kernel reads
+// that page, and reports a failure as that of the write.
+func (l *Log) writeAbortedFile(s *segment, list []AbortedTxn, at int, isDamaged bool) error {
 	path := l.path(s.base, txnSuffix)
-	f, err := l.fs.OpenWrite(path)
-	created := errors.Is(err, fs.ErrNotExist)
-	if created {
+	open := l.fs.OpenWrite
+	if isDamaged {
+		open, at = l.fs.Create, 0
+	}
+	f, err := open(path)
+	created := isDamaged || errors.Is(err, fs.ErrNotExist)
+	if errors.Is(err, fs.ErrNotExist) {
 		f, err = l.fs.Create(path)
 	}
 	if err != nil {
