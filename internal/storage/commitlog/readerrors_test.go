@@ -147,3 +147,18 @@ func TestUnreadableTransactionIndexIsReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestRepairNeedsTheLeaderEpochs(t *testing.T) {
+	s, diverged := pagedLog(t), mustOpen(t, vfs.NewMem(), Options{})
+	for range 40 {
+		mustAppend(t, diverged, keyedBatch(t, record.BuilderOptions{}, 0, "a=other"), 0)
+	}
+	s.setUnreadable(t, FileName(0, logSuffix), 8192)
+	s.setUnreadable(t, EpochFile, 0)
+	l := s.open(t)
+	mustScrub(t, l)
+	err := NewRepairer(l).Repair(t.Context(), RepairOptions{Fetch: fetchFrom(diverged), RecoveryPoint: s.recoveryPoint})
+	if !vfs.IsUnreadable(err) || len(l.Damaged()) == 0 {
+		t.Errorf("the repair returns %v, and leaves %v", err, l.Damaged())
+	}
+}

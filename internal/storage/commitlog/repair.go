@@ -137,8 +137,12 @@ type repair struct {
 }
 
 func (p Repairer) newRepair(o RepairOptions) (*repair, error) {
+	epochs, err := p.log.viewEpochs() // Without them, the records of a diverged replica would pass for a replacement.
+	if err != nil {
+		return nil, err
+	}
 	r, err := newRewriter(p.log, iosched.CatchUp, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, nil)
-	return &repair{r, o, p.log.epochHistory()}, err
+	return &repair{r, o, epochs}, err
 }
 
 func (r *repair) mayRewrite(s *segment) bool { return s.base < r.limit }
