@@ -162,3 +162,19 @@ func TestRepairNeedsTheLeaderEpochs(t *testing.T) {
 		t.Errorf("the repair returns %v, and leaves %v", err, l.Damaged())
 	}
 }
+
+func TestUnreadableSnapshotIsNotRecordedAsLost(t *testing.T) {
+	mem := durableDir(t)
+	l := mustOpen(t, mem, Options{})
+	put(t, l, "a=1", "b=1")
+	err := l.updateState(func(s *state) { s.Remote = &remoteRecord{Remote: Remote{StorageID: model.UUID{1}, End: 2}} })
+	if err = errors.Join(err, l.WriteSnapshot(2, []byte("state")), l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	storedLog{fs: mem}.remove(t, 0)
+	fs, _ := failReads(mem, "*"+snapshotSuffix)
+	l = mustOpen(t, fs, Options{Start: 2})
+	if _, err := l.ReplayFrom(func([]byte) error { return errors.New("wrong checksum") }); !vfs.IsUnreadable(err) || l.Unverifiable() {
+		t.Errorf("the replay returns %v, and the doubt is %q", err, l.Doubt())
+	}
+}

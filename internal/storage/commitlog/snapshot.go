@@ -33,10 +33,16 @@ func (l *Log) WriteSnapshot(at model.Offset, b []byte) error {
 // LatestSnapshot returns the latest snapshot at or below an offset. It does not validate the snapshot. If the
 // caller finds it corrupt, it retries with a lower offset.
 func (l *Log) LatestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, ok bool, err error) {
+	at, b, ok, err = l.latestSnapshot(notAfter)
+	return at, b, ok, unlessDamage(err)
+}
+
+// latestSnapshot is LatestSnapshot, but also returns the error of a snapshot that is not entirely readable.
+func (l *Log) latestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, ok bool, err error) {
 	// Startup asks for the snapshot at the recovery point, which normally exists, so try that before listing the
 	// directory.
 	if b, err := l.readSnapshot(notAfter); !errors.Is(err, fs.ErrNotExist) {
-		return notAfter, b, err == nil, l.wrap("snapshot", err)
+		return notAfter, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
 	}
 	list, err := l.snapshots()
 	if err != nil {
@@ -47,15 +53,14 @@ func (l *Log) LatestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, 
 			continue
 		}
 		b, err := l.readSnapshot(at)
-		return at, b, err == nil, l.wrap("snapshot", err)
+		return at, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
 	}
 	return 0, nil, false, nil
 }
 
-// readSnapshot returns the readable part of a snapshot. If that is not all of it, the caller finds the checksum wrong.
+// readSnapshot returns the readable part of a snapshot. If that is not all of it, the checksum will not match.
 func (l *Log) readSnapshot(at model.Offset) ([]byte, error) {
-	b, err := vfs.ReadFile(l.fs, l.path(at, snapshotSuffix), maxSnapshot)
-	return b, unlessDamage(err)
+	return vfs.ReadFile(l.fs, l.path(at, snapshotSuffix), maxSnapshot)
 }
 
 // ReplayFrom returns the offset from which to replay batches to rebuild the producer state. The replay also
@@ -86,13 +91,19 @@ func (l *Log) findReplayStart(load func(snapshot []byte) error) (from model.Offs
 	if noProducers {
 		return from, false, nil // No producer had written anything.
 	}
+	var unreadable error
 	for {
-		at, b, ok, err := l.LatestSnapshot(below)
+		at, b, ok, err := l.latestSnapshot(below)
 		switch {
-		case err != nil:
+		case unlessDamage(err) != nil:
 			return 0, false, err
 		case !ok || at < from:
-			return from, !empty && l.mayHaveEvictedTxns(below < from), nil
+			if lost = !empty && l.mayHaveEvictedTxns(below < from); lost && unreadable != nil {
+				return 0, false, unreadable // The error may pass, so it is no reason to store a loss.
+			}
+			return from, lost, nil
+		case err != nil:
+			unreadable = err
 		case load(b) == nil:
 			return at, false, nil
 		}

@@ -40,7 +40,7 @@ func newTxnTracker(l *Log, base, start model.Offset) (*txnTracker, error) {
 		return t, nil
 	}
 	snapshot, err := l.readSnapshot(base)
-	if err == nil {
+	if unlessDamage(err) == nil {
 		t.evicted, err = l.opts.OpenTxns(snapshot)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
