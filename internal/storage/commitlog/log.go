@@ -420,7 +420,7 @@ func (l *Log) loadActive(s *segment) error {
 	if l.activeReady {
 		return nil
 	}
-	if err := l.loadIndexes(s); err != nil {
+	if err := l.rebuildingIndexes(s, l.loadIndexes); err != nil {
 		return err
 	}
 	if err := l.loadTimes(s); err != nil {
@@ -552,10 +552,12 @@ func (l *Log) createSegment(base model.Offset) (*segment, error) {
 }
 
 func (l *Log) flushIndexes(s *segment) error {
-	if err := s.offsets.flush(l.fs, &l.mu); err != nil {
-		return err
-	}
-	return s.times.flush(l.fs, &l.mu)
+	return l.rebuildingIndexes(s, func(s *segment) error {
+		if err := s.offsets.flush(l.fs, &l.mu); err != nil {
+			return err
+		}
+		return s.times.flush(l.fs, &l.mu)
+	})
 }
 
 // Idle closes the files that were not used since the previous call, and drops their cached data.

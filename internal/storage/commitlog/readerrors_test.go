@@ -178,3 +178,18 @@ func TestUnreadableSnapshotIsNotRecordedAsLost(t *testing.T) {
 		t.Errorf("the replay returns %v, and the doubt is %q", err, l.Doubt())
 	}
 }
+
+func TestUnreadableIndexOfTheActiveSegmentIsRebuilt(t *testing.T) {
+	for _, suffix := range []string{indexSuffix, timeSuffix} {
+		s := pagedLog(t)
+		s.setUnreadable(t, FileName(20, suffix), 0)
+		l := s.open(t)
+		for i := range int64(3) {
+			mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 40_000+1000*i, "a="+strings.Repeat("v", 200)), 1)
+		}
+		l = store(t, s.fs, l).open(t)
+		if p, err := l.OffsetForTime(30_000); p.Offset != 30 || len(mustScrub(t, l)) > 0 {
+			t.Errorf("%s: %+v, %v, %v", suffix, p, err, l.Damaged())
+		}
+	}
+}

@@ -81,6 +81,45 @@ func (p Repairer) reindex(
 	return p.putIndexes(s, fresh, aborted)
 }
 
+// rebuildingIndexes calls use, which loads or continues the offset and time indexes of a segment. If they are unreadable, it
+// rebuilds them and tries again. That cannot wait for a repair, which needs a roll and a recovery point first. The caller
+// holds append.
+func (l *Log) rebuildingIndexes(s *segment, use func(*segment) error) error {
+	cause := use(s)
+	if !vfs.IsUnreadable(cause) {
+		return cause
+	}
+	h, err := l.openFile(s)
+	if err != nil {
+		return err
+	}
+	defer h.release()
+	fresh := l.newSegment(s.base)
+	fresh.setEmpty()
+	sc := newScanner(h, 0, s.size)
+	defer sc.close()
+	for sc.next() {
+		fresh.indexHeader(sc.header, sc.pos, sc.size, l.opts.IndexInterval)
+	}
+	// Indexes may lack the entries after damaged batches. If no batch is readable, the whole disk may be unreachable.
+	if unlessDamage(sc.err) != nil || sc.err != nil && fresh.size == 0 {
+		return errors.Join(cause, sc.err)
+	}
+	for _, x := range [...]*sparseIndex{&fresh.offsets, &fresh.times} {
+		f, err := l.fs.Create(x.path()) // Emptying the file frees its bad blocks.
+		if err != nil {
+			return err
+		}
+		f.Close()
+	}
+	l.mu.Lock()
+	s.offsets, s.times, s.sinceIndex = fresh.offsets, fresh.times, fresh.sinceIndex
+	s.indexMaxTime()
+	l.mu.Unlock()
+	l.event(Event{Kind: EventIndexRebuilt, Segment: s.base, Err: cause})
+	return use(s)
+}
+
 // putIndexes replaces the index files of a segment.
 func (p Repairer) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	l := p.log
