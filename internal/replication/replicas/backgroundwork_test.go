@@ -48,28 +48,6 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 	checkers.Wait()
 }
 
-func TestRaisedRateTakesEffectAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p rateLimiter
-		for _, rate := range []float64{1, 1e-300} {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			p.setRate(rate)
-			if err := p.wait(ctx, 1<<20); err == nil {
-				t.Errorf("a megabyte at %v bytes a second took no time", rate)
-			}
-			cancel()
-		}
-		p.setRate(1e6)
-		began := time.Now()
-		if err := p.wait(t.Context(), 1e6); err != nil {
-			t.Error(err)
-		}
-		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("a second's work took %v", took)
-		}
-	})
-}
-
 // Removing compact from cleanup.policy stops the current pass, because the records that it would remove must now be
 // kept.
 func TestPolicyChangeStopsCompactionPass(t *testing.T) {

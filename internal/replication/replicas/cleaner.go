@@ -3,6 +3,7 @@ package replicas
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -21,7 +23,7 @@ import (
 type cleaner struct {
 	owner   *Replicas
 	stats   CleanerStats
-	limiter rateLimiter
+	limiter ratelimit.Limiter
 	// changed signals a configuration change.
 	changed chan struct{}
 
@@ -50,7 +52,9 @@ type cleanerBackoff struct {
 
 func newCleaner(r *Replicas) *cleaner {
 	c := &cleaner{owner: r, changed: make(chan struct{}, 1)}
-	c.limiter.setRate(r.config.Load().Cleaner.BytesPerSecond)
+	c.limiter.Burst, c.limiter.Rate = maxBurst, func() int64 {
+		return int64(math.Ceil(min(max(r.config.Load().Cleaner.BytesPerSecond, 0), 1<<62))) // It is infinite by default.
+	}
 	c.mu.busy = map[*partition.Partition]*compactionPass{}
 	c.mu.uncleanable = map[*partition.Partition]error{}
 	c.mu.backoffs = map[*partition.Partition]cleanerBackoff{}
@@ -61,7 +65,6 @@ func newCleaner(r *Replicas) *cleaner {
 func (c *cleaner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		cfg := c.owner.config.Load().Cleaner
-		c.limiter.setRate(cfg.BytesPerSecond)
 		round, stop := context.WithCancel(ctx)
 		var workers sync.WaitGroup
 		for range cfg.Threads {

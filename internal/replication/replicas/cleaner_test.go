@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -519,44 +518,6 @@ func TestMoveSuspendsCompaction(t *testing.T) {
 	if w.disks[1].cleanedOffset(model.Partition{Topic: "x"}) <= 0 {
 		t.Error("no cleaner checkpoint in the new directory")
 	}
-}
-
-func TestRateLimitIsSharedByWorkers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p rateLimiter
-		p.setRate(1e6)
-		began := time.Now()
-		var all sync.WaitGroup
-		for range 3 {
-			all.Go(func() {
-				for range 100 {
-					if err := p.wait(t.Context(), 10_000); err != nil {
-						t.Error(err)
-					}
-				}
-			})
-		}
-		all.Wait()
-		if took := time.Since(began).Seconds(); took < 2.9 || took > 3.1 {
-			t.Errorf("3 MB in %.2f s at 1 MB/s", took)
-		}
-		p.setRate(math.Inf(1))
-		began = time.Now()
-		for range 1000 {
-			if err := p.wait(t.Context(), 1<<30); err != nil {
-				t.Error(err)
-			}
-		}
-		if took := time.Since(began); took > 0 {
-			t.Errorf("%v without a rate", took)
-		}
-		p.setRate(0)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if err := p.wait(ctx, 1); !errors.Is(err, context.DeadlineExceeded) {
-			t.Error(err)
-		}
-	})
 }
 
 // startCleaner starts the cleaner and returns a function that stops it.

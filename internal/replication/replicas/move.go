@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -79,7 +80,7 @@ type moves struct {
 	copying, finishing map[model.Partition]*move
 	queue              []*move
 	wake               chan struct{}
-	limiter            rateLimiter
+	limiter            ratelimit.Limiter
 }
 
 // Move moves a partition to the log directory at path in the background. If the partition is already there, it
@@ -405,18 +406,16 @@ func (r *Replicas) moveStepSize() int {
 // share.
 func (r *Replicas) moveRate() int64 { return r.config.Load().Disks.MoveBytesPerSecond }
 
-// throttleMove throttles a move after it copied bytes. It returns early if the rate changes.
+// throttleMove throttles a move after it copied bytes.
 func (r *Replicas) throttleMove(ctx context.Context, m *move, bytes int) {
-	rate := r.moveRate()
-	if rate == math.MaxInt64 || rate <= 0 {
-		return
-	}
-	r.moves.limiter.setRate(float64(rate))
-	wait := r.moves.limiter.reserve(bytes)
-	for wait > 0 && ctx.Err() == nil && !m.cancelled.Load() && rate == r.moveRate() {
-		step := min(wait, moveRetry)
-		backoff.Sleep(ctx, step)
-		wait -= step
+	for ctx.Err() == nil && !m.cancelled.Load() && r.moveRate() > 0 {
+		if wait := r.moves.limiter.TryAcquire(bytes); wait > 0 {
+			backoff.Sleep(ctx, min(wait, moveRetry))
+		} else if bytes == 0 {
+			return
+		} else {
+			bytes = 0 // Now wait until the rate has allowed for these bytes.
+		}
 	}
 }
 

@@ -145,6 +145,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.initTiering()
 	r.cleaner = newCleaner(r)
 	r.scrubber.init(r)
+	r.moves.limiter.Rate = r.moveRate
 	for i, device := range r.newDevices(o.Dirs) {
 		k, err := openDisk(r, o.Dirs[i], device)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -34,7 +36,7 @@ const (
 type scrubber struct {
 	owner   *Replicas
 	stats   ScrubStats
-	limiter rateLimiter
+	limiter ratelimit.Limiter
 	wake    chan struct{}
 	mu      struct {
 		lockorder.Mutex[lockorder.Scrubber]
@@ -94,6 +96,8 @@ func (r *Replicas) Damage() (all []Damage) {
 
 func (s *scrubber) init(r *Replicas) {
 	s.owner, s.wake = r, make(chan struct{}, 1)
+	// A rate of 0 must end a wait, so that the pass can end too.
+	s.limiter.Burst, s.limiter.Rate = maxBurst, func() int64 { return cmp.Or(r.config.Load().Scrub.BytesPerSecond, math.MaxInt64) }
 	s.mu.pending, s.mu.damaged = map[model.Partition]repairAttempt{}, map[*partition.Partition][]commitlog.DamagedRange{}
 }
 
@@ -183,11 +187,9 @@ func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 
 // throttle enforces log.scrub.bytes.per.second.
 func (s *scrubber) throttle(ctx context.Context, pass *backgroundPass, bytes int) error {
-	rate := s.owner.config.Load().Scrub.BytesPerSecond
-	if rate == 0 {
+	if s.owner.config.Load().Scrub.BytesPerSecond == 0 {
 		return errScrubOff
 	}
-	s.limiter.setRate(float64(rate))
 	return pass.pace(ctx, bytes)
 }
 
@@ -220,7 +222,7 @@ func (s *scrubber) repairPending(ctx context.Context) {
 func (s *scrubber) takeDue() (due map[model.Partition]int, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due, wait = map[model.Partition]int{}, maxWait
+	due, wait = map[model.Partition]int{}, math.MaxInt64
 	for p, r := range s.mu.pending {
 		if left := time.Until(r.at); left > 0 {
 			wait = min(wait, left)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
@@ -12,10 +13,14 @@ import (
 // logs. Keeping a log at dirty ratio r takes a ratio of 2/r. With less, the log would grow without bound.
 const compactionLeadRatio = 8
 
+// maxBurst is how far a pass may run ahead of its rate limit. A smaller value would cost a timer per read, and a larger one
+// would cause noticeable bursts.
+const maxBurst = 50 * time.Millisecond
+
 // backgroundPass paces a pass of the cleaner or the scrubber by its rate limit, and by an [iosched.Yielder] while the broker
 // has producers with durability=os. Beside other producers, the scheduler of each disk sets the pace.
 type backgroundPass struct {
-	limiter   *rateLimiter
+	limiter   *ratelimit.Limiter
 	mustYield func() bool
 	// required, if not nil, returns a total of bytes that the pass has to keep up with. seen is its last result.
 	required func() int64
@@ -38,7 +43,7 @@ func (p *backgroundPass) pace(ctx context.Context, bytes int) error {
 		p.seen = p.required()
 	}
 	p.yielder.Note(int64(bytes), p.seen-before)
-	if err := p.limiter.wait(ctx, bytes); err != nil {
+	if err := p.limiter.Acquire(ctx, bytes); err != nil {
 		return err
 	}
 	if rest := p.yielder.Pause(ended.Sub(p.began)) - time.Since(ended); rest > 0 && p.mustYield() {

@@ -4,14 +4,16 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 )
 
 func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
 		busy, required := false, int64(5000)
-		p := backgroundPass{limiter: new(rateLimiter), mustYield: func() bool { return busy }, required: func() int64 { return required }}
-		p.limiter.setRate(1e12)
+		limiter := &ratelimit.Limiter{Rate: func() int64 { return 1e12 }, Burst: maxBurst}
+		p := backgroundPass{limiter: limiter, mustYield: func() bool { return busy }, required: func() int64 { return required }}
 		expect := func(what string, work, want time.Duration) {
 			t.Helper()
 			began := time.Now()

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
+	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
@@ -77,7 +78,7 @@ type Manager struct {
 	verifier *remote.Verifier
 	owner    ownerCheck
 
-	copyLimit, fetchLimit limiter
+	copyLimit, fetchLimit ratelimit.Limiter
 	uploaded, deleted     atomic.Uint64 // Segments.
 	listingBytes          atomic.Int64
 	readPartitions        atomic.Int64 // The tasks whose lastRead is set.
@@ -148,8 +149,8 @@ func NewManager(o Options, replicas Replicas) *Manager {
 		// The garbage collector lets the heap grow to twice the live data, so the cache takes twice the memory that it holds.
 		return remote.CacheLimits{Bytes: c.CacheBytes / 2, Loads: c.Readers, Queued: c.PendingReads}
 	})
-	m.copyLimit.rate = func() int64 { return m.config().CopyRate }
-	m.fetchLimit.rate = func() int64 { return m.config().FetchRate }
+	m.copyLimit.Rate = func() int64 { return m.config().CopyRate }
+	m.fetchLimit.Rate = func() int64 { return m.config().FetchRate }
 	m.mu.tasks = map[model.Partition]*task{}
 	return m
 }

@@ -71,7 +71,7 @@ func (t *task) manifestItem(s catalog.Segment) remote.Item {
 func (t *task) chunksItem(m *remote.Manifest, s remote.Span) remote.Item {
 	size := m.Bytes(s)
 	return remote.Item{Key: t.chunksKey(m, s), Size: size, Load: func(ctx context.Context) (any, int64, error) {
-		if err := t.fetchLimit.acquire(ctx, size); err != nil {
+		if err := t.fetchLimit.Acquire(ctx, int(size)); err != nil {
 			return nil, 0, err
 		}
 		b, err := t.objects.Chunks(ctx, m, s)

@@ -79,7 +79,7 @@ func (t *task) upload(ctx context.Context, state partition.TieringState) error {
 				break
 			}
 			// A wait for the throttle would delay the eviction of the segments that are already uploaded.
-			if ctx = last.ctx; ctx.Err() != nil || t.copyLimit.tryAcquire(0) > 0 || !t.borrowWorker() {
+			if ctx = last.ctx; ctx.Err() != nil || t.copyLimit.TryAcquire(0) > 0 || !t.borrowWorker() {
 				break
 			}
 			defer t.returnWorker()
@@ -134,7 +134,7 @@ func (t *task) startTransfer(ctx context.Context, epoch model.Epoch, from, end m
 		return nil, err
 	}
 	var upload *remote.Upload
-	if err = t.copyLimit.acquire(ctx, int64(view.Size())); err == nil {
+	if err = t.copyLimit.Acquire(ctx, view.Size()); err == nil {
 		upload, err = t.prepare(epoch, view, from, end)
 	}
 	if err != nil {
