@@ -52,6 +52,8 @@ type segmentHealth struct {
 	damage []DamagedRange
 	// repairs counts the repairs of the segment. A repair invalidates the result of any scrub in progress.
 	repairs int64
+	// rewrites counts how often a repair has replaced the file since a scrub last found no damage.
+	rewrites int
 	// aborted is the correct transaction index if the file was found to be wrong.
 	aborted []AbortedTxn
 	// scrubbedTo is the end offset that the last full scrub reached.

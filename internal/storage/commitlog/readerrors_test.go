@@ -193,3 +193,27 @@ func TestUnreadableIndexOfTheActiveSegmentIsRebuilt(t *testing.T) {
 		}
 	}
 }
+
+func TestRepairGivesUpIfNewFilesAreUnreadableToo(t *testing.T) {
+	s := pagedLog(t)
+	options := RepairOptions{Fetch: fetchFrom(s.clone().open(t)), RecoveryPoint: s.recoveryPoint}
+	l := s.open(t)
+	repair := func() error {
+		s.setUnreadable(t, FileName(0, logSuffix), 8192)
+		mustScrub(t, l)
+		return NewRepairer(l).Repair(t.Context(), options)
+	}
+	for range maxRewrites + 1 { // Repairs that last do not count.
+		if err := repair(); err != nil || len(mustScrub(t, l)) > 0 {
+			t.Fatal(err, l.Damaged())
+		}
+	}
+	for range maxRewrites {
+		if err := repair(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := repair(); !vfs.IsUnreadable(err) {
+		t.Errorf("the last repair returns %v", err)
+	}
+}

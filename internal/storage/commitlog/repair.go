@@ -25,6 +25,10 @@ var ErrNotSealed = errors.New("commitlog: segment to rewrite is not below the re
 // whole replacement in memory.
 const maxOverwrite = 32 << 20
 
+// maxRewrites is how many new files in a row may turn out to be unreadable. One may have hit another bad sector, but then the
+// disk is to blame, and the caller should let another replica lead.
+const maxRewrites = 3
+
 // Repairer replaces the damaged parts of a log, and supplies replacements to other replicas.
 type Repairer struct{ log *Log }
 
@@ -149,11 +153,14 @@ func (r *repair) mayRewrite(s *segment) bool { return s.base < r.limit }
 
 func (r *repair) segment(ctx context.Context, s *segment) error {
 	r.l.mu.Lock()
-	damage := s.health.damage
+	damage, rewrites := s.health.damage, s.health.rewrites
 	r.l.mu.Unlock()
 	if slices.ContainsFunc(damage, func(d DamagedRange) bool { return r.isReadableAgain(s, d) }) {
 		r.l.markSuspect(s, errReadableAgain)
 		return nil
+	}
+	if i := slices.IndexFunc(damage, func(d DamagedRange) bool { return vfs.IsUnreadable(d.Err) }); i >= 0 && rewrites >= maxRewrites {
+		return fmt.Errorf("the segment is still unreadable after %d repairs: %w", rewrites, damage[i].Err)
 	}
 	var rest []DamagedRange
 	var errs []error

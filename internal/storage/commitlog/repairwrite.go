@@ -54,6 +54,7 @@ func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []Damage
 	}
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
+	x.writer.segment.health.rewrites = s.health.rewrites + 1
 	x.writer.segment.health.suspect = true // The next scrub verifies the result, and finds what is still missing.
 	return nil
 }

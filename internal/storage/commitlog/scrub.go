@@ -164,6 +164,8 @@ func (x *segmentScrub) publish(err error) (current bool) {
 	}
 	if len(x.damage) > 0 {
 		l.appendedFrom.Store(max(l.appendedFrom.Load(), int64(x.end)))
+	} else {
+		h.rewrites = 0
 	}
 	return true
 }
