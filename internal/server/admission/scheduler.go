@@ -91,8 +91,9 @@ func (s *Scheduler) Stats() (waiting int64, waits histogram.Counts) {
 	return s.waiting.Load(), s.waits.Counts()
 }
 
-// IsShort reports whether the CPU is short, so that work must call [Turn.Await] before it runs.
-func (s *Scheduler) IsShort(now time.Time) bool {
+// IsShort reports whether the CPU is short, so that work must call [Turn.Await] before it runs. lastCost is the
+// CPU time of the caller's previous turn, or 0 if that is unknown.
+func (s *Scheduler) IsShort(now time.Time, lastCost time.Duration) bool {
 	if s == nil {
 		return false
 	}
@@ -100,7 +101,7 @@ func (s *Scheduler) IsShort(now time.Time) bool {
 	if from := s.queueFrom.Load(); from != never {
 		return at >= from
 	}
-	if due := s.nextCheck.Load(); at >= due && s.nextCheck.CompareAndSwap(due, at+int64(checkInterval)) && s.backlog.Runnable() > 0 {
+	if due := s.nextCheck.Load(); at >= due && s.nextCheck.CompareAndSwap(due, at+int64(checkInterval)) && s.mayBeLate(lastCost) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.startDispatcherLocked() {
@@ -108,6 +109,12 @@ func (s *Scheduler) IsShort(now time.Time) bool {
 		}
 	}
 	return false
+}
+
+// mayBeLate estimates the backlog from one sample of the work. That saves the rounds on a node that is merely busy.
+func (s *Scheduler) mayBeLate(cost time.Duration) bool {
+	runnable := s.backlog.Runnable()
+	return runnable > 0 && (cost == 0 || cost*time.Duration(runnable) >= time.Duration(s.cores)*lateRound/4)
 }
 
 // dispatchLocked makes sure that the waiting turns are granted, and that no others overtake them.

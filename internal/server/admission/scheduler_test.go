@@ -31,7 +31,7 @@ func TestIdleNodeTakesNoLock(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for range 100 {
-			if time.Sleep(time.Millisecond); s.IsShort(time.Now()) {
+			if time.Sleep(time.Millisecond); s.IsShort(time.Now(), 0) {
 				t.Fatal("the CPU is short")
 			}
 			new(Turn).End(time.Millisecond)
@@ -44,11 +44,30 @@ func TestQuickRoundsQueueNothing(t *testing.T) {
 		s := New(fixedBacklog{runnable: 50, round: lateRound / 2})
 		defer s.Close()
 		for range 1000 {
-			if time.Sleep(100 * time.Microsecond); s.IsShort(time.Now()) {
+			if time.Sleep(100 * time.Microsecond); s.IsShort(time.Now(), 0) {
 				t.Fatal("the CPU is short")
 			}
 		}
 	})
+}
+
+func TestOnlyALargeBacklogIsProbed(t *testing.T) {
+	f := func(runnable int, lastCost time.Duration, want bool) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			s := New(fixedBacklog{runnable: runnable, round: lateRound - 1})
+			defer s.Close()
+			s.cores = 2
+			s.IsShort(time.Now(), lastCost)
+			if got := s.queueFrom.Load() != never; got != want {
+				t.Errorf("%d turns of %v: probed %v", runnable, lastCost, got)
+			}
+		})
+	}
+	f(16, 30*time.Microsecond, false)
+	f(128, 30*time.Microsecond, true)
+	f(1, 10*time.Millisecond, true)
+	f(1, 0, true)
 }
 
 func TestHandshakesLeaveAProcessorFree(t *testing.T) {
@@ -70,8 +89,8 @@ func TestHandshakesLeaveAProcessorFree(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		if time.Sleep(time.Second); begun.Load() != 3 || s.IsShort(time.Now()) {
-			t.Errorf("%d handshakes run, and other work has to wait: %v", begun.Load(), s.IsShort(time.Now()))
+		if time.Sleep(time.Second); begun.Load() != 3 || s.IsShort(time.Now(), 0) {
+			t.Errorf("%d handshakes run, and other work has to wait: %v", begun.Load(), s.IsShort(time.Now(), 0))
 		}
 		close(giveUp)
 		synctest.Wait()

@@ -20,6 +20,7 @@ type worker struct {
 	isWorking bool
 	began     time.Time     // When the turn began.
 	idle      time.Duration // The time that the turn has spent waiting.
+	lastCost  time.Duration // The CPU time of the previous turn.
 	counts    accounts.Counts
 }
 
@@ -50,7 +51,7 @@ func (w *worker) admitAgain() bool {
 // begin begins a turn. It returns false if the connection has ended.
 func (w *worker) begin(kind admission.Kind) bool {
 	c, now := w.conn, time.Now()
-	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(now) && !c.isNode.Load() {
+	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(now, w.lastCost) && !c.isNode.Load() {
 		flow, isNew := c.flow()
 		if isNew {
 			kind = max(kind, admission.Urgent)
@@ -73,7 +74,8 @@ func (w *worker) end() {
 		return
 	}
 	elapsed := time.Since(w.began)
-	w.counts.CPU = max(elapsed-w.idle, 0)
+	w.lastCost = max(elapsed-w.idle, 0)
+	w.counts.CPU = w.lastCost
 	if elapsed > time.Second { // The counts belong to the present, not to the start of a long wait.
 		w.conn.meter.Advance(w.began.Add(elapsed))
 	}
