@@ -32,17 +32,16 @@ type sender struct {
 	// worker and allowance are those of the current send.
 	worker    *worker
 	allowance int
-	// began is the start of the current send. The worker has been charged for the first accounted of it, and is yet to be
-	// charged for written bytes.
-	began     time.Time
-	accounted time.Duration
-	written   int
+	// The worker is yet to be charged for the bytes written since the connection's age was writingSince.
+	written      int
+	writingSince time.Duration
 	// coalesced holds the bytes for the next write. It is borrowed during send, so that idle connections have no buffer.
 	coalesced []byte
 	scratch   net.Buffers
 	cork      func(on bool) // Toggles TCP_CORK.
 	corked    bool
-	deadline  time.Time
+	// deadlineDue is the connection's age at which the write deadline is moved again.
+	deadlineDue time.Duration
 }
 
 // send writes a run of ready responses.
@@ -58,8 +57,8 @@ func (s *sender) send(w *worker, run []*Response) error {
 	if !s.conn.hasResponded.Load() {
 		s.conn.hasResponded.Store(true)
 	}
-	began := time.Now()
-	s.began, s.written, s.accounted = began, 0, 0
+	began := s.conn.age()
+	s.written, s.writingSince, w.sent = 0, began, 0
 	s.setDeadline(began)
 	s.borrowBuffer()
 	s.conn.output.writes.Add(1)
@@ -67,9 +66,9 @@ func (s *sender) send(w *worker, run []*Response) error {
 		s.setCork(false)
 		s.returnBuffer()
 		s.conn.output.writes.Add(1)
-		took := time.Since(began)
-		s.account(took - s.accounted)
-		s.conn.server.stats.Sends.Observe(took)
+		w.sent = s.conn.age()
+		s.account(w.sent)
+		s.conn.server.stats.Sends.Observe(w.sent - began)
 	}()
 	for _, a := range run {
 		if a.state != responseReady {
@@ -84,8 +83,8 @@ func (s *sender) send(w *worker, run []*Response) error {
 }
 
 // account charges what has been written to the worker's turn.
-func (s *sender) account(took time.Duration) {
-	s.worker.transferred(s.written, took)
+func (s *sender) account(now time.Duration) {
+	s.worker.transferred(s.written, now-s.writingSince)
 	s.worker.counts.BytesOut += int64(s.written)
 	s.conn.server.stats.BytesOut.Add(uint64(s.written))
 	s.written = 0
@@ -97,11 +96,11 @@ func (s *sender) wrote(n int) error {
 	s.conn.output.writes.Add(1) // While it waits for a turn, the connection does not wait for its client.
 	defer s.conn.output.writes.Add(1)
 	if w := s.worker; !w.isWorking || w.isOverdue() {
-		s.account(time.Since(s.began) - s.accounted)
+		s.account(s.conn.age())
 		if w.end(); !w.begin(admission.Urgent) {
 			return errStopped
 		}
-		s.accounted = w.began.Sub(s.began)
+		s.writingSince = w.began
 	}
 	return nil
 }
@@ -115,15 +114,14 @@ func (s *sender) returnBuffer() {
 
 // setDeadline sets the write deadline to the idle timeout, so that a client that stops reading cannot hold views and
 // memory forever. As for reads, the deadline moves only after a sixteenth of the timeout has passed.
-func (s *sender) setDeadline(now time.Time) {
+func (s *sender) setDeadline(now time.Duration) {
 	idle := s.conn.server.opts.Idle
 	if idle <= 0 {
 		return
 	}
-	want := now.Add(idle)
-	if want.Sub(s.deadline) > idle/16 {
-		s.conn.net.SetWriteDeadline(want)
-		s.deadline = want
+	if now >= s.deadlineDue {
+		s.conn.net.SetWriteDeadline(time.Now().Add(idle))
+		s.deadlineDue = now + idle/16
 	}
 }
 

@@ -126,7 +126,7 @@ func (h *handshaker) Read(b []byte) (int, error) {
 	if kind == admission.Handshake && hasPeerClosed(c.socket) {
 		return 0, io.EOF
 	}
-	h.deadline = c.reader.began.Add(left)
+	h.deadline = time.Now().Add(left)
 	h.timer.Reset(left)
 	return n, err
 }

@@ -16,13 +16,19 @@ const maxTurn = time.Millisecond
 // admitted here and charged to the client's account. A turn ends before any wait that the connection knows of.
 type worker struct {
 	conn      *Conn
-	turn      admission.Turn
 	isWorking bool
-	began     time.Time     // When the turn began.
-	idle      time.Duration // The time that the turn has spent waiting.
-	lastCost  time.Duration // The CPU time of the previous turn.
-	counts    accounts.Counts
+	// These are readings of [Conn.age]: the start of the turn, the end of its last send or 0, and the start of the next
+	// second that the meter counts.
+	began, sent, nextSecond time.Duration
+	idle                    time.Duration // The time that the turn has spent waiting.
+	lastCost                time.Duration // The CPU time of the previous turn.
+	counts                  accounts.Counts
+	turn                    admission.Turn
 }
+
+// age is the clock of a connection's work. Clocks are a large part of the cost of a small request, and this one costs half
+// as much as time.Now.
+func (c *Conn) age() time.Duration { return time.Since(c.muted.created) }
 
 // admit begins a turn for new work, unless one has begun. It waits while the node is short of CPU, or of memory for the
 // client's responses. It returns false if the connection has ended.
@@ -50,8 +56,8 @@ func (w *worker) admitAgain() bool {
 
 // begin begins a turn. It returns false if the connection has ended.
 func (w *worker) begin(kind admission.Kind) bool {
-	c, now := w.conn, time.Now()
-	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(now, w.lastCost) && !c.isNode.Load() {
+	c, now := w.conn, w.conn.age()
+	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(c.muted.created.Add(now), w.lastCost) && !c.isNode.Load() {
 		flow, isNew := c.flow()
 		if isNew {
 			kind = max(kind, admission.Urgent)
@@ -60,12 +66,20 @@ func (w *worker) begin(kind admission.Kind) bool {
 			return false
 		}
 		queued := now
-		now = time.Now()
-		w.counts.Queued += now.Sub(queued)
+		now = c.age()
+		w.counts.Queued += now - queued
 	}
-	w.isWorking, w.began, w.idle = true, now, 0
-	c.meter.Advance(now)
+	w.isWorking, w.began, w.sent, w.idle = true, now, 0, 0
+	if now >= w.nextSecond {
+		w.advanceMeter(now)
+	}
 	return true
+}
+
+func (w *worker) advanceMeter(now time.Duration) {
+	wall := time.Now()
+	w.conn.meter.Advance(wall)
+	w.nextSecond = now + time.Second - time.Duration(wall.Nanosecond())
 }
 
 // end ends the turn, if one has begun.
@@ -73,19 +87,22 @@ func (w *worker) end() {
 	if !w.isWorking {
 		return
 	}
-	elapsed := time.Since(w.began)
-	w.lastCost = max(elapsed-w.idle, 0)
-	w.counts.CPU = w.lastCost
-	if elapsed > time.Second { // The counts belong to the present, not to the start of a long wait.
-		w.conn.meter.Advance(w.began.Add(elapsed))
+	now := w.sent
+	if now == 0 {
+		now = w.conn.age()
 	}
+	if now >= w.nextSecond { // The counts belong to the present, not to the start of a long wait.
+		w.advanceMeter(now)
+	}
+	w.lastCost = max(now-w.began-w.idle, 0)
+	w.counts.CPU = w.lastCost
 	w.conn.meter.Add(&w.counts)
-	w.turn.End(w.counts.CPU)
+	w.turn.End(w.lastCost)
 	w.isWorking, w.counts = false, accounts.Counts{}
 }
 
 // isOverdue reports whether the turn has lasted long enough.
-func (w *worker) isOverdue() bool { return w.isWorking && time.Since(w.began) >= maxTurn }
+func (w *worker) isOverdue() bool { return w.isWorking && w.conn.age()-w.began >= maxTurn }
 
 // pause sends the ready responses and ends the turn. The worker calls it before it waits.
 func (w *worker) pause() {
