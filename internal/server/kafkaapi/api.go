@@ -244,6 +244,10 @@ func Lane(head []byte) listener.Lane {
 		return commitLane
 	case wire.WriteShareGroupStateKey:
 		return shareStateLane
+	case wire.HeartbeatKey, wire.ConsumerGroupHeartbeatKey, wire.ShareGroupHeartbeatKey, wire.StreamsGroupHeartbeatKey,
+		wire.AddPartitionsToTxnKey, wire.AddOffsetsToTxnKey, wire.TxnOffsetCommitKey, wire.EndTxnKey, wire.ShareAcknowledgeKey,
+		wire.SaslHandshakeKey, wire.SaslAuthenticateKey: // A wait for memory would let a session, a transaction or a lock expire.
+		return listener.SmallResponse
 	}
 	return listener.NoPipelining
 }

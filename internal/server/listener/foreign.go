@@ -2,6 +2,7 @@ package listener
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/quota/fairqueue"
 	"github.com/barnabas-log/barnabas/internal/server/admission"
 )
@@ -20,11 +22,11 @@ const maxForeignCharge = 10 * time.Millisecond
 // Their handshakes and requests then cannot starve the node either. Together they have the share of one user, which their
 // addresses share in turn, so a probe does not wait behind a busy application. A new connection that has waited for longer
 // than the server's timeout is dropped. So is one from an address that would fill the reserve of file descriptors.
-func AdmitReads(l net.Listener, s *admission.Scheduler, timeout time.Duration) net.Listener {
+func AdmitReads(l net.Listener, s *admission.Scheduler, timeout time.Duration, log *slog.Logger) net.Listener {
 	if s == nil {
 		return l
 	}
-	a := &foreignListener{Listener: l, scheduler: s, timeout: timeout, descriptors: fdreserve.ClientLimit()}
+	a := &foreignListener{Listener: l, scheduler: s, timeout: timeout, descriptors: fdreserve.ClientLimit(), log: log}
 	a.flow.Init(&s.Established, 1)
 	a.hosts.init(&a.flow, &a.flow)
 	return a
@@ -39,6 +41,8 @@ type foreignListener struct {
 	open      atomic.Int64
 	// descriptors is the lowest file descriptor that Kafka connections may not use.
 	descriptors uintptr
+	log         *slog.Logger
+	rejections  loglimit.PerKey
 }
 
 // Accept implements [net.Listener].
@@ -55,6 +59,8 @@ func (l *foreignListener) Accept() (net.Conn, error) {
 		if !isCrowding || !isInReserve(fdreserve.DescriptorOf(tcp), l.descriptors) {
 			return c, nil
 		}
+		l.rejections.Log("", time.Now(), l.log.Warn, "too many open files to accept more connections from this address; check whether it leaks them",
+			"listener", l.Addr().String(), "client", from, "connections", l.hosts.connectionsOf(c.host))
 		c.Close()
 	}
 }

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"runtime"
 	"testing"
@@ -29,7 +30,7 @@ func TestForeignReadsWaitForATurn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := AdmitReads(tcp, s, timeout)
+		l := AdmitReads(tcp, s, timeout, slog.New(slog.DiscardHandler))
 		defer l.Close()
 		client, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {
@@ -71,7 +72,7 @@ func TestForeignLeakLeavesTheReserve(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := AdmitReads(tcp, s, time.Hour).(*foreignListener)
+	l := AdmitReads(tcp, s, time.Hour, slog.New(slog.DiscardHandler)).(*foreignListener)
 	l.descriptors = 0 // All descriptors are in the reserve.
 	accepted := make(chan net.Conn, 2*minReserveShare)
 	go func() {

@@ -51,7 +51,7 @@ func Listen(o Options) (*Server, error) {
 		o.Log.Warn("cannot serve metrics: the port is in use", "err", err)
 		return nil, nil
 	}
-	l = listener.AdmitReads(fdreserve.Guard(l, fdreserve.HTTPLimit(), o.Log), o.Scheduler, headerTimeout)
+	l = listener.AdmitReads(fdreserve.Guard(l, fdreserve.HTTPLimit(), o.Log), o.Scheduler, headerTimeout, o.Log)
 	var certificates *keystore.Reloader
 	if c.HTTPTLS {
 		if certificates, err = keystore.Open(c.TLS(config.HTTPListener), o.CertificatesReloaded); err != nil {
