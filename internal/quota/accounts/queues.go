@@ -29,3 +29,6 @@ func (a *Account) Enter(ctx context.Context, q Queue) (leave func()) {
 	}
 	return func() {}
 }
+
+// Places returns the semaphore that Enter uses, for a caller that must not always wait.
+func (a *Account) Places(q Queue) chan struct{} { return a.parent.places[q] }

@@ -231,6 +231,10 @@ const (
 	shareStateLane
 )
 
+// largeCommit is the size of an OffsetCommit request with a few hundred partitions, which keeps a shard as busy as a query.
+// The listener has read at least this much of a request when it asks for the lane.
+const largeCommit = 8000
+
 // Lane classifies a request by its first bytes. Only Produce, OffsetCommit and WriteShareGroupState requests are
 // pipelined, because their senders keep many of them waiting for the disk.
 func Lane(head []byte) listener.Lane {
@@ -241,6 +245,9 @@ func Lane(head []byte) listener.Lane {
 	case wire.ProduceKey:
 		return produceLane
 	case wire.OffsetCommitKey:
+		if len(head) >= largeCommit {
+			return listener.Query
+		}
 		return commitLane
 	case wire.WriteShareGroupStateKey:
 		return shareStateLane
@@ -248,6 +255,9 @@ func Lane(head []byte) listener.Lane {
 		wire.AddPartitionsToTxnKey, wire.AddOffsetsToTxnKey, wire.TxnOffsetCommitKey, wire.EndTxnKey, wire.ShareAcknowledgeKey,
 		wire.SaslHandshakeKey, wire.SaslAuthenticateKey: // A wait for memory would let a session, a transaction or a lock expire.
 		return listener.SmallResponse
+	case wire.OffsetFetchKey, wire.ListGroupsKey, wire.DescribeGroupsKey, wire.ConsumerGroupDescribeKey, wire.ShareGroupDescribeKey,
+		wire.StreamsGroupDescribeKey, wire.DescribeShareGroupOffsetsKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey:
+		return listener.Query
 	}
 	return listener.NoPipelining
 }

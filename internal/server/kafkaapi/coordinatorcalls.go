@@ -83,23 +83,13 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 // Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
 func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 
-const (
-	// largeCommit is the size of an OffsetCommit request with a few hundred partitions.
-	largeCommit = 8 << 10
-	// maxPlaceWait is the request timeout of Kafka's clients. After it, the request's client has probably left.
-	maxPlaceWait = 30 * time.Second
-)
+// maxPlaceWait is the request timeout of Kafka's clients. After it, the request's client has probably left.
+const maxPlaceWait = 30 * time.Second
 
-// enterCoordinators limits an application's requests that can keep a shard busy for long. Those of members are cheap, and
-// may wait for each other, so they must not be limited.
+// enterCoordinators limits a query that the listener could not limit, because it was the first request to name its client.
 func (x *responder) enterCoordinators(c *call) (leave func()) {
-	switch c.Key {
-	case wire.OffsetFetchKey, wire.ListGroupsKey, wire.DescribeGroupsKey, wire.ConsumerGroupDescribeKey, wire.ShareGroupDescribeKey,
-		wire.StreamsGroupDescribeKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey:
-	default:
-		if c.Key != wire.OffsetCommitKey || c.bytes < largeCommit {
-			return func() {}
-		}
+	if c.account == nil || !c.conn.socket.LacksQuerySlot() {
+		return func() {}
 	}
 	began := x.now()
 	defer func() { c.idle += x.now().Sub(began) }()

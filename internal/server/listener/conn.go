@@ -58,6 +58,8 @@ type Conn struct {
 	output         output
 	// hasSmallResponses describes the lane of the requests that are being handled or are parked.
 	hasSmallResponses atomic.Bool
+	querySlot         atomic.Pointer[accounts.Account] // The account whose slot the current query holds, if any.
+	lacksQuerySlot    atomic.Bool
 	// These are set while the connection uses the reserve and is unidentified. Only the reader uses them.
 	reserveShare int
 	reserveTimer *time.Timer
@@ -117,6 +119,7 @@ func (c *Conn) serve() {
 	c.leaveReserve()
 	writer.Wait()
 	c.releaseUnsent()
+	c.releaseQuerySlot()
 	c.output.close()
 	c.session.Close()
 	c.meter.Close(time.Now())
@@ -177,7 +180,7 @@ func (c *Conn) awaitEarlierResponses(head []byte) error {
 	}
 	last := c.lane
 	c.lane = c.server.opts.Lane(head)
-	defer c.hasSmallResponses.Store(c.lane != NoPipelining) // Until the wait ends, the writer works for the earlier lane.
+	defer c.hasSmallResponses.Store(c.lane.hasSmallResponses()) // Until the wait ends, the writer works for the earlier lane.
 	if c.parked.Load() == 0 || c.lane == last && c.lane > NoPipelining {
 		return nil
 	}
@@ -349,6 +352,11 @@ func (c *Conn) drain(cause error) {
 	default:
 		defer time.AfterFunc(maxLinger, func() { c.close(errIdle) }).Stop()
 	}
+	c.awaitSent()
+}
+
+// awaitSent waits until all responses are sent, or the connection has closed.
+func (c *Conn) awaitSent() {
 	c.mu.Lock()
 	for !c.mu.closed && len(c.mu.queue) > 0 {
 		c.space.Wait()
@@ -426,7 +434,7 @@ func newConn(s *Server, nc net.Conn) *Conn {
 	c.frames = frameReader{
 		conn: nc, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,
 		stop: c.closedCh, busy: c.busy, worker: &c.reader, isNode: &c.isNode, stopping: &c.stopping,
-		muted: &c.muted, awaitUnmuted: c.awaitUnmuted, awaitTurn: c.awaitEarlierResponses,
+		muted: &c.muted, awaitUnmuted: c.awaitUnmuted, awaitTurn: c.awaitLane,
 	}
 	if s.opts.TLS != nil {
 		c.enableTLS(nc, s.opts.TLS)

@@ -293,6 +293,40 @@ func TestSmallResponsesDoNotWaitForMemory(t *testing.T) {
 	})
 }
 
+func TestQueriesOfOneApplicationAreLimited(t *testing.T) {
+	lane := func(head []byte) Lane { return map[byte]Lane{opPark: Query}[head[0]] }
+	withAccounts(t, Options{Lane: lane}, func(t *testing.T, w *fixture) {
+		query := func(name string) *client {
+			c := w.named(name)
+			c.send(request(opPark, 0))
+			return c
+		}
+		expect := func(parked int, when string) {
+			t.Helper()
+			if synctest.Wait(); w.parks.begun.Load() != int64(parked) {
+				t.Errorf("%s: %d queries have begun, want %d", when, w.parks.begun.Load(), parked)
+			}
+		}
+		for range 20 {
+			w.named("lag-0").send(append(request(opLarge, 0), request(opPark, 0)...))
+		}
+		expect(0, "behind unread responses")
+		first := query("lag-1")
+		expect(1, "at first")
+		for i := range 40 {
+			query(fmt.Sprint("lag-", i))
+		}
+		expect(32, "at the limit")
+		w.take(1).release()
+		expect(33, "after a response")
+		first.Close()
+		time.Sleep(2 * maxLinger)
+		expect(34, "after a close")
+		query("other")
+		expect(35, "for another application")
+	})
+}
+
 func TestNodesDoNotWaitForClientsMemory(t *testing.T) {
 	withAccounts(t, Options{Budget: NewNodeBudget(1<<20, 8*largeResponse)}, func(t *testing.T, w *fixture) {
 		defer close(w.hold)

@@ -142,6 +142,7 @@ func (a *Response) complete(s responseState) {
 	if s == responseHangup {
 		a.conn.hangingUp.Store(true)
 	}
+	a.conn.releaseQuerySlot()
 	a.conn.mu.Lock()
 	if a.state == responseParked && a.conn.parked.Add(-1) == 0 {
 		a.conn.space.Broadcast()

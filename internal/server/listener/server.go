@@ -55,12 +55,17 @@ type Options struct {
 // Lane is a class of requests that do not wait for each other's responses.
 type Lane int8
 
-// The requests of these lanes wait for all earlier responses. Other lanes are positive. Only in NoPipelining may a response
-// be much larger than its request, so only its requests wait for the memory of responses.
+// The requests of these lanes wait for all earlier responses. Other lanes are positive.
 const (
-	NoPipelining  Lane = 0
+	NoPipelining Lane = 0
+	// SmallResponse has requests whose responses are not much larger than they are.
 	SmallResponse Lane = -1
+	// Query has requests whose responses may be large, and are built by another goroutine. See [Conn.awaitQuerySlot].
+	Query Lane = -2
 )
+
+// hasSmallResponses reports whether the lane's requests need not wait for the memory of responses.
+func (l Lane) hasSmallResponses() bool { return l == SmallResponse || l > NoPipelining }
 
 // Stats counts what a server has seen.
 type Stats struct {
