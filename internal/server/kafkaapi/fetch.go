@@ -362,7 +362,10 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		f.throttledFor = max(f.throttledFor, held)
 		want.MaxBytes, want.MinOneBatch = 0, false
 	}
-	want.Follower, want.CatchingUp, want.Now = f.follower, !p.inSync, f.handler.now()
+	want.Follower, want.CatchingUp = f.follower, !p.inSync
+	if f.isolation == partition.ReadToLogEnd {
+		want.Now = f.handler.now()
+	}
 	want.Waker, want.Encrypted = f.call.response, f.call.response.Conn().IsEncrypted()
 	if !f.durableStart && p.cached != nil && p.cached.known {
 		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
