@@ -130,11 +130,12 @@ func (c *overloadCluster) reconnect(ctx context.Context, clients int) (result st
 		begin()
 		began := time.Now()
 		all, err := c.target.encrypted.Connect(ctx, "consumer-g", clients)
-		defer all.Close()
-		result = fmt.Sprintf("all connected after %.1f s and %d retries", time.Since(began).Seconds(), all.Retries.Load())
 		if err != nil {
 			result = err.Error()
+			return
 		}
+		defer all.Close()
+		result = fmt.Sprintf("all connected after %.1f s and %d retries", time.Since(began).Seconds(), all.Retries.Load())
 	})
 	return result + "; " + latency, bystanderErr
 }
@@ -159,10 +160,10 @@ func (c *overloadCluster) createListedTopics(ctx context.Context) error {
 func (c *overloadCluster) listAllTopics(ctx context.Context, clients int) (string, error) {
 	const minBytesPerPartition = 20
 	all, err := c.target.plain.Connect(ctx, "adminclient", clients)
-	defer all.Close()
 	if err != nil {
 		return "", err
 	}
+	defer all.Close()
 	var peak cgroup.Usage
 	var took time.Duration
 	var peakErr error
@@ -190,11 +191,11 @@ func (c *overloadCluster) stopReading(ctx context.Context, clients int) (string,
 		return "", err
 	}
 	all, err := c.target.encrypted.Connect(ctx, "consumer-g", clients)
-	defer all.Close()
-	if err == nil {
-		err = all.Send(crowd.FetchRequest(backlogTopic, backlogPartitions))
-	}
 	if err != nil {
+		return "", err
+	}
+	defer all.Close()
+	if err := all.Send(crowd.FetchRequest(backlogTopic, backlogPartitions)); err != nil {
 		return "", err
 	}
 	peak, err := c.target.memory.Peak(func() { sleep(ctx, stall) })
@@ -214,10 +215,10 @@ func (c *overloadCluster) createIdleTopic(ctx context.Context) error {
 func (c *overloadCluster) pollWithoutWaiting(ctx context.Context, clients int) (string, error) {
 	const warmUp, period = 3 * time.Second, 10 * time.Second
 	all, err := c.target.plain.Connect(ctx, "consumer-g", clients)
-	defer all.Close()
 	if err != nil {
 		return "", err
 	}
+	defer all.Close()
 	var rate float64
 	latency, bystanderErr := c.withBystander(func(begin func()) {
 		ended := make(chan error)
