@@ -14,6 +14,11 @@ import (
 const (
 	// checkInterval is how often a busy node looks for a backlog. A look and a round cost about 30 µs.
 	checkInterval = 10 * time.Millisecond
+	// overdueCheck is how long a look waits for some work to end. After that, the work is assumed to be long.
+	overdueCheck = 50 * time.Millisecond
+	// longBacklog is the number of runnable goroutines from which a round is made whatever they cost. The runtime takes
+	// at most 128 connections from the poller at once, so thousands more may be waiting there.
+	longBacklog = 48
 	// lateRound is the backlog from which turns are queued. A shorter one harms no client, and queueing costs CPU.
 	lateRound = 5 * time.Millisecond
 	// A chain lasts half as long as the round before it, within these limits. So clients still get a good part of a
@@ -91,9 +96,8 @@ func (s *Scheduler) Stats() (waiting int64, waits histogram.Counts) {
 	return s.waiting.Load(), s.waits.Counts()
 }
 
-// IsShort reports whether the CPU is short, so that work must call [Turn.Await] before it runs. lastCost is the
-// CPU time of the caller's previous turn, or 0 if that is unknown.
-func (s *Scheduler) IsShort(now time.Time, lastCost time.Duration) bool {
+// IsShort reports whether the CPU is short, so that work must call [Turn.Await] before it runs.
+func (s *Scheduler) IsShort(now time.Time) bool {
 	if s == nil {
 		return false
 	}
@@ -101,20 +105,37 @@ func (s *Scheduler) IsShort(now time.Time, lastCost time.Duration) bool {
 	if from := s.queueFrom.Load(); from != never {
 		return at >= from
 	}
-	if due := s.nextCheck.Load(); at >= due && s.nextCheck.CompareAndSwap(due, at+int64(checkInterval)) && s.mayBeLate(lastCost) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.startDispatcherLocked() {
-			s.queueFrom.Store(at + int64(lateRound))
-		}
+	if due := s.nextCheck.Load(); at >= due+int64(overdueCheck) {
+		s.check(due, at, maxCharge)
 	}
 	return false
 }
 
-// mayBeLate estimates the backlog from one sample of the work. That saves the rounds on a node that is merely busy.
-func (s *Scheduler) mayBeLate(cost time.Duration) bool {
-	runnable := s.backlog.Runnable()
-	return runnable > 0 && (cost == 0 || cost*time.Duration(runnable) >= time.Duration(s.cores)*lateRound/4)
+// Observe tells the scheduler the CPU time of work that has just ended. The work that is running when a check falls due is
+// a sample of what the CPU is spent on.
+func (s *Scheduler) Observe(now time.Time, cost time.Duration) {
+	if s == nil {
+		return
+	}
+	if due, at := s.nextCheck.Load(), int64(now.Sub(s.created)); at >= due {
+		s.check(due, at, cost)
+	}
+}
+
+// check starts the dispatcher if the runnable goroutines may take long, at the given cost for each. A node that is merely
+// busy with small requests is spared the rounds.
+func (s *Scheduler) check(due, at int64, cost time.Duration) {
+	if !s.nextCheck.CompareAndSwap(due, at+int64(checkInterval)) || s.queueFrom.Load() != never {
+		return
+	}
+	if n := s.backlog.Runnable(); n < longBacklog && cost*time.Duration(n) < time.Duration(s.cores)*lateRound {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.startDispatcherLocked() {
+		s.queueFrom.Store(at + int64(lateRound))
+	}
 }
 
 // dispatchLocked makes sure that the waiting turns are granted, and that no others overtake them.

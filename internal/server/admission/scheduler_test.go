@@ -31,9 +31,10 @@ func TestIdleNodeTakesNoLock(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for range 100 {
-			if time.Sleep(time.Millisecond); s.IsShort(time.Now(), 0) {
+			if time.Sleep(time.Millisecond); s.IsShort(time.Now()) {
 				t.Fatal("the CPU is short")
 			}
+			s.Observe(time.Now(), time.Millisecond)
 			new(Turn).End(time.Millisecond)
 		}
 	})
@@ -44,7 +45,7 @@ func TestQuickRoundsQueueNothing(t *testing.T) {
 		s := New(fixedBacklog{runnable: 50, round: lateRound / 2})
 		defer s.Close()
 		for range 1000 {
-			if time.Sleep(100 * time.Microsecond); s.IsShort(time.Now(), 0) {
+			if time.Sleep(100 * time.Microsecond); s.IsShort(time.Now()) {
 				t.Fatal("the CPU is short")
 			}
 		}
@@ -52,15 +53,20 @@ func TestQuickRoundsQueueNothing(t *testing.T) {
 }
 
 func TestOnlyALargeBacklogIsProbed(t *testing.T) {
-	f := func(runnable int, lastCost time.Duration, want bool) {
+	f := func(runnable int, cost time.Duration, want bool) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			s := New(fixedBacklog{runnable: runnable, round: lateRound - 1})
 			defer s.Close()
 			s.cores = 2
-			s.IsShort(time.Now(), lastCost)
+			if cost > 0 {
+				s.Observe(time.Now(), cost)
+			} else { // No work ends.
+				time.Sleep(overdueCheck)
+				s.IsShort(time.Now())
+			}
 			if got := s.queueFrom.Load() != never; got != want {
-				t.Errorf("%d turns of %v: probed %v", runnable, lastCost, got)
+				t.Errorf("%d turns of %v: probed %v", runnable, cost, got)
 			}
 		})
 	}
@@ -89,8 +95,8 @@ func TestHandshakesLeaveAProcessorFree(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		if time.Sleep(time.Second); begun.Load() != 3 || s.IsShort(time.Now(), 0) {
-			t.Errorf("%d handshakes run, and other work has to wait: %v", begun.Load(), s.IsShort(time.Now(), 0))
+		if time.Sleep(time.Second); begun.Load() != 3 || s.IsShort(time.Now()) {
+			t.Errorf("%d handshakes run, and other work has to wait: %v", begun.Load(), s.IsShort(time.Now()))
 		}
 		close(giveUp)
 		synctest.Wait()

@@ -20,7 +20,7 @@ type acceptTurns struct {
 func (a *acceptTurns) await() {
 	if s := a.server; time.Since(a.began) >= maxTurn {
 		a.end()
-		if s.opts.Scheduler.IsShort(time.Now(), 0) {
+		if s.opts.Scheduler.IsShort(time.Now()) {
 			a.turn.Await(s.opts.Scheduler, &s.accepting, admission.Ordinary, s.stopCh)
 		}
 		a.began = time.Now()

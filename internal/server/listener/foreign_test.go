@@ -23,7 +23,7 @@ func TestForeignReadsWaitForATurn(t *testing.T) {
 		backlog := make(stuckBacklog)
 		s := admission.New(backlog)
 		defer s.Close()
-		for !s.IsShort(time.Now(), 0) {
+		for !s.IsShort(time.Now()) {
 			runtime.Gosched()
 		}
 		tcp, err := net.Listen("tcp", "127.0.0.1:0")

@@ -21,7 +21,6 @@ type worker struct {
 	// second that the meter counts.
 	began, sent, nextSecond time.Duration
 	idle                    time.Duration // The time that the turn has spent waiting.
-	lastCost                time.Duration // The CPU time of the previous turn.
 	counts                  accounts.Counts
 	turn                    admission.Turn
 }
@@ -57,7 +56,7 @@ func (w *worker) admitAgain() bool {
 // begin begins a turn. It returns false if the connection has ended.
 func (w *worker) begin(kind admission.Kind) bool {
 	c, now := w.conn, w.conn.age()
-	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(c.muted.created.Add(now), w.lastCost) && !c.isNode.Load() {
+	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(c.muted.created.Add(now)) && !c.isNode.Load() {
 		flow, isNew := c.flow()
 		if isNew {
 			kind = max(kind, admission.Urgent)
@@ -94,10 +93,10 @@ func (w *worker) end() {
 	if now >= w.nextSecond { // The counts belong to the present, not to the start of a long wait.
 		w.advanceMeter(now)
 	}
-	w.lastCost = max(now-w.began-w.idle, 0)
-	w.counts.CPU = w.lastCost
+	w.counts.CPU = max(now-w.began-w.idle, 0)
+	w.conn.server.opts.Scheduler.Observe(w.conn.muted.created.Add(now), w.counts.CPU)
 	w.conn.meter.Add(&w.counts)
-	w.turn.End(w.lastCost)
+	w.turn.End(w.counts.CPU)
 	w.isWorking, w.counts = false, accounts.Counts{}
 }
 
