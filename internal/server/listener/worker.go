@@ -12,6 +12,9 @@ import (
 // It is long enough for many small responses to share a write.
 const maxTurn = time.Millisecond
 
+// sampleInterval is how often a connection tells the scheduler the cost of its small turns.
+const sampleInterval = 5 * time.Millisecond
+
 // worker is the reader or the writer of a connection. All that it does for the client happens in turns, which are
 // admitted here and charged to the client's account. A turn ends before any wait that the connection knows of.
 type worker struct {
@@ -21,6 +24,7 @@ type worker struct {
 	// second that the meter counts.
 	began, sent, nextSecond time.Duration
 	idle                    time.Duration // The time that the turn has spent waiting.
+	nextSample              time.Duration // The age from which a small turn is reported to the scheduler again.
 	counts                  accounts.Counts
 	turn                    admission.Turn
 }
@@ -94,7 +98,10 @@ func (w *worker) end() {
 		w.advanceMeter(now)
 	}
 	w.counts.CPU = max(now-w.began-w.idle, 0)
-	w.conn.server.opts.Scheduler.Observe(w.conn.muted.created.Add(now), w.counts.CPU)
+	if now >= w.nextSample || w.counts.CPU >= maxTurn/4 { // A stream of small requests need not report each of them.
+		w.conn.server.opts.Scheduler.Observe(w.conn.muted.created.Add(now), w.counts.CPU)
+		w.nextSample = now + sampleInterval
+	}
 	w.conn.meter.Add(&w.counts)
 	w.turn.End(w.counts.CPU)
 	w.isWorking, w.counts = false, accounts.Counts{}
