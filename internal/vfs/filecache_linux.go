@@ -57,10 +57,12 @@ func (f osFile) WriteAt(b []byte, off int64) (int, error) {
 	f.cache.wroteAt.Store(math.MaxInt64)
 	n, err := f.File.WriteAt(b, off)
 	f.cache.wroteAt.Store(time.Now().UnixNano())
-	if n == 0 && off > 0 && Classify(err) == FailedDisk {
-		// To append to a page that is not cached, the kernel reads it first, and reports a failure of that read as the write's.
-		if _, readErr := f.File.ReadAt(make([]byte, 1), off-1); IsUnreadable(readErr) {
-			return 0, readErr
+	if Classify(err) == FailedDisk {
+		// To write part of a page that is not cached, the kernel reads it first, and reports a failure of that read as the write's.
+		for _, at := range [...]int64{max(0, off-1), (off + int64(len(b)) - 1) &^ (BlockSize - 1)} {
+			if _, readErr := f.File.ReadAt(make([]byte, 1), at); IsUnreadable(readErr) {
+				return n, readErr
+			}
 		}
 	}
 	return n, err

@@ -28,7 +28,7 @@ type Mem struct {
 		// limit.
 		used, capacity int64
 		// now is the clock of modification times, in milliseconds since 1970.
-		now int64
+		now func() int64
 		// capabilities has a PageCache of 0 or 1. cannotAllocate is set by SetLimitedFeatures.
 		capabilities   Capabilities
 		cannotAllocate bool
@@ -79,7 +79,7 @@ func (n *node) isDir() bool { return n.names != nil }
 // NewMem returns an empty file system.
 func NewMem() *Mem {
 	m := &Mem{}
-	m.mu.root = newDir()
+	m.mu.root, m.mu.now = newDir(), func() int64 { return 0 }
 	m.mu.locks = map[string]bool{}
 	m.mu.capabilities = Capabilities{FileSystem: "memory", SeesCache: true, WritesRanges: true, SyncsFS: true, PageCache: 1}
 	return m
@@ -112,7 +112,10 @@ func (m *Mem) SetCapabilities(c Capabilities) {
 
 // SetTime sets the modification time of later changes, in milliseconds since
 // 1970.
-func (m *Mem) SetTime(millis int64) {
+func (m *Mem) SetTime(millis int64) { m.SetClock(func() int64 { return millis }) }
+
+// SetClock is SetTime for a time that advances. Clones share the clock.
+func (m *Mem) SetClock(millis func() int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.now = millis
@@ -205,6 +208,7 @@ func (m *Mem) Create(name string) (File, error) {
 	switch {
 	case n == nil:
 		n = newFile()
+		n.modTime = m.mu.now()
 		dir.apply(change(base(name), n))
 	case n.isDir():
 		return nil, pathError("create", name, syscall.EISDIR)

@@ -58,10 +58,8 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if !f.write {
 		return 0, pathError("write", f.name, syscall.EBADF)
 	}
-	if !f.node.overwriteUnreadable(off, off+int64(len(p))) {
-		return 0, pathError(opRead, f.name, syscall.EIO)
-	}
-	n := len(p)
+	writable := int(f.node.overwriteUnreadable(off, off+int64(len(p))) - off)
+	n := writable
 	if grow := off + int64(n) - int64(len(f.node.data)); grow > 0 && f.mem.mu.capacity > 0 {
 		if short := grow - (f.mem.mu.capacity - f.mem.mu.used); short > 0 {
 			n = max(0, n-int(short))
@@ -79,8 +77,10 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		f.node.cache(off, int64(n))
 		f.countWriteLocked()
 	}
-	if n < len(p) {
+	if n < writable {
 		return n, pathError("write", f.name, syscall.ENOSPC)
+	} else if n < len(p) {
+		return n, pathError(opRead, f.name, syscall.EIO)
 	}
 	return n, nil
 }
@@ -109,7 +109,7 @@ func (n *node) touch(from, to int) {
 func (m *Mem) resizeLocked(n *node, size int) {
 	old := len(n.data)
 	m.mu.used += int64(size - old)
-	n.modTime = m.mu.now
+	n.modTime = m.mu.now()
 	maps.DeleteFunc(n.unreadable, func(page int64, _ bool) bool { return page*pageSize >= int64(size) })
 	if size > maxBlank {
 		n.unshare()

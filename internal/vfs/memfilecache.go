@@ -1,6 +1,9 @@
 package vfs
 
-import "syscall"
+import (
+	"maps"
+	"syscall"
+)
 
 // In a Mem, every page is cached until Evict is called for it, and again once it has been read or written.
 
@@ -89,16 +92,9 @@ func (n *node) readableEnd(from, to int64) int64 {
 	return to
 }
 
-// overwriteUnreadable reports false if a write would keep some bytes of an unreadable page, and so would have to read it.
-func (n *node) overwriteUnreadable(from, to int64) bool {
-	for page := range n.unreadable {
-		switch start, end := page*pageSize, (page+1)*pageSize; {
-		case to <= start || end <= from || from == to:
-		case from <= start && to >= min(end, int64(len(n.data))):
-			delete(n.unreadable, page)
-		default:
-			return false
-		}
-	}
-	return true
+// overwriteUnreadable returns the position in [from, to] up to which a write succeeds. The kernel has to read a page that
+// the write does not cover entirely, even if the file ends within the written bytes.
+func (n *node) overwriteUnreadable(from, to int64) int64 {
+	maps.DeleteFunc(n.unreadable, func(page int64, _ bool) bool { return from <= page*pageSize && (page+1)*pageSize <= to })
+	return n.readableEnd(from, to)
 }

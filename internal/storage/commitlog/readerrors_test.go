@@ -123,21 +123,10 @@ func TestRepairKeepsAbortsOfAnUnreadableTransactionIndex(t *testing.T) {
 func TestUnreadableTransactionIndexIsReplaced(t *testing.T) {
 	for _, wasLoaded := range []bool{false, true} {
 		s, name := abortedLog(t), FileName(0, txnSuffix)
-		// On Btrfs and ext4, even a write of the whole file has to read its last page.
-		var writeFails atomic.Bool
-		fs := vfs.NewFaulty(s.fs, func(o vfs.Op) error {
-			if o.Matches(vfs.OpCreate, name) {
-				writeFails.Store(false)
-			} else if o.Matches(vfs.OpWrite, name) && writeFails.Load() {
-				return syscall.EIO
-			}
-			return nil
-		})
 		if !wasLoaded {
 			s.setUnreadable(t, name, 0)
-			writeFails.Store(true)
 		}
-		l := mustOpen(t, fs, Options{RecoveryPoint: s.recoveryPoint})
+		l := s.open(t)
 		expectAborted(t, l, abortedCount)
 		s.setUnreadable(t, name, 0)
 		appendAbortedTxn(t, l)

@@ -188,7 +188,7 @@ func (d *Dir) announceJournalRemoval() error {
 	if err != nil {
 		return err
 	}
-	header := make([]byte, entriesAt)
+	header := make([]byte, vfs.BlockSize) // A write of less would fail if the block is unreadable.
 	journalHeader{}.put(header)
 	_, err = f.WriteAt(header, 0)
 	return cmp.Or(err, f.Sync(), f.Close())

@@ -190,3 +190,11 @@ func FuzzJournal(f *testing.F) {
 		}
 	})
 }
+
+// A journal that stayed behind with an unreadable header would keep all logs from opening at the next start.
+func TestJournalWithAnUnreadableHeaderIsRemoved(t *testing.T) {
+	mem := vfs.NewMem()
+	j := newTestJournal(t, mem, "/", 1, 2*vfs.BlockSize)
+	j.ok(mem.SetUnreadable(j.files[0].path, 0))
+	j.ok(j.RemoveJournal())
+}

@@ -66,6 +66,9 @@ type cluster struct {
 // newCluster returns a cluster whose nodes are down.
 func newCluster(seed uint64, disks []*vfs.Mem, bucket *faultystore.Store, h *history, more ...string) *cluster {
 	c := &cluster{history: h, rng: rand.New(rand.NewPCG(seed, 1)), bucket: bucket}
+	for _, disk := range disks {
+		disk.SetClock(func() int64 { return time.Now().UnixMilli() }) // A damaged segment's age is that of its file.
+	}
 	level := slog.LevelWarn
 	if *logDir != "" || seeds.Single() {
 		level = slog.LevelInfo

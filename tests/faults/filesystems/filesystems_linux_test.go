@@ -4,6 +4,7 @@ package filesystems
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -138,5 +139,41 @@ func TestFlippedBitInTheOnlyReplicaOnBtrfs(t *testing.T) {
 	x.check(2)
 	if after, err := os.Stat(segment); err != nil || after.Size() != before.Size() {
 		t.Errorf("the segment had %d bytes, and is now %v (%v)", before.Size(), after, err)
+	}
+}
+
+// The simulations rely on vfs.Mem to treat writes to an unreadable page as Btrfs does.
+func TestWriteToAnUnreadablePage(t *testing.T) {
+	if !node.OwnMounts(t) {
+		return
+	}
+	v, mem := newVolume(t, "btrfs"), vfs.NewMem()
+	for i, tc := range []struct {
+		size, damaged, from, to int64
+		fails                   bool
+	}{
+		{9000, 4096, 4096, 8192, false},
+		{9000, 4096, 4096, 4100, true},
+		{9000, 4096, 4000, 4200, true},
+		{9000, 8192, 9000, 9100, true},
+		{3000, 0, 0, 3100, true},
+	} {
+		dir, content, mark := v.path(fmt.Sprint(i)), make([]byte, tc.size), fmt.Append(nil, "the damaged page of case ", i)
+		name, systems := filepath.Join(dir, "t-0", "0.log"), []vfs.FS{vfs.OS{}, mem}
+		copy(content[tc.damaged:], mark)
+		for _, fs := range systems {
+			must(t, fs.MkdirAll(filepath.Dir(name)), vfs.WriteFile(fs, name, content))
+		}
+		evictSegments(t, dir)
+		v.flipBit(mark)
+		must(t, mem.SetUnreadable(name, tc.damaged))
+		for _, fs := range systems {
+			f, err := fs.OpenWrite(name)
+			must(t, err)
+			if _, err := f.WriteAt(make([]byte, tc.to-tc.from), tc.from); tc.fails && !vfs.IsUnreadable(err) || !tc.fails && err != nil {
+				t.Errorf("%T, %+v: %v", fs, tc, err)
+			}
+			must(t, f.Close())
+		}
 	}
 }
