@@ -50,7 +50,16 @@ func (t *task) retainedFrom(uploaded []commitlog.Extent, unlisted int64, uploade
 			all = append(all, above(e))
 		}
 	}
-	n := commitlog.Expired(all, unlisted+above(active).Bytes, t.expiryTime(), cfg.Retention, cfg.RetentionBytes)
+	now, moreBytes := t.expiryTime(), unlisted+above(active).Bytes
+	n := commitlog.Expired(all, moreBytes, now, cfg.Retention, cfg.RetentionBytes)
+	// A local segment that expires by age may lack its newest records, which other replicas still have.
+	for i := max(len(uploaded), commitlog.Expired(all, moreBytes, now, -1, cfg.RetentionBytes)); i < n; i++ {
+		if expired, err := t.partition.Log().HasExpired(all[i].Base, now.Add(-cfg.Retention)); err != nil {
+			return 0, err
+		} else if !expired {
+			n = i
+		}
+	}
 	if n == 0 {
 		return 0, nil
 	}

@@ -107,7 +107,7 @@ func unlessDamage(err error) error {
 	return err
 }
 
-// unlessMalformed returns err, or nil if err reports malformed data. It is for header scans whose partial result is
+// unlessMalformed returns err, or nil if err reports malformed data. It is for scans whose partial result is
 // good enough. Damage must not prevent appends or startup, or the log could never be repaired.
 func unlessMalformed(err error) error {
 	if isMalformed(err) {

@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -218,6 +217,11 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 	}
 	switch {
 	case from >= 0:
+		if len(s.health.damage) > 0 && s.size > 0 {
+			if err := o.guessTimes(s, s.health.damage[0].From); err != nil {
+				return err
+			}
+		}
 		if err := o.rewrite(s, from); err != nil {
 			return err
 		}
@@ -268,7 +272,7 @@ func (o *opener) removeRecoveredSnapshots(ls dirListing) error {
 	return o.fs.SyncDir(o.dir)
 }
 
-// rebuildIndexes rebuilds both indexes of a trusted segment from its batch headers.
+// rebuildIndexes rebuilds both indexes of a trusted segment from its batches.
 func (o *opener) rebuildIndexes(s *segment) error {
 	h, err := o.openFile(s)
 	if err != nil {
@@ -276,21 +280,14 @@ func (o *opener) rebuildIndexes(s *segment) error {
 	}
 	defer h.release()
 	size := s.size
-	sc := newScanner(h, 0, size)
-	defer sc.close()
 	s.setEmpty()
-	for sc.next() {
-		s.indexHeader(sc.header, sc.pos, sc.size, o.given.IndexInterval)
-	}
-	if err := unlessDamage(sc.err); err != nil {
+	if damage, err := o.indexIntact(s, h, 0, size); err != nil {
 		return err
+	} else if damage != nil {
+		o.markSuspect(s, damage)
 	}
 	s.size, s.synced = size, size
 	s.indexMaxTime()
-	if vfs.IsUnreadable(sc.err) {
-		s.timesKnown = false // The batches that were not read may be newer.
-		o.markSuspect(s, sc.err)
-	}
 	o.event(Event{Kind: EventIndexRebuilt, Segment: s.base})
 	return o.flushIndexes(s)
 }

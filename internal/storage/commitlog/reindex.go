@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // Reindexed is what Reindex wrote.
@@ -81,6 +82,26 @@ func (p Repairer) reindex(
 	return p.putIndexes(s, fresh, aborted)
 }
 
+// indexIntact adds the intact batches in [from, size) of a file to the indexes of s, which readers must not see yet. It
+// stops at unreadable bytes. If it meets damage, it returns the reason, and the segment's greatest timestamp is a guess.
+func (l *Log) indexIntact(s *segment, file vfs.File, from, size int64) (damage, err error) {
+	w := newWalk(file, s.base, size, from, s.base)
+	w.sparse = true
+	damage = w.run(func(b record.Batch, position, size int64) bool {
+		s.indexHeader(b, position, size, l.opts.IndexInterval)
+		return true
+	})
+	at := w.offset
+	if err := unlessDamage(damage); err != nil || damage == nil && len(w.holes) == 0 {
+		return nil, err
+	} else if damage == nil {
+		damage, at = w.holes[0].Err, w.holes[0].From
+	}
+	err = l.guessTimes(s, at)
+	s.indexMaxTime()
+	return damage, err
+}
+
 // rebuildingIndexes calls use, which loads or continues the offset and time indexes of a segment. If they are unreadable, it
 // rebuilds them and tries again. That cannot wait for a repair, which needs a roll and a recovery point first. The caller
 // holds append.
@@ -96,14 +117,9 @@ func (l *Log) rebuildingIndexes(s *segment, use func(*segment) error) error {
 	defer h.release()
 	fresh := l.newSegment(s.base)
 	fresh.setEmpty()
-	sc := newScanner(h, 0, s.size)
-	defer sc.close()
-	for sc.next() {
-		fresh.indexHeader(sc.header, sc.pos, sc.size, l.opts.IndexInterval)
-	}
-	// Indexes may lack the entries after damaged batches. If no batch is readable, the whole disk may be unreachable.
-	if unlessDamage(sc.err) != nil || sc.err != nil && fresh.size == 0 {
-		return errors.Join(cause, sc.err)
+	// If no batch is readable, the whole disk may be unreachable.
+	if damage, err := l.indexIntact(fresh, h, 0, s.size); err != nil || damage != nil && fresh.size == 0 {
+		return errors.Join(cause, damage, err)
 	}
 	for _, x := range [...]*sparseIndex{&fresh.offsets, &fresh.times} {
 		f, err := l.fs.Create(x.path()) // Emptying the file frees its bad blocks.
@@ -151,7 +167,7 @@ func (p Repairer) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	s.offsets, s.times = fresh.offsets, fresh.times
 	s.offsets.untrimmed, s.times.untrimmed = false, false
 	s.offsets.dirty, s.times.dirty = false, false
-	s.sinceIndex, s.timesKnown = fresh.sinceIndex, true
+	s.sinceIndex, s.timesKnown, s.timesGuessed = fresh.sinceIndex, true, false
 	s.maxTime, s.maxTimeOffset = fresh.maxTime, fresh.maxTimeOffset
 	s.firstKnown, s.firstTime = fresh.firstKnown, fresh.firstTime
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = aborted, len(aborted) > 0, true, false

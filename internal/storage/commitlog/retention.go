@@ -146,9 +146,21 @@ func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 	return sealed, nil
 }
 
-// hasExpired reports whether all records of a sealed segment are older than t. If the segment's last records are
-// missing or unreadable, their age is unknown, so the next segment must be older than t too. Otherwise the log start offset
-// would rise too early, and once this replica leads, the intact replicas would delete those records too.
+// HasExpired reports whether the segment that holds an offset is sealed and, by the rules of [Log.Retain], older than t.
+func (l *Log) HasExpired(o model.Offset, t time.Time) (bool, error) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	i := l.segmentIndexOf(o)
+	if err := l.Err(); err != nil || i+1 == len(l.mu.segments) {
+		return false, err
+	}
+	expired, err := l.hasExpired(l.mu.segments[i], l.mu.segments[i+1], t)
+	return expired, l.wrap("retain", err)
+}
+
+// hasExpired reports whether all records of a sealed segment are older than t. If some of them are missing or damaged,
+// their age is unknown, so the file and the next segment must be older than t too. Otherwise the log start offset would rise
+// too early, and once this replica leads, the intact replicas would delete those records too.
 func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	if err := l.loadTimes(s); err != nil {
 		return false, err
@@ -157,7 +169,8 @@ func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	if old, err := l.olderThan(s, t); err != nil || !old {
 		return false, err
 	}
-	if old, err := l.olderThan(next, t); err == nil && old {
+	file, _ := l.fs.Stat(l.path(s.base, logSuffix)) // If the file is gone, only the next segment is evidence.
+	if old, err := l.olderThan(next, t); err == nil && old && file.ModTime < t.UnixMilli() {
 		return true, nil
 	} else if guessed {
 		return false, nil

@@ -156,8 +156,8 @@ func (x *segmentScrub) publish(err error) (current bool) {
 	h := &x.segment.health
 	h.suspect, h.damage, h.aborted = false, x.damage, x.aborted
 	h.tailAccepted, h.epochsDiffer = x.sealed, x.epochsDiffer
-	if x.segment.timesGuessed && x.sealed && len(x.damage) == 0 {
-		x.segment.timesKnown = false // The read error has passed.
+	if x.segment.timesGuessed && x.sealed && (len(x.damage) == 0 || errors.Is(x.damage[0].Err, errIndex)) {
+		x.segment.timesKnown = false // The damage was repaired, or the read error has passed.
 	}
 	if x.txns != nil {
 		h.scrubbedTo = x.end

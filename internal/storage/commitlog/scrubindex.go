@@ -61,11 +61,13 @@ func (i *indexScrub) batch(pos int64, b record.Batch) {
 func (i *indexScrub) finish(x *segmentScrub) error {
 	x.log.mu.Lock()
 	grown := x.segment.size > x.size
+	// Appends continue from the active segment's greatest timestamp, so only a repair can replace a wrong guess.
+	hasWrongGuess := !x.sealed && x.segment.timesKnown && x.segment.timesGuessed && x.segment.maxTime != i.maxTime
 	x.log.mu.Unlock()
 	switch {
 	case !grown && (len(i.offsets) > 0 || i.last.Offset >= x.end):
 		i.wrong = indexSuffix
-	case !grown && len(i.times) > 0:
+	case !grown && (len(i.times) > 0 || hasWrongGuess):
 		i.wrong = timeSuffix
 	case x.sealed && i.lastTime > 0 && i.lastTime < i.maxTimeBeforeLast: // Retention relies on the last entry.
 		i.wrong = timeSuffix

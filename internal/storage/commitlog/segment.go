@@ -45,7 +45,7 @@ type segment struct {
 	timesKnown    bool
 	maxTime       int64
 	maxTimeOffset model.Offset
-	// timesGuessed is set if maxTime is an estimate, because some batches were unreadable. Guarded by mu.
+	// timesGuessed is set if maxTime is an estimate, because some batches were damaged. Guarded by mu.
 	timesGuessed bool
 	// firstTime is the max timestamp of the first batch. It is valid once firstKnown is set.
 	firstKnown bool

@@ -1,9 +1,8 @@
 package commitlog
 
 import (
-	"cmp"
+	"math"
 
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -24,26 +23,33 @@ func (l *Log) loadTimes(s *segment) error {
 		return err
 	}
 	l.mu.Lock()
-	offs, tms := s.offsets, s.times
+	r, index := readState{segment: s, base: s.base, size: size, offsets: s.offsets, generation: -1}, s.times
 	l.mu.Unlock()
-	ts, at, err := l.findTimes(s, offs, tms, size)
-	guessed := vfs.IsUnreadable(err)
-	if guessed {
-		// The unreadable batches may be the newest. Assume the latest time that they can plausibly have.
-		defer l.markSuspect(s, err) // The scrub must find the guess stored, in order to discard it.
-		var info vfs.Info
-		info, err = l.fs.Stat(l.path(s.base, logSuffix))
-		ts = max(ts, info.ModTime)
-	}
+	found := l.newSegment(s.base)
+	found.setEmpty()
+	damage, err := l.findTimes(found, r, index)
 	if err != nil {
 		return err
+	} else if damage != nil {
+		defer l.markSuspect(s, damage) // The scrub must find the guess stored, in order to discard it.
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !s.timesKnown {
-		s.timesKnown, s.timesGuessed, s.maxTime, s.maxTimeOffset = true, guessed, ts, at
+		s.timesKnown, s.timesGuessed, s.maxTime, s.maxTimeOffset = true, found.timesGuessed, found.maxTime, found.maxTimeOffset
 	}
 	return nil
+}
+
+// guessTimes allows for damaged batches at an offset, which may be the newest of their segment. They were written no later
+// than the file was modified. No batch confirms the guess, so if it is the last entry of the time index, findTimes finds
+// the damage again after a restart. The segment must not be visible to readers.
+func (l *Log) guessTimes(s *segment, damaged model.Offset) error {
+	info, err := l.fs.Stat(l.path(s.base, logSuffix))
+	if s.timesGuessed = true; info.ModTime > s.maxTime {
+		s.maxTime, s.maxTimeOffset = info.ModTime, max(s.maxTimeOffset, damaged)
+	}
+	return err
 }
 
 // hasGuessedTimes reports whether loadTimes could only estimate a segment's greatest timestamp.
@@ -53,41 +59,39 @@ func (l *Log) hasGuessedTimes(s *segment) bool {
 	return s.timesGuessed
 }
 
-// findTimes returns the largest timestamp, from the last time index entry and the batches after it. Retention depends
-// on the result, so the entry counts only if its batch confirms it. Otherwise findTimes scans all headers. If some
-// are unreadable, it returns the largest timestamp that it has seen along with the error.
-func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (maxTime int64, at model.Offset, err error) {
-	h, err := l.openFile(s)
-	if err != nil {
-		return 0, 0, err
+// findTimes stores the greatest timestamp of r's segment in found. Retention depends on the result, so a header alone is
+// no evidence: either the time index agrees with it, or its batch is verified. In a healthy segment, that leaves at most
+// the batches after the last index entry to verify.
+func (l *Log) findTimes(found *segment, r readState, times sparseIndex) (damage, err error) {
+	if r.file, err = l.openFile(r.segment); err != nil {
+		return nil, err
 	}
-	defer h.release()
+	defer r.file.release()
 	var e [timeWidth]byte
-	scan := func(pos int64) error {
-		sc := newScanner(h, pos, size)
-		defer sc.close()
-		for sc.next() {
-			if ts := sc.header.MaxTimestamp(); ts > maxTime {
-				maxTime, at = ts, sc.header.LastOffset()
-			}
-		}
-		if indexed, _ := entryTime(e[:]); vfs.IsUnreadable(sc.err) {
-			maxTime = max(maxTime, indexed)
-		}
-		return unlessMalformed(sc.err)
+	hasEntry, err := times.last(l.fs, &e)
+	if unlessDamage(err) != nil {
+		return nil, err
 	}
-	maxTime, at = record.NoTimestamp, s.base
-	if ok, err := times.last(l.fs, &e); err != nil || !ok {
-		err = cmp.Or(unlessDamage(err), scan(0))
-		return maxTime, at, err
+	indexed, rel, pos, agrees := int64(record.NoTimestamp), uint32(0), int64(0), true
+	if hasEntry {
+		indexed, rel = entryTime(e[:])
+		pos, agrees = l.confirmTimeEntry(r, e[:])
 	}
-	pos, confirmed := l.confirmTimeEntry(readState{file: h, segment: s, base: s.base, size: size, offsets: offsets}, e[:])
-	if confirmed {
-		ts, rel := entryTime(e[:])
-		maxTime, at = ts, s.base+model.Offset(rel)
+	// Both indexes get their entries together, so the time index covers all batches up to the last one in the offset index.
+	covered := max(pos, l.lastBefore(&r, math.MaxInt64, r.size))
+	sc := newScanner(r.file, pos, r.size)
+	defer sc.close()
+	for agrees && (hasEntry || covered > 0) && sc.next() && sc.pos <= covered {
+		agrees = sc.header.MaxTimestamp() <= indexed
 	}
-	err = scan(pos)
-	return maxTime, at, err
+	at := r.base + model.Offset(rel)
+	if pos = 0; agrees && sc.err == nil {
+		pos, found.maxTime, found.maxTimeOffset = sc.pos, indexed, at
+	}
+	if damage, err = l.indexIntact(found, r.file, pos, r.size); damage != nil && indexed > found.maxTime {
+		found.maxTime, found.maxTimeOffset = indexed, at
+	}
+	return damage, err
 }
 
 // confirmTimeEntry returns the position of the batch that a time index entry refers to if that batch

@@ -67,7 +67,7 @@ func (l *Log) maxTimestamp() (TimePoint, error) {
 	guessed := l.hasGuessedTimes(best)
 	p, err := l.searchSegment(best, ts)
 	if err == nil && p.Offset < 0 && guessed {
-		err = l.lookupFailed(best, errors.New("the greatest timestamp is unknown after a read error"))
+		err = l.lookupFailed(best, errors.New("the greatest timestamp may be in a damaged batch"))
 	}
 	return p, err
 }

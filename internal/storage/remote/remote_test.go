@@ -158,6 +158,14 @@ func TestPrepareHasBoundedMemoryAndRejectsPartialBatches(t *testing.T) {
 	}
 }
 
+func TestPrepareRejectsACorruptTimestamp(t *testing.T) {
+	src, b := source(t, 10, firstEpoch(), 1)
+	clear(b[35:43])
+	if _, err := Prepare(src, 0, time.Time{}); !errors.Is(err, record.ErrCorrupt) {
+		t.Error(err)
+	}
+}
+
 // The layout is released: this manifest must stay readable.
 const goldenManifest = `{"version":1,"crc32c":3289912994,"segment":{"name":"00000000000000000012_10_2_2_11_138_-1_0000000000000abc",` +
 	`"topic":"events","topicId":"AQAAAAAAAAAAAAAAAAAAAA","partition":3,"uploadedAt":1000,"logStartOffset":0,` +

@@ -121,7 +121,11 @@ func extendChunks(chunks []Chunk, header record.Batch, position int64, size int)
 // indexBuffer is all that an upload holds of a segment in memory, however large its batches are.
 const indexBuffer = 256 << 10
 
-// indexBatches splits batches into chunks, and returns those and the MD5 of all the bytes.
+// crcFrom is the position in a batch at which the checksummed part begins.
+const crcFrom = 21
+
+// indexBatches splits batches into chunks, and returns those and the MD5 of all the bytes. It verifies the batches again,
+// because they may have left the page cache, and retention and eviction rely on what it reads.
 func indexBatches(batches io.ReaderAt, size int64) (chunks []Chunk, sum [md5.Size]byte, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(batches, 0, size), int(min(size, indexBuffer)))
 	hash, table := md5.New(), crc32.MakeTable(crc32.Castagnoli)
@@ -137,14 +141,19 @@ func indexBatches(batches io.ReaderAt, size int64) (chunks []Chunk, sum [md5.Siz
 		}
 		chunks = extendChunks(chunks, header, position, left)
 		c := &chunks[len(chunks)-1]
-		for position += int64(left); left > 0; {
+		stored, crc, skip := record.Batch(header).CRC(), uint32(0), crcFrom
+		for position += int64(left); left > 0; skip = 0 {
 			b, err := r.Peek(min(left, r.Size()))
 			if err != nil {
 				return nil, sum, err
 			}
 			hash.Write(b)
+			crc = crc32.Update(crc, table, b[skip:])
 			c.CRC32C, left = crc32.Update(c.CRC32C, table, b), left-len(b)
 			_, _ = r.Discard(len(b)) // The bytes are buffered.
+		}
+		if crc != stored {
+			return nil, sum, fmt.Errorf("%w: wrong checksum before position %d", record.ErrCorrupt, position)
 		}
 	}
 	return chunks, [md5.Size]byte(hash.Sum(nil)), nil
