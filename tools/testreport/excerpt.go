@@ -12,14 +12,16 @@ const (
 	lastMessages  = 12
 	finalMessages = 3 // How many messages of each failed test the summary repeats.
 	messageLines  = 3
+	raceLines     = 13 // A heading and six frames.
 	lineLength    = 600
 )
 
 // messageStart matches the first line of what a test logs, and of a panic.
 var messageStart = regexp.MustCompile(`^\s*(\w+\.go:\d+: |panic: |fatal error: )`)
 
-// dumpStart matches the messages with which the harness adds each broker's log and goroutines to a failure.
-var dumpStart = regexp.MustCompile(`: the broker's (log ends with|goroutines):`)
+// dumpStart matches the messages with which the harnesses add a log or goroutines to a failure, and the lines that a
+// node logs to the test's output.
+var dumpStart = regexp.MustCompile(`^\s*\w+\.go:\d+: (the )?(log of |broker's (log|goroutines)).*:\n|^ {0,4}time=`)
 
 // ownMessages returns the first lines of each message in a test's output, without the brokers' dumps.
 func ownMessages(output string) (messages []string) {
@@ -53,8 +55,24 @@ func excerpt(output string) string {
 	return "The messages in that output:\n" + strings.Join(messages, "")
 }
 
-// ending returns the last messages of a test, which usually name the cause of its failure.
+// ending returns the last messages of a test, which usually name the cause of its failure, after its first data race.
 func ending(output string) string {
 	messages := ownMessages(output)
-	return strings.Join(messages[max(0, len(messages)-finalMessages):], "")
+	return firstRace(output) + strings.Join(messages[max(0, len(messages)-finalMessages):], "")
+}
+
+// firstRace returns the top of the stacks of both accesses in the race detector's first report, if there is one.
+func firstRace(output string) string {
+	const heading = "WARNING: DATA RACE\n"
+	_, report, found := strings.Cut(output, heading)
+	if !found {
+		return ""
+	}
+	stacks := regexp.MustCompile(`\n\s*\n`).Split(report, 3)
+	var top []string
+	for _, stack := range stacks[:min(len(stacks), 2)] {
+		lines := strings.Split(stack, "\n")
+		top = append(top, lines[:min(len(lines), raceLines)]...)
+	}
+	return heading + strings.Join(top, "\n") + "\n"
 }

@@ -84,3 +84,23 @@ func TestRepeatedTestIsListedOnce(t *testing.T) {
 		t.Errorf("ok=%v:\n%s", ok, &out)
 	}
 }
+
+func TestEndingOmitsLogs(t *testing.T) {
+	const cause, line = "    x_test.go:2: the log has a gap at offset 3\n", "    time=1 level=INFO msg=started\n"
+	for _, heading := range []string{
+		"log of node 3", "the log of 10.0.0.1", "the log of a/b at 10.0.0.1 ends with", "the broker's log ends with", "the broker's goroutines",
+	} {
+		if got := ending(cause + line + strings.Repeat("    node.go:3: "+heading+":\n    "+line, finalMessages)); got != cause {
+			t.Errorf("got:\n%s", got)
+		}
+	}
+}
+
+func TestEndingShowsBothAccessesOfADataRace(t *testing.T) {
+	const frame, message = "  p.f()\n      p/f.go:1 +0x1\n", "    testing.go:1: race detected during execution of test\n"
+	report := "WARNING: DATA RACE\nWrite at 0x1:\n" + strings.Repeat(frame, 20) + "\nPrevious read at 0x1:\n" + frame + "\nGoroutine 7 created at:\n" + frame
+	want := "WARNING: DATA RACE\nWrite at 0x1:\n" + strings.Repeat(frame, 6) + "Previous read at 0x1:\n" + frame + message
+	if got := ending(report + report + message); got != want {
+		t.Errorf("got:\n%s", got)
+	}
+}
