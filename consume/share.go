@@ -73,7 +73,7 @@ func (o *ShareOptions) validate() error {
 }
 
 // Delivery is a record that a [ShareConsumer] has acquired. No other member gets the record until it is released or
-// its acquisition lock expires.
+// its acquisition lock ends. A lock ends when it expires, when its connection closes, or when the partition's leader changes.
 type Delivery struct {
 	cluster.Record
 	// Count is the delivery count, which is 1 for the first attempt. It can be too low after a leader change.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -156,20 +157,24 @@ func TestShareGroupSurvivesARestart(t *testing.T) {
 	c := startCluster(t, 3, append(securedWithTLS(t), "controlled.shutdown.enable=true", "share.coordinator.state.topic.num.partitions=3",
 		"group.share.min.heartbeat.interval.ms=200", "group.share.heartbeat.interval.ms=200")...)
 	const partitions, rounds, perRound = 6, 3, 120
+	const lockDuration = 30 * time.Second // The default of group.share.record.lock.duration.ms.
 	c.createConsoleTopic("jobs", partitions, 3)
 	c.startAtEarliest("workers")
 	ctx, stop := context.WithCancel(t.Context())
 	var mu sync.Mutex
-	seen, confirmed := map[string]bool{}, map[string]bool{}
-	process := func(value string, accept func() bool) {
+	seen, confirmed := map[string]bool{}, map[string]time.Time{}
+	// A job is delivered when its lock begins, not when the worker gets to it. Locks end with their leader, so another
+	// worker may finish a job that is still in this one's buffer.
+	process := func(value string, lockedUntil time.Time, accept func() bool) {
 		mu.Lock()
-		if seen[value] = true; confirmed[value] {
+		seen[value] = true
+		if at, ok := confirmed[value]; ok && lockedUntil.Add(-lockDuration).After(at) {
 			t.Errorf("job %s was delivered after its acknowledgement was confirmed", value)
 		}
 		mu.Unlock()
 		if accept() {
 			mu.Lock()
-			confirmed[value] = true
+			confirmed[value] = time.Now()
 			mu.Unlock()
 		}
 	}
@@ -182,7 +187,7 @@ func TestShareGroupSurvivesARestart(t *testing.T) {
 			defer w.Close(ctx)
 			for d, err := range w.Records(ctx) {
 				if err == nil {
-					process(string(d.Value), func() bool { return w.Acknowledge(ctx, consume.Accept, d) == nil })
+					process(string(d.Value), d.Deadline(), func() bool { return w.Acknowledge(ctx, consume.Accept, d) == nil })
 				} else if !errors.Is(err, context.Canceled) {
 					t.Errorf("Poll: %v", err)
 				}
@@ -194,11 +199,14 @@ func TestShareGroupSurvivesARestart(t *testing.T) {
 		const worker = "POST /share-groups/workers/consumers/w"
 		for ctx.Err() == nil {
 			var received struct {
-				Records []struct{ Receipt, Value string }
+				Records []struct {
+					Receipt, Value string
+					LockedUntil    int64 `json:"locked_until"`
+				}
 			}
 			_ = json.Unmarshal([]byte(front.do("admin", worker+"/receive?topics=jobs&format=string&count=3&timeout=300", "").body), &received) // A worker retries after any error.
 			for _, r := range received.Records {
-				process(r.Value, func() bool {
+				process(r.Value, time.UnixMilli(r.LockedUntil), func() bool {
 					return front.do("admin", worker+"/acknowledge", `{"accept":["`+r.Receipt+`"]}`).status == 204
 				})
 			}
