@@ -4,6 +4,7 @@ package onecore
 import (
 	"os"
 	"runtime"
+	"runtime/debug"
 	"testing"
 )
 
@@ -13,5 +14,8 @@ func Main(m *testing.M) {
 	if os.Getenv("BARNABAS_WORLDS") == "" {
 		runtime.GOMAXPROCS(1)
 	}
+	// The heap is small, so collecting less often saves about a tenth more. The limit is for the few tests with much data.
+	debug.SetGCPercent(400)
+	debug.SetMemoryLimit(2 << 30)
 	os.Exit(m.Run())
 }
