@@ -102,6 +102,7 @@ func TestKnownDamage(t *testing.T) {
 	t.Run("SoleReplicaIsRepairedFromJournal", testSoleReplicaIsRepairedFromJournal)
 	t.Run("SoleReplicaKeepsIntactBatches", testSoleReplicaKeepsIntactBatches)
 	t.Run("RemoteStateRemoved", testRemoteStateRemoved)
+	t.Run("ShortenedSegmentOfATieredTopic", testShortenedSegmentOfATieredTopic)
 }
 
 // The damaged log seems to be the longest.
@@ -309,5 +310,30 @@ func testRemoteStateRemoved(t *testing.T) {
 			c.awaitISR, func() error { return c.lead(0) },
 			func() error { time.Sleep(time.Minute); return c.checkKept(inBucket, before) }, c.mustHeal,
 		)
+	})
+}
+
+// The records that are left in the segment have expired, but the missing ones, which a backup could restore, have not.
+func testShortenedSegmentOfATieredTopic(t *testing.T) {
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		settings := []string{tier, smallSegments, "remote.log.copy.disable=true"}
+		return inOrder(
+			func() error { return c.create(&topic{name: "events", replicas: []int32{1}, settings: settings}) },
+			func() error { return c.write(1) },
+			func() error { time.Sleep(30 * time.Second); return c.write(25) },
+		)
+	})
+	example(t, l, stop, func(c *cluster) error {
+		content, _ := c.current().read(eventsSegment(0))
+		c.overwrite(eventsSegment(0), content[:batchPositions(content)[1]])
+		c.start(allNodes...)
+		err := inOrder(c.awaitISR, func() error { return c.configure("events", "retention.ms", "30000") })
+		for _, isDue := range []bool{false, true} {
+			time.Sleep(20 * time.Second)
+			if _, exists := c.current().read(eventsSegment(0)); exists == isDue {
+				return fmt.Errorf("the segment exists: %t; it is due: %t", exists, isDue)
+			}
+		}
+		return err
 	})
 }
