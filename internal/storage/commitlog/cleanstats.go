@@ -108,7 +108,9 @@ func (c Cleaner) firstTimeOf(s *segment) (int64, error) {
 		return 0, err
 	}
 	defer h.release()
-	if ts, err = firstTime(h); err != nil {
+	if ts, err = firstTime(h); isDamage(err) {
+		return 0, l.lookupFailed(s, err)
+	} else if err != nil {
 		return 0, err
 	}
 	l.mu.Lock()

@@ -176,7 +176,10 @@ func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 		return false, nil
 	}
 	_, end, err := l.intactEndBelow(s, next.base)
-	if err != nil {
+	if isDamage(err) {
+		l.lookupFailed(s, err)
+		return false, nil
+	} else if err != nil {
 		return false, err
 	}
 	_, missing, err := l.missingTail(s, s.size, segmentSummary{end: end}, next.base, 0)

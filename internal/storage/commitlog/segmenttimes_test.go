@@ -145,3 +145,22 @@ func TestTimestampOfAHealthySegmentNeedsOnlyHeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestMaintenanceReportsUnreadableRecordsToTheScrubber(t *testing.T) {
+	for _, position := range []int64{0, 2 * scanBlock} { // The cleaner reads the first header, and retention the last batch.
+		fs := vfs.NewMem()
+		fs.SetTime(newestTime)
+		l := mustOpen(t, fs, Options{})
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a="+strings.Repeat("v", 4*scanBlock)), 1)
+		seal(t, l)
+		s := store(t, fs, l)
+		s.setUnreadable(t, FileName(0, logSuffix), position)
+		l, now := s.open(t), time.UnixMilli(newestTime)
+		if _, err := NewCleaner(l).Stats(CleanScope{}, now, 0, true); errors.Is(err, ErrDamaged) != (position == 0) {
+			t.Errorf("at %d, the cleaner: %v", position, err)
+		}
+		if expired, err := l.HasExpired(0, now); expired || err != nil || !l.mu.segments[0].health.suspect {
+			t.Errorf("at %d, retention: %t, %v", position, expired, err)
+		}
+	}
+}
