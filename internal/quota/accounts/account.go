@@ -31,7 +31,7 @@ type Account struct {
 	connections atomic.Int64            // Includes those of the children.
 	// Only applications have these. See AddMemory and Enter.
 	memory atomic.Int64
-	places [queues]chan struct{}
+	slots  [queues]chan struct{}
 
 	mu struct {
 		sync.Mutex

@@ -3,7 +3,7 @@ package accounts
 import "context"
 
 // Queue is a part of the node that serves requests in their order, on its own goroutines. An application gets only a few
-// places in it. Otherwise an administrator's command or another group's heartbeat would wait behind thousands of requests.
+// slots in it. Otherwise an administrator's command or another group's heartbeat would wait behind thousands of requests.
 type Queue int
 
 // The queues.
@@ -13,22 +13,22 @@ const (
 	queues
 )
 
-// maxPlaces is enough requests to share a sync, and few enough to be served within a second.
-const maxPlaces = 32
+// maxSlots is enough requests to share a sync, and few enough to be served within a second.
+const maxSlots = 32
 
-// Enter waits until the client's application has a free place in a queue, or until ctx ends. The caller calls leave once,
+// Enter waits until the client's application has a free slot in a queue, or until ctx ends. The caller calls leave once,
 // when its request is served. A nil Account never waits.
 func (a *Account) Enter(ctx context.Context, q Queue) (leave func()) {
 	if a != nil {
-		places := a.parent.places[q]
+		slots := a.parent.slots[q]
 		select {
-		case places <- struct{}{}:
-			return func() { <-places }
+		case slots <- struct{}{}:
+			return func() { <-slots }
 		case <-ctx.Done():
 		}
 	}
 	return func() {}
 }
 
-// Places returns the semaphore that Enter uses, for a caller that must not always wait.
-func (a *Account) Places(q Queue) chan struct{} { return a.parent.places[q] }
+// Slots returns the semaphore that Enter uses, for a caller that must not always wait.
+func (a *Account) Slots(q Queue) chan struct{} { return a.parent.slots[q] }

@@ -78,8 +78,8 @@ func (t *Table) childLocked(parent *Account, siblings map[string]*Account, name 
 	}
 	if parent == nil || parent.parent == nil {
 		a.children = map[string]*Account{}
-		for q := range a.places {
-			a.places[q] = make(chan struct{}, maxPlaces)
+		for q := range a.slots {
+			a.slots[q] = make(chan struct{}, maxSlots)
 		}
 	}
 	return a

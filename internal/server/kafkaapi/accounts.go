@@ -19,8 +19,8 @@ type payer struct {
 // isCurrent reports whether the listener knows the sender of a request with this client id.
 func (p *payer) isCurrent(client string) bool { return p.isKnown && p.client == client }
 
-// identify tells the listener whose connection it is, as far as that is known. It returns false if the listener has closed
-// the connection.
+// identify tells the listener whose connection it is, as far as that is known. It returns false if the connection
+// must end.
 func (s *session) identify(client string) bool {
 	conn, p := &s.conn, &s.conn.payer
 	if p.client != client {

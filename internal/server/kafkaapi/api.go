@@ -241,7 +241,8 @@ func Lane(head []byte) listener.Lane {
 	if len(head) < 2 {
 		return listener.NoPipelining
 	}
-	switch wire.Key(binary.BigEndian.Uint16(head)) {
+	key := wire.Key(binary.BigEndian.Uint16(head))
+	switch key {
 	case wire.ProduceKey:
 		return produceLane
 	case wire.OffsetCommitKey:
@@ -258,6 +259,9 @@ func Lane(head []byte) listener.Lane {
 	case wire.OffsetFetchKey, wire.ListGroupsKey, wire.DescribeGroupsKey, wire.ConsumerGroupDescribeKey, wire.ShareGroupDescribeKey,
 		wire.StreamsGroupDescribeKey, wire.DescribeShareGroupOffsetsKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey:
 		return listener.Query
+	}
+	if isAdminChange(key) {
+		return listener.Controller
 	}
 	return listener.NoPipelining
 }

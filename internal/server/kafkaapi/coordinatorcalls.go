@@ -2,16 +2,13 @@ package kafkaapi
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
-	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -83,29 +80,12 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 // Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
 func (p *coordinatorCall) Cancel() { p.responder.stats.unanswered(p.call.Key) }
 
-// maxPlaceWait is the request timeout of Kafka's clients. After it, the request's client has probably left.
-const maxPlaceWait = 30 * time.Second
-
-// enterCoordinators limits a query that the listener could not limit, because it was the first request to name its client.
-func (x *responder) enterCoordinators(c *call) (leave func()) {
-	if c.account == nil || !c.conn.socket.LacksQuerySlot() {
-		return func() {}
-	}
-	began := x.now()
-	defer func() { c.idle += x.now().Sub(began) }()
-	ctx, cancel := context.WithTimeout(c.conn.ctx, maxPlaceWait)
-	defer cancel()
-	return c.account.Enter(ctx, accounts.Coordinators)
-}
-
 // submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
 func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
-	leave := x.enterCoordinators(c)
 	p := x.newCoordinatorCall(c)
 	p.rejected = rejected
 	p.auditAs(key)
 	err := of.Submit(shard, in, func(resp any, err error) {
-		leave()
 		if err != nil {
 			p.complete(rejected(code(err)))
 			return
@@ -113,7 +93,6 @@ func (x *responder) submit(c *call, of Coordinator, key coordinatorKey, shard in
 		p.complete(resp.(wire.Response))
 	})
 	if err != nil {
-		leave()
 		x.reply(c, rejected(code(err)))
 		return
 	}
@@ -129,7 +108,6 @@ type shardInput struct {
 // submitAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
 // errs[i] are the result of inputs[i].
 func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
-	leave := x.enterCoordinators(c)
 	p := x.newCoordinatorCall(c)
 	p.rejected = func(e wire.ErrorCode) wire.Response {
 		return whole(make([]any, len(inputs)), slices.Repeat([]error{e}, len(inputs)))
@@ -145,7 +123,6 @@ func (x *responder) submitAll(c *call, of Coordinator, inputs []shardInput, whol
 			got[i], errs[i] = resp, err
 		}
 		if left--; left == 0 {
-			leave()
 			p.completeWith(func() wire.Response { return whole(got, errs) })
 		}
 	}

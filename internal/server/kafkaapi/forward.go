@@ -9,7 +9,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
-	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -159,7 +158,7 @@ func (l *controllerLink) sendToController(c *call, q wire.Request, timeout time.
 	defer func() { c.idle += l.now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
-	defer c.account.Enter(ctx, accounts.Controller)()
+	defer c.enterController(ctx)()
 	resp, err := l.cluster.Ask(ctx, q)
 	if err != nil {
 		return nil, err

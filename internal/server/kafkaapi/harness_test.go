@@ -37,6 +37,7 @@ type node struct {
 	device *commitlog.Device // Nil unless a test sets it before it creates topics.
 	api    *API
 	server *listener.Server
+	budget *listener.Budget
 	pipes  pipes
 	ran    sync.WaitGroup
 	// maxPartitions bounds what requests may create.
@@ -75,8 +76,9 @@ func newNode(t testing.TB, options ...string) *node {
 		Groups: coordinator.NewRuntime(coordinator.Options{}), Transactions: coordinator.NewRuntime(coordinator.Options{}),
 		Shares: coordinator.NewRuntime(coordinator.Options{}),
 	})
+	n.budget = listener.NewBudget(64 << 20)
 	n.server = listener.NewServer(listener.Options{
-		Accounts: table, Budget: listener.NewBudget(64 << 20), MaxFrame: 8 << 20, Lane: Lane, Open: n.api.SessionFactory(t.Context(), config.Listener{Name: "PLAINTEXT"}, Address{"here", 9092}), Dropped: n.api.Dropped,
+		Accounts: table, Budget: n.budget, MaxFrame: 8 << 20, Lane: Lane, Open: n.api.SessionFactory(t.Context(), config.Listener{Name: "PLAINTEXT"}, Address{"here", 9092}), Dropped: n.api.Dropped,
 	})
 	n.ran.Go(func() { _ = n.server.Run(n.pipes) })
 	n.change(func(i *metadata.Image) ([]metadata.Record, error) {

@@ -6,7 +6,27 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/wire"
 )
+
+// isAdminChange reports whether an API changes topics, settings or access. The listener limits its requests.
+func isAdminChange(k wire.Key) bool {
+	switch k {
+	case wire.CreateTopicsKey, wire.DeleteTopicsKey, wire.CreatePartitionsKey, wire.AlterConfigsKey, wire.IncrementalAlterConfigsKey,
+		wire.CreateAclsKey, wire.DeleteAclsKey, wire.AlterClientQuotasKey, wire.AlterUserScramCredentialsKey, wire.ElectLeadersKey,
+		wire.AlterPartitionReassignmentsKey, wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey:
+		return true
+	}
+	return false
+}
+
+// enterController takes a slot for a request that has none from the listener, such as a Metadata request that creates a topic.
+func (c *call) enterController(ctx context.Context) (leave func()) {
+	if isAdminChange(c.Key) {
+		return func() {}
+	}
+	return c.account.Enter(ctx, accounts.Controller)
+}
 
 // propose commits a metadata change within the client's timeout. The records that decide returns outlive the
 // response and must not alias the frame.
@@ -16,7 +36,7 @@ func (l *controllerLink) propose(c *call, timeoutMs int32, decide func(*metadata
 	timeout := min(time.Duration(timeoutMs)*time.Millisecond, adminTimeout)
 	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
-	defer c.account.Enter(ctx, accounts.Controller)()
+	defer c.enterController(ctx)()
 	var before *metadata.Image
 	var records []metadata.Record
 	err := l.metadataLog.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {

@@ -63,6 +63,15 @@ func TestOneApplicationCannotFillTheControllersQueue(t *testing.T) {
 			storm = append(storm, n.dial())
 			storm[len(storm)-1].write(deleteTopic("t"), 6)
 		}
+		identified := n.dial()
+		storm = append(storm, identified)
+		roundTrip[*wire.ApiVersionsResponse](identified, wire.NewApiVersionsRequest(), 0)
+		synctest.Wait()
+		before := n.budget.InUse()
+		identified.write(deleteTopic("t"), 6)
+		if synctest.Wait(); n.budget.InUse() != before {
+			t.Errorf("a waiting request holds %d bytes", n.budget.InUse()-before)
+		}
 		administrator := n.dial()
 		administrator.id = "administrator"
 		administrator.write(deleteTopic("other"), 6)
@@ -114,7 +123,7 @@ func TestOneApplicationCannotFillTheCoordinatorsQueue(t *testing.T) {
 		}
 		for _, c := range all {
 			if c.frame() == nil || time.Since(began) > 0 {
-				t.Fatal("a request did not get the next free place")
+				t.Fatal("a request did not get the next free slot")
 			}
 		}
 	})

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"container/list"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -58,11 +59,10 @@ type Conn struct {
 	output         output
 	// hasSmallResponses describes the lane of the requests that are being handled or are parked.
 	hasSmallResponses atomic.Bool
-	querySlot         atomic.Pointer[accounts.Account] // The account whose slot the current query holds, if any.
-	lacksQuerySlot    atomic.Bool
 	// These are set while the connection uses the reserve and is unidentified. Only the reader uses them.
 	reserveShare int
 	reserveTimer *time.Timer
+	reserveEntry *list.Element
 
 	mu struct {
 		sync.Mutex
@@ -119,7 +119,7 @@ func (c *Conn) serve() {
 	c.leaveReserve()
 	writer.Wait()
 	c.releaseUnsent()
-	c.releaseQuerySlot()
+	c.frames.slot.release()
 	c.output.close()
 	c.session.Close()
 	c.meter.Close(time.Now())
@@ -180,7 +180,6 @@ func (c *Conn) awaitEarlierResponses(head []byte) error {
 	}
 	last := c.lane
 	c.lane = c.server.opts.Lane(head)
-	defer c.hasSmallResponses.Store(c.lane.hasSmallResponses()) // Until the wait ends, the writer works for the earlier lane.
 	if c.parked.Load() == 0 || c.lane == last && c.lane > NoPipelining {
 		return nil
 	}
@@ -211,10 +210,10 @@ func (c *Conn) wakeWriter() {
 	}
 }
 
-// enqueue reserves the next slot in the response queue, waiting for space and for a turn. It returns nil if the connection
-// has closed.
+// enqueue reserves the next entry of the response queue, waiting for space and for a turn. It returns nil if the connection
+// ends.
 func (c *Conn) enqueue() *Response {
-	if !c.reader.admit() {
+	if !c.reader.admit() || c.needsSlot() && !c.awaitSlot() { // A request whose body has stalled has lost its slot.
 		return nil
 	}
 	c.mu.Lock()

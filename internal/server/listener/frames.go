@@ -75,6 +75,7 @@ type frameReader struct {
 	filled   bool    // The last read filled buf: more is likely on the way.
 	deadline time.Time
 
+	slot     slot
 	claim    claim   // The budget held by the current frame.
 	largest  int     // The largest complete body so far, capped at trustedBody.
 	heldBody *buffer // The buffer of the current frame, if the frame did not fit in buf.
@@ -218,13 +219,22 @@ func (f *frameReader) readBody(have, n int) error {
 		}
 		end := min(f.claim.held, have+bodyStep)
 		began := time.Now()
-		_, err := io.ReadFull(f.conn, f.heldBody.b[have:end])
+		err := f.readFull(f.heldBody.b[have:end])
 		if f.worker.transferred(end-have, time.Since(began)); err != nil {
 			return f.bodyError(err)
 		}
 		have = end
 	}
 	return nil
+}
+
+// readFull reads a part of a body. If that takes long, the application's next request gets the slot.
+func (f *frameReader) readFull(b []byte) error {
+	if f.slot.isHeld() {
+		defer f.slot.releaseAfter(maxSlotStall)()
+	}
+	_, err := io.ReadFull(f.conn, b)
+	return err
 }
 
 // grow raises the claim to n bytes and enlarges the body buffer to match.

@@ -18,7 +18,7 @@ func (c *Conn) Meter() *accounts.Meter { return c.meter }
 
 // IdentifyClient names the client that the connection's work is charged to from now on. It closes the connection and
 // returns false if the connection uses the reserve, and the client's application is among those that have taken the rest.
-// Call it only from Handle.
+// If the current request needs a slot, it waits for one, and returns false if that fails. Call it only from Handle.
 func (c *Conn) IdentifyClient(user, client string) bool {
 	c.meter.Identify(user, client, time.Now())
 	if c.isNode.Swap(false) {
@@ -30,7 +30,7 @@ func (c *Conn) IdentifyClient(user, client string) bool {
 		c.reset(fmt.Errorf("%w: user %.64q has %d with client ids like %.64q", errCrowded, user, a.ApplicationConnections(), client))
 		return false
 	}
-	return true
+	return !c.needsSlot() || c.awaitSlot()
 }
 
 // IdentifyNode records that the peer is another node. Its work then waits neither for clients' work nor for the memory that
@@ -43,14 +43,29 @@ func (c *Conn) IdentifyNode() {
 }
 
 // enterReserve lets the connection stay only if its application turns out to have no more than share connections.
-func (c *Conn) enterReserve(share int) {
+// Silent connections name no application, so they get half of the reserve's size, and the oldest one makes room.
+func (c *Conn) enterReserve(share, size int) {
 	c.reserveShare, c.reserveTimer = share, time.AfterFunc(reserveTimeout, func() { c.reset(errCrowded) })
+	var oldest *Conn
+	s := c.server
+	s.mu.Lock()
+	if c.reserveEntry = s.mu.newcomers.PushBack(c); s.mu.newcomers.Len() > size/2 {
+		oldest = s.mu.newcomers.Remove(s.mu.newcomers.Front()).(*Conn)
+	}
+	s.mu.Unlock()
+	if oldest != nil && !oldest.hasResponded.Load() {
+		s.stats.Rejected.Add(1)
+		oldest.reset(errCrowded)
+	}
 }
 
 // leaveReserve returns the share of enterReserve, or 0 if the connection does not use the reserve.
 func (c *Conn) leaveReserve() (share int) {
 	if c.reserveTimer != nil {
 		c.reserveTimer.Stop()
+		c.server.mu.Lock()
+		c.server.mu.newcomers.Remove(c.reserveEntry) // It does nothing if enterReserve has removed the entry.
+		c.server.mu.Unlock()
 	}
 	share, c.reserveShare, c.reserveTimer = c.reserveShare, 0, nil
 	return share

@@ -327,6 +327,43 @@ func TestQueriesOfOneApplicationAreLimited(t *testing.T) {
 	})
 }
 
+func TestStalledBodiesLoseTheirSlots(t *testing.T) {
+	lane := func(head []byte) Lane { return map[byte]Lane{opPark: Query, opEcho: Query}[head[0]] }
+	withAccounts(t, Options{Lane: lane}, func(t *testing.T, w *fixture) {
+		query := request(opPark, 0, make([]byte, 2*idleBuffer)...)
+		var stalled []*client
+		for range 40 {
+			c := w.named("lag")
+			c.send(query[:idleBuffer])
+			stalled = append(stalled, c)
+		}
+		synctest.Wait()
+		if !w.named("lag").roundTrip(request(opEcho, 0)) || len(w.dropped()) > 0 {
+			t.Error("a query has waited until stalled connections were closed")
+		}
+		for _, c := range stalled {
+			c.send(query[idleBuffer:])
+		}
+		if synctest.Wait(); w.parkedNow() != 32 {
+			t.Errorf("%d queries have begun after their bodies arrived, want 32", w.parkedNow())
+		}
+	})
+}
+
+func TestChangeDoesNotBeginAfterItsClientHasTimedOut(t *testing.T) {
+	lane := func(head []byte) Lane { return map[byte]Lane{opPark: Controller}[head[0]] }
+	withAccounts(t, Options{Lane: lane}, func(t *testing.T, w *fixture) {
+		for range 33 {
+			w.named("operator").send(request(opPark, 0))
+		}
+		time.Sleep(2 * maxControllerWait)
+		w.take(0).release()
+		if synctest.Wait(); w.parks.begun.Load() != 32 || !slices.Equal(w.dropped(), []error{errControllerBusy}) {
+			t.Errorf("%d requests have begun; dropped %v", w.parks.begun.Load(), w.dropped())
+		}
+	})
+}
+
 func TestNodesDoNotWaitForClientsMemory(t *testing.T) {
 	withAccounts(t, Options{Budget: NewNodeBudget(1<<20, 8*largeResponse)}, func(t *testing.T, w *fixture) {
 		defer close(w.hold)
@@ -378,6 +415,29 @@ func TestLeakingApplicationLeavesRoomForOthers(t *testing.T) {
 		time.Sleep(2 * reserveTimeout)
 		if !other.roundTrip(request(opEcho, 0)) || !node.roundTrip(request(opEcho, 0)) || !silent.closed() {
 			t.Error("the wrong connections have the reserve")
+		}
+	})
+}
+
+func TestSilentConnectionsLeaveRoomForOthers(t *testing.T) {
+	const room = 320
+	limits := NoLimits()
+	limits.Memory = room * plainConnectionBytes
+	withAccounts(t, Options{Gate: NewGate(defaultWindow, limits)}, func(t *testing.T, w *fixture) {
+		connectSilently := func(n int) {
+			for range n {
+				w.dial()
+				synctest.Wait()
+			}
+		}
+		connectSilently(room)
+		c := w.dialWithoutReading("10.0.0.1")
+		if !c.roundTrip(request(opEcho, 0)) {
+			t.Error("a new client was rejected")
+		}
+		connectSilently(room / reserveParts)
+		if !c.roundTrip(request(opIdentify, 0, 'a')) {
+			t.Error("a client was closed while it authenticated")
 		}
 	})
 }

@@ -34,7 +34,7 @@ type Pending interface {
 	Cancel()
 }
 
-// Response is one response's slot in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
+// Response is one response's entry in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
 // be called before Handle returns. A parked response is completed by its Pending.
 type Response struct {
 	conn      *Conn
@@ -142,7 +142,7 @@ func (a *Response) complete(s responseState) {
 	if s == responseHangup {
 		a.conn.hangingUp.Store(true)
 	}
-	a.conn.releaseQuerySlot()
+	a.conn.frames.slot.release()
 	a.conn.mu.Lock()
 	if a.state == responseParked && a.conn.parked.Add(-1) == 0 {
 		a.conn.space.Broadcast()

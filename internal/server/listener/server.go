@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"container/list"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -60,8 +61,11 @@ const (
 	NoPipelining Lane = 0
 	// SmallResponse has requests whose responses are not much larger than they are.
 	SmallResponse Lane = -1
-	// Query has requests whose responses may be large, and are built by another goroutine. See [Conn.awaitQuerySlot].
+	// Query has requests whose responses may be large, and are built by another goroutine. They count against the
+	// memory only once they are complete, so each holds one of its application's slots in [accounts.Coordinators].
 	Query Lane = -2
+	// Controller has requests that each hold a slot in [accounts.Controller].
+	Controller Lane = -3
 )
 
 // hasSmallResponses reports whether the lane's requests need not wait for the memory of responses.
@@ -100,6 +104,7 @@ type Server struct {
 		sync.Mutex
 		conns     map[*Conn]struct{}
 		delayed   map[net.Conn]*time.Timer // Connections that were rejected but are not closed yet.
+		newcomers list.List                // The latest unidentified connections in the reserve, oldest first.
 		listeners []net.Listener
 		stopped   bool
 	}
@@ -197,7 +202,11 @@ func (s *Server) Admit(nc net.Conn) {
 	c.host, c.meter = s.hosts.add(from), s.opts.Accounts.Open(from, time.Now())
 	c.output.restrict()
 	if s.opts.Accounts != nil && (v.isReserve || isInReserve(descriptor, s.descriptors)) {
-		c.enterReserve(max(v.connections/reserveParts, minReserveShare))
+		capacity := int(min(s.descriptors, Unlimited))
+		if v.isReserve {
+			capacity = v.connections
+		}
+		c.enterReserve(max(v.connections/reserveParts, minReserveShare), max(capacity/reserveParts, minReserveShare))
 	}
 	c.session = s.opts.Open(c)
 	go func() {
