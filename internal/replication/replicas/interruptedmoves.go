@@ -78,7 +78,7 @@ func (r *Replicas) chooseLog(p model.Partition, t *metadata.Topic, fs []foundLog
 	same, others := fs, []foundLog(nil)
 	if len(fs) > 1 {
 		same = slices.DeleteFunc(slices.Clone(fs), func(f foundLog) bool {
-			id, known, err := f.disk.dir.TopicID(f.Name)
+			id, known, err := f.topicID(t.ID)
 			return err != nil || known && id != t.ID
 		})
 		others = slices.DeleteFunc(slices.Clone(fs), func(f foundLog) bool { return slices.Contains(same, f) })
@@ -205,13 +205,13 @@ func (d *disk) syncLog(f foundLog) error {
 
 // withLog opens a log, calls do and closes it.
 func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
-	return d.withLogOptions(f, d.logOptions(f.Partition, true), do)
+	return d.withLogOptions(f.Name, d.logOptions(f.Partition, true), do)
 }
 
-func (d *disk) withLogOptions(f foundLog, o commitlog.Options, do func(*commitlog.Log) error) error {
+func (d *disk) withLogOptions(name string, o commitlog.Options, do func(*commitlog.Log) error) error {
 	var l *commitlog.Log
 	err := d.dir.WithReserve(func() (err error) {
-		l, err = commitlog.Open(d.dir.FS(), f.path(), o)
+		l, err = commitlog.Open(d.dir.FS(), d.dir.LogPath(name), o)
 		return err
 	})
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -431,6 +433,87 @@ func TestJournalIsKeptUntilRestored(t *testing.T) {
 		w.write()
 		w.powerCut()
 		w.expectRecords(0, 2)
+	}
+}
+
+// After a kill, startup recovers each log once, and makes all of them durable with one sync.
+func TestStartupRecoversEachLogOnce(t *testing.T) {
+	w := newJournalFixture(t)
+	w.write()
+	left := w.mem.KillClone()
+	w.kill()
+	var listings, syncs atomic.Int64
+	w.fault = func(o vfs.Op) error {
+		if o.Matches(vfs.OpReadDir, "x-*") {
+			listings.Add(1)
+		} else if o.Kind == vfs.OpSyncFS || o.Durable() && strings.HasPrefix(o.Path, "/a/x-") {
+			syncs.Add(1)
+		}
+		return nil
+	}
+	if w.startOn(left); listings.Load() != journalParts || syncs.Load() != 1 {
+		t.Errorf("%d listings and %d syncs or truncations for %d logs", listings.Load(), syncs.Load(), journalParts)
+	}
+}
+
+// The power fails at each step of the startup that follows a kill or a power failure. Few logs are synced one by one,
+// and many together.
+func TestPowerFailureDuringJournalRestore(t *testing.T) {
+	for _, c := range []struct {
+		logs   int32
+		killed bool
+	}{{2, true}, {2, false}, {9, true}, {9, false}} {
+		w := &journalFixture{fixture: newFixture(t, nil)}
+		w.startOn(vfs.NewMem())
+		w.create("x", int(c.logs))
+		for range 2 { // The second round leaves records above a recovery point.
+			w.ok(w.disks[0].takeRecoveryPoints())
+			for i := range c.logs {
+				w.mustAppend("x", i, 100, 1)
+			}
+			w.flush()
+		}
+		left := w.mem.KillClone()
+		if w.kill(); !c.killed {
+			left = left.CrashClone(rand.New(loseAllUnsynced{}))
+		}
+		var mu sync.Mutex
+		var crashes []*vfs.Mem
+		w.fault = func(o vfs.Op) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if o.Durable() {
+				crashes = append(crashes, left.CrashClone(rand.New(loseAllUnsynced{})), left.CrashClone(rand.New(rand.NewPCG(1, uint64(len(crashes))))))
+			}
+			return nil
+		}
+		w.startOn(left)
+		w.fault = nil
+		for step, mem := range crashes {
+			w.kill()
+			w.startOn(mem)
+			for i := range c.logs {
+				if got := w.highWatermark("x", i); got != 2 {
+					t.Fatalf("%+v, crash %d: x-%d has %d records", c, step, i, got)
+				}
+			}
+		}
+	}
+}
+
+// A restore neither enforces limits that were lowered after the append, nor needs the producer state.
+func TestJournalRestoreIgnoresSegmentSize(t *testing.T) {
+	w := newJournalFixture(t)
+	w.write()
+	w.write()
+	for _, segmentBytes := range []int64{50, 250} {
+		cfg := w.offlineTopic()
+		cfg.SegmentBytes = segmentBytes
+		o, err := OpenOffline(w.mem.CrashClone(rand.New(loseAllUnsynced{})), "/a/x-0", cfg)
+		if w.ok(err); o.End() != 2 {
+			t.Errorf("%d records", o.End())
+		}
+		w.ok(o.Close())
 	}
 }
 

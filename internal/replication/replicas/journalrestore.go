@@ -4,23 +4,29 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// journalRestore replays a disk's journal at startup. Its fields are written only then.
+// journalRestore replays a disk's journal at startup. A log gets its entries when it is opened as a partition, so that it
+// is recovered and synced only once. The other logs are opened just for that purpose.
 type journalRestore struct {
 	disk *disk
-	// unrestored holds the entries that startup could not restore.
+	// unrestored holds the entries that may not be durable in their logs. It is written only at startup.
 	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
 	// damage describes the damage that startup found in the journal, or is "". If it is set, any log may lack records.
 	damage string
+	// logs and bytes count what the logs lacked.
+	logs, bytes atomic.Int64
 }
 
-// restore replays the journal into the logs, before anything else opens them, and then removes it.
-func (j *journalRestore) restore() error {
+// begin reads the journal, before anything opens a log. It restores the logs that are not assigned to this broker,
+// because startup renames them. If the journal is damaged, it restores all logs.
+func (j *journalRestore) begin(assigned map[model.Partition]*metadata.Topic) error {
 	d := j.disk
 	// The journal counts as incomplete until every step has succeeded, so that an early return keeps its files.
 	d.io.SetJournalIncomplete(true)
@@ -34,36 +40,49 @@ func (j *journalRestore) restore() error {
 			return err
 		}
 	}
-	all, syncAll := slices.Collect(maps.Keys(j.unrestored)), d.dir.SyncFor(len(j.unrestored))
-	newBytes, errs := make([]int, len(all)), make([]error, len(all))
-	parallelFor(d.recoveryWorkers(), len(all), func(i int) {
-		newBytes[i], errs[i] = j.restoreOne(all[i], j.unrestored[all[i]], syncAll == nil)
-	})
-	logs, bytes := 0, 0
-	for i, of := range all {
-		if errs[i] != nil {
-			continue // Opening the log retries the restore and reports why it is offline.
-		}
-		if delete(j.unrestored, of); newBytes[i] > 0 {
-			logs, bytes = logs+1, bytes+newBytes[i]
-		}
+	keys := slices.DeleteFunc(j.keys(), func(k datadir.JournalKey) bool { return j.damage == "" && isAssigned(assigned, k) })
+	syncAll := d.dir.SyncFor(len(keys))
+	if j.restore(keys, syncAll == nil); syncAll == nil {
+		return nil
 	}
-	if logs > 0 {
-		d.owner.opts.Log.Info("records restored from the journal", "dir", d.dir.Path(), "logs", logs, "bytes", bytes)
+	return syncAll()
+}
+
+// finish restores the assigned logs that startup has deferred or could not open. It removes the journal if all records
+// are durable in their logs.
+func (j *journalRestore) finish(assigned map[model.Partition]*metadata.Topic) error {
+	d := j.disk
+	j.restore(slices.DeleteFunc(j.keys(), func(k datadir.JournalKey) bool { return !isAssigned(assigned, k) }), true)
+	if logs := j.logs.Load(); logs > 0 {
+		d.owner.opts.Log.Info("records restored from the journal", "dir", d.dir.Path(), "logs", logs, "bytes", j.bytes.Load())
 	}
-	// The restored records must be durable in their logs before the journal, their only other copy, is removed.
-	if syncAll != nil {
-		err = syncAll()
-	}
-	if err != nil || len(j.unrestored) > 0 {
-		return err
+	if len(j.unrestored) > 0 || d.failure() != nil { // On a failed disk, a sync may falsely succeed.
+		return nil
 	}
 	j.unrestored = nil
 	d.io.SetJournalIncomplete(false)
 	return d.dir.RemoveJournal()
 }
 
-// doubtAllLogs handles a damaged journal. The lost entries may belong to any log, so it makes restore open every log and
+func (j *journalRestore) keys() []datadir.JournalKey { return slices.Collect(maps.Keys(j.unrestored)) }
+
+func isAssigned(assigned map[model.Partition]*metadata.Topic, k datadir.JournalKey) bool {
+	t := assigned[k.Partition]
+	return t != nil && t.ID == k.TopicID
+}
+
+// restore restores some logs and drops their entries. It keeps those of a log that fails, whose opening reports the error.
+func (j *journalRestore) restore(keys []datadir.JournalKey, sync bool) {
+	errs := make([]error, len(keys))
+	parallelFor(j.disk.recoveryWorkers(), len(keys), func(i int) { errs[i] = j.restoreOne(keys[i], sync) })
+	for i, k := range keys {
+		if errs[i] == nil {
+			delete(j.unrestored, k)
+		}
+	}
+}
+
+// doubtAllLogs handles a damaged journal. The lost entries may belong to any log, so it makes begin open every log and
 // set its [commitlog.Log.Doubt].
 func (j *journalRestore) doubtAllLogs(damage error) error {
 	d := j.disk
@@ -79,20 +98,25 @@ func (j *journalRestore) doubtAllLogs(damage error) error {
 	return err
 }
 
-// hasUnrestoredEntries reports whether a log has journal entries that startup could not restore.
+// hasUnrestoredEntries reports whether a log has journal entries that may not be durable in its files.
 func (j *journalRestore) hasUnrestoredEntries(p model.Partition, topic model.TopicID) bool {
 	return j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}] != nil
 }
 
-// restoreRemaining replays a log's remaining journal entries. An existing log must not be opened until this succeeds.
+// hasEntriesFrom reports whether one of those entries begins at or after an offset.
+func (j *journalRestore) hasEntriesFrom(p model.Partition, topic model.TopicID, from model.Offset) bool {
+	entries := j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}]
+	return slices.ContainsFunc(entries, func(e commitlog.JournalEntry) bool { return e.From >= from })
+}
+
+// restoreRemaining replays a log's remaining journal entries. It must succeed before the log is opened without them.
 func (j *journalRestore) restoreRemaining(p model.Partition) error {
 	if len(j.unrestored) == 0 {
 		return nil
 	}
 	id, _, err := j.disk.dir.TopicID(p.String())
-	of := datadir.JournalKey{Partition: p, TopicID: id}
-	if gains := j.unrestored[of]; err == nil && gains != nil {
-		_, err = j.restoreOne(of, gains, true)
+	if err == nil && j.hasUnrestoredEntries(p, id) {
+		err = j.restoreOne(datadir.JournalKey{Partition: p, TopicID: id}, true)
 	}
 	if err != nil {
 		return fmt.Errorf("restore from the journal: %w", err)
@@ -100,23 +124,39 @@ func (j *journalRestore) restoreRemaining(p model.Partition) error {
 	return nil
 }
 
-func (j *journalRestore) restoreOne(of datadir.JournalKey, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
-	d, name := j.disk, of.Partition.String()
-	if id, known, err := d.topicID(of.Partition); err != nil || !known || id != of.TopicID {
-		return 0, err // If err is nil, the log was deleted or moved to another disk.
+// withEntries adds a log's remaining journal entries to its options. The caller must sync the log after opening it.
+func (j *journalRestore) withEntries(o commitlog.Options, k datadir.JournalKey) commitlog.Options {
+	if o.Journal = j.unrestored[k]; o.Journal == nil {
+		return o
 	}
-	o := d.logOptions(of.Partition, true)
-	logEvent := o.Events
-	o.Journal, o.Doubt, o.Events = gains, j.damage, func(e commitlog.Event) {
+	logEvent, uncounted := o.Events, int64(1)
+	o.Doubt, o.Events = j.damage, func(e commitlog.Event) {
 		if logEvent(e); e.Kind == commitlog.EventRestored {
-			bytes += int(e.Bytes)
+			j.logs.Add(uncounted)
+			j.bytes.Add(e.Bytes)
+			uncounted = 0
 		}
 	}
-	err = d.withLogOptions(foundLog{d, datadir.LogDir{Name: name, Partition: of.Partition}}, o, func(l *commitlog.Log) error {
+	return o
+}
+
+func (j *journalRestore) restoreOne(k datadir.JournalKey, sync bool) error {
+	d, p := j.disk, k.Partition
+	if x := d.owner.lookupOpen(p); x != nil && x.err == nil && x.disk == d {
+		// The log has its entries. syncRecovered has left nothing to sync, unless they filled a hole below the recovery point.
+		err := x.Log().Sync()
+		if err != nil {
+			x.Fail(err)
+		}
+		return err
+	}
+	if id, known, err := d.topicID(p); err != nil || !known || id != k.TopicID {
+		return err // If err is nil, the log was deleted or moved to another disk.
+	}
+	return d.withLogOptions(p.String(), j.withEntries(d.logOptions(p, true), k), func(l *commitlog.Log) error {
 		if !sync {
 			return nil
 		}
 		return l.Sync()
 	})
-	return bytes, err
 }

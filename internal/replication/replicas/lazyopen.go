@@ -34,7 +34,8 @@ func (d *disk) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
 	if len(p.Replicas) > 1 || !d.shouldExist(p.Created) || d.owner.assignedDir(p) != d.id() {
 		return false
 	}
-	if !d.recovery.Points[l.Partition].IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
+	point := d.recovery.Points[l.Partition]
+	if d.journalRestore.hasEntriesFrom(l.Partition, t.ID, point.Offset) || !point.IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
 		return false
 	}
 	r := d.owner

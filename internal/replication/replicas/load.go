@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -35,6 +36,9 @@ func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadat
 	}
 	// Data recovered above the recovery points may be only in the page cache.
 	if err := d.syncRecovered(d.all()); err != nil {
+		return err
+	}
+	if err := d.journalRestore.finish(assigned); err != nil {
 		return err
 	}
 	logAtLevel := d.owner.opts.Log.Info
@@ -182,21 +186,26 @@ func (d *disk) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metada
 // syncRecovered syncs the recovered records of the given partitions and notifies them, so that the records can be
 // committed.
 func (d *disk) syncRecovered(opened []*replica) error {
-	var found []*replica
-	for _, x := range opened {
-		if l := x.Log(); l.SyncedEnd() < l.End() {
-			found = append(found, x)
-		}
-	}
-	if err := d.dir.SyncAhead(len(found)); err != nil {
-		return err
-	}
-	for _, x := range found {
-		s, err := x.BeginSyncOn(d)
-		if err != nil {
+	found := slices.DeleteFunc(opened, func(x *replica) bool { return x.Log().SyncedEnd() >= x.Log().End() })
+	syncs := make([]diskio.Sync, len(found))
+	for i, x := range found {
+		var err error
+		if syncs[i], err = x.BeginSyncOn(d); err != nil {
 			return err
 		}
-		x.FinishSync(s, s.Flush())
+	}
+	syncAll := d.dir.SyncFor(len(found))
+	if syncAll != nil {
+		if err := syncAll(); err != nil {
+			return err
+		}
+	}
+	for i, x := range found {
+		var err error
+		if syncAll == nil {
+			err = syncs[i].Flush()
+		}
+		x.FinishSync(syncs[i], err)
 		d.LogGrew(x.Partition) // Take a recovery point, so that the next startup need not read this again.
 	}
 	return nil

@@ -163,15 +163,15 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 // load opens every partition that the image assigns to this node, on all disks in parallel, and renames directories
 // that belong to no topic in the image.
 func (r *Replicas) load(image *metadata.Image) error {
+	assigned := r.assignedPartitions(image)
 	for _, d := range r.disks {
 		if d.recovery.Clean || d.recovery.Killed {
 			// Take ownership before recovering, so that a kill during the recovery does not look like a power failure.
 			d.recordOwner(image)
 		}
-		// Restore the journal before anything opens a log. Without its journaled records, a log would look as if it had lost them.
-		d.loadErr = d.journalRestore.restore()
+		// Read the journal before anything opens a log. Without its journaled records, a log would look as if it had lost them.
+		d.loadErr = d.journalRestore.begin(assigned)
 	}
-	assigned := r.assignedPartitions(image)
 	dirs, failed := r.listLogs()
 	reclaimed, err := r.restoreStrays(image, assigned, dirs)
 	if err != nil {
@@ -573,14 +573,12 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	options.Crashed = found && !d.recovery.Clean
 	if found {
 		options.HighWatermark = d.recovery.HighWatermarks[p]
-		err = d.journalRestore.restoreRemaining(p)
+		options.Log = d.journalRestore.withEntries(options.Log, datadir.JournalKey{Partition: p, TopicID: id})
 	}
-	if err == nil {
-		err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes, which must succeed on a full disk.
-			x, err = partition.Open(options)
-			return err
-		})
-	}
+	err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes, which must succeed on a full disk.
+		x, err = partition.Open(options)
+		return err
+	})
 	if err != nil {
 		r.markOffline(d, p, id, err)
 		if isShortage(err) {

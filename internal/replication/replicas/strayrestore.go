@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -38,7 +37,10 @@ func (r *Replicas) restoreStrays(image *metadata.Image, assigned map[model.Parti
 	if err := r.checkStrays(image, assigned, all, len(claims)); err != nil || len(claims) == 0 {
 		return false, err
 	}
-	r.readClaims(image, claims)
+	parallelFor(r.config.Load().RecoveryThreads, len(claims), func(i int) {
+		c := claims[i]
+		c.err = c.disk.dir.WithReserve(func() error { return r.readClaim(image, c) })
+	})
 	best := map[model.Partition]*strayClaim{}
 	for _, c := range claims {
 		switch b := best[c.partition]; {
@@ -131,7 +133,7 @@ func (r *Replicas) mayRestoreOn(d *disk, p *metadata.Partition) bool {
 
 // mayHoldRecords reports whether a live directory has, or may have, records of a topic.
 func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
-	id, known, err := f.disk.dir.TopicID(f.Name)
+	id, known, err := f.topicID(topic)
 	if err != nil || known && id != topic {
 		return err != nil
 	}
@@ -140,24 +142,6 @@ func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
 	}
 	_, end, err := f.disk.offsetRange(f)
 	return err != nil || end.End > 0
-}
-
-// readClaims recovers the claimed stray logs in parallel, and makes their current contents durable.
-func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
-	var workers sync.WaitGroup
-	todo := make(chan *strayClaim)
-	for range max(r.config.Load().RecoveryThreads, 1) {
-		workers.Go(func() {
-			for c := range todo {
-				c.err = c.disk.dir.WithReserve(func() error { return r.readClaim(image, c) })
-			}
-		})
-	}
-	for _, c := range claims {
-		todo <- c
-	}
-	close(todo)
-	workers.Wait()
 }
 
 // readClaim recovers a stray log from the checkpoint entries that it had when it became stray, and takes a new recovery

@@ -12,7 +12,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -148,7 +147,7 @@ func (s *stray) read(cfg *config.Topic) (c *logContents, err error) {
 	o := stored.Log
 	o.KeepStart, o.OpenTxns, o.Mirrored = true, partition.OpenTxnsOf, cfg.Mirror.Mode != config.NeverMirrored
 	o.HighWatermark, o.CommittedIsSynced = stored.HighWatermark, cfg.FsyncAcks
-	err = s.disk.withLogOptions(foundLog{s.disk, datadir.LogDir{Name: s.name}}, o, func(l *commitlog.Log) (err error) {
+	err = s.disk.withLogOptions(s.name, o, func(l *commitlog.Log) (err error) {
 		if !ok { // Any record may have been committed.
 			stored.HighWatermark = l.End()
 		} else if !cfg.FsyncAcks { // A power failure may have taken committed records that were not synced, which is no damage.

@@ -27,6 +27,15 @@ func (d *disk) topicID(p model.Partition) (id model.TopicID, known bool, err err
 	return t.ID, true, nil
 }
 
+// topicID returns the topic id of a live log that competes with another directory for a topic's partition. It restores
+// a damaged id only if the journal shows that the topic was being written here.
+func (f foundLog) topicID(topic model.TopicID) (id model.TopicID, known bool, err error) {
+	if f.disk.journalRestore.hasUnrestoredEntries(f.Partition, topic) {
+		return f.disk.topicID(f.Partition)
+	}
+	return f.disk.dir.TopicID(f.Name)
+}
+
 // differInOneCharacter reports whether one id is a damaged copy of the other. Two random ids are never that similar.
 func differInOneCharacter(a, b model.TopicID) bool {
 	x, y, differences := a.String(), b.String(), 0

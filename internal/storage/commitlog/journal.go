@@ -104,6 +104,10 @@ func (c journalChain) between(from, to model.Offset) (batches []byte, end model.
 // records that a truncation had removed, if no later entry replaced them. The result is the same as if the crash had
 // happened before the truncation.
 func (o *opener) appendJournal(chain journalChain) error {
+	// The batches were accepted under earlier limits, so the current ones must not reject them. The caller has no producer
+	// state for a snapshot yet.
+	defer func(s settings) { o.opts = s }(o.opts)
+	o.opts.segmentSettings, o.opts.Snapshot = Options{IndexInterval: o.opts.IndexInterval}.segmentSettings(), nil
 	from, bytes := o.End(), 0
 	for _, t := range chain {
 		if t.From != o.End() {
@@ -123,6 +127,7 @@ func (o *opener) appendJournal(chain journalChain) error {
 		bytes += len(t.Batches)
 	}
 	if bytes > 0 {
+		o.mu.unconfirmed = model.NoOffset // The journal has confirmed the batch that it continues.
 		o.event(Event{Kind: EventRestored, Offset: from, End: o.End(), Bytes: int64(bytes)})
 	}
 	return nil

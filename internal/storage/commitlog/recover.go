@@ -235,10 +235,18 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 	if err := o.recoverTxns(s, o.trustedEnd); err != nil { // The caller restores the later entries by replaying the batches.
 		return err
 	}
-	if sealed || from >= 0 && s.size > 0 {
+	if sealed || from >= 0 && s.size > 0 && !v.indexesMayWait(s, from) {
 		return o.flushIndexes(s)
 	}
 	return nil
+}
+
+// indexesMayWait reports whether the active segment, read from a position on, has only gained a few index entries above the
+// recovery point. They stay in memory until the next recovery point, as after an append. That saves two writes per log.
+func (v *survey) indexesMayWait(s *segment, from int64) bool {
+	o := v.opener
+	isAbovePoint := from > 0 || s.base >= o.recoveryPoint.Offset
+	return isAbovePoint && from < s.size && !o.given.WrittenByKafka && v.listing.indexed(s) && len(s.offsets.tail) < indexBlock
 }
 
 // rewrite overwrites a segment with its own contents from a position on, so that the next sync writes those pages. After
