@@ -1,9 +1,11 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -63,17 +65,9 @@ func (o Offsets) Format() []byte {
 }
 
 func sortedPartitions[V any](m map[model.Partition]V) []model.Partition {
-	keys := make([]model.Partition, 0, len(m))
-	for p := range m {
-		keys = append(keys, p)
-	}
-	slices.SortFunc(keys, func(a, b model.Partition) int {
-		if c := strings.Compare(a.Topic, b.Topic); c != 0 {
-			return c
-		}
-		return int(a.Index) - int(b.Index)
+	return slices.SortedFunc(maps.Keys(m), func(a, b model.Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
-	return keys
 }
 
 // Checkpoint reads one of the checkpoint files, or its checksummed copy in MarksFile. A missing file is treated as

@@ -111,14 +111,11 @@ func exists(fsys vfs.FS, path string) (bool, error) {
 //
 // It returns fs.ErrNotExist if path is not a data directory, and vfs.ErrLocked if another process holds it.
 func OpenAsIs(fs vfs.FS, path string) (*Dir, error) {
-	b, err := vfs.ReadFile(fs, filepath.Join(path, MetaFile), maxTextFile)
+	meta, err := readMeta(fs, path)
 	if err != nil {
-		return nil, fmt.Errorf("datadir: %w", err)
+		return nil, err
 	}
-	d := &Dir{fs: fs, path: path, capabilities: fs.Capabilities(path)}
-	if d.meta, err = ParseMeta(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(path, MetaFile), err)
-	}
+	d := &Dir{fs: fs, path: path, meta: meta, capabilities: fs.Capabilities(path)}
 	if d.lock, err = fs.Lock(filepath.Join(path, LockFile)); err != nil {
 		return nil, fmt.Errorf("datadir: %w", err)
 	}
@@ -167,11 +164,7 @@ func (d *Dir) Close() error { return d.lock.Close() }
 // removed or has failed.
 func (d *Dir) Check() error {
 	d.ReadFromDevice() // A cached copy of the file would say nothing about the device.
-	b, err := vfs.ReadFile(d.fs, filepath.Join(d.path, MetaFile), maxTextFile)
-	if err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	m, err := ParseMeta(b)
+	m, err := readMeta(d.fs, d.path)
 	if err == nil && m.Directory != d.meta.Directory {
 		err = fmt.Errorf("%w: the directory.id of %s has changed", ErrIdentity, d.path)
 	}

@@ -75,8 +75,11 @@ func (d *Dir) MovedFrom(p model.Partition) (from model.UUID, ok bool, err error)
 }
 
 // ClearMovedFrom records that the old log is gone. The change is not synced; if a crash undoes it, it is repeated.
-func (d *Dir) ClearMovedFrom(p model.Partition) error {
-	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), MovedFile))
+func (d *Dir) ClearMovedFrom(p model.Partition) error { return d.removeFromLog(p, MovedFile) }
+
+// removeFromLog removes a file from a log's directory, if it exists.
+func (d *Dir) removeFromLog(p model.Partition, file string) error {
+	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), file))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("datadir: %w", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -36,15 +35,8 @@ func Inspect(fsys vfs.FS, path string) (Contents, error) {
 	c.HasMetadata = has(MetadataLog)
 	// RecoveryPointFile and MarksFile are written only once a metadata log exists.
 	c.Used = !has(StoreLog) && (has(RecoveryPointFile) || has(MarksFile) || slices.ContainsFunc(infos, isPartition))
-	if !has(MetaFile) {
-		return c, nil
-	}
-	b, err := vfs.ReadFile(fsys, filepath.Join(path, MetaFile), maxTextFile)
-	if err != nil {
-		return c, fmt.Errorf("datadir: %w", err)
-	}
-	if c.Meta, err = ParseMeta(b); err != nil {
-		err = fmt.Errorf("%s: %w", filepath.Join(path, MetaFile), err)
+	if has(MetaFile) {
+		c.Meta, err = readMeta(fsys, path)
 	}
 	return c, err
 }

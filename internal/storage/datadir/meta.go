@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -81,7 +82,7 @@ func ParseMeta(b []byte) (Meta, error) {
 const checksumPrefix = "#crc32c="
 
 func (m Meta) checksumComment() []byte {
-	return fmt.Appendf(nil, "%s%08x", checksumPrefix, crc32.Checksum(m.properties(), crc32.MakeTable(crc32.Castagnoli)))
+	return fmt.Appendf(nil, "%s%08x", checksumPrefix, crc32.Checksum(m.properties(), castagnoli))
 }
 
 // Format is the reverse of ParseMeta.
@@ -92,20 +93,28 @@ func (m Meta) properties() []byte {
 	return fmt.Appendf(nil, "node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.Node, m.Directory, escape.Replace(m.Cluster))
 }
 
-// loadOrWriteMeta reads meta.properties, or writes it.
-func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
-	path := filepath.Join(d.path, MetaFile)
-	b, err := d.readText(MetaFile)
+// readMeta reads the meta.properties of a directory.
+func readMeta(fsys vfs.FS, dir string) (Meta, error) {
+	path := filepath.Join(dir, MetaFile)
+	b, err := vfs.ReadFile(fsys, path, maxTextFile)
 	if err != nil {
-		return err
+		return Meta{}, fmt.Errorf("datadir: %w", err)
 	}
-	if b != nil {
-		if d.meta, err = ParseMeta(b); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-		if err := d.meta.checkIdentity(want, path); err != nil || !d.meta.Directory.IsZero() {
+	m, err := ParseMeta(b)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", path, err)
+	}
+	return m, err
+}
+
+// loadOrWriteMeta reads meta.properties, or writes it.
+func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) (err error) {
+	if d.meta, err = readMeta(d.fs, d.path); err == nil {
+		if err := d.meta.checkIdentity(want, filepath.Join(d.path, MetaFile)); err != nil || !d.meta.Directory.IsZero() {
 			return err
 		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	} else if err := CheckNew(d.fs, d.path); err != nil {
 		return err
 	} else if d.meta, err = want.meta(random); err != nil {

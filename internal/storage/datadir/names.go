@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"encoding/hex"
 	"strconv"
 	"strings"
 
@@ -91,20 +92,10 @@ func DirName(p model.Partition, kind DirKind, unique model.UUID) string {
 	}
 	// Kafka writes the UUID in hexadecimal without dashes, and keeps the whole
 	// name within the 255 bytes of a file name.
-	hex := hexUUID(unique)
 	prefix := p.String()
-	if space := maxFileName - len(suffix) - 1 - len(hex); len(prefix) > space {
+	if space := maxFileName - len(suffix) - 1 - hexDigits; len(prefix) > space {
 		number := prefix[strings.LastIndexByte(prefix, '-'):]
 		prefix = prefix[:space-len(number)] + number
 	}
-	return prefix + "." + hex + suffix
-}
-
-func hexUUID(u model.UUID) string {
-	const digits = "0123456789abcdef"
-	b := make([]byte, 0, 32)
-	for _, c := range u {
-		b = append(b, digits[c>>4], digits[c&15])
-	}
-	return string(b)
+	return prefix + "." + hex.EncodeToString(unique[:]) + suffix
 }

@@ -3,7 +3,6 @@ package datadir
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -55,10 +54,7 @@ func (d *Dir) peekRecovery(dispensable func(r *Recovery, file string) bool) (Rec
 		return r, err
 	}
 	r.BrokerEpoch = -1
-	_, err = d.fs.Stat(filepath.Join(d.path, CleanFile))
-	if r.Clean = err == nil; errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
+	r.Clean, err = exists(d.fs, filepath.Join(d.path, CleanFile))
 	return r, err
 }
 

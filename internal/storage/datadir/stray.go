@@ -46,7 +46,7 @@ func (d *Dir) RenameToStray(p model.Partition, c StrayCheckpoint, random io.Read
 		c.Log.Start, c.HighWatermark, c.Log.CleanedTo, c.Log.KafkaRecoveryPoint, c.Log.Clean, c.Log.WrittenByKafka)
 	b = appendChecksum(appendRecoveryPoint(b, p, c.Log.RecoveryPoint))
 	notStored = d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(p.String()), StrayFile), b) })
-	_ = d.fs.Remove(filepath.Join(d.LogPath(p.String()), supersededFile)) // Only a log that was restored by hand has it.
+	_ = d.removeFromLog(p, supersededFile) // Only a log that was restored by hand has it.
 	if err := d.WithReserve(func() error { return d.rename(p.String(), name, random) }); err != nil {
 		return "", notStored, err
 	}
@@ -73,13 +73,7 @@ func (d *Dir) StrayCheckpoint(name string) (c StrayCheckpoint, ok bool, err erro
 
 // ClearStrayCheckpoint removes StrayFile from a log whose name was durably restored. The change is not synced, because
 // a leftover file is ignored.
-func (d *Dir) ClearStrayCheckpoint(p model.Partition) error {
-	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), StrayFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	return nil
-}
+func (d *Dir) ClearStrayCheckpoint(p model.Partition) error { return d.removeFromLog(p, StrayFile) }
 
 // MarkSuperseded durably records that the node has a newer log of a stray log's partition.
 func (d *Dir) MarkSuperseded(name string) error {
