@@ -89,10 +89,7 @@ func (c *cleaner) reconfigure() {
 	clear(c.mu.uncleanable)
 	clear(c.mu.backoffs)
 	c.mu.Unlock()
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	signal(c.changed)
 }
 
 // retry makes the cleaner try a log again.

@@ -23,12 +23,7 @@ import (
 const reportBackoff = time.Second
 
 // wakeDirReporter wakes runDirReporter.
-func (r *Replicas) wakeDirReporter() {
-	select {
-	case r.reportWake <- struct{}{}:
-	default:
-	}
-}
+func (r *Replicas) wakeDirReporter() { signal(r.reportWake) }
 
 // runDirReporter reports failed log directories and changed directory assignments to the controller until ctx ends.
 func (r *Replicas) runDirReporter(ctx context.Context) {

@@ -104,12 +104,7 @@ func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, err
 }
 
 // wakeMaintenance makes the maintenance loop run urgent jobs ahead of schedule.
-func (d *disk) wakeMaintenance() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
-}
+func (d *disk) wakeMaintenance() { signal(d.wake) }
 
 // replicaOf returns the replica for p, or nil if it has been removed or moved to another disk.
 func (d *disk) replicaOf(p *partition.Partition) *replica {

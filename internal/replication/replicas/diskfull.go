@@ -55,7 +55,7 @@ func (d *disk) retryPartitions() error {
 		if found {
 			r.open(image, d, p, t.ID, true)
 		} else {
-			r.create(image, d, p, t.ID)
+			r.create(image, d, p, t.ID, true)
 		}
 		if x = r.lookup(p); x.err == nil {
 			r.wakeDirReporter()

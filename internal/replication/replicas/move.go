@@ -177,12 +177,7 @@ func (r *Replicas) enqueueMove(m *move) {
 	r.wakeMovers()
 }
 
-func (r *Replicas) wakeMovers() {
-	select {
-	case r.moves.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *Replicas) wakeMovers() { signal(r.moves.wake) }
 
 // activeMove returns the partition's move if it is still copying, or nil.
 func (r *Replicas) activeMove(p model.Partition) *move {

@@ -169,15 +169,20 @@ func (o *OfflineLog) highWatermark() model.Offset {
 // takeRecoveryPoint takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
 // by Kafka has none, and Kafka's checkpoints remain authoritative.
 func (o *OfflineLog) takeRecoveryPoint() (commitlog.RecoveryPoint, error) {
-	m, err := o.BeginRecoveryPoint()
-	if err != nil {
-		return commitlog.RecoveryPoint{}, err
-	}
-	point, err := m.Finish()
+	point, err := checkpoint(o.Partition)
 	if err != nil {
 		return point, err
 	}
 	return point, o.writeRecoveryPoint(point)
+}
+
+// checkpoint makes a partition durable and returns its recovery point, without storing it.
+func checkpoint(p *partition.Partition) (commitlog.RecoveryPoint, error) {
+	m, err := p.BeginRecoveryPoint()
+	if err != nil {
+		return commitlog.RecoveryPoint{}, err
+	}
+	return m.Finish()
 }
 
 func (o *OfflineLog) writeRecoveryPoint(m commitlog.RecoveryPoint) error {
@@ -203,11 +208,7 @@ func (o *OfflineLog) writeCleanedOffset(end model.Offset) error {
 
 // Reindex rebuilds all indexes of the log.
 func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
-	m, err := o.BeginRecoveryPoint()
-	if err != nil {
-		return commitlog.Reindexed{}, err
-	}
-	point, err := m.Finish()
+	point, err := checkpoint(o.Partition)
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}

@@ -95,7 +95,7 @@ func (d *disk) rebuild(p model.Partition) error {
 	}
 	r.opts.Log.Warn("rebuilding a failed replica from its leader; its old directory is kept until it is proven redundant",
 		"topic", p.Topic, "partition", p.Index, "dir", d.dir.LogPath(name), "err", cause)
-	r.create(image, d, p, t.ID)
+	r.create(image, d, p, t.ID, true)
 	r.wakeDirReporter()
 	return nil
 }

@@ -250,7 +250,7 @@ func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *me
 		r.put(p, &replica{id: t.ID, err: ErrMissing})
 		return
 	}
-	r.create(image, d, p, t.ID)
+	r.create(image, d, p, t.ID, true)
 }
 
 // mayStartEmpty reports whether the local replica may start with an empty log. It may if another broker leads and
@@ -324,25 +324,19 @@ func (r *Replicas) put(p model.Partition, x *replica) {
 // Partition returns the local replica. It fails with ErrUnknown, ErrMissing, or the error from opening the log.
 func (r *Replicas) Partition(p model.Partition) (*partition.Partition, error) {
 	x := r.lookup(p)
-	switch {
-	case x == nil:
+	if x == nil {
 		return nil, ErrUnknown
-	case x.err != nil:
-		return nil, x.err
 	}
-	return x.Partition, nil
+	return x.Partition, x.err
 }
 
 // PartitionOf is like Partition but returns ErrUnknown unless the topic ID matches.
 func (r *Replicas) PartitionOf(topic model.TopicID, p model.Partition) (*partition.Partition, error) {
 	x := r.lookup(p)
-	switch {
-	case x == nil || x.id != topic:
+	if x == nil || x.id != topic {
 		return nil, ErrUnknown
-	case x.err != nil:
-		return nil, x.err
 	}
-	return x.Partition, nil
+	return x.Partition, x.err
 }
 
 // has reports whether there is a replica, open or not.
@@ -476,9 +470,6 @@ const maxSyncedSingly = 4
 
 // createAll creates and opens partitions, and makes their directories durable.
 func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
-	if len(add) == 0 {
-		return
-	}
 	byDisk := map[*disk][]newPartition{}
 	for _, m := range add {
 		byDisk[m.disk] = append(byDisk[m.disk], m)
@@ -486,20 +477,9 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 	for d, some := range byDisk {
 		each := len(some) <= maxSyncedSingly || !d.dir.HasSyncFS()
 		for _, m := range some {
-			err := d.failure()
-			if err == nil {
-				// Remove old checkpoint entries before the directory exists, so that startup can never apply them to the new log.
-				err = d.prepareNew(m.partition)
-			}
-			if err == nil {
-				err = d.dir.CreateLog(m.partition, m.id, each)
-			}
-			if err != nil {
+			if err := d.failure(); err != nil {
 				r.creationFailed(d, m.partition, m.id, err)
-				continue
-			}
-			r.open(image, d, m.partition, m.id, false)
-			if r.assignedDirOf(m.partition) != d.id() {
+			} else if r.create(image, d, m.partition, m.id, each) && r.assignedDirOf(m.partition) != d.id() {
 				r.wakeDirReporter()
 			}
 		}
@@ -513,17 +493,19 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 	}
 }
 
-// create creates and opens one partition.
-func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id model.TopicID) {
+// create creates and opens one partition, and reports whether its directory exists. With sync, the directory is durable.
+func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id model.TopicID, sync bool) bool {
+	// Remove old checkpoint entries before the directory exists, so that startup can never apply them to the new log.
 	err := d.prepareNew(p)
 	if err == nil {
-		err = d.dir.CreateLog(p, id, true)
+		err = d.dir.CreateLog(p, id, sync)
 	}
 	if err != nil {
 		r.creationFailed(d, p, id, err)
-		return
+		return false
 	}
 	r.open(image, d, p, id, false)
+	return true
 }
 
 // creationFailed records a partition whose directory could not be created. It is retried at the next startup, or once

@@ -114,10 +114,7 @@ func (s *scrubber) schedule(p model.Partition) {
 	s.mu.Lock()
 	s.mu.pending[p] = repairAttempt{failures: s.mu.pending[p].failures}
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	signal(s.wake)
 }
 
 // scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. If the

@@ -167,10 +167,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	if err != nil {
 		return err
 	}
-	m, err := x.BeginRecoveryPoint()
-	if err == nil {
-		c.mark, err = m.Finish()
-	}
+	c.mark, err = checkpoint(x)
 	return errors.Join(err, x.Close())
 }
 

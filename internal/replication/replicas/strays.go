@@ -46,12 +46,7 @@ type strayTable struct {
 func (t *strayTable) init() { t.wake, t.mu.logs = make(chan struct{}, 1), map[strayKey][]*stray{} }
 
 // signal asks for a review of the stray logs.
-func (t *strayTable) signal() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
-}
+func (t *strayTable) signal() { signal(t.wake) }
 
 // add enters a -stray directory. If contents is nil, the review reads the log.
 func (t *strayTable) add(d *disk, name string, contents *logContents) {

@@ -21,10 +21,7 @@ func (l *taskRunner) start(task func(context.Context)) {
 	l.mu.Lock()
 	l.mu.tasks = append(l.mu.tasks, task)
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	signal(l.wake)
 }
 
 // run starts the scheduled tasks until ctx ends.
@@ -42,5 +39,13 @@ func (l *taskRunner) run(ctx context.Context, all *sync.WaitGroup) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// signal wakes the goroutine that receives from a channel of capacity 1, unless a signal is already pending.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
 	}
 }

@@ -112,12 +112,7 @@ func (t *trimmer) reconfigure(c *config.Broker) {
 }
 
 // signal wakes the trimmer.
-func (t *trimmer) signal() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
-}
+func (t *trimmer) signal() { signal(t.wake) }
 
 // nextRound wakes the waiters so that they check again.
 func (t *trimmer) nextRound() {
