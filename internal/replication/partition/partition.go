@@ -316,32 +316,34 @@ func (p *Partition) ApplyRetention(now time.Time) (int, error) {
 	if p.Config().Tiering.IsOn() {
 		return p.applyLocalRetention(now)
 	}
-	r, ok, err := p.beginRetention(now)
-	if err != nil || !ok {
+	var r commitlog.Retention
+	if cfg := p.Config(); cfg.Delete {
+		r = retentionOf(cfg.Retention, cfg.RetentionBytes)
+	}
+	if err := p.rollExpired(now, r); err != nil {
 		return 0, err
 	}
-	n, err := p.Log().Retain(now, r)
-	p.afterSegmentsDeleted(n)
-	return n, err
+	return p.deleteSegments(now, r)
 }
 
-// beginRetention computes the retention limits and rolls the active segment if it has expired too. It holds the lock
-// because rolling writes a producer snapshot at the log end offset.
-func (p *Partition) beginRetention(now time.Time) (r commitlog.Retention, ok bool, err error) {
-	cfg := p.config.Load()
+// retentionOf converts the values of retention.ms and retention.bytes, or of their local variants.
+func retentionOf(age time.Duration, bytes int64) commitlog.Retention {
+	if age == 0 {
+		age = 1 // Expire everything older than now; an Age of zero would keep everything.
+	}
+	return commitlog.Retention{Age: age, Bytes: bytes, All: bytes == 0}
+}
+
+// rollExpired rolls the active segment if it has expired, so that it can be deleted or uploaded. It holds the lock because
+// rolling writes a producer snapshot at the log end offset.
+func (p *Partition) rollExpired(now time.Time, r commitlog.Retention) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.failed != nil || p.mu.closed {
-		return r, false, nil
+	if p.checkOpenLocked() != nil {
+		return nil
 	}
 	r.Limit = p.mu.replica.HighWatermark()
-	if cfg.Delete {
-		r.Age, r.Bytes, r.All = cfg.Retention, cfg.RetentionBytes, cfg.RetentionBytes == 0
-		if r.Age == 0 {
-			r.Age = 1 // Expire everything older than now; an Age of zero would keep everything.
-		}
-	}
-	return r, true, p.Log().RollExpired(now, r)
+	return p.Log().RollExpired(now, r)
 }
 
 // SetProducerExpiry changes Options.ProducerExpiry.

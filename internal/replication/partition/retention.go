@@ -66,13 +66,7 @@ func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (int, e
 		return 0, nil
 	}
 	n, err := p.Log().Retain(now, r)
-	p.afterSegmentsDeleted(n)
-	return n, err
-}
-
-// afterSegmentsDeleted updates the producer state and wakes waiting fetches after segments were deleted.
-func (p *Partition) afterSegmentsDeleted(segments int) {
-	if segments > 0 {
+	if n > 0 {
 		var w wakeList
 		p.mu.Lock()
 		p.mu.producers.SetLogStart(p.Log().Start())
@@ -80,6 +74,7 @@ func (p *Partition) afterSegmentsDeleted(segments int) {
 		p.mu.Unlock()
 		w.wake()
 	}
+	return n, err
 }
 
 // Roll seals the active segment, if it holds anything.

@@ -227,7 +227,7 @@ func (p *Partition) dueForEviction(now time.Time) ([]commitlog.Extent, error) {
 // applyLocalRetention evicts the segments that are due and confirmed, and returns how many segments it deleted.
 func (p *Partition) applyLocalRetention(now time.Time) (int, error) {
 	t := &p.config.Load().Tiering
-	if err := p.rollExpired(now, t.LocalRetention, t.LocalRetentionBytes); err != nil {
+	if err := p.rollExpired(now, retentionOf(t.LocalRetention, t.LocalRetentionBytes)); err != nil {
 		return 0, err
 	}
 	deleted, err := p.DeleteSegmentsBelowStart(now)
@@ -246,19 +246,6 @@ func (p *Partition) applyLocalRetention(now time.Time) (int, error) {
 		}
 	}
 	return deleted, err
-}
-
-// rollExpired rolls the active segment if local retention would evict it, so that it can be uploaded.
-func (p *Partition) rollExpired(now time.Time, age time.Duration, bytes int64) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.checkOpenLocked() != nil {
-		return nil
-	}
-	if age == 0 {
-		age = 1 // An Age of zero would keep everything.
-	}
-	return p.Log().RollExpired(now, commitlog.Retention{Age: age, All: bytes == 0, Limit: p.mu.replica.HighWatermark()})
 }
 
 // evict deletes the local segments below end if they are uploaded and confirmed. The snapshot at end is then all that is

@@ -111,10 +111,3 @@ func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) 
 	})
 	return end, err
 }
-
-// OldestTransaction returns the open transaction that holds back the last stable offset, if any.
-func (p *Partition) OldestTransaction() (producerstate.OpenTxn, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.producers.OldestOpen()
-}

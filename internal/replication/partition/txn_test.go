@@ -176,12 +176,12 @@ func TestInvalidMarkersAreRejected(t *testing.T) {
 // The oldest open transaction is reported, and the last stable offset is never below the log start offset.
 func TestOldestOpenTransactionIsReported(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
-	if _, ok := p.OldestTransaction(); ok || p.Stats().OldestTxn != 0 {
+	if _, ok := p.mu.producers.OldestOpen(); ok || p.Stats().OldestTxn != 0 {
 		t.Error("nothing is open")
 	}
 	appendInTransaction(t, p, record.Producer{ID: 7}, "t", "u")
 	appendInTransaction(t, p, record.Producer{ID: 8}, "v")
-	o, ok := p.OldestTransaction()
+	o, ok := p.mu.producers.OldestOpen()
 	if want := (producerstate.OpenTxn{ProducerID: 7, First: 0, Since: now.UnixMilli()}); !ok || o != want || p.Stats().OldestTxn != now.UnixMilli() {
 		t.Errorf("%+v %v", o, ok)
 	}
@@ -190,7 +190,7 @@ func TestOldestOpenTransactionIsReported(t *testing.T) {
 		t.Errorf("%v %+v", err, state(t, p))
 	}
 	endTransaction(t, p, Marker{ProducerID: 7})
-	if o, _ := p.OldestTransaction(); o.ProducerID != 8 || state(t, p).LastStable != 2 {
+	if o, _ := p.mu.producers.OldestOpen(); o.ProducerID != 8 || state(t, p).LastStable != 2 {
 		t.Errorf("%+v %+v", o, state(t, p))
 	}
 }
@@ -207,7 +207,7 @@ func TestTransactionsSurviveRestart(t *testing.T) {
 	appendInTransaction(t, p, record.Producer{ID: 1, Sequence: 1}, "c")
 	p.Close()
 	p = open(t, mem, topicConfig(t, "durability", "os"))
-	if o, ok := p.OldestTransaction(); !ok || o.ProducerID != 1 || o.First != 0 || state(t, p).LastStable != 0 {
+	if o, ok := p.mu.producers.OldestOpen(); !ok || o.ProducerID != 1 || o.First != 0 || state(t, p).LastStable != 0 {
 		t.Errorf("%+v %+v", o, state(t, p))
 	}
 	endTransaction(t, p, Marker{ProducerID: 1, Committed: true})

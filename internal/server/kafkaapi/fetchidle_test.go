@@ -76,8 +76,8 @@ func changeAtRandom(t *testing.T, r *rand.Rand, p *partition.Partition) {
 		p.SetUnverified(true)
 		_, err = p.Append(batch(t, record.BuilderOptions{Transactional: true, Producer: &record.Producer{ID: model.ProducerID(p.End())}}, "v"), false, now)
 	case n < 15:
-		if open, ok := p.OldestTransaction(); ok {
-			_, err = p.AppendMarker(partition.Marker{ProducerID: open.ProducerID, Committed: n%2 == 0}, now)
+		if open := p.OpenTransactions(); len(open) > 0 {
+			_, err = p.AppendMarker(partition.Marker{ProducerID: open[0].ID, Committed: n%2 == 0}, now)
 		}
 	case n < 16:
 		_, err = p.DeleteRecords(min(p.Start()+1, p.End()))

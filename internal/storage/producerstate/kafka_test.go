@@ -68,8 +68,8 @@ func TestReplayOfLogWrittenByKafka(t *testing.T) {
 		t.Errorf("state (-Kafka's snapshot +our replay)\n%s", diff)
 	}
 	s.SetHighWatermark(model.Offset(end))
-	have, _ := s.FirstUnstable()
-	want, open := loaded.FirstUnstable()
+	have, _ := s.firstUnstable()
+	want, open := loaded.firstUnstable()
 	if !open || have != want || int64(want) >= end {
 		t.Errorf("first unstable %d, Kafka's %d, end %d", have, want, end)
 	}

@@ -149,7 +149,7 @@ func (p *scriptRunner) execute(line string) string {
 		return fmt.Sprint(p.s.LastStable(model.Offset(a.num("hw", int64(p.end)))))
 	case "committed":
 		p.s.SetHighWatermark(model.Offset(a.num("hw", int64(p.end))))
-		first, ok := p.s.FirstUnstable()
+		first, ok := p.s.firstUnstable()
 		return fmt.Sprintf("first unstable %d %v", first, ok)
 	case "expire":
 		return fmt.Sprint(p.s.Expire(millis(a.num("now", 0)), time.Duration(a.num("after", 0))*time.Millisecond))
@@ -185,4 +185,17 @@ func (p *scriptRunner) append(b record.Batch, o CheckOptions) string {
 		out += fmt.Sprintf("\ncompleted %d: %d to %d aborted %v stable %d", c.ProducerID, c.FirstOffset, c.LastOffset, c.Aborted, c.LastStable)
 	}
 	return out
+}
+
+// firstUnstable is the first offset of the oldest transaction that is open, or whose marker SetHighWatermark has not passed.
+func (s *State) firstUnstable() (model.Offset, bool) {
+	switch {
+	case len(s.open) == 0 && len(s.undecided) == 0:
+		return model.NoOffset, false
+	case len(s.open) == 0:
+		return s.undecided[0].first, true
+	case len(s.undecided) == 0:
+		return s.open[0].first, true
+	}
+	return min(s.open[0].first, s.undecided[0].first), true
 }

@@ -264,7 +264,7 @@ func TestProducerCountIsBounded(t *testing.T) {
 	if s.Len() != 10 {
 		t.Errorf("%d producers", s.Len())
 	}
-	if first, ok := s.FirstUnstable(); !ok || first != 0 {
+	if first, ok := s.firstUnstable(); !ok || first != 0 {
 		t.Errorf("the producer with an open transaction was evicted")
 	}
 	if v, err := s.Check(dataBatch(600, record.Producer{ID: 499}, 1, false, 5), CheckOptions{}); err != nil || !v.Duplicate {

@@ -71,20 +71,6 @@ func (s *State) SetHighWatermark(hw model.Offset) {
 // KIP-360.
 func (s *State) SetLogStart(start model.Offset) { s.SetHighWatermark(start) }
 
-// FirstUnstable is the first offset of the oldest transaction that is open, or
-// whose marker [State.SetHighWatermark] has not passed.
-func (s *State) FirstUnstable() (model.Offset, bool) {
-	switch {
-	case len(s.open) == 0 && len(s.undecided) == 0:
-		return model.NoOffset, false
-	case len(s.open) == 0:
-		return s.undecided[0].first, true
-	case len(s.undecided) == 0:
-		return s.open[0].first, true
-	}
-	return min(s.open[0].first, s.undecided[0].first), true
-}
-
 // LastStable returns the last stable offset for the high watermark hw. Consumers with read_committed read below it.
 func (s *State) LastStable(hw model.Offset) model.Offset {
 	stable := hw
