@@ -298,16 +298,27 @@ func (p *Partition) BeginRecoveryPoint() (*commitlog.PendingRecoveryPoint, error
 // BeginRecoveryPointOn is BeginRecoveryPoint for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory.
 func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoint, error) {
+	var w wakeList
+	defer w.wake()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.Disk() != h {
 		return nil, ErrMoved
 	}
-	m, err := p.Log().BeginRecoveryPoint(p.snapshotLocked())
-	if err == nil {
-		p.mu.grown, p.mu.unflushed = false, 0
+	snapshot, hasProducers := commitlog.NoSnapshot(), p.mu.producers.Len() > 0 && !p.mu.integrity.Repairing
+	if !hasProducers {
+		snapshot = p.snapshotLocked()
 	}
-	return m, err
+	m, err := p.Log().BeginRecoveryPoint(snapshot)
+	if err != nil {
+		return nil, err
+	}
+	p.mu.grown, p.mu.unflushed = false, 0
+	if hasProducers { // Encode them without the lock. The flusher needs it, and all partitions of the disk wait for the flusher.
+		provide, encode := m.DeferSnapshot(), p.mu.producers.Freeze()
+		w.afterUnlock = func() { provide(encode()) }
+	}
+	return m, nil
 }
 
 // ApplyRetention deletes the segments that have exceeded retention, never above the high watermark, and returns their

@@ -16,6 +16,15 @@ const maxSnapshot = 1 << 30
 // recovery point with NoSnapshot, the next startup replays the log from an earlier snapshot.
 func NoSnapshot() []byte { return []byte{} }
 
+// DeferSnapshot is for a recovery point that was begun with NoSnapshot, because encoding takes long. The log end offset
+// must not have moved, nor the log rolled, since then. The caller passes the snapshot to provide before it finishes m.
+func (m *PendingRecoveryPoint) DeferSnapshot() (provide func(snapshot []byte)) {
+	m.log.append.Lock()
+	defer m.log.append.Unlock()
+	m.log.snapshotOffset = m.recoveryPoint.Offset
+	return func(snapshot []byte) { m.snapshot = snapshot }
+}
+
 // WriteSnapshot writes the producer snapshot for an offset. It is not durable until the next recovery point; its
 // checksum shows whether it survived a crash.
 func (l *Log) WriteSnapshot(at model.Offset, b []byte) error {

@@ -1,10 +1,13 @@
 package producerstate
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -29,24 +32,45 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // oldest first; if Kafka loads the file, it uses the last entry. Only that last entry names the open transaction,
 // because Kafka would open a separate transaction for each entry that names one.
 func (s *State) Snapshot(dst []byte) []byte {
-	at := len(dst)
+	all := make([]*producer, 0, len(s.producers))
+	for p := s.oldest; p != nil; p = p.newer {
+		all = append(all, p)
+	}
+	return appendSnapshot(dst, all)
+}
+
+// Freeze returns a function that encodes the current state as Snapshot does. That function needs no lock, and the state
+// may change meanwhile. Freeze copies one pointer per producer. It takes them from the map, because following the list
+// would miss the CPU's cache at each step.
+func (s *State) Freeze() (encode func() []byte) {
+	s.frozen = s.touches
+	all := slices.AppendSeq(make([]*producer, 0, len(s.producers)), maps.Values(s.producers))
+	return func() []byte {
+		slices.SortFunc(all, func(a, b *producer) int { return cmp.Compare(a.touched, b.touched) })
+		return appendSnapshot(nil, all)
+	}
+}
+
+func appendSnapshot(dst []byte, all []*producer) []byte {
+	at, n := len(dst), 0
+	for _, p := range all {
+		n += max(int(p.count), 1)
+	}
+	dst = slices.Grow(dst, snapshotHeaderSize+n*entrySize)
 	dst = binary.BigEndian.AppendUint16(dst, snapshotVersion)
 	dst = append(dst, 0, 0, 0, 0, 0, 0, 0, 0) // checksum and count
-	n := uint32(0)
-	for p := s.oldest; p != nil; p = p.newer {
+	for _, p := range all {
 		for i := 0; i < int(p.count)-1; i++ {
 			dst = p.appendEntry(dst, p.batches[i], p.batches[i].timestamp, model.NoOffset)
-			n++
 		}
 		last := batchMetadata{lastOffset: model.NoOffset, lastSequence: record.NoSequence}
 		if p.count > 0 {
 			last = *p.last()
 		}
 		dst = p.appendEntry(dst, last, p.lastTimestamp, p.txnFirst)
-		n++
 	}
 	file := dst[at:]
-	binary.BigEndian.PutUint32(file[snapshotBody:], n)
+	binary.BigEndian.PutUint32(file[snapshotBody:], uint32(n))
 	binary.BigEndian.PutUint32(file[snapshotCRC:], crc32.Checksum(file[snapshotBody:], castagnoli))
 	return dst
 }

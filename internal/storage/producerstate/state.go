@@ -92,7 +92,8 @@ type producer struct {
 	id               model.ProducerID
 	txnFirst         model.Offset // the first offset of the open transaction, or NoOffset
 	lastTimestamp    int64
-	coordinatorEpoch int32 // -1 before the first marker
+	touched          uint64 // State.touches at its last change
+	coordinatorEpoch int32  // -1 before the first marker
 	epoch            int16
 	count            uint8 // the number of valid entries in batches
 	batches          [maxCachedBatches]batchMetadata
@@ -142,6 +143,9 @@ type State struct {
 	oldest, newest *producer
 	open           []txn // the open transactions, sorted by first offset
 	undecided      []txn // transactions whose marker is written but not yet below the high watermark, by first offset
+	// touches counts the changes of producers, and frozen is its value at the last Freeze. A producer that has not changed
+	// since then is shared with an encoder, which reads all its fields but the links.
+	touches, frozen uint64
 	// Pending transaction verifications, which are not durable; see Verify.
 	verifying         map[model.ProducerID]*verification
 	verificationQueue []queuedVerification
@@ -337,7 +341,7 @@ func (s *State) Apply(b record.Batch) (CompletedTxn, bool) {
 	return CompletedTxn{}, false
 }
 
-// touch returns a producer, creating it if necessary, and marks it as the most recently active.
+// touch returns a producer that may be changed, creating it if necessary, and marks it as the most recently active.
 func (s *State) touch(id model.ProducerID) *producer {
 	p := s.producers[id]
 	if p == nil {
@@ -349,8 +353,13 @@ func (s *State) touch(id model.ProducerID) *producer {
 		s.peak = max(s.peak, len(s.producers))
 	} else {
 		s.unlink(p)
+		if p.touched <= s.frozen {
+			p = new(*p)
+			s.producers[id] = p
+		}
 	}
-	p.older, p.newer = s.newest, nil
+	s.touches++
+	p.touched, p.older, p.newer = s.touches, s.newest, nil
 	if s.newest != nil {
 		s.newest.newer = p
 	} else {
