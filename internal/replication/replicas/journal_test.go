@@ -442,17 +442,17 @@ func TestStartupRecoversEachLogOnce(t *testing.T) {
 	w.write()
 	left := w.mem.KillClone()
 	w.kill()
-	var listings, syncs atomic.Int64
+	var opens, syncs atomic.Int64
 	w.fault = func(o vfs.Op) error {
-		if o.Matches(vfs.OpReadDir, "x-*") {
-			listings.Add(1)
+		if o.Matches(vfs.OpOpen, "*.log") {
+			opens.Add(1)
 		} else if o.Kind == vfs.OpSyncFS || o.Durable() && strings.HasPrefix(o.Path, "/a/x-") {
 			syncs.Add(1)
 		}
 		return nil
 	}
-	if w.startOn(left); listings.Load() != journalParts || syncs.Load() != 1 {
-		t.Errorf("%d listings and %d syncs or truncations for %d logs", listings.Load(), syncs.Load(), journalParts)
+	if w.startOn(left); opens.Load() != journalParts || syncs.Load() != 1 {
+		t.Errorf("%d opened segments and %d syncs or truncations for %d logs", opens.Load(), syncs.Load(), journalParts)
 	}
 }
 

@@ -120,7 +120,9 @@ func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 		if err := o.adoptSegment(v, i, holes); err != nil {
 			return err
 		}
-		s.closeLocked()
+		if awaitsReplay := s == o.active() && v.from[i] >= 0; !awaitsReplay {
+			s.closeLocked()
+		}
 	}
 	if err := o.recordLostRecoveryPoint(); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path/filepath"
+	"reflect"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
@@ -74,7 +75,10 @@ func (s *state) clone() *state {
 	return &c
 }
 
-func (s *state) equal(other *state) bool { return bytes.Equal(s.format(), other.format()) }
+// equal reports whether two states have the same stored form. The first test only saves time: most updates change nothing.
+func (s *state) equal(other *state) bool {
+	return reflect.DeepEqual(s, other) || bytes.Equal(s.format(), other.format())
+}
 
 // format returns a line with the checksum, and the state as JSON. The version is inside the checksummed part, so that
 // damage cannot be mistaken for a later release's file.

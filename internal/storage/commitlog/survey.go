@@ -119,7 +119,9 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	if err != nil {
 		return f, err
 	}
-	defer s.closeLocked()
+	if nextBase >= 0 { // The active segment stays open for the rest of the recovery.
+		defer s.closeLocked()
+	}
 	defer h.release()
 	w := newWalk(h, s.base, size, from, f.end)
 	w.durable, w.sparse = v.evidence.durable, f.gapExplained || o.state.Load().Sparse || o.given.RecoveryPoint.Revision == LegacyRevision
