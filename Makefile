@@ -288,9 +288,9 @@ bench-compare: barnabas bin/release-$(AGAINST)
 	@cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.25
 	@if [ "$$(id -u)" != 0 ]; then echo 'Not run: the loads on emulated cloud volumes, which need root.'; else \
 		cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5 -cloud ext4 \
-		-only '^(default|against)\.(few|backfill|backfill_alone|bulk|rebuild|small|large|compaction)$$' && \
-		$(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5 -cloud xfs -fast -stretch 80 \
-		-only '^(default|against)\.(few|bulk|rebuild|wide)$$'; fi
+		-only '^(default|against)\.(few|backfill|backfill_alone|bulk|rebuild|small|small_few|large|compaction)$$' && \
+		$(GO) run ./bench -against ../bin/release-$(AGAINST) -cloud xfs -fast -stretch 80 \
+		-only '^(default|against)\.(few|bulk_wide|rebuild|wide)$$'; fi
 
 PARTITIONS ?= 12
 bench-degraded: barnabas

@@ -19,6 +19,9 @@ type cloudLoad struct {
 	beside *heavyWork
 }
 
+// wideLoad has enough bytes in flight to saturate the fast volume.
+var wideLoad = produceLoad{name: "wide", partitions: 16, batch: 512 << 10, connections: 16, bytes: 6e8}
+
 // The loads with 100 or more partitions last until the journal has been recycled twice. The last load leaves work behind.
 var cloudLoads = []cloudLoad{
 	{produceLoad{name: "idle", partitions: 1}, 50, 12, nil},
@@ -26,14 +29,16 @@ var cloudLoads = []cloudLoad{
 	{produceLoad{name: "few", partitions: 6}, 2500, 20, nil},
 	{produceLoad{name: "backfill", partitions: 6}, 2500, 600, backfill},
 	{produceLoad{name: "bulk", partitions: 6}, 2500, 600, bulkProduce},
+	{produceLoad{name: "bulk_wide", partitions: 6}, 2500, 600, wideProduce},
 	{produceLoad{name: "unsynced", partitions: 6}, 2500, 600, unsyncedProduce},
 	{produceLoad{name: "rebuild", partitions: 6}, 2500, 600, rebuild},
 	{produceLoad: produceLoad{name: "backfill_alone"}, beside: backfill},
 	{produceLoad: produceLoad{name: "rebuild_alone"}, beside: rebuild},
 	{produceLoad{name: "hundred", partitions: 100}, 10_000, 120, nil},
 	{produceLoad: produceLoad{name: "small", partitions: 100, batch: 16 << 10, connections: 16, bytes: 4e8}},
+	{produceLoad: produceLoad{name: "small_few", partitions: 3, batch: 16 << 10, connections: 16, bytes: 4e8}},
 	{produceLoad: produceLoad{name: "large", partitions: 3, batch: 256 << 10, connections: 3, bytes: 3e8}},
-	{produceLoad: produceLoad{name: "wide", partitions: 16, batch: 512 << 10, connections: 16, bytes: 6e8}},
+	{produceLoad: wideLoad},
 	{produceLoad{name: "thousand", partitions: 1000}, 5000, 170, nil},
 	{produceLoad{name: "compaction", partitions: 6}, 2500, 600, coldCompacted},
 }

@@ -24,6 +24,7 @@ type heavyWork struct {
 var (
 	backfill      = &heavyWork{1e9, 0, prepareBackfill}
 	bulkProduce   = &heavyWork{3.5e8, 0, prepareBulk}
+	wideProduce   = &heavyWork{wideLoad.bytes, 0, prepareWide}
 	rebuild       = &heavyWork{3.5e8, 0, prepareRebuild}
 	coldCompacted = &heavyWork{3e8, 0, prepareCompaction}
 	// With Linux's default settings, the kernel writes these records within the aftermath.
@@ -71,6 +72,13 @@ func prepareBulk(c *cloudCluster, topic, config string, bytes float64) (func() e
 		_, err := backlogLoad(bytes).run(c.cluster[0].addr, topic)
 		return err
 	}, c.createTopic(topic, clusterSize, clusterSize, config)
+}
+
+func prepareWide(c *cloudCluster, topic, config string, _ float64) (func() error, error) {
+	return func() error {
+		_, err := wideLoad.run(c.cluster[0].addr, topic)
+		return err
+	}, c.createTopic(topic, wideLoad.partitions, clusterSize, config)
 }
 
 func prepareUnsynced(c *cloudCluster, topic, _ string, bytes float64) (func() error, error) {

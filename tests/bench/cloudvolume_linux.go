@@ -124,14 +124,29 @@ func (v *volume) create(fileSystem string) error {
 	if v.device, err = tool("losetup", "--find", "--show", "--direct-io=on", file); err != nil {
 		return err
 	}
-	limit := filepath.Join("/sys/block", filepath.Base(v.device), "queue/max_sectors_kb")
-	if err := os.WriteFile(limit, fmt.Append(nil, volumeMaxRequestKiB), 0); err != nil {
+	if err := errors.Join(v.setQueue("max_sectors_kb", volumeMaxRequestKiB), v.setQueue("wbt_lat_usec", writebackTarget())); err != nil {
 		return err
 	}
 	if _, err := tool(append(mkfs, v.device)...); err != nil {
 		return err
 	}
 	return v.mount()
+}
+
+// kernelDefault resets wbt_lat_usec, which outlasts the use of a loop device.
+const kernelDefault = -1
+
+// writebackTarget returns the read latency in microseconds above which the kernel throttles writes. A real fast volume meets the
+// default. A stretched one never would, and any reader would limit it to one write at a time.
+func writebackTarget() int64 {
+	if *fastVolume {
+		return stretched(2 * time.Millisecond).Microseconds()
+	}
+	return kernelDefault
+}
+
+func (v *volume) setQueue(setting string, value int64) error {
+	return os.WriteFile(filepath.Join("/sys/block", filepath.Base(v.device), "queue", setting), fmt.Append(nil, value), 0)
 }
 
 func (v *volume) serveFile() (path string, err error) {
@@ -179,6 +194,7 @@ func (v *volume) powerOn() error {
 func (v *volume) remove() {
 	if v.device != "" {
 		_ = v.unmount()
+		_ = v.setQueue("wbt_lat_usec", kernelDefault)
 		_, _ = tool("losetup", "--detach", v.device)
 	}
 	if v.server != nil {
