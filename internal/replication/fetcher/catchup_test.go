@@ -1,52 +1,92 @@
 package fetcher
 
 import (
-	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// hungDisk is a busy broker on which the syncs of topic "hung" wait until recovered is closed.
-type hungDisk struct {
+// oneDisk is a broker on which nothing syncs the partitions but the test.
+type oneDisk struct {
 	Replicas
-	recovered chan struct{}
+	policy iosched.Policy
 }
 
-func (hungDisk) YieldTime() time.Duration { return time.Second }
+func newBusyDisk() (d oneDisk) {
+	d.policy.Advance(time.Now(), time.Time{})
+	d.policy.ObserveLive(100, time.Millisecond)
+	return d
+}
 
-func (h hungDisk) SyncCatchUp(p *partition.Partition) {
-	if p.ID.Topic == "hung" {
-		<-h.recovered
+func (d oneDisk) PlanCatchUp(f iosched.CatchUpFetch) iosched.CatchUpPlan {
+	return d.policy.PlanCatchUp(f)
+}
+
+func (oneDisk) NextSync(*partition.Partition) <-chan struct{} { return make(chan struct{}) }
+
+func (w *fixture) appendBytes(topic string, bytes int) {
+	b := record.NewBuilder(record.BuilderOptions{})
+	if err := b.Add(record.Record{Value: make([]byte, bytes)}); err != nil {
+		w.t.Fatal(err)
+	}
+	_, batch, err := b.Build(nil)
+	if err == nil {
+		_, _, err = w.partitions[topic].Log().Append(batch, 0, time.Now())
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *fixture) sync(topic string) {
+	if err := w.partitions[topic].Log().Sync(); err != nil {
+		w.t.Error(err)
+	}
+}
+
+// What is fetched ahead grows with the disk's window, and is not acknowledged.
+func TestCatchUpFetchesAheadOfItsSyncs(t *testing.T) {
+	for name, c := range map[string]struct {
+		disk                  oneDisk
+		acceptsUnsynced, want bool
+	}{
+		"large window":        {oneDisk{}, true, true},
+		"small window":        {newBusyDisk(), true, false},
+		"Kafka as the source": {oneDisk{}, false, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFixture(t)
+			w.follow("x")
+			w.appendBytes("x", 1<<20)
+			f := w.fetcher()
+			f.applyUpdates()
+			w.replicas, f.acceptsUnsynced, f.sessionEpoch = c.disk, c.acceptsUnsynced, 1
+			f.paceCatchUp(t.Context(), 0, false)
+			if q := f.buildRequest(); (q != nil) != c.want || c.want && q.Topics[0].Partitions[0].UnsyncedOffsets != 1 {
+				t.Errorf("%s: the next request is %+v", name, q)
+			}
+		})
 	}
 }
 
 func TestHungDiskStopsOnlyItsOwnCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, disk := newFixture(t), hungDisk{recovered: make(chan struct{})}
+		w := newFixture(t)
 		w.opts.Config().Topic.FsyncAcks = false
 		for _, topic := range []string{"hung", "healthy"} {
 			w.follow(topic)
-			b := record.NewBuilder(record.BuilderOptions{})
-			if err := b.Add(record.Record{Value: make([]byte, catchUpSyncBytes)}); err != nil {
-				t.Fatal(err)
-			}
-			_, batch, err := b.Build(nil)
-			if err == nil {
-				_, _, err = w.partitions[topic].Log().Append(batch, 0, time.Now())
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			w.appendBytes(topic, iosched.MaxWindow)
 		}
 		f := w.fetcher()
 		f.applyUpdates()
-		w.replicas, w.opts.Go = disk, func(task func(context.Context)) { go task(t.Context()) }
+		w.replicas = newBusyDisk()
+		time.AfterFunc(time.Millisecond, func() { w.sync("healthy") })
 		expectFetched := func(want ...string) {
 			t.Helper()
 			var got []string
@@ -59,16 +99,11 @@ func TestHungDiskStopsOnlyItsOwnCatchUp(t *testing.T) {
 		}
 		f.paceCatchUp(t.Context(), 0, false)
 		expectFetched("healthy")
-		close(disk.recovered)
+		w.sync("hung")
 		time.Sleep(time.Second)
 		expectFetched("healthy", "hung")
 	})
 }
-
-// idleDisk is a broker without producers.
-type idleDisk struct{ Replicas }
-
-func (idleDisk) YieldTime() time.Duration { return 0 }
 
 func TestCatchUpPausesOnlyIfNoSyncPacesIt(t *testing.T) {
 	const took, allowed = time.Millisecond, 10 << 20
@@ -79,9 +114,9 @@ func TestCatchUpPausesOnlyIfNoSyncPacesIt(t *testing.T) {
 		bytes               int
 	}{
 		"alone":                {bytes: allowed},
-		"beside producers":     {sourceIsBusy: true, pause: 3 * took, bytes: yieldFetchBytes},
-		"behind the producers": {sourceIsBusy: true, produced: 1, bytes: busyFetchBytes},
-		"with fsync":           {sourceIsBusy: true, fsync: true, bytes: busyFetchBytes},
+		"beside producers":     {sourceIsBusy: true, pause: 3 * took, bytes: 256 << 10},
+		"behind the producers": {sourceIsBusy: true, produced: 1, bytes: 1 << 20},
+		"with fsync":           {sourceIsBusy: true, fsync: true, bytes: 1 << 20},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newFixture(t)
@@ -89,7 +124,7 @@ func TestCatchUpPausesOnlyIfNoSyncPacesIt(t *testing.T) {
 			w.follow("x")
 			f := w.fetcher()
 			f.applyUpdates()
-			w.replicas, f.wake = idleDisk{}, nil
+			w.replicas, f.wake = oneDisk{}, nil
 			f.recordProgress(f.duePartitions[0], 100)
 			f.recordProgress(f.duePartitions[0], 100+c.produced)
 			began := time.Now()

@@ -27,16 +27,21 @@ type syncReporter struct {
 	}
 }
 
-// fetchAhead decides which partitions of the next request do not wait for their sync.
-func (f *fetcher) fetchAhead() {
+// scheduleUnsynced lists the partitions in the next request that may have more records to acknowledge.
+func (f *fetcher) scheduleUnsynced() {
 	for _, x := range f.unsynced {
 		f.schedule(x)
 	}
 	f.unsynced = nil
+}
+
+// fetchAhead decides which in-sync partitions of the next request do not wait for their sync.
+func (f *fetcher) fetchAhead() {
 	for _, x := range f.duePartitions {
-		// Even a fast disk takes its time over a large append, for which the other partitions must not wait.
-		x.hasLargeAppend = x.hasLargeAppend && x.needsSync()
-		x.fetchesAhead = f.acceptsUnsynced && !f.catchUp && !x.chained && (x.hasLargeAppend || !f.manager.replicas.HasFastDisk(x.Partition))
+		if !x.needsSync() {
+			x.largestUnsynced = 0
+		}
+		x.fetchesAhead = f.acceptsUnsynced && !x.chained && x.SyncsBeforeAck() && f.manager.replicas.FetchesAhead(x.Partition, x.largestUnsynced)
 		if x.fetchesAhead && x.needsSync() && f.reporter.add(x) {
 			f.manager.opts.Go(f.reportSyncs)
 		}
@@ -132,15 +137,15 @@ func (m *Manager) newReport() *wire.FetchRequest {
 // awaitSync waits until the fetched records are on disk, for partitions that do not fetch ahead. A disk that takes too
 // long delays only its own partitions.
 func (f *fetcher) awaitSync(ctx context.Context) {
-	if !slices.ContainsFunc(f.duePartitions, (*partitionState).awaitsSync) {
+	if !slices.ContainsFunc(f.duePartitions, f.awaitsSync) {
 		return
 	}
 	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
 	defer cancel()
 	for _, x := range f.duePartitions {
-		for timeout.Err() == nil && x.awaitsSync() {
+		for timeout.Err() == nil && f.awaitsSync(x) {
 			synced := f.manager.replicas.NextSync(x.Partition)
-			if synced == nil || !x.awaitsSync() { // The sync may have ended just before NextSync.
+			if synced == nil || !f.awaitsSync(x) { // The sync may have ended just before NextSync.
 				break
 			}
 			select {
@@ -151,7 +156,9 @@ func (f *fetcher) awaitSync(ctx context.Context) {
 	}
 }
 
-func (x *partitionState) awaitsSync() bool { return !x.fetchesAhead && x.needsSync() }
+func (f *fetcher) awaitsSync(x *partitionState) bool {
+	return !x.fetchesAhead && x.needsSync() || f.isSyncPlanned(x)
+}
 
 // needsSync reports whether the partition has records that it may not acknowledge yet.
 func (x *partitionState) needsSync() bool {

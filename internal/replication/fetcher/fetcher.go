@@ -59,9 +59,9 @@ type fetcher struct {
 	sessionEpoch int32 // Fetch session epoch; 0 starts a new session.
 	failures     int
 	lastWarning  time.Time
-	besideLiveIO bool // At the last response of a catch-up fetcher, this broker or the peer had live I/O.
-	yields       bool // It then had only partitions with durability=os.
-	yielder      iosched.Yielder
+	// plan and debt pace a catch-up fetcher.
+	plan iosched.CatchUpPlan
+	debt iosched.Debt
 	// pendingStarts are the partitions whose log start offset is being written; see schedulePendingStarts.
 	pendingStarts map[*partitionState]struct{}
 	startWait     time.Duration
@@ -90,9 +90,7 @@ type partitionState struct {
 	retryAt           time.Time    // When its backoff ends.
 	caughtUp          bool         // The replica has reached the high watermark.
 	lastHighWatermark model.Offset // The high watermark in the last response.
-	hasLargeAppend    bool         // A large response may not be synced yet.
-	// syncing is set while a sync that syncCatchUp started is running.
-	syncing atomic.Bool
+	largestUnsynced   int          // The size of the largest response that may not be synced yet.
 }
 
 func newFetcher(m *Manager, s source) *fetcher {
@@ -152,14 +150,16 @@ func (f *fetcher) run(ctx context.Context) {
 		f.handleResponse(resp)
 		f.resetOutOfRange(ctx)
 		f.restartAboveRemote(ctx)
-		f.fetchAhead()
-		f.awaitSync(ctx)
+		f.scheduleUnsynced()
+		if f.catchUp {
+			f.paceCatchUp(ctx, time.Since(sent), resp.BusyMs > 0)
+		} else {
+			f.fetchAhead()
+			f.awaitSync(ctx)
+		}
 		if len(f.toReport) > 0 {
 			f.manager.report(f.toReport)
 			f.toReport = nil
-		}
-		if f.catchUp {
-			f.paceCatchUp(ctx, time.Since(sent), resp.BusyMs > 0)
 		}
 	}
 }
@@ -372,7 +372,7 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 		x.retryAt = now.Add(wait)
 		f.backingOff = append(f.backingOff, x)
 		return false
-	case err != nil || at.Synced < at.End && !x.fetchesAhead || x.syncing.Load():
+	case err != nil || at.Synced < at.End && !x.fetchesAhead || f.syncIfPlanned(x):
 		f.backOff(x, err)
 		return false
 	}
@@ -443,7 +443,7 @@ func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartit
 		}
 		x.caughtUp = x.Log().End() >= leader.HighWatermark
 		f.recordProgress(x, leader.HighWatermark)
-		x.hasLargeAppend = x.hasLargeAppend || len(p.Records) >= iosched.Piece
+		x.largestUnsynced = max(x.largestUnsynced, len(p.Records))
 		f.manager.throttle.charge(x, len(p.Records), time.Now())
 		moved = len(p.Records) > 0 || leader.Start > x.position.DurableStart
 	}

@@ -11,21 +11,20 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Replicas is what the fetchers need from the replica manager. Fetchers call it concurrently.
 type Replicas interface {
-	// YieldTime returns how much longer replicas that catch up should hold back for this broker's producers.
-	YieldTime() time.Duration
-	// SyncCatchUp syncs a partition as catch-up I/O, and takes it offline if that fails.
-	SyncCatchUp(p *partition.Partition)
+	// PlanCatchUp is [iosched.Policy.PlanCatchUp] for this broker.
+	PlanCatchUp(iosched.CatchUpFetch) iosched.CatchUpPlan
 	// NextSync returns a channel that is closed when the partition's disk has finished its current or next sync, which
 	// may not cover the latest appends. It returns nil if nothing syncs the partition.
 	NextSync(p *partition.Partition) <-chan struct{}
-	// HasFastDisk reports whether waiting for the partition's disk costs less than the additional requests of fetching ahead.
-	HasFastDisk(p *partition.Partition) bool
+	// FetchesAhead is [iosched.Policy.FetchesAhead] for the partition's disk.
+	FetchesAhead(p *partition.Partition, bytes int) bool
 	// Truncate calls do, which must truncate the partition's log. It then handles the consequences of the truncation and
 	// returns the error from do.
 	Truncate(p *partition.Partition, do func() error) error

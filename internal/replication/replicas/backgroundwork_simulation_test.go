@@ -108,7 +108,7 @@ func (m *backgroundWorkModel) runUntilCrash(steps int) {
 func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *disk, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.io.Flush(); return nil },
-		d.emptyJournal, d.recoveryRound.run, d.retention.check, d.retention.deleteBelowLogStart, d.retention.remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
+		d.emptyJournal, d.advanceRecoveryRound, d.retention.check, d.retention.deleteBelowLogStart, d.retention.remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
 	}
 	for ctx.Err() == nil {
 		err := jobs[rng.IntN(len(jobs))]()

@@ -118,7 +118,7 @@ func (c *cleaner) work(ctx context.Context, cfg config.Cleaner) {
 		c.owner.opts.Log.Error("cannot start the log cleaner thread", "err", err)
 		return
 	}
-	pass := backgroundPass{limiter: &c.limiter, mustYield: c.owner.hasUnsyncedProducers, required: c.owner.requiredCompaction}
+	pass := backgroundPass{limiter: &c.limiter, pause: c.owner.backgroundPause, required: c.owner.requiredCompaction}
 	tools := partition.CleanResources{Map: m, BufferBytes: cfg.BufferBytes / cfg.Threads / 2, Pace: func(ctx context.Context, bytes int) error {
 		c.stats.BytesMoved.Add(uint64(bytes))
 		// Yield, because a pass over cached segments may never block, and would then delay requests on its processor by

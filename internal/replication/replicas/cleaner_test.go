@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -59,7 +60,7 @@ func (w *fixture) takeRecoveryPoints() {
 	for _, d := range w.disks {
 		var all []*replica
 		d.each(func(x *replica) { all = append(all, x) })
-		w.ok(d.recoveryPoints.take(all, recoveryPointBatch))
+		w.ok(d.recoveryPoints.take(all, iosched.UnpacedLogs))
 		w.ok(d.recoveryPoints.write(false))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -22,16 +23,16 @@ import (
 type disk struct {
 	owner           *Replicas
 	dir             *datadir.Dir
-	io              *diskio.Disk      // Makes the appends durable.
-	device          *commitlog.Device // The I/O scheduler, shared by all directories on one file system.
-	partitionCount  atomic.Int64      // Number of partitions here.
-	planned         int64             // Partitions assigned here but not created yet; guarded by the partition table's lock.
-	needsSync       atomic.Bool       // Startup found partition directories that may not be durable.
-	reassignedLogs  atomic.Int64      // Logs that load renamed to -stray because their partitions were reassigned.
-	failureReported atomic.Bool       // The failure has been reported to the controller.
-	loggedFull      bool              // The maintenance loop has logged that the disk is full.
-	compactedBytes  atomic.Int64      // Bytes appended to compacted logs since startup.
-	strayBytes      atomic.Int64      // The size of the stray logs.
+	io              *diskio.Disk   // Makes the appends durable.
+	device          *device.Device // The I/O scheduler, shared by all directories on one file system.
+	partitionCount  atomic.Int64   // Number of partitions here.
+	planned         int64          // Partitions assigned here but not created yet; guarded by the partition table's lock.
+	needsSync       atomic.Bool    // Startup found partition directories that may not be durable.
+	reassignedLogs  atomic.Int64   // Logs that load renamed to -stray because their partitions were reassigned.
+	failureReported atomic.Bool    // The failure has been reported to the controller.
+	loggedFull      bool           // The maintenance loop has logged that the disk is full.
+	compactedBytes  atomic.Int64   // Bytes appended to compacted logs since startup.
+	strayBytes      atomic.Int64   // The size of the stray logs.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// appliedTurn serializes writeApplied. Between writes, it holds the highest offset that was passed to writeApplied.
@@ -55,7 +56,6 @@ type disk struct {
 	wake              chan struct{} // Wakes the maintenance loop.
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints    recoveryPoints
-	recoveryRound     recoveryRound
 	journalRestore    journalRestore
 	retention         retention
 	trimmer           *trimmer
@@ -65,14 +65,13 @@ type disk struct {
 	releases          releases // Guarded by Replicas.changing.
 }
 
-func openDisk(r *Replicas, d *datadir.Dir, device *commitlog.Device) (*disk, error) {
+func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error) {
 	k := &disk{owner: r, dir: d, device: device, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
 	k.io = diskio.New(diskio.Options{
 		Dir: d, Device: device, Owner: k, Start: r.tasks.start, Now: r.opts.Now, Log: r.opts.Log,
 		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
 	})
 	k.journalRestore.disk = k
-	k.recoveryRound = recoveryRound{disk: k, lastFull: r.opts.Now()}
 	k.trimmer = newTrimmer(k)
 	k.trimmer.reconfigure(r.config.Load())
 	k.retention.init(k)

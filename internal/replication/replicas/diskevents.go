@@ -86,7 +86,9 @@ func (d *disk) Identify(p diskio.Partition) (datadir.JournalKey, *diskio.LogStat
 // Synced implements [diskio.Owner].
 func (d *disk) Synced(took time.Duration, newBytes int64, partitions int) {
 	d.owner.stats.recordFlush(took, newBytes, partitions)
-	d.recoveryPoints.addSyncedBytes(newBytes)
+	if d.io.IsRoundDue() {
+		d.wakeMaintenance()
+	}
 }
 
 // CheckError implements [diskio.Owner].
@@ -95,12 +97,39 @@ func (d *disk) CheckError(err error) { d.checkDiskError(err) }
 // Failure implements [diskio.Owner].
 func (d *disk) Failure() error { return d.failure() }
 
-// forestallKernelWriteback gives the disk the logs that have dirty pages.
-func (d *disk) forestallKernelWriteback() error {
-	d.io.ForestallKernelWriteback(d.recoveryPoints.grownCount() > maxFrequentRecoveryPoints, func(do func(diskio.GrownLog)) {
-		d.recoveryPoints.eachGrown(func(x *replica) {
-			do(diskio.GrownLog{Log: x.Log(), State: &x.ioState, SyncedOnAppend: x.Config().FsyncAcks})
-		})
+// Grown implements [diskio.Owner].
+func (d *disk) Grown() (logs []diskio.GrownLog) {
+	now := d.owner.opts.Now()
+	d.recoveryPoints.eachGrown(func(x *replica) {
+		l := diskio.GrownLog{Partition: x.Partition, Log: x.Log()}
+		l.Age, l.SyncedOnAppend = now.Sub(time.Unix(0, x.lastRecoveryPoint.Load())).Abs(), x.Config().FsyncAcks
+		l.CleanerWaits = x.Config().Compact && l.Log.ActiveBase() > d.recoveryPoints.written(x.ID).Segment
+		logs = append(logs, l)
 	})
-	return nil
+	return logs
+}
+
+// GrownCount implements [diskio.Owner].
+func (d *disk) GrownCount() int {
+	d.recoveryPoints.mu.Lock()
+	defer d.recoveryPoints.mu.Unlock()
+	return len(d.recoveryPoints.mu.grown)
+}
+
+// TakeRecoveryPoints implements [diskio.Owner].
+func (d *disk) TakeRecoveryPoints(logs []diskio.GrownLog, finish diskio.FinishFunc) error {
+	var batch []*replica
+	for _, l := range logs {
+		if x := d.replicaOf(l.Partition.(*partition.Partition)); x != nil && x.Err() == nil {
+			batch = append(batch, x)
+		}
+	}
+	return d.recoveryPoints.takeWith(batch, finish)
+}
+
+// StoreRecoveryPoints implements [diskio.Owner].
+func (d *disk) StoreRecoveryPoints() error {
+	// The round may have left logs out, whose appends do not call LogGrew again until they get a recovery point.
+	d.recoveryPoints.eachGrown(func(x *replica) { d.retention.schedule(x.Partition) })
+	return d.recoveryPoints.write(false)
 }

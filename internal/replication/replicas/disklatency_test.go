@@ -87,7 +87,7 @@ func TestDiskThatSlowsDownCountsAsSlow(t *testing.T) {
 			{fastWrite / 2, 1, true},
 			{2 * fastWrite, 100, false},
 		} {
-			if w.writeTaking(step.latency, step.times); (fetcherHost{}).HasFastDisk(w.mustPartition("x", 0)) != step.wantFast {
+			if w.writeTaking(step.latency, step.times); (fetcherHost{}).FetchesAhead(w.mustPartition("x", 0), 0) == step.wantFast {
 				t.Errorf("step %d: want fast=%v", i, step.wantFast)
 			}
 		}
@@ -114,7 +114,7 @@ func TestKernelIsLeftLittleToWriteBesideLiveWrites(t *testing.T) {
 			time.Sleep(2 * time.Second) // The journal has stopped growing.
 			w.writeTaking(latency, 1)
 			before := w.DiskIO()[0].Stats
-			w.ok(w.disks[0].forestallKernelWriteback())
+			w.disks[0].io.Tick()
 			synctest.Wait()
 			after := w.DiskIO()[0].Stats
 			for class, want := range map[iosched.Class]int64{iosched.Bulk: 1_000_000, iosched.Background: 200_000} {
@@ -122,7 +122,7 @@ func TestKernelIsLeftLittleToWriteBesideLiveWrites(t *testing.T) {
 					t.Errorf("%v per write: %d bytes of %v I/O", latency, got, class)
 				}
 			}
-			if w.disks[0].device.WantsCanary() != isSlow {
+			if w.disks[0].device.Policy().WantsCanary() != isSlow {
 				t.Errorf("%v per write: want a canary: %v", latency, isSlow)
 			}
 		})

@@ -4,7 +4,7 @@
 //
 // # Goroutines
 //
-// Each log directory has six. Four of them belong to package disk, and make the appends durable.
+// Each log directory has eight. Six of them belong to package disk, and make the appends durable.
 // The maintenance loop writes recovery points and checkpoints, applies retention and removes deleted files. The
 // trimmer keeps the file system below log.retention.disk.percent. Partitions have no goroutines of their own.
 // Movers copy partitions between log directories. One log cleaner serves all directories: its workers compact the

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -70,12 +71,11 @@ func (w *journalFixture) pass(d time.Duration) {
 	w.disks[0].io.WriteBack(w.t.Context(), w.opts.Now)
 }
 
-// takeRecoveryPoints completes a round of recovery points, however many logs have grown.
+// takeRecoveryPoints completes a round of recovery points.
 func (d *disk) takeRecoveryPoints() error {
-	d.recoveryRound.lastFull = time.Time{}
-	err := d.recoveryRound.run()
-	for len(d.recoveryRound.pending) > 0 {
-		err = errors.Join(err, d.recoveryRound.run())
+	err := d.advanceRecoveryRound()
+	for d.io.IsInRound() {
+		err = errors.Join(err, d.advanceRecoveryRound())
 	}
 	return err
 }
@@ -266,7 +266,7 @@ func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 		w.mustAppend("x", 0, 100, 1)
 		w.flush()
 		for steps = 1; ; steps++ {
-			if w.ok(d.recoveryRound.run()); len(d.recoveryRound.pending) == 0 {
+			if w.ok(d.advanceRecoveryRound()); !d.io.IsInRound() {
 				break
 			}
 		}
@@ -279,11 +279,11 @@ func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 	}
 	w.write()
 	w.write()
-	if _, logs := round(recoveryPointInterval); logs != 0 {
+	if _, logs := round(iosched.RoundInterval); logs != 0 {
 		t.Errorf("%d logs have a recovery point after 5 s", logs)
 	}
 	// Beside live I/O on a slow disk, the logs take turns.
-	for wait, want := slowRecoveryPointInterval, 0; want < journalParts; wait = recoveryPointInterval {
+	for wait, want := slowRecoveryPointInterval, 0; want < journalParts; wait = iosched.RoundInterval {
 		if want += rationedRecoveryPoints; journalParts-want < maxFrequentRecoveryPoints-rationedRecoveryPoints {
 			want = journalParts // Few logs were left.
 		}
@@ -319,18 +319,18 @@ func TestPauseOfProducersStartsNoUnpacedWork(t *testing.T) {
 
 func TestReturningProducersEndAnUnpacedRound(t *testing.T) {
 	w := newJournalFixture(t)
-	w.create("y", recoveryPointBatch)
-	for i := range int32(recoveryPointBatch) {
+	w.create("y", iosched.UnpacedLogs)
+	for i := range int32(iosched.UnpacedLogs) {
 		w.mustAppend("y", i, 100, 1)
 	}
 	w.write()
 	w.pass(slowRecoveryPointInterval)
 	d := w.disks[0]
-	w.ok(d.recoveryRound.run())
+	w.ok(d.advanceRecoveryRound())
 	w.mustAppend("x", 0, 100, 1)
 	w.flush()
-	if w.ok(d.takeRecoveryPoints()); d.recoveryPoints.grownCount() < journalParts {
-		t.Errorf("only %d logs are left for later rounds", d.recoveryPoints.grownCount())
+	if w.ok(d.takeRecoveryPoints()); d.GrownCount() < journalParts {
+		t.Errorf("only %d logs are left for later rounds", d.GrownCount())
 	}
 }
 
@@ -625,10 +625,13 @@ func TestWritebackFollowsTheDisk(t *testing.T) {
 	}
 }
 
-// These are limits of package disk, which the tests here cross.
+// These are limits of packages disk and iosched, which the tests here cross.
 const (
-	journalMaxAge  = time.Minute
-	largeAppend    = 256 << 10
-	writebackBytes = 4 << 20
-	fastWrite      = 400 * time.Microsecond
+	journalMaxAge             = time.Minute
+	largeAppend               = 256 << 10
+	writebackBytes            = 4 << 20
+	slowRecoveryPointInterval = time.Minute
+	maxFrequentRecoveryPoints = 32
+	rationedRecoveryPoints    = 16
+	fastWrite                 = 400 * time.Microsecond
 )

@@ -109,7 +109,7 @@ func (d *disk) writeLogStarts(moved []*replica) []error {
 		for i, x := range moved { // Store each log's state first, so that the recovery point refers to the new revision of that state.
 			stored[i] = ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}
-		errs = d.recoveryPoints.takeBatch(moved, d.recoveryPoints.finishAtOnce)
+		errs = d.recoveryPoints.takeBatch(moved, d.io.FinishAtOnce)
 		err = errors.Join(d.recoveryPoints.write(false), d.checkpoints.writeLogStarts())
 	}
 	for i, x := range moved {

@@ -8,17 +8,12 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
 // Periods of the maintenance loop's work that Kafka has no setting for.
 const (
-	// These intervals and sizes decide when recovery points are taken, which limits how much recovery must read after a
-	// crash. See dueByBytes.
-	recoveryPointInterval    = 5 * time.Second
-	recoveryPointBytes       = 64 << 20
-	recoveryPointBytesPerLog = 4 << 20
-	maxRecoveryPointBytes    = 512 << 20
-	asideCheckInterval       = time.Hour
+	asideCheckInterval = time.Hour
 	// idleAfter is how long a segment must be unused before its file is closed.
 	idleAfter = 30 * time.Second
 )
@@ -27,13 +22,12 @@ const (
 func (d *disk) runMaintenance(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*maintenanceJob{
-		jobRecoveryPoints: {every: recoveryPointInterval, do: d.recoveryRound.run},
+		jobRecoveryPoints: {every: iosched.RoundInterval, do: d.advanceRecoveryRound},
 		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
 		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
 		{every: flushCheckInterval(c), do: d.flushDue},
-		{every: time.Second, do: d.forestallKernelWriteback},
 		{every: time.Second, do: d.recoverFromFullDisk},
-		{every: recoveryPointInterval, do: d.logOfflinePartitions},
+		{every: iosched.RoundInterval, do: d.logOfflinePartitions},
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},
 		{every: c.StartCheckpoint, do: d.checkpoints.writeLogStarts},
 		{every: idleAfter, do: d.closeIdleFiles},
@@ -58,12 +52,20 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		case d.heartbeat <- struct{}{}:
 			continue
 		case <-tick.C:
-			d.io.WakeWriteback()
+			d.io.Tick()
 		case <-d.wake:
 			d.expediteJobs(jobs)
 		}
 		d.runDue(jobs)
 	}
+}
+
+func (d *disk) advanceRecoveryRound() error {
+	err := d.io.AdvanceRound(d.owner.config.Load().RecoveryCheckpoint)
+	if d.io.IsInRound() {
+		d.wakeMaintenance()
+	}
+	return err
 }
 
 // flushCheckInterval returns how often flush.ms is checked. Kafka checks it only if an interval is configured.
@@ -76,7 +78,7 @@ func flushCheckInterval(c *config.Broker) time.Duration {
 
 // expediteJobs makes the urgent jobs due immediately.
 func (d *disk) expediteJobs(jobs []*maintenanceJob) {
-	if d.recoveryPoints.dueByBytes() || len(d.recoveryRound.pending) > 0 {
+	if d.io.IsRoundDue() || d.io.IsInRound() {
 		jobs[jobRecoveryPoints].due = time.Time{}
 	}
 	jobs[jobLogStarts].due = time.Time{}

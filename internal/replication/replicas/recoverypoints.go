@@ -4,12 +4,13 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -20,9 +21,7 @@ type recoveryPoints struct {
 	disk    *disk
 	taking  lockorder.Mutex[lockorder.RecoveryPointRound] // Held while taking recovery points, so that a log has only one in progress.
 	writing lockorder.Mutex[lockorder.RecoveryPointWrite] // Held by write.
-	// bytesSince is the number of bytes synced since the last recovery points. A large value wakes the maintenance loop.
-	bytesSince atomic.Int64
-	mu         struct {
+	mu      struct {
 		lockorder.Mutex[lockorder.RecoveryPoints]
 		newest datadir.RecoveryPoints
 		// written are the recovery points in the file.
@@ -56,7 +55,7 @@ func (m *recoveryPoints) adoptLogs() error {
 			all = append(all, x)
 		}
 	})
-	return errors.Join(m.take(all, recoveryPointBatch), m.write(false))
+	return errors.Join(m.take(all, iosched.UnpacedLogs), m.write(false))
 }
 
 // isStale reports whether the log has changed since its recovery point.
@@ -93,12 +92,6 @@ func (m *recoveryPoints) grown() []*partition.Partition {
 	return slices.Collect(maps.Keys(m.mu.grown))
 }
 
-func (m *recoveryPoints) grownCount() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return len(m.mu.grown)
-}
-
 func (m *recoveryPoints) forgetGrown(p *partition.Partition) {
 	m.mu.Lock()
 	delete(m.mu.grown, p)
@@ -116,57 +109,24 @@ func (m *recoveryPoints) eachGrown(do func(*replica)) {
 	}
 }
 
-// addSyncedBytes counts the bytes that recovery would have to read, and wakes the maintenance loop when they are too many.
-func (m *recoveryPoints) addSyncedBytes(bytes int64) {
-	if m.bytesSince.Add(bytes); m.dueByBytes() {
-		m.disk.wakeMaintenance()
-	}
-}
-
-// dueByBytes reports whether so much was synced that recovery points are due ahead of schedule. The limit grows with the
-// number of logs, because each recovery point syncs several files.
-func (m *recoveryPoints) dueByBytes() bool {
-	bytes := m.bytesSince.Load()
-	return bytes >= recoveryPointBytes && bytes >= min(int64(m.grownCount())*recoveryPointBytesPerLog, maxRecoveryPointBytes)
-}
-
-// cleanerWaits reports whether a log has segments that need only a recovery point to become compactable.
-func (m *recoveryPoints) cleanerWaits(x *replica) bool {
-	return x.Config().Compact && x.Log().ActiveBase() > m.written(x.ID).Segment
-}
-
-// recoveryPointBatch is the number of recovery points taken in one batch. A concurrent topic deletion waits for the
-// batch.
-const recoveryPointBatch = 256
-
 // take takes recovery points for logs. together is the batch size. The recovery points become durable with the next
 // write.
 func (m *recoveryPoints) take(logs []*replica, together int) error {
 	var errs []error
 	for some := range slices.Chunk(logs, max(together, 1)) {
-		errs = append(errs, m.takeWith(some, m.finishAtOnce))
+		errs = append(errs, m.takeWith(some, m.disk.io.FinishAtOnce))
 	}
 	return errors.Join(errs...)
 }
 
-// finishFunc is [commitlog.FinishAll] or one of its variants.
-type finishFunc func([]*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error)
-
-func (m *recoveryPoints) finishAtOnce(pending []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
-	if m.disk.dir.SyncFor(len(pending)) == nil {
-		return commitlog.FinishAll(pending, nil)
-	}
-	return commitlog.FinishAll(pending, m.disk.io.SyncFS)
-}
-
-func (m *recoveryPoints) takeWith(batch []*replica, finish finishFunc) error {
+func (m *recoveryPoints) takeWith(batch []*replica, finish diskio.FinishFunc) error {
 	m.taking.Lock()
 	defer m.taking.Unlock()
 	return errors.Join(m.takeBatch(batch, finish)...)
 }
 
 // takeBatch takes recovery points for logs and returns an error or nil for each. The caller holds m.taking.
-func (m *recoveryPoints) takeBatch(logs []*replica, finish finishFunc) []error {
+func (m *recoveryPoints) takeBatch(logs []*replica, finish diskio.FinishFunc) []error {
 	errs := make([]error, len(logs))
 	var begun []int // Indexes into logs.
 	var pending []*commitlog.PendingRecoveryPoint

@@ -626,7 +626,7 @@ func TestRecoveryPointsAreTakenEarlyAfterManyBytes(t *testing.T) {
 		t.Error("no early recovery point was requested")
 	}
 	w.ok(w.disks[0].takeRecoveryPoints())
-	if w.disks[0].recoveryPoints.bytesSince.Load() != 0 {
+	if w.disks[0].io.IsRoundDue() {
 		t.Error("the byte count was not reset")
 	}
 }

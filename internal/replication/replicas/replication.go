@@ -2,12 +2,10 @@ package replicas
 
 import (
 	"context"
-	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -43,16 +41,14 @@ func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
 	return nil
 }
 
-func (fetcherHost) HasFastDisk(p *partition.Partition) bool {
+func (fetcherHost) FetchesAhead(p *partition.Partition, bytes int) bool {
 	d, ok := p.Disk().(*disk)
-	return ok && d.io.IsFast()
+	return !ok || d.device.Policy().FetchesAhead(bytes)
 }
 
-func (fetcherHost) SyncCatchUp(p *partition.Partition) {
-	log := p.Log()
-	if err := log.SyncScheduled(iosched.CatchUp); err != nil && !errors.Is(err, commitlog.ErrClosed) && log == p.Log() {
-		p.Fail(err)
-	}
+// PlanCatchUp asks the disk that had producers last, because a fetch may be for partitions on any disk.
+func (h fetcherHost) PlanCatchUp(f iosched.CatchUpFetch) iosched.CatchUpPlan {
+	return h.busiestPolicy().PlanCatchUp(f)
 }
 
 func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {

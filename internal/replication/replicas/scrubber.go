@@ -145,7 +145,7 @@ func (s *scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 	var all []*replica
 	s.owner.each(func(x *replica) { all = append(all, x) })
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	pass := &backgroundPass{limiter: &s.limiter, mustYield: s.owner.hasUnsyncedProducers}
+	pass := &backgroundPass{limiter: &s.limiter, pause: s.owner.backgroundPause}
 	pass.begin()
 	for _, x := range all {
 		log, from := x.Log(), progress.offsets[x.disk][x.ID]

@@ -17,21 +17,20 @@ const compactionLeadRatio = 8
 // would cause noticeable bursts.
 const maxBurst = 50 * time.Millisecond
 
-// backgroundPass paces a pass of the cleaner or the scrubber by its rate limit, and by an [iosched.Yielder] while the broker
-// has producers with durability=os. Beside other producers, the scheduler of each disk sets the pace.
+// backgroundPass paces a pass of the cleaner or the scrubber by its rate limit, and by the pauses that the disks' policies ask for.
 type backgroundPass struct {
-	limiter   *ratelimit.Limiter
-	mustYield func() bool
+	limiter *ratelimit.Limiter
+	pause   func(worked time.Duration, debt iosched.Debt) time.Duration
 	// required, if not nil, returns a total of bytes that the pass has to keep up with. seen is its last result.
 	required func() int64
 	seen     int64
-	yielder  iosched.Yielder
+	debt     iosched.Debt
 	began    time.Time // Of the current piece.
 }
 
 // begin is called before each pass.
 func (p *backgroundPass) begin() {
-	if p.yielder, p.began = (iosched.Yielder{}), time.Now(); p.required != nil {
+	if p.debt, p.began = 0, time.Now(); p.required != nil {
 		p.seen = p.required()
 	}
 }
@@ -42,25 +41,23 @@ func (p *backgroundPass) pace(ctx context.Context, bytes int) error {
 	if p.required != nil {
 		p.seen = p.required()
 	}
-	p.yielder.Note(int64(bytes), p.seen-before)
+	p.debt.Note(int64(bytes), p.seen-before)
 	if err := p.limiter.Acquire(ctx, bytes); err != nil {
 		return err
 	}
-	if rest := p.yielder.Pause(ended.Sub(p.began)) - time.Since(ended); rest > 0 && p.mustYield() {
+	if rest := p.pause(ended.Sub(p.began), p.debt) - time.Since(ended); rest > 0 {
 		backoff.Sleep(ctx, rest)
 	}
 	p.began = time.Now()
 	return ctx.Err()
 }
 
-// hasUnsyncedProducers reports whether any disk has just had an append with durability=os that a producer waited for.
-func (r *Replicas) hasUnsyncedProducers() bool {
+// backgroundPause returns the longest pause that any disk asks for, because the producers of all disks share the processors.
+func (r *Replicas) backgroundPause(worked time.Duration, debt iosched.Debt) (longest time.Duration) {
 	for _, d := range r.disks {
-		if d.device.UnsyncedFor() > 0 {
-			return true
-		}
+		longest = max(longest, d.device.Policy().Pause(worked, debt))
 	}
-	return false
+	return longest
 }
 
 // requiredCompaction returns how many bytes the appends since startup require the cleaner to read and write.

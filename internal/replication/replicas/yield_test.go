@@ -6,14 +6,17 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
 func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
-		busy, required := false, int64(5000)
+		var policy iosched.Policy
+		required := int64(5000)
+		pause := func(worked time.Duration, debt iosched.Debt) time.Duration { return policy.Pause(worked, debt) }
 		limiter := &ratelimit.Limiter{Rate: func() int64 { return 1e12 }, Burst: maxBurst}
-		p := backgroundPass{limiter: limiter, mustYield: func() bool { return busy }, required: func() int64 { return required }}
+		p := backgroundPass{limiter: limiter, pause: pause, required: func() int64 { return required }}
 		expect := func(what string, work, want time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -29,7 +32,7 @@ func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
 		}
 		p.begin()
 		expect("alone", ms, 10*ms)
-		busy = true
+		policy.Advance(time.Now(), time.Now())
 		expect("beside producers", ms, 40*ms)
 		expect("after waiting for the disk", 100*ms, 1500*ms)
 		required += 8500

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -87,9 +87,9 @@ func TestColdPartitionDoesNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const diskTime = 2 * time.Second
 		n := newNode(t, "durability=os")
-		n.device = commitlog.NewDevice(iosched.New(time.Now), 1<<30, func(load func(context.Context)) {
+		n.device = device.New(device.Options{Now: time.Now, ColdBytes: 1 << 30, Start: func(load func(context.Context)) {
 			time.AfterFunc(diskTime, func() { load(t.Context()) })
-		})
+		}})
 		n.topic("t", 2)
 		c := n.dial()
 		for index := range int32(2) {

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -34,7 +35,7 @@ import (
 type node struct {
 	t      testing.TB
 	fs     *vfs.Mem
-	device *commitlog.Device // Nil unless a test sets it before it creates topics.
+	device *device.Device // Nil unless a test sets it before it creates topics.
 	api    *API
 	server *listener.Server
 	budget *listener.Budget

@@ -137,29 +137,23 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 	return w.owner.throttle(ctx, len(b))
 }
 
-// writeOut starts writing the new bytes to the disk. If producers are using the disk, it waits for its turn at the
-// scheduler and then for the writes to finish. Otherwise it waits only for the previous chunk, so that compaction
-// continues meanwhile.
+// writeOut starts writing the new bytes to the disk. It waits for them or, if the disk's policy allows that, only for the
+// previous chunk, so that compaction continues meanwhile.
 func (w *cleanWriter) writeOut() error {
-	if d := w.owner.l.device; d != nil && (d.LiveFor() > 0 || d.UnsyncedFor() > 0) {
-		p, e := d.NewPacer(w.owner.class), extent{w.writebackStarted, w.written}
-		defer p.Pause()
-		w.writebackDone, w.writebackStarted = w.written, w.written
-		p.expect(e.size())
-		return p.write(e, w.file.WriteOut)
-	} else if d != nil {
-		d.Count(w.owner.class, w.written-w.writebackStarted)
+	d, from := w.owner.l.device, w.writebackStarted
+	pacer := d.NewPacer(w.owner.class)
+	defer pacer.Pause()
+	if w.writebackStarted = w.written; !d.Policy().WritesBehind() {
+		w.writebackDone = w.written
+		return pacer.Write(from, w.written, w.file.WriteOut)
 	}
-	if err := w.file.WriteOut(w.writebackStarted, w.written-w.writebackStarted, false); err != nil {
-		return err
+	pacer.Count(w.written - from)
+	err := w.file.WriteOut(from, w.written-from, false)
+	if err == nil && from > w.writebackDone {
+		err = w.file.WriteOut(w.writebackDone, from-w.writebackDone, true)
 	}
-	if w.writebackStarted > w.writebackDone {
-		if err := w.file.WriteOut(w.writebackDone, w.writebackStarted-w.writebackDone, true); err != nil {
-			return err
-		}
-	}
-	w.writebackDone, w.writebackStarted = w.writebackStarted, w.written
-	return nil
+	w.writebackDone = from
+	return err
 }
 
 // finish makes the segment durable. It reports false if there is nothing to be

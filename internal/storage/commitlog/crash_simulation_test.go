@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -357,7 +358,7 @@ func (w *crashSim) finishRecoveryPoint(m *PendingRecoveryPoint) (RecoveryPoint, 
 	if w.rng.IntN(2) == 0 {
 		return m.Finish()
 	}
-	points, errs := FinishAll([]*PendingRecoveryPoint{m}, func() error {
+	points, errs := FinishAll([]*PendingRecoveryPoint{m}, &device.Pacer{}, func() error {
 		if w.rng.IntN(3) == 0 && w.clone == nil {
 			w.appendAt()
 		}

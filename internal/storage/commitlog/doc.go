@@ -37,8 +37,8 @@
 //
 // # Disk scheduling
 //
-// The logs on one disk share a Device. Fetch loads cold records through its scheduler, and verifies them once. A Pacer
-// schedules large writes. A load that a fetch does not wait for runs in a goroutine of the Device's owner.
+// The logs on one disk share a [device.Device], at which large reads and writes take turns. Fetch loads cold records that way,
+// and verifies them once.
 //
 // # Locks
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -25,7 +26,7 @@ const (
 )
 
 // Waker is a waiting fetch. Wake may be called late, and must not block.
-type Waker interface{ Wake() }
+type Waker = device.Waker
 
 // FetchRequest holds the arguments of [Log.Read], and says how to get records that are not in the page cache.
 type FetchRequest struct {
@@ -42,7 +43,7 @@ type FetchRequest struct {
 
 func (q FetchRequest) waitsForDisk() bool { return q.Waker == nil || q.Class == iosched.Live }
 
-// Fetch is [Log.ReadVerified] for consumers and followers. It reads from the disk through the log's [Device], and does not
+// Fetch is [Log.ReadVerified] for consumers and followers. It reads from the disk through the log's [device.Device], and does not
 // verify batches again if all of this holds:
 //
 //   - They were appended, or verified for another fetch, within checkLifetime, and the file has stayed open.
@@ -186,7 +187,7 @@ func (l *Log) loadForFetch(r readState, missing extent, q FetchRequest) error {
 		x.run(context.Background())
 		return nil
 	}
-	l.device.await(x, q.Waker)
+	x.start(q.Waker)
 	return ErrLoading
 }
 
@@ -194,7 +195,7 @@ func (l *Log) loadForFetch(r readState, missing extent, q FetchRequest) error {
 // a failed load it does nothing, or each failure would wake the fetch to start the next.
 func (l *Log) loadRest(r readState, missing extent, q FetchRequest) {
 	if l.device != nil && !q.waitsForDisk() && !r.file.loadFailed.Load() {
-		l.device.await(l.newLoad(r, missing, q), q.Waker)
+		l.newLoad(r, missing, q).start(q.Waker)
 	}
 }
 
@@ -202,7 +203,7 @@ func (l *Log) loadRest(r readState, missing extent, q FetchRequest) {
 // that the next load can use them.
 func (l *Log) newLoad(r readState, missing extent, q FetchRequest) *load {
 	end := missing.position + min(max(missing.size(), iosched.Piece), maxLoadBytes)
-	if r.start >= 0 && !q.waitsForDisk() && l.device.Window() >= vfs.HugePage && l.device.hasRoomAhead() {
+	if r.start >= 0 && !q.waitsForDisk() && l.device.Policy().Window() >= vfs.HugePage && l.device.HasRoomAhead() {
 		end = min(nextHugePage(missing.end-1), nextHugePage(missing.position)+maxLoadBytes-vfs.HugePage)
 	}
 	return &load{log: l, file: r.file, base: r.base, extent: extent{missing.position, min(end, r.size)}, class: q.Class}
@@ -211,20 +212,20 @@ func (l *Log) newLoad(r readState, missing extent, q FetchRequest) *load {
 // loadAhead keeps the disk busy while a response travels to a reader that has needed the disk before. It stands in for the
 // kernel's readahead, which would fill the device's queue.
 func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
-	if !r.file.hasLoaded.Load() || !l.device.hasRoomAhead() {
+	if !r.file.hasLoaded.Load() || !l.device.HasRoomAhead() {
 		return
 	}
 	stop, bytes := v.pos+int64(v.size), min(max(2*int64(v.size), iosched.Piece), maxLoadBytes)
 	isReplay := v.size >= minReplayFetch
 	if isReplay {
-		bytes = maxBytesAhead
+		bytes = device.MaxBytesAhead
 	}
 	for at, end := stop, min(r.size, stop+bytes); at < end; {
 		cached, known := l.cachedBytes(r.file, extent{at, end})
 		if at += cached; !known || at == end {
 			return
 		}
-		if next := l.device.skipLoading(r.file, at); next > at {
+		if next := l.device.SkipLoading(r.file, at); next > at {
 			at = next
 			continue
 		}
@@ -232,7 +233,7 @@ func (l *Log) loadAhead(r readState, v View, class iosched.Class) {
 		if isReplay {
 			missing.end = min(r.size, nextHugePage(at))
 		}
-		l.device.prefetch(&load{log: l, file: r.file, base: r.base, extent: missing, class: class})
+		(&load{log: l, file: r.file, base: r.base, extent: missing, class: class}).start(nil)
 		at = missing.end
 	}
 }
@@ -246,7 +247,7 @@ func (l *Log) forgetChecked(h *handle, e extent) {
 // cachedBytes is [vfs.FileCache.Cached], except that it does not count the pages of a load in progress.
 func (l *Log) cachedBytes(h *handle, e extent) (int64, bool) {
 	if h.hasLoaded.Load() {
-		e.end = l.device.firstLoading(h, e)
+		e.end = l.device.FirstLoading(h, e.position, e.end)
 	}
 	return h.Cached(e.position, e.size())
 }

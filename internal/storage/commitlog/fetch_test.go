@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -44,7 +45,7 @@ const (
 
 func newFetchFixture(t *testing.T, batches int) *fetchFixture {
 	f := &fetchFixture{t: t, mem: vfs.NewMem(), woken: make(chan struct{}, 1)}
-	device := NewDevice(iosched.New(time.Now), fetchColdBytes, func(task func(context.Context)) { go task(t.Context()) })
+	device := device.New(device.Options{Now: time.Now, ColdBytes: fetchColdBytes, Start: func(task func(context.Context)) { go task(t.Context()) }})
 	f.Log = mustOpen(t, rottingFS{f.mem, f}, Options{Device: device})
 	f.grow(batches)
 	return f
@@ -349,7 +350,7 @@ func TestReplayLoadsHugePagesIfThereIsRoom(t *testing.T) {
 			f := newFetchFixture(t, size/fetchBatchBytes)
 			f.file(logSuffix).Evict(0, size)
 			for i := range 3 {
-				f.device.keepCached(loadedExtent{f.mem, fmt.Sprint("other", i), extent{0, 1}, others})
+				f.device.KeepCached(device.Loaded{FS: f.mem, Path: fmt.Sprint("other", i), Size: 1, Class: others})
 			}
 			end := model.Offset(size / fetchBatchBytes / 4)
 			for at, err := model.Offset(0), error(nil); at < end; synctest.Wait() {
@@ -359,7 +360,7 @@ func TestReplayLoadsHugePagesIfThereIsRoom(t *testing.T) {
 			}
 			want := int64(0)
 			if others == iosched.Background {
-				want = (size/4 + maxBytesAhead) / vfs.HugePage
+				want = (size/4 + device.MaxBytesAhead) / vfs.HugePage
 			}
 			if got := f.hugeLoads.Load(); got != want {
 				t.Errorf("beside three readers of class %v, %d huge pages were loaded, want %d", others, got, want)

@@ -1,6 +1,10 @@
 package commitlog
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/barnabas-log/barnabas/internal/storage/device"
+)
 
 const (
 	// keptBufferBytes is large enough for a default-sized fetch of one partition, plus the preceding batch, which
@@ -15,7 +19,7 @@ var keptBuffers = sync.Pool{New: func() any { return new([keptBufferBytes]byte) 
 
 // keptBuffer is the buffer in which a view's batches were verified.
 type keptBuffer struct {
-	device *Device
+	device *device.Device
 	buffer *[keptBufferBytes]byte
 }
 
@@ -24,7 +28,7 @@ type keptBuffer struct {
 // kept is the same view as inFile.
 func (l *Log) readAndKeep(r readState, q FetchRequest) (inFile, kept View, err error) {
 	k := keptBuffer{l.device, nil}
-	if k.device.keptBuffers.Add(1) <= maxKeptBuffers {
+	if k.device.KeptBuffers.Add(1) <= maxKeptBuffers {
 		k.buffer = keptBuffers.Get().(*[keptBufferBytes]byte)
 		r.checker = &batchChecker{buf: k.buffer[:]}
 	}
@@ -39,7 +43,7 @@ func (l *Log) readAndKeep(r readState, q FetchRequest) (inFile, kept View, err e
 }
 
 func (k keptBuffer) release() {
-	if k.device.keptBuffers.Add(-1); k.buffer != nil {
+	if k.device.KeptBuffers.Add(-1); k.buffer != nil {
 		keptBuffers.Put(k.buffer)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -23,7 +24,7 @@ type Log struct {
 	// files limits the number of open segment files. If it is nil, there is no limit.
 	files *Files
 	// device is [Options.Device].
-	device *Device
+	device *device.Device
 	dir    string
 	opts   settings
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -96,7 +97,7 @@ type Options struct {
 	NextEpoch model.Epoch
 
 	// Device schedules the large reads and writes of the log. If it is nil, they are not scheduled.
-	Device *Device
+	Device *device.Device
 
 	// Snapshot returns the encoded producer state at the log end offset, or nil if the state is empty. The log calls it
 	// when an append rolls a segment, before any of that append is written.

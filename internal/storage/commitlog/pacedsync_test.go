@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -22,7 +23,7 @@ func TestWaitForADescriptorLeavesTheDiskToOthers(t *testing.T) {
 			}
 			return nil
 		})
-		device := NewDevice(iosched.New(time.Now), 0, nil)
+		device := device.New(device.Options{Now: time.Now})
 		l := mustOpen(t, fs, Options{Device: device})
 		for range 10 {
 			mustAppend(t, l, makeBatch(1, 16<<10, 1, 0), 0)
@@ -34,15 +35,15 @@ func TestWaitForADescriptorLeavesTheDiskToOthers(t *testing.T) {
 		exhausted.Store(true)
 		done := make(chan []error)
 		go func() {
-			_, errs := FinishAllPaced([]*PendingRecoveryPoint{m}, device.NewPacer(iosched.Background))
+			_, errs := FinishAll([]*PendingRecoveryPoint{m}, device.NewPacer(iosched.Background), nil)
 			done <- errs
 		}()
 		synctest.Wait()
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		reader := device.Stream(iosched.Cold)
-		if _, err := reader.Next(ctx, iosched.Piece); err != nil {
+		reader := device.NewPacer(iosched.Cold)
+		if _, err := reader.ReadTurn(ctx, iosched.Piece); err != nil {
 			t.Errorf("a reader got no turn: %v", err)
 		}
 		reader.Pause()
@@ -74,7 +75,7 @@ func newPacedLog(t *testing.T) *pacedLog {
 		return nil
 	})
 	now := time.Now()
-	device := NewDevice(iosched.New(func() time.Time { return now }), 0, nil)
+	device := device.New(device.Options{Now: func() time.Time { return now }})
 	device.ObserveLive(100, time.Millisecond)
 	p.Log = mustOpen(t, fs, Options{Device: device, SegmentBytes: 1 << 30})
 	mustAppend(t, p.Log, makeBatch(1, 8*iosched.Piece, 1, 0), 0)
@@ -120,7 +121,7 @@ func TestErrorOfALaterWriteOutFailsTheSync(t *testing.T) {
 		return vfs.ErrWriteback
 	})
 	now := time.Now()
-	device := NewDevice(iosched.New(func() time.Time { return now }), 0, nil)
+	device := device.New(device.Options{Now: func() time.Time { return now }})
 	device.ObserveLive(100, time.Millisecond)
 	l = mustOpen(t, fs, Options{Device: device, SegmentBytes: 1 << 30})
 	mustAppend(t, l, makeBatch(1, 1000, 1, 0), 0)

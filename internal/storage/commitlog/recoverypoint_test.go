@@ -3,6 +3,7 @@ package commitlog
 import (
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -20,7 +21,7 @@ func TestPendingRecoveryPointExcludesTruncatedRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		if together {
-			_, _ = FinishAll([]*PendingRecoveryPoint{m}, func() error {
+			_, _ = FinishAll([]*PendingRecoveryPoint{m}, &device.Pacer{}, func() error {
 				if l.End() == n {
 					if err := l.Truncate(9, ReasonElection); err != nil {
 						t.Fatal(err)

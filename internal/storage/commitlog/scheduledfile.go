@@ -43,11 +43,10 @@ func (f *scheduledFile) ReadAt(p []byte, off int64) (int, error) {
 
 // readInTurn schedules a read as if it needed the disk, because the system cannot tell.
 func (f *scheduledFile) readInTurn(p []byte, off int64) (int, error) {
-	d := f.whole.log.device
-	stream := d.Stream(f.whole.class)
-	defer stream.Pause()
-	_, _ = stream.Next(f.ctx, int64(len(p)))
-	d.Count(f.whole.class, int64(len(p)))
+	pacer := f.whole.log.device.NewPacer(f.whole.class)
+	defer pacer.Pause()
+	granted, _ := pacer.ReadTurn(f.ctx, int64(len(p)))
+	pacer.Count(int64(len(p)) - granted)
 	return f.File.ReadAt(p, off)
 }
 

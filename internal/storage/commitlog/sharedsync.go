@@ -1,53 +1,99 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// FinishAll is [PendingRecoveryPoint.Finish] for many logs on one file system, and returns an error or nil for each.
-// The sync argument syncs the whole file system. FinishAll calls it once for file contents and once more for
-// renames, whereas Finish syncs several files per log. If sync is nil, because it is unavailable or not worthwhile,
-// each log is finished separately.
-func FinishAll(pendingPoints []*PendingRecoveryPoint, sync func() error) (points []RecoveryPoint, errs []error) {
-	points, errs = make([]RecoveryPoint, len(pendingPoints)), make([]error, len(pendingPoints))
-	var err error
-	if sync != nil {
-		err = syncAll(pendingPoints, errs, sync)
-	}
-	for i, m := range pendingPoints {
-		if sync != nil && err == nil {
-			points[i], errs[i] = m.finishSynced(nil, errs[i])
-			continue
+// FinishAll is [PendingRecoveryPoint.Finish] for many logs on one file system, and returns an error or nil for each. It takes
+// each step for all logs before the next, so that they share commits of the file system's metadata. If syncFS is not nil, it
+// syncs the whole file system, and replaces the syncs of single files. Otherwise their writes take the pacer's turns.
+func FinishAll(pending []*PendingRecoveryPoint, p *device.Pacer, syncFS func() error) (points []RecoveryPoint, errs []error) {
+	points, errs = make([]RecoveryPoint, len(pending)), make([]error, len(pending))
+	var syncFSErr error
+	syncedAll := func() bool { // Once that has failed, each log syncs its own files, which shows the affected ones.
+		if syncFS != nil && syncFSErr == nil {
+			syncFSErr = syncFS()
 		}
-		rp, own := m.Finish() // If the shared sync failed, each log syncs its own files.
-		points[i], errs[i] = rp, errors.Join(err, own)
+		return syncFS != nil && syncFSErr == nil
+	}
+	for i, m := range pending {
+		errs[i] = m.stage()
+	}
+	// Sync the staged files before renaming them, or a power failure could leave an incomplete file under its final name.
+	segmentErrs := make([]error, len(pending))
+	if !syncedAll() {
+		segmentErrs = syncOwnFiles(pending, errs, p)
+	}
+	renamed := false
+	for i, m := range pending {
+		if errs[i] = cmp.Or(segmentErrs[i], errs[i]); errs[i] == nil && m.staged.hasFiles() {
+			renamed, errs[i] = true, m.renameStaged()
+		}
+	}
+	if renamed && !syncedAll() {
+		syncInParallel(errs, func(i int) error { return pending[i].syncRenames() })
+	}
+	for i, m := range pending {
+		points[i], errs[i] = m.finishSynced(segmentErrs[i], errs[i])
+		errs[i] = errors.Join(syncFSErr, errs[i])
 	}
 	return points, errs
 }
 
-// syncAll returns the error of the shared sync, and stores per-log errors in errs.
-func syncAll(pendingPoints []*PendingRecoveryPoint, errs []error, sync func() error) error {
-	for i, m := range pendingPoints {
-		errs[i] = m.stage()
+// syncOwnFiles returns the errors from the logs' segments, and adds those from their other files to errs. The indexes are synced
+// even if staging has failed, because the next recovery point no longer knows that they have changed.
+func syncOwnFiles(pending []*PendingRecoveryPoint, errs []error, p *device.Pacer) (segmentErrs []error) {
+	syncs, fileErrs := make([]*PendingSync, len(pending)), make([]error, len(pending))
+	for i, m := range pending {
+		syncs[i], errs[i] = &m.sync, cmp.Or(errs[i], m.eachMetadataFile(p, p.WriteSmallFile))
 	}
-	// Sync the staged files before renaming them, or a power failure could leave an incomplete file under its final
-	// name. The second sync makes the renames durable.
-	if err := sync(); err != nil {
-		return err
+	segmentErrs = FlushAll(syncs, p)
+	syncInParallel(fileErrs, func(i int) error { return pending[i].eachMetadataFile(&device.Pacer{}, vfs.File.Sync) })
+	for i := range errs {
+		errs[i] = cmp.Or(errs[i], fileErrs[i])
 	}
-	placed := false
-	for i, m := range pendingPoints {
-		if errs[i] == nil && m.staged.hasFiles() {
-			placed, errs[i] = true, m.renameStaged()
+	return segmentErrs
+}
+
+// eachMetadataFile calls do for the changed indexes and the staged files, unless they were removed meanwhile.
+func (m *PendingRecoveryPoint) eachMetadataFile(p *device.Pacer, do func(vfs.File) error) (err error) {
+	l := m.log
+	visit := func(path string) error {
+		f, err := l.fs.OpenWrite(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return errors.Join(do(f), f.Close())
+	}
+	for _, path := range m.indexes {
+		if err := awaitDescriptorInTurn(p, func() error { return visit(path) }); err != nil {
+			return l.wrap("recovery point", l.fail(fmt.Errorf("index: %w", err)))
 		}
 	}
-	if !placed {
+	if m.staged.epochs != nil {
+		err = visit(l.epochFile() + ".tmp")
+	}
+	if err == nil && m.staged.snapshot {
+		err = visit(m.snapshotFile() + ".tmp")
+	}
+	return l.wrap("recovery point", err)
+}
+
+func (m *PendingRecoveryPoint) syncRenames() error {
+	if !m.staged.hasFiles() {
 		return nil
 	}
-	return sync()
+	return m.log.wrap("recovery point", m.log.fs.SyncDir(m.log.dir))
 }
 
 // staged lists what a PendingRecoveryPoint has written to temporary files.
@@ -115,18 +161,23 @@ func (m *PendingRecoveryPoint) stagedEpochsLocked() bool {
 	return m.staged.epochs != nil && m.staged.stored == m.log.epochs.mu.stored
 }
 
-// finishSynced is Finish after a shared sync. syncErr is the error from syncing this log's segments, and stageErr the error
+// finishSynced is the last step of FinishAll. syncErr is the error from syncing this log's segments, and stageErr the error
 // from staging and renaming its other files.
 func (m *PendingRecoveryPoint) finishSynced(syncErr, stageErr error) (RecoveryPoint, error) {
 	l := m.log
 	defer l.pendingRecoveryPoints.Done()
 	if err := l.FinishSync(m.sync, syncErr); err != nil || stageErr != nil {
-		return RecoveryPoint{}, errors.Join(err, stageErr)
+		return RecoveryPoint{}, cmp.Or(err, stageErr)
 	}
 	if err := m.finishEpochs(); err != nil {
 		return RecoveryPoint{}, l.wrap("recovery point", err)
 	}
-	return m.complete()
+	// Store the checksums before reading the revision, so that the recovery point names the state that includes them.
+	if err := m.storeTxnSums(); err != nil {
+		return RecoveryPoint{}, l.wrap("recovery point", err)
+	}
+	m.recoveryPoint.Revision = l.state.Load().Revision
+	return m.recoveryPoint, nil
 }
 
 func (m *PendingRecoveryPoint) finishEpochs() error {

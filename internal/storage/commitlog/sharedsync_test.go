@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -41,7 +42,7 @@ func TestBulkRecoveryPointsSurviveCrash(t *testing.T) {
 	}
 	// Meanwhile a newer epoch checkpoint is written for the first log, and the second log gains an epoch.
 	first, second, syncs := pendingPoints[0].log, pendingPoints[1].log, 0
-	points, errs := FinishAll(pendingPoints, func() error {
+	points, errs := FinishAll(pendingPoints, &device.Pacer{}, func() error {
 		if syncs++; syncs == 1 {
 			mustAppend(t, second, makeBatch(3, 10, 1, 1), 8)
 			return errors.Join(first.AssignEpoch(9, 3), mem.SyncFS("/"))
@@ -90,7 +91,7 @@ func TestFailedSharedSyncReturnsNoRecoveryPoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		syncs, broken := 0, errors.New("broken")
-		if _, errs := FinishAll([]*PendingRecoveryPoint{m}, func() error {
+		if _, errs := FinishAll([]*PendingRecoveryPoint{m}, &device.Pacer{}, func() error {
 			if syncs++; syncs == failing {
 				return broken
 			}

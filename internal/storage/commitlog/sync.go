@@ -2,12 +2,11 @@ package commitlog
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
-	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -251,52 +250,8 @@ func (m *PendingRecoveryPoint) collectIndexesLocked() {
 // recovery points stay valid until the caller calls [Log.RecoveryPointStored]. A log may have only one
 // PendingRecoveryPoint at a time, and each must be finished.
 func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
-	defer m.log.pendingRecoveryPoints.Done()
-	stageErr := m.flushMetadataFiles()
-	if err := m.log.FinishSync(m.sync, m.sync.Flush()); err != nil {
-		return RecoveryPoint{}, err
-	}
-	if stageErr != nil {
-		return RecoveryPoint{}, m.log.wrap("recovery point", stageErr)
-	}
-	return m.complete()
-}
-
-// complete stores the checksums of the transaction indexes and returns the recovery point. All files must be durable already.
-func (m *PendingRecoveryPoint) complete() (RecoveryPoint, error) {
-	// Store the checksums before reading the revision, so that the recovery point names the state that includes them.
-	if err := m.storeTxnSums(); err != nil {
-		return RecoveryPoint{}, m.log.wrap("recovery point", err)
-	}
-	m.recoveryPoint.Revision = m.log.state.Load().Revision
-	return m.recoveryPoint, nil
-}
-
-// flushMetadataFiles makes everything but the batches durable.
-func (m *PendingRecoveryPoint) flushMetadataFiles() error {
-	l := m.log
-	for _, path := range m.indexes {
-		if err := awaitDescriptor(func() error { return vfs.SyncFile(l.fs, path) }); err != nil {
-			return l.fail(fmt.Errorf("index: %w", err))
-		}
-	}
-	if err := l.flushEpochs(); err != nil || m.snapshot == nil {
-		return err
-	}
-	if err := vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot); err != nil {
-		return err
-	}
-	// Sync before the rename, so that a power failure cannot replace an intact snapshot with an incomplete one.
-	if err := vfs.SyncFile(l.fs, m.snapshotFile()+".tmp"); err != nil {
-		return err
-	}
-	l.append.Lock()
-	err := m.renameSnapshotHeld()
-	l.append.Unlock()
-	if err != nil {
-		return err
-	}
-	return l.fs.SyncDir(l.dir)
+	points, errs := FinishAll([]*PendingRecoveryPoint{m}, &device.Pacer{}, nil)
+	return points[0], errs[0]
 }
 
 // Checkpoint calls BeginRecoveryPoint and Finish. It makes everything durable and returns the recovery point.

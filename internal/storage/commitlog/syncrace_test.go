@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -32,7 +33,7 @@ func TestWriteErrorReachesOverlappingSync(t *testing.T) {
 			background := make(chan error, 1)
 			go func() {
 				s, _ := l.BeginSync()
-				background <- l.FinishSync(s, FlushAll([]*PendingSync{&s}, &Pacer{Urgent: func() int64 { return iosched.Piece }})[0])
+				background <- l.FinishSync(s, FlushAll([]*PendingSync{&s}, &device.Pacer{})[0])
 			}()
 			synctest.Wait()
 			if err := l.Sync(); !errors.Is(err, syscall.EIO) || l.SyncedEnd() != 0 {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
 // Sync describes a sync in progress: what the log will have on disk when it completes.
@@ -29,7 +31,14 @@ type Partition interface {
 
 // LogState is what a Disk remembers about one log. The owner keeps it, so that it ends with the log.
 type LogState struct {
-	lastPacedSync atomic.Int64 // When a pacedLane last synced the log, in Unix nanoseconds.
+	lastBulk atomic.Int64 // [iosched.Append.LastBulk], in Unix nanoseconds.
+}
+
+// GrownLog is a log with data above its recovery point.
+type GrownLog struct {
+	iosched.GrownLog
+	Partition Partition
+	Log       *commitlog.Log
 }
 
 // Owner knows the partitions of a Disk. Its methods are called concurrently.
@@ -38,6 +47,13 @@ type Owner interface {
 	BeginSync(Partition) (Sync, bool)
 	// Identify returns a partition's name in the journal, and its state. The state is nil if the partition has left the disk.
 	Identify(Partition) (datadir.JournalKey, *LogState)
+	// Grown returns the online logs with data above their recovery points, and GrownCount about how many there are.
+	Grown() []GrownLog
+	GrownCount() int
+	// TakeRecoveryPoints begins a recovery point for each of the logs that is still online, and keeps what finish returns.
+	TakeRecoveryPoints(logs []GrownLog, finish FinishFunc) error
+	// StoreRecoveryPoints makes the kept recovery points durable.
+	StoreRecoveryPoints() error
 	// Synced reports a group of syncs that has ended.
 	Synced(took time.Duration, newBytes int64, partitions int)
 	// CheckError receives the result of an I/O operation, which may be nil. If the disk has failed, Failure says so from then on.
@@ -49,7 +65,7 @@ type Owner interface {
 // Options configure a Disk. All are required.
 type Options struct {
 	Dir    *datadir.Dir
-	Device *commitlog.Device
+	Device *device.Device
 	Owner  Owner
 	// HasLogs reports whether the directory has any partition, and so needs a journal.
 	HasLogs func() bool
@@ -62,7 +78,7 @@ type Options struct {
 // Disk syncs the logs of one data directory. It is safe for concurrent use.
 type Disk struct {
 	dir     *datadir.Dir
-	device  *commitlog.Device
+	device  *device.Device
 	owner   Owner
 	hasLogs func() bool
 	start   func(task func(context.Context))
@@ -73,6 +89,7 @@ type Disk struct {
 	journal         journal
 	writeback       writeback
 	kernelWriteback kernelWriteback
+	recovery        recoveryRound
 }
 
 // New returns a Disk that does nothing until Run is called.
@@ -114,26 +131,14 @@ func (d *Disk) Queue(p Partition) { d.flusher.add(p) }
 // NextFlush returns a channel that is closed when a group has ended, which need not include the caller's appends.
 func (d *Disk) NextFlush() <-chan struct{} { return d.flusher.nextFlush() }
 
-// WakeWriteback must be called every second, and after the first log was created.
+// Tick must be called every second.
+func (d *Disk) Tick() {
+	d.writeback.signal()
+	d.kernelWriteback.startWriteOutIfWanted()
+}
+
+// WakeWriteback must be called after the first log was created.
 func (d *Disk) WakeWriteback() { d.writeback.signal() }
 
 // Liveness returns the lock that appends take, and a channel on which the flusher sends whenever it is idle.
 func (d *Disk) Liveness() (sync.Locker, <-chan struct{}) { return &d.flusher.mu, d.flusher.heartbeat }
-
-// IsFast reports whether the disk has the latency of a local SSD.
-func (d *Disk) IsFast() bool { return d.journal.speed.isFast() }
-
-// hasLiveIO reports whether producers are waiting for the disk, or were a moment ago.
-func (d *Disk) hasLiveIO() bool { return d.device.LiveFor() > 0 }
-
-// IsFree reports whether work may begin that cannot be paced, such as a sync of the whole file system. On a slow disk that
-// can take a minute, so a failover's pause in the traffic must not set it off.
-func (d *Disk) IsFree() bool { return !d.hasLiveIO() && (d.IsFast() || !d.device.ExpectsLive()) }
-
-// PacedBatch returns how many logs background work should sync together, and a pacer for them.
-func (d *Disk) PacedBatch() (logs int, _ *commitlog.Pacer) {
-	return d.writeback.batchSize(), d.writeback.pacer()
-}
-
-// WriteOutLarge must be called before many logs are synced at once. It leaves that sync little data to write.
-func (d *Disk) WriteOutLarge(logs []*commitlog.Log) error { return d.writeback.writeOutLarge(logs) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
@@ -77,8 +78,10 @@ func (f *flusher) signal() {
 // run flushes until ctx ends, and then flushes once more.
 func (f *flusher) run(ctx context.Context) {
 	var lanes sync.WaitGroup
-	lanes.Go(func() { f.bulk.run(ctx) })
-	lanes.Go(func() { f.catchUp.run(ctx) })
+	for range iosched.LaneWorkers {
+		lanes.Go(func() { f.bulk.run(ctx) })
+		lanes.Go(func() { f.catchUp.run(ctx) })
+	}
 	for {
 		select {
 		case f.heartbeat <- struct{}{}:
@@ -118,7 +121,7 @@ func (f *flusher) flushLive() {
 		d.device.ObserveLive(newBytes, took)
 		d.kernelWriteback.startCanaryIfWanted()
 	}
-	d.owner.Synced(took, newBytes, len(f.syncs))
+	d.synced(took, newBytes, len(f.syncs))
 	clear(f.syncs)
 	clear(f.unjournaled)
 }
@@ -157,7 +160,7 @@ func (f *flusher) beginSyncs(group []Partition, syncs []pendingSync) []pendingSy
 
 // passToLane passes a large sync to a lane, and reports whether it did. Small syncs stay with the flusher.
 func (f *flusher) passToLane(x pendingSync) bool {
-	if !f.isLarge(x) {
+	if !f.bypassesJournal(x) {
 		return false
 	}
 	if x.partition.IsInSync() {
@@ -168,27 +171,23 @@ func (f *flusher) passToLane(x pendingSync) bool {
 	return true
 }
 
-// bulkMemory is how long a log counts as a bulk producer's after a lane has synced it. During that time, its appends
-// count as large from a quarter of largeAppend. Otherwise the first batch of each burst would go to the journal, and
-// delay the small appends there.
-const bulkMemory = time.Second
-
-func (f *flusher) hasBulkProducer(x *LogState) bool {
-	return f.disk.now().Sub(time.Unix(0, x.lastPacedSync.Load())).Abs() < bulkMemory
-}
-
-// isLarge reports whether a log's new bytes should be synced by a lane instead of the journal. A large append still goes
-// to the journal if the log has much data that is durable only there. Syncing the log's own file would make its
-// producers wait for all that data.
-func (f *flusher) isLarge(x pendingSync) bool {
-	n := x.syncing.NewBytes
-	if n < largeAppend/4 {
+func (f *flusher) bypassesJournal(x pendingSync) bool {
+	d, n := f.disk, x.syncing.NewBytes
+	if n < iosched.SmallAppend { // Most appends need not take the locks below.
 		return false
 	}
-	if _, r := f.disk.owner.Identify(x.partition); r != nil && f.hasBulkProducer(r) {
-		return true
+	a := iosched.Append{New: n, Unsynced: x.syncing.Log.UnsyncedBytes(), ExceedsJournal: !d.journal.suits(n)}
+	if _, state := d.owner.Identify(x.partition); state != nil {
+		a.LastBulk = time.Unix(0, state.lastBulk.Load())
 	}
-	return n >= largeAppend && (x.syncing.Log.UnsyncedBytes() < 4*n || !f.disk.journal.suits(n))
+	return d.device.Policy().BypassesJournal(a)
+}
+
+func (f *flusher) isInLane(p Partition) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, paced := f.mu.paced[p]
+	return paced
 }
 
 func newBytesOf(syncs []pendingSync) (bytes int64) {
@@ -221,25 +220,20 @@ func finishSyncs(some []pendingSync, flush func([]*commitlog.PendingSync) []erro
 	}
 }
 
-// syncFSLogs is the minimum number of logs for which flushAtOnce syncs the whole file system. Such a sync also writes
-// all journaled data and all data with durability=os. It is therefore worthwhile only if syncing the files one by one
-// would take long.
-const syncFSLogs = 128
-
 // flushAtOnce makes logs durable as fast as it can, and returns an error or nil for each.
 func (d *Disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
 	switch {
 	case len(syncs) == 1:
 		return []error{syncs[0].Flush()}
-	case len(syncs) >= syncFSLogs && d.dir.HasSyncFS():
-		return slices.Repeat([]error{d.SyncFS()}, len(syncs))
+	case len(syncs) >= iosched.SyncFSLogs && d.dir.HasSyncFS():
+		return slices.Repeat([]error{d.syncFS()}, len(syncs))
 	}
-	return commitlog.FlushAll(syncs, &commitlog.Pacer{})
+	return commitlog.FlushAll(syncs, &device.Pacer{})
 }
 
-// SyncFS syncs the whole file system. It checks an error for a disk failure at once, because later syncs of single files
+// syncFS syncs the whole file system. It checks an error for a disk failure at once, because later syncs of single files
 // may not report that error again. The writeback would then recycle journal files that are still needed.
-func (d *Disk) SyncFS() error {
+func (d *Disk) syncFS() error {
 	err := d.dir.SyncFS()
 	d.owner.CheckError(err)
 	return err

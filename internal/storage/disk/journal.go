@@ -7,16 +7,12 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-const (
-	// largeAppend is the size from which a log's new bytes are synced in the log's own file instead of the journal. The
-	// journal saves two writes of file system metadata, but writes the data twice, which takes longer from this size on.
-	largeAppend = 256 << 10
-	// maxFrame limits the memory of a journal frame. A frame of this size is written even if the group has more entries.
-	maxFrame = 4 << 20
-)
+// maxFrame limits the memory of a journal frame. A frame of this size is written even if the group has more entries.
+const maxFrame = 4 << 20
 
 // journal is the write-ahead log of a disk. It makes the small appends of a group durable with one write, and
 // [writeback] syncs their logs later. Each of its files goes round in a cycle:
@@ -33,10 +29,9 @@ type journal struct {
 		current    *journalFile
 		// writing is the file that the flusher is writing, or nil. It may have stopped being current since the write began.
 		writing *journalFile
-		// large are the logs with at least writebackBytes of data that is durable only in the journal.
+		// large are the logs with at least iosched.WritebackBytes of data that is durable only in the journal.
 		large map[*commitlog.Log]struct{}
 	}
-	speed speed
 	// incomplete is written only at startup; see [Disk.SetJournalIncomplete].
 	incomplete bool
 	// Owned by the flusher.
@@ -140,7 +135,7 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 		f.endOffsets[l] = x.syncing.End()
 		x.syncing.Journaled()
 		x.partition.FinishSync(x.syncing, nil)
-		if l.UnsyncedBytes() >= writebackBytes {
+		if l.UnsyncedBytes() >= iosched.WritebackBytes {
 			large = append(large, l)
 		}
 	}
@@ -151,8 +146,8 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 func (j *journal) timeWrite(bytes int64, write func() error) error {
 	began := j.disk.now()
 	err := write()
-	if err == nil {
-		j.speed.observe(bytes, j.disk.now().Sub(began))
+	if took := j.disk.now().Sub(began); err == nil {
+		j.disk.device.Update(func(p *iosched.Policy) { p.ObserveWrite(bytes, took) })
 	}
 	return err
 }

@@ -60,7 +60,7 @@ func (j *journal) grow(waitingBytes int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	for i := 0; files == 0 && i < speedProbes && !j.speed.isFast(); i++ {
+	for i := 0; files == 0 && i < speedProbes; i++ {
 		if err := j.timeWrite(vfs.BlockSize, func() error { return f.Recycle(1, pacer.Turn) }); err != nil {
 			f.Close()
 			return false, err
@@ -131,7 +131,7 @@ func (f *journalFile) unsyncedLogs(n int) (logs []*commitlog.Log) {
 // it needs the file until it is rebuilt or the broker restarts.
 func (f *journalFile) isNeeded() bool { return len(f.unsyncedLogs(1)) > 0 || len(f.endOffsets) > 0 }
 
-// takeLargeLog removes and returns one of the logs with at least writebackBytes of journaled data, or nil.
+// takeLargeLog removes and returns one of the logs with at least iosched.WritebackBytes of journaled data, or nil.
 func (j *journal) takeLargeLog() *commitlog.Log {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -17,58 +17,40 @@ type kernelWriteback struct {
 	writing, reading atomic.Bool
 }
 
-// GrownLog is a log with data above its recovery point.
-type GrownLog struct {
-	Log   *commitlog.Log
-	State *LogState
-	// SyncedOnAppend is set if producers wait for the log's syncs.
-	SyncedOnAppend bool
-}
-
-// ForestallKernelWriteback must be called every second. A fast disk needs nothing, because its bursts are short. pagesExpire
-// says that so many logs have grown that some are not synced before the kernel writes them. eachGrown is called in another goroutine.
-func (d *Disk) ForestallKernelWriteback(pagesExpire bool, eachGrown func(do func(GrownLog))) {
-	if !d.hasLiveIO() || d.IsFast() {
-		return
-	}
-	if pagesExpire {
-		d.device.ExpectBursts()
-	}
-	if k := &d.kernelWriteback; k.writing.CompareAndSwap(false, true) {
-		d.start(func(ctx context.Context) { k.writeOutLogs(ctx, eachGrown) })
+func (k *kernelWriteback) startWriteOutIfWanted() {
+	logs, isWanted := k.disk.owner.GrownCount(), false
+	k.disk.device.Update(func(p *iosched.Policy) { isWanted = p.ObserveGrownLogs(logs) })
+	if isWanted && k.writing.CompareAndSwap(false, true) {
+		k.disk.start(k.writeOutLogs)
 	}
 }
 
-// writeOutLogs hands the unsynced data of all logs to the disk, as the scheduler admits it.
-func (k *kernelWriteback) writeOutLogs(ctx context.Context, eachGrown func(do func(GrownLog))) {
+// writeOutLogs hands the unsynced data of all logs to the disk, in turns.
+func (k *kernelWriteback) writeOutLogs(ctx context.Context) {
 	defer k.writing.Store(false)
 	d := k.disk
-	eachGrown(func(x GrownLog) {
-		if ctx.Err() != nil || d.owner.Failure() != nil || d.flusher.hasBulkProducer(x.State) {
-			return
+	for _, x := range d.owner.Grown() {
+		if ctx.Err() != nil || d.owner.Failure() != nil || d.flusher.isInLane(x.Partition) {
+			continue
 		}
-		class := iosched.Background
-		if !x.SyncedOnAppend { // Nothing else paces these producers, so the writes must keep up with them.
-			class = iosched.Bulk
-		}
-		pacer := d.device.NewPacer(class)
+		pacer := d.device.NewPacer(x.WriteOutClass())
 		err := x.Log.WriteOut(pacer)
 		if pacer.Pause(); !errors.Is(err, commitlog.ErrClosed) {
 			d.owner.CheckError(err)
 		}
-	})
+	}
 }
 
 // startCanaryIfWanted is called after each live write.
 func (k *kernelWriteback) startCanaryIfWanted() {
-	if !k.reading.Load() && k.disk.device.WantsCanary() && k.reading.CompareAndSwap(false, true) {
+	if !k.reading.Load() && k.disk.device.Policy().WantsCanary() && k.reading.CompareAndSwap(false, true) {
 		k.disk.start(k.readCanaries)
 	}
 }
 
 func (k *kernelWriteback) readCanaries(ctx context.Context) {
 	defer k.reading.Store(false)
-	for d := k.disk; ctx.Err() == nil && d.owner.Failure() == nil && d.device.WantsCanary(); {
+	for d := k.disk; ctx.Err() == nil && d.owner.Failure() == nil && d.device.Policy().WantsCanary(); {
 		d.dir.ReadFromDevice()
 		backoff.Sleep(ctx, iosched.CanaryInterval)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // pacedLane syncs the large appends of one class in their segments, as the disk's scheduler admits them. It has its own
-// goroutine, so that the flusher goes on with the small appends meanwhile.
+// goroutines, so that the flusher goes on with the small appends meanwhile.
 type pacedLane struct {
 	flusher *flusher
 	class   iosched.Class
@@ -56,30 +56,28 @@ func (l *pacedLane) flush() {
 	}
 	defer l.handBack(group)
 	began, pacer := d.now(), d.device.NewPacer(l.class)
-	if d.hasLiveIO() {
-		begun := make([]*commitlog.PendingSync, len(group))
-		for i := range group {
-			begun[i] = &group[i].syncing.PendingSync
-		}
-		commitlog.WriteOutUntilQuiet(begun, pacer)
-		pacer.Pause()
+	begun := make([]*commitlog.PendingSync, len(group))
+	for i := range group {
+		begun[i] = &group[i].syncing.PendingSync
 	}
+	commitlog.WriteOutUntilQuiet(begun, pacer)
+	pacer.Pause()
 	// The syncs begin again, so that they cover everything that has been appended by now.
-	partitions, newBytes := make([]Partition, len(group)), int64(0)
+	partitions, earlierBytes := make([]Partition, len(group)), make(map[Partition]int64, len(group))
 	f.mu.Lock()
 	for i, x := range group {
-		partitions[i], newBytes, f.mu.paced[x.partition] = x.partition, newBytes+x.syncing.NewBytes, false
+		partitions[i], earlierBytes[x.partition], f.mu.paced[x.partition] = x.partition, x.syncing.NewBytes, false
 	}
 	f.mu.Unlock()
 	syncs := f.beginSyncs(partitions, nil)
 	finishSyncs(syncs, func(s []*commitlog.PendingSync) []error { return commitlog.FlushAll(s, pacer) })
 	now := d.now()
 	for _, x := range syncs {
-		if _, r := d.owner.Identify(x.partition); r != nil {
-			r.lastPacedSync.Store(now.UnixNano())
+		if _, state := d.owner.Identify(x.partition); state != nil && earlierBytes[x.partition]+x.syncing.NewBytes >= iosched.BulkAppend {
+			state.lastBulk.Store(now.UnixNano())
 		}
 	}
-	d.owner.Synced(now.Sub(began), newBytes+newBytesOf(syncs), len(syncs))
+	d.synced(now.Sub(began), newBytesOf(group)+newBytesOf(syncs), len(syncs))
 }
 
 // handBack returns partitions to the flusher, and queues those that have become dirty again.

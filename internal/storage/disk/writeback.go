@@ -8,21 +8,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-)
-
-const (
-	// writebackBytes is how much journaled data a log collects before the writeback syncs its own file. The limit bounds
-	// how long producers wait when the log rolls, because that syncs the data too.
-	writebackBytes = 4 << 20
-	smallLogBytes  = 64 << 10
-	// pacedLogs is how many logs are synced together, sharing one commit of the file system's metadata, when the
-	// scheduler's window is smallest. In a larger batch, the first logs would grow again before the last is written, and
-	// would each need another commit.
-	pacedLogs = 8
-	// urgencyDoublings is how many times the size of the writeback's urgent writes doubles as the journal goes from half full to full.
-	urgencyDoublings = 5
 )
 
 // writeback keeps free files ready for a disk's journal. It syncs the logs that rely on the journal as late as it can,
@@ -98,13 +86,11 @@ func (w *writeback) step(now time.Time, waitingBytes int64) bool {
 	if grew, err := j.grow(waitingBytes); w.succeeded(err) && grew {
 		return true
 	}
-	used, _, _ := j.usage()
-	mustFreeFile := aged || used > j.limit/2 || waitingBytes > 0
-	if oldest != nil && mustFreeFile && w.syncSomeLogs(oldest) {
+	if oldest != nil && (aged || w.journalUsage().NeedsSpace()) && w.syncSomeLogs(oldest) {
 		return true
 	}
 	l := j.takeLargeLog()
-	if l != nil && l.UnsyncedBytes() >= writebackBytes {
+	if l != nil && l.UnsyncedBytes() >= iosched.WritebackBytes {
 		// Check the size again, because the flusher may have queued the log during its previous sync.
 		w.succeeded(w.syncPaced([]*commitlog.Log{l}))
 	}
@@ -122,42 +108,26 @@ func (w *writeback) succeeded(err error) bool {
 
 // syncSomeLogs syncs the next batch of logs that rely on a journal file, and reports whether it synced any.
 func (w *writeback) syncSomeLogs(f *journalFile) bool {
-	logs := f.unsyncedLogs(w.batchSize())
+	policy, usage := w.disk.device.Policy(), w.journalUsage()
+	logs := f.unsyncedLogs(policy.PacedLogs(usage))
 	n, bytes := 0, int64(0)
-	for ; n < len(logs) && bytes < writebackBytes; n++ { // Limit the batch, because no journal file is added or recycled while it is synced.
+	for ; n < len(logs) && bytes < iosched.WritebackBytes; n++ { // Limit the batch, because no journal file is added or recycled while it is synced.
 		bytes += logs[n].UnsyncedBytes()
 	}
-	// Sync without pacing if no producer would be delayed. Also do so for many small logs on a fast disk, where the
-	// system calls for pacing would take longer than the writes.
-	pacingCostsMore := w.disk.journal.speed.isFast() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes
-	if w.disk.IsFree() || !w.disk.hasLiveIO() && w.urgentBytes() > 0 || pacingCostsMore {
+	if policy.WritesBackAtOnce(usage, len(f.endOffsets), bytes/int64(max(n, 1))) {
 		return n > 0 && w.succeeded(w.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))))
 	}
 	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))
 }
 
-// urgentBytes returns how many bytes the writeback may write at a time without waiting for the scheduler, or 0. The
-// amount grows as the journal fills up, because acknowledgements must wait for the writeback once the journal is full.
-func (w *writeback) urgentBytes() int64 {
-	if w.urgent.Load() {
-		return iosched.MaxWindow
-	}
-	j := &w.disk.journal
-	used, _, _ := j.usage()
-	if doublings := max(2*used-j.limit, 0) * urgencyDoublings / max(j.limit, 1); doublings > 0 {
-		return max(iosched.Piece<<doublings, w.disk.device.Window())
-	}
-	return 0
+func (w *writeback) journalUsage() iosched.Journal {
+	used, _, _ := w.disk.journal.usage()
+	return iosched.Journal{Used: used, Limit: w.disk.journal.limit, IsFull: w.urgent.Load()}
 }
 
-// batchSize returns how many logs to sync together while producers are using the disk.
-func (w *writeback) batchSize() int {
-	return pacedLogs * int(max(w.urgentBytes(), w.disk.device.Window())/iosched.Piece)
-}
-
-func (w *writeback) pacer() *commitlog.Pacer {
+func (w *writeback) pacer() *device.Pacer {
 	p := w.disk.device.NewPacer(iosched.Background)
-	p.Urgent = w.urgentBytes
+	p.Journal = w.journalUsage
 	return p
 }
 

@@ -1,6 +1,9 @@
 package iosched
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Linux writes dirty pages back in bursts that no scheduler of ours admits: each file that has been dirty for
 // vm.dirty_expire_centisecs, all at once. Its block layer shortens the queue of such writes while reads are slow (writeback
@@ -9,8 +12,8 @@ import "time"
 const (
 	// CanaryInterval gives the kernel a read in each of its periods of measurement, which last 45 to 100 ms.
 	CanaryInterval = 50 * time.Millisecond
-	// kernelTarget is the read latency that the kernel tolerates on an SSD. It would not react to a shorter delay.
-	kernelTarget = 2 * time.Millisecond
+	// defaultTarget is the read latency that the kernel tolerates on an SSD.
+	defaultTarget = 2 * time.Millisecond
 	// burstWrites consecutive live writes must take burstFactor times as long as usual. One alone may have waited for the processor.
 	burstWrites = 2
 	burstFactor = 4
@@ -31,57 +34,45 @@ type bursts struct {
 	lastBacklog, lastUrgent time.Time
 }
 
-// observe learns from a live write that has just completed.
-func (b *bursts) observe(now time.Time, bytes int64, took, usual time.Duration) {
-	isDelayed := took > usual*time.Duration(burstFactor+bytes/Piece)+kernelTarget
-	if !isDelayed || usual == 0 || remembered(b.lastUrgent, now) > 0 {
+// observeBurst learns from a live write. The kernel would not react to a delay below its target.
+func (p *Policy) observeBurst(bytes int64, took time.Duration) {
+	b, usual := &p.bursts, p.window.usualLatency
+	isDelayed := took > usual*time.Duration(burstFactor+bytes/Piece)+cmp.Or(p.WritebackTarget, defaultTarget)
+	if !isDelayed || usual == 0 || p.isRecent(b.lastUrgent) {
 		b.slowWrites = 0
-	} else if b.slowWrites++; b.slowWrites >= burstWrites {
-		b.lastBurst, b.lastSign = now, now
+	} else if b.slowWrites++; b.slowWrites >= burstWrites && p.uses(ruleCanaryInBursts) {
+		b.lastBurst, b.lastSign = p.now, p.now
 	}
 }
 
-// noteRequest learns from a request that has just been admitted.
-func (b *bursts) noteRequest(now time.Time, r *request) {
-	if (r.class == Bulk || r.class == CatchUp) && r.want >= backlogBytes {
-		b.lastBacklog = now
-	}
-}
-
-// wantsCanary reports whether the kernel should hold its writes back for live ones. Between bursts, it must not do that at the
-// expense of producers or replicas. It never may while the journal is running out of space.
-func (m *machine) wantsCanary(now time.Time) bool {
-	b := &m.bursts
-	if m.liveFor(now) == 0 || remembered(b.lastUrgent, now) > 0 {
+// WantsCanary reports whether to read a block from the device every [CanaryInterval], so that the kernel holds its writes back
+// for live ones. Between bursts, it must not do that at the expense of producers or replicas. It never may while the journal
+// is running out of space.
+func (p Policy) WantsCanary() bool {
+	b, spares := &p.bursts, p.uses(ruleCanarySparesWriters)
+	if !p.isLive() || p.WritebackTarget < 0 || spares && p.isRecent(b.lastUrgent) {
 		return false
 	}
-	isExpected := now.Sub(b.lastSign).Abs() < burstMemory
-	return now.Sub(b.lastBurst).Abs() < burstLength || isExpected && remembered(b.lastBacklog, now) == 0
+	return p.since(b.lastBurst) < burstLength || p.since(b.lastSign) < burstMemory && !(spares && p.isRecent(b.lastBacklog))
 }
 
-// WantsCanary reports whether the disk's owner should read a block from the device every [CanaryInterval].
-func (s *Scheduler) WantsCanary() bool {
-	now := s.now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.wantsCanary(now)
-}
-
-// ExpectBursts reports that many files have dirty pages, which the kernel is going to write.
-func (s *Scheduler) ExpectBursts() {
-	now := s.now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.bursts.lastSign = now
-}
-
-// NoteUrgent reports that a writer may write the given bytes without waiting for its turn, because acknowledgements are about
-// to depend on it.
-func (s *Scheduler) NoteUrgent(allowed int64) {
-	now := s.now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if allowed >= backlogBytes && allowed > s.mu.window(now) {
-		s.mu.bursts.lastUrgent = now
+// ObserveGrownLogs must be called every second. It reports whether to write out each of those logs that has a piece, which
+// leaves the kernel little to write. A fast disk needs nothing, because its bursts are short.
+func (p *Policy) ObserveGrownLogs(logs int) (writesOut bool) {
+	if !p.isLive() || p.isFast() {
+		return false
 	}
+	if logs > fewLogs && p.uses(ruleCanaryForManyLogs) { // Their pages expire before their recovery points are due.
+		p.bursts.lastSign = p.now
+	}
+	return p.uses(ruleWriteOut)
+}
+
+// WriteOutClass returns the class in which a log is written out. Nothing else paces the producers of a log that is not synced
+// on append, so the writes must keep up with them.
+func (l GrownLog) WriteOutClass() Class {
+	if l.SyncedOnAppend {
+		return Background
+	}
+	return Bulk
 }

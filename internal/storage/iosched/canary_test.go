@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// canaryScript feeds a machine with live writes that usually take a millisecond.
+// canaryScript feeds a policy with live writes that usually take a millisecond.
 type canaryScript struct {
-	*Scheduler
-	now time.Time
+	Queue
 }
 
 func (c *canaryScript) write(times int, bytes int64, took time.Duration) {
@@ -26,9 +25,9 @@ func (c *canaryScript) quietFor(d time.Duration) {
 }
 
 func (c *canaryScript) request(class Class, bytes int64) {
-	r := &request{class: class, want: bytes}
-	c.mu.submit(r)
-	c.mu.finish(c.mu.admit(c.now))
+	r := &Request{Class: class, Want: bytes}
+	c.Submit(r)
+	c.Finish(c.Admit())
 }
 
 func TestCanaryIsWantedAroundBursts(t *testing.T) {
@@ -38,22 +37,25 @@ func TestCanaryIsWantedAroundBursts(t *testing.T) {
 	}{
 		"quiet disk":           {func(*canaryScript) {}, false},
 		"burst":                {(*canaryScript).burst, true},
-		"many dirty files":     {(*canaryScript).ExpectBursts, true},
+		"many dirty files":     {func(c *canaryScript) { c.ObserveGrownLogs(fewLogs + 1) }, true},
+		"no throttling":        {func(c *canaryScript) { c.WritebackTarget = -1; c.burst() }, false},
+		"below a high target":  {func(c *canaryScript) { c.WritebackTarget = 75 * time.Millisecond; c.burst() }, false},
+		"above a high target":  {func(c *canaryScript) { c.WritebackTarget = 75 * time.Millisecond; c.write(2, 8<<10, time.Second/10) }, true},
 		"one stall":            {func(c *canaryScript) { c.write(1, 8<<10, time.Second) }, false},
 		"large live writes":    {func(c *canaryScript) { c.write(10, 1<<20, 10*time.Millisecond) }, false},
 		"until the next burst": {func(c *canaryScript) { c.burst(); c.quietFor(time.Minute) }, true},
 		"no more bursts":       {func(c *canaryScript) { c.burst(); c.quietFor(burstMemory) }, false},
-		"no more live writes":  {func(c *canaryScript) { c.burst(); c.now = c.now.Add(liveMemory) }, false},
+		"no more live writes":  {func(c *canaryScript) { c.burst(); c.now = c.now.Add(memory) }, false},
 		"bulk during a burst":  {func(c *canaryScript) { c.burst(); c.request(Bulk, MaxWindow) }, true},
 		"bulk between bursts":  {func(c *canaryScript) { c.burst(); c.quietFor(burstLength); c.request(Bulk, MaxWindow) }, false},
 		"one large append":     {func(c *canaryScript) { c.burst(); c.quietFor(burstLength); c.request(Bulk, 2*Piece) }, true},
 		"backfill":             {func(c *canaryScript) { c.burst(); c.quietFor(burstLength); c.request(Cold, MaxWindow) }, true},
-		"journal half full":    {func(c *canaryScript) { c.burst(); c.NoteUrgent(2 * Piece) }, true},
-		"journal nearly full":  {func(c *canaryScript) { c.burst(); c.NoteUrgent(MaxWindow) }, false},
-		"burst of our own":     {func(c *canaryScript) { c.NoteUrgent(MaxWindow); c.burst(); c.quietFor(liveMemory) }, false},
+		"journal half full":    {func(c *canaryScript) { c.burst(); c.TakeUrgentTurn(Journal{Used: 6, Limit: 10}) }, true},
+		"journal nearly full":  {func(c *canaryScript) { c.burst(); c.TakeUrgentTurn(Journal{Used: 9, Limit: 10}) }, false},
+		"burst of our own":     {func(c *canaryScript) { c.TakeUrgentTurn(Journal{Used: 9, Limit: 10}); c.burst(); c.quietFor(memory) }, false},
 	} {
-		c := &canaryScript{now: time.Unix(1e9, 0)}
-		c.Scheduler = New(func() time.Time { return c.now })
+		c := &canaryScript{}
+		c.now = start
 		c.write(20, 8<<10, time.Millisecond)
 		if test.script(c); c.WantsCanary() != test.want {
 			t.Errorf("%s: want %v", name, test.want)

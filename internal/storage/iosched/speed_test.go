@@ -1,4 +1,4 @@
-package disk
+package iosched
 
 import (
 	"testing"
@@ -6,7 +6,8 @@ import (
 )
 
 func TestDiskThatSlowsDownCountsAsSlow(t *testing.T) {
-	var s speed
+	const slowWrite = 2 * fastWrite
+	var s Policy
 	for i, step := range []struct {
 		bytes    int64
 		latency  time.Duration
@@ -20,10 +21,10 @@ func TestDiskThatSlowsDownCountsAsSlow(t *testing.T) {
 		{smallWrite, slowWrite, slowWritesInARow - 1, true},
 		{smallWrite, slowWrite, 1, false},
 		{smallWrite, fastWrite / 2, 1, true},
-		{maxFrame, time.Second, 2 * slowWritesInARow, true},
+		{MaxWindow, time.Second, 2 * slowWritesInARow, true},
 	} {
 		for range step.times {
-			s.observe(step.bytes, step.latency)
+			s.ObserveWrite(step.bytes, step.latency)
 		}
 		if s.isFast() != step.wantFast {
 			t.Errorf("step %d: want fast=%v", i, step.wantFast)
