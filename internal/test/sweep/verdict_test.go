@@ -11,10 +11,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/ops/logtool"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // outcome is how a case has ended.
@@ -59,9 +61,12 @@ func (c *cluster) withoutFailedNode(step func() error) error {
 		return err
 	}
 	all, err := c.partitions()
+	elect := wire.NewElectLeadersRequest()
+	elect.ElectionType = int8(controller.Unclean) // Unlike the topic setting, this does not wait for a node that has registered.
 	for name := range all {
-		err = cmp.Or(err, c.configure(name, "unclean.leader.election.enable", "true"))
+		elect.TopicPartitions = append(elect.TopicPartitions, wire.ElectLeadersRequestTopicPartitions{Topic: name, Partitions: []int32{0}})
 	}
+	err = cmp.Or(err, retry(func() error { _, err := askAny[wire.Response](c, elect); return err }))
 	return cmp.Or(err, step())
 }
 
