@@ -351,6 +351,56 @@ func TestLargeAppends(t *testing.T) {
 	}
 }
 
+// Catch-up and flush.ms repeat their requests while the flusher is busy. A second sync would have no new bytes, and so
+// would write the large append as live I/O.
+func TestPartitionQueuedTwiceIsSyncedOnce(t *testing.T) {
+	w := newJournalFixture(t)
+	d := w.disks[0]
+	w.mustAppend("x", 0, largeAppend, 1)
+	d.NeedsSync(w.mustPartition("x", 0))
+	w.flush()
+	if paced := d.device.Stats()[iosched.Bulk].Bytes; paced < largeAppend || w.journaledLogs() > 0 {
+		t.Errorf("%d bytes were written in turns, and %d logs are in the journal", paced, w.journaledLogs())
+	}
+}
+
+// The lock of the recovery points is held during passes over all logs.
+func TestFlusherDoesNotWaitForRecoveryPoints(t *testing.T) {
+	w := newJournalFixture(t)
+	w.mustAppend("x", 0, 100, 1)
+	w.disks[0].recoveryPoints.mu.Lock()
+	defer w.disks[0].recoveryPoints.mu.Unlock()
+	var flusher sync.WaitGroup
+	flusher.Go(w.flush)
+	flusher.Wait()
+}
+
+// A journal entry can begin below the recovery point at which the log's file ends, so that startup defers the log.
+func TestJournalEntryAcrossRecoveryPoint(t *testing.T) {
+	w := newJournalFixture(t)
+	w.mustAppend("x", 0, 100, 1)
+	var once sync.Once
+	w.fault = func(o vfs.Op) error {
+		if o.Kind == vfs.OpSyncDir && o.Path == "/a/x-0" {
+			once.Do(func() {
+				var producer sync.WaitGroup
+				producer.Go(func() { w.mustAppend("x", 0, 100, 1); w.flush() })
+				producer.Wait()
+			})
+		}
+		return nil
+	}
+	w.ok(w.disks[0].takeRecoveryPoints())
+	w.fault = nil
+	w.powerCut()
+	if !slices.Contains(w.deferredPartitions(), partitionX0()) {
+		t.Fatal("the log was not deferred, so this test shows nothing")
+	}
+	if w.powerCut(); w.highWatermark("x", 0) != 2 {
+		t.Errorf("%d records", w.highWatermark("x", 0))
+	}
+}
+
 // Logs that are not due for a recovery point are synced before the journal is emptied.
 func TestJournalSyncsLogsWithoutRecoveryPoint(t *testing.T) {
 	w := newJournalFixture(t)

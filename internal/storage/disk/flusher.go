@@ -20,7 +20,8 @@ type flusher struct {
 	mu   struct {
 		lockorder.Mutex[lockorder.Dirty]
 		dirty   []Partition
-		awaited chan struct{} // See nextFlush; nil if there are no waiters.
+		queued  map[Partition]struct{} // The elements of dirty.
+		awaited chan struct{}          // See nextFlush; nil if there are no waiters.
 		// paced are the partitions whose sync was passed to a lane and has not finished. The value is true if the
 		// partition has become dirty again since.
 		paced map[Partition]bool
@@ -40,19 +41,25 @@ type pendingSync struct {
 
 func newFlusher(d *Disk) *flusher {
 	f := &flusher{disk: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
-	f.mu.paced = map[Partition]bool{}
+	f.mu.queued, f.mu.paced = map[Partition]struct{}{}, map[Partition]bool{}
 	f.bulk = pacedLane{flusher: f, class: iosched.Bulk, wake: make(chan struct{}, 1)}
 	f.catchUp = pacedLane{flusher: f, class: iosched.CatchUp, wake: make(chan struct{}, 1)}
 	return f
 }
 
-// add queues a dirty partition. Each partition is added once per group, so the queue is bounded by the number of
-// partitions.
 func (f *flusher) add(p Partition) {
 	f.mu.Lock()
-	f.mu.dirty = append(f.mu.dirty, p)
+	f.addLocked(p)
 	f.mu.Unlock()
 	f.signal()
+}
+
+// addLocked queues a partition at most once per group. A second sync would have no new bytes, so the flusher would take it
+// for a small one, however much it covers.
+func (f *flusher) addLocked(p Partition) {
+	if _, ok := f.mu.queued[p]; !ok {
+		f.mu.queued[p], f.mu.dirty = struct{}{}, append(f.mu.dirty, p)
+	}
 }
 
 // nextFlush returns a channel that is closed when a group in progress, or else the next one, has been synced or has
@@ -132,17 +139,15 @@ func (f *flusher) takeGroup() (lanesAreBusy bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.group, f.mu.dirty = f.mu.dirty, f.group[:0]
-	if len(f.mu.paced) == 0 {
-		return false
-	}
 	f.group = slices.DeleteFunc(f.group, func(p Partition) bool {
+		delete(f.mu.queued, p)
 		_, paced := f.mu.paced[p]
 		if paced {
 			f.mu.paced[p] = true
 		}
 		return paced
 	})
-	return true
+	return len(f.mu.paced) > 0
 }
 
 // beginSyncs begins a sync for each partition of the group that is still online on this disk, and appends it to syncs.

@@ -33,10 +33,7 @@ func (l *pacedLane) run(ctx context.Context) {
 func (l *pacedLane) add(x pendingSync) {
 	f := l.flusher
 	f.mu.Lock()
-	if _, queued := f.mu.paced[x.partition]; !queued { // flush.ms can put a partition in a group twice.
-		l.queue = append(l.queue, x)
-	}
-	f.mu.paced[x.partition] = true
+	l.queue, f.mu.paced[x.partition] = append(l.queue, x), true
 	f.mu.Unlock()
 	select {
 	case l.wake <- struct{}{}:
@@ -86,7 +83,7 @@ func (l *pacedLane) handBack(group []pendingSync) {
 	f.mu.Lock()
 	for _, x := range group {
 		if f.mu.paced[x.partition] {
-			f.mu.dirty = append(f.mu.dirty, x.partition)
+			f.addLocked(x.partition)
 			f.signal()
 		}
 		delete(f.mu.paced, x.partition)

@@ -29,7 +29,9 @@ func (d *Disk) synced(took time.Duration, newBytes int64, partitions int) {
 
 // IsRoundDue reports whether a round of recovery points should begin ahead of schedule.
 func (d *Disk) IsRoundDue() bool {
-	return iosched.IsRoundDue(d.recovery.syncedBytes.Load(), d.owner.GrownCount())
+	// The flusher asks after each group, and counting the logs may wait for a pass over all of them.
+	bytes := d.recovery.syncedBytes.Load()
+	return iosched.IsRoundDue(bytes, 0) && iosched.IsRoundDue(bytes, d.owner.GrownCount())
 }
 
 // IsInRound reports whether AdvanceRound has more to do. It is for the goroutine that calls that.
