@@ -489,12 +489,15 @@ func TestJournalIsKeptUntilRestored(t *testing.T) {
 // After a kill, startup recovers each log once, and makes all of them durable with one sync.
 func TestStartupRecoversEachLogOnce(t *testing.T) {
 	w := newJournalFixture(t)
+	w.writeLarge()
+	w.write() // This adds an index entry.
+	w.ok(w.disks[0].takeRecoveryPoints())
 	w.write()
 	left := w.mem.KillClone()
 	w.kill()
 	var opens, syncs atomic.Int64
 	w.fault = func(o vfs.Op) error {
-		if o.Matches(vfs.OpOpen, "*.log") {
+		if o.Matches(vfs.OpOpen, "*.log") || o.Matches(vfs.OpOpen, "*.index") {
 			opens.Add(1)
 		} else if o.Kind == vfs.OpSyncFS || o.Durable() && strings.HasPrefix(o.Path, "/a/x-") {
 			syncs.Add(1)
@@ -502,7 +505,7 @@ func TestStartupRecoversEachLogOnce(t *testing.T) {
 		return nil
 	}
 	if w.startOn(left); opens.Load() != journalParts || syncs.Load() != 1 {
-		t.Errorf("%d opened segments and %d syncs or truncations for %d logs", opens.Load(), syncs.Load(), journalParts)
+		t.Errorf("%d opened segments or indexes and %d syncs or truncations for %d logs", opens.Load(), syncs.Load(), journalParts)
 	}
 }
 

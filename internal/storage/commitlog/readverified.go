@@ -75,6 +75,10 @@ type intactPart struct {
 // intactPartAt returns the intact part in which to read an offset. The part starts before the batch that holds the
 // offset, because a wrong base offset can be detected only by comparing neighbouring batches.
 func (l *Log) intactPartAt(r *readState, from model.Offset, damage []DamagedRange) (intactPart, error) {
+	if at := r.segment.recovered; at.pos > 0 && at.offset == from && len(damage) == 0 && r.generation == l.generationAtOpen {
+		// The recovery point confirms this offset, so the replay at startup need not read the index or older batches.
+		return intactPart{position: at.pos, end: r.size, from: from, to: r.end}, nil
+	}
 	p := intactPart{position: l.positionBefore(r, from-1), end: r.size, from: r.base, to: r.end}
 	p.indexed = p.position > 0
 	for _, d := range damage {

@@ -219,6 +219,7 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 	}
 	switch {
 	case from >= 0:
+		s.recovered = cachedPosition{o.recoveryPoint.Offset, s.base, from}
 		if len(s.health.damage) > 0 && s.size > 0 {
 			if err := o.guessTimes(s, s.health.damage[0].From); err != nil {
 				return err

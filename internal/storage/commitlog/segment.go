@@ -36,6 +36,9 @@ type segment struct {
 	// It is negative if unknown.
 	modTime int64
 
+	// recovered is the recovery point, if Open read the segment from there on. It is constant after Open.
+	recovered cachedPosition
+
 	offsets, times sparseIndex
 	// sinceIndex is how many bytes were written since the last index entry.
 	sinceIndex int64
