@@ -157,12 +157,7 @@ func (f *Future) copy(atMost int, class iosched.Class) (int, error) {
 	if f.buf, err = record.UpgradeAll(f.buf); err != nil {
 		return 0, err
 	}
-	if at > f.log.End() {
-		if err := f.restart(at); err != nil {
-			return 0, err
-		}
-	}
-	return v.Size(), f.append()
+	return v.Size(), f.append(at)
 }
 
 // copyOffsetGap advances the future replica over an offset range without records at the end of the log. Such a range
@@ -180,31 +175,22 @@ func (f *Future) copyOffsetGap(at, end model.Offset) (int, error) {
 	}
 	f.buf = record.AppendEmptied(f.buf[:0], batch)
 	record.Batch(f.buf).SetLeaderEpoch(model.NoEpoch)
+	return len(f.buf), f.append(at)
+}
+
+// append appends the buffered batches, which were read at an offset. If that is past the log end offset, it first empties
+// the future replica and restarts it at the first batch or, if there is none, at that offset.
+func (f *Future) append(at model.Offset) error {
 	if at > f.log.End() {
-		if err := f.restart(at); err != nil {
-			return 0, err
+		if len(f.buf) > 0 {
+			at = record.Batch(f.buf).BaseOffset()
+		}
+		f.producers = producerstate.New(producerstate.Options{})
+		if err := f.log.TruncateFullyAndStartAt(at, commitlog.ReasonSuperseded); err != nil {
+			return err
 		}
 	}
-	return len(f.buf), f.append()
-}
-
-// restart empties the future replica and restarts it at the buffered batch or, if there is none, at the given
-// offset.
-func (f *Future) restart(at model.Offset) error {
-	if len(f.buf) > 0 {
-		at = record.Batch(f.buf).BaseOffset()
-	}
-	f.producers = producerstate.New(producerstate.Options{})
-	return f.log.TruncateFullyAndStartAt(at, commitlog.ReasonSuperseded)
-}
-
-func (f *Future) append() error {
 	return appendReplicated(f.log, f.producers, f.partition.config.Load(), f.buf)
-}
-
-// applyConfig applies the topic's current configuration to the future replica.
-func (f *Future) applyConfig() {
-	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, f.partition.config.Load()))
 }
 
 // Sync makes the copied data durable.
@@ -276,7 +262,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	if err := f.log.SetRemote(left.Remote()); err != nil {
 		return nil, err
 	}
-	f.applyConfig()
+	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, p.Config())) // The configuration may have changed during the move.
 	f.promoted = true
 	// Switch logs under the same lock as the final copy, so that no append reaches only the old log.
 	p.location.Store(newLocation(&f.opts, f.log))

@@ -123,10 +123,8 @@ func OpenTxnsOf(snapshot []byte) (map[model.ProducerID]model.Offset, error) {
 		return nil, err
 	}
 	open := map[model.ProducerID]model.Offset{}
-	for _, p := range state.Active() {
-		if p.TxnFirst != model.NoOffset {
-			open[p.ID] = p.TxnFirst
-		}
+	for _, p := range state.InTransactions() {
+		open[p.ID] = p.TxnFirst
 	}
 	return open, nil
 }

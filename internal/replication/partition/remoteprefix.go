@@ -122,12 +122,8 @@ func (p *Partition) orphanedTransaction() (m Marker, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.Log().Remote()
-	if open, ok := p.mu.producers.OldestOpen(); ok && open.First < r.End && r.Start < r.End {
-		for _, x := range p.mu.producers.Active() {
-			if x.ID == open.ProducerID {
-				return Marker{ProducerID: x.ID, ProducerEpoch: x.Epoch, CoordinatorEpoch: max(0, x.CoordinatorEpoch)}, true
-			}
-		}
+	if open := p.mu.producers.InTransactions(); len(open) > 0 && open[0].TxnFirst < r.End && r.Start < r.End {
+		return Marker{ProducerID: open[0].ID, ProducerEpoch: open[0].Epoch, CoordinatorEpoch: max(0, open[0].CoordinatorEpoch)}, true
 	}
 	return m, false
 }

@@ -98,10 +98,8 @@ func (r *Replicas) Move(p model.Partition, path string) error {
 	case x == nil:
 		r.setPreferredDisk(p, to)
 		return ErrUnknown
-	case x.err != nil:
-		return x.err
-	case x.Err() != nil:
-		return x.Err()
+	case x.failure() != nil:
+		return x.failure()
 	}
 	if m := r.activeMove(p); m != nil {
 		if m.to == to {
@@ -174,10 +172,8 @@ func (r *Replicas) enqueueMove(m *move) {
 	if x := r.lookup(m.partition); x != nil && x.err == nil {
 		r.cleaner.stop(x.Partition) // Compaction does not resume until the move ends.
 	}
-	r.wakeMovers()
+	signal(r.moves.wake)
 }
-
-func (r *Replicas) wakeMovers() { signal(r.moves.wake) }
 
 // activeMove returns the partition's move if it is still copying, or nil.
 func (r *Replicas) activeMove(p model.Partition) *move {
@@ -252,7 +248,7 @@ func (r *Replicas) runMover(ctx context.Context) {
 			}
 			continue
 		}
-		r.wakeMovers() // There may be work for another mover.
+		signal(r.moves.wake) // There may be work for another mover.
 		r.runMove(ctx, m)
 	}
 }
@@ -313,10 +309,7 @@ func (r *Replicas) removeFutureReplica(m *move) {
 
 func (r *Replicas) executeMove(ctx context.Context, m *move) error {
 	x := r.lookup(m.partition)
-	if x == nil || x.err != nil || x.disk == m.to {
-		return errCancelled
-	}
-	if m.cancelled.Load() {
+	if x == nil || x.err != nil || x.disk == m.to || m.cancelled.Load() {
 		return errCancelled
 	}
 	o := m.to.partitionOptions(m.partition, x.Config(), commitlog.Options{Events: m.to.logEventHandler(m.partition)})

@@ -7,9 +7,10 @@ import (
 )
 
 // partitionQueue is a priority queue of partitions, earliest time first, with each partition at most once. Checking for due
-// partitions costs nothing for those that are not due.
+// partitions costs nothing for those that are not due. It implements heap.Interface.
 type partitionQueue struct {
-	items heapItems
+	list  []queueEntry
+	index map[*partition.Partition]int
 }
 
 type queueEntry struct {
@@ -17,58 +18,52 @@ type queueEntry struct {
 	at        int64 // Milliseconds since 1970.
 }
 
-// heapItems implements heap.Interface.
-type heapItems struct {
-	list  []queueEntry
-	index map[*partition.Partition]int
-}
-
 func newPartitionQueue() partitionQueue {
-	return partitionQueue{heapItems{index: map[*partition.Partition]int{}}}
+	return partitionQueue{index: map[*partition.Partition]int{}}
 }
 
 // set inserts a partition or updates its time.
 func (q *partitionQueue) set(p *partition.Partition, at int64) {
-	if i, ok := q.items.index[p]; ok {
-		q.items.list[i].at = at
-		heap.Fix(&q.items, i)
+	if i, ok := q.index[p]; ok {
+		q.list[i].at = at
+		heap.Fix(q, i)
 		return
 	}
-	heap.Push(&q.items, queueEntry{p, at})
+	heap.Push(q, queueEntry{p, at})
 }
 
 func (q *partitionQueue) remove(p *partition.Partition) {
-	if i, ok := q.items.index[p]; ok {
-		heap.Remove(&q.items, i)
+	if i, ok := q.index[p]; ok {
+		heap.Remove(q, i)
 	}
 }
 
 // takeFirst removes and returns the earliest entry. It reports false if none is due by notAfter.
 func (q *partitionQueue) takeFirst(notAfter int64) (queueEntry, bool) {
-	if len(q.items.list) == 0 || q.items.list[0].at > notAfter {
+	if len(q.list) == 0 || q.list[0].at > notAfter {
 		return queueEntry{}, false
 	}
-	return heap.Pop(&q.items).(queueEntry), true
+	return heap.Pop(q).(queueEntry), true
 }
 
-func (h *heapItems) Len() int           { return len(h.list) }
-func (h *heapItems) Less(i, j int) bool { return h.list[i].at < h.list[j].at }
+func (q *partitionQueue) Len() int           { return len(q.list) }
+func (q *partitionQueue) Less(i, j int) bool { return q.list[i].at < q.list[j].at }
 
-func (h *heapItems) Swap(i, j int) {
-	h.list[i], h.list[j] = h.list[j], h.list[i]
-	h.index[h.list[i].partition], h.index[h.list[j].partition] = i, j
+func (q *partitionQueue) Swap(i, j int) {
+	q.list[i], q.list[j] = q.list[j], q.list[i]
+	q.index[q.list[i].partition], q.index[q.list[j].partition] = i, j
 }
 
-func (h *heapItems) Push(x any) {
-	h.index[x.(queueEntry).partition] = len(h.list)
-	h.list = append(h.list, x.(queueEntry))
+func (q *partitionQueue) Push(x any) {
+	q.index[x.(queueEntry).partition] = len(q.list)
+	q.list = append(q.list, x.(queueEntry))
 }
 
-func (h *heapItems) Pop() any {
-	n := len(h.list) - 1
-	x := h.list[n]
-	h.list[n] = queueEntry{}
-	h.list = h.list[:n]
-	delete(h.index, x.partition)
+func (q *partitionQueue) Pop() any {
+	n := len(q.list) - 1
+	x := q.list[n]
+	q.list[n] = queueEntry{}
+	q.list = q.list[:n]
+	delete(q.index, x.partition)
 	return x
 }

@@ -70,12 +70,10 @@ func (r *Replicas) unplanLocked(p model.Partition) {
 }
 
 // Cordoned reports whether no data directory takes new partitions (KIP-1066).
-func (r *Replicas) Cordoned() bool { return r.emptiest() == nil }
-
-func (r *Replicas) emptiest() *disk {
+func (r *Replicas) Cordoned() bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.emptiestLocked()
+	return r.emptiestLocked() == nil
 }
 
 // emptiestLocked returns the disk with the fewest partitions, or nil if every disk has failed or is cordoned. It
