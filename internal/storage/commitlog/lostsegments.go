@@ -46,7 +46,11 @@ func (o *opener) findLostPrefix(retired bool) (p lostPrefix, lost bool, err erro
 		if err != nil {
 			return p, false, err
 		}
-		p.start = max(p.start, start)
+		// The first epoch begins with the first batch that was fetched, which may follow a gap. If segments are lost
+		// anyway, the repair then finds the log start offset.
+		if mayHaveGaps := o.given.Mirrored || len(stored.Segments) > 0; start >= p.first || !mayHaveGaps {
+			p.start = max(p.start, start)
+		}
 	}
 	return p, p.first > p.start, nil
 }

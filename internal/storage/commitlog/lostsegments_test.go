@@ -27,6 +27,7 @@ func TestLogStartRisesOnlyToRecordedOffset(t *testing.T) {
 		"copy after partial retention":    {Options{Replicated: true, Start: 8}, epochsFrom(0), 8},
 		"Kafka's after retention":         {Options{Replicated: true}, epochsFrom(16), 16},
 		"Kafka's after partial retention": {Options{Replicated: true}, epochsFrom(8), 8},
+		"mirror that begins with a gap":   {Options{Replicated: true, Mirrored: true}, epochsFrom(4), 0},
 		"offline tool":                    {Options{KeepStart: true}, epochsFrom(0), 0},
 	} {
 		s := plainLog(t)
