@@ -42,7 +42,7 @@ func (f *fetcher) paceCatchUp(ctx context.Context, took time.Duration, sourceYie
 	f.plan = f.manager.replicas.PlanCatchUp(last)
 	resume := time.Now().Add(f.plan.Pause)
 	for _, x := range f.duePartitions {
-		// No acknowledgement waits for these replicas, so they send no reports.
+		// These fetches do not wait at the source, so they need no reports between them.
 		x.fetchesAhead = f.acceptsUnsynced && !x.chained && unsyncedBytes < f.plan.AheadBytes
 		f.syncIfPlanned(x)
 	}

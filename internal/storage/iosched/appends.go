@@ -15,21 +15,21 @@ const (
 	// LaneWorkers is how many groups of large appends of one class are synced at a time. One group writes its data while the
 	// other waits for the file system's commit.
 	LaneWorkers = 2
-	// congestedWrites is how many more of the recent live writes must be limited by the bandwidth than not.
-	congestedWrites = 8
+	// The journal is congested at congestedScore. A write that the bandwidth limits adds limitedScore, and any other takes one off.
+	congestedScore, limitedScore = 24, 3
 )
 
 // congestion detects that the journal's writes take the disk's bandwidth, of which writing everything twice wastes half.
 type congestion struct {
-	writes int
-	last   time.Time
+	score int
+	last  time.Time
 }
 
 func (p *Policy) observeCongestion(bytes int64, took time.Duration) {
 	c, hadPause := &p.congestion, p.since(p.lastLive) > 2*took
 	if hadPause || bytes < BulkAppend || !isSlow(took, p.speed.best) {
-		c.writes = max(c.writes-1, 0)
-	} else if c.writes = min(c.writes+1, congestedWrites); c.writes == congestedWrites {
+		c.score = max(c.score-1, 0)
+	} else if c.score = min(c.score+limitedScore, congestedScore); c.score == congestedScore {
 		c.last = p.now
 	}
 }
