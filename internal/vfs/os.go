@@ -11,14 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// open avoids os.OpenFile, which spends five system calls on trying to add a regular file to the poller.
 func open(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag|noAccessTime, modeOf(name))
-	if errors.Is(err, unix.EPERM) { // Only the file's owner may use O_NOATIME.
-		f, err = os.OpenFile(name, flag, modeOf(name))
-	}
+	var fd int
+	err := ignoringEINTR(func() (err error) {
+		flag, mode := flag|unix.O_CLOEXEC, uint32(modeOf(name))
+		if fd, err = unix.Open(name, flag|noAccessTime, mode); errors.Is(err, unix.EPERM) { // Only the file's owner may use O_NOATIME.
+			fd, err = unix.Open(name, flag, mode)
+		}
+		return err
+	})
 	if err != nil {
-		return nil, err
+		return nil, &os.PathError{Op: "open", Path: name, Err: err}
 	}
+	f := os.NewFile(uintptr(fd), name)
 	return osFile{f, f.Fd(), new(cacheState)}, nil
 }
 
