@@ -175,6 +175,11 @@ func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	} else if guessed {
 		return false, nil
 	}
+	if file.ModTime >= t.UnixMilli() {
+		if old, err := l.verifyOlderThan(s, t); !old {
+			return false, err
+		}
+	}
 	_, end, err := l.intactEndBelow(s, next.base)
 	if isDamage(err) {
 		l.lookupFailed(s, err)

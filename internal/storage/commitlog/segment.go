@@ -50,6 +50,8 @@ type segment struct {
 	maxTimeOffset model.Offset
 	// timesGuessed is set if maxTime is an estimate, because some batches were damaged. Guarded by mu.
 	timesGuessed bool
+	// timesFromHeaders are the batches of which loadTimes has read only the headers. Guarded by mu.
+	timesFromHeaders extent
 	// firstTime is the max timestamp of the first batch. It is valid once firstKnown is set.
 	firstKnown bool
 	firstTime  int64

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"math"
+	"time"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -37,6 +38,7 @@ func (l *Log) loadTimes(s *segment) error {
 	defer l.mu.Unlock()
 	if !s.timesKnown {
 		s.timesKnown, s.timesGuessed, s.maxTime, s.maxTimeOffset = true, found.timesGuessed, found.maxTime, found.maxTimeOffset
+		s.timesFromHeaders = found.timesFromHeaders
 	}
 	return nil
 }
@@ -85,13 +87,36 @@ func (l *Log) findTimes(found *segment, r readState, times sparseIndex) (damage,
 		agrees = sc.header.MaxTimestamp() <= indexed
 	}
 	at := r.base + model.Offset(rel)
-	if pos = 0; agrees && sc.err == nil {
-		pos, found.maxTime, found.maxTimeOffset = sc.pos, indexed, at
+	if agrees && sc.err == nil {
+		found.timesFromHeaders, found.maxTime, found.maxTimeOffset = extent{pos, sc.pos}, indexed, at
 	}
-	if damage, err = l.indexIntact(found, r.file, pos, r.size); damage != nil && indexed > found.maxTime {
+	if damage, err = l.indexIntact(found, r.file, found.timesFromHeaders.end, r.size); damage != nil && indexed > found.maxTime {
 		found.maxTime, found.maxTimeOffset = indexed, at
 	}
 	return damage, err
+}
+
+// verifyOlderThan reports whether the batches of which loadTimes has read only the headers are intact and older than t. A time
+// index that has lost its last entry would agree with a corrupt header.
+func (l *Log) verifyOlderThan(s *segment, t time.Time) (bool, error) {
+	l.mu.Lock()
+	from, to := s.timesFromHeaders.position, min(s.timesFromHeaders.end, s.size)
+	l.mu.Unlock()
+	if from >= to {
+		return true, nil
+	}
+	h, err := l.openFile(s)
+	if err != nil {
+		return false, err
+	}
+	defer h.release()
+	found := l.newSegment(s.base)
+	found.setEmpty()
+	damage, err := l.indexIntact(found, h, from, to)
+	if damage != nil {
+		l.markSuspect(s, damage)
+	}
+	return err == nil && damage == nil && found.maxTime < t.UnixMilli(), err
 }
 
 // confirmTimeEntry returns the position of the batch that a time index entry refers to if that batch

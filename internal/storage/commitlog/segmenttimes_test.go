@@ -91,6 +91,24 @@ func TestCorruptHeaderDoesNotChangeWhenASegmentExpires(t *testing.T) {
 	}
 }
 
+func TestShortenedTimeIndexDoesNotConfirmACorruptHeader(t *testing.T) {
+	const newest = 3
+	s := timedLog(t, newest, true)
+	s.edit(t, FileName(0, timeSuffix), func(b []byte) []byte { return b[:len(b)-timeWidth] })
+	s.edit(t, FileName(0, logSuffix), func(b []byte) []byte {
+		for i := newest; i < 5; i++ {
+			clear(b[i*batchBytes+maxTimestampAt:][:8])
+		}
+		return b
+	})
+	l := s.open(t)
+	for _, before := range []int64{newestTime, 2 * newestTime} {
+		if expired, err := l.HasExpired(0, time.UnixMilli(before)); expired != (before > newestTime) || err != nil {
+			t.Errorf("before %d: %t, %v", before, expired, err)
+		}
+	}
+}
+
 // The estimate is too low if a producer's clock is ahead, and too high otherwise.
 func TestRepairReplacesTheEstimatedTimestamp(t *testing.T) {
 	for _, modTime := range []int64{0, 2 * newestTime} {
