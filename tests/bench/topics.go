@@ -142,6 +142,7 @@ func (m *manyTopics) runSteps() error {
 		do   func(context.Context) error
 	}{
 		{"a record written to each", m.topics.Write},
+		{"killed at once, and started", killed},
 		{"idle", idle},
 		{"Metadata of all", m.metadata},
 		{"barnabas topic list", func(context.Context) error { return barnabas("topic", "list", "-b", m.addr) }},
