@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -30,7 +31,7 @@ func TestAYearOfBackupsUploadsEachRecordAtMostFourTimes(t *testing.T) {
 func TestChunksDivideALargeLog(t *testing.T) {
 	disk := vfs.NewMem()
 	check(t, disk.MkdirAll("/log"))
-	device := commitlog.NewDevice(iosched.New(time.Now), 1<<30, nil)
+	device := device.New(device.Options{Now: time.Now, ColdBytes: 1 << 30})
 	log, err := commitlog.Open(disk, "/log", commitlog.Options{Device: device})
 	check(t, err)
 	defer log.Close()

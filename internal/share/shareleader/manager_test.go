@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -58,7 +58,7 @@ func withFixture(t *testing.T, test func(*testing.T, *fixture)) {
 func (f *fixture) openReplica(cfg *config.Topic) *partition.Partition {
 	t := f.t
 	must(t, f.fs.MkdirAll("jobs-0"))
-	device := commitlog.NewDevice(iosched.New(time.Now), 1<<30, func(load func(context.Context)) { f.loads = append(f.loads, load) })
+	device := device.New(device.Options{Now: time.Now, ColdBytes: 1 << 30, Start: func(load func(context.Context)) { f.loads = append(f.loads, load) }})
 	p, err := partition.Open(partition.Options{
 		FS: f.fs, Dir: "jobs-0", Self: 1, Config: cfg, ProducerExpiry: time.Hour, Log: commitlog.Options{Device: device},
 	})
