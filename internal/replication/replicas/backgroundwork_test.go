@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -222,13 +223,16 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 		w.takeRecoveryPoints()
 		w.compact()
 		w.remove(name)
+		if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.hasRecoveryPoint(name) }) {
+			t.Errorf("the recovery point of %s remains", name)
+		}
 	}
 	for _, d := range w.disks {
 		w.ok(d.retention.remove())
 		d.mu.Lock()
-		n := len(d.trimmer.mu.rolled) + len(d.recoveryPoints.mu.grown) + len(d.retention.mu.deleting) + len(d.recoveryPoints.mu.newest) + len(d.mu.retryable) + len(d.mu.uncreated) + len(d.recoveryPoints.mu.starts)
+		n := len(d.trimmer.mu.rolled) + len(d.retention.mu.deleting) + len(d.mu.retryable) + len(d.mu.uncreated) + len(d.mu.movedStarts)
 		d.mu.Unlock()
-		n += len(d.retention.mu.touched) + len(d.retention.mu.trimmed) + len(d.cleanerCheckpoint.offsets)
+		n += len(d.retention.mu.touched) + len(d.retention.mu.trimmed) + len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
 		if n > 0 {
 			t.Errorf("%d entries remain for deleted topics", n)
 		}

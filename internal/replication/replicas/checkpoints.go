@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -77,8 +78,8 @@ func (c *checkpoints) writeHighWatermarks() error {
 	candidates := c.mu.stale
 	c.mu.stale = map[model.Partition]struct{}{}
 	c.mu.Unlock()
-	for _, p := range c.disk.recoveryPoints.grown() {
-		candidates[p.ID] = struct{}{}
+	for _, p := range c.disk.recoveryPoints.Grown() {
+		candidates[p.(*partition.Partition).ID] = struct{}{}
 	}
 	for p := range candidates {
 		before, known := c.highWatermarks[p]

@@ -204,7 +204,7 @@ func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 		if !x.Config().Compact || !c.isEligible(x, now) {
 			return
 		}
-		next := dirtyLog{replica: x, recoveryPoint: x.disk.recoveryPoints.written(x.ID)}
+		next := dirtyLog{replica: x, recoveryPoint: x.disk.recoveryPoints.Written(x.ID)}
 		var ok bool
 		var err error
 		if next.dirt, ok, err = x.Dirt(now, x.disk.cleanedOffset(x.ID), next.recoveryPoint); err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -58,10 +58,10 @@ func (w *fixture) fill(topic string, n, keys int) {
 func (w *fixture) takeRecoveryPoints() {
 	w.t.Helper()
 	for _, d := range w.disks {
-		var all []*replica
-		d.each(func(x *replica) { all = append(all, x) })
-		w.ok(d.recoveryPoints.take(all, iosched.UnpacedLogs))
-		w.ok(d.recoveryPoints.write(false))
+		var all []diskio.Partition
+		d.each(func(x *replica) { all = append(all, x.Partition) })
+		w.ok(errors.Join(d.recoveryPoints.Take(all...)...))
+		w.ok(d.recoveryPoints.Write(false))
 	}
 }
 
@@ -233,7 +233,7 @@ func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
 		w.fill(name, n, 7)
 		w.ok(w.disks[0].takeRecoveryPoints())
 		p := model.Partition{Topic: name}
-		if got := w.disks[0].recoveryPoints.written(p).Offset == w.mustPartition(name, 0).Log().End(); got != marked {
+		if got := w.disks[0].recoveryPoints.Written(p).Offset == w.mustPartition(name, 0).Log().End(); got != marked {
 			t.Errorf("%d more records of %s: new recovery point: %v", n, name, got)
 		}
 	}

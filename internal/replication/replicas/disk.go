@@ -52,10 +52,13 @@ type disk struct {
 		retryable map[model.Partition]bool
 		// broken are partitions that failed although the disk works; see rebuildFailed.
 		broken map[model.Partition]bool
+		// movedStarts are the replicas whose new log start offset is not yet durable.
+		movedStarts map[model.Partition]*replica
 	}
+	logStartTurn      chan struct{} // A lock that is held while log start offsets are made durable.
 	wake              chan struct{} // Wakes the maintenance loop.
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
-	recoveryPoints    recoveryPoints
+	recoveryPoints    *diskio.RecoveryPoints
 	journalRestore    journalRestore
 	retention         retention
 	trimmer           *trimmer
@@ -78,7 +81,7 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 	k.incoming.init(k)
 	k.checkpoints.init(k)
 	k.mu.uncreated, k.mu.retryable = map[model.Partition]struct{}{}, map[model.Partition]bool{}
-	k.mu.broken = map[model.Partition]bool{}
+	k.mu.broken, k.mu.movedStarts, k.logStartTurn = map[model.Partition]bool{}, map[model.Partition]*replica{}, make(chan struct{}, 1)
 	var err error
 	if k.recovery, err = d.TakeRecovery(); err != nil {
 		return nil, err
@@ -86,7 +89,7 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 	for _, err := range k.recovery.Damaged {
 		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 	}
-	k.recoveryPoints.load(k, k.recovery.Points)
+	k.recoveryPoints = k.io.LoadRecoveryPoints(k.recovery.Points)
 	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
 	k.loadCleanerCheckpoint()
 	k.appliedTurn = make(chan model.Offset, 1)
@@ -199,7 +202,7 @@ func (d *disk) closeRetired(x *replica) {
 		// This is harmless. It happens if a full disk has no space to write the indexes.
 		d.owner.opts.Log.Debug("cannot close deleted log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 	}
-	d.recoveryPoints.forgetGrown(x.Partition)
+	d.recoveryPoints.ForgetGrown(x.Partition)
 	d.retention.forget(x.Partition)
 	d.trimmer.forget(x.ID)
 }
@@ -212,12 +215,15 @@ func (d *disk) prepareNew(p model.Partition) error {
 	if err := d.checkpoints.prepareNew(p); err != nil {
 		return err
 	}
-	return d.recoveryPoints.prepareNew(p)
+	if d.recoveryPoints.Forget(p) { // The old recovery point would make recovery trust the new log's data.
+		return d.recoveryPoints.Write(false)
+	}
+	return nil
 }
 
 // forgetCheckpoints drops the checkpoint entries of a partition that has left the disk.
 func (d *disk) forgetCheckpoints(p model.Partition) {
-	d.recoveryPoints.forget(p)
+	d.recoveryPoints.Forget(p)
 	d.checkpoints.markStale(p)
 	d.removeCleanedOffset(p)
 }
@@ -252,22 +258,21 @@ func (d *disk) close(brokerEpoch int64) error {
 		d.closeFailed()
 		return nil
 	}
-	var stale []*replica
+	d.owner.openAllDeferred()
+	changed := d.changedLogs()
 	var unrecorded error
 	d.each(func(x *replica) {
 		if x.Err() != nil {
 			// The clean shutdown marker covers all logs of the directory, so an offline log must record by itself that
 			// it may be incomplete.
 			unrecorded = errors.Join(unrecorded, x.Log().RecordDoubt("it was offline when the broker stopped"))
-		} else if d.recoveryPoints.isStale(x) {
-			stale = append(stale, x)
 		}
 	})
 	// The recovery points and checkpoints come first and the clean shutdown marker last. The marker makes the next
 	// startup trust the logs, so everything that it covers must be durable.
-	err := d.recoveryPoints.take(stale, len(stale))
+	err := errors.Join(d.recoveryPoints.Take(changed...)...)
 	if err == nil {
-		err = d.recoveryPoints.write(true)
+		err = d.recoveryPoints.Write(true)
 	}
 	if err == nil {
 		d.checkpoints.invalidate()

@@ -7,7 +7,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -19,7 +18,7 @@ func (d *disk) NeedsSync(p *partition.Partition) { d.io.Queue(p) }
 
 // LogGrew records that a partition has data above its recovery point.
 func (d *disk) LogGrew(p *partition.Partition) {
-	d.recoveryPoints.markGrown(p)
+	d.recoveryPoints.MarkGrown(p)
 	d.retention.schedule(p)
 }
 
@@ -75,12 +74,33 @@ func (d *disk) BeginSync(of diskio.Partition) (diskio.Sync, bool) {
 	return s, err == nil
 }
 
-// Identify implements [diskio.Owner].
-func (d *disk) Identify(p diskio.Partition) (datadir.JournalKey, *diskio.LogState) {
-	if x := d.replicaOf(p.(*partition.Partition)); x != nil {
-		return datadir.JournalKey{Partition: x.ID, TopicID: x.id}, &x.ioState
+// BeginRecoveryPoint implements [diskio.Owner].
+func (d *disk) BeginRecoveryPoint(of diskio.Partition) (*commitlog.PendingRecoveryPoint, error) {
+	p := of.(*partition.Partition)
+	d.retention.schedule(p)             // The last retention check may have run before the last append.
+	defer d.checkpoints.markStale(p.ID) // The high watermark checkpoint examines the grown partitions, and this one leaves that set.
+	point, err := p.BeginRecoveryPointOn(d)
+	if errors.Is(err, partition.ErrMoved) {
+		err = commitlog.ErrClosed
 	}
-	return datadir.JournalKey{}, nil
+	return point, err
+}
+
+// Describe implements [diskio.Owner].
+func (d *disk) Describe(p diskio.Partition) (diskio.Description, bool) {
+	x := d.replicaOf(p.(*partition.Partition))
+	if x == nil {
+		return diskio.Description{}, false
+	}
+	return diskio.Description{ID: x.ID, TopicID: x.id, State: &x.ioState, SyncedOnAppend: x.Config().FsyncAcks, Compacted: x.Config().Compact}, true
+}
+
+// Lookup implements [diskio.Owner].
+func (d *disk) Lookup(p model.Partition) diskio.Partition {
+	if x := d.owner.lookupOpen(p); x != nil && x.disk == d && x.err == nil {
+		return x.Partition
+	}
+	return nil
 }
 
 // Synced implements [diskio.Owner].
@@ -96,40 +116,3 @@ func (d *disk) CheckError(err error) { d.checkDiskError(err) }
 
 // Failure implements [diskio.Owner].
 func (d *disk) Failure() error { return d.failure() }
-
-// Grown implements [diskio.Owner].
-func (d *disk) Grown() (logs []diskio.GrownLog) {
-	now := d.owner.opts.Now()
-	d.recoveryPoints.eachGrown(func(x *replica) {
-		l := diskio.GrownLog{Partition: x.Partition, Log: x.Log()}
-		l.Age, l.SyncedOnAppend = now.Sub(time.Unix(0, x.lastRecoveryPoint.Load())).Abs(), x.Config().FsyncAcks
-		l.CleanerWaits = x.Config().Compact && l.Log.ActiveBase() > d.recoveryPoints.written(x.ID).Segment
-		logs = append(logs, l)
-	})
-	return logs
-}
-
-// GrownCount implements [diskio.Owner].
-func (d *disk) GrownCount() int {
-	d.recoveryPoints.mu.Lock()
-	defer d.recoveryPoints.mu.Unlock()
-	return len(d.recoveryPoints.mu.grown)
-}
-
-// TakeRecoveryPoints implements [diskio.Owner].
-func (d *disk) TakeRecoveryPoints(logs []diskio.GrownLog, finish diskio.FinishFunc) error {
-	var batch []*replica
-	for _, l := range logs {
-		if x := d.replicaOf(l.Partition.(*partition.Partition)); x != nil && x.Err() == nil {
-			batch = append(batch, x)
-		}
-	}
-	return d.recoveryPoints.takeWith(batch, finish)
-}
-
-// StoreRecoveryPoints implements [diskio.Owner].
-func (d *disk) StoreRecoveryPoints() error {
-	// The round may have left logs out, whose appends do not call LogGrew again until they get a recovery point.
-	d.recoveryPoints.eachGrown(func(x *replica) { d.retention.schedule(x.Partition) })
-	return d.recoveryPoints.write(false)
-}

@@ -19,18 +19,18 @@ func (d *disk) LogStartMoved(p *partition.Partition) {
 	if x == nil {
 		return
 	}
-	d.recoveryPoints.mu.Lock()
-	d.recoveryPoints.mu.starts[x.ID] = x
-	d.recoveryPoints.mu.Unlock()
+	d.mu.Lock()
+	d.mu.movedStarts[x.ID] = x
+	d.mu.Unlock()
 	d.wakeMaintenance()
 }
 
 // pendingLogStarts are the replicas whose log start offset has moved and is not durable yet.
 func (d *disk) pendingLogStarts() []*replica {
-	d.recoveryPoints.mu.Lock()
-	defer d.recoveryPoints.mu.Unlock()
-	maps.DeleteFunc(d.recoveryPoints.mu.starts, func(_ model.Partition, x *replica) bool { return d.replicaOf(x.Partition) == nil })
-	return slices.Collect(maps.Values(d.recoveryPoints.mu.starts))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.mu.movedStarts, func(_ model.Partition, x *replica) bool { return d.replicaOf(x.Partition) == nil })
+	return slices.Collect(maps.Values(d.mu.movedStarts))
 }
 
 // persistPendingLogStarts makes the pending log start offsets durable. Those that fail stay pending.

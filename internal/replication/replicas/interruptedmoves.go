@@ -235,8 +235,8 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 	}
 	m.Start = start
 	d.recovery.Points[p] = m
-	d.recoveryPoints.set(p, m)
-	return d.recoveryPoints.write(false)
+	d.recoveryPoints.Set(p, m)
+	return d.recoveryPoints.Write(false)
 }
 
 // retireDuplicate disposes of a duplicate directory. The leftover of a move is deleted; one of unknown origin is kept
@@ -248,7 +248,7 @@ func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 			kind = datadir.Deleted
 		}
 	}
-	f.disk.recoveryPoints.forget(p)
+	f.disk.recoveryPoints.Forget(p)
 	name, err := f.disk.renameLog(p, kind)
 	if err != nil {
 		r.opts.Log.Error("cannot rename duplicate partition directory", "dir", f.path(), "err", err)

@@ -271,7 +271,7 @@ func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 			}
 		}
 		for i := range int32(journalParts) {
-			if d.recoveryPoints.written(model.Partition{Topic: "x", Index: i}).Offset > 0 {
+			if d.recoveryPoints.Written(model.Partition{Topic: "x", Index: i}).Offset > 0 {
 				logsWithPoint++
 			}
 		}
@@ -329,8 +329,8 @@ func TestReturningProducersEndAnUnpacedRound(t *testing.T) {
 	w.ok(d.advanceRecoveryRound())
 	w.mustAppend("x", 0, 100, 1)
 	w.flush()
-	if w.ok(d.takeRecoveryPoints()); d.GrownCount() < journalParts {
-		t.Errorf("only %d logs are left for later rounds", d.GrownCount())
+	if w.ok(d.takeRecoveryPoints()); len(d.recoveryPoints.Grown()) < journalParts {
+		t.Errorf("only %d logs are left for later rounds", len(d.recoveryPoints.Grown()))
 	}
 }
 
@@ -368,8 +368,8 @@ func TestPartitionQueuedTwiceIsSyncedOnce(t *testing.T) {
 func TestFlusherDoesNotWaitForRecoveryPoints(t *testing.T) {
 	w := newJournalFixture(t)
 	w.mustAppend("x", 0, 100, 1)
-	w.disks[0].recoveryPoints.mu.Lock()
-	defer w.disks[0].recoveryPoints.mu.Unlock()
+	w.disks[0].recoveryPoints.Liveness().Lock()
+	defer w.disks[0].recoveryPoints.Liveness().Unlock()
 	var flusher sync.WaitGroup
 	flusher.Go(w.flush)
 	flusher.Wait()

@@ -178,7 +178,7 @@ func (d *disk) renameLog(p model.Partition, kind datadir.DirKind) (name string, 
 func (d *disk) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metadata.Topic) {
 	for p := range d.recovery.Points {
 		if assigned[p] == nil {
-			d.recoveryPoints.forget(p)
+			d.recoveryPoints.Forget(p)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestNoDeadlockBetweenPlacementAndRecoveryPoints(t *testing.T) {
 
 	var all sync.WaitGroup
 	for _, do := range []func(){
-		func() { d.recoveryPoints.record(x, m) },
+		func() { d.recoveryPoints.Record(x.Partition, m) },
 		func() { w.queueLogStart(x) },
 		func() { w.Place(p) },
 		func() { w.Cordoned() },
@@ -37,8 +37,8 @@ func TestNoDeadlockBetweenPlacementAndRecoveryPoints(t *testing.T) {
 // queueLogStart queues a moved log start offset and collects the pending ones.
 func (w *fixture) queueLogStart(x *replica) {
 	d := x.disk
-	d.recoveryPoints.mu.Lock()
-	d.recoveryPoints.mu.starts[x.ID] = x
-	d.recoveryPoints.mu.Unlock()
+	d.mu.Lock()
+	d.mu.movedStarts[x.ID] = x
+	d.mu.Unlock()
 	d.logStartsToPersist(nil)
 }

@@ -3,15 +3,13 @@ package replicas
 import (
 	"errors"
 
+	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // An acknowledged log start offset must never move back, even after a crash. In Kafka it can, because the checkpoint
 // is written only once a minute. Barnabas therefore writes a recovery point and Kafka's checkpoint before it
 // responds. Concurrent requests share the next write.
-
-// pendingLogStarts are the partitions whose new log start offset is not yet durable.
-type pendingLogStarts map[model.Partition]*replica
 
 // PersistLogStarts makes log start offsets durable after [partition.Partition.DeleteRecords] and schedules the removal of the
 // segments below them. It returns an error or nil for each partition.
@@ -44,14 +42,14 @@ func (r *Replicas) PersistLogStarts(ps []model.Partition) []error {
 // persistLogStarts implements PersistLogStarts for one disk and records errors in failed.
 func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]error) {
 	mine := map[*replica]bool{}
-	d.recoveryPoints.mu.Lock()
+	d.mu.Lock()
 	for _, x := range moved {
-		mine[x], d.recoveryPoints.mu.starts[x.ID] = true, x
+		mine[x], d.mu.movedStarts[x.ID] = true, x
 	}
-	d.recoveryPoints.mu.Unlock()
+	d.mu.Unlock()
 
-	d.recoveryPoints.taking.Lock()
-	defer d.recoveryPoints.taking.Unlock()
+	d.logStartTurn <- struct{}{}
+	defer func() { <-d.logStartTurn }()
 	todo := d.logStartsToPersist(mine)
 	if len(todo) == 0 {
 		return // A concurrent call has already written these log start offsets.
@@ -61,13 +59,13 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 		kept[i] = x.Start()
 	}
 	errs := d.writeLogStarts(todo)
-	d.recoveryPoints.mu.Lock()
+	d.mu.Lock()
 	for i, x := range todo {
 		if errs[i] == nil && x.Start() == kept[i] { // If the log start offset has moved again, it stays pending.
-			delete(d.recoveryPoints.mu.starts, x.ID)
+			delete(d.mu.movedStarts, x.ID)
 		}
 	}
-	d.recoveryPoints.mu.Unlock()
+	d.mu.Unlock()
 	for i, x := range todo {
 		if errs[i] == nil {
 			// Report the offset that was read before the write. The current one may be higher, and not durable yet.
@@ -83,12 +81,12 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 // logStartsToPersist returns all replicas with a pending log start offset. It returns nil if none of the caller's own
 // replicas (mine) is still pending.
 func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
-	d.recoveryPoints.mu.Lock()
-	defer d.recoveryPoints.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	waits := false
-	for p, x := range d.recoveryPoints.mu.starts {
+	for p, x := range d.mu.movedStarts {
 		if !mine[x] && d.replicaOf(x.Partition) == nil {
-			delete(d.recoveryPoints.mu.starts, p) // The replica's topic was deleted, and no caller waits for the result.
+			delete(d.mu.movedStarts, p) // The replica's topic was deleted, and no caller waits for the result.
 			continue
 		}
 		waits = waits || mine[x]
@@ -100,17 +98,17 @@ func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 	return todo
 }
 
-// writeLogStarts takes and writes recovery points. It returns an error or nil for each replica. The caller holds
-// recoveryPoints.taking.
+// writeLogStarts takes and writes recovery points. It returns an error or nil for each replica.
 func (d *disk) writeLogStarts(moved []*replica) []error {
 	err := d.failure()
 	errs, stored := make([]error, len(moved)), make([]error, len(moved))
 	if err == nil {
+		batch := make([]diskio.Partition, len(moved))
 		for i, x := range moved { // Store each log's state first, so that the recovery point refers to the new revision of that state.
-			stored[i] = ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
+			batch[i], stored[i] = x.Partition, ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}
-		errs = d.recoveryPoints.takeBatch(moved, d.io.FinishAtOnce)
-		err = errors.Join(d.recoveryPoints.write(false), d.checkpoints.writeLogStarts())
+		errs = d.recoveryPoints.Take(batch...)
+		err = errors.Join(d.recoveryPoints.Write(false), d.checkpoints.writeLogStarts())
 	}
 	for i, x := range moved {
 		errs[i] = errors.Join(errs[i], err, stored[i])

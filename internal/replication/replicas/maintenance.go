@@ -31,7 +31,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},
 		{every: c.StartCheckpoint, do: d.checkpoints.writeLogStarts},
 		{every: idleAfter, do: d.closeIdleFiles},
-		{every: idleAfter, do: d.recoveryPoints.markChanged},
+		{every: idleAfter, do: d.markChanged},
 		{every: time.Second, do: d.rebuildFailed},
 		{every: time.Second, do: d.incoming.resume},
 		{every: asideCheckInterval, do: d.retention.expireAside},
@@ -58,14 +58,6 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		}
 		d.runDue(jobs)
 	}
-}
-
-func (d *disk) advanceRecoveryRound() error {
-	err := d.io.AdvanceRound(d.owner.config.Load().RecoveryCheckpoint)
-	if d.io.IsInRound() {
-		d.wakeMaintenance()
-	}
-	return err
 }
 
 // flushCheckInterval returns how often flush.ms is checked. Kafka checks it only if an interval is configured.
@@ -136,9 +128,9 @@ func (d *disk) logOfflinePartitions() error {
 // flushDue syncs partitions whose flush.ms has passed.
 func (d *disk) flushDue() error {
 	now := d.owner.opts.Now()
-	d.recoveryPoints.eachGrown(func(x *replica) {
-		if x.NeedsFlush(now) {
-			d.io.Queue(x.Partition)
+	d.eachGrown(func(p *partition.Partition) {
+		if p.NeedsFlush(now) {
+			d.io.Queue(p)
 		}
 	})
 	return nil

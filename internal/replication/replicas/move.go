@@ -441,7 +441,7 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 		return errors.Join(err, m.to.dir.DemoteToFuture(m.partition, m.name))
 	}
 	y := &replica{Partition: x.Partition, id: x.id, disk: m.to}
-	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
+	y.ioState.NoteRecoveryPoint(r.opts.Now())
 	r.put(m.partition, y)
 	if t := r.image.Load().TopicByID(y.id); t != nil {
 		m.to.incoming.track(y, t.Partitions[y.ID.Index])
@@ -463,13 +463,13 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 // move forever.
 func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.RecoveryPoint) (left *commitlog.Log, err error) {
 	// Store the future replica's recovery point before the swap, so that startup finds one that matches the log in this directory.
-	m.to.recoveryPoints.set(m.partition, point)
-	err = m.to.recoveryPoints.write(false)
+	m.to.recoveryPoints.Set(m.partition, point)
+	err = m.to.recoveryPoints.Write(false)
 	for atMost := moveStepBytes; err == nil && left == nil; atMost *= 2 {
 		left, err = f.Promote(min(atMost, math.MaxInt32))
 	}
 	if err != nil {
-		m.to.recoveryPoints.forget(m.partition)
+		m.to.recoveryPoints.Forget(m.partition)
 		f.Close()
 	}
 	return left, err
@@ -492,7 +492,7 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 		return err
 	}
 	m.to.LogGrew(y.Partition)
-	if err := errors.Join(m.to.recoveryPoints.take([]*replica{y}, 1), m.to.recoveryPoints.write(false)); err != nil {
+	if err := m.to.storeRecoveryPoint(y); err != nil {
 		return err
 	}
 	// Keep the old log until the metadata names the new directory. Startup uses that assignment to decide whether a log may be stale.

@@ -25,7 +25,7 @@ func (r *Replicas) Probes() []Probe {
 		dir := d.dir.Path()
 		appends, flusher := d.io.Liveness()
 		steps = append(steps,
-			lockProbe("marks of "+dir, &d.recoveryPoints.mu), lockProbe("retention of "+dir, &d.retention.mu), lockProbe("appends of "+dir, appends),
+			lockProbe("marks of "+dir, d.recoveryPoints.Liveness()), lockProbe("retention of "+dir, &d.retention.mu), lockProbe("appends of "+dir, appends),
 			LoopProbe("keeper of "+dir, d.heartbeat), LoopProbe("flusher of "+dir, flusher))
 	}
 	return steps

@@ -127,7 +127,7 @@ func (s *scrubber) repair(ctx context.Context, x *replica) error {
 	defer x.disk.retention.scheduleFileRemoval(x.Partition) // Remove the files that a segment rewrite replaces.
 	source := newRepairSource(r, x)
 	attempt := func() error {
-		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Now: r.opts.Now()}
+		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.Written(x.ID), Compacted: source.compacted, Now: r.opts.Now()}
 		if len(source.replicas) > 0 {
 			o.Fetch = source.fetch
 		}
@@ -151,10 +151,7 @@ func (d *disk) seal(x *replica) error {
 	if err := x.Roll(); err != nil {
 		return err
 	}
-	if err := d.recoveryPoints.take([]*replica{x}, 1); err != nil {
-		return err
-	}
-	return d.recoveryPoints.write(false)
+	return d.storeRecoveryPoint(x)
 }
 
 // pauseFor cancels any compaction pass over a replica, and prevents new passes until release is called. Any event

@@ -102,7 +102,7 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() && !s.replica.Config().Tiering.IsOn() {
 		// Retention has deleted these records on every other replica, so delete them here too. In a tiered topic the
 		// others may only have evicted them, and this replica evicts its own.
-		s.replica.disk.recoveryPoints.markGrown(s.replica.Partition)
+		s.replica.disk.recoveryPoints.MarkGrown(s.replica.Partition)
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
 	return commitlog.Replacement{}, errors.Join(errs...)

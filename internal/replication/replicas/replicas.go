@@ -122,9 +122,8 @@ type replica struct {
 	disk *disk // Nil if it is not known where the directory is.
 	err  error // If set, Partition is nil.
 
-	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
-	ioState           diskio.LogState
-	offlineLogged     bool // The replica has been logged as offline. Owned by the maintenance loop.
+	ioState       diskio.LogState
+	offlineLogged bool // The replica has been logged as offline. Owned by the maintenance loop.
 }
 
 // Open opens the replicas that the image assigns to this node.
@@ -209,7 +208,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 	}
 	for _, d := range r.disks {
 		if d.failure() == nil {
-			d.failUnlessTransient("marks", d.recoveryPoints.adoptLogs())
+			d.failUnlessTransient("marks", d.adoptLogs())
 			d.failUnlessTransient("applied", d.writeApplied(image.End()))
 			d.recordOwner(image)
 		}
@@ -572,7 +571,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	d.markCreated(p)
 	d.partitionCount.Add(1)
 	y := &replica{Partition: x, id: id, disk: d}
-	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
+	y.ioState.NoteRecoveryPoint(r.opts.Now())
 	r.put(p, y)
 	d.retention.schedule(x)
 	d.trimmer.segmentRolled(p) // The partition may have segments that the trimmer can delete.

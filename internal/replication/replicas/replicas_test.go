@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -312,8 +313,8 @@ func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 	point, err := m.Finish()
 	w.ok(err)
 	<-closed
-	x.disk.recoveryPoints.record(x, point)
-	if len(x.disk.recoveryPoints.mu.newest) != 0 {
+	x.disk.recoveryPoints.Record(x.Partition, point)
+	if x.disk.hasRecoveryPoint("x") {
 		t.Error("the recovery point of a deleted log was kept")
 	}
 }
@@ -578,7 +579,7 @@ func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 	w.flush()
 	clear(syncs)
 	w.ok(w.disks[0].takeRecoveryPoints())
-	if syncs["fsync-0"] == 0 || syncs["os-0"] != 0 || len(w.disks[0].recoveryPoints.mu.newest) != 1 {
+	if syncs["fsync-0"] == 0 || syncs["os-0"] != 0 || !w.disks[0].hasRecoveryPoint("fsync") || w.disks[0].hasRecoveryPoint("os") {
 		t.Errorf("after 10 s: %v", syncs)
 	}
 	w.now = w.now.Add(time.Minute)
@@ -786,4 +787,8 @@ func TestRecoveryRejectsOffsetGapsInOwnLogs(t *testing.T) {
 	if l := w.mustPartition("x", 0).Log(); l.End() != 1 {
 		t.Errorf("the log ends at %d", l.End())
 	}
+}
+
+func (d *disk) hasRecoveryPoint(topic string) bool {
+	return d.recoveryPoints.Newest(model.Partition{Topic: topic}) != commitlog.RecoveryPoint{}
 }

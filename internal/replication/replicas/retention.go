@@ -190,7 +190,7 @@ func (r *retention) warnOfFutureTimestamp(x *replica, now time.Time) {
 // has the old log start offset.
 func (d *disk) segmentsDeleted(x *replica) {
 	d.retention.scheduleFileRemoval(x.Partition)
-	d.recoveryPoints.markGrown(x.Partition)
+	d.recoveryPoints.MarkGrown(x.Partition)
 }
 
 // ignoreClosed ignores the error of a log that was closed concurrently.
@@ -279,7 +279,7 @@ func (r *retention) removeSegments(atOnce bool) error {
 // segments do not look lost after a crash.
 func (r *retention) removeSegmentsOf(p *partition.Partition, now time.Time, delay time.Duration) (waiting int, err error) {
 	// Ignore a failure, because on a full disk the removal is what frees space.
-	p.Log().RecordDeletions(now, delay, r.disk.recoveryPoints.written(p.ID))
+	p.Log().RecordDeletions(now, delay, r.disk.recoveryPoints.Written(p.ID))
 	return p.Log().DeleteExpired(now, delay)
 }
 

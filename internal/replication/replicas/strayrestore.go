@@ -220,7 +220,7 @@ func (d *disk) checkpointClaims(claims []*strayClaim) error {
 		}
 		if d.recovery.HasPoints {
 			d.recovery.Points[p] = c.mark
-			d.recoveryPoints.set(p, c.mark)
+			d.recoveryPoints.Set(p, c.mark)
 		}
 	}
 	err := errors.Join(
@@ -229,7 +229,7 @@ func (d *disk) checkpointClaims(claims []*strayClaim) error {
 		d.dir.WriteCheckpoint(datadir.CleanerFile, d.cleanerCheckpoint.offsets),
 	)
 	if d.recovery.HasPoints {
-		return errors.Join(err, d.recoveryPoints.write(true))
+		return errors.Join(err, d.recoveryPoints.Write(true))
 	}
 	return errors.Join(err, d.dir.WriteCheckpoint(datadir.RecoveryPointFile, d.recovery.KafkaRecoveryPoints))
 }
@@ -241,7 +241,7 @@ func (c *strayClaim) displace() bool {
 		if err != nil || !f.disk.renameStray(f.LogDir, id, known) {
 			return false
 		}
-		f.disk.recoveryPoints.forget(f.Partition)
+		f.disk.recoveryPoints.Forget(f.Partition)
 	}
 	return true
 }

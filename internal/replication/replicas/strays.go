@@ -134,7 +134,7 @@ func (d *disk) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark
 		contents, _ = contentsOf(log, highWatermark) // After an error, the review reads the log again.
 	}
 	log.Close() // If a full disk has no space for the indexes, recovery rebuilds them.
-	options := commitlog.Options{RecoveryPoint: d.recoveryPoints.written(p), CleanedTo: max(0, d.cleanedOffset(p))}
+	options := commitlog.Options{RecoveryPoint: d.recoveryPoints.Written(p), CleanedTo: max(0, d.cleanedOffset(p))}
 	return d.renameToStray(p, datadir.StrayCheckpoint{Log: options, HighWatermark: highWatermark}, contents)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
-	"github.com/barnabas-log/barnabas/internal/storage/iosched"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // Sync describes a sync in progress: what the log will have on disk when it completes.
@@ -27,33 +27,39 @@ type Partition interface {
 	FinishSync(s Sync, err error)
 	// IsInSync reports false for a replica that is catching up, whose syncs have a lower priority.
 	IsInSync() bool
+	Log() *commitlog.Log
+	// Err returns why the partition is offline, or nil.
+	Err() error
 }
 
 // LogState is what a Disk remembers about one log. The owner keeps it, so that it ends with the log.
 type LogState struct {
-	lastBulk atomic.Int64 // [iosched.Append.LastBulk], in Unix nanoseconds.
+	// These are in Unix nanoseconds. lastBulk is [iosched.Append.LastBulk].
+	lastBulk, lastRecoveryPoint atomic.Int64
 }
 
-// GrownLog is a log with data above its recovery point.
-type GrownLog struct {
-	iosched.GrownLog
-	Partition Partition
-	Log       *commitlog.Log
+// NoteRecoveryPoint sets the time from which the log's next recovery point falls due. The owner calls it when it opens the log.
+func (s *LogState) NoteRecoveryPoint(now time.Time) { s.lastRecoveryPoint.Store(now.UnixNano()) }
+
+// Description is what the owner knows about a partition.
+type Description struct {
+	ID      model.Partition
+	TopicID model.TopicID
+	State   *LogState
+	// SyncedOnAppend is set if producers wait for the log's syncs.
+	SyncedOnAppend, Compacted bool
 }
 
 // Owner knows the partitions of a Disk. Its methods are called concurrently.
 type Owner interface {
 	// BeginSync captures the data to sync. It reports false if the partition is offline, or has left the disk.
 	BeginSync(Partition) (Sync, bool)
-	// Identify returns a partition's name in the journal, and its state. The state is nil if the partition has left the disk.
-	Identify(Partition) (datadir.JournalKey, *LogState)
-	// Grown returns the online logs with data above their recovery points, and GrownCount about how many there are.
-	Grown() []GrownLog
-	GrownCount() int
-	// TakeRecoveryPoints begins a recovery point for each of the logs that is still online, and keeps what finish returns.
-	TakeRecoveryPoints(logs []GrownLog, finish FinishFunc) error
-	// StoreRecoveryPoints makes the kept recovery points durable.
-	StoreRecoveryPoints() error
+	// BeginRecoveryPoint returns [commitlog.ErrClosed] if the partition has left the disk.
+	BeginRecoveryPoint(Partition) (*commitlog.PendingRecoveryPoint, error)
+	// Describe reports false if the partition has left the disk.
+	Describe(Partition) (Description, bool)
+	// Lookup returns a partition that is open on the disk, or nil.
+	Lookup(model.Partition) Partition
 	// Synced reports a group of syncs that has ended.
 	Synced(took time.Duration, newBytes int64, partitions int)
 	// CheckError receives the result of an I/O operation, which may be nil. If the disk has failed, Failure says so from then on.
@@ -89,7 +95,8 @@ type Disk struct {
 	journal         journal
 	writeback       writeback
 	kernelWriteback kernelWriteback
-	recovery        recoveryRound
+	recoveryPoints  RecoveryPoints
+	round           recoveryRound
 }
 
 // New returns a Disk that does nothing until Run is called.

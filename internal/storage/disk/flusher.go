@@ -115,7 +115,8 @@ func (f *flusher) flushLive() {
 		return // Do not notify the waiters, who would only ask again. The lane notifies them when its sync is done.
 	}
 	defer f.notifyWaiters()
-	f.syncs = slices.DeleteFunc(f.beginSyncs(f.group, f.syncs[:0]), f.passToLane)
+	policy := f.disk.device.Policy()
+	f.syncs = slices.DeleteFunc(f.beginSyncs(f.group, f.syncs[:0]), func(x pendingSync) bool { return f.passToLane(x, &policy) })
 	if clear(f.group); len(f.syncs) == 0 {
 		return
 	}
@@ -164,8 +165,8 @@ func (f *flusher) beginSyncs(group []Partition, syncs []pendingSync) []pendingSy
 }
 
 // passToLane passes a large sync to a lane, and reports whether it did. Small syncs stay with the flusher.
-func (f *flusher) passToLane(x pendingSync) bool {
-	if !f.bypassesJournal(x) {
+func (f *flusher) passToLane(x pendingSync, policy *iosched.Policy) bool {
+	if !f.bypassesJournal(x, policy) {
 		return false
 	}
 	if x.partition.IsInSync() {
@@ -176,16 +177,16 @@ func (f *flusher) passToLane(x pendingSync) bool {
 	return true
 }
 
-func (f *flusher) bypassesJournal(x pendingSync) bool {
+func (f *flusher) bypassesJournal(x pendingSync, policy *iosched.Policy) bool {
 	d, n := f.disk, x.syncing.NewBytes
 	if n < iosched.SmallAppend { // Most appends need not take the locks below.
 		return false
 	}
 	a := iosched.Append{New: n, Unsynced: x.syncing.Log.UnsyncedBytes(), ExceedsJournal: !d.journal.suits(n)}
-	if _, state := d.owner.Identify(x.partition); state != nil {
-		a.LastBulk = time.Unix(0, state.lastBulk.Load())
+	if described, isHere := d.owner.Describe(x.partition); isHere {
+		a.LastBulk = time.Unix(0, described.State.lastBulk.Load())
 	}
-	return d.device.Policy().BypassesJournal(a)
+	return policy.BypassesJournal(a)
 }
 
 func (f *flusher) isInLane(p Partition) bool {

@@ -58,18 +58,18 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 	usable := j.isUsable()
 	for i := range group {
 		x := &group[i]
-		key, r := j.disk.owner.Identify(x.partition)
-		if !usable || r == nil || !j.suits(x.syncing.NewBytes) {
+		described, isHere := j.disk.owner.Describe(x.partition)
+		if !usable || !isHere || !j.suits(x.syncing.NewBytes) {
 			rest = append(rest, *x)
 			continue
 		}
-		size := datadir.EntrySize(key.Partition, x.syncing.NewBytes)
+		size := datadir.EntrySize(described.ID, x.syncing.NewBytes)
 		needsNewFrame := f == nil || size > j.frame.Room() || j.frame.Size() >= maxFrame
 		if needsNewFrame {
 			rest = j.finishFrame(f, rest)
 			f = j.beginFrame(size)
 		}
-		if usable = f != nil; usable && j.frame.Add(key.Partition, key.TopicID, &x.syncing.PendingSync) {
+		if usable = f != nil; usable && j.frame.Add(described.ID, described.TopicID, &x.syncing.PendingSync) {
 			j.inFrame = append(j.inFrame, *x)
 		} else {
 			rest = append(rest, *x)

@@ -18,7 +18,7 @@ type kernelWriteback struct {
 }
 
 func (k *kernelWriteback) startWriteOutIfWanted() {
-	logs, isWanted := k.disk.owner.GrownCount(), false
+	logs, isWanted := k.disk.recoveryPoints.grownCount(), false
 	k.disk.device.Update(func(p *iosched.Policy) { isWanted = p.ObserveGrownLogs(logs) })
 	if isWanted && k.writing.CompareAndSwap(false, true) {
 		k.disk.start(k.writeOutLogs)
@@ -29,16 +29,16 @@ func (k *kernelWriteback) startWriteOutIfWanted() {
 func (k *kernelWriteback) writeOutLogs(ctx context.Context) {
 	defer k.writing.Store(false)
 	d := k.disk
-	for _, x := range d.owner.Grown() {
-		if ctx.Err() != nil || d.owner.Failure() != nil || d.flusher.isInLane(x.Partition) {
-			continue
+	d.recoveryPoints.EachGrown(func(p Partition, x Description) {
+		if ctx.Err() != nil || d.owner.Failure() != nil || d.flusher.isInLane(p) {
+			return
 		}
-		pacer := d.device.NewPacer(x.WriteOutClass())
-		err := x.Log.WriteOut(pacer)
+		pacer := d.device.NewPacer(iosched.WriteOutClass(x.SyncedOnAppend))
+		err := p.Log().WriteOut(pacer)
 		if pacer.Pause(); !errors.Is(err, commitlog.ErrClosed) {
 			d.owner.CheckError(err)
 		}
-	}
+	})
 }
 
 // startCanaryIfWanted is called after each live write.

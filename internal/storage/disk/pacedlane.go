@@ -70,8 +70,8 @@ func (l *pacedLane) flush() {
 	finishSyncs(syncs, func(s []*commitlog.PendingSync) []error { return commitlog.FlushAll(s, pacer) })
 	now := d.now()
 	for _, x := range syncs {
-		if _, state := d.owner.Identify(x.partition); state != nil && earlierBytes[x.partition]+x.syncing.NewBytes >= iosched.BulkAppend {
-			state.lastBulk.Store(now.UnixNano())
+		if described, isHere := d.owner.Describe(x.partition); isHere && earlierBytes[x.partition]+x.syncing.NewBytes >= iosched.BulkAppend {
+			described.State.lastBulk.Store(now.UnixNano())
 		}
 	}
 	d.synced(now.Sub(began), newBytesOf(group)+newBytesOf(syncs), len(syncs))

@@ -70,8 +70,8 @@ func (p *Policy) ObserveGrownLogs(logs int) (writesOut bool) {
 
 // WriteOutClass returns the class in which a log is written out. Nothing else paces the producers of a log that is not synced
 // on append, so the writes must keep up with them.
-func (l GrownLog) WriteOutClass() Class {
-	if l.SyncedOnAppend {
+func WriteOutClass(syncedOnAppend bool) Class {
+	if syncedOnAppend {
 		return Background
 	}
 	return Bulk

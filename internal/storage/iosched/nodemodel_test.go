@@ -311,10 +311,10 @@ func (n *node) grown() (logs []*log, described []GrownLog) {
 
 func (n *node) writeOutGrown() {
 	n.sleep(time.Second - n.clock%time.Second)
-	if logs, described := n.grown(); n.ObserveGrownLogs(len(logs)) {
+	if logs, _ := n.grown(); n.ObserveGrownLogs(len(logs)) {
 		for i, l := range logs {
 			if !l.isInLane && l.appended-l.written >= Piece {
-				n.writeOut(logs[i:i+1], described[i].WriteOutClass(), &Journal{})
+				n.writeOut(logs[i:i+1], WriteOutClass(l.isSyncedOnAppend), &Journal{})
 			}
 		}
 	}
