@@ -203,7 +203,7 @@ func (l *Log) loadRest(r readState, missing extent, q FetchRequest) {
 // that the next load can use them.
 func (l *Log) newLoad(r readState, missing extent, q FetchRequest) *load {
 	end := missing.position + min(max(missing.size(), iosched.Piece), maxLoadBytes)
-	if r.start >= 0 && !q.waitsForDisk() && l.device.Policy().Window() >= vfs.HugePage && l.device.HasRoomAhead() {
+	if r.start >= 0 && !q.waitsForDisk() && l.device.Policy().LoadsHugePages(vfs.HugePage) && l.device.HasRoomAhead() {
 		end = min(nextHugePage(missing.end-1), nextHugePage(missing.position)+maxLoadBytes-vfs.HugePage)
 	}
 	return &load{log: l, file: r.file, base: r.base, extent: extent{missing.position, min(end, r.size)}, class: q.Class}

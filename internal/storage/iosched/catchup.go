@@ -52,7 +52,7 @@ func (p Policy) PlanCatchUp(f CatchUpFetch) (plan CatchUpPlan) {
 	}
 	switch {
 	case !yields && !f.SourceYields:
-	case f.Unsynced && f.Debt == 0:
+	case f.Unsynced && f.Debt == 0 && p.uses(ruleCatchUpPauses):
 		plan.FetchBytes, plan.Pause = yieldFetchBytes, pauseAfter(f.Took)
 	default:
 		plan.FetchBytes = busyFetchBytes

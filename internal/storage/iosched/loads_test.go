@@ -8,6 +8,8 @@ import (
 // roundTrip is that of the network.
 const roundTrip = time.Millisecond
 
+const hugePage = 2 << 20
+
 // load is a client of a node, and what it has measured.
 type load struct {
 	*node
@@ -31,8 +33,9 @@ var loadKinds = []loadKind{
 	{"medium", true, func(x *load) { x.produceAll(128 << 10) }},
 	{"bulk", true, func(x *load) { x.produceAll(512 << 10) }},
 	{"rebuild", true, (*load).catchUp},
-	{"backfill", false, func(x *load) { x.read(Cold, 2<<20); x.read(Cold, 2<<20) }},
+	{"backfill", false, func(x *load) { x.read(Cold, hugePage); x.read(Cold, hugePage) }},
 	{"scrub", false, func(x *load) { x.read(Background, 300<<10) }},
+	{"compaction", false, (*load).compact},
 	{"nothing", false, func(*load) {}},
 }
 
@@ -51,7 +54,8 @@ func (x *load) sizeAfterFailover() int64 {
 	return 3 << 10
 }
 
-// newProducer returns a function that appends to a random log. Without fsync, an append may have to wait for the disk's queue.
+// newProducer returns a function that appends to a random log. Without fsync, an append may have to wait for the disk's queue
+// or for the processor.
 func (x *load) newProducer(acknowledged func(took time.Duration)) func(bytes int64) {
 	type batch struct {
 		end  int64
@@ -72,7 +76,7 @@ func (x *load) newProducer(acknowledged func(took time.Duration)) func(bytes int
 			x.queue(logs[i])
 		} else {
 			x.lastUnsynced = x.now
-			acknowledged(max(x.busyUntil-x.clock, 0))
+			acknowledged(max(x.busyUntil, x.computesUntil, x.clock) - x.clock)
 		}
 	}
 }
@@ -125,6 +129,7 @@ func (x *load) catchUp() {
 		l, bytes := logs[x.rng.IntN(len(logs))], int64(cmp.Or(plan.FetchBytes, 1<<20))
 		took := max(roundTrip, time.Duration(float64(bytes)/x.disk.bytesPerSecond*float64(time.Second)))
 		x.sleep(took + plan.Pause)
+		x.compute(bytes)
 		l.appended, x.bytes = l.appended+bytes, x.bytes+bytes
 		plan = x.PlanCatchUp(CatchUpFetch{Took: took, Unsynced: !x.syncs, Debt: Debt(x.logCount - 1)})
 		if x.syncs {
@@ -143,7 +148,22 @@ func (x *load) read(class Class, bytes int64) {
 	x.loop(func() {
 		for left := bytes; left > 0; left -= r.Granted {
 			x.transfer(x.turn(r, left))
-			x.bytes += r.Granted
+			// A load takes one call to wait for each piece. It takes another to ask for it, or seven to ask for a huge page.
+			pieces := int(r.Granted / Piece)
+			if x.bytes += r.Granted; r.Granted == hugePage && x.LoadsHugePages(hugePage) {
+				x.calls += pieces + 7
+			} else {
+				x.calls += 2 * pieces
+			}
 		}
+	})
+}
+
+// compact works on cached segments, of which little remains to be written.
+func (x *load) compact() {
+	x.loop(func() {
+		worked := x.compute(1 << 20)
+		x.sleep(x.computesUntil - x.clock + x.Pause(worked, 0))
+		x.bytes += 1 << 20
 	})
 }

@@ -28,7 +28,7 @@ type simulation struct {
 	disk diskModel
 	rng  *rand.Rand
 	// Times count from the start.
-	clock, busyUntil time.Duration
+	clock, busyUntil, computesUntil time.Duration
 	// events has the next event last.
 	events  []event
 	current *process
@@ -139,6 +139,13 @@ func (s *simulation) issue(bytes int64) time.Duration {
 func (s *simulation) transfer(bytes int64) {
 	s.calls++
 	s.sleep(s.issue(bytes))
+}
+
+// compute takes the only processor for as long as it needs to copy some bytes, and returns that time.
+func (s *simulation) compute(bytes int64) time.Duration {
+	took := time.Duration(bytes) * time.Second / 2e9
+	s.computesUntil = max(s.computesUntil, s.clock) + took
+	return took
 }
 
 // turn ends a request's turn, and waits for its next one.

@@ -28,6 +28,9 @@ const (
 	ruleRationedRecoveryPoints
 	ruleCatchUpFetchesAhead
 	ruleCatchUpSyncs
+	ruleCatchUpPauses
+	ruleBackgroundPauses
+	ruleHugePages
 	rulesEnd
 )
 

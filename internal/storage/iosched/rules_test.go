@@ -97,6 +97,9 @@ func TestEachRuleIsNeeded(t *testing.T) {
 		ruleRationedRecoveryPoints:    {"baseline volume: live beside nothing, 1000 logs", "live p99"},
 		ruleCatchUpFetchesAhead:       {"fast volume: live beside rebuild, 4 logs", "rebuild time"},
 		ruleCatchUpSyncs:              {"baseline volume: live beside rebuild (os), 4 logs", "live p99"},
+		ruleCatchUpPauses:             {"local SSD: live (os) beside rebuild (os), 1 logs", "live p99"},
+		ruleBackgroundPauses:          {"local SSD: live (os) beside compaction, 4 logs", "live p50"},
+		ruleHugePages:                 {"fast volume: backfill beside nothing, 1 logs", "calls per MB"},
 	}
 	byName := map[string]scenario{}
 	for _, s := range allScenarios() {

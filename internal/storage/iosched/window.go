@@ -59,6 +59,9 @@ func (p Policy) Window() int64 {
 	return MaxWindow
 }
 
+// LoadsHugePages reports whether a sequential reader loads whole pages of the given size, each of which needs a single turn.
+func (p Policy) LoadsHugePages(size int64) bool { return p.Window() >= size && p.uses(ruleHugePages) }
+
 // adaptToLive adapts the window to a live write that has just completed.
 func (p *Policy) adaptToLive(bytes int64, took time.Duration) {
 	w := &p.window

@@ -20,7 +20,7 @@ func (d *Debt) Note(done, added int64) { *d = max(0, *d+Debt(added-done)) }
 
 // Pause returns how long background work pauses after a piece.
 func (p Policy) Pause(worked time.Duration, debt Debt) time.Duration {
-	if debt > 0 || !p.isRecent(p.lastUnsynced) {
+	if debt > 0 || !p.isRecent(p.lastUnsynced) || !p.uses(ruleBackgroundPauses) {
 		return 0
 	}
 	return pauseAfter(worked)
