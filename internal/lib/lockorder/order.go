@@ -61,6 +61,8 @@ type (
 	Removal [400]struct{}
 	// Append is held during every change to a log.
 	Append [410]struct{}
+	// Snapshots is held while a log's producer snapshots are written, renamed or truncated.
+	Snapshots [415]struct{}
 	// Epochs guards a log's leader epoch cache, and is held while its file is read or written.
 	Epochs [420]struct{}
 	// LogState is held while a log's state file is replaced.

@@ -98,13 +98,18 @@ func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (A
 	return a, err
 }
 
-// unlockAfterAppend releases the lock and wakes the waiters. If the log grew, it notifies the disk.
+// unlockAfterAppend releases the lock and wakes the waiters. If the log grew, it notifies the disk. If the log
+// rolled, it writes the producer snapshot.
 func (p *Partition) unlockAfterAppend(grew bool, w *wakeList) {
 	disk := p.Disk() // Read the disk under the lock, because the partition may have moved to another log directory since BeginAppend.
 	var dirty, firstGrowth bool
 	if grew {
 		dirty, firstGrowth = p.markDirtyLocked(), !p.mu.grown
 		p.mu.grown = true
+	}
+	if p.mu.rolled {
+		p.mu.rolled = false
+		defer p.writeSnapshots()
 	}
 	p.mu.Unlock()
 	w.wake()

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,14 +59,14 @@ func (f *Future) replayProducers() error {
 
 // snapshot returns the producer snapshot at the future replica's log end offset. The log calls it when a segment rolls:
 // in the mover's goroutine before Promote, and under the partition's lock afterwards.
-func (f *Future) snapshot() []byte {
+func (f *Future) snapshot() commitlog.Snapshot {
 	if f.promoted {
-		return f.partition.snapshotLocked()
+		return f.partition.rolledLocked()
 	}
 	if f.producers == nil || f.producers.Len() == 0 {
 		return nil
 	}
-	return f.producers.Snapshot(nil)
+	return f.producers.Freeze()
 }
 
 // align truncates the future replica if the partition was truncated, as happens to followers.
@@ -117,7 +118,7 @@ func (f *Future) Copy(atMost int) (int, error) {
 	if err == nil {
 		n, err = f.copy(atMost, iosched.CatchUp)
 	}
-	if err != nil {
+	if err = cmp.Or(err, f.log.WriteSnapshots()); err != nil {
 		return n, fmt.Errorf("partition: copy %s: %w", f.partition.ID, err)
 	}
 	return n, nil
@@ -271,6 +272,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 		h := p.Disk()
 		h.LogGrew(p)
 		h.NeedsSync(p)
+		p.writeSnapshots()
 	}
 	return left, nil
 }

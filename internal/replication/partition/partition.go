@@ -69,7 +69,7 @@ type Options struct {
 }
 
 // openLog opens the log with the topic's configuration.
-func (o *Options) openLog(snapshot func() []byte) (*commitlog.Log, error) {
+func (o *Options) openLog(snapshot func() commitlog.Snapshot) (*commitlog.Log, error) {
 	l := withTopicConfig(o.Log, o.Config)
 	l.Snapshot, l.HighWatermark, l.CommittedIsSynced = snapshot, o.HighWatermark, o.Config.FsyncAcks
 	l.OpenTxns = OpenTxnsOf
@@ -115,6 +115,7 @@ type Partition struct {
 		remote    remoteState
 		dirty     bool  // NeedsSync has been called since the last BeginSync.
 		grown     bool  // LogGrew has been called since the last BeginRecoveryPoint.
+		rolled    bool  // The holder of the lock has rolled the log, and must call unlockAfterAppend.
 		failed    error // Why the partition is offline.
 		closed    bool
 		// appended counts the bytes appended since Open. syncing is the value that appended had at the latest BeginSync.
@@ -150,7 +151,7 @@ func Open(o Options) (*Partition, error) {
 	p.SetProducerExpiry(o.ProducerExpiry)
 	p.SetUnverified(o.Unverified)
 	p.config.Store(o.Config)
-	log, err := o.openLog(p.snapshotLocked)
+	log, err := o.openLog(p.rolledLocked)
 	if err != nil {
 		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
 	}
@@ -298,26 +299,16 @@ func (p *Partition) BeginRecoveryPoint() (*commitlog.PendingRecoveryPoint, error
 // BeginRecoveryPointOn is BeginRecoveryPoint for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory.
 func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoint, error) {
-	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.Disk() != h {
 		return nil, ErrMoved
 	}
-	snapshot, hasProducers := commitlog.NoSnapshot(), p.mu.producers.Len() > 0 && !p.mu.integrity.Repairing
-	if !hasProducers {
-		snapshot = p.snapshotLocked()
-	}
-	m, err := p.Log().BeginRecoveryPoint(snapshot)
+	m, err := p.Log().BeginRecoveryPoint(p.snapshotLocked())
 	if err != nil {
 		return nil, err
 	}
 	p.mu.grown, p.mu.unflushed = false, 0
-	if hasProducers { // Encode them without the lock. The flusher needs it, and all partitions of the disk wait for the flusher.
-		provide, encode := m.DeferSnapshot(), p.mu.producers.Freeze()
-		w.afterUnlock = func() { provide(encode()) }
-	}
 	return m, nil
 }
 
@@ -346,10 +337,10 @@ func retentionOf(age time.Duration, bytes int64) commitlog.Retention {
 }
 
 // rollExpired rolls the active segment if it has expired, so that it can be deleted or uploaded. It holds the lock because
-// rolling writes a producer snapshot at the log end offset.
+// rolling takes a producer snapshot at the log end offset.
 func (p *Partition) rollExpired(now time.Time, r commitlog.Retention) error {
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlockAfterAppend(false, &wakeList{})
 	if p.checkOpenLocked() != nil {
 		return nil
 	}

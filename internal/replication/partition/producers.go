@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"errors"
+
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
@@ -78,14 +80,33 @@ func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) 
 
 // snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs. A
 // tiered log has a snapshot for every segment, because otherwise an upload would have to replay the log to find it.
-func (p *Partition) snapshotLocked() []byte {
+func (p *Partition) snapshotLocked() commitlog.Snapshot {
 	if p.mu.integrity.Repairing {
-		return commitlog.NoSnapshot()
+		return commitlog.NoSnapshot
 	}
 	if p.mu.producers.Len() == 0 && !p.Config().Tiering.IsOn() {
 		return nil
 	}
-	return p.mu.producers.Snapshot(nil)
+	return p.mu.producers.Freeze()
+}
+
+// rolledLocked implements [commitlog.Options.Snapshot].
+func (p *Partition) rolledLocked() commitlog.Snapshot {
+	p.mu.rolled = true
+	return p.snapshotLocked()
+}
+
+// writeSnapshots runs after a roll, without the lock. The flusher needs the lock, and all partitions of the disk wait for
+// the flusher. The append has succeeded regardless of the result.
+func (p *Partition) writeSnapshots() {
+	log := p.Log()
+	if err := log.WriteSnapshots(); err != nil && !errors.Is(err, commitlog.ErrClosed) && log == p.Log() {
+		var w wakeList
+		p.mu.Lock()
+		p.appendFailedLocked(err, &w)
+		p.mu.Unlock()
+		w.wake()
+	}
 }
 
 // producersAtSnapshot returns the producer state of the latest intact snapshot up to an offset, and the offset from

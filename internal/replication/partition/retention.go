@@ -80,7 +80,7 @@ func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (int, e
 // Roll seals the active segment, if it holds anything.
 func (p *Partition) Roll() error {
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlockAfterAppend(false, &wakeList{})
 	if p.mu.failed != nil || p.mu.closed {
 		return nil
 	}

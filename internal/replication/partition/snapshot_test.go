@@ -1,10 +1,13 @@
 package partition
 
 import (
+	"errors"
 	"math/rand/v2"
 	"runtime"
+	"sync"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -69,14 +72,59 @@ func TestFrozenProducersDoNotChange(t *testing.T) {
 // BenchmarkLargestProducerState measures the work on the producer state under the partition's lock.
 func BenchmarkLargestProducerState(b *testing.B) {
 	p := openWithProducers(b, vfs.NewMem(), producerstate.DefaultMaxProducers)
-	b.Run("recovery point", func(b *testing.B) {
-		for b.Loop() {
-			p.mu.producers.Freeze()
+	for b.Loop() {
+		p.snapshotLocked()
+	}
+}
+
+// While a snapshot is written, the partition accepts appends and syncs. Otherwise this test deadlocks.
+func TestSnapshotWritesBlockNeitherAppendsNorSyncs(t *testing.T) {
+	for _, isMoved := range []bool{false, true} {
+		var p *Partition
+		writes := 0
+		fs := vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+			if o.Matches(vfs.OpWrite, "*.snapshot*") {
+				writes++
+				var other sync.WaitGroup
+				other.Go(func() { appendValues(t, p, "meanwhile"); flush(t, p) })
+				other.Wait()
+			}
+			return nil
+		})
+		p = openWithProducers(t, fs, 3)
+		appendValues(t, p, "first")
+		if isMoved {
+			err := fs.MkdirAll("/other")
+			f, openErr := OpenFuture(p, Options{FS: fs, Dir: "/other", Config: p.Config()})
+			if err = errors.Join(err, openErr); err != nil {
+				t.Fatal(err)
+			}
+			if left, err := f.Promote(1 << 20); err != nil || left.Close() != nil {
+				t.Fatal(err)
+			}
 		}
-	})
-	b.Run("roll", func(b *testing.B) {
-		for b.Loop() {
-			p.snapshotLocked()
+		small := *p.Config()
+		small.RollBytes = 1000
+		p.Configure(&small)
+		for i, write := range []func() error{
+			p.Roll,
+			func() error { return p.rollExpired(now, commitlog.Retention{All: true}) },
+			func() error {
+				appendValues(t, p, string(make([]byte, 500)))
+				appendValues(t, p, string(make([]byte, 500)))
+				return nil
+			},
+			func() error {
+				m, err := p.BeginRecoveryPoint()
+				if err == nil {
+					_, err = m.Finish()
+				}
+				return err
+			},
+		} {
+			if err := write(); err != nil || writes != i+1 {
+				t.Fatalf("moved %t, step %d: %d snapshots: %v", isMoved, i, writes, err)
+			}
 		}
-	})
+	}
 }

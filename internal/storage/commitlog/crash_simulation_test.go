@@ -116,7 +116,7 @@ func (w *crashSim) open() {
 
 // snapshot simulates the producer state. It holds the offset and a checksum of all batches below it, and is empty
 // while no batch has a producer.
-func (w *crashSim) snapshot() []byte { return w.snapshotAt(w.l.End()) }
+func (w *crashSim) snapshot() Snapshot { return frozen(string(w.snapshotAt(w.l.End()))) }
 
 func (w *crashSim) snapshotAt(at model.Offset) []byte {
 	sum, producers := uint32(0), false
@@ -171,6 +171,7 @@ func (w *crashSim) step() {
 		w.succeeded(w.l.AssignEpoch(w.epoch, w.end), "epoch")
 	case 27:
 		w.l.Idle()
+		w.succeeded(w.l.WriteSnapshots(), "write snapshots")
 	case 28:
 		w.logf("close and open")
 		if w.succeeded(w.l.Close(), "close") {

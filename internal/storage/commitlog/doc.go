@@ -42,7 +42,7 @@
 //
 // # Locks
 //
-// There are three locks, taken in this order. `removal` is held while segments are deleted or replaced, including
+// There are three main locks, taken in this order. `removal` is held while segments are deleted or replaced, including
 // the disk I/O. `append` is held during every change to the log; only truncation and epoch assignment hold it
 // across a sync. `mu` guards what readers see, and is held only for in-memory work and for opening a file.
 //

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"time"
 
@@ -89,12 +90,13 @@ func (l *Log) DurableSnapshot(at model.Offset, build func() ([]byte, error)) ([]
 	if err != nil {
 		return nil, err
 	}
-	if have, err := l.readSnapshot(at); err != nil || !bytes.Equal(have, snapshot) {
-		if err := l.WriteSnapshot(at, snapshot); err != nil {
-			return nil, err
-		}
+	path := l.path(at, snapshotSuffix)
+	l.snapshotFiles.Lock()
+	if have, readErr := vfs.ReadFile(l.fs, path, maxSnapshot); readErr != nil || !bytes.Equal(have, snapshot) {
+		err = l.writeSnapshot(at, snapshot)
 	}
-	if err := vfs.SyncFile(l.fs, l.path(at, snapshotSuffix)); err != nil {
+	l.snapshotFiles.Unlock()
+	if err = cmp.Or(err, vfs.SyncFile(l.fs, path)); err != nil {
 		return nil, l.wrap("snapshot", err)
 	}
 	return snapshot, l.wrap("snapshot", l.fs.SyncDir(l.dir))

@@ -32,6 +32,8 @@ type Log struct {
 	removal lockorder.Mutex[lockorder.Removal]
 	// append is held during every change to the log.
 	append lockorder.Mutex[lockorder.Append]
+	// snapshotFiles is held while producer snapshots get their final names or are truncated. It is taken after append.
+	snapshotFiles lockorder.Mutex[lockorder.Snapshots]
 	// pendingRecoveryPoints counts the recovery points between BeginRecoveryPoint and Finish.
 	pendingRecoveryPoints sync.WaitGroup
 	// syncGuard is used for every sync of a segment file, because the flusher and background work share its descriptor.
@@ -60,6 +62,9 @@ type Log struct {
 		held []deletedSegment
 		// aside are the files with records that were set aside, oldest first.
 		aside []asideFile
+		// unwritten are the snapshots that wait for WriteSnapshots, oldest first. unsynced are the paths that it has written.
+		unwritten []rolledSnapshot
+		unsynced  []string
 		// unconfirmed is returned by UnconfirmedFrom. gapEnd is the end of the last append that had an offset gap.
 		unconfirmed, gapEnd model.Offset
 		// remote is nil unless the log is tiered. It is replaced, never modified. remoteUnstored is set if the state has an
@@ -86,8 +91,6 @@ type Log struct {
 	// log without recovering it. Both are guarded by append.
 	recoveryPoint RecoveryPoint
 	trustedEnd    model.Offset
-	// snapshotOffset is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
-	snapshotOffset model.Offset
 	// activeReady is set once the state that appends need has been loaded for the active segment. lastNow is the
 	// time passed to the last Append. Guarded by append.
 	activeReady bool
@@ -472,8 +475,10 @@ func (l *Log) rollTo(base model.Offset) error {
 		return err
 	}
 	l.releasePreallocation(old)
-	if err := l.snapshotRolled(old); err != nil {
-		return err
+	if len(l.unwrittenSnapshots()) >= maxUnwrittenSnapshots {
+		if err := l.WriteSnapshots(); err != nil {
+			return err
+		}
 	}
 	s, err := l.createSegment(base)
 	if err != nil {
@@ -486,8 +491,10 @@ func (l *Log) rollTo(base model.Offset) error {
 			return err
 		}
 	}
+	if old.size > 0 && l.opts.Snapshot != nil {
+		l.queueSnapshot(l.opts.Snapshot())
+	}
 	l.mu.Lock()
-	s.snapshotDirty = l.opts.Snapshot != nil
 	if empty {
 		l.mu.segments = l.mu.segments[:len(l.mu.segments)-1]
 		old.closeLocked()
@@ -497,18 +504,6 @@ func (l *Log) rollTo(base model.Offset) error {
 	l.mu.Unlock()
 	l.activeReady = true
 	l.event(Event{Kind: EventRolled, Segment: base, Offset: base})
-	return nil
-}
-
-// snapshotRolled writes the producer snapshot at the end of a segment that is being sealed. If a recovery point
-// already has a snapshot at that offset, that snapshot is kept, because it is durable and the new one would not be.
-func (l *Log) snapshotRolled(old *segment) error {
-	if l.opts.Snapshot == nil || old.size == 0 || l.snapshotOffset == l.End() {
-		return nil
-	}
-	if snap := l.opts.Snapshot(); len(snap) > 0 {
-		return l.WriteSnapshot(l.End(), snap)
-	}
 	return nil
 }
 
@@ -595,7 +590,7 @@ func (l *Log) Close() error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	err := l.close()
-	// Wait only after close has released append, which a pending recovery point needs to rename its snapshot.
+	// Wait only after close has released append, which a pending recovery point needs to rename its files.
 	l.pendingRecoveryPoints.Wait()
 	return err
 }
@@ -612,7 +607,10 @@ func (l *Log) close() error {
 	}
 	if err == nil {
 		l.releasePreallocation(l.active())
+		l.WriteSnapshots() // Best effort: no recovery point relies on them.
 	}
+	l.snapshotFiles.Lock()
+	defer l.snapshotFiles.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.err = ErrClosed

@@ -286,19 +286,19 @@ func TestRollKeepsRecoveryPointSnapshot(t *testing.T) {
 		}
 		return nil
 	})
-	l := mustOpen(t, fs, Options{Snapshot: func() []byte { return []byte("rolled") }})
+	l := mustOpen(t, fs, Options{Snapshot: func() Snapshot { return frozen("rolled") }})
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 0)
-	if _, err := l.Checkpoint([]byte("marked")); err != nil {
+	if _, err := l.Checkpoint(frozen("marked")); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Roll(); err != nil {
+	if err := errors.Join(l.Roll(), l.WriteSnapshots()); err != nil {
 		t.Fatal(err)
 	}
 	if _, b, _, err := l.LatestSnapshot(l.End()); string(b) != "marked" || err != nil || writes != 0 {
 		t.Errorf("snapshot %q after a roll, written %d times in place: %v", b, writes, err)
 	}
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 0)
-	if err := l.Roll(); err != nil {
+	if err := errors.Join(l.Roll(), l.WriteSnapshots()); err != nil {
 		t.Fatal(err)
 	}
 	if _, b, _, err := l.LatestSnapshot(l.End()); string(b) != "rolled" || err != nil {

@@ -76,7 +76,7 @@ func (o *opener) open() error {
 // openSegments finishes interrupted work, and recovers the segments.
 func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	t := trustOf(o.given, o.state.Load())
-	o.recoveryPoint, o.storedStart, o.snapshotOffset, o.mu.generation = t.point, t.start, t.point.Offset, t.generation
+	o.recoveryPoint, o.storedStart, o.mu.generation = t.point, t.start, t.generation
 	o.epochs.checked = t.point
 	retired := ls.hasDeletedSegments(o.state.Load())
 	// If a swap is unfinished (ls.swapped), the .deleted files are the originals of a compaction, not segments that retention deleted.

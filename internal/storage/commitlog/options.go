@@ -99,9 +99,9 @@ type Options struct {
 	// Device schedules the large reads and writes of the log. If it is nil, they are not scheduled.
 	Device *device.Device
 
-	// Snapshot returns the encoded producer state at the log end offset, or nil if the state is empty. The log calls it
-	// when an append rolls a segment, before any of that append is written.
-	Snapshot func() []byte
+	// Snapshot freezes the producer state at the log end offset. The log calls it when it rolls a segment, before any of the
+	// append is written. The caller should call [Log.WriteSnapshots] once it has released its locks.
+	Snapshot func() Snapshot
 	// OpenTxns decodes a snapshot, and returns the first offset of each open transaction. A tiered log needs it to rebuild
 	// a transaction index, because a transaction may begin in an evicted segment.
 	OpenTxns func(snapshot []byte) (map[model.ProducerID]model.Offset, error)
@@ -135,7 +135,7 @@ func (o *Options) setDefaults() {
 // settings are the Options that an open log needs.
 type settings struct {
 	segmentSettings // Guarded by the log's append.
-	Snapshot        func() []byte
+	Snapshot        func() Snapshot
 	OpenTxns        func([]byte) (map[model.ProducerID]model.Offset, error)
 	Events          func(Event)
 }

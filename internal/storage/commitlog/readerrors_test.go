@@ -157,7 +157,7 @@ func TestUnreadableSnapshotIsNotRecordedAsLost(t *testing.T) {
 	l := mustOpen(t, mem, Options{})
 	put(t, l, "a=1", "b=1")
 	err := l.updateState(func(s *state) { s.Remote = &remoteRecord{Remote: Remote{StorageID: model.UUID{1}, End: 2}} })
-	if err = errors.Join(err, l.WriteSnapshot(2, []byte("state")), l.Close()); err != nil {
+	if err = errors.Join(err, l.writeSnapshot(2, []byte("state")), l.Close()); err != nil {
 		t.Fatal(err)
 	}
 	storedLog{fs: mem}.remove(t, 0)

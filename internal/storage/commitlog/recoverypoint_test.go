@@ -16,7 +16,7 @@ func TestPendingRecoveryPointExcludesTruncatedRecords(t *testing.T) {
 			mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)
 		}
 		n := l.End()
-		m, err := l.BeginRecoveryPoint([]byte("producers of records that are cut"))
+		m, err := l.BeginRecoveryPoint(frozen("producers of records that are cut"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -455,13 +455,13 @@ func TestScrubberFindsNoDamageInKafkaLogs(t *testing.T) {
 // The producer snapshots of rolled segments survive a power failure after a recovery point.
 func TestSnapshotsBelowRecoveryPointAreDurable(t *testing.T) {
 	fs := vfs.NewMem()
-	l := mustOpen(t, fs, Options{Snapshot: func() []byte { return []byte("producers") }})
+	l := mustOpen(t, fs, Options{Snapshot: func() Snapshot { return frozen("producers") }})
 	if err := fs.SyncDir("/"); err != nil {
 		t.Fatal(err)
 	}
 	put(t, l, "a=1")
 	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "b=1"), 0)
-	if _, err := l.Checkpoint([]byte("producers")); err != nil {
+	if _, err := l.Checkpoint(frozen("producers")); err != nil {
 		t.Fatal(err)
 	}
 	for seed := range uint64(20) {

@@ -71,6 +71,7 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 		return 0, l.wrap("retain", err)
 	}
 	l.storeStartBeforeDeletion()
+	l.WriteSnapshots() // No replay can rebuild them afterwards. Ignore a failure, because on a full disk the deletion frees space.
 	// Rename only after the segments have left the in-memory list, so that no new reader opens their files by name.
 	if err := l.renameToDeleted(dropped); err != nil {
 		return 0, l.wrap("retain", l.fail(err))

@@ -65,9 +65,6 @@ type segment struct {
 	// txnsUnsummed if the state lacks its checksum. Guarded by mu.
 	txnsDirty, txnsUnwritten, txnsUnsummed bool
 
-	// snapshotDirty is set while the producer snapshot at base is not synced. Guarded by mu.
-	snapshotDirty bool
-
 	health segmentHealth
 }
 

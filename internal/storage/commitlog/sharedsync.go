@@ -24,7 +24,7 @@ func FinishAll(pending []*PendingRecoveryPoint, p *device.Pacer, syncFS func() e
 		return syncFS != nil && syncFSErr == nil
 	}
 	for i, m := range pending {
-		errs[i] = m.stage()
+		errs[i] = m.log.wrap("recovery point", cmp.Or(m.stageSnapshots(), m.stageEpochs()))
 	}
 	// Sync the staged files before renaming them, or a power failure could leave an incomplete file under its final name.
 	segmentErrs := make([]error, len(pending))
@@ -34,7 +34,7 @@ func FinishAll(pending []*PendingRecoveryPoint, p *device.Pacer, syncFS func() e
 	renamed := false
 	for i, m := range pending {
 		if errs[i] = cmp.Or(segmentErrs[i], errs[i]); errs[i] == nil && m.staged.hasFiles() {
-			renamed, errs[i] = true, m.renameStaged()
+			renamed, errs[i] = true, m.log.wrap("recovery point", cmp.Or(m.renameEpochs(), m.renameSnapshot()))
 		}
 	}
 	if renamed && !syncedAll() {
@@ -105,47 +105,59 @@ type staged struct {
 
 func (s staged) hasFiles() bool { return s.snapshot || s.epochs != nil }
 
-// stage writes the leader epoch checkpoint and the producer snapshot to temporary files, without syncing.
-func (m *PendingRecoveryPoint) stage() error {
+// stageEpochs writes the leader epoch checkpoint to a temporary file, without syncing.
+func (m *PendingRecoveryPoint) stageEpochs() error {
 	l := m.log
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
-	if l.epochs.mu.unflushed {
-		if err := vfs.WriteTemporary(l.fs, l.epochFile(), FormatEpochs(l.epochs.mu.list)); err != nil {
-			return l.wrap("recovery point", err)
-		}
-		m.staged.epochs, m.staged.stored = l.epochs.mu.list, l.epochs.mu.stored
-	}
-	if m.snapshot == nil {
+	if !l.epochs.mu.unflushed {
 		return nil
 	}
-	m.staged.snapshot = true
-	return l.wrap("recovery point", vfs.WriteTemporary(l.fs, m.snapshotFile(), m.snapshot))
+	m.staged.epochs, m.staged.stored = l.epochs.mu.list, l.epochs.mu.stored
+	return vfs.WriteTemporary(l.fs, l.epochFile(), FormatEpochs(m.staged.epochs))
 }
 
-// renameStaged renames the staged files to their final names.
-func (m *PendingRecoveryPoint) renameStaged() error {
+// stageSnapshots does the same for the producer snapshot. Recovery keeps the snapshots below a recovery point, so those
+// of earlier rolls are written and synced too.
+func (m *PendingRecoveryPoint) stageSnapshots() error {
+	l := m.log
+	err := l.WriteSnapshots()
+	l.mu.Lock()
+	m.sync.dir = m.sync.dir || len(l.mu.unsynced) > 0 // The sync after the roll may have come before their creation.
+	m.indexes, l.mu.unsynced = append(m.indexes, l.mu.unsynced...), nil
+	l.mu.Unlock()
+	if err != nil || m.snapshot == nil {
+		return err
+	}
+	if b := m.snapshot(); len(b) > 0 {
+		m.staged.snapshot, err = true, vfs.WriteTemporary(l.fs, m.snapshotFile(), b)
+	}
+	return err
+}
+
+// renameEpochs gives the staged leader epoch checkpoint its final name.
+func (m *PendingRecoveryPoint) renameEpochs() error {
 	l := m.log
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
-	if m.stagedEpochsLocked() {
-		if err := vfs.PlaceTemporary(l.fs, l.epochFile()); err != nil {
-			return l.wrap("recovery point", err)
-		}
+	if !m.stagedEpochsLocked() {
+		return nil
 	}
+	return vfs.PlaceTemporary(l.fs, l.epochFile())
+}
+
+// renameSnapshot renames the snapshot to its final name. If the log was truncated since BeginRecoveryPoint, it
+// discards the snapshot, because other records may now have its offsets. A later truncation waits for snapshotFiles,
+// and then finds the file.
+func (m *PendingRecoveryPoint) renameSnapshot() error {
 	if !m.staged.snapshot {
 		return nil
 	}
-	return l.wrap("recovery point", m.renameSnapshotHeld())
-}
-
-// renameSnapshotHeld renames the snapshot to its final name. If the log was truncated since BeginRecoveryPoint, it
-// discards the snapshot, because other records may now have its offsets. The caller holds append, which excludes
-// truncations.
-func (m *PendingRecoveryPoint) renameSnapshotHeld() error {
 	l := m.log
+	l.snapshotFiles.Lock()
+	defer l.snapshotFiles.Unlock()
 	l.mu.Lock()
 	cut := l.mu.generation != m.recoveryPoint.Generation
 	l.mu.Unlock()

@@ -34,7 +34,7 @@ func TestBulkRecoveryPointsSurviveCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)
-		m, err := l.BeginRecoveryPoint([]byte(dir(i)))
+		m, err := l.BeginRecoveryPoint(frozen(dir(i)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestFailedSharedSyncReturnsNoRecoveryPoint(t *testing.T) {
 	for failing := 1; failing <= 2; failing++ {
 		l := mustOpen(t, vfs.NewMem(), Options{})
 		mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)
-		m, err := l.BeginRecoveryPoint([]byte("x"))
+		m, err := l.BeginRecoveryPoint(frozen("x"))
 		if err != nil {
 			t.Fatal(err)
 		}

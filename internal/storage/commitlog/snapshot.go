@@ -1,9 +1,11 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
+	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -12,31 +14,75 @@ import (
 // maxSnapshot limits how many bytes of a snapshot are read. Each entry of each producer takes 66 bytes.
 const maxSnapshot = 1 << 30
 
-// NoSnapshot returns the value that stands for an unknown producer state, whereas nil stands for an empty state. After a
-// recovery point with NoSnapshot, the next startup replays the log from an earlier snapshot.
-func NoSnapshot() []byte { return []byte{} }
+// maxUnwrittenSnapshots limits the memory of frozen producer states. A further roll writes them itself, or fails.
+const maxUnwrittenSnapshots = 4
 
-// DeferSnapshot is for a recovery point that was begun with NoSnapshot, because encoding takes long. The log end offset
-// must not have moved, nor the log rolled, since then. The caller passes the snapshot to provide before it finishes m.
-func (m *PendingRecoveryPoint) DeferSnapshot() (provide func(snapshot []byte)) {
-	m.log.append.Lock()
-	defer m.log.append.Unlock()
-	m.log.snapshotOffset = m.recoveryPoint.Offset
-	return func(snapshot []byte) { m.snapshot = snapshot }
+// Snapshot encodes a frozen producer state. That can take long, so appends and syncs do not wait for it. A nil Snapshot
+// stands for an empty state, which needs no file.
+type Snapshot func() []byte
+
+// NoSnapshot is the Snapshot of an unknown producer state. After a recovery point with NoSnapshot, the next startup replays
+// the log from an earlier snapshot.
+func NoSnapshot() []byte { return nil }
+
+// rolledSnapshot is the producer state at the end of a sealed segment.
+type rolledSnapshot struct {
+	at     model.Offset
+	encode Snapshot
 }
 
-// WriteSnapshot writes the producer snapshot for an offset. It is not durable until the next recovery point; its
-// checksum shows whether it survived a crash.
-func (l *Log) WriteSnapshot(at model.Offset, b []byte) error {
+func (l *Log) queueSnapshot(s Snapshot) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s != nil {
+		l.mu.unwritten = append(l.mu.unwritten, rolledSnapshot{l.mu.end, sync.OnceValue(s)})
+	}
+}
+
+func (l *Log) unwrittenSnapshots() []rolledSnapshot {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.mu.unwritten)
+}
+
+// WriteSnapshots writes the snapshots of the segments that were rolled. Until it succeeds, readers get them from memory.
+// They are durable after the next recovery point.
+func (l *Log) WriteSnapshots() error {
+	l.snapshotFiles.Lock()
+	defer l.snapshotFiles.Unlock()
+	for _, s := range l.unwrittenSnapshots() {
+		if err := l.Err(); err != nil {
+			return err
+		}
+		path := l.path(s.at, snapshotSuffix)
+		_, err := l.fs.Stat(path) // Keep an existing snapshot, because it may be durable and the new one would not be.
+		if errors.Is(err, fs.ErrNotExist) {
+			err = l.writeSnapshot(s.at, s.encode())
+		}
+		if err != nil {
+			return l.wrap("snapshot", err)
+		}
+		l.mu.Lock()
+		l.mu.unwritten, l.mu.unsynced = slices.Delete(l.mu.unwritten, 0, 1), append(l.mu.unsynced, path)
+		l.mu.Unlock()
+	}
+	return nil
+}
+
+// writeSnapshot does not sync. The snapshot's checksum shows whether it survived a crash. The caller holds snapshotFiles.
+func (l *Log) writeSnapshot(at model.Offset, b []byte) error {
+	if len(b) == 0 {
+		return nil
+	}
 	f, err := l.fs.Create(l.path(at, snapshotSuffix))
 	if err != nil {
-		return l.wrap("snapshot", err)
+		return err
 	}
 	_, err = f.WriteAt(b, 0)
-	if cerr := f.Close(); err == nil {
-		err = cerr
+	if err = cmp.Or(err, f.Close()); err != nil {
+		l.fs.Remove(l.path(at, snapshotSuffix)) // A retry would keep the partial file.
 	}
-	return l.wrap("snapshot", err)
+	return err
 }
 
 // LatestSnapshot returns the latest snapshot at or below an offset. It does not validate the snapshot. If the
@@ -53,22 +99,33 @@ func (l *Log) latestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, 
 	if b, err := l.readSnapshot(notAfter); !errors.Is(err, fs.ErrNotExist) {
 		return notAfter, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
 	}
+	unwritten := l.unwrittenSnapshots() // Ask before listing, or a concurrent write would hide a snapshot from both.
 	list, err := l.snapshots()
 	if err != nil {
 		return 0, nil, false, l.wrap("snapshot", err)
 	}
+	for _, s := range unwritten {
+		list = append(list, s.at)
+	}
+	slices.Sort(list)
 	for _, at := range slices.Backward(list) {
 		if at > notAfter {
 			continue
 		}
-		b, err := l.readSnapshot(at)
-		return at, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
+		if b, err := l.readSnapshot(at); !errors.Is(err, fs.ErrNotExist) {
+			return at, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
+		}
 	}
 	return 0, nil, false, nil
 }
 
 // readSnapshot returns the readable part of a snapshot. If that is not all of it, the checksum will not match.
 func (l *Log) readSnapshot(at model.Offset) ([]byte, error) {
+	for _, s := range l.unwrittenSnapshots() {
+		if s.at == at && len(s.encode()) > 0 {
+			return s.encode(), nil
+		}
+	}
 	return vfs.ReadFile(l.fs, l.path(at, snapshotSuffix), maxSnapshot)
 }
 
@@ -145,22 +202,17 @@ func (l *Log) EmptyUntil() (at model.Offset, ok bool) {
 }
 
 func (l *Log) snapshots() ([]model.Offset, error) {
-	infos, err := l.fs.ReadDir(l.dir)
-	if err != nil {
-		return nil, err
-	}
-	var list []model.Offset
-	for _, info := range infos {
-		if at, suffix, ok := ParseFileName(info.Name); ok && suffix == snapshotSuffix {
-			list = append(list, at)
-		}
-	}
-	slices.Sort(list)
-	return list, nil
+	ls, err := l.list()
+	return ls.snapshots, err
 }
 
 // removeSnapshots removes the snapshots above an offset, after a truncation.
 func (l *Log) removeSnapshots(above model.Offset) error {
+	l.snapshotFiles.Lock()
+	defer l.snapshotFiles.Unlock()
+	l.mu.Lock()
+	l.mu.unwritten = slices.DeleteFunc(l.mu.unwritten, func(s rolledSnapshot) bool { return s.at > above })
+	l.mu.Unlock()
 	list, err := l.snapshots()
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package commitlog
 import (
 	"errors"
 	"io/fs"
-	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
@@ -171,17 +170,16 @@ func (l *Log) syncHeld() error { return l.Sync() }
 type PendingRecoveryPoint struct {
 	log           *Log
 	recoveryPoint RecoveryPoint
-	snapshot      []byte
+	snapshot      Snapshot
 	sync          PendingSync
 	indexes       []string
 	txns          unsummedTxns
 	staged        staged
 }
 
-// BeginRecoveryPoint captures the state for a new recovery point, without syncing anything. snapshot is the encoded
-// producer state at the log end offset, nil if it is empty, or [NoSnapshot]. The caller must not move the log end offset until
-// BeginRecoveryPoint returns.
-func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error) {
+// BeginRecoveryPoint captures the state for a new recovery point, without syncing anything. snapshot is the producer
+// state at the log end offset, which the caller must not move until BeginRecoveryPoint returns.
+func (l *Log) BeginRecoveryPoint(snapshot Snapshot) (*PendingRecoveryPoint, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.Err(); err != nil {
@@ -207,7 +205,7 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 	if err != nil {
 		return nil, l.wrap("recovery point", err)
 	}
-	m := &PendingRecoveryPoint{log: l, sync: sync, txns: txns}
+	m := &PendingRecoveryPoint{log: l, snapshot: snapshot, sync: sync, txns: txns}
 	l.pendingRecoveryPoints.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -218,10 +216,6 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 		Producers: snapshot != nil, Generation: l.mu.generation, EpochSum: epochSum(epochs, l.mu.start, l.mu.end),
 	}
 	m.collectIndexesLocked()
-	l.snapshotOffset = model.NoOffset
-	if len(snapshot) > 0 {
-		m.snapshot, l.snapshotOffset = slices.Clone(snapshot), m.recoveryPoint.Offset
-	}
 	return m, nil
 }
 
@@ -234,10 +228,6 @@ func (m *PendingRecoveryPoint) collectIndexesLocked() {
 				x.dirty = false
 				m.indexes = append(m.indexes, x.path())
 			}
-		}
-		if s.snapshotDirty { // Recovery keeps the snapshots below a recovery point, so they must be complete.
-			s.snapshotDirty = false
-			m.indexes = append(m.indexes, m.log.path(s.base, snapshotSuffix))
 		}
 		if s.txnsDirty {
 			s.txnsDirty = false
@@ -255,7 +245,7 @@ func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
 }
 
 // Checkpoint calls BeginRecoveryPoint and Finish. It makes everything durable and returns the recovery point.
-func (l *Log) Checkpoint(snapshot []byte) (RecoveryPoint, error) {
+func (l *Log) Checkpoint(snapshot Snapshot) (RecoveryPoint, error) {
 	m, err := l.BeginRecoveryPoint(snapshot)
 	if err != nil {
 		return RecoveryPoint{}, err

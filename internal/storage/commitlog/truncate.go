@@ -128,9 +128,6 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	if err := l.syncAfterTruncation(); err != nil {
 		return err
 	}
-	if l.snapshotOffset > end {
-		l.snapshotOffset = model.NoOffset
-	}
 	// Snapshots and epochs past the new end describe removed records. They must be durably gone before an append reuses those offsets.
 	if err := l.removeSnapshots(end); err != nil {
 		return err
@@ -257,7 +254,6 @@ func (l *Log) restartAt(o model.Offset) error {
 			return err
 		}
 	}
-	l.snapshotOffset = model.NoOffset
 	if err := l.removeSnapshots(-1); err != nil {
 		return err
 	}

@@ -31,13 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // so after a restart it remembers only each producer's last batch. Barnabas writes one entry per cached batch,
 // oldest first; if Kafka loads the file, it uses the last entry. Only that last entry names the open transaction,
 // because Kafka would open a separate transaction for each entry that names one.
-func (s *State) Snapshot(dst []byte) []byte {
-	all := make([]*producer, 0, len(s.producers))
-	for p := s.oldest; p != nil; p = p.newer {
-		all = append(all, p)
-	}
-	return appendSnapshot(dst, all)
-}
+func (s *State) Snapshot(dst []byte) []byte { return append(dst, s.Freeze()()...) }
 
 // Freeze returns a function that encodes the current state as Snapshot does. That function needs no lock, and the state
 // may change meanwhile. Freeze copies one pointer per producer. It takes them from the map, because following the list
@@ -47,16 +41,16 @@ func (s *State) Freeze() (encode func() []byte) {
 	all := slices.AppendSeq(make([]*producer, 0, len(s.producers)), maps.Values(s.producers))
 	return func() []byte {
 		slices.SortFunc(all, func(a, b *producer) int { return cmp.Compare(a.touched, b.touched) })
-		return appendSnapshot(nil, all)
+		return encodeSnapshot(all)
 	}
 }
 
-func appendSnapshot(dst []byte, all []*producer) []byte {
-	at, n := len(dst), 0
+func encodeSnapshot(all []*producer) []byte {
+	n := 0
 	for _, p := range all {
 		n += max(int(p.count), 1)
 	}
-	dst = slices.Grow(dst, snapshotHeaderSize+n*entrySize)
+	dst := make([]byte, 0, snapshotHeaderSize+n*entrySize)
 	dst = binary.BigEndian.AppendUint16(dst, snapshotVersion)
 	dst = append(dst, 0, 0, 0, 0, 0, 0, 0, 0) // checksum and count
 	for _, p := range all {
@@ -69,9 +63,8 @@ func appendSnapshot(dst []byte, all []*producer) []byte {
 		}
 		dst = p.appendEntry(dst, last, p.lastTimestamp, p.txnFirst)
 	}
-	file := dst[at:]
-	binary.BigEndian.PutUint32(file[snapshotBody:], uint32(n))
-	binary.BigEndian.PutUint32(file[snapshotCRC:], crc32.Checksum(file[snapshotBody:], castagnoli))
+	binary.BigEndian.PutUint32(dst[snapshotBody:], uint32(n))
+	binary.BigEndian.PutUint32(dst[snapshotCRC:], crc32.Checksum(dst[snapshotBody:], castagnoli))
 	return dst
 }
 
