@@ -79,7 +79,7 @@ func (o *Options) openLog(snapshot func() commitlog.Snapshot) (*commitlog.Log, e
 // withTopicConfig returns o with the topic's segment and index settings applied.
 func withTopicConfig(o commitlog.Options, c *config.Topic) commitlog.Options {
 	o.SegmentBytes, o.SegmentAge, o.SegmentJitter = c.SegmentBytes, c.SegmentAge, c.SegmentJitter
-	o.RollBytes = c.RollBytes
+	o.RollBytes, o.TimestampAfter = c.RollBytes, c.TimestampAfter
 	o.IndexInterval, o.MaxIndexBytes, o.Preallocate = max(1, int(c.IndexInterval)), int(c.IndexBytes), c.Preallocate
 	return o
 }

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"errors"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -259,7 +258,7 @@ func (p *Partition) evict(now time.Time, end model.Offset) (int, error) {
 	} else if err != nil {
 		return 0, err
 	}
-	return p.deleteSegments(now, commitlog.Retention{Oldest: math.MaxInt, UploadedBelow: end})
+	return p.deleteSegments(now, commitlog.Retention{UploadedBelow: end})
 }
 
 // evictOldest evicts the oldest local segment if it is uploaded and confirmed.

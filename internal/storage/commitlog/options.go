@@ -41,6 +41,8 @@ type Options struct {
 	// SegmentJitter is the maximum jitter subtracted from SegmentAge (segment.jitter.ms), so that logs created
 	// together do not roll together.
 	SegmentJitter time.Duration
+	// TimestampAfter is how far a record's timestamp may be ahead of its append (message.timestamp.after.max.ms).
+	TimestampAfter time.Duration
 	// Preallocate reserves disk space for each new segment (preallocate), if available.
 	Preallocate bool
 	// IndexInterval is how many bytes lie between index entries
@@ -134,7 +136,7 @@ func (o *Options) setDefaults() {
 
 // settings are the Options that an open log needs.
 type settings struct {
-	segmentSettings // Guarded by the log's append.
+	segmentSettings // Written with the log's append and mu held, and read with either.
 	Snapshot        func() Snapshot
 	OpenTxns        func([]byte) (map[model.ProducerID]model.Offset, error)
 	Events          func(Event)
@@ -142,15 +144,15 @@ type settings struct {
 
 // segmentSettings are the Options that Reconfigure changes.
 type segmentSettings struct {
-	SegmentBytes, RollBytes      int64
-	SegmentAge, SegmentJitter    time.Duration
-	IndexInterval, MaxIndexBytes int
-	Preallocate                  bool
+	SegmentBytes, RollBytes                   int64
+	SegmentAge, SegmentJitter, TimestampAfter time.Duration
+	IndexInterval, MaxIndexBytes              int
+	Preallocate                               bool
 }
 
 func (o Options) segmentSettings() segmentSettings {
 	o.setDefaults()
-	return segmentSettings{o.SegmentBytes, o.RollBytes, o.SegmentAge, o.SegmentJitter, o.IndexInterval, o.MaxIndexBytes, o.Preallocate}
+	return segmentSettings{o.SegmentBytes, o.RollBytes, o.SegmentAge, o.SegmentJitter, o.TimestampAfter, o.IndexInterval, o.MaxIndexBytes, o.Preallocate}
 }
 
 // Reconfigure applies the segment and index options, which may change while the log is open. It ignores the other
@@ -158,6 +160,8 @@ func (o Options) segmentSettings() segmentSettings {
 func (l *Log) Reconfigure(o Options) {
 	l.append.Lock()
 	defer l.append.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.opts.segmentSettings = o.segmentSettings()
 }
 

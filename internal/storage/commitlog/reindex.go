@@ -85,10 +85,13 @@ func (p Repairer) reindex(
 // indexIntact adds the intact batches in [from, size) of a file to the indexes of s, which readers must not see yet. It
 // stops at unreadable bytes. If it meets damage, it returns the reason, and the segment's greatest timestamp is a guess.
 func (l *Log) indexIntact(s *segment, file vfs.File, from, size int64) (damage, err error) {
+	l.mu.Lock()
+	interval := l.opts.IndexInterval
+	l.mu.Unlock()
 	w := newWalk(file, s.base, size, from, s.base)
 	w.sparse = true
 	damage = w.run(func(b record.Batch, position, size int64) bool {
-		s.indexHeader(b, position, size, l.opts.IndexInterval)
+		s.indexHeader(b, position, size, interval)
 		return true
 	})
 	at := w.offset

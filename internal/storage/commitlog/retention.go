@@ -23,7 +23,7 @@ type Retention struct {
 	Oldest int
 	// Limit is the high watermark. Segments that reach past it are kept.
 	Limit model.Offset
-	// UploadedBelow, if positive, keeps the segments that reach past it or past the end of the [Remote] range.
+	// UploadedBelow, if positive, deletes the segments below both it and the end of the [Remote] range, and no others.
 	UploadedBelow model.Offset
 }
 
@@ -79,20 +79,27 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	return len(dropped), l.wrap("retain", l.dropDeletedEpochs())
 }
 
-// detachDeletable removes the deletable segments from the in-memory list and returns them.
+// detachDeletable removes the deletable segments from the in-memory list and returns them. It decides without the append
+// lock, because that may read a whole segment. The caller holds removal, so the sealed segments do not change.
 func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
+	l.mu.Lock()
+	segments, size, err := l.mu.segments, l.sizeLocked(), l.mu.err
+	l.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	reasons, err := l.findDeletable(segments, size, now, r)
 	l.append.Lock()
 	defer l.append.Unlock()
-	if err := l.Err(); err != nil {
-		return nil, err
-	}
 	l.lastNow = now
-	if r.UploadedBelow > 0 {
-		r.Limit = min(r.Limit, r.UploadedBelow, l.Remote().End)
-	}
-	n, err := l.releaseDeletable(now, r)
-	if n == 0 {
+	n := len(reasons)
+	if n == 0 || l.mu.segments[n] != segments[n] { // A roll may replace an empty segment with one past r.Limit.
 		return nil, err
+	}
+	for i, why := range reasons {
+		if err := l.release(EventDeleted, why, removal{segments[i], 0, segments[i].base, segments[i+1].base}); err != nil {
+			return nil, err
+		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -107,55 +114,47 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	return dropped, nil // An error about a later segment recurs at the next call.
 }
 
-// releaseDeletable calls release for the oldest segments, up to the first one that must be kept, and returns their number.
-func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
-	surplus := l.Size() - r.Bytes
-	sealed := len(l.mu.segments) - 1
-	for i, s := range l.mu.segments[:sealed] {
-		end := l.mu.segments[i+1].base
-		if end > r.Limit || l.DependsOnJournal(end) { // The segment may have been sealed since Retain checked.
-			return i, nil
-		}
+// findDeletable returns a reason for each of the oldest segments, up to the first one that must be kept.
+func (l *Log) findDeletable(segments []*segment, size int64, now time.Time, r Retention) (reasons []Reason, _ error) {
+	if r.UploadedBelow > 0 {
+		r.Limit = min(r.Limit, r.UploadedBelow, l.Remote().End)
+	}
+	for i, next := range segments[1:] {
+		size -= segments[i].size
 		why := ReasonRetention
-		if r.UploadedBelow > 0 {
-			why = ReasonUploaded
-		}
-		exceedsSize := r.Bytes > 0 && surplus >= s.size
 		switch {
-		case end <= l.Start():
+		case next.base > r.Limit || l.DependsOnJournal(next.base): // The segment may have been sealed since Retain checked.
+			return reasons, nil
+		case next.base <= l.Start():
 			why = ReasonRequest
+		case r.UploadedBelow > 0:
+			why = ReasonUploaded
 		case i < r.Oldest:
 			why = ReasonDiskSpace
-		case r.All || exceedsSize:
+		case r.All || r.Bytes > 0 && size >= r.Bytes:
 		case r.Age <= 0:
-			return i, nil
-		case why == ReasonUploaded:
-			// The segment is in remote storage, so deleting it loses nothing. Its age is enough, even if it is damaged.
-			if old, err := l.olderThan(s, now.Add(-r.Age)); err != nil || !old {
-				return i, err
-			}
+			return reasons, nil
 		default:
-			if expired, err := l.hasExpired(s, l.mu.segments[i+1], now.Add(-r.Age)); err != nil || !expired {
-				return i, err
+			if expired, err := l.hasExpired(segments[i], next, now.Add(-r.Age)); err != nil || !expired {
+				return reasons, err
 			}
 		}
-		if err := l.release(EventDeleted, why, removal{s, 0, s.base, end}); err != nil {
-			return i, err
-		}
-		surplus -= s.size
+		reasons = append(reasons, why)
 	}
-	return sealed, nil
+	return reasons, nil
 }
 
 // HasExpired reports whether the segment that holds an offset is sealed and, by the rules of [Log.Retain], older than t.
 func (l *Log) HasExpired(o model.Offset, t time.Time) (bool, error) {
-	l.append.Lock()
-	defer l.append.Unlock()
-	i := l.segmentIndexOf(o)
-	if err := l.Err(); err != nil || i+1 == len(l.mu.segments) {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	l.mu.Lock()
+	segments, err := l.mu.segments[l.segmentIndexLocked(o):], l.mu.err
+	l.mu.Unlock()
+	if err != nil || len(segments) == 1 {
 		return false, err
 	}
-	expired, err := l.hasExpired(l.mu.segments[i], l.mu.segments[i+1], t)
+	expired, err := l.hasExpired(segments[0], segments[1], t)
 	return expired, l.wrap("retain", err)
 }
 
@@ -166,17 +165,26 @@ func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	if err := l.loadTimes(s); err != nil {
 		return false, err
 	}
-	guessed := l.hasGuessedTimes(s) // Ask before olderThan, because the real time may replace the guess at any moment.
+	l.mu.Lock()
+	guessed, writtenBy := s.timesGuessed, t // Ask before olderThan, because the real time may replace the guess at any moment.
+	if l.replicated && (guessed || len(s.health.damage) > 0) {
+		writtenBy = t.Add(-l.opts.TimestampAfter) // The records' timestamps may be that much later than their write.
+	}
+	l.mu.Unlock()
 	if old, err := l.olderThan(s, t); err != nil || !old {
 		return false, err
 	}
-	file, _ := l.fs.Stat(l.path(s.base, logSuffix)) // If the file is gone, only the next segment is evidence.
-	if old, err := l.olderThan(next, t); err == nil && old && file.ModTime < t.UnixMilli() {
+	file, err := l.fs.Stat(l.path(s.base, logSuffix))
+	isGone := errors.Is(err, fs.ErrNotExist) // Then only the next segment is evidence.
+	if err != nil && !isGone {
+		return false, err
+	}
+	if old, err := l.olderThan(next, writtenBy); err == nil && old && file.ModTime < writtenBy.UnixMilli() {
 		return true, nil
-	} else if guessed {
+	} else if guessed || isGone {
 		return false, nil
 	}
-	if file.ModTime >= t.UnixMilli() {
+	if file.ModTime >= writtenBy.UnixMilli() {
 		if old, err := l.verifyOlderThan(s, t); !old {
 			return false, err
 		}

@@ -114,7 +114,7 @@ func (l *Log) verifyOlderThan(s *segment, t time.Time) (bool, error) {
 	found.setEmpty()
 	damage, err := l.indexIntact(found, h, from, to)
 	if damage != nil {
-		l.markSuspect(s, damage)
+		l.lookupFailed(s, damage)
 	}
 	return err == nil && damage == nil && found.maxTime < t.UnixMilli(), err
 }

@@ -182,3 +182,47 @@ func TestMaintenanceReportsUnreadableRecordsToTheScrubber(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedRecordsMayBeNewerThanTheirFile(t *testing.T) {
+	s := timedLog(t, 4, true)
+	s.edit(t, FileName(0, timeSuffix), func([]byte) []byte { return nil })
+	s.flip(t, FileName(0, logSuffix), 8*(4*batchBytes+maxTimestampAt))
+	for _, replicated := range []bool{false, true} {
+		l := mustOpen(t, s.fs, Options{Clean: true, Replicated: replicated, TimestampAfter: time.Hour})
+		for _, age := range []time.Duration{time.Hour, 2 * time.Hour} {
+			if expired, err := l.HasExpired(0, time.UnixMilli(newestTime).Add(age)); expired != (!replicated || age > time.Hour) || err != nil {
+				t.Errorf("replicated %t, after %v: %t, %v", replicated, age, expired, err)
+			}
+		}
+	}
+}
+
+type failingStat struct{ vfs.FS }
+
+func (failingStat) Stat(string) (vfs.Info, error) { return vfs.Info{}, errCrash }
+
+func TestFailedStatIsNoEvidenceOfAge(t *testing.T) {
+	l := timedLog(t, 4, true).open(t)
+	l.fs = failingStat{l.fs}
+	if n, err := l.Retain(testNow, Retention{Age: time.Second, Limit: l.End()}); n > 0 || !errors.Is(err, errCrash) {
+		t.Errorf("deleted %d segments: %v", n, err)
+	}
+}
+
+// If retention reads under the append lock, this test deadlocks.
+func TestAppendsContinueWhileRetentionReads(t *testing.T) {
+	var l *Log
+	l = mustOpen(t, vfs.NewFaulty(timedLog(t, -1, true).fs, func(o vfs.Op) error {
+		if l != nil && o.Matches(vfs.OpRead, FileName(0, logSuffix)) {
+			mustAppend(t, l, makeBatch(1, 10, newestTime, 0), 1)
+		}
+		return nil
+	}), Options{Clean: true})
+	now, end := time.UnixMilli(newestTime), l.End()
+	if expired, err := l.HasExpired(0, now); !expired {
+		t.Errorf("not expired: %v", err)
+	}
+	if n, err := l.Retain(now, Retention{Age: time.Second, Limit: end}); n != 1 || l.End() == end {
+		t.Errorf("deleted %d segments, end %d: %v", n, l.End(), err)
+	}
+}
