@@ -1,34 +1,64 @@
 package apply
 
 import (
+	"fmt"
+	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 )
 
 // A caller with a certificate does not know its principal, and no caller knows the address that brokers see.
 func TestWhoMayDeleteATopic(t *testing.T) {
-	onCluster := func(user string, operation int8) admin.ACL {
-		return admin.ACL{Resource: admin.ACLResourceCluster, Principal: "User:" + user, Operation: operation}
+	const allowed, denied, unknown = "<nil>", "you need DELETE", "cannot tell"
+	parse := func(items string) []admin.ACL {
+		f, err := Parse([]byte("acls: ["+items+"]"), ".")
+		must(t, err)
+		return f.ACLs
 	}
-	onTopic := func(user, host string, deny bool) admin.ACL {
-		return admin.ACL{Resource: admin.ACLResourceTopic, Name: "t", Principal: "User:" + user, Host: host, Operation: admin.ACLOperationDelete, Deny: deny}
+	item := func(user, host, rest string) string {
+		return fmt.Sprintf(`{principal: "User:%s", host: %q, %s},`, user, host, rest)
 	}
-	existing := []admin.ACL{onCluster("ci", admin.ACLOperationAlter), onCluster("ops", admin.ACLOperationAlter), onCluster("app", admin.ACLOperationDescribe)}
-	f := func(name, user string, want [3]int, added ...admin.ACL) {
+	f := func(name, user, existing, added, want string) {
 		t.Helper()
-		callers := possibleCallers(user, existing, added)
-		possible, certain := deleteRight{topic: "t", existing: existing, added: added}.holders(callers)
-		if got := [3]int{len(callers), possible, certain}; got != want {
-			t.Errorf("%s: callers, possible and certain holders are %v, want %v", name, got, want)
+		r := callerRights{acls: parse(existing + item("*", "*", "topic: t, allow: describe") + item("app", "*", "cluster: true, allow: describe"))}
+		j, caller := acl.Authorizer{ACLs: aclsFor("t", r.acls)}, acl.Client{User: "ci", Host: netip.MustParseAddr("10.0.0.1")}
+		for _, o := range acl.Operations(acl.Cluster) {
+			if j.Authorize(caller, o, acl.Cluster, acl.ClusterName).Allowed {
+				r.onCluster |= 1 << o
+			}
+		}
+		r.onTopic = map[string]int32{"t": 1 << acl.Describe}
+		if err := r.checkDelete(user, "t", parse(added)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", name, err, want)
 		}
 	}
-	f("the SASL user", "ci", [3]int{1, 1, 1}, onTopic("ci", "*", false))
-	f("another administrator", "ci", [3]int{1, 0, 0}, onTopic("ops", "*", false))
-	f("one of two administrators", "", [3]int{2, 1, 1}, onTopic("ops", "*", false))
-	f("a user that is no principal", "token-id", [3]int{2, 1, 1}, onCluster("ops", admin.ACLOperationAll))
-	f("no administrator", "", [3]int{2, 0, 0}, onTopic("app", "*", false))
-	f("everyone", "", [3]int{2, 2, 2}, onTopic("*", "*", false))
-	f("allowed from one address", "ci", [3]int{1, 1, 0}, onTopic("ci", "10.0.0.1", false))
-	f("denied from one address", "ci", [3]int{1, 1, 0}, onTopic("ci", "*", false), onTopic("*", "10.0.0.1", true))
+	const alter, all, grant = "cluster: true, allow: alter", "cluster: true, allow: all", "topic: t, allow: delete"
+	ci, ops, inNetwork := item("ci", "*", alter), item("ops", "*", alter), item("ci", "10.0.0.0/23", alter)
+	f("the SASL user", "ci", ci+ops, item("ci", "*", grant), allowed)
+	f("another administrator", "ci", ci+ops, item("ops", "*", grant), denied)
+	f("one of two administrators", "", ci+ops, item("ops", "*", grant), unknown)
+	f("a user that is no principal", "token-id", ci+ops, item("ops", "*", all), unknown)
+	f("no administrator", "", ci+ops, item("app", "*", grant), denied)
+	f("everyone", "", ci+ops, item("*", "*", grant), allowed)
+	f("allowed from one address", "ci", ci, item("ci", "10.0.0.1", grant), unknown)
+	f("denied from one address", "ci", ci, item("ci", "*", grant)+item("*", "10.0.0.1", "topic: t, deny: delete"), unknown)
+	f("more rights than the other", "", item("ci", "10.0.0.1", all)+ops, "", allowed)
+	f("fewer rights than the other", "", ci+item("ops", "*", all), "", denied)
+	f("a wider network", "", inNetwork, item("ci", "10.0.0.0/8", grant), allowed)
+	f("half of the network", "", inNetwork, item("ci", "10.0.0.0/24", grant), unknown)
+	f("both halves", "", inNetwork, item("ci", "10.0.0.0/24", grant)+item("*", "10.0.1.0/24", grant), allowed)
+	f("another network", "", inNetwork, item("ci", "10.0.2.0/24", grant), denied)
+}
+
+// More than 10,000 ACLs take several requests, and the first must not lock the caller out of the second.
+func TestACLsOnTheClusterComeLast(t *testing.T) {
+	want, err := Parse([]byte(`acls: [{principal: "User:a", cluster: true, allow: all}, {principal: "User:a", topic: t, allow: all}]`), ".")
+	must(t, err)
+	plan, err := diff(want, &state{allowsByDefault: true}, Options{})
+	if must(t, err); len(plan.Steps) != 2 || !strings.HasSuffix(plan.Steps[1].Changes[0], "on the cluster") {
+		t.Errorf("the first of %d steps is %q", len(plan.Steps), plan.Steps[0].Changes)
+	}
 }

@@ -42,8 +42,9 @@ func (s *state) inherited(topic, key string) string {
 // spellOutInherited adds the settings that the topics need to behave the same in a cluster with default settings.
 func (s *state) spellOutInherited() {
 	for name, t := range s.Topics {
+		hasShrunk := t.ReplicationFactor == 2 && s.inherited(name, dynconfig.MinISRKey) == "2" // A new topic would get 1.
 		for key, x := range s.topicDefaults[name] {
-			if isWorthCarrying(x) || key == dynconfig.MinISRKey && s.lacksDefaultMinISR(name) {
+			if isWorthCarrying(x) || key == dynconfig.MinISRKey && (s.lacksDefaultMinISR(name) || hasShrunk) {
 				t.Config[key] = x.Value
 			}
 		}

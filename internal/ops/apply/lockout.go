@@ -1,12 +1,9 @@
 package apply
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // A plan may take rights from its own caller. A client cannot ask for its principal, so it cannot tell which ACLs do that.
@@ -18,13 +15,13 @@ func (d *differ) grantAndPrune() {
 	missing, topics := d.missingACLs(), d.staleTopics()
 	var first []string
 	if d.mayRevoke(missing, admin.ACLResourceTopic) {
-		topics, first = split(topics, func(name string) bool { return d.have.lacksDelete[name] })
+		topics, first = split(topics, d.have.caller.lacksDelete)
 	}
 	var last []admin.ACL
 	var late []string
-	if (d.Prune != "" || d.callerSteps != nil) && d.mayRevoke(missing, admin.ACLResourceCluster) {
+	if d.mayRevoke(missing, admin.ACLResourceCluster) {
 		last, missing = split(missing, isOnCluster)
-		late, topics = split(topics, func(name string) bool { return d.needsACLs(name, missing, last) })
+		late, topics = split(topics, func(name string) bool { return d.have.caller.checkDelete(d.Caller, name, missing) != nil })
 	}
 	d.deleteTopics(first, nil)
 	d.grantACLs(missing)
@@ -37,18 +34,6 @@ func (d *differ) grantAndPrune() {
 }
 
 func isOnCluster(a admin.ACL) bool { return a.Resource == admin.ACLResourceCluster }
-
-// needsACLs reports whether the caller is more likely to be allowed to delete a topic after the last ACLs than before them.
-func (d *differ) needsACLs(topic string, earlier, last []admin.ACL) bool {
-	if !d.have.lacksDelete[topic] {
-		return false
-	}
-	all := slices.Concat(earlier, last)
-	callers := possibleCallers(d.Caller, d.have.ACLs, all)
-	before, _ := deleteRight{topic, d.have.ACLs, earlier, d.have.mayBeKafka}.holders(callers)
-	after, _ := deleteRight{topic, d.have.ACLs, all, d.have.mayBeKafka}.holders(callers)
-	return after > before
-}
 
 func split[T any](all []T, selects func(T) bool) (selected, others []T) {
 	for _, x := range all {
@@ -73,25 +58,4 @@ func (d *differ) addUserStep(user string, s *Step) {
 	} else {
 		d.Steps = append(d.Steps, s)
 	}
-}
-
-// checkGetsDelete is for a caller without DELETE on a topic. It needs that from the ACLs that the plan has added by then, or
-// on the cluster, where brokers do not list it. It returns a risk if that depends on a principal or address that is unknown.
-func (d *differ) checkGetsDelete(ctx context.Context, t Target, topic string, added []admin.ACL) ([]string, error) {
-	denied := fmt.Errorf("%w: you need DELETE on the topic", wire.TopicAuthorizationFailed)
-	if checkMayAlterCluster(ctx, t) != nil {
-		return nil, denied
-	}
-	existing, err := t.Admin.ACLs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	callers := possibleCallers(d.Caller, existing, added)
-	switch possible, certain := (deleteRight{topic, existing, added, d.have.mayBeKafka}).holders(callers); {
-	case possible == 0:
-		return nil, denied
-	case certain < len(callers):
-		return []string{"the plan stops at topic " + topic + " unless an ACL allows DELETE to your principal and address"}, nil
-	}
-	return nil, nil
 }

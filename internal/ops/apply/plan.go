@@ -7,8 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Options select what a plan may do.
@@ -40,6 +43,7 @@ type Step struct {
 	run   func(context.Context, Target) error
 	// altersCluster says that the step needs ALTER on the cluster, for a request that has no dry run.
 	altersCluster bool
+	deletesTopic  bool
 	// isInEffect says that the step only sets values that the topic inherits, so that they outlast a change of the default.
 	isInEffect bool
 }
@@ -110,8 +114,11 @@ func (d *differ) add(run func(context.Context, Target) error, format string, arg
 // nothing, and returns all errors.
 func (p *Plan) Validate(ctx context.Context, t Target) error {
 	var errs []error
-	if i := slices.IndexFunc(p.Steps, func(s *Step) bool { return s.altersCluster }); i >= 0 {
-		if err := checkMayAlterCluster(ctx, t); err != nil {
+	if i := slices.IndexFunc(p.Steps, func(s *Step) bool { return s.altersCluster }); i >= 0 && lacks(clusterOperations(ctx, t.Admin), acl.Alter) {
+		errs = append(errs, p.Steps[i].explain(fmt.Errorf("%w: you need ALTER on the cluster", wire.ClusterAuthorizationFailed)))
+	}
+	if i := slices.IndexFunc(p.Steps, func(s *Step) bool { return s.deletesTopic }); i >= 0 {
+		if err := checkDeletionEnabled(ctx, t.Admin); err != nil {
 			errs = append(errs, p.Steps[i].explain(err))
 		}
 	}
@@ -119,7 +126,11 @@ func (p *Plan) Validate(ctx context.Context, t Target) error {
 		if s.check == nil {
 			continue
 		}
-		risks, err := s.check(ctx, t)
+		var risks []string
+		err := withinQuota(ctx, func() (err error) {
+			risks, err = s.check(ctx, t)
+			return err
+		})
 		if s.Risks = append(s.Risks, risks...); err != nil {
 			errs = append(errs, s.explain(err))
 		}
@@ -128,6 +139,17 @@ func (p *Plan) Validate(ctx context.Context, t Target) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// withinQuota repeats a request until the caller's controller_mutation_rate admits it, which any rate does in the end.
+// Validation is charged too (KIP-599), so it can use up what the run needs.
+func withinQuota(ctx context.Context, request func() error) error {
+	for failures := 0; ; failures++ {
+		if err := request(); !errors.Is(err, wire.ThrottlingQuotaExceeded) || ctx.Err() != nil {
+			return err
+		}
+		backoff.Sleep(ctx, backoff.Delay(failures))
+	}
 }
 
 func (s *Step) explain(err error) error {
@@ -148,7 +170,7 @@ func (p *Plan) Risks() (all []string) {
 // Run executes the steps in order, stops at the first that fails, and returns how many are done.
 func (p *Plan) Run(ctx context.Context, t Target) (done int, err error) {
 	for i, s := range p.Steps {
-		if err := s.run(ctx, t); err != nil {
+		if err := withinQuota(ctx, func() error { return s.run(ctx, t) }); err != nil {
 			return i, s.explain(err)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
-	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -34,16 +34,16 @@ type state struct {
 	hasNoAuthorizer bool
 	// allowsByDefault and deniesByDefault are the values of allow.everyone.if.no.acl.found. Neither is set if it is unknown.
 	allowsByDefault, deniesByDefault bool
-	// lacksDelete has the topics to prune on which the caller has no DELETE.
-	lacksDelete map[string]bool
-	mayBeKafka  bool // It is read only if lacksDelete has a topic.
-	registry    registryState
+	caller                           callerRights
+	registry                         registryState
 	// topicDefaults has the settings that each topic inherits.
 	topicDefaults map[string]map[string]admin.Setting
 	// isResizing has the topics whose replication factor a reassignment has yet to reach.
 	isResizing map[string]bool
 	// raisesMinISR is the result of the function of that name. It is read only if it matters.
 	raisesMinISR bool
+	// chains is empty if the caller may not read them.
+	chains []config.Chain
 }
 
 // isInternal reports whether a topic belongs to the cluster or to a tool, which by convention begins its name with "_".
@@ -204,18 +204,14 @@ func read(ctx context.Context, t Target, f *File, o Options) (*state, error) {
 			return nil, fmt.Errorf("read the %s: %w", section.name, err)
 		}
 	}
-	s.lacksDelete = topicsWithout(ctx, t.Admin, acl.Delete, slices.DeleteFunc(sortedKeys(s.Topics), func(name string) bool {
+	isNewWithFactor := func(name string) bool { return s.Topics[name].Partitions == 0 && f.Topics[name].ReplicationFactor > 0 }
+	if !o.OnlyCreate && slices.ContainsFunc(f.TopicNames(), isNewWithFactor) {
+		s.chains, _, _ = reassign.ReadChains(ctx, t.Admin) // Creating a topic needs no right on the cluster.
+	}
+	return s, s.caller.read(ctx, t.Admin, slices.DeleteFunc(sortedKeys(s.Topics), func(name string) bool {
 		_, listed := f.Topics[name]
 		return listed
 	}))
-	s.mayBeKafka = len(s.lacksDelete) > 0 && !isBarnabas(ctx, t.Admin)
-	return s, nil
-}
-
-// isBarnabas reports whether a broker describes a setting that Kafka lacks.
-func isBarnabas(ctx context.Context, a *admin.Client) bool {
-	nodes, _ := a.Cluster().Nodes(ctx) // Without a response, the cluster may be either.
-	return len(nodes) > 0 && dynconfig.BrokerValues(ctx, a, nodes[0].ID, dynconfig.DiskPercentKey)[dynconfig.DiskPercentKey] != ""
 }
 
 // entityKey identifies a quota entity.

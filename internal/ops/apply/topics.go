@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
@@ -47,6 +48,9 @@ func (d *differ) createTopic(name string, want Topic) {
 	}
 	if want.ReplicationFactor > 0 {
 		details = append(details, fmt.Sprint("replication factor ", want.ReplicationFactor))
+		if c := (&config.Cluster{Chains: d.have.chains}).ChainOf(name); c != nil && len(c.Nodes) != int(want.ReplicationFactor) {
+			d.errs = append(d.errs, fmt.Errorf("topic %s gets %s from chain %s: remove its replication-factor", phrase.Printable(name), phrase.Count(len(c.Nodes), "replica"), c.Name))
+		}
 	}
 	for _, key := range sortedKeys(want.Config) {
 		if value := want.Config[key]; value != nil {
@@ -128,7 +132,14 @@ func (d *differ) changeReplicationFactor(name string, want, have Topic) {
 		if err == nil && adoptsDefault {
 			err = dynconfig.Alter(ctx, t.Admin, dynconfig.OfTopic(name), &dynconfig.Alteration{Unset: []string{dynconfig.MinISRKey}, DryRun: true})
 		}
-		return reassign.ReplicationEffects(p.Moves), err
+		if err == nil {
+			err = reassign.CheckThrottle(ctx, t.Admin, name, d.Moves)
+		}
+		risks := reassign.ReplicationEffects(p.Moves)
+		if factor == 2 && risks != nil && want.Config[dynconfig.MinISRKey] == nil && d.have.inherited(name, dynconfig.MinISRKey) == "2" {
+			risks = append(risks, fmt.Sprintf("topic %s keeps min.insync.replicas=2, so acks=all fails while a replica is down: set it in the file", name))
+		}
+		return risks, err
 	}
 }
 
@@ -226,10 +237,9 @@ func (d *differ) deleteTopics(names []string, added []admin.ACL) {
 		s := d.add(func(ctx context.Context, t Target) error {
 			return adminerr.Except(t.Admin.DeleteTopics(ctx, name), wire.UnknownTopicOrPartition)
 		}, "delete topic %s", name)
-		if d.have.lacksDelete[name] {
-			s.check = func(ctx context.Context, t Target) ([]string, error) {
-				return d.checkGetsDelete(ctx, t, name, added)
-			}
+		s.deletesTopic = true
+		s.check = func(context.Context, Target) ([]string, error) {
+			return nil, d.have.caller.checkDelete(d.Caller, name, added)
 		}
 		s.Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}
 	}

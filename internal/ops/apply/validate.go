@@ -79,25 +79,43 @@ func checkTwoInSync(ctx context.Context, t Target, topic string) error {
 	return err
 }
 
+// unknownOperations stands for authorized operations that a broker has not listed.
+const unknownOperations = math.MinInt32
+
 // lacks reports whether a broker has listed a client's authorized operations (KIP-430), and left one out.
 func lacks(authorized int32, o acl.Operation) bool {
-	return authorized != math.MinInt32 && authorized&(1<<o) == 0
+	return authorized != unknownOperations && authorized&(1<<o) == 0
 }
 
-func checkMayAlterCluster(ctx context.Context, t Target) error {
+func clusterOperations(ctx context.Context, a *admin.Client) int32 {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	q := wire.NewDescribeClusterRequest()
 	q.IncludeClusterAuthorizedOperations = true
-	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, t.Admin.Cluster(), q)
-	if err == nil && r.ErrorCode == 0 && lacks(r.ClusterAuthorizedOperations, acl.Alter) {
-		return fmt.Errorf("%w: you need ALTER on the cluster", wire.ClusterAuthorizationFailed)
+	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, a.Cluster(), q)
+	if err != nil || r.ErrorCode != 0 {
+		return unknownOperations
+	}
+	return r.ClusterAuthorizedOperations
+}
+
+// checkDeletionEnabled asks the controller, because only its delete.topic.enable applies. DeleteTopics has no dry run, so
+// the request has an entry with neither a name nor an ID.
+func checkDeletionEnabled(ctx context.Context, a *admin.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	q := wire.NewDeleteTopicsRequest()
+	q.TimeoutMs, wire.Extend(&q.Topics).Name = int32(probeTimeout.Milliseconds()), nil
+	r, err := cluster.Request[*wire.DeleteTopicsResponse](ctx, a.Cluster(), q)
+	if err == nil && len(r.Responses) == 1 && wire.ErrorCode(r.Responses[0].ErrorCode) == wire.TopicDeletionDisabled {
+		return fmt.Errorf("%w: the controller has delete.topic.enable=false", wire.TopicDeletionDisabled)
 	}
 	return nil
 }
 
-// topicsWithout returns the topics on which the caller lacks an operation. Without a response it returns none.
-func topicsWithout(ctx context.Context, a *admin.Client, o acl.Operation, topics []string) map[string]bool {
+// topicsWithout returns the authorized operations of the topics on which the caller lacks one. Without a response it
+// returns none.
+func topicsWithout(ctx context.Context, a *admin.Client, o acl.Operation, topics []string) map[string]int32 {
 	if len(topics) == 0 {
 		return nil
 	}
@@ -112,10 +130,10 @@ func topicsWithout(ctx context.Context, a *admin.Client, o acl.Operation, topics
 	if err != nil {
 		return nil
 	}
-	denied := map[string]bool{}
+	denied := map[string]int32{}
 	for _, t := range r.Topics {
 		if t.Name != nil && lacks(t.TopicAuthorizedOperations, o) {
-			denied[*t.Name] = true
+			denied[*t.Name] = t.TopicAuthorizedOperations
 		}
 	}
 	return denied

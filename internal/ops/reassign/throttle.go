@@ -36,6 +36,21 @@ type throttle struct {
 	listed        reassignments
 }
 
+// CheckThrottle returns an error if the options have a throttle, and the caller may not set it for a topic's moves.
+func CheckThrottle(ctx context.Context, a *admin.Client, topic string, o Options) error {
+	if o.Throttle == 0 {
+		return nil
+	}
+	err := dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), &dynconfig.Alteration{Unset: []string{leaderRateKey}, DryRun: true})
+	if err == nil {
+		err = dynconfig.Alter(ctx, a, dynconfig.OfTopic(topic), &dynconfig.Alteration{Unset: []string{leadersKey}, DryRun: true})
+	}
+	if err != nil {
+		return fmt.Errorf("--throttle: %w", err)
+	}
+	return nil
+}
+
 // update makes the lists name exactly the given reassignments of this run.
 func (t *throttle) update(ctx context.Context, moves reassignments) error {
 	added, removed := maps.Clone(moves), maps.Clone(t.listed)

@@ -96,6 +96,9 @@ func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
 		"gains delete and loses alter": {alter, "x.ci: {password: new}", `{principal: "User:x.ci", cluster: true, allow: all}, {principal: "User:x.ci", cluster: true, deny: alter}`, ""},
 		"open cluster":                 {open, "x.ci: {}", open, "you need DELETE"},
 		"gains on an open cluster":     {open, "x.ci: {}", `{principal: "User:x.ci", cluster: true, allow: all}`, ""},
+		"gains on another host":        {alter, "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete, host: 127.0.0.9}`, "cannot tell"},
+		"gains on its only host":       {strings.ReplaceAll(alter, "}", ", host: 127.0.0.1}"), "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete, host: 127.0.0.0/8}`, ""},
+		"gains and loses describe":     {alter, "x.ci: {}", `{principal: "User:x.ci", topic: "x.*", allow: delete, deny: describe}`, "you need DELETE"},
 		"never may delete":             {alter, "x.ci: {}", "", "you need DELETE"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -125,6 +128,34 @@ func TestPlanThatLocksOutItsCallerCompletes(t *testing.T) {
 				t.Error("the cluster differs from the file")
 			}
 		})
+	}
+}
+
+func TestPlanRespectsTheLimitsOfTheCluster(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, append([]string{"delete.topic.enable=false"}, secured...)...)
+	c.applyFile(parseDefinitions(t, `
+topics: {one: {replication-factor: 1}, three: {replication-factor: 3}}
+acls: [{principal: "User:olga", cluster: true, allow: [alter, describe-configs]}, {principal: "User:olga", topic: "*", allow: all}]`), apply.Options{}, 9)
+	olga, err := barnabas.Dial(t.Context(), c.nodes[0].Bound()[0].Addr.String(), barnabas.SASL(sasl.Plain("olga", "secret")))
+	must(t, err)
+	defer olga.Close()
+	target := apply.Target{Admin: olga.Admin()}
+	expect := func(file string, o apply.Options, want string) *apply.Plan {
+		t.Helper()
+		plan, err := apply.NewPlan(t.Context(), target, parseDefinitions(t, file), o)
+		must(t, err)
+		if got := fmt.Sprint(plan.Validate(t.Context(), target), plan.Risks()); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %q", file, got, want)
+		}
+		return plan
+	}
+	expect(`topics: {three: {}}`, apply.Options{Prune: "one"}, "delete.topic.enable")
+	expect(`topics: {one: {replication-factor: 2}}`, apply.Options{Moves: reassign.Options{Throttle: 1 << 20}}, "CLUSTER_AUTHORIZATION_FAILED")
+	_, err = expect(`topics: {three: {replication-factor: 2}}`, apply.Options{}, "keeps min.insync.replicas=2").Run(t.Context(), target)
+	must(t, err)
+	if c.awaitMetadata(); c.export("topics").Topics["three"].Config["min.insync.replicas"] == nil {
+		t.Error("a copy of the shrunk topic would get another min.insync.replicas")
 	}
 }
 
