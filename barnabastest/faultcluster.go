@@ -89,7 +89,7 @@ const (
 )
 
 // Isolate silently drops a node's traffic until Heal, or until the node ends. A node without its peers keeps leading its
-// partitions for broker.session.timeout.ms, which is 3 seconds here.
+// partitions until its lease ends: after a quarter of broker.session.timeout.ms, and at least 2 seconds.
 func (c *FaultCluster) Isolate(node int, from Side) {
 	c.t.Helper()
 	c.must(c.cluster.Isolate(node, faultcluster.Side(from)))
@@ -102,14 +102,14 @@ func (c *FaultCluster) Stop(node int) {
 }
 
 // Kill ends a node as SIGKILL does. It refuses connections, so its partitions fail over quickly. After a second kill within
-// broker.session.timeout.ms, the controller waits for the session to expire.
+// broker.session.timeout.ms (3 seconds here), unless it is in the same rack, they fail over as after PowerFail.
 func (c *FaultCluster) Kill(node int) {
 	c.t.Helper()
 	c.must(c.cluster.Kill(node))
 }
 
 // PowerFail ends a node, which loses a random part of its unsynced data. It is silent, so its partitions fail over only
-// after broker.session.timeout.ms.
+// when its lease ends; see [FaultCluster.Isolate].
 func (c *FaultCluster) PowerFail(node int) {
 	c.t.Helper()
 	c.must(c.cluster.PowerFail(node))

@@ -52,7 +52,7 @@ func (c *Cluster) Stop(id int) error {
 // Kill ends a node as SIGKILL does. It refuses connections, so the controller notices at once.
 func (c *Cluster) Kill(id int) error { return c.crash(id, machine.Kill) }
 
-// PowerFail ends a node and loses some of its unsynced data. It is silent, so the controller waits for the session timeout.
+// PowerFail ends a node and loses some of its unsynced data. It is silent, so the controller waits for its lease to end.
 func (c *Cluster) PowerFail(id int) error { return c.crash(id, machine.PowerFailure) }
 
 func (c *Cluster) crash(id int, how machine.Failure) error {
