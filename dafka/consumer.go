@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // Record is a published record.
@@ -70,7 +71,7 @@ type Consumer struct {
 		sync.Mutex
 		records []Record
 	}
-	wake    mesh.Signal
+	wake    wake.Signal
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
@@ -85,7 +86,7 @@ func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{
 		config: orDefault(o.Config), o: o, log: orDiscard(o.Log),
 		delivered: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, saved: true,
-		records: make(chan []Record, 16), wake: mesh.NewSignal(),
+		records: make(chan []Record, 16), wake: wake.NewSignal(),
 	}
 	if err := c.config.Check(); err != nil {
 		return nil, err
@@ -325,7 +326,7 @@ func (c *Consumer) receive(b *zmtp.Batch, from string) {
 	}
 	records, _ := c.applyEffectsLocked()
 	c.mu.Unlock()
-	c.wake.Notify() // The deadline may have changed.
+	c.wake.Wake() // The deadline may have changed.
 	if len(records) == 0 {
 		b.Release()
 		return
@@ -351,7 +352,7 @@ func (c *Consumer) subscribed(prefix []byte) {
 	c.machine.Subscribed(prefix)
 	c.applyEffectsLocked()
 	c.mu.Unlock()
-	c.wake.Notify() // The deadline may have changed.
+	c.wake.Wake() // The deadline may have changed.
 }
 
 // run handles the state machine's deadlines.

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // Errors of producers and consumers.
@@ -54,7 +55,7 @@ type Producer struct {
 	sending      bool
 	inFlight     []rfc46.Send // The messages being written or sent. run reuses the slice.
 
-	wake    mesh.Signal
+	wake    wake.Signal
 	closing context.Context
 	close   context.CancelFunc
 	running sync.WaitGroup
@@ -68,7 +69,7 @@ func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
 	}
-	p := &Producer{topic: topic, config: orDefault(o.Config), log: orDiscard(o.Log), progress: make(chan struct{}), wake: mesh.NewSignal()}
+	p := &Producer{topic: topic, config: orDefault(o.Config), log: orDiscard(o.Log), progress: make(chan struct{}), wake: wake.NewSignal()}
 	p.subscribers, p.joined = map[string]bool{}, time.Now()
 	p.closing, p.close = context.WithCancel(context.Background())
 	if err := p.join(); err != nil {
@@ -164,7 +165,7 @@ func (p *Producer) Publish(ctx context.Context, record []byte) (sequence uint64,
 		p.mu.Unlock()
 		switch {
 		case err == nil:
-			p.wake.Notify()
+			p.wake.Wake()
 			return sequence, nil
 		case errors.Is(err, rfc46.ErrTerminated):
 			return 0, ErrClosed
@@ -273,7 +274,7 @@ func (p *Producer) shutDown(ctx context.Context) error {
 	p.machine.Terminate()
 	p.notifyWaitersLocked() // This wakes blocked calls of Publish.
 	p.mu.Unlock()
-	p.wake.Notify()
+	p.wake.Wake()
 	for {
 		p.mu.Lock()
 		done, progress := p.machine.Done() || p.failed != nil, p.progress
@@ -365,7 +366,7 @@ func (p *Producer) receive(b *zmtp.Batch, from string) {
 	p.notifyIfAckedLocked(first)
 	p.mu.Unlock()
 	b.Release()
-	p.wake.Notify()
+	p.wake.Wake()
 }
 
 // notifyIfAckedLocked wakes waiters if the first unacknowledged record has changed.
@@ -387,7 +388,7 @@ func (p *Producer) subscribed(prefix []byte) {
 		p.subscribers[string(prefix[1:])] = true // Every node subscribes to its own address.
 	}
 	p.mu.Unlock()
-	p.wake.Notify()
+	p.wake.Wake()
 }
 
 func (p *Producer) peerLeft(peer rfc46.Peer) {

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // maxBacklogBytes limits the bytes of messages that wait to be stored. The same amount may be being written.
@@ -27,7 +28,7 @@ type writer struct {
 	machine *rfc46.Writer
 	backlog *mesh.Backlog
 
-	wake mesh.Signal
+	wake wake.Signal
 
 	// Only the run goroutine uses the fields below.
 	work     rfc46.Work
@@ -39,7 +40,7 @@ type writer struct {
 }
 
 func newWriter(logs *storelog.Logs, address, reader string, log *slog.Logger) *writer {
-	w := &writer{logs: logs, log: log, wake: mesh.NewSignal(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
+	w := &writer{logs: logs, log: log, wake: wake.NewSignal(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	var has []rfc46.Partition
 	var ends []uint64
@@ -85,14 +86,14 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	} else {
 		w.backlog.Add(b)
 	}
-	w.wake.Notify()
+	w.wake.Wake()
 }
 
 func (w *writer) subscribed(prefix []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machine.Subscribed(prefix)
-	w.wake.Notify()
+	w.wake.Wake()
 }
 
 // close unblocks receive.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -28,7 +29,7 @@ import (
 // so a new address for an existing name takes effect only after a restart.
 type listeners struct {
 	b       *Broker
-	changed chan struct{} // Signalled when wanted changes.
+	changed wake.Signal // Signalled when wanted changes.
 	// listedAddress is [lifecycle.Options.ListedAddress]. It is set before the listeners are opened.
 	listedAddress string
 	mu            struct {
@@ -67,7 +68,7 @@ func (b *Broker) Bound() (all []BoundListener) {
 	return all
 }
 
-func (l *listeners) init(b *Broker) { l.b, l.changed = b, make(chan struct{}, 1) }
+func (l *listeners) init(b *Broker) { l.b, l.changed = b, wake.NewSignal() }
 
 // openAll opens the configured listeners at startup. A dynamic setting must not prevent startup, because it could
 // then never be reverted. So if a dynamically configured listener fails to open, the static listener of that name is
@@ -204,13 +205,8 @@ func (l *listeners) serve(ctx context.Context, limits *connectionLimits) {
 	}
 	l.mu.Unlock()
 	l.b.running.Go(func() {
-		for {
-			select {
-			case <-l.changed:
-				l.reconcile(ctx, limits)
-			case <-ctx.Done():
-				return
-			}
+		for l.changed.Wait(ctx) {
+			l.reconcile(ctx, limits)
 		}
 	})
 }
@@ -248,10 +244,7 @@ func (l *listeners) reconfigure(wanted *config.Broker) {
 	l.mu.Lock()
 	l.mu.wanted = wanted
 	l.mu.Unlock()
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	l.changed.Wake()
 }
 
 // reconcile opens, closes and reconfigures listeners to match the desired configuration.

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -27,7 +29,7 @@ type shard struct {
 	log       Log
 	ctx       context.Context
 	cancel    context.CancelFunc
-	wake      chan struct{}
+	wake      wake.Signal
 
 	mu struct {
 		lockorder.Mutex[lockorder.Shard]
@@ -74,19 +76,14 @@ type uncommitted struct {
 func newShard(r *Runtime, partition int32, epoch model.Epoch, log Log) *shard {
 	s := &shard{
 		runtime: r, partition: partition, epoch: epoch, log: log,
-		wake: make(chan struct{}, 1), share: r.opts.Memory.Share(), pendingReplies: map[Token]Done{}, batch: record.NewBuilder(record.BuilderOptions{}),
+		wake: wake.NewSignal(), share: r.opts.Memory.Share(), pendingReplies: map[Token]Done{}, batch: record.NewBuilder(record.BuilderOptions{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(r.ctx)
 	return s
 }
 
 // Wake wakes the shard's goroutine.
-func (s *shard) Wake() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *shard) Wake() { s.wake.Wake() }
 
 func (s *shard) isStopped() bool {
 	s.mu.Lock()
@@ -147,9 +144,7 @@ func (s *shard) run() {
 			return
 		}
 		s.runtime.opts.Log.Warn("reloading coordinator state from its log", "coordinator", s.runtime.opts.Name, "partition", s.partition, "err", err)
-		select {
-		case <-time.After(reloadPause):
-		case <-s.ctx.Done():
+		if !backoff.Sleep(s.ctx, reloadPause) {
 			return
 		}
 	}
@@ -194,9 +189,7 @@ func (s *shard) load() error {
 		if !s.log.AwaitCommitted(end, s.epoch, s) {
 			continue
 		}
-		select {
-		case <-s.wake:
-		case <-s.ctx.Done():
+		if !s.wake.Wait(s.ctx) {
 			return ErrNotCoordinator
 		}
 	}
@@ -257,10 +250,7 @@ func (s *shard) serve() error {
 			timer.Reset(max(0, at.Sub(s.runtime.opts.Now())))
 			due = timer.C
 		}
-		select {
-		case <-s.wake:
-		case <-due:
-		case <-s.ctx.Done():
+		if !s.wake.WaitOr(s.ctx, due) {
 			return ErrNotCoordinator
 		}
 	}

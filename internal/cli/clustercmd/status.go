@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
@@ -126,9 +127,7 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 			}
 			return errors.New(v.failure + phrase.If(wait != 0, " after "+wait.String()))
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-cmd.Context().Done():
+		if !backoff.Sleep(cmd.Context(), pollInterval) {
 			return cmd.Context().Err()
 		}
 	}

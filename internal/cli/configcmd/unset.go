@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
@@ -33,9 +34,7 @@ func checkUnset(ctx context.Context, client *admin.Client, r dynconfig.Resource,
 		if lacking < 0 {
 			return noteNotSet(r, keys, set, notes)
 		}
-		select {
-		case <-time.After(cluster.RetryPause):
-		case <-waiting.Done():
+		if !backoff.Sleep(waiting, cluster.RetryPause) {
 			return errNoSetting(r, keys[lacking])
 		}
 	}

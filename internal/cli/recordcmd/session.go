@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/cli/stream"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
@@ -167,9 +168,7 @@ func (d *session) awaitTopic(name string) (cluster.Topic, error) {
 			d.awaited[name] = true
 			d.note("topic %s does not exist yet: waiting for it", name)
 		}
-		select {
-		case <-time.After(cluster.RetryPause):
-		case <-d.ctx.Done():
+		if !backoff.Sleep(d.ctx, cluster.RetryPause) {
 			return t, d.ctx.Err()
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/clients"
 	"github.com/barnabas-log/barnabas/model"
@@ -201,9 +202,7 @@ func compareCells(a, b any) int {
 // once prints the view with the rates of one interval.
 func (t *top) once(ctx context.Context, flags *connect.Flags, out io.Writer) error {
 	t.accept(takeSample(ctx, t.a, t.view))
-	select {
-	case <-time.After(t.every):
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, t.every) {
 		return ctx.Err()
 	}
 	f := takeSample(ctx, t.a, t.view)

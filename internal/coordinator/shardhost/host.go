@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn/markers"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/model"
@@ -74,8 +75,8 @@ type Host struct {
 	remote          *markers.RemoteWriter
 	markers         *markers.Sender
 	shareStateCalls chan shareStateCall
-	idRequests      chan int32    // Shards that need producer ids.
-	pruneWanted     chan struct{} // Signals that mu.prune has entries.
+	idRequests      chan int32  // Shards that need producer ids.
+	pruneWanted     wake.Signal // Signals that mu.prune has entries.
 	mu              struct {
 		sync.Mutex
 		topics map[string]*metadata.Topic // The topics as last applied to the shards.

@@ -4,13 +4,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
 func (h *Host) newShareRuntime() *coordinator.Runtime {
 	settings := h.opts.Config.ShareCoordinator()
-	h.pruneWanted, h.mu.prune = make(chan struct{}, 1), map[int32]model.Offset{}
+	h.pruneWanted, h.mu.prune = wake.NewSignal(), map[int32]model.Offset{}
 	return coordinator.NewRuntime(coordinator.Options{
 		Name: "share", Now: h.opts.Now, Log: h.opts.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
 		Codec: record.Codec(settings.Codec), CommitTimeout: settings.WriteTimeout, Send: h.queuePrune,
@@ -25,10 +26,7 @@ func (h *Host) queuePrune(shard int32, _ model.Epoch, event any) {
 	h.mu.Lock()
 	h.mu.prune[shard] = event.(share.Prune).Below
 	h.mu.Unlock()
-	select {
-	case h.pruneWanted <- struct{}{}:
-	default:
-	}
+	h.pruneWanted.Wake()
 }
 
 // pruneShareState advances the log start offsets of the share state topic. The snapshots that replace the deleted

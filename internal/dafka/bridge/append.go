@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -37,7 +38,7 @@ type appender struct {
 	bridge    *Bridge
 	builder   *record.Builder
 	buf       []byte
-	committed commitSignal
+	committed wake.Signal // Woken when a partition's high watermark advances.
 	out       []outcome
 	waits     []pendingCommit
 	failed    map[*meshPartition]error
@@ -50,19 +51,8 @@ type pendingCommit struct {
 	epoch model.Epoch
 }
 
-// commitSignal is signaled when a partition's high watermark advances.
-type commitSignal chan struct{}
-
-// Wake implements [partition.Waker].
-func (b commitSignal) Wake() {
-	select {
-	case b <- struct{}{}:
-	default:
-	}
-}
-
 func newAppender(b *Bridge) appender {
-	return appender{bridge: b, builder: record.NewBuilder(record.BuilderOptions{}), committed: make(commitSignal, 1), failed: map[*meshPartition]error{}}
+	return appender{bridge: b, builder: record.NewBuilder(record.BuilderOptions{}), committed: wake.NewSignal(), failed: map[*meshPartition]error{}}
 }
 
 // appendRuns appends all runs and then waits for them to commit, so that they are synced together. Runs of one
@@ -184,9 +174,7 @@ func (k *appender) await(ctx context.Context, p *meshPartition, w pendingCommit)
 		if !p.replica.AwaitCommitted(w.end, w.epoch, k.committed) {
 			continue // The wait was resolved between the two calls.
 		}
-		select {
-		case <-k.committed:
-		case <-ctx.Done():
+		if !k.committed.Wait(ctx) {
 			p.replica.CancelAwaitCommitted(k.committed)
 			return context.Cause(ctx)
 		}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -16,7 +16,7 @@ import (
 // fetch missed records from the reader.
 type publisher struct {
 	bridge    *Bridge
-	wake      mesh.Signal
+	wake      wake.Signal
 	logReader logReader
 	sends     []rfc46.Send
 
@@ -36,7 +36,7 @@ type feed struct {
 }
 
 func newPublisher(b *Bridge) *publisher {
-	return &publisher{bridge: b, wake: mesh.NewSignal(), feeds: map[*meshPartition]*feed{}}
+	return &publisher{bridge: b, wake: wake.NewSignal(), feeds: map[*meshPartition]*feed{}}
 }
 
 // applyTable applies a new table. Publishing of a new partition starts at its current end. Consumers learn of the
@@ -93,7 +93,7 @@ func (l *publisher) markDueLocked(f *feed) {
 	}
 	f.due = true
 	l.dueFeeds = append(l.dueFeeds, f)
-	l.wake.Notify()
+	l.wake.Wake()
 }
 
 // run publishes until ctx ends.

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // maxBacklogBytes limits the total size of the messages waiting to be stored. Up to the same amount may also be in
@@ -30,7 +31,7 @@ type writer struct {
 	last       *meshPartition // Partition of the last message.
 	backlog    *mesh.Backlog
 
-	wake mesh.Signal
+	wake wake.Signal
 
 	// Only the run goroutine uses the fields below.
 	work           rfc46.Work
@@ -41,7 +42,7 @@ type writer struct {
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{bridge: b, table: &table{}, wake: mesh.NewSignal(), opts: rfc46.WriterOptions{Address: address, Reader: reader}}
+	w := &writer{bridge: b, table: &table{}, wake: wake.NewSignal(), opts: rfc46.WriterOptions{Address: address, Reader: reader}}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
 	w.machine = rfc46.NewWriter(time.Now(), w.opts, nil, nil)
 	w.appender = newAppender(b)
@@ -82,7 +83,7 @@ func (w *writer) applyTable(t *table) {
 	w.generation++
 	w.machine = rfc46.NewWriter(time.Now(), w.opts, has, ends)
 	w.backlog.Drop()
-	w.wake.Notify()
+	w.wake.Wake()
 }
 
 // stores reports whether the writer stores the records of p.
@@ -117,7 +118,7 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	} else {
 		w.backlog.Add(b)
 	}
-	w.wake.Notify()
+	w.wake.Wake()
 }
 
 // newProducers returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually
@@ -187,7 +188,7 @@ func (w *writer) subscribed(prefix []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machine.Subscribed(prefix)
-	w.wake.Notify()
+	w.wake.Wake()
 }
 
 // close unblocks waiting inlets.
@@ -201,13 +202,7 @@ func (w *writer) close() {
 func (w *writer) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.wake:
-		case <-timer.C:
-		}
+	for w.wake.WaitOr(ctx, timer.C) {
 		for w.turn(ctx) && ctx.Err() == nil {
 		}
 		w.mu.Lock()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 const (
@@ -27,7 +28,7 @@ type FetchServer struct {
 	sync.Mutex // Guards Machine and the owner's related state.
 	Machine    *rfc46.Reader
 	Node       *Node
-	Wakeup     Signal
+	Wakeup     wake.Signal
 	Served     atomic.Uint64 // Records sent.
 
 	// State used only by Turn.
@@ -37,7 +38,7 @@ type FetchServer struct {
 
 // NewFetchServer returns the fetch server of a node that has not joined yet.
 func NewFetchServer(m *rfc46.Reader) *FetchServer {
-	return &FetchServer{Machine: m, Wakeup: NewSignal()}
+	return &FetchServer{Machine: m, Wakeup: wake.NewSignal()}
 }
 
 // Join joins a mesh.
@@ -63,7 +64,7 @@ func (d *FetchServer) receive(b *zmtp.Batch, _ string) {
 	}
 	b.Release()
 	d.publishUnlock()
-	d.Wakeup.Notify()
+	d.Wakeup.Wake()
 }
 
 func (d *FetchServer) subscribed(prefix []byte) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // Inlet is a socket that receives what all peers publish.
@@ -173,7 +174,7 @@ func (n *Node) run() {
 		n.running.Go(func() { n.receiveSubscriptions(ctx) })
 	}
 	announcements := make(chan rfc46.Peer, 64)
-	listening, welcome := make(chan struct{}, 1), make(chan struct{})
+	listening, welcome := wake.NewSignal(), make(chan struct{})
 	n.running.Go(func() { n.receiveFromTowers(ctx, announcements, welcome) })
 	n.running.Go(func() { n.awaitTowers(ctx, listening) })
 	n.running.Go(func() { n.runDiscovery(ctx, announcements, listening, welcome) })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // addressAt returns the address of the peer at an endpoint, or "".
@@ -63,17 +64,14 @@ func (n *Node) receiveFromTowers(ctx context.Context, to chan<- rfc46.Peer, welc
 }
 
 // awaitTowers signals when a tower subscribes. Beacons sent before that are lost.
-func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
+func (n *Node) awaitTowers(ctx context.Context, listening wake.Signal) {
 	for {
 		b, err := n.towers.to.Receive(ctx)
 		if err != nil {
 			return
 		}
 		b.Release()
-		select {
-		case listening <- struct{}{}:
-		default:
-		}
+		listening.Wake()
 	}
 }
 

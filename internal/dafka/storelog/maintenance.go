@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -34,7 +35,7 @@ type maintenance struct {
 	nextCheckpoint, errorLoggedAt time.Time
 
 	opened atomic.Int64 // Partitions that were used since the last sweep.
-	wake   chan struct{}
+	wake   wake.Signal
 	mu     struct {
 		lockorder.Mutex[lockorder.StoreMaintenance]
 		// dirty holds partitions that may have changed since the last checkpoint; open holds those that may have open files.
@@ -43,17 +44,14 @@ type maintenance struct {
 }
 
 func (k *maintenance) init() {
-	k.wake = make(chan struct{}, 1)
+	k.wake = wake.NewSignal()
 	k.mu.dirty, k.mu.open = map[*Partition]struct{}{}, map[*Partition]struct{}{}
 }
 
 // touch notes that a partition is used.
 func (l *Logs) touch(p *Partition) {
 	if !p.used.Load() && p.used.CompareAndSwap(false, true) && l.maintenance.opened.Add(1) > maxOpen {
-		select {
-		case l.maintenance.wake <- struct{}{}:
-		default:
-		}
+		l.maintenance.wake.Wake()
 	}
 }
 

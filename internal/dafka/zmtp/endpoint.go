@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // ErrEndpoint reports an invalid or unknown endpoint.
@@ -107,7 +109,7 @@ func (s *Socket) isClosed() bool {
 // connector keeps the socket connected to one endpoint.
 type connector struct {
 	cancel context.CancelFunc
-	redial chan struct{} // Signaled to redial immediately.
+	redial wake.Signal // Signaled to redial immediately.
 }
 
 // Connect dials endpoint in the background and redials after every failure or disconnection until Disconnect. If
@@ -127,21 +129,14 @@ func (s *Socket) Connect(endpoint string) error {
 		return ErrClosed
 	}
 	if c := s.connectors[endpoint]; c != nil {
-		c.redialNow()
+		c.redial.Wake()
 		return nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &connector{cancel, make(chan struct{}, 1)}
+	c := &connector{cancel, wake.NewSignal()}
 	s.connectors[endpoint] = c
 	s.running.Go(func() { s.keepConnected(ctx, c.redial, endpoint, net.JoinHostPort(host, port)) })
 	return nil
-}
-
-func (c *connector) redialNow() {
-	select {
-	case c.redial <- struct{}{}:
-	default:
-	}
 }
 
 // Disconnect undoes Connect. A publisher first sends its queue in the background, for up to Linger. A subscriber

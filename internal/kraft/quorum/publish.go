@@ -37,10 +37,7 @@ func (q *Quorum) publish() error {
 			if err := q.publishChange(s); err != nil {
 				return err
 			}
-			select {
-			case q.publishQueueSpace <- struct{}{}:
-			default:
-			}
+			q.publishQueueSpace.Wake()
 		}
 	}
 }

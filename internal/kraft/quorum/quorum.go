@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -125,7 +126,7 @@ type Quorum struct {
 	commitTimes       histogram.Durations
 	calls             chan loopCall
 	publishQueue      chan pendingChange
-	publishQueueSpace chan struct{} // Signalled when publishQueue has shrunk.
+	publishQueueSpace wake.Signal // Signalled when publishQueue has shrunk.
 	stopped           chan struct{}
 	stopping          <-chan struct{} // Closed when Run is to return; nil before Run.
 	noSpace           atomic.Bool     // The metadata log is waiting for disk space.
@@ -185,7 +186,7 @@ func Open(o Options, format []metadata.Record) (*Quorum, error) {
 	q := &Quorum{
 		opts: o, fs: o.Dir.FS(), dir: o.Dir.LogPath(datadir.MetadataLog), self: raft.Replica{ID: o.Self, Directory: o.Dir.Meta().Directory},
 		nodeQueue: make(chan *proposal, maxProposals), clientQueue: make(chan *proposal, maxProposals),
-		calls: make(chan loopCall), publishQueue: make(chan pendingChange, maxUnpublished), publishQueueSpace: make(chan struct{}, 1),
+		calls: make(chan loopCall), publishQueue: make(chan pendingChange, maxUnpublished), publishQueueSpace: wake.NewSignal(),
 		stopped: make(chan struct{}), beat: make(chan struct{}), publishBeat: make(chan struct{}),
 		unreachable:   map[model.NodeID]*unreachableVoter{},
 		catchUpOffset: model.NoOffset, voterToRemove: raft.NoReplica(), preferred: raft.NoReplica(), bootstrapRecords: format, builder: record.NewBuilder(record.BuilderOptions{}),

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 const (
@@ -48,7 +50,7 @@ type Finder struct {
 	opts   Options
 	last   atomic.Pointer[lookupResult]
 	hints  atomic.Pointer[[]string]
-	wanted chan struct{}
+	wanted wake.Signal
 }
 
 // lookupResult is the result of a lookup.
@@ -65,7 +67,7 @@ func New(o Options) *Finder {
 	if o.Resolver == nil {
 		o.Resolver = net.DefaultResolver
 	}
-	f := &Finder{opts: o, wanted: make(chan struct{}, 1)}
+	f := &Finder{opts: o, wanted: wake.NewSignal()}
 	f.last.Store(&lookupResult{})
 	f.hints.Store(new([]string))
 	return f
@@ -194,21 +196,13 @@ func lookupError(name string, err error) error {
 
 // Cached returns the addresses from the last lookup without blocking, and asks Run to refresh them.
 func (f *Finder) Cached() []string {
-	select {
-	case f.wanted <- struct{}{}:
-	default:
-	}
+	f.wanted.Wake()
 	return f.withHints(f.last.Load().addresses)
 }
 
 // Run performs the lookups that Cached requests, until ctx ends.
 func (f *Finder) Run(ctx context.Context) {
-	for {
-		select {
-		case <-f.wanted:
-			_, _ = f.Lookup(ctx) // Callers that wait for an address report the error.
-		case <-ctx.Done():
-			return
-		}
+	for f.wanted.Wait(ctx) {
+		_, _ = f.Lookup(ctx) // Callers that wait for an address report the error.
 	}
 }

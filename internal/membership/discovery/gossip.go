@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -150,12 +151,7 @@ func (g *Gossip) Run(ctx context.Context) {
 		if len(*g.members.all.Load()) == 0 {
 			wait = searchInterval
 		}
-		t := time.NewTimer(wait)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-		}
+		backoff.Sleep(ctx, wait)
 	}
 	_ = g.list.Leave(leaveTimeout) // Nodes that miss the leave message detect the departure themselves.
 	_ = g.list.Shutdown()

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/mirror/keyring"
 	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
@@ -62,7 +63,7 @@ type Options struct {
 type Service struct {
 	Options
 	ctx     context.Context
-	enabled chan struct{}
+	enabled wake.Signal
 	running sync.WaitGroup
 
 	mu          sync.Mutex
@@ -71,16 +72,13 @@ type Service struct {
 
 // New returns a Service that works until ctx ends.
 func New(ctx context.Context, o Options) *Service {
-	return &Service{Options: o, ctx: ctx, enabled: make(chan struct{}, 1), supervisors: map[string]*supervisor{}}
+	return &Service{Options: o, ctx: ctx, enabled: wake.NewSignal(), supervisors: map[string]*supervisor{}}
 }
 
 // Publish notifies the service of a new image, and wakes Run if the cluster uses mirroring.
 func (s *Service) Publish(_ *metadata.Delta, image *metadata.Image) {
 	if image.Feature(metadata.MirrorVersion) > 0 {
-		select {
-		case s.enabled <- struct{}{}:
-		default:
-		}
+		s.enabled.Wake()
 	}
 }
 
@@ -88,10 +86,8 @@ func (s *Service) Publish(_ *metadata.Delta, image *metadata.Image) {
 func (s *Service) Run() {
 	defer s.running.Wait()
 	for s.ctx.Err() == nil {
-		select {
-		case <-s.enabled:
+		if s.enabled.Wait(s.ctx) {
 			backoff.Sleep(s.ctx, time.Second)
-		case <-s.ctx.Done():
 		}
 		if len(s.reconcile()) == 0 && s.isController() {
 			s.disableUnusedFeature()

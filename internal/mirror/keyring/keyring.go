@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -76,7 +77,7 @@ type Options struct {
 type Ring struct {
 	opts    Options
 	image   atomic.Pointer[metadata.Image]
-	changed chan struct{}
+	changed wake.Signal
 
 	mu   sync.Mutex
 	keys map[string]entry
@@ -92,7 +93,7 @@ type entry struct {
 // Open reads the node's keys. The first image passed to Publish must include everything that was committed before the
 // node started, because keys that the image does not use are erased.
 func Open(o Options) *Ring {
-	r := &Ring{opts: o, changed: make(chan struct{}, 1), keys: map[string]entry{}}
+	r := &Ring{opts: o, changed: wake.NewSignal(), keys: map[string]entry{}}
 	r.readFiles()
 	return r
 }
@@ -112,7 +113,7 @@ func (r *Ring) Store(k Key) error {
 	r.mu.Lock()
 	r.keys[k.ID] = entry{k.Bytes, time.Now().Add(commitTime)}
 	r.mu.Unlock()
-	r.wake()
+	r.changed.Wake()
 	return nil
 }
 
@@ -135,14 +136,7 @@ func (r *Ring) Publish(d *metadata.Delta, image *metadata.Image) {
 	r.image.Store(image)
 	if d == nil || len(d.Configs) > 0 {
 		r.markUsed(image) // Mark the keys now, because Run may skip this image for a newer one.
-		r.wake()
-	}
-}
-
-func (r *Ring) wake() {
-	select {
-	case r.changed <- struct{}{}:
-	default:
+		r.changed.Wake()
 	}
 }
 
@@ -168,10 +162,7 @@ func (r *Ring) markUsed(image *metadata.Image) map[string]bool {
 func (r *Ring) Run(ctx context.Context) {
 	var retry <-chan time.Time
 	for warned := false; ; {
-		select {
-		case <-r.changed:
-		case <-retry:
-		case <-ctx.Done():
+		if !r.changed.WaitOr(ctx, retry) {
 			return
 		}
 		settled, err := r.settle(ctx)

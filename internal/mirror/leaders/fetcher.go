@@ -40,12 +40,8 @@ type fetcher struct {
 }
 
 func (f *fetcher) run(ctx context.Context) {
-	for ctx.Err() == nil {
-		select {
-		case <-f.inbox.arrived:
-			f.fetchUntilIdle(ctx)
-		case <-ctx.Done():
-		}
+	for ctx.Err() == nil && f.inbox.arrived.Wait(ctx) {
+		f.fetchUntilIdle(ctx)
 	}
 }
 
@@ -65,7 +61,7 @@ func (f *fetcher) fetchUntilIdle(ctx context.Context) {
 		}
 		if !f.plan() {
 			f.sweep(f.link.Now())
-			f.inbox.arrived.wait(ctx, pollInterval)
+			f.inbox.arrived.WaitOr(ctx, time.After(pollInterval))
 			continue
 		}
 		if err := f.fetch(ctx); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -44,7 +45,7 @@ type link struct {
 	busyFetchers   atomic.Int32
 	// jobs holds the link's reconciliations by partition. The map is replaced, never modified.
 	jobs        atomic.Pointer[map[model.Partition]*job]
-	jobsChanged signal
+	jobsChanged wake.Signal
 
 	// Only the router goroutine uses these fields.
 	fetchers map[string]*fetcher
@@ -56,7 +57,7 @@ func startLink(ctx context.Context, o *Options, name string, source *sourceclien
 	l := &link{Options: o, name: name, source: source, unrouted: newInbox(), fetchers: map[string]*fetcher{}, routes: map[*task]route{}}
 	l.tasks.Store(&map[model.Partition]*task{})
 	l.jobs.Store(&map[model.Partition]*job{})
-	l.jobsChanged = newSignal()
+	l.jobsChanged = wake.NewSignal()
 	ctx, l.stop = context.WithCancel(ctx)
 	l.running.Go(func() { l.runRouter(ctx) })
 	l.running.Go(func() { l.runReconciler(ctx) })
@@ -103,7 +104,7 @@ func (l *link) runRouter(ctx context.Context) {
 			l.routeAll(ctx, waiting)
 			backoff.Sleep(ctx, backoff.Delay(retries))
 		} else {
-			l.unrouted.arrived.wait(ctx, refreshInterval)
+			l.unrouted.arrived.WaitOr(ctx, time.After(refreshInterval))
 			retries = -1
 		}
 		if time.Since(refreshedAt) >= refreshInterval {
@@ -224,12 +225,12 @@ func (l *link) refreshRoutes(ctx context.Context) {
 
 // inbox is a queue that passes tasks to the goroutine that owns them next.
 type inbox struct {
-	arrived signal
+	arrived wake.Signal
 	mu      sync.Mutex
 	tasks   []*task
 }
 
-func newInbox() *inbox { return &inbox{arrived: newSignal()} }
+func newInbox() *inbox { return &inbox{arrived: wake.NewSignal()} }
 
 func (b *inbox) add(tasks ...*task) {
 	b.mu.Lock()

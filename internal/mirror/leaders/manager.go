@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/mirror/keyring"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -30,14 +31,14 @@ type Options struct {
 type Manager struct {
 	opts    Options
 	image   atomic.Pointer[metadata.Image]
-	changed signal
+	changed wake.Signal
 	// links holds the links by mirror name. Run replaces the map instead of changing it.
 	links atomic.Pointer[map[string]*link]
 }
 
 // New returns a Manager.
 func New(o Options) *Manager {
-	m := &Manager{opts: o, changed: newSignal()}
+	m := &Manager{opts: o, changed: wake.NewSignal()}
 	m.links.Store(&map[string]*link{})
 	return m
 }
@@ -55,15 +56,10 @@ func (m *Manager) KeyArrived() { m.changed.Wake() }
 
 // Run copies partitions until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
-	for {
-		select {
-		case <-m.changed:
-			m.apply(ctx, m.image.Load())
-		case <-ctx.Done():
-			m.apply(ctx, metadata.Empty())
-			return
-		}
+	for m.changed.Wait(ctx) {
+		m.apply(ctx, m.image.Load())
 	}
+	m.apply(ctx, metadata.Empty())
 }
 
 func (m *Manager) apply(ctx context.Context, image *metadata.Image) {
@@ -87,27 +83,4 @@ func (m *Manager) apply(ctx context.Context, image *metadata.Image) {
 		links[def.Name].apply(def, image.MirrorTopics(def.Name))
 	}
 	m.links.Store(&links)
-}
-
-// signal wakes one goroutine. If the goroutine is not waiting yet, its next wait returns at once.
-type signal chan struct{}
-
-func newSignal() signal { return make(signal, 1) }
-
-// Wake implements [partition.Waker].
-func (s signal) Wake() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
-func (s signal) wait(ctx context.Context, limit time.Duration) {
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case <-s:
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

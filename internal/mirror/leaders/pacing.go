@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 )
@@ -113,8 +114,8 @@ func (b *backlog) awaitFollowers(ctx context.Context) {
 	}
 	deadline := time.Now().Add(maxFollowerWait)
 	for replica, at := range b.previous {
-		if committed := newSignal(); replica.AwaitCommitted(at.End, at.Epoch, committed) {
-			committed.wait(ctx, time.Until(deadline))
+		if committed := wake.NewSignal(); replica.AwaitCommitted(at.End, at.Epoch, committed) {
+			committed.WaitOr(ctx, time.After(time.Until(deadline)))
 			replica.CancelAwaitCommitted(committed)
 		}
 	}

@@ -109,11 +109,7 @@ func (l *link) runReconciler(ctx context.Context) {
 		if len(jobs) > 0 {
 			due = time.After(reconcileInterval)
 		}
-		select {
-		case <-l.jobsChanged:
-		case <-due:
-		case <-ctx.Done():
-		}
+		l.jobsChanged.WaitOr(ctx, due)
 		heldGaps := 0
 		for _, j := range jobs {
 			if j.replaced.Load() || ctx.Err() != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
@@ -59,11 +60,11 @@ type Member struct {
 	self      model.NodeID
 	clusterID string
 
-	otherNodes       chan struct{}     // Signalled when the cluster has other nodes.
+	otherNodes       wake.Signal       // Signalled when the cluster has other nodes.
 	heartbeatAfter   chan model.Offset // Requests a heartbeat once the metadata is applied up to this offset.
 	stopHeartbeats   context.CancelFunc
 	heartbeatTimeout time.Duration // Owned by runHeartbeats.
-	sessionBegan     chan struct{}
+	sessionBegan     wake.Signal
 	session          atomic.Pointer[session] // Nil until a controller has acknowledged a heartbeat.
 	notInSync        atomic.Pointer[string]  // What the node has yet to catch up on since startup.
 	isStalled        atomic.Bool             // See MetadataMayBeStale.
@@ -75,7 +76,7 @@ type Member struct {
 func NewMember(o Options, c Components) *Member {
 	m := &Member{
 		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(), Borrower: interbroker.NewBorrower(c.Client),
-		otherNodes: make(chan struct{}, 1), heartbeatAfter: make(chan model.Offset, 1), sessionBegan: make(chan struct{}, 1),
+		otherNodes: wake.NewSignal(), heartbeatAfter: make(chan model.Offset, 1), sessionBegan: wake.NewSignal(),
 	}
 	m.mayBeWiped.Store(c.NewCluster)
 	return m
@@ -109,10 +110,7 @@ func (m *Member) Publish(d *metadata.Delta, image *metadata.Image) {
 		m.Client.ForgetRestarted(d.From, image)
 	}
 	if interbroker.HasOtherNodes(image) {
-		select {
-		case m.otherNodes <- struct{}{}:
-		default:
-		}
+		m.otherNodes.Wake()
 	}
 }
 

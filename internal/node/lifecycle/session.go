@@ -40,22 +40,14 @@ func (m *Member) recordHeartbeat(sent time.Time) {
 	next.lastSent.Store(&sent)
 	next.isCaughtUp.Store(last == nil) // Startup catches up before the first heartbeat.
 	m.session.Store(next)
-	select {
-	case m.sessionBegan <- struct{}{}:
-	default:
-	}
+	m.sessionBegan.Wake()
 }
 
 // catchUpAfterLostSessions ends the node's isolation once it has a new session and has caught up with the metadata. It
 // runs until ctx ends. The heartbeats must not wait for this: the node may have thousands of leader changes to apply, and
 // would be fenced again meanwhile.
 func (m *Member) catchUpAfterLostSessions(ctx context.Context) {
-	for {
-		select {
-		case <-m.sessionBegan:
-		case <-ctx.Done():
-			return
-		}
+	for m.sessionBegan.Wait(ctx) {
 		if s := m.session.Load(); !s.isCaughtUp.Load() && m.catchUp(ctx) == nil {
 			s.isCaughtUp.Store(true)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup/uploader"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -35,7 +36,7 @@ type Monitor struct {
 	backups *uploader.Counters // The report describes them too.
 	timeout int                // The stall timeout in ticks.
 	log     *slog.Logger
-	changes chan struct{}
+	changes wake.Signal
 	yield   func() // Waits behind the goroutines that are ready to run.
 
 	// stallTime is how long a round must take to count as a brief stall. After twice that time, the disk counts as hung.
@@ -67,7 +68,7 @@ type monitoredDir struct {
 
 // NewMonitor returns a Monitor for all directories of a Set.
 func NewMonitor(set *Set, calls *vfs.Watched, backups *uploader.Counters, timeout time.Duration) *Monitor {
-	m := &Monitor{set: set, calls: calls, backups: backups, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: make(chan struct{}, 1)}
+	m := &Monitor{set: set, calls: calls, backups: backups, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: wake.NewSignal()}
 	m.yield = runtime.Gosched
 	m.stallTime = max(timeout/5, time.Second)
 	for _, d := range set.All() {
@@ -155,10 +156,10 @@ func (m *Monitor) updateStalled(d *monitoredDir) {
 		if !d.stalled.Swap(true) {
 			m.log.Error("log directory is stalled: its disk does not complete writes", "dir", d.Path(), "timeout", time.Duration(m.timeout)*tickInterval)
 		}
-		m.notify()
+		m.changes.Wake()
 	case d.fast > m.timeout && d.stalled.Swap(false):
 		m.log.Info("log directory is no longer stalled", "dir", d.Path())
-		m.notify()
+		m.changes.Wake()
 	}
 }
 
@@ -171,7 +172,7 @@ func (m *Monitor) updateFull(d *monitoredDir) {
 	} else {
 		m.log.Info("log directory is no longer full", "dir", d.Path())
 	}
-	m.notify()
+	m.changes.Wake()
 }
 
 // BlockedDir returns a directory whose probe has been blocked for a multiple of the timeout, or
@@ -190,13 +191,6 @@ func (m *Monitor) BlockedDir(timeouts int) string {
 
 // Changes is signalled after a directory has changed its state. It is for a single receiver.
 func (m *Monitor) Changes() <-chan struct{} { return m.changes }
-
-func (m *Monitor) notify() {
-	select {
-	case m.changes <- struct{}{}:
-	default:
-	}
-}
 
 // Stalled yields the path of each directory and whether it is stalled.
 func (m *Monitor) Stalled() iter.Seq2[string, bool] {

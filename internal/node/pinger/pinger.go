@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/model"
@@ -41,8 +42,8 @@ type Pinger struct {
 	// leaseUntil is nil while the node sends no pings, and so needs no lease.
 	leaseUntil atomic.Pointer[time.Time]
 	isReplaced atomic.Bool
-	replaced   chan struct{}
-	leaseLost  chan struct{}
+	replaced   wake.Signal
+	leaseLost  wake.Signal
 	sending    sync.WaitGroup
 	mu         struct {
 		lockorder.Mutex[lockorder.Observations]
@@ -56,7 +57,7 @@ type Pinger struct {
 
 // New returns a Pinger that answers pings. Call Run to send some.
 func New(o Options) *Pinger {
-	p := &Pinger{Options: o, lease: nodehealth.Lease(o.SessionTimeout), replaced: make(chan struct{}, 1), leaseLost: make(chan struct{}, 1)}
+	p := &Pinger{Options: o, lease: nodehealth.Lease(o.SessionTimeout), replaced: wake.NewSignal(), leaseLost: wake.NewSignal()}
 	p.mu.controller = model.NoNode
 	return p
 }
@@ -75,13 +76,6 @@ func (p *Pinger) Replaced() <-chan struct{} { return p.replaced }
 
 // LeaseLost is signaled with each ping that the node sends without a lease, unless a disk hangs. It is for a single receiver.
 func (p *Pinger) LeaseLost() <-chan struct{} { return p.leaseLost }
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
 
 // Serve answers a ping, and keeps q.
 func (p *Pinger) Serve(q *wire.BrokerHeartbeatRequest) *wire.BrokerHeartbeatResponse {
@@ -178,7 +172,7 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 	}
 	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.HasLostLease(), millis(p.mu.connectedFor()), p.mu.report(now)
 	if !q.Ping.HoldsLease && !p.mu.isHung {
-		signal(p.leaseLost)
+		p.leaseLost.Wake()
 	}
 	due, isController := p.mu.begin(image, p.Self, p.mu.controller, now), p.mu.controller == p.Self
 	p.mu.Unlock()
@@ -212,7 +206,7 @@ func (p *Pinger) applyResult(r *wire.BrokerHeartbeatResponsePingResult, sent tim
 	case model.Epoch(r.ControllerEpoch) < p.mu.controllerEpoch:
 	case p.mu.isHung:
 		if r.Demoted && !p.isReplaced.Swap(true) {
-			signal(p.replaced)
+			p.replaced.Wake()
 		}
 	case r.GrantsLease && (!p.HasLostLease() || p.Quorum.Image().End() >= model.Offset(r.MetadataEndOffset)):
 		p.leaseUntil.Store(new(sent.Add(p.lease)))

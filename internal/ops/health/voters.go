@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -40,9 +41,7 @@ func AwaitVoters(ctx context.Context, b cluster.Broker, nodes int, racks ...stri
 		case !cluster.Retriable(err):
 			return err
 		}
-		select {
-		case <-time.After(voterPollInterval):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, voterPollInterval) {
 			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -47,7 +48,7 @@ type Sender struct {
 	Failures atomic.Uint64
 
 	opts Options
-	wake chan struct{}
+	wake wake.Signal
 	mu   struct {
 		lockorder.Mutex[lockorder.ISRChanges]
 		started bool
@@ -60,7 +61,7 @@ type Sender struct {
 
 // NewSender returns a Sender without partitions. It starts its goroutine with the first leader.
 func NewSender(o Options) *Sender {
-	s := &Sender{opts: o, wake: make(chan struct{}, 1)}
+	s := &Sender{opts: o, wake: wake.NewSignal()}
 	s.mu.leaders, s.mu.notified = map[*partition.Partition]model.TopicID{}, map[*partition.Partition]struct{}{}
 	return s
 }
@@ -107,10 +108,7 @@ func (s *Sender) Notify(p *partition.Partition) {
 		s.mu.notified[p] = struct{}{}
 	}
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Wake()
 }
 
 // partitionID identifies a partition in an AlterPartition response.

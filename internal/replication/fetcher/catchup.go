@@ -47,11 +47,7 @@ func (f *fetcher) paceCatchUp(ctx context.Context, took time.Duration, sourceYie
 		f.syncIfPlanned(x)
 	}
 	if f.awaitSync(ctx); time.Until(resume) > 0 {
-		select {
-		case <-time.After(time.Until(resume)):
-		case <-f.wake:
-		case <-ctx.Done():
-		}
+		f.wake.WaitOr(ctx, time.After(time.Until(resume)))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -21,7 +22,7 @@ const reportInterval = 5 * time.Millisecond
 type chainReporter struct {
 	manager *Manager
 	leader  model.NodeID
-	wake    chan struct{}
+	wake    wake.Signal
 	mu      struct {
 		lockorder.Mutex[lockorder.Reporter]
 		running bool
@@ -30,7 +31,7 @@ type chainReporter struct {
 }
 
 func newChainReporter(m *Manager, leader model.NodeID) *chainReporter {
-	p := &chainReporter{manager: m, leader: leader, wake: make(chan struct{}, 1)}
+	p := &chainReporter{manager: m, leader: leader, wake: wake.NewSignal()}
 	p.mu.updates = map[partitionID]*partitionState{}
 	return p
 }
@@ -59,10 +60,7 @@ func (r *chainReporter) queue(x *partitionState) {
 		r.manager.opts.Go(r.run)
 		return
 	}
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wake.Wake()
 }
 
 // run sends reports until no partition is left to report. It reports new positions at once, and repeats uncommitted
@@ -84,16 +82,9 @@ func (r *chainReporter) run(ctx context.Context) {
 		}
 		again := r.sendReport(ctx, updates)
 		maps.Copy(open, updates)
-		if !again {
-			continue
+		if again {
+			r.wake.WaitOr(ctx, time.After(reportInterval))
 		}
-		t := time.NewTimer(reportInterval)
-		select {
-		case <-r.wake:
-		case <-t.C:
-		case <-ctx.Done():
-		}
-		t.Stop()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -35,7 +36,7 @@ const (
 type fetcher struct {
 	source
 	manager *Manager
-	wake    chan struct{}
+	wake    wake.Signal
 	// interrupting is set while interruptLongPoll runs.
 	interrupting atomic.Bool
 	// updates are the pending partition changes: an added partition, a new epoch, or a removal (Partition is nil). The
@@ -95,7 +96,7 @@ type partitionState struct {
 
 func newFetcher(m *Manager, s source) *fetcher {
 	return &fetcher{
-		source: s, manager: m, wake: make(chan struct{}, 1), updates: map[partitionID]assignment{},
+		source: s, manager: m, wake: wake.NewSignal(), updates: map[partitionID]assignment{},
 		partitions: map[partitionID]*partitionState{}, forgotten: map[partitionID]struct{}{}, pendingStarts: map[*partitionState]struct{}{},
 	}
 }
@@ -103,10 +104,7 @@ func newFetcher(m *Manager, s source) *fetcher {
 // queueUpdate queues a partition change for the fetcher. The caller holds the Manager's lock.
 func (f *fetcher) queueUpdate(id partitionID, n assignment) {
 	f.updates[id] = n
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.wake.Wake()
 }
 
 // interruptLongPoll ends a long-polling fetch so that the fetcher picks up its pending changes. It relies on the leader
@@ -135,7 +133,7 @@ func (f *fetcher) run(ctx context.Context) {
 	for ctx.Err() == nil && f.applyUpdates() {
 		q := f.buildRequest()
 		if q == nil {
-			f.idle(ctx)
+			f.wake.WaitOr(ctx, time.After(f.capAtNextRetry(time.Minute))) // Wait for a partition change or the end of a backoff.
 			continue
 		}
 		sent := time.Now()
@@ -254,17 +252,6 @@ func (f *fetcher) handleFetchError(ctx context.Context, err error) {
 		f.manager.opts.Log.Warn("replica fetcher cannot fetch from broker, retrying", "peer", f.peer, "err", err)
 	}
 	backoff.Sleep(ctx, f.backoffAfter(f.failures))
-}
-
-// idle waits for a partition change or the end of a backoff.
-func (f *fetcher) idle(ctx context.Context) {
-	t := time.NewTimer(f.capAtNextRetry(time.Minute))
-	defer t.Stop()
-	select {
-	case <-f.wake:
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // capAtNextRetry caps wait at the end of the earliest backoff.

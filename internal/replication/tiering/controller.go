@@ -37,10 +37,7 @@ type controllerTasks struct {
 func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() bool, writes func() map[model.NodeID]uint64) {
 	c := controllerTasks{m, q, map[model.UUID]time.Time{}, termState{count: writes}}
 	var warned time.Time
-	for failures := 0; ; {
-		if backoff.Sleep(ctx, min(tick<<min(failures, 10), maxBackoff)); ctx.Err() != nil {
-			return
-		}
+	for failures := 0; backoff.Sleep(ctx, min(tick<<min(failures, 10), maxBackoff)); {
 		var err error
 		if isActive() && !q.Image().IsRemoteReadOnly() {
 			err = c.step(ctx)

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -84,7 +85,7 @@ type Manager struct {
 	readPartitions        atomic.Int64 // The tasks whose lastRead is set.
 	skipPrecautionsUntil  atomic.Int64 // In Unix nanoseconds; see precautionPause.
 	recentStatus          atomic.Pointer[Status]
-	wake                  chan struct{}
+	wake                  wake.Signal
 
 	mu struct {
 		// No other lock is taken while this one is held. Logs call Wake under their own locks.
@@ -141,7 +142,7 @@ type task struct {
 
 // NewManager returns a manager without partitions. It sends no request before it has work.
 func NewManager(o Options, replicas Replicas) *Manager {
-	m := &Manager{opts: o, replicas: replicas, verifier: remote.NewVerifier(), wake: make(chan struct{}, 1)}
+	m := &Manager{opts: o, replicas: replicas, verifier: remote.NewVerifier(), wake: wake.NewSignal()}
 	m.store = objstore.Meter(requireMount(o.Store), &m.counters)
 	m.owner.turn = make(chan struct{}, 1)
 	m.cache = remote.NewCache(func() remote.CacheLimits {
@@ -236,14 +237,7 @@ func (m *Manager) enqueueLocked(t *task) {
 			p = &m.mu.urgent
 		}
 		t.busy, p.queue = true, append(p.queue, t)
-		m.signal()
-	}
-}
-
-func (m *Manager) signal() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
+		m.wake.Wake()
 	}
 }
 
@@ -315,7 +309,7 @@ func (t *task) run(ctx context.Context, p *pool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p.running--
-	t.signal()
+	t.wake.Wake()
 	t.busy, t.cancel, t.lastErr, t.due = false, nil, err, time.Now().Add(wait)
 	if err != nil {
 		t.due = time.Now().Add(min(tick<<min(t.failures, 10), maxBackoff))

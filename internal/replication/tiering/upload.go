@@ -195,7 +195,7 @@ func (t *task) returnWorker() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.regular.running--
-	t.signal()
+	t.wake.Wake()
 }
 
 // readRange returns the verified batches of [from, end), which lies within one segment. Damage is reported to the

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -166,29 +167,17 @@ func (l *Log) Append(ctx context.Context, epoch model.Epoch, batch record.Batch)
 	if err != nil {
 		return err
 	}
-	committed := make(signal, 1)
+	committed := wake.NewSignal()
 	defer replica.CancelAwaitCommitted(committed)
 	for {
 		if done, err := replica.Acknowledged(appended.End, epoch); done || err != nil {
 			return err
 		}
 		if replica.AwaitCommitted(appended.End, epoch, committed) {
-			select {
-			case <-committed:
-			case <-ctx.Done():
-			}
+			committed.Wait(ctx)
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("the write was not replicated in time: %w", ctx.Err())
 		}
-	}
-}
-
-type signal chan struct{}
-
-func (s signal) Wake() {
-	select {
-	case s <- struct{}{}:
-	default:
 	}
 }

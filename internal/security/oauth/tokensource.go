@@ -13,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 )
 
 const (
@@ -68,19 +69,17 @@ func (h *TokenSource) User() string { return h.current.Load().user }
 // Run refreshes the token until ctx ends, and calls failed for each failed attempt.
 func (h *TokenSource) Run(ctx context.Context, failed func(error)) {
 	s, tried := h.settings, sync.OnceFunc(func() { close(h.firstAttempt) })
-	var backoff time.Duration
+	var delay time.Duration
 	for {
 		rest, err := h.renew(ctx)
 		if tried(); err != nil && ctx.Err() == nil {
 			failed(err)
-			backoff = max(min(max(2*backoff, s.Backoff), s.MaxBackoff), time.Millisecond)
-			rest = backoff
+			delay = max(min(max(2*delay, s.Backoff), s.MaxBackoff), time.Millisecond)
+			rest = delay
 		} else {
-			backoff = 0
+			delay = 0
 		}
-		select {
-		case <-time.After(rest):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, rest) {
 			return
 		}
 	}

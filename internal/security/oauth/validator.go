@@ -16,6 +16,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 )
 
 const (
@@ -172,9 +173,7 @@ func (j *Validator) load(ctx context.Context, retry bool) (*jose.JSONWebKeySet, 
 	_, isFile := fileOf(s.KeysURL)
 	text, err := get(ctx, s.KeysURL, &s.Trust)
 	for wait, left := max(s.Backoff, time.Millisecond), s.MaxBackoff; err != nil && retry && !isFile && left > 0; wait *= 2 {
-		select {
-		case <-time.After(min(wait, left)):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, min(wait, left)) {
 			return nil, err
 		}
 		left -= wait

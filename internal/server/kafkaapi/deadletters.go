@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/share/shareleader"
@@ -119,7 +120,7 @@ func (a *deadLetterTopics) produceHere(ctx context.Context, id model.Partition, 
 	if err != nil {
 		return err
 	}
-	committed := make(channelWaker, 1)
+	committed := wake.NewSignal()
 	defer replica.CancelAwaitCommitted(committed)
 	for {
 		if done, err := replica.Acknowledged(appended.End, appended.Epoch); done || err != nil {
@@ -128,22 +129,9 @@ func (a *deadLetterTopics) produceHere(ctx context.Context, id model.Partition, 
 		if !replica.AwaitCommitted(appended.End, appended.Epoch, committed) {
 			continue
 		}
-		select {
-		case <-committed:
-		case <-ctx.Done():
+		if !committed.Wait(ctx) {
 			return ctx.Err()
 		}
-	}
-}
-
-// channelWaker is a [partition.Waker] for a goroutine that waits.
-type channelWaker chan struct{}
-
-// Wake implements [partition.Waker].
-func (c channelWaker) Wake() {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 

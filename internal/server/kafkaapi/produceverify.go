@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
@@ -129,15 +130,11 @@ func (tv *txnVerifier) addWithRetries(c *call, input txn.Request, id string, by 
 
 // pause sleeps without charging the request time quota, and reports whether the connection is still open.
 func (tv *txnVerifier) pause(c *call, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		c.idle += d
-		return true
-	case <-c.conn.ctx.Done():
+	if !backoff.Sleep(c.conn.ctx, d) {
 		return false
 	}
+	c.idle += d
+	return true
 }
 
 // addAndWait sends input to the transaction's coordinator and waits for the result.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/security/oauth"
@@ -306,10 +307,7 @@ func (h *authnHandler) failAuthentication(conn *connection, err error, r *wire.S
 	conn.sasl.failed, conn.sasl.exchange = true, nil
 	h.stats.FailedAuthentications.Add(1)
 	conn.socket.Waited(conn.sasl.settings.FailureDelay)
-	select {
-	case <-time.After(conn.sasl.settings.FailureDelay):
-	case <-conn.ctx.Done():
-	}
+	backoff.Sleep(conn.ctx, conn.sasl.settings.FailureDelay)
 	if h.logLimit.allow() {
 		h.log.Warn("SASL authentication failed", "peer", conn.socket.RemoteAddr(), "err", err)
 	}

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -41,17 +42,6 @@ func addUncommitted(all []uncommitted, replica *partition.Partition, below model
 	return append(all, uncommitted{replica, below, state.Epoch, state.Replicated})
 }
 
-// chanWaker signals that a partition may have reached the awaited offset.
-type chanWaker chan struct{}
-
-// Wake signals the channel. See [partition.Waker].
-func (b chanWaker) Wake() {
-	select {
-	case b <- struct{}{}:
-	default:
-	}
-}
-
 // awaitCommitted waits until the records that existed when the request arrived are committed. It returns the
 // partitions that are late because the leader's own disk is too slow. Slow followers do not make a partition late.
 func (h *partitionHandler) awaitCommitted(c *call, all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
@@ -76,7 +66,7 @@ func (h *partitionHandler) awaitAll(c *call, all []uncommitted, timeout time.Dur
 	defer func() { c.idle += h.now().Sub(began) }()
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	done := make(chanWaker, 1)
+	done := wake.NewSignal()
 	for i, u := range all {
 		for u.replica.AwaitCommitted(u.end, u.epoch, done) {
 			select {

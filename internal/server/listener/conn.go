@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
@@ -41,7 +42,7 @@ type Conn struct {
 	server           *Server
 	session          Session
 	frames           frameReader
-	wake             chan struct{} // Holds a token when the writer has work to do.
+	wake             wake.Signal   // Holds a token when the writer has work to do.
 	closedCh         chan struct{} // Closed when the connection closes.
 	serverStop       chan struct{} // Closed when the server stops.
 	muted            mute
@@ -201,13 +202,6 @@ func (c *Conn) awaitEarlierResponses(head []byte) error {
 		return errStopped
 	}
 	return nil
-}
-
-func (c *Conn) wakeWriter() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
 }
 
 // enqueue reserves the next entry of the response queue, waiting for space and for a turn. It returns nil if the connection
@@ -425,7 +419,7 @@ func isNormalClose(err error) bool {
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
+	c := &Conn{socket: nc, net: nc, server: s, wake: wake.NewSignal(), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
 	c.sender = sender{conn: c, cork: corker(nc)}
 	c.reader.conn, c.writer.conn, c.output.conn = c, c, c
 	c.muted.created = time.Now()

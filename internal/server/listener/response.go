@@ -128,7 +128,7 @@ func (a *Response) Wake() {
 	if a.woken.Swap(true) {
 		return
 	}
-	a.conn.wakeWriter()
+	a.conn.wake.Wake()
 }
 
 // BlocksNextRequest reports whether the client has sent another request that is blocked on this response. The response is

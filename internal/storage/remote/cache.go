@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // ErrPending means that a value is not in the cache yet. The caller should try again when it is woken, or after a
@@ -55,7 +57,7 @@ type Item struct {
 // connection's reader may call them.
 type Cache struct {
 	limits func() CacheLimits
-	wake   chan struct{}
+	wake   wake.Signal
 
 	mu      sync.Mutex // No other lock is taken while it is held.
 	entries map[any]*cacheEntry
@@ -81,7 +83,7 @@ type cacheEntry struct {
 
 // NewCache returns an empty cache. It loads values only while Run runs.
 func NewCache(limits func() CacheLimits) *Cache {
-	return &Cache{limits: limits, wake: make(chan struct{}, 1), entries: map[any]*cacheEntry{}}
+	return &Cache{limits: limits, wake: wake.NewSignal(), entries: map[any]*cacheEntry{}}
 }
 
 // Get returns a value, the error of its recent load, or ErrPending. In the last case it starts the load if the limits
@@ -205,7 +207,7 @@ func (c *Cache) admitLocked(item Item, now time.Time) *cacheEntry {
 	}
 	e := &cacheEntry{Item: item}
 	c.entries[item.Key], c.queue, c.bytes = e, append(c.queue, e), c.bytes+e.Size
-	c.signal()
+	c.wake.Wake()
 	return e
 }
 
@@ -224,13 +226,6 @@ func (c *Cache) removeLocked(e *cacheEntry) {
 	delete(c.entries, e.Key)
 	if c.bytes -= e.Size; e.ahead {
 		c.aheadBytes -= e.Size
-	}
-}
-
-func (c *Cache) signal() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
 	}
 }
 
@@ -290,7 +285,7 @@ func (c *Cache) load(ctx context.Context, e *cacheEntry) {
 		c.removeLocked(e)
 	}
 	c.mu.Unlock()
-	c.signal()
+	c.wake.Wake()
 	for _, w := range waiters {
 		w.Wake()
 	}

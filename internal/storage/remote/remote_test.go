@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
@@ -346,15 +347,6 @@ func TestCacheKeepsItsLimits(t *testing.T) {
 	})
 }
 
-type channelWaker chan struct{}
-
-func (w channelWaker) Wake() {
-	select {
-	case w <- struct{}{}:
-	default:
-	}
-}
-
 // A reader repeats its read as soon as it is woken. That must not repeat the load, even if the value exceeds the cache.
 func TestCacheDoesNotSpinOnALoad(t *testing.T) {
 	for result, want := range map[error]int32{nil: 1, ErrPending: 20, objstore.ErrNotFound: 20, context.Canceled: 20, ErrCorrupt: 1} {
@@ -363,7 +355,7 @@ func TestCacheDoesNotSpinOnALoad(t *testing.T) {
 			go c.Run(t.Context())
 			var loads atomic.Int32
 			item := Item{Key: 1, Size: 1000, Load: func(context.Context) (any, int64, error) { loads.Add(1); return "value", 5000, result }}
-			woken := make(channelWaker, 1)
+			woken := wake.NewSignal()
 			for began := time.Now(); time.Since(began) < keepDamage && loads.Load() <= want; {
 				c.Get(item, woken)
 				select {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
@@ -44,7 +46,7 @@ type Sender struct {
 		jobs    map[string]*job // By transactional id.
 		waiting map[*job]bool   // Jobs waiting for a retry.
 	}
-	wake chan struct{}
+	wake wake.Signal
 }
 
 // job tracks the markers of one transaction.
@@ -58,7 +60,7 @@ type job struct {
 
 // NewSender returns a Sender. It retries only while Run is running.
 func NewSender(o Options) *Sender {
-	s := &Sender{opts: o, wake: make(chan struct{}, 1)}
+	s := &Sender{opts: o, wake: wake.NewSignal()}
 	s.mu.jobs, s.mu.waiting = map[string]*job{}, map[*job]bool{}
 	return s
 }
@@ -131,10 +133,7 @@ func (s *Sender) handleResult(j *job, p model.Partition, err error) {
 		return
 	}
 	s.mu.waiting[j] = true
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wake.Wake()
 }
 
 func isFenced(err error) bool {
@@ -147,17 +146,7 @@ func isFenced(err error) bool {
 
 // Run retries failed writes until ctx ends.
 func (s *Sender) Run(ctx context.Context) {
-	for {
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-			return
-		}
-		select {
-		case <-time.After(retryBackoff):
-		case <-ctx.Done():
-			return
-		}
+	for s.wake.Wait(ctx) && backoff.Sleep(ctx, retryBackoff) {
 		s.mu.Lock()
 		due := s.mu.waiting
 		s.mu.waiting = map[*job]bool{}

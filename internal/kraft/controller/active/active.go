@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -66,9 +67,9 @@ type Options struct {
 // Controller serves other nodes while this node leads the quorum.
 type Controller struct {
 	opts         Options
-	tasksDue     chan struct{} // Signaled when the metadata image or a verdict has changed.
-	selfDemoted  chan struct{} // Signaled when this node should resign.
-	probeTrigger chan struct{} // Signaled when a broker may have crashed.
+	tasksDue     wake.Signal   // Signaled when the metadata image or a verdict has changed.
+	selfDemoted  wake.Signal   // Signaled when this node should resign.
+	probeTrigger wake.Signal   // Signaled when a broker may have crashed.
 	securing     chan struct{} // Holds a token while Secure is running.
 	starting     startingBrokers
 
@@ -85,8 +86,8 @@ func New(o Options) *Controller {
 		o.Health = new(Health)
 	}
 	return &Controller{
-		opts: o, tasksDue: make(chan struct{}, 1), selfDemoted: make(chan struct{}, 1),
-		probeTrigger: make(chan struct{}, 1), securing: make(chan struct{}, 1), term: model.NoEpoch,
+		opts: o, tasksDue: wake.NewSignal(), selfDemoted: wake.NewSignal(),
+		probeTrigger: wake.NewSignal(), securing: make(chan struct{}, 1), term: model.NoEpoch,
 	}
 }
 
@@ -228,7 +229,7 @@ func (c *Controller) Publish(image *metadata.Image) {
 		return
 	}
 	c.starting.observe(image, c.opts.Now())
-	signal(c.tasksDue)
+	c.tasksDue.Wake()
 }
 
 // expectsHeartbeats reports whether this node expects heartbeats from a broker on another node.
@@ -254,11 +255,8 @@ func (c *Controller) Run(ctx context.Context) {
 		if c.expectsHeartbeats(image) {
 			timer.Reset(c.nextTaskDelay())
 		}
-		select {
-		case <-ctx.Done():
+		if !c.tasksDue.WaitOr(ctx, timer.C) {
 			return
-		case <-c.tasksDue:
-		case <-timer.C:
 		}
 		if _, leads := c.opts.Quorum.Leads(); !leads || !c.expectsHeartbeats(c.opts.Quorum.Image()) {
 			balanced = time.Time{}
@@ -266,7 +264,7 @@ func (c *Controller) Run(ctx context.Context) {
 		}
 		now := c.opts.Now()
 		if c.opts.Quorum.Image().Broker(c.opts.Self).IsDemoted() {
-			signal(c.selfDemoted)
+			c.selfDemoted.Wake()
 		}
 		c.runTask(ctx, c.recordVerdicts)
 		c.runTask(ctx, c.applyHealth)

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -35,7 +36,7 @@ type BalancerOptions struct {
 // Balancer drives a [controller.Balancer] while this node is the active controller. It has a goroutine of its own, so
 // that neither planning nor a slow broker delays heartbeats.
 type Balancer struct {
-	imageChanged chan struct{}
+	imageChanged wake.Signal
 	latest       atomic.Pointer[controller.Round] // Nil unless this node is the active controller.
 	dirMoves     sync.Map                         // The set of replicas that the balancer has asked brokers to move between directories.
 }
@@ -46,15 +47,10 @@ type replica struct {
 }
 
 // NewBalancer returns a Balancer. Call Run to start it.
-func NewBalancer() *Balancer { return &Balancer{imageChanged: make(chan struct{}, 1)} }
+func NewBalancer() *Balancer { return &Balancer{imageChanged: wake.NewSignal()} }
 
 // Publish notifies the balancer of a new image.
-func (b *Balancer) Publish() {
-	select {
-	case b.imageChanged <- struct{}{}:
-	default:
-	}
-}
+func (b *Balancer) Publish() { b.imageChanged.Wake() }
 
 // Status returns the outcome of the latest round, or nil if this node is not the active controller or has yet to plan. The
 // caller must not modify it.
@@ -130,13 +126,7 @@ func (b *Balancer) Run(ctx context.Context, o BalancerOptions) {
 	l := &balancerLoop{Balancer: b, BalancerOptions: o, machine: controller.NewBalancer(o.Rules), log: balancerLog{log: o.Log}, term: model.NoEpoch}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-b.imageChanged:
-		case <-timer.C:
-		}
+	for b.imageChanged.WaitOr(ctx, timer.C) {
 		l.step(ctx)
 		if hasChoices(o.Quorum.Image()) {
 			timer.Reset(leadershipCheckInterval)

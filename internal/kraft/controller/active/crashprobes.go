@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -44,18 +45,18 @@ func (c *Controller) trackConnection(ctx context.Context, q *wire.BrokerHeartbea
 }
 
 // triggerProbe triggers a check for crashed brokers.
-func (c *Controller) triggerProbe() { signal(c.probeTrigger) }
+func (c *Controller) triggerProbe() { c.probeTrigger.Wake() }
 
 // detectCrashes probes brokers that may have crashed, until ctx ends.
 func (c *Controller) detectCrashes(ctx context.Context) {
 	timer := time.NewTimer(maxProbeInterval)
 	timer.Stop() // Idle until triggerProbe is called.
 	defer timer.Stop()
-	backoff := time.Duration(0)
+	delay := time.Duration(0)
 	for {
 		select {
 		case <-c.probeTrigger:
-			backoff = 0
+			delay = 0
 		case <-timer.C:
 		case <-ctx.Done():
 			return
@@ -70,11 +71,11 @@ func (c *Controller) detectCrashes(ctx context.Context) {
 			probes.Go(func() { c.probeBroker(ctx, b) })
 		}
 		probes.Wait()
-		if !wait(ctx, minProbeInterval) {
+		if !backoff.Sleep(ctx, minProbeInterval) {
 			return
 		}
-		timer.Reset(backoff)
-		backoff = min(2*backoff+minProbeInterval, maxProbeInterval)
+		timer.Reset(delay)
+		delay = min(2*delay+minProbeInterval, maxProbeInterval)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -42,32 +43,19 @@ func (c *Controller) Ping(q *wire.BrokerHeartbeatRequest, result *wire.BrokerHea
 	result.Demoted = image.Broker(model.NodeID(q.BrokerID)).IsDemoted()
 	switch {
 	case slices.ContainsFunc(verdicts, func(v nodehealth.Verdict) bool { return v.Node == c.opts.Self && v.Cause != metadata.NotDemoted }):
-		signal(c.selfDemoted) // The next controller records the verdict, which this one's disk may be unable to do.
+		c.selfDemoted.Wake() // The next controller records the verdict, which this one's disk may be unable to do.
 	case len(verdicts) > 0 || result.Demoted: // A handover may be overdue.
-		signal(c.tasksDue)
+		c.tasksDue.Wake()
 	}
 }
 
 // resignWhenDemoted gives up the controller role whenever this node is demoted, until ctx ends.
 func (c *Controller) resignWhenDemoted(ctx context.Context) {
-	for {
-		select {
-		case <-c.selfDemoted:
-		case <-ctx.Done():
-			return
-		}
+	for c.selfDemoted.Wait(ctx) {
 		image := c.opts.Quorum.Image()
 		if c.opts.Resign(ctx, func(id model.NodeID) bool { return !image.Broker(id).IsDemoted() }) {
 			c.opts.Log.Warn("resigned as the active controller, because this node is degraded or demoted")
-			wait(ctx, resignInterval)
+			backoff.Sleep(ctx, resignInterval)
 		}
-	}
-}
-
-// signal wakes the receiver of a channel that holds one value.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

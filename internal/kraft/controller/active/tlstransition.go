@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -142,7 +143,7 @@ func (w *tlsTransition) forEachNode(ctx context.Context, image *metadata.Image, 
 			if err == nil {
 				break
 			}
-			if errors.As(err, new(permanentError)) || !wait(ctx, confirmRetryInterval) {
+			if errors.As(err, new(permanentError)) || !backoff.Sleep(ctx, confirmRetryInterval) {
 				return transitionError(stepOf(image), b.ID, err)
 			}
 		}
@@ -152,14 +153,4 @@ func (w *tlsTransition) forEachNode(ctx context.Context, image *metadata.Image, 
 
 func transitionError(at clustertls.Step, by model.NodeID, why error) error {
 	return &controller.Rejection{Cause: wire.FeatureUpdateFailed, Message: fmt.Sprintf("The cluster stays at %q because of node %d: %v.", at, by, why)}
-}
-
-// wait sleeps for d, and returns false if ctx ends first.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
