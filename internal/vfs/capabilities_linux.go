@@ -16,7 +16,8 @@ const zfsMagic = 0x2fc12fc1
 func (OS) Capabilities(dir string) Capabilities {
 	var fs unix.Statfs_t
 	var st unix.Stat_t
-	if ignoringEINTR(func() error { return unix.Statfs(dir, &fs) }) != nil || ignoringEINTR(func() error { return unix.Stat(dir, &st) }) != nil {
+	if systemCall("statfs", dir, func() error { return unix.Statfs(dir, &fs) }) != nil ||
+		systemCall("stat", dir, func() error { return unix.Stat(dir, &st) }) != nil {
 		return Capabilities{}
 	}
 	c := capabilitiesOf(uint32(fs.Type), thisKernel())

@@ -109,11 +109,16 @@ func FailAt(kind OpKind, pattern string, n int64, err error) func(Op) error {
 	}
 }
 
-func (f *Faulty) file(kind OpKind, name string, open func(string) (File, error)) (File, error) {
+// query is do for an operation that has a result.
+func query[T any](f *Faulty, kind OpKind, name string, do func(string) (T, error)) (none T, _ error) {
 	if err := f.hook(Op{kind, name}); err != nil {
-		return nil, err
+		return none, err
 	}
-	file, err := open(name)
+	return do(name)
+}
+
+func (f *Faulty) file(kind OpKind, name string, open func(string) (File, error)) (File, error) {
+	file, err := query(f, kind, name, open)
 	if err != nil {
 		return nil, err
 	}
@@ -169,19 +174,11 @@ func (f *Faulty) MkdirAll(name string) error {
 
 // ReadDir implements FS.
 func (f *Faulty) ReadDir(name string) ([]Info, error) {
-	if err := f.hook(Op{OpReadDir, name}); err != nil {
-		return nil, err
-	}
-	return f.fs.ReadDir(name)
+	return query(f, OpReadDir, name, f.fs.ReadDir)
 }
 
 // Stat implements FS.
-func (f *Faulty) Stat(name string) (Info, error) {
-	if err := f.hook(Op{OpStat, name}); err != nil {
-		return Info{}, err
-	}
-	return f.fs.Stat(name)
-}
+func (f *Faulty) Stat(name string) (Info, error) { return query(f, OpStat, name, f.fs.Stat) }
 
 // SetModTime implements FS.
 func (f *Faulty) SetModTime(name string, millis int64) error {
@@ -203,19 +200,11 @@ func (f *Faulty) Lock(name string) (io.Closer, error) { return f.fs.Lock(name) }
 
 // DiskUsage implements FS.
 func (f *Faulty) DiskUsage(name string) (Usage, error) {
-	if err := f.hook(Op{OpStat, name}); err != nil {
-		return Usage{}, err
-	}
-	return f.fs.DiskUsage(name)
+	return query(f, OpStat, name, f.fs.DiskUsage)
 }
 
 // Birth implements FS.
-func (f *Faulty) Birth(name string) (uint64, error) {
-	if err := f.hook(Op{OpStat, name}); err != nil {
-		return 0, err
-	}
-	return f.fs.Birth(name)
-}
+func (f *Faulty) Birth(name string) (uint64, error) { return query(f, OpStat, name, f.fs.Birth) }
 
 // Capabilities implements FS.
 func (f *Faulty) Capabilities(dir string) Capabilities { return f.fs.Capabilities(dir) }
@@ -239,8 +228,7 @@ func (f *faultyFile) Load(off, n int64) error {
 
 func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
 	err := f.faulty.hook(Op{OpWrite, f.name})
-	var short ShortWrite
-	if errors.As(err, &short) {
+	if short, ok := errors.AsType[ShortWrite](err); ok {
 		n, werr := f.File.WriteAt(p[:min(short.N, len(p))], off)
 		return n, errors.Join(short.Err, werr)
 	}

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"io/fs"
@@ -362,14 +363,11 @@ func (n *node) syncDir() {
 func (m *Mem) SyncFS(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, err := m.findLocked("syncfs", name); err != nil {
-		return err
+	_, err := m.findLocked("syncfs", name)
+	if err == nil && m.mu.capabilities.SyncsFS {
+		m.mu.root.syncAll()
 	}
-	if !m.mu.capabilities.SyncsFS {
-		return nil
-	}
-	m.mu.root.syncAll()
-	return nil
+	return err
 }
 
 func (m *Mem) failWriteback() {
@@ -425,10 +423,7 @@ func (l memLock) Close() error {
 func (m *Mem) DiskUsage(string) (Usage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	size := m.mu.capacity
-	if size == 0 {
-		size = 1 << 40
-	}
+	size := cmp.Or(m.mu.capacity, 1<<40)
 	return Usage{Free: max(0, size-m.mu.used), Used: m.mu.used, Total: size}, nil
 }
 
@@ -471,15 +466,20 @@ func (m *Mem) Remount() {
 func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := NewMem()
-	c.mu.now, c.mu.remounts = m.mu.now, m.mu.remounts+1
-	c.mu.copies, c.mu.capabilities, c.mu.cannotAllocate = m.mu.copies, m.mu.capabilities, m.mu.cannotAllocate
 	// Vary the survival probability per crash. With a fixed probability, crashes that keep or lose nearly everything
 	// would never be tested.
 	keep := [...]float64{0, 0.1, 0.5, 0.9, 1}[rng.IntN(5)]
-	c.mu.root = m.mu.root.crash(rng, keep, map[*node]*node{})
-	c.mu.capacity = m.mu.capacity
-	c.mu.used = c.mu.root.size()
+	c := m.withRootLocked(m.mu.root.crash(rng, keep, map[*node]*node{}))
+	c.mu.remounts++
+	return c
+}
+
+// withRootLocked returns a file system with the settings of m, the given files and no locks.
+func (m *Mem) withRootLocked(root *node) *Mem {
+	c := NewMem()
+	c.mu.now, c.mu.capacity, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.remounts
+	c.mu.copies, c.mu.capabilities, c.mu.cannotAllocate = m.mu.copies, m.mu.capabilities, m.mu.cannotAllocate
+	c.mu.root, c.mu.used = root, root.size()
 	return c
 }
 
@@ -579,12 +579,7 @@ func (n *node) keep(dst []byte, from, to int) {
 func (m *Mem) KillClone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := NewMem()
-	c.mu.now, c.mu.capacity, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.remounts
-	c.mu.copies, c.mu.capabilities, c.mu.cannotAllocate = m.mu.copies, m.mu.capabilities, m.mu.cannotAllocate
-	c.mu.root = m.mu.root.clone(map[*node]*node{})
-	c.mu.used = c.mu.root.size()
-	return c
+	return m.withRootLocked(m.mu.root.clone(map[*node]*node{}))
 }
 
 func (n *node) clone(seen map[*node]*node) *node {

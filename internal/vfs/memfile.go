@@ -155,7 +155,7 @@ func (n *node) syncData() {
 		clear(n.dirty)
 		return
 	}
-	for len(n.synced) < len(n.data) {
+	if len(n.synced) < len(n.data) {
 		n.synced = append(n.synced, make([]byte, len(n.data)-len(n.synced))...)
 	}
 	n.synced = n.synced[:len(n.data)]

@@ -14,7 +14,7 @@ import (
 // open avoids os.OpenFile, which spends five system calls on trying to add a regular file to the poller.
 func open(name string, flag int) (File, error) {
 	var fd int
-	err := ignoringEINTR(func() (err error) {
+	err := systemCall("open", name, func() (err error) {
 		flag, mode := flag|unix.O_CLOEXEC, uint32(modeOf(name))
 		if fd, err = unix.Open(name, flag|noAccessTime, mode); errors.Is(err, unix.EPERM) { // Only the file's owner may use O_NOATIME.
 			fd, err = unix.Open(name, flag, mode)
@@ -22,7 +22,7 @@ func open(name string, flag int) (File, error) {
 		return err
 	})
 	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: name, Err: err}
+		return nil, err
 	}
 	f := os.NewFile(uintptr(fd), name)
 	return osFile{f, f.Fd(), new(cacheState)}, nil
@@ -31,14 +31,14 @@ func open(name string, flag int) (File, error) {
 // Stat implements FS.
 func (OS) Stat(name string) (Info, error) {
 	var st unix.Stat_t
-	if err := ignoringEINTR(func() error { return unix.Stat(name, &st) }); err != nil {
-		return Info{}, &os.PathError{Op: "stat", Path: name, Err: err}
+	if err := systemCall("stat", name, func() error { return unix.Stat(name, &st) }); err != nil {
+		return Info{}, err
 	}
 	info := Info{Name: base(name), Dir: st.Mode&unix.S_IFMT == unix.S_IFDIR, Device: uint64(st.Dev)}
 	if !info.Dir {
 		info.Size = st.Size
 	}
-	info.ModTime = modMillis(&st)
+	info.ModTime = int64(st.Mtim.Sec)*1000 + int64(st.Mtim.Nsec)/1e6
 	return info, nil
 }
 
@@ -60,7 +60,7 @@ func (OS) Lock(name string) (io.Closer, error) {
 		return nil, err
 	}
 	lk := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	err = ignoringEINTR(func() error { return unix.FcntlFlock(f.Fd(), setLock, &lk) })
+	err = systemCall("lock", name, func() error { return unix.FcntlFlock(f.Fd(), setLock, &lk) })
 	if err == nil {
 		return osLock{f}, nil
 	}
@@ -68,7 +68,7 @@ func (OS) Lock(name string) (io.Closer, error) {
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 		return nil, fmt.Errorf("%w: %s", ErrLocked, name)
 	}
-	return nil, &os.PathError{Op: "lock", Path: name, Err: err}
+	return nil, err
 }
 
 // osLock is the open lock file.
@@ -77,8 +77,8 @@ type osLock struct{ *os.File }
 // DiskUsage implements FS.
 func (OS) DiskUsage(name string) (Usage, error) {
 	var st unix.Statfs_t
-	if err := ignoringEINTR(func() error { return unix.Statfs(name, &st) }); err != nil {
-		return Usage{}, &os.PathError{Op: "statfs", Path: name, Err: err}
+	if err := systemCall("statfs", name, func() error { return unix.Statfs(name, &st) }); err != nil {
+		return Usage{}, err
 	}
 	block := blockSize(&st)
 	return Usage{
@@ -88,10 +88,8 @@ func (OS) DiskUsage(name string) (Usage, error) {
 
 func inode(name string) (uint64, error) {
 	var st unix.Stat_t
-	if err := ignoringEINTR(func() error { return unix.Stat(name, &st) }); err != nil {
-		return 0, &os.PathError{Op: "stat", Path: name, Err: err}
-	}
-	return st.Ino, nil
+	err := systemCall("stat", name, func() error { return unix.Stat(name, &st) })
+	return st.Ino, err
 }
 
 // osFile keeps the descriptor beside the file because os.File.Fd costs a
@@ -102,59 +100,47 @@ type osFile struct {
 	cache *cacheState
 }
 
-func (f osFile) Size() (int64, error) {
-	st, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return st.Size(), nil
-}
-
 func (f osFile) Fd() (uintptr, bool) { return f.fd, true }
 
 func (f osFile) Sync() error {
-	if err := ignoringEINTR(func() error { return fdatasync(f.File) }); err != nil {
-		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: err}
-	}
-	return nil
+	return systemCall("fdatasync", f.Name(), func() error { return fdatasync(f.File) })
 }
 
 func (f osFile) WriteOut(off, n int64, wait bool) error {
-	err := ignoringEINTR(func() error { return writeOut(f.File, off, n, wait) })
-	if err == nil || isUnsupported(err) {
-		return nil
-	}
-	return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
+	return systemCall("sync_file_range", f.Name(), func() error { return ignoreUnsupported(writeOut(f.File, off, n, wait)) })
 }
 
 func (f osFile) Allocate(n int64) error {
-	if err := ignoringEINTR(func() error { return allocate(f.File, n) }); err != nil {
-		if isUnsupported(err) {
-			err = errors.Join(errors.ErrUnsupported, err)
-		}
-		return &os.PathError{Op: "fallocate", Path: f.Name(), Err: err}
-	}
-	return nil
-}
-
-// isUnsupported reports whether a system call is unavailable for this file system or process. Sandboxes return
-// EPERM, and some file systems EINVAL.
-func isUnsupported(err error) bool {
-	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL)
+	return systemCall("fallocate", f.Name(), func() error { return markUnsupported(allocate(f.File, n)) })
 }
 
 func (f osFile) Reserve(n int64) error {
-	err := ignoringEINTR(func() error { return reserve(f.File, n) })
-	if err == nil || isUnsupported(err) {
-		return nil
-	}
-	return &os.PathError{Op: "fallocate", Path: f.Name(), Err: err}
+	return systemCall("fallocate", f.Name(), func() error { return ignoreUnsupported(reserve(f.File, n)) })
 }
 
-func ignoringEINTR(f func() error) error {
+// markUnsupported adds [errors.ErrUnsupported] to the error of a system call that is unavailable for this file system or
+// process. Sandboxes return EPERM, and some file systems EINVAL.
+func markUnsupported(err error) error {
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM) || errors.Is(err, unix.EINVAL) {
+		return errors.Join(errors.ErrUnsupported, err)
+	}
+	return err
+}
+
+func ignoreUnsupported(err error) error {
+	if errors.Is(markUnsupported(err), errors.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+// systemCall repeats a call while signals interrupt it, and adds the operation and the path to its error.
+func systemCall(op, name string, call func() error) error {
 	for {
-		if err := f(); err != unix.EINTR {
-			return err
+		if err := call(); err == nil {
+			return nil
+		} else if err != unix.EINTR {
+			return pathError(op, name, err)
 		}
 	}
 }

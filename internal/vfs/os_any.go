@@ -48,3 +48,11 @@ func (OS) ReadDir(name string) ([]Info, error) {
 func (OS) SetModTime(name string, millis int64) error {
 	return os.Chtimes(name, time.Time{}, time.UnixMilli(millis)) // The zero time leaves the access time unchanged.
 }
+
+func (f osFile) Size() (int64, error) {
+	st, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return st.Size(), nil
+}

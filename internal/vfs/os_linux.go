@@ -26,13 +26,7 @@ func (OS) SyncFS(name string) error {
 }
 
 func syncfs(f *os.File) error {
-	if err := ignoringEINTR(func() error { return unix.Syncfs(int(f.Fd())) }); err != nil {
-		if isUnsupported(err) {
-			err = errors.Join(errors.ErrUnsupported, err)
-		}
-		return &os.PathError{Op: "syncfs", Path: f.Name(), Err: err}
-	}
-	return nil
+	return systemCall("syncfs", f.Name(), func() error { return markUnsupported(unix.Syncfs(int(f.Fd()))) })
 }
 
 // SyncFS syncs the file system that holds the lock file. A long-lived descriptor sees every write error since its
@@ -64,17 +58,15 @@ func blockSize(st *unix.Statfs_t) int64 {
 	return int64(st.Bsize) // Kernels before 2.6.
 }
 
-func modMillis(st *unix.Stat_t) int64 { return int64(st.Mtim.Sec)*1000 + int64(st.Mtim.Nsec)/1e6 }
-
 // Birth implements FS.
 func (OS) Birth(name string) (uint64, error) {
 	var st unix.Statx_t
-	err := ignoringEINTR(func() error { return unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_INO|unix.STATX_BTIME, &st) })
+	err := systemCall("statx", name, func() error { return unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_INO|unix.STATX_BTIME, &st) })
 	switch {
 	case errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM): // Kernels before 4.11, and old sandboxes.
 		return inode(name)
 	case err != nil:
-		return 0, &os.PathError{Op: "statx", Path: name, Err: err}
+		return 0, err
 	case st.Mask&unix.STATX_BTIME == 0:
 		return st.Ino, nil
 	}

@@ -39,8 +39,6 @@ func reserve(*os.File, int64) error { return nil }
 
 func blockSize(st *unix.Statfs_t) int64 { return int64(st.Bsize) }
 
-func modMillis(st *unix.Stat_t) int64 { return st.Mtim.Sec*1000 + int64(st.Mtim.Nsec)/1e6 }
-
 // Birth implements FS.
 func (OS) Birth(name string) (uint64, error) { return inode(name) }
 

@@ -49,14 +49,6 @@ func (OS) Birth(string) (uint64, error) { return 0, errWindows }
 
 type osFile struct{ *os.File }
 
-func (f osFile) Size() (int64, error) {
-	st, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return st.Size(), nil
-}
-
 func (f osFile) Fd() (uintptr, bool)               { return 0, false }
 func (f osFile) WriteOut(int64, int64, bool) error { return nil }
 func (f osFile) Allocate(int64) error              { return errors.ErrUnsupported }

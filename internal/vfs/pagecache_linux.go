@@ -14,7 +14,7 @@ import (
 func pageCacheID(dir string, fs *unix.Statfs_t) uint64 {
 	var file unix.Statx_t
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	err = errors.Join(err, ignoringEINTR(func() error {
+	err = errors.Join(err, systemCall("statx", dir, func() error {
 		return unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE|unix.STATX_BTIME, &file)
 	}))
 	if err != nil {

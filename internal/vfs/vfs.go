@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -210,10 +211,7 @@ func writeTemporary(fs FS, name string, data []byte, sync func(File) error) erro
 	if err == nil {
 		err = sync(f)
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err = cmp.Or(err, f.Close()); err != nil {
 		fs.Remove(name + tempSuffix) // Best effort: the next WriteFile replaces it anyway.
 	}
 	return err

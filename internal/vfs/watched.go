@@ -30,8 +30,13 @@ func (w *Watched) Work() Work {
 	return Work{w.calls.bytes.Load(), w.calls.entries.Load(), w.calls.syncs.Load(), w.calls.fileSystemSyncs.Load() > 0}
 }
 
-func (c *calls) begin() { c.begun.Add(1) }
-func (c *calls) end()   { c.ended.Add(1) }
+// begin counts a call as in progress, until end is called on the result.
+func (c *calls) begin() *calls {
+	c.begun.Add(1)
+	return c
+}
+
+func (c *calls) end() { c.ended.Add(1) }
 
 // Watch counts the calls to a file system.
 func Watch(fs FS) *Watched { return &Watched{fs: fs} }
@@ -54,90 +59,78 @@ func (w *Watched) file(f File, err error) (File, error) {
 
 // Open implements FS.
 func (w *Watched) Open(name string) (File, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.file(w.fs.Open(name))
 }
 
 // OpenWrite implements FS.
 func (w *Watched) OpenWrite(name string) (File, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.file(w.fs.OpenWrite(name))
 }
 
 // Create implements FS.
 func (w *Watched) Create(name string) (File, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	w.calls.entries.Add(1)
 	return w.file(w.fs.Create(name))
 }
 
 // Rename implements FS.
 func (w *Watched) Rename(from, to string) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.Rename(from, to)
 }
 
 // Remove implements FS.
 func (w *Watched) Remove(name string) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	w.calls.entries.Add(1)
 	return w.fs.Remove(name)
 }
 
 // RemoveAll implements FS.
 func (w *Watched) RemoveAll(name string) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	w.calls.entries.Add(1)
 	return w.fs.RemoveAll(name)
 }
 
 // MkdirAll implements FS.
 func (w *Watched) MkdirAll(name string) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	w.calls.entries.Add(1)
 	return w.fs.MkdirAll(name)
 }
 
 // ReadDir implements FS.
 func (w *Watched) ReadDir(name string) ([]Info, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.ReadDir(name)
 }
 
 // Stat implements FS.
 func (w *Watched) Stat(name string) (Info, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.Stat(name)
 }
 
 // SetModTime implements FS.
 func (w *Watched) SetModTime(name string, millis int64) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.SetModTime(name, millis)
 }
 
 // SyncDir implements FS.
 func (w *Watched) SyncDir(name string) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	w.calls.syncs.Add(1)
 	return w.fs.SyncDir(name)
 }
 
 // SyncFS implements FS.
 func (w *Watched) SyncFS(name string) error {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	w.calls.fileSystemSyncs.Add(1)
 	defer w.calls.fileSystemSyncs.Add(-1)
 	return w.fs.SyncFS(name)
@@ -145,8 +138,7 @@ func (w *Watched) SyncFS(name string) error {
 
 // Lock implements FS.
 func (w *Watched) Lock(name string) (io.Closer, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	l, err := w.fs.Lock(name)
 	if s, ok := l.(syncer); ok && err == nil {
 		return watchedLock{l, s, &w.calls}, nil
@@ -156,22 +148,19 @@ func (w *Watched) Lock(name string) (io.Closer, error) {
 
 // DiskUsage implements FS.
 func (w *Watched) DiskUsage(name string) (Usage, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.DiskUsage(name)
 }
 
 // Birth implements FS.
 func (w *Watched) Birth(name string) (uint64, error) {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.Birth(name)
 }
 
 // Capabilities implements FS.
 func (w *Watched) Capabilities(dir string) Capabilities {
-	w.calls.begin()
-	defer w.calls.end()
+	defer w.calls.begin().end()
 	return w.fs.Capabilities(dir)
 }
 
@@ -185,8 +174,7 @@ type watchedLock struct {
 }
 
 func (l watchedLock) SyncFS() error {
-	l.calls.begin()
-	defer l.calls.end()
+	defer l.calls.begin().end()
 	l.calls.fileSystemSyncs.Add(1)
 	defer l.calls.fileSystemSyncs.Add(-1)
 	return l.syncer.SyncFS()
@@ -199,58 +187,49 @@ type watchedFile struct {
 }
 
 func (f watchedFile) ReadAt(b []byte, off int64) (int, error) {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	return f.File.ReadAt(b, off)
 }
 
 func (f watchedFile) Load(off, n int64) error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	f.calls.bytes.Add(n)
 	return f.File.Load(off, n)
 }
 
 func (f watchedFile) WriteAt(b []byte, off int64) (int, error) {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	f.calls.bytes.Add(int64(len(b)))
 	return f.File.WriteAt(b, off)
 }
 
 func (f watchedFile) Close() error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	return f.File.Close()
 }
 
 func (f watchedFile) Truncate(size int64) error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	return f.File.Truncate(size)
 }
 
 func (f watchedFile) Sync() error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	f.calls.syncs.Add(1)
 	return f.File.Sync()
 }
 
 func (f watchedFile) WriteOut(off, n int64, wait bool) error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	return f.File.WriteOut(off, n, wait)
 }
 
 func (f watchedFile) Allocate(n int64) error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	return f.File.Allocate(n)
 }
 
 func (f watchedFile) Reserve(n int64) error {
-	f.calls.begin()
-	defer f.calls.end()
+	defer f.calls.begin().end()
 	return f.File.Reserve(n)
 }
