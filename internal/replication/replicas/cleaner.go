@@ -316,8 +316,8 @@ const compactionFreeBytes = 64 << 20
 // producers keep the disk at log.retention.disk.percent, the trimmer frees space for it. Without that, compacted
 // topics would grow until they had displaced all topics with cleanup.policy=delete.
 func (d *disk) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
-	free, _, err := d.dir.Free()
-	if err != nil || d.dir.ReserveSpent() || free-bytes < compactionFreeBytes {
+	u, err := d.dir.Usage()
+	if err != nil || d.dir.ReserveSpent() || u.Free-bytes < compactionFreeBytes {
 		return false
 	}
 	return d.trimmer.percent.Load() == 0 || d.trimmer.stuck.Load() || d.trimmer.awaitSpace(ctx, bytes)

@@ -207,10 +207,8 @@ func (c *testCluster) diskHook(id model.NodeID, o vfs.Op) error {
 // Later images are published to the node.
 func (c *testCluster) register(x *testNode) *metadata.Image {
 	c.t.Helper()
-	was, err := x.dir.PeekRecovery()
-	c.ok(err)
 	q := wire.NewBrokerRegistrationRequest()
-	q.BrokerID, q.LogDirs, q.PreviousBrokerEpoch = int32(x.id), []model.UUID{x.dir.Meta().Directory}, was.BrokerEpoch
+	q.BrokerID, q.LogDirs, q.PreviousBrokerEpoch = int32(x.id), []model.UUID{x.dir.Meta().Directory}, -1 // As after a crash.
 	q.IncarnationID[0], q.IncarnationID[1], q.IncarnationID[15] = byte(time.Now().UnixMilli()), byte(time.Now().UnixMilli()>>8), 100
 	for _, f := range controller.SupportedFeatures(x.cfg) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})

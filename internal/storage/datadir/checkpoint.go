@@ -98,11 +98,12 @@ func (d *Dir) WriteCheckpoint(file string, o Offsets) error {
 	if err := d.markOffsets(file, o); err != nil {
 		return err
 	}
-	return d.writeCheckpointFile(file, o)
+	return d.writeText(file, o.Format())
 }
 
-func (d *Dir) writeCheckpointFile(file string, o Offsets) error {
-	return d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, file), o.Format()) })
+// writeText durably replaces a file, even if the disk is full.
+func (d *Dir) writeText(file string, b []byte) error {
+	return d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, file), b) })
 }
 
 // readText returns the content of a file, nil if it is missing.
@@ -112,7 +113,7 @@ func (d *Dir) readText(file string) ([]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("datadir: %w", err)
+		return nil, wrap(err)
 	}
 	return b, nil
 }

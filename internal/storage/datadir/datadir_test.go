@@ -143,7 +143,8 @@ func TestCleanShutdownFileIsConsumed(t *testing.T) {
 	d := mustOpen(t, vfs.NewMem(), Identity{Node: 1})
 	check := func(epoch int64, want bool) {
 		t.Helper()
-		if e, ok, err := d.ConsumeCleanShutdown(); e != epoch || ok != want || err != nil {
+		e := d.CleanShutdownEpoch()
+		if ok, err := d.ConsumeCleanShutdown(); e != epoch || ok != want || err != nil {
 			t.Fatalf("%d %v %v", e, ok, err)
 		}
 	}

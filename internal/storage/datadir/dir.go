@@ -52,11 +52,11 @@ type Dir struct {
 // cluster.
 func Open(fs vfs.FS, path string, want Identity, random io.Reader) (*Dir, error) {
 	if err := MakeDir(fs, path); err != nil {
-		return nil, fmt.Errorf("datadir: %w", err)
+		return nil, wrap(err)
 	}
 	lock, err := fs.Lock(filepath.Join(path, LockFile))
 	if err != nil {
-		return nil, fmt.Errorf("datadir: %w", err)
+		return nil, wrap(err)
 	}
 	d := &Dir{fs: fs, path: path, lock: lock, capabilities: fs.Capabilities(path)}
 	d.noSyncFS.Store(!d.capabilities.SyncsFS)
@@ -79,12 +79,12 @@ func (d *Dir) checkOwner(store bool) error {
 	log := d.LogPath(StoreLog)
 	isStore, err := exists(d.fs, log)
 	if err != nil {
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	}
 	used, err := exists(d.fs, filepath.Join(d.path, MetaFile))
 	switch {
 	case err != nil:
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	case isStore && !store:
 		return fmt.Errorf("%w: %s is the directory of a Dafka store", ErrIdentity, d.path)
 	case used && store && !isStore:
@@ -95,15 +95,20 @@ func (d *Dir) checkOwner(store bool) error {
 	return nil
 }
 
-func exists(fsys vfs.FS, path string) (bool, error) {
-	switch _, err := fsys.Stat(path); {
-	case err == nil:
-		return true, nil
-	case errors.Is(err, fs.ErrNotExist):
-		return false, nil
-	default:
-		return false, err
+// wrap adds the package's name to an error, which may be nil.
+func wrap(err error) error {
+	if err == nil {
+		return nil
 	}
+	return fmt.Errorf("datadir: %w", err)
+}
+
+func exists(fsys vfs.FS, path string) (bool, error) {
+	_, err := fsys.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // OpenAsIs locks an existing Barnabas or Kafka data directory without changing its contents. It is for offline
@@ -117,7 +122,7 @@ func OpenAsIs(fs vfs.FS, path string) (*Dir, error) {
 	}
 	d := &Dir{fs: fs, path: path, meta: meta, capabilities: fs.Capabilities(path)}
 	if d.lock, err = fs.Lock(filepath.Join(path, LockFile)); err != nil {
-		return nil, fmt.Errorf("datadir: %w", err)
+		return nil, wrap(err)
 	}
 	return d, nil
 }
@@ -171,12 +176,6 @@ func (d *Dir) Check() error {
 	return err
 }
 
-// Free returns the free space and the size of the file system, in bytes.
-func (d *Dir) Free() (free, total int64, err error) {
-	u, err := d.Usage()
-	return u.Free, u.Total, err
-}
-
 // Usage returns the usage of the file system that holds the directory.
 func (d *Dir) Usage() (vfs.Usage, error) { return d.fs.DiskUsage(d.path) }
 
@@ -187,7 +186,7 @@ type cleanShutdown struct {
 }
 
 // CleanShutdownEpoch returns the broker epoch in the clean shutdown file, or -1 if there is no such file or it has no
-// epoch.
+// epoch. Kafka before 3.8 left an empty file.
 func (d *Dir) CleanShutdownEpoch() int64 {
 	b, err := d.readText(CleanFile)
 	if c := (cleanShutdown{BrokerEpoch: -1}); err == nil && json.Unmarshal(b, &c) == nil {
@@ -196,28 +195,17 @@ func (d *Dir) CleanShutdownEpoch() int64 {
 	return -1
 }
 
-// ConsumeCleanShutdown reports whether the previous owner shut down cleanly, and its broker epoch (-1 if unknown). It durably
-// removes the clean shutdown file. Call it before any write, so that a later crash is detected.
-func (d *Dir) ConsumeCleanShutdown() (brokerEpoch int64, wasClean bool, err error) {
-	b, err := d.readText(CleanFile)
-	if err != nil && !vfs.IsUnreadable(err) {
-		return -1, false, err
-	}
+// ConsumeCleanShutdown reports whether the previous owner shut down cleanly. It durably removes the clean shutdown file.
+// Call it before any write, so that a later crash is detected.
+func (d *Dir) ConsumeCleanShutdown() (wasClean bool, err error) {
 	err = d.fs.Remove(filepath.Join(d.path, CleanFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return -1, false, nil
+		return false, nil
 	}
 	if err == nil {
 		err = d.fs.SyncDir(d.path)
 	}
-	if err != nil {
-		return -1, false, fmt.Errorf("datadir: %w", err)
-	}
-	c := cleanShutdown{BrokerEpoch: -1}
-	if json.Unmarshal(b, &c) != nil {
-		c.BrokerEpoch = -1 // Kafka before 3.8 left an empty file.
-	}
-	return c.BrokerEpoch, true, nil
+	return err == nil, wrap(err)
 }
 
 // WriteCleanShutdown writes the clean shutdown file. It must be the owner's last write, after all logs have a recovery
@@ -227,21 +215,18 @@ func (d *Dir) WriteCleanShutdown(brokerEpoch int64) error {
 	if err != nil {
 		return err
 	}
-	return d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, CleanFile), b) })
+	return d.writeText(CleanFile, b)
 }
 
 // Logs lists the partition directories, excluding the metadata log.
 func (d *Dir) Logs() ([]LogDir, error) {
 	infos, err := d.fs.ReadDir(d.path)
 	if err != nil {
-		return nil, fmt.Errorf("datadir: %w", err)
+		return nil, wrap(err)
 	}
 	var logs []LogDir
 	for _, info := range infos {
-		if !info.Dir || info.Name == MetadataLog {
-			continue
-		}
-		if l, ok := ParseLogDir(info.Name); ok {
+		if l, ok := ParseLogDir(info.Name); ok && info.Dir && info.Name != MetadataLog {
 			logs = append(logs, l)
 		}
 	}
@@ -261,7 +246,7 @@ func (d *Dir) CreateLog(p model.Partition, id model.TopicID, sync bool) error {
 func (d *Dir) createLog(p model.Partition, id model.TopicID, sync bool) error {
 	dir := d.LogPath(p.String())
 	if err := d.fs.MkdirAll(dir); err != nil {
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	}
 	switch have, ok, err := d.TopicID(p.String()); {
 	case err != nil:
@@ -281,7 +266,7 @@ func (d *Dir) createLog(p model.Partition, id model.TopicID, sync bool) error {
 
 // RestoreTopicID durably replaces the topic id of an existing log.
 func (d *Dir) RestoreTopicID(p model.Partition, id model.TopicID) error {
-	return d.WithReserve(func() error { return d.writeTopicID(d.LogPath(p.String()), id, true) })
+	return d.writeText(filepath.Join(p.String(), PartitionMetaFile), FormatTopicID(id))
 }
 
 func (d *Dir) writeTopicID(dir string, id model.TopicID, sync bool) error {
@@ -302,10 +287,7 @@ func (d *Dir) writeTopicID(dir string, id model.TopicID, sync bool) error {
 
 // SyncEntries makes the entries of the data directory durable.
 func (d *Dir) SyncEntries() error {
-	if err := d.fs.SyncDir(d.path); err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	return nil
+	return wrap(d.fs.SyncDir(d.path))
 }
 
 // RenameLog durably renames a partition directory to the name that DirName gives it, and returns that name.
@@ -332,10 +314,7 @@ func (d *Dir) RemoveLog(name string) error {
 	if l, ok := ParseLogDir(name); !ok || l.Kind == Live {
 		return fmt.Errorf("datadir: cannot remove %s: it has not been renamed for deletion", name)
 	}
-	if err := d.fs.RemoveAll(d.LogPath(name)); err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	return nil
+	return wrap(d.fs.RemoveAll(d.LogPath(name)))
 }
 
 // ErrTopicID reports a directory that belongs to another topic of the same name.

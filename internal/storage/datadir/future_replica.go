@@ -2,12 +2,10 @@ package datadir
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
 
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -25,7 +23,7 @@ func (d *Dir) CreateFuture(p model.Partition, id model.TopicID, random io.Reader
 	name = DirName(p, Future, unique)
 	err = d.WithReserve(func() error {
 		if err := d.fs.MkdirAll(d.LogPath(name)); err != nil {
-			return fmt.Errorf("datadir: %w", err)
+			return wrap(err)
 		}
 		return d.writeTopicID(d.LogPath(name), id, true)
 	})
@@ -44,14 +42,11 @@ func FutureNameFits(p model.Partition) bool {
 // PromoteFuture durably renames a future replica to the partition's name, and records the data directory that the log
 // came from.
 func (d *Dir) PromoteFuture(name string, p model.Partition, from model.UUID) error {
-	err := d.WithReserve(func() error {
-		return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(name), MovedFile), []byte(from.String()))
-	})
-	if err != nil {
-		return fmt.Errorf("datadir: %w", err)
+	if err := d.writeText(filepath.Join(name, MovedFile), []byte(from.String())); err != nil {
+		return wrap(err)
 	}
 	if err := d.fs.Rename(d.LogPath(name), d.LogPath(p.String())); err != nil {
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	}
 	return d.SyncEntries()
 }
@@ -59,7 +54,7 @@ func (d *Dir) PromoteFuture(name string, p model.Partition, from model.UUID) err
 // DemoteToFuture undoes PromoteFuture for a future replica that could not replace the current log.
 func (d *Dir) DemoteToFuture(p model.Partition, name string) error {
 	if err := d.fs.Rename(d.LogPath(p.String()), d.LogPath(name)); err != nil {
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	}
 	return d.SyncEntries()
 }
@@ -81,7 +76,7 @@ func (d *Dir) ClearMovedFrom(p model.Partition) error { return d.removeFromLog(p
 func (d *Dir) removeFromLog(p model.Partition, file string) error {
 	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), file))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	}
 	return nil
 }

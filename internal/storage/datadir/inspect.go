@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 
@@ -27,7 +26,7 @@ func Inspect(fsys vfs.FS, path string) (Contents, error) {
 		return c, nil
 	}
 	if err != nil {
-		return c, fmt.Errorf("datadir: %w", err)
+		return c, wrap(err)
 	}
 	has := func(name string) bool {
 		return slices.ContainsFunc(infos, func(i vfs.Info) bool { return i.Name == name })

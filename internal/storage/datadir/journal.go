@@ -29,8 +29,8 @@ const (
 
 // JournalLimit returns the total size in bytes up to which the journal may grow.
 func (d *Dir) JournalLimit() int64 {
-	if _, total, err := d.Free(); err == nil && total > 0 {
-		return min(total/journalShare, maxJournalBytes)
+	if u, err := d.Usage(); err == nil && u.Total > 0 {
+		return min(u.Total/journalShare, maxJournalBytes)
 	}
 	return maxJournalBytes
 }

@@ -37,7 +37,7 @@ func (d *Dir) ReadJournal() (JournalContents, error) {
 	for i := range files {
 		var err error
 		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), maxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return JournalContents{}, fmt.Errorf("datadir: %w", err)
+			return JournalContents{}, wrap(err)
 		}
 	}
 	contents, err := parseJournal(files...)

@@ -101,7 +101,7 @@ func (d *Dir) fingerprint() (fingerprint, error) {
 	}
 	birth, err := d.fs.Birth(d.path)
 	if err != nil {
-		return fingerprint{}, fmt.Errorf("datadir: %w", err)
+		return fingerprint{}, wrap(err)
 	}
 	sum := crc32.Checksum(checkpoint, castagnoli)
 	return fingerprint{[2]uint32{sum, sum}, birth}, nil
@@ -128,7 +128,7 @@ func (d *Dir) WriteRecoveryPoints(points RecoveryPoints, forKafka bool) error {
 	if err := d.writeMarksLocked(next, checkpoint); err != nil || !forKafka {
 		return err
 	}
-	return d.writeCheckpointFile(RecoveryPointFile, checkpoint)
+	return d.writeText(RecoveryPointFile, checkpoint.Format())
 }
 
 // writeMarksLocked replaces MarksFile. checkpoint, if not nil, is about to be written to RecoveryPointFile.

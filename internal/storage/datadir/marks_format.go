@@ -148,7 +148,7 @@ func parseRecoveryPoint(line []byte) (p model.Partition, k commitlog.RecoveryPoi
 	topic, rest, _ := bytes.Cut(line, []byte(" "))
 	n := make([]int64, 0, columns+2)
 	for field := range bytes.SplitSeq(rest, []byte(" ")) {
-		value, err := parseInt(field)
+		value, err := strconv.ParseInt(string(field), 10, 64)
 		if err != nil {
 			return p, k, nil, err
 		}
@@ -169,29 +169,4 @@ func parseRecoveryPoint(line []byte) (p model.Partition, k commitlog.RecoveryPoi
 		k.Revision = commitlog.LegacyRevision
 	}
 	return p, k, more, nil
-}
-
-// parseInt is strconv.ParseInt for a byte slice, without allocating a string.
-func parseInt(b []byte) (int64, error) {
-	neg := len(b) > 0 && b[0] == '-'
-	if neg {
-		b = b[1:]
-	}
-	if len(b) == 0 || len(b) > 19 {
-		return 0, errDamagedPoints
-	}
-	var n uint64
-	for _, c := range b {
-		if c < '0' || c > '9' {
-			return 0, errDamagedPoints
-		}
-		n = n*10 + uint64(c-'0')
-	}
-	if n > 1<<63-1 {
-		return 0, errDamagedPoints
-	}
-	if neg {
-		return -int64(n), nil
-	}
-	return int64(n), nil
 }

@@ -98,7 +98,7 @@ func readMeta(fsys vfs.FS, dir string) (Meta, error) {
 	path := filepath.Join(dir, MetaFile)
 	b, err := vfs.ReadFile(fsys, path, maxTextFile)
 	if err != nil {
-		return Meta{}, fmt.Errorf("datadir: %w", err)
+		return Meta{}, wrap(err)
 	}
 	m, err := ParseMeta(b)
 	if err != nil {
@@ -137,7 +137,7 @@ func CheckNew(fsys vfs.FS, path string) error {
 	used, err := exists(fsys, filepath.Join(path, MetadataLog))
 	switch {
 	case err != nil:
-		return fmt.Errorf("datadir: %w", err)
+		return wrap(err)
 	case used:
 		return fmt.Errorf("datadir: %s has a metadata log and no %s: restore that from a backup", path, MetaFile)
 	}
@@ -146,10 +146,7 @@ func CheckNew(fsys vfs.FS, path string) error {
 
 // WriteMeta durably writes the meta.properties of a directory that the caller has locked.
 func WriteMeta(fsys vfs.FS, path string, m Meta) error {
-	if err := vfs.WriteFile(fsys, filepath.Join(path, MetaFile), m.Format()); err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	return nil
+	return wrap(vfs.WriteFile(fsys, filepath.Join(path, MetaFile), m.Format()))
 }
 
 // AddMetaChecksum adds the checksum to a meta.properties that Kafka, an earlier release or an operator wrote. Call it once

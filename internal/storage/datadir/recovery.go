@@ -11,9 +11,8 @@ import (
 
 // Recovery is the state from which a data directory's logs are recovered at startup.
 type Recovery struct {
-	// Clean and BrokerEpoch come from the clean shutdown file.
-	Clean       bool
-	BrokerEpoch int64
+	// Clean is set if there was a clean shutdown file.
+	Clean bool
 	// Killed is set if only the previous owner's process died; see [Dir.KilledEpoch].
 	Killed bool
 	// HasPoints is set if MarksFile, which holds the recovery points, is valid for this directory.
@@ -37,7 +36,7 @@ func (d *Dir) TakeRecovery() (Recovery, error) {
 		err = fmt.Errorf("%w: restore it, or delete it, in which case records removed by DeleteRecords may reappear", err)
 	}
 	if err == nil {
-		r.BrokerEpoch, r.Clean, err = d.ConsumeCleanShutdown()
+		r.Clean, err = d.ConsumeCleanShutdown()
 		r.Killed = !r.Clean && d.KilledEpoch() >= 0
 	}
 	return r, err
@@ -53,7 +52,6 @@ func (d *Dir) peekRecovery(dispensable func(r *Recovery, file string) bool) (Rec
 	if err != nil {
 		return r, err
 	}
-	r.BrokerEpoch = -1
 	r.Clean, err = exists(d.fs, filepath.Join(d.path, CleanFile))
 	return r, err
 }

@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 	"syscall"
@@ -15,21 +14,15 @@ import (
 // directories that came with the image (EXDEV). The log is then copied, or simply removed if it was being renamed
 // for deletion.
 func (d *Dir) rename(from, to string, random io.Reader) error {
-	err := d.fs.Rename(d.LogPath(from), d.LogPath(to))
-	if errors.Is(err, syscall.EXDEV) {
-		if l, _ := ParseLogDir(to); l.Kind != Deleted {
-			err = d.copyLog(from, to, random)
-		} else {
-			err = nil
-		}
-		if err == nil {
-			err = d.removeLogDir(from)
+	if err := d.fs.Rename(d.LogPath(from), d.LogPath(to)); !errors.Is(err, syscall.EXDEV) {
+		return wrap(err)
+	}
+	if l, _ := ParseLogDir(to); l.Kind != Deleted {
+		if err := d.copyLog(from, to, random); err != nil {
+			return wrap(err)
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	return nil
+	return wrap(d.removeLogDir(from))
 }
 
 // copyLog durably copies a partition directory. Until the copy is complete it has a -delete name, so that a restart

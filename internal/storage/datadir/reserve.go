@@ -1,8 +1,8 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -21,11 +21,7 @@ func (d *Dir) makeReserve() error {
 	if err != nil {
 		return err
 	}
-	err = f.Allocate(reserveBytes)
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err = cmp.Or(f.Allocate(reserveBytes), f.Close()); err != nil {
 		d.fs.Remove(path) // Free whatever the failed allocation took.
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
@@ -45,11 +41,7 @@ func (d *Dir) HasReserve() bool { return !d.reserve.none.Load() }
 // deletion. If f runs out of space, WithReserve frees the reserve and calls f again, so f must be safe to repeat.
 // ReserveSpent then reports true, and record appends must stop so that they do not consume the freed space.
 func (d *Dir) WithReserve(f func() error) error {
-	err := f()
-	if !vfs.IsNoSpace(err) {
-		return err
-	}
-	if !d.freeReserve() {
+	if err := f(); !vfs.IsNoSpace(err) || !d.freeReserve() {
 		return err
 	}
 	return f()
@@ -60,8 +52,7 @@ func (d *Dir) freeReserve() bool {
 	d.reserve.Lock()
 	defer d.reserve.Unlock()
 	d.reserve.spent.Store(true)
-	err := d.fs.Remove(filepath.Join(d.path, ReserveFile))
-	return !errors.Is(err, fs.ErrNotExist) && err == nil
+	return d.fs.Remove(filepath.Join(d.path, ReserveFile)) == nil
 }
 
 // ReserveSpent reports whether the reserve has been spent. Appends are rejected until RestoreReserve finds space again.
@@ -76,15 +67,15 @@ func (d *Dir) RejectsAppends() bool {
 	if d.ReserveSpent() || d.space.overQuota.Load() {
 		return true
 	}
-	free, _, err := d.Free()
-	return err == nil && free < minFreeBytes
+	u, err := d.Usage()
+	return err == nil && u.Free < minFreeBytes
 }
 
 // LowOnSpace reports whether there is less free space than RestoreReserve requires, in which case deletions should not be
 // delayed.
 func (d *Dir) LowOnSpace() bool {
-	free, _, err := d.Free()
-	return err == nil && free < 2*reserveBytes
+	u, err := d.Usage()
+	return err == nil && u.Free < 2*reserveBytes
 }
 
 // RestoreReserve recreates a spent reserve if twice its size is free, and reports whether the reserve is in place. Call it
@@ -96,7 +87,7 @@ func (d *Dir) RestoreReserve() bool {
 		return true
 	}
 	// With less free space, the next appends would fill the disk again at once.
-	if free, _, err := d.Free(); err != nil || free < 2*reserveBytes {
+	if u, err := d.Usage(); err != nil || u.Free < 2*reserveBytes {
 		return false
 	}
 	d.reserve.spent.Store(d.makeReserve() != nil)

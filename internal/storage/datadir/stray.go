@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -45,7 +44,7 @@ func (d *Dir) RenameToStray(p model.Partition, c StrayCheckpoint, random io.Read
 	b := fmt.Appendf(nil, strayFileHeader+"%s\n"+strayFileFields+"\n", name,
 		c.Log.Start, c.HighWatermark, c.Log.CleanedTo, c.Log.KafkaRecoveryPoint, c.Log.Clean, c.Log.WrittenByKafka)
 	b = appendChecksum(appendRecoveryPoint(b, p, c.Log.RecoveryPoint))
-	notStored = d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(p.String()), StrayFile), b) })
+	notStored = d.writeText(filepath.Join(p.String(), StrayFile), b)
 	_ = d.removeFromLog(p, supersededFile) // Only a log that was restored by hand has it.
 	if err := d.WithReserve(func() error { return d.rename(p.String(), name, random) }); err != nil {
 		return "", notStored, err
@@ -83,7 +82,7 @@ func (d *Dir) MarkSuperseded(name string) error {
 			err = f.Close()
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("datadir: %w", err)
+			return wrap(err)
 		}
 		return d.fs.SyncDir(d.LogPath(name))
 	})
