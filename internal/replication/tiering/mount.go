@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,14 +10,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
 )
 
-// mounted is a file:// store whose requests fail with [remote.ErrNoOwner] unless the directory has an owner. An empty
+// mounted fails the requests to a file:// store with [remote.ErrNoOwner] unless the directory has an owner. An empty
 // mount point would otherwise accept uploads, and report the existing objects as deleted, until the owner lease ends.
-type mounted struct{ objstore.Store }
+type mounted struct{ store objstore.Store }
 
-// requireMount wraps a directory store in [mounted]. Other stores report their own outages.
+// requireMount guards a directory store with [mounted]. Other stores report their own outages.
 func requireMount(s objstore.Store) objstore.Store {
 	if objstore.IsDirectory(s) {
-		return mounted{s}
+		return objstore.Intercept(s, mounted{s}.send)
 	}
 	return s
 }
@@ -26,7 +27,7 @@ func (m mounted) check(ctx context.Context, key string) error {
 	if remote.IsOwnerKey(key) {
 		return nil
 	}
-	_, err := remote.CurrentOwner(ctx, m.Store)
+	_, err := remote.CurrentOwner(ctx, m.store)
 	return explainNoOwner(err)
 }
 
@@ -37,39 +38,20 @@ func explainNoOwner(err error) error {
 	return err
 }
 
-// checked runs a request between two checks, so that it fails if the directory is mounted or unmounted meanwhile.
-func (m mounted) checked(ctx context.Context, key string, request func() error) error {
-	if err := m.check(ctx, key); err != nil {
-		return err
-	}
-	if err := request(); err != nil {
-		return err
-	}
-	return m.check(ctx, key)
-}
-
-func (m mounted) Put(ctx context.Context, key string, body objstore.Body) error {
-	return m.checked(ctx, key, func() error { return m.Store.Put(ctx, key, body) })
-}
-
-func (m mounted) Delete(ctx context.Context, key string) error {
-	return m.checked(ctx, key, func() error { return m.Store.Delete(ctx, key) })
-}
-
-func (m mounted) List(ctx context.Context, prefix, after string) (page []objstore.Object, err error) {
-	err = m.checked(ctx, prefix, func() (err error) {
-		page, err = m.Store.List(ctx, prefix, after)
-		return err
-	})
-	return page, err
-}
-
-func (m mounted) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
-	b, err := m.Store.Get(ctx, key, offset, limit)
-	if errors.Is(err, objstore.ErrNotFound) {
-		if err := m.check(ctx, key); err != nil {
-			return nil, err
+// send sends a request between two checks, so that it fails if the directory is mounted or unmounted meanwhile. A Get needs
+// a check only if it finds no object.
+func (m mounted) send(ctx context.Context, q objstore.Request) (r objstore.Response, err error) {
+	if q.Operation == objstore.Get {
+		if r, err = q.Send(ctx); errors.Is(err, objstore.ErrNotFound) {
+			err = cmp.Or(m.check(ctx, q.Key), err)
 		}
+		return r, err
 	}
-	return b, err
+	if err := m.check(ctx, q.Key); err != nil {
+		return r, err
+	}
+	if r, err = q.Send(ctx); err != nil {
+		return r, err
+	}
+	return r, m.check(ctx, q.Key)
 }

@@ -31,8 +31,10 @@ func NewDirectory(fsys vfs.FS, root string) Store {
 // IsDirectory reports whether s was returned by [NewDirectory]. If such a store is not mounted, it looks empty and
 // accepts writes.
 func IsDirectory(s Store) bool {
-	d, _ := s.(detached)
-	_, ok := d.store.(*directory)
+	i, ok := s.(*intercepted)
+	if ok {
+		_, ok = i.store.(*directory)
+	}
 	return ok
 }
 

@@ -39,53 +39,24 @@ const (
 	maxTimedGet = 32 << 20
 )
 
-// metered counts the requests to a store and limits their duration.
-type metered struct {
-	store    Store
-	counters *Counters
-}
-
 // Meter returns a store that passes requests to s with a timeout, and counts them in c.
-func Meter(s Store, c *Counters) Store { return metered{s, c} }
+func Meter(s Store, c *Counters) Store { return Intercept(s, c.meter) }
 
-func (m metered) do(ctx context.Context, o Operation, bytes int64, request func(context.Context) error) error {
-	timed, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(bytes/minBytesPerSecond)*time.Second)
+func (c *Counters) meter(ctx context.Context, q Request) (Response, error) {
+	if q.Operation == Get {
+		q.Bytes = min(q.Bytes, maxTimedGet)
+	}
+	timed, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(q.Bytes/minBytesPerSecond)*time.Second)
 	defer cancel()
-	m.counters.Requests[o].Add(1)
-	err := request(timed)
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNotFound) {
-		m.counters.Errors[o].Add(1)
+	c.Requests[q.Operation].Add(1)
+	r, err := q.Send(timed)
+	switch {
+	case err == nil && q.Operation == Put:
+		c.PutBytes.Add(uint64(q.Bytes))
+	case err == nil:
+		c.GetBytes.Add(uint64(len(r.data)))
+	case ctx.Err() == nil && !errors.Is(err, ErrNotFound):
+		c.Errors[q.Operation].Add(1)
 	}
-	return err
-}
-
-func (m metered) Put(ctx context.Context, key string, body Body) error {
-	err := m.do(ctx, Put, body.Size, func(ctx context.Context) error { return m.store.Put(ctx, key, body) })
-	if err == nil {
-		m.counters.PutBytes.Add(uint64(body.Size))
-	}
-	return err
-}
-
-func (m metered) Get(ctx context.Context, key string, offset, limit int64) (b []byte, err error) {
-	err = m.do(ctx, Get, min(limit, maxTimedGet), func(ctx context.Context) (err error) {
-		b, err = m.store.Get(ctx, key, offset, limit)
-		return err
-	})
-	if err == nil {
-		m.counters.GetBytes.Add(uint64(len(b)))
-	}
-	return b, err
-}
-
-func (m metered) List(ctx context.Context, prefix, after string) (page []Object, err error) {
-	err = m.do(ctx, List, 0, func(ctx context.Context) (err error) {
-		page, err = m.store.List(ctx, prefix, after)
-		return err
-	})
-	return page, err
-}
-
-func (m metered) Delete(ctx context.Context, key string) error {
-	return m.do(ctx, Delete, 0, func(ctx context.Context) error { return m.store.Delete(ctx, key) })
+	return r, err
 }

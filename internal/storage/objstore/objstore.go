@@ -76,3 +76,56 @@ func ListAll(ctx context.Context, s Store, prefix, after string) ([]Object, erro
 		after = page[len(page)-1].Key
 	}
 }
+
+// Request is a call of any of a [Store]'s methods.
+type Request struct {
+	Operation Operation
+	Key       string // For a List, the prefix.
+	Bytes     int64  // The size of a Put, or the limit of a Get.
+	// Send makes the call. It may be repeated.
+	Send func(context.Context) (Response, error)
+}
+
+// Response is the result of a [Request].
+type Response struct {
+	data []byte
+	page []Object
+}
+
+type intercepted struct {
+	store  Store
+	handle func(context.Context, Request) (Response, error)
+}
+
+// Intercept returns a store that passes each request to handle, which sends it on to s.
+func Intercept(s Store, handle func(context.Context, Request) (Response, error)) Store {
+	return &intercepted{s, handle}
+}
+
+func (i *intercepted) Put(ctx context.Context, key string, body Body) error {
+	send := func(ctx context.Context) (Response, error) { return Response{}, i.store.Put(ctx, key, body) }
+	_, err := i.handle(ctx, Request{Put, key, body.Size, send})
+	return err
+}
+
+func (i *intercepted) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
+	r, err := i.handle(ctx, Request{Get, key, limit, func(ctx context.Context) (Response, error) {
+		data, err := i.store.Get(ctx, key, offset, limit)
+		return Response{data: data}, err
+	}})
+	return r.data, err
+}
+
+func (i *intercepted) List(ctx context.Context, prefix, after string) ([]Object, error) {
+	r, err := i.handle(ctx, Request{List, prefix, 0, func(ctx context.Context) (Response, error) {
+		page, err := i.store.List(ctx, prefix, after)
+		return Response{page: page}, err
+	}})
+	return r.page, err
+}
+
+func (i *intercepted) Delete(ctx context.Context, key string) error {
+	send := func(ctx context.Context) (Response, error) { return Response{}, i.store.Delete(ctx, key) }
+	_, err := i.handle(ctx, Request{Delete, key, 0, send})
+	return err
+}
