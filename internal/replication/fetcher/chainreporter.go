@@ -30,12 +30,6 @@ type chainReporter struct {
 	}
 }
 
-func newChainReporter(m *Manager, leader model.NodeID) *chainReporter {
-	p := &chainReporter{manager: m, leader: leader, wake: wake.NewSignal()}
-	p.mu.updates = map[partitionID]*partitionState{}
-	return p
-}
-
 // report queues reports to the leaders of partitions that received records from a predecessor.
 func (m *Manager) report(some []*partitionState) {
 	m.mu.Lock()
@@ -43,7 +37,8 @@ func (m *Manager) report(some []*partitionState) {
 	for _, x := range some {
 		to := m.mu.reporters[x.position.Leader]
 		if to == nil {
-			to = newChainReporter(m, x.position.Leader)
+			to = &chainReporter{manager: m, leader: x.position.Leader, wake: wake.NewSignal()}
+			to.mu.updates = map[partitionID]*partitionState{}
 			m.mu.reporters[x.position.Leader] = to
 		}
 		to.queue(x)

@@ -297,10 +297,9 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 			f.schedule(x) // This request removes the partition from the session, so add it in the next.
 			continue
 		}
-		if !f.updatePosition(x, now) {
-			continue
+		if f.updatePosition(x, now) {
+			q.Topics = x.addToRequest(q.Topics, topics, &x.position, int32(cfg.MaxBytes))
 		}
-		q.Topics = x.addToRequest(q.Topics, topics, &x.position, int32(cfg.MaxBytes))
 	}
 	for id := range f.forgotten {
 		q.ForgottenTopicsData = append(q.ForgottenTopicsData, wire.FetchRequestForgottenTopic{TopicID: id.topic, Partitions: []int32{id.index}})
@@ -326,12 +325,10 @@ func (x *partitionState) addToRequest(all []wire.FetchRequestFetchTopic, indexes
 		indexes[x.id.topic] = n
 		all = append(all, wire.FetchRequestFetchTopic{Topic: x.ID.Topic, TopicID: x.id.topic})
 	}
-	p := wire.FetchRequestFetchPartition{}
-	p.Reset()
+	p := wire.Extend(&all[n].Partitions)
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = x.id.index, int64(at.End), maxBytes
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.LogStartOffset = int32(at.Epoch), int32(at.LastEpoch), int64(at.DurableStart)
 	p.UnsyncedOffsets = int64(max(at.End-at.Synced, 0))
-	all[n].Partitions = append(all[n].Partitions, p)
 	return all
 }
 

@@ -31,8 +31,7 @@ func (t *task) adopt(ctx context.Context, state partition.TieringState) error {
 		err = t.findContinuation(ctx, state, local, &prefix)
 	}
 	if err != nil && state.KnowsStart && local.End > 0 && t.isForeign(err) {
-		t.opts.Log.Warn("remote storage was written by another cluster, so the partition continues from its local log",
-			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "err", err)
+		t.logger().Warn("remote storage was written by another cluster, so the partition continues from its local log", "err", err)
 	} else if err != nil {
 		return err
 	}
@@ -40,8 +39,7 @@ func (t *task) adopt(ctx context.Context, state partition.TieringState) error {
 		return err
 	}
 	if prefix.End > 0 {
-		t.opts.Log.Info("partition continues from its records in remote storage", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index,
-			"from", prefix.Start, "to", prefix.End, "localEnd", local.End)
+		t.logger().Info("partition continues from its records in remote storage", "from", prefix.Start, "to", prefix.End, "localEnd", local.End)
 	}
 	t.replicas.Reassign(t.partition)
 	return nil
@@ -69,8 +67,7 @@ func (t *task) hasMoreThan(ctx context.Context, local catalog.History) bool {
 	c, err := t.objects.List(limited, local.End)
 	if err != nil && ctx.Err() == nil {
 		t.skipPrecautionsUntil.Store(time.Now().Add(precautionPause).UnixNano())
-		t.opts.Log.Warn("cannot compare partitions with remote storage, so they continue from their local logs; showing one of them",
-			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "err", err)
+		t.logger().Warn("cannot compare partitions with remote storage, so they continue from their local logs; showing one of them", "err", err)
 	}
 	return err == nil && c.Supersedes(local)
 }
@@ -146,7 +143,6 @@ func (t *task) restoreStart(ctx context.Context, state partition.TieringState, v
 	if err := t.replicas.RecordUpload(t.partition, func() error { return t.partition.RestoreRemote(state.Epoch, prefix) }); err != nil {
 		return err
 	}
-	t.opts.Log.Info("replica had no record of its remote segments, and has found them in remote storage",
-		"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "from", t.partition.Start(), "to", h.End)
+	t.logger().Info("replica had no record of its remote segments, and has found them in remote storage", "from", t.partition.Start(), "to", h.End)
 	return nil
 }

@@ -71,8 +71,8 @@ func (t *task) verify(ctx context.Context, c catalog.Catalog, h catalog.History,
 
 // keepAndUploadAgain records that the records in [from, end) are not safely uploaded after all.
 func (t *task) keepAndUploadAgain(state partition.TieringState, from, end model.Offset) error {
-	t.opts.Log.Warn("uploaded segments are missing from remote storage or damaged, so this replica keeps them until they are uploaded again",
-		"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", from, "prefix", t.objects.Prefix(), "err", t.damage.explain(from))
+	t.logger().Warn("uploaded segments are missing from remote storage or damaged, so this replica keeps them until they are uploaded again",
+		"offset", from, "prefix", t.objects.Prefix(), "err", t.damage.explain(from))
 	if err := t.updateRemote(func(r *commitlog.Remote) bool { r.End = min(r.End, from); return true }); err != nil {
 		return err
 	}

@@ -85,8 +85,7 @@ func (t *task) lead(ctx context.Context, state partition.TieringState) (wait tim
 func (t *task) leadLocally(state partition.TieringState) (wait time.Duration, err error) {
 	n, err := t.partition.AbortOrphanedTransactions(state.Epoch, t.opts.Now())
 	if n > 0 {
-		t.opts.Log.Warn("aborted transactions whose markers were lost with the end of the log", "topic", t.partition.ID.Topic,
-			"partition", t.partition.ID.Index, "transactions", n)
+		t.logger().Warn("aborted transactions whose markers were lost with the end of the log", "transactions", n)
 	}
 	if err != nil {
 		return t.config().Interval, err
@@ -186,8 +185,8 @@ func (t *task) reportGap(covered, localStart model.Offset) {
 	}
 	cause := t.damage.explain(covered)
 	if was := t.gap.Swap(new(fmt.Errorf("%s at offset %d: %w", t.partition.ID, covered, cause))); was == nil {
-		t.opts.Log.Error("remote storage lacks records that are no longer on local disk; restore its objects, or delete the records with 'barnabas topic trim'",
-			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", covered, "prefix", t.objects.Prefix(), "err", cause)
+		t.logger().Error("remote storage lacks records that are no longer on local disk; restore its objects, or delete the records with 'barnabas topic trim'",
+			"offset", covered, "prefix", t.objects.Prefix(), "err", cause)
 	}
 }
 

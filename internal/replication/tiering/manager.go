@@ -140,6 +140,10 @@ type task struct {
 	lastRead atomic.Int64
 }
 
+func (t *task) logger() *slog.Logger {
+	return t.opts.Log.With("topic", t.partition.ID.Topic, "partition", t.partition.ID.Index)
+}
+
 // NewManager returns a manager without partitions. It sends no request before it has work.
 func NewManager(o Options, replicas Replicas) *Manager {
 	m := &Manager{opts: o, replicas: replicas, verifier: remote.NewVerifier(), wake: wake.NewSignal()}
@@ -332,8 +336,7 @@ func isRoleChange(err error) bool {
 func (t *task) warnLocked(err error) {
 	if now := time.Now(); t.failures >= warnAfterFailures && now.Sub(t.mu.lastWarning) >= warnInterval {
 		t.mu.lastWarning = now
-		t.opts.Log.Warn("cannot use remote storage for some partitions, retrying; their local segments are kept; showing one of them",
-			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "err", err)
+		t.logger().Warn("cannot use remote storage for some partitions, retrying; their local segments are kept; showing one of them", "err", err)
 	}
 }
 

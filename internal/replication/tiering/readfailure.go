@@ -67,8 +67,7 @@ func (t *task) readFailed(err error, from model.Offset, w remote.Waker) error {
 	defer t.mu.Unlock()
 	if now.Sub(t.mu.lastReadWarning) >= warnInterval {
 		t.mu.lastReadWarning = now
-		t.opts.Log.Warn("cannot read from remote storage; showing one of the failed reads", "topic", t.partition.ID.Topic,
-			"partition", t.partition.ID.Index, "offset", from, "err", err)
+		t.logger().Warn("cannot read from remote storage; showing one of the failed reads", "offset", from, "err", err)
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }

@@ -72,9 +72,8 @@ func (t *task) rebuildManifest(ctx context.Context, s catalog.Segment, h catalog
 	if !errors.Is(cause, objstore.ErrNotFound) && !errors.Is(cause, remote.ErrCorrupt) {
 		return false, nil
 	}
-	id := t.partition.ID
-	log := t.opts.Log.With("topic", id.Topic, "partition", id.Index, "from", s.Base, "to", s.End-1, "cause", cause)
-	upload, err := t.objects.RebuildManifest(ctx, s, remote.Source{Topic: id.Topic, TopicID: t.topicID, History: h}, t.opts.Now())
+	log := t.logger().With("from", s.Base, "to", s.End-1, "cause", cause)
+	upload, err := t.objects.RebuildManifest(ctx, s, remote.Source{Topic: t.partition.ID.Topic, TopicID: t.topicID, History: h}, t.opts.Now())
 	if errors.As(err, new(*remote.DamageError)) {
 		log.Warn("cannot rebuild a missing or corrupt manifest in remote storage", "err", err)
 		return false, nil

@@ -144,12 +144,11 @@ func (t *task) delete(ctx context.Context, d catalog.Deletion) error {
 	if len(d.Starts)+len(d.Aside) > 0 {
 		batches = append(batches, catalog.Catalog{Starts: d.Starts, Aside: d.Aside})
 	}
-	log := t.opts.Log.With("topic", t.partition.ID.Topic, "partition", t.partition.ID.Index)
 	for _, c := range batches {
 		if err := t.CheckOwner(ctx); err != nil {
 			return err
 		}
-		if err := t.objects.Delete(ctx, log, catalog.Deletion{Reason: d.Reason, Catalog: c}); err != nil {
+		if err := t.objects.Delete(ctx, t.logger(), catalog.Deletion{Reason: d.Reason, Catalog: c}); err != nil {
 			return err
 		}
 		t.leader.catalog = t.leader.catalog.Without(c)

@@ -90,9 +90,9 @@ func (t *task) setAside(ctx context.Context, leader catalog.Leader, incomplete [
 	if err := t.objects.PutAside(ctx, markers); err != nil {
 		return err
 	}
-	t.opts.Log.Warn("remote segments have committed records that the leader's log lacks, and are set aside; "+
+	t.logger().Warn("remote segments have committed records that the leader's log lacks, and are set aside; "+
 		"to save the records, run 'barnabas log dump --records' on remote.storage.url",
-		"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "from", from, "to", end-1, "segments", len(markers),
+		"from", from, "to", end-1, "segments", len(markers),
 		"uncleanEpoch", leader.UncleanEpoch, "keptFor", t.config().AsideRetention)
 	l.catalog = l.catalog.With(catalog.Catalog{Aside: markers})
 	l.sweepSoon()

@@ -100,7 +100,7 @@ func (t *task) upload(ctx context.Context, state partition.TieringState) error {
 		s := x.segment
 		t.leader.catalog = t.leader.catalog.With(catalog.Catalog{Segments: []catalog.Segment{s}})
 		t.uploaded.Add(1)
-		t.opts.Log.Debug("segment uploaded", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", s.Base, "bytes", s.Size)
+		t.logger().Debug("segment uploaded", "offset", s.Base, "bytes", s.Size)
 	}
 	return err
 }
@@ -117,8 +117,7 @@ func (t *task) uploadAgain(ctx context.Context, epoch model.Epoch, from, end mod
 		return x.err
 	}
 	t.uploaded.Add(1)
-	t.opts.Log.Info("records that remote storage had lost uploaded again", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index,
-		"from", from, "to", end-1)
+	t.logger().Info("records that remote storage had lost uploaded again", "from", from, "to", end-1)
 	return nil
 }
 

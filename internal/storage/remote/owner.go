@@ -57,11 +57,7 @@ type Ownership struct {
 	terms  []Term           // Those of Owner, the oldest first.
 }
 
-func listOwnership(ctx context.Context, store objstore.Store) (Ownership, error) {
-	return listOwnershipAfter(ctx, store, "")
-}
-
-func listOwnershipAfter(ctx context.Context, store objstore.Store, after string) (Ownership, error) {
+func listOwnership(ctx context.Context, store objstore.Store, after string) (Ownership, error) {
 	objects, err := objstore.ListAll(ctx, store, ownersPrefix, after)
 	owner, owners, claims, terms := Owner{}, map[int64]string{}, map[string]Owner{}, map[Owner][]Term{}
 	for _, object := range objects {
@@ -89,7 +85,7 @@ func listOwnershipAfter(ctx context.Context, store objstore.Store, after string)
 
 // CurrentOwner returns the store's owner. It fails with ErrNoOwner.
 func CurrentOwner(ctx context.Context, store objstore.Store) (Owner, error) {
-	o, err := listOwnership(ctx, store)
+	o, err := listOwnership(ctx, store, "")
 	if err == nil && o.Owner.Generation == 0 {
 		err = ErrNoOwner
 	}
@@ -110,12 +106,12 @@ type OwnerWatch struct{ last atomic.Pointer[Ownership] }
 func (w *OwnerWatch) list(ctx context.Context, store objstore.Store) (Ownership, error) {
 	last := w.last.Load()
 	if last == nil || len(last.terms) == 0 {
-		return listOwnership(ctx, store)
+		return listOwnership(ctx, store, "")
 	}
 	oldest, _, _ := strings.Cut(string(last.terms[0]), "-")
-	o, err := listOwnershipAfter(ctx, store, last.Owner.key(termKind+oldest))
+	o, err := listOwnership(ctx, store, last.Owner.key(termKind+oldest))
 	if err == nil && len(o.terms) == 0 { // An operator may have deleted the terms.
-		return listOwnership(ctx, store)
+		return listOwnership(ctx, store, "")
 	}
 	return o, err
 }
@@ -157,7 +153,7 @@ func acquire(ctx context.Context, store objstore.Store, want Owner) error {
 	if err := store.Put(ctx, claim, objstore.Bytes(nil)); err != nil {
 		return err
 	}
-	o, err := listOwnership(ctx, store)
+	o, err := listOwnership(ctx, store, "")
 	if err != nil || o.Owner == want {
 		return err
 	}

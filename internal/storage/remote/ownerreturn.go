@@ -32,6 +32,6 @@ func (p Partition) IndexKeysFrom(ctx context.Context, epoch model.Epoch) (keys [
 
 // Owners returns the cluster id of each generation's owner.
 func Owners(ctx context.Context, store objstore.Store) (map[int64]string, error) {
-	o, err := listOwnership(ctx, store)
+	o, err := listOwnership(ctx, store, "")
 	return o.owners, err
 }

@@ -2,12 +2,14 @@ package remote
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -197,19 +199,16 @@ const maxParallel = 8
 
 // inParallel runs requests, maxParallel at a time, and stops after a group in which one failed.
 func inParallel(requests []func() error) error {
-	for len(requests) > 0 {
-		errs := make([]error, min(len(requests), maxParallel))
+	for group := range slices.Chunk(requests, maxParallel) {
+		errs := make([]error, len(group))
 		var running sync.WaitGroup
-		for i := range errs {
-			running.Go(func() { errs[i] = requests[i]() })
+		for i, request := range group {
+			running.Go(func() { errs[i] = request() })
 		}
 		running.Wait()
-		for _, err := range errs {
-			if err != nil {
-				return err
-			}
+		if err := cmp.Or(errs...); err != nil {
+			return err
 		}
-		requests = requests[len(errs):]
 	}
 	return nil
 }
