@@ -43,12 +43,20 @@ func electionView(p *metadata.Partition) *election.Partition {
 	}
 }
 
+// replicaOf returns the replica for p, or nil if it has been removed.
+func (r *Replicas) replicaOf(p *partition.Partition) *replica {
+	if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
+		return x
+	}
+	return nil
+}
+
 // reassign applies a partition's current assignment again, after a repair or a check of remote storage that kept it from leading.
 func (r *Replicas) reassign(p *partition.Partition) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	defer r.fetchers.Apply()
-	if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
+	if x := r.replicaOf(p); x != nil {
 		if t := r.image.Load().TopicByID(x.id); t != nil {
 			r.assign(x, t.Partitions[p.ID.Index])
 		}

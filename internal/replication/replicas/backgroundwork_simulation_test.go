@@ -115,7 +115,7 @@ func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *disk, rng *ran
 		if err != nil && !m.crashed() && d.failure() == nil {
 			m.t.Error(err)
 		}
-		d.trimmer.signal()
+		d.trimmer.wake.Wake()
 		time.Sleep(time.Duration(rng.IntN(200)) * time.Microsecond)
 	}
 }

@@ -230,9 +230,9 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 	for _, d := range w.disks {
 		w.ok(d.retention.remove())
 		d.mu.Lock()
-		n := len(d.trimmer.mu.rolled) + len(d.retention.mu.deleting) + len(d.mu.retryable) + len(d.mu.uncreated) + len(d.mu.movedStarts)
+		n := d.trimmer.rolled.len() + d.retention.deleting.len() + len(d.mu.retryable) + len(d.mu.uncreated) + len(d.mu.movedStarts)
 		d.mu.Unlock()
-		n += len(d.retention.mu.touched) + len(d.retention.mu.trimmed) + len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
+		n += len(d.retention.mu.touched) + d.retention.trimmed.len() + len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
 		if n > 0 {
 			t.Errorf("%d entries remain for deleted topics", n)
 		}

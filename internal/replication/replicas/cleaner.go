@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -25,17 +26,15 @@ type cleaner struct {
 	stats   CleanerStats
 	limiter ratelimit.Limiter
 	// changed signals a configuration change.
-	changed chan struct{}
+	changed wake.Signal
 
 	// choosing is held while the next log is chosen.
 	choosing lockorder.Mutex[lockorder.CleanerSelection]
-	mu       struct {
-		lockorder.Mutex[lockorder.Cleaner]
-		busy map[*partition.Partition]*compactionPass
-		// uncleanable holds the error of each uncleanable log. backoffs holds the logs that are in backoff.
-		uncleanable map[*partition.Partition]error
-		backoffs    map[*partition.Partition]cleanerBackoff
-	}
+	// busy holds the passes in progress. Adding one requires choosing.
+	busy lockedMap[lockorder.Cleaner, *partition.Partition, *compactionPass]
+	// uncleanable holds the error of each uncleanable log. backoffs holds the logs that are in backoff.
+	uncleanable lockedMap[lockorder.Cleaner, *partition.Partition, error]
+	backoffs    lockedMap[lockorder.Cleaner, *partition.Partition, cleanerBackoff]
 }
 
 // compactionPass is a compaction pass in progress.
@@ -51,13 +50,10 @@ type cleanerBackoff struct {
 }
 
 func newCleaner(r *Replicas) *cleaner {
-	c := &cleaner{owner: r, changed: make(chan struct{}, 1)}
+	c := &cleaner{owner: r, changed: wake.NewSignal()}
 	c.limiter.Burst, c.limiter.Rate = maxBurst, func() int64 {
 		return int64(math.Ceil(min(max(r.config.Load().Cleaner.BytesPerSecond, 0), 1<<62))) // It is infinite by default.
 	}
-	c.mu.busy = map[*partition.Partition]*compactionPass{}
-	c.mu.uncleanable = map[*partition.Partition]error{}
-	c.mu.backoffs = map[*partition.Partition]cleanerBackoff{}
 	return c
 }
 
@@ -72,11 +68,8 @@ func (c *cleaner) run(ctx context.Context) {
 				workers.Go(func() { c.work(round, cfg) })
 			}
 		}
-		for again := true; again; again = ctx.Err() == nil && cfg == c.owner.config.Load().Cleaner {
-			select {
-			case <-ctx.Done():
-			case <-c.changed:
-			}
+		for c.changed.Wait(ctx) && cfg == c.owner.config.Load().Cleaner {
+			// Another setting has changed.
 		}
 		stop()
 		workers.Wait()
@@ -85,27 +78,20 @@ func (c *cleaner) run(ctx context.Context) {
 
 // reconfigure makes the cleaner reload its configuration and retry uncleanable logs.
 func (c *cleaner) reconfigure() {
-	c.mu.Lock()
-	clear(c.mu.uncleanable)
-	clear(c.mu.backoffs)
-	c.mu.Unlock()
-	signal(c.changed)
+	c.uncleanable.take()
+	c.backoffs.take()
+	c.changed.Wake()
 }
 
 // retry makes the cleaner try a log again.
 func (c *cleaner) retry(p *partition.Partition) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.mu.uncleanable, p)
-	delete(c.mu.backoffs, p)
+	c.uncleanable.delete(p)
+	c.backoffs.delete(p)
 }
 
 // stop cancels the compaction of a partition, if any, and waits for it to end.
 func (c *cleaner) stop(p *partition.Partition) {
-	c.mu.Lock()
-	pass := c.mu.busy[p]
-	c.mu.Unlock()
-	if pass != nil {
+	if pass := c.busy.get(p); pass != nil {
 		pass.stop()
 		<-pass.done
 	}
@@ -161,7 +147,7 @@ func (c *cleaner) cleanOne(ctx context.Context, tools partition.CleanResources) 
 		d.retention.scheduleFileRemoval(next.Partition)
 	}
 	c.handleOutcome(next, done, err, time.Since(began))
-	c.release(next)
+	c.release(next.replica)
 	return true
 }
 
@@ -175,23 +161,19 @@ func (c *cleaner) reserveNext(ctx context.Context) (dirtyLog, context.Context, b
 		return next, ctx, false
 	}
 	ctx, stop := context.WithCancel(ctx)
-	c.mu.Lock()
-	c.mu.busy[next.Partition] = &compactionPass{stop, make(chan struct{})}
-	c.mu.Unlock()
+	c.busy.set(next.Partition, &compactionPass{stop, make(chan struct{})})
 	// Check for a move again, now that the pass is registered. A move that starts later stops the pass itself. If a move
 	// has completed since the log was chosen, the recovery point belongs to a log that the partition no longer uses.
 	if c.owner.activeMove(next.ID) != nil || c.owner.lookupOpen(next.ID) != next.replica {
-		c.release(next)
+		c.release(next.replica)
 		return next, ctx, false
 	}
 	return next, ctx, true
 }
 
-func (c *cleaner) release(x dirtyLog) {
-	c.mu.Lock()
-	pass := c.mu.busy[x.Partition]
-	delete(c.mu.busy, x.Partition)
-	c.mu.Unlock()
+func (c *cleaner) release(x *replica) {
+	pass := c.busy.get(x.Partition)
+	c.busy.delete(x.Partition)
 	pass.stop()
 	close(pass.done)
 }
@@ -229,30 +211,15 @@ func (c *cleaner) isEligible(x *replica, now time.Time) bool {
 	if x.disk.failure() != nil || c.owner.activeMove(x.ID) != nil {
 		return false
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.mu.busy[x.Partition] == nil && c.mu.uncleanable[x.Partition] == nil && !now.Before(c.mu.backoffs[x.Partition].retryAt)
+	// Check busy first, because a pass records its outcome before it ends.
+	return c.busy.get(x.Partition) == nil && c.uncleanable.get(x.Partition) == nil && !now.Before(c.backoffs.get(x.Partition).retryAt)
 }
 
 // dropRemoved drops partitions that are no longer on this node.
 func (c *cleaner) dropRemoved() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	gone := func(p *partition.Partition) bool {
-		x := c.owner.lookupOpen(p.ID)
-		return x == nil || x.Partition != p
-	}
-	for p := range c.mu.uncleanable {
-		if gone(p) {
-			delete(c.mu.uncleanable, p)
-		}
-	}
-	for p := range c.mu.backoffs {
-		if gone(p) {
-			delete(c.mu.backoffs, p)
-		}
-	}
-	c.stats.Uncleanable.Store(int64(len(c.mu.uncleanable)))
+	c.uncleanable.deleteFunc(func(p *partition.Partition, _ error) bool { return c.owner.replicaOf(p) == nil })
+	c.backoffs.deleteFunc(func(p *partition.Partition, _ cleanerBackoff) bool { return c.owner.replicaOf(p) == nil })
+	c.stats.Uncleanable.Store(int64(c.uncleanable.len()))
 }
 
 // handleOutcome logs the outcome of a pass, and backs off or marks the log uncleanable if needed.
@@ -276,10 +243,8 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 			log.Warn("log compaction postponed", "err", err)
 		}
 	default:
-		c.mu.Lock()
-		c.mu.uncleanable[x.Partition] = err
-		c.stats.Uncleanable.Store(int64(len(c.mu.uncleanable)))
-		c.mu.Unlock()
+		c.uncleanable.set(x.Partition, err)
+		c.stats.Uncleanable.Store(int64(c.uncleanable.len()))
 		if errors.Is(err, commitlog.ErrDamaged) { // The scrubber logs the damage, and retries after the repair.
 			log.Error("log cannot be compacted until it is repaired", "err", err)
 			return
@@ -292,21 +257,15 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 // backOff postpones the next pass over a log. It reports whether the caller should log err, which is the case unless the
 // previous backoff had an error too.
 func (c *cleaner) backOff(x dirtyLog, err error) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	logged := c.mu.backoffs[x.Partition].err != nil
-	c.mu.backoffs[x.Partition] = cleanerBackoff{c.owner.opts.Now().Add(c.owner.config.Load().Cleaner.Backoff), err}
+	logged := c.backoffs.get(x.Partition).err != nil
+	c.backoffs.set(x.Partition, cleanerBackoff{c.owner.opts.Now().Add(c.owner.config.Load().Cleaner.Backoff), err})
 	return !logged
 }
 
 // isInterruption reports whether err is a benign interruption of a pass.
 func isInterruption(err error) bool {
-	for _, of := range []error{context.Canceled, commitlog.ErrClosed, commitlog.ErrChanged, partition.ErrNotLeader} {
-		if errors.Is(err, of) {
-			return true
-		}
-	}
-	return false
+	return errors.Is(err, context.Canceled) || errors.Is(err, commitlog.ErrClosed) ||
+		errors.Is(err, commitlog.ErrChanged) || errors.Is(err, partition.ErrNotLeader)
 }
 
 // compactionFreeBytes is the disk space that compaction leaves free for other writers.

@@ -673,7 +673,5 @@ func TestCleanerMemoryIsDividedAmongThreads(t *testing.T) {
 }
 
 func activePasses(w *fixture) int {
-	w.cleaner.mu.Lock()
-	defer w.cleaner.mu.Unlock()
-	return len(w.cleaner.mu.busy)
+	return w.cleaner.busy.len()
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -381,15 +382,6 @@ func (c *testCluster) callBroker(ctx context.Context, from *testNode, to model.N
 	return resp, c.networkError(to, from.id)
 }
 
-type chanWaker chan struct{}
-
-func (b chanWaker) Wake() {
-	select {
-	case b <- struct{}{}:
-	default:
-	}
-}
-
 // fetch serves a follower as the Fetch API does, with fetch sessions and long polling.
 func (c *testCluster) fetch(ctx context.Context, n *testNode, q *wire.FetchRequest) *wire.FetchResponse {
 	resp := wire.NewFetchResponse()
@@ -428,8 +420,8 @@ func (c *testCluster) fetch(ctx context.Context, n *testNode, q *wire.FetchReque
 	resp.SessionID, resp.AcceptsUnsynced = s.id, n.id != 2 // Node 2 leads as Kafka and earlier releases do.
 	late := time.Now().Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
 	for {
-		wake := make(chanWaker, 1)
-		waits := partition.NewFetchWait(wake, 1, partition.ReadToLogEnd)
+		woken := wake.NewSignal()
+		waits := partition.NewFetchWait(woken, 1, partition.ReadToLogEnd)
 		var waiting []*partition.Partition
 		for id, p := range s.partitions {
 			out, x, state := c.read(n, id, &p, q, from)
@@ -439,13 +431,13 @@ func (c *testCluster) fetch(ctx context.Context, n *testNode, q *wire.FetchReque
 			} else if x.AwaitData(state, waits) {
 				waiting = append(waiting, x)
 			} else {
-				wake.Wake()
+				woken.Wake()
 			}
 		}
 		if len(resp.Responses) == 0 {
 			c.mu.Unlock()
 			select {
-			case <-wake:
+			case <-woken:
 			case <-time.After(time.Until(late)):
 			case <-ctx.Done():
 			}

@@ -3,10 +3,10 @@ package replicas
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
 )
 
 // A log directory fails as a whole, as in Kafka, because after a failed write the state of its other files is
@@ -52,7 +52,7 @@ func (r *Replicas) diskFailed(d *disk) {
 	switch {
 	case d.dir.Path() == r.opts.MetadataDir:
 		r.fatal(fmt.Errorf("%w; it holds the metadata log, which the node needs to run", d.failure()))
-	case len(r.online()) == 0:
+	case len(r.failedDisks()) == len(r.disks):
 		r.fatal(fmt.Errorf("all data directories have failed, the last one: %w", d.failure()))
 	default:
 		r.wakeDirReporter()
@@ -63,16 +63,6 @@ func (r *Replicas) fatal(err error) {
 	if r.opts.Fatal != nil {
 		r.opts.Fatal(err)
 	}
-}
-
-// online returns the IDs of the usable log directories.
-func (r *Replicas) online() (ids []model.UUID) {
-	for _, d := range r.disks {
-		if d.failure() == nil {
-			ids = append(ids, d.id())
-		}
-	}
-	return ids
 }
 
 // checkDiskError fails the disk if an error on one file shows that the disk has failed. If the error may concern only that
@@ -101,11 +91,6 @@ func isShortage(err error) bool {
 	return fault == vfs.Full || fault == vfs.Transient || errors.Is(err, commitlog.ErrNoSpace)
 }
 
-func (r *Replicas) failedDisks() (failed []*disk) {
-	for _, d := range r.disks {
-		if d.failure() != nil {
-			failed = append(failed, d)
-		}
-	}
-	return failed
+func (r *Replicas) failedDisks() []*disk {
+	return slices.DeleteFunc(slices.Clone(r.disks), func(d *disk) bool { return d.failure() == nil })
 }

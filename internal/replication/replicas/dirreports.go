@@ -93,20 +93,15 @@ const maxDirAssignments = 2000
 
 // reportDirAssignments reports changed directory assignments to the controller. It returns false if it must be retried.
 func (r *Replicas) reportDirAssignments(ctx context.Context) bool {
-	indexes := r.changedDirAssignments()
-	if len(indexes) == 0 {
-		return true
-	}
-	var err error
-	for some := range slices.Chunk(indexes, maxDirAssignments) {
-		if err = r.sendDirAssignments(ctx, some); err != nil {
-			break
+	for some := range slices.Chunk(r.changedDirAssignments(), maxDirAssignments) {
+		if err := r.sendDirAssignments(ctx, some); err != nil {
+			if ctx.Err() == nil {
+				r.opts.Log.Error("cannot report log directory assignments to the controller", "err", err)
+			}
+			return false
 		}
 	}
-	if err != nil && ctx.Err() == nil {
-		r.opts.Log.Error("cannot report log directory assignments to the controller", "err", err)
-	}
-	return err == nil
+	return true
 }
 
 // sendDirAssignments sends directory assignments to the active controller (KIP-858). Partitions deleted in the meantime

@@ -72,7 +72,7 @@ func (in *incoming) pauseIfFull() {
 	if t := in.disk.trimmer; !t.hasRoomFor(t.appendingBytes()) {
 		in.pause(in.all()...)
 		in.disk.owner.fetchers.Apply()
-		t.signal()
+		t.wake.Wake()
 	}
 }
 

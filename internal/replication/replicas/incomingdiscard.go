@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"context"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -22,12 +23,8 @@ func (d *disk) isCrowded() bool {
 }
 
 // crowdingTargets returns the waiting targets that should give up their space on this disk.
-func (d *disk) crowdingTargets() (all []*replica) {
-	for _, x := range d.incoming.waiting() {
-		if x.Log().Size() > 0 {
-			all = append(all, x)
-		}
-	}
+func (d *disk) crowdingTargets() []*replica {
+	all := slices.DeleteFunc(d.incoming.waiting(), func(x *replica) bool { return x.Log().Size() == 0 })
 	if len(all) == 0 || !d.isCrowded() {
 		return nil
 	}

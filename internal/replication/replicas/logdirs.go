@@ -55,10 +55,15 @@ func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
 		l.Usage.Free = 0 // The remaining space is not available for records.
 	}
 	l.Cordoned = d.cordoned(d.owner.config.Load())
-	d.eachWanted(wanted, func(x *replica) {
+	add := func(x *replica) {
 		s, _ := x.State(model.NoEpoch)
 		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), RemoteBytes: x.remoteBytes(), Lag: int64(max(0, s.HighWatermark-s.End))})
-	})
+	}
+	if wanted == nil {
+		d.each(add)
+	} else {
+		d.eachOf(wanted, add)
+	}
 	for _, m := range d.owner.movesTo(d) {
 		if x := d.owner.lookup(m.partition); x != nil && x.err == nil && (wanted == nil || wanted[m.partition]) {
 			lag := int64(x.Log().End()) - m.end.Load()
@@ -68,12 +73,8 @@ func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
 	return l
 }
 
-// eachWanted is like each, but visits only the wanted partitions and does not scan the others. If wanted is nil, it
-// visits all.
-func (d *disk) eachWanted(wanted map[model.Partition]bool, do func(*replica)) {
-	if wanted == nil {
-		d.each(do)
-	}
+// eachOf is like each, but visits only the wanted partitions and does not scan the others.
+func (d *disk) eachOf(wanted map[model.Partition]bool, do func(*replica)) {
 	for p := range wanted {
 		if x := d.owner.lookup(p); x != nil && x.err == nil && x.disk == d {
 			do(x)

@@ -110,25 +110,25 @@ func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 	r.opts.Log.Error(message, attrs...)
 }
 
-// truncate runs a follower's truncation. It logs a message if the truncation drops committed records, or is rejected
+// Truncate runs a follower's truncation. It logs a message if the truncation drops committed records, or is rejected
 // because it would.
-func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
+func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {
 	committed, end, hadConflict := p.HighWatermark(), p.End(), p.HasLossOrConflict()
 	err := do()
 	switch d, onDisk := p.Disk().(*disk); {
 	case errors.Is(err, partition.ErrLeaderLacksCommitted):
 		if !hadConflict { // The fetcher retries, and the regular heartbeats repeat the report.
-			r.requestLogReport()
-			r.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
+			h.requestLogReport()
+			h.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
 				"barnabas partition elect --unclean sets them aside",
 				"topic", p.ID.Topic, "partition", p.ID.Index, "err", err)
 		}
 	case err == nil && p.End() < committed && onDisk:
 		message := "truncated committed records after an unclean leader election"
-		if p.Config().Compact && !r.hadUncleanElection(p.ID) {
+		if p.Config().Compact && !h.hadUncleanElection(p.ID) {
 			message = "truncated committed records that the leader has compacted"
 		}
-		r.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
+		h.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
 		// Write the checkpoint now. After a crash, its old high watermark would mark the records that replace the
 		// truncated ones as committed.
 		d.checkpoints.markStale(p.ID)

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -79,7 +81,7 @@ type moves struct {
 	lockorder.Mutex[lockorder.Moves]
 	copying, finishing map[model.Partition]*move
 	queue              []*move
-	wake               chan struct{}
+	wake               wake.Signal
 	limiter            ratelimit.Limiter
 }
 
@@ -140,7 +142,7 @@ func (r *Replicas) setPreferredDisk(p model.Partition, d *disk) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.mu.preferred[p]; ok || len(r.mu.preferred) < maxPreferred {
-		r.mu.preferred[model.Partition{Topic: string([]byte(p.Topic)), Index: p.Index}] = d
+		r.mu.preferred[model.Partition{Topic: strings.Clone(p.Topic), Index: p.Index}] = d
 	}
 }
 
@@ -172,7 +174,7 @@ func (r *Replicas) enqueueMove(m *move) {
 	if x := r.lookup(m.partition); x != nil && x.err == nil {
 		r.cleaner.stop(x.Partition) // Compaction does not resume until the move ends.
 	}
-	signal(r.moves.wake)
+	r.moves.wake.Wake()
 }
 
 // activeMove returns the partition's move if it is still copying, or nil.
@@ -239,17 +241,12 @@ func (r *Replicas) endMove(p model.Partition, x *replica) {
 // runMover carries out moves, one after the other, until ctx ends.
 func (r *Replicas) runMover(ctx context.Context) {
 	for {
-		m := r.nextMove()
-		if m == nil {
-			select {
-			case <-r.moves.wake:
-			case <-ctx.Done():
-				return
-			}
-			continue
+		if m := r.nextMove(); m != nil {
+			r.moves.wake.Wake() // There may be work for another mover.
+			r.runMove(ctx, m)
+		} else if !r.moves.wake.Wait(ctx) {
+			return
 		}
-		signal(r.moves.wake) // There may be work for another mover.
-		r.runMove(ctx, m)
 	}
 }
 

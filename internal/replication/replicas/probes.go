@@ -19,7 +19,7 @@ func (r *Replicas) Probes() []Probe {
 	steps := []Probe{
 		lockProbe("partitions", &r.mu),
 		lockProbe("moves", &r.moves),
-		lockProbe("cleaner", &r.cleaner.mu),
+		lockProbe("cleaner", &r.cleaner.busy.mu),
 	}
 	for _, d := range r.disks {
 		dir := d.dir.Path()

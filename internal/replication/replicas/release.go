@@ -3,8 +3,8 @@ package replicas
 import (
 	"errors"
 	"io/fs"
-	"maps"
 
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -17,28 +17,8 @@ const strayWorkers = 16
 type releases struct {
 	// done has a channel for each partition, which is closed once its directory is renamed. Batches end in order, and last
 	// is the channel of the latest.
-	done map[model.Partition]chan struct{}
+	done lockedMap[lockorder.Disk, model.Partition, chan struct{}]
 	last chan struct{}
-}
-
-// begin adds a batch. The caller waits for previous unless it is nil, and closes done at the end.
-func (s *releases) begin(removed []removedReplica) (previous, done chan struct{}) {
-	if s.done == nil {
-		s.done = map[model.Partition]chan struct{}{}
-	}
-	maps.DeleteFunc(s.done, func(_ model.Partition, done chan struct{}) bool {
-		select {
-		case <-done:
-			return true
-		default:
-			return false
-		}
-	})
-	previous, s.last = s.last, make(chan struct{})
-	for _, x := range removed {
-		s.done[x.partition] = s.last
-	}
-	return previous, s.last
 }
 
 // releaseReplicas starts to turn the replicas that reassignments have removed into stray logs. They have left the table.
@@ -54,7 +34,11 @@ func (r *Replicas) releaseReplicas(removed []removedReplica) {
 }
 
 func (d *disk) release(removed []removedReplica) {
-	previous, done := d.releases.begin(removed)
+	previous, done := d.releases.last, make(chan struct{})
+	d.releases.last = done
+	for _, x := range removed {
+		d.releases.done.set(x.partition, done)
+	}
 	go func() {
 		defer close(done)
 		if previous != nil {
@@ -67,13 +51,14 @@ func (d *disk) release(removed []removedReplica) {
 				d.checkDiskError(err)
 			}
 		})
+		d.releases.done.deleteFunc(func(_ model.Partition, batch chan struct{}) bool { return batch == done })
 	}()
 }
 
 // awaitRelease waits until a partition's former replica, if any, is a stray log. The caller holds changing.
 func (r *Replicas) awaitRelease(p model.Partition) {
 	for _, d := range r.disks {
-		if done := d.releases.done[p]; done != nil {
+		if done := d.releases.done.get(p); done != nil {
 			<-done
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -25,7 +24,7 @@ const (
 func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failures int) (done bool) {
 	x := s.owner.lookup(p)
 	s.forgetReplaced(p, x)
-	if x == nil || x.err != nil || x.Err() != nil {
+	if x == nil || x.failure() != nil {
 		return true
 	}
 	// Files also go missing or become unreadable when the whole disk does. A scrub would try each of their pages.
@@ -75,21 +74,17 @@ func (s *scrubber) resume(x *replica) bool {
 
 // forgetReplaced drops the recorded damage of earlier replicas of partition p. x is the current replica, or nil.
 func (s *scrubber) forgetReplaced(p model.Partition, x *replica) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	maps.DeleteFunc(s.mu.damaged, func(old *partition.Partition, _ []commitlog.DamagedRange) bool {
+	s.damaged.deleteFunc(func(old *partition.Partition, _ []commitlog.DamagedRange) bool {
 		return old.ID == p && (x == nil || x.Partition != old)
 	})
 }
 
 // report publishes the current damage of a replica and logs what has changed.
 func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
-	s.mu.Lock()
-	known := s.mu.damaged[x.Partition]
-	if s.mu.damaged[x.Partition] = damage; len(damage) == 0 {
-		delete(s.mu.damaged, x.Partition)
+	known := s.damaged.get(x.Partition)
+	if s.damaged.set(x.Partition, damage); len(damage) == 0 {
+		s.damaged.delete(x.Partition)
 	}
-	s.mu.Unlock()
 	log := s.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
 	if len(damage) == 0 && len(known) > 0 {
 		s.stats.Repaired.Add(1)
@@ -161,15 +156,10 @@ func (c *cleaner) pauseFor(ctx context.Context, x *replica) (_ context.Context, 
 	for taken := false; !taken; {
 		c.stop(x.Partition)
 		c.choosing.Lock()
-		c.mu.Lock()
-		if taken = c.mu.busy[x.Partition] == nil; taken {
-			c.mu.busy[x.Partition] = &compactionPass{stop, make(chan struct{})}
+		if taken = c.busy.get(x.Partition) == nil; taken {
+			c.busy.set(x.Partition, &compactionPass{stop, make(chan struct{})})
 		}
-		c.mu.Unlock()
 		c.choosing.Unlock()
 	}
-	return ctx, func() {
-		c.release(dirtyLog{replica: x})
-		stop()
-	}
+	return ctx, func() { c.release(x) }
 }

@@ -404,7 +404,7 @@ func TestRetentionDeletesSegmentsBySizeAndTime(t *testing.T) {
 	}
 	w.now = w.now.Add(time.Minute)
 	w.ok(w.disks[0].retention.remove())
-	if deleted() || len(w.disks[0].retention.mu.deleting) != 0 {
+	if deleted() || w.disks[0].retention.deleting.len() != 0 {
 		t.Error("not freed after file.delete.delay.ms")
 	}
 	w.mustAppend("time", 0, 100, 1)

@@ -51,10 +51,6 @@ func (h fetcherHost) PlanCatchUp(f iosched.CatchUpFetch) iosched.CatchUpPlan {
 	return h.busiestPolicy().PlanCatchUp(f)
 }
 
-func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {
-	return h.truncate(p, do)
-}
-
 // RequestVerification sends a repair fetch, which makes the other broker verify the batches that it reads.
 func (h fetcherHost) RequestVerification(ctx context.Context, broker model.NodeID, topic model.TopicID, index int32, from model.Offset) {
 	_, _ = h.fetchForRepair(ctx, broker, topic, index, from, int32(h.config.Load().Cluster.Fetch.MaxBytes))

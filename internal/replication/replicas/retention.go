@@ -32,12 +32,13 @@ type retention struct {
 		lockorder.Mutex[lockorder.Retention]
 		due      partitionQueue
 		touched  map[*partition.Partition]struct{}
-		trimmed  map[*partition.Partition]struct{} // Partitions that may have segments below their log start offset.
-		checking []*partition.Partition            // The remainder of the check in progress.
-		// deleting are the partitions with deleted segments to remove; retired are the directories to remove.
-		deleting map[*partition.Partition]struct{}
-		retired  []retiredDir
+		checking []*partition.Partition // The remainder of the check in progress.
+		retired  []retiredDir           // The directories to remove.
 	}
+	// trimmed are the partitions that may have segments below their log start offset.
+	trimmed lockedMap[lockorder.Retention, *partition.Partition, bool]
+	// deleting are the partitions with deleted segments to remove.
+	deleting lockedMap[lockorder.Retention, *partition.Partition, bool]
 }
 
 // retiredDir is a directory that will be removed.
@@ -48,8 +49,7 @@ type retiredDir struct {
 
 func (r *retention) init(d *disk) {
 	r.disk, r.mu.due, r.warnedOfFuture = d, newPartitionQueue(), map[string]time.Time{}
-	r.mu.touched, r.mu.trimmed = map[*partition.Partition]struct{}{}, map[*partition.Partition]struct{}{}
-	r.mu.deleting = map[*partition.Partition]struct{}{}
+	r.mu.touched = map[*partition.Partition]struct{}{}
 }
 
 // retentionBatch is the number of partitions checked in one batch. After startup every partition is checked once,
@@ -64,18 +64,10 @@ func (r *retention) schedule(p *partition.Partition) {
 }
 
 // logStartMoved records that a partition may have segments below its log start offset.
-func (r *retention) logStartMoved(p *partition.Partition) {
-	r.mu.Lock()
-	r.mu.trimmed[p] = struct{}{}
-	r.mu.Unlock()
-}
+func (r *retention) logStartMoved(p *partition.Partition) { r.trimmed.set(p, true) }
 
 // scheduleFileRemoval notes a partition whose files have to be removed.
-func (r *retention) scheduleFileRemoval(p *partition.Partition) {
-	r.mu.Lock()
-	r.mu.deleting[p] = struct{}{}
-	r.mu.Unlock()
-}
+func (r *retention) scheduleFileRemoval(p *partition.Partition) { r.deleting.set(p, true) }
 
 // removeLater schedules a renamed directory for removal.
 func (r *retention) removeLater(name string) {
@@ -86,12 +78,12 @@ func (r *retention) removeLater(name string) {
 
 // forget forgets a partition that is gone.
 func (r *retention) forget(p *partition.Partition) {
+	r.trimmed.delete(p)
+	r.deleting.delete(p)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.due.remove(p)
 	delete(r.mu.touched, p)
-	delete(r.mu.trimmed, p)
-	delete(r.mu.deleting, p)
 }
 
 // takeDue returns up to atMost partitions to check; more means that others remain. A partition touched during a
@@ -146,9 +138,8 @@ func (r *retention) checkPartition(x *replica, now time.Time) error {
 	if ok {
 		r.warnOfFutureTimestamp(x, now)
 		// Segments that could not be deleted yet wait for the next check.
-		next := now.Add(r.disk.owner.config.Load().RetentionCheck).UnixMilli()
 		if at <= now.UnixMilli() {
-			at = next
+			at = now.Add(r.disk.owner.config.Load().RetentionCheck).UnixMilli()
 		}
 		r.mu.Lock()
 		r.mu.due.set(x.Partition, at)
@@ -203,13 +194,9 @@ func ignoreClosed(err error) error {
 
 // deleteBelowLogStart deletes the segments below the log start offsets.
 func (r *retention) deleteBelowLogStart() error {
-	r.mu.Lock()
-	trimmed := slices.Collect(maps.Keys(r.mu.trimmed))
-	clear(r.mu.trimmed)
-	r.mu.Unlock()
 	now := r.disk.owner.opts.Now()
 	var errs []error
-	for _, p := range trimmed {
+	for p := range r.trimmed.take() {
 		x := r.disk.replicaOf(p)
 		if x == nil || x.Err() != nil {
 			continue
@@ -235,16 +222,16 @@ func (r *retention) expireAside() error {
 	return errors.Join(errs...)
 }
 
-// pendingRemovals returns the partitions with files to remove, and the number of directories to remove.
-func (r *retention) pendingRemovals() (deleting []*partition.Partition, directories int) {
+// retiredCount returns the number of directories to remove.
+func (r *retention) retiredCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Collect(maps.Keys(r.mu.deleting)), len(r.mu.retired)
+	return len(r.mu.retired)
 }
 
 // remove removes deleted segments and directories after their delay, or at once if the disk is nearly full.
 func (r *retention) remove() error {
-	if deleting, directories := r.pendingRemovals(); len(deleting)+directories == 0 {
+	if r.deleting.len()+r.retiredCount() == 0 {
 		return nil
 	}
 	return r.removeNow(r.disk.dir.LowOnSpace())
@@ -257,9 +244,8 @@ func (r *retention) removeNow(atOnce bool) error {
 
 func (r *retention) removeSegments(atOnce bool) error {
 	now := r.disk.owner.opts.Now()
-	deleting, _ := r.pendingRemovals()
 	var errs []error
-	for _, p := range deleting {
+	for p := range r.deleting.snapshot() {
 		delay := p.Config().FileDeleteDelay
 		if atOnce {
 			delay = math.MinInt64 // Remove the files even if the clock has gone back, because the trimmer loops until they are gone.
@@ -267,9 +253,7 @@ func (r *retention) removeSegments(atOnce bool) error {
 		waiting, err := r.removeSegmentsOf(p, now, delay)
 		errs = append(errs, ignoreClosed(err))
 		if waiting == 0 {
-			r.mu.Lock()
-			delete(r.mu.deleting, p)
-			r.mu.Unlock()
+			r.deleting.delete(p)
 		}
 	}
 	return errors.Join(errs...)

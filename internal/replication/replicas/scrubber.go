@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -37,14 +37,14 @@ type scrubber struct {
 	owner   *Replicas
 	stats   ScrubStats
 	limiter ratelimit.Limiter
-	wake    chan struct{}
+	wake    wake.Signal
 	mu      struct {
 		lockorder.Mutex[lockorder.Scrubber]
 		// pending are the partitions to verify or repair.
 		pending map[model.Partition]repairAttempt
-		// damaged is the damage that has been logged and is not yet repaired.
-		damaged map[*partition.Partition][]commitlog.DamagedRange
 	}
+	// damaged is the damage that has been logged and is not yet repaired. Only repairPending changes it.
+	damaged lockedMap[lockorder.Scrubber, *partition.Partition, []commitlog.DamagedRange]
 }
 
 // repairAttempt is when a partition is due, and how often its repair has failed.
@@ -77,12 +77,8 @@ type Damage struct {
 // Damage returns the known damage on this node, sorted by partition and offset. It does not
 // wait for a disk.
 func (r *Replicas) Damage() (all []Damage) {
-	s := &r.scrubber
-	s.mu.Lock()
-	damaged := maps.Clone(s.mu.damaged)
-	s.mu.Unlock()
-	for p, ranges := range damaged {
-		if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
+	for p, ranges := range r.scrubber.damaged.snapshot() {
+		if x := r.replicaOf(p); x != nil {
 			for _, d := range ranges {
 				all = append(all, Damage{p.ID, x.disk.dir.Path(), d})
 			}
@@ -95,10 +91,10 @@ func (r *Replicas) Damage() (all []Damage) {
 }
 
 func (s *scrubber) init(r *Replicas) {
-	s.owner, s.wake = r, make(chan struct{}, 1)
+	s.owner, s.wake = r, wake.NewSignal()
 	// A rate of 0 must end a wait, so that the pass can end too.
 	s.limiter.Burst, s.limiter.Rate = maxBurst, func() int64 { return cmp.Or(r.config.Load().Scrub.BytesPerSecond, math.MaxInt64) }
-	s.mu.pending, s.mu.damaged = map[model.Partition]repairAttempt{}, map[*partition.Partition][]commitlog.DamagedRange{}
+	s.mu.pending = map[model.Partition]repairAttempt{}
 }
 
 // run works until ctx ends.
@@ -114,7 +110,7 @@ func (s *scrubber) schedule(p model.Partition) {
 	s.mu.Lock()
 	s.mu.pending[p] = repairAttempt{failures: s.mu.pending[p].failures}
 	s.mu.Unlock()
-	signal(s.wake)
+	s.wake.Wake()
 }
 
 // scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. If the
@@ -201,16 +197,9 @@ func (s *scrubber) repairPending(ctx context.Context) {
 				s.mu.Unlock()
 			}
 		}
-		if len(due) > 0 {
-			continue
+		if len(due) == 0 {
+			s.wake.WaitOr(ctx, time.After(wait))
 		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-s.wake:
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-		timer.Stop()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -36,17 +37,17 @@ func (s *stray) path() string { return s.disk.dir.LogPath(s.name) }
 
 // strayTable holds the stray logs of all disks.
 type strayTable struct {
-	wake chan struct{}
+	wake wake.Signal
 	mu   struct {
 		lockorder.Mutex[lockorder.Strays]
 		logs map[strayKey][]*stray
 	}
 }
 
-func (t *strayTable) init() { t.wake, t.mu.logs = make(chan struct{}, 1), map[strayKey][]*stray{} }
+func (t *strayTable) init() { t.wake, t.mu.logs = wake.NewSignal(), map[strayKey][]*stray{} }
 
 // signal asks for a review of the stray logs.
-func (t *strayTable) signal() { signal(t.wake) }
+func (t *strayTable) signal() { t.wake.Wake() }
 
 // add enters a -stray directory. If contents is nil, the review reads the log.
 func (t *strayTable) add(d *disk, name string, contents *logContents) {

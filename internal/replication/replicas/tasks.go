@@ -5,11 +5,12 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 // taskRunner holds goroutines that are started on demand. Run starts them and waits for them.
 type taskRunner struct {
-	wake chan struct{}
+	wake wake.Signal
 	mu   struct {
 		lockorder.Mutex[lockorder.DeferredStarts]
 		tasks []func(context.Context)
@@ -21,7 +22,7 @@ func (l *taskRunner) start(task func(context.Context)) {
 	l.mu.Lock()
 	l.mu.tasks = append(l.mu.tasks, task)
 	l.mu.Unlock()
-	signal(l.wake)
+	l.wake.Wake()
 }
 
 // run starts the scheduled tasks until ctx ends.
@@ -34,9 +35,7 @@ func (l *taskRunner) run(ctx context.Context, all *sync.WaitGroup) {
 		for _, task := range tasks {
 			all.Go(func() { task(ctx) })
 		}
-		select {
-		case <-l.wake:
-		case <-ctx.Done():
+		if !l.wake.Wait(ctx) {
 			return
 		}
 	}

@@ -80,8 +80,8 @@ func (h tieringHost) PersistLogStart(p *partition.Partition) error {
 }
 
 func (h tieringHost) RecordUpload(p *partition.Partition, store func() error) error {
-	x := h.lookupOpen(p.ID)
-	if x == nil || x.Partition != p {
+	x := h.replicaOf(p)
+	if x == nil {
 		return partition.ErrNotLeader
 	}
 	before := p.Log().Remote().End
@@ -89,17 +89,15 @@ func (h tieringHost) RecordUpload(p *partition.Partition, store func() error) er
 	if p.Log().Remote().End > before {
 		x.disk.retention.schedule(p)
 		x.disk.trimmer.segmentRolled(p.ID)
-		x.disk.trimmer.signal()
+		x.disk.trimmer.wake.Wake()
 	}
 	return err
 }
 
 func (h tieringHost) EvictionConfirmed(p *partition.Partition) {
-	if x := h.lookupOpen(p.ID); x != nil && x.Partition == p {
-		x.disk.trimmer.signal()
+	if x := h.replicaOf(p); x != nil {
+		x.disk.trimmer.wake.Wake()
 	}
 }
 
-func (h tieringHost) Reassign(p *partition.Partition) {
-	h.reassign(p)
-}
+func (h tieringHost) Reassign(p *partition.Partition) { h.reassign(p) }

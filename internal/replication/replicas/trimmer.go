@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -67,16 +68,15 @@ type trimmer struct {
 	begun, done, limit atomic.Int64
 	// blocked is the part of begun whose appends wait for the trimmer, and so have written nothing yet.
 	blocked atomic.Int64
-	wake    chan struct{}
+	wake    wake.Signal
 	mu      struct {
 		lockorder.Mutex[lockorder.Trimmer]
 		// round is closed when the trimmer has freed space or found nothing to delete.
 		round chan struct{}
-		// rolled are partitions that recently rolled a segment. holders are those whose removed files may still be
-		// read.
-		rolled  map[model.Partition]struct{}
-		holders map[*partition.Partition]struct{}
 	}
+	// rolled are partitions that recently rolled a segment. holders are those whose removed files may still be read.
+	rolled  lockedMap[lockorder.Trimmer, model.Partition, bool]
+	holders lockedMap[lockorder.Trimmer, *partition.Partition, bool]
 	dropped struct{ segments, bytes atomic.Int64 }
 	stuck   atomic.Bool // Usage is above the limit, and either nothing can be deleted or deleting frees no space.
 	// wanted is the free space, in bytes below the limit, that the cleaner is waiting for.
@@ -98,9 +98,8 @@ type trimmer struct {
 }
 
 func newTrimmer(d *disk) *trimmer {
-	t := &trimmer{disk: d, wake: make(chan struct{}, 1), oldest: newPartitionQueue()}
-	t.mu.round, t.mu.rolled = make(chan struct{}), map[model.Partition]struct{}{}
-	t.mu.holders = map[*partition.Partition]struct{}{}
+	t := &trimmer{disk: d, wake: wake.NewSignal(), oldest: newPartitionQueue()}
+	t.mu.round = make(chan struct{})
 	t.limit.Store(math.MaxInt64)
 	return t
 }
@@ -108,11 +107,8 @@ func newTrimmer(d *disk) *trimmer {
 // reconfigure applies a new log.retention.disk.percent.
 func (t *trimmer) reconfigure(c *config.Broker) {
 	t.percent.Store(int64(c.Disks.RetentionPercent))
-	t.signal()
+	t.wake.Wake()
 }
-
-// signal wakes the trimmer.
-func (t *trimmer) signal() { signal(t.wake) }
 
 // nextRound wakes the waiters so that they check again.
 func (t *trimmer) nextRound() {
@@ -129,7 +125,7 @@ func (t *trimmer) headroom() int64 { return t.limit.Load() - t.begun.Load() }
 // endAppend records the end of an append announced by beginAppend.
 func (t *trimmer) endAppend(bytes int) {
 	if t.done.Add(int64(bytes)); t.headroom() < 0 {
-		t.signal()
+		t.wake.Wake()
 	}
 }
 
@@ -138,7 +134,17 @@ func (t *trimmer) endAppend(bytes int) {
 // because the trimmer frees nothing in those topics.
 func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
 	left := t.limit.Load() - t.begun.Add(int64(bytes))
-	t.checkHeadroom(left, cfg.SegmentBytes, int64(bytes), cfg.Delete)
+	if left > 0 || t.percent.Load() == 0 {
+		return
+	}
+	if !cfg.Delete || left >= -cfg.SegmentBytes/2 {
+		t.wake.Wake()
+		return
+	}
+	t.blocked.Add(int64(bytes))
+	defer t.blocked.Add(-int64(bytes))
+	t.wake.Wake()
+	t.await(context.Background(), func() bool { return t.headroom() >= -cfg.SegmentBytes/2 })
 }
 
 // appendingBytes returns the size of the appends in progress.
@@ -156,25 +162,10 @@ func (t *trimmer) hasRoomFor(bytes int64) bool {
 	return err != nil || over+bytes <= 0 // A trimmer that cannot measure the disk deletes nothing.
 }
 
-// checkHeadroom wakes the trimmer when no headroom is left, and may wait for it to make room for unwritten bytes.
-func (t *trimmer) checkHeadroom(left, segment, unwritten int64, mayWait bool) {
-	if left > 0 || t.percent.Load() == 0 {
-		return
-	}
-	if !mayWait || left >= -segment/2 {
-		t.signal()
-		return
-	}
-	t.blocked.Add(unwritten)
-	defer t.blocked.Add(-unwritten)
-	t.signal()
-	t.await(context.Background(), func() bool { return t.headroom() >= -segment/2 })
-}
-
 // await waits for the trimmer until enough returns true. It reports false on timeout.
 func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
-	late := time.NewTimer(trimWaitTimeout)
-	defer late.Stop()
+	ctx, cancel := context.WithTimeout(ctx, trimWaitTimeout)
+	defer cancel()
 	for {
 		t.mu.Lock()
 		round := t.mu.round
@@ -184,8 +175,6 @@ func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
 		}
 		select {
 		case <-round:
-		case <-late.C:
-			return false
 		case <-ctx.Done():
 			return false
 		}
@@ -196,7 +185,7 @@ func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
 func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
 	t.wanted.Add(bytes)
 	defer t.wanted.Add(-bytes)
-	t.signal()
+	t.wake.Wake()
 	var failed error
 	enough := t.await(ctx, func() bool {
 		over, _, err := t.measure()
@@ -208,32 +197,19 @@ func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
 
 // segmentRolled notes a partition that has one more sealed segment.
 func (t *trimmer) segmentRolled(p model.Partition) {
-	if t.percent.Load() == 0 {
-		return
+	if t.percent.Load() != 0 {
+		t.rolled.set(p, true)
 	}
-	t.mu.Lock()
-	t.mu.rolled[p] = struct{}{}
-	t.mu.Unlock()
 }
 
 // forget forgets a partition that is not here any more.
-func (t *trimmer) forget(p model.Partition) {
-	t.mu.Lock()
-	delete(t.mu.rolled, p)
-	t.mu.Unlock()
-}
+func (t *trimmer) forget(p model.Partition) { t.rolled.delete(p) }
 
 // run trims until ctx ends.
 func (t *trimmer) run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-t.wake:
-		}
+	for t.wake.WaitOr(ctx, tick.C) {
 		t.enforceLimit(ctx)
 	}
 }
@@ -359,23 +335,12 @@ func (t *trimmer) freeWithoutLoss(bytes int64) bool {
 
 // heldBytes returns the size of the largest file that was removed after the given time and is still being read.
 func (t *trimmer) heldBytes(after time.Time) (held int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for p := range t.mu.holders {
+	t.holders.deleteFunc(func(p *partition.Partition, _ bool) bool {
 		bytes := p.Log().HeldBytes(after)
 		held = max(held, bytes)
-		if bytes == 0 {
-			delete(t.mu.holders, p)
-		}
-	}
+		return bytes == 0
+	})
 	return held
-}
-
-// trackReaders records a partition whose removed files may still be read.
-func (t *trimmer) trackReaders(p *partition.Partition) {
-	t.mu.Lock()
-	t.mu.holders[p] = struct{}{}
-	t.mu.Unlock()
 }
 
 // freeSpace takes one step: it removes files awaiting removal, deletes the oldest segment or, if maySeal is set,
@@ -408,8 +373,8 @@ func (t *trimmer) removals() (begun, ended int64) {
 // removeWaiting removes the file system's deleted files that are still waiting for file.delete.delay.ms.
 func (t *trimmer) removeWaiting() (removed bool) {
 	for _, d := range t.disk.sameFileSystem() {
-		deleting, waiting := d.retention.pendingRemovals()
-		for _, p := range deleting {
+		waiting := d.retention.retiredCount()
+		for p := range d.retention.deleting.snapshot() {
 			waiting += p.Log().PendingDeletions()
 		}
 		if waiting > 0 && d.failure() == nil {
@@ -448,29 +413,20 @@ func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 // refreshQueue updates t.oldest. The first time the limit is exceeded it scans all partitions. After that it scans
 // only those that rolled a segment.
 func (t *trimmer) refreshQueue() {
-	t.mu.Lock()
-	rolled := t.mu.rolled
-	t.mu.rolled = map[model.Partition]struct{}{}
-	t.mu.Unlock()
+	rolled := t.rolled.take()
 	if !t.queueValid {
 		t.queueValid = true
 		t.oldest = newPartitionQueue()
 		t.disk.each(t.enqueue)
 		return
 	}
-	for p := range rolled {
-		if x := t.disk.owner.lookup(p); x != nil && x.err == nil && x.disk == t.disk {
-			t.enqueue(x)
-		}
-	}
+	t.disk.eachOf(rolled, t.enqueue)
 }
 
 // enqueue queues a partition by the timestamp of its oldest segment.
 func (t *trimmer) enqueue(x *replica) {
 	o, ok, err := deletableSegment(x)
-	if err != nil {
-		t.handleError(ignoreClosed(err))
-	}
+	t.handleError(ignoreClosed(err))
 	if ok {
 		t.oldest.set(x.Partition, o.Time)
 	} else {
@@ -535,7 +491,7 @@ func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 		return false, err
 	}
 	t.disk.segmentsDeleted(x)
-	t.trackReaders(x.Partition)
+	t.holders.set(x.Partition, true)
 	if x.Config().Tiering.IsOn() {
 		t.evicted++
 	} else {
