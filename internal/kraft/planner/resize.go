@@ -22,12 +22,13 @@ func CheckFactor(c *Cluster, factor int) error {
 	return nil
 }
 
-// Resize returns new replica lists that give the selected partitions the given replication factor. It never removes a
-// leader's replica.
-func Resize(c *Cluster, factor int, selects func(*Partition) bool) (map[model.Partition][]model.NodeID, error) {
+// Resize returns new replica lists that give partitions the replication factor that factorOf returns, unless that is 0. It never
+// removes a leader's replica.
+func Resize(c *Cluster, factorOf func(*Partition) int) (map[model.Partition][]model.NodeID, error) {
 	l, targets := newLayout(c, Policy{Requested: true}), map[model.Partition][]model.NodeID{}
 	for _, p := range l.parts {
-		if !selects(p.Partition) {
+		factor := factorOf(p.Partition)
+		if factor == 0 {
 			continue
 		}
 		for len(p.nodes) < factor {

@@ -88,12 +88,15 @@ type differ struct {
 	errs []error
 	// callerSteps invalidate the credentials with which the plan runs.
 	callerSteps []*Step
+	// growing has the replication factors that the plan raises, and lastGrowing is the last of those topics.
+	growing     map[string]int
+	lastGrowing string
 }
 
 // diff orders the steps so that an interruption leaves clients with more than they had, not less: whatever is revoked or
 // deleted comes last.
 func diff(want *File, have *state, o Options) (*Plan, error) {
-	d := &differ{Plan: Plan{Steps: []*Step{}}, Options: o, want: want, have: have}
+	d := &differ{Plan: Plan{Steps: []*Step{}}, Options: o, want: want, have: have, growing: map[string]int{}}
 	d.checkPrunePrefix()
 	d.users()
 	d.topics()

@@ -92,6 +92,16 @@ func unlessReached(ctx context.Context, t Target, name string, want Topic, err e
 	return nil
 }
 
+func (d *differ) planMoves(ctx context.Context, t Target, factors map[string]int) (p reassign.Plan, err error) {
+	err = d.Moves.Step(ctx, func(ctx context.Context) error {
+		return cluster.Retry(ctx, func() error {
+			p, err = reassign.PlanReplicationFactors(ctx, t.Admin, factors)
+			return err
+		})
+	})
+	return p, err
+}
+
 // changeReplicationFactor also gives the topic the min.insync.replicas that it would have if the file had created it.
 func (d *differ) changeReplicationFactor(name string, want, have Topic) {
 	factor := want.ReplicationFactor
@@ -106,18 +116,9 @@ func (d *differ) changeReplicationFactor(name string, want, have Topic) {
 		}
 		return
 	}
-	plan := func(ctx context.Context, t Target) (p reassign.Plan, err error) {
-		err = d.Moves.Step(ctx, func(ctx context.Context) error {
-			return cluster.Retry(ctx, func() error {
-				p, err = reassign.PlanReplicationFactor(ctx, t.Admin, []string{name}, int(factor))
-				return err
-			})
-		})
-		return p, err
-	}
 	from := phrase.If(have.ReplicationFactor > 0 && have.ReplicationFactor != factor, fmt.Sprint(" from ", have.ReplicationFactor))
 	s := d.add(func(ctx context.Context, t Target) error {
-		p, err := plan(ctx, t)
+		p, err := d.planMoves(ctx, t, map[string]int{name: int(factor)})
 		if err == nil {
 			err = reassign.Execute(ctx, t.Admin, p, d.Moves)
 		}
@@ -127,8 +128,14 @@ func (d *differ) changeReplicationFactor(name string, want, have Topic) {
 		return adopt(ctx, t)
 	}, "change the replication factor of topic %s%s to %d", name, from, factor)
 	s.altersCluster = true
+	if factor > have.ReplicationFactor {
+		d.growing[name], d.lastGrowing = int(factor), name
+	}
 	s.check = func(ctx context.Context, t Target) ([]string, error) {
-		p, err := plan(ctx, t)
+		p, err := d.planMoves(ctx, t, map[string]int{name: int(factor)})
+		if err == nil && name == d.lastGrowing && len(d.growing) > 1 { // The disks must have room for all topics together.
+			_, err = d.planMoves(ctx, t, d.growing)
+		}
 		if err == nil && adoptsDefault {
 			err = dynconfig.Alter(ctx, t.Admin, dynconfig.OfTopic(name), &dynconfig.Alteration{Unset: []string{dynconfig.MinISRKey}, DryRun: true})
 		}

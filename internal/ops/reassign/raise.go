@@ -58,8 +58,11 @@ func PlanRaise(ctx context.Context, a *admin.Client, topics []string, factor int
 		covered[t.Name] = slices.Contains(topics, t.Name) || len(topics) == 0 && !t.Internal && l.ChainOf(t.Name) == nil
 	}
 	// Partitions that have exactly factor replicas are selected too, so that the plan waits for an interrupted run's moves.
-	targets, err := planner.Resize(l.survey.Cluster, factor, func(p *planner.Partition) bool {
-		return covered[p.Topic] && len(p.Replicas) <= factor && p.Leader != model.NoNode
+	targets, err := planner.Resize(l.survey.Cluster, func(p *planner.Partition) int {
+		if covered[p.Topic] && len(p.Replicas) <= factor && p.Leader != model.NoNode {
+			return factor
+		}
+		return 0
 	})
 	if err != nil {
 		return plan, err

@@ -3,6 +3,7 @@ package reassign
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -51,16 +52,25 @@ func PlanReplicationFactor(ctx context.Context, a *admin.Client, topics []string
 	if factor < 1 {
 		return Plan{}, usage.Errorf("replication factor %d: want 1 or more", factor)
 	}
+	factors := map[string]int{}
+	for _, topic := range topics {
+		factors[topic] = factor
+	}
+	return PlanReplicationFactors(ctx, a, factors)
+}
+
+// PlanReplicationFactors is [PlanReplicationFactor] with a factor for each topic.
+func PlanReplicationFactors(ctx context.Context, a *admin.Client, factors map[string]int) (Plan, error) {
 	l, err := ReadLayout(ctx, a)
 	if err != nil {
 		return Plan{}, err
 	}
-	for _, topic := range topics {
+	for _, topic := range slices.Sorted(maps.Keys(factors)) {
 		if l.byID[model.Partition{Topic: topic}] == nil {
 			return Plan{}, fmt.Errorf("topic %s: %w", topic, wire.UnknownTopicOrPartition)
 		}
 	}
-	targets, err := planner.Resize(l.survey.Cluster, factor, func(p *planner.Partition) bool { return slices.Contains(topics, p.Topic) })
+	targets, err := planner.Resize(l.survey.Cluster, func(p *planner.Partition) int { return factors[p.Topic] })
 	if err != nil {
 		return Plan{}, err
 	}

@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"strings"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -157,6 +160,30 @@ acls: [{principal: "User:olga", cluster: true, allow: [alter, describe-configs]}
 	if c.awaitMetadata(); c.export("topics").Topics["three"].Config["min.insync.replicas"] == nil {
 		t.Error("a copy of the shrunk topic would get another min.insync.replicas")
 	}
+}
+
+func TestPlanNeedsRoomForAllTopicsTogether(t *testing.T) {
+	t.Parallel()
+	const topicBytes = 100_000
+	c := startCluster(t, 3)
+	for _, name := range []string{"a", "b"} {
+		value := make([]byte, topicBytes)
+		rand.Read(value)
+		c.createConsoleTopic(name, 1, 1, cluster.Record{Value: value})
+	}
+	for _, n := range c.nodes {
+		n.takenBytes.Store(50<<30 - planner.Reserve(100<<30) - topicBytes*3/2)
+	}
+	validate := func(file string) error {
+		plan, err := apply.NewPlan(t.Context(), c.applyTarget(), parseDefinitions(t, file), apply.Options{})
+		must(t, err)
+		return plan.Validate(t.Context(), c.applyTarget())
+	}
+	eventually(t, "the plan is rejected", func() bool {
+		return strings.Contains(fmt.Sprint(validate(`topics: {a: {replication-factor: 3}, b: {replication-factor: 3}}`)), "no node has room")
+	})
+	must(t, validate(`topics: {a: {replication-factor: 3}}`))
+	must(t, validate(`topics: {b: {replication-factor: 3}}`))
 }
 
 func TestExportAppliesToAnEmptyCluster(t *testing.T) {

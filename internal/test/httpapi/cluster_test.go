@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,10 +49,11 @@ type testCluster struct {
 
 type testNode struct {
 	*broker.Broker
-	t        testing.TB
-	stop     func()
-	log      *lockedBuffer
-	settings []string
+	t          testing.TB
+	stop       func()
+	log        *lockedBuffer
+	settings   []string
+	takenBytes atomic.Int64
 }
 
 func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
@@ -92,10 +94,13 @@ func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
 }
 
 // halfFullDisk hides the host's disk usage, which the console would report as a problem.
-type halfFullDisk struct{ vfs.OS }
+type halfFullDisk struct {
+	vfs.OS
+	taken *atomic.Int64 // Of the free half.
+}
 
-func (halfFullDisk) DiskUsage(string) (vfs.Usage, error) {
-	return vfs.Usage{Free: 50 << 30, Used: 50 << 30, Total: 100 << 30}, nil
+func (d halfFullDisk) DiskUsage(string) (vfs.Usage, error) {
+	return vfs.Usage{Free: 50<<30 - d.taken.Load(), Used: 50<<30 + d.taken.Load(), Total: 100 << 30}, nil
 }
 
 func startNode(t testing.TB, settings []string) *testNode {
@@ -103,7 +108,7 @@ func startNode(t testing.TB, settings []string) *testNode {
 	cfg, _, err := config.Load(config.Sources{Options: settings})
 	must(t, err)
 	n := &testNode{t: t, log: new(lockedBuffer), settings: settings}
-	n.Broker, err = broker.Start(broker.Options{Config: cfg, FS: halfFullDisk{}, Now: time.Now, Log: slog.New(slog.NewTextHandler(n.log, nil))})
+	n.Broker, err = broker.Start(broker.Options{Config: cfg, FS: halfFullDisk{taken: &n.takenBytes}, Now: time.Now, Log: slog.New(slog.NewTextHandler(n.log, nil))})
 	must(t, err)
 	n.stop = sync.OnceFunc(func() {
 		if err := n.Stop(); err != nil {
