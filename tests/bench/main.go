@@ -44,7 +44,7 @@ var (
 	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
 	fleetNodes     = flag.Int("nodes", 0, "measure a cluster of this many nodes in three racks instead, with 240 partitions for each")
-	scale          = flag.Float64("scale", 1, "multiply the amount of data, or with -overload the number of clients, by this factor")
+	scale          = flag.Float64("scale", 1, "multiply the amount of data, with -topics the idle time, or with -overload the number of clients, by this factor")
 )
 
 // load is one benchmark of a broker, with the baseline that it is compared to.

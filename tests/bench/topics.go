@@ -131,8 +131,9 @@ func metric(httpAddr, name string) (value float64, err error) {
 
 // runSteps takes the topics through writes, idle periods, restarts and reads.
 func (m *manyTopics) runSteps() error {
-	idle := func(context.Context) error { time.Sleep(idleTime); return nil }
+	idle := func(context.Context) error { time.Sleep(time.Duration(*scale * float64(idleTime))); return nil }
 	last := func(ctx context.Context) error { return m.topics.Read(ctx, m.n-1) }
+	stopped := func(context.Context) error { m.stop(); return m.start() }
 	killed := func(context.Context) error {
 		_ = m.Kill()
 		return m.start()
@@ -143,6 +144,9 @@ func (m *manyTopics) runSteps() error {
 	}{
 		{"a record written to each", m.topics.Write},
 		{"killed at once, and started", killed},
+		{"stopped, and started", stopped}, // Now each log has a recovery point and a producer snapshot.
+		{"another record written to each", m.topics.Write},
+		{"killed at once again, and started", killed},
 		{"idle", idle},
 		{"Metadata of all", m.metadata},
 		{"barnabas topic list", func(context.Context) error { return barnabas("topic", "list", "-b", m.addr) }},
@@ -150,7 +154,7 @@ func (m *manyTopics) runSteps() error {
 		{"one topic read", last},
 		{"all topics read", func(ctx context.Context) error { return m.topics.Read(ctx, 0) }},
 		{"idle", idle},
-		{"stopped, and started", func(context.Context) error { m.stop(); return m.start() }},
+		{"stopped, and started", stopped},
 		{"one topic read", last},
 		{"idle", idle},
 	} {
