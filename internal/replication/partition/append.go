@@ -111,8 +111,7 @@ func (p *Partition) unlockAfterAppend(grew bool, w *wakeList) {
 		p.mu.rolled = false
 		defer p.writeSnapshots()
 	}
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(w)
 	if firstGrowth {
 		disk.LogGrew(p)
 	}
@@ -324,6 +323,5 @@ func (p *Partition) FinishSync(s disk.Sync, err error) {
 	if p.mu.replica.Handle(isr.Synced{End: s.Log.SyncedEnd()}) { // SyncedEnd is below s.End if the log was truncated meanwhile.
 		p.highWatermarkRoseLocked(&w)
 	}
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 }

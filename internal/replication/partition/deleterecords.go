@@ -19,9 +19,8 @@ const ToHighWatermark model.Offset = -1
 // It fails with ErrCompactOnly, ErrReadOnly, ErrOutOfRange, ErrNotLeader or ErrOffline.
 func (p *Partition) DeleteRecords(to model.Offset) (start model.Offset, err error) {
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	if err := p.checkLeaderLocked(); err != nil {
 		return model.NoOffset, err
 	}

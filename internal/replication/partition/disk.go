@@ -99,8 +99,7 @@ func (p *Partition) Fail(err error) {
 	var w wakeList
 	p.mu.Lock()
 	p.failLocked(err, &w)
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 }
 
 // failLocked takes the partition offline, arranges to notify its Disk after unlocking, and returns the error to

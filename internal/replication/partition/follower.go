@@ -243,9 +243,8 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 // Otherwise it does nothing, because the leader's response is stale and the records appended since are valid.
 func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) error {
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	if err := p.checkFollowerLocked(at.Epoch); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -165,16 +164,11 @@ func (f *Future) copy(atMost int, class iosched.Class) (int, error) {
 // remains if compaction removed its records and a power failure lost all later records. copyOffsetGap appends an
 // empty batch, as compaction does, so that no offset is assigned twice.
 func (f *Future) copyOffsetGap(at, end model.Offset) (int, error) {
-	end = min(end, at+math.MaxInt32) // One batch cannot span more offsets.
-	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
-	if err := b.AddAt(record.Record{Offset: end - 1, Timestamp: record.NoTimestamp}); err != nil {
-		return 0, err
-	}
-	_, batch, err := b.Build(nil)
+	empty, err := commitlog.NewRepairer(f.log).Placeholder(context.Background(), at, end)
 	if err != nil {
 		return 0, err
 	}
-	f.buf = record.AppendEmptied(f.buf[:0], batch)
+	f.buf = empty.Batches
 	record.Batch(f.buf).SetLeaderEpoch(model.NoEpoch)
 	return len(f.buf), f.append(at)
 }
@@ -235,9 +229,8 @@ func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, renam
 func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	p := f.partition
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	if p.mu.failed != nil || p.mu.closed {
 		return nil, ErrNotLeader
 	}

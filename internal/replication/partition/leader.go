@@ -51,17 +51,15 @@ func (p *Partition) recordFollowerFetchLocked(w *ReadRequest) (rose bool, err er
 func (p *Partition) wakeWaitersAndUnlock() {
 	var w wakeList
 	p.highWatermarkRoseLocked(&w)
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 }
 
 // PreferredReadReplica returns the follower from which a consumer should read at an offset (KIP-392), or model.NoNode.
 // It considers only the followers for which near returns true. near is called under the partition's lock.
 func (p *Partition) PreferredReadReplica(from model.Offset, near func(model.NodeID) bool) model.NodeID {
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	id := p.mu.replica.PreferredReadReplica(from, near)
 	if id != model.NoNode && !p.mu.followerReads {
 		p.mu.followerReads = true

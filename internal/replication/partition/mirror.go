@@ -72,9 +72,8 @@ func (p *Partition) appendMirroredLocked(batches []byte, now time.Time, w *wakeL
 // does nothing if the topic has its own retention settings. It reports false if the caller must call it again later.
 func (p *Partition) FollowSourceStart(epoch model.Epoch, start model.Offset) (done bool) {
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	if p.checkMirrorLocked(epoch, config.MirrorCopies) != nil {
 		return false
 	}

@@ -203,8 +203,7 @@ func (p *Partition) Assign(a isr.Assignment) {
 		p.mu.waiters.wakeFetches(&w) // Waking all fetches is simpler than counting bytes, and this is rare.
 	}
 	needsSync, disk := p.updateSyncsForMoveLocked(0), p.Disk()
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 	if needsSync {
 		disk.NeedsSync(p)
 	}
@@ -243,8 +242,7 @@ func (p *Partition) Configure(c *config.Topic) {
 	// After a change from durability=os, the records must be synced even if no append follows.
 	dirty := c.FsyncAcks && p.Log().SyncedEnd() < p.Log().End() && p.markDirtyLocked()
 	disk := p.Disk()
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 	if dirty {
 		disk.NeedsSync(p)
 	}
@@ -267,8 +265,7 @@ func (p *Partition) Resign() {
 	p.mu.Lock()
 	p.mu.closed = true
 	p.mu.waiters.wakeFetches(&w)
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 }
 
 // Retire stops the partition because its topic is deleted.
@@ -277,8 +274,7 @@ func (p *Partition) Retire() {
 	p.mu.Lock()
 	p.mu.closed, p.mu.failed = true, ErrNotLeader
 	p.mu.waiters.wakeAll(&w)
-	p.mu.Unlock()
-	w.wake()
+	p.unlock(&w)
 }
 
 // Close closes the log's files. Call Resign or Retire first.
@@ -360,13 +356,10 @@ func (p *Partition) ExpireProducers(now time.Time) {
 
 // checkLeaderLocked returns nil if the partition is online, open and the leader.
 func (p *Partition) checkLeaderLocked() error {
-	switch {
-	case p.mu.failed != nil:
-		return p.mu.failed
-	case p.mu.closed || !p.mu.replica.IsLeader():
+	if p.mu.failed == nil && !p.mu.replica.IsLeader() {
 		return ErrNotLeader
 	}
-	return nil
+	return p.checkOpenLocked()
 }
 
 // checkEpochLocked validates a caller's leader epoch. NoEpoch skips the check.

@@ -104,8 +104,7 @@ func (p *Partition) writeSnapshots() {
 		var w wakeList
 		p.mu.Lock()
 		p.appendFailedLocked(err, &w)
-		p.mu.Unlock()
-		w.wake()
+		p.unlock(&w)
 	}
 }
 

@@ -3,6 +3,8 @@ package partition
 import (
 	"cmp"
 	"errors"
+	"slices"
+	"sort"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
@@ -298,17 +300,10 @@ func (p *Partition) AwaitCommitted(end model.Offset, epoch model.Epoch, waker Wa
 		p.mu.replica.HighWatermark() >= end {
 		return false
 	}
-	p.mu.waiters.commits = insertByEnd(p.mu.waiters.commits, commitWait{end, waker})
+	commits := p.mu.waiters.commits
+	i := sort.Search(len(commits), func(i int) bool { return commits[i].end > end })
+	p.mu.waiters.commits = slices.Insert(commits, i, commitWait{end, waker})
 	return true
-}
-
-// insertByEnd inserts c in offset order. It nearly always belongs at the end.
-func insertByEnd(s []commitWait, c commitWait) []commitWait {
-	s = append(s, c)
-	for i := len(s) - 1; i > 0 && s[i-1].end > s[i].end; i-- {
-		s[i-1], s[i] = s[i], s[i-1]
-	}
-	return s
 }
 
 // CancelAwaitCommitted cancels AwaitCommitted.

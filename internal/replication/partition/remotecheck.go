@@ -101,9 +101,8 @@ var errStartUnknown = errors.New("partition: the log start offset is unknown")
 // caller has called Assign again.
 func (p *Partition) AdoptRemote(epoch model.Epoch, prefix RemotePrefix) error {
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	err := cmp.Or(p.checkOpenLocked(), p.checkEpochLocked(epoch), prefix.check(p.Config().Tiering.StorageID, epoch-1))
 	if err != nil || p.mu.remote.check == NoRemoteCheck {
 		return err

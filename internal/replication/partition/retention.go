@@ -71,8 +71,7 @@ func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (int, e
 		p.mu.Lock()
 		p.mu.producers.SetLogStart(p.Log().Start())
 		p.mu.waiters.wakeFetches(&w)
-		p.mu.Unlock()
-		w.wake()
+		p.unlock(&w)
 	}
 	return n, err
 }

@@ -77,9 +77,8 @@ func (p *Partition) Epochs(current model.Epoch) (epochs []commitlog.EpochStart, 
 // offset is not durable until the log directory has stored it.
 func (p *Partition) AdvanceStart(epoch model.Epoch, to model.Offset) error {
 	var w wakeList
-	defer w.wake()
 	p.mu.Lock()
-	defer p.mu.Unlock()
+	defer p.unlock(&w)
 	if err := errors.Join(p.checkLeaderLocked(), p.checkEpochLocked(epoch)); err != nil {
 		return err
 	}

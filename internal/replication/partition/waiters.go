@@ -96,8 +96,9 @@ func (w *wakeList) add(waker Waker) {
 	w.list = append(w.list, waker)
 }
 
-// wake calls the collected wakers. The lock must have been released.
-func (w *wakeList) wake() {
+// unlock releases the lock, and then calls the collected wakers.
+func (p *Partition) unlock(w *wakeList) {
+	p.mu.Unlock()
 	for _, waker := range w.list {
 		waker.Wake()
 	}
@@ -113,11 +114,7 @@ func (s *waiters) wakeCommitted(to model.Offset, w *wakeList) {
 		w.add(s.commits[n].waker)
 		n++
 	}
-	if n > 0 {
-		rest := copy(s.commits, s.commits[n:])
-		clear(s.commits[rest:])
-		s.commits = s.commits[:rest]
-	}
+	s.commits = slices.Delete(s.commits, 0, n)
 }
 
 // stableGain describes what read_committed fetches gain when the high watermark rises.
@@ -148,9 +145,6 @@ func (s *waiters) creditConsumers(bytes int64, stable stableGain, w *wakeList) {
 
 // creditFollowers credits appended bytes to waiting follower fetches.
 func (s *waiters) creditFollowers(bytes int64, w *wakeList) {
-	if len(s.followerFetches) == 0 {
-		return
-	}
 	s.followerFetches = slices.DeleteFunc(s.followerFetches, func(n *FetchWait) bool {
 		if !n.credit(bytes) {
 			return false

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -74,7 +75,7 @@ func isAssigned(assigned map[model.Partition]*metadata.Topic, k datadir.JournalK
 // restore restores some logs and drops their entries. It keeps those of a log that fails, whose opening reports the error.
 func (j *journalRestore) restore(keys []datadir.JournalKey, sync bool) {
 	errs := make([]error, len(keys))
-	parallelFor(j.disk.recoveryWorkers(), len(keys), func(i int) { errs[i] = j.restoreOne(keys[i], sync) })
+	parallel.For(j.disk.recoveryWorkers(), len(keys), func(i int) { errs[i] = j.restoreOne(keys[i], sync) })
 	for i, k := range keys {
 		if errs[i] == nil {
 			delete(j.unrestored, k)

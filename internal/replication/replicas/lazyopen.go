@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -96,7 +97,7 @@ func (d *disk) openDeferred(l *deferredLog) {
 func (r *Replicas) openAllDeferred() {
 	began, n := r.opts.Now(), 0
 	for rest := r.deferredPartitions(); len(rest) > 0; rest = r.deferredPartitions() {
-		parallelFor(max(r.config.Load().RecoveryThreads, 1)*len(r.disks), len(rest), func(i int) { r.openDeferred(rest[i]) })
+		parallel.For(max(r.config.Load().RecoveryThreads, 1)*len(r.disks), len(rest), func(i int) { r.openDeferred(rest[i]) })
 		n += len(rest)
 	}
 	if n > 0 {

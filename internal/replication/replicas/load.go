@@ -4,10 +4,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -17,7 +16,7 @@ import (
 // load opens the partitions whose directories are here.
 func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
-	parallelFor(d.recoveryWorkers(), len(logs), func(i int) {
+	parallel.For(d.recoveryWorkers(), len(logs), func(i int) {
 		if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
 			d.loadOne(image, t, logs[i])
 		}
@@ -58,20 +57,6 @@ func (d *disk) recoveryWorkers() int {
 		return d.owner.config.Load().RecoveryThreads
 	}
 	return logsPerThread * d.owner.config.Load().RecoveryThreads
-}
-
-// parallelFor calls do for each index below n, on up to workers goroutines but at least one.
-func parallelFor(workers, n int, do func(i int)) {
-	var next atomic.Int64
-	var all sync.WaitGroup
-	for range min(max(workers, 1), n) {
-		all.Go(func() {
-			for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
-				do(int(i))
-			}
-		})
-	}
-	all.Wait()
 }
 
 // loadOne opens a log, or renames it to -stray or -delete. t is the topic that has the directory's topic name, or

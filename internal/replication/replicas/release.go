@@ -5,6 +5,7 @@ import (
 	"io/fs"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -44,7 +45,7 @@ func (d *disk) release(removed []removedReplica) {
 		if previous != nil {
 			<-previous
 		}
-		parallelFor(strayWorkers, len(removed), func(i int) {
+		parallel.For(strayWorkers, len(removed), func(i int) {
 			p, x := removed[i].partition, removed[i].replica
 			if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)

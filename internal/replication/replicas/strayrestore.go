@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -37,7 +38,7 @@ func (r *Replicas) restoreStrays(image *metadata.Image, assigned map[model.Parti
 	if err := r.checkStrays(image, assigned, all, len(claims)); err != nil || len(claims) == 0 {
 		return false, err
 	}
-	parallelFor(r.config.Load().RecoveryThreads, len(claims), func(i int) {
+	parallel.For(r.config.Load().RecoveryThreads, len(claims), func(i int) {
 		c := claims[i]
 		c.err = c.disk.dir.WithReserve(func() error { return r.readClaim(image, c) })
 	})

@@ -41,30 +41,16 @@ func (c *batchChecker) step() (size int64, bad, err error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	if record.IsOld(head) {
-		return c.stepLegacy(int64(record.OldSize(head)))
-	}
-	if len(head) < record.HeaderSize {
-		return 0, record.ErrShort, nil
-	}
-	c.header = append(c.header[:0], head...)
-	n, bad := record.Size(c.header)
-	if bad != nil {
+	if size, bad = batchSize(head, c.end-c.pos); bad != nil {
 		return 0, bad, nil
 	}
-	size = int64(n)
-	if size > c.end-c.pos {
-		return 0, record.ErrShort, nil
+	if c.header = append(c.header[:0], head...); record.IsOld(head) {
+		bad, err = c.checkLegacy(size)
+	} else if bad = checkOffsets(c.header, c.base, c.next); bad == nil {
+		bad, err = c.checkCRC(castagnoli, c.pos+crcFrom, c.pos+size, c.header.CRC())
 	}
-	if bad := c.checkOffsets(); bad != nil {
-		return 0, bad, nil
-	}
-	crc, err := c.crc(castagnoli, c.pos+crcFrom, c.pos+size)
-	if err != nil {
-		return 0, nil, err
-	}
-	if crc != c.header.CRC() {
-		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, c.header.CRC()), nil
+	if bad != nil || err != nil {
+		return 0, bad, err
 	}
 	c.pos += size
 	c.next = c.header.End()
@@ -75,46 +61,22 @@ func (c *batchChecker) step() (size int64, bad, err error) {
 // precedes it.
 const legacyCRCFrom = 16
 
-// stepLegacy is step for a legacy message. It verifies the checksum before it trusts the length.
-func (c *batchChecker) stepLegacy(size int64) (_ int64, bad, err error) {
-	if size > c.end-c.pos {
-		return 0, record.ErrShort, nil
+// checkLegacy verifies a legacy message and converts its header. It verifies the checksum before it trusts the length.
+func (c *batchChecker) checkLegacy(size int64) (bad, err error) {
+	stored := binary.BigEndian.Uint32(c.header[legacyCRCFrom-4:])
+	if bad, err = c.checkCRC(crc32.IEEETable, c.pos+legacyCRCFrom, c.pos+size, stored); bad != nil || err != nil {
+		return bad, err
 	}
-	head, err := c.bytes(c.pos, legacyCRCFrom)
+	entry, err := readExactly(c.file, nil, c.pos, size)
 	if err != nil {
-		return 0, nil, err
-	}
-	stored := binary.BigEndian.Uint32(head[legacyCRCFrom-4:])
-	crc, err := c.crc(crc32.IEEETable, c.pos+legacyCRCFrom, c.pos+size)
-	if err != nil {
-		return 0, nil, err
-	}
-	if crc != stored {
-		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, stored), nil
-	}
-	entry := make([]byte, size)
-	if n, err := c.file.ReadAt(entry, c.pos); n < len(entry) {
-		return 0, nil, noEOF(err)
+		return nil, err
 	}
 	b, bad := record.Upgrade(entry)
 	if bad != nil {
-		return 0, bad, nil
+		return bad, nil
 	}
 	c.header = append(c.header[:0], b[:record.HeaderSize]...)
-	if bad := c.checkOffsets(); bad != nil {
-		return 0, bad, nil
-	}
-	c.pos += size
-	c.next = c.header.End()
-	return size, nil, nil
-}
-
-func (c *batchChecker) checkOffsets() error {
-	b := c.header
-	if hasImpossibleOffsets(b, c.base, c.next) {
-		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), c.next)
-	}
-	return nil
+	return checkOffsets(c.header, c.base, c.next), nil
 }
 
 // bytes returns the range [pos, pos+n) of the file. n must not exceed the buffer size.
@@ -132,7 +94,7 @@ func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
 	return c.buf[pos-c.at:][:n], nil
 }
 
-func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
+func (c *batchChecker) checkCRC(table *crc32.Table, from, to int64, stored uint32) (bad, err error) {
 	crc := uint32(0)
 	for from < to {
 		n := min(to-from, int64(len(c.buf)))
@@ -141,12 +103,19 @@ func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
 		}
 		b, err := c.bytes(from, int(n))
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		crc = crc32.Update(crc, table, b)
 		from += n
 	}
-	return crc, nil
+	return compareCRC(crc, stored), nil
+}
+
+func compareCRC(computed, stored uint32) error {
+	if computed != stored {
+		return fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, computed, stored)
+	}
+	return nil
 }
 
 // batchAt verifies the batch at a position, without regard to its neighbours.
@@ -221,10 +190,13 @@ func (c *batchChecker) mayBePartlyZeroed(pos, size int64) bool {
 	return err != nil || next.BaseOffset() != record.Batch(b[start:]).End()
 }
 
-// hasImpossibleOffsets reports whether a batch cannot belong to the segment at base, if next is the lowest offset allowed for it.
-func hasImpossibleOffsets(b record.Batch, base, next model.Offset) bool {
+// checkOffsets returns an error if a batch cannot belong to the segment at base, if next is the lowest offset allowed for it.
+func checkOffsets(b record.Batch, base, next model.Offset) error {
 	endsBeforeItBegins := b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset()
-	return b.BaseOffset() < next || endsBeforeItBegins || b.LastOffset()-base > maxRelative
+	if b.BaseOffset() < next || endsBeforeItBegins || b.LastOffset()-base > maxRelative {
+		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), next)
+	}
+	return nil
 }
 
 // looksLikeHeader reports whether b has a known magic byte and a base offset in [from, to).

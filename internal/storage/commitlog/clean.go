@@ -139,18 +139,12 @@ func (c Cleaner) Clean(ctx context.Context, o CleanOptions) (CleanResult, error)
 // translateError replaces err with the real cause if the pass failed only because the log was changed concurrently,
 // was closed or went offline.
 func (p *cleanPass) translateError(err error) error {
-	l := p.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case l.mu.err != nil:
-		return l.mu.err
-	case l.mu.generation != p.generation, errors.Is(err, errGone):
-		return ErrChanged
-	case errors.Is(err, context.Canceled) && l.rewrites.isClosed():
-		return ErrClosed
+	if errors.Is(err, errGone) {
+		err = ErrChanged
+	} else if errors.Is(err, context.Canceled) && p.l.rewrites.isClosed() {
+		err = ErrClosed
 	}
-	return err
+	return cmp.Or(p.checkLog(), err)
 }
 
 // cleanPass is the state of one compaction pass.
@@ -243,14 +237,11 @@ func (p *cleanPass) surviving(segments []*segment) []*segment {
 
 // forEachBatch calls do with the batches of a segment, starting at or before an offset, until do returns stop.
 func (p *cleanPass) forEachBatch(ctx context.Context, s *segment, from model.Offset, do func(b record.Batch, pos int64) (stop bool, err error)) error {
-	h, err := p.l.openFile(s)
+	r, err := p.l.openSegment(s)
 	if err != nil {
 		return err
 	}
-	p.l.mu.Lock()
-	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: p.generation}
-	p.l.mu.Unlock()
-	h = p.l.scheduled(ctx, iosched.Background, h, s.base, r.size)
+	h := p.l.scheduled(ctx, iosched.Background, r.file, s.base, r.size)
 	defer h.release()
 	pos := int64(0)
 	if from > s.base {

@@ -380,7 +380,7 @@ func (w *compactionSim) reopen() {
 	w.dropFrom(end)
 	// Replay the log above the recovery point, as the owner of the producer state does.
 	for _, b := range w.batches {
-		if b.marker && b.txn >= 0 && w.txns[b.txn].abort && b.header.BaseOffset() >= w.l.RecoveredFrom() &&
+		if b.marker && b.txn >= 0 && w.txns[b.txn].abort && b.header.BaseOffset() >= max(w.l.trustedEnd, w.l.Start()) &&
 			!w.succeeded(w.l.AppendAborted(w.abortedOf(b.txn)), "replay") {
 			return
 		}

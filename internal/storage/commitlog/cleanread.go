@@ -1,7 +1,8 @@
 package commitlog
 
 import (
-	"fmt"
+	"cmp"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -21,7 +22,6 @@ type cleanReader struct {
 	big []byte
 
 	file        *handle
-	name        string
 	base, next  model.Offset // base is the segment's base offset, and next is the lowest offset allowed for the next batch.
 	pos, end    int64        // pos is the position of the next batch, and end is the end of the segment.
 	bufPosition int64        // The file position of buf.
@@ -34,8 +34,7 @@ type cleanReader struct {
 
 // open positions the reader in a segment. Reading stops at position size.
 func (r *cleanReader) open(h *handle, base model.Offset, pos, size int64) {
-	r.file, r.name = h, FileName(base, logSuffix)
-	r.base, r.next, r.pos, r.end = base, base, pos, size
+	r.file, r.base, r.next, r.pos, r.end = h, base, base, pos, size
 	r.bufPosition, r.filled, r.big = pos, 0, nil
 }
 
@@ -45,16 +44,16 @@ func (r *cleanReader) more() bool { return r.pos < r.end }
 // read returns the next batch, which is valid until the next call. Malformed data yields a *Damage; other errors
 // are I/O errors.
 func (r *cleanReader) read() (record.Batch, error) {
-	size, err := r.size()
+	head, err := r.bytes(int(min(record.HeaderSize, r.end-r.pos)))
 	if err != nil {
 		return nil, err
 	}
+	size, err := batchSize(head, r.end-r.pos)
+	if err != nil {
+		return nil, r.damage(err)
+	}
 	var b record.Batch
-	if size <= len(r.buf) {
-		if b, err = r.bytes(size); err != nil {
-			return nil, err
-		}
-	} else if b, err = r.readBig(size); err != nil {
+	if b, err = r.bytes(int(size)); err != nil {
 		return nil, err
 	}
 	if r.legacy = record.IsOld(b); r.legacy {
@@ -62,42 +61,23 @@ func (r *cleanReader) read() (record.Batch, error) {
 			return nil, r.damage(err)
 		}
 	}
-	if err := r.check(b); err != nil {
+	if err := cmp.Or(checkOffsets(b, r.base, r.next), compareCRC(b.ComputeCRC(), b.CRC())); err != nil {
 		return nil, r.damage(err)
 	}
-	r.pos += int64(size)
+	r.pos += size
 	r.next = b.End()
 	return b, nil
 }
 
-func (r *cleanReader) damage(err error) error { return &Damage{r.name, r.pos, err} }
-
-// size returns the size of the batch at pos.
-func (r *cleanReader) size() (int, error) {
-	head, err := r.bytes(int(min(record.HeaderSize, r.end-r.pos)))
-	if err != nil {
-		return 0, err
-	}
-	n := 0
-	switch {
-	case record.IsOld(head):
-		n = record.OldSize(head)
-	case len(head) < record.HeaderSize:
-		err = record.ErrShort
-	default:
-		n, err = record.Size(head)
-	}
-	if err == nil && int64(n) > r.end-r.pos {
-		err = record.ErrShort
-	}
-	if err != nil {
-		return 0, r.damage(err)
-	}
-	return n, nil
+func (r *cleanReader) damage(err error) error {
+	return &Damage{FileName(r.base, logSuffix), r.pos, err}
 }
 
-// bytes returns n bytes at pos. n must not exceed the buffer size.
+// bytes returns n bytes at pos.
 func (r *cleanReader) bytes(n int) ([]byte, error) {
+	if n > len(r.buf) {
+		return r.readBig(n)
+	}
 	if r.pos+int64(n) > r.bufPosition+int64(r.filled) {
 		r.filled = copy(r.buf, r.rest())
 		r.bufPosition = r.pos
@@ -124,32 +104,16 @@ func (r *cleanReader) readAt(b []byte, off int64) (int, error) {
 func (r *cleanReader) readBig(size int) ([]byte, error) {
 	if size > maxUnverifiedBatchBytes {
 		// Verify the checksum first, so that a corrupt length cannot cause a huge allocation.
-		c := batchChecker{file: r.file, pos: r.pos, end: r.end, base: r.base, next: r.next, buf: make([]byte, checkBlock)}
-		if _, bad, err := c.step(); bad != nil || err != nil {
-			if err != nil {
-				return nil, err
-			}
-			return nil, r.damage(bad)
+		c := batchChecker{file: r.file, end: r.end, base: r.base, buf: make([]byte, checkBlock)}
+		if err := c.verify(r.pos); err != nil {
+			return nil, err
 		}
 	}
-	if cap(r.big) < size {
-		r.big = make([]byte, size)
-	}
+	r.big = slices.Grow(r.big[:0], size)
 	n := copy(r.big[:size], r.rest())
 	got, err := r.readAt(r.big[n:size], r.pos+int64(n))
 	if n+got < size {
 		return nil, noEOF(err)
 	}
 	return r.big[:size:size], nil
-}
-
-// check verifies the offsets and checksum of a batch, as recovery does.
-func (r *cleanReader) check(b record.Batch) error {
-	if hasImpossibleOffsets(b, r.base, r.next) {
-		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), r.next)
-	}
-	if crc := b.ComputeCRC(); crc != b.CRC() {
-		return fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, b.CRC())
-	}
-	return nil
 }

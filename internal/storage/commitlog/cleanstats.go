@@ -80,8 +80,10 @@ func (c Cleaner) sizesOf(segments []*segment) (n int64) {
 func (c Cleaner) firstTimes(segments []*segment) (int64, error) {
 	least := record.NoTimestamp
 	for _, s := range segments {
-		ts, err := c.firstTimeOf(s)
-		if err != nil {
+		ts, err := c.log.firstTime(s)
+		if isDamage(err) {
+			return least, c.log.lookupFailed(s, err)
+		} else if err != nil {
 			return least, err
 		}
 		if ts > 0 && (least < 0 || ts < least) {
@@ -89,32 +91,4 @@ func (c Cleaner) firstTimes(segments []*segment) (int64, error) {
 		}
 	}
 	return least, nil
-}
-
-// firstTimeOf is like loadFirstTime, but for a sealed segment. The caller holds no lock.
-func (c Cleaner) firstTimeOf(s *segment) (int64, error) {
-	l := c.log
-	l.mu.Lock()
-	known, ts, empty := s.firstKnown, s.firstTime, s.size == 0
-	l.mu.Unlock()
-	switch {
-	case known:
-		return ts, nil
-	case empty:
-		return record.NoTimestamp, nil
-	}
-	h, err := l.openFile(s)
-	if err != nil {
-		return 0, err
-	}
-	defer h.release()
-	if ts, err = firstTime(h); isDamage(err) {
-		return 0, l.lookupFailed(s, err)
-	} else if err != nil {
-		return 0, err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s.firstKnown, s.firstTime = true, ts
-	return ts, nil
 }

@@ -48,10 +48,7 @@ func (p *cleanPass) storeLastRecords() error {
 	l := p.l
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	l.mu.Lock()
-	changed := l.mu.err != nil || l.mu.generation != p.generation
-	l.mu.Unlock()
-	if changed {
+	if p.checkLog() != nil {
 		return nil
 	}
 	return p.storeRecords()

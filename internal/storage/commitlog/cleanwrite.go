@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -74,7 +73,7 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 	if w.segment.offsets.bytes()+offsetWidth > w.owner.settings.MaxIndexBytes {
 		interval = maxRelative // The index is full, so add no more entries. Readers then scan a little further.
 	}
-	w.segment.indexBatch(b, w.segment.size, interval)
+	w.segment.indexHeader(b, w.segment.size, int64(len(b)), interval)
 	w.summary.add(b)
 	if w.file == nil {
 		return nil
@@ -200,27 +199,17 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 }
 
 func (w *cleanWriter) writeIndexes() error {
-	indexFiles := map[string][]byte{indexSuffix: w.segment.offsets.tail, timeSuffix: w.segment.times.tail}
-	if len(w.aborted) > 0 {
-		var b bytes.Buffer
-		for _, t := range w.aborted {
-			b.Write(appendAborted(b.AvailableBuffer(), t))
-		}
-		indexFiles[txnSuffix] = b.Bytes()
-	}
-	for _, suffix := range indexSuffixes {
-		b, ok := indexFiles[suffix]
-		if !ok {
-			continue
-		}
-		if err := writeSynced(w.owner.l.fs, w.path(suffix), b); err != nil {
+	contents := [...][]byte{w.segment.offsets.tail, w.segment.times.tail, FormatAborted(w.aborted)}
+	for i, suffix := range w.suffixes()[1:] {
+		if err := createFile(w.owner.l.fs, w.path(suffix), contents[i], true); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func writeSynced(fsys vfs.FS, path string, b []byte) error {
+// createFile creates or overwrites a file in place.
+func createFile(fsys vfs.FS, path string, b []byte, sync bool) error {
 	f, err := fsys.Create(path)
 	if err != nil {
 		return err
@@ -228,7 +217,7 @@ func writeSynced(fsys vfs.FS, path string, b []byte) error {
 	if len(b) > 0 {
 		_, err = f.WriteAt(b, 0)
 	}
-	if err == nil {
+	if err == nil && sync {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
@@ -239,13 +228,7 @@ func (w *cleanWriter) discard() error {
 	if w.file == nil {
 		return nil
 	}
-	errs := []error{w.file.Close()}
-	for _, suffix := range segmentSuffixes {
-		if err := w.owner.l.fs.Remove(w.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
+	return errors.Join(w.file.Close(), w.owner.l.removeFiles(w.base, cleanedSuffix))
 }
 
 // sealed returns the segment for readers, which takes ownership of the file. Its indexes stay in memory until their
@@ -262,10 +245,6 @@ func (w *cleanWriter) sealed() *segment {
 // finishSwap records that the files have their final names, and drops the in-memory indexes.
 func (s *segment) finishSwap() {
 	s.swapping = false
-	if n := len(s.times.tail); n > 0 {
-		s.times.floor, _ = entryTime(s.times.tail[n-timeWidth:])
-	}
-	for _, x := range [...]*sparseIndex{&s.offsets, &s.times} {
-		x.inFile, x.tail = x.count(), nil
-	}
+	s.offsets.dropTail()
+	s.times.dropTail()
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"sort"
@@ -211,7 +210,7 @@ func (l *Log) readIndexes(s *segment) (_ []IndexEntry, _ []TimeEntry, unreadable
 		b, err := vfs.ReadFile(l.fs, x.path(), maxIndexFile)
 		if vfs.IsUnreadable(err) {
 			unreadable = filepath.Ext(x.path())
-		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		} else if unlessMissing(err) != nil {
 			return nil, nil, "", err
 		}
 		if !x.unknown {
@@ -228,7 +227,7 @@ type epochHistory []EpochStart
 // epochHistory returns the log's leader epochs. If the checkpoint cannot be read it returns none, and leaves
 // reporting the error to the checkpoint's other users.
 func (l *Log) epochHistory() epochHistory {
-	list, _ := l.viewEpochs()
+	list, _ := l.Epochs()
 	return list
 }
 

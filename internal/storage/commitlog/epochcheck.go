@@ -138,9 +138,7 @@ func (l *Log) lowerEpochStart(e model.Epoch, to model.Offset) (moved bool, err e
 
 // rebuildEpochs derives the leader epochs from the batches. It reads only the segments in which the epoch may change.
 func (l *Log) rebuildEpochs() ([]EpochStart, error) {
-	l.mu.Lock()
-	segments := l.mu.segments
-	l.mu.Unlock()
+	segments := l.segmentsFrom(0)
 	var f epochFinder
 	for i, s := range segments {
 		if i+1 < len(segments) && len(f.found) > 0 {

@@ -123,11 +123,7 @@ func (l *Log) loadEpochsLocked() error {
 	return nil
 }
 
-func (l *Log) firstBase() model.Offset {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.mu.segments[0].base
-}
+func (l *Log) firstBase() model.Offset { return l.segmentsFrom(0)[0].base }
 
 // localEpochs returns the epochs of the local segments, including any that are not yet in the checkpoint file. The
 // caller must not change the result.
@@ -138,9 +134,9 @@ func (l *Log) localEpochs() ([]EpochStart, error) {
 	return l.epochs.mu.list, err
 }
 
-// viewEpochs returns the epochs of the readable records. Epochs before the log start offset stay in the cache as
+// Epochs returns the epochs of the readable records. Epochs before the log start offset stay in the cache as
 // long as their segments exist, because a crash may lower the log start offset.
-func (l *Log) viewEpochs() ([]EpochStart, error) {
+func (l *Log) Epochs() ([]EpochStart, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if err := l.loadEpochsLocked(); err != nil {
@@ -175,17 +171,10 @@ func epochsBetween(list []EpochStart, start, end model.Offset) []EpochStart {
 	return out
 }
 
-// Epochs returns the leader epoch history in increasing order of epoch and start offset.
-func (l *Log) Epochs() ([]EpochStart, error) { return l.viewEpochs() }
-
 // LastEpoch returns the latest leader epoch, or model.NoEpoch.
 func (l *Log) LastEpoch() (model.Epoch, error) {
-	l.epochs.mu.Lock()
-	defer l.epochs.mu.Unlock()
-	if err := l.loadEpochsLocked(); err != nil {
-		return model.NoEpoch, l.wrap("epochs", err)
-	}
-	return lastEpoch(l.epochs.mu.list), nil
+	list, err := l.localEpochs()
+	return lastEpoch(list), l.wrap("epochs", err)
 }
 
 func lastEpoch(list []EpochStart) model.Epoch {
@@ -198,7 +187,7 @@ func lastEpoch(list []EpochStart) model.Epoch {
 // EpochEnd implements OffsetForLeaderEpoch (KIP-101, KIP-279). It returns the largest epoch not above e and its end
 // offset, or (NoEpoch, NoOffset) if no epoch is known or e is above the latest.
 func (l *Log) EpochEnd(e model.Epoch) (model.Epoch, model.Offset, error) {
-	list, err := l.viewEpochs()
+	list, err := l.Epochs()
 	if err != nil {
 		return model.NoEpoch, model.NoOffset, err
 	}
@@ -227,27 +216,7 @@ func (l *Log) EpochAt(o model.Offset) (model.Epoch, error) {
 	if o < l.Start() {
 		return l.remoteEpochAt(o), nil
 	}
-	for _, e := range slices.Backward(l.epochs.mu.list) {
-		if e.Start <= o {
-			return e.Epoch, nil
-		}
-	}
-	return model.NoEpoch, nil
-}
-
-// AssignEpoch durably records that the records from start on belong to leader epoch e. An epoch that is not above
-// the latest is ignored.
-func (l *Log) AssignEpoch(e model.Epoch, start model.Offset) error {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if err := l.Err(); err != nil {
-		return err
-	}
-	err := l.assignEpochs(EpochStart{e, start})
-	if err == nil {
-		err = l.flushEpochs()
-	}
-	return l.wrap("assign epoch", err)
+	return epochHistory(l.epochs.mu.list).at(o), nil
 }
 
 // assignEpochs adds the given epochs to the cache. It ignores any that is not above the latest epoch.
@@ -304,16 +273,11 @@ func (l *Log) assignBatchEpochs(b []byte, in appendInfo) error {
 		return err
 	}
 	var add []EpochStart
-	for rest := b; len(rest) > 0; {
-		batch, tail, err := record.Next(rest)
-		if err != nil {
-			return err
-		}
-		if e := batch.LeaderEpoch(); e > last {
-			last = e
-			add = append(add, EpochStart{e, batch.BaseOffset()})
-		}
-		rest = tail
+	if err := eachBatch(b, func(batch record.Batch) error {
+		add = append(add, EpochStart{batch.LeaderEpoch(), batch.BaseOffset()})
+		return nil
+	}); err != nil {
+		return err
 	}
 	return l.assignEpochs(add...)
 }

@@ -43,8 +43,9 @@ func (l *Log) Extents() (sealed []Extent, active Extent, err error) {
 func (l *Log) FirstActiveTimestamp() int64 {
 	l.append.Lock()
 	defer l.append.Unlock()
-	if s := l.active(); l.Err() == nil && l.loadFirstTime(s) == nil && s.firstKnown {
-		return s.firstTime
+	if s := l.active(); l.Err() == nil && s.size > 0 {
+		ts, _ := l.firstTime(s)
+		return ts
 	}
 	return 0
 }
@@ -53,10 +54,7 @@ func (l *Log) FirstActiveTimestamp() int64 {
 func (l *Log) SealedBytesAbove(o model.Offset) (n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.mu.segments[l.segmentIndexLocked(o) : len(l.mu.segments)-1] {
-		n += s.size
-	}
-	return n
+	return sizeOf(l.mu.segments[l.segmentIndexLocked(o) : len(l.mu.segments)-1])
 }
 
 // Expired returns how many of the oldest extents exceed a retention time or size, by the rules of [Log.Retain].

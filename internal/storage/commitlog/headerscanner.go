@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/record"
@@ -50,42 +51,42 @@ func (s *scanner) next() bool {
 		}
 	}
 	s.header = record.Batch((*s.buf)[s.pos-s.bufPosition:][:head])
-	if record.IsOld(s.header) {
-		return s.readLegacy()
+	size, err := batchSize(s.header, s.end-s.pos)
+	if err == nil && record.IsOld(s.header) { // The batch header of a legacy message derives from all of it.
+		if s.header, err = readExactly(s.source, nil, s.pos, size); err == nil {
+			s.header, err = record.Upgrade(s.header)
+		}
 	}
-	if head < record.HeaderSize {
-		s.err = record.ErrShort
-		return false
+	if s.err = err; err == nil {
+		s.header, s.size = s.header[:record.HeaderSize], size
 	}
-	n, err := record.Size(s.header)
-	if err == nil && int64(n) > s.end-s.pos {
-		err = record.ErrShort
-	}
-	if err != nil {
-		s.err = err
-		return false
-	}
-	s.size = int64(n)
-	return true
+	return err == nil
 }
 
-// readLegacy reads a whole legacy message to derive its batch header.
-func (s *scanner) readLegacy() bool {
-	n := record.OldSize(s.header)
-	if int64(n) > s.end-s.pos {
-		s.err = record.ErrShort
-		return false
+// batchSize returns the size of the batch or legacy message that begins with head, which must not exceed limit.
+func batchSize(head []byte, limit int64) (size int64, bad error) {
+	n := 0
+	switch {
+	case record.IsOld(head):
+		n = record.OldSize(head)
+	case len(head) < record.HeaderSize:
+		bad = record.ErrShort
+	default:
+		n, bad = record.Size(head)
 	}
-	b := make([]byte, n)
-	if got, err := s.source.ReadAt(b, s.pos); got < n {
-		s.err = noEOF(err)
-		return false
+	if bad == nil && int64(n) > limit {
+		bad = record.ErrShort
 	}
-	if s.header, s.err = record.Upgrade(b); s.err != nil {
-		return false
+	return int64(n), bad
+}
+
+// readExactly reads size bytes into buf, which is grown if it is too small.
+func readExactly(r io.ReaderAt, buf []byte, pos, size int64) ([]byte, error) {
+	buf = slices.Grow(buf[:0], int(size))[:size]
+	if n, err := r.ReadAt(buf, pos); n < len(buf) {
+		return buf, noEOF(err)
 	}
-	s.header, s.size = s.header[:record.HeaderSize], int64(n)
-	return true
+	return buf, nil
 }
 
 func (s *scanner) fill(head int) error {

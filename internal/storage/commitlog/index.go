@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"sort"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -155,13 +156,18 @@ func (x *sparseIndex) flush(fsys vfs.FS, mu sync.Locker) error {
 	mu.Lock()
 	defer mu.Unlock()
 	x.dirty, x.untrimmed = true, false
+	x.dropTail()
+	return nil
+}
+
+// dropTail records that the file has all entries.
+func (x *sparseIndex) dropTail() {
 	x.inFile = x.count()
 	if n := len(x.tail); n > 0 && x.width == timeWidth {
 		x.floor, _ = entryTime(x.tail[n-timeWidth:])
 		x.floorKnown = true
 	}
 	x.tail = nil // Do not reuse the slice, because readers may hold it.
-	return nil
 }
 
 func (x *sparseIndex) write(fsys vfs.FS) error {
@@ -189,9 +195,7 @@ func (x *sparseIndex) write(fsys vfs.FS) error {
 func (x *sparseIndex) search(fsys vfs.FS, floor *[timeWidth]byte, after func(entry []byte) bool) (int, error) {
 	inTail := len(x.tail) / x.width
 	if inTail > 0 && !after(x.tail[:x.width]) {
-		i := searchBlock(x.tail, x.width, after)
-		copy(floor[:], x.tail[(i-1)*x.width:i*x.width])
-		return x.inFile + i, nil
+		return x.inFile + x.searchBlock(x.tail, floor, after), nil
 	}
 	if x.inFile == 0 {
 		return 0, nil
@@ -228,11 +232,7 @@ func (x *sparseIndex) searchFile(f vfs.File, floor *[timeWidth]byte, after func(
 		return 0, fmt.Errorf("commitlog: %s: %w", x.path(), noEOF(err))
 	}
 	x.cached, x.cachedFrom = buf, from
-	i := searchBlock(buf, x.width, after)
-	if i > 0 {
-		copy(floor[:], buf[(i-1)*x.width:i*x.width])
-	}
-	return from + i, nil
+	return from + x.searchBlock(buf, floor, after), nil
 }
 
 // searchCached searches the cached block, and reports false if the result is not in it. The caller has already ruled
@@ -246,22 +246,16 @@ func (x *sparseIndex) searchCached(floor *[timeWidth]byte, after func(entry []by
 	if !after(last) && x.cachedFrom+n != x.inFile {
 		return 0, false
 	}
-	i := searchBlock(x.cached, x.width, after)
-	copy(floor[:], x.cached[(i-1)*x.width:i*x.width])
-	return x.cachedFrom + i, true
+	return x.cachedFrom + x.searchBlock(x.cached, floor, after), true
 }
 
-func searchBlock(b []byte, width int, after func([]byte) bool) int {
-	lo, hi := 0, len(b)/width
-	for lo < hi {
-		mid := (lo + hi) / 2
-		if after(b[mid*width : (mid+1)*width]) {
-			hi = mid
-		} else {
-			lo = mid + 1
-		}
+// searchBlock is search for the entries in b.
+func (x *sparseIndex) searchBlock(b []byte, floor *[timeWidth]byte, after func([]byte) bool) int {
+	i := sort.Search(len(b)/x.width, func(i int) bool { return after(b[i*x.width:][:x.width]) })
+	if i > 0 {
+		copy(floor[:], b[(i-1)*x.width:i*x.width])
 	}
-	return lo
+	return i
 }
 
 // last reads the newest entry into e. It reports false if there is none.
@@ -287,21 +281,13 @@ func (x *sparseIndex) truncate(n int) {
 	x.floorKnown = false
 }
 
-// push appends an entry. It leaves the existing bytes unchanged, because readers may hold them.
-func (x *sparseIndex) push(e []byte) { x.tail = append(x.tail, e...) }
-
+// pushOffset appends an entry. Like pushTime, it leaves the existing bytes unchanged, because readers may hold them.
 func (x *sparseIndex) pushOffset(rel, pos uint32) {
-	var e [offsetWidth]byte
-	binary.BigEndian.PutUint32(e[:], rel)
-	binary.BigEndian.PutUint32(e[4:], pos)
-	x.push(e[:])
+	x.tail = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(x.tail, rel), pos)
 }
 
 func (x *sparseIndex) pushTime(ts int64, rel uint32) {
-	var e [timeWidth]byte
-	binary.BigEndian.PutUint64(e[:], uint64(ts))
-	binary.BigEndian.PutUint32(e[8:], rel)
-	x.push(e[:])
+	x.tail = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(x.tail, uint64(ts)), rel)
 }
 
 func entryOffset(e []byte) (rel, pos uint32) {

@@ -4,9 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
-	"slices"
+	"sort"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -86,12 +85,8 @@ func EachBatch(fsys vfs.FS, path string, each func(pos, size int64, b record.Bat
 	defer sc.close()
 	var buf []byte
 	for sc.next() {
-		if int64(cap(buf)) < sc.size {
-			buf = make([]byte, sc.size)
-		}
-		buf = buf[:sc.size]
-		if n, err := f.ReadAt(buf, sc.pos); n < len(buf) {
-			return noEOF(err)
+		if buf, err = readExactly(f, buf, sc.pos, sc.size); err != nil {
+			return err
 		}
 		b, _, err := record.Next(buf)
 		if err != nil {
@@ -137,7 +132,7 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 		return nil, err
 	}
 	r := &Report{summaries: map[model.Offset]segmentSummary{}}
-	v := &verifier{fs: fsys, dir: dir, report: r, maxRecords: record.DefaultMaxDecompressed}
+	v := &verifier{fs: fsys, dir: dir, report: r}
 	if err := v.loadEpochs(); err != nil {
 		return nil, err
 	}
@@ -164,11 +159,10 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 
 // verifier checks one segment at a time. The second group of fields describes the current segment.
 type verifier struct {
-	fs         vfs.FS
-	dir        string
-	report     *Report
-	epochs     []EpochStart
-	maxRecords int
+	fs     vfs.FS
+	dir    string
+	report *Report
+	epochs []EpochStart
 	// deletedBelow is the log start offset that StateFile records, or 0.
 	deletedBelow model.Offset
 
@@ -199,10 +193,7 @@ func (v *verifier) loadEpochs() error {
 // read returns the content of a file, nil if it is missing.
 func (v *verifier) read(name string) ([]byte, error) {
 	b, err := vfs.ReadFile(v.fs, filepath.Join(v.dir, name), maxIndexFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return b, err
+	return b, unlessMissing(err)
 }
 
 func (v *verifier) segment(base model.Offset) error {
@@ -320,12 +311,7 @@ func (v *verifier) timeEntry(e TimeEntry) {
 }
 
 func (v *verifier) epoch(pos int64, b record.Batch) {
-	i, found := slices.BinarySearchFunc(v.epochs, b.BaseOffset(), func(e EpochStart, o model.Offset) int {
-		return int(max(-1, min(1, int64(e.Start-o))))
-	})
-	if !found {
-		i--
-	}
+	i := sort.Search(len(v.epochs), func(i int) bool { return v.epochs[i].Start > b.BaseOffset() }) - 1
 	switch {
 	case b.End() <= v.deletedBelow: // Nothing uses or repairs the leader epochs of deleted records.
 	case i < 0 || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == v.epochs[i].Epoch:
@@ -340,7 +326,7 @@ func (v *verifier) epoch(pos int64, b record.Batch) {
 // records reads every record, as a consumer would.
 func (v *verifier) records(pos int64, b record.Batch) {
 	last := b.BaseOffset() - 1
-	for r, err := range b.Records(v.maxRecords) {
+	for r, err := range b.Records(record.DefaultMaxDecompressed) {
 		if err != nil {
 			v.report.problem(v.log, pos, "batch at offset %d: %w", b.BaseOffset(), err)
 			return

@@ -2,8 +2,6 @@ package commitlog
 
 import (
 	"sync"
-
-	"github.com/barnabas-log/barnabas/internal/storage/device"
 )
 
 const (
@@ -17,33 +15,26 @@ const (
 
 var keptBuffers = sync.Pool{New: func() any { return new([keptBufferBytes]byte) }}
 
-// keptBuffer is the buffer in which a view's batches were verified.
-type keptBuffer struct {
-	device *device.Device
-	buffer *[keptBufferBytes]byte
-}
-
 // readAndKeep is like readVerified, for a caller that will copy the batches. inFile is the view of the segment file. If
 // the verified bytes are still in a buffer, kept is a view of that buffer, so that they are not read twice. Otherwise
 // kept is the same view as inFile.
 func (l *Log) readAndKeep(r readState, q FetchRequest) (inFile, kept View, err error) {
-	k := keptBuffer{l.device, nil}
-	if k.device.KeptBuffers.Add(1) <= maxKeptBuffers {
-		k.buffer = keptBuffers.Get().(*[keptBufferBytes]byte)
-		r.checker = &batchChecker{buf: k.buffer[:]}
+	var buffer *[keptBufferBytes]byte
+	if l.device.KeptBuffers.Add(1) <= maxKeptBuffers {
+		buffer = keptBuffers.Get().(*[keptBufferBytes]byte)
+		r.checker = &batchChecker{buf: buffer[:]}
+	}
+	release := func() {
+		if l.device.KeptBuffers.Add(-1); buffer != nil {
+			keptBuffers.Put(buffer)
+		}
 	}
 	v, err := l.readVerified(r, q.From, q.Limit, q.MaxBytes, q.MinOneBatch)
 	c := r.checker
 	inBuffer := c != nil && v.pos >= c.at && v.pos+int64(v.size) <= c.at+int64(c.filled)
 	if err != nil || v.size == 0 || !inBuffer {
-		k.release()
+		release()
 		return v, v, err
 	}
-	return v, memoryFile{batches: c.buf[v.pos-c.at:][:v.size], onClose: k.release}.view(v.from, v.end), nil
-}
-
-func (k keptBuffer) release() {
-	if k.device.KeptBuffers.Add(-1); k.buffer != nil {
-		keptBuffers.Put(k.buffer)
-	}
+	return v, memoryFile{batches: c.buf[v.pos-c.at:][:v.size], onClose: release}.view(v.from, v.end), nil
 }

@@ -3,10 +3,8 @@ package commitlog
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
@@ -134,10 +132,7 @@ func (l *Log) writeRemoteFile(r *remoteRecord) error {
 	if r != nil {
 		return vfs.WriteFile(l.fs, path, formatRemoteFile(r))
 	}
-	if err := l.fs.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return unlessMissing(l.fs.Remove(path))
 }
 
 // restoreRemoteFile writes RemoteFile again if it differs from the state.

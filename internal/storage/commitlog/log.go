@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -140,15 +141,7 @@ func (l *Log) Dir() string { return l.dir }
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.sizeLocked()
-}
-
-func (l *Log) sizeLocked() int64 {
-	var total int64
-	for _, s := range l.mu.segments {
-		total += s.size
-	}
-	return total
+	return sizeOf(l.mu.segments)
 }
 
 // Segments returns the number of segments.
@@ -169,7 +162,10 @@ func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end mode
 	defer l.append.Unlock()
 	l.lastNow = now
 	base = l.End()
-	in, err := assignOffsets(b, base, epoch)
+	in, err := summarize(b, base, func(batch record.Batch, next model.Offset) {
+		batch.SetBaseOffset(next)
+		batch.SetLeaderEpoch(epoch)
+	})
 	if err != nil {
 		return 0, 0, l.wrap("append", err)
 	}
@@ -185,7 +181,7 @@ func (l *Log) Append(b []byte, epoch model.Epoch, now time.Time) (base, end mode
 func (l *Log) AppendAt(b []byte) (end model.Offset, err error) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	in, err := validateOffsets(b, l.End())
+	in, err := summarize(b, l.End(), func(record.Batch, model.Offset) {})
 	if err != nil {
 		return 0, l.wrap("append", err)
 	}
@@ -210,47 +206,26 @@ type appendInfo struct {
 	gap        bool        // A batch begins above the end of its predecessor.
 }
 
-func assignOffsets(b []byte, base model.Offset, epoch model.Epoch) (appendInfo, error) {
-	in := appendInfo{first: base, end: base, maxTime: record.NoTimestamp, epoch: epoch}
-	for rest := b; len(rest) > 0; {
-		batch, tail, err := record.Next(rest)
-		if err != nil {
-			return in, err
-		}
-		if batch.LastOffsetDelta() < 0 {
-			return in, errInvalidHeader
-		}
-		batch.SetBaseOffset(in.end)
-		batch.SetLeaderEpoch(epoch)
-		in.end = batch.End()
-		in.maxTime = max(in.maxTime, batch.MaxTimestamp())
-		rest = tail
-	}
-	return in, nil
-}
-
-func validateOffsets(b []byte, end model.Offset) (appendInfo, error) {
+// summarize checks that the batches lie at or above end. It first calls prepare with each batch and the end of its
+// predecessor.
+func summarize(b []byte, end model.Offset, prepare func(record.Batch, model.Offset)) (appendInfo, error) {
 	in := appendInfo{end: end, maxTime: record.NoTimestamp, epoch: model.NoEpoch}
-	for rest := b; len(rest) > 0; {
-		batch, tail, err := record.Next(rest)
-		if err != nil {
-			return in, err
-		}
+	err := eachBatch(b, func(batch record.Batch) error {
 		if batch.LastOffsetDelta() < 0 {
-			return in, errInvalidHeader
+			return errInvalidHeader
 		}
-		if batch.BaseOffset() < in.end {
-			return in, fmt.Errorf("%w: batch at %d, end %d", ErrNotNext, batch.BaseOffset(), in.end)
+		if prepare(batch, in.end); batch.BaseOffset() < in.end {
+			return fmt.Errorf("%w: batch at %d, end %d", ErrNotNext, batch.BaseOffset(), in.end)
 		}
-		if len(rest) == len(b) {
+		if in.end == end {
 			in.first = batch.BaseOffset()
 		}
 		in.end, in.gap = batch.End(), in.gap || batch.BaseOffset() > in.end
 		in.maxTime = max(in.maxTime, batch.MaxTimestamp())
 		in.epoch = max(in.epoch, batch.LeaderEpoch())
-		rest = tail
-	}
-	return in, nil
+		return nil
+	})
+	return in, err
 }
 
 // appendBatches writes batches that already have their offsets and leader epochs. The caller holds l.append.
@@ -319,14 +294,11 @@ func (l *Log) publish(s *segment, h *handle, b []byte, in appendInfo) {
 	invariant.Must(in.first >= l.mu.end && in.end > in.first, "append below the log end offset")
 	l.mu.positions.add(cachedPosition{in.first, s.base, s.size})
 	l.noteAppendedLocked(h, checkedRange{s.size, s.size + int64(len(b)), in.first, in.end}, now)
-	for rest := b; len(rest) > 0; {
-		batch, tail, err := record.Next(rest)
-		if err != nil {
-			panic("commitlog: batch changed during append")
-		}
-		s.indexBatch(batch, s.size, l.opts.IndexInterval)
-		rest = tail
-	}
+	err := eachBatch(b, func(batch record.Batch) error {
+		s.indexHeader(batch, s.size, int64(len(batch)), l.opts.IndexInterval)
+		return nil
+	})
+	invariant.Must(err == nil, "batch changed during append")
 	l.mu.end = in.end
 	l.mu.positions.add(cachedPosition{in.end, s.base, s.size})
 }
@@ -374,7 +346,7 @@ func (l *Log) segmentFor(n int64, in appendInfo) (*segment, error) {
 	if far {
 		// This is the only roll that may leave a gap between segments. Sync the earlier data first, so that
 		// recovery knows the gap is not data loss.
-		if err := l.syncHeld(); err != nil {
+		if err := l.Sync(); err != nil {
 			return nil, err
 		}
 		base = in.first
@@ -430,7 +402,7 @@ func (l *Log) loadActive(s *segment) error {
 	if err := l.loadTimes(s); err != nil {
 		return err
 	}
-	if err := l.loadFirstTime(s); err != nil {
+	if _, err := l.firstTime(s); unlessDamage(err) != nil {
 		return err
 	}
 	l.activeReady = true
@@ -498,7 +470,7 @@ func (l *Log) rollTo(base model.Offset) error {
 	if empty {
 		l.mu.segments = l.mu.segments[:len(l.mu.segments)-1]
 		old.closeLocked()
-		l.removeFiles(old.base) // Best effort: an empty segment does no harm.
+		l.removeFiles(old.base, "") // Best effort: an empty segment does no harm.
 	}
 	l.mu.segments = append(slices.Clip(l.mu.segments), s)
 	l.mu.Unlock()
@@ -524,12 +496,8 @@ func (l *Log) releasePreallocation(s *segment) {
 func (l *Log) createSegment(base model.Offset) (*segment, error) {
 	s := l.newSegment(base)
 	s.setEmpty()
-	for _, suffix := range [...]string{indexSuffix, timeSuffix} {
-		f, err := l.fs.Create(l.path(base, suffix))
-		if err != nil {
-			return nil, err
-		}
-		f.Close()
+	if err := l.createIndexFiles(s); err != nil {
+		return nil, err
 	}
 	s.offsets.untrimmed, s.times.untrimmed = false, false
 	f, err := l.fs.Create(l.path(base, logSuffix))
@@ -545,6 +513,10 @@ func (l *Log) createSegment(base model.Offset) (*segment, error) {
 	l.files.register(s.file)
 	l.mu.dirChanges++
 	return s, nil
+}
+
+func (l *Log) createIndexFiles(s *segment) error {
+	return cmp.Or(createFile(l.fs, s.offsets.path(), nil, false), createFile(l.fs, s.times.path(), nil, false))
 }
 
 func (l *Log) flushIndexes(s *segment) error {

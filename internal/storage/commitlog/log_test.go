@@ -327,3 +327,18 @@ func TestFollowerContinuesInOlderEpochAfterTruncation(t *testing.T) {
 	}
 	verify(t, l)
 }
+
+// AssignEpoch durably records that the records from start on belong to leader epoch e. An epoch that is not above
+// the latest is ignored.
+func (l *Log) AssignEpoch(e model.Epoch, start model.Offset) error {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	err := l.assignEpochs(EpochStart{e, start})
+	if err == nil {
+		err = l.flushEpochs()
+	}
+	return l.wrap("assign epoch", err)
+}

@@ -2,8 +2,6 @@ package commitlog
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -25,10 +23,7 @@ func (l *Log) Unverifiable() bool { return l.state.Load().Unverifiable }
 // directory is gone, it does nothing.
 func (l *Log) RecordDoubt(why string) error {
 	err := l.updateState(func(s *state) { s.Doubt = cmp.Or(s.Doubt, why) })
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return l.wrap("record doubt", err)
+	return l.wrap("record doubt", unlessMissing(err))
 }
 
 // ClearLoss durably resets Lost, Doubt and Unverifiable, once the log has caught up or its loss has been accepted.

@@ -1,8 +1,6 @@
 package commitlog
 
 import (
-	"errors"
-	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -60,7 +58,7 @@ func (o *opener) findLostPrefix(retired bool) (p lostPrefix, lost bool, err erro
 // deleted records whenever the log start offset rises, and all of them when it empties a log.
 func (o *opener) startOfEpochFile() (model.Offset, error) {
 	b, err := vfs.ReadFile(o.fs, o.epochFile(), maxEpochFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if unlessMissing(err) != nil {
 		return 0, err
 	}
 	epochs, err := ParseEpochs(b)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -150,7 +151,7 @@ func (f *Files) ReadDir(name string) ([]vfs.Info, error) {
 
 // SyncDir implements vfs.FS. It waits for a free descriptor, because a failed sync takes a log offline.
 func (f *Files) SyncDir(name string) error {
-	return awaitDescriptor(func() error {
+	return awaitDescriptor(&device.Pacer{}, func() error {
 		_, err := withDescriptor(f, func() (struct{}, error) { return struct{}{}, f.FS.SyncDir(name) })
 		return err
 	})
@@ -159,13 +160,15 @@ func (f *Files) SyncDir(name string) error {
 // descriptorWaitTimeout is how long a sync waits for a descriptor.
 const descriptorWaitTimeout = 30 * time.Second
 
-// awaitDescriptor retries do for up to descriptorWaitTimeout while it fails for lack of descriptors.
-func awaitDescriptor(do func() error) error {
+// awaitDescriptor retries do for up to descriptorWaitTimeout while it fails for lack of descriptors. It ends the
+// pacer's turn before it sleeps.
+func awaitDescriptor(p *device.Pacer, do func() error) error {
 	const pause = 10 * time.Millisecond
 	for range descriptorWaitTimeout / pause {
 		if err := do(); !isOutOfDescriptors(err) {
 			return err
 		}
+		p.Pause()
 		time.Sleep(pause)
 	}
 	return do()

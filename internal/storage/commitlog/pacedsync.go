@@ -2,8 +2,8 @@ package commitlog
 
 import (
 	"slices"
-	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
@@ -34,29 +34,10 @@ func FlushAll(syncs []*PendingSync, p *device.Pacer) []error {
 // syncInParallel replaces each nil error with the result of a sync. The kernel reports a write error once, so a sync that
 // follows one would falsely succeed.
 func syncInParallel(errs []error, flush func(i int) error) {
-	work := func(first int) {
-		for i := first; i < len(errs); i += maxParallelSyncs {
-			if errs[i] == nil {
-				errs[i] = flush(i)
-			}
+	parallel.For(maxParallelSyncs, len(errs), func(i int) {
+		if errs[i] == nil {
+			errs[i] = flush(i)
 		}
-	}
-	var workers sync.WaitGroup
-	for first := 1; first < min(len(errs), maxParallelSyncs); first++ {
-		workers.Go(func() { work(first) })
-	}
-	work(0)
-	workers.Wait()
-}
-
-// awaitDescriptorInTurn is awaitDescriptor, but ends the turn before it sleeps.
-func awaitDescriptorInTurn(p *device.Pacer, do func() error) error {
-	return awaitDescriptor(func() error {
-		err := do()
-		if isOutOfDescriptors(err) {
-			p.Pause()
-		}
-		return err
 	})
 }
 
@@ -91,38 +72,33 @@ func WriteOutUntilQuiet(syncs []*PendingSync, p *device.Pacer) {
 func (s *PendingSync) needsSegmentSync() (needed bool) {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
-	s.each(func(t *syncTarget) { needed = needed || t.segment.synced < t.size })
+	s.each(func(t syncTarget) { needed = needed || t.segment.synced < t.size })
 	return needed
 }
 
 // announce tells a pacer what writeOut is going to write.
 func (s *PendingSync) announce(p *device.Pacer) {
-	s.each(func(t *syncTarget) { p.Expect(s.unwritten(t).size()) })
+	s.each(func(t syncTarget) { p.Expect(s.unwritten(t).size()) })
 }
 
 func (s *PendingSync) unwrittenBytes() (bytes int64) {
-	s.each(func(t *syncTarget) { bytes += s.unwritten(t).size() })
+	s.each(func(t syncTarget) { bytes += s.unwritten(t).size() })
 	return bytes
 }
 
 // unwritten returns the part of a segment that the sync covers and that has not been handed to the disk.
-func (s *PendingSync) unwritten(t *syncTarget) extent {
+func (s *PendingSync) unwritten(t syncTarget) extent {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	return extent{min(max(t.segment.synced, t.segment.writtenOut), t.size), t.size}
 }
 
 // writeOut hands the data of the sync to the disk.
-func (s *PendingSync) writeOut(p *device.Pacer) (err error) {
-	s.each(func(t *syncTarget) {
-		if err == nil {
-			err = awaitDescriptorInTurn(p, func() error { return s.writeOutSegment(t, p) })
-		}
-	})
-	return err
+func (s *PendingSync) writeOut(p *device.Pacer) error {
+	return s.eachFile(p, func(t syncTarget) error { return s.writeOutSegment(t, p) })
 }
 
-func (s *PendingSync) writeOutSegment(t *syncTarget, p *device.Pacer) error {
+func (s *PendingSync) writeOutSegment(t syncTarget, p *device.Pacer) error {
 	l, e := s.log, s.unwritten(t)
 	if e.size() == 0 {
 		return nil

@@ -2,7 +2,7 @@ package commitlog
 
 import (
 	"errors"
-	"slices"
+	"sort"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -90,14 +90,25 @@ func (l *Log) captureReadState(at, from, limit model.Offset) (r readState, ok bo
 }
 
 // segmentIndexLocked returns the index of the segment whose range contains an offset.
-func (l *Log) segmentIndexLocked(o model.Offset) int {
-	i, found := slices.BinarySearchFunc(l.mu.segments, o, func(s *segment, o model.Offset) int {
-		return int(max(-1, min(1, int64(s.base-o))))
-	})
-	if !found {
-		i--
-	}
-	return max(i, 0)
+func (l *Log) segmentIndexLocked(o model.Offset) int { return segmentIndex(l.mu.segments, o) }
+
+func segmentIndex(segments []*segment, o model.Offset) int {
+	return sort.Search(len(segments)-1, func(i int) bool { return segments[i+1].base > o })
+}
+
+// segmentsFrom returns the segment whose range contains an offset, or else the first one, and all later segments.
+func (l *Log) segmentsFrom(o model.Offset) []*segment {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.segments[l.segmentIndexLocked(o):]
+}
+
+// openSegment captures a segment for lookups. The caller releases its file.
+func (l *Log) openSegment(s *segment) (readState, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h, err := l.openLocked(s)
+	return readState{file: h, segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: l.mu.generation}, err
 }
 
 // readSegment builds a view of one segment. A non-empty view takes over the reference to the file.

@@ -72,7 +72,7 @@ func (o *opener) applyPlan(p plan) error {
 	// Open still finds the hole and makes the same cut.
 	for _, s := range slices.Backward(dropped) {
 		s.closeLocked()
-		if err := o.removeFiles(s.base); err != nil {
+		if err := o.removeFiles(s.base, ""); err != nil {
 			return err
 		}
 	}

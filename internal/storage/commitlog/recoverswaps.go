@@ -1,10 +1,11 @@
 package commitlog
 
 import (
-	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // finishSwaps completes interrupted swaps at startup, like Kafka's LogLoader. A .cleaned file is incomplete, and so
@@ -36,8 +37,8 @@ func (o *opener) finishSwaps() error {
 		return err
 	}
 	for _, f := range files {
-		plain, swap := cutSuffix(f.suffix, swapSuffix)
-		if !swap {
+		plain, swap := strings.CutSuffix(f.suffix, swapSuffix)
+		if !swap || plain == "" {
 			continue
 		}
 		if err := o.fs.Rename(o.path(f.base, f.suffix), o.path(f.base, plain)); err != nil {
@@ -51,14 +52,6 @@ func (o *opener) finishSwaps() error {
 type swapFile struct {
 	base   model.Offset
 	suffix string
-}
-
-func cutSuffix(suffix, last string) (plain string, ok bool) {
-	n := len(suffix) - len(last)
-	if n <= 0 || suffix[n:] != last {
-		return suffix, false
-	}
-	return suffix[:n], true
 }
 
 func isSegmentFile(suffix string) bool { return slices.Contains(segmentSuffixes[:], suffix) }
@@ -76,7 +69,7 @@ func (o *opener) dropUnfinished() ([]swapFile, error) {
 		if !ok || info.Dir {
 			continue
 		}
-		if _, cleaned := cutSuffix(suffix, cleanedSuffix); cleaned {
+		if strings.HasSuffix(suffix[1:], cleanedSuffix) {
 			unfinished = min(unfinished, base)
 		}
 		files = append(files, swapFile{base, suffix})
@@ -84,8 +77,7 @@ func (o *opener) dropUnfinished() ([]swapFile, error) {
 	// Remove the .swap files first. Without the .cleaned file they would look complete.
 	drop := func(last string) (err error) {
 		files = slices.DeleteFunc(files, func(f swapFile) bool {
-			_, is := cutSuffix(f.suffix, last)
-			if err != nil || !is || f.base < unfinished {
+			if err != nil || !strings.HasSuffix(f.suffix[1:], last) || f.base < unfinished {
 				return false
 			}
 			err = o.fs.Remove(o.path(f.base, f.suffix))
@@ -121,28 +113,15 @@ func (o *opener) swapRange(files []swapFile) (from, to model.Offset, err error) 
 }
 
 func (o *opener) endOfFile(f swapFile) (model.Offset, error) {
-	h, err := o.fs.Open(o.path(f.base, f.suffix))
-	if err != nil {
-		return 0, err
-	}
-	defer h.Close()
-	size, err := h.Size()
-	if err != nil {
-		return 0, err
-	}
-	sc := newScanner(h, 0, size)
-	defer sc.close()
-	end := f.base
-	for sc.next() {
-		end = max(end, sc.header.End())
-	}
-	if sc.err != nil {
-		return 0, fmt.Errorf("%s: %w", FileName(f.base, f.suffix), sc.err)
-	}
+	end, size := f.base, int64(0)
+	err := EachBatch(o.fs, o.path(f.base, f.suffix), func(pos, n int64, b record.Batch) error {
+		end, size = max(end, b.End()), pos+n
+		return nil
+	})
 	if r, _, ok := o.state.Load().segment(f.base, size); ok {
 		end = min(end, r.Next) // A damaged base offset must not make the swap replace later segments.
 	}
-	return end, nil
+	return end, err
 }
 
 // dropMergedSegments removes segments that compaction merged into an earlier segment and that have reappeared, for
@@ -158,7 +137,7 @@ func (o *opener) dropMergedSegments() error {
 		if err := o.release(EventDropped, ReasonSuperseded, removal{s, 0, s.base, model.NoOffset}); err != nil {
 			return err
 		}
-		if err := o.removeFiles(s.base); err != nil {
+		if err := o.removeFiles(s.base, ""); err != nil {
 			return err
 		}
 		o.mu.segments = slices.Delete(o.mu.segments, i, i+1)

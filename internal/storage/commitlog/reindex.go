@@ -3,10 +3,8 @@ package commitlog
 import (
 	"context"
 	"errors"
-	"io/fs"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -33,13 +31,9 @@ func (p Repairer) Reindex(ctx context.Context, aborted []AbortedTxn, progress fu
 	}
 	r := &cleanReader{buf: make([]byte, checkBlock)}
 	for i, s := range l.mu.segments {
-		end := model.Offset(1<<63 - 1)
+		n := len(aborted)
 		if i+1 < len(l.mu.segments) {
-			end = l.mu.segments[i+1].base
-		}
-		n := 0
-		for n < len(aborted) && aborted[n].Last < end {
-			n++
+			n = len(abortedBelow(aborted, l.mu.segments[i+1].base))
 		}
 		if err := p.reindex(ctx, r, s, aborted[:n:n], progress, &done); err != nil {
 			return done, l.wrap("reindex", err)
@@ -124,12 +118,8 @@ func (l *Log) rebuildingIndexes(s *segment, use func(*segment) error) error {
 	if damage, err := l.indexIntact(fresh, h, 0, s.size); err != nil || damage != nil && fresh.size == 0 {
 		return errors.Join(cause, damage, err)
 	}
-	for _, x := range [...]*sparseIndex{&fresh.offsets, &fresh.times} {
-		f, err := l.fs.Create(x.path()) // Emptying the file frees its bad blocks.
-		if err != nil {
-			return err
-		}
-		f.Close()
+	if err := l.createIndexFiles(s); err != nil { // Emptying the files frees their bad blocks.
+		return err
 	}
 	l.mu.Lock()
 	s.offsets, s.times, s.sinceIndex = fresh.offsets, fresh.times, fresh.sinceIndex
@@ -142,22 +132,14 @@ func (l *Log) rebuildingIndexes(s *segment, use func(*segment) error) error {
 // putIndexes replaces the index files of a segment.
 func (p Repairer) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	l := p.log
-	var txns []byte
-	for _, t := range aborted {
-		txns = appendAborted(txns, t)
-	}
-	for _, f := range []struct {
-		suffix string
-		b      []byte
-	}{{indexSuffix, fresh.offsets.tail}, {timeSuffix, fresh.times.tail}, {txnSuffix, txns}} {
-		path := l.path(s.base, f.suffix)
-		if f.suffix == txnSuffix && len(f.b) == 0 {
-			if err := l.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			continue
+	for i, b := range [...][]byte{fresh.offsets.tail, fresh.times.tail, FormatAborted(aborted)} {
+		var err error
+		if path := l.path(s.base, indexSuffixes[i]); indexSuffixes[i] == txnSuffix && len(b) == 0 {
+			err = unlessMissing(l.fs.Remove(path))
+		} else {
+			err = vfs.WriteFile(l.fs, path, b)
 		}
-		if err := vfs.WriteFile(l.fs, path, f.b); err != nil {
+		if err != nil {
 			return err
 		}
 	}

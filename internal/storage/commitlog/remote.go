@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"errors"
-	"io/fs"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -257,7 +256,7 @@ func (l *Log) restartTruncated(to model.Offset, why Reason) error {
 		return l.restartWithoutRemote(to, why)
 	}
 	producers, err := l.readSnapshot(to)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if unlessMissing(err) != nil {
 		return err
 	}
 	return l.restartAbove(r.below(to), producers, why)

@@ -150,7 +150,7 @@ func (l *Log) ExpireAside(now time.Time) error {
 	}
 	for len(l.mu.aside) > 0 && now.Sub(l.mu.aside[0].at) >= AsideTime {
 		name := l.mu.aside[0].name
-		if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := l.fs.Remove(filepath.Join(l.dir, name)); unlessMissing(err) != nil {
 			return l.wrap("delete", err)
 		}
 		l.mu.Lock()
@@ -177,13 +177,20 @@ func (l *Log) removalsFrom(i int, position int64, from model.Offset) (parts []re
 	return parts
 }
 
-// removeFiles removes a segment's .log file and indexes.
-func (l *Log) removeFiles(base model.Offset) error {
+// removeFiles removes a segment's .log file and indexes, whose names end with a further suffix or with "".
+func (l *Log) removeFiles(base model.Offset, further string) error {
 	for _, suffix := range segmentSuffixes {
-		err := l.fs.Remove(l.path(base, suffix))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := unlessMissing(l.fs.Remove(l.path(base, suffix+further))); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unlessMissing returns err, or nil if it says that a file does not exist.
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

@@ -88,49 +88,33 @@ var ErrNoReplica = errors.New("commitlog: no other replica")
 // the cleaner does. If a range cannot be repaired, Repair continues with the next and returns all errors. It cannot
 // run concurrently with [Cleaner.Clean].
 func (p Repairer) Repair(ctx context.Context, o RepairOptions) error {
-	l := p.log
-	ctx, end, err := l.rewrites.begin(ctx)
-	if err != nil {
-		return l.wrap("repair", err)
-	}
-	defer end()
-	r, err := p.newRepair(o)
-	if err != nil {
-		return l.wrap("repair", err)
-	}
-	var errs []error
-	for _, s := range r.segments {
-		errs = append(errs, r.segment(ctx, s))
-	}
-	return l.wrap("repair", errors.Join(errs...))
+	return p.log.wrap("repair", p.run(ctx, o, func(ctx context.Context, r *repair) error {
+		var errs []error
+		for _, s := range r.segments {
+			errs = append(errs, r.segment(ctx, s))
+		}
+		return errors.Join(errs...)
+	}))
 }
 
 // Resync replaces all segments that hold offsets of a range with the batches of another
 // replica, one segment at a time, in the given order. It stops at the first error.
 func (p Repairer) Resync(ctx context.Context, from, to model.Offset, descending bool, o RepairOptions) error {
-	l := p.log
-	ctx, end, err := l.rewrites.begin(ctx)
-	if err != nil {
-		return l.wrap("resync", err)
-	}
-	defer end()
-	r, err := p.newRepair(o)
-	if err != nil {
-		return l.wrap("resync", err)
-	}
-	segments := r.segmentsBetween(from, to)
-	if len(segments) > 0 && !r.mayRewrite(segments[len(segments)-1]) {
-		return l.wrap("resync", ErrNotSealed)
-	}
-	if descending {
-		slices.Reverse(segments)
-	}
-	for _, s := range segments {
-		if err := r.rewriteSegment(ctx, s, []DamagedRange{{From: s.base, To: r.endOf(s), End: s.size}}); err != nil {
-			return l.wrap("resync", err)
+	return p.log.wrap("resync", p.run(ctx, o, func(ctx context.Context, r *repair) error {
+		segments := r.segmentsBetween(from, to)
+		if len(segments) > 0 && !r.mayRewrite(segments[len(segments)-1]) {
+			return ErrNotSealed
 		}
-	}
-	return nil
+		if descending {
+			slices.Reverse(segments)
+		}
+		for _, s := range segments {
+			if err := r.rewriteSegment(ctx, s, []DamagedRange{{From: s.base, To: r.endOf(s), End: s.size}}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}))
 }
 
 // repair is the state of one call of Repair or Resync.
@@ -140,13 +124,21 @@ type repair struct {
 	epochs epochHistory
 }
 
-func (p Repairer) newRepair(o RepairOptions) (*repair, error) {
-	epochs, err := p.log.viewEpochs() // Without them, the records of a diverged replica would pass for a replacement.
+func (p Repairer) run(ctx context.Context, o RepairOptions, do func(context.Context, *repair) error) error {
+	ctx, end, err := p.log.rewrites.begin(ctx)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	defer end()
+	epochs, err := p.log.Epochs() // Without them, the records of a diverged replica would pass for a replacement.
+	if err != nil {
+		return err
 	}
 	r, err := newRewriter(p.log, iosched.CatchUp, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, nil)
-	return &repair{r, o, epochs}, err
+	if err != nil {
+		return err
+	}
+	return do(ctx, &repair{r, o, epochs})
 }
 
 func (r *repair) mayRewrite(s *segment) bool { return s.base < r.limit }
@@ -262,14 +254,8 @@ func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 	// Holding removal keeps a truncation or deletion from changing the segment between the check and the write.
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	l.mu.Lock()
-	err := l.mu.err
-	if err == nil && (s.gone || l.mu.generation != r.generation) {
-		err = ErrChanged
-	}
-	l.mu.Unlock()
-	if err != nil {
-		return err
+	if err := r.checkLog(); err != nil || l.isGone(s) {
+		return cmp.Or(err, ErrChanged)
 	}
 	if b != nil {
 		if _, err := h.WriteAt(b, d.Position); err != nil {

@@ -57,7 +57,7 @@ func (s storedLog) flip(t *testing.T, name string, bit int) {
 
 func (s storedLog) remove(t *testing.T, base model.Offset) {
 	t.Helper()
-	if err := errors.Join((&Log{fs: s.fs, dir: "/d"}).removeFiles(base), s.fs.SyncDir("/d")); err != nil {
+	if err := errors.Join((&Log{fs: s.fs, dir: "/d"}).removeFiles(base, ""), s.fs.SyncDir("/d")); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -568,7 +568,7 @@ func TestGapAfterLastRecordedSegmentIsDamage(t *testing.T) {
 	}
 	err := l.updateState(func(s *state) { s.Segments = []segmentRecord{{Size: l.mu.segments[0].size, Next: 2}} })
 	point, pointErr := l.Checkpoint(nil)
-	if err := errors.Join(err, pointErr, l.Close(), l.removeFiles(4)); err != nil {
+	if err := errors.Join(err, pointErr, l.Close(), l.removeFiles(4, "")); err != nil {
 		t.Fatal(err)
 	}
 	l = mustOpen(t, fs, Options{RecoveryPoint: point, CleanedTo: 4, Replicated: true})

@@ -83,7 +83,7 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 // lock, because that may read a whole segment. The caller holds removal, so the sealed segments do not change.
 func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	l.mu.Lock()
-	segments, size, err := l.mu.segments, l.sizeLocked(), l.mu.err
+	segments, size, err := l.mu.segments, sizeOf(l.mu.segments), l.mu.err
 	l.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -148,10 +148,8 @@ func (l *Log) findDeletable(segments []*segment, size int64, now time.Time, r Re
 func (l *Log) HasExpired(o model.Offset, t time.Time) (bool, error) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	l.mu.Lock()
-	segments, err := l.mu.segments[l.segmentIndexLocked(o):], l.mu.err
-	l.mu.Unlock()
-	if err != nil || len(segments) == 1 {
+	segments := l.segmentsFrom(o)
+	if err := l.Err(); err != nil || len(segments) == 1 {
 		return false, err
 	}
 	expired, err := l.hasExpired(segments[0], segments[1], t)
@@ -215,16 +213,14 @@ func (l *Log) renameToDeleted(dropped []*segment) error {
 		return err
 	}
 	for _, s := range dropped {
-		if err := l.renameFileToDeleted(s, logSuffix); err != nil {
+		if err := l.renameFilesToDeleted(s, logSuffix); err != nil {
 			return err
 		}
 		if err := l.fs.SyncDir(l.dir); err != nil {
 			return err
 		}
-		for _, suffix := range indexSuffixes {
-			if err := l.renameFileToDeleted(s, suffix); err != nil {
-				return err
-			}
+		if err := l.renameFilesToDeleted(s, indexSuffixes[:]...); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -249,10 +245,11 @@ func (l *Log) syncDirEntries() error {
 	return nil
 }
 
-func (l *Log) renameFileToDeleted(s *segment, suffix string) error {
-	path := l.path(s.base, suffix)
-	if err := l.fs.Rename(path, path+deletedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+func (l *Log) renameFilesToDeleted(s *segment, suffixes ...string) error {
+	for _, suffix := range suffixes {
+		if err := l.fs.Rename(l.path(s.base, suffix), l.path(s.base, suffix+deletedSuffix)); unlessMissing(err) != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -293,12 +290,7 @@ func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, er
 	waiting = len(l.mu.deleted)
 	l.mu.Unlock()
 	for _, d := range dropped {
-		for _, suffix := range segmentSuffixes {
-			rerr := l.fs.Remove(l.path(d.base, suffix) + deletedSuffix)
-			if rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
-				err = errors.Join(err, rerr)
-			}
-		}
+		err = errors.Join(err, l.removeFiles(d.base, deletedSuffix))
 	}
 	return waiting, l.wrap("delete", err)
 }

@@ -1,10 +1,8 @@
 package commitlog
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
@@ -61,6 +59,16 @@ func newRewriter(
 	}, nil
 }
 
+// checkLog returns an error if the log was truncated, closed or taken offline since the work began.
+func (r *rewriter) checkLog() error {
+	r.l.mu.Lock()
+	defer r.l.mu.Unlock()
+	if r.l.mu.err == nil && r.l.mu.generation != r.generation {
+		return ErrChanged
+	}
+	return r.l.mu.err
+}
+
 // throttle calls pace, and returns an error if the work was canceled.
 func (r *rewriter) throttle(ctx context.Context, bytes int) error {
 	if r.pace != nil && bytes > 0 {
@@ -84,11 +92,7 @@ func (r *rewriter) segmentsBetween(from, to model.Offset) []*segment {
 
 // endOf returns the end offset of a segment, which must not be the last one.
 func (r *rewriter) endOf(s *segment) model.Offset {
-	i, found := slices.BinarySearchFunc(r.segments, s.base, func(s *segment, o model.Offset) int { return cmp.Compare(s.base, o) })
-	if !found {
-		return s.base
-	}
-	return r.segments[i+1].base
+	return r.segments[segmentIndex(r.segments, s.base)+1].base
 }
 
 // rewriteGate ensures that one compaction pass or repair runs at a time, and none after Close.

@@ -51,7 +51,7 @@ func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 	case o.SuspectOnly:
 		class = iosched.CatchUp // A repair, which restores redundancy, is waiting for the result.
 	case o.From > c.log.Start():
-		at = c.log.baseOf(o.From)
+		at = c.log.segmentsFrom(o.From)[0].base
 	default:
 		txns = newTxnScrub(c.log)
 	}
@@ -82,13 +82,6 @@ func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 		at, retries = x.segment.base+1, 0
 	}
 	return nil
-}
-
-// baseOf returns the base offset of the segment that holds an offset.
-func (l *Log) baseOf(o model.Offset) model.Offset {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.mu.segments[l.segmentIndexLocked(o)].base
 }
 
 // segmentScrub verifies one segment, as far as it was written when the scrub began.

@@ -176,13 +176,8 @@ func (s *segment) closeLocked() {
 	}
 }
 
-// indexBatch records a batch that was written at pos, as Kafka does: the first batch
+// indexHeader records a batch that was written at pos, as Kafka does: the first batch
 // after each interval is indexed, by its last offset.
-func (s *segment) indexBatch(b record.Batch, pos int64, interval int) {
-	s.indexHeader(b, pos, int64(len(b)), interval)
-}
-
-// indexHeader is indexBatch for a batch of which only the header is available.
 func (s *segment) indexHeader(b record.Batch, pos, size int64, interval int) {
 	last := b.LastOffset()
 	if pos == 0 {

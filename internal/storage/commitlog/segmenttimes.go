@@ -139,33 +139,30 @@ func (l *Log) confirmTimeEntry(r readState, entry []byte) (pos int64, confirmed 
 	return 0, false
 }
 
-// loadFirstTime finds the max timestamp of the first batch.
-func (l *Log) loadFirstTime(s *segment) error {
-	if s.firstKnown || s.size == 0 {
-		return nil
+// firstTime returns the max timestamp of a segment's first batch, or record.NoTimestamp if it has none. The caller holds
+// append, unless the segment is sealed.
+func (l *Log) firstTime(s *segment) (int64, error) {
+	l.mu.Lock()
+	known, ts, empty := s.firstKnown, s.firstTime, s.size == 0
+	l.mu.Unlock()
+	switch {
+	case known:
+		return ts, nil
+	case empty:
+		return record.NoTimestamp, nil
 	}
-	h, err := l.openFile(s)
-	if err != nil {
-		return err
-	}
-	defer h.release()
-	ts, err := firstTime(h)
-	if err == nil {
-		s.firstKnown, s.firstTime = true, ts
-	}
-	return unlessDamage(err)
-}
-
-// firstTime is the max timestamp of the first batch of a file.
-func firstTime(h *handle) (int64, error) {
-	size, err := h.Size()
+	r, err := l.openSegment(s)
 	if err != nil {
 		return 0, err
 	}
-	sc := newScanner(h, 0, size)
+	defer r.file.release()
+	sc := newScanner(r.file, 0, r.size)
 	defer sc.close()
 	if !sc.next() {
-		return 0, noEOF(sc.err)
+		return 0, sc.err
 	}
-	return sc.header.MaxTimestamp(), nil
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.firstKnown, s.firstTime = true, sc.header.MaxTimestamp()
+	return s.firstTime, nil
 }

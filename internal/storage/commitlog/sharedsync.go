@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/storage/device"
@@ -67,16 +66,13 @@ func (m *PendingRecoveryPoint) eachMetadataFile(p *device.Pacer, do func(vfs.Fil
 	l := m.log
 	visit := func(path string) error {
 		f, err := l.fs.OpenWrite(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
 		if err != nil {
-			return err
+			return unlessMissing(err)
 		}
 		return errors.Join(do(f), f.Close())
 	}
 	for _, path := range m.indexes {
-		if err := awaitDescriptorInTurn(p, func() error { return visit(path) }); err != nil {
+		if err := awaitDescriptor(p, func() error { return visit(path) }); err != nil {
 			return l.wrap("recovery point", l.fail(fmt.Errorf("index: %w", err)))
 		}
 	}

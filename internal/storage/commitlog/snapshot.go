@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
@@ -74,12 +73,8 @@ func (l *Log) writeSnapshot(at model.Offset, b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
-	f, err := l.fs.Create(l.path(at, snapshotSuffix))
+	err := createFile(l.fs, l.path(at, snapshotSuffix), b, false)
 	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt(b, 0)
-	if err = cmp.Or(err, f.Close()); err != nil {
 		l.fs.Remove(l.path(at, snapshotSuffix)) // A retry would keep the partial file.
 	}
 	return err
@@ -100,15 +95,15 @@ func (l *Log) latestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, 
 		return notAfter, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
 	}
 	unwritten := l.unwrittenSnapshots() // Ask before listing, or a concurrent write would hide a snapshot from both.
-	list, err := l.snapshots()
+	ls, err := l.list()
 	if err != nil {
 		return 0, nil, false, l.wrap("snapshot", err)
 	}
 	for _, s := range unwritten {
-		list = append(list, s.at)
+		ls.snapshots = append(ls.snapshots, s.at)
 	}
-	slices.Sort(list)
-	for _, at := range slices.Backward(list) {
+	slices.Sort(ls.snapshots)
+	for _, at := range slices.Backward(ls.snapshots) {
 		if at > notAfter {
 			continue
 		}
@@ -148,12 +143,16 @@ const lostSnapshot = "the producer snapshot of its first local segment was lost"
 
 // findReplayStart is ReplayFrom, but changes nothing. lost is set if the replay needs a snapshot and has none.
 func (l *Log) findReplayStart(load func(snapshot []byte) error) (from model.Offset, lost bool, err error) {
-	from, below := l.Start(), l.RecoveredFrom()
-	at, empty := l.EmptyUntil()
+	l.append.Lock()
+	from = l.Start()
+	point, below := l.recoveryPoint, max(l.trustedEnd, from)
+	l.append.Unlock()
+	// If the producer state was empty at the recovery point, no snapshot is needed, and nothing below has to be replayed.
+	empty := !point.IsZero() && !point.Producers && point.Offset >= from && point.Offset <= l.End()
 	if empty {
-		from = at
+		from = point.Offset
 	}
-	noProducers := empty && at >= below || below == 0
+	noProducers := empty && from >= below || below == 0
 	if noProducers {
 		return from, false, nil // No producer had written anything.
 	}
@@ -185,27 +184,6 @@ func (l *Log) mayHaveEvictedTxns(damaged bool) bool {
 	return l.LogStart() < l.Start() && (damaged || l.state.Load().TxnsEnd > 0)
 }
 
-// RecoveredFrom returns the offset below which Open trusted the log without recovery.
-func (l *Log) RecoveredFrom() model.Offset {
-	l.append.Lock()
-	defer l.append.Unlock()
-	return max(l.trustedEnd, l.Start())
-}
-
-// EmptyUntil returns the offset of the recovery point if the producer state was empty there. In that case no
-// snapshot is needed, and nothing below it has to be replayed.
-func (l *Log) EmptyUntil() (at model.Offset, ok bool) {
-	l.append.Lock()
-	defer l.append.Unlock()
-	m := l.recoveryPoint
-	return m.Offset, !m.IsZero() && !m.Producers && m.Offset >= l.Start() && m.Offset <= l.End()
-}
-
-func (l *Log) snapshots() ([]model.Offset, error) {
-	ls, err := l.list()
-	return ls.snapshots, err
-}
-
 // removeSnapshots removes the snapshots above an offset, after a truncation.
 func (l *Log) removeSnapshots(above model.Offset) error {
 	l.snapshotFiles.Lock()
@@ -213,11 +191,11 @@ func (l *Log) removeSnapshots(above model.Offset) error {
 	l.mu.Lock()
 	l.mu.unwritten = slices.DeleteFunc(l.mu.unwritten, func(s rolledSnapshot) bool { return s.at > above })
 	l.mu.Unlock()
-	list, err := l.snapshots()
+	ls, err := l.list()
 	if err != nil {
 		return err
 	}
-	for _, at := range list {
+	for _, at := range ls.snapshots {
 		if at > above {
 			if err := l.fs.Remove(l.path(at, snapshotSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
@@ -237,18 +215,13 @@ func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 		return // Another log may now own the directory.
 	}
 	l.forgetGaps(m)
-	list, err := l.snapshots()
+	ls, err := l.list()
 	if err != nil {
 		return // Deleting old snapshots is optional, so the error is ignored.
 	}
-	l.mu.Lock()
-	bases := make(map[model.Offset]bool, len(l.mu.segments))
-	for _, s := range l.mu.segments {
-		bases[s.base] = true
-	}
-	l.mu.Unlock()
-	for _, at := range list {
-		if at < m.Offset && !bases[at] {
+	segments := l.segmentSizes()
+	for _, at := range ls.snapshots {
+		if _, isBase := segments[at]; at < m.Offset && !isBase {
 			l.fs.Remove(l.path(at, snapshotSuffix))
 		}
 	}

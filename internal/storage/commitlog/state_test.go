@@ -59,8 +59,8 @@ func TestLegacyFilesAreMigrated(t *testing.T) {
 	for range 2 { // The second time, the files are gone and the recovery point is still the old one.
 		l := s.open(t)
 		ls, err := l.list()
-		if err != nil || len(ls.private) != 1 || !l.Lost() || l.Doubt() != "" || l.RemovedEnd() != 6 || l.RecoveredFrom() != 24 {
-			t.Errorf("files %v, state %+v, recovered from %d: %v", ls.private, l.state.Load(), l.RecoveredFrom(), err)
+		if err != nil || len(ls.private) != 1 || !l.Lost() || l.Doubt() != "" || l.RemovedEnd() != 6 || max(l.trustedEnd, l.Start()) != 24 {
+			t.Errorf("files %v, state %+v, recovered from %d: %v", ls.private, l.state.Load(), max(l.trustedEnd, l.Start()), err)
 		}
 		l.Close()
 	}

@@ -1,8 +1,8 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
-	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -101,18 +101,10 @@ func (w *cleanWriter) suffixes() []string {
 
 // mayReplace checks that the old segments are still in the log and sealed.
 func (r *rewriter) mayReplace(old []*segment) error {
-	l := r.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.mu.err != nil {
-		return l.mu.err
+	if now := r.l.segmentsFrom(old[0].base); len(now) <= len(old) || !slices.Equal(now[:len(old)], old) {
+		return cmp.Or(r.checkLog(), ErrChanged)
 	}
-	first := slices.Index(l.mu.segments, old[0])
-	stillSealed := first >= 0 && first+len(old) < len(l.mu.segments) && slices.Equal(l.mu.segments[first:first+len(old)], old)
-	if l.mu.generation != r.generation || !stillSealed {
-		return ErrChanged
-	}
-	return nil
+	return r.checkLog()
 }
 
 func (r *rewriter) renameAll(base model.Offset, suffixes []string, from, to string) error {
@@ -129,11 +121,8 @@ func (r *rewriter) renameAll(base model.Offset, suffixes []string, from, to stri
 // rollBackSwap rolls back a swap that is not yet committed. If that fails, it takes the log offline.
 func (r *rewriter) rollBackSwap(w *cleanWriter, err error) error {
 	l := r.l
-	for _, suffix := range segmentSuffixes {
-		rerr := l.fs.Remove(l.path(w.base, suffix) + swapSuffix)
-		if rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
-			return l.fail(errors.Join(err, rerr))
-		}
+	if rerr := l.removeFiles(w.base, swapSuffix); rerr != nil {
+		return l.fail(errors.Join(err, rerr))
 	}
 	if serr := l.fs.SyncDir(l.dir); serr != nil {
 		return l.fail(errors.Join(err, serr))
@@ -161,10 +150,8 @@ func (r *rewriter) replace(old []*segment, s *segment) {
 func (r *rewriter) completeSwap(old []*segment, s *segment, suffixes []string) error {
 	l := r.l
 	for _, o := range old {
-		for _, suffix := range segmentSuffixes {
-			if err := l.renameFileToDeleted(o, suffix); err != nil {
-				return err
-			}
+		if err := l.renameFilesToDeleted(o, segmentSuffixes[:]...); err != nil {
+			return err
 		}
 	}
 	// The originals must be durably gone before the .swap files are renamed. Only a .swap file tells startup to remove them.

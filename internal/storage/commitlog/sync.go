@@ -32,9 +32,6 @@ type syncTarget struct {
 // End returns what SyncedEnd will be after this sync.
 func (s *PendingSync) End() model.Offset { return s.end }
 
-// Empty reports that there is nothing to sync.
-func (s *PendingSync) Empty() bool { return s.first.segment == nil && !s.dir }
-
 // BeginSync captures what is not yet durable. It changes nothing; only FinishSync does.
 func (l *Log) BeginSync() (PendingSync, error) {
 	l.mu.Lock()
@@ -69,31 +66,36 @@ func (s *PendingSync) add(t syncTarget) {
 	}
 }
 
-func (s *PendingSync) each(f func(*syncTarget)) {
+func (s *PendingSync) each(f func(syncTarget)) {
 	if s.first.segment != nil {
-		f(&s.first)
+		f(s.first)
 	}
-	for i := range s.more {
-		f(&s.more[i])
+	for _, t := range s.more {
+		f(t)
 	}
 }
 
-// Flush makes this log's files durable. If it runs out of file descriptors it waits, because that is not a disk
-// failure.
-func (s *PendingSync) Flush() (err error) {
-	s.each(func(t *syncTarget) {
+// eachFile calls do for each segment until one fails. If it runs out of file descriptors it waits, because that is not a
+// disk failure.
+func (s *PendingSync) eachFile(p *device.Pacer, do func(syncTarget) error) (err error) {
+	s.each(func(t syncTarget) {
 		if err == nil {
-			err = awaitDescriptor(func() error { return s.flushSegment(t) })
+			err = awaitDescriptor(p, func() error { return do(t) })
 		}
 	})
-	if err == nil && s.dir {
-		err = s.log.fs.SyncDir(s.log.dir)
-	}
 	return err
 }
 
+// Flush makes this log's files durable.
+func (s *PendingSync) Flush() error {
+	if err := s.eachFile(&device.Pacer{}, s.flushSegment); err != nil || !s.dir {
+		return err
+	}
+	return s.log.fs.SyncDir(s.log.dir)
+}
+
 // flushSegment syncs a segment file, unless that is no longer needed.
-func (s *PendingSync) flushSegment(t *syncTarget) error {
+func (s *PendingSync) flushSegment(t syncTarget) error {
 	h, err := s.open(t)
 	if h == nil || err != nil {
 		return err
@@ -104,7 +106,7 @@ func (s *PendingSync) flushSegment(t *syncTarget) error {
 
 // open returns a handle for the segment's file, or nil if the segment is gone, or if a truncation or another sync has made its
 // data durable meanwhile. A needless sync would write everything that was appended since, without pacing.
-func (s *PendingSync) open(t *syncTarget) (*handle, error) {
+func (s *PendingSync) open(t syncTarget) (*handle, error) {
 	l, x := s.log, t.segment
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -148,7 +150,7 @@ func (l *Log) FinishSync(s PendingSync, err error) error {
 		l.mu.journaled = max(l.mu.journaled, s.end)
 		return nil
 	}
-	s.each(func(t *syncTarget) { t.segment.synced = max(t.segment.synced, t.size) })
+	s.each(func(t syncTarget) { t.segment.synced = max(t.segment.synced, t.size) })
 	l.mu.synced = max(l.mu.synced, s.end)
 	invariant.Must(l.mu.synced <= l.mu.end, "synced beyond the end")
 	return nil
@@ -162,9 +164,6 @@ func (l *Log) Sync() error {
 	}
 	return l.FinishSync(s, s.Flush())
 }
-
-// syncHeld is Sync for callers that hold append.
-func (l *Log) syncHeld() error { return l.Sync() }
 
 // PendingRecoveryPoint is a recovery point in progress, between BeginRecoveryPoint and Finish.
 type PendingRecoveryPoint struct {

@@ -20,9 +20,6 @@ type TimePoint struct {
 // noPoint is the result if no record matches.
 var noPoint = TimePoint{model.NoOffset, record.NoTimestamp, model.NoEpoch}
 
-// errFound ends a walk.
-var errFound = errors.New("found")
-
 // OffsetForTime finds the first record at or after the start of the log whose
 // timestamp, in milliseconds since 1970, is not below ts.
 func (l *Log) OffsetForTime(ts int64) (TimePoint, error) {
@@ -31,7 +28,7 @@ func (l *Log) OffsetForTime(ts int64) (TimePoint, error) {
 }
 
 func (l *Log) offsetForTime(ts int64) (TimePoint, error) {
-	for _, s := range l.segmentsFromStart() {
+	for _, s := range l.segmentsFrom(l.Start()) {
 		p, err := l.searchSegment(s, ts)
 		if err != nil || p.Offset >= 0 {
 			return p, err
@@ -50,7 +47,7 @@ func (l *Log) MaxTimestamp() (TimePoint, error) {
 func (l *Log) maxTimestamp() (TimePoint, error) {
 	var best *segment
 	var ts int64 = record.NoTimestamp
-	for _, s := range l.segmentsFromStart() {
+	for _, s := range l.segmentsFrom(l.Start()) {
 		if err := l.loadTimes(s); err != nil {
 			return noPoint, err
 		}
@@ -72,12 +69,6 @@ func (l *Log) maxTimestamp() (TimePoint, error) {
 	return p, err
 }
 
-func (l *Log) segmentsFromStart() []*segment {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.mu.segments[l.segmentIndexLocked(l.mu.start):]
-}
-
 // searchSegment finds the first record of a segment whose timestamp is at least ts.
 func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 	if err := l.loadTimes(s); err != nil {
@@ -89,42 +80,55 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 	if !late {
 		return noPoint, nil
 	}
+	r, err := l.openSegment(s)
+	if err != nil {
+		return noPoint, err
+	}
+	defer r.file.release()
 	// All records up to the last entry below ts are too early.
 	var e [timeWidth]byte
 	n, err := times.search(l.fs, &e, func(e []byte) bool {
 		t, _ := entryTime(e)
 		return t >= ts
 	})
-	if err == nil && n > 0 && l.isTimeEntryConfirmed(s, e[:]) {
-		_, rel := entryTime(e[:])
-		start = max(start, s.base+model.Offset(rel))
+	if err == nil && n > 0 {
+		if _, confirmed := l.confirmTimeEntry(r, e[:]); confirmed {
+			_, rel := entryTime(e[:])
+			start = max(start, s.base+model.Offset(rel))
+		}
 	}
-	point := noPoint
-	err = l.walkSegment(s, start, func(sc *scanner) error {
-		if sc.header.MaxTimestamp() < ts {
-			return nil
-		}
-		b := make([]byte, sc.size)
-		if _, err := sc.source.ReadAt(b, sc.pos); err != nil {
-			return noEOF(err)
-		}
-		batch, _, err := record.Next(b)
-		if err != nil {
-			return err
-		}
-		p, ok, err := firstSince(batch, ts, l.Start())
-		if ok {
-			point = p
-			return errFound
-		}
-		return err
-	})
-	if err == errFound {
-		err = nil
-	} else if isDamage(err) {
+	point, err := l.firstSince(r, start, ts)
+	if isDamage(err) {
 		err = l.lookupFailed(s, err)
 	}
 	return point, err
+}
+
+// firstSince finds the first record whose timestamp is at least ts, starting with the batch that holds an offset.
+func (l *Log) firstSince(r readState, from model.Offset, ts int64) (TimePoint, error) {
+	sc := newScanner(r.file, l.positionBefore(&r, from), r.size)
+	defer sc.close()
+	if l.isReplaced(r.segment) {
+		return noPoint, errGone
+	}
+	for sc.next() {
+		if sc.header.LastOffset() < from || sc.header.MaxTimestamp() < ts {
+			continue
+		}
+		b, err := readExactly(r.file, nil, sc.pos, sc.size)
+		if err == nil {
+			b, _, err = record.Next(b)
+		}
+		if err != nil {
+			return noPoint, err
+		}
+		if at, stamp, ok, err := record.Batch(b).FirstSince(ts, l.Start()); err != nil {
+			return noPoint, err
+		} else if ok {
+			return TimePoint{at, stamp, sc.header.LeaderEpoch()}, nil
+		}
+	}
+	return noPoint, sc.err
 }
 
 // lookupFailed returns the error for a lookup that ran into damage. If that damage is known already, it requests no
@@ -137,53 +141,4 @@ func (l *Log) lookupFailed(s *segment, reason error) error {
 		return fmt.Errorf("%w: %w", ErrDamaged, reason)
 	}
 	return l.markSuspect(s, reason)
-}
-
-func (l *Log) isTimeEntryConfirmed(s *segment, entry []byte) bool {
-	l.mu.Lock()
-	h, err := l.openLocked(s)
-	r := readState{file: h, segment: s, base: s.base, size: s.size, offsets: s.offsets}
-	l.mu.Unlock()
-	if err != nil {
-		return false
-	}
-	defer h.release()
-	_, confirmed := l.confirmTimeEntry(r, entry)
-	return confirmed
-}
-
-// walkSegment calls each for every batch header, starting with the batch that holds an offset.
-func (l *Log) walkSegment(s *segment, from model.Offset, each func(*scanner) error) error {
-	l.mu.Lock()
-	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets}
-	h, err := l.openLocked(s)
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	defer h.release()
-	pos := l.positionBefore(&r, from)
-	if l.isReplaced(s) {
-		return errGone
-	}
-	sc := newScanner(h, pos, r.size)
-	defer sc.close()
-	for sc.next() {
-		if sc.header.LastOffset() < from {
-			continue
-		}
-		if err := each(&sc); err != nil {
-			return err
-		}
-	}
-	return sc.err
-}
-
-// firstSince finds the first record of a batch, at or after start, whose timestamp is at least ts.
-func firstSince(b record.Batch, ts int64, start model.Offset) (TimePoint, bool, error) {
-	at, stamp, ok, err := b.FirstSince(ts, start)
-	if err != nil || !ok {
-		return noPoint, false, err
-	}
-	return TimePoint{at, stamp, b.LeaderEpoch()}, true, nil
 }

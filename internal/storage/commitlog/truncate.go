@@ -28,7 +28,7 @@ func (l *Log) truncate(to model.Offset, why Reason) error {
 	if to <= l.mu.segments[0].base {
 		return l.restartTruncated(to, why)
 	}
-	keep := l.segmentIndexOf(to - 1)
+	keep := segmentIndex(l.mu.segments, to-1)
 	s := l.mu.segments[keep]
 	pos, end, err := l.intactEndBelow(s, to)
 	if err != nil {
@@ -52,25 +52,16 @@ func (l *Log) truncate(to model.Offset, why Reason) error {
 	return nil
 }
 
-func (l *Log) segmentIndexOf(o model.Offset) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.segmentIndexLocked(o)
-}
-
 // intactEndBelow returns the position and offset at which the last intact batch below an offset ends in a segment.
 func (l *Log) intactEndBelow(s *segment, to model.Offset) (pos int64, end model.Offset, err error) {
-	h, err := l.openFile(s)
+	r, err := l.openSegment(s)
 	if err != nil {
 		return 0, 0, err
 	}
-	defer h.release()
-	l.mu.Lock()
-	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: l.mu.generation}
-	l.mu.Unlock()
+	defer r.file.release()
 	for from := l.lastBefore(&r, to, s.size); ; from = 0 { // If the indexed batch is not usable, read the whole segment.
 		pos, end = 0, s.base
-		w, first := newWalk(h, s.base, s.size, from, s.base), int64(-1)
+		w, first := newWalk(r.file, s.base, s.size, from, s.base), int64(-1)
 		w.sparse = true
 		err := w.run(func(b record.Batch, position, size int64) bool {
 			if b.LastOffset() >= to {
@@ -116,7 +107,7 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 		r.gone = true
 		r.closeLocked()
 		l.mu.Unlock()
-		if err := l.removeFiles(r.base); err != nil {
+		if err := l.removeFiles(r.base, ""); err != nil {
 			return err
 		}
 	}
@@ -125,7 +116,8 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 			return err
 		}
 	}
-	if err := l.syncAfterTruncation(); err != nil {
+	// Make everything below the truncation durable, so that truncated data cannot reappear after later appends.
+	if err := l.Sync(); err != nil {
 		return err
 	}
 	// Snapshots and epochs past the new end describe removed records. They must be durably gone before an append reuses those offsets.
@@ -195,22 +187,6 @@ func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 	return l.flushIndexes(s)
 }
 
-// syncAfterTruncation makes everything below the truncation point durable, so that truncated data cannot reappear after
-// later appends.
-func (l *Log) syncAfterTruncation() error {
-	sync, err := l.BeginSync()
-	if err != nil {
-		return err
-	}
-	if err := l.FinishSync(sync, sync.Flush()); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.synced = l.mu.end
-	return nil
-}
-
 // TruncateFullyAndStartAt removes all records and restarts the empty log at an offset. The change is durable when
 // it returns.
 func (l *Log) TruncateFullyAndStartAt(o model.Offset, why Reason) error {
@@ -250,7 +226,7 @@ func (l *Log) restartAt(o model.Offset) error {
 	l.forgetRecoveryLocked(o)
 	l.mu.Unlock()
 	for _, s := range slices.Backward(removed) {
-		if err := l.removeFiles(s.base); err != nil {
+		if err := l.removeFiles(s.base, ""); err != nil {
 			return err
 		}
 	}

@@ -71,7 +71,7 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	s := l.mu.segments[l.segmentIndexOf(t.Last)]
+	s := l.segmentsFrom(t.Last)[0]
 	list, err := l.abortedIn(s)
 	if err != nil {
 		return l.wrap("aborted", err)
@@ -99,7 +99,7 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 func (l *Log) ForgetAborted(marker model.Offset) error {
 	l.append.Lock()
 	defer l.append.Unlock()
-	s := l.mu.segments[l.segmentIndexOf(marker)]
+	s := l.segmentsFrom(marker)[0]
 	list, err := l.abortedIn(s)
 	// Keep an entry that begins below the log start offset, because a replay cannot see that transaction's records.
 	if i := slices.IndexFunc(list, func(t AbortedTxn) bool { return t.Last == marker && t.First >= l.Start() }); i >= 0 {
@@ -205,7 +205,7 @@ func (l *Log) readAborted(s *segment) (list []AbortedTxn, intact bool, err error
 	if l.isGone(s) {
 		return nil, false, errGone // The file that was read may belong to a replacement segment.
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if unlessMissing(err) != nil {
 		return nil, false, unlessDamage(err)
 	}
 	list, intact = l.state.Load().checkedAborted(s.base, b)
@@ -219,10 +219,7 @@ func (l *Log) Aborted(from, upper model.Offset) ([]AbortedTxn, error) {
 }
 
 func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
-	l.mu.Lock()
-	first := l.segmentIndexLocked(from)
-	segments := l.mu.segments[first:]
-	l.mu.Unlock()
+	segments := l.segmentsFrom(from)
 	var out []AbortedTxn
 	for {
 		s, lacksAborts := l.nextWithTxns(&segments)

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -50,10 +51,7 @@ func (v View) ReadAt(p []byte, off int64) (int, error) {
 
 // Bytes reads the view into buf, which is grown if it is too small.
 func (v View) Bytes(buf []byte) ([]byte, error) {
-	if cap(buf) < v.size {
-		buf = make([]byte, v.size)
-	}
-	buf = buf[:v.size]
+	buf = slices.Grow(buf[:0], v.size)[:v.size]
 	if v.size == 0 {
 		return buf, nil
 	}

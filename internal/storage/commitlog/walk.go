@@ -158,9 +158,8 @@ func (w *walk) hasChecksum(pos, end int64) bool {
 	if err != nil {
 		return false
 	}
-	stored := record.Batch(head).CRC()
-	sum, err := w.crc(castagnoli, pos+crcFrom, end)
-	return err == nil && sum == stored
+	bad, err := w.checkCRC(castagnoli, pos+crcFrom, end, record.Batch(head).CRC())
+	return err == nil && bad == nil
 }
 
 // hasLostSector reports whether a sector that overlaps [pos, end) is zero from pos on, as if it had not been written.
@@ -185,15 +184,12 @@ func (w *walk) hasLostSector(pos, end int64) (bool, error) {
 // walkIntact walks a whole segment that may have offset gaps, and returns its holes. visit is as in [walk.run], but gets
 // the checker, which holds the batch's header and can read the rest.
 func (l *Log) walkIntact(s *segment, visit func(c *batchChecker, position, size int64) bool) ([]hole, error) {
-	l.mu.Lock()
-	size := s.size
-	h, err := l.openLocked(s)
-	l.mu.Unlock()
+	r, err := l.openSegment(s)
 	if err != nil {
 		return nil, err
 	}
-	defer h.release()
-	w := newWalk(h, s.base, size, 0, s.base)
+	defer r.file.release()
+	w := newWalk(r.file, s.base, r.size, 0, s.base)
 	w.sparse = true
 	err = w.run(func(_ record.Batch, position, size int64) bool { return visit(&w.batchChecker, position, size) })
 	return w.holes, err

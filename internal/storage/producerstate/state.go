@@ -266,7 +266,7 @@ func (p *producer) checkSequence(b record.Batch) error {
 		}
 		return nil
 	}
-	if last := p.lastSequence(); first != nextSequence(last) {
+	if last := p.lastSequence(); first != record.AddSequence(last, 1) {
 		return fmt.Errorf("%w: producer %d at %d (incoming), %d (current end)", ErrOutOfOrderSequence, p.id, first, last)
 	}
 	return nil
@@ -274,13 +274,6 @@ func (p *producer) checkSequence(b record.Batch) error {
 
 // noEpoch marks an unknown producer epoch, after which Kafka accepts any sequence.
 const noEpoch = -1
-
-func nextSequence(sequence int32) int32 {
-	if sequence == math.MaxInt32 {
-		return 0
-	}
-	return sequence + 1
-}
 
 func errStale(p *producer, epoch int16) error {
 	return fmt.Errorf("%w: producer %d has %d, last seen is %d", ErrInvalidEpoch, p.id, epoch, p.epoch)
@@ -412,16 +405,14 @@ func (s *State) shrink() {
 // are kept.
 func (s *State) Expire(now time.Time, after time.Duration) int {
 	n, limit := 0, now.UnixMilli()-after.Milliseconds()
-	for p := s.oldest; p != nil; {
-		newer := p.newer
+	for p := s.oldest; p != nil; p = p.newer {
 		if p.txnFirst == model.NoOffset && p.lastTimestamp <= limit {
 			s.remove(p)
 			n++
 		}
-		p = newer
 	}
 	s.shrink()
-	s.expireVerifying(limit)
+	s.dropVerifications(func(v *verification) bool { return v.startedAt <= limit })
 	return n
 }
 

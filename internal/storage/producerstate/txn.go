@@ -61,9 +61,6 @@ func (s *State) applyMarker(b record.Batch, c record.Control) (CompletedTxn, boo
 // SetHighWatermark reports the high watermark. Transactions whose marker is below it no longer hold back the last
 // stable offset.
 func (s *State) SetHighWatermark(hw model.Offset) {
-	if len(s.undecided) == 0 {
-		return
-	}
 	s.undecided = slices.DeleteFunc(s.undecided, func(t txn) bool { return t.marker < hw })
 }
 

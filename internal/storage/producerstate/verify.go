@@ -1,6 +1,7 @@
 package producerstate
 
 import (
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -66,9 +67,7 @@ func (s *State) Verify(now time.Time, p record.Producer, startAtZero bool) (Guar
 }
 
 func (s *State) startVerification(now time.Time, p record.Producer, startAtZero bool) *verification {
-	for len(s.verifying) >= maxVerifying {
-		s.dropOldestVerification()
-	}
+	s.dropVerifications(func(*verification) bool { return len(s.verifying) >= maxVerifying })
 	// Guards derive from the clock, so that they differ from those of an earlier State, for example before the log
 	// was moved.
 	s.guards = max(s.guards+1, Guard(max(0, now.UnixNano())))
@@ -81,16 +80,23 @@ func (s *State) startVerification(now time.Time, p record.Producer, startAtZero 
 	return v
 }
 
-// dropOldestVerification drops the oldest pending verification, and any finished entries before it.
-func (s *State) dropOldestVerification() {
-	for len(s.verificationQueue) > 0 {
-		oldest := s.verificationQueue[0]
-		s.verificationQueue = s.verificationQueue[1:]
-		if v := s.verifying[oldest.id]; v != nil && v.guard == oldest.guard {
+// isFinished reports whether an entry of the queue no longer stands for a pending verification.
+func (s *State) isFinished(q queuedVerification) bool {
+	v := s.verifying[q.id]
+	return v == nil || v.guard != q.guard
+}
+
+// dropVerifications drops the oldest pending verifications as long as drop returns true, and the finished entries among them.
+func (s *State) dropVerifications(drop func(*verification) bool) {
+	for ; len(s.verificationQueue) > 0; s.verificationQueue = s.verificationQueue[1:] {
+		if oldest := s.verificationQueue[0]; !s.isFinished(oldest) {
+			if !drop(s.verifying[oldest.id]) {
+				return
+			}
 			delete(s.verifying, oldest.id)
-			return
 		}
 	}
+	s.verificationQueue = nil
 }
 
 // Confirm records that the coordinator has verified that this partition is part of the transaction. It is needed for
@@ -127,32 +133,6 @@ func (s *State) endVerification(b record.Batch) {
 	if len(s.verifying) == 0 {
 		s.verificationQueue = nil
 	} else if len(s.verificationQueue) > 2*maxVerifying {
-		s.compactVerificationQueue()
+		s.verificationQueue = slices.DeleteFunc(s.verificationQueue, s.isFinished)
 	}
-}
-
-// compactVerificationQueue drops finished verifications from the queue.
-func (s *State) compactVerificationQueue() {
-	rest := make([]queuedVerification, 0, len(s.verifying))
-	for _, a := range s.verificationQueue {
-		if v := s.verifying[a.id]; v != nil && v.guard == a.guard {
-			rest = append(rest, a)
-		}
-	}
-	s.verificationQueue = rest
-}
-
-// expireVerifying drops the verifications that started at or before limit.
-func (s *State) expireVerifying(limit int64) {
-	for len(s.verificationQueue) > 0 {
-		v := s.verifying[s.verificationQueue[0].id]
-		if v != nil && v.guard == s.verificationQueue[0].guard {
-			if v.startedAt > limit {
-				return
-			}
-			delete(s.verifying, s.verificationQueue[0].id)
-		}
-		s.verificationQueue = s.verificationQueue[1:]
-	}
-	s.verificationQueue = nil
 }
