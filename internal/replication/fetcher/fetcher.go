@@ -167,7 +167,7 @@ func (f *fetcher) send(ctx context.Context, q wire.Request) (wire.Response, erro
 	ctx, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Timeout)
 	defer cancel()
 	send := f.manager.opts.Send
-	if f.catchUp && f.manager.opts.SendBulk != nil {
+	if f.catchUp {
 		send = f.manager.opts.SendBulk
 	}
 	return send(ctx, f.peer, f.number, q)

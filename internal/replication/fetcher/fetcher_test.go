@@ -38,6 +38,7 @@ func newFixture(t *testing.T, options ...string) *fixture {
 		},
 		Go: func(func(context.Context)) {}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 	}, nil)
+	m.opts.SendBulk = m.opts.Send
 	return &fixture{m, t, map[string]*partition.Partition{}}
 }
 
@@ -149,6 +150,7 @@ func TestFetchSettings(t *testing.T) {
 			<-ctx.Done()
 			return nil, context.Cause(ctx)
 		}
+		w.opts.SendBulk = w.opts.Send
 		w.follow("x")
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 		defer cancel()

@@ -45,10 +45,9 @@ type Options struct {
 	Config func() *config.Broker
 	// BrokerEpoch returns this broker's current epoch.
 	BrokerEpoch func() int64
-	// Send is nil in a single-node cluster, where nothing is fetched.
+	// If Send is nil, nothing is fetched.
 	Send SendFunc
-	// SendBulk is used for partitions that are catching up, and should have connections of its own. If it is nil,
-	// Send is used.
+	// SendBulk is used for partitions that are catching up, and should have connections of its own.
 	SendBulk SendFunc
 	// Go runs a task in a new goroutine, and cancels its context at shutdown. It must not block.
 	Go  func(task func(context.Context))

@@ -80,7 +80,7 @@ func (d *disk) shouldExist(created model.Offset) bool {
 // writeApplied records that all partitions assigned before metadata offset end have directories here. It does nothing if
 // a partition could not be created, so that the next startup retries that partition.
 func (d *disk) writeApplied(end model.Offset) error {
-	if !d.allCreated() {
+	if d.uncreated.len() > 0 {
 		return nil
 	}
 	end = max(end, <-d.appliedTurn)
@@ -113,11 +113,4 @@ func (r *Replicas) runAppliedWriter(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// allCreated reports whether every partition assigned to this disk has been created.
-func (d *disk) allCreated() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.mu.uncreated) == 0
 }

@@ -71,9 +71,9 @@ func (r *Replicas) isStopping(image *metadata.Image) bool {
 
 // announceShutdown tells the leaders that were stepping down already, because a shutdown does not change their partitions.
 func (r *Replicas) announceShutdown(image *metadata.Image) {
-	r.eachOpened(func(x *replica) {
+	for _, x := range r.opened() {
 		if t := image.TopicByID(x.id); t != nil && t.Partitions[x.ID.Index].SteppingDown {
 			r.assign(x, t.Partitions[x.ID.Index])
 		}
-	})
+	}
 }

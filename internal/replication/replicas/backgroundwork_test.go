@@ -229,9 +229,7 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 	}
 	for _, d := range w.disks {
 		w.ok(d.retention.remove())
-		d.mu.Lock()
-		n := d.trimmer.rolled.len() + d.retention.deleting.len() + len(d.mu.retryable) + len(d.mu.uncreated) + len(d.mu.movedStarts)
-		d.mu.Unlock()
+		n := d.trimmer.rolled.len() + d.retention.deleting.len() + d.retryable.len() + d.uncreated.len() + len(d.mu.movedStarts)
 		n += len(d.retention.mu.touched) + d.retention.trimmed.len() + len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
 		if n > 0 {
 			t.Errorf("%d entries remain for deleted topics", n)

@@ -19,15 +19,10 @@ type checkpoints struct {
 	// loaded is the content of the high watermark file at startup. It is used while highWatermarks is nil.
 	loaded    datadir.Offsets
 	logStarts datadir.Offsets
-	mu        struct {
-		lockorder.Mutex[lockorder.StaleWatermarks]
-		// stale are the partitions whose checkpointed high watermark may be out of date. Partitions that have grown are
-		// rechecked too, without being listed here.
-		stale map[model.Partition]struct{}
-	}
+	// stale are the partitions whose checkpointed high watermark may be out of date. Partitions that have grown are
+	// rechecked too, without being listed here.
+	stale lockedMap[lockorder.StaleWatermarks, model.Partition, bool]
 }
-
-func (c *checkpoints) init(d *disk) { c.disk, c.mu.stale = d, map[model.Partition]struct{}{} }
 
 // prepareNew must be called before a partition is created. It removes from the file the high watermark of any
 // deleted partition with the same name. Otherwise, startup after a crash would apply that high watermark to the new
@@ -59,11 +54,7 @@ func (c *checkpoints) invalidate() {
 
 // markStale makes the next high watermark checkpoint examine a partition, because it was added, was removed or got a new
 // recovery point.
-func (c *checkpoints) markStale(p model.Partition) {
-	c.mu.Lock()
-	c.mu.stale[p] = struct{}{}
-	c.mu.Unlock()
-}
+func (c *checkpoints) markStale(p model.Partition) { c.stale.set(p, true) }
 
 // writeHighWatermarks writes the high watermark checkpoint. It examines only the partitions that may have changed,
 // because a broker with 100,000 partitions rarely writes to all of them.
@@ -74,14 +65,10 @@ func (c *checkpoints) writeHighWatermarks() error {
 		c.highWatermarks, c.unwritten = datadir.Offsets{}, true
 		c.disk.each(func(x *replica) { c.markStale(x.ID) })
 	}
-	c.mu.Lock()
-	candidates := c.mu.stale
-	c.mu.stale = map[model.Partition]struct{}{}
-	c.mu.Unlock()
 	for _, p := range c.disk.recoveryPoints.Grown() {
-		candidates[p.(*partition.Partition).ID] = struct{}{}
+		c.markStale(p.(*partition.Partition).ID)
 	}
-	for p := range candidates {
+	for p := range c.stale.take() {
 		before, known := c.highWatermarks[p]
 		now, here := c.highWatermarkOf(p)
 		switch {

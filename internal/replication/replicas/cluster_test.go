@@ -181,7 +181,7 @@ func (c *testCluster) start(id model.NodeID) {
 			}
 			return c.callController(x, q)
 		},
-		BrokerEpoch: func() int64 { return x.epoch },
+		BrokerEpoch: func() int64 { return x.epoch }, Fatal: func(error) {}, Heartbeat: func() {},
 	}, image)
 	c.ok(err)
 	x.alive.Store(true)

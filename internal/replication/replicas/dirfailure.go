@@ -51,17 +51,11 @@ func (d *disk) failure() error {
 func (r *Replicas) diskFailed(d *disk) {
 	switch {
 	case d.dir.Path() == r.opts.MetadataDir:
-		r.fatal(fmt.Errorf("%w; it holds the metadata log, which the node needs to run", d.failure()))
+		r.opts.Fatal(fmt.Errorf("%w; it holds the metadata log, which the node needs to run", d.failure()))
 	case len(r.failedDisks()) == len(r.disks):
-		r.fatal(fmt.Errorf("all data directories have failed, the last one: %w", d.failure()))
+		r.opts.Fatal(fmt.Errorf("all data directories have failed, the last one: %w", d.failure()))
 	default:
 		r.wakeDirReporter()
-	}
-}
-
-func (r *Replicas) fatal(err error) {
-	if r.opts.Fatal != nil {
-		r.opts.Fatal(err)
 	}
 }
 

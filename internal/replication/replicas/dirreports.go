@@ -23,7 +23,7 @@ import (
 const reportBackoff = time.Second
 
 // wakeDirReporter wakes runDirReporter.
-func (r *Replicas) wakeDirReporter() { signal(r.reportWake) }
+func (r *Replicas) wakeDirReporter() { r.reportWake.Wake() }
 
 // runDirReporter reports failed log directories and changed directory assignments to the controller until ctx ends.
 func (r *Replicas) runDirReporter(ctx context.Context) {
@@ -36,10 +36,7 @@ func (r *Replicas) runDirReporter(ctx context.Context) {
 		if !r.reportDirAssignments(ctx) {
 			again = time.After(reportBackoff)
 		}
-		select {
-		case <-r.reportWake:
-		case <-again:
-		case <-ctx.Done():
+		if !r.reportWake.WaitOr(ctx, again) {
 			return
 		}
 	}
@@ -65,7 +62,7 @@ func (r *Replicas) reportFailedDirs(ctx context.Context) {
 			d.failureReported.Store(true)
 		}
 	case context.Cause(late) == errFailureNotReported:
-		r.fatal(fmt.Errorf("%w: %w", errFailureNotReported, failed[0].failure()))
+		r.opts.Fatal(fmt.Errorf("%w: %w", errFailureNotReported, failed[0].failure()))
 	case ctx.Err() == nil:
 		r.opts.Log.Error("cannot report offline log directory to the controller", "err", err)
 	}

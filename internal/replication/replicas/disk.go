@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -44,19 +46,20 @@ type disk struct {
 	// unknown.
 	loadErr error
 
+	// uncreated are partitions whose directory could not be created.
+	uncreated lockedMap[lockorder.Disk, model.Partition, bool]
+	// retryable are partitions that failed for lack of space or file descriptors, and whether their directories existed.
+	retryable lockedMap[lockorder.Disk, model.Partition, bool]
+	// broken are partitions that failed although the disk works, and whether they still await their rebuild.
+	broken lockedMap[lockorder.Disk, model.Partition, bool]
+
 	mu struct {
 		lockorder.Mutex[lockorder.Disk]
-		// uncreated are partitions whose directory could not be created.
-		uncreated map[model.Partition]struct{}
-		// retryable are partitions that failed for lack of resources; see retryLater.
-		retryable map[model.Partition]bool
-		// broken are partitions that failed although the disk works; see rebuildFailed.
-		broken map[model.Partition]bool
 		// movedStarts are the replicas whose new log start offset is not yet durable.
 		movedStarts map[model.Partition]*replica
 	}
 	logStartTurn      chan struct{} // A lock that is held while log start offsets are made durable.
-	wake              chan struct{} // Wakes the maintenance loop.
+	wake              wake.Signal   // Wakes the maintenance loop.
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints    *diskio.RecoveryPoints
 	journalRestore    journalRestore
@@ -69,7 +72,7 @@ type disk struct {
 }
 
 func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error) {
-	k := &disk{owner: r, dir: d, device: device, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
+	k := &disk{owner: r, dir: d, device: device, wake: wake.NewSignal(), heartbeat: make(chan struct{})}
 	k.io = diskio.New(diskio.Options{
 		Dir: d, Device: device, Owner: k, Start: r.tasks.start, Now: r.opts.Now, Log: r.opts.Log,
 		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
@@ -79,9 +82,8 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 	k.trimmer.reconfigure(r.config.Load())
 	k.retention.init(k)
 	k.incoming.init(k)
-	k.checkpoints.init(k)
-	k.mu.uncreated, k.mu.retryable = map[model.Partition]struct{}{}, map[model.Partition]bool{}
-	k.mu.broken, k.mu.movedStarts, k.logStartTurn = map[model.Partition]bool{}, map[model.Partition]*replica{}, make(chan struct{}, 1)
+	k.checkpoints.disk = k
+	k.mu.movedStarts, k.logStartTurn = map[model.Partition]*replica{}, make(chan struct{}, 1)
 	var err error
 	if k.recovery, err = d.TakeRecovery(); err != nil {
 		return nil, err
@@ -106,11 +108,11 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 }
 
 // wakeMaintenance makes the maintenance loop run urgent jobs ahead of schedule.
-func (d *disk) wakeMaintenance() { signal(d.wake) }
+func (d *disk) wakeMaintenance() { d.wake.Wake() }
 
 // replicaOf returns the replica for p, or nil if it has been removed or moved to another disk.
 func (d *disk) replicaOf(p *partition.Partition) *replica {
-	if x := d.owner.lookupOpen(p.ID); x != nil && x.Partition == p && x.disk == d {
+	if x := d.owner.replicaOf(p); x != nil && x.disk == d {
 		return x
 	}
 	return nil
@@ -125,13 +127,8 @@ func (d *disk) each(do func(*replica)) {
 }
 
 // all returns the partitions on this disk that are already open.
-func (d *disk) all() (all []*replica) {
-	d.owner.eachOpened(func(x *replica) {
-		if x.disk == d {
-			all = append(all, x)
-		}
-	})
-	return all
+func (d *disk) all() []*replica {
+	return slices.DeleteFunc(d.owner.opened(), func(x *replica) bool { return x.disk != d })
 }
 
 // partitionOptions returns the options for a partition on this disk.
@@ -204,7 +201,7 @@ func (d *disk) closeRetired(x *replica) {
 	}
 	d.recoveryPoints.ForgetGrown(x.Partition)
 	d.retention.forget(x.Partition)
-	d.trimmer.forget(x.ID)
+	d.trimmer.rolled.delete(x.ID)
 }
 
 // prepareNew prepares for a new partition by removing checkpoint entries of an earlier one with the same name.

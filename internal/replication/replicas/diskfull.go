@@ -1,18 +1,6 @@
 package replicas
 
-import (
-	"errors"
-
-	"github.com/barnabas-log/barnabas/model"
-)
-
-// retryLater records a partition that could not be opened or created for lack of space or file descriptors. found means
-// that its directory existed.
-func (d *disk) retryLater(p model.Partition, found bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.mu.retryable[p] = found
-}
+import "errors"
 
 // recoverFromFullDisk restores the reserve once a full disk has space again, and retries the partitions that could not be
 // opened.
@@ -26,27 +14,20 @@ func (d *disk) recoverFromFullDisk() error {
 		d.owner.opts.Log.Error("disk full, writes are rejected until space is freed", "dir", d.dir.Path())
 		d.loggedFull = true
 	}
-	d.mu.Lock()
-	waiting := len(d.mu.retryable)
-	d.mu.Unlock()
-	if waiting == 0 || d.dir.ReserveSpent() || d.dir.LowOnSpace() {
+	if d.retryable.len() == 0 || d.dir.ReserveSpent() || d.dir.LowOnSpace() {
 		return nil
 	}
 	return d.retryPartitions()
 }
 
-// retryPartitions retries the partitions recorded by retryLater.
+// retryPartitions retries the partitions that could not be opened or created for lack of resources.
 func (d *disk) retryPartitions() error {
 	r := d.owner
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	defer r.fetchers.Apply()
-	d.mu.Lock()
-	retryable := d.mu.retryable
-	d.mu.retryable = map[model.Partition]bool{}
-	d.mu.Unlock()
 	image := r.image.Load()
-	for p, found := range retryable {
+	for p, found := range d.retryable.take() {
 		x, t := r.lookup(p), image.Topic(p.Topic)
 		stillHere := x != nil && t != nil && x.id == t.ID && x.disk == d
 		if !stillHere || !isShortage(x.err) {

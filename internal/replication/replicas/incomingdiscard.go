@@ -36,7 +36,7 @@ func (d *disk) discardWaitingTargets() {
 	for _, o := range d.sameFileSystem() {
 		for _, x := range o.crowdingTargets() {
 			if !o.discardTarget(x, nil) {
-				d.owner.strays.signal()
+				d.owner.strays.wake.Wake()
 			}
 		}
 	}

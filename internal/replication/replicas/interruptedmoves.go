@@ -24,21 +24,18 @@ type foundLog struct {
 
 func (f foundLog) path() string { return f.disk.dir.LogPath(f.Name) }
 
-// listLogs lists the directories of all disks. A disk that cannot be read is left
-// out, with its error.
-func (r *Replicas) listLogs() (all []foundLog, errs map[*disk]error) {
-	errs = map[*disk]error{}
+// listLogs lists the directories of all disks. A disk that cannot be read is left out, and gets a loadErr.
+func (r *Replicas) listLogs() (all []foundLog) {
 	for _, d := range r.disks {
 		logs, err := d.dir.Logs()
 		if d.loadErr = cmp.Or(d.loadErr, err); d.loadErr != nil {
-			errs[d] = d.loadErr
 			continue
 		}
 		for _, l := range logs {
 			all = append(all, foundLog{d, l})
 		}
 	}
-	return all, errs
+	return all
 }
 
 // selectLogs selects the directories to load on each disk, one per partition. It resumes the moves of future replicas

@@ -20,13 +20,17 @@ func (m *lockedMap[_, K, V]) get(key K) V {
 	return m.entries[key]
 }
 
-func (m *lockedMap[_, K, V]) set(key K, value V) {
+func (m *lockedMap[_, K, V]) set(key K, value V) { m.update(key, func(V, bool) V { return value }) }
+
+// update atomically replaces the value of a key.
+func (m *lockedMap[_, K, V]) update(key K, next func(old V, exists bool) V) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.entries == nil {
 		m.entries = map[K]V{}
 	}
-	m.entries[key] = value
+	old, exists := m.entries[key]
+	m.entries[key] = next(old, exists)
 }
 
 func (m *lockedMap[_, K, V]) delete(key K) {

@@ -31,13 +31,11 @@ func (r *Replicas) OfflineReplicas() (all []OfflineReplica) {
 	}
 	r.mu.RUnlock()
 	for _, d := range r.disks {
-		d.mu.Lock()
-		for p, awaitsRebuild := range d.mu.broken {
+		for p, awaitsRebuild := range d.broken.snapshot() {
 			if awaitsRebuild && d.failure() == nil {
 				all = append(all, OfflineReplica{p, d.dir.Path()})
 			}
 		}
-		d.mu.Unlock()
 	}
 	slices.SortFunc(all, func(a, b OfflineReplica) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))

@@ -24,7 +24,9 @@ func (r *Replicas) limitProducers(ctx context.Context) {
 		case <-r.producers.Exceeded():
 		}
 		var all []*partition.Partition
-		r.eachOpened(func(x *replica) { all = append(all, x.Partition) })
+		for _, x := range r.opened() {
+			all = append(all, x.Partition)
+		}
 		if evicted, largest := r.producers.Enforce(all); evicted > 0 && time.Since(warned) >= producerWarnInterval {
 			warned = time.Now()
 			r.opts.Log.Warn("producer state has reached producer.state.memory.max.bytes, expiring the longest-idle producer ids early; "+

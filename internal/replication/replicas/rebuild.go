@@ -3,7 +3,6 @@ package replicas
 import (
 	"errors"
 	"io/fs"
-	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -19,12 +18,8 @@ func (d *disk) markBroken(p model.Partition, err error) {
 	if isShortage(err) || d.failure() != nil {
 		return
 	}
-	d.mu.Lock()
-	_, known := d.mu.broken[p]
-	if !known { // A replica is rebuilt only once per start, so that a lasting fault does not fill the disk with strays.
-		d.mu.broken[p] = true
-	}
-	d.mu.Unlock()
+	// A replica is rebuilt only once per start, so that a lasting fault does not fill the disk with strays.
+	d.broken.update(p, func(due, known bool) bool { return due || !known })
 	d.owner.requestLogReport()
 }
 
@@ -44,20 +39,10 @@ func (r *Replicas) needsRebuild(x *replica, err error, failures int) bool {
 	return evicted || isBlocked || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
 }
 
-// awaitsRebuild reports whether a replica is broken and has not been rebuilt yet.
-func (d *disk) awaitsRebuild(p model.Partition) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.mu.broken[p]
-}
-
 // rebuildFailed re-replicates the broken replicas for which mayStartEmpty is true.
 func (d *disk) rebuildFailed() error {
-	d.mu.Lock()
-	broken := maps.Clone(d.mu.broken)
-	d.mu.Unlock()
 	var errs []error
-	for p, due := range broken {
+	for p, due := range d.broken.snapshot() {
 		if due {
 			errs = append(errs, d.rebuild(p))
 		}
@@ -71,18 +56,14 @@ func (d *disk) rebuild(p model.Partition) error {
 	defer r.changing.Unlock()
 	image := r.image.Load()
 	x, t := r.lookupOpen(p), image.Topic(p.Topic)
-	gone := x == nil || t == nil || x.id != t.ID || x.disk != d || x.failure() == nil
-	if !gone && !r.mayStartEmpty(t.Partitions[p.Index]) {
+	if x == nil || t == nil || x.id != t.ID || x.disk != d || x.failure() == nil {
+		d.broken.delete(p) // The broken replica is gone.
 		return nil
 	}
-	d.mu.Lock()
-	if d.mu.broken[p] = false; gone {
-		delete(d.mu.broken, p)
-	}
-	d.mu.Unlock()
-	if gone {
+	if !r.mayStartEmpty(t.Partitions[p.Index]) {
 		return nil
 	}
+	d.broken.set(p, false)
 	defer r.fetchers.Apply()
 	cause := x.failure()
 	if x.Partition != nil {

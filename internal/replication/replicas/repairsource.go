@@ -191,7 +191,7 @@ func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, topic 
 
 	ctx, cancel := context.WithTimeout(ctx, r.config.Load().Cluster.Fetch.Timeout)
 	defer cancel()
-	response, err := peers.As[*wire.FetchResponse](r.sendBulk(ctx, node, q))
+	response, err := peers.As[*wire.FetchResponse](r.opts.SendBulk(ctx, node, 0, q))
 	switch {
 	case err != nil:
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -54,18 +55,16 @@ type Options struct {
 	RenameStrays bool
 	// Config is the effective configuration: see Reconfigure.
 	Config *config.Broker
-	// SendToBroker sends a request to another broker. It is nil in a single-node cluster.
+	// SendToBroker sends a request to another broker. If it is nil, nothing is replicated.
 	SendToBroker fetcher.SendFunc
 	// SendBulk is like SendToBroker but uses a separate connection, so that large responses do not delay other requests.
-	// If it is nil, SendToBroker is used.
 	SendBulk fetcher.SendFunc
 	// SendToController sends a request to the active controller, for ISR changes and log directory reports. If it is nil, none
 	// are sent.
 	SendToController func(context.Context, wire.Request) (wire.Response, error)
 	// BrokerEpoch returns this node's current broker epoch.
 	BrokerEpoch func() int64
-	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has something new to report. It
-	// must not block.
+	// Heartbeat asks for a heartbeat soon, because [Replicas.LogReports] has something new to report. It must not block.
 	Heartbeat func()
 	// RemoteStore is nil unless the node has tiered storage, which the cluster with the id ClusterID must own.
 	RemoteStore objstore.Store
@@ -87,7 +86,7 @@ type Replicas struct {
 	topicConfigs atomic.Pointer[topicConfigCache]
 	image        atomic.Pointer[metadata.Image] // The latest published image.
 	published    chan *metadata.Image           // The latest image that runAppliedWriter has not seen.
-	reportWake   chan struct{}                  // Signals that there is something to report to the controller.
+	reportWake   wake.Signal                    // Signals that there is something to report to the controller.
 	// hasReports is false while LogReports is known to return nothing.
 	hasReports atomic.Bool
 
@@ -128,7 +127,7 @@ type replica struct {
 
 // Open opens the replicas that the image assigns to this node.
 func Open(o Options, image *metadata.Image) (*Replicas, error) {
-	r := &Replicas{opts: o, reportWake: make(chan struct{}, 1), published: make(chan *metadata.Image, 1)}
+	r := &Replicas{opts: o, reportWake: wake.NewSignal(), published: make(chan *metadata.Image, 1)}
 	r.config.Store(o.Config)
 	r.producers = partition.NewProducerBudget(o.Config.ProducerStateBytes)
 	r.image.Store(image)
@@ -137,10 +136,10 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
-	r.moves.wake = make(chan struct{}, 1)
+	r.moves.wake = wake.NewSignal()
 	r.strays.init()
 	r.initReplication()
-	r.tasks.wake = make(chan struct{}, 1)
+	r.tasks.wake = wake.NewSignal()
 	r.initTiering()
 	r.cleaner = newCleaner(r)
 	r.scrubber.init(r)
@@ -153,7 +152,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 		r.disks = append(r.disks, k)
 	}
 	if err := r.load(image); err != nil {
-		r.closeAll()
+		r.Abandon()
 		return nil, fmt.Errorf("replicas: %w", err)
 	}
 	return r, nil
@@ -171,7 +170,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 		// Read the journal before anything opens a log. Without its journaled records, a log would look as if it had lost them.
 		d.loadErr = d.journalRestore.begin(assigned)
 	}
-	dirs, failed := r.listLogs()
+	dirs := r.listLogs()
 	reclaimed, err := r.restoreStrays(image, assigned, dirs)
 	if err != nil {
 		return err
@@ -182,14 +181,14 @@ func (r *Replicas) load(image *metadata.Image) error {
 		}
 	}
 	if reclaimed {
-		dirs, failed = r.listLogs()
+		dirs = r.listLogs()
 	}
 	open := r.selectLogs(assigned, dirs)
 	var all sync.WaitGroup
 	errs := make([]error, len(r.disks))
 	for i, d := range r.disks {
 		all.Go(func() {
-			if errs[i] = failed[d]; errs[i] == nil {
+			if errs[i] = d.loadErr; errs[i] == nil {
 				errs[i] = d.load(image, assigned, open[d])
 			}
 			if errs[i] != nil {
@@ -220,7 +219,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 // AllCreated reports whether all partitions that the published images assign to this node have been created. Failed
 // disks are ignored.
 func (r *Replicas) AllCreated() bool {
-	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.failure() == nil && !d.allCreated() })
+	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.failure() == nil && d.uncreated.len() > 0 })
 }
 
 // assignedPartitions returns the partitions that the image assigns to this node.
@@ -348,22 +347,22 @@ func (r *Replicas) has(p model.Partition) bool {
 // each calls do for every partition that can be opened.
 func (r *Replicas) each(do func(*replica)) {
 	r.openAllDeferred()
-	r.eachOpened(do)
+	for _, x := range r.opened() {
+		do(x)
+	}
 }
 
-// eachOpened calls do for every partition that is already open.
-func (r *Replicas) eachOpened(do func(*replica)) {
+// opened returns the partitions that are already open.
+func (r *Replicas) opened() []*replica {
 	r.mu.RLock()
+	defer r.mu.RUnlock()
 	all := make([]*replica, 0, len(r.mu.parts))
 	for _, x := range r.mu.parts {
 		if x.err == nil {
 			all = append(all, x)
 		}
 	}
-	r.mu.RUnlock()
-	for _, x := range all {
-		do(x)
-	}
+	return all
 }
 
 // Publish applies a new metadata image.
@@ -393,7 +392,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		r.fetchers.Apply() // Stop fetching before the logs are closed.
 		r.releaseReplicas(toRelease)
 	}
-	r.strays.signal()
+	r.strays.wake.Wake()
 	r.createAll(image, toCreate)
 	r.notePublished(image)
 	for _, id := range delta.Topics {
@@ -510,21 +509,12 @@ func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id 
 // creationFailed records a partition whose directory could not be created. It is retried at the next startup, or once
 // space or file descriptors are available.
 func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, err error) {
-	d.mu.Lock()
-	d.mu.uncreated[p] = struct{}{}
-	d.mu.Unlock()
+	d.uncreated.set(p, true)
 	r.markOffline(d, p, id, err)
 	r.wakeDirReporter()
 	if isShortage(err) {
-		d.retryLater(p, false)
+		d.retryable.set(p, false)
 	}
-}
-
-// markCreated records that a partition no longer needs creating, because it exists or was removed.
-func (d *disk) markCreated(p model.Partition) {
-	d.mu.Lock()
-	delete(d.mu.uncreated, p)
-	d.mu.Unlock()
 }
 
 func (r *Replicas) markOffline(d *disk, p model.Partition, id model.TopicID, err error) {
@@ -563,12 +553,12 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	if err != nil {
 		r.markOffline(d, p, id, err)
 		if isShortage(err) {
-			d.retryLater(p, found)
+			d.retryable.set(p, found)
 		}
 		return
 	}
 	d.dropStaleRemote(x)
-	d.markCreated(p)
+	d.uncreated.delete(p)
 	d.partitionCount.Add(1)
 	y := &replica{Partition: x, id: id, disk: d}
 	y.ioState.NoteRecoveryPoint(r.opts.Now())
@@ -614,7 +604,7 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) *replic
 	if x.disk == nil {
 		return nil
 	}
-	x.disk.markCreated(p)
+	x.disk.uncreated.delete(p)
 	r.stopReplication(p, x)
 	return x
 }
@@ -647,7 +637,8 @@ func (r *Replicas) Run(ctx context.Context) {
 	all.Go(func() { r.runAppliedWriter(ctx) })
 	all.Go(func() { r.runStrayReview(ctx) })
 	all.Go(func() { r.cleaner.run(ctx) })
-	all.Go(func() { r.scrubber.run(ctx) })
+	all.Go(func() { r.scrubber.scrubPeriodically(ctx) })
+	all.Go(func() { r.scrubber.repairPending(ctx) })
 	if len(r.disks) > 1 {
 		for range max(1, r.config.Load().Disks.MoveThreads) {
 			all.Go(func() { r.runMover(ctx) })
@@ -685,12 +676,10 @@ func (r *Replicas) closeOldLogs() {
 // Abandon closes all files after a failed startup, without recording a clean shutdown.
 func (r *Replicas) Abandon() {
 	r.awaitReleases()
-	r.closeAll()
-}
-
-func (r *Replicas) closeAll() {
 	r.closeOldLogs()
-	r.eachOpened(func(x *replica) { x.Close() })
+	for _, x := range r.opened() {
+		x.Close()
+	}
 	for _, d := range r.disks {
 		d.io.Abandon()
 	}

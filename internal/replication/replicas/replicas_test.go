@@ -89,11 +89,12 @@ func (w *fixture) tryStart() error {
 	}
 	o := Options{
 		Self: 1, Dirs: w.dirs, Config: cfg, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler), Random: cryptorand.Reader,
-		DeletedTopics: w.removed,
+		DeletedTopics: w.removed, Fatal: func(error) {}, Heartbeat: func() {},
 	}
 	for _, change := range w.optionHooks {
 		change(&o)
 	}
+	o.SendBulk = o.SendToBroker
 	r, err := Open(o, w.tracker.Image())
 	if err != nil {
 		for _, d := range w.dirs {

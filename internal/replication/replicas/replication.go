@@ -8,7 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // initReplication creates the replica fetcher manager and the ISR change sender. Their goroutines run under Run.
@@ -21,14 +20,6 @@ func (r *Replicas) initReplication() {
 	r.isrChanges = alterisr.NewSender(alterisr.Options{
 		Self: o.Self, BrokerEpoch: r.brokerEpoch, Send: o.SendToController, Go: r.tasks.start, Now: o.Now, Log: o.Log,
 	})
-}
-
-// sendBulk sends a request to a broker, on a connection where it does not delay in-sync replicas.
-func (r *Replicas) sendBulk(ctx context.Context, node model.NodeID, q wire.Request) (wire.Response, error) {
-	if r.opts.SendBulk == nil {
-		return r.opts.SendToBroker(ctx, node, 0, q)
-	}
-	return r.opts.SendBulk(ctx, node, 0, q)
 }
 
 // fetcherHost implements [fetcher.Replicas]. It is a separate type, so that its methods are not part of the API of Replicas.

@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,11 +37,8 @@ type scrubber struct {
 	stats   ScrubStats
 	limiter ratelimit.Limiter
 	wake    wake.Signal
-	mu      struct {
-		lockorder.Mutex[lockorder.Scrubber]
-		// pending are the partitions to verify or repair.
-		pending map[model.Partition]repairAttempt
-	}
+	// pending are the partitions to verify or repair.
+	pending lockedMap[lockorder.Scrubber, model.Partition, repairAttempt]
 	// damaged is the damage that has been logged and is not yet repaired. Only repairPending changes it.
 	damaged lockedMap[lockorder.Scrubber, *partition.Partition, []commitlog.DamagedRange]
 }
@@ -94,22 +90,11 @@ func (s *scrubber) init(r *Replicas) {
 	s.owner, s.wake = r, wake.NewSignal()
 	// A rate of 0 must end a wait, so that the pass can end too.
 	s.limiter.Burst, s.limiter.Rate = maxBurst, func() int64 { return cmp.Or(r.config.Load().Scrub.BytesPerSecond, math.MaxInt64) }
-	s.mu.pending = map[model.Partition]repairAttempt{}
-}
-
-// run works until ctx ends.
-func (s *scrubber) run(ctx context.Context) {
-	var all sync.WaitGroup
-	all.Go(func() { s.scrubPeriodically(ctx) })
-	all.Go(func() { s.repairPending(ctx) })
-	all.Wait()
 }
 
 // schedule queues a partition for verification and repair. It does not block.
 func (s *scrubber) schedule(p model.Partition) {
-	s.mu.Lock()
-	s.mu.pending[p] = repairAttempt{failures: s.mu.pending[p].failures}
-	s.mu.Unlock()
+	s.pending.update(p, func(old repairAttempt, _ bool) repairAttempt { return repairAttempt{failures: old.failures} })
 	s.wake.Wake()
 }
 
@@ -192,9 +177,7 @@ func (s *scrubber) repairPending(ctx context.Context) {
 		due, wait := s.takeDue()
 		for p, failures := range due {
 			if !s.verifyAndRepair(ctx, p, failures) {
-				s.mu.Lock()
-				s.mu.pending[p] = repairAttempt{time.Now().Add(min(maxRepairRetry, repairRetry<<min(failures, 10))), failures + 1}
-				s.mu.Unlock()
+				s.pending.set(p, repairAttempt{time.Now().Add(min(maxRepairRetry, repairRetry<<min(failures, 10))), failures + 1})
 			}
 		}
 		if len(due) == 0 {
@@ -206,16 +189,14 @@ func (s *scrubber) repairPending(ctx context.Context) {
 // takeDue removes the partitions that are due and returns them with their failure counts, and
 // the time until the next one is due.
 func (s *scrubber) takeDue() (due map[model.Partition]int, wait time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	due, wait = map[model.Partition]int{}, math.MaxInt64
-	for p, r := range s.mu.pending {
+	s.pending.deleteFunc(func(p model.Partition, r repairAttempt) bool {
 		if left := time.Until(r.at); left > 0 {
 			wait = min(wait, left)
-		} else {
-			due[p] = r.failures
-			delete(s.mu.pending, p)
+			return false
 		}
-	}
+		due[p] = r.failures
+		return true
+	})
 	return due, wait
 }

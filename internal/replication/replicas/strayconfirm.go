@@ -69,7 +69,7 @@ func (r *Replicas) askLeader(ctx context.Context, image *metadata.Image, leader 
 		p := wire.Extend(&q.Topics[positions[name.Topic]].Partitions)
 		p.Partition, p.CurrentLeaderEpoch, p.LeaderEpoch = s.index, int32(epochOf(s)), int32(s.lastEpoch)
 	}
-	response, err := peers.As[*wire.OffsetForLeaderEpochResponse](r.sendBulk(ctx, leader, q))
+	response, err := peers.As[*wire.OffsetForLeaderEpochResponse](r.opts.SendBulk(ctx, leader, 0, q))
 	if err != nil {
 		r.opts.Log.Debug("cannot ask a leader about stray logs", "node", leader, "err", err)
 		return

@@ -37,7 +37,7 @@ func (s *stray) path() string { return s.disk.dir.LogPath(s.name) }
 
 // strayTable holds the stray logs of all disks.
 type strayTable struct {
-	wake wake.Signal
+	wake wake.Signal // Asks for a review.
 	mu   struct {
 		lockorder.Mutex[lockorder.Strays]
 		logs map[strayKey][]*stray
@@ -45,9 +45,6 @@ type strayTable struct {
 }
 
 func (t *strayTable) init() { t.wake, t.mu.logs = wake.NewSignal(), map[strayKey][]*stray{} }
-
-// signal asks for a review of the stray logs.
-func (t *strayTable) signal() { t.wake.Wake() }
 
 // add enters a -stray directory. If contents is nil, the review reads the log.
 func (t *strayTable) add(d *disk, name string, contents *logContents) {
@@ -64,7 +61,7 @@ func (t *strayTable) add(d *disk, name string, contents *logContents) {
 	t.mu.Lock()
 	t.mu.logs[s.strayKey] = append(t.mu.logs[s.strayKey], s)
 	t.mu.Unlock()
-	t.signal()
+	t.wake.Wake()
 }
 
 func (t *strayTable) remove(s *stray) {

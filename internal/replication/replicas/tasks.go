@@ -40,11 +40,3 @@ func (l *taskRunner) run(ctx context.Context, all *sync.WaitGroup) {
 		}
 	}
 }
-
-// signal wakes the goroutine that receives from a channel of capacity 1, unless a signal is already pending.
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}

@@ -27,11 +27,11 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 		return true
 	})
 	if before.Cluster.Fetch.Fetchers != b.Cluster.Fetch.Fetchers {
-		r.eachOpened(func(x *replica) {
+		for _, x := range r.opened() {
 			if t := image.TopicByID(x.id); t != nil {
 				r.fetchers.Follow(x.Partition, x.id, t.Partitions[x.ID.Index])
 			}
-		})
+		}
 	}
 }
 

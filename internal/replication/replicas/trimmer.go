@@ -202,9 +202,6 @@ func (t *trimmer) segmentRolled(p model.Partition) {
 	}
 }
 
-// forget forgets a partition that is not here any more.
-func (t *trimmer) forget(p model.Partition) { t.rolled.delete(p) }
-
 // run trims until ctx ends.
 func (t *trimmer) run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)

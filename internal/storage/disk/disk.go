@@ -140,12 +140,12 @@ func (d *Disk) NextFlush() <-chan struct{} { return d.flusher.nextFlush() }
 
 // Tick must be called every second.
 func (d *Disk) Tick() {
-	d.writeback.signal()
+	d.writeback.wake.Wake()
 	d.kernelWriteback.startWriteOutIfWanted()
 }
 
 // WakeWriteback must be called after the first log was created.
-func (d *Disk) WakeWriteback() { d.writeback.signal() }
+func (d *Disk) WakeWriteback() { d.writeback.wake.Wake() }
 
 // Liveness returns the lock that appends take, and a channel on which the flusher sends whenever it is idle.
 func (d *Disk) Liveness() (sync.Locker, <-chan struct{}) { return &d.flusher.mu, d.flusher.heartbeat }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -27,7 +28,7 @@ type flusher struct {
 		paced map[Partition]bool
 	}
 	bulk, catchUp pacedLane
-	wake          chan struct{}
+	wake          wake.Signal
 	heartbeat     chan struct{} // The loop sends on this channel while it is idle.
 	// These slices are reused for each group, to avoid allocations.
 	group              []Partition
@@ -40,10 +41,10 @@ type pendingSync struct {
 }
 
 func newFlusher(d *Disk) *flusher {
-	f := &flusher{disk: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
+	f := &flusher{disk: d, wake: wake.NewSignal(), heartbeat: make(chan struct{})}
 	f.mu.queued, f.mu.paced = map[Partition]struct{}{}, map[Partition]bool{}
-	f.bulk = pacedLane{flusher: f, class: iosched.Bulk, wake: make(chan struct{}, 1)}
-	f.catchUp = pacedLane{flusher: f, class: iosched.CatchUp, wake: make(chan struct{}, 1)}
+	f.bulk = pacedLane{flusher: f, class: iosched.Bulk, wake: wake.NewSignal()}
+	f.catchUp = pacedLane{flusher: f, class: iosched.CatchUp, wake: wake.NewSignal()}
 	return f
 }
 
@@ -51,7 +52,7 @@ func (f *flusher) add(p Partition) {
 	f.mu.Lock()
 	f.addLocked(p)
 	f.mu.Unlock()
-	f.signal()
+	f.wake.Wake()
 }
 
 // addLocked queues a partition at most once per group. A second sync would have no new bytes, so the flusher would take it
@@ -71,15 +72,8 @@ func (f *flusher) nextFlush() <-chan struct{} {
 	}
 	awaited := f.mu.awaited
 	f.mu.Unlock()
-	f.signal() // The flusher may be idle.
+	f.wake.Wake() // The flusher may be idle.
 	return awaited
-}
-
-func (f *flusher) signal() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
 }
 
 // run flushes until ctx ends, and then flushes once more.

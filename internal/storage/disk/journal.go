@@ -106,7 +106,7 @@ func (j *journal) claimFile(size int64) *journalFile {
 		if i := slices.IndexFunc(j.mu.free, func(f *journalFile) bool { return f.Room() >= size }); i >= 0 {
 			f := j.mu.free[i]
 			j.mu.free, j.mu.used, j.mu.current, f.since = slices.Delete(j.mu.free, i, i+1), append(j.mu.used, f), f, now
-			j.disk.writeback.signal()
+			j.disk.writeback.wake.Wake()
 		}
 	}
 	j.mu.writing = j.mu.current
@@ -161,7 +161,7 @@ func (j *journal) releaseFile(large []*commitlog.Log) {
 	j.mu.writing = nil
 	for _, l := range large {
 		j.mu.large[l] = struct{}{}
-		j.disk.writeback.signal()
+		j.disk.writeback.wake.Wake()
 	}
 }
 

@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
@@ -12,20 +13,15 @@ import (
 type pacedLane struct {
 	flusher *flusher
 	class   iosched.Class
-	wake    chan struct{}
+	wake    wake.Signal
 	// queue is guarded by the flusher's lock. Its syncs are never finished: the lane begins new ones.
 	queue []pendingSync
 }
 
 // run syncs what is queued until ctx ends.
 func (l *pacedLane) run(ctx context.Context) {
-	for {
-		select {
-		case <-l.wake:
-			l.flush()
-		case <-ctx.Done():
-			return
-		}
+	for l.wake.Wait(ctx) {
+		l.flush()
 	}
 }
 
@@ -35,10 +31,7 @@ func (l *pacedLane) add(x pendingSync) {
 	f.mu.Lock()
 	l.queue, f.mu.paced[x.partition] = append(l.queue, x), true
 	f.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Wake()
 }
 
 // flush syncs one group.
@@ -84,7 +77,7 @@ func (l *pacedLane) handBack(group []pendingSync) {
 	for _, x := range group {
 		if f.mu.paced[x.partition] {
 			f.addLocked(x.partition)
-			f.signal()
+			f.wake.Wake()
 		}
 		delete(f.mu.paced, x.partition)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -17,7 +18,7 @@ import (
 // so that their writes are large. These syncs are background I/O, unless the journal is about to be full.
 type writeback struct {
 	disk *Disk
-	wake chan struct{}
+	wake wake.Signal
 	// turn is a lock that is held during each step. If the flusher runs out of journal space, it runs steps itself and
 	// sets urgent meanwhile.
 	turn   chan struct{}
@@ -25,25 +26,13 @@ type writeback struct {
 }
 
 func (w *writeback) init(d *Disk) {
-	w.disk, w.wake, w.turn = d, make(chan struct{}, 1), make(chan struct{}, 1)
-}
-
-func (w *writeback) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	w.disk, w.wake, w.turn = d, wake.NewSignal(), make(chan struct{}, 1)
 }
 
 // run does the work that is due whenever it is signaled, until ctx ends.
 func (w *writeback) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.wake:
-			w.catchUp(ctx, w.disk.now)
-		}
+	for w.wake.Wait(ctx) {
+		w.catchUp(ctx, w.disk.now)
 	}
 }
 
