@@ -5,6 +5,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -54,4 +55,20 @@ func TestIncrementalHighWatermarkCheckpointEqualsFull(t *testing.T) {
 	step("appended where it is", func() { append(1)(); w.flush() })
 	step("deleted", func() { w.remove("x") })
 	step("made again", func() { w.create("x", 1) })
+}
+
+// A rebuild takes a replica's partition out of the table before it drops the recovery point, which may not be stored yet.
+func TestRecoveryPointIsStoredWhileItsReplicaIsOffline(t *testing.T) {
+	w := newFixture(t, vfs.NewMem())
+	w.start()
+	w.create("x", 1)
+	w.mustAppend("x", 0, 100, 3)
+	x := w.lookup(model.Partition{Topic: "x"})
+	w.ok(x.disk.recoveryPoints.Take(x.Partition)[0])
+	w.Replicas.put(x.ID, &replica{id: x.id, disk: x.disk, err: partition.ErrOffline})
+	defer w.Replicas.put(x.ID, x)
+	w.ok(x.disk.recoveryPoints.Write(false))
+	if got := x.disk.recoveryPoints.Written(x.ID).Offset; got != 3 {
+		t.Errorf("the stored recovery point is %d, want 3", got)
+	}
 }
