@@ -10,9 +10,9 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
@@ -201,11 +201,7 @@ const maxParallel = 8
 func inParallel(requests []func() error) error {
 	for group := range slices.Chunk(requests, maxParallel) {
 		errs := make([]error, len(group))
-		var running sync.WaitGroup
-		for i, request := range group {
-			running.Go(func() { errs[i] = request() })
-		}
-		running.Wait()
+		parallel.For(len(group), len(group), func(i int) { errs[i] = group[i]() })
 		if err := cmp.Or(errs...); err != nil {
 			return err
 		}
