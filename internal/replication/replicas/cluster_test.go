@@ -603,6 +603,7 @@ func (c *testCluster) awaitConvergence(name string, within time.Duration) {
 	c.t.Helper()
 	began := time.Now()
 	for {
+		synctest.Wait() // A follower must not truncate or restart its log while that is being read.
 		different := c.difference(name)
 		if different == "" {
 			return
