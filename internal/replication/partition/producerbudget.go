@@ -3,6 +3,8 @@ package partition
 import (
 	"slices"
 	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 )
 
 const (
@@ -23,12 +25,12 @@ type ProducerBudget struct {
 	// counted is the number of producers after the last Enforce, plus those added since. Removed producers are not
 	// subtracted, because the next Enforce counts again.
 	counted  atomic.Int64
-	exceeded chan struct{}
+	exceeded wake.Signal
 }
 
 // NewProducerBudget returns a budget of about that many bytes.
 func NewProducerBudget(bytes int64) *ProducerBudget {
-	return &ProducerBudget{limit: bytes / producerBytes, exceeded: make(chan struct{}, 1)}
+	return &ProducerBudget{limit: bytes / producerBytes, exceeded: wake.NewSignal()}
 }
 
 // Exceeded receives a value when Enforce should be called.
@@ -83,10 +85,7 @@ func (p *Partition) evictProducers(keep int) int {
 func (p *Partition) countProducersLocked() {
 	b, added := p.producerBudget, p.mu.producers.Len()-p.mu.countedProducers
 	if p.mu.countedProducers += added; b != nil && added > 0 && b.counted.Add(int64(added)) > b.limit {
-		select {
-		case b.exceeded <- struct{}{}:
-		default:
-		}
+		b.exceeded.Wake()
 	}
 }
 
