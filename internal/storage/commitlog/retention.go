@@ -167,6 +167,8 @@ func (l *Log) hasExpired(s, next *segment, t time.Time) (bool, error) {
 	guessed, writtenBy := s.timesGuessed, t // Ask before olderThan, because the real time may replace the guess at any moment.
 	if l.replicated && (guessed || len(s.health.damage) > 0) {
 		writtenBy = t.Add(-l.opts.TimestampAfter) // The records' timestamps may be that much later than their write.
+	} else if l.replicated { // A lost tail may be undiscovered. Limit the delay, because a gap that compaction left can look the same.
+		writtenBy = t.Add(-min(l.opts.TimestampAfter, time.Hour))
 	}
 	l.mu.Unlock()
 	if old, err := l.olderThan(s, t); err != nil || !old {

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -224,5 +225,18 @@ func TestAppendsContinueWhileRetentionReads(t *testing.T) {
 	}
 	if n, err := l.Retain(now, Retention{Age: time.Second, Limit: end}); n != 1 || l.End() == end {
 		t.Errorf("deleted %d segments, end %d: %v", n, l.End(), err)
+	}
+}
+
+func TestLostRecordsThatNoScrubHasFoundMayBeNewerThanTheirFile(t *testing.T) {
+	s := timedLog(t, 5, true)
+	s.edit(t, FileName(0, logSuffix), func(b []byte) []byte { return b[:5*batchBytes] })
+	for _, limit := range []time.Duration{time.Hour, math.MaxInt64} {
+		l := mustOpen(t, s.fs, Options{Clean: true, Replicated: true, TimestampAfter: limit})
+		for _, age := range []time.Duration{time.Hour, 2 * time.Hour} {
+			if expired, err := l.HasExpired(0, time.UnixMilli(newestTime).Add(age)); expired != (age > time.Hour) || err != nil {
+				t.Errorf("limit %v, after %v: %t, %v", limit, age, expired, err)
+			}
+		}
 	}
 }
