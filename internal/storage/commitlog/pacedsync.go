@@ -16,6 +16,13 @@ const maxParallelSyncs = 16
 // before it syncs the first, so that they share one commit of the file system's metadata. Unlike a sync of the whole file
 // system, it writes nothing of other logs.
 func FlushAll(syncs []*PendingSync, p *device.Pacer) []error {
+	errs := writeOutAll(syncs, p)
+	syncInParallel(errs, func(i int) error { return syncs[i].Flush() })
+	return errs
+}
+
+// writeOutAll hands the data of the syncs to the disk, and ends the pacer's turn.
+func writeOutAll(syncs []*PendingSync, p *device.Pacer) []error {
 	errs := make([]error, len(syncs))
 	for _, s := range syncs {
 		s.announce(p)
@@ -27,7 +34,6 @@ func FlushAll(syncs []*PendingSync, p *device.Pacer) []error {
 		WriteOutUntilQuiet(syncs, p)
 	}
 	p.Pause()
-	syncInParallel(errs, func(i int) error { return syncs[i].Flush() })
 	return errs
 }
 

@@ -53,7 +53,9 @@ func syncOwnFiles(pending []*PendingRecoveryPoint, errs []error, p *device.Pacer
 	for i, m := range pending {
 		syncs[i], errs[i] = &m.sync, cmp.Or(errs[i], m.eachMetadataFile(p, p.WriteSmallFile))
 	}
-	segmentErrs = FlushAll(syncs, p)
+	segmentErrs = writeOutAll(syncs, p)
+	// Unlike FlushAll, this names the recovery point in each worker's stack, which the simulation of slow disks relies on.
+	syncInParallel(segmentErrs, func(i int) error { return syncs[i].Flush() })
 	syncInParallel(fileErrs, func(i int) error { return pending[i].eachMetadataFile(&device.Pacer{}, vfs.File.Sync) })
 	for i := range errs {
 		errs[i] = cmp.Or(errs[i], fileErrs[i])

@@ -56,7 +56,7 @@ func syncsUnderMutex() bool {
 	return slices.ContainsFunc(callers[:runtime.Callers(0, callers[:])], func(pc uintptr) bool {
 		name := runtime.FuncForPC(pc - 1).Name()
 		return strings.Contains(name, "commitlog.(*Log).Truncate") || strings.Contains(name, "commitlog.(*Log).Close") ||
-			strings.Contains(name, "(*RecoveryPoints).take")
+			strings.Contains(name, "(*RecoveryPoints).take") || strings.Contains(name, "commitlog.syncOwnFiles")
 	})
 }
 
