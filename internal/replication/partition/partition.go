@@ -318,10 +318,9 @@ func (p *Partition) ApplyRetention(now time.Time) (int, error) {
 	if cfg := p.Config(); cfg.Delete {
 		r = retentionOf(cfg.Retention, cfg.RetentionBytes)
 	}
-	if err := p.rollExpired(now, r); err != nil {
-		return 0, err
-	}
-	return p.deleteSegments(now, r)
+	rollErr := p.rollExpired(now, r) // If the disk is too full for a roll, the deletion frees space for the next attempt.
+	n, err := p.deleteSegments(now, r)
+	return n, errors.Join(err, rollErr)
 }
 
 // retentionOf converts the values of retention.ms and retention.bytes, or of their local variants.

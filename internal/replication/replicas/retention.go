@@ -127,10 +127,13 @@ func (r *retention) check() error {
 
 // checkPartition applies retention to a partition and schedules its next check.
 func (r *retention) checkPartition(x *replica, now time.Time) error {
-	n, err := x.ApplyRetention(now)
-	if n > 0 {
-		r.disk.segmentsDeleted(x)
-	}
+	err := r.disk.dir.WithReserve(func() error { // Rolling an expired active segment needs space.
+		n, err := x.ApplyRetention(now)
+		if n > 0 {
+			r.disk.segmentsDeleted(x)
+		}
+		return err
+	})
 	at, ok, err2 := x.RetentionDeadline()
 	if err = ignoreClosed(errors.Join(err, err2)); err != nil {
 		at, ok = 0, true // The check is retried.
