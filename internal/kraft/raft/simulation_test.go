@@ -531,8 +531,8 @@ func TestSimulationFailsWithoutEachSafetyRule(t *testing.T) {
 		t.Errorf("%s: no simulation fails without it", name)
 	}
 	broken := [...]counterexample{
-		ruleOneVote: {seed: 135}, ruleUpToDate: {seed: 5}, ruleOwnEpoch: {seed: 267}, ruleSyncedLeader: {seed: 0}, ruleSyncedFollower: {seed: 15},
-		ruleDiverging: {seed: 5}, ruleDirectory: {seed: 18}, ruleOneChange: {seed: 9}, ruleChangeEpoch: {102, 4, 4}, ruleOneVoter: {seed: 31},
+		ruleOneVote: {seed: 279}, ruleUpToDate: {seed: 5}, ruleOwnEpoch: {seed: 398}, ruleSyncedLeader: {seed: 0}, ruleSyncedFollower: {seed: 15},
+		ruleDiverging: {seed: 5}, ruleDirectory: {seed: 22}, ruleOneChange: {seed: 13}, ruleChangeEpoch: {102, 4, 4}, ruleOneVoter: {seed: 37},
 		ruleReadable: {104, 3, 1},
 	}
 	for r := ruleOneVote; r <= ruleReadable; r++ {
