@@ -58,6 +58,7 @@ func TestScripts(t *testing.T) {
 				address = scriptBroker(env)
 			}
 			env.Setenv("BARNABAS_BROKERS", address)
+			env.Setenv("GOGC", os.Getenv("GOGC"))
 			if strings.HasSuffix(env.WorkDir, "script-mirror") {
 				env.Setenv("SOURCE", serveProcess(env.T().(testing.TB), env.Defer, t.TempDir()))
 			}

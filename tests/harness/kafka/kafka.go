@@ -100,6 +100,7 @@ func fetch(c ClassPath, dir string) error {
 		return fmt.Errorf("kafka: %w", err)
 	}
 	cmd := exec.Command(maven, "-q", "-B", "-f", file, "-P", string(c), "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	cmd.Env = append(os.Environ(), "MAVEN_OPTS=-XX:TieredStopAtLevel=1 "+os.Getenv("MAVEN_OPTS"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("kafka: fetch %s: %w\n%s", c, err, out)
 	}
@@ -109,13 +110,19 @@ func fetch(c ClassPath, dir string) error {
 // JVM is a list of options for java.
 type JVM []string
 
-// smallJVM lets a test machine run several. A JVM names its performance data file after its process ID, which repeats
-// across PID namespaces, and would warn of the collision on standard output.
-var smallJVM = JVM{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"}
+// SmallJVM lets a test machine run several. A JVM names its performance data file after its process ID, which repeats
+// across PID namespaces, and would warn of the collision on standard output. Verifying the bytecode of Kafka's
+// jars would take a quarter of each start.
+func SmallJVM() JVM {
+	return JVM{
+		"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+	}
+}
 
 // Java returns a command that runs a class in a small JVM.
 func Java(c ClassPath, class string, args ...string) (*exec.Cmd, error) {
-	return smallJVM.java(c, nil, class, args...)
+	return SmallJVM().java(c, nil, class, args...)
 }
 
 // java is Java with directories of further classes.
@@ -174,7 +181,7 @@ type Broker struct {
 // Start runs a broker on the port with the given server.properties, whose log.dirs is dir/data, and waits until it takes
 // connections. An empty data directory is formatted first. Plugins are directories of classes that the properties name.
 func Start(dir string, port int, properties string, plugins ...string) (*Broker, error) {
-	cmd, err := smallJVM.Prepare(dir, properties, plugins...)
+	cmd, err := SmallJVM().Prepare(dir, properties, plugins...)
 	if err != nil {
 		return nil, err
 	}
