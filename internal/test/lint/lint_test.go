@@ -11,7 +11,7 @@ import (
 
 // The repository passes all lint rules.
 func TestRepositoryPassesLintRules(t *testing.T) {
-	tree, err := Load("../../..")
+	tree, err := repository()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ func TestTaggedFieldsAndFeaturesAreDocumented(t *testing.T) {
 			t.Errorf("docs/formats/private-protocol.md lacks the field %s with the tag %s", field[1], field[2])
 		}
 	}
-	tree, err := Load("../../..")
+	tree, err := repository()
 	if err != nil {
 		t.Fatal(err)
 	}
