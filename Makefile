@@ -18,14 +18,14 @@ BYTES     ?= 1e9
 PKG       ?= ./...
 MODULE     = github.com/barnabas-log/barnabas
 REPORT     = bin/testreport
-# The tag "ranked" checks the lock order: see internal/lib/lockorder. Vet has its own target. With fewer garbage
-# collections, the compiler needs about a tenth less CPU.
-TEST       = $(GO) test -json -tags ranked -vet off -toolexec 'env GOGC=400 GOMEMLIMIT=2GiB' -timeout 70m
-SKIP_SLOW  = -skip '^($(shell grep ^Test internal/test/slow.txt | paste -s -d '|' -))$$'
+# The tag "ranked" checks the lock order: see internal/lib/lockorder. Vet has its own target. Without garbage
+# collections, the compiler needs about a quarter less CPU.
+TEST       = $(GO) test -json -tags ranked -vet off -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB' -timeout 70m
+SLOW_TESTS = ^($(shell grep ^Test internal/test/slow.txt | paste -s -d '|' -))$$
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
 # Tests that start brokers and other clients, by default one package at a time.
-BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
+BLACK_BOX  = export $(SHARED) && $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
 # These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
 ALONE      = faults/cluster faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
 # The others mostly wait, so they overlap. These start first, because they take the longest.
@@ -41,7 +41,7 @@ MODULES    = $(WORKSPACE) tools
 # These tests are long and use one core, so they start first.
 SIMULATED  = ./internal/test/simulation ./internal/test/mirroring ./internal/test/sweep
 # CI runs these checks for lost records with all their seeds and bounds. Other tests get those only in test-long.
-THOROUGH   = -run '^Test(Combinations|Sweep|Model)$$' ./internal/test/simulation ./internal/test/sweep ./internal/kraft/election
+THOROUGH   = ^Test(Combinations|Sweep|Model)$$
 # Tests of state machines start no goroutines, so the race detector has nothing to find in them.
 MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
 # The packages of PKG, except for the given directories.
@@ -120,14 +120,15 @@ bin/go.work: $(WORKSPACE:%=%/go.mod)
 
 # Tests
 
-TEST_PKG = $(SIMULATED) ./...
+TEST_PKG  = $(SIMULATED) ./...
+TEST_SKIP = $(SLOW_TESTS)
 
 # One report at the end names every test that skipped itself.
 test: $(REPORT) bin/go.work
-	@{ $(TEST) -p 4 $(SKIP_SLOW) $(TEST_PKG) $(FAILED); \
+	@{ $(TEST) -p 4 -skip '$(TEST_SKIP)' $(TEST_PKG) $(FAILED); \
 	$(SHARED) $(TEST) $(OBSERVERS:%=./%/...) $(FAILED); \
 	(cd tools && $(TEST) ./...) $(FAILED); \
-	(export $(SHARED); $(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
+	($(BLACK_BOX) ./smoke) $(FAILED); } 2>&1 | $(REPORT)
 
 test-all:
 	@$(MAKE) test-rest
@@ -135,17 +136,19 @@ test-all:
 	@$(MAKE) test-clients
 
 # The two halves of test, with the slow tests. The first runs in virtual time, so CI can run it beside other tests.
+# It has the election model too.
 test-simulated: $(REPORT)
-	@{ $(TEST) $(SIMULATED) $(FAILED); BARNABAS_WORLDS=1 $(TEST) $(THOROUGH) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=1
+	@{ $(TEST) -skip '$(THOROUGH)' $(SIMULATED) $(FAILED); \
+	BARNABAS_WORLDS=1 $(TEST) -run '$(THOROUGH)' $(SIMULATED) ./internal/kraft/election $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=1
 
 test-rest: TEST_PKG = $(call except,$(SIMULATED))
-test-rest: SKIP_SLOW =
+test-rest: TEST_SKIP = ^TestModel$$
 test-rest: test
 
 test-long:
 	@$(MAKE) -k test-combinations test-model test-worlds test-rounds race-simulated WORLDS=3 RACE_SAMPLE=.
 
-test-rounds: $(REPORT)
+test-rounds: $(REPORT) bin/go.work
 	@{ (export BARNABAS_ROUNDS=50; $(BLACK_BOX) -run '^Test(AckedRecordsSurviveKill|ExactlyOnce)' ./faults/crash ./faults/txn) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_ROUNDS=50
 
 test-combinations: $(REPORT)
@@ -161,24 +164,24 @@ test-unit: $(REPORT)
 test-clients:
 	@$(MAKE) -k -j 1 test-alone test-overlapping
 
-test-alone: $(REPORT)
+test-alone: $(REPORT) bin/go.work
 	@{ ($(BLACK_BOX) $(ALONE:%=./%)) $(FAILED); } 2>&1 | $(REPORT)
 
 test-overlapping: PKG = $(ALL_TAGS) ./...
-test-overlapping: $(REPORT)
+test-overlapping: $(REPORT) bin/go.work
 	@{ ($(BLACK_BOX) -p 3 $(LONGEST:%=./%) $(call except,$(addprefix tests/,smoke $(ALONE) $(LONGEST)))) $(FAILED); } 2>&1 | $(REPORT)
 
 test-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=$(WORLDS) $(TEST) -timeout 60m -count 1 $(PKG) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=$(WORLDS)
 
-test-slow: $(REPORT)
+test-slow: $(REPORT) bin/go.work
 	@{ (export $(SLOW); $(BLACK_BOX) -timeout 120m -count 1 ./...) $(FAILED); } 2>&1 | $(REPORT) $(SLOW)
 
 # State machines are left out, because a seed decides their results. In a simulated cluster, the order of goroutines
 # matters too. Each run is a new process with a new order, so a test that panics or hangs costs only that run. A failed
 # package prints its order as "-test.shuffle SEED". The busy loops end with the shell that started them. Setting PKG
 # leaves out tests/smoke.
-test-stress: $(REPORT)
+test-stress: $(REPORT) bin/go.work
 	@packages=$(call except,$(RACE_OMIT)) || exit 1; \
 	for i in $$(seq $(BUSY)); do while kill -0 $$$$ 2>/dev/null; do :; done & done; \
 	for i in $$(seq $(RUNS)); do \
@@ -186,13 +189,13 @@ test-stress: $(REPORT)
 		$(if $(filter ./...,$(PKG)),($(BLACK_BOX) -shuffle on ./smoke) $(FAILED);) \
 	done 2>&1 | $(REPORT)
 
-test-cluster: $(REPORT)
+test-cluster: $(REPORT) bin/go.work
 	@{ ($(BLACK_BOX) ./faults/cluster) $(FAILED); } 2>&1 | $(REPORT)
 
-test-images:
-	@cd tests && $(GO) test -tags images -vet off -count 1 -parallel 4 ./deploy/images -dist $(abspath $(DIST)) $(ARGS)
+test-images: bin/go.work
+	@cd tests && $(SHARED) $(GO) test -tags ranked,images -vet off -count 1 -parallel 4 ./deploy/images -dist $(abspath $(DIST)) $(ARGS)
 
-test-pairs: $(REPORT)
+test-pairs: $(REPORT) bin/go.work
 	@{ ($(BLACK_BOX) -parallel 5 ./clients/faultpairs -run Pairs -runs 100) $(FAILED); } 2>&1 | $(REPORT)
 
 soak:
@@ -215,8 +218,9 @@ RACE_PKG  = $(call except,$(RACE_OMIT))
 RACE_SAMPLE = Combinations|RandomFaults|UnderFaults|AreAtomic|SurvivesCrashes|AllNodesStartAtOnce|RepairsDataLoss|RestoredStateIs|TestSweep|$(MIRROR_SAMPLE)
 MIRROR_SAMPLE = CrashesOnBothSides|AgainstAModel|FailoverAndFailback|EveryReplicaIsReconciled|VerifyPasses
 # These tests try every input or a huge one from a single goroutine, which takes minutes under the detector.
-EVERY_INPUT = CrashAtEveryOperation|AnyFlippedBit|AgreesWithFullScan|IndependentOfWindowBoundaries
-HUGE_INPUT  = BombsCostAWindow|BombsAreBounded|StreamsLargeBatches|ZstdWithLargeWindow
+EVERY_INPUT = CrashAtEveryOperation|AnyFlippedBit|AgreesWithFullScan|IndependentOfWindowBoundaries|DamagedStoresAreRejected|HasValidExamples
+HUGE_INPUT  = BombsCostAWindow|BombsAreBounded|StreamsLargeBatches|ZstdWithLargeWindow|FieldsInLargeBatches|$(HUGE_SCHEMA)
+HUGE_SCHEMA = LargeOrdinaryValuesAreConverted|ValuesThatExpandAreRejected|DynamicScopesAreBounded
 
 race-build:
 	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
@@ -225,6 +229,8 @@ race: race-rest race-simulated
 
 race-simulated: PKG = $(SIMULATED)
 race-simulated: RACE_RUN = -run '$(RACE_SAMPLE)'
+# These take the longest, so they start first.
+race-rest: PKG = ./internal/test/httpapi ./internal/replication/replicas ./...
 race-rest: RACE_OMIT += $(SIMULATED)
 race-simulated race-rest: $(REPORT)
 	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -timeout 70m -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
@@ -241,7 +247,7 @@ vet: bin/go.work
 # Files that only other systems build.
 cross:
 	@cd tools && $(GO) build -o ../bin/ ./crosscheck
-	@bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./...
+	@GOGC=300 bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./...
 	@bin/crosscheck windows/amd64 ./cmd/barnabas
 
 staticcheck: bin/staticcheck bin/go.work

@@ -17,6 +17,7 @@ func TestClientOnlyProgramDownloadsFewModules(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module example.com/app\n\ngo 1.26.0\n\nreplace "+module+" => "+top(t)+"\n"), 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte("package main\n\nimport (\n_ \""+module+"\"\n_ \""+module+"/observe/logs\"\n)\n\nfunc main() {}\n"), 0o644))
+	t.Setenv("GOWORK", "off")
 	goCommand(t, dir, "mod", "tidy")
 
 	sums, err := os.ReadFile(filepath.Join(dir, "go.sum"))

@@ -112,7 +112,7 @@ func build(t *testing.T, commit string) string {
 	run := func(in, name string, args ...string) {
 		t.Helper()
 		cmd := exec.Command(name, args...)
-		cmd.Dir = in
+		cmd.Dir, cmd.Env = in, append(os.Environ(), "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 		}
