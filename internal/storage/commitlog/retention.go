@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
@@ -66,12 +67,12 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 			return 0, err
 		}
 	}
+	snapshotErr := l.WriteSnapshots() // If the disk is full, deleting older segments makes room for the next attempt.
 	dropped, err := l.detachDeletable(now, r)
 	if err != nil || len(dropped) == 0 {
-		return 0, l.wrap("retain", err)
+		return 0, cmp.Or(l.wrap("retain", err), snapshotErr)
 	}
 	l.storeStartBeforeDeletion()
-	l.WriteSnapshots() // No replay can rebuild them afterwards. Ignore a failure, because on a full disk the deletion frees space.
 	// Rename only after the segments have left the in-memory list, so that no new reader opens their files by name.
 	if err := l.renameToDeleted(dropped); err != nil {
 		return 0, l.wrap("retain", l.fail(err))
@@ -118,6 +119,9 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 func (l *Log) findDeletable(segments []*segment, size int64, now time.Time, r Retention) (reasons []Reason, _ error) {
 	if r.UploadedBelow > 0 {
 		r.Limit = min(r.Limit, r.UploadedBelow, l.Remote().End)
+	}
+	if unwritten := l.unwrittenSnapshots(); len(unwritten) > 0 { // After a crash, only their segments could rebuild them.
+		r.Limit = min(r.Limit, unwritten[0].at-1)
 	}
 	for i, next := range segments[1:] {
 		size -= segments[i].size

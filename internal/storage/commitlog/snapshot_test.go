@@ -72,8 +72,12 @@ func TestOperationsThatOvertakeUnwrittenSnapshots(t *testing.T) {
 		"deletion": {func(l *rolledLog) error { return errors.Join(l.SetStart(2), retain(l)) }, "24", false},
 		"deletion on a full disk": {func(l *rolledLog) error {
 			l.isFull = true
-			return errors.Join(l.SetStart(2), retain(l))
-		}, "", false},
+			if err := errors.Join(l.SetStart(2), retain(l)); !vfs.IsNoSpace(err) || len(l.mu.deleted) > 0 {
+				return fmt.Errorf("%d segments were deleted without their snapshot: %w", len(l.mu.deleted), err)
+			}
+			l.isFull = false
+			return retain(l)
+		}, "24", false},
 		"recovery point after a full disk": {func(l *rolledLog) error {
 			if l.isFull = true; checkpoint(l) == nil {
 				return errors.New("the recovery point lacks snapshots")
