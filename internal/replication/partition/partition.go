@@ -311,15 +311,15 @@ func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoin
 // ApplyRetention deletes the segments that have exceeded retention, never above the high watermark, and returns their
 // number. It holds the lock only to decide and possibly roll the log, because deleting waits for the disk.
 func (p *Partition) ApplyRetention(now time.Time) (int, error) {
-	if p.Config().Tiering.IsOn() {
-		return p.applyLocalRetention(now)
-	}
 	var r commitlog.Retention
-	if cfg := p.Config(); cfg.Delete {
+	cfg, deleteExpired := p.Config(), func(now time.Time) (int, error) { return p.deleteSegments(now, r) }
+	if t := &cfg.Tiering; t.IsOn() {
+		r, deleteExpired = retentionOf(t.LocalRetention, t.LocalRetentionBytes), p.applyLocalRetention
+	} else if cfg.Delete {
 		r = retentionOf(cfg.Retention, cfg.RetentionBytes)
 	}
 	rollErr := p.rollExpired(now, r) // If the disk is too full for a roll, the deletion frees space for the next attempt.
-	n, err := p.deleteSegments(now, r)
+	n, err := deleteExpired(now)
 	return n, errors.Join(err, rollErr)
 }
 

@@ -224,10 +224,6 @@ func (p *Partition) dueForEviction(now time.Time) ([]commitlog.Extent, error) {
 
 // applyLocalRetention evicts the segments that are due and confirmed, and returns how many segments it deleted.
 func (p *Partition) applyLocalRetention(now time.Time) (int, error) {
-	t := &p.config.Load().Tiering
-	if err := p.rollExpired(now, retentionOf(t.LocalRetention, t.LocalRetentionBytes)); err != nil {
-		return 0, err
-	}
 	deleted, err := p.DeleteSegmentsBelowStart(now)
 	if err != nil {
 		return deleted, err
