@@ -197,6 +197,25 @@ func TestFirstSyncAfterRollBypassesJournal(t *testing.T) {
 	checkAfterCrashes(t, mem, Options{WrittenByKafka: true}, syncToJournal(t, l, entries), 0, 2)
 }
 
+// With durability=os no sync follows a roll, but the new segment's name may become durable.
+func TestJournalIsRestoredBeforeAnUnsyncedSegment(t *testing.T) {
+	for unjournaled := range 2 {
+		mem := durableDir(t)
+		l := mustOpen(t, mem, Options{})
+		mustAppend(t, l, makeBatch(3, 100, 1, 1), 0)
+		entries := syncToJournal(t, l, nil)
+		for range unjournaled {
+			mustAppend(t, l, makeBatch(1, 100, 2, 1), 1)
+		}
+		if err := errors.Join(l.Roll(), mem.SyncDir("/d")); err != nil || len(entries) != 1 {
+			t.Fatal(len(entries), err)
+		}
+		mustAppend(t, l, makeBatch(1, 100, 3, 1), 1)
+		checkAfterCrashes(t, mem, Options{}, entries, 0, 3)
+		checkAfterCrashes(t, mem, Options{Replicated: true, Mirrored: true, HighWatermark: l.End()}, entries, 0, 3)
+	}
+}
+
 // The journal may still hold records that a shortened segment has lost below the recovery point. Restoring them makes
 // the segment as long as the recovery point says, but the leader epochs must still be recovered from the batches.
 func TestRestoreBelowRecoveryPoint(t *testing.T) {

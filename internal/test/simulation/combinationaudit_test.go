@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -222,12 +223,12 @@ func (a *auditor) checkDurableLocked(id model.Partition, removed recordSet, node
 	for _, holder := range append([]model.NodeID{node}, p.Replicas...) {
 		for _, dir := range a.ledger.dirs {
 			disk := a.durableLogLocked(holder, dir, id, holder == node)
-			end := addSegments(durable, segmentsAt(disk, dir))
+			ends := addSegments(durable, segmentsAt(disk, dir))
 			logDir := path.Join(dir, id.String())
 			_, err := disk.Stat(path.Join(logDir, datadir.PartitionMetaFile))
 			// The journal may still have what was just removed from this very log, but only until it is recycled.
 			if hasLog := err == nil; hasLog && (holder != node || path.Dir(name) != logDir) {
-				if err := addJournal(durable, disk, dir, datadir.JournalKey{Partition: id, TopicID: topic.ID}, end); err != nil {
+				if err := addJournal(durable, disk, dir, datadir.JournalKey{Partition: id, TopicID: topic.ID}, ends); err != nil {
 					return err
 				}
 			}
@@ -261,15 +262,19 @@ func (a *auditor) durableLogLocked(node model.NodeID, dir string, id model.Parti
 	})
 }
 
-// addSegments adds a log's records, and returns its end offset.
-func addSegments(to recordSet, segments map[string][]byte) (end model.Offset) {
-	for name, segment := range segments {
+// addSegments adds a log's records. It returns the log's end offset with and without its last empty segments. A roll syncs
+// nothing, so the previous segment's records may be only in the journal. Recovery then drops the empty ones, and replays it.
+func addSegments(to recordSet, segments map[string][]byte) (ends [2]model.Offset) {
+	for i, name := range slices.Sorted(maps.Keys(segments)) {
 		var base model.Offset
 		_, _ = fmt.Sscanf(path.Base(name), "%d", &base) // Each segment is named after its base offset.
-		to.add(segment)
-		end = max(end, base, endOfBatches(segment))
+		to.add(segments[name])
+		end := max(base, endOfBatches(segments[name]))
+		if ends[0] = max(ends[0], end); i == 0 || end > base {
+			ends[1] = max(ends[1], end)
+		}
 	}
-	return end
+	return ends
 }
 
 func endOfBatches(batches []byte) (end model.Offset) {
@@ -279,18 +284,20 @@ func endOfBatches(batches []byte) (end model.Offset) {
 	return end
 }
 
-// addJournal adds the journal's records that continue a log at its end offset.
-func addJournal(to recordSet, disk *vfs.Mem, dir string, log datadir.JournalKey, end model.Offset) error {
+// addJournal adds the journal's records that continue a log at one of the ends that addSegments has returned.
+func addJournal(to recordSet, disk *vfs.Mem, dir string, log datadir.JournalKey, ends [2]model.Offset) error {
 	d, err := datadir.OpenAsIs(disk, dir)
 	if err != nil {
 		return err
 	}
 	journal, err := d.ReadJournal()
-	continued := end
-	for _, e := range journal.Entries[log] {
-		if entryEnd := endOfBatches(e.Batches); e.From <= continued && entryEnd > end {
-			to.add(e.Batches)
-			continued = entryEnd
+	for _, end := range ends {
+		continued := end
+		for _, e := range journal.Entries[log] {
+			if entryEnd := endOfBatches(e.Batches); e.From <= continued && entryEnd > end {
+				to.add(e.Batches)
+				continued = entryEnd
+			}
 		}
 	}
 	return err
