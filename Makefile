@@ -171,6 +171,7 @@ test-overlapping: PKG = $(ALL_TAGS) ./...
 test-overlapping: $(REPORT) bin/go.work
 	@{ ($(BLACK_BOX) -p 4 $(LONGEST:%=./%) $(call except,$(addprefix tests/,smoke $(ALONE) $(LONGEST)))) $(FAILED); } 2>&1 | $(REPORT)
 
+test-worlds: PKG = $(SIMULATED) ./...
 test-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=$(WORLDS) $(TEST) -timeout 60m -count 1 $(PKG) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=$(WORLDS)
 
