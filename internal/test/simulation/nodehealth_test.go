@@ -238,13 +238,14 @@ func TestLeadersWaitUntilADemotionIsCommitted(t *testing.T) {
 		thaw := sync.OnceFunc(hungDisk(h, h.first))
 		defer thaw()
 		h.inject(slowDisk(slowTime), h.others[0])
+		syncedAtOnce := h.others[0].watchUndelayedSyncs()
 		h.throughout(8*time.Second, inSyncAtLeast(3))
 		thawed := time.Now()
 		thaw()
 		h.within(2*reactionTime, h.outOfISRs(h.others[0]))
 		h.stopLoad()
 		for _, w := range h.writes {
-			if took := w.ended.Sub(w.began); w.began.After(h.onset) && w.ended.Before(thawed) && took < slowTime {
+			if took := w.ended.Sub(w.began); w.began.After(h.onset) && w.ended.Before(thawed) && took < slowTime && !syncedAtOnce(w.began, w.ended) {
 				h.t.Fatalf("%s a write took %v, so the slow member of the ISR has not synced it", clockTime(w.began), took)
 			}
 		}

@@ -60,6 +60,27 @@ func syncsUnderMutex() bool {
 	})
 }
 
+// watchUndelayedSyncs returns a function that reports whether a log was synced in a period without the delay of delaySyncs.
+// Such a sync, as for a recovery point, lets even a slow disk acknowledge a write quickly.
+func (n *node) watchUndelayedSyncs() func(from, to time.Time) bool {
+	var mu sync.Mutex
+	var times []time.Time
+	delay := *n.fault.Load()
+	n.fault.Store(new(func(op vfs.Op) error {
+		if op.Matches(vfs.OpSync, "*.log") && syncsUnderMutex() {
+			mu.Lock()
+			times = append(times, time.Now())
+			mu.Unlock()
+		}
+		return delay(op)
+	}))
+	return func(from, to time.Time) bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.ContainsFunc(times, func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
+	}
+}
+
 func (n *node) setSyncTime(d time.Duration) { n.delaySyncs(func() { time.Sleep(d) }) }
 
 func slowDisk(syncTime time.Duration) nodeFault {
