@@ -323,7 +323,7 @@ func (m *month) eachPartition(visit func(t *metadata.Topic, id model.Partition, 
 func (m *month) replicate(d time.Duration) {
 	budget := slices.Repeat([]int64{copyRate * int64(d.Seconds())}, len(m.nodes)+1)
 	fetch := func(node model.NodeID, have *int64, want int64) bool {
-		n := min(want-*have, budget[node])
+		n := min(want-*have, max(budget[node], 1<<20)) // A fetch session rotates its partitions, so each gets some bytes.
 		*have, budget[node] = *have+n, budget[node]-n
 		return *have == want
 	}
