@@ -161,5 +161,8 @@ func (c *cleaner) pauseFor(ctx context.Context, x *replica) (_ context.Context, 
 		}
 		c.choosing.Unlock()
 	}
-	return ctx, func() { c.release(x) }
+	return ctx, func() {
+		c.release(x)
+		stop()
+	}
 }
