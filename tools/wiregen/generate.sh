@@ -33,4 +33,4 @@ out=$(cd "$out" && pwd)
 errors=$(mktemp)
 trap 'rm -f "$errors" "$errors.log"' EXIT
 java -cp "$jars/*" "$here/Errors.java" >"$errors" 2>"$errors.log" || { cat "$errors.log" >&2; exit 1; }
-cd "$here/.." && go run ./wiregen -jars "$jars" -errors "$errors" -out "$out"
+cd "$here/.." && GOWORK=off go run ./wiregen -jars "$jars" -errors "$errors" -out "$out"
