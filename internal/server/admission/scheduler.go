@@ -63,6 +63,7 @@ type Scheduler struct {
 	// nanoseconds after created.
 	queueFrom, nextCheck atomic.Int64
 	dispatcher           sync.WaitGroup
+	isClosed             atomic.Bool
 
 	mu struct {
 		sync.Mutex
@@ -85,8 +86,11 @@ func New(b Backlog) *Scheduler {
 	return s
 }
 
-// Close waits for the dispatcher.
-func (s *Scheduler) Close() { s.dispatcher.Wait() }
+// Close waits for the dispatcher. It ends once no turn waits, even if other work in the process keeps the processors busy.
+func (s *Scheduler) Close() {
+	s.isClosed.Store(true)
+	s.dispatcher.Wait()
+}
 
 // Stats returns the number of turns that wait now, and how long the granted ones have waited.
 func (s *Scheduler) Stats() (waiting int64, waits histogram.Counts) {
@@ -170,7 +174,7 @@ func (s *Scheduler) startDispatcherLocked() bool {
 func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.root.IsIdle() && took < lateRound {
+	if s.mu.root.IsIdle() && (took < lateRound || s.isClosed.Load()) {
 		s.mu.isDispatching = false
 		s.queueFrom.Store(never)
 		return false
