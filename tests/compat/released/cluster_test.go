@@ -31,6 +31,12 @@ func openCluster(t *testing.T, dir string, more ...string) *cluster {
 
 // openClusterWith is like openCluster, but the nodes run the given binary.
 func openClusterWith(t *testing.T, program, dir string, more ...string) *cluster {
+	c := startCluster(t, program, dir, more...)
+	c.barnabas("cluster", "status", "--wait", "1m")
+	return c
+}
+
+func startCluster(t *testing.T, program, dir string, more ...string) *cluster {
 	addresses := make([]string, 3)
 	for i := range addresses {
 		addresses[i] = node.FreeAddr(t)
@@ -50,7 +56,6 @@ func openClusterWith(t *testing.T, program, dir string, more ...string) *cluster
 	c.load = &load{t: t, node: c.nodes[0]}
 	c.kgo = c.client()
 	c.adm = kadm.NewClient(c.kgo)
-	c.barnabas("cluster", "status", "--wait", "1m")
 	return c
 }
 

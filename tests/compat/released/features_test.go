@@ -26,7 +26,7 @@ func TestGroupFeaturesAfterUpgrade(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	old := build(t, "ce34421")
+	old := node.Released(t, "ce34421")
 	options := []string{
 		"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300", "offsets.topic.num.partitions=3", "share.coordinator.state.topic.num.partitions=3",
 		"group.share.heartbeat.interval.ms=200", "group.share.min.heartbeat.interval.ms=200", "group.share.assignment.interval.ms=0",

@@ -222,7 +222,7 @@ func (s *inventory) cluster() {
 		s.t.Fatalf("no cluster archive: %v", err)
 	}
 	c := openCluster(s.t, unpack(s.t, archives[0]))
-	for _, command := range []string{"cluster status", "cluster voters", "chain list", "chain describe tail", "acl list", "user list"} {
+	for _, command := range []string{"cluster status", "cluster voters", "chain list", "chain describe tail", "acl list", "user list", "cluster demote 3"} {
 		s.json(c.node.Addr, strings.Fields(command))
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const (
@@ -23,7 +25,8 @@ func movingSettings() []string {
 	return []string{"cluster.balancer.delay.ms=0", "replica.fetch.max.bytes=200"}
 }
 
-// fillMoving leaves a killed cluster with moves in progress, and with a stray log of topic "abandoned".
+// fillMoving leaves a killed cluster with moves in progress. Release b25bf15c also leaves a stray log of topic
+// "abandoned", which later ones delete as redundant.
 func fillMoving(t *testing.T, dir string) {
 	c := openCluster(t, dir, movingSettings()...)
 	c.topic("abandoned", 1)
@@ -35,7 +38,7 @@ func fillMoving(t *testing.T, dir string) {
 	c.startMoves()
 	c.barnabas("cluster", "status", "--wait", "1m")
 	c.kill()
-	c.requireFiles(dir, "3/abandoned-0.*-stray", "3/balanced-*", "3/reassigned-0")
+	c.requireFiles(dir, "3/balanced-*", "3/reassigned-0")
 }
 
 func describeMoving(t *testing.T, dir string) string {
@@ -49,7 +52,7 @@ func describeMoving(t *testing.T, dir string) string {
 func TestUpgradeDuringMoves(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c := openClusterWith(t, build(t, "b25bf15c"), dir, movingSettings()...)
+	c := openClusterWith(t, node.Released(t, "b25bf15c"), dir, movingSettings()...)
 	c.startMoves()
 	for i, n := range c.nodes {
 		c.produceToAll("balanced", balancedPartitions, fmt.Sprint("before the upgrade of node ", i+1))

@@ -48,6 +48,7 @@ func kinds() []kind {
 		{"tiered-cluster", tieredCluster{}.fill, tieredCluster{}.describe},
 		{"mirror", fillMirror, describeMirror},
 		{"moving-cluster", fillMoving, describeMoving},
+		{"demoted-cluster", fillDemoted, describeDemoted},
 		{"definitions", fillDefinitions, describeDefinitions},
 		{"mesh", fillMesh, describeMesh},
 	}

@@ -20,7 +20,7 @@ const beforePlaceholders = "b25bf15c"
 
 func TestProtobufSchemasKeepTheirIDsThroughAnUpgrade(t *testing.T) {
 	t.Parallel()
-	old := build(t, beforePlaceholders)
+	old := node.Released(t, beforePlaceholders)
 	var urls []string
 	nodes := node.Cluster{Size: 3, Program: old, OptionsOf: func(int) []string {
 		address := node.FreeAddr(t)

@@ -27,10 +27,10 @@ import (
 // archive is a copy, in which a node does not trust its recovery points. The released binary says what is expected.
 func TestDirectoriesOpenInPlace(t *testing.T) {
 	t.Parallel()
-	for _, commit := range []string{"27af88d9", "9f3d8dd8", "c69de053", "b25bf15c"} {
+	for _, commit := range []string{"27af88d9", "c69de053", "b25bf15c", "300095ce"} {
 		t.Run("of "+commit, func(t *testing.T) {
 			t.Parallel()
-			old, dir, copied := tieredCluster{build(t, commit)}, t.TempDir(), t.TempDir()
+			old, dir, copied := tieredCluster{node.Released(t, commit)}, t.TempDir(), t.TempDir()
 			old.fill(t, dir)
 			copyDir(t, dir, copied)
 			if diff := cmp.Diff(old.describe(t, copied), tieredCluster{}.describe(t, dir)); diff != "" {

@@ -3,13 +3,8 @@
 package released
 
 import (
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,12 +15,13 @@ import (
 // beforeNodeHealth is the last release that knows no demotions.
 const beforeNodeHealth = "b25bf15c"
 
-// TestClusterUpgrades performs a rolling upgrade from each released commit, and a rolling downgrade back to it, under load.
+// TestClusterUpgrades performs a rolling upgrade from released commits, and a rolling downgrade back to them, under load.
+// Each commit takes minutes to compile, so some releases between these have only their archives.
 func TestClusterUpgrades(t *testing.T) {
-	for _, commit := range []string{"77ae142", "ce34421", "27af88d9", "9f3d8dd8", "c69de053", beforeNodeHealth} {
+	for _, commit := range []string{"77ae142", "ce34421", "27af88d9", "c69de053", beforeNodeHealth, "300095ce"} {
 		t.Run("from "+commit, func(t *testing.T) {
 			t.Parallel()
-			old := build(t, commit)
+			old := node.Released(t, commit)
 			upgradeAndDowngrade(t, old, commit == beforeNodeHealth && old != "")
 		})
 	}
@@ -82,52 +78,4 @@ func checkNobodyIsDemoted(t *testing.T, l *ledger.Ledger, nodes []*node.Node) {
 	}
 	operator := &load{t: t, node: nodes[0]}
 	operator.barnabas("config", "set", "broker", "--default", "cluster.demoted=")
-}
-
-// building keeps parallel tests from building the same commit twice.
-var building sync.Mutex
-
-// build builds and caches the binary of a commit from the Git history. A clone without history uses the current
-// build instead, so the test is only a rolling restart.
-func build(t *testing.T, commit string) string {
-	t.Helper()
-	building.Lock()
-	defer building.Unlock()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(cache, "barnabas", "released", commit)
-	if strings.Contains(os.Getenv("GOFLAGS"), "-overlay") { // A build by tools/later has a shifted clock, and must not be cached.
-		file = filepath.Join(t.TempDir(), commit)
-	}
-	if _, err := os.Stat(file); err == nil {
-		return file
-	}
-	if err := exec.Command("git", "-C", "../../..", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
-		t.Logf("the clone has no commit %s: today's release takes its place", commit)
-		return ""
-	}
-	dir := t.TempDir()
-	run := func(in, name string, args ...string) {
-		t.Helper()
-		cmd := exec.Command(name, args...)
-		cmd.Dir, cmd.Env = in, append(os.Environ(), "GOWORK=off")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
-		}
-	}
-	run("../../..", "git", "archive", "-o", filepath.Join(dir, "source.tar"), commit)
-	run(dir, "tar", "-xf", "source.tar")
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	// A partial binary must never have the final name.
-	half := fmt.Sprintf("%s.%d", file, os.Getpid())
-	const unoptimized = "-gcflags=github.com/barnabas-log/barnabas/...=-N -l -dwarf=false" // It halves the time to compile.
-	run(dir, "go", "build", "-buildvcs=false", unoptimized, "-ldflags=-w", "-o", half, "./cmd/barnabas")
-	if err := os.Rename(half, file); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }

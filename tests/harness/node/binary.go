@@ -28,12 +28,11 @@ func built() (string, error) {
 			binary.file = file
 			return
 		}
-		module, err := exec.Command("go", "env", "GOMOD").Output()
+		root, err := repositoryRoot()
 		if err != nil {
-			binary.err = fmt.Errorf("go env GOMOD: %w", err)
+			binary.err = err
 			return
 		}
-		root := filepath.Dir(filepath.Dir(string(module))) // The module is tests/go.mod.
 		dir, err := os.MkdirTemp("", "barnabas-tests-")
 		if err != nil {
 			binary.err = err
@@ -55,6 +54,14 @@ func built() (string, error) {
 		}
 	})
 	return binary.file, binary.err
+}
+
+func repositoryRoot() (string, error) {
+	module, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		return "", fmt.Errorf("go env GOMOD: %w", err)
+	}
+	return filepath.Dir(filepath.Dir(string(module))), nil // The module is tests/go.mod.
 }
 
 // Binary returns the path of the binary, for tests that run commands other than serve.
@@ -91,4 +98,19 @@ func Tool(t *testing.T, name string) string {
 		Missing(t, name)
 	}
 	return file
+}
+
+// RunTool runs a program that must succeed.
+func RunTool(t *testing.T, name string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(Tool(t, name), args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s %q: %v\n%s", name, args, err, out)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
