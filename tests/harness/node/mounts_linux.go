@@ -5,27 +5,43 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 )
 
-// namespaceEnv is set in the process that has a mount namespace.
+// namespaceEnv lists the namespaces that a process has to itself.
 const namespaceEnv = "BARNABAS_TEST_NAMESPACE"
+
+const ownMounts, ownNetwork = "OwnMounts", "OwnNetwork"
+
+// requireNamespace keeps a test from changing the machine's mounts or interfaces.
+func requireNamespace(t *testing.T, kind string) {
+	t.Helper()
+	if !strings.Contains(os.Getenv(namespaceEnv), kind) {
+		t.Fatalf("the test must call node.%s first", kind)
+	}
+}
 
 // OwnMounts reruns a test in a process with its own mount and PID namespaces, and returns true only in that
 // process. Its mounts and children end with it, and it ends with this process, however either exits.
 func OwnMounts(t *testing.T) bool {
 	t.Helper()
-	return rerunInNamespaces(t, 0)
+	return rerunInNamespaces(t, ownMounts, 0)
 }
 
-// OwnNetwork is OwnMounts with a new network namespace, which has no interfaces yet.
+// OwnNetwork is OwnMounts with a new network namespace, which has only a loopback interface.
 func OwnNetwork(t *testing.T) bool {
 	t.Helper()
-	return rerunInNamespaces(t, syscall.CLONE_NEWNET)
+	if !rerunInNamespaces(t, ownMounts+","+ownNetwork, syscall.CLONE_NEWNET) {
+		return false
+	}
+	requireNamespace(t, ownNetwork)
+	must(t, loopbackUp())
+	return true
 }
 
-func rerunInNamespaces(t *testing.T, further uintptr) bool {
+func rerunInNamespaces(t *testing.T, kinds string, further uintptr) bool {
 	t.Helper()
 	if os.Getenv(namespaceEnv) != "" {
 		err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "")
@@ -45,7 +61,7 @@ func rerunInNamespaces(t *testing.T, further uintptr) bool {
 	runtime.LockOSThread() // Pdeathsig is tied to the parent thread.
 	defer runtime.UnlockOSThread()
 	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), namespaceEnv+"=1", "BARNABAS_TEST_BINARY="+Binary(t))
+	again.Env = append(os.Environ(), namespaceEnv+"="+kinds, "BARNABAS_TEST_BINARY="+Binary(t))
 	again.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | further, Pdeathsig: syscall.SIGKILL}
 	again.Stdout, again.Stderr = t.Output(), t.Output()
 	err := again.Run()

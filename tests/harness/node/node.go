@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +31,10 @@ type Node struct {
 	Program string
 	// Config is a server.properties with the listeners and data directories, or "".
 	Config string
+	// Flags are further flags of "barnabas serve".
+	Flags []string
+	// Namespace, if not nil, is the network namespace in which the node starts.
+	Namespace interface{ Do(func() error) error }
 
 	t       *testing.T
 	dir     string
@@ -76,6 +81,24 @@ func New(t *testing.T, options ...string) *Node {
 // Set replaces the broker's options, effective at its next start.
 func (n *Node) Set(options ...string) { n.options = options }
 
+// SetProperties replaces the broker's server.properties, effective at its next start. The text must have the listeners.
+// The data directory is Data, unless the text sets log.dirs.
+func (n *Node) SetProperties(text string) {
+	n.t.Helper()
+	if !strings.Contains("\n"+text, "\nlog.dirs") {
+		text = "log.dirs=" + n.Data + "\n" + text
+	}
+	n.Config = filepath.Join(n.dir, "server.properties")
+	must(n.t, os.WriteFile(n.Config, []byte(text), 0o600))
+}
+
+// Restart stops the broker if it is running, and starts it again.
+func (n *Node) Restart() {
+	n.t.Helper()
+	n.Stop()
+	n.Again()
+}
+
 // Again starts the broker on its old directory and port, after Stop or Kill.
 func (n *Node) Again() {
 	n.t.Helper()
@@ -107,8 +130,11 @@ func (n *Node) launch() {
 	if serve.Addr == "" && serve.usesAddr() { // Another test could get an ephemeral port while this node is down.
 		serve.Addr = FreeAddr(n.t)
 	}
-	if err := n.process.Start(exec.Command(file, serve.Args()...)); err != nil {
-		n.t.Fatal(err)
+	start := func() error { return n.process.Start(exec.Command(file, append(serve.Args(), n.Flags...)...)) }
+	if n.Namespace != nil {
+		must(n.t, n.Namespace.Do(start))
+	} else {
+		must(n.t, start())
 	}
 	n.running = true
 }
