@@ -10,9 +10,7 @@ import (
 // Interrupt ends the wait of every client. It wakes the parked responses, so that they can fail, and resets the connections
 // that still owe one of their current responses after grace, even if a handler is blocked. cause is passed to Options.Dropped.
 func (s *Server) Interrupt(grace time.Duration, cause error) {
-	s.mu.Lock()
-	conns := slices.Collect(maps.Keys(s.mu.conns))
-	s.mu.Unlock()
+	conns := s.openConns()
 	received := make([]int, len(conns))
 	for i, c := range conns {
 		received[i] = c.wakeAll()
@@ -23,6 +21,22 @@ func (s *Server) Interrupt(grace time.Duration, cause error) {
 			c.reset(cause)
 		}
 	}
+}
+
+// CloseIf resets each open connection for which cause returns an error, such as that its credential has been revoked. The
+// error is passed to Options.Dropped. cause runs in the caller's goroutine, concurrently with the connection's handler.
+func (s *Server) CloseIf(cause func(*Conn) error) {
+	for _, c := range s.openConns() {
+		if err := cause(c); err != nil {
+			c.reset(err)
+		}
+	}
+}
+
+func (s *Server) openConns() []*Conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.mu.conns))
 }
 
 // wakeAll wakes the outstanding responses, and returns the number of requests so far.
