@@ -59,6 +59,10 @@ func (c clusterAdapter) Secure(ctx context.Context, to clustertls.Step, dryRun b
 	return c.b.controller.Secure(ctx, to, dryRun)
 }
 
+func (c clusterAdapter) RotateKey(ctx context.Context, to clustertls.Phase, dryRun bool) error {
+	return c.b.controller.RotateKey(ctx, to, dryRun)
+}
+
 // Serve routes an inter-broker request: a metadata quorum request to the quorum, a ping to the pinger, a
 // probe to the inter-broker client, and any other request to the local controller. If this node is not the active
 // controller, it first tries to forward a broker registration there, because a joining node may contact any node.

@@ -412,3 +412,10 @@ func (l *listeners) Interrupt(grace time.Duration, reason error) {
 	}
 	all.Wait()
 }
+
+// closeConnections closes the connections of all listeners for which cause returns an error.
+func (b *Broker) closeConnections(cause func(*listener.Conn) error) {
+	for _, server := range b.listeners.servers() {
+		server.CloseIf(cause)
+	}
+}

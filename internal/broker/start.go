@@ -169,7 +169,7 @@ func (b *Broker) checkDirs(metadataDir string) error {
 
 func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err error) {
 	b.auth, err = nodeauth.Open(ctx, nodeauth.Options{
-		Config: b.config, FS: b.opts.FS, MetadataDir: metadataDir, Redial: func() { b.client.Redial() },
+		Config: b.config, FS: b.opts.FS, MetadataDir: metadataDir, Redial: func() { b.client.Redial() }, CloseIf: b.closeConnections,
 		Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker"),
 	})
 	if err != nil {

@@ -156,6 +156,8 @@ func TestClusterSecure(t *testing.T) {
 		return strings.TrimSpace(string(out))
 	}
 	f(false, "has no cluster key", "key", "--data-dir", dir)
+	f(false, "no key to rotate", "secure", "--rotate")
+	f(false, "rotate", "secure", "--rotate", "--off")
 	f(true, "mutual TLS", "secure")
 	old := f(true, "=", "key", "--data-dir", dir)
 	f(true, `{"secure":"plain"}`, "secure", "--off", "--json")

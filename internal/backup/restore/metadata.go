@@ -71,7 +71,10 @@ func (p *Plan) secretsOf(s *backup.Secrets) ([]backup.Record, error) {
 }
 
 func (p *Plan) checkFeatures() error {
-	supported := map[string]int16{controller.RemoteStorageVersion: 1, metadata.MirrorVersion: metadata.LatestMirrorVersion, clustertls.Feature: math.MaxInt16}
+	supported := map[string]int16{
+		controller.RemoteStorageVersion: 1, metadata.MirrorVersion: metadata.LatestMirrorVersion,
+		clustertls.Feature: math.MaxInt16, clustertls.RotationFeature: math.MaxInt16,
+	}
 	for _, f := range append(controller.Features(), controller.KRaft()) {
 		supported[f.Name] = f.Max
 	}
@@ -129,7 +132,7 @@ func (p *Plan) buildImage() error {
 func (p *Plan) isKept(r metadata.Record) bool {
 	switch m := r.Message.(type) {
 	case *wire.FeatureLevelRecord:
-		return m.Name != clustertls.Feature && m.Name != metadata.MirrorVersion
+		return m.Name != clustertls.Feature && m.Name != clustertls.RotationFeature && m.Name != metadata.MirrorVersion
 	case *wire.ConfigRecord:
 		kind := metadata.ResourceType(m.ResourceType)
 		if kind == metadata.ResourceBroker {

@@ -20,7 +20,7 @@ import (
 )
 
 func newClusterSecureCmd(f *connect.Flags) *cobra.Command {
-	var off bool
+	var off, rotate bool
 	cmd := &cobra.Command{
 		Use:   "secure",
 		Short: "Enable mutual TLS (mTLS) between nodes, without a restart",
@@ -31,13 +31,23 @@ All nodes must be up. Each confirms that it accepts both plaintext and TLS, then
 plaintext from nodes. If the command is interrupted, the cluster stays available; run it again. A dedicated inter-broker listener
 accepts only nodes afterwards. Other listeners do not change.
 
-A new node needs the setting cluster.key: see "barnabas cluster key". To rotate the key, run with --off and then secure the
-cluster again.`,
-		Example: "  barnabas cluster secure\n  barnabas cluster secure --off",
+A new node needs the setting cluster.key: see "barnabas cluster key".
+
+--rotate replaces the key, and traffic stays encrypted throughout. Every registered node receives the new key, so first check in
+"barnabas cluster status" that all are yours. When the command succeeds, the old key is rejected and its connections are closed.
+If cluster.key is in your configuration, update it afterwards; the nodes need no restart.`,
+		Example: "  barnabas cluster secure\n  barnabas cluster secure --rotate\n  barnabas cluster secure --off",
 		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return secure(cmd, f, !off) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if rotate {
+				return rotateKey(cmd, f)
+			}
+			return secure(cmd, f, !off)
+		},
 	}
 	cmd.Flags().BoolVar(&off, "off", false, "return to plaintext connections and delete the key")
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "replace the key of a secured cluster")
+	cmd.MarkFlagsMutuallyExclusive("off", "rotate")
 	return cmd
 }
 
@@ -59,6 +69,32 @@ func secure(cmd *cobra.Command, f *connect.Flags, on bool) error {
 		_, err := io.WriteString(out, text)
 		return err
 	})
+}
+
+func rotateKey(cmd *cobra.Command, f *connect.Flags) error {
+	// The first request ends an interrupted rotation. Its key may have leaked since, so a whole rotation follows.
+	for _, phase := range []clustertls.Phase{clustertls.OneKey, clustertls.DialNewKey, clustertls.OneKey} {
+		if err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return enterPhase(ctx, a, phase) }); err != nil {
+			return err
+		}
+	}
+	return f.Print(cmd.OutOrStdout(), map[string]any{"secure": clustertls.RejectPlain.String(), "rotated": true}, func(out io.Writer) error {
+		_, err := io.WriteString(out, "all nodes now use a new key, reject the old one, and have closed its connections\n"+
+			"new nodes, and cluster.key wherever it is set, need the new key: barnabas cluster key\n")
+		return err
+	})
+}
+
+func enterPhase(ctx context.Context, a *admin.Client, phase clustertls.Phase) error {
+	err := a.Upgrade(ctx, map[string]int16{clustertls.RotationFeature: int16(phase)})
+	if !errors.Is(err, wire.InvalidUpdateVersion) {
+		return err
+	}
+	name := "the controller"
+	if quorum, err := a.Quorum(ctx); err == nil {
+		name = fmt.Sprintf("the controller, node %d,", quorum.Leader)
+	}
+	return fmt.Errorf("%s runs Kafka or a release that cannot rotate the key: upgrade all nodes", name)
 }
 
 func newClusterKeyCmd(f *connect.Flags) *cobra.Command {

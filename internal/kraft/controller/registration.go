@@ -33,7 +33,8 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 		out = append(out, metadata.Feature{Name: CordonedVersion, Max: 1})
 	}
 	if b.InterBrokerListener().Plain() {
-		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
+		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)},
+			metadata.Feature{Name: clustertls.RotationFeature, Max: int16(clustertls.RejectOldKey)})
 	}
 	return append(out, keptSmallFeatures(b)...)
 }

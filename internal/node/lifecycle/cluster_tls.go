@@ -18,7 +18,8 @@ func (m *Member) ApplyTLSStep(image *metadata.Image) error {
 	if epoch := m.Client.BrokerEpoch(); epoch < 0 || int64(image.End()) <= epoch {
 		return nil
 	}
-	return m.Auth.Trust.Apply(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
+	step, phase := image.Feature(clustertls.Feature), image.Feature(clustertls.RotationFeature)
+	return m.Auth.Trust.Apply(clustertls.Step(step), clustertls.Phase(phase), image.End())
 }
 
 // persistClusterKey records the effect of cluster.key in the metadata, so that every node stores it. A cluster that

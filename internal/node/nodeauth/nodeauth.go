@@ -5,6 +5,7 @@ package nodeauth
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/security/oauth"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/sasl"
 )
@@ -25,8 +27,10 @@ type Options struct {
 	FS     vfs.FS
 	// MetadataDir is the directory in which package clustertls stores its state.
 	MetadataDir string
-	// Redial is called when connections to other nodes must be replaced, because they start or stop using TLS.
+	// Redial is called when connections to other nodes must be replaced, because their use of TLS or its key changes.
 	Redial func()
+	// CloseIf closes the incoming connections for which cause returns an error.
+	CloseIf func(cause func(*listener.Conn) error)
 	// Go starts a goroutine that the node waits for when it stops.
 	Go  func(func())
 	Now func() time.Time
@@ -52,9 +56,14 @@ type Auth struct {
 func Open(ctx context.Context, o Options) (*Auth, error) {
 	a := &Auth{opts: o, Users: map[string]*authn.InterBrokerUser{}, mechanisms: map[string]sasl.Mechanism{}, certificateUsers: certificateUsers(o.Config)}
 	var err error
-	if a.Trust, err = clustertls.Open(clustertls.Options{FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now, StepChanged: a.stepChanged}); err != nil {
+	a.Trust, err = clustertls.Open(clustertls.Options{
+		FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now,
+		StepChanged: a.stepChanged, KeyChanged: a.keyChanged, KeyDropped: a.keyDropped,
+	})
+	if err != nil {
 		return nil, err
 	}
+	a.warnOfOutdatedKey()
 	if l := o.Config.InterBrokerListener(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
 		return nil, fmt.Errorf("the cluster is secured with its own key, but the inter-broker listener %s uses %s: set it back to PLAINTEXT, and run barnabas cluster secure --off before you change it", l.Name, l.Protocol)
 	}
@@ -96,6 +105,30 @@ func (a *Auth) stepChanged(from, to clustertls.Step) {
 	a.opts.Log.Info("inter-broker TLS mode changed", "step", to.String())
 	if from >= clustertls.DialTLS != (to >= clustertls.DialTLS) {
 		a.opts.Redial()
+	}
+}
+
+func (a *Auth) keyChanged() {
+	a.opts.Log.Info("connecting to other nodes with the new cluster key")
+	a.warnOfOutdatedKey()
+	a.opts.Redial()
+}
+
+func (a *Auth) keyDropped(hasIssued func(*x509.Certificate) bool) {
+	a.opts.Log.Info("deleted a cluster key that is no longer used, closing its connections")
+	a.opts.Redial()
+	a.opts.CloseIf(func(c *listener.Conn) error {
+		if hasIssued(c.Certificate()) {
+			return clustertls.ErrKeyReplaced
+		}
+		return nil
+	})
+}
+
+func (a *Auth) warnOfOutdatedKey() {
+	if a.Trust.IsSettingOutdated() {
+		a.opts.Log.Warn("cluster.key is outdated after a key rotation, using the key in the data directory",
+			"fix", "set cluster.key to the output of barnabas cluster key, or this node cannot join with an empty disk")
 	}
 }
 

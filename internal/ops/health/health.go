@@ -44,6 +44,8 @@ type Cluster struct {
 	Balancer *Balancer        `json:"balancer,omitempty"`
 	// Secure is the step of 'cluster secure' that the queried node has reached, or "" for none.
 	Secure string `json:"secure,omitempty"`
+	// KeyRotation is the phase of an unfinished rotation of the cluster key, or "".
+	KeyRotation string `json:"key_rotation,omitempty"`
 	// Elections says what partitions wait for, and then lists the most recent elections. Both parts are limited.
 	Elections []Election `json:"elections,omitempty"`
 	elections []wire.DescribeQuorumResponseElection
@@ -305,7 +307,10 @@ func (h *Cluster) readSecureStep(ctx context.Context, b cluster.Broker) error {
 		return err
 	}
 	for _, f := range r.FinalizedFeatures {
-		if f.Name == clustertls.Feature {
+		switch f.Name {
+		case clustertls.RotationFeature:
+			h.KeyRotation = clustertls.Phase(f.MaxVersionLevel).String()
+		case clustertls.Feature:
 			h.Secure = clustertls.Step(f.MaxVersionLevel).String()
 		}
 	}
@@ -521,6 +526,7 @@ func (h *Cluster) findProblems() {
 	report(h.Controller >= 0 && eligible >= 3 && h.isCounted && h.voters < 3,
 		"the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
 	report(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
+	report(h.KeyRotation != "", "the key rotation is unfinished at %q, so the old key may still work: run barnabas cluster secure --rotate", h.KeyRotation)
 	h.findPartitionProblems()
 }
 

@@ -1,6 +1,7 @@
 package clustertls
 
 import (
+	"bytes"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -28,11 +29,13 @@ const (
 
 // authority is the cluster CA. It signs this node's certificates and verifies those of its peers.
 type authority struct {
-	key     ed25519.PrivateKey
-	root    *x509.Certificate
-	roots   *x509.CertPool
-	now     func() time.Time
-	current atomic.Pointer[tls.Certificate]
+	key         ed25519.PrivateKey
+	root        *x509.Certificate
+	fingerprint string
+	now         func() time.Time
+	current     atomic.Pointer[tls.Certificate]
+	// isReplaced is set when a rotation ends the trust in this authority.
+	isReplaced atomic.Bool
 }
 
 // newAuthority derives the CA from the cluster key, identically on every node.
@@ -40,7 +43,7 @@ func newAuthority(key []byte, now func() time.Time) (*authority, error) {
 	if len(key) != KeyBytes {
 		return nil, fmt.Errorf("the key has %d bytes, want %d", len(key), KeyBytes)
 	}
-	a := &authority{key: ed25519.NewKeyFromSeed(key), roots: x509.NewCertPool(), now: now}
+	a := &authority{key: ed25519.NewKeyFromSeed(key), fingerprint: Fingerprint(key), now: now}
 	a.root = &x509.Certificate{
 		Subject: pkix.Name{CommonName: "Barnabas cluster"}, NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
@@ -49,7 +52,6 @@ func newAuthority(key []byte, now func() time.Time) (*authority, error) {
 	if a.root, err = a.sign(a.root, a.key); err != nil {
 		return nil, err
 	}
-	a.roots.AddCert(a.root)
 	return a, nil
 }
 
@@ -84,19 +86,35 @@ func (a *authority) certificate() (*tls.Certificate, error) {
 	return c, nil
 }
 
+// hasIssued reports whether a verified certificate, which may be nil, is from this authority.
+func (a *authority) hasIssued(c *x509.Certificate) bool {
+	return c != nil && bytes.Equal(c.AuthorityKeyId, a.root.SubjectKeyId)
+}
+
+// verifyIssuerID rejects a certificate that names another authority than the one that signed it. Package x509 takes that name
+// only as a hint, but hasIssued relies on it.
+func verifyIssuerID(s tls.ConnectionState) error {
+	for _, chain := range s.VerifiedChains {
+		if !bytes.Equal(chain[0].AuthorityKeyId, chain[len(chain)-1].SubjectKeyId) {
+			return errors.New("cluster TLS: the certificate's authority key identifier is not that of its issuer")
+		}
+	}
+	return nil
+}
+
 // config returns the TLS config for both clients and servers.
-func (a *authority) config() *tls.Config {
+func (a *authority) config(roots *x509.CertPool) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Time: a.now, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
-		ServerName: nodeName, RootCAs: a.roots, ClientCAs: a.roots, ClientAuth: tls.RequireAndVerifyClientCert,
-		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return a.certificate() },
+		ServerName: nodeName, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
+		VerifyConnection:     verifyIssuerID,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return a.certificate() },
 	}
 }
 
-// handshake performs the client TLS handshake with another node. It closes the connection on failure.
-func (a *authority) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
-	tlsConn := tls.Client(c, a.config())
+// clientHandshake performs the client TLS handshake with another node. It closes the connection on failure.
+func clientHandshake(ctx context.Context, c net.Conn, config *tls.Config) (net.Conn, error) {
+	tlsConn := tls.Client(c, config)
 	err := tlsConn.HandshakeContext(ctx)
 	if err == nil {
 		return tlsConn, nil
@@ -106,7 +124,7 @@ func (a *authority) handshake(ctx context.Context, c net.Conn) (net.Conn, error)
 	case ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded): // A node without the key closes the connection at once.
 		return nil, fmt.Errorf("cluster TLS: the other node accepted the connection but did not respond; it may be frozen or overloaded: %w", err)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, errors.New("cluster TLS: the other node has another cluster.key")
+		return nil, errors.New("cluster TLS: the other node has another cluster.key; after a rotation, barnabas cluster key prints the new one")
 	case errors.As(err, new(x509.CertificateInvalidError)):
 		return nil, fmt.Errorf("cluster TLS: the clocks of the two nodes are weeks apart: %w", err)
 	}

@@ -29,6 +29,7 @@ func open(t testing.TB, o Options) *Manager {
 		o.Now = time.Now
 	}
 	o.StepChanged = func(_, _ Step) {}
+	o.KeyChanged, o.KeyDropped = func() {}, func(func(*x509.Certificate) bool) {}
 	k, err := Open(o)
 	must(t, err)
 	return k
@@ -123,15 +124,15 @@ func TestStepsAreStored(t *testing.T) {
 	dir := t.TempDir()
 	o := Options{Dir: dir, FS: vfs.NewFaulty(vfs.OS{}, func(vfs.Op) error { return full })}
 	k := open(t, o)
-	if err := k.Apply(DialTLS, 1); !errors.Is(err, ErrNoKey) {
+	if err := k.Apply(DialTLS, OneKey, 1); !errors.Is(err, ErrNoKey) {
 		t.Errorf("TLS without a key: %v", err)
 	}
-	must(t, senderTo(k).SendKey(1, keyOf(1)), k.Apply(Plain, 2), k.Apply(DialTLS, 4), k.Apply(Plain, 3))
+	must(t, senderTo(k).SendKey(1, keyOf(1)), k.Apply(Plain, OneKey, 2), k.Apply(DialTLS, OneKey, 4), k.Apply(Plain, OneKey, 3))
 	if i, err := os.Stat(filepath.Join(dir, keyFile)); err != nil || i.Mode().Perm() != 0o600 {
 		t.Errorf("others may read the key: %v, %v", i, err)
 	}
 	full = syscall.ENOSPC
-	err := k.Apply(RejectPlain, 5)
+	err := k.Apply(RejectPlain, OneKey, 5)
 	if s, _ := senderTo(k).Status(1); err == nil || s.Step != DialTLS {
 		t.Errorf("%v is confirmed on a full disk: %v", s.Step, err)
 	}
@@ -141,7 +142,7 @@ func TestStepsAreStored(t *testing.T) {
 	}
 	k = open(t, o)
 	presented, err := handshake(t, k, open(t, Options{Key: keyOf(1)}))
-	must(t, err, k.Apply(Plain, 6))
+	must(t, err, k.Apply(Plain, OneKey, 6))
 	if s, err := Read(o.FS, dir); err != nil || s.Key != nil || k.ServerConfig() != nil || k.IsNodeCertificate(presented) {
 		t.Errorf("the key is not forgotten: %v", err)
 	}
@@ -161,7 +162,7 @@ func TestInvalidKeyTransferIsRejected(t *testing.T) {
 	must(t, Sender(func(q []byte) ([]byte, error) { replayed = q; return k.Handle(q, 1), nil }).SendKey(1, keyOf(1)), senderTo(k).SendKey(1, keyOf(2)))
 	_, err := k.handle(replayed, 1)
 	f(err, "cannot decrypt")
-	must(t, k.Apply(DialTLS, 1))
+	must(t, k.Apply(DialTLS, OneKey, 1))
 	f(senderTo(k).SendKey(1, keyOf(3)), "in use")
 	f(senderTo(open(t, Options{Key: keyOf(1)})).SendKey(1, keyOf(2)), "another cluster.key")
 }
@@ -184,15 +185,16 @@ func TestDamagedKeyFileIsAnError(t *testing.T) {
 		f(fileOfVersion1[:i], "damaged")
 	}
 	f(`{"version":1,"step":3}`, "damaged")
-	f(`{"version":2}`, "newer release")
+	f(`{"version":3}`, "newer release")
 }
 
 func FuzzHandle(f *testing.F) {
 	f.Add([]byte(`trust {"epoch":1}`))
 	f.Add([]byte(`trust {"epoch":1,"sealed":"AAAA"}`))
+	f.Add([]byte(`{"epoch":1,"sealed":"AAAA","rotates":true}`))
 	k := open(f, Options{})
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		if k.Handle(payload, 1); k.mu.stored.Key != nil {
+		if k.Handle(payload, 1); k.mu.stored.Key != nil || k.mu.stored.NewKey != nil {
 			t.Error("a key was stored that was not encrypted for this node")
 		}
 	})

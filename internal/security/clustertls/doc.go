@@ -12,4 +12,8 @@
 // Nodes that are one step apart can communicate. The next step begins when every node has confirmed the previous
 // one. A node confirms a step once it has written the step to disk. Nodes are thus never more than one step apart,
 // even after crashes.
+//
+// A secured cluster replaces its key in phases that follow the same rule:
+//
+//	OneKey ⇄ AcceptNewKey → DialNewKey → RejectOldKey → OneKey
 package clustertls

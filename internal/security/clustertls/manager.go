@@ -1,17 +1,13 @@
 package clustertls
 
 import (
-	"bytes"
-	"context"
 	"crypto/hpke"
-	"crypto/rand"
 	"crypto/subtle"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,6 +53,11 @@ type Options struct {
 	Now func() time.Time
 	// StepChanged is called for each step change before the node confirms it.
 	StepChanged func(from, to Step)
+	// KeyChanged is called when the node begins to connect with a new key.
+	KeyChanged func()
+	// KeyDropped is called when the node stops accepting a key in a rotation. It must close the incoming connections whose
+	// certificate that key has issued.
+	KeyDropped func(hasIssued func(*x509.Certificate) bool)
 }
 
 // Manager holds this node's cluster key and its progress in the migration to mTLS. It is safe for concurrent use.
@@ -71,12 +72,6 @@ type Manager struct {
 	}
 }
 
-// activeState is the state that applies to connections.
-type activeState struct {
-	step      Step
-	authority *authority // Nil at step Plain, or if the node has no key.
-}
-
 // Open reads the node's stored step and key. It writes nothing.
 func Open(o Options) (*Manager, error) {
 	k := &Manager{opts: o}
@@ -84,55 +79,88 @@ func Open(o Options) (*Manager, error) {
 	if k.mu.stored, err = Read(o.FS, o.Dir); err != nil {
 		return nil, err
 	}
-	if s := k.mu.stored; o.Key != nil && s.Step >= DialTLS && !sameKey(o.Key, s.Key) {
+	if s := k.mu.stored; o.Key != nil && s.Step >= DialTLS && !sameKey(o.Key, s.Key) && !sameKey(o.Key, s.NewKey) && !s.hasReplaced(o.Key) {
 		return nil, fmt.Errorf("cluster TLS: cluster.key is not the key of this node's cluster: remove the setting, or delete %s if you are changing the key on all nodes", filepath.Join(o.Dir, keyFile))
 	}
-	return k, k.activate(k.mu.stored)
+	first, err := new(activeState).successor(k.effective(k.mu.stored), o.Now)
+	if err != nil {
+		return nil, fmt.Errorf("cluster TLS: %w", err)
+	}
+	k.current.Store(first)
+	return k, nil
 }
 
-func (k *Manager) activate(s Stored) (err error) {
-	if k.opts.Key != nil {
-		s = Stored{RejectPlain, k.opts.Key}
+// effective applies cluster.key to a stored state. A stored key that is in use takes precedence, because it may come
+// from a rotation.
+func (k *Manager) effective(s Stored) Stored {
+	if k.opts.Key == nil {
+		return s
 	}
-	next := &activeState{step: s.Step}
-	if s.Step > Plain && s.Key != nil {
-		if next.authority, err = newAuthority(s.Key, k.opts.Now); err != nil {
-			return fmt.Errorf("cluster TLS: %w", err)
-		}
+	if s.Step < DialTLS {
+		s.Key = k.opts.Key
 	}
-	if was := k.current.Swap(next); was != nil && was.step != next.step {
+	s.Step = RejectPlain
+	return s
+}
+
+// IsSettingOutdated reports whether a rotation has replaced the configured cluster.key.
+func (k *Manager) IsSettingOutdated() bool {
+	return k.opts.Key != nil && k.current.Load().own.fingerprint != Fingerprint(k.opts.Key)
+}
+
+func (k *Manager) activateLocked() error {
+	was := k.current.Load()
+	next, err := was.successor(k.effective(k.mu.stored), k.opts.Now)
+	if err != nil {
+		return fmt.Errorf("cluster TLS: %w", err)
+	}
+	k.current.Store(next)
+	if was.step != next.step {
 		k.opts.StepChanged(was.step, next.step)
+	}
+	if was.step != RejectPlain {
+		return nil
+	}
+	if was.own != next.own {
+		k.opts.KeyChanged()
+	}
+	for _, a := range was.accepted {
+		if !slices.Contains(next.accepted, a) {
+			k.opts.KeyDropped(a.hasIssued)
+			a.isReplaced.Store(true)
+		}
 	}
 	return nil
 }
 
 func (k *Manager) storeLocked(s Stored) error {
-	if s.Step == k.mu.stored.Step && sameKey(s.Key, k.mu.stored.Key) {
+	if was := k.mu.stored; s.Step == was.Step && s.Phase == was.Phase && sameKey(s.Key, was.Key) && sameKey(s.NewKey, was.NewKey) {
 		return nil
 	}
 	if err := s.write(k.opts.FS, k.opts.Dir); err != nil {
 		return fmt.Errorf("cluster TLS: %w", err)
 	}
 	k.mu.stored = s
-	return k.activate(s)
+	return k.activateLocked()
 }
 
 func sameKey(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 
-// Apply applies step, which comes from the image whose end offset is end. It does nothing if it has seen a newer
+// Apply applies step and phase, which come from the image whose end offset is end. It does nothing if it has seen a newer
 // image. On error the node's step is unchanged.
-func (k *Manager) Apply(step Step, end model.Offset) error {
+func (k *Manager) Apply(step Step, phase Phase, end model.Offset) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if end < k.mu.end {
 		return nil
 	}
 	k.mu.end = end
-	next := Stored{step, k.mu.stored.Key}
+	next := k.mu.stored.inPhase(phase, k.opts.Key)
+	next.Step = step
 	switch {
 	case step == Plain && k.mu.stored.Step > Plain:
-		next.Key = nil
-	case step > Plain && k.opts.Key != nil:
+		next = Stored{}
+	case step > Plain && k.opts.Key != nil && k.mu.stored.Step < DialTLS:
 		next.Key = k.opts.Key // Store the key, so that the setting is needed only for the first startup.
 	}
 	if !next.isValid() {
@@ -147,9 +175,7 @@ func (k *Manager) NewKey() []byte {
 	if k.opts.Key != nil {
 		return k.opts.Key
 	}
-	key := make([]byte, KeyBytes)
-	rand.Read(key)
-	return key
+	return RandomKey()
 }
 
 // Step returns the step in effect on this node. A nil Manager is at Plain.
@@ -158,30 +184,4 @@ func (k *Manager) Step() Step {
 		return Plain
 	}
 	return k.current.Load().step
-}
-
-// ServerConfig returns the TLS config for an incoming handshake, or nil if this node accepts none yet.
-func (k *Manager) ServerConfig() *tls.Config {
-	if a := k.current.Load().authority; a != nil {
-		return a.config()
-	}
-	return nil
-}
-
-// WrapClient wraps a new connection to another node in TLS, from step DialTLS on. It closes the connection on error.
-func (k *Manager) WrapClient(ctx context.Context, c net.Conn) (net.Conn, error) {
-	if s := k.current.Load(); s.step >= DialTLS {
-		return s.authority.handshake(ctx, c)
-	}
-	return c, nil
-}
-
-// IsNodeCertificate reports whether a certificate that passed a handshake with ServerConfig still authenticates a node. A connection
-// may outlive the key.
-func (k *Manager) IsNodeCertificate(c *x509.Certificate) bool {
-	if c == nil {
-		return false
-	}
-	a := k.current.Load().authority
-	return a != nil && bytes.Equal(c.AuthorityKeyId, a.root.SubjectKeyId)
 }

@@ -15,12 +15,17 @@ type request struct {
 	Epoch model.Epoch `json:"epoch"`
 	// Sealed is the encrypted cluster key, if the node is to store it.
 	Sealed []byte `json:"sealed,omitempty"`
+	// Rotates means that Sealed is to replace the key of a secured cluster.
+	Rotates bool `json:"rotates,omitempty"`
 }
 
 // Status is a node's response.
 type Status struct {
 	// Step is the latest step from the metadata that the node has on disk.
 	Step Step `json:"step"`
+	// Phase is the latest phase of a key rotation that the node has on disk, and NewKey the fingerprint of [Stored.NewKey].
+	Phase  Phase  `json:"phase,omitempty"`
+	NewKey string `json:"new_key,omitempty"`
 	// Pinned means that the key is in the node's configuration, so the node never returns to an earlier step.
 	Pinned bool `json:"pinned"`
 	// PublicKey is a public key for HPKE (RFC 9180). It is valid only for the next request.
@@ -37,7 +42,16 @@ func (l Sender) Status(epoch model.Epoch) (Status, error) { return l.send(reques
 
 // SendKey sends the node a key and returns once it is on the node's disk. An eavesdropper learns nothing.
 func (l Sender) SendKey(epoch model.Epoch, key []byte) error {
-	s, err := l.Status(epoch)
+	return l.sendSealed(request{Epoch: epoch}, key)
+}
+
+// SendNewKey is SendKey for a rotation. An eavesdropper learns nothing even with the old key.
+func (l Sender) SendNewKey(epoch model.Epoch, key []byte) error {
+	return l.sendSealed(request{Epoch: epoch, Rotates: true}, key)
+}
+
+func (l Sender) sendSealed(q request, key []byte) error {
+	s, err := l.Status(q.Epoch)
 	if err != nil {
 		return err
 	}
@@ -45,11 +59,11 @@ func (l Sender) SendKey(epoch model.Epoch, key []byte) error {
 	if err != nil {
 		return err
 	}
-	sealed, err := hpke.Seal(to, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(Feature), key)
+	q.Sealed, err = hpke.Seal(to, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(Feature), key)
 	if err != nil {
 		return err
 	}
-	_, err = l.send(request{epoch, sealed})
+	_, err = l.send(q)
 	return err
 }
 
@@ -91,28 +105,38 @@ func (k *Manager) handle(text []byte, epoch model.Epoch) (s Status, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if q.Sealed != nil {
-		if err := k.storeSealedKeyLocked(q.Sealed); err != nil {
+		if err := k.storeSealedKeyLocked(q); err != nil {
 			return s, err
 		}
 	}
 	if k.mu.opener, err = hpke.MLKEM768X25519().GenerateKey(); err != nil {
 		return s, err
 	}
-	return Status{Step: k.mu.stored.Step, Pinned: k.opts.Key != nil, PublicKey: k.mu.opener.PublicKey().Bytes()}, nil
+	return Status{
+		Step: k.mu.stored.Step, Phase: k.mu.stored.Phase, NewKey: Fingerprint(k.mu.stored.NewKey),
+		Pinned: k.opts.Key != nil, PublicKey: k.mu.opener.PublicKey().Bytes(),
+	}, nil
 }
 
-func (k *Manager) storeSealedKeyLocked(sealed []byte) error {
+func (k *Manager) storeSealedKeyLocked(q request) error {
 	if k.mu.opener == nil {
 		return errors.New("it has restarted")
 	}
-	key, err := hpke.Open(k.mu.opener, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(Feature), sealed)
+	key, err := hpke.Open(k.mu.opener, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(Feature), q.Sealed)
+	next := k.mu.stored
 	switch {
 	case err != nil || len(key) != KeyBytes:
 		return errors.New("it cannot decrypt the key")
+	case q.Rotates && (next.Step != RejectPlain || next.Phase != OneKey):
+		return fmt.Errorf("it takes no new key at %q with %q", next.Step, next.Phase)
+	case q.Rotates:
+		next.NewKey = key
 	case k.opts.Key != nil && !sameKey(key, k.opts.Key):
 		return errors.New("its configuration has another cluster.key")
 	case k.mu.stored.Step >= DialTLS:
 		return errors.New("its key is in use")
+	default:
+		next.Key = key
 	}
-	return k.storeLocked(Stored{k.mu.stored.Step, key})
+	return k.storeLocked(next)
 }

@@ -112,7 +112,8 @@ func (h *versionsHandler) features(c *call, r *wire.ApiVersionsResponse) {
 	features := append(controller.Features(), kraft)
 	step := h.clusterTLS.Step()
 	if step > clustertls.Plain {
-		features = append(features, controller.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
+		features = append(features, controller.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)},
+			controller.Feature{Name: clustertls.RotationFeature, Max: int16(clustertls.RejectOldKey)})
 	}
 	for _, f := range features {
 		if c.Version >= 4 || f.Min > 0 { // Older clients refuse a minimum of 0 (KAFKA-17011).

@@ -33,6 +33,8 @@ type Cluster interface {
 	// Secure, on the controller, moves all nodes to a cluster TLS step. With dry it only checks that they are
 	// ready.
 	Secure(ctx context.Context, to clustertls.Step, dry bool) error
+	// RotateKey is like Secure, for a phase of a key rotation.
+	RotateKey(ctx context.Context, to clustertls.Phase, dry bool) error
 	// Serve handles a request that only nodes send.
 	Serve(ctx context.Context, q wire.Request) wire.Response
 	// BrokerEpoch returns this node's current broker epoch.

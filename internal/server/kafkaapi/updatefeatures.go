@@ -63,6 +63,9 @@ func (h *quorumHandler) changeFeatures(c *call, q *wire.UpdateFeaturesRequest, u
 	if len(updates) == 1 && updates[0].Name == clustertls.Feature && h.cluster != nil {
 		return h.secure(c, updates[0], q.ValidateOnly)
 	}
+	if len(updates) == 1 && updates[0].Name == clustertls.RotationFeature && h.cluster != nil {
+		return h.rotateKey(c, clustertls.Phase(updates[0].Level), q.ValidateOnly)
+	}
 	return h.controller.propose(c, max(q.TimeoutMs, featuresMillis), func(image *metadata.Image) ([]metadata.Record, error) {
 		records, err := h.rules.UpdateFeatures(image, updates)
 		if q.ValidateOnly {
@@ -89,6 +92,26 @@ func (h *quorumHandler) secure(c *call, u controller.FeatureUpdate, dry bool) er
 	began := h.now()
 	defer func() { c.idle += h.now().Sub(began) }()
 	return h.cluster.Secure(c.conn.ctx, to, dry)
+}
+
+// rotateKey moves the cluster to a phase of a key rotation. The phases form a cycle, so none is a downgrade.
+func (h *quorumHandler) rotateKey(c *call, to clustertls.Phase, dry bool) error {
+	image, err := h.controller.controllerImage(c, featuresMillis)
+	if err != nil {
+		return err
+	}
+	if to < clustertls.OneKey || to > clustertls.RejectOldKey {
+		return invalidRequest("Feature %s has the levels %d to %d.", clustertls.RotationFeature, clustertls.OneKey, clustertls.RejectOldKey)
+	}
+	began := h.now()
+	defer func() { c.idle += h.now().Sub(began) }()
+	// In the first seconds of a cluster with cluster.key, the nodes have not stored that key yet.
+	if h.config.Cluster.Key != nil && image.Feature(clustertls.Feature) < int16(clustertls.RejectPlain) {
+		if err := h.cluster.Secure(c.conn.ctx, clustertls.RejectPlain, dry); err != nil {
+			return err
+		}
+	}
+	return h.cluster.RotateKey(c.conn.ctx, to, dry)
 }
 
 // checkCallerKeepsAccess rejects a request to secure the cluster if it arrives on the listener that would then serve only

@@ -54,10 +54,14 @@ func (c *Cluster) requestOnce(address string, o conn.Options, q wire.Request) (w
 
 // secure sends the request of the cluster secure command.
 func (c *Cluster) secure(address string, to clustertls.Step) error {
+	return c.requestLevel(address, clustertls.Feature, int16(to))
+}
+
+func (c *Cluster) requestLevel(address, feature string, level int16) error {
 	q := wire.NewUpdateFeaturesRequest()
 	u := wire.Extend(&q.FeatureUpdates)
-	u.Feature, u.MaxVersionLevel = clustertls.Feature, int16(to)
-	if to == clustertls.Plain {
+	u.Feature, u.MaxVersionLevel = feature, level
+	if level == 0 {
 		u.UpgradeType = int8(controller.SafeDowngrade)
 	}
 	r, err := peers.As[*wire.UpdateFeaturesResponse](c.requestOnce(address, conn.Options{}, q))

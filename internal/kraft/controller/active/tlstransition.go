@@ -5,29 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
-)
-
-const (
-	// secureTimeout limits the total time for all steps of Secure. It is shorter than the timeout of a node that
-	// forwards the request.
-	secureTimeout = 20 * time.Second
-	// confirmRetryInterval is the retry interval for a node that has not confirmed.
-	confirmRetryInterval = 50 * time.Millisecond
 )
 
 // tlsTransition is the transition of a cluster to a [clustertls.Step] within one controller term.
 type tlsTransition struct {
-	*Controller
-	epoch         model.Epoch
+	nodeRounds
 	targetStep    clustertls.Step
 	key           []byte
 	rollbackCause error // Why the transition is being rolled back.
@@ -37,20 +24,20 @@ type tlsTransition struct {
 // If it is interrupted, the cluster stays available and the next call resumes. With dryRun it only checks that all
 // nodes are ready.
 func (c *Controller) Secure(ctx context.Context, to clustertls.Step, dryRun bool) error {
-	ctx, cancel := context.WithTimeout(ctx, secureTimeout)
-	defer cancel()
-	select {
-	case c.securing <- struct{}{}:
-		defer func() { <-c.securing }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	epoch, _ := c.opts.Quorum.Leads()
-	w := &tlsTransition{Controller: c, epoch: epoch, targetStep: to, key: c.opts.NewKey()}
+	return c.withNodeRounds(ctx, func(ctx context.Context, rounds nodeRounds) error {
+		w := &tlsTransition{nodeRounds: rounds, targetStep: to, key: c.opts.NewKey()}
+		return w.run(ctx, dryRun)
+	})
+}
+
+func (w *tlsTransition) run(ctx context.Context, dryRun bool) error {
 	for {
-		var image *metadata.Image // Use the latest image, because the last step may be committed but not yet published on this node.
-		if err := c.decide(ctx, func(i *metadata.Image) []metadata.Record { image = i; return nil }); err != nil {
+		image, err := w.latestImage(ctx)
+		if err != nil {
 			return err
+		}
+		if phaseOf(image) != clustertls.OneKey && w.targetStep != clustertls.RejectPlain {
+			return &controller.Rejection{Cause: wire.FeatureUpdateFailed, Message: "A key rotation is unfinished: run barnabas cluster secure --rotate first."}
 		}
 		if err := w.confirm(ctx, image); err != nil || dryRun || stepOf(image) == w.targetStep {
 			return cmp.Or(err, w.rollbackCause)
@@ -77,7 +64,7 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 		case !b.Supports(clustertls.Feature):
 			return permanentError{errors.New("it runs an older release or Kafka, or its inter-broker listener is not PLAINTEXT")}
 		case b.Fenced:
-			return permanentError{errors.New("the node is down, and would be unable to rejoin after the change: start it, or remove it")}
+			return permanentError{errNodeDown}
 		}
 		s, err := l.Status(w.epoch)
 		switch {
@@ -114,43 +101,5 @@ func (w *tlsTransition) step(ctx context.Context, confirmed *metadata.Image) err
 			return err
 		}
 	}
-	sameIncarnation := func(a, b *metadata.Broker) bool { return a.ID == b.ID && a.Epoch == b.Epoch }
-	return w.decide(ctx, func(image *metadata.Image) []metadata.Record {
-		if !w.leads() || !slices.EqualFunc(image.Nodes(), confirmed.Nodes(), sameIncarnation) {
-			return nil
-		}
-		return []metadata.Record{{Message: metadata.FeatureRecord(clustertls.Feature, int16(next))}}
-	})
-}
-
-func (w *tlsTransition) leads() bool {
-	epoch, leads := w.opts.Quorum.Leads()
-	return leads && epoch == w.epoch
-}
-
-// permanentError marks an error that retrying cannot fix.
-type permanentError struct{ error }
-
-// forEachNode calls try for every node, retrying until it succeeds.
-func (w *tlsTransition) forEachNode(ctx context.Context, image *metadata.Image, try func(*metadata.Broker, clustertls.Sender) error) error {
-	for _, b := range image.Nodes() {
-		line := func(request []byte) ([]byte, error) { return w.opts.RequestTrust(ctx, b.ID, request) }
-		for {
-			if !w.leads() {
-				return wire.NotController
-			}
-			err := try(b, line)
-			if err == nil {
-				break
-			}
-			if errors.As(err, new(permanentError)) || !backoff.Sleep(ctx, confirmRetryInterval) {
-				return transitionError(stepOf(image), b.ID, err)
-			}
-		}
-	}
-	return nil
-}
-
-func transitionError(at clustertls.Step, by model.NodeID, why error) error {
-	return &controller.Rejection{Cause: wire.FeatureUpdateFailed, Message: fmt.Sprintf("The cluster stays at %q because of node %d: %v.", at, by, why)}
+	return w.proposeLevel(ctx, confirmed, clustertls.Feature, int16(next))
 }
