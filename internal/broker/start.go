@@ -335,6 +335,8 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)
 	b.running.Go(func() { b.api.PrefetchIssuerKeys(ctx) })
+	b.running.Go(func() { b.api.RevalidateSessions(ctx, b.closeConnections) })
+	b.running.Go(b.api.WarnOfSecondNodePassword)
 	b.enableGateway(ctx)
 	close(b.serving)
 	if l := b.limits.Load(); l != nil { // The listeners already accept connections from other nodes, using the limits of an older image.

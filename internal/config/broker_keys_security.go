@@ -237,6 +237,10 @@ func saslRows() []row {
 			"sasl.server.max.receive.size", Int, "524288", nil, readOnly, works,
 			"Maximum size of one SASL message.",
 		},
+		{
+			"sasl.session.revalidation.enable", Boolean, "false", nil, ours, works,
+			"Close a connection within seconds once its SASL credential has been changed or removed, or has expired. If false, it stays open, as in Kafka.",
+		},
 	}
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"slices"
@@ -22,6 +23,9 @@ func (b *Broker) InterBrokerListener() Listener {
 type NodeCredentials struct {
 	Mechanism, User, Password string
 	Grant                     *Grant // For OAUTHBEARER, instead of User and Password.
+	// AlternateUser and AlternatePassword are accepted from other nodes too, while the credentials are being replaced.
+	// The password is empty otherwise.
+	AlternateUser, AlternatePassword string
 }
 
 // NodeCredentials returns the credentials for a listener, or nil if nodes do not use SASL on it.
@@ -54,8 +58,13 @@ func (b *Broker) nodeCredentials(l Listener) (*NodeCredentials, error) {
 		missing = "set " + keys
 	case options["username"] == "" || options["password"] == "":
 		missing = "set " + listenerPrefix + prefix + `.sasl.jaas.config=… required username="NAME" password="PASSWORD";`
+	case options["alternate_username"] != "" && options["alternate_password"] == "":
+		missing = "add alternate_password to " + listenerPrefix + prefix + ".sasl.jaas.config, or remove its alternate_username"
 	default:
-		return &NodeCredentials{Mechanism: mechanism.text, User: options["username"], Password: options["password"]}, nil
+		return &NodeCredentials{
+			Mechanism: mechanism.text, User: options["username"], Password: options["password"],
+			AlternateUser: cmp.Or(options["alternate_username"], options["username"]), AlternatePassword: options["alternate_password"],
+		}, nil
 	}
 	return nil, &InvalidError{fmt.Sprintf("nodes must authenticate on listener %s: %s", l.Name, missing)}
 }

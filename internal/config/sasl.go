@@ -83,6 +83,9 @@ func (b *Broker) SASL(listener string) *SASL {
 	return l
 }
 
+// RevalidatesSessions returns sasl.session.revalidation.enable.
+func (b *Broker) RevalidatesSessions() bool { return b.bool("sasl.session.revalidation.enable") }
+
 // mechanismValue returns a setting's value for one SASL mechanism of a listener, falling back to the listener's
 // value.
 func (b *Broker) mechanismValue(listener, mechanism, name string) value {

@@ -119,6 +119,7 @@ func proofs() map[string]string {
 		"test/simulation.TestNodeListenerSettings":         "cluster.join inter.broker.listener.name",
 		"test/simulation.TestControllerSettings":           "controller.listener.names controller.quorum.bootstrap.servers controller.quorum.voters process.roles",
 		"test/mirroring.TestKeyFileNeedsTheNodesSecret":    "mirror.credentials.secret",
+		"test/simulation.TestSessionRevalidation":          "sasl.session.revalidation.enable",
 		"test/simulation.TestKeySettings":                  "cluster.key",
 		"test/simulation.TestNodeLoginSettings":            "sasl.mechanism.inter.broker.protocol sasl.mechanism.controller.protocol",
 		"test/simulation.TestDNSDiscovery":                 "cluster.discover",

@@ -173,7 +173,7 @@ func newUserRemoveCmd(f *connect.Flags) *cobra.Command {
 		Use:     "remove NAME",
 		Aliases: []string{"delete"},
 		Short:   "Delete a user's SCRAM credentials",
-		Long:    "Delete a user's SCRAM credentials. Existing connections stay open.",
+		Long:    "Delete a user's SCRAM credentials. Existing connections stay open, unless sasl.session.revalidation.enable is set.",
 		Example: `  barnabas user remove olga`,
 		Args:    cmdline.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {

@@ -36,7 +36,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)},
 			metadata.Feature{Name: clustertls.RotationFeature, Max: int16(clustertls.RejectOldKey)})
 	}
-	return append(out, keptSmallFeatures(b)...)
+	return slices.Concat(out, keptSmallFeatures(b), scramUserFeatures(b))
 }
 
 func featuresOf(list []Feature) []metadata.Feature {

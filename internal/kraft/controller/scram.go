@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"crypto/sha512"
+	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/wire"
@@ -15,6 +17,23 @@ const (
 	minScramIterations = 4096
 	maxScramIterations = 16384
 )
+
+// ScramUserFeature is the feature that a node registers if its configuration determines the password of a SCRAM user.
+func ScramUserFeature(user string) string { return "barnabas.scram.user." + user }
+
+func scramUserFeatures(b *config.Broker) (features []metadata.Feature) {
+	var users []string
+	for _, l := range b.AllListeners() {
+		if c := b.NodeCredentials(l); c != nil && (c.Mechanism == authn.ScramSHA256 || c.Mechanism == authn.ScramSHA512) {
+			users = append(users, c.User, c.AlternateUser)
+		}
+	}
+	slices.Sort(users)
+	for _, user := range slices.Compact(users) {
+		features = append(features, metadata.Feature{Name: ScramUserFeature(user), Max: 1})
+	}
+	return features
+}
 
 // ScramResult is the outcome for one user; a nil Err means success.
 type ScramResult struct {

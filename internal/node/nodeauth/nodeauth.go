@@ -98,7 +98,12 @@ func (a *Auth) startSASL(ctx context.Context, listener string, l *config.NodeCre
 		})
 		return authn.InterBrokerTokenUser(h.User), sasl.OAuthBearer(h.Token, l.Grant.Extensions)
 	}
-	return authn.NewInterBrokerUser(l.Mechanism, l.User, l.Password), mechanism(l.User, l.Password)
+	if l.AlternatePassword != "" {
+		a.opts.Log.Warn("accepting a second password from other nodes", "listener", listener, "user", l.AlternateUser,
+			"action", "remove alternate_password from sasl.jaas.config once all nodes use the new password")
+	}
+	own, alternate := authn.Login{User: l.User, Password: l.Password}, authn.Login{User: l.AlternateUser, Password: l.AlternatePassword}
+	return authn.NewInterBrokerUser(l.Mechanism, own, alternate), mechanism(l.User, l.Password)
 }
 
 func (a *Auth) stepChanged(from, to clustertls.Step) {
@@ -128,7 +133,7 @@ func (a *Auth) keyDropped(hasIssued func(*x509.Certificate) bool) {
 func (a *Auth) warnOfOutdatedKey() {
 	if a.Trust.IsSettingOutdated() {
 		a.opts.Log.Warn("cluster.key is outdated after a key rotation, using the key in the data directory",
-			"fix", "set cluster.key to the output of barnabas cluster key, or this node cannot join with an empty disk")
+			"action", "set cluster.key to the output of barnabas cluster key, or this node cannot join with an empty disk")
 	}
 }
 

@@ -26,6 +26,8 @@ func Mechanisms() []string { return []string{Plain, ScramSHA256, ScramSHA512, Be
 type Keys struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
+
+	alternate *Keys // The keys of a second password, with the same salt and iteration count.
 }
 
 // Users provides the credentials for authentication.
@@ -46,6 +48,8 @@ type Users struct {
 	Secret []byte
 	// Cluster is a value that all nodes share and that unauthenticated clients never see.
 	Cluster string
+
+	nodes *InterBrokerUser // Set by AddTo.
 }
 
 // AuthError is an authentication failure, with Kafka's message.
@@ -62,6 +66,7 @@ type Exchange struct {
 	scram     *scram // Set for the SCRAM mechanisms.
 	bearer    bearer // Used for the OAUTHBEARER mechanism.
 	user      string // Set once authenticated.
+	secret    string // The password or OAuth token that was accepted.
 	cause     error  // Details of a failure that are logged but not sent to the client.
 	owner     string // Owner of the delegation token.
 }
@@ -127,13 +132,15 @@ func (d *Exchange) plain(message []byte) error {
 		return authError("Authentication failed: password not specified")
 	}
 	want, known := d.users.Plain[user]
-	if !d.constantTimeEqual(password, []byte(want)) || !known {
+	alternate, hasAlternate := d.users.nodes.alternatePlain(user)
+	matches, matchesAlternate := d.constantTimeEqual(password, []byte(want)) && known, d.constantTimeEqual(password, []byte(alternate)) && hasAlternate
+	if !matches && !matchesAlternate {
 		return authError("Authentication failed: Invalid username or password")
 	}
 	if authzID != "" && authzID != user {
 		return authError("Authentication failed: Client requested an authorization id that is different from username")
 	}
-	d.user = user
+	d.user, d.secret = user, string(password)
 	return nil
 }
 

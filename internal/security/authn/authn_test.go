@@ -33,7 +33,7 @@ func users(t *testing.T) *Users {
 		client := mac(of, salted, "Client Key")
 		h := of()
 		h.Write(client)
-		return Keys{[]byte("salt"), h.Sum(nil), mac(of, salted, "Server Key"), 4096}, true
+		return Keys{[]byte("salt"), h.Sum(nil), mac(of, salted, "Server Key"), 4096, nil}, true
 	}}
 }
 

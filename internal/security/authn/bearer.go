@@ -37,7 +37,7 @@ func (d *Exchange) bearerNext(message []byte) (response []byte, done bool, err e
 		d.bearer.rejected, d.cause = true, fmt.Errorf("%.500s", err.Error()) // The error may quote unauthenticated input of any length.
 		return []byte(`{"status":"invalid_token"}`), false, nil
 	}
-	d.user, d.bearer.expiresAt = user, until
+	d.user, d.secret, d.bearer.expiresAt = user, token, until
 	return nil, true, nil
 }
 

@@ -102,18 +102,24 @@ func (s *scram) handleClientFinal(message string) (string, error) {
 		!strings.HasPrefix(fields[1], "r="+s.clientNonce) || !strings.HasSuffix(fields[1], s.nonce) {
 		return "", errScram
 	}
-	signature := s.mac(s.keys.StoredKey, s.exchanged+","+sent)
+	for k := &s.keys; k != nil; k = k.alternate {
+		if s.isProofOf(k.StoredKey, s.exchanged+","+sent, proof) {
+			return "v=" + base64.StdEncoding.EncodeToString(s.mac(k.ServerKey, s.exchanged+","+sent)), nil
+		}
+	}
+	return "", errScram
+}
+
+func (s *scram) isProofOf(storedKey []byte, messages, proof string) bool {
+	signature := s.mac(storedKey, messages)
 	key, err := base64.StdEncoding.DecodeString(proof)
 	if err != nil || len(key) != len(signature) {
-		return "", errScram
+		return false
 	}
 	subtle.XORBytes(key, key, signature)
 	h := s.hash()
 	h.Write(key)
-	if subtle.ConstantTimeCompare(h.Sum(nil), s.keys.StoredKey) != 1 {
-		return "", errScram
-	}
-	return "v=" + base64.StdEncoding.EncodeToString(s.mac(s.keys.ServerKey, s.exchanged+","+sent)), nil
+	return subtle.ConstantTimeCompare(h.Sum(nil), storedKey) == 1
 }
 
 func (s *scram) mac(key []byte, text string) []byte {

@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -20,6 +21,8 @@ type securityHandler struct {
 	controller *controllerLink
 	rules      controller.Rules
 	cluster    Cluster
+
+	interBrokerUsers map[string]*authn.InterBrokerUser
 }
 
 // noAuthorizer is the message for SECURITY_DISABLED. Without an authorizer every operation is allowed, so storing

@@ -138,7 +138,7 @@ func (a *API) initHandlers() {
 	}
 	a.security = securityHandler{
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, controller: &a.controller,
-		rules: o.Rules, cluster: o.Cluster,
+		rules: o.Rules, cluster: o.Cluster, interBrokerUsers: o.InterBrokerUsers,
 	}
 	a.authn = authnHandler{nodeView: &a.view, stats: &a.stats, secret: newSecret()}
 	a.versions = versionsHandler{

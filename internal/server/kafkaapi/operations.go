@@ -113,7 +113,7 @@ func operations(h *handlers) []operation {
 		to(acl.Alter, controller(wire.CreateAclsKey, onController(h.security.createACLs))),
 		to(acl.Alter, controller(wire.DeleteAclsKey, onController(h.security.deleteACLs))),
 		to(acl.Describe, op(wire.DescribeUserScramCredentialsKey, syncHandler(h.security.describeScram))),
-		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onController(h.security.alterScram))),
+		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onControllerUnless(h.security.checkNodeUsers, h.security.alterScram))),
 		controller(wire.CreateDelegationTokenKey, onController(h.security.createToken)),
 		controller(wire.RenewDelegationTokenKey, onController(h.security.renewToken)),
 		controller(wire.ExpireDelegationTokenKey, onController(h.security.expireToken)),

@@ -69,8 +69,12 @@ func (h *authnHandler) newSASLState(c *listener.Conn, name string) *saslState {
 // eachScramUser calls each for every user of a mechanism.
 func (h *authnHandler) eachScramUser(mechanism string, each func(user string, k authn.Keys)) {
 	h.image().ScramCredentials(scramNumber(mechanism), func(k *wire.UserScramCredentialRecord) {
-		each(k.Name, authn.Keys{Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int(k.Iterations)})
+		each(k.Name, scramKeysIn(k))
 	})
+}
+
+func scramKeysIn(k *wire.UserScramCredentialRecord) authn.Keys {
+	return authn.Keys{Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int(k.Iterations)}
 }
 
 // scramKeysOf scans all users even after a match, so that timing does not reveal whether the user exists.
@@ -239,6 +243,7 @@ func (h *authnHandler) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest
 		l.authenticated, c.conn.user = true, strings.Clone(l.exchange.User())
 		c.conn.socket.LimitUnauthenticated(0, 0)
 	}
+	c.conn.socket.SetCredential(saslSession{c.conn.listener, c.conn.user, l.exchange.Credential()})
 	c.conn.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
 	l.reauthenticateBy = time.Time{}
 	lifetime := l.settings.SessionLifetime[l.mechanism]

@@ -55,6 +55,7 @@ type Conn struct {
 	meter          *accounts.Meter
 	host           *host
 	isNode         atomic.Bool
+	credential     atomic.Value
 	hasResponded   atomic.Bool  // Something has been sent to the client, if only a part of the TLS handshake.
 	chargedBytes   atomic.Int64 // What the unsent responses count against the budget.
 	output         output

@@ -42,6 +42,12 @@ func (c *Conn) IdentifyNode() {
 	c.leaveReserve()
 }
 
+// SetCredential records what the client has authenticated with, for [Server.CloseIf]. All values must have the same type.
+func (c *Conn) SetCredential(credential any) { c.credential.Store(credential) }
+
+// Credential returns the last value of SetCredential, or nil. Any goroutine may call it.
+func (c *Conn) Credential() any { return c.credential.Load() }
+
 // enterReserve lets the connection stay only if its application turns out to have no more than share connections.
 // Silent connections name no application, so they get half of the reserve's size, and the oldest one makes room.
 func (c *Conn) enterReserve(share, size int) {

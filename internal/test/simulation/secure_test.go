@@ -330,12 +330,7 @@ func TestNodeLoginSettings(t *testing.T) {
 				c.prepare(t, append(threeNodeBootstrap(), options("castle")...))
 			}
 			must(t, c.startTogether())
-			q := wire.NewAlterUserScramCredentialsRequest() // Storing a different password for the nodes' user in the metadata does not lock out any node.
-			u := wire.Extend(&q.Upsertions)
-			u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "node", 1, 4096, []byte("salt"), make([]byte, 32)
-			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))
-			must(t, err)
-			must(t, errorOf(r.Results[0].ErrorCode), c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.powerFailure())
+			must(t, c.AddWriter(1), c.Settle(), c.writers[0].produce(0), c.powerFailure())
 			time.Sleep(30 * time.Second)
 			must(t, c.Settle(), c.writers[0].produce(0), c.writers[0].readAll(0))
 			const at = "10.0.0.1:9093"
