@@ -28,6 +28,7 @@ func (b *Broker) startBridge() error {
 		return fmt.Errorf("dafka: %w", err)
 	}
 	b.bridge = x
+	b.dafkaPort.Store(dafkaPort(x.Endpoints(), mesh.Secret != ""))
 	b.publishing.Lock()
 	b.subscribers = append(b.subscribers, x.Publish)
 	b.publishing.Unlock()

@@ -28,6 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -106,6 +107,7 @@ type Broker struct {
 	events         *active.EventLog
 	api            *kafkaapi.API
 	bridge         *bridge.Bridge // Nil without dafka.enable.
+	dafkaPort      atomic.Pointer[exposure.Port]
 	metricSources  atomic.Pointer[metrics.Sources]
 
 	// publishing is held while an image is applied, and guards latestImage, subscribers and chainRoles. Opening the

@@ -56,7 +56,7 @@ func (b *Broker) recentEvents() (events []console.Event) {
 // ConsoleURL returns where a browser on this machine finds the console, or "" if the node does not serve it.
 func (b *Broker) ConsoleURL() string {
 	at, ok := b.HTTPAddr().(*net.TCPAddr)
-	if !ok || !b.config.HTTPAPI.Enabled || b.config.Cluster.ControllerOnly {
+	if !ok || !servesHTTPAPI(b.config) {
 		return ""
 	}
 	scheme, host := "http", at.IP.String()

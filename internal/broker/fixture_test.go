@@ -64,16 +64,17 @@ func withBroker(t *testing.T, options []string, f func(w *fixture)) {
 func (w *fixture) start() {
 	w.t.Helper()
 	w.mu.listeners = map[string]*pipeListener{}
-	options := append([]string{"connections.max.idle.ms=-1"}, w.options...)
+	options := append([]string{"connections.max.idle.ms=-1", "http.listen="}, w.options...)
 	if !slices.ContainsFunc(w.options, func(o string) bool { return strings.HasPrefix(o, "log.dirs=") || strings.HasPrefix(o, "log.dir=") }) {
 		options = append(options, "log.dirs=/a")
 	}
-	cfg, _, err := config.Load(config.Sources{Flags: map[string]string{"http.listen": ""}, Options: options, MemoryBytes: 1 << 30})
+	cfg, _, err := config.Load(config.Sources{Options: options, MemoryBytes: 1 << 30})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.b, err = Start(Options{
 		Config: cfg, FS: vfs.NewFaulty(w.mem, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel})), Now: time.Now, Listen: w.listen,
+		ListenHTTP: w.listen,
 		Dial: func(_ context.Context, address string) (net.Conn, error) {
 			return w.dialFrom(clientIP, address).conn, nil
 		},

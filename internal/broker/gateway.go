@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/internal/web/httpbackend"
 )
@@ -48,6 +49,7 @@ func (b *Broker) Gateway() (*gateway.Gateway, error) {
 	backend := httpbackend.New(h.ctx, httpbackend.Options{
 		Self: b.NodeID(), Config: b.config, Listener: clientListener, API: b.api, Image: b.quorum.Image, Nodes: b.client, Budget: b.clientWork.budget,
 		Accounts: b.clientWork.accounts, Scheduler: b.clientWork.scheduler,
+		Keystore: func(listener string) *keystore.Reloader { return b.keystores()[listener] },
 	})
 	h.gateway = gateway.New(gateway.Options{
 		Backend: backend, Hosts: b.ownHostNames(), MaxBodyBytes: b.config.HTTPAPI.MaxBodyBytes, Log: b.log("api"),

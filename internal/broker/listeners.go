@@ -89,7 +89,7 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 		changed := !reflect.DeepEqual(tlsSettings, l.b.config.TLS(w.Name))
 		if err != nil && (own < 0 || l.b.config.AllListeners()[own] != w || changed) {
 			l.b.log("broker").Error("cannot open listener", "listener", w.String(), "err", err)
-			if own < 0 || w.Encrypted() && changed && tlsSettings.ClientAuth == "required" || isLessSecure(l.b.config.AllListeners()[own], w) {
+			if own < 0 || w.Encrypted() && changed && (tlsSettings.ClientAuth == "required" || tlsSettings.ClientAuth == "requested" && tlsSettings.CRL != "") || isLessSecure(l.b.config.AllListeners()[own], w) {
 				continue
 			}
 			d, err = l.bind(l.b.config, l.b.config.AllListeners()[own])

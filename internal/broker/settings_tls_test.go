@@ -68,6 +68,7 @@ func TestTLSSettings(t *testing.T) {
 			c.conn.Close()
 		}
 		f("127.0.0.1:9093", &tls.Config{MinVersion: tls.VersionTLS13}, true) // The list of cipher suites does not restrict TLS 1.3.
+		w.expectLogged(`WARN.*does not restrict TLS 1.3.*listener=CLIENTS.*TLS_AES_128_GCM_SHA256`)
 		f("127.0.0.1:9094", &tls.Config{}, false)
 		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{untrusted}}, false)
 		f("127.0.0.1:9094", &tls.Config{Certificates: []tls.Certificate{olga}}, true)

@@ -158,7 +158,7 @@ func (b *Broker) checkDirs(metadataDir string) error {
 	if err := logdirs.CheckMetadataLocation(b.opts.FS, metadataDir, b.config.LogDirs); err != nil {
 		return err
 	}
-	if err := nodeauth.CheckPlugins(b.config, b.opts.FS, metadataDir); err != nil {
+	if err := nodeauth.CheckEnforceable(b.config, b.opts.FS); err != nil {
 		return err
 	}
 	if err := lifecycle.CheckKafkaDirectory(b.opts.FS, metadataDir); err != nil {
@@ -363,6 +363,8 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	b.member.StartBackgroundTasks(ctx)
 	b.startTieringController(ctx)
 	b.startBackups(ctx)
+	b.enforceRevocations(ctx)
+	b.warnOfOtherPorts()
 	b.running.Go(func() { b.warnOfOutages(ctx) })
 	b.running.Go(func() { b.clientWork.warnOfOverload(ctx, b.log("broker")) })
 	r := b.replicas.Load()

@@ -3,10 +3,8 @@ package broker
 import (
 	"context"
 	"crypto/x509"
-	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -28,6 +26,7 @@ func (b *Broker) warnOfOutages(ctx context.Context) {
 		for listener, chains := range b.certificateChains() {
 			b.warnOfExpiry(listener, chains)
 		}
+		b.warnOfExpiredRevocationLists()
 		b.warnOfHangingTransaction()
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
@@ -55,17 +54,9 @@ func (b *Broker) warnOfHangingTransaction() {
 
 // certificateChains returns the certificates that each TLS listener presents, including the HTTP listener.
 func (b *Broker) certificateChains() map[string][]*x509.Certificate {
-	b.listeners.mu.Lock()
-	open := slices.Clone(b.listeners.mu.open)
-	b.listeners.mu.Unlock()
 	chains := map[string][]*x509.Certificate{}
-	for _, d := range open {
-		if d.certificates != nil {
-			chains[d.Name] = d.certificates.Chains()
-		}
-	}
-	if b.http != nil && b.http.Certificates != nil {
-		chains[config.HTTPListener] = b.http.Certificates.Chains()
+	for name, k := range b.keystores() {
+		chains[name] = k.Chains()
 	}
 	return chains
 }

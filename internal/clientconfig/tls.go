@@ -155,7 +155,7 @@ func (s *Settings) restrict(c *tls.Config) error {
 }
 
 // readRevocations reads a certificate revocation list in DER, or several in PEM.
-func readRevocations(file string, inline []byte) (lists []*x509.RevocationList, _ error) {
+func readRevocations(file string, inline []byte) (*keystore.Revocations, error) {
 	if file == "" && inline == nil {
 		return nil, nil
 	}
@@ -163,19 +163,9 @@ func readRevocations(file string, inline []byte) (lists []*x509.RevocationList, 
 	if err != nil {
 		return nil, err
 	}
-	var encoded [][]byte
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		encoded = append(encoded, block.Bytes)
-	}
-	if encoded == nil {
-		encoded = [][]byte{text}
-	}
-	for _, der := range encoded {
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		lists = append(lists, list)
+	lists, err := keystore.ParseRevocations(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return lists, nil
 }
@@ -183,7 +173,7 @@ func readRevocations(file string, inline []byte) (lists []*x509.RevocationList, 
 // verifier checks a broker's certificate as Kafka's tools and kcat do.
 type verifier struct {
 	roots   *x509.CertPool
-	revoked []*x509.RevocationList
+	revoked *keystore.Revocations
 	anyHost bool
 }
 
@@ -196,19 +186,11 @@ func (v *verifier) verify(s tls.ConnectionState) error {
 	if err == nil && !v.anyHost {
 		err = keystore.VerifyHost(chains[0], s.ServerName)
 	}
-	if err == nil && slices.ContainsFunc(chains[0], v.isRevoked) {
-		err = errors.New("the certificate has been revoked")
+	if err == nil {
+		err = v.revoked.Check(chains)
 	}
 	if err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 	}
 	return nil
-}
-
-func (v *verifier) isRevoked(c *x509.Certificate) bool {
-	return slices.ContainsFunc(v.revoked, func(list *x509.RevocationList) bool {
-		return bytes.Equal(list.RawIssuer, c.RawIssuer) && slices.ContainsFunc(list.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool {
-			return e.SerialNumber.Cmp(c.SerialNumber) == 0
-		})
-	})
 }

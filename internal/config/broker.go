@@ -101,6 +101,7 @@ type Broker struct {
 	static          map[string]string // file, environment and flags
 	clusterDefaults map[string]string // dynamic cluster-wide defaults
 	dynamic         map[string]string // dynamic per-broker settings
+	origin          origin
 	memoryBytes     int64
 	topicEntries    []Entry // for a topic without overrides: see describeTopics
 }
@@ -126,7 +127,7 @@ func (b *Broker) WithDynamic(broker, all map[string]string) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.NodeIDGiven = b.NodeIDGiven
+	n.NodeIDGiven, n.origin = b.NodeIDGiven, b.origin
 	return n, nil
 }
 
@@ -139,7 +140,7 @@ func (b *Broker) WithNodeID(id int32) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.NodeIDGiven = true
+	n.NodeIDGiven, n.origin = true, b.origin
 	return n, nil
 }
 

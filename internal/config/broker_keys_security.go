@@ -268,6 +268,10 @@ func tlsRows() []row {
 			"Whether a client certificate (mTLS) is required, requested or not used.",
 		},
 		{
+			"ssl.crl.location", String, null, nil, perBroker | ours, works,
+			"File with certificate revocation lists, in PEM or DER. Listed certificates of clients and nodes are rejected, and their connections closed, within seconds of a change.",
+		},
+		{
 			"ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3", distinct(), perBroker, works,
 			"TLS versions that are offered.",
 		},

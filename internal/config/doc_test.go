@@ -159,7 +159,7 @@ const ignoredHead = `# Kafka settings without effect
 *Generated in the same way as the [configuration page](configuration.md).*
 
 Barnabas accepts and reports these settings, so that a file made for Kafka starts, unless it names a
-[security plugin](operating/access.md#java-plugins). ` + "`barnabas config describe broker 1 KEY --docs`" + ` describes a setting.
+[security setting that is not enforced](operating/access.md#security-settings-that-stop-the-start). ` + "`barnabas config describe broker 1 KEY --docs`" + ` describes a setting.
 `
 
 func ignoredPage() string {

@@ -68,7 +68,7 @@ func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 	if err := CheckDynamicKeys(configs, named); err != nil {
 		return err
 	}
-	n := &Broker{static: b.static, clusterDefaults: b.clusterDefaults, dynamic: configs, memoryBytes: b.memoryBytes}
+	n := &Broker{static: b.static, clusterDefaults: b.clusterDefaults, dynamic: configs, origin: b.origin, memoryBytes: b.memoryBytes}
 	if !named {
 		n.clusterDefaults, n.dynamic = configs, b.dynamic
 	}
@@ -199,6 +199,11 @@ func (b *Broker) checkChange(n *Broker) error {
 	}
 	if err := b.checkReporters(n); err != nil {
 		return err
+	}
+	for _, u := range n.Unenforced() {
+		if !slices.Contains(b.Unenforced(), u) {
+			return &InvalidError{u.String()}
+		}
 	}
 	return b.checkNewListeners(n)
 }

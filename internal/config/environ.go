@@ -25,7 +25,7 @@ func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {
 		}
 		switch key := settingOfVariable(suffix); {
 		case isServiceLink(name, value):
-		case known(key) || len(AccessPlugins(map[string]string{key: value})) > 0:
+		case known(key) || pluginIn(key, value) != "":
 			l.values[key] = value
 		case suffix == "DATA_DIR":
 			l.values["log.dirs"] = value

@@ -15,7 +15,11 @@ import (
 
 // JAASFilePath returns the JAAS file that KAFKA_OPTS names, or "".
 func JAASFilePath(environ []string) string {
-	path := systemProperties(environ)["java.security.auth.login.config"]
+	return javaPath(systemProperties(environ)["java.security.auth.login.config"])
+}
+
+// javaPath returns the file that the value of a system property names.
+func javaPath(path string) string {
 	path = strings.TrimPrefix(path, "=") // A second "=" tells Java to read no other file.
 	if rest, ok := strings.CutPrefix(path, "file:"); ok {
 		return strings.TrimPrefix(rest, "//")
@@ -26,11 +30,18 @@ func JAASFilePath(environ []string) string {
 // SystemProperty returns the value of a -Dname=value option in KAFKA_OPTS, or "".
 func SystemProperty(environ []string, name string) string { return systemProperties(environ)[name] }
 
-// systemProperties returns the -Dname=value options of KAFKA_OPTS. It removes surrounding quotes, which the list
+// systemProperties returns the -Dname=value options of KAFKA_OPTS.
+func systemProperties(environ []string) map[string]string { return propertiesIn(environ, "KAFKA_OPTS") }
+
+// propertiesIn returns the -Dname=value options of some variables. It removes surrounding quotes, which the list
 // syntax of a compose file leaves in the value.
-func systemProperties(environ []string) map[string]string {
-	properties := map[string]string{}
-	for option := range strings.FieldsSeq(variables(environ)["KAFKA_OPTS"]) {
+func propertiesIn(environ []string, names ...string) map[string]string {
+	env, properties := variables(environ), map[string]string{}
+	var options []string
+	for _, name := range names {
+		options = append(options, strings.Fields(env[name])...)
+	}
+	for _, option := range options {
 		if option, ok := strings.CutPrefix(strings.Trim(option, `"'`), "-D"); ok {
 			name, value, _ := strings.Cut(option, "=")
 			properties[name] = strings.Trim(value, `"'`)
@@ -127,7 +138,7 @@ func ParseJAASFile(text string) (map[string][]string, error) {
 
 // applyJAASFile fills in sasl.jaas.config from the JAAS file for each SASL listener and mechanism that lacks it. As
 // in Kafka, the section listener.KafkaServer takes precedence over KafkaServer.
-func applyJAASFile(static map[string]string, environ []string) error {
+func applyJAASFile(static map[string]string, environ []string, from *origin) error {
 	listeners := saslListenerNames(static)
 	if len(listeners) == 0 {
 		return nil
@@ -146,11 +157,17 @@ func applyJAASFile(static map[string]string, environ []string) error {
 		}
 		for mechanism, module := range modules {
 			key := listenerPrefix + listener + "." + mechanism + ".sasl.jaas.config"
-			if _, inline := spelled(static, key); inline || coversMechanism(static["sasl.jaas.config"], mechanism) {
+			i := slices.IndexFunc(entries, func(e string) bool { return strings.Contains(e, module) })
+			if _, isExact := static[key]; isExact || i < 0 {
 				continue
 			}
-			if i := slices.IndexFunc(entries, func(e string) bool { return strings.Contains(e, module) }); i >= 0 {
+			miscased, inline := spelled(static, key)
+			switch general := static["sasl.jaas.config"]; {
+			case !inline && !coversMechanism(general, mechanism):
 				static[key] = entries[i]
+			case mechanism == "plain" && !maps.Equal(plainUsers(cmp.Or(miscased, general)), plainUsers(entries[i])):
+				from.report("the list of users in "+JAASFilePath(environ),
+					"a sasl.jaas.config that Kafka ignores overrides it, so remove that setting or rename it to "+key)
 			}
 		}
 	}

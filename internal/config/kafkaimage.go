@@ -43,13 +43,14 @@ type kafkaImage struct {
 	env        map[string]string // The variables that have not been consumed yet.
 	settings   map[string]string
 	setup      ImageSetup
+	origin     *origin
 	errs       []error
 }
 
 // applyKafkaImage adds the settings of a Kafka container image to static. Settings that are already in static take
 // precedence. It returns nil if the environment is not that of a Kafka broker, or if the node has its own
 // configuration.
-func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (*ImageSetup, error) {
+func applyKafkaImage(static map[string]string, s *Sources, from *origin, warnings *[]string) (*ImageSetup, error) {
 	all := variables(s.Environ)
 	mode := all[kafkaVariablesSwitch]
 	if mode != "" && mode != "apply" && mode != "ignore" {
@@ -61,7 +62,7 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	maps.DeleteFunc(all, func(name, value string) bool {
 		return name != "CLUSTER_ID" && !strings.HasPrefix(name, "KAFKA_") || isServiceLink(name, value)
 	})
-	image := &kafkaImage{root: s.Root, compatible: s.CompatibleImage, env: all, settings: map[string]string{}}
+	image := &kafkaImage{root: s.Root, compatible: s.CompatibleImage, env: all, settings: map[string]string{}, origin: from}
 	evidence, mounted := image.brokerVariables(), ""
 	if s.Environ != nil { // An embedded broker has no environment, and must not read the container's files either.
 		mounted = image.mountedFile()
@@ -75,8 +76,12 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 		image.lenient = mode == "" && len(evidence) == 0 // Earlier releases started such a container, and ignored its variables.
 		evidence = append(evidence, image.containerEvidence()...)
 	}
+	usedFiles := []string{s.File}
 	if inContainer && mode != "ignore" {
-		defer func() { *warnings = append(*warnings, image.unusedVolumeWarnings(static)...) }()
+		defer func() {
+			*warnings = append(*warnings, image.unusedVolumeWarnings(static)...)
+			image.reportUnusedFiles(static, usedFiles, warnings)
+		}()
 	}
 	if mode == "ignore" {
 		return nil, nil
@@ -96,9 +101,13 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 		}
 		*warnings = append(*warnings, fmt.Sprintf("ignoring %s and the other settings of a Kafka image, because %s: set %s to apply or ignore",
 			strings.Join(evidence, ", "), reason, kafkaVariablesSwitch))
+		if inContainer && s.File == "" { // Kafka also ignores the variables if it is started with a file.
+			image.reportIgnoredVariables(static, reason)
+		}
 		return nil, nil
 	}
 
+	usedFiles = append(usedFiles, mounted)
 	file, err := readFile(Sources{File: mounted}, warnings)
 	if err != nil {
 		return nil, err
@@ -106,6 +115,7 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	if err := image.translate(file); err != nil {
 		return nil, err
 	}
+	image.reportOverriddenVariables(s.File)
 	if unused := image.unusedVariables(); len(unused) > 0 {
 		*warnings = append(*warnings, "these environment variables have no effect: "+strings.Join(unused, ", "))
 	}
@@ -293,10 +303,11 @@ var (
 
 // takeSettings consumes the variables with a prefix that name a setting.
 func (k *kafkaImage) takeSettings(prefix string) {
+	k.reportMisspelledClientAuth(prefix)
 	for _, name := range sortedKeys(k.env) {
 		suffix, ok := strings.CutPrefix(name, prefix)
 		key := settingOfVariable(suffix)
-		if !ok || !known(key) && len(AccessPlugins(map[string]string{key: k.env[name]})) == 0 {
+		if !ok || !known(key) && pluginIn(key, k.env[name]) == "" {
 			continue
 		}
 		value := strings.TrimSpace(k.take(name))

@@ -43,7 +43,7 @@ func (k *kafkaImage) addBitnamiPrefix() {
 
 // translateBitnami derives the TLS and SASL settings that Bitnami's image generates from its own variables.
 func (k *kafkaImage) translateBitnami() {
-	if slices.ContainsFunc(k.listenerNames(), func(l string) bool { return strings.HasSuffix(protocolOf(k.settings, l), "SSL") }) {
+	if usesTLS(k.settings) {
 		k.bitnamiTLS()
 	}
 	if listeners := saslListenerNames(k.settings); len(listeners) > 0 {
@@ -55,8 +55,9 @@ func (k *kafkaImage) translateBitnami() {
 	}
 }
 
-func (k *kafkaImage) listenerNames() (names []string) {
-	for _, listener := range slices.Concat(splitList(k.settings["listeners"]), splitList(k.settings["controller.listener.names"])) {
+// listenersIn returns the lower-case names of the listeners that a node has or connects to.
+func listenersIn(settings map[string]string) (names []string) {
+	for _, listener := range slices.Concat(splitList(settings["listeners"]), splitList(settings["controller.listener.names"])) {
 		name, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(listener)), "://")
 		names = append(names, name)
 	}
@@ -79,7 +80,7 @@ func (k *kafkaImage) bitnamiTLS() {
 	password, truststore := k.takeOrRead("KAFKA_CERTIFICATE_PASSWORD"), k.take("KAFKA_TLS_TRUSTSTORE_FILE")
 	k.setDefault("ssl.key.password", password)
 	k.setDefault("ssl.client.auth", cmp.Or(k.take("KAFKA_TLS_CLIENT_AUTH"), "required"))
-	for _, listener := range k.listenerNames() {
+	for _, listener := range listenersIn(k.settings) {
 		k.setDefault(listenerPrefix+listener+".ssl.client.auth", k.take("KAFKA_TLS_"+strings.ToUpper(listener)+"_CLIENT_AUTH"))
 	}
 	if !strings.EqualFold(k.take("KAFKA_TLS_TYPE"), "PEM") {

@@ -278,7 +278,7 @@ func TestUnsupportedKafkaVariablesStopTheStart(t *testing.T) {
 		wantLoadError(t, inContainer(t, environment, nil), want)
 	}
 	b, _ := load(t, inContainer(t, "KAFKA_NODE_ID=1\nKAFKA_LISTENER_NAME_A_PLAIN_SASL_SERVER_CALLBACK_HANDLER_CLASS=com.example.Ldap", nil))
-	if len(b.AccessPlugins()) != 1 {
+	if len(b.Unenforced()) != 1 {
 		t.Error("an authentication plugin in a variable was dropped, so the broker would start without it")
 	}
 }

@@ -100,7 +100,7 @@ func spelled(m map[string]string, name string) (text string, ok bool) {
 }
 
 // ofListener returns a listener's override of a setting. Kafka silently ignores a listener name that is not lower
-// case; Barnabas accepts any case.
+// case; Barnabas accepts any case, and [Broker.Unenforced] reports where that changes access.
 func (b *Broker) ofListener(listener string, key *Key) (value, bool) {
 	name := listenerPrefix + strings.ToLower(listener) + "." + key.Name
 	for _, m := range []map[string]string{b.dynamic, b.clusterDefaults, b.static} {

@@ -83,14 +83,16 @@ func Load(s Sources) (*Broker, []string, error) {
 		return nil, nil, err
 	}
 	static := merge([]layer{flags, options, environ, file})
-	image, err := applyKafkaImage(static, &s, &warnings)
+	var from origin
+	image, err := applyKafkaImage(static, &s, &from, &warnings)
 	if err != nil {
 		return nil, nil, err
 	}
 	if err := resolve(static, s.Environ); err != nil {
 		return nil, nil, err
 	}
-	jaasErr := applyJAASFile(static, s.Environ) // This error is fatal only if the settings are incomplete without the JAAS file.
+	from.readJVMOptions(s.Environ, static)
+	jaasErr := applyJAASFile(static, s.Environ, &from) // This error is fatal only if the settings are incomplete without the JAAS file.
 	_, nodeIDGiven := static["node.id"]
 	if _, old := static["broker.id"]; old {
 		nodeIDGiven = true
@@ -120,7 +122,7 @@ func Load(s Sources) (*Broker, []string, error) {
 	if jaasErr != nil {
 		warnings = append(warnings, jaasErr.Error())
 	}
-	b.Image = image
+	b.Image, b.origin = image, from
 	if b.Cluster.ControllerOnly && !nodeIDGiven {
 		return nil, nil, invalid("process.roles", "controller", "a controller-only node is not assigned an id automatically: set a unique node.id")
 	}

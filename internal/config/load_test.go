@@ -93,7 +93,7 @@ func TestDefaults(t *testing.T) {
 	}
 	ignore := cmp.FilterPath(func(p cmp.Path) bool {
 		n := p.Last().String()
-		return n == ".static" || n == ".clusterDefaults" || n == ".dynamic" || n == ".memoryBytes" || n == ".topicEntries"
+		return n == ".static" || n == ".clusterDefaults" || n == ".dynamic" || n == ".origin" || n == ".memoryBytes" || n == ".topicEntries"
 	}, cmp.Ignore())
 	if d := cmp.Diff(want, *b, ignore, cmp.AllowUnexported(Broker{})); d != "" {
 		t.Errorf("defaults (-want +got):\n%s", d)

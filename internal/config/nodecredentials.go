@@ -1,20 +1,10 @@
 package config
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // AuthenticatesClients reports whether a listener asks clients for SASL credentials or a certificate.
 func (b *Broker) AuthenticatesClients(l Listener) bool {
-	return l.Authenticated() || l.Encrypted() && !strings.EqualFold(b.listenerValue(l.Name, "ssl.client.auth").text, "none")
-}
-
-// HasOwnClientAuth reports whether a listener sets ssl.client.auth itself, rather than inheriting it.
-func (b *Broker) HasOwnClientAuth(listener string) bool {
-	key, _ := LookupBrokerKey("ssl.client.auth")
-	_, isSet := b.ofListener(listener, &key)
-	return isSet
+	return l.Authenticated() || l.Encrypted() && b.clientAuth(l.Name) != "none"
 }
 
 // RestrictsAccess reports whether an authorizer, or authentication on any listener, is configured. If so, a peer is

@@ -1,13 +1,13 @@
 package config
 
 import (
-	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// builtInClasses lists the settings that name a Java class for authentication or policy. For each it gives the
-// Kafka classes whose behavior is built into Barnabas.
+// builtInClasses lists the settings that name a Java class or provider for authentication or policy. For each it gives the
+// values whose behavior is built into Barnabas.
 func builtInClasses() map[string][]string {
 	const security, oauth = "org.apache.kafka.common.security.", "org.apache.kafka.common.security.oauthbearer."
 	return map[string][]string{
@@ -26,31 +26,29 @@ func builtInClasses() map[string][]string {
 		"sasl.oauthbearer.jwt.validator.class": {oauth + "DefaultJwtValidator", oauth + "BrokerJwtValidator"},
 		"sasl.oauthbearer.jwt.retriever.class": {oauth + "DefaultJwtRetriever", oauth + "ClientCredentialsJwtRetriever", oauth + "FileJwtRetriever"},
 		"ssl.engine.factory.class":             {security + "ssl.DefaultSslEngineFactory"},
+		"security.providers":                   nil,
+		"ssl.provider":                         {"SunJSSE"},
+		"ssl.trustmanager.algorithm":           {"PKIX", "SunPKIX", "X509", "X.509", "SunX509"},
 		"create.topic.policy.class.name":       nil,
 		"alter.config.policy.class.name":       nil,
 	}
 }
 
-// AccessPlugins returns, as name=class, the settings that name an authentication or policy plugin which Barnabas
-// cannot run. Ignoring one would let in a client, or allow a change, that the plugin rejects.
-func AccessPlugins(settings map[string]string) (plugins []string) {
-	builtIn := builtInClasses()
-	for _, name := range sortedKeys(settings) {
-		class := strings.TrimSpace(settings[name])
-		for key, classes := range builtIn {
-			applies := name == key || strings.HasPrefix(name, listenerPrefix) && strings.HasSuffix(name, "."+key)
-			if applies && class != "" && !slices.Contains(classes, class) {
-				plugins = append(plugins, name+"="+class)
-			}
+// pluginIn returns the authentication or policy plugin that a setting names, or "" if Barnabas has that behavior built in.
+// Ignoring a plugin would let in a client, or allow a change, that the plugin rejects.
+func pluginIn(name, value string) string {
+	value = strings.TrimSpace(value)
+	if m := loginModuleClass.FindStringSubmatch(value); m != nil && name != "sasl.jaas.config" && isSetting(name, "sasl.jaas.config") {
+		if !isBuiltInClass(m[1]) && !strings.HasSuffix(m[1], ".Krb5LoginModule") { // Kerberos is rejected where it is enabled.
+			return m[1]
 		}
 	}
-	return plugins
+	for key, classes := range builtInClasses() {
+		if isSetting(name, key) && !slices.ContainsFunc(classes, func(class string) bool { return strings.EqualFold(class, value) }) {
+			return value
+		}
+	}
+	return ""
 }
 
-// AccessPlugins applies the function [AccessPlugins] to the static and dynamic settings in effect.
-func (b *Broker) AccessPlugins() []string {
-	settings := maps.Clone(b.static)
-	maps.Copy(settings, b.clusterDefaults)
-	maps.Copy(settings, b.dynamic)
-	return AccessPlugins(settings)
-}
+var loginModuleClass = regexp.MustCompile(`(?i)^(\w+(?:\.[\w$]+)+)\s+(?:required|requisite|sufficient|optional)\b`)

@@ -26,7 +26,7 @@ func TestAccessPlugins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := b.AccessPlugins(); slices.Contains(got, line) != want {
+		if got := b.Unenforced(); slices.ContainsFunc(got, func(u Unenforced) bool { return u.Setting == line }) != want {
 			t.Errorf("%s: unsupported plugins are %q", line, got)
 		}
 	}

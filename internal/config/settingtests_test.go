@@ -60,6 +60,7 @@ func proofs() map[string]string {
 		"test/httpapi.TestConsumerLimits":                         "http.api.max.consumers http.api.consumer.idle.timeout.ms",
 		"test/httpapi.TestConsoleOIDCLogin":                       "http.console.oidc.issuer.url http.console.oidc.client.id http.console.oidc.client.secret http.console.oidc.user.claim http.console.oidc.scopes http.console.oidc.groups.claim http.console.oidc.group.users",
 		"test/httpapi.TestConsoleReadOnly":                        "http.console.read.only",
+		"broker.TestRevokedClientsAreDisconnected":                "ssl.crl.location",
 		"broker.TestHTTPListener":                                 "http.listen http.tls http.login",
 		"broker.TestSASLSettings":                                 "sasl.enabled.mechanisms connections.max.reauth.ms sasl.server.max.receive.size sasl.jaas.config connection.failed.authentication.delay.ms",
 		"broker.TestDelegationSettings":                           "delegation.token.secret.key delegation.token.expiry.time.ms delegation.token.max.lifetime.ms",

@@ -18,6 +18,7 @@ type TLS struct {
 	// same as inline PEM.
 	Truststore, Trusted string
 	TruststorePassword  string
+	CRL                 string   // ssl.crl.location
 	ClientAuth          string   // none, requested or required
 	PrincipalRules      string   // ssl.principal.mapping.rules
 	SkipHostnameCheck   bool     // Hostname verification is off for inter-broker connections.
@@ -35,27 +36,55 @@ func tlsKeys() []string {
 		"ssl.keystore.location", "ssl.keystore.type", "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.keystore.password", "ssl.key.password",
 		"ssl.truststore.location", "ssl.truststore.type", "ssl.truststore.certificates", "ssl.truststore.password",
 		"ssl.client.auth", "ssl.enabled.protocols", "ssl.cipher.suites", "ssl.principal.mapping.rules", "ssl.endpoint.identification.algorithm",
-		"ssl.allow.dn.changes", "ssl.allow.san.changes", "ssl.protocol",
+		"ssl.allow.dn.changes", "ssl.allow.san.changes", "ssl.protocol", "ssl.crl.location",
 	}
 }
 
 // TLS returns a listener's TLS settings, falling back to the broker-wide ones.
 func (b *Broker) TLS(listener string) *TLS {
 	text := func(key string) string { return b.listenerValue(listener, key).text }
-	clientAuth := text("ssl.client.auth")
-	if key, _ := LookupBrokerKey("ssl.client.auth"); slices.ContainsFunc(b.AllListeners(), func(l Listener) bool { return l.Name == listener && l.Authenticated() }) {
-		own, _ := b.ofListener(listener, &key) // A SASL listener uses only its own ssl.client.auth (KIP-684).
-		clientAuth = cmp.Or(own.text, "none")
-	}
 	return &TLS{
 		Keystore: text("ssl.keystore.location"), Key: text("ssl.keystore.key"), Chain: text("ssl.keystore.certificate.chain"),
 		KeystorePassword: text("ssl.keystore.password"), KeyPassword: text("ssl.key.password"),
 		Truststore: text("ssl.truststore.location"), Trusted: text("ssl.truststore.certificates"), TruststorePassword: text("ssl.truststore.password"),
-		ClientAuth: clientAuth, PrincipalRules: text("ssl.principal.mapping.rules"), SkipHostnameCheck: text("ssl.endpoint.identification.algorithm") == "",
+		CRL:        text("ssl.crl.location"),
+		ClientAuth: b.clientAuth(listener), PrincipalRules: text("ssl.principal.mapping.rules"), SkipHostnameCheck: text("ssl.endpoint.identification.algorithm") == "",
 		Protocols: b.listenerValue(listener, "ssl.enabled.protocols").list, Ciphers: b.listenerValue(listener, "ssl.cipher.suites").list,
 		AllowDNChanges: b.listenerValue(listener, "ssl.allow.dn.changes").bool, AllowSANChanges: b.listenerValue(listener, "ssl.allow.san.changes").bool,
 		ClientTLS12: strings.EqualFold(text("ssl.protocol"), "TLSv1.2"),
 	}
+}
+
+// clientAuth returns a listener's ssl.client.auth. A prefix that is not in lower case, which Kafka ignores, can only make it
+// stricter. The exception is a listener for nodes, which may depend on that prefix to reach each other: see
+// hiddenByMiscasedPrefixes.
+func (b *Broker) clientAuth(listener string) string {
+	key, _ := LookupBrokerKey("ssl.client.auth")
+	own, isSet := b.ofListener(listener, &key)
+	mayRelax := listener == HTTPListener || slices.Contains(b.Cluster.NodeListenerNames(), listener)
+	if onKafka := b.clientAuthOnKafka(listener); !isSet || !mayRelax && isStricter(onKafka, own.text) {
+		return onKafka
+	}
+	return own.text
+}
+
+// clientAuthOnKafka is clientAuth without the prefixes that are not in lower case.
+func (b *Broker) clientAuthOnKafka(listener string) string {
+	name := listenerPrefix + strings.ToLower(listener) + ".ssl.client.auth"
+	if own := cmp.Or(b.dynamic[name], b.clusterDefaults[name], b.static[name]); own != "" {
+		return javaTrim(own)
+	}
+	if slices.ContainsFunc(b.AllListeners(), func(l Listener) bool { return l.Name == listener && l.Authenticated() }) {
+		return "none" // A SASL listener uses only its own ssl.client.auth (KIP-684).
+	}
+	general, _ := b.value("ssl.client.auth")
+	return general.text
+}
+
+// isStricter compares two values of ssl.client.auth.
+func isStricter(a, b string) bool {
+	ascending := []string{"requested", "required"}
+	return slices.Index(ascending, a) > slices.Index(ascending, b)
 }
 
 // Plain reports whether a listener uses PLAINTEXT.

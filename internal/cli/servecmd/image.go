@@ -14,9 +14,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/membership/zkclaim"
 	"github.com/barnabas-log/barnabas/internal/node/format"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -25,6 +27,9 @@ import (
 // file to the first directory, so that the image's environment variables also apply at the next start.
 func prepareAsKafkaImage(cfg *config.Broker) error {
 	fsys, dir := vfs.OS{}, cfg.LogDirs[0]
+	if err := nodeauth.CheckEnforceable(cfg, fsys); err != nil { // The corrected settings may need another id, or other users.
+		return &usage.Error{Err: err}
+	}
 	if o := (format.Options{ClusterID: cfg.Image.ClusterID, IgnoreFormatted: true}); o.ClusterID != "" || len(cfg.Image.Users) > 0 {
 		o.Users = ImageUsers(cfg)
 		if _, err := format.Directories(fsys, cfg, o, time.Now()); err != nil {

@@ -173,6 +173,11 @@ type Stats struct {
 // Peers returns the connected Dafka nodes, sorted by endpoint.
 func (b *Bridge) Peers() []rfc46.Peer { return b.writer.node.Peers() }
 
+// Endpoints returns the addresses on which the bridge publishes.
+func (b *Bridge) Endpoints() []string {
+	return []string{b.writer.node.Endpoint(), b.reader.Node.Endpoint()}
+}
+
 // Stats returns the counters.
 func (b *Bridge) Stats() Stats {
 	b.mu.Lock()

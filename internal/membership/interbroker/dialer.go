@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -37,28 +38,25 @@ type DialerOptions struct {
 type Dialer struct {
 	opts   DialerOptions
 	quorum atomic.Pointer[quorum.Quorum] // Nil until the metadata log is open.
-}
-
-// NewDialer returns a Dialer. It can be used before the node has an id or any metadata.
-func NewDialer(o DialerOptions) *Dialer { return &Dialer{opts: o} }
-
-// PeerOptions returns the options for a pool of inter-broker connections with the given client id.
-func (d *Dialer) PeerOptions(clientID string) peers.Options {
-	p := &poolDialer{Dialer: d}
-	p.mu.keystores = map[string]*keystore.Reloader{}
-	return peers.Options{ClientID: clientID, Dial: p.dial, SASL: d.mechanismFor}
-}
-
-// poolDialer is a Dialer with the certificates that one pool has loaded.
-type poolDialer struct {
-	*Dialer
-	mu struct {
+	mu     struct {
 		sync.Mutex
 		keystores map[string]*keystore.Reloader // Keyed by listener name.
 	}
 }
 
-func (d *poolDialer) dial(ctx context.Context, address string) (net.Conn, error) {
+// NewDialer returns a Dialer. It can be used before the node has an id or any metadata.
+func NewDialer(o DialerOptions) *Dialer {
+	d := &Dialer{opts: o}
+	d.mu.keystores = map[string]*keystore.Reloader{}
+	return d
+}
+
+// PeerOptions returns the options for a pool of inter-broker connections with the given client id.
+func (d *Dialer) PeerOptions(clientID string) peers.Options {
+	return peers.Options{ClientID: clientID, Dial: d.dial, SASL: d.mechanismFor}
+}
+
+func (d *Dialer) dial(ctx context.Context, address string) (net.Conn, error) {
 	nc, err := d.opts.Dial(ctx, address)
 	if err != nil {
 		return nil, err
@@ -76,7 +74,7 @@ func (d *poolDialer) dial(ctx context.Context, address string) (net.Conn, error)
 }
 
 // keystoreFor returns a listener's certificates under its current settings.
-func (d *poolDialer) keystoreFor(name string) (*keystore.Reloader, error) {
+func (d *Dialer) keystoreFor(name string) (*keystore.Reloader, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k, settings := d.mu.keystores[name], cmp.Or(d.opts.TLS(name), d.opts.Config.TLS(name))
@@ -88,6 +86,17 @@ func (d *poolDialer) keystoreFor(name string) (*keystore.Reloader, error) {
 		d.mu.keystores[name] = k
 	}
 	return k, err
+}
+
+// CloseRevoked closes the connections to nodes whose certificates are revoked. fileOf returns a listener's current ssl.crl.location.
+func (d *Dialer) CloseRevoked(fileOf func(listener string) string) {
+	d.mu.Lock()
+	keystores := maps.Clone(d.mu.keystores)
+	d.mu.Unlock()
+	for name, k := range keystores {
+		k.SetRevocationFile(fileOf(name))
+		k.CloseRevoked()
+	}
 }
 
 // mechanismFor returns the SASL mechanism for an address, or nil if its listener does not use SASL.

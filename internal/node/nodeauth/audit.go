@@ -41,7 +41,7 @@ func (a *Auth) CheckBootstrap() error {
 // its configuration suggests. Each finding is logged once. configFor returns the effective configuration for an
 // image.
 func (a *Auth) NewAuditor(self model.NodeID, current *metadata.Image, configFor func(*metadata.Image) *config.Broker) func(*metadata.Delta, *metadata.Image) {
-	a.reportAccessPlugins(configFor(current))
+	a.reportUnenforced(configFor(current))
 	var reportedNodes, reportedSecrets bool
 	return func(_ *metadata.Delta, image *metadata.Image) {
 		c := configFor(image)

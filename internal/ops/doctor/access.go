@@ -17,8 +17,8 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 		d.note(check, "run doctor as a user with describe-configs permission on the cluster", "cannot read the broker's settings, so its security was not checked")
 		return
 	}
-	for _, plugin := range config.AccessPlugins(settings) {
-		d.change(check, "configure access with built-in settings and remove this one: docs/operating/access.md", "%s is not enforced: Barnabas cannot load Java classes", plugin)
+	for _, u := range config.UnenforcedIn(settings) {
+		d.change(check, u.Advice+": docs/operating/access.md", "%s is not enforced", u.Setting)
 	}
 	for _, listener := range splitList(settings["listeners"]) {
 		name, address, _ := strings.Cut(listener, "://")

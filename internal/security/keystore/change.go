@@ -19,6 +19,9 @@ func CheckChange(was, will *config.TLS) error {
 		_, err = Roots(will)
 	}
 	if err == nil {
+		_, err = loadRevocations(will)
+	}
+	if err == nil {
 		_, err = ParsePrincipalRules(will.PrincipalRules)
 	}
 	if err != nil || was == nil {

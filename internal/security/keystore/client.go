@@ -34,14 +34,16 @@ func OwnPrincipal(s *config.TLS) (string, error) {
 	return names.Principal(leaf)
 }
 
-// SetIfChanged is like Set but does nothing if the settings are unchanged.
+// SetIfChanged is like Set but does nothing if the settings are unchanged. It leaves ssl.crl.location to
+// [Reloader.SetRevocationFile].
 func (k *Reloader) SetIfChanged(s *config.TLS) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if reflect.DeepEqual(s, k.settings) {
+	next := *s
+	if next.CRL = k.settings.CRL; reflect.DeepEqual(&next, k.settings) {
 		return nil
 	}
-	return k.loadLocked(s)
+	return k.loadLocked(&next)
 }
 
 // ClientHandshake performs the client TLS handshake with address. The server's certificate must be trusted and, unless
@@ -61,15 +63,26 @@ func (k *Reloader) ClientHandshake(ctx context.Context, c net.Conn, address stri
 		return nil, err
 	}
 	hosts := append(slices.Clone(names), host)
+	c = &dialedConn{c, k}
+	var chains [][]*x509.Certificate
 	secret := tls.Client(c, &tls.Config{
 		MinVersion: own.MinVersion, MaxVersion: maxVersion, CipherSuites: own.CipherSuites, DynamicRecordSizingDisabled: true,
 		ServerName: hosts[0], InsecureSkipVerify: true, // VerifyConnection does the verification instead, with Java's rules for host names.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.Certificates[0], nil },
-		VerifyConnection:     func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates, roots, hosts, anyHost) },
+		VerifyConnection: func(s tls.ConnectionState) (err error) {
+			if chains, err = verifyServer(s.PeerCertificates, roots, hosts, anyHost); err != nil {
+				return err
+			}
+			if err := k.checkPeer(own, chains); err != nil {
+				return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+			}
+			return nil
+		},
 	})
 	if err := secret.HandshakeContext(ctx); err != nil {
 		c.Close()
 		return nil, err
 	}
+	k.Track(c, chains)
 	return secret, nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // verifyServer verifies a server's certificate chain and, unless anyHost is set, that it is for one of the hosts.
-func verifyServer(presented []*x509.Certificate, roots *x509.CertPool, hosts []string, anyHost bool) error {
+func verifyServer(presented []*x509.Certificate, roots *x509.CertPool, hosts []string, anyHost bool) ([][]*x509.Certificate, error) {
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, c := range presented[1:] {
 		o.Intermediates.AddCert(c)
@@ -20,9 +20,9 @@ func verifyServer(presented []*x509.Certificate, roots *x509.CertPool, hosts []s
 		err = fmt.Errorf("%w; advertise a host that is in the node's certificate (advertised.listeners)", VerifyHost(chains[0], hosts[0]))
 	}
 	if err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: err}
+		return nil, &tls.CertificateVerificationError{UnverifiedCertificates: presented, Err: err}
 	}
-	return nil
+	return chains, nil
 }
 
 // VerifyHost checks that the first certificate of a verified chain is for a host. Like Java, and unlike Go, it matches

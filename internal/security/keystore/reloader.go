@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -23,13 +24,16 @@ const checkInterval = 5 * time.Second
 // Reloader keeps a listener's settings up to date.
 type Reloader struct {
 	// renewed is called after a reload, with nil or the reason it failed.
-	renewed func(error)
+	renewed     func(error)
+	revocations atomic.Pointer[Revocations]
+	// tracked maps a net.Conn to the verified chains of its peer.
+	tracked sync.Map
 
 	mu        sync.Mutex
 	settings  *config.TLS
 	current   *tls.Config
 	lastCheck time.Time
-	files     [2]fileState // State of the keystore and truststore when they were last read.
+	files     [3]fileState // State of the keystore, the truststore and the revocation list when they were last read.
 	failed    bool         // The last reload failed.
 	// outgoing means that the node also dials peers, which are verified against roots. If roots is nil, the system's CAs
 	// are used.
@@ -43,7 +47,7 @@ type fileState struct {
 	modified time.Time
 }
 
-// Open loads the keystore and truststore.
+// Open loads the keystore, the truststore and the revocation list.
 func Open(s *config.TLS, renewed func(error)) (*Reloader, error) {
 	k := &Reloader{renewed: renewed}
 	return k, k.Set(s)
@@ -57,7 +61,44 @@ func (k *Reloader) Set(s *config.TLS) error {
 }
 
 func (k *Reloader) loadLocked(s *config.TLS) error {
-	files := [2]fileState{statFiles(s.Keystore), statFiles(s.Truststore)} // Stat before reading, so that a concurrent write is noticed later.
+	files := statAll(s) // Stat before reading, so that a concurrent write is noticed later.
+	revocations, err := loadRevocations(s)
+	if err != nil {
+		return err
+	}
+	if err := k.loadStoresLocked(s); err != nil {
+		return err
+	}
+	k.revocations.Store(revocations)
+	k.settings, k.files, k.failed, k.lastCheck = s, files, false, time.Now()
+	return nil
+}
+
+// reloadLocked loads the stores and the revocation list independently, so that damage to one does not hold back the other.
+func (k *Reloader) reloadLocked() error {
+	revocations, err := loadRevocations(k.settings)
+	if err == nil {
+		k.revocations.Store(revocations)
+	}
+	return errors.Join(err, k.loadStoresLocked(k.settings))
+}
+
+// SetRevocationFile changes only ssl.crl.location. If the file cannot be loaded, the old lists apply until it can.
+func (k *Reloader) SetRevocationFile(file string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if file == k.settings.CRL {
+		return
+	}
+	s := *k.settings
+	s.CRL = file
+	k.settings, k.files = &s, statAll(&s)
+	err := k.reloadLocked()
+	k.failed = err != nil
+	k.renewed(err)
+}
+
+func (k *Reloader) loadStoresLocked(s *config.TLS) error {
 	c, err := load(s)
 	if err != nil {
 		return err
@@ -68,11 +109,15 @@ func (k *Reloader) loadLocked(s *config.TLS) error {
 		}
 	}
 	if k.outgoing {
-		if k.roots, err = Roots(s); err != nil {
+		roots, err := Roots(s)
+		if err != nil {
 			return err
 		}
+		k.roots = roots
 	}
-	k.settings, k.current, k.files, k.failed, k.lastCheck = s, c, files, false, time.Now()
+	// Unlike VerifyPeerCertificate, this also runs when a session is resumed.
+	c.VerifyConnection = func(state tls.ConnectionState) error { return k.checkPeer(c, state.VerifiedChains) }
+	k.current = c
 	return nil
 }
 
@@ -100,19 +145,21 @@ func (k *Reloader) currentConfig() *tls.Config {
 		return k.current
 	}
 	k.lastCheck = time.Now()
-	files := [2]fileState{statFiles(k.settings.Keystore), statFiles(k.settings.Truststore)}
+	files := statAll(k.settings)
 	changed := files != k.files
 	if !changed && !k.failed { // Retry after a failure, because fixing a file's owner or permissions does not change its fileState.
 		return k.current
 	}
-	err := k.loadLocked(k.settings)
-	if err != nil {
-		k.files, k.failed = files, true
-	}
+	err := k.reloadLocked()
+	k.files, k.failed = files, err != nil
 	if err == nil || changed { // Report a persistent error only once.
 		k.renewed(err)
 	}
 	return k.current
+}
+
+func statAll(s *config.TLS) [3]fileState {
+	return [3]fileState{statFiles(s.Keystore), statFiles(s.Truststore), statFiles(s.CRL)}
 }
 
 func statFiles(file string) fileState {
@@ -159,6 +206,18 @@ func Roots(s *config.TLS) (*x509.CertPool, error) {
 	if s.Truststore == "" && s.Trusted == "" {
 		return nil, nil
 	}
+	all, err := trustedCertificates(s)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	for _, x := range all {
+		roots.AddCert(x)
+	}
+	return roots, nil
+}
+
+func trustedCertificates(s *config.TLS) ([]*x509.Certificate, error) {
 	text, key, err := read("ssl.truststore.location", s.Truststore, "ssl.truststore.certificates", s.Trusted)
 	if err != nil {
 		return nil, err
@@ -167,11 +226,7 @@ func Roots(s *config.TLS) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
-	roots := x509.NewCertPool()
-	for _, x := range all {
-		roots.AddCert(x)
-	}
-	return roots, nil
+	return all, nil
 }
 
 // Skipped describes the entries of the keystore and truststore that are ignored because Go cannot use them.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -17,16 +18,15 @@ import (
 // more than the rest of an HTTP request.
 type httpAuth struct {
 	config *config.Broker
-	// required and acceptsCertificates are the results of RequiresAuthentication and AcceptsCertificates.
-	required, acceptsCertificates bool
-	sasl                          []listenerSASL
-	principalRules                func() (keystore.PrincipalMapper, error)
+	config.HTTPAccess
+	// principalRules has an entry for each listener in Certificates.
+	principalRules map[string]func() (keystore.PrincipalMapper, error)
 }
 
-// listenerSASL holds the SASL settings of a client listener.
-type listenerSASL struct {
-	name string
-	*config.SASL
+// saslListeners returns the listeners whose passwords and tokens a request may use. trusts reports whether a listener
+// accepts the request's client certificate.
+func (x *httpAuth) saslListeners(trusts func(listener string) bool) []config.HTTPSASL {
+	return slices.DeleteFunc(slices.Clone(x.SASL), func(l config.HTTPSASL) bool { return l.CertificateOf != "" && !trusts(l.CertificateOf) })
 }
 
 func (h *authnHandler) httpAuth() *httpAuth {
@@ -34,17 +34,11 @@ func (h *authnHandler) httpAuth() *httpAuth {
 	if cached := h.httpAuthCache.Load(); cached != nil && cached.config == c {
 		return cached
 	}
-	x := &httpAuth{config: c, acceptsCertificates: c.HasOwnClientAuth(config.HTTPListener), principalRules: sync.OnceValues(h.parseHTTPPrincipalRules)}
-	for _, l := range c.Listeners {
-		if slices.Contains(c.Cluster.Controllers, l.Name) {
-			continue
-		}
-		x.required = x.required || c.AuthenticatesClients(l)
-		if l.Authenticated() {
-			x.sasl = append(x.sasl, listenerSASL{l.Name, c.SASL(l.Name)})
-		} else if c.AuthenticatesClients(l) {
-			x.acceptsCertificates = true
-		}
+	x := &httpAuth{config: c, HTTPAccess: c.HTTPAccess(), principalRules: map[string]func() (keystore.PrincipalMapper, error){}}
+	for _, listener := range x.Certificates {
+		x.principalRules[listener] = sync.OnceValues(func() (keystore.PrincipalMapper, error) {
+			return keystore.ParsePrincipalRules(c.HTTPPrincipalRules(listener))
+		})
 	}
 	h.httpAuthCache.Store(x)
 	return x
@@ -53,16 +47,21 @@ func (h *authnHandler) httpAuth() *httpAuth {
 // RequiresAuthentication reports whether any listener that clients can use authenticates them.
 func (a *API) RequiresAuthentication() bool { return a.authn.requiresAuthentication() }
 
-func (h *authnHandler) requiresAuthentication() bool { return h.httpAuth().required }
+func (h *authnHandler) requiresAuthentication() bool { return h.httpAuth().RequiresCredentials }
 
 // AcceptsCertificates reports whether a client certificate alone authenticates an HTTP client. If all Kafka clients
 // must authenticate with SASL, an inherited ssl.client.auth is not enough, because HTTP would then be a way around
 // SASL.
-func (a *API) AcceptsCertificates() bool { return a.authn.httpAuth().acceptsCertificates }
+func (a *API) AcceptsCertificates() bool { return len(a.authn.httpAuth().Certificates) > 0 }
+
+// AcceptsAnyCredentials reports whether an HTTP client has a way to authenticate.
+func (a *API) AcceptsAnyCredentials() bool {
+	return a.AcceptsCertificates() || len(a.authn.httpAuth().SASL) > 0
+}
 
 // ReauthInterval returns the shortest connections.max.reauth.ms of the client listeners, or 0 if none has one.
 func (a *API) ReauthInterval() (shortest time.Duration) {
-	for _, l := range a.authn.httpAuth().sasl {
+	for _, l := range a.authn.httpAuth().SASL {
 		for _, lifetime := range l.SessionLifetime {
 			if lifetime > 0 && (shortest == 0 || lifetime < shortest) {
 				shortest = lifetime
@@ -73,8 +72,9 @@ func (a *API) ReauthInterval() (shortest time.Duration) {
 }
 
 // CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
-func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
-	listeners := a.authn.httpAuth().sasl
+// trusts reports whether a listener accepts the request's client certificate.
+func (a *API) CheckPassword(user, password string, trusts func(listener string) bool) (ok bool, failureDelay time.Duration) {
+	listeners := a.authn.httpAuth().saslListeners(trusts)
 	for _, check := range []func(*authn.Users, []string, string, string) bool{a.authn.passwords.Knows, a.authn.passwords.Verify} {
 		for _, settings := range listeners {
 			users := authn.Users{Plain: settings.Plain, Scram: a.authn.scramKeysOf}
@@ -88,11 +88,11 @@ func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.D
 }
 
 // CheckToken returns the user and expiry of a token that some listener would accept by OAUTHBEARER.
-func (a *API) CheckToken(ctx context.Context, token string) (user string, until time.Time, err error) {
-	err = errors.New("no listener enables OAUTHBEARER")
-	for _, l := range a.authn.httpAuth().sasl {
+func (a *API) CheckToken(ctx context.Context, token string, trusts func(listener string) bool) (user string, until time.Time, err error) {
+	err = errors.New("no listener enables OAUTHBEARER, or it also requires a client certificate")
+	for _, l := range a.authn.httpAuth().saslListeners(trusts) {
 		if l.Tokens != nil {
-			if user, until, err = a.authn.validatorFor(l.name, l.Tokens).User(ctx, token); err == nil {
+			if user, until, err = a.authn.validatorFor(l.Listener, l.Tokens).User(ctx, token); err == nil {
 				return user, until, checkUser(user)
 			}
 		}
@@ -100,17 +100,14 @@ func (a *API) CheckToken(ctx context.Context, token string) (user string, until 
 	return "", time.Time{}, err
 }
 
-func (h *authnHandler) parseHTTPPrincipalRules() (none keystore.PrincipalMapper, err error) {
-	settings := h.config.TLS(config.HTTPListener)
-	if settings.Truststore == "" && settings.Trusted == "" { // Without a truststore, a certificate from any public CA could claim a principal.
-		return none, errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
+// CertificateUser returns the user of a client certificate, on the first listener that trusts it and needs no other credential.
+func (a *API) CertificateUser(certificate *x509.Certificate, trusts func(listener string) bool) (string, error) {
+	x := a.authn.httpAuth()
+	i := slices.IndexFunc(x.Certificates, trusts)
+	if i < 0 {
+		return "", fmt.Errorf("the certificate of %.200q is revoked, or is not accepted by the ssl.truststore.location of any of the listeners %v", certificate.Subject, x.Certificates)
 	}
-	return keystore.ParsePrincipalRules(settings.PrincipalRules)
-}
-
-// CertificateUser returns the user of a client certificate that the HTTP listener has verified.
-func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
-	names, err := a.authn.httpAuth().principalRules()
+	names, err := x.principalRules[x.Certificates[i]]()
 	if err != nil {
 		return "", err
 	}

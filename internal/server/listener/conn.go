@@ -3,6 +3,7 @@ package listener
 import (
 	"container/list"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -39,6 +40,7 @@ type Conn struct {
 	net              net.Conn                 // The socket, or TLS over it. The choice is made before the first request.
 	tlsConn          atomic.Pointer[tls.Conn] // Nil without TLS.
 	handshaker       handshaker
+	chains           atomic.Pointer[[][]*x509.Certificate] // Nil until the TLS handshake has succeeded.
 	server           *Server
 	session          Session
 	frames           frameReader

@@ -67,7 +67,9 @@ func (c *Conn) handshake() error {
 		return nil
 	}
 	err := c.handshaker.run(t)
-	if err != nil && !isNormalClose(err) {
+	if err == nil {
+		c.chains.Store(new(t.ConnectionState().VerifiedChains))
+	} else if !isNormalClose(err) {
 		c.server.stats.FailedHandshakes.Add(1)
 	}
 	if plain := (tls.RecordHeaderError{}); errors.As(err, &plain) && plain.Conn != nil {
@@ -144,10 +146,16 @@ func (c *Conn) IsEncrypted() bool { return c.tlsConn.Load() != nil }
 
 // Certificate returns the verified client certificate, or nil if there is none. Call it from Handle.
 func (c *Conn) Certificate() *x509.Certificate {
-	if t := c.tlsConn.Load(); t != nil {
-		if chain := t.ConnectionState().VerifiedChains; len(chain) > 0 {
-			return chain[0][0]
-		}
+	if chains := c.VerifiedChains(); len(chains) > 0 {
+		return chains[0][0]
+	}
+	return nil
+}
+
+// VerifiedChains returns the chains of the client certificate. Any goroutine may call it, and it does not wait for a handshake.
+func (c *Conn) VerifiedChains() [][]*x509.Certificate {
+	if chains := c.chains.Load(); chains != nil {
+		return *chains
 	}
 	return nil
 }

@@ -194,7 +194,7 @@ func TestSecretsInOpenClusterWarn(t *testing.T) {
 func TestAccessPluginSettings(t *testing.T) {
 	const plugin = "create.topic.policy.class.name=com.example.Policy"
 	withNodes(t, nil, func(c *Cluster, _ *writer) {
-		if n := c.restartWith(t, plugin).count("level=ERROR msg=\"an authentication or policy plugin"); n != 3 {
+		if n := c.restartWith(t, plugin).count("level=ERROR msg=\"a security setting is configured but not enforced"); n != 3 {
 			t.Errorf("%d of 3 existing nodes log an error", n)
 		}
 		mustFailToStart(t, c.prepare(t, []string{plugin}), plugin)

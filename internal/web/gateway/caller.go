@@ -54,6 +54,9 @@ func (c *Caller) Authorize(o acl.Operation, t acl.ResourceType, name string) boo
 	return c.gateway.opts.Backend.Authorize(c.Identity, o, t, name)
 }
 
+// streamCheckInterval bounds how long a stream outlives its password or certificate.
+const streamCheckInterval = 5 * time.Second
+
 // WhileAuthenticated returns the context of a stream. It ends when the caller's credentials expire, or fail the check
 // that stands in for a Kafka client's re-authentication (KIP-368).
 func (c *Caller) WhileAuthenticated(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -67,10 +70,7 @@ func (c *Caller) WhileAuthenticated(ctx context.Context) (context.Context, conte
 	if c.credentials == nil || opts.ReauthInterval == nil {
 		return ctx, cancel
 	}
-	interval := opts.ReauthInterval()
-	if interval <= 0 {
-		return ctx, cancel
-	}
+	interval := min(cmp.Or(opts.ReauthInterval(), streamCheckInterval), streamCheckInterval)
 	var checking sync.WaitGroup
 	checking.Go(func() {
 		for backoff.Sleep(ctx, interval); ctx.Err() == nil; backoff.Sleep(ctx, interval) {
@@ -103,6 +103,9 @@ func (g *Gateway) authenticate(r *http.Request) (*Caller, error) {
 }
 
 func (g *Gateway) authenticateWith(r *http.Request, credentials Credentials) (*Caller, error) {
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 { // A session's cookie does not stand in for the certificate.
+		credentials.Chain = r.TLS.VerifiedChains[0]
+	}
 	user, until, err := g.opts.Backend.Authenticate(r.Context(), credentials)
 	host := hostToCheck(r, g.opts.Hosts)
 	switch {
@@ -121,9 +124,6 @@ func credentialsOf(r *http.Request) (c Credentials) {
 	c.User, c.Password, _ = r.BasicAuth()
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
 		c.Token = strings.TrimSpace(token)
-	}
-	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
-		c.Certificate = r.TLS.VerifiedChains[0][0]
 	}
 	return c
 }

@@ -32,8 +32,8 @@ const Anonymous = "ANONYMOUS"
 // Credentials are what a request presents. All fields may be empty.
 type Credentials struct {
 	User, Password string
-	Token          string            // An OAuth bearer token.
-	Certificate    *x509.Certificate // A verified client certificate.
+	Token          string              // An OAuth bearer token.
+	Chain          []*x509.Certificate // The verified chain of the connection's client certificate.
 	// VerifiedUser is a user whose OpenID Connect login the console has checked. It never comes from a request.
 	VerifiedUser string
 	// Person is who has logged in as VerifiedUser, which all members of a mapped group share.
@@ -66,7 +66,7 @@ type Options struct {
 	Hosts []string
 	// ExternalURL is that of a reverse proxy before the gateway, or nil. If it has a path, the server needs [StripPrefix].
 	ExternalURL *url.URL
-	// ReauthInterval returns how often the credentials of a stream are checked again; 0 means never. It may be nil.
+	// ReauthInterval returns connections.max.reauth.ms, or 0 for no limit. If it is nil, streams are not authenticated again.
 	ReauthInterval func() time.Duration
 	// MaxBodyBytes limits a request body that is read whole.
 	MaxBodyBytes int64

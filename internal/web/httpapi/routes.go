@@ -2,11 +2,14 @@ package httpapi
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -66,13 +69,30 @@ func NewHandler(o Options) http.Handler {
 	mux.HandleFunc("GET /cluster/gossip", gossipHandler(o.Node))
 	if o.Config.HTTPPprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("GET /debug/pprof/cmdline", cmdlineHandler(os.Args))
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
 	return mux
 }
+
+// cmdlineHandler is [pprof.Cmdline] without the values of secret settings, which would let its caller in on any listener.
+func cmdlineHandler(args []string) http.HandlerFunc {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if m := settingArgument.FindStringSubmatch(arg); m != nil && config.IsSecret(m[1]) {
+			args[i] = m[0] + "[hidden]"
+		}
+	}
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		io.WriteString(w, strings.Join(args, "\x00"))
+	}
+}
+
+// settingArgument matches the start of key=value, which may be attached to its flag.
+var settingArgument = regexp.MustCompile(`^(?:--\w+=|-o=?)?\s*([^=\s]+)\s*=`)
 
 // withGateway passes the requests that are not for monitoring to the gateway, if it is enabled. The monitoring routes
 // keep their own authentication.

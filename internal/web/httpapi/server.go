@@ -62,7 +62,22 @@ func Listen(o Options) (*Server, error) {
 	}
 	routes := withGateway(o, requireBasicAuth(c.HTTPLogin, NewHandler(o)))
 	server := NewHTTPServer(gateway.StripPrefix(c.HTTPAPI.ExternalURL, routes), o.Log)
+	if certificates != nil {
+		server.ConnState = trackCertificates(certificates)
+	}
 	return &Server{Certificates: certificates, http: server, listener: l, log: o.Log}, nil
+}
+
+// trackCertificates lets a revocation close the connections of HTTPS clients.
+func trackCertificates(certificates *keystore.Reloader) func(net.Conn, http.ConnState) {
+	return func(c net.Conn, state http.ConnState) {
+		switch t := c.(*tls.Conn); state {
+		case http.StateActive:
+			certificates.Track(t.NetConn(), t.ConnectionState().VerifiedChains)
+		case http.StateClosed, http.StateHijacked:
+			certificates.Forget(t.NetConn())
+		}
+	}
 }
 
 // Run serves requests until Shutdown or Close.

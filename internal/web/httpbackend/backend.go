@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/internal/server/admission"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
@@ -45,6 +46,8 @@ type Options struct {
 	Image    func() *metadata.Image
 	Nodes    *interbroker.Client
 	Budget   *listener.Budget
+	// Keystore returns the certificates of a TLS listener, or nil if it is not open.
+	Keystore func(listener string) *keystore.Reloader
 	// Accounts and Scheduler are those of [listener.Options].
 	Accounts  *accounts.Table
 	Scheduler *admission.Scheduler
@@ -72,20 +75,26 @@ func (b *Backend) Stop(ctx context.Context) { b.local.Stop(ctx) }
 // unless http.login is set.
 func (b *Backend) Authenticate(ctx context.Context, c gateway.Credentials) (user string, until time.Time, err error) {
 	api := b.opts.API
+	trusts := func(listener string) bool {
+		k := b.opts.Keystore(listener)
+		return k != nil && k.VerifyClient(c.Chain) == nil
+	}
 	switch required := api.RequiresAuthentication(); {
 	case c.VerifiedUser != "":
 		user = c.VerifiedUser
+	case required && !api.AcceptsAnyCredentials():
+		return "", until, fmt.Errorf("%w: the client listeners require a certificate, and the HTTP listener asks for none: see http.tls", gateway.ErrUnauthenticated)
 	case required && c.Token != "":
-		user, until, err = api.CheckToken(ctx, c.Token)
+		user, until, err = api.CheckToken(ctx, c.Token, trusts)
 	case required && c.User != "":
-		ok, delay := api.CheckPassword(c.User, c.Password)
+		ok, delay := api.CheckPassword(c.User, c.Password, trusts)
 		if user = c.User; !ok {
 			backoff.Sleep(ctx, delay)
-			err = fmt.Errorf("wrong password for the user %.64q, or no such user", c.User)
+			err = fmt.Errorf("wrong password for the user %.64q, no such user, or no client certificate that the user's listener requires", c.User)
 		}
-	case c.Certificate != nil && api.AcceptsCertificates():
-		user, err = api.CertificateUser(c.Certificate)
-		until = c.Certificate.NotAfter
+	case len(c.Chain) > 0 && api.AcceptsCertificates():
+		user, err = api.CertificateUser(c.Chain[0], trusts)
+		until = c.Chain[0].NotAfter
 	case required:
 		return "", until, fmt.Errorf("%w: send a Kafka user's name and password, a bearer token, or a client certificate", gateway.ErrUnauthenticated)
 	case b.opts.Config.HTTPLogin != "" && !equalSecrets(c.User+":"+c.Password, b.opts.Config.HTTPLogin):

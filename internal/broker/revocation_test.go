@@ -1,0 +1,124 @@
+package broker
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/testca"
+)
+
+const tlsAddress, httpAddress = "127.0.0.1:9093", "127.0.0.1:9644"
+
+// tlsClient presents id, unless that is nil, and resumes its sessions.
+func tlsClient(id *testca.Identity) *tls.Config {
+	o := &tls.Config{ServerName: "castle", InsecureSkipVerify: true, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+	if id != nil {
+		o.Certificates = []tls.Certificate{id.Certificate}
+	}
+	return o
+}
+
+func (w *fixture) dialWith(address string, o *tls.Config) *client {
+	c := w.dialFrom(clientIP, address)
+	if c.conn = bufferedPipe(c.conn); o != nil {
+		c.conn = tls.Client(c.conn, o)
+	}
+	w.t.Cleanup(func() { c.conn.Close() })
+	return c
+}
+
+func mutualTLS(t *testing.T, ca *testca.Identity, more ...string) []string {
+	return append([]string{
+		"listeners=PLAINTEXT://" + defaultListener + ",SSL://" + tlsAddress, "http.listen=" + httpAddress, "http.tls=true", "ssl.client.auth=required",
+		"ssl.keystore.location=" + ca.Issue("castle").Keystore(), "ssl.truststore.location=" + testca.File(t, ca.PEM()),
+	}, more...)
+}
+
+func TestRevokedClientsAreDisconnected(t *testing.T) {
+	ca := testca.New(t, "count")
+	office := ca.IssueFor("office", testca.CAUsage)
+	olga, hans, pepi := office.Issue("olga"), office.Issue("hans"), ca.Issue("pepi")
+	withBroker(t, mutualTLS(t, ca), func(w *fixture) {
+		expect := func(what string, c *client, wantAlive bool) {
+			if c.isAlive() != wantAlive {
+				w.t.Errorf("%s: served: %t", what, !wantAlive)
+			}
+		}
+		session := tlsClient(olga)
+		expect("first connection", w.dialWith(tlsAddress, session), true)
+		resumed, other, https := w.dialWith(tlsAddress, session), w.dialWith(tlsAddress, tlsClient(hans)), w.dialWith(httpAddress, tlsClient(olga))
+		if !resumed.isAlive() || !resumed.conn.(*tls.Conn).ConnectionState().DidResume || !other.isAlive() || https.httpStatus("/topics", "") != 200 {
+			w.t.Fatal("the clients are not served before the revocation")
+		}
+
+		file := testca.File(t, []byte("<html>"))
+		if got := w.tryAlterConfigs(brokerResource, "1", "ssl.crl.location="+file); !strings.Contains(got, "want one revocation list") {
+			w.t.Errorf("a switch to a damaged list: %q", got)
+		}
+		testca.Replace(t, file, ca.Revoke(), office.Revoke(olga))
+		w.alterConfigs(brokerResource, "1", "ssl.crl.location="+file)
+		time.Sleep(3 * revocationInterval)
+		expect("open connection", resumed, false)
+		expect("resumed session", w.dialWith(tlsAddress, session), false)
+		expect("other client", other, true)
+		if https.httpStatus("/metrics", "") != 0 || w.dialWith(httpAddress, tlsClient(olga)).httpStatus("/metrics", "") != 0 {
+			w.t.Error("HTTPS serves the revoked certificate")
+		}
+
+		testca.Replace(t, file, ca.Revoke(), office.Revoke(olga)[:100])
+		time.Sleep(firstOutageCheck + outageCheckInterval)
+		expect("damaged and expired list", w.dialWith(tlsAddress, tlsClient(olga)), false)
+		expect("other client with an expired list", w.dialWith(tlsAddress, tlsClient(hans)), true)
+
+		testca.Replace(t, w.b.config.TLS("SSL").Keystore, []byte("damaged"))
+		testca.Replace(t, file, ca.Revoke(office))
+		time.Sleep(3 * revocationInterval)
+		expect("client of a revoked CA", other, false)
+		expect("client of the root", w.dialWith(tlsAddress, tlsClient(pepi)), true)
+		w.options = mutualTLS(t, ca) // Reading the log restarts the node.
+		w.expectLogged(`ERROR.*keeping the old ones.*truncated`, `ERROR.*revocation list has expired.*CN=office`)
+	})
+}
+
+func TestRevokedNodeIsNotDialed(t *testing.T) {
+	ca := testca.New(t, "count")
+	file := testca.File(t, ca.Revoke())
+	// Without client certificates, only the dialing side can notice the revocation.
+	options := mutualTLS(t, ca, "inter.broker.listener.name=SSL", "ssl.client.auth=none", "ssl.endpoint.identification.algorithm=", "listener.name.ssl.ssl.crl.location="+file)
+	withBroker(t, options, func(w *fixture) {
+		dial := w.b.dialer.PeerOptions("test").Dial
+		c, err := dial(w.t.Context(), tlsAddress)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		defer c.Close()
+		testca.Replace(t, file, ca.Revoke(ca.Issue("castle")))
+		c.SetDeadline(time.Now().Add(time.Minute))
+		if _, err := io.ReadAll(c); err != io.ErrClosedPipe {
+			w.t.Errorf("the open connection: %v", err)
+		}
+		if _, err := dial(w.t.Context(), tlsAddress); err == nil || !strings.Contains(err.Error(), "revoked") {
+			w.t.Errorf("a new connection: %v", err)
+		}
+	})
+}
+
+func TestClientCertificateMustAllowSignatures(t *testing.T) {
+	ca := testca.New(t, "count")
+	unfit := func(name string) *testca.Identity { return ca.IssueFor(name, x509.KeyUsageKeyEncipherment) }
+	withBroker(t, mutualTLS(t, ca), func(w *fixture) {
+		if w.dialWith(tlsAddress, tlsClient(unfit("olga"))).isAlive() || !w.dialWith(tlsAddress, tlsClient(ca.IssueFor("olga", 0))).isAlive() {
+			w.t.Error("only the certificate without a keyUsage should be accepted")
+		}
+		w.options = append(w.options, "ssl.keystore.location="+unfit("castle").Keystore())
+		w.restart()
+		w.expectLogged(`ERROR.*not enforced.*keyUsage`)
+		if !w.dialWith(tlsAddress, tlsClient(unfit("village"))).isAlive() {
+			w.t.Error("an existing node rejects a peer whose certificate is like its own")
+		}
+	})
+}

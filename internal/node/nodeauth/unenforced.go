@@ -1,0 +1,59 @@
+package nodeauth
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// CheckEnforceable fails the first start of a node that has a security setting which Barnabas would not enforce. If
+// Barnabas has run on the node before, startup continues, so that an upgrade does not take the node down: see
+// reportUnenforced.
+func CheckEnforceable(c *config.Broker, fsys vfs.FS) error {
+	var problems []string
+	for _, u := range unenforced(c) {
+		problems = append(problems, u.String())
+	}
+	if len(problems) == 0 || slices.ContainsFunc(append([]string{c.Disks.Metadata}, c.LogDirs...), func(dir string) bool { return hasRunIn(fsys, dir) }) {
+		return nil
+	}
+	return &config.InvalidError{Message: strings.Join(problems, "; ") + " (docs/operating/access.md)"}
+}
+
+// unenforced adds what only the keystores show to [config.Broker.Unenforced].
+func unenforced(c *config.Broker) []config.Unenforced {
+	all := c.Unenforced()
+	for _, l := range c.AllListeners() {
+		if !l.Encrypted() {
+			continue
+		}
+		if err := keystore.CheckOwnUsage(c.TLS(l.Name)); err != nil {
+			all = append(all, config.Unenforced{Setting: "the keyUsage of client certificates on listener " + l.Name, Advice: err.Error() + ", so reissue the nodes' own certificates"})
+		}
+	}
+	return all
+}
+
+// hasRunIn reports whether a data directory has files that a running Barnabas wrote. A directory taken over from Kafka has
+// none, and Kafka has been enforcing the settings until now. The marker of an image's variables precedes the first start.
+func hasRunIn(fsys vfs.FS, dir string) bool {
+	infos, _ := fsys.ReadDir(dir) // A directory that cannot be read is reported when it is opened.
+	return slices.ContainsFunc(infos, func(i vfs.Info) bool {
+		return !i.Dir && strings.HasPrefix(i.Name, "barnabas-") && i.Name != config.KafkaVariablesMarker
+	})
+}
+
+func (a *Auth) reportUnenforced(c *config.Broker) {
+	for _, u := range unenforced(c) {
+		a.opts.Log.Error("a security setting is configured but not enforced", "setting", u.Setting, "action", u.Advice)
+	}
+	for _, l := range c.AllListeners() {
+		if suites := c.TLS(l.Name).UnlistedTLS13Suites(); l.Encrypted() && len(suites) > 0 {
+			a.opts.Log.Warn("ssl.cipher.suites does not restrict TLS 1.3", "listener", l.Name, "unlisted", strings.Join(suites, ","),
+				"action", "list these suites too, or list suites of TLS 1.2 and set ssl.enabled.protocols=TLSv1.2")
+		}
+	}
+}
