@@ -254,6 +254,14 @@ groups:
           summary: "{{ $labels.instance }} is rejecting connections."
           description: An address has reached max.connections.per.ip or its quota. Raise the limit, or find the client that leaks connections (barnabas top clients --sort conns).
 
+      - alert: BarnabasWeakReplicationRoute
+        expr: barnabas_replication_weak_route == 1
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} replicates over a controller listener that protects less than its inter-broker listener."
+          description: Finish the upgrade, and make the inter-broker listener work between the nodes; barnabas cluster status names the obstacle.
+
       - alert: BarnabasCertificateExpires
         expr: barnabas_listener_certificate_expiring == 1
         for: 10m

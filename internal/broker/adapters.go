@@ -7,14 +7,16 @@ import (
 	"fmt"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
+	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
-	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/model"
@@ -30,7 +32,7 @@ func (c clusterAdapter) BrokerEpoch() int64 { return c.b.client.BrokerEpoch() }
 
 func (c clusterAdapter) Status() quorum.Status { return c.b.quorum.Status() }
 
-func (c clusterAdapter) LocalImage() *metadata.Image { return c.b.quorum.HintImage() }
+func (c clusterAdapter) Routes() *routes.Table { return c.b.client.Routes() }
 
 func (c clusterAdapter) MetadataLoaded() bool { return c.b.quorum.HasCaughtUp() || c.b.isServing() }
 
@@ -95,8 +97,13 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 		BackupAges: func(_ context.Context, body []byte) ([]byte, error) { return b.backupCoverage.Serve(body), nil },
 		SchemaLog:  func(ctx context.Context, body []byte) ([]byte, error) { return b.schemas().topic.Serve(ctx, body), nil },
 		Mirror:     func(ctx context.Context, body []byte) ([]byte, error) { return b.mirrors.ServeNode(ctx, body) },
-		Image:      func(_ context.Context, body []byte) ([]byte, error) { return b.member.LendImage(body) },
-		HTTP:       b.serveForwardedHTTP,
+		Image:      func(_ context.Context, body []byte) ([]byte, error) { return b.member.LendImage(private.Image, body) },
+		Placement: func(_ context.Context, body []byte) ([]byte, error) {
+			return b.member.LendImage(private.Placement, body)
+		},
+		HTTP: b.serveForwardedHTTP,
+
+		SchemaLogRoles: schemalog.RolesOf, MirrorRoles: control.RolesOf,
 	}
 }
 
@@ -148,7 +155,7 @@ func (b *Broker) allLogsCreated() bool {
 // is built on demand, because a single node sends no heartbeats.
 func (b *Broker) logDirReport(id model.NodeID) []byte {
 	if id == b.NodeID() {
-		return health.EncodeLogDirs(b.diskMonitor.Load().Report(b.replicas.Load()))
+		return b.member.Report()
 	}
 	return b.nodeHealth.LogDirReport(id)
 }

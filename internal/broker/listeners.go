@@ -175,7 +175,7 @@ func (l *listeners) advertised() map[string]kafkaapi.Address {
 func (l *listeners) advertisedAddress(d *openListener) kafkaapi.Address {
 	host, port := l.b.config.AdvertisedAddress(d.Listener)
 	host = cmp.Or(host, d.certifiedName)
-	if l.listedAddress != "" && d.Name == l.b.config.InterBrokerListener().Name {
+	if l.listedAddress != "" && d.Name == l.b.config.QuorumListener().Name {
 		var portText string
 		host, portText, _ = net.SplitHostPort(l.listedAddress) // The address was validated with the configuration.
 		port, _ = strconv.Atoi(portText)
@@ -398,8 +398,8 @@ func isLocalIP(ip net.IP) bool {
 	})
 }
 
-// interBrokerEndpoint returns where other nodes reach this one.
-func (l *listeners) interBrokerEndpoint() (name, host string, port uint16) {
+// quorumEndpoint returns where other nodes send this one quorum requests.
+func (l *listeners) quorumEndpoint() (name, host string, port uint16) {
 	e, _ := interbroker.FirstEndpoint(l.Endpoints(), l.b.config.Cluster.NodeListenerNames())
 	return e.Listener, e.Host, e.Port
 }

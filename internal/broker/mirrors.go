@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
@@ -27,8 +28,8 @@ func (b *Broker) startMirrors(ctx context.Context, image *metadata.Image) {
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Quorum: b.quorum, Rules: b.rules(), Leaders: copies, Groups: b.coordinators.Groups,
 		AwaitPropagation: clusterAdapter{b}.Everywhere, Keys: keys, Dial: b.opts.Dial, Now: b.opts.Now, Log: log,
 		Controller: func() model.NodeID { return b.quorum.Status().Leader },
-		Send: func(ctx context.Context, to model.NodeID, message []byte) ([]byte, error) {
-			return interbroker.EnvelopePayload(b.client.SendAlone(ctx, to, private.Mirror.Envelope(message)))
+		Send: func(ctx context.Context, role config.Roles, to model.NodeID, message []byte) ([]byte, error) {
+			return interbroker.EnvelopePayload(b.client.SendAlone(ctx, role, to, private.Mirror.Envelope(message)))
 		},
 	})
 	b.publishToMirrors(nil, image)

@@ -202,7 +202,7 @@ func (b *Broker) openQuorum() error {
 		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: replicas.IsCopiedDir(b.dirs.Metadata),
 		Peers: b.client.ControlPool(), InitialVoters: initialVoters, Join: cluster.Joins() || initialVoters != nil, Observer: cluster.Observer,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
-		Endpoint: b.listeners.interBrokerEndpoint, CurrentAddress: b.discovery.Load().GossipedAddress,
+		Endpoint: b.listeners.quorumEndpoint, CurrentAddress: b.discovery.Load().GossipedAddress,
 		Seeds:            func() []string { return b.member.Seeds() },
 		IsConfiguredSize: b.isConfiguredQuorumSize,
 		CompleteFormat: func(formatted []metadata.Record) ([]metadata.Record, error) {
@@ -372,6 +372,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
 		API: b.api, Listeners: b.listeners.servers, Budget: b.clientWork.budget, Scheduler: b.clientWork.scheduler, Bridge: b.bridge, Backups: &b.backups,
 		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status, Certificates: b.certificateChains,
+		RouteWarning: b.member.RouteWarning,
 	})
 	b.recordHistory(ctx)
 	var steps []watchdog.Step

@@ -38,9 +38,8 @@ func SuperUsers(text string) (users []string) {
 func (b *Broker) openToAll(secured bool) string {
 	var open []string
 	for _, l := range b.AllListeners() {
-		certain := l.Authenticated() || l.Encrypted() && strings.EqualFold(b.TLS(l.Name).ClientAuth, "required")
-		keyed := secured && l == b.InterBrokerListener() && b.Cluster.IsForNodes(l.Name)
-		if !certain && !keyed && !isLoopback(l.Host) {
+		keyed := secured && l == b.QuorumListener() && b.Cluster.IsForNodes(l.Name)
+		if !b.RequiresCredentials(l) && !keyed && !isLoopback(l.Host) {
 			open = append(open, l.String())
 		}
 	}

@@ -33,11 +33,12 @@ type Cluster struct {
 	ControllerOnly bool
 	// Listener is the name of the inter-broker listener (inter.broker.listener.name, or a default).
 	Listener string
-	// OwnListener means that Listener is reserved for nodes, because clients have other listeners. Any peer on it is
-	// treated as a node.
+	// OwnListener means that Listener is meant for nodes, because clients have other listeners.
 	OwnListener bool
 	// Controllers are the controller listeners, which only nodes use (controller.listener.names).
 	Controllers []string
+	// SeparatesControllers means that quorum requests use a controller listener, of this node or of its controllers.
+	SeparatesControllers bool
 	// Remote is a listener that this node connects to on other nodes but does not have itself, or nil. For a broker it
 	// is the controller listener, as in Kafka. For a dedicated controller it is the inter-broker listener.
 	Remote *Listener

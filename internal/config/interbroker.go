@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// InterBrokerListener is the listener by which other nodes reach this one.
-func (b *Broker) InterBrokerListener() Listener {
+// QuorumListener is the listener on which this node gets quorum requests: its controller listener, or else its
+// inter-broker listener.
+func (b *Broker) QuorumListener() Listener {
 	listeners := b.AllListeners()
 	for _, w := range b.Cluster.NodeListenerNames() {
 		if i := slices.IndexFunc(listeners, func(l Listener) bool { return l.Name == w }); i >= 0 {
@@ -108,7 +109,7 @@ func (b *Broker) fillClusterKey() error {
 	if key.text == "" {
 		return nil
 	}
-	if listener := b.InterBrokerListener(); !listener.Plain() {
+	if listener := b.QuorumListener(); !listener.Plain() {
 		return invalid("cluster.key", "[hidden]", "the inter-broker listener is "+listener.Name+", which uses "+listener.Protocol+": the key requires a PLAINTEXT listener")
 	}
 	b.Cluster.Key, _ = base64.StdEncoding.DecodeString(key.text) // clusterKey has validated it.

@@ -170,6 +170,7 @@ func (b *Broker) isOwnAddress(address string) bool {
 func (b *Broker) fillControllerListeners(protocols map[string]string) error {
 	_, mapped := b.static["listener.security.protocol.map"]
 	var errs []error
+	b.Cluster.SeparatesControllers = len(b.ControllerListeners) > 0
 	b.ControllerListeners = slices.DeleteFunc(b.ControllerListeners, func(l Listener) bool {
 		if l.Protocol = protocols[l.Name]; l.Protocol == "" && !mapped {
 			l.Protocol = plaintext
@@ -185,7 +186,7 @@ func (b *Broker) fillControllerListeners(protocols map[string]string) error {
 		b.Cluster.Controllers = append(b.Cluster.Controllers, l.Name)
 	}
 	if l := b.remote(); l != nil && b.checkOutgoing(*l) == nil {
-		b.Cluster.Remote = l
+		b.Cluster.Remote, b.Cluster.SeparatesControllers = l, true
 	}
 	return errors.Join(errs...)
 }
@@ -205,7 +206,7 @@ func (b *Broker) remote() *Listener {
 // controller addresses may belong to another listener.
 func (b *Broker) outgoingProblem() string {
 	if l := b.remote(); l != nil && b.Cluster.Remote == nil {
-		return fmt.Sprintf("connections to controllers use the security settings of listener %s: %v", b.InterBrokerListener().Name, b.checkOutgoing(*l))
+		return fmt.Sprintf("connections to controllers use the security settings of listener %s: %v", b.QuorumListener().Name, b.checkOutgoing(*l))
 	}
 	return ""
 }
@@ -217,7 +218,7 @@ func (b *Broker) AllListeners() []Listener { return slices.Concat(b.Listeners, b
 // are recognized by the listener they use.
 func (b *Broker) reachabilityWarning(secured bool) string {
 	l := b.AllListeners()[0]
-	if !b.Cluster.Joins() || b.Cluster.Observer || b.Cluster.OwnListener || len(b.ControllerListeners) > 0 || secured || b.InterBrokerListener().Authenticated() || isLoopback(l.Host) {
+	if !b.Cluster.Joins() || b.Cluster.Observer || b.Cluster.OwnListener || len(b.ControllerListeners) > 0 || secured || b.QuorumListener().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}
 	return fmt.Sprintf("clients also use the listener %s, so only nodes on this machine can use it for inter-broker requests: configure a dedicated listener (inter.broker.listener.name or controller.listener.names)", l.Name)

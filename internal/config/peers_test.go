@@ -71,7 +71,7 @@ func TestControllerOnly(t *testing.T) {
 		b, _, err := Load(Sources{Options: append(options, "process.roles=controller"), MemoryBytes: 1 << 30})
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprintf("%t %s %s %d", b.Cluster.ControllerOnly, b.InterBrokerListener().Name, b.Cluster.NodeListenerNames(), b.Cluster.BootstrapExpect)
+			got = fmt.Sprintf("%t %s %s %d", b.Cluster.ControllerOnly, b.QuorumListener().Name, b.Cluster.NodeListenerNames(), b.Cluster.BootstrapExpect)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", options, got, want)

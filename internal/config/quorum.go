@@ -57,7 +57,7 @@ func (b *Broker) AdvertisedAddress(l Listener) (host string, port int) {
 // resolve it.
 func (b *Broker) controllerAddress(l Listener) (host string, port int) {
 	isListed := slices.Contains(b.Cluster.QuorumAddresses, l.Address()) || slices.Contains(b.Cluster.Join, l.Address())
-	if isName(l.Host) && (l != b.InterBrokerListener() || isLoopback(l.Host) || isListed) {
+	if isName(l.Host) && (l != b.QuorumListener() || isLoopback(l.Host) || isListed) {
 		return l.Host, 0
 	}
 	host, portText, _ := net.SplitHostPort(b.ownQuorumAddress())
@@ -67,7 +67,7 @@ func (b *Broker) controllerAddress(l Listener) (host string, port int) {
 		return "", 0
 	case port == l.Port && (isName(host) || isWildcard(l.Host)):
 		return host, 0
-	case l == b.InterBrokerListener() && isWildcard(l.Host) && l.Port != 0 && !isLoopback(host) && !slices.ContainsFunc(b.AllListeners(), func(d Listener) bool { return d.Port == port }):
+	case l == b.QuorumListener() && isWildcard(l.Host) && l.Port != 0 && !isLoopback(host) && !slices.ContainsFunc(b.AllListeners(), func(d Listener) bool { return d.Port == port }):
 		return host, port // A port that is forwarded to the listener.
 	}
 	return "", 0

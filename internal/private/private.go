@@ -24,6 +24,7 @@ const (
 	HTTP         Message = "\xffbarnabas http 1\n"
 	Mirror       Message = "\xffbarnabas mirror 1\n"
 	Image        Message = "\xffbarnabas image 1\n"
+	Placement    Message = "\xffbarnabas placement 1\n"
 )
 
 // Envelope returns the request that carries the message with the given body.

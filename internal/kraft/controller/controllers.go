@@ -2,7 +2,6 @@ package controller
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
@@ -94,5 +93,5 @@ func PredatesDedicatedControllers(b *metadata.Broker) bool {
 
 // RunsKafka reports whether a registration, which may be nil, is that of an Apache Kafka broker.
 func RunsKafka(b *metadata.Broker) bool {
-	return b != nil && !slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
+	return b != nil && !b.IsBarnabas()
 }

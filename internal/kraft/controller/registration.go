@@ -32,7 +32,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	if b.AllCordoned() {
 		out = append(out, metadata.Feature{Name: CordonedVersion, Max: 1})
 	}
-	if b.InterBrokerListener().Plain() {
+	if b.QuorumListener().Plain() {
 		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)},
 			metadata.Feature{Name: clustertls.RotationFeature, Max: int16(clustertls.RejectOldKey)})
 	}

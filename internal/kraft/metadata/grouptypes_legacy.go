@@ -1,10 +1,5 @@
 package metadata
 
-import (
-	"slices"
-	"strings"
-)
-
 // GroupTypesVersion is a Barnabas feature, registered by nodes that implement share groups and streams groups. Earlier
 // releases register [ShareVersion] and [StreamsVersion], and store their levels, without implementing them. Those two
 // features therefore say nothing about what a Barnabas node can do.
@@ -22,7 +17,7 @@ func (b *Broker) PredatesGroupTypes() bool { return b.predates(GroupTypesVersion
 // predates reports whether the broker runs a release of Barnabas that lacks a feature. It is false for Kafka.
 func (b *Broker) predates(feature string) bool {
 	return len(b.Features) == 0 ||
-		!b.Supports(feature) && slices.ContainsFunc(b.Features, func(f Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
+		!b.Supports(feature) && b.IsBarnabas()
 }
 
 // supportsGroupTypes reports whether all registered nodes implement share groups and streams groups.

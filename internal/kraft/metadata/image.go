@@ -131,6 +131,11 @@ func (b *Broker) Supports(feature string) bool {
 	return slices.ContainsFunc(b.Features, func(f Feature) bool { return f.Name == feature && f.Max > 0 })
 }
 
+// IsBarnabas reports whether the node has registered any feature that Kafka lacks.
+func (b *Broker) IsBarnabas() bool {
+	return slices.ContainsFunc(b.Features, func(f Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
+}
+
 type configs struct {
 	resource Resource
 	values   map[string]string

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/model"
@@ -34,7 +35,7 @@ func (c *Client) sendToLeader(ctx context.Context, id model.NodeID, req wire.Req
 		cancel()
 	})
 	defer watch.Stop()
-	return c.send(ctx, c.control, id, req)
+	return c.send(ctx, c.control, config.InterBrokerRole, id, req)
 }
 
 func isOutOfReach(b *metadata.Broker) bool {

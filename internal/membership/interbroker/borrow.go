@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -99,25 +101,36 @@ func (b *Borrower) lenders(last *loan) []model.NodeID {
 func (b *Borrower) borrowFrom(ctx context.Context, id model.NodeID, known *metadata.Image) (*loan, error) {
 	ctx, cancel := context.WithTimeout(ctx, borrowTimeout)
 	defer cancel()
-	askedAt, request := time.Now(), private.Image.Envelope(binary.BigEndian.AppendUint64(nil, uint64(known.End())))
-	response, err := EnvelopePayload(b.client.SendAlone(ctx, id, request))
+	message := b.messageFor(id)
+	askedAt, request := time.Now(), message.Envelope(binary.BigEndian.AppendUint64(nil, uint64(known.End())))
+	response, err := EnvelopePayload(b.client.SendAlone(ctx, config.ControllerRole, id, request))
 	if err != nil {
 		return nil, err
 	}
-	l, err := decodeLoan(response, known)
+	l, err := decodeLoan(message, response, known)
 	if err == nil {
 		l.askedAt = askedAt
 	}
 	return l, err
 }
 
+// messageFor selects what to ask of a lender. Secrets and ACLs travel only over a listener with the controller role.
+func (b *Borrower) messageFor(lender model.NodeID) private.Message {
+	c := b.client
+	e, _ := c.Endpoint(config.ControllerRole, lender) // Without an address, the request fails anyway.
+	if e.Listener == c.config.Cluster.Listener && !c.UsesKey() && routes.DeclarationOf(c.quorum.Image().Node(lender)).SeparatesControllers {
+		return private.Placement
+	}
+	return private.Image
+}
+
 // LendImage responds to the request of another node's [Borrower].
-func (c *Client) LendImage(request []byte) ([]byte, error) {
+func (c *Client) LendImage(message private.Message, request []byte) ([]byte, error) {
 	if len(request) != 8 {
 		return nil, wire.InvalidRequest
 	}
 	l := loan{image: c.quorum.Image(), controller: c.quorum.Status().Leader}
-	return l.encode(model.Offset(binary.BigEndian.Uint64(request)))
+	return l.encode(message, model.Offset(binary.BigEndian.Uint64(request)))
 }
 
 // Image returns the borrowed image. It is nil unless the Borrower is running and another node responds.
@@ -137,7 +150,7 @@ func (b *Borrower) IsController() bool {
 // SendToController sends a request to the active controller, retrying while there is none.
 func (b *Borrower) SendToController(ctx context.Context, req wire.Request) (wire.Response, error) {
 	for l := b.latest.Load(); l != nil && l.controller != b.client.self; l = b.latest.Load() {
-		if resp, err := b.client.SendToNode(ctx, l.controller, req); err == nil && !hasNotControllerError(resp) {
+		if resp, err := b.client.SendControl(ctx, l.controller, req); err == nil && !hasNotControllerError(resp) {
 			return resp, nil
 		}
 		if backoff.Sleep(ctx, RetryBackoff); ctx.Err() != nil {

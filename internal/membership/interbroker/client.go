@@ -7,10 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -40,6 +37,7 @@ type Client struct {
 	spare       chan *peers.Peers
 	peerOptions peers.Options
 	epoch       atomic.Int64
+	routes      atomic.Pointer[routes.Table] // The cache of Routes.
 
 	// Set by Attach.
 	quorum       *quorum.Quorum
@@ -150,79 +148,35 @@ func hasNotControllerError(resp wire.Response) (found bool) {
 	return found
 }
 
-// SendToNode sends a request to another node.
+// SendControl sends a request to a node's controller listener, or to its inter-broker listener if it has none.
+func (c *Client) SendControl(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	return c.send(ctx, c.control, config.ControllerRole, id, req)
+}
+
+// SendToNode sends an inter-broker request to another node.
 func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
 	if isForLeader(req.Key()) {
 		return c.sendToLeader(ctx, id, req)
 	}
-	return c.send(ctx, c.control, id, req)
+	return c.send(ctx, c.control, config.InterBrokerRole, id, req)
 }
 
 // SendMonitoring sends a request that a metrics scrape needs.
 func (c *Client) SendMonitoring(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
-	return c.send(ctx, c.monitoring, id, req)
+	return c.send(ctx, c.monitoring, config.InterBrokerRole, id, req)
 }
 
-// Ping sends a ping to the address from which this node would replicate.
-func (c *Client) Ping(ctx context.Context, id model.NodeID, req *wire.BrokerHeartbeatRequest) (*wire.BrokerHeartbeatResponse, error) {
-	return peers.As[*wire.BrokerHeartbeatResponse](c.send(ctx, c.pings, id, req))
+// Ping sends a ping over the route of a role.
+func (c *Client) Ping(ctx context.Context, role config.Roles, id model.NodeID, req *wire.BrokerHeartbeatRequest) (*wire.BrokerHeartbeatResponse, error) {
+	return peers.As[*wire.BrokerHeartbeatResponse](c.send(ctx, c.pings, role, id, req))
 }
 
-func (c *Client) send(ctx context.Context, pool *peers.Peers, id model.NodeID, req wire.Request) (wire.Response, error) {
-	address, err := c.address(id)
+func (c *Client) send(ctx context.Context, pool *peers.Peers, role config.Roles, id model.NodeID, req wire.Request) (wire.Response, error) {
+	address, err := c.address(role, id)
 	if err != nil {
 		return nil, err
 	}
 	return pool.Send(ctx, address, req)
-}
-
-func (c *Client) address(id model.NodeID) (string, error) {
-	image, listeners := c.quorum.Image(), c.config.Cluster.NodeListenerNames()
-	if remote := c.config.Cluster.Remote; remote != nil && image.Broker(id) == nil { // A dedicated controller has no other listener.
-		listeners = append(listeners, remote.Name)
-	}
-	return NodeAddress(image, id, listeners)
-}
-
-// ForgetRestarted cancels requests to nodes that have re-registered, possibly at another address. The old
-// incarnation may have died without closing its connections. A replica fetcher would then keep waiting for it while
-// the new incarnation is the leader.
-func (c *Client) ForgetRestarted(before, after *metadata.Image) {
-	listeners := c.config.Cluster.NodeListenerNames()
-	for _, old := range before.Brokers() {
-		address, err := NodeAddress(before, old.ID, listeners)
-		if next := after.Broker(old.ID); err != nil || next != nil && next.Epoch == old.Epoch {
-			continue
-		}
-		for _, p := range c.fetch.all() {
-			p.Forget(address)
-		}
-		c.monitoring.Forget(address)
-		c.pings.Forget(address)
-		if now, err := NodeAddress(after, old.ID, listeners); err != nil || now != address {
-			c.control.Forget(address)
-		}
-	}
-}
-
-// NodeAddress returns a node's address on the first listener in listeners that the node has.
-func NodeAddress(image *metadata.Image, id model.NodeID, listeners []string) (string, error) {
-	if b := image.Node(id); b != nil {
-		if e, ok := FirstEndpoint(b.Endpoints, listeners); ok {
-			return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))), nil
-		}
-	}
-	return "", fmt.Errorf("broker: no address of node %d is known for the listeners %s", id, strings.Join(listeners, ", "))
-}
-
-// FirstEndpoint returns the endpoint of the first of the given listeners that exists.
-func FirstEndpoint(endpoints []metadata.Endpoint, listeners []string) (metadata.Endpoint, bool) {
-	for _, w := range listeners {
-		if i := slices.IndexFunc(endpoints, func(e metadata.Endpoint) bool { return e.Listener == w }); i >= 0 {
-			return endpoints[i], true
-		}
-	}
-	return metadata.Endpoint{}, false
 }
 
 // CatchUp waits until this node has applied everything that the active controller had committed at the time of the call.

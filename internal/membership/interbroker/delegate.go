@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/sasl"
@@ -22,7 +23,7 @@ const maxHandshakeResponse = 1 << 20
 // over to a client. It returns the connection only if the node accepts the envelope. It performs the handshake
 // itself, because package conn would keep the connection and would redial without sending the envelope.
 func (c *Client) DialAndHandOver(ctx context.Context, id model.NodeID, handOver *wire.EnvelopeRequest) (net.Conn, error) {
-	address, err := c.address(id)
+	address, err := c.address(config.InterBrokerRole, id)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +121,7 @@ func exchange(nc net.Conn, request wire.Request, version int16, response wire.Re
 }
 
 // SendAlone sends a potentially slow request on a dedicated connection, so that it does not delay other requests.
-func (c *Client) SendAlone(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+func (c *Client) SendAlone(ctx context.Context, role config.Roles, id model.NodeID, req wire.Request) (wire.Response, error) {
 	var pool *peers.Peers
 	select {
 	case pool = <-c.spare:
@@ -129,7 +130,7 @@ func (c *Client) SendAlone(ctx context.Context, id model.NodeID, req wire.Reques
 		o.RequestTimeout = maxAloneWait
 		pool = peers.New(o)
 	}
-	response, err := c.send(ctx, pool, id, req)
+	response, err := c.send(ctx, pool, role, id, req)
 	if err != nil { // The node may still be serving the failed request, and the next request on this connection would have to wait for it.
 		pool.Close()
 		return nil, err

@@ -114,7 +114,7 @@ func (d *Dialer) listenerAt(address string) config.Listener {
 	if remote := d.opts.Config.Cluster.Remote; remote != nil && (remote.Name == name || !d.opts.Config.Cluster.ControllerOnly) {
 		return *remote
 	}
-	return d.opts.Config.InterBrokerListener()
+	return d.opts.Config.QuorumListener()
 }
 
 // listenerNameAt returns the name of the listener at an address, or "". The voters' addresses are available before

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/model"
@@ -56,7 +57,7 @@ func (b *Borrower) findWitness(ctx context.Context, own *metadata.Image) model.N
 	answers, witness := make(chan model.NodeID), model.NoNode
 	for _, n := range others {
 		go func() {
-			r, err := peers.As[*wire.DescribeClusterResponse](b.client.SendAlone(ctx, n.ID, wire.NewDescribeClusterRequest()))
+			r, err := peers.As[*wire.DescribeClusterResponse](b.client.SendAlone(ctx, config.ControllerRole, n.ID, wire.NewDescribeClusterRequest()))
 			isSelf := func(x wire.DescribeClusterResponseDescribeClusterBroker) bool {
 				return x.BrokerID == int32(b.client.self)
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -43,10 +44,10 @@ func (f *fetchPools) all() []*peers.Peers {
 
 // SendFetch sends a request of the replica fetcher with the given number to a partition leader.
 func (c *Client) SendFetch(ctx context.Context, id model.NodeID, fetcher int, req wire.Request) (wire.Response, error) {
-	return c.send(ctx, c.fetch.get(fetchPoolKey{fetcher, false}, c.peerOptions), id, req)
+	return c.send(ctx, c.fetch.get(fetchPoolKey{fetcher, false}, c.peerOptions), config.InterBrokerRole, id, req)
 }
 
 // SendCatchUpFetch is SendFetch for partitions that have to catch up, whose large responses must not delay other fetches.
 func (c *Client) SendCatchUpFetch(ctx context.Context, id model.NodeID, fetcher int, req wire.Request) (wire.Response, error) {
-	return c.send(ctx, c.fetch.get(fetchPoolKey{fetcher, true}, c.peerOptions), id, req)
+	return c.send(ctx, c.fetch.get(fetchPoolKey{fetcher, true}, c.peerOptions), config.InterBrokerRole, id, req)
 }

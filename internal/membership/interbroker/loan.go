@@ -3,9 +3,11 @@ package interbroker
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -13,7 +15,8 @@ import (
 // loan is a node's view of the cluster, as a [Borrower] gets it.
 //
 // Its encoding is the controller's id (int32) and the image's end offset (int64). If the image is newer than the
-// borrower's, the records of its snapshot follow, each after its size (int32).
+// borrower's, the records of its snapshot follow, each after its size (int32). For [private.Placement] the lender sends
+// only some of them, and the borrower keeps the others from the image that it has.
 type loan struct {
 	image      *metadata.Image
 	controller model.NodeID
@@ -25,12 +28,15 @@ const loanHeaderBytes = 4 + 8
 var errTruncatedLoan = errors.New("interbroker: the borrowed image is truncated")
 
 // encode returns the response to a borrower whose image ends at known.
-func (l *loan) encode(known model.Offset) (out []byte, err error) {
+func (l *loan) encode(message private.Message, known model.Offset) (out []byte, err error) {
 	out = wire.AppendInt64(wire.AppendInt32(nil, int32(l.controller)), int64(l.image.End()))
 	if l.image.End() <= known {
 		return out, nil
 	}
 	for _, r := range l.image.Snapshot() {
+		if !isLent(message, r) {
+			continue
+		}
 		frame, start := wire.BeginFrame(out)
 		if frame, err = wire.AppendMetadataRecord(frame, r.Message, r.Version); err != nil {
 			return nil, err
@@ -41,7 +47,7 @@ func (l *loan) encode(known model.Offset) (out []byte, err error) {
 }
 
 // decodeLoan reads what encode wrote. The result has the known image, unless the lender's is newer.
-func decodeLoan(b []byte, known *metadata.Image) (l *loan, err error) {
+func decodeLoan(message private.Message, b []byte, known *metadata.Image) (l *loan, err error) {
 	if len(b) < loanHeaderBytes {
 		return nil, errTruncatedLoan
 	}
@@ -62,8 +68,23 @@ func decodeLoan(b []byte, known *metadata.Image) (l *loan, err error) {
 		}
 		records, b = append(records, metadata.Record{Message: m, Version: version}), b[next:]
 	}
+	if message == private.Placement {
+		records = slices.DeleteFunc(records, func(r metadata.Record) bool { return !isLent(message, r) })
+		records = append(records, slices.DeleteFunc(known.Snapshot(), func(r metadata.Record) bool { return isLent(message, r) })...)
+	}
 	if l.image, err = metadata.FromSnapshot(end, records); err != nil {
 		return nil, err
 	}
 	return l, nil
+}
+
+// isLent reports whether the response to a message includes a record.
+func isLent(message private.Message, r metadata.Record) bool {
+	switch m := r.Message.(type) {
+	case *wire.FeatureLevelRecord, *wire.RegisterBrokerRecord, *wire.RegisterControllerRecord, *wire.TopicRecord, *wire.PartitionRecord:
+		return true
+	case *wire.ConfigRecord:
+		return message == private.Image || metadata.ResourceType(m.ResourceType) == metadata.ResourceTopic
+	}
+	return message == private.Image
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -18,7 +19,7 @@ func (c *Client) Probe(ctx context.Context, prober, target model.NodeID) error {
 	if prober != c.self {
 		return c.requestProbe(ctx, prober, target)
 	}
-	address, err := c.address(target)
+	address, err := c.address(config.ControllerRole, target)
 	if err != nil {
 		return err
 	}
@@ -36,7 +37,7 @@ const probeRefused = wire.BrokerNotAvailable
 func (c *Client) requestProbe(ctx context.Context, prober, target model.NodeID) error {
 	req := wire.NewBrokerHeartbeatRequest()
 	req.BrokerID, req.BrokerEpoch, req.LookAt = int32(c.self), c.BrokerEpoch(), int32(target)
-	resp, err := peers.As[*wire.BrokerHeartbeatResponse](c.SendToNode(ctx, prober, req))
+	resp, err := peers.As[*wire.BrokerHeartbeatResponse](c.SendControl(ctx, prober, req))
 	switch {
 	case err != nil: // Do not wrap: a refusal by the prober says nothing about the target.
 		return fmt.Errorf("broker: request to node %d failed: %v", prober, err)
@@ -60,16 +61,24 @@ func (c *Client) ServeProbe(ctx context.Context, target model.NodeID) wire.Respo
 	return resp
 }
 
-// AcceptsPlaintext reports whether a node accepts an unencrypted connection as coming from another node.
+// AcceptsPlaintext reports whether a node would accept this one on both routes without the cluster key.
 func (c *Client) AcceptsPlaintext(ctx context.Context, id model.NodeID) (bool, error) {
-	address, err := c.address(id)
-	if err != nil {
-		return false, err
+	for _, role := range []config.Roles{config.ControllerRole, config.InterBrokerRole} {
+		e, err := c.endpoint(role, id, false)
+		if err != nil {
+			return false, err
+		}
+		o := c.dialer.PeerOptions("plain")
+		if !c.dialer.listenerAt(addressOf(e)).Encrypted() {
+			o.Dial = c.dialer.opts.Dial
+		}
+		if err = CheckAccepted(ctx, o, addressOf(e)); errors.Is(err, conn.ErrUnsupported) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
 	}
-	if err = CheckAccepted(ctx, peers.Options{ClientID: "plain", Dial: c.dialer.opts.Dial}, address); errors.Is(err, conn.ErrUnsupported) {
-		return false, nil
-	}
-	return err == nil, err
+	return true, nil
 }
 
 // CheckAccepted checks whether the node at address treats a caller with these options as a cluster node, and returns

@@ -139,6 +139,12 @@ func (p *Peers) Send(ctx context.Context, address string, req wire.Request) (wir
 	defer cancel()
 	resp, err := x.lanes[l].Do(timeoutCtx, req)
 	p.end(timeoutCtx, x, l, &abort, err)
+	if errors.Is(err, conn.ErrUnsupported) {
+		// A connection asks for the APIs only once, and the peer may not have known this node yet.
+		p.mu.Lock()
+		p.retireLocked(address)
+		p.mu.Unlock()
+	}
 	if err != nil && errors.Is(context.Cause(requestCtx), ErrPeerMoved) {
 		err = ErrPeerMoved
 	}

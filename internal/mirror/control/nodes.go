@@ -52,6 +52,25 @@ type reply struct {
 	Groups          map[string][]string      `json:",omitempty"`
 }
 
+// roles returns the roles of the listeners that serve a message. Its cases have the order of those in serve. Commands
+// contain credentials. Every node needs the keys, which are useless without the metadata log.
+func (m *message) roles() config.Roles {
+	switch {
+	case m.Command != nil:
+		return config.ControllerRole
+	case m.Query == nil && m.Checks == nil && m.Key != nil:
+		return config.NodeRoles
+	}
+	return config.InterBrokerRole
+}
+
+// RolesOf returns the roles of the listeners that serve the body of [Options.Send].
+func RolesOf(body []byte) config.Roles {
+	var m message
+	_ = json.Unmarshal(body, &m) // ServeNode rejects an invalid message.
+	return m.roles()
+}
+
 // ServeNode responds to another node's [Options.Send].
 func (s *Service) ServeNode(ctx context.Context, body []byte) ([]byte, error) {
 	var m message
@@ -90,7 +109,7 @@ func (s *Service) ask(ctx context.Context, node model.NodeID, m message) (r repl
 	}
 	body, err := json.Marshal(m)
 	if err == nil {
-		body, err = s.Send(ctx, node, body)
+		body, err = s.Send(ctx, m.roles(), node, body)
 	}
 	if err == nil {
 		err = json.Unmarshal(body, &r)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -50,7 +51,7 @@ type Options struct {
 	// AwaitPropagation waits until the live brokers have applied the active controller's image.
 	AwaitPropagation func(context.Context) error
 	// Send passes a message to [Service.ServeNode] on another node.
-	Send    func(ctx context.Context, to model.NodeID, message []byte) ([]byte, error)
+	Send    func(ctx context.Context, role config.Roles, to model.NodeID, message []byte) ([]byte, error)
 	Leaders *leaders.Manager
 	Keys    *keyring.Ring
 	Groups  *coordinator.Runtime

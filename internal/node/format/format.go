@@ -198,7 +198,7 @@ func (o *Options) format(fsys vfs.FS, c *config.Broker, dir string, isMetadata b
 
 // voters returns the initial voter set, or nil if the format does not determine it.
 func (o *Options) voters(c *config.Broker, meta datadir.Meta) (voters []raft.Voter) {
-	l := c.InterBrokerListener()
+	l := c.QuorumListener()
 	switch o.Mode {
 	case Standalone: // The node updates its endpoint once other nodes have joined.
 		host, port := c.AdvertisedAddress(l)

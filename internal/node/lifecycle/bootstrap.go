@@ -108,7 +108,7 @@ func (n *node) bootstrap(ctx context.Context, dir string, self bootstrap.Status)
 
 // startCandidate makes this node a candidate that responds to other nodes until stop is called.
 func (n *node) startCandidate(dir string, self bootstrap.Status) (c *candidate, stop func(), err error) {
-	l := n.Config.InterBrokerListener()
+	l := n.Config.QuorumListener()
 	if l.Port == 0 {
 		return nil, nil, fmt.Errorf("listener %s needs a fixed port so that the other bootstrapping nodes can identify this node", l)
 	}

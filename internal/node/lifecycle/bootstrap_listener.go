@@ -93,7 +93,7 @@ func (s *candidateSession) isNode() bool {
 	case s.Auth.Trust.Step() == clustertls.RejectPlain:
 		return s.Auth.Trust.IsNodeCertificate(s.conn.Certificate())
 	case s.sasl == nil:
-		return kafkaapi.IsNode(&c.Cluster, s.conn, s.listenerName)
+		return c.Cluster.IsForNodes(s.listenerName) || kafkaapi.IsLocal(s.conn.RemoteAddr(), s.conn.LocalAddr())
 	case s.exchange == nil || s.exchange.User() == "":
 		return false
 	case c.Authorizer != nil:

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -36,7 +37,7 @@ func (m *Member) registerController(ctx context.Context) error {
 		x := wire.Extend(&req.Listeners)
 		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
 	}
-	for _, f := range controller.SupportedFeatures(m.Config) {
+	for _, f := range m.registeredFeatures() {
 		x := wire.Extend(&req.Features)
 		x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
 	}
@@ -115,7 +116,7 @@ func (m *Member) keepControllerRegistered(ctx context.Context) {
 		_, epoch := m.Quorum.Leader()
 		if image.Controller(m.self) == nil {
 			m.Log.Warn("controller registration is no longer valid, registering again")
-		} else if image.Rack(m.self) == m.rack() || epoch == offeredIn {
+		} else if (image.Rack(m.self) == m.rack() || epoch == offeredIn) && routes.DeclarationOf(image.Controller(m.self)) == m.declaration(false) {
 			continue
 		}
 		offeredIn = epoch

@@ -57,7 +57,7 @@ func (d *Discovery) startGossip(ctx context.Context, o DiscoveryOptions) error {
 		return err
 	}
 	tags := discovery.Tags{Node: model.NoNode}
-	if l := o.Config.InterBrokerListener(); l.Port != 0 {
+	if l := o.Config.QuorumListener(); l.Port != 0 {
 		tags.Address = advertisedAddress(o.Config, o.LocalAddress, l)
 	}
 	d.gossip, err = discovery.NewGossip(discovery.GossipOptions{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -78,11 +79,11 @@ func (m *Member) failWaitingRequests(ctx context.Context) {
 }
 
 // LendImage gives this node's metadata to a stalled node, unless it may be stale too.
-func (m *Member) LendImage(request []byte) ([]byte, error) {
+func (m *Member) LendImage(message private.Message, request []byte) ([]byte, error) {
 	if m.MetadataMayBeStale() {
 		return nil, wire.BrokerNotAvailable
 	}
-	return m.Client.LendImage(request)
+	return m.Client.LendImage(message, request)
 }
 
 // heartbeatVoters sends a heartbeat to every other voter, and reports whether a controller accepted it. Only the
@@ -96,7 +97,7 @@ func (m *Member) heartbeatVoters(ctx context.Context) bool {
 	for _, v := range m.Quorum.Voters() {
 		if v.ID != m.self {
 			sending.Go(func() {
-				r, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendToNode(ctx, v.ID, m.heartbeatRequest()))
+				r, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendControl(ctx, v.ID, m.heartbeatRequest()))
 				if err == nil && r.ErrorCode == 0 {
 					accepted.Store(true)
 				}

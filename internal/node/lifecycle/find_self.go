@@ -44,7 +44,7 @@ func (n *node) findSelf(ctx context.Context, dir string) (voters int, err error)
 		case own != "":
 			return n.checkOwnEntry(own)
 		}
-		return fmt.Errorf("%w; if one of them is meant to be this node, which listens on %s, correct it in controller.quorum.*", reason, n.Config.InterBrokerListener())
+		return fmt.Errorf("%w; if one of them is meant to be this node, which listens on %s, correct it in controller.quorum.*", reason, n.Config.QuorumListener())
 	})
 	if err != nil {
 		return 0, err
@@ -93,7 +93,7 @@ func (n *node) checkOwnEntry(entry string) error {
 	case len(cluster.QuorumAddresses) == 1 && !namesOneMachine(entry):
 		// If the entry were a DNS name shared by all nodes, each node could start a cluster of its own.
 		return fmt.Errorf("%s leads to this node, but may be a name for several: if this is the only controller, add %s://%[1]s to advertised.listeners; "+
-			"otherwise set cluster.bootstrap.expect", entry, n.Config.InterBrokerListener().Name)
+			"otherwise set cluster.bootstrap.expect", entry, n.Config.QuorumListener().Name)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func namesOneMachine(address string) bool {
 // as their address, or "". The node keeps using that address, because its certificate may not be valid for any
 // other.
 func ListedAddress(c *config.Broker, q *quorum.Quorum) string {
-	self, name := model.NodeID(c.NodeID), c.InterBrokerListener().Name
+	self, name := model.NodeID(c.NodeID), c.QuorumListener().Name
 	var known []string
 	if address, err := interbroker.NodeAddress(q.HintImage(), self, []string{name}); err == nil {
 		known = append(known, address)
@@ -129,7 +129,7 @@ func ListedAddress(c *config.Broker, q *quorum.Quorum) string {
 // listedAmong returns the first of addresses that is listed in controller.quorum.bootstrap.servers. It returns "" if
 // the settings already determine this node's address.
 func listedAmong(c *config.Broker, addresses ...string) string {
-	if host, _ := c.AdvertisedAddress(c.InterBrokerListener()); host != "" || !c.Cluster.MayBeListed || c.Cluster.StaticVoters {
+	if host, _ := c.AdvertisedAddress(c.QuorumListener()); host != "" || !c.Cluster.MayBeListed || c.Cluster.StaticVoters {
 		return ""
 	}
 	for _, address := range addresses {

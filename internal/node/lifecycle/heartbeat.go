@@ -126,7 +126,7 @@ func (m *Member) heartbeatRequest() *wire.BrokerHeartbeatRequest {
 	req := wire.NewBrokerHeartbeatRequest()
 	req.BrokerID, req.BrokerEpoch = int32(m.self), m.Client.BrokerEpoch()
 	req.CurrentMetadataOffset = int64(m.Quorum.Image().End()) - 1
-	req.LogDirReport = health.EncodeLogDirs(m.Disks.Report(m.Replicas()))
+	req.LogDirReport = m.Report()
 	for _, stalled := range m.Disks.Stalled() {
 		req.DiskStalled = req.DiskStalled || stalled
 	}
@@ -169,4 +169,13 @@ func (m *Member) waitForNextHeartbeat(ctx context.Context, d time.Duration, epoc
 			return
 		}
 	}
+}
+
+// Report returns what this broker tells cluster status about itself. See [health.LogDir].
+func (m *Member) Report() []byte {
+	dirs := m.Disks.Report(m.Replicas())
+	if len(dirs) > 0 {
+		dirs[0].RouteWarning = m.RouteWarning()
+	}
+	return health.EncodeLogDirs(dirs)
 }

@@ -10,9 +10,11 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -77,7 +79,11 @@ func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identit
 			x := wire.Extend(&req.Listeners)
 			x.Name, x.Host, x.Port = l.Name, cmp.Or(l.Host, "localhost"), uint16(max(l.Port, 1))
 		}
-		addFeatures(req, n.Config, nil)
+		declared := routes.Declaration{Stage: routes.NotCombined, SeparatesControllers: n.Config.Cluster.SeparatesControllers}
+		if !declared.SeparatesControllers { // The node needs that listener to fetch the metadata log.
+			declared.Listener = n.Config.Cluster.Listener
+		}
+		addFeatures(req, declared.AddTo(controller.SupportedFeatures(n.Config)))
 		resp, err := peers.As[*wire.BrokerRegistrationResponse](p.Send(ctx, seed, req))
 		if err != nil {
 			return explainNotAccepted(err, seed)
@@ -104,7 +110,8 @@ func explainNotAccepted(err error, address string) error {
 		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key, "+
 			"as a setting or as the file barnabas-cluster.key; with authentication or an "+
 			"authorizer, nodes need that key, a principal that may act as a node, or a listener that only nodes use; nodes on different "+
-			"machines always need a dedicated listener (inter.broker.listener.name), and must join through it", address)
+			"machines always need a dedicated listener (inter.broker.listener.name), and must join through it, "+
+			"or through the controller listener if the cluster has one", address)
 	}
 	return err
 }

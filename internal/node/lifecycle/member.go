@@ -67,9 +67,10 @@ type Member struct {
 	sessionBegan     wake.Signal
 	session          atomic.Pointer[session] // Nil until a controller has acknowledged a heartbeat.
 	notInSync        atomic.Pointer[string]  // What the node has yet to catch up on since startup.
-	isStalled        atomic.Bool             // See MetadataMayBeStale.
-	mayBeWiped       atomic.Bool             // Enables the check in detectWipedDisk.
-	restored         atomic.Bool             // Set by detectRestoredBackup if the directory is a restored backup.
+	routeWarning     atomic.Pointer[string]
+	isStalled        atomic.Bool // See MetadataMayBeStale.
+	mayBeWiped       atomic.Bool // Enables the check in detectWipedDisk.
+	restored         atomic.Bool // Set by detectRestoredBackup if the directory is a restored backup.
 }
 
 // NewMember returns a Member that has not registered yet.
@@ -95,6 +96,7 @@ func (m *Member) StartBackgroundTasks(ctx context.Context) {
 	m.Go(func() { m.trackInSync(ctx) })
 	if !m.Config.Cluster.ControllerOnly {
 		m.Go(func() { m.Pinger.Run(ctx) })
+		m.Go(func() { m.keepRoutesDeclared(ctx) })
 	}
 }
 
@@ -130,7 +132,7 @@ func (m *Member) ServeStatus(query []byte) ([]byte, error) {
 
 // status returns this node's status as a cluster member.
 func (m *Member) status() bootstrap.Status {
-	name, host, port := m.interBrokerEndpoint()
+	name, host, port := m.quorumEndpoint()
 	return bootstrap.Status{
 		Incarnation: m.Dirs.Metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
 		Node: m.self, Cluster: m.clusterID, NowMillis: m.Now().UnixMilli(),
@@ -143,8 +145,8 @@ func (m *Member) isAlone() bool {
 	return m.Client.IsController() && m.Quorum.IsSoleVoter() && !interbroker.HasOtherNodes(m.Quorum.Image())
 }
 
-// interBrokerEndpoint returns where other nodes reach this one.
-func (m *Member) interBrokerEndpoint() (listener, host string, port uint16) {
+// quorumEndpoint returns where other nodes send this one quorum requests.
+func (m *Member) quorumEndpoint() (listener, host string, port uint16) {
 	e, _ := interbroker.FirstEndpoint(m.Listeners.Endpoints(), m.Config.Cluster.NodeListenerNames())
 	return e.Listener, e.Host, e.Port
 }
@@ -160,7 +162,7 @@ func (m *Member) AnnounceByGossip() error {
 // Seeds returns the possible addresses of other nodes. It filters out this node's own address, which a shared DNS
 // name also resolves to.
 func (m *Member) Seeds() []string {
-	_, host, port := m.interBrokerEndpoint()
+	_, host, port := m.quorumEndpoint()
 	self := net.JoinHostPort(host, strconv.Itoa(int(port)))
 	return slices.DeleteFunc(slices.Clone(m.Discovery.finder.Cached()), func(a string) bool { return a == self })
 }

@@ -131,7 +131,7 @@ func (n *node) ownAddress() string {
 	if n.ListedAddress != "" {
 		return n.ListedAddress
 	}
-	return advertisedAddress(n.Config, n.LocalAddress, n.Config.InterBrokerListener())
+	return advertisedAddress(n.Config, n.LocalAddress, n.Config.QuorumListener())
 }
 
 // queryAs sends self to the node at address and returns that node's status. It uses a new connection, because a

@@ -79,7 +79,7 @@ func (n *node) bootstrapIfVoter(ctx context.Context, dir string, self bootstrap.
 		n.ListedAddress = listedAmong(n.Config, self.Promise.Members[self.Promise.Self].Address)
 	case cluster.BootstrapExpect > 1:
 		self.Size = cluster.BootstrapExpect
-	case cluster.MayBeListed && n.Config.InterBrokerListener().Port != 0:
+	case cluster.MayBeListed && n.Config.QuorumListener().Port != 0:
 		if self.Size, err = n.findSelf(ctx, dir); err != nil || self.Size == 0 {
 			return nil, err
 		}

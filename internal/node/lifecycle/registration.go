@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
@@ -49,6 +48,9 @@ func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
 	}
 	if m.Config.Cluster.ControllerOnly {
 		return m.registerController(ctx)
+	}
+	if err := m.checkInterBrokerListener(); err != nil {
+		return err
 	}
 	return m.registerBroker(ctx)
 }
@@ -125,7 +127,7 @@ func (m *Member) diagnoseSeed(ctx context.Context, address string) error {
 
 // registerAlone registers a single node and re-elects it for its partitions.
 func (m *Member) registerAlone(ctx context.Context) error {
-	self := metadata.Broker{ID: m.self, Rack: m.Config.Rack, Endpoints: m.Listeners.Endpoints(), Features: controller.SupportedFeatures(m.Config)}
+	self := metadata.Broker{ID: m.self, Rack: m.Config.Rack, Endpoints: m.Listeners.Endpoints(), Features: m.registeredFeatures()}
 	if m.isDirect(ctx) {
 		self.Features = append(self.Features, directFeature)
 	}
@@ -139,19 +141,25 @@ func (m *Member) registerAlone(ctx context.Context) error {
 	})
 }
 
-// registrationRequest builds this node's BrokerRegistration request.
-func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID) *wire.BrokerRegistrationRequest {
+// newRegistration returns a BrokerRegistration request without features and directories.
+func (m *Member) newRegistration(incarnation model.UUID, endpoints []metadata.Endpoint) *wire.BrokerRegistrationRequest {
 	req := wire.NewBrokerRegistrationRequest()
 	req.BrokerID, req.ClusterID, req.IncarnationID, req.Rack = int32(m.self), m.clusterID, incarnation, m.Config.Rack
-	for _, e := range m.Listeners.Endpoints() {
+	for _, e := range endpoints {
 		x := wire.Extend(&req.Listeners)
 		x.Name, x.Host, x.Port, x.SecurityProtocol = e.Listener, e.Host, e.Port, e.Security
 	}
-	addFeatures(req, m.Config, m.Dirs.Logs)
+	return req
+}
+
+// registrationRequest builds the BrokerRegistration request of a new incarnation.
+func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID) *wire.BrokerRegistrationRequest {
+	req, features := m.newRegistration(incarnation, m.registeredEndpoints(m.declaration(false).Stage)), m.registeredFeatures()
+	req.CopiedLogDir = slices.ContainsFunc(m.Dirs.Logs, replicas.IsCopiedDir)
 	if m.isDirect(ctx) {
-		x := wire.Extend(&req.Features)
-		x.Name, x.MaxSupportedVersion = directFeature.Name, directFeature.Max
+		features = append(features, directFeature)
 	}
+	addFeatures(req, features)
 	for i, d := range m.Dirs.Logs {
 		req.LogDirs = append(req.LogDirs, d.Meta().Directory)
 		if epoch := m.intactEpoch(d); i == 0 || epoch == req.PreviousBrokerEpoch {
@@ -177,9 +185,8 @@ func (m *Member) intactEpoch(d *datadir.Dir) int64 {
 }
 
 // addFeatures adds this node's supported features to a registration.
-func addFeatures(req *wire.BrokerRegistrationRequest, c *config.Broker, dirs []*datadir.Dir) {
-	req.CopiedLogDir = slices.ContainsFunc(dirs, replicas.IsCopiedDir)
-	for _, f := range controller.SupportedFeatures(c) {
+func addFeatures(req *wire.BrokerRegistrationRequest, features []metadata.Feature) {
+	for _, f := range features {
 		if f.Name == controller.SyncedVersion && req.CopiedLogDir {
 			continue // A backup is synced but may be incomplete. Controllers of earlier releases learn it this way.
 		}
@@ -257,7 +264,7 @@ var directFeature = metadata.Feature{Name: nodehealth.DirectVersion, Max: 1}
 // isDirect reports whether this node's advertised address is its bound address rather than a proxy. It returns
 // false if the host does not resolve quickly.
 func (m *Member) isDirect(ctx context.Context) bool {
-	name, host, port := m.interBrokerEndpoint()
+	name, host, port := m.quorumEndpoint()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if ip := net.ParseIP(host); ip != nil {

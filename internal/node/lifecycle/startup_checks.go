@@ -84,7 +84,7 @@ func (m *Member) majorityObjection(ctx context.Context, addresses []string, judg
 // one vote. Copying a single-node cluster is allowed, because that is how backups are tested.
 func (m *Member) checkDuplicateProcess(ctx context.Context, image *metadata.Image) error {
 	address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.NodeListenerNames())
-	if err != nil || !interbroker.HasOtherNodes(image) || address == m.Config.InterBrokerListener().Address() { // Two processes cannot listen on the same address.
+	if err != nil || !interbroker.HasOtherNodes(image) || address == m.Config.QuorumListener().Address() { // Two processes cannot listen on the same address.
 		return nil
 	}
 	self := m.status()

@@ -26,7 +26,7 @@ const wipedFile = "barnabas-wiped"
 // pre-existing data, or a node on an ephemeral port, where a matching address is a coincidence.
 func (m *Member) detectWipedDisk(req wire.Request) {
 	cluster := quorumClusterOf(req)
-	if cluster == nil || *cluster == m.clusterID || m.Config.InterBrokerListener().Port == 0 || !m.isAlone() || !m.mayBeWiped.Swap(false) {
+	if cluster == nil || *cluster == m.clusterID || m.Config.QuorumListener().Port == 0 || !m.isAlone() || !m.mayBeWiped.Swap(false) {
 		return
 	}
 	m.stopPermanently(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))

@@ -17,6 +17,7 @@ func clusterMetrics() []metric {
 		{"metadata_offset", gauge, "Log end offset of the metadata log, which grows with every change of topics or configs. If it never stops growing, look for its cause in barnabas top clients.", nil},
 		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every controller election, and with every start of a single node. If it keeps rising, look in the logs for restarts and network trouble.", nil},
 		{"metadata_controller", gauge, "1 on the active controller and 0 on all other nodes. If the sum over a cluster is not 1, check that a majority of voters is up and connected.", []string{"cluster"}},
+		{"replication_weak_route", gauge, "1 if this node replicates over a controller listener that protects less than its inter-broker listener. Run barnabas cluster status for the cause.", nil},
 		{"metadata_voters", gauge, "Voters of the metadata quorum. With fewer than three, no voter may fail.", nil},
 		{"metadata_lagging_voters", gauge, "On the active controller, the voters that have not caught up for ten seconds. If it is " +
 			"not 0, the quorum tolerates fewer failures: cluster status names them.", nil},
@@ -45,6 +46,7 @@ func (c *scrape) collectCluster(s sink) {
 	s.gauge("metadata_epoch", int64(c.Quorum.Epoch()))
 	s.gauge("metadata_controller", boolToInt(c.Client.IsController()), c.Dirs.ClusterID())
 	c.collectVoters(s)
+	s.gauge("replication_weak_route", boolToInt(c.RouteWarning() != ""))
 	for name, level := range image.Features() {
 		s.gauge("metadata_feature_level", int64(level), name)
 	}

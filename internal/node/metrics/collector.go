@@ -59,6 +59,8 @@ type Sources struct {
 	Partitions *active.Counters
 	// BalancerStatus returns nil unless this node runs the balancer.
 	BalancerStatus func() *planner.Status
+	// RouteWarning is empty unless the node replicates over a weaker listener than its configuration asks for.
+	RouteWarning func() string
 }
 
 // Collector is the Prometheus collector of a node.

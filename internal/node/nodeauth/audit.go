@@ -5,8 +5,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
-	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -45,7 +45,7 @@ func (a *Auth) NewAuditor(self model.NodeID, current *metadata.Image, configFor 
 	var reportedNodes, reportedSecrets bool
 	return func(_ *metadata.Delta, image *metadata.Image) {
 		c := configFor(image)
-		if !reportedNodes && a.lacksNodeCredentials(c) && kafkaapi.SharesListenerWithNodes(c, image, self) {
+		if !reportedNodes && a.lacksNodeCredentials(c) && sharesQuorumWithClients(routes.New(c, image, self), c.Cluster.Listener) {
 			reportedNodes = true
 			a.opts.Log.Error("nodes have no credentials on a listener that clients use too, so clients can send node requests and read the metadata log",
 				"listener", c.Cluster.Listener, "action", nodeCredentialsAdvice)
@@ -56,6 +56,10 @@ func (a *Auth) NewAuditor(self model.NodeID, current *metadata.Image, configFor 
 				"action", "run barnabas cluster secure, or configure authentication")
 		}
 	}
+}
+
+func sharesQuorumWithClients(t *routes.Table, listener string) bool {
+	return t.Roles(listener).HasAny(config.ControllerRole) && t.ExpectsNode(listener, "")
 }
 
 // holdsSecrets reports whether an image has SCRAM credentials, or passwords among the dynamic broker settings.

@@ -64,7 +64,7 @@ func Open(ctx context.Context, o Options) (*Auth, error) {
 		return nil, err
 	}
 	a.warnOfOutdatedKey()
-	if l := o.Config.InterBrokerListener(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
+	if l := o.Config.QuorumListener(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
 		return nil, fmt.Errorf("the cluster is secured with its own key, but the inter-broker listener %s uses %s: set it back to PLAINTEXT, and run barnabas cluster secure --off before you change it", l.Name, l.Protocol)
 	}
 	listeners := slices.Clone(o.Config.AllListeners())

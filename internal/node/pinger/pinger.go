@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
@@ -174,19 +175,23 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 	if !q.Ping.HoldsLease && !p.mu.isHung {
 		p.leaseLost.Wake()
 	}
-	due, isController := p.mu.begin(image, p.Self, p.mu.controller, now), p.mu.controller == p.Self
+	due, controller := p.mu.begin(image, p.Self, p.mu.controller, now), p.mu.controller
 	p.mu.Unlock()
 	for _, l := range due {
-		p.sending.Go(func() { p.ping(ctx, l, q) })
+		role := config.InterBrokerRole
+		if l.node == controller { // Like Kafka's broker session, the lease depends only on the controller listener.
+			role = config.ControllerRole
+		}
+		p.sending.Go(func() { p.ping(ctx, role, l, q) })
 	}
-	if isController {
+	if controller == p.Self {
 		p.applyResult(&p.Serve(q).Ping, now)
 	}
 }
 
-func (p *Pinger) ping(ctx context.Context, l *link, q *wire.BrokerHeartbeatRequest) {
+func (p *Pinger) ping(ctx context.Context, role config.Roles, l *link, q *wire.BrokerHeartbeatRequest) {
 	sent := time.Now()
-	resp, err := p.Client.Ping(ctx, l.node, q)
+	resp, err := p.Client.Ping(ctx, role, l.node, q)
 	p.mu.Lock()
 	if l.isInFlight = false; err == nil {
 		p.mu.answered(l, sent, resp.Ping.LeaseMs, p.lease)

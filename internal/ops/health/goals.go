@@ -42,7 +42,7 @@ func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.Metad
 		h.Survival = a.Report()
 	}
 	if s.Balancer == nil {
-		h.Warnings = append(summarizeFindings(planner.Findings(s.Cluster, s.Policy)), h.StrayWarnings()...)
+		h.Warnings = append(summarizeFindings(planner.Findings(s.Cluster, s.Policy)), h.nodeWarnings()...)
 		return nil
 	}
 	h.attachBalancer(h.awaitCurrentPlan(ctx, b, s.Balancer))
@@ -83,7 +83,7 @@ func (h *Cluster) awaitCurrentPlan(ctx context.Context, b cluster.Broker, s *pla
 }
 
 func (h *Cluster) attachBalancer(s *planner.Status) {
-	h.Balancer, h.Warnings = newBalancer(s), append(summarizeFindings(s.Findings), h.StrayWarnings()...)
+	h.Balancer, h.Warnings = newBalancer(s), append(summarizeFindings(s.Findings), h.nodeWarnings()...)
 	if s.PlannedOffset == 0 { // A single broker needs no plan, and reports the end of the log.
 		h.Warnings = append(h.Warnings, "the controller has not checked the placement of replicas yet")
 	}

@@ -92,6 +92,9 @@ type Node struct {
 	Version string `json:"version,omitempty"`
 	// RemoteStorage is nil if the node has neither tiered partitions nor backups, or is fenced.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
+	// RouteWarning says why the node replicates over a weaker listener than its configuration asks for. It is not among the
+	// problems, because a rolling upgrade waits until there are none.
+	RouteWarning string `json:"routeWarning,omitempty"`
 }
 
 // State describes a node's state in a few words, such as "up, drained".

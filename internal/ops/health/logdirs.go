@@ -34,9 +34,10 @@ type LogDir struct {
 	RetentionPercent int `json:"retentionDiskPercent,omitempty"`
 	// AwaitingRoom counts the targets of moves that wait for room below that limit.
 	AwaitingRoom int `json:"awaitingRoom,omitempty"`
-	// Version and RemoteStorage describe the whole broker. The report is a list for compatibility, so its first entry carries them.
+	// The remaining fields describe the whole broker. The report is a list for compatibility, so its first entry carries them.
 	Version       string         `json:"version,omitempty"`
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
+	RouteWarning  string         `json:"routeWarning,omitempty"`
 }
 
 // Stray is a log that its broker no longer uses as a replica, but cannot prove redundant.
@@ -101,6 +102,7 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 			if n.LogDirs = dirs; len(dirs) > 0 {
 				n.RemoteStorage, dirs[0].RemoteStorage = dirs[0].RemoteStorage, nil
 				n.Version, dirs[0].Version = dirs[0].Version, ""
+				n.RouteWarning, dirs[0].RouteWarning = dirs[0].RouteWarning, ""
 			}
 		}
 	}
@@ -129,6 +131,16 @@ func (n *Node) logDirProblems() (problems []string) {
 		}
 	}
 	return problems
+}
+
+// nodeWarnings returns the warnings in the brokers' own reports.
+func (h *Cluster) nodeWarnings() (warnings []string) {
+	for _, n := range h.Nodes {
+		if n.RouteWarning != "" {
+			warnings = append(warnings, n.RouteWarning)
+		}
+	}
+	return append(warnings, h.StrayWarnings()...)
 }
 
 // StrayWarnings describes the directories that keep stray logs.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
@@ -109,7 +110,7 @@ func (l *Log) Read(ctx context.Context, from model.Offset) (Chunk, error) {
 	case isSelf:
 		return l.readHere(from)
 	}
-	return replyOf(l.opts.Nodes.SendAlone(ctx, leader, l.envelope(request{From: from})))
+	return replyOf(l.opts.Nodes.SendAlone(ctx, config.InterBrokerRole, leader, l.envelope(request{From: from})))
 }
 
 func (l *Log) replica() (*partition.Partition, error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -32,6 +33,15 @@ type reply struct {
 func (l *Log) envelope(q request) *wire.EnvelopeRequest {
 	data, _ := json.Marshal(q) // Cannot fail: q has only plain fields.
 	return private.SchemaLog.Envelope(data)
+}
+
+// RolesOf returns the role of the listeners that serve a request.
+func RolesOf(data []byte) config.Roles {
+	var q request
+	if json.Unmarshal(data, &q) == nil && q.Create {
+		return config.ControllerRole
+	}
+	return config.InterBrokerRole
 }
 
 // Serve responds to the request of another node's Log.

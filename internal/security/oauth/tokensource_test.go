@@ -48,7 +48,7 @@ func runTokenSource(t *testing.T, keys string, options ...string) (*TokenSource,
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, failures := NewTokenSource(b.NodeCredentials(b.InterBrokerListener()).Grant, time.Now), new(atomic.Int32)
+	h, failures := NewTokenSource(b.NodeCredentials(b.QuorumListener()).Grant, time.Now), new(atomic.Int32)
 	var running sync.WaitGroup
 	running.Go(func() { h.Run(t.Context(), func(error) { failures.Add(1) }) })
 	t.Cleanup(running.Wait)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -32,7 +33,7 @@ func (s *session) identify(client string) bool {
 		return true
 	case conn.sasl != nil && !conn.sasl.authenticated:
 		return true
-	case s.api.peers.isNode(conn):
+	case s.api.peers.isNode(conn, config.NodeRoles):
 		conn.identifyNode()
 		return true
 	case p.isKnown && p.user == conn.user:

@@ -189,7 +189,7 @@ func (a *API) FetchSessions() int { return a.fetch.fetchSessions.len() }
 // SessionFactory returns a function that creates the session for each connection on a listener. at is the advertised
 // address; an empty host stands for the connection's local address. ctx ends when the node stops.
 func (a *API) SessionFactory(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
-	names := a.authn.principalMappingOf(by)
+	names, roles := a.authn.principalMappingOf(by), a.opts.Config.ListenerRoles(by.Name)
 	var own *authn.InterBrokerUser
 	if by.Authenticated() {
 		own = a.opts.InterBrokerUsers[by.Name]
@@ -197,7 +197,7 @@ func (a *API) SessionFactory(ctx context.Context, by config.Listener, at Address
 	return func(c *listener.Conn) listener.Session {
 		ctx, cancel := context.WithCancelCause(ctx)
 		s := &session{api: a, conn: connection{
-			socket: c, listener: by.Name, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware},
+			socket: c, listener: by.Name, roles: roles, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware},
 			user: anonymous, host: addressOf(c.RemoteAddr()), interBrokerUser: own, tlsUndecided: by.Plain(),
 		}}
 		if s.conn.names = names(); by.Authenticated() {
@@ -216,6 +216,7 @@ func (a *API) InternalSessionFactory(ctx context.Context, by string, at Address)
 	open := a.SessionFactory(ctx, config.Listener{Name: by}, at)
 	return func(c *listener.Conn) listener.Session {
 		s := open(c).(*session)
+		s.conn.roles |= config.ClientRole
 		if x := a.opts.Config.Authorizer; x != nil && len(x.Super) > 0 {
 			s.conn.user = strings.TrimPrefix(x.Super[0], "User:")
 		}

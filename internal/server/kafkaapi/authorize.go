@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 )
@@ -67,6 +68,12 @@ func (a *accessControl) authorizeCluster(c *call, o acl.Operation) bool {
 	return a.authorize(c, o, acl.Cluster, acl.ClusterName)
 }
 
+// authorizeOnController requires an operation on the cluster from the clients of a controller listener. It is for the
+// APIs that a broker's listeners serve without that.
+func (a *accessControl) authorizeOnController(c *call, o acl.Operation) bool {
+	return a.peers.serves(c.conn, audience{anyone: config.ClientRole, nodes: config.ControllerRole}) || a.authorizeCluster(c, o)
+}
+
 // isVisible reports whether a resource appears in the caller's listings. The client did not ask for the resource by
 // name, so nothing is audited.
 func (a *accessControl) isVisible(c *call, t acl.ResourceType, name string) bool {
@@ -113,7 +120,7 @@ func (a *accessControl) authorizeProducerID(c *call) bool {
 // actsForCluster reports whether the caller is a node or has CLUSTER_ACTION.
 func (a *accessControl) actsForCluster(c *call) bool {
 	j := a.authorizer()
-	if j == nil || c.envelope == nil && a.peers.isPeer(c.conn) {
+	if j == nil || c.envelope == nil && a.peers.isPeer(c.conn, config.NodeRoles) {
 		return true
 	}
 	granted := acl.Authorizer{ACLs: j.ACLs, SuperUsers: j.SuperUsers} // allow.everyone.if.no.acl.found does not make a client a node.
@@ -142,7 +149,7 @@ func (a *accessControl) clusterOperations(c *call) int32 {
 // the caller is a node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
 func (a *accessControl) evaluateACLs(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Decision {
 	j := a.authorizer()
-	if j == nil || c.envelope == nil && (a.clusterTLS.IsNodeCertificate(c.conn.clusterCert) || isSentByNodes(c.Key, name) && a.peers.isNode(c.conn)) {
+	if j == nil || c.envelope == nil && (a.clusterTLS.IsNodeCertificate(c.conn.clusterCert) || a.peers.isNode(c.conn, sentByNodes(c.Key, name))) {
 		return acl.Decision{Allowed: true}
 	}
 	return j.Authorize(c.caller(), o, t, name)

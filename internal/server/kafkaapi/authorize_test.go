@@ -50,7 +50,7 @@ func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
 	}
 	for _, op := range supportedAPIs() {
-		if !op.nodesOnly && !slices.Contains(open, op.key) && !requested[op.key.String()] {
+		if !op.isForNodesOnly() && !slices.Contains(open, op.key) && !requested[op.key.String()] {
 			t.Errorf("%s is missing from the authorization script", op.key)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
@@ -17,7 +18,7 @@ import (
 
 // createsTopics reports whether a request auto-creates the unknown topics that it names.
 func (h *metadataHandler) createsTopics(c *call, q *wire.MetadataRequest) bool {
-	return h.config.AutoCreateTopics && (c.Version < 4 || q.AllowAutoTopicCreation)
+	return h.config.AutoCreateTopics && c.conn.roles.HasAny(config.ClientRole) && (c.Version < 4 || q.AllowAutoTopicCreation)
 }
 
 // autoCreate creates the requested topics that do not exist, with the broker's defaults

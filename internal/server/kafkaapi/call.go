@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -21,6 +22,8 @@ import (
 type connection struct {
 	socket          *listener.Conn
 	listener        string
+	roles           config.Roles             // The configured roles of the listener.
+	relayedOver     string                   // The listener on which a node without the cluster key has delegated the connection.
 	sasl            *saslState               // Nil on listeners without SASL.
 	interBrokerUser *authn.InterBrokerUser   // The SASL identity of nodes; nil if nodes do not authenticate here.
 	tlsUndecided    bool                     // The client may be using cluster TLS and has sent no request yet.

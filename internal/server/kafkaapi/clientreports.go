@@ -7,11 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// serveClientReport responds to a DescribeConfigs request for this node's clients, or returns nil for any other request.
+// serveClientReport responds to a DescribeConfigs request for this node's clients.
 func (h *tunnelHandler) serveClientReport(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if len(q.Resources) != 1 || q.Resources[0].ResourceType != clientreport.ResourceType {
-		return nil
-	}
 	if !h.auth.authorizeCluster(c, acl.Describe) {
 		return clientreport.Rejection(wire.ClusterAuthorizationFailed)
 	}

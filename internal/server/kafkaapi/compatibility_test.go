@@ -13,7 +13,7 @@ func TestEveryBrokerAPIIsServed(t *testing.T) {
 		api, exists := wire.LookupAPI(key)
 		switch ours := served[key]; {
 		case !exists || api.Listeners&wire.OnBroker == 0:
-		case ours == nil || ours.nodesOnly:
+		case ours == nil || ours.isForNodesOnly():
 			t.Errorf("%v is not served to clients", key)
 		case ours.min != api.MinVersion || ours.max != api.MaxVersion:
 			t.Errorf("%v is served in the versions %d to %d, want %d to %d", key, ours.min, ours.max, api.MinVersion, api.MaxVersion)

@@ -159,7 +159,7 @@ func (a *deadLetterTopics) produceAt(ctx context.Context, leader model.NodeID, t
 // isWritingDeadLetters reports whether the client is another node and the topic accepts dead letters. A node that is
 // identified by the cluster key need not be a super user.
 func (h *produceHandler) isWritingDeadLetters(c *call, topic string) bool {
-	if !h.peers.isNode(c.conn) {
+	if !h.peers.isNode(c.conn, config.InterBrokerRole) {
 		return false
 	}
 	settings, err := h.topicSettings(h.image(), topic)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -31,6 +32,9 @@ func clientEnvelope(m private.Message, client acl.Client, body []byte) *wire.Env
 
 // serveActAs makes the connection permanently act as the client, on the listener that the body names.
 func (h *nodeHandler) serveActAs(c *call, q privateRequest) {
+	if c.conn.clusterCert == nil {
+		c.conn.relayedOver = c.conn.listener
+	}
 	c.conn.actAs(q.client, string(q.body))
 	h.responder.reply(c, wire.NewEnvelopeResponse())
 }
@@ -43,7 +47,7 @@ func (h *nodeHandler) serveForwardedHTTP(c *call, q privateRequest) {
 func (conn *connection) actAs(client acl.Client, listenerName string) {
 	conn.user, conn.host, conn.listener, conn.delegated = client.User, client.Host, listenerName, true
 	conn.sasl, conn.interBrokerUser, conn.clusterCert, conn.names, conn.tlsUndecided = nil, nil, nil, nil, false
-	conn.payer = payer{}
+	conn.roles, conn.payer = config.ClientRole, payer{}
 }
 
 // DelegatedSessionFactory is SessionFactory for the in-process connections of an HTTP client. They are already

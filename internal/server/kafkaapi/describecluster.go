@@ -6,8 +6,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
-	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -21,7 +21,16 @@ const (
 // describeCluster lists the brokers or the controllers.
 func (h *metadataHandler) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
 	r := wire.NewDescribeClusterResponse()
-	if q.EndpointType == clientreport.EndpointType || q.EndpointType == tunnel.EndpointType && h.offersRegistry(c) {
+	needs := acl.Describe
+	if q.EndpointType == controllerEndpoints {
+		needs = acl.Alter // As in Kafka.
+	}
+	if !h.auth.authorizeOnController(c, needs) {
+		r.ErrorCode = int16(wire.ClusterAuthorizationFailed)
+		return r
+	}
+	// A client asks for a tunnel by using its resource type as the endpoint type.
+	if findTunnel(c.conn, q.EndpointType) != nil && (q.EndpointType != tunnel.EndpointType || h.offersRegistry(c)) {
 		r.EndpointType = q.EndpointType
 		return r
 	}

@@ -30,13 +30,7 @@ const maxDescribed = 1 << 19
 
 // describeConfigs returns configs with their sources.
 func (h *configHandler) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if r := h.tunnels.serveMirrorCommand(c, q); r != nil {
-		return r
-	}
-	if r := h.tunnels.serveRegistryTunnel(c, q); r != nil {
-		return r
-	}
-	if r := h.tunnels.serveClientReport(c, q); r != nil {
+	if r := h.tunnels.serve(c, q); r != nil {
 		return r
 	}
 	r := wire.NewDescribeConfigsResponse()

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -19,6 +20,10 @@ func (s *session) serveEnvelope(c *call) {
 			s.servePrivate(c, m, q, body)
 			return
 		}
+	}
+	if !s.api.peers.isPeer(c.conn, config.ControllerRole) {
+		s.api.responder.rejectEnvelope(c, wire.ClusterAuthorizationFailed)
+		return
 	}
 	if !s.api.opts.Cluster.Leads() || s.api.auth.awaitsACLs() {
 		s.api.responder.rejectEnvelope(c, wire.NotController)

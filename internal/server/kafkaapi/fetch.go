@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -53,12 +54,16 @@ func (h *fetchHandler) serveFetch(c *call, state *fetchState) {
 		h.responder.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	if isOfMetadataLog(q) && h.peers.isPeer(c.conn) {
+	if isOfMetadataLog(q) && h.peers.isPeer(c.conn, config.ControllerRole) {
 		c.conn.identifyNode()
 		h.nodes.serveNode(c, body)
 		return
 	}
-	if q.Repair && h.peers.isPeer(c.conn) {
+	if !h.peers.serves(c.conn, audience{anyone: config.ClientRole, nodes: config.InterBrokerRole}) {
+		h.responder.malformed(c.response, c.RequestHeader, notServedOn(c.conn))
+		return
+	}
+	if q.Repair && h.peers.isPeer(c.conn, config.InterBrokerRole) {
 		h.serveRepairFetch(c, q)
 		return
 	}
@@ -194,7 +199,7 @@ func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.inSession, f.sessionID, f.incremental = nil, 0, false
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
-	if f.follower.ID != model.NoNode && f.handler.peers.isPeer(c.conn) {
+	if f.follower.ID != model.NoNode && f.handler.peers.isPeer(c.conn, config.InterBrokerRole) {
 		f.isolation, f.call.quotaExempt = partition.ReadToLogEnd, true
 		c.conn.identifyNode()
 	} else {

@@ -22,7 +22,7 @@ import (
 func TestFollowerFetchWakesOnAnyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
-		n.replace(func(o *Options) { o.Cluster = struct{ Cluster }{} })
+		n.replace(func(o *Options) { o.Cluster = localFollowers(o) })
 		const parts = 20
 		n.topic("t", parts)
 		id := n.Image().Topic("t").ID
@@ -109,7 +109,7 @@ func TestFollowerFetchWakesOnAnyChange(t *testing.T) {
 func TestFollowerOfDeletedTopicDoesNotSpin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
-		n.replace(func(o *Options) { o.Cluster = struct{ Cluster }{} })
+		n.replace(func(o *Options) { o.Cluster = localFollowers(o) })
 		c := n.dial()
 		q := wire.NewFetchRequest()
 		q.MinBytes, q.MaxBytes, q.MaxWaitMs, q.ReplicaState.ReplicaID, q.SessionEpoch = 1, 1000, 500, 2, initialEpoch
@@ -144,7 +144,7 @@ type leaderFixture struct {
 
 func newLeaderFixture(t testing.TB, parts int32) *leaderFixture {
 	n := newNode(t, "durability=os")
-	n.replace(func(o *Options) { o.Cluster = struct{ Cluster }{} })
+	n.replace(func(o *Options) { o.Cluster = localFollowers(o) })
 	n.maxPartitions = 1 << 20
 	f := &leaderFixture{node: n, client: n.dial(), topic: n.topic("t", parts), fetch: wire.NewFetchRequest()}
 	f.inSync([]model.NodeID{1, 2, 3}, func() {})

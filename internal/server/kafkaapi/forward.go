@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -43,8 +43,8 @@ type Cluster interface {
 	Status() quorum.Status
 	// MetadataLoaded reports whether this node has caught up with the metadata log since it started.
 	MetadataLoaded() bool
-	// LocalImage is the newest image in the local metadata log. While the node starts it may be stale or uncommitted.
-	LocalImage() *metadata.Image
+	// Routes returns the roles of the listeners. While the node starts, their image may be stale or uncommitted.
+	Routes() *routes.Table
 	// CertificatePrincipal returns the principal that other nodes see for this node on a listener without SASL.
 	CertificatePrincipal(listener string) string
 }

@@ -18,7 +18,7 @@ func (lateStatus) Status() quorum.Status { return quorum.Status{Leader: 1} }
 func TestForwardingNodeCatchesUpWithChange(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	n.replace(func(o *Options) { o.Cluster = lateStatus{} })
+	n.replace(func(o *Options) { o.Cluster = lateStatus{localFollowers(o)} })
 	n.topic("t", 1)
 	q := wire.NewDescribeQuorumRequest()
 	x := wire.Extend(&q.Topics)

@@ -54,7 +54,7 @@ func (a *API) initServices() {
 	a.auditor = auditor{nodeView: &a.view}
 	a.peers = peerPolicy{
 		nodeView: &a.view, cluster: o.Cluster, clusterTLS: o.ClusterTLS,
-		interBrokerListener: o.Config.InterBrokerListener(),
+		quorumListener: o.Config.QuorumListener().Name,
 	}
 	a.auth = accessControl{
 		nodeView: &a.view, auditor: &a.auditor, peers: &a.peers, cluster: o.Cluster, clusterTLS: o.ClusterTLS,

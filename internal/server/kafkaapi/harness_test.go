@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -413,4 +414,17 @@ func (n *node) AwaitOffset(ctx context.Context, end model.Offset) error {
 		time.Sleep(time.Millisecond)
 	}
 	return ctx.Err()
+}
+
+// fixedRoutes is a cluster that has nothing but listener roles.
+type fixedRoutes struct {
+	Cluster
+	table *routes.Table
+}
+
+func (c fixedRoutes) Routes() *routes.Table { return c.table }
+
+// localFollowers returns a cluster in which the test's connections may fetch as followers.
+func localFollowers(o *Options) Cluster {
+	return fixedRoutes{table: routes.New(o.Config, o.Metadata.Image(), o.Self)}
 }

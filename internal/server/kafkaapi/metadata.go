@@ -26,6 +26,9 @@ type metadataHandler struct {
 
 // metadata returns the brokers and topics.
 func (h *metadataHandler) metadata(c *call, q *wire.MetadataRequest) wire.Response {
+	if !h.auth.authorizeOnController(c, acl.Describe) {
+		return metadataError(q, wire.ClusterAuthorizationFailed)
+	}
 	if rejected := validateMetadataRequest(c.Version, q); rejected != wire.None {
 		return metadataError(q, rejected)
 	}

@@ -1,7 +1,6 @@
 package kafkaapi
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 
@@ -11,21 +10,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tunnelHandler serves the requests that clients send inside DescribeConfigs: for mirrors, schemas and reports of clients.
-type tunnelHandler struct {
-	*nodeView
-	responder              *responder
-	auditor                *auditor
-	auth                   *accessControl
-	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
-	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte
-	requiresAuthentication func() bool
-}
-
-// serveMirrorCommand responds to the command in a DescribeConfigs request, or returns nil if there is none. A mirror
+// serveMirrorCommand responds to the command in a DescribeConfigs request, or returns nil during startup. A mirror
 // makes the brokers connect to any address, so changing one needs ALTER on the cluster.
 func (h *tunnelHandler) serveMirrorCommand(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if len(q.Resources) != 1 || q.Resources[0].ResourceType != mirror.ResourceType || h.executeMirrorCommand == nil {
+	if h.executeMirrorCommand == nil {
 		return nil
 	}
 	if !h.auth.authorizeCluster(c, acl.Describe) {

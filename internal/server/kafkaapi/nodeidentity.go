@@ -2,109 +2,118 @@ package kafkaapi
 
 import (
 	"errors"
-	"slices"
+	"net"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// peerPolicy decides whether a connection comes from another node of the cluster.
+// audience declares where an API, a private message or a tunnel is served. The ACLs apply in addition.
+type audience struct {
+	anyone config.Roles // Listeners with one of these roles serve it to every client.
+	nodes  config.Roles // These serve it only to nodes.
+}
+
+// peerPolicy decides what a connection is served, by the roles of its listener and by whether it comes from a node.
 type peerPolicy struct {
 	*nodeView
 	cluster    Cluster
 	clusterTLS *clustertls.Manager
 
-	interBrokerListener config.Listener // The listener for inter-broker connections.
+	quorumListener string
 }
 
-// authorizesAsNode reports whether the authorizer lets this connection send node requests.
+// serves reports whether a connection belongs to an audience.
+func (p *peerPolicy) serves(conn *connection, a audience) bool {
+	if conn.relayedOver != "" && (p.clusterTLS.Step() == clustertls.RejectPlain || !p.cluster.Routes().Roles(conn.relayedOver).HasAny(config.InterBrokerRole)) {
+		return false // The relay must not outlive its route.
+	}
+	return conn.roles.HasAny(a.anyone) || p.isPeer(conn, a.nodes)
+}
+
+// isPeer reports whether a connection may act as a node in one of the given roles.
+func (p *peerPolicy) isPeer(conn *connection, roles config.Roles) bool {
+	return p.nodeRoles(conn).HasAny(roles)
+}
+
+// isNode is isPeer for what only Barnabas nodes do.
+func (p *peerPolicy) isNode(conn *connection, roles config.Roles) bool {
+	return conn.software.name == peers.SoftwareName && p.isPeer(conn, roles)
+}
+
+// nodeRoles returns the roles in which a connection may act as a node. The table in docs/operating/nodes-tls.md has
+// the same rules.
+func (p *peerPolicy) nodeRoles(conn *connection) config.Roles {
+	switch {
+	case p.cluster == nil || conn.delegated:
+		return 0
+	case p.clusterTLS.IsNodeCertificate(conn.clusterCert):
+		return config.NodeRoles
+	case p.clusterTLS.Step() == clustertls.RejectPlain, conn.sasl != nil && (!conn.sasl.authenticated || conn.byToken):
+		return 0
+	}
+	table := p.cluster.Routes()
+	offered := p.offeredRoles(conn, table)
+	if offered == 0 {
+		return 0
+	}
+	return offered & p.trustedRoles(conn, table)
+}
+
+// offeredRoles returns the node roles of a connection's listener. Only Barnabas nodes replicate over a controller listener.
+func (p *peerPolicy) offeredRoles(conn *connection, table *routes.Table) config.Roles {
+	if conn.roles == config.ControllerRole && conn.software.name != peers.SoftwareName {
+		return config.ControllerRole
+	}
+	return table.Roles(conn.listener) & config.NodeRoles
+}
+
+// trustedRoles returns the roles for which a connection without the cluster key has shown enough.
 //
-// Nodes must reach each other before they can load the current ACLs, so this check uses the ACLs in the local
-// metadata log. Being a super user or having an ALLOW ACL for CLUSTER_ACTION is enough.
-// allow.everyone.if.no.acl.found alone is not enough, because it would expose the metadata log to every client.
-func (p *peerPolicy) authorizesAsNode(conn *connection, a *config.Authorizer) bool {
-	image, loaded := p.cluster.LocalImage(), p.cluster.MetadataLoaded()
+// Nodes must reach each other before they can load the current ACLs, so it uses those in the local metadata log.
+func (p *peerPolicy) trustedRoles(conn *connection, table *routes.Table) config.Roles {
+	c, a := &p.config.Cluster, p.config.Authorizer
 	allows := func(user string, open bool) bool {
-		j := acl.Authorizer{ACLs: image.ACLs(), SuperUsers: a.Super, AllowIfNoACL: open}
+		j := acl.Authorizer{ACLs: table.Image().ACLs(), SuperUsers: a.Super, AllowIfNoACL: open}
 		return j.Authorize(acl.Client{User: user, Host: conn.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 	}
-	dedicated := p.isOnDedicatedListener(conn)
+	isReserved := table.IsReserved(conn.listener)
 	switch {
-	case allows(conn.user, false):
-		return true
-	case !allows(conn.user, a.Open):
-		return false
-	case p.hasOwnPrincipal(conn), dedicated && loaded:
-		return true
-	case conn.sasl != nil || allows(p.cluster.CertificatePrincipal(conn.listener), false):
-		return false // On this listener, credentials distinguish nodes from clients, and this is a client.
+	case a != nil && allows(conn.user, false):
+		return config.NodeRoles
+	case a != nil && !allows(conn.user, a.Open):
+		return 0
+	// Kafka would accept every client that gets this far. Barnabas accepts only those that it cannot tell from its nodes.
+	case p.hasOwnPrincipal(conn), isReserved && (a == nil || p.cluster.MetadataLoaded()):
+		return config.NodeRoles
+	case conn.sasl != nil:
+		return rolesIf(table.ExpectsNode(conn.listener, conn.user), config.InterBrokerRole)
+	case a != nil && allows(p.cluster.CertificatePrincipal(conn.listener), false):
+		return 0 // The nodes have an explicit grant, which this client lacks.
 	}
-	// Even the nodes are authorized only through allow.everyone.if.no.acl.found, so decide by the listener.
-	return dedicated || SharesListenerWithNodes(p.config, image, p.self)
-}
-
-// isNodeByAddress reports whether the peer counts as a node. It is used for a listener without SASL, on a node
-// without an authorizer.
-func (p *peerPolicy) isNodeByAddress(conn *connection, isWay bool) bool {
-	c := &p.config.Cluster
+	// The nodes have no credentials here. A cluster that has formed this way stays available, but a single node that
+	// restricts access does not let one form.
+	isExpected := table.ExpectsNode(conn.listener, "")
 	switch {
-	case p.isOnDedicatedListener(conn):
-		return true
-	case len(c.Controllers) > 0 && conn.listener == c.Listener && SharesListenerWithNodes(p.config, p.cluster.LocalImage(), p.self):
-		return true // A broker without a controller listener replicates here, from any machine: see isForControllersOnly.
-	case !p.restrictsAccess():
-		return (isWay || p.interBrokerListener.Plain()) && IsNode(c, conn.socket, conn.listener)
+	case a != nil:
+		return rolesIf(isReserved || isExpected, config.NodeRoles)
+	case IsLocal(conn.socket.RemoteAddr(), conn.socket.LocalAddr()):
+		return rolesIf(isExpected || !p.configs.In(p.image()).RestrictsAccess() && !c.SeparatesControllers, config.NodeRoles)
 	}
-	return isWay && (p.hasOwnPrincipal(conn) ||
-		IsNode(c, conn.socket, conn.listener) && SharesListenerWithNodes(p.config, p.cluster.LocalImage(), p.self))
+	// Kafka's sample configurations replicate between machines over the listener of the clients.
+	return rolesIf(isExpected && (c.Observer || !conn.roles.HasAny(config.ControllerRole)), config.InterBrokerRole)
 }
 
-// isOnDedicatedListener reports whether the connection arrived on a listener that only nodes are expected to use.
-//
-// Clients often use the inter-broker listener too. If every node has a controller listener, all node traffic goes
-// there, so on a node that restricts access the inter-broker listener is a client listener like any other.
-func (p *peerPolicy) isOnDedicatedListener(conn *connection) bool {
-	c := p.config
-	if !c.Cluster.IsForNodes(conn.listener) {
-		return false
+func rolesIf(condition bool, roles config.Roles) config.Roles {
+	if condition {
+		return roles
 	}
-	return len(c.ControllerListeners) == 0 || slices.Contains(c.Cluster.Controllers, conn.listener) || !p.restrictsAccess() ||
-		needsInterBrokerListener(c, p.cluster.LocalImage(), p.self)
-}
-
-func (p *peerPolicy) restrictsAccess() bool {
-	return p.configs.In(p.image()).RestrictsAccess()
-}
-
-var errForControllersOnly = errors.New("api: without node credentials, quorum requests and registrations must be sent to a controller listener")
-
-// isForControllersOnly reports whether this node rejects a node request because the peer should send it to a
-// controller.
-//
-// In Kafka's usual listener layouts, a broker may have to replicate with peers that have no credentials. Those peers
-// reach the controller listeners directly. So the broker need not accept their quorum requests, or forward their
-// registrations with its own credentials.
-func (p *peerPolicy) isForControllersOnly(conn *connection, k wire.Key) bool {
-	c := p.config
-	switch {
-	case k == wire.EnvelopeKey, k == wire.BrokerHeartbeatKey: // Brokers also query each other with these.
-		return false
-	case p.clusterTLS.IsNodeCertificate(conn.clusterCert) || p.hasOwnPrincipal(conn):
-		return false
-	case c.Authorizer == nil && !c.Cluster.IsForNodes(conn.listener) && !isLocal(conn.socket.RemoteAddr(), conn.socket.LocalAddr()):
-		return true // The sender may be any client, and must not get the metadata log.
-	case !c.Cluster.Observer || c.Cluster.Remote == nil || !p.restrictsAccess():
-		return false
-	case c.Authorizer == nil:
-		return true
-	}
-	granted := acl.Authorizer{ACLs: p.cluster.LocalImage().ACLs(), SuperUsers: c.Authorizer.Super}
-	return !granted.Authorize(acl.Client{User: conn.user, Host: conn.host}, acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	return 0
 }
 
 // hasOwnPrincipal reports whether the client has authenticated as the principal that this node uses on this listener.
@@ -115,37 +124,59 @@ func (p *peerPolicy) hasOwnPrincipal(conn *connection) bool {
 	return conn.user != anonymous && conn.user == p.cluster.CertificatePrincipal(conn.listener)
 }
 
-// SharesListenerWithNodes reports whether some registered node can reach this node only through a listener that
-// clients use too. Unless nodes have credentials on that listener, the cluster must either treat clients as nodes or
-// lose its inter-broker connections. It treats them as nodes to stay available, and the broker logs an error. A
-// single node never lets a cluster form this way.
-func SharesListenerWithNodes(c *config.Broker, image *metadata.Image, self model.NodeID) bool {
-	return !c.Cluster.IsForNodes(c.Cluster.Listener) && needsInterBrokerListener(c, image, self)
-}
-
-// needsInterBrokerListener reports whether another registered node has none of this node's controller listeners. A
-// combined Kafka node registers twice, and its broker replicates over the inter-broker listener.
-func needsInterBrokerListener(c *config.Broker, image *metadata.Image, self model.NodeID) bool {
-	dedicated := func(e metadata.Endpoint) bool {
-		return slices.ContainsFunc(c.ControllerListeners, func(l config.Listener) bool { return l.Name == e.Listener })
+// IsLocal reports whether two ends of a connection are on one machine.
+func IsLocal(remote, local net.Addr) bool {
+	r, ok := remote.(*net.TCPAddr)
+	if !ok {
+		return true // Not a network connection.
 	}
-	return slices.ContainsFunc(slices.Concat(image.Brokers(), image.Nodes()), func(n *metadata.Broker) bool {
-		return n.ID != self && !slices.ContainsFunc(n.Endpoints, dedicated)
-	})
+	l, ok := local.(*net.TCPAddr)
+	return r.IP.IsLoopback() || ok && r.IP.Equal(l.IP)
 }
 
-// isSentByNodes reports whether nodes send each other requests of the client API k for this resource. Kafka would
-// require more than CLUSTER_ACTION for these requests.
-func isSentByNodes(k wire.Key, resource string) bool {
+// claimsNode reports whether the client identifies itself as a node or uses a listener for nodes.
+func (p *peerPolicy) claimsNode(conn *connection) bool {
+	return !conn.delegated && (conn.software.name == peers.SoftwareName || p.config.Cluster.IsForNodes(conn.listener))
+}
+
+var errClusterKeyRequired = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
+
+// lacksClusterKey reports whether the client must present the cluster key but has not. That applies if the cluster
+// requires the key, and the client identifies itself as a node or uses a dedicated listener of the quorum. Other
+// listeners configured for nodes are exempt, because clients may share them.
+func (p *peerPolicy) lacksClusterKey(conn *connection) bool {
+	return p.clusterTLS.Step() == clustertls.RejectPlain && !p.isPeer(conn, config.NodeRoles) && !conn.delegated &&
+		(conn.software.name == peers.SoftwareName || conn.listener == p.quorumListener && p.claimsNode(conn))
+}
+
+// isAdvertised reports whether ApiVersions lists an API on this connection. Node APIs are hidden from clients, which
+// they would confuse. A node sees them even before it authenticates.
+func (p *peerPolicy) isAdvertised(conn *connection, op *operation) bool {
+	switch {
+	case p.lacksClusterKey(conn):
+		return op.key == wire.ApiVersionsKey
+	case conn.roles.HasAny(op.anyone):
+		return true
+	case p.cluster == nil || !p.claimsNode(conn):
+		return false
+	case conn.sasl != nil:
+		return p.offeredRoles(conn, p.cluster.Routes()).HasAny(op.nodes)
+	}
+	return p.isPeer(conn, op.nodes)
+}
+
+// sentByNodes returns the role in which nodes send each other requests of the client API k for this resource, or 0.
+// Kafka would require more than CLUSTER_ACTION for these requests.
+func sentByNodes(k wire.Key, resource string) config.Roles {
 	switch k {
-	case wire.ListOffsetsKey, wire.DescribeQuorumKey, wire.AddRaftVoterKey:
-		return true
-	case wire.DescribeLogDirsKey, wire.AlterReplicaLogDirsKey: // The balancer sends these.
-		return true
+	case wire.ListOffsetsKey, wire.DescribeLogDirsKey, wire.AlterReplicaLogDirsKey:
+		return config.InterBrokerRole
+	case wire.DescribeQuorumKey, wire.AddRaftVoterKey:
+		return config.ControllerRole
 	case wire.FindCoordinatorKey: // Nodes send this request in createStateTopic.
-		return resource == ""
+		return rolesIf(resource == "", config.ControllerRole)
 	case wire.CreateTopicsKey:
-		return controller.IsInternalTopic(resource)
+		return rolesIf(controller.IsInternalTopic(resource), config.ControllerRole)
 	}
-	return false
+	return 0
 }

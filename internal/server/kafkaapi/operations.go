@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -13,18 +14,27 @@ type operation struct {
 	key      wire.Key
 	min, max int16
 	serve    func(*session, *call)
-	// onController means that the active controller handles the API. nodesOnly means that only nodes may send it.
-	onController, nodesOnly bool
+	// onController means that the active controller handles the API.
+	onController bool
+	audience
 	// needs is the operation required on the cluster resource. If it is zero, the handler does any authorization
 	// itself.
 	needs acl.Operation
 }
 
-// operations returns all APIs that the broker serves and advertises, each with its handler in h.
+func (o *operation) isForNodesOnly() bool { return o.anyone == 0 }
+
+// kafkaRoles returns the roles of the listeners on which Kafka serves an API.
+func kafkaRoles(api wire.API) config.Roles {
+	return rolesIf(api.Listeners&wire.OnBroker != 0, config.ClientRole) | rolesIf(api.Listeners&wire.OnController != 0, config.ControllerRole)
+}
+
+// operations returns all APIs that the broker serves and advertises, each with its handler in h. An API is served
+// on the listeners of Kafka's message definition, unless its row adds to them.
 func operations(h *handlers) []operation {
 	op := func(k wire.Key, serve func(*session, *call)) operation {
 		api, _ := wire.LookupAPI(k)
-		return operation{key: k, min: api.MinVersion, max: api.MaxVersion, serve: serve}
+		return operation{key: k, min: api.MinVersion, max: api.MaxVersion, serve: serve, audience: audience{anyone: kafkaRoles(api)}}
 	}
 	controller := func(k wire.Key, serve func(*session, *call)) operation {
 		o := op(k, serve)
@@ -33,19 +43,26 @@ func operations(h *handlers) []operation {
 	}
 	nodes := func(k wire.Key, serve func(*session, *call)) operation {
 		o := op(k, serve)
-		o.nodesOnly = true
+		o.audience = audience{nodes: o.anyone}
 		return o
 	}
+	alsoFor := func(a audience, o operation) operation {
+		o.anyone, o.nodes = o.anyone|a.anyone, o.nodes|a.nodes
+		return o
+	}
+	interBroker := func(o operation) operation { return alsoFor(audience{nodes: config.InterBrokerRole}, o) }
 	to := func(needs acl.Operation, o operation) operation {
 		o.needs = needs
 		return o
 	}
 	return []operation{
-		op(wire.ProduceKey, func(s *session, c *call) { h.produce.serveProduce(c, &s.produce) }),
-		op(wire.FetchKey, func(s *session, c *call) { h.fetch.serveFetch(c, &s.fetch) }),
-		op(wire.ListOffsetsKey, undecoded(h.partitions.serveListOffsets)),
-		op(wire.MetadataKey, syncHandler(h.metadata.metadata)),
-		op(wire.FindCoordinatorKey, syncHandler(h.metadata.findCoordinator)),
+		interBroker(op(wire.ProduceKey, func(s *session, c *call) { h.produce.serveProduce(c, &s.produce) })),
+		interBroker(op(wire.FetchKey, func(s *session, c *call) { h.fetch.serveFetch(c, &s.fetch) })),
+		interBroker(op(wire.ListOffsetsKey, undecoded(h.partitions.serveListOffsets))),
+		// The command cluster status needs Metadata from a controller when no broker is up.
+		alsoFor(audience{anyone: config.ControllerRole}, op(wire.MetadataKey, syncHandler(h.metadata.metadata))),
+		// Nodes have the controller create an internal topic with FindCoordinator.
+		alsoFor(audience{nodes: config.ControllerRole}, op(wire.FindCoordinatorKey, syncHandler(h.metadata.findCoordinator))),
 		op(wire.OffsetCommitKey, withOwnedRequest(h.groups.offsetCommit)),
 		op(wire.OffsetFetchKey, withOwnedRequest(h.groups.offsetFetch)),
 		op(wire.JoinGroupKey, withOwnedRequest(h.groups.joinGroup)),
@@ -66,29 +83,29 @@ func operations(h *handlers) []operation {
 		op(wire.StreamsGroupHeartbeatKey, withOwnedRequest(h.streamsGroups.streamsGroupHeartbeat)),
 		op(wire.StreamsGroupDescribeKey, withOwnedRequest(h.streamsGroups.streamsGroupDescribe)),
 		op(wire.StreamsGroupTopologyDescriptionUpdateKey, syncHandler(h.streamsGroups.updateTopologyDescription)),
-		op(wire.AddPartitionsToTxnKey, withOwnedRequest(h.transactions.addPartitionsToTxn)),
+		interBroker(op(wire.AddPartitionsToTxnKey, withOwnedRequest(h.transactions.addPartitionsToTxn))),
 		op(wire.AddOffsetsToTxnKey, withOwnedRequest(h.transactions.addOffsetsToTxn)),
 		op(wire.EndTxnKey, withOwnedRequest(h.transactions.endTxn)),
 		op(wire.TxnOffsetCommitKey, withOwnedRequest(h.transactions.txnOffsetCommit)),
-		op(wire.WriteTxnMarkersKey, withOwnedRequest(h.transactions.writeTxnMarkers)),
+		interBroker(op(wire.WriteTxnMarkersKey, withOwnedRequest(h.transactions.writeTxnMarkers))),
 		op(wire.ListTransactionsKey, withOwnedRequest(h.transactions.listTransactions)),
 		op(wire.DescribeTransactionsKey, withOwnedRequest(h.transactions.describeTransactions)),
 		op(wire.ShareFetchKey, func(s *session, c *call) { h.shareFetch.serveShareFetch(c, &s.shareFetch) }),
 		op(wire.ShareAcknowledgeKey, func(s *session, c *call) { h.shareFetch.serveShareAcknowledge(c, &s.shareFetch) }),
-		op(wire.InitializeShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
-		op(wire.ReadShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
-		op(wire.WriteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
-		op(wire.DeleteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState)),
-		op(wire.ReadShareGroupStateSummaryKey, withOwnedRequest(h.shareStates.serveShareState)),
+		interBroker(op(wire.InitializeShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.ReadShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.WriteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.DeleteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.ReadShareGroupStateSummaryKey, withOwnedRequest(h.shareStates.serveShareState))),
 		op(wire.ApiVersionsKey, undecoded(h.versions.serveApiVersions)),
 		controller(wire.CreateTopicsKey, onController(h.topics.createTopics)),
 		controller(wire.DeleteTopicsKey, onController(h.topics.deleteTopics)),
 		op(wire.DeleteRecordsKey, syncHandler(h.partitions.deleteRecords)),
 		op(wire.InitProducerIDKey, withOwnedRequest(h.transactions.initProducerID)),
-		op(wire.OffsetForLeaderEpochKey, syncHandler(h.partitions.offsetForLeaderEpoch)),
+		interBroker(op(wire.OffsetForLeaderEpochKey, syncHandler(h.partitions.offsetForLeaderEpoch))),
 		op(wire.DescribeConfigsKey, syncHandler(h.configs.describeConfigs)),
-		to(acl.Alter, op(wire.AlterReplicaLogDirsKey, syncHandler(h.logDirs.alterReplicaLogDirs))),
-		to(acl.Describe, op(wire.DescribeLogDirsKey, syncHandler(h.logDirs.describeLogDirs))),
+		interBroker(to(acl.Alter, op(wire.AlterReplicaLogDirsKey, syncHandler(h.logDirs.alterReplicaLogDirs)))),
+		interBroker(to(acl.Describe, op(wire.DescribeLogDirsKey, syncHandler(h.logDirs.describeLogDirs)))),
 		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, syncHandler(h.quotas.describeClientQuotas))),
 		to(acl.AlterConfigs, controller(wire.AlterClientQuotasKey, onController(h.quotas.alterClientQuotas))),
 		op(wire.DescribeClusterKey, syncHandler(h.metadata.describeCluster)),
@@ -121,14 +138,14 @@ func operations(h *handlers) []operation {
 		op(wire.SaslHandshakeKey, syncHandler(h.authn.saslHandshake)),
 		op(wire.SaslAuthenticateKey, syncHandler(h.authn.saslAuthenticate)),
 
-		nodes(wire.EnvelopeKey, (*session).serveEnvelope),
+		interBroker(nodes(wire.EnvelopeKey, (*session).serveEnvelope)),
 		nodes(wire.VoteKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.BeginQuorumEpochKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.EndQuorumEpochKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.FetchSnapshotKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.UpdateRaftVoterKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.BrokerRegistrationKey, undecoded(h.nodes.serveNodes)),
-		nodes(wire.BrokerHeartbeatKey, undecoded(h.nodes.serveNodes)),
+		interBroker(nodes(wire.BrokerHeartbeatKey, undecoded(h.nodes.serveNodes))),
 		nodes(wire.ControllerRegistrationKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.AlterPartitionKey, undecoded(h.nodes.serveNodes)),
 		nodes(wire.AllocateProducerIDsKey, undecoded(h.nodes.serveNodes)),

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"context"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -13,7 +14,9 @@ type PrivateHandler func(ctx context.Context, body []byte) ([]byte, error)
 
 // PrivateHandlers serve the private messages that belong to other components of the node.
 type PrivateHandlers struct {
-	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror, Image PrivateHandler
+	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror, Image, Placement PrivateHandler
+	// These messages have requests for both controllers and brokers, so the body decides which listeners serve them.
+	SchemaLogRoles, MirrorRoles func(body []byte) config.Roles
 	// HTTP serves a client's serialized HTTP request.
 	HTTP func(ctx context.Context, client acl.Client, request []byte) []byte
 }
@@ -21,6 +24,7 @@ type PrivateHandlers struct {
 // privateMessage says how a node serves one version of a private message. Only nodes may send Envelope requests at all.
 type privateMessage struct {
 	message private.Message
+	roles   func(body []byte) config.Roles // The listeners that serve it.
 	rights  privateRights
 	flags   privateFlags
 	serve   func(*call, privateRequest)
@@ -53,22 +57,28 @@ type privateRequest struct {
 // privateMessages returns all private messages that the node serves.
 func privateMessages(h PrivateHandlers, own *handlers) []privateMessage {
 	delegate := own.nodes.delegateTo
+	on := func(roles config.Roles) func([]byte) config.Roles { return func([]byte) config.Roles { return roles } }
 	return []privateMessage{
-		{private.Bootstrap, asNode, 0, delegate(h.Bootstrap)},
-		{private.ClusterTLS, asNode, 0, delegate(h.ClusterTLS)},
-		{private.Lag, asNode, 0, delegate(h.Lag)},
-		{private.BackupAges, asNode, 0, delegate(h.BackupAges)},
-		{private.RemotePrefix, asNode, unmetered, own.fetch.serveRemotePrefix},
-		{private.SchemaLog, asNode, afterStartup | unmetered, delegate(h.SchemaLog)},
-		{private.Mirror, asNode, afterStartup | unmetered, delegate(h.Mirror)},
-		{private.Image, asNode, afterStartup | unmetered, delegate(h.Image)},
+		{private.Bootstrap, on(config.NodeRoles), asNode, 0, delegate(h.Bootstrap)},
+		{private.ClusterTLS, on(config.NodeRoles), asNode, 0, delegate(h.ClusterTLS)},
+		{private.Lag, on(config.InterBrokerRole), asNode, 0, delegate(h.Lag)},
+		{private.BackupAges, on(config.InterBrokerRole), asNode, 0, delegate(h.BackupAges)},
+		{private.RemotePrefix, on(config.InterBrokerRole), asNode, unmetered, own.fetch.serveRemotePrefix},
+		{private.SchemaLog, h.SchemaLogRoles, asNode, afterStartup | unmetered, delegate(h.SchemaLog)},
+		{private.Mirror, h.MirrorRoles, asNode, afterStartup | unmetered, delegate(h.Mirror)},
+		{private.Image, on(config.ControllerRole), asNode, afterStartup | unmetered, delegate(h.Image)},
+		{private.Placement, on(config.InterBrokerRole), asNode, afterStartup | unmetered, delegate(h.Placement)},
 		// A startup session is replaced later, which would give the connection a node's permissions again.
-		{private.ActAs, asClient, afterStartup | unmetered, own.nodes.serveActAs},
-		{private.HTTP, asClient, afterStartup | unmetered, own.nodes.serveForwardedHTTP},
+		{private.ActAs, on(config.InterBrokerRole), asClient, afterStartup | unmetered, own.nodes.serveActAs},
+		{private.HTTP, on(config.InterBrokerRole), asClient, afterStartup | unmetered, own.nodes.serveForwardedHTTP},
 	}
 }
 
 func (s *session) servePrivate(c *call, m privateMessage, q *wire.EnvelopeRequest, body []byte) {
+	if !s.api.peers.isPeer(c.conn, m.roles(body)) {
+		s.api.responder.rejectEnvelope(c, wire.ClusterAuthorizationFailed)
+		return
+	}
 	c.quotaExempt = c.quotaExempt || m.flags&unmetered != 0
 	if s.api.opts.Starting && m.flags&afterStartup != 0 {
 		s.api.responder.rejectEnvelope(c, wire.BrokerNotAvailable)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -16,10 +17,11 @@ func TestPrivateMessagesAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range privateMessages(PrivateHandlers{}, new(handlers)) {
+	either := func([]byte) config.Roles { return config.NodeRoles }
+	for _, m := range privateMessages(PrivateHandlers{SchemaLogRoles: either, MirrorRoles: either}, new(handlers)) {
 		rights := map[privateRights]string{asNode: "node", asClient: "client"}[m.rights]
 		atStartup := map[bool]string{true: "yes", false: "no"}[m.flags&afterStartup == 0]
-		if row := fmt.Sprintf("| `%q` | %s | %s |", m.message, rights, atStartup); !strings.Contains(string(page), row) {
+		if row := fmt.Sprintf("| `%q` | %s | %s | %s |", m.message, m.roles(nil), rights, atStartup); !strings.Contains(string(page), row) {
 			t.Errorf("the page lacks the row %s", row)
 		}
 	}

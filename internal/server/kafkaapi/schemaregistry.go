@@ -54,7 +54,7 @@ func (h *tunnelHandler) offersRegistry(c *call) bool {
 
 // serveRegistryTunnel responds to the HTTP request in a DescribeConfigs request, or returns nil if there is none.
 func (h *tunnelHandler) serveRegistryTunnel(c *call, q *wire.DescribeConfigsRequest) wire.Response {
-	if len(q.Resources) != 1 || q.Resources[0].ResourceType != tunnel.ResourceType || !h.offersRegistry(c) {
+	if !h.offersRegistry(c) {
 		return nil
 	}
 	request, err := tunnel.Join(q.Resources[0].ConfigurationKeys)

@@ -78,10 +78,10 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	} else if op := s.api.operations.find(h); op != nil && s.api.view.isStalled() && !s.api.servesWhileStalled(op, h.Version) {
 		s.api.stats.unanswered(h.Key)
 		a.Hangup()
-	} else if op != nil && (!op.nodesOnly || s.api.peers.isPeer(&s.conn)) {
+	} else if op != nil && s.api.peers.serves(&s.conn, op.audience) {
 		s.run(op, c)
-	} else if op != nil && s.conn.software.name == peers.SoftwareName {
-		s.api.responder.malformed(a, h, fmt.Errorf("%w: %s may not act as a node: see super.users", errNotServed, c.user))
+	} else if op != nil {
+		s.api.responder.malformed(a, h, notServedOn(&s.conn))
 	} else {
 		s.api.responder.malformed(a, h, errNotServed)
 	}
@@ -94,9 +94,17 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 
 var errNotServed = errors.New("api: unsupported API key or version")
 
+// notServedOn explains why a connection is not served an API that the node has.
+func notServedOn(conn *connection) error {
+	if conn.software.name == peers.SoftwareName {
+		return fmt.Errorf("%w: %s may not act as a node on listener %s (%s): see super.users", errNotServed, conn.user, conn.listener, conn.roles)
+	}
+	return fmt.Errorf("%w on listener %s (%s)", errNotServed, conn.listener, conn.roles)
+}
+
 // run checks the API's required cluster permission and then handles the request.
 func (s *session) run(op *operation, c *call) {
-	if op.nodesOnly { // Kafka's nodes do not name Barnabas as their software.
+	if op.isForNodesOnly() { // Kafka's nodes do not name Barnabas as their software.
 		s.conn.identifyNode()
 	}
 	if op.needs == 0 || s.api.auth.authorizeCluster(c, op.needs) {

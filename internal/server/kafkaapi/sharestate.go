@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -60,7 +61,7 @@ func (h *shareStateHandler) serveShareState(c *call, q wire.Request) {
 		h.responder.reply(c, response())
 		return
 	}
-	c.quotaExempt = c.quotaExempt || h.peers.isNode(c.conn)
+	c.quotaExempt = c.quotaExempt || h.peers.isNode(c.conn, config.InterBrokerRole)
 	if len(ops) == 0 || ops[0].Group == "" { // Kafka responds without partitions.
 		h.responder.reply(c, share.Response(key, nil, nil))
 		return

@@ -135,7 +135,7 @@ func (h *produceHandler) chargeProduce(c *call) {
 
 // chargeTime charges a request's processing time to the request quota.
 func (x *responder) chargeTime(c *call, now time.Time) {
-	if x.throttle.request.isEnabled() && !c.quotaExempt && (c.envelope != nil || !x.peers.isNode(c.conn)) {
+	if x.throttle.request.isEnabled() && !c.quotaExempt && (c.envelope != nil || !x.peers.isNode(c.conn, config.NodeRoles)) {
 		c.mute(x.throttle.request.charge(c, percent(c.processing(now)), now))
 	}
 	x.auditor.logThrottled(c)

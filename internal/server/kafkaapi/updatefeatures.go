@@ -118,7 +118,7 @@ func (h *quorumHandler) rotateKey(c *call, to clustertls.Phase, dry bool) error 
 // nodes. The request itself shows that clients use that listener.
 func (h *quorumHandler) checkCallerKeepsAccess(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
 	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == clustertls.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(clustertls.RejectPlain)
-	if !secures || c.envelope != nil || c.conn.listener != h.peers.interBrokerListener.Name || !h.peers.claimsNode(c.conn) {
+	if !secures || c.envelope != nil || c.conn.listener != h.peers.quorumListener || !h.peers.claimsNode(c.conn) {
 		return nil
 	}
 	r := wire.NewUpdateFeaturesResponse()

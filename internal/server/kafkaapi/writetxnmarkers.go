@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
@@ -125,7 +126,7 @@ func (h *txnHandler) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 					done(wire.ClusterAuthorizationFailed)
 					continue
 				}
-				if !in.TransactionResult && !h.peers.isNode(c.conn) {
+				if !in.TransactionResult && !h.peers.isNode(c.conn, config.InterBrokerRole) {
 					h.auditor.auditFrequent(c, "transaction abort requested", "topic", loglimit.Shorten(t.Name), "partition", index, "producer", in.ProducerID)
 				}
 				h.writeMarker(in, model.Partition{Topic: t.Name, Index: index}, done)

@@ -6,15 +6,13 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/sasl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Kafka's sample configuration names a client listener in inter.broker.listener.name. If every node has a controller
-// listener, nodes do not need the client listener, and connections to it are not treated as nodes.
+// listener, the client listener does not have the controller role.
 func TestInterBrokerListenerBesideControllerListener(t *testing.T) {
 	for name, x := range map[string]struct {
 		listener, port string
@@ -55,12 +53,12 @@ func TestInterBrokerListenerBesideControllerListener(t *testing.T) {
 func TestBrokersKeepClientsOutOfQuorum(t *testing.T) {
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
 		must(t, c.addPlainWriter(t, 1, nil).produce(0))
-		fetch := wire.NewFetchRequest()
-		x := wire.Extend(&fetch.Topics)
-		fetch.SessionEpoch, x.TopicID, wire.Extend(&x.Partitions).PartitionMaxBytes = -1, model.UUID(metadata.LogTopicID()), 1<<20
 		for _, at := range c.seeds {
+			if c.servesMetadataLog(t, at, nil) {
+				t.Errorf("%s serves the metadata log to a client", at)
+			}
 			for _, q := range []wire.Request{
-				wire.NewVoteRequest(), wire.NewBeginQuorumEpochRequest(), wire.NewFetchSnapshotRequest(), wire.NewBrokerRegistrationRequest(), fetch,
+				wire.NewVoteRequest(), wire.NewBeginQuorumEpochRequest(), wire.NewFetchSnapshotRequest(), wire.NewBrokerRegistrationRequest(),
 			} {
 				if _, err := c.requestOnce(at, conn.Options{SoftwareName: peers.SoftwareName}, q); err == nil {
 					t.Errorf("%s accepts %v from a client", at, q.Key())

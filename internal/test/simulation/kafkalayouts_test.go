@@ -16,10 +16,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -206,10 +204,10 @@ func TestBrokersWithOneListener(t *testing.T) {
 // expectNoMetadataLogForClients checks that the first broker's client listener rejects quorum requests from another machine.
 func (c *Cluster) expectNoMetadataLogForClients(t *testing.T) {
 	t.Helper()
-	fetch := wire.NewFetchRequest()
-	x := wire.Extend(&fetch.Topics)
-	fetch.SessionEpoch, x.TopicID, wire.Extend(&x.Partitions).PartitionMaxBytes = -1, model.UUID(metadata.LogTopicID()), 1<<20
-	for _, req := range []wire.Request{fetch, wire.NewFetchSnapshotRequest(), wire.NewBrokerRegistrationRequest()} {
+	if c.servesMetadataLog(t, c.seeds[0], nil) {
+		t.Error("a client on another machine gets the metadata log")
+	}
+	for _, req := range []wire.Request{wire.NewFetchSnapshotRequest(), wire.NewBrokerRegistrationRequest()} {
 		if _, err := c.requestOnce(c.seeds[0], conn.Options{SoftwareName: peers.SoftwareName}, req); err == nil {
 			t.Errorf("a client on another machine gets a response to %s", req.Key())
 		}

@@ -157,7 +157,7 @@ func (b *Backend) nodeAt(address string) (model.NodeID, bool) {
 
 // Forward implements [gateway.Backend].
 func (b *Backend) Forward(ctx context.Context, to model.NodeID, id gateway.Identity, request []byte) ([]byte, error) {
-	response, err := b.opts.Nodes.SendAlone(ctx, to, kafkaapi.HTTPEnvelope(acl.Client(id), request))
+	response, err := b.opts.Nodes.SendAlone(ctx, config.InterBrokerRole, to, kafkaapi.HTTPEnvelope(acl.Client(id), request))
 	if err != nil {
 		return nil, err
 	}

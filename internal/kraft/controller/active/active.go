@@ -171,7 +171,9 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 	})
 	if resp.ErrorCode == 0 {
 		c.registeredAt[model.NodeID(q.BrokerID)] = now
-		c.opts.Health.logDirs.Delete(model.NodeID(q.BrokerID))
+		if resp.BrokerEpoch == int64(image.End()) { // An amended registration keeps its epoch and its report.
+			c.opts.Health.logDirs.Delete(model.NodeID(q.BrokerID))
+		}
 	}
 	return records, resp
 }

@@ -1,0 +1,59 @@
+package kafkaapi
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// tunnelHandler serves the requests that clients send inside DescribeConfigs: for mirrors, schemas and reports of clients.
+type tunnelHandler struct {
+	*nodeView
+	responder              *responder
+	auditor                *auditor
+	auth                   *accessControl
+	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
+	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte
+	requiresAuthentication func() bool
+}
+
+// tunnelType is a kind of request inside DescribeConfigs.
+type tunnelType struct {
+	resourceType int8
+	roles        config.Roles // The listeners that serve it.
+	serve        func(*tunnelHandler, *call, *wire.DescribeConfigsRequest) wire.Response
+}
+
+func tunnelTypes() []tunnelType {
+	return []tunnelType{
+		{tunnel.ResourceType, config.ClientRole, (*tunnelHandler).serveRegistryTunnel},
+		{mirror.ResourceType, config.ClientRole, (*tunnelHandler).serveMirrorCommand},
+		{clientreport.ResourceType, config.ClientRole, (*tunnelHandler).serveClientReport},
+	}
+}
+
+// findTunnel returns the tunnel with a resource type if a connection's listener serves it, and otherwise nil.
+func findTunnel(conn *connection, resourceType int8) *tunnelType {
+	for _, t := range tunnelTypes() {
+		if t.resourceType == resourceType && conn.roles.HasAny(t.roles) {
+			return &t
+		}
+	}
+	return nil
+}
+
+// serve responds to a tunneled request. It returns nil for any other.
+func (h *tunnelHandler) serve(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if len(q.Resources) != 1 {
+		return nil
+	}
+	if t := findTunnel(c.conn, q.Resources[0].ResourceType); t != nil {
+		return t.serve(h, c, q)
+	}
+	return nil
+}
