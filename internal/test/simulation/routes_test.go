@@ -54,7 +54,7 @@ func TestInterBrokerListenerChangesByRollingRestart(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		issue, observed := certificateAuthority(t), c.eavesdrop()
 		for i := range 3 {
-			prepare(append(combinedNode("OLD://:9094,TLS://kafka-{N}:9095,", "inter.broker.listener.name=OLD"), issue(fmt.Sprint("kafka-", i+1), false)...)...)
+			prepare(append(combinedNode("OLD://kafka-{N}:9094,TLS://kafka-{N}:9095,", "inter.broker.listener.name=OLD"), issue(fmt.Sprint("kafka-", i+1), false)...)...)
 		}
 		c.startWithin(t, time.Minute)
 		w := c.addPlainWriter(t, 3, nil)
@@ -103,7 +103,7 @@ func TestMoveToInterBrokerListener(t *testing.T) {
 		expect := func(isWeak bool) {
 			t.Helper()
 			_, page := c.nodes[1].httpGet("/metrics")
-			if warns, clear := strings.Contains(page, "barnabas_replication_weak_route 1"), replicatesInTheClear(t, w, observed); warns != isWeak || clear != isWeak {
+			if warns, clear := strings.Contains(page, "\nbarnabas_replication_weak_route 1"), replicatesInTheClear(t, w, observed); warns != isWeak || clear != isWeak {
 				t.Errorf("the metric is set: %t, records are in the clear: %t, want %t", warns, clear, isWeak)
 			}
 		}
