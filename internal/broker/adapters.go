@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -101,7 +102,8 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 		Placement: func(_ context.Context, body []byte) ([]byte, error) {
 			return b.member.LendImage(private.Placement, body)
 		},
-		HTTP: b.serveForwardedHTTP,
+		Ports: func(context.Context, []byte) ([]byte, error) { return json.Marshal(b.describeSelf()) },
+		HTTP:  b.serveForwardedHTTP,
 
 		SchemaLogRoles: schemalog.RolesOf, MirrorRoles: control.RolesOf,
 	}

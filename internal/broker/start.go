@@ -329,7 +329,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
-		Private: b.privateHandlers(), ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
+		Private: b.privateHandlers(), DescribeNodes: b.describeNodes, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
 		ExecuteMirrorCommand: b.mirrors.Execute, BorrowedImage: b.member.Borrower.Image, DeclaredTopics: b.opts.DeclaredTopics,
 	})
 	b.coordinators.Start(ctx, b.api, image)

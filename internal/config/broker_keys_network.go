@@ -39,7 +39,7 @@ func listenerRows() []row {
 		},
 		{
 			"controller.listener.names", List, null, distinct(), readOnly, works,
-			"Listeners that only nodes use. A client of such a listener is treated as a node.",
+			"Listeners for the metadata quorum and for requests to the controllers. They serve the metadata log, but no records.",
 		},
 		{
 			"delete.records.purgatory.purge.interval.requests", Int, "1", nil, readOnly, notApplicable,

@@ -25,6 +25,7 @@ const (
 	Mirror       Message = "\xffbarnabas mirror 1\n"
 	Image        Message = "\xffbarnabas image 1\n"
 	Placement    Message = "\xffbarnabas placement 1\n"
+	Ports        Message = "\xffbarnabas ports 1\n"
 )
 
 // Envelope returns the request that carries the message with the given body.

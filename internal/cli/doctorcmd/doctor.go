@@ -2,6 +2,7 @@
 package doctorcmd
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -35,6 +36,9 @@ func New() *cobra.Command {
 reach the disk, whether clients can reach every advertised address, and which ports are open without authentication. It also
 names misconfigured clients, with the setting that fixes each and a quota command that limits it.
 
+It first prints each port of the cluster, with what it serves and what an unauthenticated client can do there, and the route of
+each kind of traffic between nodes.
+
 The command checks the directories in --data-dir, or else those of the broker if it runs on this machine. It measures disks with
 small writes and up to 64 MiB in an unnamed temporary file. Without a broker it checks only the machine.
 
@@ -62,7 +66,7 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	m := f.Open()
 	defer m.Close()
 	status := output.StatusLine(cmd.ErrOrStderr())
-	findings := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
+	findings, nodes := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
 		Brokers: f.Brokers, BrokersGiven: f.BrokersGiven,
 		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status,
 		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.OpenWithoutRetries,
@@ -75,7 +79,9 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 		}
 	}
 	out := cmd.OutOrStdout()
-	err := f.Print(out, map[string]any{"findings": findings, "mustChange": changes}, findingsPrinter(findings, output.UsesColor(out)))
+	err := f.Print(out, map[string]any{"findings": findings, "mustChange": changes, "nodes": nodes}, func(w io.Writer) error {
+		return errors.Join(printPorts(w, nodes), printRoutes(w, nodes), findingsPrinter(findings, output.UsesColor(out))(w))
+	})
 	if err == nil && changes > 0 {
 		err = fmt.Errorf("%s to fix", phrase.Count(changes, "problem"))
 	}

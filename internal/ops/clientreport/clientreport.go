@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/wire"
@@ -47,18 +46,11 @@ type Request struct {
 // Probe returns [ErrNotSupported] unless the broker has reports. Call it before [Fetch], because Kafka logs an error
 // for each request with an unknown resource type.
 func Probe(ctx context.Context, b cluster.Broker) error {
-	q := wire.NewDescribeClusterRequest()
-	q.EndpointType = EndpointType
-	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, b, q)
-	switch {
-	case errors.Is(err, conn.ErrUnsupported) || errors.As(err, new(*wire.EncodeError)): // An old broker lacks the request or the field.
-		return ErrNotSupported
-	case err != nil:
-		return err
-	case r.ErrorCode != 0 || r.EndpointType != EndpointType:
+	isOffered, err := tunnel.IsOffered(ctx, b, EndpointType)
+	if err == nil && !isOffered {
 		return ErrNotSupported
 	}
-	return nil
+	return err
 }
 
 // Fetch returns a broker's report. If the broker rejects the request, the error is a [wire.ErrorCode].
@@ -84,9 +76,7 @@ func ParseRequest(names []string) (q Request, err error) {
 
 // Rejection returns the response that fails a request for a report.
 func Rejection(code wire.ErrorCode) *wire.DescribeConfigsResponse {
-	r := tunnel.Reply(ResourceType, nil)
-	r.Results[0].ErrorCode = int16(code)
-	return r
+	return tunnel.Rejection(ResourceType, code)
 }
 
 // Reply returns the response that carries as many of a report's clients as fit. It modifies the report.

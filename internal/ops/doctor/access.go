@@ -24,12 +24,12 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 		name, address, _ := strings.Cut(listener, "://")
 		switch {
 		case !isExternal(address):
-		case name != interBrokerListener(settings):
+		case name != quorumListener(settings):
 			d.checkListener(check, listener, name, settings)
 		case secured:
 			d.ok(check, "%s accepts only nodes that have the cluster key", listener)
 		case protocolOf(name, settings["listener.security.protocol.map"]) == "PLAINTEXT":
-			d.note(check, "barnabas cluster secure", "inter-broker connections use %s, without TLS", listener)
+			d.note(check, "barnabas cluster secure", "connections between nodes use %s, without TLS", listener)
 			fallthrough
 		default:
 			d.checkListener(check, listener, name, settings)
@@ -40,8 +40,8 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 	}
 }
 
-// interBrokerListener returns the name of the dedicated inter-broker listener, if there is one.
-func interBrokerListener(settings map[string]string) string {
+// quorumListener returns the name of the dedicated listener with the controller role, if there is one.
+func quorumListener(settings map[string]string) string {
 	listeners := splitList(settings["listeners"])
 	for _, l := range listeners {
 		if name, _, _ := strings.Cut(l, "://"); slices.Contains(splitList(settings["controller.listener.names"]), name) {
@@ -65,23 +65,29 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 	}
 	l := config.Listener{Protocol: protocolOf(name, settings["listener.security.protocol.map"])}
 	authenticates := l.Authenticated() || l.Encrypted() && strings.EqualFold(setting("ssl.client.auth"), "required")
+	isForControllers, everything := slices.Contains(splitList(settings["controller.listener.names"]), name), "everything"
+	if isForControllers {
+		everything = "the cluster's metadata"
+	}
 	const advice = "enable authentication or ACLs: docs/operating/tls.md and access.md"
 	acls := settings["authorizer.class.name"] != ""
 	switch {
 	case !authenticates && (!acls || slices.Contains(config.SuperUsers(settings["super.users"]), "User:ANONYMOUS")):
-		d.note(check, advice, "any client that reaches %s may read and change everything", listener)
+		d.note(check, advice, "any client that reaches %s may read and change %s", listener, everything)
 	case !authenticates && settings["allow.everyone.if.no.acl.found"] == "true":
 		d.note(check, "enable authentication, or set allow.everyone.if.no.acl.found=false", "any client that reaches %s may use all resources that have no ACL", listener)
 	case !authenticates:
 		d.note(check, "review the ACLs: barnabas acl list", "any client that reaches %s may do what ACLs allow for ANONYMOUS or all users", listener)
 	case !acls:
-		d.note(check, "enable ACLs: docs/operating/access.md", "every user of %s may read and change everything", listener)
+		d.note(check, "enable ACLs: docs/operating/access.md", "every user of %s may read and change %s", listener, everything)
 	case l.Encrypted():
 		d.ok(check, "%s encrypts traffic, authenticates clients and enforces ACLs", listener)
 	}
 	if !l.Encrypted() {
 		what, mechanisms := "records", splitList(setting("sasl.enabled.mechanisms"))
-		if authenticates && (slices.Contains(mechanisms, "PLAIN") || slices.Contains(mechanisms, "OAUTHBEARER")) {
+		if isForControllers {
+			what = "the metadata log and its secrets"
+		} else if authenticates && (slices.Contains(mechanisms, "PLAIN") || slices.Contains(mechanisms, "OAUTHBEARER")) {
 			what = "records, and passwords or tokens,"
 		}
 		d.note(check, "use SSL or SASL_SSL: docs/operating/tls.md", "%s does not encrypt: %s can be read in transit", listener, what)

@@ -46,7 +46,7 @@ func TestReportsUnprotectedListeners(t *testing.T) {
 	f(".* enforces ACLs", "listeners=SASL_SSL://:9093", keys, acls, "sasl.enabled.mechanisms=SCRAM-SHA-512")
 	f(".* passwords or tokens.*", "listeners=SASL_PLAINTEXT://:9093", acls, "sasl.enabled.mechanisms=PLAIN", `listener.name.sasl_plaintext.plain.sasl.jaas.config=M required user_a="b";`)
 	own := []string{"listeners=PLAINTEXT://127.0.0.1:9092,NODES://:9093", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NODES:PLAINTEXT"}
-	f("inter-broker connections use NODES://:9093, without TLS\nany client .* everything\n.*", append(own, "inter.broker.listener.name=NODES")...)
+	f("connections between nodes use NODES://:9093, without TLS\nany client .* everything\n.*", append(own, "inter.broker.listener.name=NODES")...)
 	f("NODES://:9093 accepts only nodes that have the cluster key", append(own, "controller.listener.names=NODES", "cluster.key="+strings.Repeat("A", 43)+"=")...)
 	f("any client that reaches 0.0.0.0:9644 can see metrics.*", "http.listen=0.0.0.0:9644")
 	f("", "http.listen=0.0.0.0:9644", "http.login=olga:castle")

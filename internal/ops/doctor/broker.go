@@ -57,6 +57,7 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 		d.checkNode(ctx, a, x)
 		seen = append(seen, x)
 	}
+	d.checkPorts(ctx, a)
 	d.checkClients(ctx, a)
 	return seen
 }
@@ -102,6 +103,9 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 			d.note(check, "it "+n.DemotionEnd(time.Now()), "%s; it %s", n.DemotionReason(), n.DemotionEffect())
 		case n.Demotion != nil:
 			d.change(check, "check its disks and its network; it "+n.DemotionEnd(time.Now()), "%s; it %s", n.DemotionReason(), n.DemotionEffect())
+		}
+		if n.RouteWarning != "" {
+			d.change("cluster", "see docs/operating/nodes-tls.md", "%s", n.RouteWarning)
 		}
 		for _, problem := range n.RemoteStorageProblems() {
 			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)

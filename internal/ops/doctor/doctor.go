@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 )
 
@@ -63,8 +64,8 @@ type Options struct {
 	Progress func(step string)
 }
 
-// Run checks this machine and the cluster, and returns the findings in the order of the checks.
-func Run(ctx context.Context, a *admin.Client, o Options) []Finding {
+// Run checks this machine and the cluster, and returns the findings in the order of the checks, and the nodes' ports.
+func Run(ctx context.Context, a *admin.Client, o Options) ([]Finding, []exposure.Node) {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
@@ -81,13 +82,14 @@ func Run(ctx context.Context, a *admin.Client, o Options) []Finding {
 		d.checkDir(dir)
 	}
 	d.checkClock(clock)
-	return d.findings
+	return d.findings, d.ports
 }
 
 // doctor collects the findings of one run.
 type doctor struct {
 	Options
 	findings []Finding
+	ports    []exposure.Node
 	// lagIsExplained means that only demoted nodes are out of sync, so the leaders need no finding of their own.
 	lagIsExplained bool
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -106,4 +107,23 @@ func Reply(resourceType int8, reply []byte) *wire.DescribeConfigsResponse {
 		wire.Extend(&result.Configs).Name = part
 	}
 	return r
+}
+
+// Rejection returns the response that fails an Exchange.
+func Rejection(resourceType int8, code wire.ErrorCode) *wire.DescribeConfigsResponse {
+	r := Reply(resourceType, nil)
+	r.Results[0].ErrorCode = int16(code)
+	return r
+}
+
+// IsOffered reports whether a broker serves a private resource type. Call it before [Exchange], because Kafka logs an
+// error for each request with an unknown one.
+func IsOffered(ctx context.Context, b cluster.Broker, resourceType int8) (bool, error) {
+	q := wire.NewDescribeClusterRequest()
+	q.EndpointType = resourceType
+	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, b, q)
+	if errors.Is(err, conn.ErrUnsupported) || errors.As(err, new(*wire.EncodeError)) { // An old broker lacks the request or the field.
+		return false, nil
+	}
+	return err == nil && r.ErrorCode == 0 && r.EndpointType == resourceType, err
 }

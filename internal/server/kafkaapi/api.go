@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/share/shareleader"
 	"github.com/barnabas-log/barnabas/model"
@@ -103,6 +104,8 @@ type Options struct {
 	ServeRegistry func(ctx context.Context, client acl.Client, request []byte) []byte
 	// ExecuteMirrorCommand is nil while the node starts.
 	ExecuteMirrorCommand func(context.Context, *mirror.Command) *mirror.Result
+	// DescribeNodes asks every node for its ports and routes. It is nil while the node starts.
+	DescribeNodes func(context.Context) []exposure.Node
 	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that enable schema
 	// validation.
 	ValidateSchemas func(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error
@@ -198,7 +201,8 @@ func (a *API) SessionFactory(ctx context.Context, by config.Listener, at Address
 		ctx, cancel := context.WithCancelCause(ctx)
 		s := &session{api: a, conn: connection{
 			socket: c, listener: by.Name, roles: roles, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware},
-			user: anonymous, host: addressOf(c.RemoteAddr()), interBrokerUser: own, tlsUndecided: by.Plain(),
+			user: anonymous, host: addressOf(c.RemoteAddr()), isLocal: IsLocal(c.RemoteAddr(), c.LocalAddr()),
+			interBrokerUser: own, tlsUndecided: by.Plain(),
 		}}
 		if s.conn.names = names(); by.Authenticated() {
 			s.conn.sasl = a.authn.newSASLState(c, by.Name)

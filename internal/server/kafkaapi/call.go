@@ -33,6 +33,7 @@ type connection struct {
 	byToken         bool                     // The client authenticated with a delegation token.
 	delegated       bool                     // Another node uses this connection on behalf of an HTTP client, so it has only that client's permissions.
 	host            netip.Addr               // The client's address.
+	isLocal         bool                     // The client is on this machine.
 	advertised      Address                  // This node's address as advertised to the client.
 	ctx             context.Context          // Ends with the connection.
 	cancel          context.CancelCauseFunc

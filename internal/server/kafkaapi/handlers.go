@@ -106,7 +106,7 @@ func (a *API) initHandlers() {
 		rules: o.Rules, loggers: o.Loggers,
 	}
 	a.tunnels = tunnelHandler{
-		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, executeMirrorCommand: o.ExecuteMirrorCommand,
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, describeNodes: o.DescribeNodes, executeMirrorCommand: o.ExecuteMirrorCommand,
 		serveRegistry: o.ServeRegistry, requiresAuthentication: a.authn.requiresAuthentication,
 	}
 	a.quotas = quotaHandler{nodeView: &a.view, responder: &a.responder, controller: &a.controller, isHost: o.IsHost}

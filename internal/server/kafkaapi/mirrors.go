@@ -44,7 +44,5 @@ func mirrorReply(result *mirror.Result) wire.Response {
 }
 
 func mirrorDenial() wire.Response {
-	r := tunnel.Reply(mirror.ResourceType, nil)
-	r.Results[0].ErrorCode = int16(wire.ClusterAuthorizationFailed)
-	return r
+	return tunnel.Rejection(mirror.ResourceType, wire.ClusterAuthorizationFailed)
 }

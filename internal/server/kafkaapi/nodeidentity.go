@@ -102,7 +102,7 @@ func (p *peerPolicy) trustedRoles(conn *connection, table *routes.Table) config.
 	switch {
 	case a != nil:
 		return rolesIf(isReserved || isExpected, config.NodeRoles)
-	case IsLocal(conn.socket.RemoteAddr(), conn.socket.LocalAddr()):
+	case conn.isLocal:
 		return rolesIf(isExpected || !p.configs.In(p.image()).RestrictsAccess() && !c.SeparatesControllers, config.NodeRoles)
 	}
 	// Kafka's sample configurations replicate between machines over the listener of the clients.

@@ -8,16 +8,18 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tunnelHandler serves the requests that clients send inside DescribeConfigs: for mirrors, schemas and reports of clients.
+// tunnelHandler serves the requests that clients send inside DescribeConfigs.
 type tunnelHandler struct {
 	*nodeView
 	responder              *responder
 	auditor                *auditor
 	auth                   *accessControl
 	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
+	describeNodes          func(context.Context) []exposure.Node
 	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte
 	requiresAuthentication func() bool
 }
@@ -34,6 +36,7 @@ func tunnelTypes() []tunnelType {
 		{tunnel.ResourceType, config.ClientRole, (*tunnelHandler).serveRegistryTunnel},
 		{mirror.ResourceType, config.ClientRole, (*tunnelHandler).serveMirrorCommand},
 		{clientreport.ResourceType, config.ClientRole, (*tunnelHandler).serveClientReport},
+		{exposure.ResourceType, config.ClientRole, (*tunnelHandler).serveExposure},
 	}
 }
 

@@ -1,0 +1,33 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
+)
+
+// checkPorts asks the cluster for the ports and routes of its nodes. Kafka and earlier releases do not report them.
+func (d *doctor) checkPorts(ctx context.Context, a *admin.Client) {
+	const check = "ports"
+	err := d.withTimeout(ctx, func(ctx context.Context) error {
+		if isOffered, err := tunnel.IsOffered(ctx, a.Cluster(), exposure.ResourceType); !isOffered {
+			return err
+		}
+		text, err := tunnel.Exchange(ctx, a.Cluster(), exposure.ResourceType, nil)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(text, &d.ports)
+	})
+	if err != nil {
+		d.note(check, "run doctor as a user with describe-configs permission on the cluster", "cannot list the nodes' ports: %v", err)
+	}
+	for _, n := range d.ports {
+		if n.Error != "" {
+			d.note(check, "", "the ports of node %d are unknown: %s", n.ID, n.Error)
+		}
+	}
+}
