@@ -100,12 +100,14 @@ func Tool(t *testing.T, name string) string {
 	return file
 }
 
-// RunTool runs a program that must succeed.
-func RunTool(t *testing.T, name string, args ...string) {
+// RunTool runs a program that must succeed, and returns all of its output.
+func RunTool(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	if out, err := exec.Command(Tool(t, name), args...).CombinedOutput(); err != nil {
+	out, err := exec.Command(Tool(t, name), args...).CombinedOutput()
+	if err != nil {
 		t.Fatalf("%s %q: %v\n%s", name, args, err, out)
 	}
+	return string(out)
 }
 
 func must(t *testing.T, err error) {

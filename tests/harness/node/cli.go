@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,6 +19,7 @@ const commandTimeout = 5 * time.Minute
 // that are not. At and the With methods return changed copies.
 type CLI struct {
 	t          *testing.T
+	ctx        context.Context
 	brokers    func() []string // It is nil for commands that connect to no broker.
 	flags, env []string
 	input      string
@@ -26,7 +28,7 @@ type CLI struct {
 
 // NewCLI returns a CLI that connects to brokers. Without any, it is for commands such as "log verify".
 func NewCLI(t *testing.T, brokers ...string) CLI {
-	return CLI{t: t, timeout: commandTimeout}.At(brokers...)
+	return CLI{t: t, ctx: t.Context(), timeout: commandTimeout}.At(brokers...)
 }
 
 // CLI returns a CLI that connects to the node's first listener.
@@ -65,6 +67,12 @@ func (c CLI) WithTimeout(timeout time.Duration) CLI {
 	return c
 }
 
+// WithContext sets the context whose end kills a command, in place of the test's.
+func (c CLI) WithContext(ctx context.Context) CLI {
+	c.ctx = ctx
+	return c
+}
+
 // Run returns a command's standard output, or fails the test.
 func (c CLI) Run(line string, args ...string) string {
 	c.t.Helper()
@@ -79,7 +87,7 @@ func (c CLI) Output(line string, args ...string) (string, error) {
 	var stdout, stderr strings.Builder
 	err := c.run(line, args, &stdout, &stderr)
 	if err != nil {
-		err = fmt.Errorf("%w\n%s%s", err, &stdout, &stderr)
+		err = fmt.Errorf("barnabas %s: %w\n%s%s", strings.Join(append(strings.Fields(line), args...), " "), err, &stdout, &stderr)
 	}
 	return stdout.String(), err
 }
@@ -104,20 +112,17 @@ func (c CLI) run(line string, args []string, stdout, stderr *strings.Builder) er
 	if c.brokers != nil {
 		brokers := strings.Join(c.brokers(), ",")
 		if brokers == "" { // The default address could belong to a broker that is not the test's.
-			return fmt.Errorf("barnabas %s: no node is running", strings.Join(args, " "))
+			return errors.New("no node is running")
 		}
 		args = append(args, "--brokers", brokers)
 	}
 	program := Binary(c.t) // The timeout must not include the build.
-	ctx, cancel := context.WithTimeout(c.t.Context(), c.timeout)
+	ctx, cancel := context.WithTimeout(c.ctx, c.timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), c.env...), stdout, stderr
 	if c.input != "" {
 		cmd.Stdin = strings.NewReader(c.input)
 	}
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("barnabas %s: %w", strings.Join(args, " "), err)
-	}
-	return nil
+	return cmd.Run()
 }

@@ -23,6 +23,9 @@ type Cluster struct {
 	OptionsOf func(id int) []string
 	// Program is the nodes' first [Node.Program].
 	Program string
+	// StopsCleanly replaces the kills at the end of the test with shutdowns, which must succeed. The first node stops
+	// last, and must be the only voter.
+	StopsCleanly bool
 
 	nodes    map[int]*Node
 	first    *Node    // The node that others join.
@@ -33,7 +36,7 @@ type Cluster struct {
 func NewCluster(t *testing.T, options ...string) *Cluster {
 	c := &Cluster{CLI: NewCLI(t), Options: options, nodes: map[int]*Node{}}
 	c.brokers = func() []string {
-		return Seeds(slices.DeleteFunc(c.Nodes(), func(n *Node) bool { return !n.running && n.peer == nil }))
+		return Seeds(slices.DeleteFunc(c.Nodes(), func(n *Node) bool { return !n.isRunning() }))
 	}
 	return c
 }
@@ -48,7 +51,7 @@ func StartCluster(t *testing.T, size int, options ...string) []*Node {
 func (c Cluster) Start(t *testing.T) []*Node {
 	t.Helper()
 	started := NewCluster(t, c.Options...)
-	started.OptionsOf, started.Program = c.OptionsOf, c.Program
+	started.OptionsOf, started.Program, started.StopsCleanly = c.OptionsOf, c.Program, c.StopsCleanly
 	started.Grow(c.Size)
 	return started.Nodes()
 }
@@ -92,7 +95,7 @@ func (c *Cluster) add(id int, options []string) *Node {
 		c.first = n
 	}
 	c.t.Cleanup(func() {
-		if len(c.nodes) > 1 {
+		if len(c.nodes) > 1 && !c.StopsCleanly {
 			n.killAfterTest()
 		}
 	})
@@ -123,10 +126,10 @@ func (c *Cluster) join(n *Node) *Node {
 	return n
 }
 
-// Launch starts nodes together, and waits until all are ready.
+// Launch starts those of the nodes that are down together, and waits until they are ready.
 func (c *Cluster) Launch(ids ...int) {
 	c.t.Helper()
-	StartAll(c.Nodes(ids...)...)
+	StartAll(slices.DeleteFunc(c.Nodes(ids...), (*Node).isRunning)...)
 }
 
 // Stop shuts nodes down, one after the other.

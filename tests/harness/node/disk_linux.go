@@ -9,7 +9,7 @@ import (
 )
 
 // MountTmpfs mounts a file system in memory on a directory until the test ends, and returns the directory. The size is
-// such as "200m". It needs [OwnMounts].
+// such as "200m". It needs [OwnMounts]. Mount a disk before adding its node, so that the node ends first.
 func MountTmpfs(t *testing.T, dir, size string) string {
 	t.Helper()
 	requireNamespace(t, ownMounts)

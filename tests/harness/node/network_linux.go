@@ -9,6 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 )
 
 // Network is a bridge named "hub" that connects numbered machines and the test's process.
@@ -107,6 +108,15 @@ func (n *Network) Restore(l Link) {
 		delete(n.dropped, l)
 		must(n.t, n.machines[l.From].links.NeighDel(n.blackHole(l)))
 	}
+}
+
+// DropFromPort drops all that a machine sends from a port. The connections that it opens itself still work.
+func (n *Network) DropFromPort(id int, port uint16) (restore func()) {
+	n.t.Helper()
+	rule, links := netlink.NewRule(), n.machines[id].links
+	rule.Priority, rule.Type, rule.Sport = 1, unix.FR_ACT_BLACKHOLE, netlink.NewRulePortRange(port, port)
+	must(n.t, links.RuleAdd(rule))
+	return func() { must(n.t, links.RuleDel(rule)) }
 }
 
 // blackHole returns an ARP entry that sends a link's packets to a hardware address that no machine has.

@@ -162,6 +162,8 @@ func (n *Node) startPeer() {
 	n.Addr = n.peer.Addr
 }
 
+func (n *Node) isRunning() bool { return n.running || n.peer != nil }
+
 // Log returns the last 64 KiB of the broker's log.
 func (n *Node) Log() string { return n.process.Log.String() }
 
