@@ -10,41 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
-
-// inOwnNetwork reruns a test in a network namespace with only a loopback interface, and returns true only in that
-// process.
-func inOwnNetwork(t *testing.T) bool {
-	if !node.OwnNetwork(t) {
-		return false
-	}
-	if err := loopbackUp(); err != nil {
-		t.Fatal(err)
-	}
-	return true
-}
-
-func loopbackUp() error {
-	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(s)
-	lo, err := unix.NewIfreq("lo")
-	if err != nil {
-		return err
-	}
-	lo.SetUint16(unix.IFF_UP | unix.IFF_RUNNING)
-	return unix.IoctlIfreq(s, unix.SIOCSIFFLAGS, lo)
-}
 
 // The four commands in the documentation work without any option, on a machine without a network. Each process is
 // killed once.
 func TestCommandsWorkWithDefaults(t *testing.T) {
-	if !inOwnNetwork(t) {
+	if !node.OwnNetwork(t) {
 		return
 	}
 	tower := spawn(t, "tower")
@@ -105,7 +77,7 @@ func TestCommandsWorkWithDefaults(t *testing.T) {
 // A mesh works on IPv6 alone. On a kernel without IPv6 there is nothing to test; package zmtp tests the endpoints
 // themselves.
 func TestMeshWorksOnIPv6(t *testing.T) {
-	if !inOwnNetwork(t) {
+	if !node.OwnNetwork(t) {
 		return
 	}
 	l, err := net.Listen("tcp", "[::1]:0")

@@ -71,7 +71,7 @@ func (s *site) until(what string, check func() error) {
 
 // prints runs a command of barnabas, and returns an error unless its output and exit status match the pattern.
 func (s *site) prints(pattern string, args ...string) error {
-	out, err := exec.CommandContext(s.ctx, node.Binary(s.t), append(args, "-b", s.addr)...).CombinedOutput()
+	out, err := node.NewCLI(s.t, s.addr).WithContext(s.ctx).Try("", args...)
 	if text := fmt.Sprintf("%s%v", out, err); !regexp.MustCompile(pattern).MatchString(text) {
 		return fmt.Errorf("%s: want %s in:\n%s", args, pattern, text)
 	}
@@ -108,9 +108,7 @@ func (s *site) write(topic string, o produce.Options, values ...string) *produce
 
 // committed returns the sorted values of all committed records.
 func (s *site) committed(topic string) []string {
-	out, err := exec.CommandContext(s.ctx, node.Binary(s.t), "consume", topic, "--isolation", "read_committed", "-e", "-b", s.addr).Output()
-	must(s.t, err)
-	return slices.Sorted(strings.Lines(string(out)))
+	return slices.Sorted(strings.Lines(node.NewCLI(s.t, s.addr).WithContext(s.ctx).Run("consume --isolation read_committed -e", topic)))
 }
 
 // program returns a function that prepares runs of java/Mirror.java.

@@ -30,7 +30,7 @@ func TestMovesBackToKafka(t *testing.T) {
 	seeds := []string{n.Addr}
 	clusterID := awaitNodes(t, seeds, 1)
 	// An explicit placement leaves a record of Barnabas's own in the metadata log, which Kafka must tolerate.
-	mustRun(t, exec.Command(node.Binary(t), "topic", "create", "placed", "-b", n.Addr))
+	n.CLI().Run("topic create placed")
 	client := cluster.New(seeds, func(address string) cluster.Conn { return conn.New(address, conn.Options{}) })
 	err := admin.New(client).Reassign(t.Context(), map[model.Partition][]model.NodeID{{Topic: "placed"}: {1}})
 	if client.Close(); err != nil {
@@ -53,10 +53,10 @@ func TestMovesBackToKafka(t *testing.T) {
 	awaitNodes(t, seeds, 3)
 	l := ledger.Open(t, 2, seeds...)
 	l.AwaitVoters(3)
-	mustRun(t, exec.Command(node.Binary(t), "cluster", "drain", "1", "-b", n.Addr))
+	n.CLI().Run("cluster drain 1")
 	n.Stop()
 	l.GoesOn("Barnabas is stopped")
-	mustRun(t, exec.Command(node.Binary(t), "cluster", "remove", "1", "-b", seeds[1]))
+	node.NewCLI(t, seeds[1]).Run("cluster remove 1")
 	l.GoesOn("Barnabas is gone")
 	l.Close()
 }

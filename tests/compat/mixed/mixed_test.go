@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -56,8 +55,8 @@ func TestBarnabasJoinsKafkaCluster(t *testing.T) {
 	l.AwaitInSync("a node of ours has joined")
 	leadsSome(t, l)
 	// A setting that only Barnabas knows is rejected by name and changes nothing.
-	out, err := exec.Command(node.Binary(t), "config", "set", "topic", "ledger", "replication.mode=chain", "-b", n.Addr).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "replication.mode") {
+	out, err := n.CLI().Try("config set topic ledger replication.mode=chain")
+	if err == nil || !strings.Contains(out, "replication.mode") {
 		t.Errorf("a chain in Kafka's cluster: %v, %s", err, out)
 	}
 	n.Kill()
@@ -143,9 +142,7 @@ func TestMigratesFromKafka(t *testing.T) {
 			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", seeds[1+i], ports[3+2*i]), "controller.listener.names=CONTROLLER")
 	}
 	l.AwaitVoters(3)
-	if out, err := exec.Command(node.Binary(t), "cluster", "spread", "-b", strings.Join(seeds, ",")).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	node.NewCLI(t, seeds...).Run("cluster spread")
 	l.AwaitCopies(3, "the copies are made")
 	if err := k.Kill(); err != nil {
 		t.Fatal(err)

@@ -5,7 +5,6 @@ package mixed
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -43,13 +42,11 @@ func TestRebalanceAndDrainKafka(t *testing.T) {
 	defer client.Close()
 	run := func(input, line string) string {
 		t.Helper()
-		cmd := exec.Command(node.Binary(t), append(strings.Fields(line), "-b", seeds[0])...)
-		cmd.Stdin = strings.NewReader(input)
-		out, err := cmd.CombinedOutput()
+		out, err := node.NewCLI(t, seeds[0]).WithInput(input).Try(line)
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
-		return string(out)
+		return out
 	}
 	await := func(when string, isDone func(replicas, leaders []int) bool) {
 		t.Helper()

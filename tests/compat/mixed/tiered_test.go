@@ -62,8 +62,8 @@ func TestTopicsThatKafkaTiersAreNotMigrated(t *testing.T) {
 	n := node.New(t, options...)
 	run(false, refusal+"(archive)", node.Serve{Data: n.Data, Options: options}.Args()...)
 	await("the node is neither registered nor a voter", func() bool {
-		out, err := exec.Command(node.Binary(t), "cluster", "status", "-b", k.Addr).CombinedOutput()
-		return err == nil && !strings.Contains(string(out), fmt.Sprintf("\n%d ", joiningNode))
+		out, err := node.NewCLI(t, k.Addr).Try("cluster status")
+		return err == nil && !strings.Contains(out, fmt.Sprintf("\n%d ", joiningNode))
 	})
 
 	// The advice works. A node that has joined stays if tiering is enabled later, because the cluster depends on it.

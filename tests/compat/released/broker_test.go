@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -71,8 +70,7 @@ func fillStrays(t *testing.T, dir string) {
 	for _, d := range []string{"a", "b"} { // These files would reveal that the metadata log is old.
 		l.ok(os.Remove(filepath.Join(dir, d, "barnabas-applied")))
 	}
-	l.node.Program = filepath.Join(t.TempDir(), "put-away-strays")
-	l.ok(os.WriteFile(l.node.Program, fmt.Appendf(nil, "#!/bin/sh\nexec %q \"$@\" --put-away-strays\n", node.Binary(t)), 0o755))
+	l.node.Flags = []string{"--put-away-strays"}
 	l.node.Again()
 	l.node.Stop()
 	l.ok(os.RemoveAll(metadata))
@@ -95,7 +93,11 @@ func begin(t *testing.T, dir string) *load {
 }
 
 func openBroker(t *testing.T, dir string, more ...string) *load {
-	l := &load{t: t, node: node.Start(t, settings(dir, more...)...)}
+	return connect(t, node.Start(t, settings(dir, more...)...))
+}
+
+func connect(t *testing.T, n *node.Node) *load {
+	l := &load{t: t, node: n}
 	l.kgo = l.client()
 	l.adm = kadm.NewClient(l.kgo)
 	return l
@@ -119,14 +121,7 @@ func (l *load) ok(err error) {
 // barnabas runs a command against the broker and returns its standard output.
 func (l *load) barnabas(args ...string) string {
 	l.t.Helper()
-	var stderr strings.Builder
-	cmd := exec.Command(node.Binary(l.t), append(args, "-b", l.node.Addr)...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		l.t.Fatalf("%v: %v: %s%s", args, err, out, &stderr)
-	}
-	return string(out)
+	return l.node.CLI().Run("", args...)
 }
 
 func (l *load) topic(name string, partitions int32, settings ...string) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,51 +19,41 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
-// cluster is three nodes whose data directories are DIR/1 to DIR/3. Its clients bootstrap from node 1.
-type cluster struct {
+// replicatedLoad is a load on three nodes. Its clients and commands bootstrap from node 1.
+type replicatedLoad struct {
 	*load
-	nodes []*node.Node
+	*node.Cluster
 }
 
 // openCluster starts three nodes on new ports and waits until all replicas are in sync.
-func openCluster(t *testing.T, dir string, more ...string) *cluster {
+func openCluster(t *testing.T, dir string, more ...string) *replicatedLoad {
 	return openClusterWith(t, "", dir, more...)
 }
 
 // openClusterWith is like openCluster, but the nodes run the given binary.
-func openClusterWith(t *testing.T, program, dir string, more ...string) *cluster {
-	c := startCluster(t, program, dir, more...)
-	c.barnabas("cluster", "status", "--wait", "1m")
+func openClusterWith(t *testing.T, program, dir string, more ...string) *replicatedLoad {
+	c := launch(t, nodesIn(t, program, dir, more...))
+	c.AwaitHealthy(time.Minute)
 	return c
 }
 
-func startCluster(t *testing.T, program, dir string, more ...string) *cluster {
-	addresses := make([]string, 3)
-	for i := range addresses {
-		addresses[i] = node.FreeAddr(t)
+// nodesIn returns three nodes whose data directories are DIR/1 to DIR/3, without starting them.
+func nodesIn(t *testing.T, program, dir string, more ...string) *node.Cluster {
+	nodes := node.NewCluster(t, slices.Concat(settings(dir), []string{
+		"min.insync.replicas=2", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
+	}, more)...)
+	nodes.Program = program
+	nodes.Bootstrap(3)
+	for id := 1; id <= 3; id++ {
+		nodes.Add(id, "log.dirs="+filepath.Join(dir, fmt.Sprint(id)))
 	}
-	c := &cluster{}
-	for i, address := range addresses {
-		n := node.New(t, slices.Concat(settings(dir), []string{
-			"log.dirs=" + filepath.Join(dir, fmt.Sprint(i+1)), fmt.Sprint("node.id=", i+1),
-			"cluster.join=" + strings.Join(addresses, ","), "cluster.bootstrap.expect=3", "min.insync.replicas=2",
-			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
-		}, more)...)
-		n.Addr, n.Program = address, program
-		c.nodes = append(c.nodes, n)
-	}
-	node.StartAll(c.nodes...)
-	t.Cleanup(c.kill) // A controlled shutdown of the last node would wait for the others.
-	c.load = &load{t: t, node: c.nodes[0]}
-	c.kgo = c.client()
-	c.adm = kadm.NewClient(c.kgo)
-	return c
+	return nodes
 }
 
-func (c *cluster) kill() {
-	for _, n := range c.nodes {
-		n.Kill()
-	}
+func launch(t *testing.T, nodes *node.Cluster) *replicatedLoad {
+	nodes.Launch()
+	nodes.CLI = nodes.Node(1).CLI()
+	return &replicatedLoad{connect(t, nodes.Node(1)), nodes}
 }
 
 // fillCluster leaves a secured cluster with users, ACLs and a chain, as a power cut would: the records of topic "journaled"
@@ -82,8 +73,8 @@ func fillCluster(t *testing.T, dir string) {
 
 	c.topic("journaled", journaledPartitions)
 	c.journaled(dir)
-	c.barnabas("cluster", "status", "--wait", "1m")
-	c.kill()
+	c.AwaitHealthy(time.Minute)
+	c.Kill()
 	c.dropLastBatches(dir)
 }
 
@@ -92,7 +83,7 @@ const journaledPartitions = 24
 
 // journaled writes rounds of one batch to each partition of topic "journaled". A node uses its journal only if several
 // appends coincide, so the rounds go on after the fifth until the last one is in the journal of node 1.
-func (c *cluster) journaled(dir string) {
+func (c *replicatedLoad) journaled(dir string) {
 	for round := range 1000 {
 		var records []*kgo.Record
 		for p := range int32(journaledPartitions) {
@@ -116,7 +107,7 @@ func readJournal(dir string) (content []byte) {
 }
 
 // dropLastBatches removes the last batch from each segment of topic "journaled" if the node's journal holds that batch.
-func (c *cluster) dropLastBatches(dir string) {
+func (c *replicatedLoad) dropLastBatches(dir string) {
 	segments, err := filepath.Glob(filepath.Join(dir, "*", "journaled-*", "*.log"))
 	c.ok(err)
 	dropped := 0

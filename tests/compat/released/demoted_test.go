@@ -10,8 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"time"
 )
 
 // initFile ends with its ACLs, so that a test can append one.
@@ -27,7 +26,7 @@ acls:
 // of the --init file have been removed, which only the topic __barnabas_init tells from their never having existed.
 func fillDemoted(t *testing.T, dir string) {
 	c := openWithInit(t, dir, initFile)
-	c.barnabas("cluster", "status", "--wait", "1m")
+	c.AwaitHealthy(time.Minute)
 	c.awaitGrants(4)
 	c.barnabas("cluster", "secure")
 	c.records()
@@ -36,7 +35,7 @@ func fillDemoted(t *testing.T, dir string) {
 	c.barnabas("cluster", "demote", "3")
 	c.awaitDemoted()
 	c.produceToAll("letters", 3, "after the handover")
-	c.kill()
+	c.Kill()
 }
 
 func describeDemoted(t *testing.T, dir string) string {
@@ -45,15 +44,19 @@ func describeDemoted(t *testing.T, dir string) string {
 	c.awaitGrants(5)
 	c.awaitDemoted()
 	c.barnabas("cluster", "demote", "3", "--end")
-	c.barnabas("cluster", "status", "--wait", "2m")
+	c.AwaitHealthy(2 * time.Minute)
 	return c.showTopics("letters") + c.barnabas("export", "--only", "users,acls") + c.barnabas("cluster", "key", "--data-dir", filepath.Join(dir, "3"))
 }
 
-func openWithInit(t *testing.T, dir, definitions string) *cluster {
-	l, file, program := &load{t: t}, filepath.Join(t.TempDir(), "init.yaml"), filepath.Join(t.TempDir(), "with-init")
-	l.ok(os.WriteFile(file, []byte(definitions), 0o600))
-	l.ok(os.WriteFile(program, fmt.Appendf(nil, "#!/bin/sh\nexec %q \"$@\" --init %q\n", node.Binary(t), file), 0o755))
-	return startCluster(t, program, dir)
+func openWithInit(t *testing.T, dir, definitions string) *replicatedLoad {
+	nodes, file := nodesIn(t, "", dir), filepath.Join(t.TempDir(), "init.yaml")
+	if err := os.WriteFile(file, []byte(definitions), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range nodes.Nodes() {
+		n.Flags = []string{"--init", file}
+	}
+	return launch(t, nodes)
 }
 
 // awaitGrants waits until --init has recorded that many users and ACLs.

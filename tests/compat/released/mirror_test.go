@@ -146,16 +146,16 @@ func TestMirrorUpgrades(t *testing.T) {
 	if findInFiles(dir, stored) == nil {
 		t.Fatal("the test does not find the credentials that the release has stored")
 	}
-	for i, n := range target.nodes {
+	for i, n := range target.Nodes() {
 		n.Stop()
 		// A client that knows the stopped node as the group's coordinator would keep asking it for the offsets.
-		target.kgo = target.client(kgo.SeedBrokers(node.Seeds(target.nodes)...))
+		target.kgo = target.client(kgo.SeedBrokers(target.Seeds()...))
 		target.adm = kadm.NewClient(target.kgo)
 		mirrorOneRecord(fmt.Sprintf("node %d is down", i+1))
 		write(target.load, "promoted", fmt.Sprintf("node %d is down", i+1))
 		n.Program = ""
 		n.Again()
-		target.barnabas("cluster", "status", "--wait", "1m")
+		target.AwaitHealthy(time.Minute)
 		target.barnabas("mirror", "update", "old") // This encrypts the credentials once the last node can read that.
 	}
 	target.await("the erasure of the unencrypted credentials", func(context.Context) error {

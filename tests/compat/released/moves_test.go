@@ -31,13 +31,13 @@ func fillMoving(t *testing.T, dir string) {
 	c := openCluster(t, dir, movingSettings()...)
 	c.topic("abandoned", 1)
 	c.produce("abandoned", "moved while node 3 was down")
-	c.nodes[2].Stop()
+	c.Stop(3)
 	c.barnabas("partition", "move", "abandoned", "-p", "0:1,2", "--yes")
-	c.nodes[2].Again()
-	c.barnabas("cluster", "status", "--wait", "1m")
+	c.Launch(3)
+	c.AwaitHealthy(time.Minute)
 	c.startMoves()
-	c.barnabas("cluster", "status", "--wait", "1m")
-	c.kill()
+	c.AwaitHealthy(time.Minute)
+	c.Kill()
 	c.requireFiles(dir, "3/balanced-*", "3/reassigned-0")
 }
 
@@ -54,7 +54,7 @@ func TestUpgradeDuringMoves(t *testing.T) {
 	dir := t.TempDir()
 	c := openClusterWith(t, node.Released(t, "b25bf15c"), dir, movingSettings()...)
 	c.startMoves()
-	for i, n := range c.nodes {
+	for i, n := range c.Nodes() {
 		c.produceToAll("balanced", balancedPartitions, fmt.Sprint("before the upgrade of node ", i+1))
 		n.Stop()
 		c.produce("reassigned", fmt.Sprint("during the upgrade of node ", i+1))
@@ -65,7 +65,7 @@ func TestUpgradeDuringMoves(t *testing.T) {
 	c.finishMoves()
 	c.requireFiles(dir, "3/reassigned-0")
 	for topic, partitions := range map[string]int{"balanced": balancedPartitions, "reassigned": 1} {
-		if got, want := len(c.read(topic)), partitions*(throttledRecords+len(c.nodes)); got != want {
+		if got, want := len(c.read(topic)), partitions*(throttledRecords+len(c.Nodes())); got != want {
 			t.Errorf("got %d records, want %d: %s", got, want, c.showTopics(topic))
 		}
 	}
@@ -73,7 +73,7 @@ func TestUpgradeDuringMoves(t *testing.T) {
 
 // awaitSourcesInSync waits until the next node may stop. "cluster status --wait" would fail once the throttled moves
 // count as stalled.
-func (c *cluster) awaitSourcesInSync() {
+func (c *replicatedLoad) awaitSourcesInSync() {
 	fresh := kadm.NewClient(c.client(kgo.MetadataMinAge(50 * time.Millisecond))) // The other client has cached the old ISR.
 	c.await("the ISR of reassigned", func(ctx context.Context) error {
 		topics, err := fresh.ListTopics(ctx, "reassigned")
@@ -84,7 +84,7 @@ func (c *cluster) awaitSourcesInSync() {
 	})
 }
 
-func (c *cluster) showTopics(topics ...string) string {
+func (c *replicatedLoad) showTopics(topics ...string) string {
 	var out strings.Builder
 	for _, topic := range topics {
 		fmt.Fprintln(&out, "topic", topic)
@@ -95,7 +95,7 @@ func (c *cluster) showTopics(topics ...string) string {
 
 // startMoves starts moves to node 3 that a throttle keeps from finishing. The balancer moves single replicas of topic
 // "balanced", and an operator moves one of the two replicas of topic "reassigned".
-func (c *cluster) startMoves() {
+func (c *replicatedLoad) startMoves() {
 	c.barnabas("cluster", "drain", "3", "--yes")
 	c.throttledTopic("balanced", balancedPartitions, 1)
 	c.throttledTopic("reassigned", 1, 2)
@@ -110,7 +110,7 @@ func (c *cluster) startMoves() {
 	c.awaitMoving("reassigned", true)
 }
 
-func (c *cluster) throttledTopic(name string, partitions int32, replicas int16) {
+func (c *replicatedLoad) throttledTopic(name string, partitions int32, replicas int16) {
 	configs := map[string]*string{"follower.replication.throttled.replicas": new("*"), "min.insync.replicas": new("1")}
 	_, err := c.adm.CreateTopic(c.t.Context(), partitions, replicas, configs, name)
 	c.ok(err)
@@ -119,7 +119,7 @@ func (c *cluster) throttledTopic(name string, partitions int32, replicas int16) 
 	}
 }
 
-func (c *cluster) produceToAll(topic string, partitions int32, value string) {
+func (c *replicatedLoad) produceToAll(topic string, partitions int32, value string) {
 	var records []*kgo.Record
 	for p := range partitions {
 		records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: []byte(value)})
@@ -129,16 +129,16 @@ func (c *cluster) produceToAll(topic string, partitions int32, value string) {
 
 // finishMoves lifts the throttle of startMoves, and waits for the moves. Only the operator's must still be in progress,
 // because the balancer may revert its own after a restart.
-func (c *cluster) finishMoves() {
+func (c *replicatedLoad) finishMoves() {
 	c.awaitMoving("reassigned", true)
 	c.barnabas("cluster", "rebalance", "--pause")
 	c.barnabas("config", "unset", "broker", "--default", "follower.replication.throttled.rate")
 	c.awaitMoving("balanced", false)
 	c.awaitMoving("reassigned", false)
-	c.barnabas("cluster", "status", "--wait", "1m")
+	c.AwaitHealthy(time.Minute)
 }
 
-func (c *cluster) awaitMoving(topic string, want bool) {
+func (c *replicatedLoad) awaitMoving(topic string, want bool) {
 	c.t.Helper()
 	c.await("the moves of "+topic, func(ctx context.Context) error {
 		topics, err := c.adm.ListTopics(ctx, topic)

@@ -45,7 +45,7 @@ func kinds() []kind {
 		{"killed-broker", fillKilled, describeBroker},
 		{"cluster", fillCluster, describeCluster},
 		{"stray-broker", fillStrays, describeBroker},
-		{"tiered-cluster", tieredCluster{}.fill, tieredCluster{}.describe},
+		{"tiered-cluster", tieredKind{}.fill, tieredKind{}.describe},
 		{"mirror", fillMirror, describeMirror},
 		{"moving-cluster", fillMoving, describeMoving},
 		{"demoted-cluster", fillDemoted, describeDemoted},

@@ -30,10 +30,10 @@ func TestDirectoriesOpenInPlace(t *testing.T) {
 	for _, commit := range []string{"27af88d9", "c69de053", "b25bf15c", "300095ce"} {
 		t.Run("of "+commit, func(t *testing.T) {
 			t.Parallel()
-			old, dir, copied := tieredCluster{node.Released(t, commit)}, t.TempDir(), t.TempDir()
+			old, dir, copied := tieredKind{node.Released(t, commit)}, t.TempDir(), t.TempDir()
 			old.fill(t, dir)
 			copyDir(t, dir, copied)
-			if diff := cmp.Diff(old.describe(t, copied), tieredCluster{}.describe(t, dir)); diff != "" {
+			if diff := cmp.Diff(old.describe(t, copied), tieredKind{}.describe(t, dir)); diff != "" {
 				t.Errorf("released -, today +:\n%s", diff)
 			}
 		})
@@ -47,8 +47,8 @@ func copyDir(t *testing.T, from, to string) {
 	}
 }
 
-// tieredCluster is three nodes in DIR/1 to DIR/3 with their bucket in DIR/bucket.
-type tieredCluster struct {
+// tieredKind is the directories of three nodes in DIR/1 to DIR/3 with their bucket in DIR/bucket.
+type tieredKind struct {
 	program string // The binary of the nodes; "" is the one under test.
 }
 
@@ -64,7 +64,7 @@ func tieredSettings(bucket string, more ...string) []string {
 // fill leaves a cluster with a tiered topic, backups, schemas and a share group, as a power cut would. Node 2 failed
 // earlier, and has the only complete replica of topic "lost". The last records of "journaled" are only in the journals
 // of nodes 1 and 3.
-func (k tieredCluster) fill(t *testing.T, dir string) {
+func (k tieredKind) fill(t *testing.T, dir string) {
 	bucket := filepath.Join(dir, "bucket")
 	if err := os.Mkdir(bucket, 0o755); err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func (k tieredCluster) fill(t *testing.T, dir string) {
 	c.awaitBackups(bucket)
 	c.loseRecords(dir)
 	c.journaled(dir)
-	c.kill()
+	c.Kill()
 	c.dropLastBatches(dir)
 	c.requireFiles(dir, "1/barnabas-marks", "1/barnabas-applied", "1/events-0/barnabas-remote")
 	if filepath.Base(k.program) == "27af88d9" { // The last release without barnabas-state.
@@ -186,9 +186,9 @@ func (l *load) takeJobs(n int) (worker *kgo.Client, records []*kgo.Record) {
 func (l *load) awaitBackups(bucket string) {
 	l.commit("events", 1000)
 	l.await("the backups", func(ctx context.Context) error {
-		out, err := exec.CommandContext(ctx, node.Binary(l.t), "cluster", "restore", "--from", "file://"+bucket, "--dry-run").CombinedOutput()
+		out, err := node.NewCLI(l.t).WithContext(ctx).Try("cluster restore --dry-run --from", "file://"+bucket)
 		for _, want := range []string{"keeper", "_schemas", "__share_group_state", "journaled"} {
-			if err != nil || !strings.Contains(string(out), want) {
+			if err != nil || !strings.Contains(out, want) {
 				return fmt.Errorf("no %s: %v\n%s", want, err, out)
 			}
 		}
@@ -198,7 +198,7 @@ func (l *load) awaitBackups(bucket string) {
 
 // loseRecords creates topic "lost" on nodes 2 and 3. Node 3 loses half of its log while it is stopped, and cannot fetch
 // it again, because node 2 has failed by the time it starts.
-func (c *cluster) loseRecords(dir string) {
+func (c *replicatedLoad) loseRecords(dir string) {
 	q := kmsg.NewPtrCreateTopicsRequest()
 	q.Topics = []kmsg.CreateTopicsRequestTopic{{
 		Topic: "lost", NumPartitions: -1, ReplicationFactor: -1,
@@ -209,13 +209,13 @@ func (c *cluster) loseRecords(dir string) {
 	for n := range 10 {
 		c.ok(c.kgo.ProduceSync(c.t.Context(), &kgo.Record{Topic: "lost", Value: fmt.Appendf(nil, "record %d", n)}).FirstErr())
 	}
-	c.nodes[2].Stop()
-	c.nodes[1].Kill()
+	c.Stop(3)
+	c.Kill(2)
 	segment := filepath.Join(dir, "3", "lost-0", "00000000000000000000.log")
 	info, err := os.Stat(segment)
 	c.ok(err)
 	c.ok(os.Truncate(segment, info.Size()/2))
-	c.nodes[2].Again()
+	c.Launch(3)
 	c.await("nodes 1 and 3 in sync", func(ctx context.Context) error {
 		meta, err := c.kgo.Request(ctx, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("journaled")}}})
 		if err != nil {
@@ -231,7 +231,7 @@ func (c *cluster) loseRecords(dir string) {
 }
 
 // describe returns what clients see of the cluster, and of a cluster that is restored from its bucket.
-func (k tieredCluster) describe(t *testing.T, dir string) string {
+func (k tieredKind) describe(t *testing.T, dir string) string {
 	bucket, copied := filepath.Join(dir, "bucket"), t.TempDir()
 	copyDir(t, bucket, copied)
 	c := openClusterWith(t, k.program, dir, tieredSettings(bucket, "log.cleaner.enable=false")...)
@@ -244,7 +244,7 @@ func (k tieredCluster) describe(t *testing.T, dir string) string {
 	}
 	worker.Close()
 	c.continueTiering()
-	c.kill()
+	c.Kill()
 	out.WriteString("restored from the bucket:\n")
 	k.showRestored(t, &out, copied)
 	return out.String()
@@ -273,7 +273,7 @@ func (l *load) continueTiering() {
 	}
 }
 
-func (k tieredCluster) showRestored(t *testing.T, out *strings.Builder, bucket string) {
+func (k tieredKind) showRestored(t *testing.T, out *strings.Builder, bucket string) {
 	dir, program := t.TempDir(), k.program
 	if program == "" {
 		program = node.Binary(t)

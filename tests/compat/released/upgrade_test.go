@@ -76,6 +76,5 @@ func checkNobodyIsDemoted(t *testing.T, l *ledger.Ledger, nodes []*node.Node) {
 			t.Errorf("node %d has logged a demotion:\n%s", i+1, log)
 		}
 	}
-	operator := &load{t: t, node: nodes[0]}
-	operator.barnabas("config", "set", "broker", "--default", "cluster.demoted=")
+	nodes[0].CLI().Run("config set broker --default cluster.demoted=")
 }

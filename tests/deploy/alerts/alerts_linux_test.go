@@ -34,7 +34,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		return
 	}
 	p := startPrometheus(t, []string{metricsAddress(1), metricsAddress(2), metricsAddress(3)})
-	c := startCluster(t)
+	c := newProvoker(t)
 	c.createTopic("ordinary", 3, map[string]string{"min.insync.replicas": "2"}, 1, 2, 3)
 	outrunMirror, breakMirror := c.startMirror()
 	healthy := newLoad(t)
@@ -58,7 +58,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	faults := newLoad(t)
 	p.expectFiring(func() { faults.repeat(outrunMirror) }, "MirrorSkips")
 	faults.stop()
-	c.run("mirror resume old")
+	c.Run("mirror resume old")
 
 	faults = newLoad(t)
 	p.expectFiring(func() {
@@ -94,24 +94,24 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	p.expectFiring(func() {
 		c.faulty.broken.Store(true)
 		c.faulty.hanging.Store(false)
-		c.run("config set broker 2 log.retention.disk.percent=80")
+		c.Run("config set broker 2 log.retention.disk.percent=80")
 		c.fillDisk(faults, 2, 2)
 		c.write(faults, "only-on-2", 1)
 	}, at(2, "DiskPercentStuck"), at(2, "DiskFull"), "StorageErrors", at(3, "DirectoryFailed"), at(3, "PartitionsOffline"), at(3, "NotReady"))
 	faults.stop()
 	must(t, os.Truncate(c.dirs[2]+"/filler", 0))
 
-	p.expectFiring(c.nodes[3].Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR", "VoterLags", "BalancerBlocked")
+	p.expectFiring(c.Node(3).Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR", "VoterLags", "BalancerBlocked")
 	faults = newLoad(t)
 	p.expectFiring(func() { c.electUncleanly(faults) }, "UncleanElection")
 	faults.stop()
-	p.expectFiring(c.nodes[2].Kill, "NoController")
+	p.expectFiring(c.Node(2).Kill, "NoController")
 	p.expectAllFired()
 }
 
 // electUncleanly gives the partitions whose only replica is down an empty replica, and elects that. It spreads the elections
 // over time, because the shortened rule misses one that coincides with a failed scrape.
-func (c *testCluster) electUncleanly(l *load) {
+func (c *provoker) electUncleanly(l *load) {
 	p := model.Partition{Topic: "only-on-3"}
 	l.repeat(func(ctx context.Context) {
 		a := c.client.Admin()
@@ -123,7 +123,7 @@ func (c *testCluster) electUncleanly(l *load) {
 }
 
 // write keeps producing to every partition of a topic.
-func (c *testCluster) write(l *load, topic string, partitions int32) {
+func (c *provoker) write(l *load, topic string, partitions int32) {
 	for partition := range partitions {
 		producer := c.dial().Producer(produce.Options{Partitioner: produce.ByHand})
 		l.repeat(func(ctx context.Context) {
@@ -134,11 +134,11 @@ func (c *testCluster) write(l *load, topic string, partitions int32) {
 
 // startMirror mirrors a topic. outrun deletes a record on the source before it is copied. breakIt recreates the topic there,
 // and adds a name conflict.
-func (c *testCluster) startMirror() (outrun func(context.Context), breakIt func()) {
+func (c *provoker) startMirror() (outrun func(context.Context), breakIt func()) {
 	address := node.Start(c.t).Addr
-	atSource := func(args ...string) { must(c.t, exec.Command(node.Binary(c.t), append(args, "-b", address)...).Run()) }
-	atSource("topic", "create", "mirrored")
-	c.run("mirror create old --source " + address)
+	atSource := c.At(address)
+	atSource.Run("topic create mirrored")
+	c.Run("mirror create old --source " + address)
 	outrun = func(ctx context.Context) {
 		here, there := " -b "+brokerAddress(1), " -b "+address
 		for _, line := range []string{
@@ -151,12 +151,12 @@ func (c *testCluster) startMirror() (outrun func(context.Context), breakIt func(
 		time.Sleep(time.Second)
 	}
 	return outrun, func() {
-		atSource("topic", "delete", "mirrored")
-		atSource("topic", "create", "mirrored", "ordinary")
+		atSource.Run("topic delete mirrored")
+		atSource.Run("topic create mirrored ordinary")
 	}
 }
 
-func (c *testCluster) sendBadRequests(l *load) {
+func (c *provoker) sendBadRequests(l *load) {
 	broker := conn.New(brokerAddress(1), conn.Options{})
 	req := wire.NewListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, 7 // Kafka, too, responds to an unknown level with UNKNOWN_SERVER_ERROR.
@@ -172,7 +172,7 @@ func (c *testCluster) sendBadRequests(l *load) {
 	})
 }
 
-func (c *testCluster) exceedConnectionLimits(l *load) {
+func (c *provoker) exceedConnectionLimits(l *load) {
 	c.holdConnections(l, spareAddress(1), 2)
 	banned := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(bannedAddress)}}
 	l.repeat(func(ctx context.Context) {
@@ -182,7 +182,7 @@ func (c *testCluster) exceedConnectionLimits(l *load) {
 	})
 }
 
-func (c *testCluster) holdConnections(l *load, address string, n int) {
+func (c *provoker) holdConnections(l *load, address string, n int) {
 	for range n {
 		socket, err := net.Dial("tcp", address)
 		must(c.t, err)
@@ -191,8 +191,8 @@ func (c *testCluster) holdConnections(l *load, address string, n int) {
 }
 
 // exceedQuota has several connections share a quota that one of them would already exceed.
-func (c *testCluster) exceedQuota(l *load) {
-	c.run("config set client greedy producer_byte_rate=1000")
+func (c *provoker) exceedQuota(l *load) {
+	c.Run("config set client greedy producer_byte_rate=1000")
 	c.createTopic("throttled", 1, nil, 1)
 	for range 4 {
 		client := c.dial(barnabas.ClientID("greedy"))
@@ -203,7 +203,7 @@ func (c *testCluster) exceedQuota(l *load) {
 }
 
 // exhaustRequestMemory slowly sends more large requests at once than queued.max.request.bytes allows.
-func (c *testCluster) exhaustRequestMemory(l *load) {
+func (c *provoker) exhaustRequestMemory(l *load) {
 	req := wire.NewProduceRequest()
 	req.Acks = 1
 	topic := wire.Extend(&req.TopicData)
@@ -228,13 +228,13 @@ func (c *testCluster) exhaustRequestMemory(l *load) {
 }
 
 // exhaustFiles makes node 1 use over 80% of its file descriptors.
-func (c *testCluster) exhaustFiles(l *load) {
+func (c *provoker) exhaustFiles(l *load) {
 	const limit = 1500
-	must(c.t, unix.Prlimit(c.nodes[1].PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: limit}, nil))
+	must(c.t, unix.Prlimit(c.Node(1).PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: limit}, nil))
 	c.holdConnections(l, brokerAddress(1), limit*8/10)
 }
 
-func (c *testCluster) publishDafkaToKafkaTopic() {
+func (c *provoker) publishDafkaToKafkaTopic() {
 	cmd := exec.Command(node.Binary(c.t), "dafka", "produce", "ordinary", "-o", "producer/head_interval=200")
 	cmd.Stdin = strings.NewReader("this topic belongs to Kafka producers\n")
 	background(c.t, cmd)
@@ -244,34 +244,34 @@ func (c *testCluster) publishDafkaToKafkaTopic() {
 func longAgo() time.Time { return time.Now().Add(-3 * time.Hour) }
 
 // fillSegments writes old records with keys until a topic with the smallest segment size has sealed segments.
-func (c *testCluster) fillSegments(topic string, id model.NodeID) {
+func (c *provoker) fillSegments(topic string, id model.NodeID) {
 	c.createTopic(topic, 1, map[string]string{"segment.bytes": "1048576"}, id)
 	for range 5 {
 		must(c.t, c.client.Produce(c.t.Context(), barnabas.Record{Topic: topic, Timestamp: longAgo(), Key: []byte("key"), Value: make([]byte, 500_000)}))
 	}
 }
 
-func (c *testCluster) stallCompaction() {
-	c.run("config set broker 1 log.cleaner.io.max.bytes.per.second=1")
+func (c *provoker) stallCompaction() {
+	c.Run("config set broker 1 log.cleaner.io.max.bytes.per.second=1")
 	c.fillSegments("overdue", 1)
-	c.run("topic alter overdue -c cleanup.policy=compact -c max.compaction.lag.ms=1000")
+	c.Run("topic alter overdue -c cleanup.policy=compact -c max.compaction.lag.ms=1000")
 }
 
 // corruptCompactedLog damages the only replica of a partition, so that nothing can repair it.
-func (c *testCluster) corruptCompactedLog() {
+func (c *provoker) corruptCompactedLog() {
 	c.fillSegments("corrupt", 2)
 	segment, err := os.OpenFile(filepath.Join(c.dirs[2], "data/corrupt-0/00000000000000000000.log"), os.O_WRONLY, 0)
 	must(c.t, err)
 	_, err = segment.WriteAt([]byte("bit rot"), 1000)
 	must(c.t, errors.Join(err, segment.Close()))
-	c.run("topic alter corrupt -c cleanup.policy=compact")
+	c.Run("topic alter corrupt -c cleanup.policy=compact")
 }
 
 // loseRemoteObjects creates a tiered topic, and deletes its remote segments, but not their manifests, once they are
 // evicted. It returns their directory.
-func (c *testCluster) loseRemoteObjects(topic string) string {
+func (c *provoker) loseRemoteObjects(topic string) string {
 	c.fillSegments(topic, 2)
-	c.run("topic alter " + topic + " -c remote.storage.enable=true -c local.retention.bytes=1")
+	c.Run("topic alter " + topic + " -c remote.storage.enable=true -c local.retention.bytes=1")
 	for evicted := error(nil); evicted == nil; time.Sleep(50 * time.Millisecond) {
 		_, evicted = os.Stat(filepath.Join(c.dirs[2], "data", topic+"-0", "00000000000000000002.log"))
 	}
@@ -283,10 +283,10 @@ func (c *testCluster) loseRemoteObjects(topic string) string {
 }
 
 // breakRemoteStorage makes the backups and the uploads of one topic fail, and reads the lost records of another.
-func (c *testCluster) breakRemoteStorage(l *load) {
+func (c *provoker) breakRemoteStorage(l *load) {
 	must(c.t, os.WriteFile(filepath.Join(c.bucket, "backups"), nil, 0o600))
 	must(c.t, os.WriteFile(c.loseRemoteObjects("unwritable"), nil, 0o600))
-	c.run("topic alter unwritable -c remote.upload.interval.ms=500")
+	c.Run("topic alter unwritable -c remote.upload.interval.ms=500")
 	c.write(l, "unwritable", 1)
 	c.loseRemoteObjects("lost")
 	l.repeat(func(ctx context.Context) {
@@ -296,7 +296,7 @@ func (c *testCluster) breakRemoteStorage(l *load) {
 }
 
 // leaveOldRecordsUnread gives a group an old unread record on a node that is not its coordinator, and leaves an old transaction open.
-func (c *testCluster) leaveOldRecordsUnread() {
+func (c *provoker) leaveOldRecordsUnread() {
 	ctx := c.t.Context()
 	coordinator, err := c.client.Cluster().Coordinator(ctx, cluster.OfGroup, "lazy")
 	must(c.t, err)
@@ -313,7 +313,7 @@ func (c *testCluster) leaveOldRecordsUnread() {
 }
 
 // fillCoordinatorMemory creates groups with long names until the coordinator rejects one.
-func (c *testCluster) fillCoordinatorMemory() {
+func (c *provoker) fillCoordinatorMemory() {
 	for i := range 1000 {
 		name := fmt.Sprint(strings.Repeat("g", 10_000), i)
 		if c.client.Admin().Once().Commit(c.t.Context(), name, map[model.Partition]model.Offset{{Topic: "ordinary"}: 0}) != nil {
@@ -323,7 +323,7 @@ func (c *testCluster) fillCoordinatorMemory() {
 }
 
 // fillDisk fills a node's file system to a ratio at once, and a little further every moment after that.
-func (c *testCluster) fillDisk(l *load, id int, ratio float64) {
+func (c *provoker) fillDisk(l *load, id int, ratio float64) {
 	filler, err := os.OpenFile(c.dirs[id]+"/filler", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	must(c.t, err)
 	c.t.Cleanup(func() { _ = filler.Close() })

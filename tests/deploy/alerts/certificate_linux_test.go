@@ -15,7 +15,7 @@ import (
 )
 
 // presentExpiringCertificate adds a TLS listener to a node, with a certificate that has one day left of a year.
-func (c *testCluster) presentExpiringCertificate(id int) {
+func (c *provoker) presentExpiringCertificate(id int) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	must(c.t, err)
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "castle"}, NotBefore: time.Now().AddDate(-1, 0, 0), NotAfter: time.Now().AddDate(0, 0, 1)}
@@ -26,7 +26,7 @@ func (c *testCluster) presentExpiringCertificate(id int) {
 	file := filepath.Join(c.dirs[id], "keystore.pem")
 	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
 	must(c.t, os.WriteFile(file, text, 0o600))
-	c.run(fmt.Sprintf("config set broker %d listener.name.ssl.ssl.keystore.location=%s", id, file))
-	c.run(fmt.Sprintf("config set broker %d listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SPARE:PLAINTEXT,SSL:SSL "+
+	c.Run(fmt.Sprintf("config set broker %d listener.name.ssl.ssl.keystore.location=%s", id, file))
+	c.Run(fmt.Sprintf("config set broker %d listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SPARE:PLAINTEXT,SSL:SSL "+
 		"listeners=PLAINTEXT://%s,SPARE://%s,SSL://127.0.0.1:%d", id, brokerAddress(id), spareAddress(id), 9400+id))
 }

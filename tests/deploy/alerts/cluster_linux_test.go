@@ -6,12 +6,9 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/vishvananda/netlink"
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
@@ -39,21 +36,18 @@ func at(id int, alert string) string { return fmt.Sprintf("%s instance=%q", aler
 // bannedAddress may not connect to the brokers.
 const bannedAddress = "127.0.0.9"
 
-// testCluster has nodes 1 to 3. Each has a file system of its own, and node 3 has a second, faulty one.
-type testCluster struct {
+// provoker causes the conditions of alerts on nodes 1 to 3. Each has a file system of its own, and node 3 has a second, faulty one.
+type provoker struct {
+	*node.Cluster
 	t      *testing.T
-	nodes  map[int]*node.Node
 	dirs   map[int]string
 	faulty *faultyDisk
 	bucket string
 	client *barnabas.Client
 }
 
-func startCluster(t *testing.T) *testCluster {
-	lo, err := netlink.LinkByName("lo")
-	must(t, err)
-	must(t, netlink.LinkSetUp(lo))
-	c := &testCluster{t: t, nodes: map[int]*node.Node{}, dirs: map[int]string{}, faulty: mountFaulty(t), bucket: t.TempDir()}
+func newProvoker(t *testing.T) *provoker {
+	c := &provoker{Cluster: node.NewCluster(t), t: t, dirs: map[int]string{}, faulty: mountFaulty(t), bucket: t.TempDir()}
 	background(t, exec.Command(node.Binary(t), "dafka", "tower", "--pub", "tcp://127.0.0.1:5557", "--sub", "tcp://127.0.0.1:5556"))
 	for id := 1; id <= 3; id++ {
 		c.dirs[id] = mountTmpfs(t)
@@ -62,7 +56,7 @@ func startCluster(t *testing.T) *testCluster {
 			dirs += "," + c.faulty.dir + "/data"
 		}
 		options := []string{
-			fmt.Sprint("node.id=", id), "log.dirs=" + dirs, "http.listen=" + metricsAddress(id),
+			"log.dirs=" + dirs, "http.listen=" + metricsAddress(id),
 			fmt.Sprintf("listeners=PLAINTEXT://%s,SPARE://%s", brokerAddress(id), spareAddress(id)), "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SPARE:PLAINTEXT",
 			"listener.name.spare.max.connections=1", "max.connections.per.ip.overrides=" + bannedAddress + ":0",
 			"socket.request.max.bytes=2097152", "queued.max.request.bytes=4194304", "coordinator.memory.max.bytes=1048576",
@@ -73,35 +67,25 @@ func startCluster(t *testing.T) *testCluster {
 		}
 		if id == 1 {
 			options = append(options, "dafka.enable=true")
-		} else {
-			options = append(options, "cluster.join="+brokerAddress(1))
 		}
-		c.nodes[id] = node.Start(t, options...)
+		c.Join(id, options...)
 		t.Cleanup(func() {
 			c.faulty.hanging.Store(false)
-			c.nodes[id].Kill()
+			c.Kill(id)
 		})
 	}
-	c.client = c.dial()
+	c.CLI, c.client = c.Node(1).CLI(), c.dial()
 	return c
 }
 
-func (c *testCluster) dial(options ...barnabas.DialOption) *barnabas.Client {
+func (c *provoker) dial(options ...barnabas.DialOption) *barnabas.Client {
 	client, err := barnabas.Dial(c.t.Context(), brokerAddress(1), options...)
 	must(c.t, err)
 	return client
 }
 
-// run runs a barnabas command line.
-func (c *testCluster) run(line string) {
-	c.t.Helper()
-	if out, err := exec.Command(node.Binary(c.t), append(strings.Fields(line), "-b", brokerAddress(1))...).CombinedOutput(); err != nil {
-		c.t.Fatalf("barnabas %s: %v\n%s", line, err, out)
-	}
-}
-
 // createTopic creates a topic whose partitions all have the given replicas.
-func (c *testCluster) createTopic(name string, partitions int, config map[string]string, replicas ...model.NodeID) {
+func (c *provoker) createTopic(name string, partitions int, config map[string]string, replicas ...model.NodeID) {
 	c.t.Helper()
 	topic := admin.NewTopic{Name: name, Config: config}
 	for range partitions {

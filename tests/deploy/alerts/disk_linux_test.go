@@ -18,10 +18,7 @@ import (
 
 // mountTmpfs returns an empty file system, so that the disk alerts do not depend on how full the test machine is.
 func mountTmpfs(t *testing.T) string {
-	dir := t.TempDir()
-	must(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=200m"))
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-	return dir
+	return node.MountTmpfs(t, t.TempDir(), "200m")
 }
 
 // faultyDisk is a FUSE file system whose fsync can be slow, hang or fail.
@@ -40,7 +37,7 @@ func mountFaulty(t *testing.T) *faultyDisk {
 	_, err = fs.Mount(d.dir, &faultyInode{root.(*fs.LoopbackNode), d}, &fs.Options{MountOptions: fuse.MountOptions{DirectMount: true, FsName: "faulty"}})
 	must(t, err)
 	node.KeepFuse(t)
-	t.Cleanup(func() { _ = syscall.Unmount(d.dir, syscall.MNT_DETACH) })
+	node.UnmountAfterTest(t, d.dir)
 	return d
 }
 

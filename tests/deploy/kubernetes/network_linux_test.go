@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"runtime"
 	"sync/atomic"
 	"testing"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // podNetwork is a bridge in the test's network namespace. The bridge has the addresses of all machines.
@@ -31,7 +31,6 @@ func newPodNetwork(t *testing.T) *podNetwork {
 	t.Helper()
 	// Without a fixed hardware address, a bridge takes that of a port, and changes it as pods come and go.
 	n := &podNetwork{bridge: &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "pods", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}}}
-	must(t, linkUp("lo"))
 	must(t, netlink.LinkAdd(n.bridge))
 	for i := range machines {
 		must(t, netlink.AddrAdd(n.bridge, subnetAddress(machineAddress(i))))
@@ -52,31 +51,12 @@ func linkUp(name string, addresses ...string) error {
 }
 
 // addPod creates a network namespace with an address that no pod had before. Closing the handle removes it.
-func (n *podNetwork) addPod() (ns netns.NsHandle, ip string, err error) {
+func (n *podNetwork) addPod() (ns *node.Namespace, ip string, err error) {
 	number := n.pods.Add(1)
 	name, ip := fmt.Sprintf("pod%d", number), fmt.Sprintf("10.1.1.%d", number)
-	if err := onOwnThread(func() (err error) { ns, err = netns.New(); return err }); err != nil {
+	if ns, err = node.NewNamespace(); err != nil {
 		return ns, "", err
 	}
-	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: n.bridge.Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns)}
-	return ns, ip, errors.Join(netlink.LinkAdd(veth), linkUp(name), inNamespace(ns, func() error { return errors.Join(linkUp("lo"), linkUp("eth0", ip)) }))
-}
-
-func inNamespace(ns netns.NsHandle, f func() error) error {
-	return onOwnThread(func() error {
-		if err := netns.Set(ns); err != nil {
-			return err
-		}
-		return f()
-	})
-}
-
-// onOwnThread calls f on a thread that no other goroutine uses afterwards, so that f may change its network namespace.
-func onOwnThread(f func() error) error {
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		result <- f()
-	}()
-	return <-result
+	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: n.bridge.Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.FD())}
+	return ns, ip, errors.Join(netlink.LinkAdd(veth), linkUp(name), ns.Do(func() error { return linkUp("eth0", ip) }))
 }

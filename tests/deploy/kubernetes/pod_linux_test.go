@@ -20,8 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netns"
-
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -31,7 +29,7 @@ type pod struct {
 	probeState
 	kubelet     *kubelet
 	root, ip    string
-	netns       netns.NsHandle
+	netns       *node.Namespace
 	env, args   []string
 	terminating atomic.Bool
 	deleted     chan time.Duration // Receives the grace period.
@@ -182,7 +180,7 @@ func (p *pod) start(stdin io.Reader, output io.Writer, args ...string) (*exec.Cm
 	user := p.Spec.SecurityContext
 	cmd := &exec.Cmd{Path: "/barnabas", Args: append([]string{"/barnabas"}, args...), Env: p.env, Dir: "/", Stdin: stdin, Stdout: output, Stderr: output}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: p.root, Credential: &syscall.Credential{Uid: user.RunAsUser, Gid: user.RunAsGroup, Groups: []uint32{user.FSGroup}}}
-	return cmd, inNamespace(p.netns, cmd.Start)
+	return cmd, p.netns.Do(cmd.Start)
 }
 
 // exec runs a barnabas command in the pod, like kubectl exec, and returns its output.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const externalDNSAnnotation = "external-dns.alpha.kubernetes.io/hostname"
@@ -23,9 +22,7 @@ func resolvConf() []byte { return []byte("nameserver " + machineAddress(0) + "\n
 // serveDNS takes the place of the cluster DNS and of external-dns, for the pods and for this process.
 func (c *controlPlane) serveDNS(t *testing.T) {
 	t.Helper()
-	file := filepath.Join(c.dir, "resolv.conf")
-	must(t, os.WriteFile(file, resolvConf(), 0o644))
-	must(t, syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, "")) // In the test's own mount namespace.
+	node.ReplaceFile(t, "/etc/resolv.conf", string(resolvConf()))
 	conn, err := net.ListenPacket("udp", machineAddress(0)+":53")
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })

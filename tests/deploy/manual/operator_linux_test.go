@@ -13,11 +13,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
-
-	"github.com/vishvananda/netlink"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
@@ -46,18 +43,12 @@ func newOperator(t *testing.T) *operator {
 		return nil
 	}
 	o := &operator{t: t, dir: t.TempDir(), nodes: map[int]*node.Node{}}
-	loopback, err := netlink.LinkByName("lo")
-	must(t, err)
-	must(t, netlink.LinkSetUp(loopback))
 	hosts := "127.0.0.1 localhost\n"
 	for _, id := range []int{1, 2, 3, 4, 5, 6, 12, 13, 14} {
-		address, err := netlink.ParseAddr(fmt.Sprintf("10.0.0.%d/32", id))
-		must(t, err)
-		must(t, netlink.AddrAdd(loopback, address))
+		node.AddLoopbackAddresses(t, fmt.Sprint("10.0.0.", id))
 		hosts += fmt.Sprintf("10.0.0.%d kafka-%[1]d.example.com\n", id)
 	}
-	must(t, os.WriteFile(filepath.Join(o.dir, "hosts"), []byte(hosts), 0o644))
-	must(t, syscall.Mount(filepath.Join(o.dir, "hosts"), "/etc/hosts", "", syscall.MS_BIND, ""))
+	node.ReplaceFile(t, "/etc/hosts", hosts)
 	must(t, os.Symlink(node.Binary(t), filepath.Join(o.dir, "barnabas")))
 	o.env = []string{"PATH=" + o.dir + ":" + os.Getenv("PATH"), "HOME=" + o.dir, "TMPDIR=" + o.dir}
 	for _, variable := range os.Environ() { // With tools/later, openssl needs the same date as the nodes.

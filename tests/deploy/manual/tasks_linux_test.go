@@ -80,11 +80,6 @@ func (o *operator) deploy(more ...string) {
 	})
 }
 
-func (o *operator) restart(id int) {
-	o.nodes[id].Stop()
-	o.nodes[id].Again()
-}
-
 // killAll saves the time that controlled shutdowns would wait for each other.
 func (o *operator) killAll() {
 	for _, n := range o.nodes {
@@ -108,9 +103,9 @@ func TestOperatingProceduresWork(t *testing.T) {
 	o.deploy("group.initial.rebalance.delay.ms=0")
 	o.sh("barnabas consume orders --group billing --from-beginning -n 400")
 
-	o.follow("upgrade.md", "Perform a rolling restart", steps{"systemctl": func(command) { o.restart(3) }})
+	o.follow("upgrade.md", "Perform a rolling restart", steps{"systemctl": func(command) { o.nodes[3].Restart() }})
 	o.follow("upgrade.md", "Perform a rolling upgrade", steps{"dpkg": func(command) { // tests/compat/released starts from an old binary.
-		o.restart(1)
+		o.nodes[1].Restart()
 		o.sh("barnabas cluster status --wait 1m")
 	}})
 	o.follow("upgrade.md", "Enable share groups and streams groups", nil)
@@ -185,7 +180,7 @@ func TestDeploySecureMonitorAndMigrate(t *testing.T) {
 		"systemctl": func(command) {
 			for id := 1; id <= 3; id++ {
 				o.nodes[id].Set(o.settings(id, settings...)...)
-				o.restart(id)
+				o.nodes[id].Restart()
 			}
 			o.sh("export BARNABAS_PASSWORD=secret")
 		},

@@ -5,7 +5,6 @@ package metrics
 import (
 	"context"
 	"net/http"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -86,10 +85,7 @@ func (b *broker) work() {
 	if err := c.PollFetches(ctx).Err(); err != nil {
 		t.Fatal(err)
 	}
-	create := exec.Command(node.Binary(t), "mirror", "create", "m", "--source", node.Start(t).Addr, "-b", b.Addr)
-	if out, err := create.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	node.NewCLI(t, b.Addr).Run("mirror create m --source", node.Start(t).Addr)
 	var read kadm.Offsets
 	read.AddOffset("t", 0, 5, -1)
 	if err := admin.CommitAllOffsets(ctx, "g", read); err != nil {

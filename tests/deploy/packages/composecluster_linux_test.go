@@ -5,12 +5,10 @@ package packages
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -79,13 +77,12 @@ func TestComposeClusterBootstraps(t *testing.T) {
 	}
 	project := resolveCompose(t, "deploy/compose-cluster.yaml")
 	addresses := map[string]string{"barnabas-1": "10.0.0.1", "barnabas-2": "10.0.0.2", "barnabas-3": "10.0.0.3"}
-	hosts, entries := filepath.Join(t.TempDir(), "hosts"), ""
+	entries := ""
 	for name, ip := range addresses {
-		addLoopbackAddresses(t, ip)
+		node.AddLoopbackAddresses(t, ip)
 		entries += ip + " " + name + "\n"
 	}
-	must(t, os.WriteFile(hosts, []byte(entries), 0o644))
-	must(t, syscall.Mount(hosts, "/etc/hosts", "", syscall.MS_BIND, "")) // In the test's own mount namespace.
+	node.ReplaceFile(t, "/etc/hosts", entries)
 	command := func(service string, args []string) *exec.Cmd {
 		relocate := strings.NewReplacer("0.0.0.0", addresses[service], "127.0.0.1", addresses[service], "/data", t.TempDir())
 		cmd := exec.Command(node.Binary(t))

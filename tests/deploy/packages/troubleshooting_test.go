@@ -74,9 +74,7 @@ func TestTroubleshootingPageQuotesRealMessages(t *testing.T) {
 	all.expectFromServe(t, fresh(), "-o", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "-o", "sasl.enabled.mechanisms=SCRAM-SHA-512", "-o", "cluster.join=127.0.0.1:"+strconv.Itoa(port))
 	all.expectFromServe(t, fresh(), "-o", "authorizer.class.name=org.example.Castle")
 
-	if output, err := exec.Command(node.Binary(t), "topic", "create", "letters", "-p", "12", "-b", n.Addr).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
+	n.CLI().Run("topic create letters -p 12")
 	n.Stop()
 	all.expectFromServe(t, n.Data, "--node-id", "2")
 	all.expectFromServe(t, fresh()+","+n.Data)
@@ -133,9 +131,7 @@ func (all messages) expectInCluster(t *testing.T, foreign string) {
 	first.Again()
 	last := node.Start(t, "cluster.join="+first.Addr)
 	node.Start(t, "cluster.join="+first.Addr)
-	if output, err := exec.Command(node.Binary(t), "cluster", "status", "--wait", "1m", "-b", first.Addr).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
+	first.CLI().AwaitHealthy(time.Minute)
 	all.expectFromServe(t, foreign, "--join", first.Addr)
 	first.Stop()
 	all.expectFromServe(t, filepath.Join(t.TempDir(), "wiped"), "--listen", first.Addr)

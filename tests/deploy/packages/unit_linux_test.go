@@ -13,28 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
-
-// addLoopbackAddresses brings up the loopback interface of the test's own network namespace, with more addresses.
-func addLoopbackAddresses(t *testing.T, addresses ...string) {
-	t.Helper()
-	lo, err := netlink.LinkByName("lo")
-	must(t, err)
-	must(t, netlink.LinkSetUp(lo))
-	for _, ip := range addresses {
-		must(t, netlink.AddrAdd(lo, &netlink.Addr{IPNet: netlink.NewIPNet(net.ParseIP(ip))}))
-	}
-}
 
 // The unit must allow exactly the address families of the sockets that a broker creates with gossip and the watchdog.
 func TestUnitAllowsTheAddressFamiliesInUse(t *testing.T) {
 	if !node.OwnNetwork(t) {
 		return
 	}
-	addLoopbackAddresses(t, "10.0.0.1")
+	node.AddLoopbackAddresses(t, "10.0.0.1")
 	dir := t.TempDir()
 	trace, notify := filepath.Join(dir, "trace"), filepath.Join(dir, "notify")
 	supervisor, err := net.ListenPacket("unixgram", notify)

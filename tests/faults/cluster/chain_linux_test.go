@@ -3,13 +3,9 @@
 package cluster
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
-
-	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // Three nodes form a chain from the environment variables of Vonnegut's images. Clients keep working when the
@@ -24,17 +20,16 @@ func TestChainSurvivesLossOfEachReplica(t *testing.T) {
 		}
 	}
 	c := start(t, 3)
-	defer c.killRemaining()
-	out, err := exec.Command(node.Binary(t), "chain", "describe", "letters", "--brokers", fmt.Sprintf("%v:%d", c.net.address(1), clientsPort)).CombinedOutput()
+	out, err := c.At(c.clientAddress(1)).Try("chain describe letters")
 	for _, want := range []string{"all topics", "6 topics", "1     head    up", "2     middle  up", "3     tail    up"} {
-		if err != nil || !strings.Contains(string(out), want) {
+		if err != nil || !strings.Contains(out, want) {
 			t.Fatalf("want %q: %v, %s", want, err, out)
 		}
 	}
 	c.ledger.AwaitHired()
 	head := c.leader()
 	for _, id := range []int{2, head, 3} {
-		c.injectFaults(fault{name: "killed", target: func(*cluster) int { return id }, inject: (*cluster).kill})
+		c.injectFaults(fault{name: "killed", target: func(*injector) int { return id }, inject: (*injector).kill})
 	}
 	if head != 1 {
 		t.Errorf("node %d was the head", head)

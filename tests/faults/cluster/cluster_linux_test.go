@@ -5,14 +5,11 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -46,14 +43,13 @@ func runFaults(t *testing.T, nodes int, count func(fault) int) {
 		return
 	}
 	c := start(t, nodes, "cluster.discover=srv:"+strings.TrimSuffix(service, "."), fmt.Sprintf("cluster.bootstrap.expect=%d", nodes))
-	defer c.killRemaining()
 	c.ledger.Chain(nodes / 2 % 2) // The three-node and five-node tests chain different halves of the topics.
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	together := nodes / 2
 	if s := os.Getenv("BARNABAS_SOAK"); s != "" {
 		long, err := time.ParseDuration(s)
-		c.net.must(err)
+		c.must(err)
 		all := slices.DeleteFunc(faults(), func(f fault) bool { return count(f) == 0 })
 		for began := time.Now(); time.Since(began) < long; {
 			var some []fault
@@ -107,7 +103,7 @@ func scheduleFaults(r *rand.Rand, together int, count func(fault) int) (all [][]
 }
 
 // injectFaults injects faults at the same time, each on a different node, and then repairs them.
-func (c *cluster) injectFaults(all ...fault) {
+func (c *injector) injectFaults(all ...fault) {
 	c.t.Helper()
 	victims, what, blocksWrites := map[int]fault{}, "", false
 	took, began := "", time.Now()
@@ -116,11 +112,11 @@ func (c *cluster) injectFaults(all ...fault) {
 		began = time.Now()
 	}
 	c.ledger.AwaitInSync("before the next fault")
-	c.ledger.AwaitVoters(len(c.nodes))
+	c.ledger.AwaitVoters(len(c.IDs()))
 	step("in sync")
 	for _, f := range all {
 		id := f.target(c)
-		for other := range c.nodes {
+		for _, other := range c.shuffledIDs() {
 			if _, has := victims[id]; has {
 				id = other
 			}
@@ -142,22 +138,26 @@ func (c *cluster) injectFaults(all ...fault) {
 			f.repair(c, id)
 		}
 	}
-	c.start(c.down...)
+	c.Launch()
 	step("repaired")
 	c.ledger.GoesOn("after" + what)
 	step("progress after")
 	c.t.Logf("%s%s%s", time.Now().Format(time.TimeOnly), what, took[1:])
 }
 
-// cluster holds nodes by ID, starting at 1. Each runs on the machine with that number.
-type cluster struct {
+// injector puts faults into a cluster. Each node has its own disk, and runs on the machine with its ID.
+type injector struct {
+	*node.Cluster
 	t      *testing.T
-	net    *network
+	net    *node.Network
+	disks  map[int]*node.Disk
 	dns    *dnsServer
-	nodes  map[int]*node.Node
 	ledger *ledger.Ledger
-	down   []int // The nodes that need to be started.
-	faults int   // The number of faults injected so far.
+	faults int // The number of faults injected so far.
+}
+
+func newInjector(t *testing.T) *injector {
+	return &injector{Cluster: node.NewCluster(t), t: t, net: node.NewNetwork(t), disks: map[int]*node.Disk{}}
 }
 
 const clientsPort, nodesPort = 9092, 9093
@@ -166,14 +166,14 @@ const clientsPort, nodesPort = 9092, 9093
 func host(id int) string { return fmt.Sprintf("node-%d.%s", id, domain) }
 
 // start starts a cluster whose nodes discover each other through settings, and the clients that produce and consume.
-func start(t *testing.T, nodes int, settings ...string) *cluster {
+func start(t *testing.T, nodes int, settings ...string) *injector {
 	t.Helper()
-	c := &cluster{t: t, net: newNetwork(t), nodes: map[int]*node.Node{}}
-	c.dns = startDNS(t)
+	c := newInjector(t)
+	c.dns = startDNS(t, c.net.Address(node.TestHost))
 	var seeds []string
 	for id := 1; id <= nodes; id++ {
-		c.nodes[id] = node.New(t, append([]string{
-			fmt.Sprintf("node.id=%d", id), fmt.Sprintf("listeners=CLIENTS://0.0.0.0:%d,NODES://0.0.0.0:%d", clientsPort, nodesPort),
+		c.addMachine(id, append([]string{
+			fmt.Sprintf("listeners=CLIENTS://0.0.0.0:%d,NODES://0.0.0.0:%d", clientsPort, nodesPort),
 			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "inter.broker.listener.name=NODES", fmt.Sprintf("http.listen=0.0.0.0:%d", httpPort),
 			"broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=200",
 			"controller.quorum.fetch.timeout.ms=1000", "controller.quorum.election.timeout.ms=500",
@@ -181,13 +181,10 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 			fmt.Sprintf("offsets.topic.replication.factor=%d", nodes), fmt.Sprintf("transaction.state.log.replication.factor=%d", nodes),
 			fmt.Sprintf("transaction.state.log.min.isr=%d", nodes/2+1),
 		}, settings...)...)
-		c.net.add(id)
-		c.mountDisk(id)
-		c.dns.set(host(id), c.net.address(id))
+		c.dns.set(host(id), c.net.Address(id))
 		seeds = append(seeds, fmt.Sprintf("%s:%d", strings.TrimSuffix(host(id), "."), clientsPort))
 	}
-	c.down = slices.Collect(maps.Keys(c.nodes))
-	c.start(c.down...)
+	c.Launch()
 	c.ledger = ledger.Open(t, int16(nodes), seeds...)
 	c.ledger.Copy()
 	c.ledger.Hire(librdkafka, func(args ...string) *exec.Cmd {
@@ -195,7 +192,7 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 	})
 	c.ledger.Hire("java", func(args ...string) *exec.Cmd {
 		cmd, err := kafka.Java(kafka.Clients, "java/Numbers.java", args...)
-		c.net.must(err)
+		c.must(err)
 		return cmd
 	})
 	c.ledger.AwaitVoters(nodes)
@@ -207,32 +204,26 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 const waitTimeout = 2 * time.Minute
 
 // diskSize is more than a test writes.
-const diskSize = "256m"
+const diskSize = "256M"
 
-// mountDisk gives a node its own file system.
-func (c *cluster) mountDisk(id int) {
+// addMachine adds a node without starting it. Its disk has ext4, which unlike tmpfs can be frozen.
+func (c *injector) addMachine(id int, settings ...string) {
 	c.t.Helper()
-	at := filepath.Dir(c.nodes[id].Data)
-	c.net.must(syscall.Mount("tmpfs", at, "tmpfs", 0, "size=1g"))
-	unmount := func() { _ = syscall.Unmount(at, syscall.MNT_DETACH) }
-	c.t.Cleanup(unmount)
-	c.mountExt4(at)
-	c.t.Cleanup(unmount)
+	c.disks[id] = node.MountMemoryDisk(c.t, c.t.TempDir(), "ext4", diskSize, "-m", "0", "-b", "4096")
+	n := c.Add(id, settings...)
+	n.Data, n.Namespace = c.disks[id].Data(), c.net.Add(id)
 }
 
-// start starts the given nodes concurrently.
-func (c *cluster) start(ids ...int) {
-	c.t.Helper()
-	c.net.startOn(ids, func(id int) { c.nodes[id].Again() })
-	c.down = slices.DeleteFunc(slices.Clone(c.down), func(id int) bool { return slices.Contains(ids, id) })
+// shuffledIDs lets the victims, and the order of kills, vary between faults.
+func (c *injector) shuffledIDs() []int {
+	ids := c.IDs()
+	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	return ids
 }
 
-// killRemaining kills all nodes, because in a clean shutdown the last ones would wait for the others. After a
-// failure it leaves them running, so that the cleanup can dump their state.
-func (c *cluster) killRemaining() {
-	for _, n := range c.nodes {
-		if !c.t.Failed() {
-			n.Kill()
-		}
+func (c *injector) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
 	}
 }

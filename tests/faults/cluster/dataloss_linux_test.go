@@ -5,7 +5,6 @@ package cluster
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,64 +15,64 @@ import (
 
 // dataLossFaults take synced records away from a node while it is down.
 func dataLossFaults() []fault {
-	leader := (*cluster).leader
+	leader := (*injector).leader
 	return []fault{
-		{name: "a leader's segments are shortened", three: 1, target: leader, inject: (*cluster).killAndShorten},
-		{name: "all are killed and a leader's segments are shortened", three: 1, target: leader, inject: (*cluster).killAllAndShorten, blocksWrites: true},
-		{name: "bits flip in a leader's logs", three: 1, target: leader, inject: (*cluster).stopAndFlipBits, repair: (*cluster).startAndAwaitRepair},
-		{name: "a leader's disk is wiped", three: 1, five: 1, target: leader, inject: (*cluster).wipe},
-		{name: "all are killed and a leader is restored from a backup", three: 1, target: leader, inject: (*cluster).killAllAndRestore, blocksWrites: true},
+		{name: "a leader's segments are shortened", three: 1, target: leader, inject: (*injector).killAndShorten},
+		{name: "all are killed and a leader's segments are shortened", three: 1, target: leader, inject: (*injector).killAllAndShorten, blocksWrites: true},
+		{name: "bits flip in a leader's logs", three: 1, target: leader, inject: (*injector).stopAndFlipBits, repair: (*injector).startAndAwaitRepair},
+		{name: "a leader's disk is wiped", three: 1, five: 1, target: leader, inject: (*injector).wipe},
+		{name: "all are killed and a leader is restored from a backup", three: 1, target: leader, inject: (*injector).killAllAndRestore, blocksWrites: true},
 	}
 }
 
-func (c *cluster) killAll() {
-	for id := range c.nodes {
+func (c *injector) killAll() {
+	for _, id := range c.shuffledIDs() {
 		c.kill(id)
 	}
 }
 
-func (c *cluster) killAndShorten(id int) {
+func (c *injector) killAndShorten(id int) {
 	c.kill(id)
 	c.shortenSegments(id)
 }
 
-func (c *cluster) killAllAndShorten(id int) {
+func (c *injector) killAllAndShorten(id int) {
 	c.killAll()
 	c.shortenSegments(id)
 }
 
 // shortenSegments cuts the last segment of each partition in half.
-func (c *cluster) shortenSegments(id int) {
-	dirs, err := filepath.Glob(filepath.Join(c.nodes[id].Data, "*-[0-9]"))
-	c.net.must(err)
+func (c *injector) shortenSegments(id int) {
+	dirs, err := filepath.Glob(filepath.Join(c.Node(id).Data, "*-[0-9]"))
+	c.must(err)
 	for _, dir := range dirs {
 		segments, err := filepath.Glob(filepath.Join(dir, "*.log"))
-		c.net.must(err)
+		c.must(err)
 		if len(segments) == 0 || strings.Contains(dir, "__cluster_metadata") {
 			continue
 		}
 		last := segments[len(segments)-1]
 		info, err := os.Stat(last)
-		c.net.must(err)
-		c.net.must(os.Truncate(last, info.Size()/2))
+		c.must(err)
+		c.must(os.Truncate(last, info.Size()/2))
 	}
 }
 
-func (c *cluster) wipe(id int) {
+func (c *injector) wipe(id int) {
 	c.kill(id)
-	c.net.must(os.RemoveAll(c.nodes[id].Data))
+	c.must(os.RemoveAll(c.Node(id).Data))
 }
 
-func (c *cluster) killAllAndRestore(id int) {
-	data := c.nodes[id].Data
+func (c *injector) killAllAndRestore(id int) {
+	data := c.Node(id).Data
 	c.stop(id)
-	c.net.must(os.CopyFS(data+".backup", os.DirFS(data)))
-	c.start(id)
+	c.must(os.CopyFS(data+".backup", os.DirFS(data)))
+	c.Launch(id)
 	c.ledger.AwaitInSync("after the backup")
 	c.ledger.GoesOn("after the backup")
 	c.killAll()
-	c.net.must(os.RemoveAll(data))
-	c.net.must(os.Rename(data+".backup", data))
+	c.must(os.RemoveAll(data))
+	c.must(os.Rename(data+".backup", data))
 }
 
 // TestUncleanElectionByCommand follows an operator whose only complete replica is down.
@@ -82,20 +81,7 @@ func TestUncleanElectionByCommand(t *testing.T) {
 	first := node.Start(t, "auto.leader.rebalance.enable=false")
 	stale := node.Start(t, "node.id=2", "process.roles=broker", "cluster.join="+first.Addr)
 	complete := node.Start(t, "node.id=3", "process.roles=broker", "cluster.join="+first.Addr)
-	run := func(input, line string) (string, error) {
-		cmd := exec.Command(node.Binary(t), append(strings.Fields(line), "-b", first.Addr)...)
-		cmd.Stdin = strings.NewReader(input)
-		out, err := cmd.CombinedOutput()
-		return string(out), err
-	}
-	must := func(input, line string) string {
-		t.Helper()
-		out, err := run(input, line)
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", line, err, out)
-		}
-		return out
-	}
+	cli := first.CLI()
 	eventually := func(what string, get func() string, want ...string) {
 		t.Helper()
 		for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
@@ -115,14 +101,14 @@ func TestUncleanElectionByCommand(t *testing.T) {
 	}
 	prints := func(line string, want ...string) {
 		t.Helper()
-		eventually(line, func() string { out, err := run("", line); return fmt.Sprint(out, err) }, want...)
+		eventually(line, func() string { out, err := cli.Try(line); return fmt.Sprint(out, err) }, want...)
 	}
 
-	must("", "cluster drain 1")
-	must("", "topic create letters -r 2 -c min.insync.replicas=1")
-	must("a\nb\n", "produce letters")
+	cli.Run("cluster drain 1")
+	cli.Run("topic create letters -r 2 -c min.insync.replicas=1")
+	cli.WithInput("a\nb\n").Run("produce letters")
 	stale.Stop()
-	must("c\nd\ne\n", "produce letters")
+	cli.WithInput("c\nd\ne\n").Run("produce letters")
 	complete.Stop()
 	stale.Again()
 
@@ -131,11 +117,11 @@ func TestUncleanElectionByCommand(t *testing.T) {
 	prints("partition elect letters -p 7", "topic letters has no partition 7")
 	prints("partition elect letters --unclean --json", "warning: an unclean election of 1 partition", `"leader":2`)
 	prints("partition elect --unclean", "no partition needs an election")
-	must("f\n", "produce letters")
+	cli.WithInput("f\n").Run("produce letters")
 
 	complete.Again()
 	eventually("the log of node 3", complete.Log, "truncated committed records after an unclean leader election", "from=2 to=5")
-	if got := must("", "consume letters --from-beginning -n 3"); got != "a\nb\nf\n" {
+	if got := cli.Run("consume letters --from-beginning -n 3"); got != "a\nb\nf\n" {
 		t.Errorf("the topic holds %q", got)
 	}
 }

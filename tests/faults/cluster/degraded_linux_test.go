@@ -8,21 +8,16 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
-	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // onDefaults is the argument that makes this binary call runOnDefaults.
@@ -36,7 +31,6 @@ func TestClientsLeaveADegradedNode(t *testing.T) {
 		return
 	}
 	c := startOnDefaults(t)
-	defer c.killRemaining()
 	libraries := []string{"java", librdkafka, "franz-go", "barnabas"}
 	c.createTopicsOnNode1(nil, libraries...)
 	c.createTopicsOnNode1(map[string]string{"cleanup.policy": "compact"}, "__consumer_offsets", "__transaction_state")
@@ -55,62 +49,60 @@ func TestClientsLeaveADegradedNode(t *testing.T) {
 		t.Logf("longest pauses: %s", clients.longestPauses(began))
 	}
 	f("its syncs", func(id int) func() {
-		c.run("fsfreeze", "--freeze", filepath.Dir(c.nodes[id].Data))
-		return func() { c.thawDisk(id) }
+		c.disks[id].Freeze()
+		return c.disks[id].Thaw
 	})
-	f("", c.ignorePeers)
+	f("", func(id int) func() { return c.net.DropFromPort(id, nodesPort) })
 }
 
-func startOnDefaults(t *testing.T) *cluster {
-	c := &cluster{t: t, net: newNetwork(t), nodes: map[int]*node.Node{}}
+func startOnDefaults(t *testing.T) *injector {
+	c := newInjector(t)
 	for id := 1; id <= 3; id++ {
-		c.net.add(id)
 		settings := []string{
-			fmt.Sprintf("node.id=%d", id), fmt.Sprintf("listeners=CLIENTS://%s,NODES://%v:%d", c.clientAddress(id), c.net.address(id), nodesPort),
+			fmt.Sprintf("listeners=CLIENTS://%s,NODES://%v:%d", c.clientAddress(id), c.net.Address(id), nodesPort),
 			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "inter.broker.listener.name=NODES", "group.initial.rebalance.delay.ms=0",
 		}
 		if id > 1 {
-			settings = append(settings, fmt.Sprintf("cluster.join=%v:%d", c.net.address(1), nodesPort))
+			settings = append(settings, fmt.Sprintf("cluster.join=%v:%d", c.net.Address(1), nodesPort))
 		}
-		c.nodes[id] = node.New(t, settings...)
-		c.mountDisk(id)
-		c.start(id)
+		c.addMachine(id, settings...)
+		c.Launch(id)
 	}
 	return c
 }
 
-func (c *cluster) clientAddress(id int) string {
-	return fmt.Sprintf("%v:%d", c.net.address(id), clientsPort)
+func (c *injector) clientAddress(id int) string {
+	return fmt.Sprintf("%v:%d", c.net.Address(id), clientsPort)
 }
 
 // command runs a command line with one node as its bootstrap server.
-func (c *cluster) command(id int, line string) string {
-	out, err := exec.Command(node.Binary(c.t), append(strings.Fields(line), "--brokers", c.clientAddress(id))...).CombinedOutput()
+func (c *injector) command(id int, line string) string {
+	out, err := c.At(c.clientAddress(id)).Try(line)
 	if err != nil {
 		return fmt.Sprintf("%s%v", out, err)
 	}
-	return string(out) + succeeded
+	return out + succeeded
 }
 
 // succeeded ends the output of a command that exits with 0.
 const succeeded = "exit status 0"
 
-func (c *cluster) awaitCommand(id int, line, want string) {
+func (c *injector) awaitCommand(id int, line, want string) {
 	c.t.Helper()
 	c.awaitOutput(want, func() string { return c.command(id, line) })
 }
 
-func (c *cluster) createTopicsOnNode1(config map[string]string, names ...string) {
+func (c *injector) createTopicsOnNode1(config map[string]string, names ...string) {
 	client, err := barnabas.Dial(c.t.Context(), c.clientAddress(1))
-	c.net.must(err)
+	c.must(err)
 	defer client.Close()
 	for _, name := range names {
-		c.net.must(client.Admin().CreateTopics(c.t.Context(), admin.NewTopic{Name: name, Config: config, Placed: [][]model.NodeID{{1, 2, 3}}}))
+		c.must(client.Admin().CreateTopics(c.t.Context(), admin.NewTopic{Name: name, Config: config, Placed: [][]model.NodeID{{1, 2, 3}}}))
 	}
 }
 
 // restoreNode1 ends a demotion without waiting for the healthy period, and lets node 1 lead all partitions.
-func (c *cluster) restoreNode1(partitions int) {
+func (c *injector) restoreNode1(partitions int) {
 	c.t.Helper()
 	c.awaitCommand(2, "config set broker --default node.health.enable=false", succeeded)
 	c.awaitCommand(2, "cluster health --wait 1m", succeeded)
@@ -120,14 +112,6 @@ func (c *cluster) restoreNode1(partitions int) {
 		return elected + node1
 	})
 	c.awaitCommand(2, "config unset broker --default node.health.enable", succeeded)
-}
-
-// ignorePeers drops all that a node sends from its inter-broker port. The connections that it opens itself still work.
-func (c *cluster) ignorePeers(id int) (repair func()) {
-	rule, links := netlink.NewRule(), c.net.machines[id].links
-	rule.Priority, rule.Type, rule.Sport = 1, unix.FR_ACT_BLACKHOLE, netlink.NewRulePortRange(nodesPort, nodesPort)
-	c.net.must(links.RuleAdd(rule))
-	return func() { c.net.must(links.RuleDel(rule)) }
 }
 
 // progress follows client processes, which print a role's name whenever it has completed a step.

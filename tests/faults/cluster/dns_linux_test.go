@@ -4,14 +4,13 @@ package cluster
 
 import (
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const (
@@ -28,17 +27,10 @@ type dnsServer struct {
 }
 
 // startDNS starts a DNS server and makes it the only resolver of this test's processes.
-func startDNS(t *testing.T) *dnsServer {
+func startDNS(t *testing.T, address net.IP) *dnsServer {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "resolv.conf")
-	if err := os.WriteFile(file, []byte("nameserver "+address(testHost, 0).String()+"\noptions timeout:1\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, ""); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount("/etc/resolv.conf", syscall.MNT_DETACH) })
-	at, err := net.ListenUDP("udp", &net.UDPAddr{IP: address(testHost, 0), Port: 53})
+	node.ReplaceFile(t, "/etc/resolv.conf", "nameserver "+address.String()+"\noptions timeout:1\n")
+	at, err := net.ListenUDP("udp", &net.UDPAddr{IP: address, Port: 53})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,38 +6,16 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const httpPort = 9644
 
-// run runs a program that must succeed.
-func (c *cluster) run(program string, args ...string) {
-	c.t.Helper()
-	if out, err := exec.Command(node.Tool(c.t, program), args...).CombinedOutput(); err != nil {
-		c.t.Fatalf("%s %v: %v\n%s", program, args, err, out)
-	}
-}
-
-// mountExt4 puts ext4, which unlike tmpfs can be frozen, over a directory. The image lies in the
-// directory that it hides.
-func (c *cluster) mountExt4(at string) {
-	c.t.Helper()
-	image := filepath.Join(at, "ext4.img")
-	c.run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", image, diskSize)
-	c.run("mount", "-t", "ext4", "-o", "loop", image, at)
-}
-
 // freezeDisk blocks every write to a node's disk, and returns when the cluster has reacted.
-func (c *cluster) freezeDisk(id int) {
+func (c *injector) freezeDisk(id int) {
 	c.faults++
-	at := filepath.Dir(c.nodes[id].Data)
-	c.run("fsfreeze", "--freeze", at)
+	c.disks[id].Freeze()
 	// A process that waits for a frozen file system cannot be killed, so every exit must thaw it.
 	reacted := false
 	defer func() {
@@ -49,31 +27,31 @@ func (c *cluster) freezeDisk(id int) {
 	c.ledger.GoesOn(fmt.Sprintf("while the disk of node %d is frozen", id))
 	c.awaitStatus(id, "stalled")
 	c.awaitPage(id, "/live", http.StatusServiceUnavailable, "is stalled")
-	c.awaitPage(id, "/metrics", http.StatusOK, fmt.Sprintf("barnabas_datadir_stalled{dir=%q} 1", c.nodes[id].Data))
+	c.awaitPage(id, "/metrics", http.StatusOK, fmt.Sprintf("barnabas_datadir_stalled{dir=%q} 1", c.Node(id).Data))
 	reacted = true
 }
 
-func (c *cluster) thawDisk(id int) { c.run("fsfreeze", "--unfreeze", filepath.Dir(c.nodes[id].Data)) }
+func (c *injector) thawDisk(id int) { c.disks[id].Thaw() }
 
 // fillDiskOfLeader returns when other nodes have taken over from a node whose disk is full.
-func (c *cluster) fillDiskOfLeader(id int) {
+func (c *injector) fillDiskOfLeader(id int) {
 	c.fillDisk(id)
 	c.ledger.AwaitOutOfISR(int32(id))
 	c.awaitStatus(id, "full")
 }
 
 // awaitStatus waits until cluster status, asked of another node, shows the state of a node's disk.
-func (c *cluster) awaitStatus(id int, state string) {
+func (c *injector) awaitStatus(id int, state string) {
 	c.t.Helper()
-	c.awaitCommand(id%len(c.nodes)+1, "cluster status", fmt.Sprintf("log directory %s of node %d is %s", c.nodes[id].Data, id, state))
+	c.awaitCommand(id%len(c.IDs())+1, "cluster status", fmt.Sprintf("log directory %s of node %d is %s", c.Node(id).Data, id, state))
 }
 
 // awaitPage waits until a node serves an HTTP page with that status and text.
-func (c *cluster) awaitPage(id int, path string, status int, text string) {
+func (c *injector) awaitPage(id int, path string, status int, text string) {
 	c.t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
 	c.awaitOutput(text, func() string {
-		r, err := client.Get(fmt.Sprintf("http://%v:%d%s", c.net.address(id), httpPort, path))
+		r, err := client.Get(fmt.Sprintf("http://%v:%d%s", c.net.Address(id), httpPort, path))
 		if err != nil {
 			return err.Error()
 		}
@@ -86,7 +64,7 @@ func (c *cluster) awaitPage(id int, path string, status int, text string) {
 	})
 }
 
-func (c *cluster) awaitOutput(want string, output func() string) {
+func (c *injector) awaitOutput(want string, output func() string) {
 	c.t.Helper()
 	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
 		got := output()
@@ -99,18 +77,18 @@ func (c *cluster) awaitOutput(want string, output func() string) {
 	}
 }
 
-func (c *cluster) trimmedLeader() int { return int(c.ledger.TrimmedLeader()) }
+func (c *injector) trimmedLeader() int { return int(c.ledger.TrimmedLeader()) }
 
 // killAfterTrim kills a leader right after it has acknowledged DeleteRecords. It then trims again,
 // so that the node must catch up with a log that starts inside a batch.
-func (c *cluster) killAfterTrim(id int) {
+func (c *injector) killAfterTrim(id int) {
 	start := c.ledger.Trim()
 	c.kill(id)
 	c.ledger.CheckTrimmed(start)
 	c.ledger.Trim()
 }
 
-func (c *cluster) startAndCatchUp(id int) {
-	c.start(id)
+func (c *injector) startAndCatchUp(id int) {
+	c.Launch(id)
 	c.ledger.AwaitInSync("after DeleteRecords")
 }

@@ -8,9 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -42,10 +40,7 @@ func mount(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(dir) })
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	node.MountTmpfs(t, dir, size)
 	// The first TempDir decides where all of them are; binaries are built
 	// elsewhere.
 	old := os.Getenv("TMPDIR")
@@ -177,8 +172,8 @@ func (w *writer) status(full bool) {
 	if node.Peer() {
 		return
 	}
-	out, err := exec.Command(node.Binary(w.t), "node", "status", "--brokers", w.n.Addr).CombinedOutput()
-	if said := strings.Contains(string(out), "full: rejecting writes"); err != nil || said != full {
+	out, err := w.n.CLI().Try("node status")
+	if said := strings.Contains(out, "full: rejecting writes"); err != nil || said != full {
 		w.t.Errorf("full %v: %v\n%s", full, err, out)
 	}
 }

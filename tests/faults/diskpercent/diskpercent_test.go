@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -26,8 +24,7 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	testTimeout  = time.Minute
-	namespaceEnv = "BARNABAS_TEST_NAMESPACE" // Set in the process that has a mount namespace.
+	testTimeout = time.Minute
 
 	percent      = 60
 	segment      = 4 << 20
@@ -35,44 +32,7 @@ const (
 	loadDuration = 12 * time.Second
 )
 
-// inOwnMounts reruns a test in its own mount namespace, and returns true only in that process.
-func inOwnMounts(t *testing.T) bool {
-	if runtime.GOOS != "linux" {
-		node.Missing(t, "a mount namespace (Linux)")
-	}
-	if os.Getenv(namespaceEnv) != "" {
-		if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
-			t.Fatal(err)
-		}
-		return true
-	}
-	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), namespaceEnv+"=1")
-	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-	out, err := again.CombinedOutput()
-	if errors.Is(err, syscall.EPERM) {
-		node.Missing(t, "permission to create a mount namespace (root)")
-	}
-	t.Logf("%s", out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(string(out), "--- SKIP") {
-		t.Skip("skipped in its namespace: see above")
-	}
-	return false
-}
-
-// tmpfs makes a file system in memory.
-func tmpfs(t *testing.T, bytes int) string {
-	t.Helper()
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", bytes)); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-	return dir
-}
+func tmpfs(t *testing.T) string { return node.MountTmpfs(t, t.TempDir(), fmt.Sprint(fsSize)) }
 
 // start runs a broker with a data directory on each file system.
 func start(t *testing.T, dirs []string, options ...string) (*node.Node, *kadm.Client) {
@@ -207,10 +167,10 @@ func read(t *testing.T, n *node.Node, topic string) {
 
 // Under continuous load, produce never fails, and usage never exceeds the limit by more than two segments.
 func TestUsageStaysNearLimitUnderLoad(t *testing.T) {
-	if !inOwnMounts(t) {
+	if !node.OwnMounts(t) {
 		return
 	}
-	dir := tmpfs(t, fsSize)
+	dir := tmpfs(t)
 	n, admin := start(t, []string{dir}, fmt.Sprint("log.retention.disk.percent=", percent))
 	create(t, admin, "bulk", 4)
 	create(t, admin, "quiet", 1)
@@ -262,10 +222,10 @@ func starts(t *testing.T, admin *kadm.Client, topic string) map[int32]int64 {
 
 // Each of two data directories is kept below the limit separately.
 func TestLimitAppliesPerFileSystem(t *testing.T) {
-	if !inOwnMounts(t) {
+	if !node.OwnMounts(t) {
 		return
 	}
-	dirs := []string{tmpfs(t, fsSize), tmpfs(t, fsSize)}
+	dirs := []string{tmpfs(t), tmpfs(t)}
 	n, admin := start(t, dirs, fmt.Sprint("log.retention.disk.percent=", percent))
 	create(t, admin, "x", 2) // One partition in each directory.
 	where := map[int32]int{}
@@ -293,12 +253,12 @@ func TestLimitAppliesPerFileSystem(t *testing.T) {
 
 // A failed file system takes only its own partitions offline.
 func TestFailedDirectoryTakesOnlyItsPartitionsOffline(t *testing.T) {
-	if !inOwnMounts(t) {
+	if !node.OwnMounts(t) {
 		return
 	}
 	f := func(what string, dir string, breakDisk func()) {
 		t.Helper()
-		n, admin := start(t, []string{tmpfs(t, fsSize), dir})
+		n, admin := start(t, []string{tmpfs(t), dir})
 		create(t, admin, "x", 2)
 		good, bad := int32(0), int32(1)
 		if _, err := os.Stat(filepath.Join(dir, "data", "x-0")); err == nil {
@@ -328,16 +288,15 @@ func TestFailedDirectoryTakesOnlyItsPartitionsOffline(t *testing.T) {
 		}
 		n.Stop()
 	}
-	dir := tmpfs(t, fsSize)
+	dir := tmpfs(t)
 	f("read-only", dir, func() {
 		// Mount an empty read-only file system over the directory.
 		if err := syscall.Mount("tmpfs", filepath.Join(dir, "data"), "tmpfs", syscall.MS_RDONLY, ""); err != nil {
 			t.Fatal(err)
 		}
 	})
-	if disk, shutdown := ext4(t); disk != "" {
-		f("input and output errors", disk, shutdown)
-	}
+	disk := node.MountDisk(t, t.TempDir(), "ext4", "64M")
+	f("input and output errors", disk.Dir, disk.Unplug)
 }
 
 // awaitLeaderless waits until metadata shows that exactly the given partition has no leader.
@@ -358,38 +317,5 @@ func awaitLeaderless(t *testing.T, admin *kadm.Client, what string, bad int32) {
 			return
 		}
 		time.Sleep(50 * time.Millisecond)
-	}
-}
-
-// ext4 mounts a loopback file system, and returns a function after which all its operations fail with EIO. If that
-// is not possible, it logs why and returns zero values.
-func ext4(t *testing.T) (dir string, shutdown func()) {
-	t.Helper()
-	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
-	if err := os.WriteFile(image, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(image, 64<<20); err != nil {
-		t.Fatal(err)
-	}
-	for _, command := range [][]string{{"mkfs.ext4", "-q", image}, {"mount", "-o", "loop", image, dir}} {
-		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
-			if os.Getenv("CI") == "true" {
-				t.Fatalf("%s: %v: %s", command[0], err, out)
-			}
-			t.Logf("NOT RUN: a broken ext4: %s: %v: %s", command[0], err, out)
-			return "", nil
-		}
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, 0) })
-	return dir, func() {
-		f, err := os.Open(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		if err := node.ShutdownFS(f); err != nil {
-			t.Fatal(err)
-		}
 	}
 }

@@ -65,7 +65,7 @@ func checkCapabilities(t *testing.T, v *volume, kind string) {
 	must(t, f.Close())
 
 	// A volume is rolled back to a snapshot while it is not mounted.
-	run(t, "umount", v.dir)
+	node.RunTool(t, "umount", v.dir)
 	v.mount()
 	if id := fs.Capabilities(v.dir).PageCache; id != 0 && id == c.PageCache {
 		t.Error("the page cache has kept its identity across a remount")
@@ -79,10 +79,10 @@ func TestBtrfsSnapshotHasAnotherPageCache(t *testing.T) {
 	}
 	v := newVolume(t, "btrfs")
 	data, snapshot := v.path("data"), v.path("snapshot")
-	run(t, "btrfs", "subvolume", "create", data)
+	node.RunTool(t, "btrfs", "subvolume", "create", data)
 	before := vfs.OS{}.Capabilities(data).PageCache
-	run(t, "btrfs", "subvolume", "snapshot", data, snapshot)
-	run(t, "btrfs", "subvolume", "delete", data)
+	node.RunTool(t, "btrfs", "subvolume", "snapshot", data, snapshot)
+	node.RunTool(t, "btrfs", "subvolume", "delete", data)
 	must(t, os.Rename(snapshot, data))
 	if after := (vfs.OS{}).Capabilities(data).PageCache; after != 0 && after == before {
 		t.Error("the rollback goes unnoticed")

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -23,15 +22,6 @@ func must(t *testing.T, errs ...error) {
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func run(t *testing.T, tool string, args ...string) string {
-	t.Helper()
-	out, err := exec.Command(node.Tool(t, tool), args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %q: %v\n%s", tool, args, err, out)
-	}
-	return string(out)
 }
 
 // volume is a mounted file system.
@@ -59,18 +49,18 @@ func newVolume(t *testing.T, kind string) *volume {
 		v.mountArgs = []string{"-t", "overlay", "-o", fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", layers...), "overlay"}
 	default:
 		v.image = filepath.Join(t.TempDir(), "image")
-		run(t, "truncate", "--size=512M", v.image)
-		run(t, "mkfs."+kind, "-q", v.image)
+		node.RunTool(t, "truncate", "--size=512M", v.image)
+		node.RunTool(t, "mkfs."+kind, "-q", v.image)
 		v.mountArgs = []string{"-o", "loop", v.image}
 	}
 	v.mount()
-	t.Cleanup(func() { _ = unix.Unmount(v.dir, unix.MNT_DETACH) })
+	node.UnmountAfterTest(t, v.dir)
 	return v
 }
 
 func (v *volume) mount() {
-	run(v.t, "mount", append(v.mountArgs, v.dir)...)
-	if source := strings.TrimSpace(run(v.t, "findmnt", "-n", "-o", "SOURCE", v.dir)); strings.HasPrefix(source, "/dev/") {
+	node.RunTool(v.t, "mount", append(v.mountArgs, v.dir)...)
+	if source := strings.TrimSpace(node.RunTool(v.t, "findmnt", "-n", "-o", "SOURCE", v.dir)); strings.HasPrefix(source, "/dev/") {
 		v.device = filepath.Join("/sys/block", filepath.Base(source))
 	}
 }

@@ -65,7 +65,7 @@ func expand(t *testing.T, names ...string) (calls []string) {
 			calls = append(calls, name)
 			continue
 		}
-		for _, m := range regexp.MustCompile(`(?m)^ +([@\w-]+)$`).FindAllStringSubmatch(run(t, "systemd-analyze", "syscall-filter", name), -1) {
+		for _, m := range regexp.MustCompile(`(?m)^ +([@\w-]+)$`).FindAllStringSubmatch(node.RunTool(t, "systemd-analyze", "syscall-filter", name), -1) {
 			calls = append(calls, expand(t, m[1])...)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -306,8 +305,7 @@ func countListed(path string) func(*aging) int {
 }
 
 func (c *aging) command(args ...string) (string, error) {
-	out, err := exec.CommandContext(c.ctx, node.Binary(c.T), append(args, "--brokers", c.nodes[0].Addr)...).CombinedOutput()
-	return string(out), err
+	return c.nodes[0].CLI().WithContext(c.ctx).Try("", args...)
 }
 
 func addMirror(c *aging, i int) {

@@ -10,21 +10,19 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // The procedure of docs/operating/backup.md yields all records in the worst order: the target of the moves is copied
 // first, and their source after they have had the chance to finish.
 func TestBackupNodeByNodeDuringMoves(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
+	c := newBrokers(t)
 	x := c.startStalledMove()
 	c.awaitPauseFails("still being reassigned")
 	c.liftThrottle()
-	c.run("cluster rebalance --pause --wait 1m")
+	c.Run("cluster rebalance --pause --wait 1m")
 	c.add() // A running balancer would move a replica here.
-	nodes := []*node.Node{c.brokers[3], c.brokers[2], c.brokers[1], c.voter}
+	nodes := c.Nodes(3, 2, 1, voterID)
 	for _, n := range nodes {
 		c.await("a copy during which no file vanishes", func() bool {
 			must(t, os.RemoveAll(n.Data+".backup"))
@@ -38,36 +36,36 @@ func TestBackupNodeByNodeDuringMoves(t *testing.T) {
 		must(t, os.RemoveAll(n.Data))
 		must(t, os.Rename(n.Data+".backup", n.Data))
 	}
-	node.StartAll(nodes...)
+	c.Launch()
 	c.requests = c.client().SeedBrokers()[0]
-	c.run("cluster rebalance --resume")
+	c.Run("cluster rebalance --resume")
 	x.checkComplete()
 }
 
 func TestPauseWaitsForAMoveBetweenDirectories(t *testing.T) {
 	t.Parallel()
 	const throttle = "replica.alter.log.dirs.io.max.bytes.per.second"
-	from, to, c := t.TempDir(), t.TempDir(), newCluster(t, "cluster.balancer=off")
+	from, to, c := t.TempDir(), t.TempDir(), newBrokers(t, "cluster.balancer=off")
 	c.add("log.dirs=" + from + "," + to)
 	c.create("single", "-r 1").write(0, 8000, kibibyte())
 	if _, err := os.Stat(filepath.Join(to, "single-0")); err == nil {
 		to = from
 	}
-	c.run("config set broker 1 " + throttle + "=1")
+	c.Run("config set broker 1 " + throttle + "=1")
 	_, err := kadm.NewClient(c.client()).AlterBrokerReplicaLogDirs(t.Context(), 1, kadm.AlterReplicaLogDirsReq{to: {"single": {0: {}}}})
 	must(t, err)
 	c.awaitPauseFails("node 1 is still moving 1 replica")
-	c.run("config unset broker 1 " + throttle)
-	c.run("cluster rebalance --pause --wait 1m")
+	c.Run("config unset broker 1 " + throttle)
+	c.Run("cluster rebalance --pause --wait 1m")
 	_, err = os.Stat(filepath.Join(to, "single-0"))
 	must(t, err)
 }
 
 // awaitPauseFails expects the wait for moves to fail for a reason. On a busy machine, it may first time out for another.
-func (c *cluster) awaitPauseFails(reason string) {
+func (c *brokers) awaitPauseFails(reason string) {
 	c.t.Helper()
 	c.await(reason, func() bool {
-		out, err := c.try("cluster rebalance --pause --wait 1s")
+		out, err := c.Try("cluster rebalance --pause --wait 1s")
 		if err == nil || !strings.Contains(out, "stays paused") {
 			c.t.Fatalf("during a move: %v: %s", err, out)
 		}

@@ -3,11 +3,8 @@
 package moves
 
 import (
-	"context"
 	"fmt"
-	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,74 +19,70 @@ func TestMain(m *testing.M) { node.Main(m) }
 // waitTimeout bounds each wait. Only a failing test reaches it.
 const waitTimeout = 2 * time.Minute
 
-// cluster has brokers with the ids 1, 2, … that a test can stop in any combination, because the only voter is another,
-// drained node.
-type cluster struct {
+const voterID = 100
+
+// brokers have the IDs 1, 2, … A test can stop them in any combination, because the only voter is another, drained node.
+// Their start, stop and kill return once clients see the change.
+type brokers struct {
+	*node.Cluster
 	t        *testing.T
-	voter    *node.Node
-	brokers  map[int32]*node.Node
-	options  []string
 	requests kmsg.Requestor // A connection to the voter.
 }
 
-// newCluster starts the voter. The options apply to all nodes.
-func newCluster(t *testing.T, options ...string) *cluster {
-	c := &cluster{t: t, brokers: map[int32]*node.Node{}}
-	c.options = append([]string{"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=200", "cluster.balancer.delay.ms=0"}, options...)
-	c.voter = node.New(t, append([]string{"node.id=100"}, c.options...)...)
-	c.voter.Addr = node.FreeAddr(t)
-	c.voter.Again()
+// newBrokers starts only the voter. The options apply to all nodes.
+func newBrokers(t *testing.T, options ...string) *brokers {
+	options = append([]string{"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=200", "cluster.balancer.delay.ms=0"}, options...)
+	c := &brokers{Cluster: node.NewCluster(t, options...), t: t}
+	c.StopsCleanly = true
+	c.CLI = c.Join(voterID).CLI().WithTimeout(waitTimeout)
 	c.requests = c.client().SeedBrokers()[0]
 	return c
 }
 
-// add starts a broker with the next id.
-func (c *cluster) add(options ...string) {
-	id := int32(len(c.brokers) + 1)
-	identity := []string{fmt.Sprint("node.id=", id), "process.roles=broker", "cluster.join=" + c.voter.Addr}
-	n := node.New(c.t, slices.Concat(identity, c.options, options)...)
-	n.Addr, c.brokers[id] = node.FreeAddr(c.t), n
-	c.start(id)
+func (c *brokers) count() int { return len(c.IDs()) - 1 }
+
+// add starts a broker with the next ID.
+func (c *brokers) add(options ...string) {
+	id := c.count() + 1
+	c.Join(id, append(options, "process.roles=broker")...)
+	c.awaitListed(id, true)
 	if id == 1 {
-		c.run("cluster drain 100 --yes")
+		c.Run("cluster drain --yes", fmt.Sprint(voterID))
 	}
 }
 
-func (c *cluster) growTo(brokers int) {
-	for len(c.brokers) < brokers {
+func (c *brokers) growTo(count int) {
+	for c.count() < count {
 		c.add()
 	}
 }
 
-// start starts brokers together, and waits until clients see them.
-func (c *cluster) start(ids ...int32) {
-	var nodes []*node.Node
-	for _, id := range ids {
-		nodes = append(nodes, c.brokers[id])
-	}
-	node.StartAll(nodes...)
+func (c *brokers) start(ids ...int) {
+	c.Launch(ids...)
 	for _, id := range ids {
 		c.awaitListed(id, true)
 	}
 }
 
-func (c *cluster) stop(id int32) {
-	c.brokers[id].Stop()
+func (c *brokers) stop(id int) {
+	c.Stop(id)
 	c.awaitListed(id, false)
 }
 
-func (c *cluster) kill(id int32) {
-	c.brokers[id].Kill()
+func (c *brokers) kill(id int) {
+	c.Kill(id)
 	c.awaitListed(id, false)
 }
 
-func (c *cluster) awaitListed(id int32, want bool) {
+func (c *brokers) awaitListed(id int, want bool) {
 	c.await(fmt.Sprintf("broker %d to be listed: %t", id, want), func() bool {
-		return want == slices.ContainsFunc(c.metadata().Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
+		return want == slices.ContainsFunc(c.metadata().Brokers, func(b kmsg.MetadataResponseBroker) bool { return int(b.NodeID) == id })
 	})
 }
 
-func (c *cluster) client(options ...kgo.Opt) *kgo.Client { return newClient(c.t, c.voter, options...) }
+func (c *brokers) client(options ...kgo.Opt) *kgo.Client {
+	return newClient(c.t, c.Node(voterID), options...)
+}
 
 func newClient(t *testing.T, seed *node.Node, options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{
@@ -103,14 +96,14 @@ func newClient(t *testing.T, seed *node.Node, options ...kgo.Opt) *kgo.Client {
 }
 
 // metadata asks the voter, because a broker or the client's cache could be behind.
-func (c *cluster) metadata() *kmsg.MetadataResponse {
+func (c *brokers) metadata() *kmsg.MetadataResponse {
 	r, err := kmsg.NewPtrMetadataRequest().RequestWith(c.t.Context(), c.requests)
 	must(c.t, err)
 	return r
 }
 
 // partitions returns the partitions of a topic.
-func (c *cluster) partitions(topic string) []kmsg.MetadataResponseTopicPartition {
+func (c *brokers) partitions(topic string) []kmsg.MetadataResponseTopicPartition {
 	for _, t := range c.metadata().Topics {
 		if *t.Topic == topic {
 			return t.Partitions
@@ -120,7 +113,7 @@ func (c *cluster) partitions(topic string) []kmsg.MetadataResponseTopicPartition
 }
 
 // inSyncOn counts a broker's in-sync replicas of a topic.
-func (c *cluster) inSyncOn(id int32, topic string) (n int) {
+func (c *brokers) inSyncOn(id int32, topic string) (n int) {
 	for _, p := range c.partitions(topic) {
 		if slices.Contains(p.ISR, id) {
 			n++
@@ -130,7 +123,7 @@ func (c *cluster) inSyncOn(id int32, topic string) (n int) {
 }
 
 // awaitSettled waits until each partition of a topic has a leader and that many replicas, all in sync.
-func (c *cluster) awaitSettled(topic string, replicas int) {
+func (c *brokers) awaitSettled(topic string, replicas int) {
 	c.t.Helper()
 	c.await("the replicas of "+topic+" to be in sync", func() bool {
 		return !slices.ContainsFunc(c.partitions(topic), func(p kmsg.MetadataResponseTopicPartition) bool {
@@ -139,7 +132,7 @@ func (c *cluster) awaitSettled(topic string, replicas int) {
 	})
 }
 
-func (c *cluster) await(what string, isDone func() bool) {
+func (c *brokers) await(what string, isDone func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(waitTimeout); !isDone(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -148,23 +141,8 @@ func (c *cluster) await(what string, isDone func() bool) {
 	}
 }
 
-// try runs a barnabas command, and returns all of its output.
-func (c *cluster) try(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, node.Binary(c.t), append(strings.Fields(line), "-b", c.voter.Addr)...).CombinedOutput()
-	return string(out), err
-}
-
-func (c *cluster) run(line string) {
-	c.t.Helper()
-	if out, err := c.try(line); err != nil {
-		c.t.Fatalf("%s: %v\n%s", line, err, out)
-	}
-}
-
-func (c *cluster) status() string {
-	out, _ := c.try("cluster status") // The output includes the error.
+func (c *brokers) status() string {
+	out, _ := c.Try("cluster status") // The output includes the error.
 	return out
 }
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -21,7 +20,7 @@ import (
 func TestDefaultsWhileANodeStops(t *testing.T) {
 	t.Parallel()
 	nodes := node.StartCluster(t, 3)
-	runTool(t, node.Binary(t), "cluster", "status", "--wait", "1m", "-b", nodes[0].Addr)
+	nodes[0].CLI().AwaitHealthy(time.Minute)
 	admin := kadm.NewClient(newClient(t, nodes[0]))
 	_, err := admin.CreateTopic(t.Context(), 100, -1, nil, "wide") // Handing it over makes the shutdown last longer.
 	must(t, err)
@@ -45,17 +44,14 @@ func TestDefaultsWhileANodeStops(t *testing.T) {
 
 func TestDefaultsWhileTheClusterForms(t *testing.T) {
 	t.Parallel()
-	addresses := []string{node.FreeAddr(t), node.FreeAddr(t), node.FreeAddr(t)}
+	c := node.NewCluster(t)
+	c.Bootstrap(3)
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	var nodes []*node.Node
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer cancel()
-	for i, address := range addresses {
-		n := node.New(t, fmt.Sprint("node.id=", i+1), "cluster.join="+strings.Join(addresses, ","), "cluster.bootstrap.expect=3")
-		t.Cleanup(n.Kill) // A controlled shutdown of the last node would wait for the others.
-		n.Addr, nodes = address, append(nodes, n)
-		seed := newClient(t, n).SeedBrokers()[0]
+	for i := range 3 {
+		seed := newClient(t, c.Add(i+1)).SeedBrokers()[0]
 		clients.Go(func() { // This is how a producer waits for its topic, but without a backoff.
 			q := kmsg.NewPtrMetadataRequest()
 			q.AllowAutoTopicCreation, q.Topics = true, []kmsg.MetadataRequestTopic{{Topic: new(fmt.Sprint("topic-", i))}}
@@ -69,7 +65,7 @@ func TestDefaultsWhileTheClusterForms(t *testing.T) {
 			}
 		})
 	}
-	node.StartAll(nodes...)
+	c.Launch()
 	clients.Wait()
 	must(t, ctx.Err())
 }

@@ -13,20 +13,22 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const throttleKey = "follower.replication.throttled.rate"
 
 // startStalledMove adds a second broker, and returns once that has copied part of a replica that the balancer moves to it.
 // The topic has one replica per partition. The moves go on after liftThrottle.
-func (c *cluster) startStalledMove() *topic {
+func (c *brokers) startStalledMove() *topic {
 	c.add()
 	x := c.create("single", "-p 4 -r 1 -c follower.replication.throttled.replicas=*")
 	x.write(0, 4000, kibibyte())
-	c.run("config set broker --default " + throttleKey + "=1")
+	c.Run("config set broker --default " + throttleKey + "=1")
 	c.add("replica.fetch.max.bytes=65536")
 	c.await("a partial copy", func() bool {
-		segments, err := filepath.Glob(filepath.Join(c.brokers[2].Data, "single-*", "*.log"))
+		segments, err := filepath.Glob(filepath.Join(c.Node(2).Data, "single-*", "*.log"))
 		must(c.t, err)
 		return slices.ContainsFunc(segments, func(segment string) bool {
 			info, err := os.Stat(segment)
@@ -36,11 +38,11 @@ func (c *cluster) startStalledMove() *topic {
 	return x
 }
 
-func (c *cluster) liftThrottle() { c.run("config unset broker --default " + throttleKey) }
+func (c *brokers) liftThrottle() { c.Run("config unset broker --default " + throttleKey) }
 
 func TestPartialCopyDoesNotReplaceARestartingSource(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, "unclean.leader.election.enable=true", "unclean.leader.election.interval.ms=100")
+	c := newBrokers(t, "unclean.leader.election.enable=true", "unclean.leader.election.interval.ms=100")
 	x := c.startStalledMove()
 	c.stop(1)
 	time.Sleep(6 * time.Second) // That outlasts an election's brief waits.
@@ -54,23 +56,23 @@ func TestTargetLosesPowerAfterAMove(t *testing.T) {
 	if !inOwnNamespaces(t) {
 		return
 	}
-	d, c := newDisk(t, "ext4"), newCluster(t, "cluster.balancer=off")
+	d, c := node.MountDisk(t, t.TempDir(), "ext4", diskSize), newBrokers(t, "cluster.balancer=off")
 	c.add()
 	x := c.create("single", "-r 1 -c durability=os")
 	x.write(0, 2000, kibibyte())
 	c.stop(1) // This syncs the records.
 	c.start(1)
-	c.add("log.dirs=" + d.data())
-	c.run("partition move single -p 0:2 --yes")
-	c.brokers[2].Kill()
-	d.cutPower()
+	c.add("log.dirs=" + d.Data())
+	c.Run("partition move single -p 0:2 --yes")
+	c.Kill(2)
+	d.CutPower()
 	c.start(2)
 	x.checkComplete()
 }
 
 func TestAddingNodesLosesNoRecordWithAcksOne(t *testing.T) {
 	// This test runs alone and with a long session, because a leader that is fenced for lack of CPU may lose such records.
-	c := newCluster(t, "broker.session.timeout.ms=30000")
+	c := newBrokers(t, "broker.session.timeout.ms=30000")
 	c.growTo(3)
 	single, replicated := c.create("single", "-p 15 -r 1"), c.create("replicated", "-p 15 -r 3")
 	stopSingle, stopReplicated := single.writeWithAcksOne(), replicated.writeWithAcksOne()

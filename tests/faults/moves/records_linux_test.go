@@ -13,15 +13,15 @@ import (
 
 // topic remembers what the cluster has acknowledged.
 type topic struct {
-	*cluster
+	*brokers
 	name  string
 	acked map[string]string // The latest value of each key.
 }
 
 // create creates a topic with flags of "barnabas topic create".
-func (c *cluster) create(name, flags string) *topic {
+func (c *brokers) create(name, flags string) *topic {
 	c.t.Helper()
-	c.run("topic create " + name + " " + flags)
+	c.Run("topic create " + name + " " + flags)
 	return &topic{c, name, map[string]string{}}
 }
 

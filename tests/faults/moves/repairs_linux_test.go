@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const (
@@ -19,14 +21,14 @@ func TestRebuildDeletesNothingToMakeRoom(t *testing.T) {
 	if !inOwnNamespaces(t) {
 		return
 	}
-	c := newCluster(t, quickRepairs)
+	c := newBrokers(t, quickRepairs)
 	dirs := c.addOnSmallDisks(4, "log.retention.disk.percent=70")
-	c.run("cluster rebalance --pause")
+	c.Run("cluster rebalance --pause")
 	x := c.create("kept", "-p 8 -c retention.ms=-1 -c segment.bytes=1MiB -c durability=os")
 	x.fill(dirs, 63)
 	c.awaitSettled("kept", 3)
 	c.stop(4)
-	c.run("cluster rebalance --resume")
+	c.Run("cluster rebalance --resume")
 	time.Sleep(repairTime)
 	x.checkComplete()
 	c.await("status to say that there is no room", func() bool { return strings.Contains(c.status(), "room") })
@@ -39,14 +41,14 @@ func TestRepairLetsAReadOnlyLeaderWait(t *testing.T) {
 	if !inOwnNamespaces(t) {
 		return
 	}
-	d, c := newDisk(t, "ext4"), newCluster(t, quickRepairs)
-	c.add("log.dirs=" + d.data())
+	d, c := node.MountDisk(t, t.TempDir(), "ext4", diskSize), newBrokers(t, quickRepairs)
+	c.add("log.dirs=" + d.Data())
 	c.growTo(3)
-	c.run("cluster rebalance --pause")
+	c.Run("cluster rebalance --pause")
 	x := c.create("letters", "")
 	c.growTo(5)
 	x.write(0, 100, "on all replicas")
-	loseTail := d.snapshot()
+	loseTail := d.Snapshot()
 	c.awaitSettled("letters", 3)
 	x.write(100, 200, "lost by node 1")
 	c.kill(3)
@@ -56,7 +58,7 @@ func TestRepairLetsAReadOnlyLeaderWait(t *testing.T) {
 
 	c.start(1)
 	c.await("node 1 to serve reads", func() bool { return c.partitions("letters")[0].Leader == 1 })
-	c.run("cluster rebalance --resume")
+	c.Run("cluster rebalance --resume")
 	if x.tryWrite(200, 201, "during the wait", repairTime) == nil {
 		t.Error("the partition takes records while its complete replicas are down")
 	} else {
@@ -69,7 +71,7 @@ func TestRepairLetsAReadOnlyLeaderWait(t *testing.T) {
 
 func TestNodeWithABadDirectoryUsesTheOthers(t *testing.T) {
 	t.Parallel()
-	dirs, c := []string{t.TempDir(), t.TempDir(), t.TempDir()}, newCluster(t, quickRepairs, "cluster.balancer=repair")
+	dirs, c := []string{t.TempDir(), t.TempDir(), t.TempDir()}, newBrokers(t, quickRepairs, "cluster.balancer=repair")
 	c.growTo(3)
 	rebuilt := c.create("rebuilt", "-p 4")
 	rebuilt.write(0, 100, "before the failure")
@@ -93,7 +95,7 @@ func TestReturningNodeRegainsItsShare(t *testing.T) {
 	if !inOwnNamespaces(t) {
 		return
 	}
-	c := newCluster(t, quickRepairs, "log.segment.delete.delay.ms=100")
+	c := newBrokers(t, quickRepairs, "log.segment.delete.delay.ms=100")
 	dirs := c.addOnSmallDisks(4)
 	x := c.create("letters", "-p 24 -c durability=os")
 	x.fill(dirs, 57)

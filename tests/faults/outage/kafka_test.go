@@ -35,12 +35,12 @@ const (
 	groupCommits = "group-commits"
 )
 
-// servers are three nodes that are both brokers and voters, with the ids 1 to 3.
+// servers are three nodes that are both brokers and voters, with the ids 1 to 3: a [node.Cluster], or Kafka's.
 type servers interface {
-	start(ids ...int)
-	stop(id int)
-	kill(id int)
-	seeds() []string
+	Launch(ids ...int)
+	Stop(ids ...int)
+	Kill(ids ...int)
+	Seeds() []string
 }
 
 type topic struct {
@@ -57,34 +57,34 @@ type scenario struct {
 	// bystanders exist too, but cannot take records with a node down.
 	topics, bystanders []topic
 	options            []string
-	run                func(c *cluster)
+	run                func(c *trial)
 }
 
 func scenarios() []scenario {
-	killAllRestartTwo := func(c *cluster) {
-		c.kill(3) // If another node went first, it could be fenced while node 3 still commits.
-		c.kill(1)
-		c.kill(2)
-		c.start(1, 2)
+	killAllRestartTwo := func(c *trial) {
+		c.Kill(3) // If another node went first, it could be fenced while node 3 still commits.
+		c.Kill(1)
+		c.Kill(2)
+		c.Launch(1, 2)
 	}
 	return []scenario{
-		{name: "killed-then-restarted-cleanly", topics: []topic{{2, 1, "fsync"}}, bystanders: []topic{{2, 2, "fsync"}}, run: func(c *cluster) {
-			c.kill(3)
+		{name: "killed-then-restarted-cleanly", topics: []topic{{2, 1, "fsync"}}, bystanders: []topic{{2, 2, "fsync"}}, run: func(c *trial) {
+			c.Kill(3)
 			c.awaitOutOfSync(3)
-			c.kill(1)
-			c.start(1)
-			c.stop(1)
-			c.start(1)
+			c.Kill(1)
+			c.Launch(1)
+			c.Stop(1)
+			c.Launch(1)
 		}},
 		{name: "all-killed-two-restarted", topics: []topic{{2, 1, "fsync"}, {3, 1, "os"}, {3, 2, "os"}}, run: killAllRestartTwo},
 		{name: "the-same-with-os-on-the-brokers", options: []string{"durability=os"}, topics: []topic{{3, 1, "default"}, {3, 2, "default"}}, run: killAllRestartTwo},
-		{name: "one-stopped-two-killed", topics: []topic{{3, 1, "fsync"}, {3, 2, "fsync"}}, run: func(c *cluster) {
-			c.stop(3)
+		{name: "one-stopped-two-killed", topics: []topic{{3, 1, "fsync"}, {3, 2, "fsync"}}, run: func(c *trial) {
+			c.Stop(3)
 			c.awaitOutOfSync(3)
 			c.requireWritable()
-			c.kill(1)
-			c.kill(2)
-			c.start(1, 3)
+			c.Kill(1)
+			c.Kill(2)
+			c.Launch(1, 3)
 		}},
 	}
 }
@@ -102,9 +102,10 @@ func TestAtLeastAsAvailableAsKafka(t *testing.T) {
 	for _, s := range scenarios() {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			nodes := node.StartCluster(t, 3, append(s.options, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500")...)
-			eventually(t, nodes[0], "cluster status --json", func(out string) bool { return strings.Count(out, `"votes":true`) == 3 })
-			c := newCluster(t, barnabasNodes(nodes), s)
+			nodes := node.NewCluster(t, append(s.options, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500")...)
+			nodes.Grow(3)
+			eventually(t, nodes.Node(1), "cluster status --json", func(out string) bool { return strings.Count(out, `"votes":true`) == 3 })
+			c := newTrial(t, nodes, s)
 			s.run(c)
 			for name, n := range c.writable(waitTimeout) {
 				_, ofKafka, found := strings.Cut(string(recorded), s.name+" "+name+" ")
@@ -128,8 +129,8 @@ func recordKafka(t *testing.T) {
 	for _, s := range scenarios() {
 		t.Run(s.name, func(t *testing.T) {
 			k := &kafkaNodes{t: t, dir: t.TempDir(), ports: node.FreePorts(t, 6)}
-			k.start(1, 2, 3)
-			c := newCluster(t, k, s)
+			k.Launch(1, 2, 3)
+			c := newTrial(t, k, s)
 			s.run(c)
 			writable := c.writable(kafkaTimeout)
 			for _, name := range slices.Sorted(maps.Keys(writable)) {
@@ -142,8 +143,8 @@ func recordKafka(t *testing.T) {
 	}
 }
 
-// cluster is a scenario in progress.
-type cluster struct {
+// trial is a scenario in progress.
+type trial struct {
 	servers
 	t      *testing.T
 	topics []topic
@@ -151,8 +152,8 @@ type cluster struct {
 	acknowledged map[string]kgo.Record
 }
 
-func newCluster(t *testing.T, nodes servers, s scenario) *cluster {
-	c := &cluster{servers: nodes, t: t, topics: s.topics, acknowledged: map[string]kgo.Record{}}
+func newTrial(t *testing.T, nodes servers, s scenario) *trial {
+	c := &trial{servers: nodes, t: t, topics: s.topics, acknowledged: map[string]kgo.Record{}}
 	admin := kadm.NewClient(c.client())
 	for _, x := range slices.Concat(s.topics, s.bystanders) {
 		configs := map[string]*string{"min.insync.replicas": new(fmt.Sprint(x.minISR))}
@@ -169,8 +170,8 @@ func newCluster(t *testing.T, nodes servers, s scenario) *cluster {
 	return c
 }
 
-func (c *cluster) client(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.seeds()...), kgo.MetadataMinAge(200*time.Millisecond),
+func (c *trial) client(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.Seeds()...), kgo.MetadataMinAge(200*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 200 * time.Millisecond }))...)
 	if err != nil {
 		c.t.Fatal(err)
@@ -179,7 +180,7 @@ func (c *cluster) client(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (c *cluster) await(what string, done func() bool) {
+func (c *trial) await(what string, done func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(waitTimeout); !done(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -188,7 +189,7 @@ func (c *cluster) await(what string, done func() bool) {
 	}
 }
 
-func (c *cluster) awaitISRs(what string, ok func(kadm.PartitionDetail) bool) {
+func (c *trial) awaitISRs(what string, ok func(kadm.PartitionDetail) bool) {
 	c.t.Helper()
 	admin := kadm.NewClient(c.client())
 	c.await(what, func() bool {
@@ -199,12 +200,12 @@ func (c *cluster) awaitISRs(what string, ok func(kadm.PartitionDetail) bool) {
 	})
 }
 
-func (c *cluster) awaitOutOfSync(id int32) {
+func (c *trial) awaitOutOfSync(id int32) {
 	c.t.Helper()
 	c.awaitISRs(fmt.Sprintf("node %d out of sync", id), func(p kadm.PartitionDetail) bool { return !slices.Contains(p.ISR, id) })
 }
 
-func (c *cluster) requireWritable() {
+func (c *trial) requireWritable() {
 	c.t.Helper()
 	for name, n := range c.writable(waitTimeout) {
 		if n != partitions {
@@ -214,7 +215,7 @@ func (c *cluster) requireWritable() {
 }
 
 // writable counts by topic the partitions that acknowledge a record in time, and the groups that can commit.
-func (c *cluster) writable(timeout time.Duration) map[string]int {
+func (c *trial) writable(timeout time.Duration) map[string]int {
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
 	client := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite())
@@ -257,7 +258,7 @@ func (c *cluster) writable(timeout time.Duration) map[string]int {
 }
 
 // checkRecords reads every acknowledged record at its offset.
-func (c *cluster) checkRecords() {
+func (c *trial) checkRecords() {
 	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	client := c.client()
@@ -276,20 +277,6 @@ func (c *cluster) checkRecords() {
 	}
 }
 
-type barnabasNodes []*node.Node
-
-func (b barnabasNodes) stop(id int)     { b[id-1].Stop() }
-func (b barnabasNodes) kill(id int)     { b[id-1].Kill() }
-func (b barnabasNodes) seeds() []string { return node.Seeds(b) }
-
-func (b barnabasNodes) start(ids ...int) {
-	var some []*node.Node
-	for _, id := range ids {
-		some = append(some, b[id-1])
-	}
-	node.StartAll(some...)
-}
-
 // kafkaNodes has the client ports first, and then the controller ports.
 type kafkaNodes struct {
 	t       *testing.T
@@ -298,17 +285,26 @@ type kafkaNodes struct {
 	running [3]*kafka.Broker
 }
 
-func (k *kafkaNodes) stop(id int) { _ = k.running[id-1].Stop() } // Without a quorum, a controlled shutdown fails.
-func (k *kafkaNodes) kill(id int) { _ = k.running[id-1].Kill() }
+func (k *kafkaNodes) Stop(ids ...int) {
+	for _, id := range ids {
+		_ = k.running[id-1].Stop() // Without a quorum, a controlled shutdown fails.
+	}
+}
 
-func (k *kafkaNodes) seeds() (addresses []string) {
+func (k *kafkaNodes) Kill(ids ...int) {
+	for _, id := range ids {
+		_ = k.running[id-1].Kill()
+	}
+}
+
+func (k *kafkaNodes) Seeds() (addresses []string) {
 	for _, port := range k.ports[:3] {
 		addresses = append(addresses, fmt.Sprint("127.0.0.1:", port))
 	}
 	return addresses
 }
 
-func (k *kafkaNodes) start(ids ...int) {
+func (k *kafkaNodes) Launch(ids ...int) {
 	voters := fmt.Sprintf("controller.quorum.voters=1@127.0.0.1:%d,2@127.0.0.1:%d,3@127.0.0.1:%d", k.ports[3], k.ports[4], k.ports[5])
 	var all sync.WaitGroup
 	errs := make([]error, 3)

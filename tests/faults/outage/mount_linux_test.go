@@ -4,9 +4,6 @@ package outage
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
@@ -17,41 +14,29 @@ func TestKilledNodeIsTrustedUntilItsVolumeIsDetached(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return
 	}
-	dir := t.TempDir()
-	image, volume := filepath.Join(dir, "image"), filepath.Join(dir, "volume")
-	must := func(command ...string) {
-		t.Helper()
-		if out, err := exec.Command(node.Tool(t, command[0]), command[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", command, err, out)
-		}
-	}
-	attach := func() { must("mount", "-o", "loop", image, volume) }
-	must("mkdir", volume)
-	must("mkfs.ext4", "-q", "-I", "256", image, "1G")
-	attach()
-	t.Cleanup(func() { _ = syscall.Unmount(volume, syscall.MNT_DETACH) })
-	must("mkdir", filepath.Join(volume, "data"))
-	bind := func(n *node.Node) { must("mount", "--bind", filepath.Join(volume, "data"), n.Data) }
+	volume := node.MountDisk(t, t.TempDir(), "ext4", "1G", "-I", "256")
+	node.RunTool(t, "mkdir", volume.Data())
+	bind := func(n *node.Node) { node.RunTool(t, "mount", "--bind", volume.Data(), n.Data) }
 
 	l := newLetters(t, "-c min.insync.replicas=2", func(leader *node.Node) {
 		if err := os.MkdirAll(leader.Data, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		bind(leader)
-		t.Cleanup(func() { _ = syscall.Unmount(leader.Data, syscall.MNT_DETACH) })
+		node.UnmountAfterTest(t, leader.Data)
 	})
 	t.Cleanup(l.leader.Stop) // Before its directory is unmounted.
 	l.second.Stop()
 	l.leader.Kill()
-	must("umount", l.leader.Data)
+	node.RunTool(t, "umount", l.leader.Data)
 	bind(l.leader)
 	node.StartAll(l.leader, l.lagging)
 	l.requireRecords("abc")
 
 	l.lagging.Stop() // It is complete now, and takes the second replica's place.
 	l.leader.Kill()
-	must("umount", l.leader.Data, volume)
-	attach()
+	node.RunTool(t, "umount", l.leader.Data)
+	volume.Remount()
 	bind(l.leader)
 	node.StartAll(l.leader, l.second)
 	eventually(t, l.voter, "cluster status", containing("reads only: the best live replica lost power; waiting for node 4"))

@@ -5,7 +5,6 @@ package outage
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,18 +14,11 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
-func run(t *testing.T, at *node.Node, input, line string) (string, error) {
-	cmd := exec.CommandContext(t.Context(), node.Binary(t), append(strings.Fields(line), "-b", at.Addr)...)
-	cmd.Stdin = strings.NewReader(input)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
 // eventually repeats a command until its output passes a test, and returns that output.
 func eventually(t *testing.T, at *node.Node, line string, ok func(out string) bool) string {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
-		out, _ := run(t, at, "", line)
+		out, _ := at.CLI().Try(line)
 		if ok(out) {
 			return out
 		}
@@ -72,7 +64,7 @@ func newLetters(t *testing.T, settings string, prepare func(leader *node.Node)) 
 
 func (l *letters) must(input, line string) string {
 	l.t.Helper()
-	out, err := run(l.t, l.voter, input, line)
+	out, err := l.voter.CLI().WithInput(input).Try(line)
 	if err != nil {
 		l.t.Fatalf("%s: %v\n%s", line, err, out)
 	}
@@ -115,9 +107,7 @@ func (l *letters) requireRecords(before string) {
 	l.t.Helper()
 	l.must("z\n", "produce letters")
 	want := strings.Join(strings.Split(before+"z", ""), "\n") + "\n"
-	cmd := exec.CommandContext(l.t.Context(), node.Binary(l.t), "consume", "letters", "--from-beginning", "-n", fmt.Sprint(len(before)+1), "-b", l.voter.Addr)
-	cmd.Stderr = l.t.Output() // On a busy machine, it notes that the broker is slow to respond.
-	if got, err := cmd.Output(); err != nil || string(got) != want {
+	if got, err := l.voter.CLI().Output("consume letters --from-beginning -n", fmt.Sprint(len(before)+1)); err != nil || got != want {
 		l.t.Errorf("the topic holds %q, want %q: %v", got, want, err)
 	}
 }
@@ -183,7 +173,7 @@ func TestEveryWaitHasAWayOut(t *testing.T) {
 			if remedy == nil {
 				t.Fatalf("status names no command:\n%s", status)
 			}
-			if out, _ := run(t, l.voter, "", "doctor"); !strings.Contains(out, tc.reason) || !strings.Contains(out, remedy[1]) {
+			if out, _ := l.voter.CLI().Try("doctor"); !strings.Contains(out, tc.reason) || !strings.Contains(out, remedy[1]) {
 				t.Errorf("doctor lacks the reason or the command:\n%s", out)
 			}
 			if strings.HasPrefix(remedy[1], "serve # on node 2") {
@@ -210,10 +200,10 @@ func TestRemovingTheAwaitedNodeEndsTheWait(t *testing.T) {
 	l.leader.Stop()
 	l.leader.Again()
 	eventually(t, l.voter, "cluster status", containing(awaitsConfirmation))
-	if out, err := run(t, l.voter, "x\n", "produce letters --acks 1 --timeout 2s"); err == nil {
+	if out, err := l.voter.CLI().WithInput("x\n").Try("produce letters --acks 1 --timeout 2s"); err == nil {
 		t.Errorf("a read-only leader took a record: %s", out)
 	}
-	if out, err := run(t, l.voter, "", "cluster drain 3 --lower-replication-factor"); err == nil || !strings.Contains(out, "cannot be moved") {
+	if out, err := l.voter.CLI().Try("cluster drain 3 --lower-replication-factor"); err == nil || !strings.Contains(out, "cannot be moved") {
 		t.Errorf("a drain must neither end the wait nor hang: %v\n%s", err, out)
 	}
 	if out := l.must("", "cluster remove 3 --force"); !strings.Contains(out, "records that only this node has are lost") {

@@ -25,17 +25,17 @@ const bystander = "bystander"
 
 // event is one overload of the target. Its context closes the clients' connections when it ends, fails or hangs.
 type event struct {
-	*cluster
+	*service
 	t            *testing.T
 	ctx          context.Context
 	acknowledged atomic.Int64 // The bystander's records.
 }
 
 // survive runs an event beside the bystander. It then checks that the cluster had no incident, and that the target recovers.
-func (c *cluster) survive(t *testing.T, overload func(*event)) {
+func (c *service) survive(t *testing.T, overload func(*event)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*stepTimeout)
 	defer cancel()
-	e := &event{cluster: c, t: t, ctx: ctx}
+	e := &event{service: c, t: t, ctx: ctx}
 	before := c.incidents(t)
 	defer func() { // Incidents explain most other failures.
 		for name, count := range c.incidents(t) {
@@ -80,7 +80,7 @@ func (e *event) startBystander(abort func()) (stop func()) {
 var verdict = regexp.MustCompile(`broker fenced|not fencing a broker yet|node is degraded|is stalled|cannot write to a log directory|resigned as`)
 
 // incidents returns the counts that an overload must not change.
-func (c *cluster) incidents(t *testing.T) map[string]float64 {
+func (c *service) incidents(t *testing.T) map[string]float64 {
 	t.Helper()
 	counts := map[string]float64{}
 	for i, m := range c.members {
@@ -104,7 +104,7 @@ func (c *cluster) incidents(t *testing.T) map[string]float64 {
 }
 
 // awaitRecovery waits until the target has released what the clients held, and serves a new client.
-func (c *cluster) awaitRecovery(t *testing.T) {
+func (c *service) awaitRecovery(t *testing.T) {
 	t.Helper()
 	const nodeConnections, idleBytes = 40, 16 << 20
 	eventually(t, func() error {
@@ -161,7 +161,7 @@ func (e *event) probe() (err error) {
 
 // heaviestUser returns the user on top of "top clients", or "" if the list is empty.
 func (e *event) heaviestUser() (string, error) {
-	out, err := e.administer(e.t, "top clients --json")
+	out, err := e.admin.Output("top clients --json")
 	if err != nil {
 		return "", err
 	}
@@ -169,7 +169,7 @@ func (e *event) heaviestUser() (string, error) {
 		Clients      []struct{ User string }
 		MissingNodes []any
 	}
-	if err := json.Unmarshal(out, &view); err != nil || len(view.MissingNodes) > 0 {
+	if err := json.Unmarshal([]byte(out), &view); err != nil || len(view.MissingNodes) > 0 {
 		return "", errors.Join(err, fmt.Errorf("top clients printed %s", out))
 	}
 	if len(view.Clients) == 0 {

@@ -8,9 +8,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -39,9 +37,12 @@ type member struct {
 	http   string
 }
 
-// cluster is secured as the manual describes: mTLS between nodes, and SCRAM over TLS and ACLs for clients.
-type cluster struct {
+// service is what the clients overload. It is secured as the manual describes: mTLS between nodes, and SCRAM over TLS and
+// ACLs for clients.
+type service struct {
 	members []member
+	// admin runs commands, each of which opens new connections to the target.
+	admin node.CLI
 	// target is node 1. It is the active controller, and leads all partitions that clients use.
 	target      member
 	certificate string
@@ -66,38 +67,37 @@ func eventually(t *testing.T, step func() error) {
 	}
 }
 
-func startCluster(t *testing.T, users ...string) *cluster {
-	c := &cluster{certificate: filepath.Join(t.TempDir(), "broker.pem")}
+func startService(t *testing.T, users ...string) *service {
+	c := &service{certificate: filepath.Join(t.TempDir(), "broker.pem")}
 	var err error
 	c.tls, err = crowd.WriteCertificate(c.certificate)
 	must(t, err)
+	nodes := node.NewCluster(t)
 	for range 3 {
-		c.addMember(t)
+		c.addMember(t, nodes)
 	}
 	c.target = c.members[0]
-	unsecured := func(words string) {
-		_, err := run(t, append(strings.Fields(words), "-b", c.target.Addrs[1])...)
-		must(t, err)
-	}
+	unsecured := nodes.At(c.target.Addrs[1]).WithTimeout(stepTimeout)
+	c.admin = unsecured.At(c.target.Addr).WithEnv("BARNABAS_PASSWORD="+password).
+		WithFlags("--ca", c.certificate, "--user", "admin", "--sasl", "SCRAM-SHA-256", "--timeout", stepTimeout.String())
 	for _, user := range append(users, "admin", bystander) {
-		unsecured("user add " + user + " --mechanism SCRAM-SHA-256 --password " + password)
+		unsecured.Run("user add " + user + " --mechanism SCRAM-SHA-256 --password " + password)
 	}
-	unsecured("acl allow * read topic *")
-	unsecured("acl allow " + bystander + " write topic " + bystander)
+	unsecured.Run("acl allow * read topic *")
+	unsecured.Run("acl allow " + bystander + " write topic " + bystander)
 	eventually(t, func() error {
 		if voters := c.target.metrics(t)["barnabas_metadata_voters"]; voters != 3 {
 			return fmt.Errorf("the quorum has %v voters", voters)
 		}
 		return nil
 	})
-	_, err = c.administer(t, "cluster secure")
-	must(t, err)
+	c.admin.Run("cluster secure")
 	c.createTopic(t, bystander, 1, 1, 2, 3)
 	c.fill(t, bystander, 1, 1)
 	return c
 }
 
-func (c *cluster) addMember(t *testing.T) {
+func (c *service) addMember(t *testing.T, nodes *node.Cluster) {
 	memory, err := cgroup.New(chartMemory)
 	must(t, err)
 	t.Cleanup(func() { must(t, memory.Remove()) })
@@ -110,15 +110,10 @@ func (c *cluster) addMember(t *testing.T) {
 	if len(c.members) > 0 {
 		options = append(options, "cluster.join="+c.members[0].Addrs[1])
 	}
-	m.Node = node.New(t, options...)
+	m.Node = nodes.Add(len(c.members)+1, options...)
 	m.Program = filepath.Join(t.TempDir(), "launch")
 	must(t, os.WriteFile(m.Program, []byte(memory.Launcher(node.Tool(t, "taskset"), "-c", fmt.Sprint(firstCore(t)), node.Binary(t))), 0o755))
 	m.Again()
-	t.Cleanup(func() {
-		if !t.Failed() { // The last controlled shutdown would wait for a quorum.
-			m.Kill()
-		}
-	})
 	c.members = append(c.members, m)
 }
 
@@ -131,25 +126,7 @@ func firstCore(t *testing.T) (core int) {
 	return core
 }
 
-func run(t *testing.T, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
-	defer cancel()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, node.Binary(t), args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "BARNABAS_PASSWORD="+password), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("barnabas %s: %w: %s%s", strings.Join(args, " "), err, out, &stderr)
-	}
-	return out, nil
-}
-
-// administer runs a command, which opens new connections to the target.
-func (c *cluster) administer(t *testing.T, words string) ([]byte, error) {
-	return run(t, append(strings.Fields(words), "-b", c.target.Addr, "--ca", c.certificate, "--user", "admin", "--sasl", "SCRAM-SHA-256", "--timeout", stepTimeout.String())...)
-}
-
-func (c *cluster) endpoint(user string) crowd.Endpoint {
+func (c *service) endpoint(user string) crowd.Endpoint {
 	return crowd.Endpoint{Addr: c.target.Addr, TLS: c.tls, SASL: crowd.Scram(user, password)}
 }
 
@@ -165,7 +142,7 @@ func open(t *testing.T, e crowd.Endpoint, clientID string) *crowd.Conn {
 }
 
 // connect connects a user's clients. They resume a TLS session, which saves most of the CPU time.
-func (c *cluster) connect(ctx context.Context, t *testing.T, user string, clients int) *crowd.Crowd {
+func (c *service) connect(ctx context.Context, t *testing.T, user string, clients int) *crowd.Crowd {
 	t.Helper()
 	e := c.endpoint(user)
 	e.TLS = e.TLS.Clone()
@@ -176,7 +153,7 @@ func (c *cluster) connect(ctx context.Context, t *testing.T, user string, client
 	return all
 }
 
-func (c *cluster) createTopic(t *testing.T, name string, partitions int32, replicas ...int32) {
+func (c *service) createTopic(t *testing.T, name string, partitions int32, replicas ...int32) {
 	t.Helper()
 	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 	for p := range partitions {
@@ -190,7 +167,7 @@ func (c *cluster) createTopic(t *testing.T, name string, partitions int32, repli
 }
 
 // fill writes one record to each of a topic's first partitions.
-func (c *cluster) fill(t *testing.T, topic string, partitions int32, size int) {
+func (c *service) fill(t *testing.T, topic string, partitions int32, size int) {
 	t.Helper()
 	conn := open(t, c.endpoint("admin"), "setup")
 	defer conn.Close()

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 
 // The events share one cluster, so each also shows that the node has recovered from the previous ones.
 func TestNoApplicationTakesANodeDown(t *testing.T) {
-	c := startCluster(t, "reconnecting", "polling", "many", "few", "stalling", "listing")
+	c := startService(t, "reconnecting", "polling", "many", "few", "stalling", "listing")
 	c.createTopic(t, idleTopic, idlePartitions, 1)
 	step := func(name string, event func(*testing.T)) {
 		if !t.Run(name, event) {

@@ -47,11 +47,11 @@ func printFigures(t *testing.T) {
 	for _, m := range []struct {
 		name  string
 		nodes int
-		run   func(*testCluster)
+		run   func(*history)
 	}{
-		{"throughput", 1, (*testCluster).measureThroughput},
-		{"replacement", 2, (*testCluster).measureReplacement},
-		{"latency", 1, (*testCluster).measureLatency}, // This is last, because it lowers the priority of the process.
+		{"throughput", 1, (*history).measureThroughput},
+		{"replacement", 2, (*history).measureReplacement},
+		{"latency", 1, (*history).measureLatency}, // This is last, because it lowers the priority of the process.
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			s := startSeaweed(t)
@@ -61,7 +61,7 @@ func printFigures(t *testing.T) {
 				return err == nil
 			})
 			s.delay.Store(int64(*delay))
-			m.run(startCluster(t, s, m.nodes))
+			m.run(newHistory(t, s, m.nodes))
 		})
 	}
 }
@@ -70,32 +70,32 @@ func printFigures(t *testing.T) {
 // proxy and the clients.
 type cost struct{ elapsed, broker, store, test time.Duration }
 
-func (c *testCluster) costOf(work func()) cost {
+func (c *history) costOf(work func()) cost {
 	must(c.t, exec.Command("sync").Run()) // The work must not pay for the writes of the previous one.
-	began, broker, store, test := time.Now(), c.nodes[0].CPU(), c.cpuOf(c.store.pid), c.cpuOf(os.Getpid())
+	began, broker, store, test := time.Now(), c.Node(1).CPU(), c.cpuOf(c.store.pid), c.cpuOf(os.Getpid())
 	work()
-	return cost{time.Since(began), c.nodes[0].CPU() - broker, c.cpuOf(c.store.pid) - store, c.cpuOf(os.Getpid()) - test}
+	return cost{time.Since(began), c.Node(1).CPU() - broker, c.cpuOf(c.store.pid) - store, c.cpuOf(os.Getpid()) - test}
 }
 
-func (c *testCluster) cpuOf(pid int) time.Duration {
+func (c *history) cpuOf(pid int) time.Duration {
 	stat, err := process.ReadStat(pid)
 	must(c.t, err)
 	return stat.CPU()
 }
 
-func (c *testCluster) procFile(pid int, name string) string {
+func (c *history) procFile(pid int, name string) string {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
 	must(c.t, err)
 	return string(b)
 }
 
-func (c *testCluster) measureThroughput() {
+func (c *history) measureThroughput() {
 	c.fill("events", historySegment, historyRecords)
-	files, err := filepath.Glob(filepath.Join(c.nodes[0].Data, "events-0", "*.log"))
+	files, err := filepath.Glob(filepath.Join(c.Node(1).Data, "events-0", "*.log"))
 	must(c.t, err)
 	files = files[:len(files)-1] // The active segment is not uploaded.
 	upload := c.costOf(func() {
-		c.run("topic alter events -c remote.storage.enable=true")
+		c.Run("topic alter events -c remote.storage.enable=true")
 		await(c.t, "the segments are uploaded", func() bool { return c.store.manifests.Load() == int64(len(files)) })
 	})
 	upload.elapsed = c.store.lastManifest.Load().Sub(*c.store.firstRequest.Load())
@@ -105,7 +105,7 @@ func (c *testCluster) measureThroughput() {
 			must(c.t, err)
 		}
 	})
-	c.run("topic alter events -c local.retention.bytes=1")
+	c.Run("topic alter events -c local.retention.bytes=1")
 	c.awaitEviction("events", historySegment)
 
 	segments, size := c.store.segments(), 0.0
@@ -134,7 +134,7 @@ func (c *testCluster) measureThroughput() {
 }
 
 // download reads objects in turn with minio-go, for as long as more returns true for the bytes just read.
-func (c *testCluster) download(objects []minio.ObjectInfo, more func(bytes int) bool) {
+func (c *history) download(objects []minio.ObjectInfo, more func(bytes int) bool) {
 	buf := make([]byte, 1<<20)
 	for _, o := range objects {
 		object, err := c.store.client.GetObject(c.t.Context(), bucket, o.Key, minio.GetObjectOptions{})
@@ -152,7 +152,7 @@ func (c *testCluster) download(objects []minio.ObjectInfo, more func(bytes int) 
 
 // consume reads a topic from its start, for as long as more returns true for the bytes just read. Like download, it reuses
 // its buffers and does not look at the bytes, although the consumer verifies each batch's checksum.
-func (c *testCluster) consume(topic string, more func(bytes int) bool) {
+func (c *history) consume(topic string, more func(bytes int) bool) {
 	for r, err := range c.client.Consume(c.t.Context(), topic, barnabas.FromOffset(0), func(o *consume.Options) { o.Reuse = true }) {
 		if must(c.t, err); !more(len(r.Value)) {
 			return
@@ -161,10 +161,10 @@ func (c *testCluster) consume(topic string, more func(bytes int) bool) {
 }
 
 // measureReplacement replaces the disk of a node that has 100 MB of a partition of 10 GB.
-func (c *testCluster) measureReplacement() {
+func (c *history) measureReplacement() {
 	const segmentBytes, localBytes, remoteBytes = 16 << 20, 100e6, 10e9
 	c.fill("events", segmentBytes, 0)
-	c.run(fmt.Sprint("topic alter events -c remote.storage.enable=true -c local.retention.bytes=", int(localBytes)))
+	c.Run(fmt.Sprint("topic alter events -c remote.storage.enable=true -c local.retention.bytes=", int(localBytes)))
 	producer, records := c.client.Producer(produce.Options{}), int(remoteBytes+localBytes+segmentBytes)/recordBytes
 	for i := range records {
 		value := append(binary.BigEndian.AppendUint64(nil, uint64(i)), c.noiseAt(i)...)
@@ -181,9 +181,9 @@ func (c *testCluster) measureReplacement() {
 			return err == nil && len(topics[0].Partitions[0].InSync) == size
 		})
 	}
-	c.run("partition move events -p 0 --to 1,2 --yes")
+	c.Run("partition move events -p 0 --to 1,2 --yes")
 	awaitISR(2)
-	replaced := c.nodes[1]
+	replaced := c.Node(2)
 	replaced.Stop()
 	awaitISR(1)
 	must(c.t, os.RemoveAll(replaced.Data))
@@ -198,7 +198,7 @@ func (c *testCluster) measureReplacement() {
 	for _, o := range c.store.segments() {
 		stored += o.Size
 	}
-	_, local := c.localSegments(c.nodes[0], "events")
+	_, local := c.localSegments(c.Node(1), "events")
 	_, copied := c.localSegments(replaced, "events")
 	fmt.Printf("replacing a node with %.2f GB remote and %d MB local data: %d MB copied, %d MB read from sockets and files, in the ISR %.1f s after its start\n",
 		float64(stored)/1e9, local/1e6, copied/1e6, read/1e6, took.Seconds())
@@ -207,14 +207,14 @@ func (c *testCluster) measureReplacement() {
 // measureLatency prints a producer's latency while history is read. In production the store and the consumers have machines
 // of their own, so here they get only the CPU time that the broker and the producer leave. They still delay both, which
 // the read without the broker shows.
-func (c *testCluster) measureLatency() {
+func (c *history) measureLatency() {
 	// Each load reads more than the broker's cache holds. Sampling begins when the consumer has filled its buffer, which it
 	// does at full speed whatever the rate.
 	const rounds, rate, unsampled, sampled = 3, 100e6, 100e6, 300e6
 	c.fill("live", historySegment, 0)
 	c.fill("local", historySegment, historyRecords/2)
 	c.fill("events", historySegment, historyRecords/2)
-	c.run("topic alter events -c remote.storage.enable=true -c local.retention.bytes=1")
+	c.Run("topic alter events -c remote.storage.enable=true -c local.retention.bytes=1")
 	c.awaitEviction("events", historySegment)
 	segments, latencies := c.store.segments(), c.startProbe()
 	must(c.t, exec.Command("sync").Run())
@@ -267,8 +267,8 @@ func (c *testCluster) measureLatency() {
 }
 
 // startProbe starts a producer in its own process. The result returns its latencies since the previous call.
-func (c *testCluster) startProbe() func() []time.Duration {
-	cmd := exec.Command(os.Args[0], "-probe", c.nodes[0].Addr)
+func (c *history) startProbe() func() []time.Duration {
+	cmd := exec.Command(os.Args[0], "-probe", c.Node(1).Addr)
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	must(c.t, err)

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,7 +26,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/sasl"
-	"github.com/barnabas-log/barnabas/tests/harness/node"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -49,7 +47,7 @@ var (
 // records, offsets, users, ACLs, schemas and settings, and grows back to three nodes.
 func TestDestroyedClusterIsRestoredFromS3(t *testing.T) {
 	store := startSeaweed(t)
-	old := newSecuredCluster(t, store)
+	old := newSecuredSite(t, store)
 	for range 3 {
 		old.addNode().Again()
 	}
@@ -61,7 +59,7 @@ func TestDestroyedClusterIsRestoredFromS3(t *testing.T) {
 	old.checkNoSecrets()
 	acked := old.destroyUnderLoad(client)
 
-	c := newSecuredCluster(t, store)
+	c := newSecuredSite(t, store)
 	first := c.addNode()
 	report, err := c.restore("--data-dir", first.Data)
 	if must(t, err); len(report.Warnings) != 1 || !strings.Contains(report.Warnings[0], "the cluster key") {
@@ -92,37 +90,34 @@ func TestDestroyedClusterIsRestoredFromS3(t *testing.T) {
 
 	c.addNode().Again()
 	c.addNode().Again()
-	c.run("", "cluster spread")
-	c.run("after\n", "produce busy")
+	c.asAdmin().Run("cluster spread")
+	c.asAdmin().WithInput("after\n").Run("produce busy")
 	c.awaitReport("the new cluster's upload", func(later restoreReport) bool {
 		return later.PreviousCluster == report.Cluster && later.ends()[busy] == left+1
 	})
 	first.Stop()
-	c.nodes = c.nodes[1:]
+	c.entry = 2
 	if diff := cmp.Diff(records, c.records(c.dial(sasl.ScramSHA512("olga", "inn")))); diff != "" {
 		t.Errorf("the records differ on the added nodes (-old +new):\n%.3000s", diff)
 	}
-	if out, err := c.command("", "log", "verify", c.url()); err != nil {
+	if out, err := c.onBucket().Try("log verify", c.url()); err != nil {
 		t.Errorf("log verify: %v\n%s", err, out)
-	}
-	for _, n := range c.nodes { // A controlled shutdown without a quorum would wait.
-		n.Kill()
 	}
 }
 
-func (c *securedCluster) load(client *barnabas.Client) {
+func (c *securedSite) load(client *barnabas.Client) {
 	ctx := c.t.Context()
 	const tiered = " -c remote.storage.enable=true -c local.retention.ms=500 -c retention.ms=365d -c min.insync.replicas=2 --replicas 3"
-	c.run("", "topic create busy --partitions 1"+tiered)
+	c.asAdmin().Run("topic create busy --partitions 1" + tiered)
 	for _, topic := range restoredTopics {
 		mode := map[bool]string{true: "chain", false: "isr"}[topic == "chained"]
-		c.run("", fmt.Sprintf("topic create %s --partitions %d -c replication.mode=%s%s", topic, restoredPartitions, mode, tiered))
-		c.run("", "acl allow olga read topic "+topic+" --group readers")
+		c.asAdmin().Run(fmt.Sprintf("topic create %s --partitions %d -c replication.mode=%s%s", topic, restoredPartitions, mode, tiered))
+		c.asAdmin().Run("acl allow olga read topic " + topic + " --group readers")
 	}
-	c.run("inn\n", "user add olga --password-stdin")
-	c.run("", "acl deny olga write topic events")
-	c.run(`"string"`, "schema register names-value - --type avro")
-	c.run(`{"type":"record","name":"Letter","fields":[{"name":"to","type":"string"}]}`, "schema register letters-value - --type avro")
+	c.asAdmin().WithInput("inn\n").Run("user add olga --password-stdin")
+	c.asAdmin().Run("acl deny olga write topic events")
+	c.asAdmin().WithInput(`"string"`).Run("schema register names-value - --type avro")
+	c.asAdmin().WithInput(`{"type":"record","name":"Letter","fields":[{"name":"to","type":"string"}]}`).Run("schema register letters-value - --type avro")
 
 	plain, transactional := client.Producer(produce.Options{Partitioner: produce.ByHand}), client.Producer(produce.Options{Partitioner: produce.ByHand, TransactionalID: "books"})
 	send := func(p *produce.Producer, topic string, from int, text string) {
@@ -142,11 +137,11 @@ func (c *securedCluster) load(client *barnabas.Client) {
 		send(transactional, "ledger", from, "entry")
 		must(c.t, transactional.Commit(ctx))
 	}
-	c.run("", "consume events --from-beginning -n 1500 --group readers")
-	c.run("", "consume chained --from-beginning -n 10 --group auditors")
+	c.asAdmin().Run("consume events --from-beginning -n 1500 --group readers")
+	c.asAdmin().Run("consume chained --from-beginning -n 10 --group auditors")
 }
 
-func (c *securedCluster) read(client *barnabas.Client, topic string, count int) (records []barnabas.Record) {
+func (c *securedSite) read(client *barnabas.Client, topic string, count int) (records []barnabas.Record) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
 	defer cancel()
 	for r, err := range client.Consume(ctx, topic, barnabas.From(consume.Earliest), barnabas.Committed()) {
@@ -160,7 +155,7 @@ func (c *securedCluster) read(client *barnabas.Client, topic string, count int) 
 }
 
 // records returns the committed records by partition.
-func (c *securedCluster) records(client *barnabas.Client) map[string][]string {
+func (c *securedSite) records(client *barnabas.Client) map[string][]string {
 	all := map[string][]string{}
 	for _, topic := range restoredTopics {
 		for _, r := range c.read(client, topic, restoredRecords) {
@@ -175,10 +170,10 @@ func (c *securedCluster) records(client *barnabas.Client) map[string][]string {
 }
 
 // settings returns everything but the records that a restore must not change.
-func (c *securedCluster) settings(client *barnabas.Client) map[string]any {
+func (c *securedSite) settings(client *barnabas.Client) map[string]any {
 	all := map[string]any{}
 	for _, line := range []string{"acl list", "user list", "schema list", "schema get names-value --json", "schema get letters-value --json", "config describe topic chained"} {
-		all[line] = c.run("", line)
+		all[line] = c.asAdmin().Run(line)
 	}
 	for _, group := range restoredGroups {
 		offsets, err := client.Admin().Committed(c.t.Context(), group, false)
@@ -219,8 +214,8 @@ func (r restoreReport) ends() map[model.Partition]model.Offset {
 	return ends
 }
 
-func (c *securedCluster) restore(args ...string) (r restoreReport, _ error) {
-	out, err := c.command("", append([]string{"cluster", "restore", "--from", c.url(), "--require-signatures", "--json"}, args...)...)
+func (c *securedSite) restore(args ...string) (r restoreReport, _ error) {
+	out, err := c.onBucket().WithFlags(args...).Try("cluster restore --require-signatures --json --from", c.url())
 	if err != nil {
 		return r, fmt.Errorf("cluster restore: %w\n%s", err, out)
 	}
@@ -229,7 +224,7 @@ func (c *securedCluster) restore(args ...string) (r restoreReport, _ error) {
 }
 
 // awaitReport repeats a dry run until it finds something. Each run derives keys, so it pauses longer than await does.
-func (c *securedCluster) awaitReport(what string, found func(restoreReport) bool) {
+func (c *securedSite) awaitReport(what string, found func(restoreReport) bool) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
 		r, err := c.restore("--dry-run")
@@ -243,7 +238,7 @@ func (c *securedCluster) awaitReport(what string, found func(restoreReport) bool
 }
 
 // awaitBackups waits until the records are only in the bucket, and the backups have all that load has done.
-func (c *securedCluster) awaitBackups(client *barnabas.Client) {
+func (c *securedSite) awaitBackups(client *barnabas.Client) {
 	// The report shows an offset that is past the end. A group's earlier commits are in the same backup.
 	for _, group := range restoredGroups {
 		must(c.t, client.Admin().Commit(c.t.Context(), group, map[model.Partition]model.Offset{busy: 1 << 40}))
@@ -257,8 +252,8 @@ func (c *securedCluster) awaitBackups(client *barnabas.Client) {
 	})
 }
 
-func (c *securedCluster) hasLocalRecords(topic string) bool {
-	for _, n := range c.nodes {
+func (c *securedSite) hasLocalRecords(topic string) bool {
+	for _, n := range c.Nodes() {
 		names, err := filepath.Glob(filepath.Join(n.Data, topic+"-*", "*.log"))
 		must(c.t, err)
 		for _, name := range names {
@@ -271,7 +266,7 @@ func (c *securedCluster) hasLocalRecords(topic string) bool {
 }
 
 // checkRemoteReads reads evicted records, and their size, through the console, the HTTP API and the command line.
-func (c *securedCluster) checkRemoteReads() {
+func (c *securedSite) checkRemoteReads() {
 	get := c.browser()
 	for path, want := range map[string]string{
 		"/console/topics/events?from=oldest":                                                                "event-0-",
@@ -292,32 +287,32 @@ func (c *securedCluster) checkRemoteReads() {
 		var described struct {
 			Partitions [restoredPartitions]struct{ RemoteBytes int64 }
 		}
-		must(c.t, json.Unmarshal([]byte(c.run("", "topic describe --json "+topic)), &described))
+		must(c.t, json.Unmarshal([]byte(c.asAdmin().Run("topic describe --json "+topic)), &described))
 		for i, p := range described.Partitions {
 			if each := p.RemoteBytes * restoredPartitions / records; each < 500 || each > 600 {
 				c.t.Errorf("%s-%d has %d bytes in remote storage, which is %d per record", topic, i, p.RemoteBytes, each)
 			}
 		}
 	}
-	if out := c.run("", "topic describe events"); !strings.Contains(out, " MiB in remote storage\n") {
+	if out := c.asAdmin().Run("topic describe events"); !strings.Contains(out, " MiB in remote storage\n") {
 		c.t.Errorf("topic describe lacks the remote size:\n%s", out)
 	}
 }
 
 // checkNoSecrets looks for credentials in what a cluster shows and stores.
-func (c *securedCluster) checkNoSecrets() {
+func (c *securedSite) checkNoSecrets() {
 	get := c.browser()
 	texts := map[string]string{"the console": get("/console/cluster/nodes/1"), "the metrics": get("/metrics")}
 	for _, line := range []string{"config describe broker 1 --all --synonyms", "cluster status --json"} {
-		texts[line] = c.run("", line)
+		out, err := c.asAdmin().Try(line)
+		must(c.t, err)
+		texts[line] = out
 	}
-	for i, n := range c.nodes {
+	for i, n := range c.Nodes() {
 		texts[fmt.Sprint("the log of node ", i+1)] = n.Log()
 	}
-	wrong := exec.Command(node.Binary(c.t), "log", "verify", c.url())
-	wrong.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID="+accessKey, "AWS_SECRET_ACCESS_KEY=not-"+secretKey)
-	out, err := wrong.CombinedOutput()
-	if texts["the error for a wrong key"] = string(out); err == nil {
+	out, err := c.onBucket().WithEnv("AWS_SECRET_ACCESS_KEY=not-"+secretKey).Try("log verify", c.url())
+	if texts["the error for a wrong key"] = out; err == nil {
 		c.t.Errorf("a wrong key was accepted: %s", out)
 	}
 	newest := ""
@@ -339,7 +334,7 @@ func (c *securedCluster) checkNoSecrets() {
 }
 
 // readBackup returns the JSON of a backup, followed by its decoded records.
-func (c *securedCluster) readBackup(key string) string {
+func (c *securedSite) readBackup(key string) string {
 	object, err := c.store.client.GetObject(c.t.Context(), bucket, key, minio.GetObjectOptions{})
 	must(c.t, err)
 	defer object.Close()
@@ -354,7 +349,7 @@ func (c *securedCluster) readBackup(key string) string {
 }
 
 // destroyUnderLoad kills all nodes while a producer writes to busy, and returns how many records were acknowledged.
-func (c *securedCluster) destroyUnderLoad(client *barnabas.Client) (acked model.Offset) {
+func (c *securedSite) destroyUnderLoad(client *barnabas.Client) (acked model.Offset) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var producing sync.WaitGroup
 	producing.Go(func() {
@@ -365,9 +360,7 @@ func (c *securedCluster) destroyUnderLoad(client *barnabas.Client) (acked model.
 	})
 	defer cancel()
 	c.awaitReport("some of the records", func(r restoreReport) bool { return r.ends()[busy] > 0 })
-	for _, n := range c.nodes {
-		n.Kill()
-	}
+	c.Kill()
 	cancel()
 	producing.Wait()
 	return acked

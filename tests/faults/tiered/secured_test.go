@@ -6,16 +6,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -29,22 +26,24 @@ const (
 	backupPassword = "backup-password"
 )
 
-// securedCluster has TLS, SASL and ACLs for clients, and the cluster key between nodes. The super user admin is in the
+// securedSite has TLS, SASL and ACLs for clients, and the cluster key between nodes. The super user admin is in the
 // configuration, and other users are in the metadata.
-type securedCluster struct {
+type securedSite struct {
+	*node.Cluster
 	t            *testing.T
 	store        *seaweed
-	nodes        []*node.Node
+	entry        int    // The node that clients connect to.
 	http         string // The first node's.
 	tls          *tls.Config
 	keystore, ca string
 }
 
-func newSecuredCluster(t *testing.T, store *seaweed) *securedCluster {
+func newSecuredSite(t *testing.T, store *seaweed) *securedSite {
 	server := httptest.NewTLSServer(nil) // Only its certificate for 127.0.0.1 is used.
 	defer server.Close()
 	dir := t.TempDir()
-	c := &securedCluster{t: t, store: store, tls: &tls.Config{RootCAs: x509.NewCertPool()}, keystore: filepath.Join(dir, "broker.pem"), ca: filepath.Join(dir, "ca.pem")}
+	c := &securedSite{t: t, store: store, tls: &tls.Config{RootCAs: x509.NewCertPool()}, keystore: filepath.Join(dir, "broker.pem"), ca: filepath.Join(dir, "ca.pem")}
+	c.Cluster, c.entry = node.NewCluster(t), 1
 	c.tls.RootCAs.AddCert(server.Certificate())
 	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
 	must(t, err)
@@ -54,14 +53,14 @@ func newSecuredCluster(t *testing.T, store *seaweed) *securedCluster {
 	return c
 }
 
-func (c *securedCluster) url() string {
+func (c *securedSite) url() string {
 	return "s3://" + bucket + "/cluster?region=test&endpoint=" + c.store.endpoint
 }
 
 // addNode returns the next node without starting it.
-func (c *securedCluster) addNode() *node.Node {
+func (c *securedSite) addNode() *node.Node {
 	options := []string{
-		fmt.Sprint("node.id=", len(c.nodes)+1), "listeners=CLIENTS://127.0.0.1:0,NODES://127.0.0.1:0", "inter.broker.listener.name=NODES",
+		"listeners=CLIENTS://127.0.0.1:0,NODES://127.0.0.1:0", "inter.broker.listener.name=NODES",
 		"listener.security.protocol.map=CLIENTS:SASL_SSL,NODES:PLAINTEXT", "cluster.key=" + strings.Repeat("k", 43) + "=",
 		"ssl.keystore.location=" + c.keystore, "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
 		`listener.name.clients.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="` + adminPassword + `";`,
@@ -71,45 +70,33 @@ func (c *securedCluster) addNode() *node.Node {
 		"remote.storage.url=" + c.url(), "remote.storage.access.key.id=" + accessKey, "remote.storage.secret.access.key=" + secretKey,
 		"remote.storage.backup.interval.ms=500", "remote.storage.backup.password=" + backupPassword,
 	}
-	if len(c.nodes) > 0 {
-		options = append(options, "cluster.join="+c.nodes[0].Addrs[1])
+	if len(c.IDs()) > 0 {
+		options = append(options, "cluster.join="+c.Node(1).Addrs[1])
 	} else {
 		c.http = node.FreeAddr(c.t)
 		options = append(options, "http.listen="+c.http, "http.tls=true")
 	}
-	c.nodes = append(c.nodes, node.New(c.t, options...))
-	return c.nodes[len(c.nodes)-1]
+	return c.Add(len(c.IDs())+1, options...)
 }
 
-// command runs barnabas with the bucket's credentials and the passwords in its environment.
-func (c *securedCluster) command(stdin string, args ...string) (string, error) {
-	cmd := exec.Command(node.Binary(c.t), args...)
-	cmd.Stdin = strings.NewReader(stdin)
-	cmd.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID="+accessKey, "AWS_SECRET_ACCESS_KEY="+secretKey, "BARNABAS_PASSWORD="+adminPassword,
-		"BARNABAS_REMOTE_STORAGE_BACKUP_PASSWORD="+backupPassword)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+// onBucket is for commands that read the bucket and need no broker.
+func (c *securedSite) onBucket() node.CLI {
+	return node.NewCLI(c.t).WithEnv("AWS_ACCESS_KEY_ID="+accessKey, "AWS_SECRET_ACCESS_KEY="+secretKey, "BARNABAS_REMOTE_STORAGE_BACKUP_PASSWORD="+backupPassword)
 }
 
-// run runs a command line as admin.
-func (c *securedCluster) run(stdin, line string) string {
-	c.t.Helper()
-	out, err := c.command(stdin, slices.Concat(strings.Fields(line), []string{"-b", c.nodes[0].Addr, "--ca", c.ca, "--sasl", "PLAIN", "--user", "admin"})...)
-	if err != nil {
-		c.t.Fatalf("barnabas %s: %v\n%s", line, err, out)
-	}
-	return out
+func (c *securedSite) asAdmin() node.CLI {
+	return c.Node(c.entry).CLI().WithEnv("BARNABAS_PASSWORD="+adminPassword).WithFlags("--ca", c.ca, "--sasl", "PLAIN", "--user", "admin")
 }
 
-func (c *securedCluster) dial(m sasl.Mechanism) *barnabas.Client {
-	client, err := barnabas.Dial(c.t.Context(), c.nodes[0].Addr, barnabas.TLS(c.tls), barnabas.SASL(m))
+func (c *securedSite) dial(m sasl.Mechanism) *barnabas.Client {
+	client, err := barnabas.Dial(c.t.Context(), c.Node(c.entry).Addr, barnabas.TLS(c.tls), barnabas.SASL(m))
 	must(c.t, err)
 	c.t.Cleanup(func() { _ = client.Close() })
 	return client
 }
 
 // browser logs in to the console as admin. It returns a function that gets a page, or a route of the HTTP API.
-func (c *securedCluster) browser() func(path string) string {
+func (c *securedSite) browser() func(path string) string {
 	jar, _ := cookiejar.New(nil)
 	client := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: c.tls.Clone()}}
 	c.t.Cleanup(client.CloseIdleConnections)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -29,22 +28,21 @@ func TestMovedPartitionReadsItsHistoryFromS3(t *testing.T) {
 		return
 	}
 	const segmentBytes, records = 2 << 20, 40 << 20 / recordBytes
-	c := startCluster(t, startSeaweed(t), 3)
+	c := newHistory(t, startSeaweed(t), 3)
 	c.fill("events", segmentBytes, records)
-	c.run("topic alter events -c remote.storage.enable=true -c local.retention.bytes=1")
+	c.Run("topic alter events -c remote.storage.enable=true -c local.retention.bytes=1")
 	c.awaitEviction("events", 2*segmentBytes)
 	c.readAll("events", records)
 
 	if copied := c.moveToNode2("events"); copied > 2*segmentBytes {
 		t.Errorf("the new replica holds %d bytes", copied)
 	}
-	c.nodes[1].Stop()
-	c.nodes[1].Again()
+	c.Restart(2)
 	c.readAll("events", records)
 
-	c.run("topic delete events --yes")
+	c.Run("topic delete events --yes")
 	await(t, "the segments are deleted", func() bool { return len(c.store.segments()) == 0 })
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes() {
 		if strings.Contains(n.Log(), secretKey) {
 			t.Error("a log has the secret key")
 		}
@@ -53,46 +51,40 @@ func TestMovedPartitionReadsItsHistoryFromS3(t *testing.T) {
 
 const recordBytes = 16 << 10
 
-type testCluster struct {
+// history writes long topics to a cluster with a bucket, and follows where their segments are.
+type history struct {
+	*node.Cluster
 	t      *testing.T
 	store  *seaweed
-	nodes  []*node.Node // Node 1 comes first.
 	client *barnabas.Client
 	// noise follows the offset in each record's value. It does not compress.
 	noise []byte
 }
 
-func startCluster(t *testing.T, store *seaweed, nodes int) *testCluster {
-	c := &testCluster{t: t, store: store, noise: make([]byte, 4<<20)}
+func newHistory(t *testing.T, store *seaweed, nodes int) *history {
+	c := &history{t: t, store: store, noise: make([]byte, 4<<20)}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(c.noise)
-	c.nodes = node.Cluster{Size: nodes, OptionsOf: func(id int) []string {
-		return []string{
-			fmt.Sprint("node.id=", id), "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=200", "remote.log.manager.task.interval.ms=500",
-			"remote.storage.url=s3://" + bucket + "/cluster?region=test&endpoint=" + store.endpoint,
-			"remote.storage.access.key.id=" + accessKey, "remote.storage.secret.access.key=" + secretKey,
-		}
-	}}.Start(t)
+	c.Cluster = node.NewCluster(t,
+		"log.initial.task.delay.ms=0", "log.retention.check.interval.ms=200", "remote.log.manager.task.interval.ms=500",
+		"remote.storage.url=s3://"+bucket+"/cluster?region=test&endpoint="+store.endpoint,
+		"remote.storage.access.key.id="+accessKey, "remote.storage.secret.access.key="+secretKey)
+	for id := 1; id <= nodes; id++ {
+		c.Join(id)
+	}
+	c.CLI = c.Node(1).CLI()
 	var err error
-	c.client, err = barnabas.Dial(t.Context(), c.nodes[0].Addr)
+	c.client, err = barnabas.Dial(t.Context(), c.Node(1).Addr)
 	must(t, err)
 	t.Cleanup(func() { _ = c.client.Close() })
 	return c
 }
 
-// run runs a barnabas command line.
-func (c *testCluster) run(line string) {
-	c.t.Helper()
-	if out, err := exec.Command(node.Binary(c.t), append(strings.Fields(line), "-b", c.nodes[0].Addr)...).CombinedOutput(); err != nil {
-		c.t.Fatalf("barnabas %s: %v\n%s", line, err, out)
-	}
-}
-
-func (c *testCluster) noiseAt(offset int) []byte {
+func (c *history) noiseAt(offset int) []byte {
 	return c.noise[offset%256*recordBytes:][8:recordBytes]
 }
 
 // fill creates a topic with one replica, on node 1, and writes to it.
-func (c *testCluster) fill(topic string, segmentBytes, records int) {
+func (c *history) fill(topic string, segmentBytes, records int) {
 	ctx := c.t.Context()
 	must(c.t, c.client.Admin().CreateTopics(ctx, admin.NewTopic{
 		Name: topic, Placed: [][]model.NodeID{{1}}, Config: map[string]string{"segment.bytes": fmt.Sprint(segmentBytes)},
@@ -106,7 +98,7 @@ func (c *testCluster) fill(topic string, segmentBytes, records int) {
 }
 
 // readAll reads and checks the records that fill wrote.
-func (c *testCluster) readAll(topic string, records int) {
+func (c *history) readAll(topic string, records int) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
 	defer cancel()
 	i := 0
@@ -122,7 +114,7 @@ func (c *testCluster) readAll(topic string, records int) {
 }
 
 // localSegments returns the number and total size of a topic's segments on a node.
-func (c *testCluster) localSegments(n *node.Node, topic string) (count int, size int64) {
+func (c *history) localSegments(n *node.Node, topic string) (count int, size int64) {
 	names, err := filepath.Glob(filepath.Join(n.Data, topic+"-0", "*.log"))
 	must(c.t, err)
 	for _, name := range names {
@@ -133,20 +125,20 @@ func (c *testCluster) localSegments(n *node.Node, topic string) (count int, size
 	return len(names), size
 }
 
-func (c *testCluster) awaitEviction(topic string, atMost int64) {
+func (c *history) awaitEviction(topic string, atMost int64) {
 	await(c.t, "the segments are evicted", func() bool {
-		_, size := c.localSegments(c.nodes[0], topic)
+		_, size := c.localSegments(c.Node(1), topic)
 		return size <= atMost
 	})
 }
 
 // moveToNode2 moves a topic's only replica, and returns its size on node 2.
-func (c *testCluster) moveToNode2(topic string) int64 {
-	c.run("partition move " + topic + " -p 0 --to 2 --yes")
+func (c *history) moveToNode2(topic string) int64 {
+	c.Run("partition move " + topic + " -p 0 --to 2 --yes")
 	await(c.t, "the partition has moved", func() bool {
-		count, _ := c.localSegments(c.nodes[0], topic)
+		count, _ := c.localSegments(c.Node(1), topic)
 		return count == 0
 	})
-	_, size := c.localSegments(c.nodes[1], topic)
+	_, size := c.localSegments(c.Node(2), topic)
 	return size
 }

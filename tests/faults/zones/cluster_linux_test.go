@@ -3,12 +3,9 @@
 package zones
 
 import (
-	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,36 +18,33 @@ import (
 // stepTimeout is the timeout for any step on a busy machine.
 const stepTimeout = 2 * time.Minute
 
-// cluster is a set of processes with the manual's settings. Only the delays are shorter.
-type cluster struct {
+// region is the racks of a cluster with the manual's settings. Only the delays are shorter.
+type region struct {
+	*node.Cluster
 	t      *testing.T
-	seeds  []string
-	nodes  []*node.Node // By id, from 1.
-	racks  []string
+	racks  []string // By node ID, from 1.
 	client *kgo.Client
 }
 
-func newCluster(t *testing.T) *cluster {
-	return &cluster{t: t, seeds: []string{node.FreeAddr(t), node.FreeAddr(t), node.FreeAddr(t)}}
+func newRegion(t *testing.T) *region {
+	c := node.NewCluster(t,
+		"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500", "leader.imbalance.check.interval.seconds=2", "cluster.balancer.delay.ms=1000",
+		"replica.replacement.delay.ms=10000", "replica.replacement.rack.delay.ms=10000", "offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6")
+	c.Bootstrap(3)
+	return &region{Cluster: c, t: t}
 }
 
 // add starts a node in each of the racks, all at once.
-func (c *cluster) add(racks ...string) {
-	first := len(c.nodes)
+func (c *region) add(racks ...string) {
 	for _, rack := range racks {
-		n := node.New(c.t, fmt.Sprint("node.id=", len(c.nodes)+1), "broker.rack="+rack, "cluster.join="+strings.Join(c.seeds, ","), "cluster.bootstrap.expect=3",
-			"broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500", "leader.imbalance.check.interval.seconds=2", "cluster.balancer.delay.ms=1000",
-			"replica.replacement.delay.ms=10000", "replica.replacement.rack.delay.ms=10000", "offsets.topic.num.partitions=6", "transaction.state.log.num.partitions=6")
-		c.mountDisk(filepath.Dir(n.Data))
-		c.t.Cleanup(n.Kill) // The last nodes to stop would wait for a quorum.
-		if n.Addr = node.FreeAddr(c.t); len(c.nodes) < len(c.seeds) {
-			n.Addr = c.seeds[len(c.nodes)]
-		}
-		c.nodes, c.racks = append(c.nodes, n), append(c.racks, rack)
+		disk := node.MountTmpfs(c.t, c.t.TempDir(), "4g") // The balancer acts on disk usage, so it must not see the machine's.
+		c.racks = append(c.racks, rack)
+		c.Add(len(c.racks), "broker.rack="+rack).Data = filepath.Join(disk, "data")
 	}
-	node.StartAll(c.nodes[first:]...)
+	c.Launch()
+	c.CLI = c.At(c.Seeds()...).WithTimeout(2 * stepTimeout) // Commands must cope with bootstrap servers that are down.
 	if c.client == nil {
-		client, err := kgo.NewClient(kgo.SeedBrokers(node.Seeds(c.nodes)...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.Seeds()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 			kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(50*time.Millisecond))
 		if err != nil {
 			c.t.Fatal(err)
@@ -60,47 +54,17 @@ func (c *cluster) add(racks ...string) {
 	}
 }
 
-// mountDisk gives a node a file system of its own. The balancer acts on disk usage, so it must not see the machine's.
-func (c *cluster) mountDisk(dir string) {
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=4g"); err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-}
-
-func (c *cluster) each(rack string, do func(*node.Node)) {
-	for i, n := range c.nodes {
-		if c.racks[i] == rack {
-			do(n)
+func (c *region) nodesIn(rack string) (ids []int) {
+	for i, r := range c.racks {
+		if r == rack {
+			ids = append(ids, i+1)
 		}
 	}
-}
-
-// try runs a command, and returns its standard output, followed by its standard error if it fails.
-func (c *cluster) try(line string) (string, error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*stepTimeout)
-	defer cancel()
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, node.Binary(c.t), append(strings.Fields(line), "-b", strings.Join(node.Seeds(c.nodes), ","))...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return string(out) + stderr.String(), err
-	}
-	return string(out), nil
-}
-
-func (c *cluster) run(line string) string {
-	c.t.Helper()
-	out, err := c.try(line)
-	if err != nil {
-		c.t.Fatalf("%s: %v\n%s", line, err, out)
-	}
-	return out
+	return ids
 }
 
 // fill writes records of 1 kB to each partition of a topic.
-func (c *cluster) fill(topic string, partitions int32, each int) {
+func (c *region) fill(topic string, partitions int32, each int) {
 	c.t.Helper()
 	var records []*kgo.Record
 	for i := range int(partitions) * each {
@@ -117,7 +81,7 @@ type placement struct {
 	racks      []string
 }
 
-func (c *cluster) await(what string, check func(placement) error) {
+func (c *region) await(what string, check func(placement) error) {
 	c.t.Helper()
 	for began := time.Now(); ; time.Sleep(250 * time.Millisecond) {
 		m, err := kadm.NewClient(c.client).Metadata(c.t.Context())
@@ -131,7 +95,7 @@ func (c *cluster) await(what string, check func(placement) error) {
 			return
 		}
 		if time.Since(began) > stepTimeout {
-			status, _ := c.try("cluster status")
+			status, _ := c.Try("cluster status")
 			c.t.Fatalf("waiting until %s: %v\n%s", what, err, status)
 		}
 	}
@@ -139,13 +103,13 @@ func (c *cluster) await(what string, check func(placement) error) {
 
 // awaitSurvival waits until the partitions are in three racks, and the status says that the cluster has come to rest
 // and survives.
-func (c *cluster) awaitSurvival(when string) {
+func (c *region) awaitSurvival(when string) {
 	c.t.Helper()
 	c.await("the cluster survives any rack "+when, func(p placement) error {
 		if err := p.isSpread(); err != nil {
 			return err
 		}
-		out, err := c.try("cluster health")
+		out, err := c.Output("cluster health")
 		if err != nil || !strings.Contains(out, " 0 moving: all is well\nSurvives the loss of any one rack.\n") {
 			return fmt.Errorf("cluster health: %v\n%s", err, out)
 		}

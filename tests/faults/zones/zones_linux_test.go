@@ -20,26 +20,24 @@ func TestClusterRunsItself(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return
 	}
-	c := newCluster(t)
+	c := newRegion(t)
 	c.add("a", "a", "a", "b", "b", "b", "c", "c", "c") // The three seeds, which are the first voters, share a rack.
-	c.run("topic create ballast -p 36 -r 3")
+	c.Run("topic create ballast -p 36 -r 3")
 	c.fill("ballast", 36, 200)
-	l := ledger.Open(t, 3, node.Seeds(c.nodes)...)
+	l := ledger.Open(t, 3, c.Seeds()...)
 	l.Copy()
 	l.GoesOn("at the start")
 
 	lose := func(rack string, meanwhile func()) {
 		c.awaitSurvival("before the loss of rack " + rack)
-		c.run("cluster health --wait 2m --without " + rack)
-		c.each(rack, (*node.Node).Kill)
+		c.Run("cluster health --wait 2m --without " + rack)
+		c.Kill(c.nodesIn(rack)...)
 		l.GoesOn("without rack " + rack)
 		meanwhile()
-		var returning []*node.Node
-		c.each(rack, func(n *node.Node) { returning = append(returning, n) })
-		node.StartAll(returning...)
+		c.Launch(c.nodesIn(rack)...)
 	}
 	lose("a", func() {
-		if out, err := c.try("cluster health --without b"); err == nil || !strings.Contains(out, "cannot be stopped now") {
+		if out, err := c.Try("cluster health --without b"); err == nil || !strings.Contains(out, "cannot be stopped now") {
 			t.Errorf("while rack a is down, rack b may be stopped too: %v\n%s", err, out)
 		}
 	})
@@ -50,26 +48,26 @@ func TestClusterRunsItself(t *testing.T) {
 	c.awaitSurvival("after the outages")
 
 	c.add("a", "b", "c")
-	c.await("twelve nodes have their shares", func(p placement) error { return p.isEven(len(c.nodes)) })
+	c.await("twelve nodes have their shares", func(p placement) error { return p.isEven(len(c.IDs())) })
 	c.awaitSurvival("with twelve nodes")
 	l.GoesOn("with twelve nodes")
 
 	leaving := []int32{1, 4, 7}
 	for _, id := range leaving {
-		c.run(fmt.Sprint("cluster drain ", id))
+		c.Run(fmt.Sprint("cluster drain ", id))
 	}
 	c.await("the drained nodes are empty", func(p placement) error { return p.avoids(leaving...) })
-	c.run("cluster health --without 1,4,7 --wait 2m")
+	c.Run("cluster health --without 1,4,7 --wait 2m")
 	for _, id := range leaving {
-		c.nodes[id-1].Stop()
+		c.Stop(int(id))
 	}
 	l.GoesOn("with nine nodes again")
-	c.await("nine nodes have their shares", func(p placement) error { return p.isEven(len(c.nodes) - len(leaving)) })
-	c.run("cluster health --without b --wait 2m")
-	c.each("b", (*node.Node).Kill)
+	c.await("nine nodes have their shares", func(p placement) error { return p.isEven(len(c.IDs()) - len(leaving)) })
+	c.Run("cluster health --without b --wait 2m")
+	c.Kill(c.nodesIn("b")...)
 	l.GoesOn("without rack b again")
 	l.Close()
-	if got := strings.Count(c.run("consume ballast --from-beginning -o :end"), "\n"); got != 36*200 {
+	if got := strings.Count(c.Run("consume ballast --from-beginning -o :end"), "\n"); got != 36*200 {
 		t.Errorf("ballast has %d records", got)
 	}
 }
