@@ -120,7 +120,7 @@ func measureCloud(binary, config string, loads []cloudLoad, results map[string]c
 	if len(loads) == 0 {
 		return nil
 	}
-	c := &cloudCluster{}
+	c := &cloudBench{}
 	defer c.remove()
 	if err := c.start(binary); err != nil {
 		return err
@@ -146,7 +146,7 @@ func measureCloud(binary, config string, loads []cloudLoad, results map[string]c
 	return err
 }
 
-func (c *cloudCluster) createTopic(name string, partitions, replicas int, config string) error {
+func (c *cloudBench) createTopic(name string, partitions, replicas int, config string) error {
 	create := []string{"topic", "create", name, "-b", c.cluster[0].addr, "--replicas", strconv.Itoa(replicas), "-p", strconv.Itoa(partitions)}
 	if config != "" {
 		create = append(create, "-c", config)
@@ -157,7 +157,7 @@ func (c *cloudCluster) createTopic(name string, partitions, replicas int, config
 	return c.syncVolumes() // A load does not pay for the writes of the previous one.
 }
 
-func (c *cloudCluster) syncVolumes() error {
+func (c *cloudBench) syncVolumes() error {
 	for _, v := range c.volumes {
 		if _, err := tool("sync", "--file-system", v.dir); err != nil {
 			return err
@@ -166,7 +166,7 @@ func (c *cloudCluster) syncVolumes() error {
 	return nil
 }
 
-func (c *cloudCluster) measure(l cloudLoad, config string) (r cloudResult, err error) {
+func (c *cloudBench) measure(l cloudLoad, config string) (r cloudResult, err error) {
 	addr := c.cluster[0].addr
 	if l.partitions == 0 {
 		time.Sleep(time.Second) // The volumes no longer count as having live I/O.

@@ -17,7 +17,7 @@ type heavyWork struct {
 	// aftermath is how long the live load goes on after the work.
 	aftermath time.Duration
 	// prepare creates the topic while the volumes are not throttled, and returns what is measured.
-	prepare func(c *cloudCluster, topic, config string, bytes float64) (run func() error, err error)
+	prepare func(c *cloudBench, topic, config string, bytes float64) (run func() error, err error)
 }
 
 // Each takes about 15 stretched seconds.
@@ -36,7 +36,7 @@ func backlogLoad(bytes float64) produceLoad {
 	return produceLoad{partitions: clusterSize, batch: 256 << 10, connections: clusterSize, bytes: bytes}
 }
 
-func (c *cloudCluster) createBacklog(topic, config string, replicas int, bytes float64) error {
+func (c *cloudBench) createBacklog(topic, config string, replicas int, bytes float64) error {
 	if err := c.createTopic(topic, clusterSize, replicas, config); err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (c *cloudCluster) createBacklog(topic, config string, replicas int, bytes f
 }
 
 // evict drops a topic from the page cache, with other processes because this one must not use the volumes.
-func (c *cloudCluster) evict(topic string) error {
+func (c *cloudBench) evict(topic string) error {
 	err := c.syncVolumes()
 	for _, v := range c.volumes {
 		_, findErr := tool("find", v.dir, "-ignore_readdir_race", "-path", "*/"+topic+"-*/*.log", "-exec", "dd", "if={}", "iflag=nocache", "count=0", "status=none", ";")
@@ -57,7 +57,7 @@ func (c *cloudCluster) evict(topic string) error {
 }
 
 // prepareBackfill has one replica, because only the leaders read.
-func prepareBackfill(c *cloudCluster, topic, config string, bytes float64) (func() error, error) {
+func prepareBackfill(c *cloudBench, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
 		r, err := benchRow("consume", "-b", c.cluster[0].addr, "--topic", topic, "--bytes", scaledBytes(bytes), "--connections", strconv.Itoa(clusterSize))
 		if read := r.MBps * r.Seconds * 1e6; err == nil && read < 0.95*bytes**scale {
@@ -67,32 +67,32 @@ func prepareBackfill(c *cloudCluster, topic, config string, bytes float64) (func
 	}, c.createBacklog(topic, config, 1, bytes)
 }
 
-func prepareBulk(c *cloudCluster, topic, config string, bytes float64) (func() error, error) {
+func prepareBulk(c *cloudBench, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
 		_, err := backlogLoad(bytes).run(c.cluster[0].addr, topic)
 		return err
 	}, c.createTopic(topic, clusterSize, clusterSize, config)
 }
 
-func prepareWide(c *cloudCluster, topic, config string, _ float64) (func() error, error) {
+func prepareWide(c *cloudBench, topic, config string, _ float64) (func() error, error) {
 	return func() error {
 		_, err := wideLoad.run(c.cluster[0].addr, topic)
 		return err
 	}, c.createTopic(topic, wideLoad.partitions, clusterSize, config)
 }
 
-func prepareUnsynced(c *cloudCluster, topic, _ string, bytes float64) (func() error, error) {
+func prepareUnsynced(c *cloudBench, topic, _ string, bytes float64) (func() error, error) {
 	return prepareBulk(c, topic, "durability=os", bytes)
 }
 
-func prepareRebuild(c *cloudCluster, topic, config string, bytes float64) (func() error, error) {
+func prepareRebuild(c *cloudBench, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
 		return barnabas("topic", "set-replication-factor", topic, "-r", strconv.Itoa(clusterSize), "-b", c.cluster[0].addr)
 	}, c.createBacklog(topic, config, 1, bytes)
 }
 
 // prepareCompaction writes each key ten times. The work ends when half of the log has been removed.
-func prepareCompaction(c *cloudCluster, topic, _ string, bytes float64) (func() error, error) {
+func prepareCompaction(c *cloudBench, topic, _ string, bytes float64) (func() error, error) {
 	ctx := context.Background()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.cluster[0].addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
@@ -118,7 +118,7 @@ func prepareCompaction(c *cloudCluster, topic, _ string, bytes float64) (func() 
 const headStart = 100 * time.Millisecond
 
 // start prepares the work and starts it. done is closed when it has ended, after which wait returns its MB/s.
-func (w *heavyWork) start(c *cloudCluster, topic, config string) (done <-chan struct{}, wait func() (float64, error), err error) {
+func (w *heavyWork) start(c *cloudBench, topic, config string) (done <-chan struct{}, wait func() (float64, error), err error) {
 	c.throttle(false)
 	run, err := w.prepare(c, topic, config, w.bytes)
 	if c.throttle(true); err != nil {
@@ -138,7 +138,7 @@ func (w *heavyWork) start(c *cloudCluster, topic, config string) (done <-chan st
 	return ended, func() (float64, error) { <-ended; return mbps, runErr }, nil
 }
 
-func (c *cloudCluster) throttle(on bool) {
+func (c *cloudBench) throttle(on bool) {
 	for _, v := range c.volumes {
 		v.throttled.Store(on)
 	}

@@ -3,14 +3,9 @@ package main
 import (
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/barnabas-log/barnabas/tests/harness/kafka"
-	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // zoneRoundTrip is the round trip between availability zones, in real time.
@@ -18,15 +13,15 @@ const zoneRoundTrip = time.Millisecond
 
 func stretched(d time.Duration) time.Duration { return d * time.Duration(*stretch) }
 
-// cloudCluster has a volume for each node, and a link between zones in front of each listener.
-type cloudCluster struct {
+// cloudBench has a volume for each node, and a link between zones in front of each listener.
+type cloudBench struct {
 	cluster
 	volumes []*volume
 	links   []net.Listener
 }
 
 // start starts three nodes of a Barnabas binary, or of Kafka if binary is empty. The caller must call remove.
-func (c *cloudCluster) start(binary string) (err error) {
+func (c *cloudBench) start(binary string) (err error) {
 	// The first half is for clients and replication, the second for the controllers.
 	var ports [2 * clusterSize]int
 	var advertised [2 * clusterSize]string
@@ -48,32 +43,18 @@ func (c *cloudCluster) start(binary string) (err error) {
 		if err := v.create(*cloud); err != nil {
 			return err
 		}
-		cmd, err := nodeCommand(binary, home, ports[i], ports[clusterSize+i], []string{
+		_, err := c.add(member{binary: binary, home: home, addr: advertised[i], port: ports[i], controller: ports[clusterSize+i], settings: []string{
 			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.dirs=" + filepath.Join(v.dir, "data"),
 			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CONTROLLER://%s", advertised[i], advertised[clusterSize+i]),
-		})
-		b := newBroker("cloud", advertised[i], binary != "")
-		if err == nil {
-			err = b.Start(cmd)
-		}
+		}})
 		if err != nil {
 			return err
 		}
-		c.cluster = append(c.cluster, b)
 	}
 	return c.awaitHealthy()
 }
 
-func nodeCommand(binary, home string, port, controller int, settings []string) (*exec.Cmd, error) {
-	if binary == "" {
-		return kafkaNode(home, port, controller, settings)
-	}
-	file := filepath.Join(home, "server.properties")
-	err := os.WriteFile(file, []byte(kafka.Properties(home, port, controller, settings...)), 0o644)
-	return exec.Command(binary, node.Serve{Config: file}.Args()...), err
-}
-
-func (c *cloudCluster) awaitHealthy() error {
+func (c *cloudBench) awaitHealthy() error {
 	for _, b := range c.cluster {
 		if err := barnabas("cluster", "status", "--wait", "5m", "-b", b.addr); err != nil {
 			return err
@@ -83,7 +64,7 @@ func (c *cloudCluster) awaitHealthy() error {
 }
 
 // cutPower cuts the power of all nodes, and returns the time from their start until all partitions are in sync.
-func (c *cloudCluster) cutPower() (time.Duration, error) {
+func (c *cloudBench) cutPower() (time.Duration, error) {
 	for _, v := range c.volumes {
 		v.poweredOff.Store(true)
 	}
@@ -103,7 +84,7 @@ func (c *cloudCluster) cutPower() (time.Duration, error) {
 	return time.Since(began), err
 }
 
-func (c *cloudCluster) remove() {
+func (c *cloudBench) remove() {
 	c.kill()
 	for _, l := range c.links {
 		l.Close()

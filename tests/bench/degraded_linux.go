@@ -64,13 +64,13 @@ func (s degradedSystem) measure(ctx context.Context, rows []degradedRow, partiti
 	if len(rows) == 0 {
 		return nil
 	}
-	c := &degradedCluster{partitions: partitions}
+	c := &degradedBench{partitions: partitions}
 	defer c.remove()
 	if err := c.start(ctx, s, rows[0].nodes); err != nil {
 		return err
 	}
 	for i, row := range rows {
-		t := &trial{degradedCluster: c, row: row, warmUp: clientWarmUp}
+		t := &trial{degradedBench: c, row: row, warmUp: clientWarmUp}
 		if s.binary == "" && i == 0 {
 			t.warmUp = jvmWarmUp
 		}
@@ -83,7 +83,7 @@ func (s degradedSystem) measure(ctx context.Context, rows []degradedRow, partiti
 
 // trial is one run of a row.
 type trial struct {
-	*degradedCluster
+	*degradedBench
 	row     degradedRow
 	warmUp  time.Duration
 	bad     []int32

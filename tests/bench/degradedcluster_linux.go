@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -22,9 +20,9 @@ const (
 	settleTimeout = 10 * time.Minute
 )
 
-// degradedCluster has three racks, and a volume and a host for each node. Node i has the id i+1. The first three vote.
-type degradedCluster struct {
-	cloudCluster
+// degradedBench has three racks, and a volume and a host for each node. Node i has the id i+1. The first three vote.
+type degradedBench struct {
+	cloudBench
 	network    packetNetwork
 	client     *kgo.Client // Its seed brokers are the nodes, in order.
 	partitions int32
@@ -33,7 +31,7 @@ type degradedCluster struct {
 func rackOf(id int32) int32 { return id % clusterSize }
 
 // start starts the nodes and creates the topic. The caller must call remove.
-func (c *degradedCluster) start(ctx context.Context, s degradedSystem, nodes int32) (err error) {
+func (c *degradedBench) start(ctx context.Context, s degradedSystem, nodes int32) (err error) {
 	if err := c.network.create(1 + nodes); err != nil {
 		return err
 	}
@@ -48,7 +46,7 @@ func (c *degradedCluster) start(ctx context.Context, s degradedSystem, nodes int
 	return c.createSteadyTopic(ctx)
 }
 
-func (c *degradedCluster) addNode(binary, home string, id int32) error {
+func (c *degradedBench) addNode(binary, home string, id int32) error {
 	v := &volume{dir: filepath.Join(home, "volume")}
 	c.volumes = append(c.volumes, v)
 	if err := v.create("ext4"); err != nil {
@@ -59,31 +57,21 @@ func (c *degradedCluster) addNode(binary, home string, id int32) error {
 	for voter := int32(1); voter <= clusterSize; voter++ {
 		voters = append(voters, fmt.Sprintf("%d@%s:%d", voter, hostAddress(voter), controllerPort))
 	}
-	b := newBroker("degraded", fmt.Sprint(hostAddress(id), ":", brokerPort), binary != "")
-	roles, listeners := "broker", "PLAINTEXT://"+b.addr
+	addr := fmt.Sprint(hostAddress(id), ":", brokerPort)
+	roles, listeners := "broker", "PLAINTEXT://"+addr
 	if id <= clusterSize {
 		roles, listeners = "broker,controller", fmt.Sprintf("%s,CONTROLLER://%s:%d", listeners, hostAddress(id), controllerPort)
 	}
-	cmd, err := nodeCommand(binary, home, brokerPort, controllerPort, []string{
+	_, err := c.add(member{binary: binary, home: home, addr: addr, logsToFile: true, namespace: c.network.namespaces[id], settings: []string{
 		fmt.Sprint("node.id=", id), fmt.Sprint("broker.rack=rack", rackOf(id)), "process.roles=" + roles, "log.dirs=" + filepath.Join(v.dir, "data"),
 		"controller.quorum.voters=" + strings.Join(voters, ","), "listeners=" + listeners, "advertised.listeners=" + listeners,
-	})
-	if err != nil {
-		return err
-	}
-	if cmd.Stderr, err = os.Create(filepath.Join(home, "node.log")); err != nil { // It stays open for restarts.
-		return err
-	}
-	if err := c.network.on(id, func() error { return b.Start(cmd) }); err != nil {
-		return err
-	}
-	c.cluster = append(c.cluster, b)
-	return nil
+	}})
+	return err
 }
 
 // newClient returns a client that refreshes metadata as soon as Java's does. With franz-go's default, even a quick
 // failover can take 5 s.
-func (c *degradedCluster) newClient(options ...kgo.Opt) (*kgo.Client, error) {
+func (c *degradedBench) newClient(options ...kgo.Opt) (*kgo.Client, error) {
 	var seeds []string
 	for _, b := range c.cluster {
 		seeds = append(seeds, b.addr)
@@ -94,7 +82,7 @@ func (c *degradedCluster) newClient(options ...kgo.Opt) (*kgo.Client, error) {
 }
 
 // createSteadyTopic creates the topic once all nodes have registered, and writes to each partition.
-func (c *degradedCluster) createSteadyTopic(ctx context.Context) error {
+func (c *degradedBench) createSteadyTopic(ctx context.Context) error {
 	admin := kadm.NewClient(c.client)
 	// Kafka limits the records of one metadata operation.
 	const step = 5000
@@ -135,7 +123,7 @@ func retryUntilSettled(ctx context.Context, try func() error) error {
 }
 
 // partitionsAt returns one node's metadata of the topic.
-func (c *degradedCluster) partitionsAt(ctx context.Context, id int32) ([]kmsg.MetadataResponseTopicPartition, error) {
+func (c *degradedBench) partitionsAt(ctx context.Context, id int32) ([]kmsg.MetadataResponseTopicPartition, error) {
 	q := kmsg.NewPtrMetadataRequest()
 	q.Topics = []kmsg.MetadataRequestTopic{{Topic: new(steadyTopic)}}
 	m, err := q.RequestWith(ctx, c.client.SeedBrokers()[id-1])
@@ -146,7 +134,7 @@ func (c *degradedCluster) partitionsAt(ctx context.Context, id int32) ([]kmsg.Me
 }
 
 // settle waits until all nodes report full ISRs, and elects the preferred leaders.
-func (c *degradedCluster) settle(ctx context.Context) error {
+func (c *degradedBench) settle(ctx context.Context) error {
 	return retryUntilSettled(ctx, func() error {
 		for i := range int32(len(c.cluster)) {
 			partitions, err := c.partitionsAt(ctx, i+1)
@@ -167,22 +155,16 @@ func (c *degradedCluster) settle(ctx context.Context) error {
 	})
 }
 
-func (c *degradedCluster) activeController(ctx context.Context) (id int32, err error) {
-	q := kmsg.NewPtrDescribeQuorumRequest()
-	q.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
-	err = retryUntilSettled(ctx, func() error {
-		r, err := q.RequestWith(ctx, c.client.SeedBrokers()[0])
-		if err != nil || len(r.Topics) == 0 {
-			return errors.Join(err, errors.New("there is no active controller"))
-		}
-		id = r.Topics[0].Partitions[0].LeaderID
-		return kerr.ErrorForCode(r.Topics[0].Partitions[0].ErrorCode)
+func (c *degradedBench) activeController(ctx context.Context) (id int32, err error) {
+	err = retryUntilSettled(ctx, func() (err error) {
+		id, _, err = describeQuorum(ctx, c.client)
+		return err
 	})
 	return id, err
 }
 
 // heal ends all faults of the network and the volumes. It also lifts the volumes' limits, to save time between rows.
-func (c *degradedCluster) heal() {
+func (c *degradedBench) heal() {
 	c.network.fault.Store(nil)
 	for _, v := range c.volumes {
 		v.throttled.Store(false)
@@ -192,7 +174,7 @@ func (c *degradedCluster) heal() {
 }
 
 // restart starts a node again, which may be running or have been killed.
-func (c *degradedCluster) restart(ctx context.Context, id int32) error {
+func (c *degradedBench) restart(ctx context.Context, id int32) error {
 	b := c.cluster[id-1]
 	b.stop()
 	if err := c.network.on(id, b.Again); err != nil {
@@ -204,11 +186,11 @@ func (c *degradedCluster) restart(ctx context.Context, id int32) error {
 	})
 }
 
-func (c *degradedCluster) remove() {
+func (c *degradedBench) remove() {
 	c.heal()
 	if c.client != nil {
 		c.client.Close()
 	}
-	c.cloudCluster.remove()
+	c.cloudBench.remove()
 	c.network.remove()
 }

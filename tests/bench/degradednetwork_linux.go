@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const (
@@ -27,8 +28,9 @@ func hostAddress(id int32) string { return fmt.Sprint("192.0.2.", firstAddressBy
 // packetNetwork gives each host a network namespace whose only link is a TUN device, and carries the packets between
 // them. Unlike behind a proxy, a dropped packet is met with silence, and the port of a killed node refuses connections.
 type packetNetwork struct {
-	namespaces, devices []*os.File
-	fault               atomic.Pointer[networkFault]
+	namespaces []*node.Namespace
+	devices    []*os.File
+	fault      atomic.Pointer[networkFault]
 }
 
 // networkFault returns what is added to the round trip of the connections that one host opens to another, and whether
@@ -38,8 +40,13 @@ type networkFault func(dialer, listener int32) (delay time.Duration, drop bool)
 // create creates the hosts. The caller must call remove, also after an error.
 func (n *packetNetwork) create(hosts int32) error {
 	for range hosts {
-		if err := onOwnThread(n.addHost); err != nil {
-			return fmt.Errorf("creating a network namespace: %w", err)
+		namespace, err := node.NewNamespace()
+		if err != nil {
+			return err
+		}
+		n.namespaces = append(n.namespaces, namespace)
+		if err := namespace.Do(n.addDevice); err != nil {
+			return fmt.Errorf("creating a TUN device: %w", err)
 		}
 	}
 	for id := range hosts {
@@ -48,33 +55,15 @@ func (n *packetNetwork) create(hosts int32) error {
 	return nil
 }
 
-// onOwnThread runs f on a thread that nothing uses afterwards, so that f may change its namespace.
-func onOwnThread(f func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread()
-		done <- f()
-	}()
-	return <-done
-}
-
-func (n *packetNetwork) addHost() error {
+func (n *packetNetwork) addDevice() error {
 	address := hostAddress(int32(len(n.devices))) + "/24"
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		return err
-	}
-	namespace, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		return err
-	}
-	n.namespaces = append(n.namespaces, namespace)
 	device, err := openTUN()
 	if err != nil {
 		return err
 	}
 	n.devices = append(n.devices, device)
 	for _, args := range [][]string{
-		{"ip", "link", "set", "lo", "up"}, {"ip", "address", "add", address, "dev", interfaceName}, {"ip", "link", "set", interfaceName, "mtu", "9000", "up"},
+		{"ip", "address", "add", address, "dev", interfaceName}, {"ip", "link", "set", interfaceName, "mtu", "9000", "up"},
 	} {
 		if _, err := tool(args...); err != nil {
 			return err
@@ -102,12 +91,7 @@ func openTUN() (*os.File, error) {
 
 // on runs f in a host's namespace. The sockets and processes that f creates stay there.
 func (n *packetNetwork) on(host int32, f func() error) error {
-	return onOwnThread(func() error {
-		if err := unix.Setns(int(n.namespaces[host].Fd()), unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		return f()
-	})
+	return n.namespaces[host].Do(f)
 }
 
 // dial connects from the client's host, with franz-go's default timeout.
@@ -163,7 +147,10 @@ func (n *packetNetwork) route(from int32, packet []byte) (to int32, roundTrip ti
 }
 
 func (n *packetNetwork) remove() {
-	for _, f := range slices.Concat(n.devices, n.namespaces) {
+	for _, f := range n.devices {
 		f.Close()
+	}
+	for _, namespace := range n.namespaces {
+		namespace.Close()
 	}
 }

@@ -40,12 +40,12 @@ type overloadRow struct {
 	name           string
 	nodes, clients int
 	memory         int64
-	prepare        func(*overloadCluster, context.Context) error // It may be nil.
-	measure        func(c *overloadCluster, ctx context.Context, clients int) (string, error)
+	prepare        func(*overloadBench, context.Context) error // It may be nil.
+	measure        func(c *overloadBench, ctx context.Context, clients int) (string, error)
 }
 
 func overloadRows() []overloadRow {
-	type c = overloadCluster
+	type c = overloadBench
 	return []overloadRow{
 		{"reconnect", 1, 4000, chartMemory, nil, (*c).reconnect},
 		{"reconnect_cluster", clusterSize, 4000, chartMemory, nil, (*c).reconnectInCluster},
@@ -98,7 +98,7 @@ func compareOverload() error {
 }
 
 func (r overloadRow) run(ctx context.Context, s overloadSystem) (string, error) {
-	c := &overloadCluster{overloadSystem: s}
+	c := &overloadBench{overloadSystem: s}
 	defer c.remove()
 	err := c.start(ctx, r.nodes, r.memory)
 	if err == nil {
@@ -125,7 +125,7 @@ func (r overloadRow) run(ctx context.Context, s overloadSystem) (string, error) 
 	return fmt.Sprintf("%d clients: %s", clients, result), err
 }
 
-func (c *overloadCluster) reconnect(ctx context.Context, clients int) (result string, err error) {
+func (c *overloadBench) reconnect(ctx context.Context, clients int) (result string, err error) {
 	latency, bystanderErr := c.withBystander(func(begin func()) {
 		begin()
 		began := time.Now()
@@ -140,14 +140,14 @@ func (c *overloadCluster) reconnect(ctx context.Context, clients int) (result st
 	return result + "; " + latency, bystanderErr
 }
 
-func (c *overloadCluster) reconnectInCluster(ctx context.Context, clients int) (result string, err error) {
+func (c *overloadBench) reconnectInCluster(ctx context.Context, clients int) (result string, err error) {
 	seen, watchErr := c.countIncidents(context.WithoutCancel(ctx), bystanderTopic, func() { result, err = c.reconnect(ctx, clients) })
 	return fmt.Sprintf("%s; %d fencings, %d controller elections, %d ISR shrinks", result, seen.fencings, seen.elections, seen.isrShrinks), errors.Join(err, watchErr)
 }
 
 const listedTopics, partitionsPerListedTopic = 100, 100
 
-func (c *overloadCluster) createListedTopics(ctx context.Context) error {
+func (c *overloadBench) createListedTopics(ctx context.Context) error {
 	for i := range listedTopics - 1 {
 		if err := c.createTopic(ctx, fmt.Sprint("listed-", i), partitionsPerListedTopic); err != nil {
 			return err
@@ -157,7 +157,7 @@ func (c *overloadCluster) createListedTopics(ctx context.Context) error {
 	return c.createFilledTopic(ctx, "listed-last", partitionsPerListedTopic, 1)
 }
 
-func (c *overloadCluster) listAllTopics(ctx context.Context, clients int) (string, error) {
+func (c *overloadBench) listAllTopics(ctx context.Context, clients int) (string, error) {
 	const minBytesPerPartition = 20
 	all, err := c.target.plain.Connect(ctx, "adminclient", clients)
 	if err != nil {
@@ -180,11 +180,11 @@ func (c *overloadCluster) listAllTopics(ctx context.Context, clients int) (strin
 
 const backlogTopic, backlogPartitions = "backlog", 16
 
-func (c *overloadCluster) createBacklog(ctx context.Context) error {
+func (c *overloadBench) createBacklog(ctx context.Context) error {
 	return c.createFilledTopic(ctx, backlogTopic, backlogPartitions, largeRecord)
 }
 
-func (c *overloadCluster) stopReading(ctx context.Context, clients int) (string, error) {
+func (c *overloadBench) stopReading(ctx context.Context, clients int) (string, error) {
 	const stall = 8 * time.Second
 	before, err := c.target.memory.Usage()
 	if err != nil {
@@ -208,11 +208,11 @@ func (c *overloadCluster) stopReading(ctx context.Context, clients int) (string,
 
 const idleTopic = "idle"
 
-func (c *overloadCluster) createIdleTopic(ctx context.Context) error {
+func (c *overloadBench) createIdleTopic(ctx context.Context) error {
 	return c.createTopic(ctx, idleTopic, 1)
 }
 
-func (c *overloadCluster) pollWithoutWaiting(ctx context.Context, clients int) (string, error) {
+func (c *overloadBench) pollWithoutWaiting(ctx context.Context, clients int) (string, error) {
 	const warmUp, period = 3 * time.Second, 10 * time.Second
 	all, err := c.target.plain.Connect(ctx, "consumer-g", clients)
 	if err != nil {

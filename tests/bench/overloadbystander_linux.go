@@ -24,7 +24,7 @@ const (
 
 // withBystander runs f while a producer writes to the target's plaintext listener, and returns the producer's latencies as
 // text. The producer is another process, because here it would wait behind thousands of goroutines.
-func (c *overloadCluster) withBystander(f func(begin func())) (string, error) {
+func (c *overloadBench) withBystander(f func(begin func())) (string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return "", err

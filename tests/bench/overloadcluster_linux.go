@@ -29,9 +29,10 @@ type overloadNode struct {
 	plain, encrypted crowd.Endpoint
 }
 
-// overloadCluster is a new cluster for one row.
-type overloadCluster struct {
+// overloadBench has a new cluster for one row.
+type overloadBench struct {
 	overloadSystem
+	cluster
 	network *packetNetwork // If not nil, the only node runs on its host 1.
 	home    string
 	nodes   []*overloadNode
@@ -40,7 +41,7 @@ type overloadCluster struct {
 }
 
 // start starts the nodes, and waits until all have registered. The caller must call remove, also after an error.
-func (c *overloadCluster) start(ctx context.Context, size int, memory int64) (err error) {
+func (c *overloadBench) start(ctx context.Context, size int, memory int64) (err error) {
 	if c.home, err = os.MkdirTemp(*dir, c.name); err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func (c *overloadCluster) start(ctx context.Context, size int, memory int64) (er
 		voters = append(voters, fmt.Sprint(i+1, "@", addrs[i][2]))
 	}
 	for i, a := range addrs {
-		n := &overloadNode{broker: newBroker(c.name, a[0], c.binary != ""), id: int32(i + 1)}
+		n := &overloadNode{id: int32(i + 1)}
 		n.plain, n.encrypted = crowd.Endpoint{Addr: a[0], Dial: dial}, crowd.Endpoint{Addr: a[1], Dial: dial, TLS: c.tls}
 		listeners := fmt.Sprintf("PLAINTEXT://%s,SSL://%s", a[0], a[1])
 		if err := c.launch(n, memory, "controller.quorum.voters="+strings.Join(voters, ","), "listeners="+listeners+",CONTROLLER://"+a[2], "advertised.listeners="+listeners); err != nil {
@@ -74,36 +75,27 @@ func (c *overloadCluster) start(ctx context.Context, size int, memory int64) (er
 	return c.awaitNodes(ctx)
 }
 
-func (c *overloadCluster) launch(n *overloadNode, memory int64, settings ...string) error {
-	home := filepath.Join(c.home, fmt.Sprint(n.id))
-	if err := os.Mkdir(home, 0o755); err != nil {
-		return err
-	}
-	cmd, err := nodeCommand(c.binary, home, 0, 0, append(settings, fmt.Sprint("node.id=", n.id), "ssl.keystore.type=PEM", "ssl.keystore.location="+c.certificate,
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT"))
-	if err != nil {
-		return err
-	}
-	if !n.isBarnabas {
-		memory = cgroup.Unlimited // Its heap alone has 1 GiB.
+func (c *overloadBench) launch(n *overloadNode, memory int64, settings ...string) (err error) {
+	if c.binary == "" {
+		memory = cgroup.Unlimited // Kafka's heap alone has 1 GiB.
 	}
 	if n.memory, err = cgroup.New(memory); err != nil {
 		return err
 	}
-	start := func() error { return n.Start(n.memory.Command(cmd)) }
+	m := member{binary: c.binary, home: filepath.Join(c.home, fmt.Sprint(n.id)), addr: n.plain.Addr, memory: n.memory}
+	m.settings = append(settings, fmt.Sprint("node.id=", n.id), "ssl.keystore.type=PEM", "ssl.keystore.location="+c.certificate,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT")
 	if c.network != nil {
-		err = c.network.on(1, start)
-	} else {
-		err = start()
+		m.namespace = c.network.namespaces[1]
 	}
-	if err != nil {
+	if n.broker, err = c.add(m); err != nil {
 		return errors.Join(err, n.memory.Remove())
 	}
 	c.nodes = append(c.nodes, n)
 	return nil
 }
 
-func (c *overloadCluster) awaitNodes(ctx context.Context) error {
+func (c *overloadBench) awaitNodes(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	err := retryUntilSettled(ctx, func() error {
@@ -111,7 +103,7 @@ func (c *overloadCluster) awaitNodes(ctx context.Context) error {
 		if err != nil || len(m.Brokers) < len(c.nodes) {
 			return errors.Join(err, errors.New("a broker has not registered"))
 		}
-		leader, _, err := c.quorum(ctx)
+		leader, _, err := describeQuorum(ctx, c.client)
 		if err == nil {
 			c.target = c.nodes[leader-1]
 		}
@@ -123,20 +115,8 @@ func (c *overloadCluster) awaitNodes(ctx context.Context) error {
 	return nil
 }
 
-// quorum returns the active controller and its epoch.
-func (c *overloadCluster) quorum(ctx context.Context) (leader, epoch int32, err error) {
-	q := kmsg.NewPtrDescribeQuorumRequest()
-	q.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
-	r, err := q.RequestWith(ctx, c.client.SeedBrokers()[0])
-	if err != nil || len(r.Topics) == 0 || r.Topics[0].Partitions[0].LeaderID < 1 {
-		return 0, 0, errors.Join(err, errors.New("there is no active controller"))
-	}
-	p := r.Topics[0].Partitions[0]
-	return p.LeaderID, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)
-}
-
 // createTopic creates a topic with a replica on each node. Neither system waits for fsync.
-func (c *overloadCluster) createTopic(ctx context.Context, name string, partitions int32) error {
+func (c *overloadBench) createTopic(ctx context.Context, name string, partitions int32) error {
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 	if c.binary != "" {
 		t.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "durability", Value: new("os")}}
@@ -158,7 +138,7 @@ func (c *overloadCluster) createTopic(ctx context.Context, name string, partitio
 }
 
 // createFilledTopic creates a topic with one record of some size in each partition.
-func (c *overloadCluster) createFilledTopic(ctx context.Context, name string, partitions int32, size int) error {
+func (c *overloadBench) createFilledTopic(ctx context.Context, name string, partitions int32, size int) error {
 	if err := c.createTopic(ctx, name, partitions); err != nil {
 		return err
 	}
@@ -178,8 +158,8 @@ func (c *overloadCluster) createFilledTopic(ctx context.Context, name string, pa
 type incidents struct{ fencings, elections, isrShrinks int32 }
 
 // countIncidents runs f, while it polls another node than the target for the brokers and for the ISR of a partition.
-func (c *overloadCluster) countIncidents(ctx context.Context, topic string, f func()) (seen incidents, err error) {
-	_, firstEpoch, err := c.quorum(ctx)
+func (c *overloadBench) countIncidents(ctx context.Context, topic string, f func()) (seen incidents, err error) {
+	_, firstEpoch, err := describeQuorum(ctx, c.client)
 	if err != nil {
 		return seen, err
 	}
@@ -206,18 +186,18 @@ func (c *overloadCluster) countIncidents(ctx context.Context, topic string, f fu
 		brokers, isr = nowBrokers, nowISR
 	}
 	return seen, retryUntilSettled(ctx, func() error {
-		_, epoch, err := c.quorum(ctx)
+		_, epoch, err := describeQuorum(ctx, c.client)
 		seen.elections = epoch - firstEpoch
 		return err
 	})
 }
 
-func (c *overloadCluster) remove() {
+func (c *overloadBench) remove() {
 	if c.client != nil {
 		c.client.Close()
 	}
+	c.kill()
 	for _, n := range c.nodes {
-		_ = n.Kill() // The kernel may have killed it for lack of memory.
 		if *nodeLogs {
 			fmt.Fprintf(os.Stderr, "The log of node %d ends with:\n%s", n.id, &n.Log)
 		}
