@@ -108,7 +108,7 @@ func (s *Settings) oauthMechanism() (sasl.Mechanism, error) {
 	}
 	var token func(context.Context) (string, error)
 	switch fixed := cmp.Or(s.Token, s.getenv("BARNABAS_TOKEN")); {
-	case fixed != "":
+	case s.Token != "" || fixed != "" && !o.canRequest(): // The variable may be left over from another cluster.
 		token = func(context.Context) (string, error) { return fixed, nil }
 	case o.canRequest():
 		token = (&tokenCache{oauth: o}).token

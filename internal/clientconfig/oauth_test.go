@@ -32,6 +32,7 @@ func startIssuer(t *testing.T, token func(*http.Request) string) string {
 }
 
 func TestClientCredentials(t *testing.T) {
+	t.Setenv("BARNABAS_TOKEN", "of-another-cluster")
 	var requests atomic.Int32
 	endpoint := startIssuer(t, func(r *http.Request) string {
 		requests.Add(1)
@@ -58,6 +59,7 @@ func TestClientCredentials(t *testing.T) {
 			t.Errorf("two connections made %d token requests", n)
 		}
 	}
+	t.Setenv("BARNABAS_TOKEN", "")
 	if _, err := optionsOf(endpoint); err == nil || !strings.Contains(err.Error(), "no client credentials") {
 		t.Errorf("without credentials: %v", err)
 	}

@@ -104,6 +104,13 @@ func (p *Properties) Set(key, value string) {
 // Get returns the value of a property, or "". [Properties.Settings] reports a placeholder that cannot be resolved.
 func (p *Properties) Get(key string) string { return p.get(key) }
 
+// NamesBrokers reports whether bootstrap.servers is present under any of its names, even if it is empty.
+func (p *Properties) NamesBrokers() bool {
+	return slices.ContainsFunc(brokerSynonyms, func(name string) bool { _, ok := p.values[name]; return ok })
+}
+
+var brokerSynonyms = []string{"bootstrap.servers", "metadata.broker.list", "brokers", "bootstrap.controllers"}
+
 // IsUsed reports whether a property has been read.
 func (p *Properties) IsUsed(key string) bool { return p.used[key] }
 
@@ -117,7 +124,7 @@ func (p *Properties) Ignored() []string {
 
 // synonyms lists the properties that have several names. The code uses the first name in each list.
 var synonyms = [][]string{
-	{"bootstrap.servers", "metadata.broker.list", "brokers", "bootstrap.controllers"},
+	brokerSynonyms,
 	{"sasl.mechanism", "sasl.mechanisms"},
 	{"sasl.username", "user"},
 	{"sasl.password", "pass"},

@@ -102,23 +102,13 @@ func (f *Flags) resolveSettings() (err error) {
 	if f.FlagSet == nil { // There are no flags to apply.
 		return nil
 	}
-	if f.properties != "" && f.FlagSet.Changed("cluster") {
-		return usage.Errorf("--cluster and --command-config exclude each other")
-	}
-	s, err := f.readProperties()
+	s, err := f.chooseCluster()
 	if err != nil {
 		return err
 	}
-	brokersGiven := f.FlagSet.Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != ""
-	if f.properties == "" && (f.cluster != "" || !brokersGiven && s.Brokers == nil) {
-		if s, err = f.overNamedCluster(s); err != nil {
-			return err
-		}
-	}
-	if len(s.Brokers) > 0 && !brokersGiven {
+	if f.BrokersGiven = s.Brokers != nil; f.BrokersGiven {
 		f.Brokers = s.Brokers
 	}
-	f.BrokersGiven = brokersGiven || len(s.Brokers) > 0
 	if key := f.Settings.Key; f.KeyWithoutCert != nil && key != "" && f.Settings.Cert+s.Cert+s.KeyText == "" {
 		if _, err := os.Stat(key); err != nil { // If the value names a file, the user forgot --cert.
 			f.KeyWithoutCert(key)
@@ -153,26 +143,15 @@ func (f *Flags) readProperties() (*clientconfig.Settings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(f.properties, "-X"), err)
 	}
+	if s.Brokers == nil && p.NamesBrokers() {
+		s.Brokers = []string{} // No other cluster may stand in for an empty value.
+	}
 	for _, key := range keys {
 		if !p.IsUsed(key) && !f.quiet {
 			fmt.Fprintf(os.Stderr, "note: the client property %s has no effect here\n", phrase.Printable(key))
 		}
 	}
 	return s, nil
-}
-
-// overNamedCluster completes s from the entry in the clusters file that --cluster names, or from the default entry.
-func (f *Flags) overNamedCluster(s *clientconfig.Settings) (*clientconfig.Settings, error) {
-	file := clientconfig.ClustersFile()
-	clusters, err := clientconfig.ReadClusters(file)
-	if err != nil {
-		return nil, err
-	}
-	named, err := clusters.Lookup(f.cluster, file)
-	if err != nil || named == nil {
-		return s, err
-	}
-	return s.Over(named), nil
 }
 
 // brokerAddresses normalizes broker addresses to host:port. A bare host gets Kafka's default port, and the form

@@ -1,0 +1,73 @@
+package connect
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/clientconfig"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// chooseCluster returns the brokers, registry and credentials of the one cluster that the command is for. The command line
+// takes precedence over the environment, and that over the default of the clusters file. Brokers is nil if none names any.
+func (f *Flags) chooseCluster() (*clientconfig.Settings, error) {
+	for _, name := range []string{"cluster", "command-config"} {
+		if flag := f.FlagSet.Lookup(name); flag.Changed && flag.Value.String() == "" { // Most likely, a script's variable is unset.
+			return nil, usage.Errorf("--%s is empty: give it a value, or leave it out", name)
+		}
+	}
+	isNamedByFlag := f.FlagSet.Changed("cluster")
+	if f.properties != "" && isNamedByFlag {
+		return nil, usage.Errorf("--cluster and --command-config exclude each other")
+	}
+	s, err := f.readProperties()
+	if err != nil {
+		return nil, err
+	}
+	switch variable := os.Getenv("BARNABAS_BROKERS"); {
+	case f.FlagSet.Changed("brokers"):
+		s.Brokers = append([]string{}, f.Brokers...) // An empty list is not nil, so that it is rejected rather than replaced.
+	case s.Brokers == nil && !isNamedByFlag && variable != "":
+		s.Brokers = strings.Split(variable, ",")
+	}
+	if f.properties != "" || f.cluster == "" && s.Brokers != nil {
+		return s, nil
+	}
+	return f.overNamedCluster(s, isNamedByFlag)
+}
+
+// overNamedCluster completes s from the named entry of the clusters file, or from the default entry.
+func (f *Flags) overNamedCluster(s *clientconfig.Settings, isNamedByFlag bool) (*clientconfig.Settings, error) {
+	file := clientconfig.ClustersFile()
+	clusters, err := clientconfig.ReadClusters(file)
+	if err != nil {
+		return nil, err
+	}
+	entry, err := clusters.Lookup(f.cluster, file)
+	switch {
+	case err != nil || entry == nil:
+		return s, err
+	case s.Brokers == nil && len(entry.Brokers) == 0 && f.cluster != "":
+		return nil, usage.Errorf("%s: cluster %q has no brokers: add them, or use --brokers", file, f.cluster)
+	case s.Brokers != nil && !isNamedByFlag && !isEntryFor(entry, s.Brokers):
+		if !f.quiet {
+			fmt.Fprintf(os.Stderr, "note: ignoring BARNABAS_CLUSTER, because cluster %s does not list these brokers; to use its credentials and registry, add --cluster=%[1]s\n",
+				phrase.Printable(f.cluster))
+		}
+		return s, nil
+	}
+	return s.Over(entry), nil
+}
+
+// isEntryFor reports whether an entry lists one of the brokers, or has only credentials and so belongs to no cluster.
+func isEntryFor(entry *clientconfig.Settings, brokers []string) bool {
+	if len(entry.Brokers) == 0 {
+		return entry.Registry == ""
+	}
+	listed, _ := brokerAddresses(entry.Brokers) // Invalid addresses match nothing, and are reported if they are used.
+	given, _ := brokerAddresses(brokers)
+	return slices.ContainsFunc(given, func(address string) bool { return slices.Contains(listed, address) })
+}
