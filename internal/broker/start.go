@@ -269,6 +269,7 @@ func (b *Broker) register(ctx context.Context) error {
 	if err := b.listeners.openAll(b.configFor(b.quorum.Image())); err != nil {
 		return err
 	}
+	b.closeRevoked() // The dialer must have a dynamically set revocation list before the quorum runs.
 	if err := b.member.AnnounceByGossip(); err != nil {
 		return err
 	}

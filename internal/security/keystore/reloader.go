@@ -79,11 +79,14 @@ func (k *Reloader) reloadLocked() error {
 	revocations, err := loadRevocations(k.settings)
 	if err == nil {
 		k.revocations.Store(revocations)
+	} else {
+		k.revocations.CompareAndSwap(nil, &Revocations{unavailable: err})
 	}
 	return errors.Join(err, k.loadStoresLocked(k.settings))
 }
 
 // SetRevocationFile changes only ssl.crl.location. If the file cannot be loaded, the old lists apply until it can.
+// If there are none, no certificate is accepted.
 func (k *Reloader) SetRevocationFile(file string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

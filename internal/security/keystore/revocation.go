@@ -26,6 +26,8 @@ type Revocations struct {
 	lists []*x509.RevocationList
 	// issuers holds, by serial number, the names of the CAs that have revoked a certificate with that number.
 	issuers map[string][]string
+	// unavailable is why a file that should apply has never been loaded. All certificates are then rejected.
+	unavailable error
 }
 
 // ParseRevocations reads one list in DER, or any number in PEM.
@@ -96,7 +98,7 @@ func (r *Revocations) add(list *x509.RevocationList) error {
 
 // Check returns an error that wraps [ErrRevoked] if any certificate in a peer's verified chains is revoked.
 func (r *Revocations) Check(chains [][]*x509.Certificate) error {
-	if r == nil {
+	if r == nil || len(chains) == 0 {
 		return nil
 	}
 	for _, c := range slices.Concat(chains...) {
@@ -105,7 +107,7 @@ func (r *Revocations) Check(chains [][]*x509.Certificate) error {
 			return fmt.Errorf("%w: %q, serial number %X", ErrRevoked, c.Subject, c.SerialNumber)
 		}
 	}
-	return nil
+	return r.unavailable
 }
 
 // Expired returns the lists whose next update is overdue.

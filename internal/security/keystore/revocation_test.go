@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/test/testca"
@@ -48,6 +50,25 @@ func TestRevocationListOfVersion1(t *testing.T) {
 	if err := errors.Join(listErr, err); err != nil || !errors.Is(r.Check([][]*x509.Certificate{chain}), ErrRevoked) {
 		t.Errorf("the certificate is not revoked: %v", err)
 	}
+}
+
+func TestListThatWasNeverLoadedRejectsAllCertificates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca, file := testca.New(t, "count"), testca.File(t)
+		k, err := Open(&config.TLS{Keystore: ca.Issue("castle").Keystore(), Trusted: string(ca.PEM()), ClientAuth: "required"}, func(error) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		chain := []*x509.Certificate{ca.Issue("olga").Leaf, ca.Leaf}
+		if k.SetRevocationFile(file); k.VerifyClient(chain) == nil {
+			t.Error("a certificate is accepted without the list")
+		}
+		testca.Replace(t, file, ca.Revoke())
+		time.Sleep(checkInterval)
+		if err := k.VerifyClient(chain); err != nil {
+			t.Errorf("after the repair: %v", err)
+		}
+	})
 }
 
 func FuzzParseRevocations(f *testing.F) {
