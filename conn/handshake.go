@@ -39,7 +39,8 @@ func isTLSAlert(err error) bool {
 
 // tlsError names the cause of a failed TLS handshake. A timeout or a closed connection stays a network error.
 func (c *Conn) tlsError(err error) error {
-	hasCertificate := len(c.opts.TLS.Certificates) > 0 || c.opts.TLS.GetClientCertificate != nil
+	// Without Options.TLS, the Dial function has set up TLS, and may have presented a certificate.
+	hasCertificate := c.opts.TLS == nil || len(c.opts.TLS.Certificates) > 0 || c.opts.TLS.GetClientCertificate != nil
 	aboutCertificate := isTLSAlert(err) && strings.Contains(err.Error(), "certificate")
 	var cause string
 	switch {
