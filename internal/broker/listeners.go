@@ -256,14 +256,21 @@ func (l *listeners) reconcile(ctx context.Context, limits *connectionLimits) {
 	var surplus []*openListener
 	l.mu.open = slices.DeleteFunc(l.mu.open, func(d *openListener) bool {
 		unwanted := !slices.ContainsFunc(wanted, func(w config.Listener) bool { return w.Name == d.Name })
-		if unwanted {
-			surplus = append(surplus, d)
-		} else if s := c.TLS(d.Name); d.certificates != nil && !reflect.DeepEqual(s, d.tls) {
+		if s := c.TLS(d.Name); !unwanted && d.certificates != nil && !reflect.DeepEqual(s, d.tls) {
 			err := d.certificates.Set(s)
 			if err == nil { // On failure, the next config change retries.
 				d.tls = s
 			}
 			l.logReload(d.Name, err)
+		}
+		// A node of a cluster may get its dynamic settings only after openAll, and their files may be lost by then. The old
+		// settings must not admit the clients that those would reject.
+		if s := c.TLS(d.Name); !unwanted && d.certificates != nil {
+			d.certificates.SetRevocationFile(s.CRL)
+			unwanted = s.ClientAuth == "required" && d.tls.ClientAuth != "required"
+		}
+		if unwanted {
+			surplus = append(surplus, d)
 		}
 		return unwanted
 	})

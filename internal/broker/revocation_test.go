@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/test/testca"
@@ -81,6 +82,30 @@ func TestRevokedClientsAreDisconnected(t *testing.T) {
 		expect("client of the root", w.dialWith(tlsAddress, tlsClient(pepi)), true)
 		w.options = mutualTLS(t, ca) // Reading the log restarts the node.
 		w.expectLogged(`ERROR.*keeping the old ones.*truncated`, `ERROR.*revocation list has expired.*CN=office`)
+	})
+}
+
+// A node of a cluster opens its listeners before it has caught up with its dynamic settings.
+func TestLateSettingsWithLostFilesAdmitNobody(t *testing.T) {
+	ca := testca.New(t, "count")
+	withBroker(t, mutualTLS(t, ca, "ssl.client.auth=requested"), func(w *fixture) {
+		apply := func(settings map[string]string) {
+			c, err := w.b.config.WithDynamic(settings, nil)
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			w.b.listeners.reconfigure(c)
+			synctest.Wait()
+		}
+		if apply(map[string]string{"ssl.crl.location": "/nowhere"}); w.dialWith(tlsAddress, tlsClient(ca.Issue("olga"))).isAlive() {
+			w.t.Error("a certificate is accepted without the revocation list")
+		}
+		if apply(nil); !w.dialWith(tlsAddress, tlsClient(ca.Issue("olga"))).isAlive() {
+			w.t.Error("a certificate is rejected after the setting was removed")
+		}
+		if apply(map[string]string{"ssl.client.auth": "required", "listener.name.ssl.ssl.truststore.location": "/nowhere"}); len(w.b.Bound()) != 1 {
+			w.t.Error("the listener stays open without requiring certificates")
+		}
 	})
 }
 
