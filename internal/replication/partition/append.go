@@ -42,6 +42,8 @@ type AppendOptions struct {
 	// Guard is the value that VerifyTransaction returned for a transactional batch. The transaction coordinator has
 	// since confirmed that this partition is in the transaction.
 	Guard producerstate.Guard
+	// FollowsRejected is [producerstate.CheckOptions.FollowsRejected].
+	FollowsRejected bool
 }
 
 // Append is AppendWith, for batches outside of transactions.
@@ -64,7 +66,8 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 	if b, err = recompress(cfg, b); err != nil {
 		return Appended{}, err
 	}
-	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, acksLeader: o.AcksLeader, epoch: model.NoEpoch, check: producerstate.CheckOptions{Guard: o.Guard}}, now)
+	check := producerstate.CheckOptions{Guard: o.Guard, FollowsRejected: o.FollowsRejected}
+	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, acksLeader: o.AcksLeader, epoch: model.NoEpoch, check: check}, now)
 	if cfg.LogAppendTime && !a.Duplicate {
 		a.LogAppendTime = info.MaxTimestamp
 	}
@@ -168,9 +171,6 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 		return a, &PausedError{p.mu.replica.PausedUntil()}
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
-	if errors.Is(err, producerstate.ErrOutOfOrderSequence) && p.Disk().Full() {
-		return a, ErrDiskFull // The sequence gap is from an earlier batch that was rejected for the full disk.
-	}
 	if err != nil {
 		return a, err
 	}

@@ -380,8 +380,7 @@ func TestFullDiskRejectsAppends(t *testing.T) {
 		t.Error(a, err)
 	}
 	next := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 1}}
-	behind := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 2}} // This batch is pipelined after next, so it must not be reported as out of order.
-	for _, o := range []record.BuilderOptions{{}, next, behind} {
+	for _, o := range []record.BuilderOptions{{}, next} {
 		if _, err := p.Append(batch(t, o, "x"), true, now); !errors.Is(err, ErrDiskFull) {
 			t.Error(err)
 		}

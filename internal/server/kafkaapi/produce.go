@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -78,8 +79,9 @@ func (h *produceHandler) serveProduce(c *call, state *produceState) {
 
 // produceState is what a connection keeps between its Produce requests, so that they allocate nothing.
 type produceState struct {
-	scratch produceScratch // Used by Handle only. It points into the request buffer, so it is cleared between requests.
-	ops     freeList[produceOp]
+	scratch  produceScratch // Used by Handle only. It points into the request buffer, so it is cleared between requests.
+	ops      freeList[produceOp]
+	rejected rejectedBatches // Used by Handle only.
 }
 
 // produceScratch holds the working state of a Produce request while it is handled.
@@ -204,10 +206,11 @@ func (p *produceOp) partition(c *call, x *produceScratch, w *requestedBatch) {
 	case t == nil:
 		err = wire.UnknownTopicOrPartition
 	default:
-		err = p.append(c, x, t, w.in, at, out)
+		err = p.append(c, x, t, w, at, out)
 	}
 	if err != nil {
 		p.reject(c, out, err)
+		p.state.rejected.add(w, wire.ErrorCode(out.ErrorCode))
 		p.handler.stats.RejectedBytes.Add(uint64(len(w.in.Records)))
 		if e := wire.ErrorCode(out.ErrorCode); needsAttention(e) { // Only the code is logged, because a message may quote a record.
 			p.handler.auditor.logClient(c, "records rejected", "topic", t.Name, "partition", out.Index, "bytes", len(w.in.Records), "err", e)
@@ -238,8 +241,8 @@ func (p *produceOp) beginTopic(c *call, x *produceScratch, requested *wire.Produ
 const produceByID = 13
 
 // append appends one partition's batch.
-func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wire.ProduceRequestPartitionProduceData, topic int, out *wire.ProduceResponsePartitionProduceResponse) error {
-	h := p.handler
+func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *requestedBatch, topic int, out *wire.ProduceResponsePartitionProduceResponse) error {
+	h, in := p.handler, w.in
 	if p.acks < acksAll || p.acks > 1 {
 		return wire.InvalidRequiredAcks
 	}
@@ -268,7 +271,8 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 			return err
 		}
 	}
-	o := partition.AppendOptions{AcksAll: p.acks == acksAll, AcksLeader: p.acks == 1}
+	earlier := p.state.rejected.takeBefore(w)
+	o := partition.AppendOptions{AcksAll: p.acks == acksAll, AcksLeader: p.acks == 1, FollowsRejected: earlier != wire.None}
 	if batch.IsTransactional() {
 		if o.Guard, err = x.verdicts.of(t.Name, in.Index); err != nil {
 			return err
@@ -276,6 +280,9 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 	}
 	size := len(batch)
 	at, err := h.appendAcrossHandover(c, replica, batch, o)
+	if o.FollowsRejected && errors.Is(err, producerstate.ErrOutOfOrderSequence) {
+		return earlier
+	}
 	if err != nil {
 		err = leaderFirst(replica, err)
 		if reportsLogStart(code(err)) {

@@ -61,6 +61,9 @@ type CheckOptions struct {
 	Guard Guard
 	// Unverified lets transactions open without verification (transaction.partition.verification.enable=false).
 	Unverified bool
+	// FollowsRejected means that the producer's previous batch was rejected and will be sent again. An unknown producer,
+	// which may otherwise begin at any sequence, must then not overtake it.
+	FollowsRejected bool
 }
 
 // Verdict is the result of Check for a batch that was not rejected.
@@ -187,6 +190,9 @@ func (s *State) checkData(p *producer, b record.Batch, o CheckOptions) error {
 	}
 	if b.IsTransactional() && (p == nil || !p.inTxn(b.ProducerEpoch())) && !s.verified(b, o) {
 		return errUnverified()
+	}
+	if p == nil && o.FollowsRejected {
+		return fmt.Errorf("%w: the previous batch of producer %d was rejected", ErrOutOfOrderSequence, b.ProducerID())
 	}
 	if o.Origin == Client {
 		if err := s.checkSequence(p, b); err != nil {
@@ -431,6 +437,9 @@ type Producer struct {
 	// LastOffset is that of the last record in this epoch, or NoOffset.
 	LastOffset model.Offset
 }
+
+// Knows reports whether a producer is tracked.
+func (s *State) Knows(id model.ProducerID) bool { return s.producers[id] != nil }
 
 // Active lists all producers, least recently active first.
 func (s *State) Active() []Producer {
