@@ -14,6 +14,7 @@ type BrokerRegistrationRequest struct {
 	LogDirs             []UUID                              // versions 2+, ignorable
 	PreviousBrokerEpoch int64                               // versions 3+, default -1, ignorable
 	CopiedLogDir        bool                                // versions 0+, tag 10000
+	MetadataEndOffset   int64                               // versions 0+, tag 10001
 }
 
 // NewBrokerRegistrationRequest returns a BrokerRegistrationRequest with Kafka's defaults.
@@ -58,6 +59,7 @@ func (m *BrokerRegistrationRequest) Reset() {
 	m.LogDirs = m.LogDirs[:0]
 	m.PreviousBrokerEpoch = -1
 	m.CopiedLogDir = false
+	m.MetadataEndOffset = 0
 }
 
 func (m *BrokerRegistrationRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -102,10 +104,17 @@ func (m *BrokerRegistrationRequest) appendTo(dst []byte, version int16) ([]byte,
 	if m.CopiedLogDir {
 		tags++
 	}
+	if m.MetadataEndOffset != 0 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.CopiedLogDir {
 		dst = AppendTag(dst, 10000, 1)
 		dst = AppendBool(dst, m.CopiedLogDir)
+	}
+	if m.MetadataEndOffset != 0 {
+		dst = AppendTag(dst, 10001, 8)
+		dst = AppendInt64(dst, m.MetadataEndOffset)
 	}
 	return dst, nil
 }
@@ -148,12 +157,17 @@ func (m *BrokerRegistrationRequest) readFrom(r *Reader, version int16) {
 		m.PreviousBrokerEpoch = -1
 	}
 	m.CopiedLogDir = false
+	m.MetadataEndOffset = 0
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
 		case 10000:
 			end := r.enter(size)
 			m.CopiedLogDir = r.Bool()
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.MetadataEndOffset = r.Int64()
 			r.leave(end)
 		default:
 			r.skip(size)

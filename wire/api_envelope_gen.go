@@ -7,6 +7,9 @@ type EnvelopeRequest struct {
 	RequestData       []byte // versions 0+
 	RequestPrincipal  []byte // versions 0+, nullable 0+
 	ClientHostAddress []byte // versions 0+
+	Slot              int64  // versions 0+, tag 10000
+	Serial            int64  // versions 0+, tag 10001
+	ControllerEpoch   int32  // versions 0+, tag 10002
 }
 
 // NewEnvelopeRequest returns a EnvelopeRequest with Kafka's defaults.
@@ -44,13 +47,38 @@ func (m *EnvelopeRequest) Reset() {
 	m.RequestData = nil
 	m.RequestPrincipal = []byte{}
 	m.ClientHostAddress = nil
+	m.Slot = 0
+	m.Serial = 0
+	m.ControllerEpoch = 0
 }
 
 func (m *EnvelopeRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 	dst = appendBlob(dst, m.RequestData, true, false)
 	dst = appendBlob(dst, m.RequestPrincipal, true, true)
 	dst = appendBlob(dst, m.ClientHostAddress, true, false)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Slot != 0 {
+		tags++
+	}
+	if m.Serial != 0 {
+		tags++
+	}
+	if m.ControllerEpoch != 0 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Slot != 0 {
+		dst = AppendTag(dst, 10000, 8)
+		dst = AppendInt64(dst, m.Slot)
+	}
+	if m.Serial != 0 {
+		dst = AppendTag(dst, 10001, 8)
+		dst = AppendInt64(dst, m.Serial)
+	}
+	if m.ControllerEpoch != 0 {
+		dst = AppendTag(dst, 10002, 4)
+		dst = AppendInt32(dst, m.ControllerEpoch)
+	}
 	return dst, nil
 }
 
@@ -58,7 +86,28 @@ func (m *EnvelopeRequest) readFrom(r *Reader, version int16) {
 	m.RequestData = r.blob(true, false)
 	m.RequestPrincipal = r.blob(true, true)
 	m.ClientHostAddress = r.blob(true, false)
-	r.SkipTags()
+	m.Slot = 0
+	m.Serial = 0
+	m.ControllerEpoch = 0
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Slot = r.Int64()
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.Serial = r.Int64()
+			r.leave(end)
+		case 10002:
+			end := r.enter(size)
+			m.ControllerEpoch = r.Int32()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // EnvelopeResponse is Kafka's Envelope response, key 58: versions 0, flexible from 0.

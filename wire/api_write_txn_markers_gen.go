@@ -82,6 +82,8 @@ type WriteTxnMarkersRequestWritableTxnMarker struct {
 	Topics             []WriteTxnMarkersRequestWritableTxnMarkerTopic // versions 1+
 	CoordinatorEpoch   int32                                          // versions 1+
 	TransactionVersion int8                                           // versions 2+, ignorable
+	Serial             int64                                          // versions 1+, tag 10000
+	LeaderEpoch        int32                                          // versions 1+, tag 10001
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -92,6 +94,8 @@ func (m *WriteTxnMarkersRequestWritableTxnMarker) Reset() {
 	m.Topics = m.Topics[:0]
 	m.CoordinatorEpoch = 0
 	m.TransactionVersion = 0
+	m.Serial = 0
+	m.LeaderEpoch = 0
 }
 
 func (m *WriteTxnMarkersRequestWritableTxnMarker) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -109,7 +113,22 @@ func (m *WriteTxnMarkersRequestWritableTxnMarker) appendTo(dst []byte, version i
 	if version >= 2 {
 		dst = AppendInt8(dst, m.TransactionVersion)
 	}
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Serial != 0 {
+		tags++
+	}
+	if m.LeaderEpoch != 0 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Serial != 0 {
+		dst = AppendTag(dst, 10000, 8)
+		dst = AppendInt64(dst, m.Serial)
+	}
+	if m.LeaderEpoch != 0 {
+		dst = AppendTag(dst, 10001, 4)
+		dst = AppendInt32(dst, m.LeaderEpoch)
+	}
 	return dst, nil
 }
 
@@ -130,7 +149,23 @@ func (m *WriteTxnMarkersRequestWritableTxnMarker) readFrom(r *Reader, version in
 	} else {
 		m.TransactionVersion = 0
 	}
-	r.SkipTags()
+	m.Serial = 0
+	m.LeaderEpoch = 0
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.Serial = r.Int64()
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.LeaderEpoch = r.Int32()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 func (m *WriteTxnMarkersRequestWritableTxnMarker) omits(version int16) bool {

@@ -47,6 +47,10 @@ func (c clusterAdapter) Ask(ctx context.Context, req wire.Request) (wire.Respons
 	return c.b.member.Borrower.SendToController(ctx, req)
 }
 
+func (c clusterAdapter) AdmitForwarded(q *wire.EnvelopeRequest) bool {
+	return c.b.client.AdmitForwarded(q)
+}
+
 func (c clusterAdapter) AskNode(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
 	return c.b.client.SendToNode(ctx, id, req)
 }

@@ -83,7 +83,17 @@ const ours = `{
 		]}
 	],
 	"BrokerRegistrationRequest": [
-		{"name": "CopiedLogDir", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+		{"name": "CopiedLogDir", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
+		{"name": "MetadataEndOffset", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
+	],
+	"EnvelopeRequest": [
+		{"name": "Slot", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
+		{"name": "Serial", "type": "int64", "versions": "0+", "taggedVersions": "0+", "tag": 10001},
+		{"name": "ControllerEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10002}
+	],
+	"WriteTxnMarkersRequest.Markers": [
+		{"name": "Serial", "type": "int64", "versions": "1+", "taggedVersions": "1+", "tag": 10000},
+		{"name": "LeaderEpoch", "type": "int32", "versions": "1+", "taggedVersions": "1+", "tag": 10001}
 	],
 	"ControllerRegistrationRequest": [
 		{"name": "Rack", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 10000}

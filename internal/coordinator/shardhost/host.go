@@ -137,7 +137,8 @@ func (h *Host) Start(ctx context.Context, api API, image *metadata.Image) {
 }
 
 func (h *Host) writeMarker(p model.Partition, m partition.Marker, done func(error)) {
-	switch leader := h.leaderOf(p); leader {
+	var leader model.NodeID
+	switch leader, m.LeaderEpoch = h.leaderOf(p); leader {
 	case h.opts.Self:
 		h.api.WriteMarker(p, m, done)
 	case model.NoNode:
@@ -159,12 +160,12 @@ func (h *Host) markersWritten(shard int32, result txn.MarkersWritten) error {
 	return nil // If the shard has moved, its new owner resends the markers.
 }
 
-// leaderOf returns a partition's leader, or model.NoNode.
-func (h *Host) leaderOf(p model.Partition) model.NodeID {
+// leaderOf returns a partition's leader and leader epoch, or model.NoNode.
+func (h *Host) leaderOf(p model.Partition) (model.NodeID, model.Epoch) {
 	if t := h.opts.Image().Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
-		return t.Partitions[p.Index].Leader
+		return t.Partitions[p.Index].Leader, t.Partitions[p.Index].LeaderEpoch
 	}
-	return model.NoNode
+	return model.NoNode, model.NoEpoch
 }
 
 // Publish loads the shards that this node leads in the image, at their leader epochs, and unloads the others.

@@ -45,7 +45,7 @@ func (h *Host) pruneShareState() {
 		}
 		if err == nil {
 			moved = append(moved, p)
-		} else if h.leaderOf(p) == h.opts.Self {
+		} else if leader, _ := h.leaderOf(p); leader == h.opts.Self {
 			h.opts.Log.Warn("cannot prune the share state topic", "partition", shard, "err", err)
 		}
 	}

@@ -62,6 +62,10 @@ func (r Rules) BrokerRegistration(
 		resp.ErrorCode = int16(rejected)
 		return nil, resp
 	}
+	if isOvertaken(q, old) { // The request repeats the one that has registered this incarnation, which may have been amended since.
+		resp.BrokerEpoch = old.Epoch
+		return nil, resp
+	}
 	m := registrationRecord(q)
 	if old != nil && old.Incarnation == q.IncarnationID {
 		m.BrokerEpoch, m.Fenced, m.InControlledShutdown = old.Epoch, old.Fenced, old.Stopping
@@ -94,7 +98,7 @@ func validateRegistration(
 		return wire.InconsistentClusterID
 	case q.BrokerID < 0 || len(q.LogDirs) == 0 || hasDuplicates(q.LogDirs) || slices.ContainsFunc(q.LogDirs, IsReservedDirectory):
 		return wire.InvalidRegistration
-	case isOtherProcess && hasSession(old.ID):
+	case isOtherProcess && hasSession(old.ID), isOvertaken(q, old) && old.Incarnation != q.IncarnationID:
 		return wire.DuplicateBrokerRegistration
 	}
 	if c := image.Controller(model.NodeID(q.BrokerID)); c != nil && !slices.Contains(q.LogDirs, c.Incarnation) {
@@ -109,6 +113,12 @@ func validateRegistration(
 		return wire.UnsupportedVersion
 	}
 	return wire.None
+}
+
+// isOvertaken reports whether a request was sent before its sender knew the current registration. The network may deliver
+// the request of a dead process late, and that must not displace its successor.
+func isOvertaken(q *wire.BrokerRegistrationRequest, current *metadata.Broker) bool {
+	return current != nil && q.MetadataEndOffset > 0 && q.MetadataEndOffset <= current.Epoch
 }
 
 func featuresIn(q *wire.BrokerRegistrationRequest) (out []metadata.Feature) {

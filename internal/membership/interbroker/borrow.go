@@ -149,15 +149,26 @@ func (b *Borrower) IsController() bool {
 
 // SendToController sends a request to the active controller, retrying while there is none.
 func (b *Borrower) SendToController(ctx context.Context, req wire.Request) (wire.Response, error) {
+	s := b.client.forwards.acquire()
+	defer b.client.forwards.release(s)
 	for l := b.latest.Load(); l != nil && l.controller != b.client.self; l = b.latest.Load() {
-		if resp, err := b.client.SendControl(ctx, l.controller, req); err == nil && !hasNotControllerError(resp) {
+		if resp, err := b.sendToBorrowedController(ctx, l.controller, s, req); err == nil && !hasNotControllerError(resp) {
 			return resp, nil
 		}
 		if backoff.Sleep(ctx, RetryBackoff); ctx.Err() != nil {
 			return nil, quorum.ErrNoLeader
 		}
 	}
-	return b.client.SendToController(ctx, req)
+	return b.client.sendInSlot(ctx, s, req)
+}
+
+// sendToBorrowedController first asks the controller for its epoch, because this node's quorum may have missed an election.
+func (b *Borrower) sendToBorrowedController(ctx context.Context, id model.NodeID, s *slot, req wire.Request) (wire.Response, error) {
+	described, err := quorumPartition(b.client.SendControl(ctx, id, describeQuorumRequest()))
+	if err != nil {
+		return nil, err
+	}
+	return b.client.SendControl(ctx, id, s.nextAttempt(req, model.Epoch(described.LeaderEpoch)))
 }
 
 // CatchUp waits until this node has applied or borrowed what was committed at the time of the call.

@@ -37,6 +37,7 @@ type Client struct {
 	spare       chan *peers.Peers
 	peerOptions peers.Options
 	epoch       atomic.Int64
+	forwards    forwardFence
 	routes      atomic.Pointer[routes.Table] // The cache of Routes.
 
 	// Set by Attach.
@@ -119,8 +120,15 @@ var errLocalController = errors.New("broker: this node is the controller")
 // SendToController sends a request to the active controller, retrying while there is none. The request may therefore
 // be executed twice.
 func (c *Client) SendToController(ctx context.Context, req wire.Request) (wire.Response, error) {
+	s := c.forwards.acquire()
+	defer c.forwards.release(s)
+	return c.sendInSlot(ctx, s, req)
+}
+
+func (c *Client) sendInSlot(ctx context.Context, s *slot, req wire.Request) (wire.Response, error) {
 	for {
-		resp, err := c.tryController(ctx, req)
+		_, epoch := c.quorum.Leader()
+		resp, err := c.tryController(ctx, s.nextAttempt(req, epoch))
 		if errors.Is(err, errLocalController) || err == nil && !hasNotControllerError(resp) {
 			return resp, err
 		}
@@ -191,22 +199,34 @@ func (c *Client) CatchUp(ctx context.Context) error {
 // CommittedOffset asks the active controller for the high watermark of the metadata log. It returns 0 if this node is the
 // active controller.
 func (c *Client) CommittedOffset(ctx context.Context) (model.Offset, error) {
-	req := wire.NewDescribeQuorumRequest()
-	t := wire.Extend(&req.Topics)
-	t.TopicName = metadata.LogTopic
-	wire.Extend(&t.Partitions).PartitionIndex = 0
-	resp, err := c.SendToController(ctx, req)
+	described, err := quorumPartition(c.SendToController(ctx, describeQuorumRequest()))
 	if errors.Is(err, errLocalController) {
 		return 0, nil
 	}
 	if err != nil {
 		return 0, err
 	}
+	return model.Offset(described.HighWatermark), nil
+}
+
+func describeQuorumRequest() *wire.DescribeQuorumRequest {
+	req := wire.NewDescribeQuorumRequest()
+	t := wire.Extend(&req.Topics)
+	t.TopicName = metadata.LogTopic
+	wire.Extend(&t.Partitions).PartitionIndex = 0
+	return req
+}
+
+// quorumPartition returns what a response to describeQuorumRequest says about the metadata log.
+func quorumPartition(resp wire.Response, err error) (*wire.DescribeQuorumResponsePartitionData, error) {
+	if err != nil {
+		return nil, err
+	}
 	r, ok := resp.(*wire.DescribeQuorumResponse)
 	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return 0, errors.New("broker: the controller did not describe the quorum")
+		return nil, errors.New("broker: the controller did not describe the quorum")
 	}
-	return model.Offset(r.Topics[0].Partitions[0].HighWatermark), nil
+	return &r.Topics[0].Partitions[0], nil
 }
 
 // HasOtherNodes reports whether a cluster has more than one node.

@@ -206,6 +206,7 @@ func (m *Member) registerBroker(ctx context.Context) error {
 	var resp *wire.BrokerRegistrationResponse
 	err = m.retryUntilDone(ctx, "the active controller", func(ctx context.Context) error {
 		var err error
+		req.MetadataEndOffset = int64(m.Quorum.Image().End())
 		if resp, err = peers.As[*wire.BrokerRegistrationResponse](m.Client.SendToController(ctx, req)); err != nil {
 			return err
 		}

@@ -128,7 +128,7 @@ func (m *Member) amendRegistration(ctx context.Context, d routes.Declaration) bo
 		return false
 	}
 	req := m.newRegistration(self.Incarnation, endpoints)
-	req.LogDirs = self.Directories
+	req.LogDirs, req.MetadataEndOffset = self.Directories, self.Epoch+1
 	addFeatures(req, d.AddTo(self.Features))
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)
 	defer cancel()

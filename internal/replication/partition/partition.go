@@ -108,6 +108,7 @@ type Partition struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Partition]
 		producers *producerstate.State
+		markers   markerFence
 		replica   *isr.Replica
 		integrity integrity
 		waiters   waiters

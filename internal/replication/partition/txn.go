@@ -53,6 +53,10 @@ type Marker struct {
 	// TransactionVersion is the coordinator's transaction version. From version 2, the marker's producer epoch is
 	// higher than the transaction's.
 	TransactionVersion int16
+	// Serial grows with each transaction that the coordinator ends, and LeaderEpoch is the partition's as the coordinator
+	// knows it. Serial is 0 if the marker comes from Kafka or needs no [Partition.AdmitMarker].
+	Serial      int64
+	LeaderEpoch model.Epoch
 }
 
 func (m *Marker) batch(now time.Time) record.Batch {
@@ -76,7 +80,11 @@ func (p *Partition) AppendMarker(m Marker, now time.Time) (Appended, error) {
 	if p.config.Load().Dafka {
 		return p.skipMarker()
 	}
-	return p.append(m.batch(now), appendConditions{acksAll: true, epoch: model.NoEpoch, check: m.check()}, now)
+	epoch := model.NoEpoch
+	if m.Serial != 0 {
+		epoch = m.LeaderEpoch
+	}
+	return p.append(m.batch(now), appendConditions{acksAll: true, epoch: epoch, check: m.check()}, now)
 }
 
 // CheckMarker validates a marker against the producer state without appending it.

@@ -25,7 +25,7 @@ func (s *session) serveEnvelope(c *call) {
 		s.api.responder.rejectEnvelope(c, wire.ClusterAuthorizationFailed)
 		return
 	}
-	if !s.api.opts.Cluster.Leads() || s.api.auth.awaitsACLs() {
+	if !s.api.opts.Cluster.Leads() || s.api.auth.awaitsACLs() || !s.api.opts.Cluster.AdmitForwarded(q) {
 		s.api.responder.rejectEnvelope(c, wire.NotController)
 		return
 	}

@@ -43,6 +43,7 @@ func sentinels() []sentinel {
 		{partition.ErrWrongProducerType, wire.PolicyViolation},
 		{partition.ErrReadOnly, wire.PolicyViolation},
 		{partition.ErrMoved, wire.NotLeaderOrFollower},
+		{partition.ErrMarkerPending, wire.RequestTimedOut},
 		{partition.ErrNotEnoughReplicas, wire.NotEnoughReplicas},
 		{partition.ErrTooLargeForSegment, wire.RecordListTooLarge},
 		{commitlog.ErrOffline, wire.KafkaStorageError},

@@ -18,6 +18,7 @@ import (
 func TestErrorMapIsComplete(t *testing.T) {
 	elsewhere := map[string]string{
 		"producerstate.ErrSnapshot":         "met when a partition is opened",
+		"partition.ErrMarkerRepeated":       "counts as success",
 		"partition.ErrNotFollower":          "met by those who copy from other nodes",
 		"partition.ErrLeaderLacksCommitted": "met by replica fetchers",
 		"partition.ErrInvalidPrefix":        "met by replica fetchers and by tiering",

@@ -22,6 +22,8 @@ type Cluster interface {
 	// Ask sends a request to the active controller, retrying while there is none. The request may therefore be
 	// executed twice.
 	Ask(ctx context.Context, q wire.Request) (wire.Response, error)
+	// AdmitForwarded reports whether a forwarded request is the latest attempt of its sender, rather than a late copy.
+	AdmitForwarded(q *wire.EnvelopeRequest) bool
 	// AskNode sends a request to another node.
 	AskNode(ctx context.Context, id model.NodeID, q wire.Request) (wire.Response, error)
 	// CatchUp waits until this node has applied everything that the active controller had committed at the time of

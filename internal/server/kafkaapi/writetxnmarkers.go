@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"errors"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -18,6 +19,30 @@ import (
 // Markers for the offsets topic go through the group coordinator, which must see them.
 func (a *API) WriteMarker(p model.Partition, m partition.Marker, done func(error)) {
 	a.transactions.appendMarker(p, m, done)
+}
+
+// appendMarkerOnce is appendMarker for a marker that has crossed the network, and may therefore be late or repeated.
+func (h *txnHandler) appendMarkerOnce(p model.Partition, m partition.Marker, done func(error)) {
+	if m.Serial == 0 {
+		h.appendMarker(p, m, done)
+		return
+	}
+	replica, err := h.replicas.Partition(p)
+	if err != nil {
+		done(err)
+		return
+	}
+	switch finish, err := replica.AdmitMarker(m); {
+	case errors.Is(err, partition.ErrMarkerRepeated):
+		done(nil)
+	case err != nil:
+		done(err)
+	default:
+		h.appendMarker(p, m, func(err error) {
+			finish(err)
+			done(err)
+		})
+	}
 }
 
 func (h *txnHandler) appendMarker(p model.Partition, m partition.Marker, done func(error)) {
@@ -142,8 +167,8 @@ func (h *txnHandler) writeMarker(in *wire.WriteTxnMarkersRequestWritableTxnMarke
 		done(wire.UnknownTopicOrPartition)
 		return
 	}
-	h.appendMarker(p, partition.Marker{
+	h.appendMarkerOnce(p, partition.Marker{
 		ProducerID: model.ProducerID(in.ProducerID), ProducerEpoch: in.ProducerEpoch, CoordinatorEpoch: in.CoordinatorEpoch,
-		Committed: in.TransactionResult, TransactionVersion: int16(in.TransactionVersion),
+		Committed: in.TransactionResult, TransactionVersion: int16(in.TransactionVersion), Serial: in.Serial, LeaderEpoch: model.Epoch(in.LeaderEpoch),
 	}, done)
 }

@@ -11,14 +11,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// InjectFaults runs the clients while nodes fail and the network is partitioned. Nodes fail one at a time, except for
-// occasional cluster-wide power cuts. All faults are healed when it returns.
+// InjectFaults runs the clients while nodes fail, the network is partitioned, and requests arrive late and twice.
+// Nodes fail one at a time, except for occasional cluster-wide power cuts. All faults are healed when it returns.
 func (c *Cluster) InjectFaults(ends int) error {
 	done := make(chan struct{})
 	var work, ended error
 	var others sync.WaitGroup
 	others.Go(func() { work = c.Work(done) })
 	others.Go(func() { c.injectNetworkFaults(done) })
+	others.Go(func() { c.net.repeatRequests(rand.New(rand.NewPCG(c.seed, 14)), done) })
 	for i := 0; i < ends && ended == nil; i++ {
 		c.sleepRandom(5 * time.Second)
 		err := error(nil)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -26,8 +27,9 @@ type network struct {
 	tap func(link, []byte)
 	// names maps host names to machines. If it is not nil, connections also have TCP addresses. If it is nil, brokers
 	// treat every connection as local. It must be set before the first host is created.
-	names   map[string]string
-	buffers sync.Pool // Of *[maxTransfer]byte.
+	names    map[string]string
+	observer atomic.Pointer[func(sentRequest)] // See observeRequests.
+	buffers  sync.Pool                         // Of *[maxTransfer]byte.
 }
 
 // maxTransfer is how many bytes of a connection cross a link at a time.
@@ -229,13 +231,17 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	go h.forward(forth, forth, out, in)
-	go d.host.forward(back, forth, in, out)
+	var requests *requestSplitter
+	if h.name != lateSender {
+		requests = &requestSplitter{net: h.net, address: address}
+	}
+	go h.forward(forth, forth, out, in, requests)
+	go d.host.forward(back, forth, in, out, nil)
 	return near, nil
 }
 
 // forward forwards one direction of a connection, including its close.
-func (h *host) forward(w, opened link, from, to net.Conn) {
+func (h *host) forward(w, opened link, from, to net.Conn, requests *requestSplitter) {
 	defer to.Close()
 	defer from.Close()
 	buffer := h.net.buffers.Get().(*[maxTransfer]byte)
@@ -246,6 +252,9 @@ func (h *host) forward(w, opened link, from, to net.Conn) {
 		h.net.traverse(w, opened, nil)
 		if err != nil || h.isSilent() {
 			return
+		}
+		if requests != nil && !requests.add(b[:n]) {
+			requests = nil
 		}
 		if h.net.tap != nil {
 			h.net.tap(w, b[:n])

@@ -74,6 +74,7 @@ func (w *RemoteWriter) sendBatch(leader model.NodeID, batch []pendingMarker) {
 		x := wire.Extend(&req.Markers)
 		x.ProducerID, x.ProducerEpoch, x.CoordinatorEpoch = int64(p.marker.ProducerID), p.marker.ProducerEpoch, p.marker.CoordinatorEpoch
 		x.TransactionResult, x.TransactionVersion = p.marker.Committed, int8(p.marker.TransactionVersion)
+		x.Serial, x.LeaderEpoch = p.marker.Serial, int32(p.marker.LeaderEpoch)
 		t := wire.Extend(&x.Topics)
 		t.Name, t.PartitionIndexes = p.partition.Topic, []int32{p.partition.Index}
 	}

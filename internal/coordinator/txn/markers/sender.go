@@ -39,7 +39,8 @@ type Sender struct {
 	opts Options
 	// order is held while markers are submitted, so that the markers of a superseded attempt cannot be written after
 	// those of the newer attempt.
-	order sync.Mutex
+	order  sync.Mutex
+	serial int64 // That of the latest job. It is guarded by order.
 
 	mu struct {
 		sync.Mutex
@@ -54,6 +55,7 @@ type job struct {
 	shard    int32
 	epoch    model.Epoch
 	request  txn.WriteMarkers
+	serial   int64             // See [partition.Marker.Serial].
 	failed   []model.Partition // Partitions whose markers must be retried.
 	inFlight int
 }
@@ -71,6 +73,10 @@ func (s *Sender) Send(shard int32, epoch model.Epoch, request txn.WriteMarkers) 
 	j := &job{shard: shard, epoch: epoch, request: request}
 	s.order.Lock()
 	defer s.order.Unlock()
+	if request.TransactionVersion < 2 { // From that version on, the producer epoch tells transactions apart.
+		s.serial++
+		j.serial = s.serial
+	}
 	s.mu.Lock()
 	if old := s.mu.jobs[request.TransactionalID]; old != nil {
 		delete(s.mu.waiting, old)
@@ -87,7 +93,7 @@ func (s *Sender) writeTo(j *job, partitions []model.Partition) {
 	s.mu.Unlock()
 	marker := partition.Marker{
 		ProducerID: j.request.ProducerID, ProducerEpoch: j.request.Epoch, CoordinatorEpoch: int32(j.epoch),
-		Committed: j.request.Committed, TransactionVersion: j.request.TransactionVersion,
+		Committed: j.request.Committed, TransactionVersion: j.request.TransactionVersion, Serial: j.serial,
 	}
 	for _, p := range partitions {
 		if !s.opts.Exists(p) {
