@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/test/testca"
 )
 
@@ -112,4 +113,13 @@ func TestOpenMonitoringIsReported(t *testing.T) {
 	f("http.tls=false", "read profiles and metrics, with topic and group names", 200, true)
 	f("http.tls=false http.login=a:b", "read health probes", 401, false)
 	f("ssl.client.auth=none", "read and change everything", 200, false)
+}
+
+func TestGossipAndDafkaAreOpenOnlyWithoutKeys(t *testing.T) {
+	if gossipPort(config.Gossip{}).Unauthenticated == exposesNothing || dafkaPort(nil, false).Unauthenticated == exposesNothing {
+		t.Error("a port without a key is described as closed")
+	}
+	if gossipPort(config.Gossip{Keys: [][]byte{{1}}}).Unauthenticated != exposesNothing || dafkaPort(nil, true).Unauthenticated != exposesNothing {
+		t.Error("a port with a key is described as open")
+	}
 }

@@ -135,7 +135,10 @@ func TestRevokedNodeIsNotDialed(t *testing.T) {
 func TestClientCertificateMustAllowSignatures(t *testing.T) {
 	ca := testca.New(t, "count")
 	unfit := func(name string) *testca.Identity { return ca.IssueFor(name, x509.KeyUsageKeyEncipherment) }
-	withBroker(t, mutualTLS(t, ca), func(w *fixture) {
+	withBroker(t, mutualTLS(t, ca, "ssl.keystore.location="+ca.Keystore()), func(w *fixture) {
+		if !w.dialWith(tlsAddress, tlsClient(ca)).isAlive() {
+			w.t.Error("a certificate that is itself in the truststore is rejected")
+		}
 		if w.dialWith(tlsAddress, tlsClient(unfit("olga"))).isAlive() || !w.dialWith(tlsAddress, tlsClient(ca.IssueFor("olga", 0))).isAlive() {
 			w.t.Error("only the certificate without a keyUsage should be accepted")
 		}

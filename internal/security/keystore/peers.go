@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -26,7 +27,7 @@ func (k *Reloader) checkPeer(own *tls.Config, chains [][]*x509.Certificate) erro
 // with such certificates must keep accepting each other. [CheckOwnUsage] keeps new nodes from relying on that.
 func isOwnKind(own *tls.Config, peer *x509.Certificate) bool {
 	leaf := own.Certificates[0].Leaf
-	return checkUsage(leaf) != nil && leaf.Issuer.String() == peer.Issuer.String()
+	return checkOwnUsage(leaf) != nil && leaf.Issuer.String() == peer.Issuer.String()
 }
 
 // CheckOwnUsage returns an error if the node's own certificate keeps a listener from checking the usage of client certificates.
@@ -35,7 +36,15 @@ func CheckOwnUsage(s *config.TLS) error {
 	if err != nil || c.ClientAuth == tls.NoClientCert { // Open reports the error.
 		return nil
 	}
-	return checkUsage(c.Certificates[0].Leaf)
+	return checkOwnUsage(c.Certificates[0].Leaf)
+}
+
+// checkOwnUsage is checkUsage as other nodes apply it. They can accept a self-signed certificate only from their truststore.
+func checkOwnUsage(leaf *x509.Certificate) error {
+	if bytes.Equal(leaf.RawIssuer, leaf.RawSubject) {
+		return nil
+	}
+	return checkUsage(leaf)
 }
 
 // checkUsage rejects a certificate whose key may not sign, as it must in every supported handshake.
