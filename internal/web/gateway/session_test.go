@@ -28,7 +28,7 @@ func (b expiringBackend) Authenticate(_ context.Context, c Credentials) (string,
 }
 
 func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
-	for credentials, lifetime := range map[Credentials]time.Duration{{Token: "t"}: time.Hour, {User: "olga", Password: "p"}: sessionLifetime} {
+	for lifetime, credentials := range map[time.Duration]Credentials{time.Hour: {Token: "t"}, sessionLifetime: {User: "olga", Password: "p"}} {
 		synctest.Test(t, func(t *testing.T) {
 			g, end := New(Options{Backend: expiringBackend{tokensUntil: time.Now().Add(time.Hour)}}), time.Now().Add(lifetime)
 			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "https://node:9644/console", nil)
@@ -87,4 +87,19 @@ func TestVerifiedUsersLogInAgainAtReauthentication(t *testing.T) {
 	if verified != time.Hour || withPassword != sessionLifetime {
 		t.Errorf("sessions last %v and %v", verified, withPassword)
 	}
+}
+
+func TestStreamIsCheckedWithoutAReauthenticationLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(Options{Backend: expiringBackend{tokensUntil: time.Now().Add(time.Minute)}, ReauthInterval: func() time.Duration { return 0 }})
+		c := &Caller{Identity: Identity{User: "bearer"}, gateway: g, credentials: &Credentials{Token: "t"}}
+		ctx, cancel := c.WhileAuthenticated(t.Context())
+		defer cancel()
+		if time.Sleep(time.Minute / 2); ctx.Err() != nil {
+			t.Error("the stream has ended while its credentials are valid")
+		}
+		if time.Sleep(time.Minute); ctx.Err() == nil {
+			t.Error("the stream outlives its credentials")
+		}
+	})
 }
