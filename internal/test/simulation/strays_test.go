@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -34,6 +36,32 @@ func TestReturningNodeDeletesItsStraysAndRegainsItsShare(t *testing.T) {
 			t.Error("node 4 has no replica")
 		}
 		scrapeAll(t, o.Cluster).expect(t, "after the moves", map[string]int{"datadir_stray_bytes": 0})
+	})
+}
+
+// The node has the topic's creation only in its metadata log, and learns of the deletion only from a snapshot.
+func TestTopicDeletedWhileDownLeavesNoStrays(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		n := c.nodes[2]
+		must(t, w.produce(0), c.Settle())
+		n.crash(powerCut, 0)
+		c.nodes, c.seeds = c.nodes[:2], c.seeds[:2]
+		for _, other := range c.nodes {
+			must(t, other.stop())
+			other.options = []string{"metadata.log.max.record.bytes.between.snapshots=1"}
+		}
+		must(t, c.startTogether(), w.deleteTopic(w.topic))
+		time.Sleep(time.Minute)
+		logs := new(logCapture)
+		c.nodes, n.log = append(c.nodes, n), slog.New(slog.NewTextHandler(logs, nil))
+		n.start(1)
+		must(t, n.await())
+		time.Sleep(3 * time.Minute)
+		left, err := n.disk.ReadDir("/data")
+		must(t, err)
+		if logs.count("a snapshot from the leader") == 0 || slices.ContainsFunc(left, func(i vfs.Info) bool { return strings.HasPrefix(i.Name, w.topic) }) {
+			t.Errorf("the node has %v, and logged:\n%s", left, &logs.text)
+		}
 	})
 }
 
