@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,11 +16,11 @@ import (
 // options returns options for clients that retry forever and quickly detect an unresponsive broker or a leader
 // change. An isolated broker cannot report the change itself.
 func (l *Ledger) options(further ...kgo.Opt) []kgo.Opt {
-	return append([]kgo.Opt{
+	return slices.Concat([]kgo.Opt{
 		kgo.SeedBrokers(l.seeds...), kgo.AlwaysRetryEOF(), kgo.Dialer((&failFastDialer{until: map[string]time.Time{}}).dial), kgo.RetryTimeout(stepTimeout), kgo.RequestRetries(10_000),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.MetadataMinAge(50 * time.Millisecond), kgo.MetadataMaxAge(300 * time.Millisecond),
 		kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(500 * time.Millisecond),
-	}, further...)
+	}, l.clientOptions, further)
 }
 
 func (l *Ledger) client(further ...kgo.Opt) *kgo.Client {

@@ -35,6 +35,7 @@ const (
 type Ledger struct {
 	t                 *testing.T
 	seeds             []string
+	clientOptions     []kgo.Opt
 	sent              atomic.Int64             // Records sent to each partition. Their values count from 0.
 	acked             [Partitions]atomic.Int64 // How many of them are acknowledged.
 	read              [Partitions]atomic.Int64
@@ -51,7 +52,13 @@ type Ledger struct {
 // Open creates the topic with the given replication factor and starts producing and consuming.
 func Open(t *testing.T, replicationFactor int16, seeds ...string) *Ledger {
 	t.Helper()
-	l := &Ledger{t: t, seeds: seeds, replicationFactor: replicationFactor}
+	return OpenWith(t, replicationFactor, nil, seeds...)
+}
+
+// OpenWith is Open with further options for the Go clients, such as a TLS dialer or a SASL mechanism.
+func OpenWith(t *testing.T, replicationFactor int16, clientOptions []kgo.Opt, seeds ...string) *Ledger {
+	t.Helper()
+	l := &Ledger{t: t, seeds: seeds, clientOptions: clientOptions, replicationFactor: replicationFactor}
 	l.adminClient = l.client()
 	l.admin = kadm.NewClient(l.adminClient)
 	l.create(topic)
