@@ -30,7 +30,7 @@ func kafkaRoles(api wire.API) config.Roles {
 }
 
 // operations returns all APIs that the broker serves and advertises, each with its handler in h. An API is served
-// on the listeners of Kafka's message definition, unless its row adds to them.
+// on the listeners of Kafka's message definition, unless its row changes them.
 func operations(h *handlers) []operation {
 	op := func(k wire.Key, serve func(*session, *call)) operation {
 		api, _ := wire.LookupAPI(k)
@@ -48,6 +48,11 @@ func operations(h *handlers) []operation {
 	}
 	alsoFor := func(a audience, o operation) operation {
 		o.anyone, o.nodes = o.anyone|a.anyone, o.nodes|a.nodes
+		return o
+	}
+	// Kafka's definitions of these APIs name the controller, which does not implement them.
+	brokerOnly := func(o operation) operation {
+		o.anyone = config.ClientRole
 		return o
 	}
 	interBroker := func(o operation) operation { return alsoFor(audience{nodes: config.InterBrokerRole}, o) }
@@ -129,12 +134,12 @@ func operations(h *handlers) []operation {
 		to(acl.Describe, op(wire.DescribeAclsKey, syncHandler(h.security.describeACLs))),
 		to(acl.Alter, controller(wire.CreateAclsKey, onController(h.security.createACLs))),
 		to(acl.Alter, controller(wire.DeleteAclsKey, onController(h.security.deleteACLs))),
-		to(acl.Describe, op(wire.DescribeUserScramCredentialsKey, syncHandler(h.security.describeScram))),
+		to(acl.Describe, brokerOnly(op(wire.DescribeUserScramCredentialsKey, syncHandler(h.security.describeScram)))),
 		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onControllerUnless(h.security.checkNodeUsers, h.security.alterScram))),
 		controller(wire.CreateDelegationTokenKey, onController(h.security.createToken)),
 		controller(wire.RenewDelegationTokenKey, onController(h.security.renewToken)),
 		controller(wire.ExpireDelegationTokenKey, onController(h.security.expireToken)),
-		op(wire.DescribeDelegationTokenKey, syncHandler(h.security.describeTokens)),
+		brokerOnly(op(wire.DescribeDelegationTokenKey, syncHandler(h.security.describeTokens))),
 		op(wire.SaslHandshakeKey, syncHandler(h.authn.saslHandshake)),
 		op(wire.SaslAuthenticateKey, syncHandler(h.authn.saslAuthenticate)),
 
