@@ -63,7 +63,7 @@ func (p passwordChange) settings(n *node, restarts int) []string {
 	if p.layout == "controller" {
 		role = "controller.listener.names=NODES"
 	}
-	options := append(threeNodeBootstrap(), role, "listeners="+listeners, "advertised.listeners="+listeners,
+	options := append(threeNodeBootstrap(), "node.id="+strings.TrimPrefix(n.name, "10.0.0."), role, "listeners="+listeners, "advertised.listeners="+listeners,
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,NODES:SASL_PLAINTEXT", "sasl.enabled.mechanisms="+p.mechanism,
 		"sasl.mechanism.inter.broker.protocol="+p.mechanism, "sasl.mechanism.controller.protocol="+p.mechanism,
 		"listener.name.nodes."+strings.ToLower(p.mechanism)+".sasl.jaas.config=x required "+jaas+";")
@@ -80,6 +80,9 @@ func (p passwordChange) run(t *testing.T, c *Cluster) {
 		n.options = p.settings(n, 0)
 	}
 	must(t, c.startTogether())
+	if p.layout != "shared" { // Writers do not authenticate.
+		must(t, c.AddWriter(3), c.Settle())
+	}
 	for restarts := 1; restarts <= 3; restarts++ {
 		for i, n := range c.nodes {
 			if must(t, n.stop()); restarts == 2 && i == 1 {
@@ -91,6 +94,9 @@ func (p passwordChange) run(t *testing.T, c *Cluster) {
 				must(t, c.powerFailure())
 			}
 			time.Sleep(2 * time.Second)
+			for _, w := range c.writers {
+				must(t, w.produce(i), c.Settle(), w.readAll(i))
+			}
 			at := n.name + ":9093"
 			if !c.isTreatedAsNode(at, p.login(p.newUser, "new")) || c.acceptsLogin(t, at, p.login("node", "old")) != (restarts < 3) || c.acceptsLogin(t, at, p.login("node", "other")) {
 				t.Fatalf("%s accepts the wrong passwords after restart %d", n.name, restarts)

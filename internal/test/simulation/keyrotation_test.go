@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 func (c *Cluster) enterPhase(address string, p clustertls.Phase) error {
@@ -48,6 +50,28 @@ func expectRejection(t *testing.T, err error, want string) {
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %q", err, want)
 	}
+}
+
+// Writes are not retried here, and the leaders and ISRs must stay as they are.
+func TestKeyRotationFailsNoWrite(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		must(t, c.secure(c.seeds[0], clustertls.RejectPlain), c.Settle())
+		c.net.setMaxLatency(5 * time.Millisecond)
+		b := record.NewBuilder(record.BuilderOptions{})
+		must(t, b.Add(record.Record{Timestamp: time.Now().UnixMilli()}))
+		_, batch, err := b.Build(nil)
+		must(t, err)
+		before, ended := c.partitionsOf(t, w.topic), make(chan error, 1)
+		go func() { ended <- cmp.Or(c.rotateKey(c.seeds[0]), c.rotateKey(c.seeds[1]), c.rotateKey(c.seeds[2])) }()
+		for i := 0; len(ended) == 0; i++ {
+			if r, err := w.send(i%len(before), batch, nil); err != nil || r.ErrorCode != 0 {
+				t.Errorf("write %d: %v, %v", i, err, errorOf(r.ErrorCode))
+			}
+		}
+		if must(t, <-ended); !reflect.DeepEqual(before, c.partitionsOf(t, w.topic)) {
+			t.Errorf("the partitions changed from %v to %v", before, c.partitionsOf(t, w.topic))
+		}
+	})
 }
 
 // The nodes keep the first key in their configuration throughout.
