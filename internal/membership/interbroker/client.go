@@ -35,6 +35,7 @@ type Client struct {
 	pings *peers.Peers
 	// spare holds the idle connection pools that SendAlone reuses.
 	spare       chan *peers.Peers
+	redials     atomic.Int64 // Counts the calls of Redial, which cannot reach a pool that SendAlone is using.
 	peerOptions peers.Options
 	epoch       atomic.Int64
 	forwards    forwardFence
@@ -81,6 +82,7 @@ func (c *Client) Close() {
 
 // Redial makes all later requests use new connections.
 func (c *Client) Redial() {
+	c.redials.Add(1)
 	for _, p := range c.pools() {
 		p.Redial()
 	}

@@ -122,6 +122,7 @@ func exchange(nc net.Conn, request wire.Request, version int16, response wire.Re
 
 // SendAlone sends a potentially slow request on a dedicated connection, so that it does not delay other requests.
 func (c *Client) SendAlone(ctx context.Context, role config.Roles, id model.NodeID, req wire.Request) (wire.Response, error) {
+	redials := c.redials.Load()
 	var pool *peers.Peers
 	select {
 	case pool = <-c.spare:
@@ -134,6 +135,9 @@ func (c *Client) SendAlone(ctx context.Context, role config.Roles, id model.Node
 	if err != nil { // The node may still be serving the failed request, and the next request on this connection would have to wait for it.
 		pool.Close()
 		return nil, err
+	}
+	if c.redials.Load() != redials {
+		pool.Redial()
 	}
 	select {
 	case c.spare <- pool:
