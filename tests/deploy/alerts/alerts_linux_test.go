@@ -106,7 +106,21 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	p.expectFiring(func() { c.electUncleanly(faults) }, "UncleanElection")
 	faults.stop()
 	p.expectFiring(c.Node(2).Kill, "NoController")
+	p.expectFiring(func() { startWithWeakRoute(t, metricsAddress(3)) }, at(3, "WeakReplicationRoute"))
 	p.expectAllFired()
+}
+
+// startWithWeakRoute starts another cluster. Its two nodes have no credentials for their SASL listener, so they
+// replicate over the plaintext controller listener.
+func startWithWeakRoute(t *testing.T, metricsOfFirst string) {
+	c := node.NewCluster(t, "controller.listener.names=CONTROLLER", "listener.security.protocol.map=USERS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"sasl.enabled.mechanisms=SCRAM-SHA-256")
+	listeners := func(controller string) string {
+		return fmt.Sprintf("listeners=USERS://%s,CONTROLLER://%s", node.FreeAddr(t), controller)
+	}
+	controller := node.FreeAddr(t)
+	c.Join(1, listeners(controller), "http.listen="+metricsOfFirst)
+	c.Join(2, listeners(node.FreeAddr(t)), "cluster.join="+controller)
 }
 
 // electUncleanly gives the partitions whose only replica is down an empty replica, and elects that. It spreads the elections
