@@ -9,12 +9,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
@@ -44,17 +44,19 @@ func TestFullDisksDoubleNoRecord(t *testing.T) {
 		"--message-send-max-retries", "1000000", "--request-timeout-ms", "30000", "--property", "parse.key=true", "--property", "key.separator=:")
 	must(t, err)
 	producers := map[string]numberProducer{
-		"librdkafka": pipeTo(t, exec.Command(node.Tool(t, "kcat"), "-P", "-b", brokers, "-t", "librdkafka", "-K:", "-X", "enable.idempotence=true")),
+		"librdkafka": pipeTo(t, exec.Command(node.Tool(t, "kcat"), "-P", "-b", brokers, "-t", "librdkafka", "-K:", "-X", "enable.idempotence=true", "-X", "batch.num.messages=2")),
 		"java":       pipeTo(t, java),
 		"franz-go":   produceWith(t, newClient(t, c, kgo.DefaultProduceTopic("franz-go"))),
 	}
 	sent := 0
 	produceFor := func(d time.Duration) {
-		for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-			for _, p := range producers {
-				p.send(strconv.Itoa(sent))
+		for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(400 * time.Millisecond) {
+			for range 100 { // A burst puts several batches of a partition in flight.
+				for _, p := range producers {
+					p.send(fmt.Sprintf("%0500d", sent))
+				}
+				sent++
 			}
-			sent++
 		}
 	}
 	for deadline := time.Now().Add(stepTimeout); len(countValues(t, c, "java")) == 0 && time.Now().Before(deadline); {
@@ -73,6 +75,12 @@ func TestFullDisksDoubleNoRecord(t *testing.T) {
 		stored := len(counts)
 		if maps.DeleteFunc(counts, func(_ string, n int) bool { return n == 1 }); stored != sent || len(counts) > 0 {
 			t.Errorf("%s: %d of %d records are stored, and %d of them more than once", topic, stored, sent, len(counts))
+		}
+		// A new epoch doubles records only if some are in flight to another broker, so it is the more sensitive sign.
+		states, err := kadm.NewClient(newClient(t, c)).DescribeProducers(t.Context(), kadm.TopicsSet{topic: {0: {}}})
+		must(t, err)
+		if all := states.SortedProducers(); len(all) != 1 || all[0].ProducerEpoch != 0 {
+			t.Errorf("%s has taken a new epoch: %+v", topic, all)
 		}
 	}
 }
