@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/private"
+	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
@@ -164,4 +165,15 @@ func (b *Broker) logDirReport(id model.NodeID) []byte {
 		return b.member.Report()
 	}
 	return b.nodeHealth.LogDirReport(id)
+}
+
+// recordingResponses tells the node's gate which leaders respond to its replica fetchers.
+func (b *Broker) recordingResponses(send fetcher.SendFunc) fetcher.SendFunc {
+	return func(ctx context.Context, to model.NodeID, number int, q wire.Request) (wire.Response, error) {
+		resp, err := send(ctx, to, number, q)
+		if err == nil {
+			b.member.Gate.RecordResponse(to)
+		}
+		return resp, err
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/watchdog"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/node/lifecycle"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
@@ -247,14 +248,14 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 	})
 	b.client.Attach(b.quorum, b.controller.Serve)
 	disks := logdirs.NewMonitor(b.dirs, b.disk, &b.backups, b.config.LogDirStallTimeout)
-	rules := b.rules()
+	rules, evidence := b.rules(), gate.New(b.NodeID(), b.config)
 	pings := pinger.New(pinger.Options{
-		Self: b.NodeID(), SessionTimeout: cluster.SessionTimeout, Quorum: b.quorum, Controller: b.controller, Client: b.client, Disks: disks,
+		Self: b.NodeID(), SessionTimeout: cluster.SessionTimeout, Quorum: b.quorum, Controller: b.controller, Client: b.client, Disks: disks, Gate: evidence,
 		IsEnabled: func(image *metadata.Image) bool { return rules.HealthPolicy(image).Automatic },
 	})
 	b.member = lifecycle.NewMember(b.lifecycleOptions(), lifecycle.Components{
 		Dirs: b.dirs, Disks: disks, Quorum: b.quorum, Controller: b.controller, Client: b.client, Pinger: pings, Listeners: &b.listeners,
-		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail,
+		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail, Gate: evidence,
 	})
 	b.diskMonitor.Store(disks)
 	b.running.Go(func() { disks.Run(ctx) })
@@ -290,7 +291,7 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 	image := b.quorum.Image()
 	r, err := replicas.Open(replicas.Options{
 		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), DeletedTopics: b.quorum.TakeRemoved(),
-		SendToController: b.client.SendToController, SendToBroker: b.client.SendFetch, SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
+		SendToController: b.client.SendToController, SendToBroker: b.recordingResponses(b.client.SendFetch), SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
 		Config: b.configFor(image), RenameStrays: b.opts.RenameStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
 		RemoteStore: b.remoteStore, ClusterID: b.ClusterID(), Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,
 	}, image)
@@ -328,10 +329,10 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Accounts: b.clientWork.accounts, Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		LeaderDecisions: b.elections.Decisions, BalancerReport: b.balancerReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
-		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
+		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Gate: b.member.Gate,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), DescribeNodes: b.describeNodes, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
-		ExecuteMirrorCommand: b.mirrors.Execute, BorrowedImage: b.member.Borrower.Image, DeclaredTopics: b.opts.DeclaredTopics,
+		ExecuteMirrorCommand: b.mirrors.Execute, DeclaredTopics: b.opts.DeclaredTopics,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)

@@ -100,6 +100,10 @@ func replicationRows() []row {
 			"Timeout of a follower's fetch request.",
 		},
 		{
+			"acks.one.as.all", Boolean, "false", nil, ours, works,
+			"Whether a produce request with acks=1 is treated as acks=all, including min.insync.replicas, so that a failover loses none of its records. It does not affect acks=0.",
+		},
+		{
 			"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
 			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor.",
 		},

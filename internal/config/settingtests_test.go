@@ -50,6 +50,7 @@ func proofs() map[string]string {
 		"broker.TestSubscriptions":                                "interval.ms metrics match",
 		"broker.TestListenersChange":                              "listeners listener.security.protocol.map",
 		"broker.TestListenerSettings":                             "advertised.listeners",
+		"test/simulation.TestAcksOneAsAllLosesNothing":            "acks.one.as.all",
 		"replication/replicas.TestChainLeaderSendsEachRecordOnce": "replication.mode",
 		"kraft/quorum.TestElectionAndFetchTimeouts":               "controller.quorum.election.timeout.ms controller.quorum.fetch.timeout.ms",
 		"broker.TestSocketSettings":                               "socket.send.buffer.bytes socket.receive.buffer.bytes socket.listen.backlog.size",

@@ -35,6 +35,7 @@ type Topic struct {
 	TimestampAfter       time.Duration // message.timestamp.after.max.ms
 	MinISR               int
 	Chain                bool // replication.mode
+	AcksOneAsAll         bool
 	UncleanElection      bool
 	DeletionProtection   bool
 
@@ -181,6 +182,7 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 		TimestampAfter:  v.millis("message.timestamp.after.max.ms"),
 		MinISR:          int(v.int("min.insync.replicas")),
 		Chain:           v.text("replication.mode") == "chain",
+		AcksOneAsAll:    v.bool("acks.one.as.all"),
 		UncleanElection: v.bool("unclean.leader.election.enable"),
 
 		MinCleanableRatio: v["min.cleanable.dirty.ratio"].num,

@@ -165,6 +165,10 @@ func topicRows() []row {
 			"How a batch is validated before it is stored: every record (full), or only its header and checksum (header). Compacted topics always use full.",
 		},
 		{
+			"acks.one.as.all", Boolean, "false", nil, ours, works,
+			"Whether a produce request with acks=1 is treated as acks=all, including min.insync.replicas, so that a failover loses none of its records. It does not affect acks=0.",
+		},
+		{
 			"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
 			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor.",
 		},
@@ -251,6 +255,7 @@ func topicParseOrder() []string {
 		"durability",
 		"record.validation",
 		"replication.mode",
+		"acks.one.as.all",
 		"retention.topic.bytes",
 		"remote.upload.interval.ms",
 		"dafka.publish",
@@ -300,6 +305,7 @@ func topicSynonyms() map[string][]Synonym {
 		"remote.upload.interval.ms":       {{"log.remote.upload.interval.ms", 1}},
 		"durability":                      {{"durability", 1}},
 		"replication.mode":                {{"replication.mode", 1}},
+		"acks.one.as.all":                 {{"acks.one.as.all", 1}},
 		"deletion.protection":             {{"deletion.protection", 1}},
 		"leader.preferred.racks":          {{"leader.preferred.racks", 1}},
 		"retention.topic.bytes":           {{"log.retention.topic.bytes", 1}},

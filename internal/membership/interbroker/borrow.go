@@ -13,6 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/routes"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
+	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -31,29 +33,30 @@ const (
 // Its methods that share a name with those of [Client] do the same, but rely on the borrowed metadata if there is any.
 type Borrower struct {
 	client *Client
+	gate   *gate.Gate
 	latest atomic.Pointer[loan]
 	// failed has the nodes that did not respond when they were last asked. Only the borrowing goroutine uses it while it runs.
 	failed map[model.NodeID]bool
 }
 
 // NewBorrower returns a Borrower that has not started.
-func NewBorrower(c *Client) *Borrower {
-	return &Borrower{client: c, failed: map[model.NodeID]bool{}}
+func NewBorrower(c *Client, g *gate.Gate) *Borrower {
+	return &Borrower{client: c, gate: g, failed: map[model.NodeID]bool{}}
 }
 
 // Start borrows images until ctx ends or stop is called. The node's own image stands in until the first response.
 func (b *Borrower) Start(ctx context.Context) (stop func()) {
-	b.latest.CompareAndSwap(nil, &loan{image: b.client.quorum.Image(), controller: b.client.quorum.Status().Leader})
+	b.publish(cmp.Or(b.latest.Load(), &loan{image: b.client.quorum.Image(), controller: b.client.quorum.Status().Leader}))
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		defer b.latest.Store(nil)
+		defer b.publish(nil)
 		defer clear(b.failed)
 		for last := b.latest.Load(); ctx.Err() == nil; {
 			began := time.Now()
 			next := b.borrow(ctx, last)
-			b.latest.Store(next)
+			b.publish(next)
 			last = cmp.Or(next, last)
 			backoff.Sleep(ctx, max(borrowInterval, time.Since(began))) // A large image must not keep the lender busy.
 		}
@@ -62,6 +65,12 @@ func (b *Borrower) Start(ctx context.Context) (stop func()) {
 		cancel()
 		<-done
 	}
+}
+
+// publish makes a loan, which may be nil, the one that informs responses.
+func (b *Borrower) publish(l *loan) {
+	b.latest.Store(l)
+	b.gate.Update(func(s *serving.State) { s.Borrowed = b.Image() })
 }
 
 // borrow asks one node after the other until one knows the active controller. It returns nil if no node lends its image.

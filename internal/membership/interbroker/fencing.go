@@ -31,7 +31,7 @@ func (b *Borrower) DiscoverFencing(ctx context.Context) bool {
 		return false
 	}
 	b.failed[l.controller] = true
-	b.latest.Store(l)
+	b.publish(l)
 	return true
 }
 

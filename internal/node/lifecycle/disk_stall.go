@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -51,14 +52,14 @@ func (m *Member) WatchDisks(ctx context.Context) {
 func (m *Member) isDiskHung() bool { return m.Pinger.IsReplaced() || m.Disks.BlockedDir(1) != "" }
 
 // MetadataMayBeStale reports whether a disk or a cut link may be keeping the node's metadata out of date.
-func (m *Member) MetadataMayBeStale() bool { return m.isStalled.Load() }
+func (m *Member) MetadataMayBeStale() bool { return m.Gate.State().Outdated }
 
 // waitOutStall sends clients to other nodes until the node can follow the metadata log again, and has caught up.
 func (m *Member) waitOutStall(ctx context.Context) {
 	stopBorrowing := m.Borrower.Start(ctx)
 	defer stopBorrowing()
-	m.isStalled.Store(true)
-	defer m.isStalled.Store(false)
+	m.Gate.Update(func(s *serving.State) { s.Outdated = true })
+	defer m.Gate.Update(func(s *serving.State) { s.Outdated = false })
 	m.Go(func() { m.failWaitingRequests(ctx) })
 	for ; ctx.Err() == nil && (m.isDiskHung() || m.Quorum.OutOfSpace() || m.Borrower.HasUnknownFencing()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
 		m.heartbeatVoters(ctx)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -58,6 +59,7 @@ func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
 			m.waitForNextHeartbeat(ctx, m.heartbeatOnce(ctx, onUnfenced), epoch)
 			continue
 		}
+		m.Gate.Update((*serving.State).EndSession)
 		onUnfenced()
 		select {
 		case <-m.otherNodes:
@@ -107,7 +109,7 @@ func (m *Member) sendHeartbeat(ctx context.Context, wantShutDown bool, timeout t
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	sent := m.Now()
+	sent := m.Gate.Now()
 	resp, err := peers.As[*wire.BrokerHeartbeatResponse](m.Client.SendToController(ctx, req))
 	if err == nil && resp.ErrorCode != 0 {
 		err = wire.ErrorCode(resp.ErrorCode)

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/node/pinger"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
@@ -40,6 +41,7 @@ type Components struct {
 	Controller *active.Controller
 	Client     *interbroker.Client
 	Pinger     *pinger.Pinger
+	Gate       *gate.Gate
 	Listeners  Listeners
 	// Replicas returns nil until the replicas are open.
 	Replicas func() *replicas.Replicas
@@ -65,10 +67,8 @@ type Member struct {
 	stopHeartbeats   context.CancelFunc
 	heartbeatTimeout time.Duration // Owned by runHeartbeats.
 	sessionBegan     wake.Signal
-	session          atomic.Pointer[session] // Nil until a controller has acknowledged a heartbeat.
-	notInSync        atomic.Pointer[string]  // What the node has yet to catch up on since startup.
+	notInSync        atomic.Pointer[string] // What the node has yet to catch up on since startup.
 	routeWarning     atomic.Pointer[string]
-	isStalled        atomic.Bool // See MetadataMayBeStale.
 	mayBeWiped       atomic.Bool // Enables the check in detectWipedDisk.
 	restored         atomic.Bool // Set by detectRestoredBackup if the directory is a restored backup.
 }
@@ -76,7 +76,7 @@ type Member struct {
 // NewMember returns a Member that has not registered yet.
 func NewMember(o Options, c Components) *Member {
 	m := &Member{
-		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(), Borrower: interbroker.NewBorrower(c.Client),
+		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(), Borrower: interbroker.NewBorrower(c.Client, c.Gate),
 		otherNodes: wake.NewSignal(), heartbeatAfter: make(chan model.Offset, 1), sessionBegan: wake.NewSignal(),
 	}
 	m.mayBeWiped.Store(c.NewCluster)

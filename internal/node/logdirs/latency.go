@@ -57,6 +57,9 @@ func (m *Monitor) measure(d *monitoredDir, write bool) {
 	d.began.Store(nil)
 }
 
+// HangTime returns for how long a sync may block before its disk counts as hung.
+func (m *Monitor) HangTime() time.Duration { return 2 * m.stallTime }
+
 // Compare measures the directories for a while, because a disk of this or another broker seems slow.
 func (m *Monitor) Compare() { m.comparisons.Store(int32(sampleMemory / SampleInterval)) }
 
@@ -91,7 +94,7 @@ func (m *Monitor) observe(d *monitoredDir, syncsFileSystem, isShortOfCPU bool, n
 	}
 	l.stalls = slices.DeleteFunc(l.stalls, func(at time.Time) bool { return now.Sub(at) > nodehealth.StallMemory })
 	o := wire.BrokerHeartbeatRequestDiskObservation{
-		Path: d.Path(), BlockedMs: int32(l.blocked.Milliseconds()), Hung: l.blocked > 2*m.stallTime, Stalls: int16(len(l.stalls)),
+		Path: d.Path(), BlockedMs: int32(l.blocked.Milliseconds()), Hung: l.blocked > m.HangTime(), Stalls: int16(len(l.stalls)),
 	}
 	if now.Sub(l.measuredAt) <= sampleMemory {
 		o.LatencyMicros, o.SlowForMs = l.meter.Latency().Microseconds(), int32(l.meter.SlowFor().Milliseconds())

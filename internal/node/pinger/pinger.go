@@ -1,5 +1,5 @@
 // Package pinger is a broker's side of node health (docs/node-health.md). It pings other nodes, reports what it measures
-// to the active controller, and keeps the lease that the controller grants in return. It waits for no disk, and judges
+// to the active controller, and passes on the lease that the controller grants in return. It waits for no disk, and judges
 // nothing: that is the job of package nodehealth.
 package pinger
 
@@ -19,6 +19,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
+	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -34,14 +36,13 @@ type Options struct {
 	Controller *active.Controller
 	Client     *interbroker.Client
 	Disks      *logdirs.Monitor
+	Gate       *gate.Gate
 }
 
 // Pinger sends and answers pings. It is safe for concurrent use.
 type Pinger struct {
 	Options
-	lease time.Duration
-	// leaseUntil is nil while the node sends no pings, and so needs no lease.
-	leaseUntil atomic.Pointer[time.Time]
+	lease      time.Duration
 	isReplaced atomic.Bool
 	replaced   wake.Signal
 	leaseLost  wake.Signal
@@ -63,12 +64,6 @@ func New(o Options) *Pinger {
 	return p
 }
 
-// HasLostLease reports whether the controller may have replaced this node as a leader without its knowledge.
-func (p *Pinger) HasLostLease() bool {
-	until := p.leaseUntil.Load()
-	return until != nil && time.Until(*until) <= 0
-}
-
 // IsReplaced reports whether a disk hangs, and the controller has demoted this node. Its metadata may not show that.
 func (p *Pinger) IsReplaced() bool { return p.isReplaced.Load() }
 
@@ -86,7 +81,10 @@ func (p *Pinger) Serve(q *wire.BrokerHeartbeatRequest) *wire.BrokerHeartbeatResp
 	resp := wire.NewBrokerHeartbeatResponse()
 	leader, epoch := p.Quorum.Leader()
 	resp.Ping.ControllerID, resp.Ping.ControllerEpoch = int32(leader), int32(epoch)
-	if p.leaseUntil.Load() != nil {
+	if model.NodeID(q.BrokerID) != p.Self {
+		p.Gate.RecordPing()
+	}
+	if p.Gate.State().UsesLeases() {
 		resp.Ping.LeaseMs = millis(p.lease)
 	}
 	p.Controller.Ping(q, &resp.Ping)
@@ -123,11 +121,11 @@ func (p *Pinger) pingWhileUsed(ctx context.Context) {
 	p.mu.Lock()
 	p.mu.links = links{to: map[model.NodeID]*link{}}
 	p.mu.Unlock()
-	p.leaseUntil.Store(new(time.Now().Add(p.lease)))
+	p.Gate.Update(func(s *serving.State) { s.StartLeases(p.Gate.Now()) })
 	defer func() {
 		cancel()
 		p.sending.Wait()
-		p.leaseUntil.Store(nil)
+		p.Gate.Update((*serving.State).StopLeases)
 		p.isReplaced.Store(false)
 	}()
 	tick := time.NewTicker(logdirs.SampleInterval)
@@ -166,12 +164,13 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 	now := time.Now()
 	p.mu.Lock()
 	p.learnControllerLocked(p.Quorum.Leader())
-	if p.mu.isHung = slices.ContainsFunc(q.Disks, func(d disk) bool { return d.Hung }); p.mu.isHung {
-		p.leaseUntil.Store(&now)
-	} else {
+	grantsOwnLease := p.mu.controller == p.Self && !p.Quorum.IsSoleVoter()
+	round := serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: grantsOwnLease || len(image.Live()) > 2}
+	p.Gate.Update(func(s *serving.State) { s.BeginRound(round, p.Gate.At(now)) })
+	if p.mu.isHung = round.Disk == serving.DiskHung; !p.mu.isHung {
 		p.isReplaced.Store(false)
 	}
-	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.HasLostLease(), millis(p.mu.connectedFor()), p.mu.report(now)
+	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.Gate.State().HasLostLease(p.Gate.Now()), millis(p.mu.connectedFor()), p.mu.report(now)
 	if !q.Ping.HoldsLease && !p.mu.isHung {
 		p.leaseLost.Wake()
 	}
@@ -213,11 +212,24 @@ func (p *Pinger) applyResult(r *wire.BrokerHeartbeatResponsePingResult, sent tim
 		if r.Demoted && !p.isReplaced.Swap(true) {
 			p.replaced.Wake()
 		}
-	case r.GrantsLease && (!p.HasLostLease() || p.Quorum.Image().End() >= model.Offset(r.MetadataEndOffset)):
-		p.leaseUntil.Store(new(sent.Add(p.lease)))
-	case r.Demoted:
-		p.leaseUntil.Store(&sent)
+	default:
+		result := serving.PingResult{
+			Sent: p.Gate.At(sent), GrantsLease: r.GrantsLease, Demoted: r.Demoted, IsCaughtUp: p.Quorum.Image().End() >= model.Offset(r.MetadataEndOffset),
+		}
+		p.Gate.Update(func(s *serving.State) { s.ApplyPing(result, p.Gate.Now()) })
 	}
+}
+
+func (p *Pinger) worstCondition(disks []disk) (worst serving.Disk) {
+	for _, d := range disks {
+		if d.Hung {
+			return serving.DiskHung
+		}
+		if d.BlockedMs > 0 && d.BlockedMs > millis(p.Disks.HangTime()-serving.ContactWindow) {
+			worst = serving.DiskBlocked
+		}
+	}
+	return worst
 }
 
 func (p *Pinger) learnControllerLocked(id model.NodeID, epoch model.Epoch) {

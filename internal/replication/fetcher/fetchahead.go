@@ -14,12 +14,14 @@ import (
 // with UnsyncedOffsets that those are not acknowledged yet. Later fetches acknowledge them. Because a fetch may be waiting
 // at the leader when the sync ends, the follower also sends a report then. A lost report only delays the acknowledgement.
 
-// maxReportsInFlight lets reports follow each other at the disk's pace on a link whose round trip is longer.
+// maxReportsInFlight lets reports follow each other at the disk's pace on a link whose round trip is longer. Leaders rely on
+// the limit: see serving.ReportDepth.
 const maxReportsInFlight = 4
 
 // syncReporter holds the partitions for which a fetcher has to send reports. reportSyncs runs while there are any.
 type syncReporter struct {
-	mu struct {
+	inFlight chan struct{} // A semaphore. The reports of one run of reportSyncs may still be in flight during the next.
+	mu       struct {
 		lockorder.Mutex[lockorder.Reporter]
 		running bool
 		// added maps partitions to the synced offset that the leader knows.
@@ -76,14 +78,13 @@ func (r *syncReporter) moveAddedTo(pending map[*partitionState]model.Offset) boo
 func (f *fetcher) reportSyncs(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	inFlight := make(chan struct{}, maxReportsInFlight)
 	pending := map[*partitionState]model.Offset{}
 	for ctx.Err() == nil && f.reporter.moveAddedTo(pending) {
 		if q := f.buildReport(pending); len(q.Topics) > 0 {
-			inFlight <- struct{}{}
+			f.reporter.inFlight <- struct{}{}
 			sending.Go(func() {
 				_, _ = f.send(ctx, q) // The fetches handle all errors.
-				<-inFlight
+				<-f.reporter.inFlight
 			})
 		}
 		for x, reported := range pending {

@@ -97,6 +97,7 @@ type partitionState struct {
 func newFetcher(m *Manager, s source) *fetcher {
 	return &fetcher{
 		source: s, manager: m, wake: wake.NewSignal(), updates: map[partitionID]assignment{},
+		reporter:   syncReporter{inFlight: make(chan struct{}, maxReportsInFlight)},
 		partitions: map[partitionID]*partitionState{}, forgotten: map[partitionID]struct{}{}, pendingStarts: map[*partitionState]struct{}{},
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -84,14 +85,8 @@ type Options struct {
 	ClusterTLS *clustertls.Manager
 	// InterBrokerUsers holds this node's SASL identity for each listener on which nodes authenticate.
 	InterBrokerUsers map[string]*authn.InterBrokerUser
-	// Isolated reports whether this node has lost its lease or its session with the controller; nil is never.
-	Isolated func() bool
-	// Starting is set for the API that serves a node before it has loaded its metadata and opened its partitions.
-	Starting bool
-	// Stalled reports whether a hung disk or a cut link may be keeping this node's metadata out of date; nil is never.
-	Stalled func() bool
-	// BorrowedImage, if not nil, returns another node's metadata while this one is stalled, or nil.
-	BorrowedImage func() *metadata.Image
+	// Gate has the evidence on whether this node may still answer.
+	Gate *gate.Gate
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
 	LogDirReport func(model.NodeID) []byte
 	// LeaderDecisions, if not nil, returns this controller's recent elections, and what some or all partitions wait for.
@@ -137,27 +132,26 @@ func New(o Options) *API {
 	a := &API{opts: o}
 	a.view = nodeView{
 		self: o.Self, clusterID: o.ClusterID, config: o.Config, configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self)),
-		image: a.opts.newestImage, stalled: o.Stalled, awaitImage: o.Metadata.AwaitOffset, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
+		appliedImage: o.Metadata.Image, gate: o.Gate, awaitImage: o.Metadata.AwaitOffset, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
 	}
 	a.opts.Rules.Effective = a.view.configs.In
-	a.opts.Replicas = stallGuard{o.Replicas, &a.view, o.Metadata.Image}
-	a.opts.Groups = a.guard(o.Groups, controller.OffsetsTopic)
-	a.opts.Transactions = a.guard(o.Transactions, controller.TransactionsTopic)
-	a.opts.Shares = a.guard(o.Shares, controller.ShareStateTopic)
+	a.view.image, a.operations = a.view.newestImage, newTable(&a.handlers)
+	a.replicas = localReplicas{o.Replicas, &a.view}
+	a.opts.Groups = a.shardsOf(o.Groups, controller.OffsetsTopic)
+	a.opts.Transactions = a.shardsOf(o.Transactions, controller.TransactionsTopic)
+	a.opts.Shares = a.shardsOf(o.Shares, controller.ShareStateTopic)
 	a.shareState = a.newShareStateClient()
 	a.shareLeader = a.newShareLeader()
 	a.throttle.init(o.Config, cmp.Or(o.Accounts, accounts.NewTable(nil, o.Now())))
 	a.initServices()
 	a.initHandlers()
-	a.operations = newTable(&a.handlers)
 	a.privateMessages = privateMessages(o.Private, &a.handlers)
 	a.Publish(nil, o.Metadata.Image())
 	return a
 }
 
-// guard keeps requests away from a coordinator while this node may have been replaced without learning of it.
-func (a *API) guard(c Coordinator, topic string) Coordinator {
-	return leaseGuard{coordinatorStallGuard{c, &a.view, topic}, &a.leadership, topic}
+func (a *API) shardsOf(c Coordinator, topic string) Coordinator {
+	return localShards{c, &a.view, a.operations, topic}
 }
 
 // Publish updates quotas, client metrics subscriptions and share partitions from a new image. A nil delta means that

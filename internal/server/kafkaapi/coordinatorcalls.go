@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -27,7 +28,7 @@ type coordinatorCall struct {
 	key       coordinatorKey // Zero unless the request is for one group or transactional id.
 	responder *responder
 	call      call
-	rejected  func(wire.ErrorCode) wire.Response // If not nil, it ends the wait when the node stalls.
+	rejected  func(wire.ErrorCode) wire.Response // If not nil, it ends the wait when the node becomes outdated.
 	mu        sync.Mutex
 	build     func() wire.Response
 }
@@ -65,7 +66,7 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 	p.mu.Lock()
 	resp := p.build
 	p.mu.Unlock()
-	if resp == nil && p.rejected != nil && p.responder.isStalled() {
+	if resp == nil && p.rejected != nil && p.responder.gate.View().Decide(serving.Question{ForCoordinator: true}) == serving.Redirect {
 		resp = func() wire.Response { return p.rejected(wire.NotCoordinator) }
 	}
 	if resp != nil {

@@ -20,9 +20,6 @@ const logDirsWithError = 3
 
 // describeLogDirs lists the replicas in each log directory (KIP-113).
 func (h *logDirHandler) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
-	if h.isStalled() && c.Version >= logDirsWithError {
-		return &wire.DescribeLogDirsResponse{ErrorCode: int16(wire.KafkaStorageError)}
-	}
 	return h.logDirsResponse(q, func(err error) int16 { return h.responder.codeOf(err, c) })
 }
 

@@ -35,7 +35,7 @@
 //   - accessControl authorizes the caller, peerPolicy recognizes other nodes, and auditor logs what clients do.
 //   - controllerLink proposes metadata changes or forwards them to the controller.
 //   - stateTopics creates internal topics.
-//   - leadership reports whether the node may have lost a partition without learning of it.
+//   - localReplicas and localShards reach the replicas and coordinators, if package serving allows it.
 //   - groupRouter reaches the group coordinator, and txnVerifier the transaction coordinator.
 //
 // handlers.go gives each handler and service its dependencies.

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
@@ -22,18 +22,16 @@ import (
 // fetchHandler serves Fetch to consumers and followers. It passes a fetch of the metadata log to the nodeHandler.
 type fetchHandler struct {
 	*nodeView
-	responder  *responder
-	auditor    *auditor
-	peers      *peerPolicy
-	auth       *accessControl
-	leadership *leadership
-	nodes      *nodeHandler
-	replicas   localReplicas
-	throttle   *throttle
-	stats      *Stats
-	starting   bool
-	tiering    *tiering.Manager
-	yieldTime  func() time.Duration
+	responder *responder
+	auditor   *auditor
+	peers     *peerPolicy
+	auth      *accessControl
+	nodes     *nodeHandler
+	replicas  localReplicas
+	throttle  *throttle
+	stats     *Stats
+	tiering   *tiering.Manager
+	yieldTime func() time.Duration
 
 	fetchSessions       fetchSessionCaches
 	replicationThrottle replicationThrottle
@@ -80,11 +78,9 @@ func (h *fetchHandler) serveFetch(c *call, state *fetchState) {
 		f.reject(rejected)
 		return
 	}
-	if last := f.lastResponse(); last != nil {
-		h.leadership.followers.recordFetch(f.follower, h.image(), last.Load())
-	}
 	f.namesTopics = f.follower.ID == model.NoNode && !f.skipsPartitions() && state.idleTopics.isDue(c.began)
 	f.readAll()
+	f.recordFollower()
 	f.namesTopics = false
 	if f.isSatisfied() {
 		f.send()
@@ -99,9 +95,9 @@ type fetchState struct {
 	request wire.FetchRequest
 	parts   keyIndex[partKey]
 
-	ops                     freeList[fetchOp]
-	idleTopics              idleTopics
-	lastSessionlessResponse atomic.Int64 // See fetchOp.lastResponse.
+	ops        freeList[fetchOp]
+	idleTopics idleTopics
+	responses  *followerResponses // Nil for a consumer.
 }
 
 // reset resets the request and frees the memory of a large one.
@@ -152,7 +148,9 @@ type fetchOp struct {
 	awaitsRemote bool // Some partition is waiting for remote storage.
 	remoteLoads  int  // The partitions whose remote records are being loaded, or are loaded and do not fit the response.
 
-	isolated      bool          // This node has lost its lease or its session.
+	view      serving.View       // The evidence when a consumer's partitions were last read.
+	responses *serving.Responses // Where a follower's response is recorded, or nil.
+
 	throttleRate  int64         // The throttle rate for an out-of-sync follower, in bytes per second.
 	yield         time.Duration // For how long an out-of-sync follower should keep yielding to producers.
 	throttledFor  time.Duration // The time until throttled records may be sent; 0 if none are withheld.
@@ -196,7 +194,7 @@ func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.maxBytes = min(int(q.MaxBytes), int(f.handler.config.FetchMaxBytes))
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
 	f.follower, f.durableStart = followerOf(q), q.DurableLogStart
-	f.inSession, f.sessionID, f.incremental = nil, 0, false
+	f.inSession, f.sessionID, f.incremental, f.responses = nil, 0, false, nil
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
 	if f.follower.ID != model.NoNode && f.handler.peers.isPeer(c.conn, config.InterBrokerRole) {
@@ -288,7 +286,9 @@ func (f *fetchOp) readAll() {
 	left := f.maxBytes
 	image := f.handler.image()
 	f.throttleRate = f.rateOf(image)
-	f.isolated = f.isolation != partition.ReadToLogEnd && f.handler.leadership.isIsolated()
+	if f.isolation != partition.ReadToLogEnd {
+		f.view = f.handler.gate.View()
+	}
 	var t *metadata.Topic // The previous partition's topic, which is usually the same.
 	var denied error
 	for i := range f.parts {
@@ -347,6 +347,9 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		return
 	}
 	if p.err = f.find(p, t); p.err != nil {
+		if errors.Is(p.err, partition.ErrNotLeader) {
+			f.redirect(p, t)
+		}
 		return
 	}
 	switch {
@@ -387,8 +390,8 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 	} else {
 		f.read(p, want)
 	}
-	if f.isolated && p.err == nil && p.request.From >= p.read.State.Readable(f.isolation) && f.handler.leadership.mayBeLedElsewhere(t.Partitions[p.index]) {
-		p.err = wire.NotLeaderOrFollower
+	if f.isolation != partition.ReadToLogEnd && p.err == nil && p.request.From >= p.read.State.Readable(f.isolation) {
+		f.askAtEnd(p, t)
 	}
 }
 
@@ -420,7 +423,7 @@ func (f *fetchOp) topic(image *metadata.Image, p *fetchPart) *metadata.Topic {
 // find looks up the local replica, and distinguishes an unknown topic ID from an unknown partition.
 func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 	switch {
-	case f.handler.starting: // The topic may exist, and a client would take an unknown one for deleted.
+	case f.handler.admit(serving.Lookup) != serving.Serve: // The topic may exist, and a client would take an unknown one for deleted.
 		return ErrNoReplica
 	case t == nil && f.byID():
 		p.missing = true
@@ -598,8 +601,8 @@ func (f *fetchOp) send() {
 		f.sendThrottled(now)
 		return
 	}
-	if last := f.lastResponse(); last != nil {
-		last.Store(now.UnixNano())
+	if f.responses != nil {
+		f.responses.Add(h.gate.Now())
 	}
 	f.yield = f.yieldTime()
 	h.replicationThrottle.charge(f, now)
@@ -701,7 +704,7 @@ func (f *fetchOp) releaseSession() {
 func (f *fetchOp) free() {
 	clear(f.parts[:min(cap(f.parts), maxReusedParts)])
 	f.parts = f.parts[:0]
-	f.dataWait = nil
+	f.dataWait, f.view, f.responses = nil, serving.View{}, nil
 	if cap(f.parts) <= maxReusedParts {
 		f.state.ops.put(f)
 	}

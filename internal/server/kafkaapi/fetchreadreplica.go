@@ -2,8 +2,10 @@ package kafkaapi
 
 import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // firstFetchWithRack is the first Fetch version with a client rack and a preferred read replica (KIP-392).
@@ -45,4 +47,28 @@ func (f *fetchOp) preferredReadReplica(p *fetchPart, t *metadata.Topic) model.No
 		tail = chain[len(chain)-1]
 	}
 	return p.partition.PreferredReadReplica(p.request.From, func(id model.NodeID) bool { return id == tail })
+}
+
+// askAtEnd redirects a consumer that has read all of this replica, if further records may exist only elsewhere.
+func (f *fetchOp) askAtEnd(p *fetchPart, t *metadata.Topic) {
+	q := serving.Question{Kind: serving.EndRead}
+	if f.rack != "" {
+		q.Kind = serving.RackEndRead
+	}
+	if f.handler.askIn(f.view, q, t, p.index) == serving.Redirect {
+		f.redirect(p, t)
+	}
+}
+
+// redirect sends a client to the leader. A follower names the leader as the preferred read replica, because librdkafka
+// stays with a follower that returns NOT_LEADER_OR_FOLLOWER for as long as the leader is the same.
+func (f *fetchOp) redirect(p *fetchPart, t *metadata.Topic) {
+	h, leader := f.handler, t.Partitions[p.index].Leader
+	if applied, _ := leaderOf(h.appliedImage(), t.Name, p.index); f.rack == "" || leader != applied || leader == h.self || leader == model.NoNode {
+		p.err = wire.NotLeaderOrFollower
+		return
+	}
+	p.err, p.preferredReplica = nil, leader
+	// This replica's offsets would tell the consumer that it has reached the end.
+	p.read.State = partition.State{Start: model.NoOffset, HighWatermark: model.NoOffset, LastStable: model.NoOffset}
 }

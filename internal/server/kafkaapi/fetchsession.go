@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -83,7 +83,7 @@ type fetchSession struct {
 	created time.Time
 	size    int // len(parts), as last counted by the cache.
 
-	lastResponse atomic.Int64 // See fetchOp.lastResponse.
+	responses serving.Responses // See fetchOp.sequence.
 
 	// Guarded by owner.mu.
 	lastUsed       time.Time

@@ -1,8 +1,5 @@
 package kafkaapi
 
-// localReplicas finds this node's replicas by name or by a topic's metadata.
-type localReplicas struct{ Replicas }
-
 // services are the parts that several handlers share.
 type services struct {
 	view        nodeView
@@ -12,7 +9,7 @@ type services struct {
 	auth        accessControl
 	controller  controllerLink
 	stateTopics stateTopics
-	leadership  leadership
+	replicas    localReplicas
 	router      groupRouter
 	verifier    txnVerifier
 	deadLetters deadLetterTopics
@@ -64,13 +61,12 @@ func (a *API) initServices() {
 		metadataLog: o.Metadata, rules: o.Rules,
 	}
 	a.stateTopics = stateTopics{nodeView: &a.view, controller: &a.controller, rules: o.Rules}
-	a.leadership = leadership{nodeView: &a.view, isolated: o.Isolated}
 	a.router = groupRouter{nodeView: &a.view, responder: &a.responder, auth: &a.auth, groupCoordinator: o.Groups}
 	a.verifier = txnVerifier{
-		nodeView: &a.view, replicas: localReplicas{o.Replicas}, cluster: o.Cluster, txnCoordinator: o.Transactions,
+		nodeView: &a.view, replicas: a.replicas, cluster: o.Cluster, txnCoordinator: o.Transactions,
 	}
 	a.deadLetters = deadLetterTopics{
-		nodeView: &a.view, controller: &a.controller, stateTopics: &a.stateTopics, replicas: localReplicas{o.Replicas},
+		nodeView: &a.view, controller: &a.controller, stateTopics: &a.stateTopics, replicas: a.replicas,
 		rules: o.Rules, cluster: o.Cluster,
 	}
 }
@@ -80,26 +76,26 @@ func (a *API) initHandlers() {
 	o := &a.opts
 	a.produce = produceHandler{
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
-		leadership: &a.leadership, verifier: &a.verifier, replicas: localReplicas{o.Replicas}, stats: &a.stats,
+		verifier: &a.verifier, replicas: a.replicas, stats: &a.stats,
 		throttle: &a.throttle, checkSchemas: o.ValidateSchemas,
 	}
 	a.fetch = fetchHandler{
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
-		leadership: &a.leadership, nodes: &a.nodes, replicas: localReplicas{o.Replicas}, throttle: &a.throttle,
-		stats: &a.stats, starting: o.Starting, tiering: o.Tiering, yieldTime: o.YieldTime,
+		nodes: &a.nodes, replicas: a.replicas, throttle: &a.throttle,
+		stats: &a.stats, tiering: o.Tiering, yieldTime: o.YieldTime,
 		fetchSessions: newFetchSessionCaches(o.Config.FetchSessions, o.Config.MemoryBytes(), o.Now),
 	}
 	a.partitions = partitionHandler{
-		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, replicas: localReplicas{o.Replicas},
+		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, replicas: a.replicas,
 		stats: &a.stats, disks: o.Disks, tiering: o.Tiering,
 	}
 	a.metadata = metadataHandler{
 		nodeView: &a.view, auth: &a.auth, controller: &a.controller, stateTopics: &a.stateTopics,
-		replicas: localReplicas{o.Replicas}, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster, declaredTopics: o.DeclaredTopics,
+		replicas: a.replicas, offersRegistry: a.tunnels.offersRegistry, cluster: o.Cluster, declaredTopics: o.DeclaredTopics,
 	}
 	a.topics = topicHandler{
 		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, controller: &a.controller,
-		replicas: localReplicas{o.Replicas}, rules: o.Rules,
+		replicas: a.replicas, rules: o.Rules,
 	}
 	a.configs = configHandler{
 		nodeView: &a.view, responder: &a.responder, auth: &a.auth, controller: &a.controller, tunnels: &a.tunnels,
@@ -116,12 +112,12 @@ func (a *API) initHandlers() {
 		groupCoordinator: o.Groups,
 	}
 	a.shareGroups = shareGroupHandler{
-		nodeView: &a.view, responder: &a.responder, auth: &a.auth, router: &a.router, replicas: localReplicas{o.Replicas},
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, router: &a.router, replicas: a.replicas,
 		shareState: a.shareState, groupCoordinator: o.Groups, cluster: o.Cluster,
 	}
 	a.shareFetch = shareFetchHandler{
-		nodeView: &a.view, responder: &a.responder, auth: &a.auth, leadership: &a.leadership,
-		replicas: localReplicas{o.Replicas}, shareLeader: a.shareLeader, throttle: &a.throttle, stats: &a.stats,
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth,
+		replicas: a.replicas, shareLeader: a.shareLeader, throttle: &a.throttle, stats: &a.stats,
 	}
 	a.shareStates = shareStateHandler{
 		nodeView: &a.view, responder: &a.responder, peers: &a.peers, auth: &a.auth, shareCoordinator: o.Shares,
@@ -133,7 +129,7 @@ func (a *API) initHandlers() {
 	a.transactions = txnHandler{
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, peers: &a.peers, auth: &a.auth,
 		controller: &a.controller, stateTopics: &a.stateTopics, router: &a.router, verifier: &a.verifier,
-		replicas: localReplicas{o.Replicas}, txnCoordinator: o.Transactions, rules: o.Rules, cluster: o.Cluster,
+		replicas: a.replicas, txnCoordinator: o.Transactions, rules: o.Rules, cluster: o.Cluster,
 		groupCoordinator: o.Groups,
 	}
 	a.security = securityHandler{

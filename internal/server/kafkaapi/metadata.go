@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -172,7 +173,7 @@ func (h *metadataHandler) topicMetadata(image *metadata.Image, r *wire.MetadataR
 
 // brokenHere reports whether this node's replica is on a failed disk.
 func (h *metadataHandler) brokenHere(t *metadata.Topic, index int) bool {
-	if h.isStalled() { // The replica's lock may be waiting for the disk.
+	if h.admit(serving.LogDirs) != serving.Serve { // The replica's lock may be waiting for the disk.
 		return false
 	}
 	replica, err := h.replicas.Partition(model.Partition{Topic: t.Name, Index: int32(index)})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -17,11 +18,13 @@ type nodeView struct {
 	clusterID string
 	config    *config.Broker // The static configuration.
 	configs   *Configs
-	image     func() *metadata.Image // See [Metadata.Image] and [Options.BorrowedImage].
-	stalled   func() bool            // See [Options.Stalled].
+	image     func() *metadata.Image // See newestImage.
+	gate      *gate.Gate
 	now       func() time.Time
 	log       *slog.Logger
 	logLimit  *logLimit
+	// appliedImage is [Metadata.Image], which the replicas know.
+	appliedImage func() *metadata.Image
 	// awaitImage is [Metadata.AwaitOffset].
 	awaitImage func(context.Context, model.Offset) error
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -14,6 +15,8 @@ type operation struct {
 	key      wire.Key
 	min, max int16
 	serve    func(*session, *call)
+	// kind determines the answer of a node that may have been replaced as a leader.
+	kind serving.Kind
 	// onController means that the active controller handles the API.
 	onController bool
 	audience
@@ -32,17 +35,17 @@ func kafkaRoles(api wire.API) config.Roles {
 // operations returns all APIs that the broker serves and advertises, each with its handler in h. An API is served
 // on the listeners of Kafka's message definition, unless its row changes them.
 func operations(h *handlers) []operation {
-	op := func(k wire.Key, serve func(*session, *call)) operation {
+	op := func(k wire.Key, kind serving.Kind, serve func(*session, *call)) operation {
 		api, _ := wire.LookupAPI(k)
-		return operation{key: k, min: api.MinVersion, max: api.MaxVersion, serve: serve, audience: audience{anyone: kafkaRoles(api)}}
+		return operation{key: k, kind: kind, min: api.MinVersion, max: api.MaxVersion, serve: serve, audience: audience{anyone: kafkaRoles(api)}}
 	}
 	controller := func(k wire.Key, serve func(*session, *call)) operation {
-		o := op(k, serve)
+		o := op(k, serving.Metadata, serve)
 		o.onController = true
 		return o
 	}
 	nodes := func(k wire.Key, serve func(*session, *call)) operation {
-		o := op(k, serve)
+		o := op(k, serving.Local, serve)
 		o.audience = audience{nodes: o.anyone}
 		return o
 	}
@@ -61,87 +64,87 @@ func operations(h *handlers) []operation {
 		return o
 	}
 	return []operation{
-		interBroker(op(wire.ProduceKey, func(s *session, c *call) { h.produce.serveProduce(c, &s.produce) })),
-		interBroker(op(wire.FetchKey, func(s *session, c *call) { h.fetch.serveFetch(c, &s.fetch) })),
-		interBroker(op(wire.ListOffsetsKey, undecoded(h.partitions.serveListOffsets))),
+		interBroker(op(wire.ProduceKey, serving.Write, func(s *session, c *call) { h.produce.serveProduce(c, &s.produce) })),
+		interBroker(op(wire.FetchKey, serving.CommittedRead, func(s *session, c *call) { h.fetch.serveFetch(c, &s.fetch) })),
+		interBroker(op(wire.ListOffsetsKey, serving.CommittedRead, undecoded(h.partitions.serveListOffsets))),
 		// The command cluster status needs Metadata from a controller when no broker is up.
-		alsoFor(audience{anyone: config.ControllerRole}, op(wire.MetadataKey, syncHandler(h.metadata.metadata))),
+		alsoFor(audience{anyone: config.ControllerRole}, op(wire.MetadataKey, serving.Metadata, syncHandler(h.metadata.metadata))),
 		// Nodes have the controller create an internal topic with FindCoordinator.
-		alsoFor(audience{nodes: config.ControllerRole}, op(wire.FindCoordinatorKey, syncHandler(h.metadata.findCoordinator))),
-		op(wire.OffsetCommitKey, withOwnedRequest(h.groups.offsetCommit)),
-		op(wire.OffsetFetchKey, withOwnedRequest(h.groups.offsetFetch)),
-		op(wire.JoinGroupKey, withOwnedRequest(h.groups.joinGroup)),
-		op(wire.HeartbeatKey, withOwnedRequest(h.groups.heartbeat)),
-		op(wire.LeaveGroupKey, withOwnedRequest(h.groups.leaveGroup)),
-		op(wire.SyncGroupKey, withOwnedRequest(h.groups.syncGroup)),
-		op(wire.DescribeGroupsKey, withOwnedRequest(h.groups.describeGroups)),
-		op(wire.ListGroupsKey, withOwnedRequest(h.groups.listGroups)),
-		op(wire.DeleteGroupsKey, withOwnedRequest(h.groups.deleteGroups)),
-		op(wire.OffsetDeleteKey, withOwnedRequest(h.groups.offsetDelete)),
-		op(wire.ConsumerGroupHeartbeatKey, withOwnedRequest(h.groups.consumerGroupHeartbeat)),
-		op(wire.ConsumerGroupDescribeKey, withOwnedRequest(h.groups.consumerGroupDescribe)),
-		op(wire.ShareGroupHeartbeatKey, withOwnedRequest(h.shareGroups.shareGroupHeartbeat)),
-		op(wire.ShareGroupDescribeKey, withOwnedRequest(h.shareGroups.shareGroupDescribe)),
-		op(wire.DescribeShareGroupOffsetsKey, withOwnedRequest(h.shareGroups.describeShareGroupOffsets)),
-		op(wire.AlterShareGroupOffsetsKey, withOwnedRequest(h.shareGroups.alterShareGroupOffsets)),
-		op(wire.DeleteShareGroupOffsetsKey, withOwnedRequest(h.shareGroups.deleteShareGroupOffsets)),
-		op(wire.StreamsGroupHeartbeatKey, withOwnedRequest(h.streamsGroups.streamsGroupHeartbeat)),
-		op(wire.StreamsGroupDescribeKey, withOwnedRequest(h.streamsGroups.streamsGroupDescribe)),
-		op(wire.StreamsGroupTopologyDescriptionUpdateKey, syncHandler(h.streamsGroups.updateTopologyDescription)),
-		interBroker(op(wire.AddPartitionsToTxnKey, withOwnedRequest(h.transactions.addPartitionsToTxn))),
-		op(wire.AddOffsetsToTxnKey, withOwnedRequest(h.transactions.addOffsetsToTxn)),
-		op(wire.EndTxnKey, withOwnedRequest(h.transactions.endTxn)),
-		op(wire.TxnOffsetCommitKey, withOwnedRequest(h.transactions.txnOffsetCommit)),
-		interBroker(op(wire.WriteTxnMarkersKey, withOwnedRequest(h.transactions.writeTxnMarkers))),
-		op(wire.ListTransactionsKey, withOwnedRequest(h.transactions.listTransactions)),
-		op(wire.DescribeTransactionsKey, withOwnedRequest(h.transactions.describeTransactions)),
-		op(wire.ShareFetchKey, func(s *session, c *call) { h.shareFetch.serveShareFetch(c, &s.shareFetch) }),
-		op(wire.ShareAcknowledgeKey, func(s *session, c *call) { h.shareFetch.serveShareAcknowledge(c, &s.shareFetch) }),
-		interBroker(op(wire.InitializeShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
-		interBroker(op(wire.ReadShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
-		interBroker(op(wire.WriteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
-		interBroker(op(wire.DeleteShareGroupStateKey, withOwnedRequest(h.shareStates.serveShareState))),
-		interBroker(op(wire.ReadShareGroupStateSummaryKey, withOwnedRequest(h.shareStates.serveShareState))),
-		op(wire.ApiVersionsKey, undecoded(h.versions.serveApiVersions)),
+		alsoFor(audience{nodes: config.ControllerRole}, op(wire.FindCoordinatorKey, serving.Metadata, syncHandler(h.metadata.findCoordinator))),
+		op(wire.OffsetCommitKey, serving.Write, withOwnedRequest(h.groups.offsetCommit)),
+		op(wire.OffsetFetchKey, serving.LatestRead, withOwnedRequest(h.groups.offsetFetch)),
+		op(wire.JoinGroupKey, serving.Write, withOwnedRequest(h.groups.joinGroup)),
+		op(wire.HeartbeatKey, serving.Write, withOwnedRequest(h.groups.heartbeat)),
+		op(wire.LeaveGroupKey, serving.Write, withOwnedRequest(h.groups.leaveGroup)),
+		op(wire.SyncGroupKey, serving.Write, withOwnedRequest(h.groups.syncGroup)),
+		op(wire.DescribeGroupsKey, serving.LatestRead, withOwnedRequest(h.groups.describeGroups)),
+		op(wire.ListGroupsKey, serving.LatestRead, withOwnedRequest(h.groups.listGroups)),
+		op(wire.DeleteGroupsKey, serving.Write, withOwnedRequest(h.groups.deleteGroups)),
+		op(wire.OffsetDeleteKey, serving.Write, withOwnedRequest(h.groups.offsetDelete)),
+		op(wire.ConsumerGroupHeartbeatKey, serving.Write, withOwnedRequest(h.groups.consumerGroupHeartbeat)),
+		op(wire.ConsumerGroupDescribeKey, serving.LatestRead, withOwnedRequest(h.groups.consumerGroupDescribe)),
+		op(wire.ShareGroupHeartbeatKey, serving.Write, withOwnedRequest(h.shareGroups.shareGroupHeartbeat)),
+		op(wire.ShareGroupDescribeKey, serving.LatestRead, withOwnedRequest(h.shareGroups.shareGroupDescribe)),
+		op(wire.DescribeShareGroupOffsetsKey, serving.LatestRead, withOwnedRequest(h.shareGroups.describeShareGroupOffsets)),
+		op(wire.AlterShareGroupOffsetsKey, serving.Write, withOwnedRequest(h.shareGroups.alterShareGroupOffsets)),
+		op(wire.DeleteShareGroupOffsetsKey, serving.Write, withOwnedRequest(h.shareGroups.deleteShareGroupOffsets)),
+		op(wire.StreamsGroupHeartbeatKey, serving.Write, withOwnedRequest(h.streamsGroups.streamsGroupHeartbeat)),
+		op(wire.StreamsGroupDescribeKey, serving.LatestRead, withOwnedRequest(h.streamsGroups.streamsGroupDescribe)),
+		op(wire.StreamsGroupTopologyDescriptionUpdateKey, serving.Write, syncHandler(h.streamsGroups.updateTopologyDescription)),
+		interBroker(op(wire.AddPartitionsToTxnKey, serving.Write, withOwnedRequest(h.transactions.addPartitionsToTxn))),
+		op(wire.AddOffsetsToTxnKey, serving.Write, withOwnedRequest(h.transactions.addOffsetsToTxn)),
+		op(wire.EndTxnKey, serving.Write, withOwnedRequest(h.transactions.endTxn)),
+		op(wire.TxnOffsetCommitKey, serving.Write, withOwnedRequest(h.transactions.txnOffsetCommit)),
+		interBroker(op(wire.WriteTxnMarkersKey, serving.Write, withOwnedRequest(h.transactions.writeTxnMarkers))),
+		op(wire.ListTransactionsKey, serving.LatestRead, withOwnedRequest(h.transactions.listTransactions)),
+		op(wire.DescribeTransactionsKey, serving.LatestRead, withOwnedRequest(h.transactions.describeTransactions)),
+		op(wire.ShareFetchKey, serving.LatestRead, func(s *session, c *call) { h.shareFetch.serveShareFetch(c, &s.shareFetch) }),
+		op(wire.ShareAcknowledgeKey, serving.Write, func(s *session, c *call) { h.shareFetch.serveShareAcknowledge(c, &s.shareFetch) }),
+		interBroker(op(wire.InitializeShareGroupStateKey, serving.Write, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.ReadShareGroupStateKey, serving.LatestRead, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.WriteShareGroupStateKey, serving.Write, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.DeleteShareGroupStateKey, serving.Write, withOwnedRequest(h.shareStates.serveShareState))),
+		interBroker(op(wire.ReadShareGroupStateSummaryKey, serving.LatestRead, withOwnedRequest(h.shareStates.serveShareState))),
+		op(wire.ApiVersionsKey, serving.Local, undecoded(h.versions.serveApiVersions)),
 		controller(wire.CreateTopicsKey, onController(h.topics.createTopics)),
 		controller(wire.DeleteTopicsKey, onController(h.topics.deleteTopics)),
-		op(wire.DeleteRecordsKey, syncHandler(h.partitions.deleteRecords)),
-		op(wire.InitProducerIDKey, withOwnedRequest(h.transactions.initProducerID)),
-		interBroker(op(wire.OffsetForLeaderEpochKey, syncHandler(h.partitions.offsetForLeaderEpoch))),
-		op(wire.DescribeConfigsKey, syncHandler(h.configs.describeConfigs)),
-		interBroker(to(acl.Alter, op(wire.AlterReplicaLogDirsKey, syncHandler(h.logDirs.alterReplicaLogDirs)))),
-		interBroker(to(acl.Describe, op(wire.DescribeLogDirsKey, syncHandler(h.logDirs.describeLogDirs)))),
-		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, syncHandler(h.quotas.describeClientQuotas))),
+		op(wire.DeleteRecordsKey, serving.Write, syncHandler(h.partitions.deleteRecords)),
+		op(wire.InitProducerIDKey, serving.Write, withOwnedRequest(h.transactions.initProducerID)),
+		interBroker(op(wire.OffsetForLeaderEpochKey, serving.CommittedRead, syncHandler(h.partitions.offsetForLeaderEpoch))),
+		op(wire.DescribeConfigsKey, serving.Local, syncHandler(h.configs.describeConfigs)),
+		interBroker(to(acl.Alter, op(wire.AlterReplicaLogDirsKey, serving.LogDirs, syncHandler(h.logDirs.alterReplicaLogDirs)))),
+		interBroker(to(acl.Describe, op(wire.DescribeLogDirsKey, serving.LogDirs, syncHandler(h.logDirs.describeLogDirs)))),
+		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, serving.Local, syncHandler(h.quotas.describeClientQuotas))),
 		to(acl.AlterConfigs, controller(wire.AlterClientQuotasKey, onController(h.quotas.alterClientQuotas))),
-		op(wire.DescribeClusterKey, syncHandler(h.metadata.describeCluster)),
-		op(wire.GetTelemetrySubscriptionsKey, syncHandler(h.telemetry.getTelemetrySubscriptions)),
-		op(wire.PushTelemetryKey, syncHandler(h.telemetry.pushTelemetry)),
-		op(wire.DescribeTopicPartitionsKey, syncHandler(h.metadata.describeTopicPartitions)),
+		op(wire.DescribeClusterKey, serving.Metadata, syncHandler(h.metadata.describeCluster)),
+		op(wire.GetTelemetrySubscriptionsKey, serving.Local, syncHandler(h.telemetry.getTelemetrySubscriptions)),
+		op(wire.PushTelemetryKey, serving.Local, syncHandler(h.telemetry.pushTelemetry)),
+		op(wire.DescribeTopicPartitionsKey, serving.Metadata, syncHandler(h.metadata.describeTopicPartitions)),
 		controller(wire.AlterConfigsKey, syncHandler(h.configs.alterConfigs)),
 		controller(wire.IncrementalAlterConfigsKey, syncHandler(h.configs.incrementalAlterConfigs)),
-		to(acl.DescribeConfigs, op(wire.ListConfigResourcesKey, syncHandler(h.configs.listConfigResources))),
+		to(acl.DescribeConfigs, op(wire.ListConfigResourcesKey, serving.Local, syncHandler(h.configs.listConfigResources))),
 		controller(wire.CreatePartitionsKey, onController(h.topics.createPartitions)),
 		to(acl.Alter, controller(wire.ElectLeadersKey, onController(h.topics.electLeaders))),
 		to(acl.Alter, controller(wire.AlterPartitionReassignmentsKey, onController(h.topics.alterPartitionReassignments))),
 		to(acl.Describe, controller(wire.ListPartitionReassignmentsKey, onController(h.topics.listPartitionReassignments))),
-		op(wire.DescribeProducersKey, syncHandler(h.partitions.describeProducers)),
+		op(wire.DescribeProducersKey, serving.CommittedRead, syncHandler(h.partitions.describeProducers)),
 		to(acl.Describe, controller(wire.DescribeQuorumKey, onController(h.quorum.describeQuorum))),
 		to(acl.Alter, controller(wire.UpdateFeaturesKey, onControllerUnless(h.quorum.checkFeatureUpdates, h.quorum.updateFeatures))),
 		to(acl.Alter, controller(wire.UnregisterBrokerKey, onController(h.quorum.unregisterBroker))),
 		to(acl.Alter, controller(wire.AddRaftVoterKey, nodeOrClient(undecoded(h.nodes.serveNodes), onController(h.quorum.addRaftVoter)))),
 		to(acl.Alter, controller(wire.RemoveRaftVoterKey, onController(h.quorum.removeRaftVoter))),
 		to(acl.Alter, controller(wire.UnregisterControllerKey, onController(h.quorum.unregisterController))),
-		to(acl.Describe, op(wire.DescribeAclsKey, syncHandler(h.security.describeACLs))),
+		to(acl.Describe, op(wire.DescribeAclsKey, serving.Local, syncHandler(h.security.describeACLs))),
 		to(acl.Alter, controller(wire.CreateAclsKey, onController(h.security.createACLs))),
 		to(acl.Alter, controller(wire.DeleteAclsKey, onController(h.security.deleteACLs))),
-		to(acl.Describe, brokerOnly(op(wire.DescribeUserScramCredentialsKey, syncHandler(h.security.describeScram)))),
+		to(acl.Describe, brokerOnly(op(wire.DescribeUserScramCredentialsKey, serving.Local, syncHandler(h.security.describeScram)))),
 		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onControllerUnless(h.security.checkNodeUsers, h.security.alterScram))),
 		controller(wire.CreateDelegationTokenKey, onController(h.security.createToken)),
 		controller(wire.RenewDelegationTokenKey, onController(h.security.renewToken)),
 		controller(wire.ExpireDelegationTokenKey, onController(h.security.expireToken)),
-		brokerOnly(op(wire.DescribeDelegationTokenKey, syncHandler(h.security.describeTokens))),
-		op(wire.SaslHandshakeKey, syncHandler(h.authn.saslHandshake)),
-		op(wire.SaslAuthenticateKey, syncHandler(h.authn.saslAuthenticate)),
+		brokerOnly(op(wire.DescribeDelegationTokenKey, serving.Local, syncHandler(h.security.describeTokens))),
+		op(wire.SaslHandshakeKey, serving.Local, syncHandler(h.authn.saslHandshake)),
+		op(wire.SaslAuthenticateKey, serving.Local, syncHandler(h.authn.saslAuthenticate)),
 
 		interBroker(nodes(wire.EnvelopeKey, (*session).serveEnvelope)),
 		nodes(wire.VoteKey, undecoded(h.nodes.serveNodes)),

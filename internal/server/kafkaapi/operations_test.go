@@ -1,9 +1,11 @@
 package kafkaapi
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -26,6 +28,19 @@ func TestEveryRequestDeclaresItsListeners(t *testing.T) {
 	for _, m := range privateMessages(PrivateHandlers{SchemaLogRoles: either, MirrorRoles: either}, new(handlers)) {
 		if m.roles == nil || !m.roles(nil).HasAny(config.NodeRoles) {
 			t.Errorf("no listener serves %q", m.message)
+		}
+	}
+}
+
+func TestEveryRequestDeclaresItsKind(t *testing.T) {
+	// A replaced leader answers these from what it has, as docs/operating/cluster.md says.
+	mayBeBehind := []wire.Key{wire.FetchKey, wire.ListOffsetsKey, wire.OffsetForLeaderEpochKey, wire.DescribeProducersKey}
+	for _, op := range supportedAPIs() {
+		if op.kind < serving.Local || op.kind > serving.Write {
+			t.Errorf("%v declares no kind that an API can have", op.key)
+		}
+		if (op.kind == serving.CommittedRead) != slices.Contains(mayBeBehind, op.key) {
+			t.Errorf("the kind of %v does not agree with the list of exceptions", op.key)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -81,7 +82,7 @@ func (s *session) servePrivate(c *call, m privateMessage, q *wire.EnvelopeReques
 		return
 	}
 	c.quotaExempt = c.quotaExempt || m.flags&unmetered != 0
-	if s.api.opts.Starting && m.flags&afterStartup != 0 {
+	if m.flags&afterStartup != 0 && s.api.view.admit(serving.Lookup) != serving.Serve {
 		s.api.responder.rejectEnvelope(c, wire.BrokerNotAvailable)
 		return
 	}

@@ -3,12 +3,14 @@ package kafkaapi
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
@@ -25,7 +27,6 @@ type produceHandler struct {
 	auditor      *auditor
 	peers        *peerPolicy
 	auth         *accessControl
-	leadership   *leadership
 	verifier     *txnVerifier
 	replicas     localReplicas
 	stats        *Stats
@@ -171,6 +172,7 @@ type produceOp struct {
 // produceWait is a partition whose batch is not committed yet.
 type produceWait struct {
 	partition *partition.Partition
+	kind      serving.Kind // A LeaderWrite waits only while the leader may be replaced.
 	end       model.Offset
 	epoch     model.Epoch
 	topic     int // The topic's index in the response.
@@ -256,7 +258,14 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	if err != nil {
 		return err
 	}
-	if h.leadership.isIsolated() && h.leadership.mayBeLedElsewhere(t.Partitions[in.Index]) {
+	acks, kind := p.acks, serving.Write
+	if acks == 1 && replica.Config().AcksOneAsAll {
+		acks = acksAll
+	} else if acks == 1 {
+		kind = serving.LeaderWrite
+	}
+	answer := h.ask(kind, t, in.Index)
+	if answer == serving.Redirect {
 		return wire.NotLeaderOrFollower
 	}
 	batch, err := record.Single(in.Records)
@@ -272,7 +281,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 		}
 	}
 	earlier := p.state.rejected.takeBefore(w)
-	o := partition.AppendOptions{AcksAll: p.acks == acksAll, AcksLeader: p.acks == 1, FollowsRejected: earlier != wire.None}
+	o := partition.AppendOptions{AcksAll: acks == acksAll, AcksLeader: acks == 1, FollowsRejected: earlier != wire.None}
 	if batch.IsTransactional() {
 		if o.Guard, err = x.verdicts.of(t.Name, in.Index); err != nil {
 			return err
@@ -298,14 +307,18 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	traffic := h.stats.topics.of(t.Name)
 	traffic.ProducedBytes.Add(uint64(size))
 	traffic.ProducedRecords.Add(uint64(at.End - at.Base))
-	if p.acks == 0 || p.acks != acksAll && !replica.Config().SyncEach && !at.AwaitsCommit {
+	if replica.Config().SyncEach || at.AwaitsCommit {
+		kind = serving.Write
+	}
+	// The append may have waited for a disk for longer than a failover takes, so the first answer is not enough.
+	if acks == 0 || kind == serving.LeaderWrite && answer == serving.Serve && h.ask(kind, t, in.Index) == serving.Serve {
 		return nil
 	}
 	switch done, err := replica.Acknowledged(at.End, at.Epoch); {
 	case err != nil:
 		return err
 	case !done:
-		p.waits = append(p.waits, produceWait{replica, at.End, at.Epoch, topic, len(p.response.Responses[topic].PartitionResponses) - 1})
+		p.waits = append(p.waits, produceWait{replica, kind, at.End, at.Epoch, topic, len(p.response.Responses[topic].PartitionResponses) - 1})
 	}
 	return nil
 }
@@ -381,7 +394,7 @@ func (p *produceOp) park(timeoutMs int32) {
 	now := p.handler.now()
 	p.call.park(now)
 	p.deadline, p.diskDeadline = now.Add(d), now.Add(max(d, minDiskWait))
-	p.timer.set(d, p.call.response)
+	p.setTimer(now, p.deadline)
 	done := false
 	for _, w := range p.waits {
 		if !w.partition.AwaitCommitted(w.end, w.epoch, p.call.response) {
@@ -402,7 +415,7 @@ func (p *produceOp) Poll(*listener.Response) {
 	for _, w := range p.waits {
 		done, err := p.acknowledged(w)
 		if !done && err == nil {
-			if !ends && !(overdue && w.partition.HasRecordsBefore(w.end)) {
+			if !ends && !(overdue && w.kind == serving.Write && w.partition.HasRecordsBefore(w.end)) {
 				left = append(left, w)
 				continue
 			}
@@ -422,8 +435,39 @@ func (p *produceOp) Poll(*listener.Response) {
 		p.timer.stop()
 		p.send()
 	} else if overdue {
-		p.timer.set(p.diskDeadline.Sub(now), p.call.response)
+		p.setTimer(now, p.diskDeadline)
+	} else {
+		p.setTimer(now, p.deadline)
 	}
+}
+
+// setTimer schedules a Poll for a deadline, or for when a batch with acks=1 has to ask again.
+func (p *produceOp) setTimer(now, deadline time.Time) {
+	wait := deadline.Sub(now)
+	if slices.ContainsFunc(p.waits, func(w produceWait) bool { return w.kind == serving.LeaderWrite }) {
+		wait = min(wait, askAgainInterval)
+	}
+	p.timer.set(wait, p.call.response)
+}
+
+// acknowledged reports whether a batch is committed, or need not wait for that any longer.
+func (p *produceOp) acknowledged(w produceWait) (done bool, err error) {
+	h, id := p.handler, w.partition.ID
+	if err := h.replicas.check(id); err != nil {
+		return false, err // The wait stays registered, because canceling it needs the lock. That only causes a late Wake.
+	}
+	if done, err = w.partition.Acknowledged(w.end, w.epoch); done || err != nil {
+		return done, err
+	}
+	view, t := h.gate.View(), h.image().Topic(id.Topic)
+	switch answer, now := h.askIn(view, serving.Question{Kind: w.kind}, t, id.Index), partitionAt(t, id.Index); {
+	case answer == serving.Redirect:
+		err = partition.ErrNotLeader
+	case answer == serving.Wait || w.kind == serving.Write || now == nil || now.LeaderEpoch != w.epoch:
+		return false, nil
+	}
+	w.partition.CancelAwaitCommitted(p.call.response)
+	return err == nil, err
 }
 
 // Cancel cancels the waits when the connection has ended.

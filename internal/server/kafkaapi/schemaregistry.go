@@ -15,10 +15,10 @@ import (
 // TrustedReplica returns this node's replica of a partition, unless the partition may have a leader that the node does
 // not know of. An isolated node waits for the next fetch of each follower to find out.
 func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
-	if known := a.leadership.partition(p); known != nil && !a.leadership.confirm(p, known.LeaderEpoch) {
+	if known := partitionAt(a.view.image().Topic(p.Topic), p.Index); known != nil && !a.view.confirm(p, known.LeaderEpoch) {
 		return nil, partition.ErrNotLeader
 	}
-	return a.opts.Replicas.Partition(p)
+	return a.replicas.Partition(p)
 }
 
 // MayDescribeTopic reports whether a topic appears in a client's listings. Nothing is audited.

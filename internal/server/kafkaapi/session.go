@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -75,10 +76,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 		s.api.responder.malformed(a, h, s.conn.sasl.rejection())
 	} else if h.Key != wire.ApiVersionsKey && s.api.peers.lacksClusterKey(&s.conn) {
 		s.api.responder.malformed(a, h, errClusterKeyRequired)
-	} else if op := s.api.operations.find(h); op != nil && s.api.view.isStalled() && !s.api.servesWhileStalled(op, h.Version) {
-		s.api.stats.unanswered(h.Key)
-		a.Hangup()
-	} else if op != nil && s.api.peers.serves(&s.conn, op.audience) {
+	} else if op := s.api.operations.find(h); op != nil && s.api.peers.serves(&s.conn, op.audience) {
 		s.run(op, c)
 	} else if op != nil {
 		s.api.responder.malformed(a, h, notServedOn(&s.conn))
@@ -108,7 +106,7 @@ func (s *session) run(op *operation, c *call) {
 		s.conn.identifyNode()
 	}
 	if op.needs == 0 || s.api.auth.authorizeCluster(c, op.needs) {
-		op.serve(s, c)
+		s.serveIfAdmitted(op, c)
 		return
 	}
 	api, _ := wire.LookupAPI(c.Key)
@@ -118,4 +116,17 @@ func (s *session) run(op *operation, c *call) {
 		return
 	}
 	s.api.responder.reply(c, clusterDenied(c, q, "Request "+c.Key.String()+" needs "+op.needs.String()+" permission."))
+}
+
+// serveIfAdmitted handles a request unless the node can serve none of its kind.
+func (s *session) serveIfAdmitted(op *operation, c *call) {
+	switch answer := s.api.view.admit(op.kind); {
+	case answer == serving.Serve:
+		op.serve(s, c)
+	case answer == serving.Redirect && c.Key == wire.DescribeLogDirsKey && c.Version >= logDirsWithError:
+		s.api.responder.reply(c, &wire.DescribeLogDirsResponse{ErrorCode: int16(wire.KafkaStorageError)})
+	default: // No other response has a suitable top-level error.
+		s.api.stats.unanswered(c.Key)
+		c.response.Hangup()
+	}
 }

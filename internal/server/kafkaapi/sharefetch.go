@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/share/shareleader"
@@ -18,7 +19,6 @@ type shareFetchHandler struct {
 	*nodeView
 	responder   *responder
 	auth        *accessControl
-	leadership  *leadership
 	replicas    localReplicas
 	shareLeader *shareleader.Manager
 	throttle    *throttle
@@ -103,7 +103,7 @@ func (h *shareFetchHandler) serveShareFetch(c *call, state *shareFetchState) {
 func (f *shareFetchOp) setTimer(now time.Time) {
 	wait := f.deadline.Sub(now)
 	if f.awaitsFollowers {
-		wait = followerPoll
+		wait = askAgainInterval
 	}
 	f.state.timer.set(wait, f.call.response)
 }
@@ -174,10 +174,8 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	}
 	if !f.attached {
 		f.attach()
-	} else if f.handler.isStalled() {
-		f.recheckPartitions()
 	}
-	if f.checkLeadership(); f.awaitsFollowers {
+	if f.checkLeadership(now); f.awaitsFollowers {
 		return false
 	}
 	if f.cancelBacklogWait(); f.minBytes > 0 && !late && f.mayWait() && f.awaitBacklog() {
@@ -235,8 +233,9 @@ func (f *shareFetchOp) attach() {
 
 // checkLeadership fails the partitions whose records another leader may have had acknowledged. It runs before
 // each acquisition, because a fetch can wait for longer than a failover takes.
-func (f *shareFetchOp) checkLeadership() {
-	image := f.handler.image()
+func (f *shareFetchOp) checkLeadership(now time.Time) {
+	view, image := f.handler.gate.View(), f.handler.image()
+	q := serving.Question{Kind: serving.LatestRead, Age: now.Sub(f.call.began)}
 	f.awaitsFollowers = false
 	var t *metadata.Topic
 	for i := range f.parts {
@@ -244,13 +243,13 @@ func (f *shareFetchOp) checkLeadership() {
 		if t == nil || t.ID != p.slot.Topic {
 			t = image.TopicByID(p.slot.Topic)
 		}
-		if p.err != nil || t == nil {
+		if p.err != nil {
 			continue
 		}
-		switch f.handler.leadership.certaintyAt(t.Partitions[p.slot.Index], f.call.began) {
-		case stateMayBeStale:
+		switch f.handler.askIn(view, q, t, p.slot.Index) {
+		case serving.Redirect:
 			p.err = wire.NotLeaderOrFollower
-		case stateAwaitsFollowers:
+		case serving.Wait:
 			f.awaitsFollowers = true
 		}
 	}

@@ -149,11 +149,8 @@ func (r *shareRequest) checkPartition(t *metadata.Topic, index int32) error {
 		return wire.TopicAuthorizationFailed
 	case index < 0 || int(index) >= len(t.Partitions):
 		return wire.UnknownTopicOrPartition
-	case r.handler.isStalled(): // A share partition that is loaded has its replica already, and would bypass the stallGuard.
-		_, err := r.handler.replicas.replicaOf(t, index)
-		return err
 	}
-	return nil
+	return r.handler.replicas.check(model.Partition{Topic: t.Name, Index: index}) // A loaded share partition has its replica already.
 }
 
 // whyNotLoaded returns the error for acknowledging records of a share partition that this node has not loaded.

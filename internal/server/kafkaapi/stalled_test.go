@@ -3,12 +3,12 @@ package kafkaapi
 import (
 	"errors"
 	"io"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -16,19 +16,14 @@ import (
 )
 
 // stallingNode leads the topic t and the group coordinator, which takes an hour to respond.
-type stallingNode struct {
-	*node
-	stalled  atomic.Bool
-	borrowed atomic.Pointer[metadata.Image]
-}
+type stallingNode struct{ *node }
 
 func newStallingNode(t *testing.T, options ...string) *stallingNode {
 	n := &stallingNode{node: newNode(t, options...)}
 	n.topic("t", 1)
 	n.topic("__consumer_offsets", 1)
-	n.api.view.stalled = n.stalled.Load
 	n.replace(func(o *Options) {
-		o.BorrowedImage, o.Groups = n.borrowed.Load, n.api.guard(&slowCoordinator{wire.NewHeartbeatResponse(), time.Hour}, "__consumer_offsets")
+		o.Groups = n.api.shardsOf(&slowCoordinator{wire.NewHeartbeatResponse(), time.Hour}, "__consumer_offsets")
 	})
 	return n
 }
@@ -49,8 +44,7 @@ func (n *stallingNode) stall(further ...metadata.Record) {
 	if _, err := tracker.Apply(own.End(), append(records, further...)); err != nil {
 		n.t.Fatal(err)
 	}
-	n.borrowed.Store(tracker.Image())
-	n.stalled.Store(true)
+	n.api.view.gate.Update(func(s *serving.State) { s.Outdated, s.Borrowed = true, tracker.Image() })
 	n.server.Interrupt(time.Second, errors.New("stalled"))
 }
 
@@ -104,7 +98,7 @@ func TestStalledNodeSendsClientsAway(t *testing.T) {
 			t.Errorf("ListGroups after the shard has moved: %+v", r)
 		}
 
-		n.borrowed.Store(nil)
+		n.api.view.gate.Update(func(s *serving.State) { s.Borrowed = nil })
 		if r := roundTrip[*wire.ListGroupsResponse](idle, wire.NewListGroupsRequest(), 3); r.ErrorCode != int16(wire.CoordinatorNotAvailable) {
 			t.Errorf("ListGroups while the shard may be here: %+v", r)
 		}
