@@ -29,7 +29,7 @@ BLACK_BOX  = export $(SHARED) && $(GO) build -tags ranked -o bin/barnabas-ranked
 # These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
 ALONE      = faults/cluster faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
 # The others mostly wait, so they overlap. These start first, because they take the longest.
-LONGEST    = compat/released deploy/kubernetes deploy/manual clients/thirdparty compat/mixed compat/formats
+LONGEST    = compat/released compat/access deploy/kubernetes deploy/manual clients/thirdparty compat/mixed compat/formats
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.
@@ -323,7 +323,7 @@ fuzz:
 # Generated from Apache Kafka
 
 record-kafka:
-	@cd tests && $(GO) test -tags integration ./compat/differential ./compat/kafkatools -record -count 1 -timeout 30m
+	@cd tests && $(GO) test -tags integration ./compat/access ./compat/differential ./compat/kafkatools -record -count 1 -timeout 30m
 
 generate:
 	@$(GO) generate ./...
