@@ -133,7 +133,7 @@ func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, err
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
 		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
-		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove,
+		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove, CutFrom: b.nodeHealth.CutFrom,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

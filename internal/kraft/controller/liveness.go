@@ -28,6 +28,7 @@ type Liveness struct {
 type session struct {
 	// handoverDeadline is when a stopping broker loses the leaderships that it has not handed over yet.
 	handoverDeadline time.Time
+	fencingHistory
 	// steppingDownSince is since when a demoted broker has had leaderships to hand over.
 	steppingDownSince time.Time
 

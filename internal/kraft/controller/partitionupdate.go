@@ -140,6 +140,7 @@ func (v *partitionUpdate) elect() {
 	v.Replicas, v.Adding, v.Removing = after.Replicas, after.Adding, after.Removing
 	v.realignDirectories(before.Replicas)
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
+	v.unlistRejoined()
 	if v.LeaderEpoch != was.LeaderEpoch && v.Leader != model.NoNode {
 		v.Recovery = 0 // Clear the recovery state of an earlier unclean election, or this election would count as unclean too.
 	}
@@ -172,7 +173,8 @@ func (v *partitionUpdate) node(n model.NodeID) election.Node {
 	isStarting := v.reports.isStarting(n) && b != nil && isOnline(&v.Partition, n, b.Directories)
 	return election.Node{
 		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live, Leaving: len(v.Demoted) > 0 && v.leaving != nil && v.leaving(n),
-		Silent: v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.leader, v.original),
+		KeepsUp: !b.IsDemoted() || b.Demotion.Cause == metadata.Recovering,
+		Silent:  v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.leader, v.original),
 	}
 }
 

@@ -34,6 +34,8 @@ type Rules struct {
 	Storage func(model.NodeID) nodehealth.Storage
 	// Leaving, if not nil, reports whether a broker has asked to shut down.
 	Leaving func(model.NodeID) bool
+	// CutFrom, if not nil, is [nodehealth.Judge.CutFrom].
+	CutFrom func(model.NodeID) []model.NodeID
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
 	// OnLeaderDecision, if not nil, is called for each decision about a leader. The decision's records are not committed

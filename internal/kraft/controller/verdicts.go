@@ -1,7 +1,7 @@
 package controller
 
 import (
-	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -46,12 +46,18 @@ type condition struct {
 	isDemoted, isImpaired, isLeaving bool
 	// isOverdue says that a demoted broker has had its time to hand over.
 	isOverdue bool
+	// isGone says that the broker has been fenced for a whole session timeout, and isBack that it has just returned sooner.
+	isGone, isBack bool
+	// cutFrom is [nodehealth.Judge.CutFrom].
+	cutFrom []model.NodeID
 }
 
 // settledHealth is the input for which ApplyHealth last found nothing to do. It saves most scans of the partitions.
 type settledHealth struct {
 	end        model.Offset
 	conditions map[model.NodeID]condition
+	// isIdle says that no broker or replica was demoted, so that only a change of the conditions needs another scan.
+	isIdle bool
 }
 
 // ApplyHealth brings the partitions in line with the demotions in the image and with the state of the disks. Replicas that
@@ -59,32 +65,36 @@ type settledHealth struct {
 // revokeLease is [nodehealth.Judge.RevokeLease].
 func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) (records []metadata.Record) {
 	conditions := l.conditions(image, revokeLease, now)
-	if was := l.settled; was.end > 0 && maps.Equal(conditions, was.conditions) && (len(conditions) == 0 || was.end == image.End()) {
+	if was := l.settled; was.end > 0 && reflect.DeepEqual(conditions, was.conditions) && (was.isIdle || was.end == image.End()) {
 		return nil
 	}
 	policies, steppingDown := l.rules.policies(image), map[model.NodeID]bool{}
+	isIdle := !slices.ContainsFunc(image.Brokers(), (*metadata.Broker).IsDemoted)
 	image.Topics("", func(t *metadata.Topic) bool {
 		of := policies(t)
 		for i, p := range t.Partitions {
 			isAffected := len(p.Demoted) > 0 || slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
-				return conditions[n].isDemoted || conditions[n].isImpaired
+				return conditions[n].isDemoted || conditions[n].isImpaired || conditions[n].isBack
 			})
+			isIdle = isIdle && !isAffected
 			steppingDown[p.Leader] = steppingDown[p.Leader] || p.SteppingDown
 			if !isAffected || len(records) >= maxAlteredPartitions {
 				continue
 			}
 			v := newPartitionUpdate(image, of, t, int32(i))
-			v.Demoted = demotedReplicas(image, p)
+			v.listDemoted(conditions)
 			v.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(n model.NodeID) bool {
 				return conditions[n].isImpaired && l.rules.hasHealthierISRMember(image, p, n)
 			})
-			v.handedOver = conditions[p.Leader].isOverdue
+			v.handedOver = conditions[p.Leader].isOverdue && slices.Contains(v.Demoted, p.Leader)
 			records = append(records, v.build()...)
 		}
 		return true
 	})
 	for _, b := range image.Brokers() {
-		if s := l.sessionOf(b); !b.IsDemoted() || !steppingDown[b.ID] {
+		s := l.sessionOf(b)
+		s.isBack = s.isBack && len(records) > 0
+		if !b.IsDemoted() || !steppingDown[b.ID] {
 			s.steppingDownSince = time.Time{}
 		} else if s.steppingDownSince.IsZero() {
 			s.steppingDownSince = now
@@ -93,19 +103,9 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 	// A further directory can fill up without a change of the conditions.
 	hasImpaired := slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return conditions[b.ID].isImpaired })
 	if l.settled = (settledHealth{}); len(records) == 0 && !hasImpaired {
-		l.settled = settledHealth{image.End(), conditions}
+		l.settled = settledHealth{image.End(), conditions, isIdle}
 	}
 	return records
-}
-
-// demotedReplicas returns the replicas that a partition should do without. If that would be all that it has or is moving
-// to, it uses those that still work.
-func demotedReplicas(image *metadata.Image, p *metadata.Partition) []model.NodeID {
-	demoted := slices.DeleteFunc(slices.Clone(p.Replicas), func(n model.NodeID) bool { return !image.Broker(n).IsDemoted() })
-	if len(without(without(p.Replicas, p.Removing), demoted)) > 0 {
-		return demoted
-	}
-	return slices.DeleteFunc(demoted, func(n model.NodeID) bool { return image.Broker(n).Demotion.Cause < metadata.Unreachable })
 }
 
 // isLeaving reports whether a broker should leave its ISRs as soon as other replicas can take its place.
@@ -113,20 +113,23 @@ func (r Rules) isLeaving(id model.NodeID) bool {
 	return r.storage(id).Impaired() || r.Leaving != nil && r.Leaving(id)
 }
 
-// conditions returns the conditions of the brokers that are not healthy.
+// conditions returns the conditions of all brokers.
 func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) map[model.NodeID]condition {
-	all := map[model.NodeID]condition{}
+	all, sessionTimeout := map[model.NodeID]condition{}, l.rules.effective(image).Cluster.SessionTimeout
 	for _, b := range image.Brokers() {
 		c := condition{isDemoted: b.IsDemoted()}
+		c.isGone, c.isBack = l.sessionOf(b).trackFencing(b, sessionTimeout, now)
+		c.isBack = c.isBack && l.rules.HealthPolicy(image).Automatic
+		if c.isDemoted && l.rules.CutFrom != nil {
+			c.cutFrom = l.rules.CutFrom(b.ID)
+		}
 		if !b.Fenced {
 			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.isLeaving(b.ID)
 		}
 		if since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause); c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit
 		}
-		if c != (condition{}) {
-			all[b.ID] = c
-		}
+		all[b.ID] = c
 	}
 	return all
 }

@@ -6,10 +6,11 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// removeDemoted takes the demoted replicas out of the ISR, if the partition can do without them. A demoted leader stays
-// until it has handed over.
+// removeDemoted takes the demoted replicas out of the ISR, if they would delay commits and the partition can do without
+// them. A demoted leader stays until it has handed over.
 func (u *update) removeDemoted() {
-	if u.KeepsDemotedOut = u.canSpareDemoted(); u.KeepsDemotedOut {
+	keepsUp := func(n model.NodeID) bool { return u.event.Node(n).KeepsUp }
+	if u.KeepsDemotedOut = !slices.ContainsFunc(u.Demoted, keepsUp) && u.canSpareDemoted(); u.KeepsDemotedOut {
 		u.ISR = filter(u.ISR, func(n model.NodeID) bool { return !slices.Contains(u.Demoted, n) || u.isHandingOver(n) })
 	}
 }

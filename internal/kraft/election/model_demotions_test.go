@@ -31,5 +31,19 @@ func (t *step) checkSettledDemotions() (keptOut int) {
 		return 0
 	}
 	t.require(t.canCommit(t.setup), slowIsAvailable)
-	return len(t.demotedNodes())
+	return t.count(func(n *node) bool { return n.demoted && !n.keepsUp && n.roles&isSpare == 0 })
+}
+
+// outageDuringDemotion starts with a record that was committed without a demoted replica, which has lost power since. It
+// shows that such a replica cannot confirm another log.
+func outageDuringDemotion() setup {
+	return setup{replicas: 3, minISR: 2, fsync: true, bound: bound{records: 1, outages: 1, faults: 1}, prelude: []event{
+		{kind: demote, node: 2},
+		{kind: produce},
+		{kind: syncLeader},
+		{kind: fetch, node: 1},
+		{kind: fetch, node: 1},
+		{kind: powerFailure, node: 2},
+		{kind: powerFailure, node: 1},
+	}}
 }

@@ -40,6 +40,7 @@ const (
 	deleteRecords
 	rollBack
 	demote
+	keepUp
 	replaceDemoted
 
 	loseTail
@@ -74,6 +75,7 @@ func (e event) String() string {
 		handOver: "the leader hands over to node %d", beginShutdown: "node %d begins a controlled shutdown", endShutdown: "node %d ends its shutdown",
 		move: "a move excludes node %d", prefer: "node %d is preferred", deleteStray: "node %d deletes its stray log",
 		compact: "node %d compacts", deleteRecords: "leader %d deletes records", rollBack: "node %d is rolled back to a snapshot",
+		keepUp: "demoted node %d recovers or relapses",
 		demote: "node %d is demoted or promoted", replaceDemoted: "demoted leader %d is replaced without a handover",
 	}[e.kind]
 	if e.kind == tick || e.kind == timeout || e.kind == forceElection {
@@ -153,6 +155,8 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 		possible = s.used.stepDowns < c.stepDowns && isOpen && !n.isolated && !n.fenced && !n.stopping
 	case demote:
 		possible = s.used.demotions < c.demotions && n.roles&isSpare == 0
+	case keepUp:
+		possible = s.used.demotions < c.demotions && n.demoted
 	case replaceDemoted:
 		possible = n.demoted && n.roles&isLeader != 0 && s.steppingDown
 	case endShutdown:
@@ -218,7 +222,11 @@ func (t *step) run() {
 		t.beginShutdown(i)
 	case demote:
 		t.used.demotions++
-		n.demoted = !n.demoted
+		n.demoted, n.keepsUp = !n.demoted, false
+		t.updateForDemotion(Event{})
+	case keepUp:
+		t.used.demotions++
+		n.keepsUp = !n.keepsUp
 		t.updateForDemotion(Event{})
 	case replaceDemoted:
 		t.updateForDemotion(Event{HandedOver: true})
@@ -281,7 +289,7 @@ func (t *step) update(e Event) {
 		n := &t.nodes[id]
 		return Node{
 			Registered: true, Unfenced: !n.fenced && !n.stopping, Live: !n.fenced && !n.stopping && !n.directoryGone,
-			Starting: n.starting, Stopping: n.stopping && !n.fenced,
+			KeepsUp: n.keepsUp, Starting: n.starting, Stopping: n.stopping && !n.fenced,
 			Silent: (t.kind == fence || t.kind == start) && (n.down != up || n.isolated),
 		}
 	}

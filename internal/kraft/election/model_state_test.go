@@ -159,7 +159,7 @@ type node struct {
 	// These are the controller's. staleRoles are the roles that the isolated node believes this one to have.
 	roles, staleRoles          roles
 	fenced, starting, stopping bool
-	demoted                    bool
+	demoted, keepsUp           bool
 	report                     report
 
 	// These exist only for the properties.

@@ -220,7 +220,7 @@ func TestModel(t *testing.T) {
 		setups(bound{records: 1, outages: 2, deletions: 1})[:1],
 		setups(bound{records: 1, outages: 2, rollbacks: 1})[2:3],
 		setups(bound{records: 1, outages: 1, demotions: 1}),
-		[]setup{compactedMove(false), compactedMove(true)},
+		[]setup{compactedMove(false), compactedMove(true), outageDuringDemotion()},
 	)
 	if isFullRun := seeds.Count(10) >= 10; isFullRun {
 		all = slices.Concat(all,

@@ -21,7 +21,8 @@ type Partition struct {
 	Unverified []model.NodeID
 	// SteppingDown says that a planned change of leader waits for [Event.HandedOver].
 	SteppingDown bool
-	// Demoted are the replicas on demoted brokers. Update does not change the list, but derives KeepsDemotedOut from it.
+	// Demoted are the replicas on demoted brokers, and those that have yet to rejoin the ISR after a demotion.
+	// Update does not change the list, but derives KeepsDemotedOut from it.
 	Demoted         []model.NodeID
 	KeepsDemotedOut bool
 }
@@ -70,6 +71,8 @@ type Node struct {
 	Stopping bool
 	// Leaving says that the broker has asked to shut down, or has a disk that takes no records.
 	Leaving bool
+	// KeepsUp says that a demoted replica would not delay commits, so that it only has to give up leading.
+	KeepsUp bool
 	// Silent says that the broker is probably down, although its session has not expired.
 	Silent bool
 	// Starting says that the broker has returned recently, and may still be opening its logs.

@@ -27,7 +27,8 @@ const (
 	NotDemoted DemotionCause = iota
 	// Manual means that cluster.demoted lists the broker.
 	Manual
-	// Recovering means that the fault has ended, and that the broker has yet to complete its healthy period.
+	// Recovering means that the fault has ended, and that the broker has yet to complete its healthy period. It
+	// rejoins the ISRs, but does not lead yet.
 	Recovering
 	SlowLinks
 	SlowDisk
@@ -45,8 +46,8 @@ func (c DemotionCause) String() string {
 	return names[c]
 }
 
-// Demotion is the controller's verdict on a running broker. A demoted broker gives up its leaderships and leaves the
-// ISRs that can do without it. A new incarnation starts with the zero value.
+// Demotion is the controller's verdict on a running broker. A demoted broker gives up its leaderships. Unless it is
+// recovering, it also leaves the ISRs that can do without it. A new incarnation starts with the zero value.
 type Demotion struct {
 	Cause DemotionCause
 	// Evidence completes the sentence "Node 2 is degraded: ". While the broker recovers, it describes the past fault. It is

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// faultMemory is how long a broker keeps its cause without evidence, so that a fault near a limit writes few records.
+	// faultMemory is how long a broker keeps its cause although it shows a lesser one, so that a fault near a limit writes few records.
 	faultMemory = 5 * time.Second
 	// relapseMemory is how long after its return a broker's next demotion counts as a relapse.
 	relapseMemory = time.Hour
@@ -18,10 +18,19 @@ const (
 	maxCount = 7
 )
 
-// HealthyPeriod returns for how long a degraded broker must show no fault before it returns. A demoted broker has less
+// HealthyPeriod returns for how long a degraded broker must show no fault before it leads again. A demoted broker has less
 // work and so looks healthier than it is, which only a relapse reveals.
 func HealthyPeriod(count int16) time.Duration {
 	return 30 * time.Second << (min(max(count, 1), maxCount) - 1)
+}
+
+// rejoinPeriod returns for how long a degraded broker must show no fault before it may rejoin the ISRs. It is short, because
+// the partitions lack a replica meanwhile. It grows with relapses, each of which delays commits until it is detected.
+func rejoinPeriod(count int16) time.Duration {
+	if count <= 1 {
+		return lasting
+	}
+	return HealthyPeriod(count) / 6
 }
 
 // HandoverTime returns how long a demoted leader waits for a follower to catch up before it is replaced anyway.
@@ -61,8 +70,11 @@ func (j *Judge) Demotions(policy Policy, now time.Time) (changes []Verdict) {
 	}
 	for _, n := range all {
 		was, f := n.broker.Demotion, found[n]
-		if f.cause == metadata.NotDemoted && slices.Contains(policy.Manual, int32(n.broker.ID)) {
-			f.cause = metadata.Manual
+		if f.cause <= metadata.Recovering && slices.Contains(policy.Manual, int32(n.broker.ID)) {
+			f = fault{cause: metadata.Manual}
+		}
+		if f.cause != metadata.Unreachable && f.cause != metadata.Recovering {
+			n.cutFrom = nil
 		}
 		if f.cause == was.Cause {
 			continue
@@ -71,7 +83,7 @@ func (j *Judge) Demotions(policy Policy, now time.Time) (changes []Verdict) {
 		if !n.isDegraded() && now.Sub(time.UnixMilli(was.SinceMillis)) > relapseMemory {
 			next.Count = 0
 		}
-		if !n.isDegraded() && f.cause > metadata.Recovering {
+		if was.Cause <= metadata.Recovering && f.cause > metadata.Recovering {
 			next.Count = min(next.Count+1, maxCount)
 		}
 		changes = append(changes, Verdict{n.broker.ID, next})
@@ -119,13 +131,14 @@ func (j *Judge) degraded(all []*node, now time.Time) faults {
 func (n *node) remember(found faults, isHeard bool, now time.Time) {
 	was := n.broker.Demotion
 	_, isFaulty := found[n]
-	if isFaulty || !isHeard || n.worstDisk().Hung {
+	// A sync that has yet to return may be the next hang, so it keeps the broker out of the ISRs.
+	if isFaulty || !isHeard || n.worstDisk().Hung || was.Cause > metadata.Recovering && millis(n.worstDisk().BlockedMs) >= PingInterval {
 		n.faultyAt = now
 	}
 	switch healthyFor := now.Sub(n.faultyAt); {
 	case !n.isDegraded():
 	case isFaulty && now.Sub(time.UnixMilli(was.SinceMillis)).Abs() >= faultMemory:
-	case healthyFor < faultMemory:
+	case healthyFor < rejoinPeriod(was.Count):
 		found.add(n, was.Cause, "%s", was.Evidence)
 	case healthyFor < HealthyPeriod(was.Count):
 		found.add(n, metadata.Recovering, "%s", was.Evidence)

@@ -17,6 +17,10 @@ const (
 	// Slowness is a fault once it has lasted this long.
 	lasting         = 2 * time.Second
 	lastingWhenBusy = 15 * time.Second
+	// A disk that is less than smallDifference slower than the others must be so for lastingWhenSmall. Even brokers that
+	// share a disk differ that much for some seconds, and waiting costs producers little.
+	smallDifference  = 125 * time.Millisecond
+	lastingWhenSmall = 20 * time.Second
 	// emerging is how long a symptom must have lasted to show that another broker's fault is not its own, or that a demoted
 	// broker has not recovered.
 	emerging = time.Second
@@ -68,6 +72,14 @@ func (n *node) minSlowTime() time.Duration {
 	return lasting
 }
 
+// minSlowDiskTime is minSlowTime for syncs that take longer than those of the others by the given difference.
+func (n *node) minSlowDiskTime(difference time.Duration) time.Duration {
+	if difference < smallDifference && n.broker.Demotion.Cause != metadata.SlowDisk {
+		return lastingWhenSmall
+	}
+	return n.minSlowTime()
+}
+
 // cpuExcuse returns the latency that the broker's waits for a CPU can explain.
 func (n *node) cpuExcuse() time.Duration { return cpuFactor * millis(n.report.Ping.CpuDelayMs) }
 
@@ -115,7 +127,7 @@ func (f faults) addDiskFaults(n *node, all []*node) {
 			f.add(n, metadata.HungDisk, "its syncs%s do not return, while those of the others take %s", where, describe(usual))
 		case d.Stalls >= minStalls && others.Stalls == 0 && !n.isShortOfCPU():
 			f.add(n, metadata.StallingDisk, "its syncs%s have stalled %d times in %s, unlike those of the others", where, d.Stalls, describe(StallMemory))
-		case millis(d.SlowForMs) >= n.minSlowTime() && latency >= max(SlowSync, slowFactor*usual, n.cpuExcuse()):
+		case millis(d.SlowForMs) >= n.minSlowDiskTime(latency-usual) && latency >= max(SlowSync, slowFactor*usual, n.cpuExcuse()):
 			f.add(n, metadata.SlowDisk, "its syncs%s take %s, against %s on the others", where, describe(latency), describe(usual))
 		}
 	}

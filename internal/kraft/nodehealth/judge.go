@@ -42,6 +42,7 @@ type node struct {
 	lateness lateness
 	pings
 	storage Storage
+	cutFrom []model.NodeID // See [Judge.CutFrom].
 	// downAt is when it was last seen fenced or stopping, and faultyAt when it was last not known to be free of faults.
 	downAt, faultyAt time.Time
 }

@@ -22,6 +22,9 @@ func TestVerdicts(t *testing.T) {
 	}
 	f("slow disk", "abc", soon, "1:slow-disk", "its syncs take 210 ms, against 5 ms on the others", func(m []*machine) { m[1].sync = 210 * ms })
 	f("hard disk", "abc", never, "", "", func(m []*machine) { m[1].sync = 40 * ms })
+	slightly := func(m []*machine) { m[0].sync, m[1].sync, m[2].sync = 14*ms, 70*ms, 14*ms }
+	f("slightly slower for a while", "abc", 19*time.Second, "", "", slightly)
+	f("slightly slower for good", "abc", 21*time.Second, "1:slow-disk", "", slightly)
 	f("twice as slow", "abc", never, "", "", func(m []*machine) { m[0].sync, m[1].sync, m[2].sync = 40*ms, 80*ms, 40*ms })
 	f("most disks slow", "abc", never, "", "", func(m []*machine) { m[1].sync, m[2].sync = 200*ms, 200*ms })
 	f("slow rack", "abcabc", soon, "1:slow-disk 4:slow-disk", "", func(m []*machine) { m[1].sync, m[4].sync = 200*ms, 200*ms })
@@ -81,6 +84,20 @@ func TestHealthyPeriodGrowsWithEachRelapse(t *testing.T) {
 	}
 	w.run(relapseMemory)
 	relapse(30 * time.Second)
+}
+
+// A recovering broker is in the ISRs, so a fault that returns during its healthy period is a relapse too.
+func TestRejoinPeriodGrowsWithEachRelapse(t *testing.T) {
+	w := newWorld(t, "abc")
+	for _, seconds := range []time.Duration{2, 10, 20, 40} {
+		w.machines[1].isHung = true
+		w.expect(3*time.Second, "1:hung-disk")
+		w.machines[1].isHung = false
+		w.expect(seconds*time.Second-PingInterval, "1:hung-disk")
+		w.expect(PingInterval, "1:recovering")
+	}
+	w.policy.Manual = []int32{1}
+	w.expect(PingInterval, "1:manual")
 }
 
 func TestSecondFault(t *testing.T) {

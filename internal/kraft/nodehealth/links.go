@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // link is one broker's pings to another.
@@ -55,6 +56,7 @@ func (j *Judge) addLinkFaults(f faults, all []*node, now time.Time) {
 	for n, links := range j.blame(cut, len(all)) {
 		if longest(links).badFor >= lease || n.broker.Demotion.Cause == metadata.Unreachable {
 			f.add(n, metadata.Unreachable, "%s", describeCut(n, links))
+			n.rememberCuts(links, healthy)
 		}
 	}
 	for n, links := range j.blame(slow, len(all)) {
@@ -73,6 +75,26 @@ func (j *Judge) addLinkFaults(f faults, all []*node, now time.Time) {
 			f.add(n, metadata.SlowLinks, "its round trips to %s take %s, against %s between the others", listPeers(n, links), describe(worst.latency), describe(median(others)))
 		}
 	}
+}
+
+// rememberCuts adds the other ends of a broker's cut links to cutFrom. If the broker accepts no connections at all, the
+// fault is its own, and any broker that it reaches is a better leader.
+func (n *node) rememberCuts(cut, healthy []link) {
+	isReached := slices.ContainsFunc(healthy, func(l link) bool { return l.to == n })
+	for _, l := range cut {
+		if peer := l.otherEnd(n).broker.ID; (l.from == n || isReached) && !slices.Contains(n.cutFrom, peer) {
+			n.cutFrom = append(n.cutFrom, peer)
+		}
+	}
+}
+
+// CutFrom returns the brokers at the other ends of the links for which a broker was demoted as unreachable. They stay
+// listed while it recovers, because pings resume before the replicas have caught up.
+func (j *Judge) CutFrom(id model.NodeID) []model.NodeID {
+	if n := j.nodes[id]; n != nil {
+		return slices.Clone(n.cutFrom)
+	}
+	return nil
 }
 
 // connectedFor returns for how long the broker has been live, and in contact with some other node.

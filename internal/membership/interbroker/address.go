@@ -66,7 +66,7 @@ func (c *Client) ForgetRestarted(before, after *metadata.Image) {
 			continue
 		}
 		for _, e := range old.Endpoints {
-			for _, p := range append(c.fetch.all(), c.monitoring, c.pings) {
+			for _, p := range append(c.fetch.all(), c.monitoring, c.pings.Peers) {
 				p.Forget(addressOf(e))
 			}
 			if next == nil || !slices.Contains(next.Endpoints, e) {

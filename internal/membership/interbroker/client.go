@@ -12,7 +12,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
@@ -32,7 +31,7 @@ type Client struct {
 	// monitoring carries lag queries, so that a slow one delays no other request.
 	monitoring *peers.Peers
 	// pings has connections of its own, so that they measure the link and not a queue of requests.
-	pings *peers.Peers
+	pings *pingPool
 	// spare holds the idle connection pools that SendAlone reuses.
 	spare       chan *peers.Peers
 	redials     atomic.Int64 // Counts the calls of Redial, which cannot reach a pool that SendAlone is using.
@@ -55,9 +54,7 @@ func NewClient(self model.NodeID, cfg *config.Broker, dialer *Dialer) *Client {
 	o.RequestTimeout = cfg.Cluster.Fetch.Timeout
 	c := &Client{self: self, config: cfg, dialer: dialer, control: peers.New(o), monitoring: peers.New(o)}
 	c.peerOptions, c.spare = o, make(chan *peers.Peers, maxSparePools)
-	o.RequestTimeout, o.MaxBackoff = nodehealth.Lease(cfg.Cluster.SessionTimeout), nodehealth.PingInterval/4
-	o.ConnectTimeout = o.RequestTimeout
-	c.pings = peers.New(o)
+	c.pings = newPingPool(o, cfg.Cluster.SessionTimeout)
 	c.epoch.Store(-1)
 	return c
 }
@@ -90,7 +87,7 @@ func (c *Client) Redial() {
 }
 
 func (c *Client) pools() []*peers.Peers {
-	return append(c.fetch.all(), c.control, c.monitoring, c.pings)
+	return append(c.fetch.all(), c.control, c.monitoring, c.pings.Peers)
 }
 
 // IsController reports whether this node is the active controller.
@@ -174,11 +171,6 @@ func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Reque
 // SendMonitoring sends a request that a metrics scrape needs.
 func (c *Client) SendMonitoring(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
 	return c.send(ctx, c.monitoring, config.InterBrokerRole, id, req)
-}
-
-// Ping sends a ping over the route of a role.
-func (c *Client) Ping(ctx context.Context, role config.Roles, id model.NodeID, req *wire.BrokerHeartbeatRequest) (*wire.BrokerHeartbeatResponse, error) {
-	return peers.As[*wire.BrokerHeartbeatResponse](c.send(ctx, c.pings, role, id, req))
 }
 
 func (c *Client) send(ctx context.Context, pool *peers.Peers, role config.Roles, id model.NodeID, req wire.Request) (wire.Response, error) {

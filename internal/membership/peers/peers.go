@@ -93,6 +93,7 @@ type Peers struct {
 
 // peer is the state of one address. It is guarded by the lock of Peers.
 type peer struct {
+	dialer   *dialer
 	lanes    [laneCount]*conn.Conn
 	backoffs [laneCount]laneBackoff
 	lastUsed time.Time // When the last request ended.
@@ -110,6 +111,11 @@ type laneBackoff struct {
 
 // New returns Peers without connections.
 func New(o Options) *Peers {
+	if o.Dial == nil {
+		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
 	if o.Backoff <= 0 {
 		o.Backoff = 50 * time.Millisecond
 	}
@@ -276,7 +282,7 @@ func (p *Peers) Close() {
 }
 
 func (p *Peers) connect(address string) *peer {
-	x := &peer{inFlight: map[*context.CancelCauseFunc]struct{}{}}
+	x := &peer{dialer: newDialer(p.opts.Dial), inFlight: map[*context.CancelCauseFunc]struct{}{}}
 	var mechanism sasl.Mechanism
 	if p.opts.SASL != nil {
 		mechanism = p.opts.SASL(address)
@@ -284,13 +290,14 @@ func (p *Peers) connect(address string) *peer {
 	for i := range x.lanes {
 		x.lanes[i] = conn.New(address, conn.Options{
 			ClientID: p.opts.ClientID, SoftwareName: SoftwareName, SoftwareVersion: p.opts.SoftwareVersion,
-			Dial: p.opts.Dial, SASL: mechanism, ConnectTimeout: p.opts.ConnectTimeout, Reuse: p.opts.Reuse && lane(i) == fetchLane,
+			Dial: x.dialer.dial, SASL: mechanism, ConnectTimeout: p.opts.ConnectTimeout, Reuse: p.opts.Reuse && lane(i) == fetchLane,
 		})
 	}
 	return x
 }
 
 func (x *peer) close() {
+	x.dialer.close()
 	for _, c := range x.lanes {
 		c.Close()
 	}

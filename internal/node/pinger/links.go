@@ -33,6 +33,7 @@ type link struct {
 	unansweredSince time.Time
 	// isCurrent says that the node had its turn in the latest round.
 	isCurrent, isInFlight bool
+	dialing               dialing
 }
 
 func (l *link) isSuspect() bool { return !l.unansweredSince.IsZero() || l.meter.SlowFor() > 0 }
@@ -89,10 +90,10 @@ func (all *links) answered(l *link, sent time.Time, peerLeaseMs int32, lease tim
 
 func (all *links) connectedFor() time.Duration { return all.answeredAt.Sub(all.connectedAt) }
 
-// report describes the links of the latest round.
+// report describes the links of the latest round. A node whose address is not known has not been asked, and is left out.
 func (all *links) report(now time.Time) (out []wire.BrokerHeartbeatRequestLinkObservation) {
 	for _, l := range all.to {
-		if !l.isCurrent {
+		if !l.isCurrent || l.dialing.awaitsAddress(now) {
 			continue
 		}
 		o := wire.BrokerHeartbeatRequestLinkObservation{

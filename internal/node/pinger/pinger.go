@@ -190,7 +190,7 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 
 func (p *Pinger) ping(ctx context.Context, role config.Roles, l *link, q *wire.BrokerHeartbeatRequest) {
 	sent := time.Now()
-	resp, err := p.Client.Ping(ctx, role, l.node, q)
+	resp, err := p.send(ctx, role, l, q)
 	p.mu.Lock()
 	if l.isInFlight = false; err == nil {
 		p.mu.answered(l, sent, resp.Ping.LeaseMs, p.lease)

@@ -9,7 +9,7 @@ import (
 )
 
 // throttle limits catch-up replication to follower.replication.throttled.rate across all fetchers (KIP-73). In-sync
-// replicas are never throttled.
+// and demoted replicas are never throttled.
 type throttle struct {
 	manager *Manager
 	mu      struct {
@@ -26,7 +26,7 @@ func (t *throttle) appliesTo(x *partitionState) (rate int64, throttled bool) {
 // wait returns how long to delay fetching a partition.
 func (t *throttle) wait(x *partitionState, now time.Time) time.Duration {
 	rate, throttled := t.appliesTo(x)
-	if !throttled || x.caughtUp || x.IsInSync() {
+	if !throttled || x.caughtUp || x.IsExemptFromThrottle() {
 		return 0
 	}
 	t.mu.Lock()

@@ -216,6 +216,11 @@ func (r *Replica) IsReadOnly() bool { return r.assigned.ReadOnly }
 // InSync reports whether this replica is in the ISR.
 func (r *Replica) InSync() bool { return r.inISR }
 
+// IsExemptFromThrottle reports whether this replica is in the ISR, or would be but for a demotion.
+func (r *Replica) IsExemptFromThrottle() bool {
+	return r.inISR || slices.Contains(r.assigned.Demoted, r.self) && !r.assigned.BeingAdded
+}
+
 // Epoch returns the leader epoch of the assignment.
 func (r *Replica) Epoch() model.Epoch { return r.assigned.Epoch }
 

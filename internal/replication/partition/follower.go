@@ -70,6 +70,13 @@ func (p *Partition) IsInSync() bool {
 	return p.mu.replica.InSync()
 }
 
+// IsExemptFromThrottle reports whether this replica is in the ISR, or would be but for a demotion.
+func (p *Partition) IsExemptFromThrottle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.replica.IsExemptFromThrottle()
+}
+
 // checkFollowerLocked returns nil if this replica is a follower in the given leader epoch.
 func (p *Partition) checkFollowerLocked(epoch model.Epoch) error {
 	switch {

@@ -13,7 +13,7 @@ import (
 )
 
 // replicationThrottle limits all out-of-sync followers together to leader.replication.throttled.rate (KIP-73). In-sync
-// followers are never throttled.
+// and demoted followers are never throttled.
 type replicationThrottle struct {
 	mu struct {
 		sync.Mutex
@@ -33,7 +33,7 @@ func (f *fetchOp) rateOf(image *metadata.Image) int64 {
 func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 	p.throttled = false
 	if f.throttleRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.handler.self)) ||
-		p.inSync || f.isRecoveringBesideAMove(p) {
+		p.inSync || f.isExemptFromThrottle(p) {
 		return 0
 	}
 	p.throttled = true
@@ -42,15 +42,16 @@ func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 	return c.mu.pace.Wait(f.throttleRate, f.handler.now())
 }
 
-// isRecoveringBesideAMove reports whether the follower is an old replica of a partition that is throttled for a
-// reassignment. The list of throttled leaders cannot say which followers it is meant for.
-func (f *fetchOp) isRecoveringBesideAMove(p *fetchPart) bool {
+// isExemptFromThrottle reports whether the follower is out of the ISR because of a demotion, or is an old replica of a
+// partition that is throttled for a reassignment. The list of throttled leaders cannot say which followers it is meant for.
+func (f *fetchOp) isExemptFromThrottle(p *fetchPart) bool {
 	t := f.handler.image().Topic(p.partition.ID.Topic)
-	if t == nil || int(p.index) >= len(t.Partitions) || p.partition.Config().ThrottledLeaders == "*" {
+	if t == nil || int(p.index) >= len(t.Partitions) {
 		return false
 	}
-	adding := t.Partitions[p.index].Adding
-	return len(adding) > 0 && !slices.Contains(adding, f.follower.ID)
+	state := t.Partitions[p.index]
+	isForMove := len(state.Adding) > 0 && p.partition.Config().ThrottledLeaders != "*"
+	return (isForMove || slices.Contains(state.Demoted, f.follower.ID)) && !slices.Contains(state.Adding, f.follower.ID)
 }
 
 // yieldTime returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync

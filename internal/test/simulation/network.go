@@ -197,6 +197,8 @@ func (h *host) listen(_, address string) (net.Listener, error) {
 	return d, nil
 }
 
+type dialFunc = func(ctx context.Context, address string) (net.Conn, error)
+
 // dial is the Dial function of brokers and clients.
 func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	to, port, err := net.SplitHostPort(address)

@@ -261,8 +261,8 @@ func TestDemotedNodeReturnsLaterAfterARelapse(t *testing.T) {
 			h.repairAll()
 			h.stopLoad()
 			h.t.Log("the preferred election returns", h.try(func(ctx context.Context, a *admin.Client) error { return a.ElectLeaders(ctx) }))
-			h.throughout(period-time.Second, h.outOfISRs(bad))
-			h.within(0, h.demoted(metadata.Recovering, bad))
+			h.throughout(period-time.Second, h.leadsNothing(bad))
+			h.within(0, h.demoted(metadata.Recovering, bad), h.inISRs(bad))
 			h.within(2*reactionTime, h.nobodyDemoted(), inSyncAtLeast(3), preferredLeaders())
 		}
 	})
@@ -309,6 +309,7 @@ func TestBusyIsNotDegraded(t *testing.T) {
 		h.inject(slowDisk(40*time.Millisecond), h.others...)
 		h.inject(slowDisk(120*time.Millisecond), h.first)
 	})
+	f("a small difference", healthSetup{}, func(h *healthRun) { h.inject(slowDisk(70*time.Millisecond), h.others[0]) })
 	f("most disks are slow", healthSetup{}, func(h *healthRun) { h.inject(slowDisk(slowTime), h.others...) })
 	f("all links are slow", healthSetup{}, func(h *healthRun) { h.inject(slowLinks(slowTime), h.nodes...) })
 	f("one stall", healthSetup{}, func(h *healthRun) { h.inject(flapping(hungDisk, 1500*time.Millisecond, time.Hour), h.others[0]) })

@@ -27,10 +27,11 @@ type node struct {
 	current *incarnation // Nil while it is down.
 	// options are further settings, key=value.
 	options     []string
-	environ     []string           // Environment variables, NAME=value.
-	resolver    discovery.Resolver // Nil uses the system resolver.
-	clockSkew   time.Duration      // Clock skew, applied from the next start.
-	remoteStore objstore.Store     // Stands in for remote.storage.url.
+	environ     []string                // Environment variables, NAME=value.
+	wrapDial    func(dialFunc) dialFunc // If not nil, it adds faults to the connections that the node opens.
+	resolver    discovery.Resolver      // Nil uses the system resolver.
+	clockSkew   time.Duration           // Clock skew, applied from the next start.
+	remoteStore objstore.Store          // Stands in for remote.storage.url.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
 	// observe, if set, wraps the file system of each incarnation.
@@ -91,10 +92,14 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	dial := l.host.dial
+	if n.wrapDial != nil {
+		dial = n.wrapDial(dial)
+	}
 	ahead := n.clockSkew
 	now := func() time.Time { return time.Now().Add(ahead) }
 	return broker.Start(broker.Options{
-		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.resolver, Abort: l.cancelStart,
+		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: dial, Resolver: n.resolver, Abort: l.cancelStart,
 		RemoteStore: n.remoteStore,
 	})
 }

@@ -98,12 +98,12 @@ func (e *EventLog) trackDemotions(log *slog.Logger, before, image *metadata.Imag
 		case d.Cause == metadata.Manual:
 			log.Info("node is demoted by an operator: "+action, "node", b.ID)
 		case d.Cause == metadata.Recovering:
-			log.Info("node is recovering: it returns if it stays healthy", "node", b.ID, "within", nodehealth.HealthyPeriod(d.Count))
+			log.Info("node is recovering: it rejoins the ISRs now, and may lead again if it stays healthy", "node", b.ID, "within", nodehealth.HealthyPeriod(d.Count))
 		case b.IsDemoted():
 			log.Warn("node is degraded: "+action, "node", b.ID, "cause", d.Cause.String(), "evidence", d.Evidence)
 		case !b.Fenced: // A restart ends a demotion too, but is logged as a registration.
 			e.catchingUp[b.ID] = true
-			log.Info("node is back: its demotion has ended, and it may rejoin the ISRs", "node", b.ID)
+			log.Info("node is back: its demotion has ended, and it may lead again", "node", b.ID)
 		}
 	}
 }

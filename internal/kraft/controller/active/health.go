@@ -57,6 +57,12 @@ func (h *Health) Storage(id model.NodeID) (s nodehealth.Storage) {
 	return s
 }
 
+// CutFrom implements [controller.Rules.CutFrom].
+func (h *Health) CutFrom(id model.NodeID) (peers []model.NodeID) {
+	h.with(func(j *nodehealth.Judge) { peers = j.CutFrom(id) })
+	return peers
+}
+
 // IsLeaving implements [controller.Rules.Leaving].
 func (h *Health) IsLeaving(id model.NodeID) (yes bool) {
 	h.with(func(j *nodehealth.Judge) { yes = j.IsLeaving(id) })

@@ -1,0 +1,62 @@
+package pinger
+
+import (
+	"context"
+	"net/http/httptrace"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// dialing is the state of a link whose last ping failed, which closed its connection. The node's other connections may
+// still work, so the time that a new one takes must not pass for a cut.
+type dialing struct {
+	// resolvingSince is the start of the first DNS lookup since the last successful one, or zero.
+	resolvingSince time.Time
+	// excusedUntil gives the node time to respond after a slow lookup.
+	excusedUntil time.Time
+}
+
+// awaitsAddress reports whether a slow or failed DNS lookup explains why the node has not responded.
+func (d *dialing) awaitsAddress(now time.Time) bool {
+	return !d.resolvingSince.IsZero() && now.Sub(d.resolvingSince) > nodehealth.PingInterval/2 || now.Before(d.excusedUntil)
+}
+
+func (d *dialing) beginLookup(now time.Time) {
+	if d.resolvingSince.IsZero() {
+		d.resolvingSince = now
+	}
+}
+
+func (d *dialing) resolved(now time.Time) {
+	if d.awaitsAddress(now) {
+		d.excusedUntil = now.Add(nodehealth.PingInterval)
+	}
+	d.resolvingSince = time.Time{}
+}
+
+// send sends a ping, and follows its DNS lookups. Package net reports those of any dial to an HTTP trace.
+func (p *Pinger) send(ctx context.Context, role config.Roles, l *link, q *wire.BrokerHeartbeatRequest) (*wire.BrokerHeartbeatResponse, error) {
+	resp, err := p.Client.Ping(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart: func(httptrace.DNSStartInfo) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			l.dialing.beginLookup(time.Now())
+		},
+		DNSDone: func(result httptrace.DNSDoneInfo) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if result.Err == nil {
+				l.dialing.resolved(time.Now())
+			}
+		},
+	}), role, l.node, q)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil {
+		l.dialing = dialing{}
+	}
+	return resp, err
+}
