@@ -59,6 +59,9 @@ func (q *Quorum) Resign(ctx context.Context, maySucceed func(model.NodeID) bool)
 			q.raft.Resign(q.opts.Now())
 			q.raft.TakeRequests() // They would name other successors.
 		}
+		if role := q.raft.Role(); role == raft.Unattached || role == raft.Follower {
+			q.raft.StandAside(q.opts.Now())
+		}
 		return nil
 	})
 	return true

@@ -90,6 +90,7 @@ type Machine struct {
 	fetched         bool // A fetch from the current leader has succeeded.
 	// endedEpoch is the latest epoch whose leader has resigned. Responses that still name that leader are outdated.
 	endedEpoch model.Epoch
+	asideUntil time.Time // See [Machine.StandAside].
 
 	epochStartOffset model.Offset // Where the leader's epoch begins.
 	members          map[Replica]*Member
@@ -329,6 +330,10 @@ func (m *Machine) electionBackoff() time.Duration {
 
 // campaign starts a pre-vote (Prospective) or a vote in a new epoch (Candidate).
 func (m *Machine) campaign(now time.Time, role Role) {
+	if now.Before(m.asideUntil) {
+		m.deadline = m.asideUntil
+		return
+	}
 	if m.OutOfEpochs() {
 		m.abandonCampaign(now)
 		return
@@ -412,6 +417,10 @@ func (m *Machine) member(r Replica) *Member {
 	}
 	return x
 }
+
+// StandAside keeps a replica that has just resigned from campaigning until the others have had two attempts. It may have
+// the longest log, and would often win.
+func (m *Machine) StandAside(now time.Time) { m.asideUntil = now.Add(4 * m.opts.ElectionTimeout) }
 
 // Resign steps down as leader and notifies the other voters, so that they hold an election immediately.
 func (m *Machine) Resign(now time.Time) {

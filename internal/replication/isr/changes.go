@@ -56,8 +56,11 @@ const joinTimeout = time.Second
 func (r *Replica) assign(in Assigned) {
 	was, end := r.assigned, r.end
 	r.assigned, r.end, r.synced = in.Assignment, in.End, in.Synced
-	if !was.SteppingDown || was.Leader != in.Leader {
-		r.handoverOffset, r.handoverBegan = in.End, in.ReceivedAt
+	if !was.SteppingDown || was.Leader != in.Leader || r.handover.isPostponed && !r.mayPostponeHandover() {
+		r.beginHandover(in.ReceivedAt)
+	}
+	if was.Leader != in.Leader {
+		r.resendableEnd = 0
 	}
 	known := r.followers
 	var lagging []followerState // Followers that were already lagging.
@@ -101,7 +104,9 @@ func (r *Replica) append(in Appended) {
 			p.lastCaughtUp = in.Now
 		}
 	}
-	r.end = in.End
+	if r.end = in.End; r.handover.isPostponed {
+		r.handover.offset = r.end
+	}
 	r.advanceClock(in.Now)
 }
 
@@ -198,7 +203,9 @@ func (r *Replica) ProposeChange() (Change, bool) {
 	}
 	switch {
 	case r.hasHandedOver(): // An unchanged ISR tells the controller so.
-		lag = false
+		if lag = false; r.handover.isPostponed {
+			r.beginHandover(r.now)
+		}
 	case lag: // Shrink first; expand with the next change.
 	case joining == nil:
 		return Change{}, false

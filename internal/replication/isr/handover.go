@@ -7,12 +7,59 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// successorTimeout is how long a successor may take to catch up. Producers with acks=1 wait meanwhile.
-const successorTimeout = time.Second
+const (
+	// successorTimeout is how long a successor may take to catch up. Producers without idempotence wait meanwhile.
+	successorTimeout = time.Second
+	// electionTimeout is how long they wait in all if the controller is slow to elect the successor. It is below the
+	// clients' default request timeouts.
+	electionTimeout = 5 * time.Second
+	// resumeLag is how close a successor must come for a postponed handover to begin again.
+	resumeLag = successorTimeout / 4
+)
 
-// IsSteppingDown reports whether this leader is about to be replaced in a planned change. It must then acknowledge no
-// further record before that record is committed, because the controller may elect the successor at any moment.
+// handover is the progress of a leader that is stepping down.
+type handover struct {
+	began time.Time
+	// offset is the end of the records that the leader may have acknowledged before they were committed.
+	offset model.Offset
+	// isPostponed says that the leader serves producers as usual until its successor has caught up.
+	isPostponed bool
+}
+
+// IsSteppingDown reports whether the controller replaces this leader as soon as it reports that its successor has caught up.
 func (r *Replica) IsSteppingDown() bool { return r.assigned.SteppingDown && r.IsLeader() }
+
+func (r *Replica) beginHandover(now time.Time) { r.handover = handover{began: now, offset: r.end} }
+
+// mayPostponeHandover reports whether the controller waits for this leader however long that takes.
+func (r *Replica) mayPostponeHandover() bool { return !r.assigned.Stopping && !r.isToBlame() }
+
+// AdmitBatch decides what a handover means for a client's batch. If isHandingOver is set, the successor may be elected at
+// any moment, so the batch may be acknowledged only once it is committed. A producer resends the batches that still wait
+// then, so one without idempotence must not be appended before pausedUntil.
+func (r *Replica) AdmitBatch(now time.Time) (isHandingOver bool, pausedUntil time.Time) {
+	if !r.IsSteppingDown() {
+		return false, time.Time{}
+	}
+	h, next := &r.handover, r.successor()
+	if h.isPostponed && (next == nil || now.Sub(next.lastCaughtUp) < resumeLag) {
+		r.beginHandover(now)
+	}
+	switch {
+	case h.isPostponed:
+	case r.changePending || r.successorHasCaughtUp():
+		return true, h.began.Add(electionTimeout)
+	case !r.mayPostponeHandover():
+		return true, h.began.Add(2 * successorTimeout)
+	case now.Sub(h.began) < successorTimeout:
+		return true, h.began.Add(successorTimeout)
+	}
+	h.isPostponed = true
+	return false, time.Time{}
+}
+
+// NoteResendable records that the log ends with a batch that would be stored twice if its producer sent it again.
+func (r *Replica) NoteResendable() { r.resendableEnd = r.end }
 
 // CanStepDown reports whether [Replica.ProposeChange] would tell the controller that the successor has caught up, or that
 // it is too slow.
@@ -24,13 +71,6 @@ func (r *Replica) CanStepDown() bool {
 // of their own.
 func (r *Replica) isToBlame() bool {
 	return r.IsSteppingDown() && slices.Contains(r.assigned.Demoted, r.self)
-}
-
-// RefusesProducers reports whether a demoted leader sends its producers away while it hands over. It may be slow to learn
-// of its successor, and would hold their requests until then, only to truncate their records. The limit matters only
-// if no controller completes the handover.
-func (r *Replica) RefusesProducers(now time.Time) bool {
-	return r.isToBlame() && now.Sub(r.handoverBegan) < 10*successorTimeout
 }
 
 // successor returns the follower that the controller is going to elect, or nil. That is the first one in the ISR, unless
@@ -46,11 +86,18 @@ func (r *Replica) successor() (next *followerState) {
 
 // canSucceed reports whether a follower is in the ISR, and has every record that this leader may have acknowledged.
 func (r *Replica) canSucceed(p followerState) bool {
-	return p.inISR && max(p.end, r.highWatermark) >= r.handoverOffset
+	return p.inISR && max(p.end, r.highWatermark) >= r.handover.offset
 }
 
+func (r *Replica) successorHasCaughtUp() bool {
+	return r.successor() == nil || r.canSucceed(*r.successor())
+}
+
+// hasHandedOver reports whether the successor may be elected. The leader first waits briefly for the commit of the
+// resendable batches, because their producers would get an error for records that the successor keeps.
 func (r *Replica) hasHandedOver() bool {
-	return r.IsSteppingDown() && (r.successor() == nil || r.canSucceed(*r.successor()))
+	awaitsCommit := r.highWatermark < r.resendableEnd && !r.UnderMinISR() && r.now.Sub(r.handover.began) < successorTimeout
+	return r.IsSteppingDown() && r.successorHasCaughtUp() && !awaitsCommit
 }
 
 // isOverdueSuccessor reports whether a follower must leave the ISR because it holds up a handover. That makes the next
@@ -58,7 +105,7 @@ func (r *Replica) hasHandedOver() bool {
 // that could take over. It also stays if the partition needs it for min.insync.replicas, unless the leader is stopping,
 // which takes the partition below that anyway.
 func (r *Replica) isOverdueSuccessor(p *followerState) bool {
-	if !r.IsSteppingDown() || p != r.successor() || r.canSucceed(*p) || r.now.Sub(r.handoverBegan) < successorTimeout {
+	if !r.IsSteppingDown() || p != r.successor() || r.canSucceed(*p) || r.now.Sub(r.handover.began) < successorTimeout {
 		return false
 	}
 	isSpare := len(r.assigned.ISR) > r.requiredISR()
@@ -67,11 +114,6 @@ func (r *Replica) isOverdueSuccessor(p *followerState) bool {
 	}
 	return isSpare && r.assigned.Adding > 0 && !r.isToBlame()
 }
-
-// PausedUntil returns the time until which a leader that is stepping down appends no batches with acks=1. After that, it
-// appends them and acknowledges them once they are committed. It does not start with that, because a producer resends
-// the batches that are still waiting when the leader changes, and they may then be duplicated.
-func (r *Replica) PausedUntil() time.Time { return r.handoverBegan.Add(2 * successorTimeout) }
 
 // CountsSyncedOnly reports whether a record counts as replicated here only once it is synced, even with durability=os.
 // That is so for the target of a move, because its source is deleted when it joins the ISR. It need not sync while it is

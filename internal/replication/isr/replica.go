@@ -118,9 +118,8 @@ type Replica struct {
 	// electionOffset is the log end offset at the time this replica became the leader. Unlike epochStartOffset, it does
 	// not change when the same leader continues in the next epoch.
 	electionOffset model.Offset
-	// handoverOffset is the log end offset at handoverBegan, when this leader began to step down.
-	handoverOffset model.Offset
-	handoverBegan  time.Time
+	handover       handover
+	resendableEnd  model.Offset // See [Replica.NoteResendable].
 	// minLogStart is the log start offset that a follower needs to join the ISR.
 	minLogStart   model.Offset
 	now           time.Time       // The latest time seen in an input.

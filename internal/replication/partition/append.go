@@ -37,8 +37,8 @@ type Appended struct {
 type AppendOptions struct {
 	// AcksAll rejects the batch if the ISR is below min.insync.replicas.
 	AcksAll bool
-	// AcksLeader says that the batch has acks=1. It may get a [PausedError].
-	AcksLeader bool
+	// IsProduced says that the batch is from a Produce request, whose handler deals with a [PausedError].
+	IsProduced bool
 	// Guard is the value that VerifyTransaction returned for a transactional batch. The transaction coordinator has
 	// since confirmed that this partition is in the transaction.
 	Guard producerstate.Guard
@@ -67,7 +67,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 		return Appended{}, err
 	}
 	check := producerstate.CheckOptions{Guard: o.Guard, FollowsRejected: o.FollowsRejected}
-	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, acksLeader: o.AcksLeader, epoch: model.NoEpoch, check: check}, now)
+	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, isProduced: o.IsProduced, epoch: model.NoEpoch, check: check}, now)
 	if cfg.LogAppendTime && !a.Duplicate {
 		a.LogAppendTime = info.MaxTimestamp
 	}
@@ -76,7 +76,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 
 // appendConditions are the preconditions of an append.
 type appendConditions struct {
-	acksAll, acksLeader bool
+	acksAll, isProduced bool
 
 	epoch model.Epoch // The expected leader epoch, or NoEpoch.
 	check producerstate.CheckOptions
@@ -164,11 +164,12 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
 	}
-	if t.acksAll && t.check.Origin == producerstate.Client && p.mu.replica.RefusesProducers(now) {
-		return a, ErrNotLeader
-	}
-	if a.AwaitsCommit = t.acksLeader && p.mu.replica.IsSteppingDown(); a.AwaitsCommit && now.Before(p.mu.replica.PausedUntil()) {
-		return a, &PausedError{p.mu.replica.PausedUntil()}
+	isResendable := t.isProduced && b.ProducerID() == model.NoProducer
+	if t.isProduced {
+		var until time.Time
+		if a.AwaitsCommit, until = p.mu.replica.AdmitBatch(now); isResendable && now.Before(until) {
+			return a, &PausedError{until}
+		}
 	}
 	verdict, err := p.mu.producers.Check(b, t.check)
 	if err != nil {
@@ -199,6 +200,9 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	// This may raise the high watermark, so it comes last. The last stable offset and the transaction index must already
 	// reflect the batch when consumers can read it.
 	p.afterAppendLocked(a.End, int64(len(b)), int64(b.Count()), now, w)
+	if isResendable {
+		p.mu.replica.NoteResendable()
+	}
 	return a, nil
 }
 
@@ -323,5 +327,8 @@ func (p *Partition) FinishSync(s disk.Sync, err error) {
 	if p.mu.replica.Handle(isr.Synced{End: s.Log.SyncedEnd()}) { // SyncedEnd is below s.End if the log was truncated meanwhile.
 		p.highWatermarkRoseLocked(&w)
 	}
-	p.unlock(&w)
+	canStepDown := p.mu.replica.CanStepDown()
+	if p.unlock(&w); canStepDown {
+		p.Disk().ISRChangeReady(p)
+	}
 }

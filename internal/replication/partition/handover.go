@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// PausedError says that the leader is stepping down, and has not appended a batch with acks=1. The caller tries again
+// PausedError says that the leader is stepping down, and has not appended a batch without a producer id. The caller tries again
 // when the metadata has changed, or at Until.
 type PausedError struct{ Until time.Time }
 
@@ -17,6 +17,17 @@ func (*PausedError) Error() string { return "partition: the leader is stepping d
 
 // Unwrap makes a client retry, if the caller cannot wait.
 func (*PausedError) Unwrap() error { return ErrNotLeader }
+
+// endedLeadership is what this replica had committed when it last ceased to lead. A response that waits behind others on its
+// connection may be built only after that, and an error would make the producer send a committed batch again.
+type endedLeadership struct {
+	firstEpoch, lastEpoch model.Epoch
+	highWatermark         model.Offset
+}
+
+func (l endedLeadership) hasCommitted(end model.Offset, epoch model.Epoch) bool {
+	return l.firstEpoch <= epoch && epoch <= l.lastEpoch && end <= l.highWatermark
+}
 
 // SyncsBeforeAck reports whether this replica acknowledges only synced records: always with durability=fsync, and at the
 // end of a move otherwise.

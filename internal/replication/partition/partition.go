@@ -129,6 +129,7 @@ type Partition struct {
 		// reported is the highest log end offset that Position has returned in a leader epoch.
 		reported EpochEnd
 		since    model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
+		ended    endedLeadership
 		// stable is the last stable offset as of the latest rise of the high watermark. heldBack is set if an open
 		// transaction kept it below the high watermark.
 		stable   model.Offset
@@ -191,6 +192,9 @@ func (p *Partition) Assign(a isr.Assignment) {
 	p.refreshCommittedLocked()
 	if was != a.Epoch {
 		p.mu.replica.RequireLogStart(p.Start())
+	}
+	if led && !p.mu.replica.IsLeader() {
+		p.mu.ended = endedLeadership{p.mu.since, was, p.mu.replica.HighWatermark()}
 	}
 	if !led || !p.mu.replica.IsLeader() {
 		p.mu.since = a.Epoch

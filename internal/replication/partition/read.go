@@ -271,6 +271,8 @@ func (p *Partition) Acknowledged(end model.Offset, epoch model.Epoch) (done bool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
+	case p.mu.ended.hasCommitted(end, epoch):
+		return true, nil
 	case !p.ledSinceLocked(epoch):
 		// These offsets may now hold another leader's records.
 		return false, ErrNotLeader

@@ -12,9 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// appendAcrossHandover appends a batch, and waits while the leader has paused acks=1 to step down. A rejection after the
-// wait names the new leader (KIP-951), whereas an immediate one would make the client back off. The connection's reader
-// waits, so that requests stay in order.
+// successorWait limits how long a request waits for this node to apply the end of a handover.
+const successorWait = 2 * time.Second
+
+// appendAcrossHandover appends a batch, and holds it while the partition changes its leader as planned. A rejection after
+// the wait names the new leader (KIP-951), whereas an immediate one would use up the client's retries. The connection's
+// reader waits, so that requests stay in order.
 func (h *produceHandler) appendAcrossHandover(c *call, replica *partition.Partition, batch record.Batch, o partition.AppendOptions) (partition.Appended, error) {
 	for {
 		image := h.image()
@@ -22,11 +25,22 @@ func (h *produceHandler) appendAcrossHandover(c *call, replica *partition.Partit
 		if err == nil {
 			return at, nil
 		}
-		paused, ok := errors.AsType[*partition.PausedError](err)
-		if !ok || !h.awaitNewerImage(c, image, paused.Until) && h.now().Before(paused.Until) {
+		var until time.Time
+		if paused, ok := errors.AsType[*partition.PausedError](err); ok {
+			until = paused.Until
+		} else if until = c.began.Add(successorWait); !errors.Is(err, partition.ErrNotLeader) || !isSteppingDown(image, replica.ID) || !h.now().Before(until) {
+			// During a handover, the old leader's Metadata may still name it, and the client may reach the new one early.
+			return at, err
+		}
+		if !h.awaitNewerImage(c, image, until) && h.now().Before(until) {
 			return at, err
 		}
 	}
+}
+
+func isSteppingDown(image *metadata.Image, id model.Partition) bool {
+	t := image.Topic(id.Topic)
+	return t != nil && int(id.Index) < len(t.Partitions) && t.Partitions[id.Index].SteppingDown
 }
 
 // maxElectionWait limits how long ElectLeaders waits for handovers, because other forwarded requests wait behind it.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -27,14 +28,14 @@ func (w *writer) produceAcksOne(t *testing.T, to *node) wire.ProduceResponsePart
 
 // withLaggingSuccessor runs f when the leader of the first partition has acknowledged two records that its preferred
 // replica cannot fetch. Neither of those nodes is the controller. catchUp lets the replica fetch again.
-func withLaggingSuccessor(t *testing.T, f func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func())) {
-	withNodes(t, []string{"cluster.balancer=off", "auto.leader.rebalance.enable=false"}, func(c *Cluster, w *writer) {
+func withLaggingSuccessor(t *testing.T, f func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func()), settings ...string) {
+	withNodes(t, append(settings, "cluster.balancer=off", "auto.leader.rebalance.enable=false"), func(c *Cluster, w *writer) {
 		controller, err := c.controller(w)
 		must(t, err)
 		others := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == controller })
 		leader, successor := others[0], others[1]
 		administer := func(q wire.Request) (err error) {
-			r, err := w.request(controller.address(), q)
+			r, err := c.requestOnce(controller.address(), conn.Options{}, q)
 			if err == nil {
 				r.EachError(func(e wire.ErrorCode) {
 					if e != wire.None && e != wire.ElectionNotNeeded {
@@ -137,4 +138,22 @@ func TestShutdownWithOnlyASlowSuccessor(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		must(t, errorOf(w.produceAcksOne(t, successor).ErrorCode), <-done)
 	})
+}
+
+// The only follower cannot leave the ISR, and nothing forces the leader out.
+func TestElectionOfALaggingReplicaIsPostponed(t *testing.T) {
+	withLaggingSuccessor(t, func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func()) {
+		must(t, changes["two replicas"]())
+		done := make(chan error, 1)
+		go func() { done <- changes["election"]() }()
+		for range 5 {
+			time.Sleep(time.Second)
+			must(t, errorOf(w.produceAcksOne(t, leader).ErrorCode))
+		}
+		catchUp()
+		must(t, <-done)
+		if r := w.produceAcksOne(t, successor); r.ErrorCode != 0 || r.BaseOffset != 7 {
+			t.Errorf("the successor must have the seven acknowledged records, but responds with %+v", r)
+		}
+	}, "node.health.enable=false")
 }
