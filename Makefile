@@ -27,7 +27,7 @@ ALL_TAGS   = -tags ranked,integration
 # Tests that start brokers and other clients, by default one package at a time.
 BLACK_BOX  = export $(SHARED) && $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
 # These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
-ALONE      = faults/cluster faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
+ALONE      = faults/cluster faults/passing faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
 # The others mostly wait, so they overlap. These start first, because they take the longest.
 LONGEST    = compat/released compat/access deploy/kubernetes deploy/manual clients/thirdparty compat/mixed compat/formats
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
