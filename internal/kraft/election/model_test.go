@@ -220,7 +220,8 @@ func TestModel(t *testing.T) {
 		setups(bound{records: 1, outages: 2, deletions: 1})[:1],
 		setups(bound{records: 1, outages: 2, rollbacks: 1})[2:3],
 		setups(bound{records: 1, outages: 1, demotions: 1}),
-		[]setup{compactedMove(false), compactedMove(true), outageDuringDemotion()},
+		[]setup{compactedMove(false), compactedMove(true)},
+		setups(bound{records: 1, demotions: 2})[6:7],
 	)
 	if isFullRun := seeds.Count(10) >= 10; isFullRun {
 		all = slices.Concat(all,
@@ -233,7 +234,7 @@ func TestModel(t *testing.T) {
 			setups(bound{records: 1, demotions: 2, stepDowns: 1})[6:7],
 			setups(bound{records: 1, demotions: 2, moves: 1}),
 			setups(bound{records: 1, outages: 2, demotions: 1})[6:7],
-			[]setup{repairAfterOutage()},
+			[]setup{repairAfterOutage(), outageDuringDemotion()},
 		)
 	}
 	if *boundFlag != "" {

@@ -89,6 +89,9 @@ func (n *Node) DemotionEffect() string {
 	if n.Leads > 0 {
 		leads = "still leads " + phrase.Count(n.Leads, "partition")
 	}
+	if n.Behind == 0 && n.Demotion != nil && n.Demotion.isRecovering() {
+		return leads + ", but is in all its ISRs"
+	}
 	return fmt.Sprintf("%s, has left %d of %s, and keeps its replicas", leads, n.Behind, phrase.Count(n.Copies, "ISR"))
 }
 
