@@ -145,7 +145,7 @@ func New(o Options) *API {
 	a.throttle.init(o.Config, cmp.Or(o.Accounts, accounts.NewTable(nil, o.Now())))
 	a.initServices()
 	a.initHandlers()
-	a.privateMessages = privateMessages(o.Private, &a.handlers)
+	a.privateMessages = privateMessages(o.Private, &a.handlers, &o.Config.Cluster)
 	a.Publish(nil, o.Metadata.Image())
 	return a
 }

@@ -25,7 +25,7 @@ func TestEveryRequestDeclaresItsListeners(t *testing.T) {
 		}
 	}
 	either := func([]byte) config.Roles { return config.NodeRoles }
-	for _, m := range privateMessages(PrivateHandlers{SchemaLogRoles: either, MirrorRoles: either}, new(handlers)) {
+	for _, m := range privateMessages(PrivateHandlers{SchemaLogRoles: either, MirrorRoles: either}, new(handlers), new(config.Cluster)) {
 		if m.roles == nil || !m.roles(nil).HasAny(config.NodeRoles) {
 			t.Errorf("no listener serves %q", m.message)
 		}

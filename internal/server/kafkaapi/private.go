@@ -56,12 +56,14 @@ type privateRequest struct {
 }
 
 // privateMessages returns all private messages that the node serves.
-func privateMessages(h PrivateHandlers, own *handlers) []privateMessage {
+func privateMessages(h PrivateHandlers, own *handlers, cluster *config.Cluster) []privateMessage {
 	delegate := own.nodes.delegateTo
 	on := func(roles config.Roles) func([]byte) config.Roles { return func([]byte) config.Roles { return roles } }
+	// The controller uses the inter-broker listener only of a node that has no controller listener.
+	fromController := config.ControllerRole | rolesIf(len(cluster.Controllers) == 0, config.InterBrokerRole)
 	return []privateMessage{
 		{private.Bootstrap, on(config.NodeRoles), asNode, 0, delegate(h.Bootstrap)},
-		{private.ClusterTLS, on(config.NodeRoles), asNode, 0, delegate(h.ClusterTLS)},
+		{private.ClusterTLS, on(fromController), asNode, 0, delegate(h.ClusterTLS)},
 		{private.Lag, on(config.InterBrokerRole), asNode, 0, delegate(h.Lag)},
 		{private.BackupAges, on(config.InterBrokerRole), asNode, 0, delegate(h.BackupAges)},
 		{private.RemotePrefix, on(config.InterBrokerRole), asNode, unmetered, own.fetch.serveRemotePrefix},

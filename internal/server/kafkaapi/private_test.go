@@ -18,7 +18,7 @@ func TestPrivateMessagesAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	either := func([]byte) config.Roles { return config.NodeRoles }
-	for _, m := range privateMessages(PrivateHandlers{SchemaLogRoles: either, MirrorRoles: either}, new(handlers)) {
+	for _, m := range privateMessages(PrivateHandlers{SchemaLogRoles: either, MirrorRoles: either}, new(handlers), new(config.Cluster)) {
 		rights := map[privateRights]string{asNode: "node", asClient: "client"}[m.rights]
 		atStartup := map[bool]string{true: "yes", false: "no"}[m.flags&afterStartup == 0]
 		if row := fmt.Sprintf("| `%q` | %s | %s | %s |", m.message, m.roles(nil), rights, atStartup); !strings.Contains(string(page), row) {
@@ -28,7 +28,7 @@ func TestPrivateMessagesAreDocumented(t *testing.T) {
 }
 
 func TestPrivateMessagesAreUnambiguous(t *testing.T) {
-	all := privateMessages(PrivateHandlers{}, new(handlers))
+	all := privateMessages(PrivateHandlers{}, new(handlers), new(config.Cluster))
 	for i, m := range all {
 		q := m.message.Envelope(nil)
 		if api, ok := wire.LookupAPI(wire.Key(binary.BigEndian.Uint16(q.RequestData))); ok {
