@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 )
 
 // maxDialTime limits a dial that has outlasted its request. It allows for one lost DNS query, which costs five seconds.
@@ -24,7 +25,7 @@ type dialer struct {
 	open dialFunc
 	// late passes on the connections whose requests have given up.
 	late     chan net.Conn
-	mu       sync.Mutex // Orders the start of a dial and close.
+	mu       lockorder.Mutex[lockorder.Peers] // Orders the start of a dial and close.
 	lifetime context.Context
 	end      context.CancelFunc
 	dials    sync.WaitGroup

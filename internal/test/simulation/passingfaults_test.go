@@ -135,10 +135,28 @@ func TestPausedNodeReturnsAlthoughDialsAreSlow(t *testing.T) {
 	}
 	f("slow handshake", func(ctx context.Context) { backoff.Sleep(ctx, 3*time.Second) })
 	f("slow DNS", func(ctx context.Context) { lookUp(ctx, 3*time.Second) })
-	f("no DNS for pings", func(ctx context.Context) {
-		if httptrace.ContextClientTrace(ctx) != nil {
-			lookUp(ctx, time.Minute)
+}
+
+// A cut closes only the connections of the pings, and the replica fetchers keep theirs.
+func TestUnknownAddressIsNoEvidenceOfACut(t *testing.T) {
+	var isDNSDown atomic.Bool
+	withDNS := func(dial dialFunc) dialFunc {
+		return func(ctx context.Context, address string) (net.Conn, error) {
+			if isDNSDown.Load() && httptrace.ContextClientTrace(ctx) != nil {
+				lookUp(ctx, time.Hour)
+				return nil, ctx.Err()
+			}
+			return dial(ctx, address)
 		}
+	}
+	healthSetup{adjust: func(_ *healthRun, n *node) { n.wrapDial = withDNS }}.run(t, func(h *healthRun) {
+		h.startLoad(h.first)
+		isDNSDown.Store(true)
+		h.inject(cutFromOther, h.others[0])
+		time.Sleep(3500 * time.Millisecond)
+		h.repairAll()
+		time.Sleep(reactionTime)
+		h.throughout(reactionTime, inSyncAtLeast(3))
 	})
 }
 
