@@ -148,7 +148,7 @@ func (v View) readLatest(p *metadata.Partition, age time.Duration) Answer {
 	case v.lacksFollower(p, v.followerTimeout()):
 		return Redirect
 	case v.lacksFollower(p, age) && v.follows(readsAwaitFollowers),
-		v.lease.Disk == DiskHung && len(p.ISR) > 1 && v.follows(readsAwaitDisk):
+		v.Now < v.lease.doubtsUntil && len(p.ISR) > 1 && v.follows(readsAwaitDemotion):
 		return Wait
 	}
 	return Serve

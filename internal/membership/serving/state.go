@@ -43,6 +43,9 @@ type lease struct {
 	Round
 	until     Instant // Zero while the cluster uses no leases.
 	grantedAt Instant // When the latest grant arrived.
+	// doubtsUntil is set while the node may be losing partitions to a demotion that its metadata does not show. It has a limit,
+	// because no controller may be left to end the doubt.
+	doubtsUntil Instant
 }
 
 // session is a run of acknowledged heartbeats without a gap in which the controller's session could have expired.
@@ -80,7 +83,7 @@ func (s *State) StopLeases() { s.lease = lease{} }
 // BeginRound must precede the pings, because a node gives up its lease by reporting a hung disk.
 func (s *State) BeginRound(r Round, now Instant) {
 	if s.lease.Round = r; r.Disk == DiskHung {
-		s.lease.until = min(s.lease.until, now)
+		s.lease.until, s.lease.doubtsUntil = min(s.lease.until, now), now+s.SessionTimeout
 	}
 }
 
@@ -99,10 +102,16 @@ func (s *State) ApplyPing(r PingResult, now Instant) {
 	}
 	switch {
 	case s.lease.Disk == DiskHung:
+		return
 	case r.GrantsLease && (!s.HasLostLease(now) || r.IsCaughtUp || !s.follows(leaseNeedsMetadata)):
 		s.lease.until, s.lease.grantedAt = r.Sent+nodehealth.Lease(s.SessionTimeout), now
 	case r.Demoted:
 		s.lease.until = min(s.lease.until, r.Sent)
+	}
+	if !s.HasLostLease(now) {
+		s.lease.doubtsUntil = 0
+	} else if r.Demoted {
+		s.lease.doubtsUntil = now + s.SessionTimeout
 	}
 }
 
@@ -152,7 +161,7 @@ const (
 	sessionNeedsMetadata
 	outdatedRedirects
 	readsAwaitFollowers
-	readsAwaitDisk
+	readsAwaitDemotion
 	demotedRedirectsReads
 	acksNeedLease
 	acksNeedDisk

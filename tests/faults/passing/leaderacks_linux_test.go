@@ -1,0 +1,237 @@
+//go:build integration
+
+package passing
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ledPartition is a cluster of three machines with one partition, whose leader is not the controller.
+type ledPartition struct {
+	*node.Cluster
+	t                            *testing.T
+	net                          *node.Network
+	disks                        map[int]*node.Disk
+	leader, follower, controller int
+	topic                        model.TopicID
+	sent                         int
+}
+
+// startLedPartition places the replicas on the leader, the follower and, if there are three, the controller.
+func startLedPartition(t *testing.T, replicas int, options ...string) *ledPartition {
+	p := &ledPartition{Cluster: node.NewCluster(t, options...), t: t, net: node.NewNetwork(t), disks: map[int]*node.Disk{}}
+	for id := 1; id <= 3; id++ {
+		p.disks[id] = node.MountMemoryDisk(t, t.TempDir(), "ext4", "512M")
+		n := p.Add(id, "listeners=PLAINTEXT://"+p.address(id), "cluster.join="+p.address(1)+","+p.address(2)+","+p.address(3), "cluster.bootstrap.expect=3",
+			"cluster.balancer=off", fmt.Sprint("broker.rack=", id))
+		n.Data, n.Namespace = p.disks[id].Data(), p.net.Add(id)
+	}
+	p.Launch()
+	p.AwaitHealthy(stepTimeout)
+	var status struct{ Controller int }
+	out, _ := p.Output("cluster status --json") // A warning changes only the exit status.
+	must(t, json.Unmarshal([]byte(out), &status))
+	others := slices.DeleteFunc(p.IDs(), func(id int) bool { return id == status.Controller })
+	p.controller, p.follower, p.leader = status.Controller, others[0], others[1] // A cut link is blamed on the higher id.
+
+	q := wire.NewCreateTopicsRequest()
+	topic := wire.Extend(&q.Topics)
+	topic.Name, topic.NumPartitions, topic.ReplicationFactor = "orders", -1, -1
+	wire.Extend(&topic.Assignments).BrokerIDs = []int32{int32(p.leader), int32(p.follower), int32(p.controller)}[:replicas]
+	created, err := p.dial(p.leader).Do(t.Context(), q)
+	must(t, err)
+	p.topic = created.(*wire.CreateTopicsResponse).Topics[0].TopicID
+	p.commitRecord()
+	return p
+}
+
+func (p *ledPartition) address(id int) string { return p.net.Address(id).String() + ":9092" }
+
+func (p *ledPartition) dial(id int) *conn.Conn {
+	c := conn.New(p.address(id), conn.Options{})
+	p.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// write sends the next number, and reports whether it was acknowledged.
+func (p *ledPartition) write(ctx context.Context, to *conn.Conn, acks int16) bool {
+	p.sent++
+	b := record.NewBuilder(record.BuilderOptions{})
+	added := b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(strconv.Itoa(p.sent))})
+	_, batch, err := b.Build(nil)
+	if err = errors.Join(added, err); err != nil {
+		p.t.Error(err)
+	}
+	r, err := to.Do(ctx, &wire.ProduceRequest{Acks: acks, TimeoutMs: 10_000, TopicData: []wire.ProduceRequestTopicProduceData{
+		{TopicID: p.topic, PartitionData: []wire.ProduceRequestPartitionProduceData{{Records: batch}}},
+	}})
+	return err == nil && r.(*wire.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode == 0
+}
+
+func (p *ledPartition) await(what string, holds func() bool) {
+	p.t.Helper()
+	for deadline := time.Now().Add(stepTimeout); !holds(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			p.t.Fatal("timed out waiting for ", what)
+		}
+	}
+}
+
+// commitRecord writes with acks=all to whichever of the given nodes leads. The default is any node.
+func (p *ledPartition) commitRecord(ids ...int) {
+	var conns []*conn.Conn
+	for _, id := range p.IDs() {
+		if ids == nil || slices.Contains(ids, id) {
+			conns = append(conns, p.dial(id))
+		}
+	}
+	p.await("a commit", func() bool {
+		return slices.ContainsFunc(conns, func(c *conn.Conn) bool { return p.write(p.t.Context(), c, -1) })
+	})
+}
+
+// writeDuring sends the first leader at most 100 records a second with acks=1 while f runs, and returns the acknowledged ones.
+func (p *ledPartition) writeDuring(f func()) (acknowledged []string) {
+	var writing sync.WaitGroup
+	ctx, cancel := context.WithCancel(p.t.Context())
+	to := p.dial(p.leader)
+	writing.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			if p.write(ctx, to, 1) {
+				acknowledged = append(acknowledged, strconv.Itoa(p.sent))
+			}
+		}
+	})
+	f()
+	cancel()
+	writing.Wait()
+	return acknowledged
+}
+
+func (p *ledPartition) expectLoss(acknowledged []string, atMost int) {
+	p.t.Helper()
+	p.commitRecord()
+	var stored map[string]int
+	p.await("the last record", func() bool { // A former leader may still answer for the end of the log.
+		stored = countValues(p.t, p.Cluster, "orders")
+		return stored[strconv.Itoa(p.sent)] > 0
+	})
+	lost := slices.DeleteFunc(slices.Clone(acknowledged), func(value string) bool { return stored[value] > 0 })
+	if p.t.Logf("%d of %d acknowledged records are lost", len(lost), len(acknowledged)); len(lost) > atMost {
+		p.t.Errorf("want at most %d", atMost)
+	}
+}
+
+func (p *ledPartition) bothWays(change func(node.Link), a, b int) {
+	change(node.Link{From: a, To: b})
+	change(node.Link{From: b, To: a})
+}
+
+// The packets to the leader are dropped first and restored first, so that it gets its followers' old sync reports before it
+// can learn of its successor.
+func TestCutOffLeaderStopsAcknowledging(t *testing.T) {
+	t.Parallel()
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startLedPartition(t, 3)
+	inbound := func(change func(node.Link)) {
+		change(node.Link{From: p.follower, To: p.leader})
+		change(node.Link{From: p.controller, To: p.leader})
+	}
+	outbound := func(change func(node.Link)) {
+		inbound(func(l node.Link) { change(node.Link{From: l.To, To: l.From}) })
+	}
+	during := p.writeDuring(func() {
+		time.Sleep(500 * time.Millisecond)
+		inbound(p.net.Drop)
+		time.Sleep(200 * time.Millisecond)
+		outbound(p.net.Drop)
+		time.Sleep(2800 * time.Millisecond)
+	})
+	p.commitRecord(p.follower, p.controller)
+	inbound(p.net.Restore)
+	if after := p.writeDuring(func() { time.Sleep(4 * time.Second) }); len(after) > 0 {
+		t.Errorf("the replaced leader acknowledges %d records", len(after))
+	}
+	outbound(p.net.Restore)
+	p.expectLoss(during, 110) // Half a second has 50. On a busy machine, the followers may also lack the 50 from before the cut.
+}
+
+func TestStalledLeaderLosesNoRecord(t *testing.T) {
+	t.Parallel()
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startLedPartition(t, 3)
+	p.disks[p.leader].Freeze()
+	p.expectLoss(p.writeDuring(func() {
+		time.Sleep(3500 * time.Millisecond)
+		p.disks[p.leader].Thaw()
+		time.Sleep(time.Second)
+	}), 0)
+}
+
+func TestCutBetweenTwoReplicasLosesNoRecord(t *testing.T) {
+	t.Parallel()
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startLedPartition(t, 2)
+	p.expectLoss(p.writeDuring(func() {
+		time.Sleep(3 * time.Second) // The controller does not judge the links of nodes that have just started.
+		p.bothWays(p.net.Drop, p.leader, p.follower)
+		time.Sleep(8 * time.Second)
+		p.bothWays(p.net.Restore, p.leader, p.follower)
+	}), 0)
+}
+
+// Left alone, librdkafka stays with a follower for five minutes.
+func TestConsumerLeavesCutOffFollower(t *testing.T) {
+	t.Parallel()
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startLedPartition(t, 3, "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector")
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	kcat := exec.CommandContext(ctx, node.Tool(t, "kcat"), "-C", "-u", "-b", p.address(p.controller), "-t", "orders", "-X", fmt.Sprint("client.rack=", p.follower))
+	out, err := kcat.StdoutPipe()
+	must(t, errors.Join(err, kcat.Start()))
+	defer func() {
+		cancel()
+		_ = kcat.Wait() // It was killed.
+	}()
+	lines := bufio.NewScanner(out)
+	readToEnd := func() {
+		for lines.Text() != strconv.Itoa(p.sent) {
+			if !lines.Scan() {
+				t.Fatal("the consumer does not get record ", p.sent)
+			}
+		}
+	}
+	readToEnd()
+	p.bothWays(p.net.Drop, p.follower, p.leader)
+	p.bothWays(p.net.Drop, p.follower, p.controller)
+	began := time.Now()
+	p.commitRecord(p.leader, p.controller)
+	readToEnd()
+	t.Log("the consumer reads on after", time.Since(began))
+	p.bothWays(p.net.Restore, p.follower, p.leader)
+	p.bothWays(p.net.Restore, p.follower, p.controller)
+}
