@@ -84,6 +84,8 @@ type Question struct {
 	Partition, Applied *metadata.Partition
 	// ForCoordinator says that a coordinator handles the request, which needs its disk even if it has no successor.
 	ForCoordinator bool
+	// MinISR is min.insync.replicas, for a LeaderWrite.
+	MinISR int
 	// Age is for how long a LatestRead has waited. Its result must have been current at some time since.
 	Age time.Duration
 }
@@ -118,7 +120,7 @@ func (v View) Decide(q Question) Answer {
 		if v.isDeserted(p) {
 			return Redirect
 		}
-		if q.Kind == LeaderWrite && v.mayLoseUncommitted(p) {
+		if q.Kind == LeaderWrite && v.mayLoseUncommitted(p, q.MinISR) {
 			return Wait
 		}
 	}
@@ -171,8 +173,10 @@ func (v View) hasLostLeader(p *metadata.Partition) bool {
 
 // mayLoseUncommitted reports whether a successor might be elected without a record that is appended now. The lease and the
 // disk are judged a ContactWindow ahead, which the followers have for fetching the last records that were acknowledged.
-func (v View) mayLoseUncommitted(p *metadata.Partition) bool {
+func (v View) mayLoseUncommitted(p *metadata.Partition, minISR int) bool {
 	switch {
+	case v.Stopping && len(p.ISR) >= max(2, min(minISR, p.ReplicationFactor())): // A smaller ISR has no successor, or commits nothing.
+		return true
 	case !v.UsesLeases(): // Nothing replaces the leader sooner than Kafka would, so it acknowledges as soon as Kafka does.
 		return false
 	case len(p.ISR) < 2:

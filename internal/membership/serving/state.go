@@ -28,6 +28,8 @@ type State struct {
 	Options
 	// Starting says that the node has not loaded its metadata and opened its partitions yet.
 	Starting bool
+	// Stopping says that the node is shutting down. If the controller stops too, it never gets to hand over.
+	Stopping bool
 	// Outdated says that the node's leaderships are being moved while it cannot apply metadata: a disk hangs or is full, or
 	// a peer reports that the node is fenced. Its replicas and coordinators still believe that they lead.
 	Outdated bool

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/serving"
 )
 
 const (
@@ -17,6 +18,7 @@ const (
 
 // Shutdown stops the heartbeats and, with handOver, moves leadership to other brokers.
 func (m *Member) Shutdown(handOver bool) {
+	m.Gate.Update(func(s *serving.State) { s.Stopping = true })
 	m.stopHeartbeats()
 	if handOver {
 		m.controlledShutdown()

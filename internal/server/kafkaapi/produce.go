@@ -264,7 +264,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	} else if acks == 1 {
 		kind = serving.LeaderWrite
 	}
-	answer := h.ask(kind, t, in.Index)
+	answer := h.askToWrite(kind, replica, t)
 	if answer == serving.Redirect {
 		return wire.NotLeaderOrFollower
 	}
@@ -311,7 +311,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 		kind = serving.Write
 	}
 	// The append may have waited for a disk for longer than a failover takes, so the first answer is not enough.
-	if acks == 0 || kind == serving.LeaderWrite && answer == serving.Serve && h.ask(kind, t, in.Index) == serving.Serve {
+	if acks == 0 || kind == serving.LeaderWrite && answer == serving.Serve && h.askToWrite(kind, replica, t) == serving.Serve {
 		return nil
 	}
 	switch done, err := replica.Acknowledged(at.End, at.Epoch); {
@@ -321,6 +321,10 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 		p.waits = append(p.waits, produceWait{replica, kind, at.End, at.Epoch, topic, len(p.response.Responses[topic].PartitionResponses) - 1})
 	}
 	return nil
+}
+
+func (h *produceHandler) askToWrite(k serving.Kind, replica *partition.Partition, t *metadata.Topic) serving.Answer {
+	return h.askIn(h.gate.View(), serving.Question{Kind: k, MinISR: replica.Config().MinISR}, t, replica.ID.Index)
 }
 
 // leaderFirst returns the error for a rejected batch. As in Kafka, a leadership error takes precedence over a
@@ -460,10 +464,10 @@ func (p *produceOp) acknowledged(w produceWait) (done bool, err error) {
 		return done, err
 	}
 	view, t := h.gate.View(), h.image().Topic(id.Topic)
-	switch answer, now := h.askIn(view, serving.Question{Kind: w.kind}, t, id.Index), partitionAt(t, id.Index); {
+	switch answer, latest := h.askIn(view, serving.Question{Kind: w.kind, MinISR: w.partition.Config().MinISR}, t, id.Index), partitionAt(t, id.Index); {
 	case answer == serving.Redirect:
 		err = partition.ErrNotLeader
-	case answer == serving.Wait || w.kind == serving.Write || now == nil || now.LeaderEpoch != w.epoch:
+	case answer == serving.Wait || w.kind == serving.Write || latest == nil || latest.LeaderEpoch != w.epoch:
 		return false, nil
 	}
 	w.partition.CancelAwaitCommitted(p.call.response)

@@ -99,6 +99,9 @@ func TestLeaderThatMayBeReplacedAcknowledgesOnlyCommittedRecords(t *testing.T) {
 	f("cut controller with one follower", leaderAcksSetup{onController: true, twoReplicas: true}, cutFromPeers, 12*time.Second, halfSecond)
 	f("cut from the controller", leaderAcksSetup{}, cutFromController, 6*time.Second, halfSecond)
 	f("unreachable", leaderAcksSetup{twoReplicas: true}, closedToPeers, 8*time.Second, halfSecond)
+	f("cut from its only follower", leaderAcksSetup{twoReplicas: true}, func(h *healthRun, n *node) func() {
+		return h.cutBetween(n.name, h.others[1].name)
+	}, 8*time.Second, 0)
 	f("hung disk", leaderAcksSetup{}, hungDisk, 3500*time.Millisecond, 0)
 	f("hung disk of the controller", leaderAcksSetup{onController: true}, hungDisk, 6*time.Second, 0)
 }

@@ -36,10 +36,12 @@ type ledPartition struct {
 // startLedPartition places the replicas on the leader, the follower and, if there are three, the controller.
 func startLedPartition(t *testing.T, replicas int, options ...string) *ledPartition {
 	p := &ledPartition{Cluster: node.NewCluster(t, options...), t: t, net: node.NewNetwork(t), disks: map[int]*node.Disk{}}
+	forNodes := func(id int) string { return p.net.Address(id).String() + ":9093" }
 	for id := 1; id <= 3; id++ {
 		p.disks[id] = node.MountMemoryDisk(t, t.TempDir(), "ext4", "512M")
-		n := p.Add(id, "listeners=PLAINTEXT://"+p.address(id), "cluster.join="+p.address(1)+","+p.address(2)+","+p.address(3), "cluster.bootstrap.expect=3",
-			"cluster.balancer=off", fmt.Sprint("broker.rack=", id))
+		n := p.Add(id, "listeners=CLIENTS://"+p.address(id)+",NODES://"+forNodes(id), "inter.broker.listener.name=NODES",
+			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "cluster.join="+forNodes(1)+","+forNodes(2)+","+forNodes(3),
+			"cluster.bootstrap.expect=3", "cluster.balancer=off", fmt.Sprint("broker.rack=", id))
 		n.Data, n.Namespace = p.disks[id].Data(), p.net.Add(id)
 	}
 	p.Launch()
