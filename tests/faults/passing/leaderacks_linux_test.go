@@ -182,8 +182,9 @@ func TestStalledLeaderLosesNoRecord(t *testing.T) {
 		return
 	}
 	p := startLedPartition(t, 3)
-	p.disks[p.leader].Freeze()
 	p.expectLoss(p.writeDuring(func() {
+		time.Sleep(time.Second)
+		p.disks[p.leader].Freeze()
 		time.Sleep(3500 * time.Millisecond)
 		p.disks[p.leader].Thaw()
 		time.Sleep(time.Second)
