@@ -41,8 +41,8 @@ func startLedPartition(t *testing.T, replicas int, options ...string) *ledPartit
 		p.disks[id] = node.MountMemoryDisk(t, t.TempDir(), "ext4", "512M")
 		n := p.Add(id, "listeners=CLIENTS://"+p.address(id)+",NODES://"+forNodes(id), "inter.broker.listener.name=NODES",
 			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "cluster.join="+forNodes(1)+","+forNodes(2)+","+forNodes(3),
-			"cluster.bootstrap.expect=3", "cluster.balancer=off", fmt.Sprint("broker.rack=", id))
-		n.Data, n.Namespace = p.disks[id].Data(), p.net.Add(id)
+			"cluster.bootstrap.expect=3", "cluster.balancer=off", fmt.Sprint("broker.rack=", id), "metadata.log.dir="+p.disks[id].Data())
+		n.Namespace = p.net.Add(id)
 	}
 	p.Launch()
 	p.AwaitHealthy(stepTimeout)
@@ -176,6 +176,7 @@ func TestCutOffLeaderStopsAcknowledging(t *testing.T) {
 	p.expectLoss(during, 110) // Half a second has 50. On a busy machine, the followers may also lack the 50 from before the cut.
 }
 
+// Only the disk of the metadata log is frozen, because a frozen file system also blocks appends, which a hung sync does not.
 func TestStalledLeaderLosesNoRecord(t *testing.T) {
 	t.Parallel()
 	if !node.OwnNetwork(t) {
@@ -185,6 +186,9 @@ func TestStalledLeaderLosesNoRecord(t *testing.T) {
 	p.expectLoss(p.writeDuring(func() {
 		time.Sleep(time.Second)
 		p.disks[p.leader].Freeze()
+		_, _ = p.dial(p.controller).Do(t.Context(), &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestCreatableTopic{
+			{Name: "keeps-the-disk-busy", NumPartitions: 1, ReplicationFactor: 1},
+		}})
 		time.Sleep(3500 * time.Millisecond)
 		p.disks[p.leader].Thaw()
 		time.Sleep(time.Second)
