@@ -93,7 +93,7 @@ func TestReplacedLeaderAnswersNothingStale(t *testing.T) {
 	}
 }
 
-func TestEveryRuleIsNeeded(t *testing.T) {
+func TestEveryServingRuleIsNeeded(t *testing.T) {
 	f := func(name string, mutate func(*world)) {
 		for violation := range counterexamples(t, mutate) {
 			t.Logf("without %s: %s", name, violation)
