@@ -13,7 +13,8 @@ BUSY      ?= $(shell getconf _NPROCESSORS_ONLN)
 CASES     ?= 1-2000
 JOBS      ?= 1
 WORLDS    ?= 100
-SEEDS     ?= $(shell now=$$(date +%s); echo $${now}0001-$${now}2000)
+SEEDS     ?= $(shell now=$$(date +%s); echo $${now}0001-$${now}$(NEW_SEEDS))
+NEW_SEEDS  = 2000
 BYTES     ?= 1e9
 PKG       ?= ./...
 MODULE     = github.com/barnabas-log/barnabas
@@ -41,7 +42,7 @@ MODULES    = $(WORKSPACE) tools
 # These tests are long and use one core, so they start first.
 SIMULATED  = ./internal/test/simulation ./internal/test/mirroring ./internal/test/sweep
 # CI runs these checks for lost records with all their seeds and bounds. Other tests get those only in test-long.
-THOROUGH   = ^Test(Combinations|Sweep|Model)$$
+THOROUGH   = ^Test(Combinations|Twins|Sweep|Model)$$
 # Tests of state machines start no goroutines, so the race detector has nothing to find in them.
 MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
 # The packages of PKG, except for the given directories.
@@ -52,7 +53,7 @@ except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build race-simulated race-rest bench bench-compare bench-degraded bench-overload bench-go bench-kafka fuzz \
-	test-simulated test-rest test-alone test-overlapping test-rounds test-long test-combinations test-model govulncheck \
+	test-simulated test-rest test-alone test-overlapping test-rounds test-long test-combinations test-twins test-model govulncheck \
 	test-worlds test-slow test-stress test-later test-cluster test-images test-pairs cluster soak sweep record-kafka generate clean barnabas
 
 help:
@@ -64,6 +65,7 @@ help:
 	@echo 'make test-all      every test; needs root and the packages that .ci/run installs'
 	@echo 'make test-long     more seeds and rounds, larger models, and all simulations under the race detector; needs only Go'
 	@echo 'make test-combinations  simulated moves under random features and faults, for 2,000 new seeds or SEEDS=N-M'
+	@echo 'make test-twins    simulated faults with node health and without it, for 1,000 new seeds or SEEDS=N-M'
 	@echo 'make govulncheck   look for known vulnerabilities; needs the internet'
 	@echo 'make golden        regenerate golden files and generated pages'
 	@echo 'make check         what a commit has to pass: vet (here and for other systems), staticcheck, gofumpt, lint, tests, race detector'
@@ -146,14 +148,17 @@ test-rest: TEST_SKIP = ^TestModel$$
 test-rest: test
 
 test-long:
-	@$(MAKE) -k test-combinations test-model test-worlds test-rounds race-simulated WORLDS=3 RACE_SAMPLE=.
+	@$(MAKE) -k test-combinations test-twins test-model test-worlds test-rounds race-simulated WORLDS=3 RACE_SAMPLE=.
 
 test-rounds: $(REPORT) bin/go.work
 	@{ (export BARNABAS_ROUNDS=50; $(BLACK_BOX) -run '^Test(AckedRecordsSurviveKill|ExactlyOnce)' ./faults/crash ./faults/txn) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_ROUNDS=50
 
-test-combinations: $(REPORT)
+test-combinations: SEEDED = TestCombinations
+test-twins: SEEDED = TestTwins
+test-twins: NEW_SEEDS = 1000
+test-combinations test-twins: $(REPORT)
 	@seeds=$(SEEDS); echo "seeds $$seeds"; \
-	{ BARNABAS_SEED=$$seeds $(TEST) -timeout 0 -count 1 -run '^TestCombinations$$' ./internal/test/simulation $(FAILED); } 2>&1 | $(REPORT) BARNABAS_SEED=$$seeds
+	{ BARNABAS_SEED=$$seeds $(TEST) -timeout 0 -count 1 -run '^$(SEEDED)$$' ./internal/test/simulation $(FAILED); } 2>&1 | $(REPORT) BARNABAS_SEED=$$seeds
 
 test-model: $(REPORT)
 	@{ $(TEST) -timeout 0 ./internal/kraft/election -run '^TestModel$$' -bound 1,3,1,0 $(FAILED); } 2>&1 | $(REPORT)

@@ -164,17 +164,20 @@ func (x *transactor) write(index int, value string) error {
 }
 
 func (x *transactor) end(commit bool) error {
-	return x.withCoordinator(txnCoordinator, func(at string) error {
-		resp, err := x.request(at, &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch, Committed: commit})
-		if err != nil {
-			return err
-		}
-		r := resp.(*wire.EndTxnResponse)
-		if r.ErrorCode == 0 {
-			x.pid, x.epoch = r.ProducerID, r.ProducerEpoch
-		}
-		return transactionErr(r.ErrorCode)
-	})
+	return x.withCoordinator(txnCoordinator, func(at string) error { return x.endAt(at, commit) })
+}
+
+// endAt ends the transaction at one node, without retries.
+func (x *transactor) endAt(at string, commit bool) error {
+	resp, err := x.request(at, &wire.EndTxnRequest{TransactionalID: x.topic, ProducerID: x.pid, ProducerEpoch: x.epoch, Committed: commit})
+	if err != nil {
+		return err
+	}
+	r := resp.(*wire.EndTxnResponse)
+	if r.ErrorCode == 0 {
+		x.pid, x.epoch = r.ProducerID, r.ProducerEpoch
+	}
+	return transactionErr(r.ErrorCode)
 }
 
 // check reads a partition with read_committed. The result must be a prefix of the committed transactions, with at

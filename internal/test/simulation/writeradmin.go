@@ -181,7 +181,7 @@ func (w *writer) checkExtraTopics(at string) error {
 	for _, t := range resp.(*wire.MetadataResponse).Topics {
 		names[*t.Name] = true
 		for _, p := range t.Partitions {
-			if p.ErrorCode != 0 || len(p.IsrNodes) != 3 {
+			if p.ErrorCode != 0 || len(p.IsrNodes) != len(p.ReplicaNodes) {
 				return fmt.Errorf("%s-%d: leader %d, ISR %v of %v, %s", *t.Name, p.PartitionIndex, p.LeaderID, p.IsrNodes, p.ReplicaNodes, wire.ErrorCode(p.ErrorCode))
 			}
 		}

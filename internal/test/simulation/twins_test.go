@@ -1,0 +1,119 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+)
+
+var (
+	twinAttempts = flag.Uint64("twin-attempts", 8, "how often a seed of TestTwins must be worse with node health to fail")
+	twinPattern  = flag.String("twin-pattern", "", "run only the seeds of TestTwins whose schedules match this regular expression")
+)
+
+// Each seed runs one schedule of faults with node health and without it. The first run must not be worse than the second,
+// beyond the trade-offs of docs/node-health.md.
+func TestTwins(t *testing.T) {
+	pattern, err := regexp.Compile(*twinPattern)
+	must(t, err)
+	seeds.Run(t, 20, func(t *testing.T, seed uint64) {
+		if s := drawTwinSchedule(seed); pattern.MatchString(s.String()) {
+			t.Log(s)
+			s.runTwins(t, seed)
+		}
+	})
+}
+
+// runTwins repeats a pair that differs, because the seed does not fix the order of goroutines, and an unlucky election can
+// cost one run seconds. It fails if each run with node health is worse than each run without. In eight attempts, chance
+// sorts a measure that way less than once in 12,000 times. A broken guarantee fails at once.
+func (s twinSchedule) runTwins(t *testing.T, seed uint64) {
+	var with, without []twinOutcome
+	for attempt := range *twinAttempts {
+		a, b := s.run(t, seed+attempt<<48, true), s.run(t, seed+attempt<<48, false)
+		t.Logf("lost/doubled/seconds without writes: %v against %v", a.producers, b.producers)
+		if lost := a.producers[acksOneProducer].lost; len(s.faults) == 1 && !s.faults[0].isCrash() && lost > s.tradeOffs(acksOneProducer).lost {
+			t.Fatalf("a single fault loses %d acks=1 records: %v", lost, a)
+		}
+		if with, without = append(with, a), append(without, b); !s.isAlwaysWorse(with, without) {
+			return
+		}
+		t.Logf("attempt %d is worse: %q", attempt+1, s.compare(a, b))
+	}
+	t.Errorf("with node health, %v\nwithout it, %v", with[0], without[0])
+}
+
+func (s twinSchedule) isAlwaysWorse(with, without []twinOutcome) bool {
+	for _, a := range with {
+		if slices.ContainsFunc(without, func(b twinOutcome) bool { return len(s.compare(a, b)) == 0 }) {
+			return false
+		}
+	}
+	return true
+}
+
+// compare returns what is worse with node health than the trade-offs allow.
+func (s twinSchedule) compare(with, without twinOutcome) (worse []string) {
+	for kind := range producerKinds {
+		a, b, allowed := with.producers[kind], without.producers[kind], s.tradeOffs(kind)
+		if a.lost > b.lost+allowed.lost {
+			worse = append(worse, fmt.Sprintf("%v loses %d records against %d", kind, a.lost, b.lost))
+		}
+		if a.doubled > b.doubled+allowed.doubled {
+			worse = append(worse, fmt.Sprintf("%v doubles %d records against %d", kind, a.doubled, b.doubled))
+		}
+		if a, b := a.timeWithoutWrites(), b.timeWithoutWrites(); a > b+allowed.pause {
+			worse = append(worse, fmt.Sprintf("%v waits %.1f s against %.1f s", kind, a.Seconds(), b.Seconds()))
+		}
+	}
+	if len(with.defects) > len(without.defects) {
+		worse = append(worse, fmt.Sprintf("after a minute %v against %v", with.defects, without.defects))
+	}
+	return worse
+}
+
+// allowance is by how much a producer may be worse off with node health.
+type allowance struct {
+	lost, doubled int
+	pause         time.Duration
+}
+
+// tradeOffs has the figures of "Trade-offs" in docs/node-health.md. Change both together.
+func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
+	for i, f := range s.faults {
+		a.doubled++
+		a.pause += 2*time.Second + s.reconnectTime(kind)
+		if kind == acksOneProducer && f.kind != twinKill && f.kind != twinFullDisk && f.kind != twinBlackout {
+			a.pause += min(f.length(), 5*time.Second)
+		}
+		if f.cutsLinks() && s.replicas == 1 { // The only replica is fenced after its lease instead of its session.
+			a.pause += min(f.length(), 7*time.Second)
+		} else if f.cutsLinks() {
+			a.lost += int(500 * time.Millisecond / kind.interval())
+		}
+		if f.kind == twinBlackout && f.from < s.faults[i-1].to+3*time.Second+s.reconnectTime(acksAllProducer) {
+			a.pause += f.length() // The replica of the first fault may still be out of its ISRs.
+		}
+	}
+	return a
+}
+
+// reconnectTime is what the DNS lookups after a change of leader take, one after another.
+func (s twinSchedule) reconnectTime(kind producerKind) time.Duration {
+	if !s.slowDNS {
+		return 0
+	}
+	lookups := 1 // A follower connects to the leader.
+	if s.replicationMode == "chain" {
+		lookups++ // It then connects to its predecessor.
+	}
+	if kind == transactionalProducer {
+		lookups += 2 // The leader and the coordinator connect to each other.
+	}
+	return time.Duration(lookups) * twinLookupTime
+}
