@@ -15,7 +15,7 @@ const (
 	dafkaPortName  = "Dafka"
 
 	// These two values of [exposure.Port.Unauthenticated] need no warning.
-	exposesNothing = "nothing"
+	exposesNothing = exposure.Nothing
 	exposesProbes  = "read health probes"
 )
 

@@ -8,11 +8,12 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 )
 
 // checkAccess reports what a node exposes to other machines. It uses the node's settings, so it also covers
 // listeners that the doctor did not connect to.
-func (d *doctor) checkAccess(check string, settings map[string]string, secured bool) {
+func (d *doctor) checkAccess(check string, settings map[string]string, ports []exposure.Port, secured bool) {
 	if settings["listeners"] == "" {
 		d.note(check, "run doctor as a user with describe-configs permission on the cluster", "cannot read the broker's settings, so its security was not checked")
 		return
@@ -25,14 +26,14 @@ func (d *doctor) checkAccess(check string, settings map[string]string, secured b
 		switch {
 		case !isExternal(address):
 		case name != quorumListener(settings):
-			d.checkListener(check, listener, name, settings)
+			d.checkListener(check, listener, name, settings, ports)
 		case secured:
 			d.ok(check, "%s accepts only nodes that have the cluster key", listener)
 		case protocolOf(name, settings["listener.security.protocol.map"]) == "PLAINTEXT":
 			d.note(check, "barnabas cluster secure", "connections between nodes use %s, without TLS", listener)
 			fallthrough
 		default:
-			d.checkListener(check, listener, name, settings)
+			d.checkListener(check, listener, name, settings, ports)
 		}
 	}
 	if _, authenticates := settings["http.login"]; !authenticates && isExternal(settings["http.listen"]) {
@@ -54,7 +55,7 @@ func quorumListener(settings map[string]string) string {
 	return ""
 }
 
-func (d *doctor) checkListener(check, listener, name string, settings map[string]string) {
+func (d *doctor) checkListener(check, listener, name string, settings map[string]string, ports []exposure.Port) {
 	setting := func(key string) string {
 		for k, v := range settings {
 			if strings.EqualFold(k, "listener.name."+name+"."+key) {
@@ -63,8 +64,8 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 		}
 		return settings[key]
 	}
-	l := config.Listener{Protocol: protocolOf(name, settings["listener.security.protocol.map"])}
-	authenticates := l.Authenticated() || l.Encrypted() && strings.EqualFold(setting("ssl.client.auth"), "required")
+	l := config.Listener{Name: name, Protocol: protocolOf(name, settings["listener.security.protocol.map"])}
+	authenticates := requiresCredentials(l, settings, ports)
 	isForControllers, everything := slices.Contains(splitList(settings["controller.listener.names"]), name), "everything"
 	if isForControllers {
 		everything = "the cluster's metadata"
@@ -92,6 +93,22 @@ func (d *doctor) checkListener(check, listener, name string, settings map[string
 		}
 		d.note(check, "use SSL or SASL_SSL: docs/operating/tls.md", "%s does not encrypt: %s can be read in transit", listener, what)
 	}
+}
+
+// requiresCredentials takes the node's own word for a listener. Kafka and earlier releases report no ports, and differ on
+// prefixes with capitals, so for them every value that may apply must require a certificate.
+func requiresCredentials(l config.Listener, settings map[string]string, ports []exposure.Port) bool {
+	if i := slices.IndexFunc(ports, func(p exposure.Port) bool { return strings.EqualFold(p.Name, l.Name) }); i >= 0 {
+		return ports[i].Unauthenticated == exposure.Nothing
+	}
+	own := "listener.name." + strings.ToLower(l.Name) + ".ssl.client.auth"
+	isRequired := strings.EqualFold(cmp.Or(settings[own], settings["ssl.client.auth"]), "required")
+	for name, value := range settings {
+		if strings.EqualFold(name, own) && !strings.EqualFold(value, "required") {
+			isRequired = false
+		}
+	}
+	return l.Authenticated() || l.Encrypted() && isRequired
 }
 
 // protocolOf finds a listener in a value of listener.security.protocol.map.

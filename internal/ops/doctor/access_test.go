@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/exposure"
 )
 
 // The doctor finds unprotected listeners from a broker's settings.
 func TestReportsUnprotectedListeners(t *testing.T) {
+	var ports []exposure.Port
 	f := func(want string, options ...string) {
 		t.Helper()
 		cfg, _, err := config.Load(config.Sources{Options: options})
@@ -25,7 +27,7 @@ func TestReportsUnprotectedListeners(t *testing.T) {
 			}
 		}
 		d := newTestDoctor()
-		d.checkAccess("node 1", settings, cfg.Cluster.Key != nil)
+		d.checkAccess("node 1", settings, ports, cfg.Cluster.Key != nil)
 		var found []string
 		for _, x := range d.findings {
 			found = append(found, x.Found)
@@ -50,4 +52,9 @@ func TestReportsUnprotectedListeners(t *testing.T) {
 	f("NODES://:9093 accepts only nodes that have the cluster key", append(own, "controller.listener.names=NODES", "cluster.key="+strings.Repeat("A", 43)+"=")...)
 	f("any client that reaches 0.0.0.0:9644 can see metrics.*", "http.listen=0.0.0.0:9644")
 	f("", "http.listen=0.0.0.0:9644", "http.login=olga:castle")
+
+	miscased := []string{"listeners=SSL://:9093", keys, "ssl.client.auth=required", "listener.name.SSL.ssl.client.auth=none"}
+	f("any client .* everything", miscased...)
+	ports = []exposure.Port{{Name: "SSL", Unauthenticated: exposure.Nothing}}
+	f("every user of .*", miscased...)
 }

@@ -51,13 +51,13 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 	}
 	d.ok(check, "%s: cluster %s, %s", brokers, status.Cluster, phrase.Count(len(status.Nodes), "node"))
 	d.checkCluster(ctx, a)
+	d.checkPorts(ctx, a)
 	var seen []*brokerNode
 	for _, n := range status.Nodes {
 		x := &brokerNode{Node: *n, cluster: status.Cluster}
 		d.checkNode(ctx, a, x)
 		seen = append(seen, x)
 	}
-	d.checkPorts(ctx, a)
 	d.checkClients(ctx, a)
 	return seen
 }
@@ -160,7 +160,7 @@ func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) 
 		settings := dynconfig.BrokerValuesWithSecrets(ctx, a, n.ID)
 		n.remoteStorageURL = settings["remote.storage.url"]
 		features, _ := a.Features(ctx) // Without features, the cluster counts as unsecured.
-		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RejectPlain))
+		d.checkAccess(check, settings, d.portsOf(int32(n.ID)), features[clustertls.Feature].Level == int16(clustertls.RejectPlain))
 		return nil
 	})
 }

@@ -31,3 +31,13 @@ func (d *doctor) checkPorts(ctx context.Context, a *admin.Client) {
 		}
 	}
 }
+
+// portsOf returns the ports that a node has reported to checkPorts.
+func (d *doctor) portsOf(id int32) []exposure.Port {
+	for _, n := range d.ports {
+		if n.ID == id {
+			return n.Ports
+		}
+	}
+	return nil
+}

@@ -1,6 +1,9 @@
 // Package exposure describes what a node's ports offer, for operators. It decides and enforces nothing.
 package exposure
 
+// Nothing is [Port.Unauthenticated] of a port that requires credentials.
+const Nothing = "nothing"
+
 // Port describes one port of a node, in phrases that are short enough for the cells of a table.
 type Port struct {
 	Name           string `json:"name"`

@@ -31,7 +31,7 @@ func (h *tunnelHandler) serveExposure(c *call, _ *wire.DescribeConfigsRequest) w
 func (a *API) UnauthenticatedAccess(l config.Listener) string {
 	conn := &connection{listener: l.Name, roles: a.opts.Config.ListenerRoles(l.Name), user: anonymous}
 	if a.view.configs.In(a.view.image()).RequiresCredentials(l) || a.peers.lacksClusterKey(conn) {
-		return "nothing"
+		return exposure.Nothing
 	}
 	servesClients, authorizer := conn.roles.HasAny(config.ClientRole), a.opts.Config.Authorizer
 	isUnrestricted := authorizer == nil || slices.Contains(authorizer.Super, "User:"+anonymous)
