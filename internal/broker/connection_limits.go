@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/model"
@@ -82,14 +83,13 @@ func listenerLimits(cfg *config.Broker) map[string]listener.ListenerLimits {
 		out[name] = listener.ListenerLimits{Connections: l.MaxConnections, Rate: l.MaxConnectionRate}
 	}
 	for _, l := range cfg.AllListeners() {
-		if cfg.Cluster.IsForNodes(l.Name) {
-			own, ok := out[l.Name]
-			if !ok {
-				own = listener.ListenerLimits{Connections: listener.Unlimited, Rate: listener.Unlimited}
-			}
-			own.IsForNodes = true
-			out[l.Name] = own
+		own, ok := out[l.Name]
+		if !ok {
+			own = listener.ListenerLimits{Connections: listener.Unlimited, Rate: listener.Unlimited}
 		}
+		own.IsForNodes = cfg.Cluster.IsForNodes(l.Name)
+		own.IsInterBroker = l.Name == cfg.Cluster.Listener && len(cfg.Listeners) > 1 && cfg.Cluster.SeparatesControllers && routes.SelectsInterBrokerListener(cfg)
+		out[l.Name] = own
 	}
 	return out
 }

@@ -9,11 +9,12 @@ import (
 
 // A declaration is stored as features of the node's registration, because Kafka's controllers keep those too.
 const (
-	featurePrefix    = "barnabas.route."
-	stageFeature     = featurePrefix + "version"
-	separatesFeature = featurePrefix + "controllers"
-	listenerPrefix   = featurePrefix + "listener."
-	userPrefix       = featurePrefix + "user."
+	featurePrefix     = "barnabas.route."
+	stageFeature      = featurePrefix + "version"
+	separatesFeature  = featurePrefix + "controllers"
+	listenerPrefix    = featurePrefix + "listener."
+	userPrefix        = featurePrefix + "user."
+	certificatePrefix = featurePrefix + "certificate."
 )
 
 // Declaration is what a node tells the others about its connections. It is zero for Kafka and for releases before 0.8.0.
@@ -25,6 +26,8 @@ type Declaration struct {
 	Listener string
 	// User is the node's SASL user on Listener, or "".
 	User string
+	// Certificate is the principal of the node's certificate if Listener knows its clients by those, or "".
+	Certificate string
 }
 
 // DeclarationOf returns the declaration in a registration, which may be nil.
@@ -42,6 +45,8 @@ func DeclarationOf(n *metadata.Broker) (d Declaration) {
 			d.Listener = f.Name[len(listenerPrefix):]
 		case strings.HasPrefix(f.Name, userPrefix):
 			d.User = f.Name[len(userPrefix):]
+		case strings.HasPrefix(f.Name, certificatePrefix):
+			d.Certificate = f.Name[len(certificatePrefix):]
 		}
 	}
 	return d
@@ -59,6 +64,9 @@ func (d Declaration) AddTo(features []metadata.Feature) []metadata.Feature {
 	}
 	if d.User != "" {
 		features = append(features, metadata.Feature{Name: userPrefix + d.User, Max: 1})
+	}
+	if d.Certificate != "" {
+		features = append(features, metadata.Feature{Name: certificatePrefix + d.Certificate, Max: 1})
 	}
 	return features
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -42,12 +43,12 @@ func (t *Table) ReplicatesOverControllerListener() bool {
 	return t.self.isBefore(Separated) && slices.ContainsFunc(t.others, func(n node) bool { return n.hasControllerListener })
 }
 
-// Declaration returns what this node must declare. saslUser is its user on the inter-broker listener. isVerified means
-// that it has reached every other broker there.
-func (t *Table) Declaration(saslUser string, isVerified bool) Declaration {
+// Declaration returns what this node must declare. saslUser and certificate are its principals on the inter-broker
+// listener, if it has any. isVerified means that it has reached every other broker there.
+func (t *Table) Declaration(saslUser, certificate string, isVerified bool) Declaration {
 	d := Declaration{Stage: t.nextStage(isVerified), SeparatesControllers: t.config.Cluster.SeparatesControllers}
 	if l, err := t.config.InterBrokerListener(); err == nil && (d.Stage != OverController || t.prefersInterBrokerListener()) {
-		d.Listener, d.User = l.Name, saslUser
+		d.Listener, d.User, d.Certificate = l.Name, saslUser, certificate
 	}
 	return d
 }
@@ -65,10 +66,26 @@ func (t *Table) nextStage(isVerified bool) Stage {
 		return Moving
 	case t.ReplicatesOverControllerListener() || slices.ContainsFunc(t.others, func(n node) bool { return n.isBefore(Separated) }):
 		return OverController
-	case c.NamesInterBrokerListener() || c.Cluster.Listener == "PLAINTEXT":
+	case t.keepsControllerRouteAlone():
+		return OverController
+	case SelectsInterBrokerListener(c):
 		return Separated
 	}
 	return OverController // Kafka would reject this file for lack of an inter-broker listener.
+}
+
+// SelectsInterBrokerListener reports whether a setting or Kafka's default selects the inter-broker listener.
+func SelectsInterBrokerListener(c *config.Broker) bool {
+	return c.NamesInterBrokerListener() || c.Cluster.Listener == "PLAINTEXT"
+}
+
+// keepsControllerRouteAlone reports whether the only combined node, such as the survivor of a recovery, must not move.
+// The nodes that join would follow it to a listener that is weaker or has never worked. It does leave a weaker controller
+// listener, on which any client could register as a second node and then fetch records.
+func (t *Table) keepsControllerRouteAlone() bool {
+	c := t.config
+	to, _ := c.InterBrokerListener()
+	return t.self.isBefore(Moving) && !c.IsWeaker(c.QuorumListener(), to) && (t.self.Stage == OverController || c.IsWeaker(to, c.QuorumListener()))
 }
 
 // prefersInterBrokerListener reports whether a move gains protection, or keeps it and gives the operator the network

@@ -5,6 +5,7 @@
 package routes
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -103,6 +104,14 @@ func (t *Table) ExpectsNode(listener, saslUser string) bool {
 			return n.Listener == listener && n.User == saslUser
 		}
 		return listener == c.Listener && !replicateOverController(n, t.self) && (saslUser == "" || c.OwnListener)
+	})
+}
+
+// MayBeBroker reports whether a principal on a listener may be another Barnabas broker. Any principal passes for a broker
+// that has declared none.
+func (t *Table) MayBeBroker(listener, principal string) bool {
+	return slices.ContainsFunc(t.others, func(n node) bool {
+		return n.isBroker && (n.isEarlierRelease || n.Listener == listener && cmp.Or(n.User, n.Certificate, principal) == principal)
 	})
 }
 

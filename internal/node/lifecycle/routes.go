@@ -32,7 +32,8 @@ const (
 
 // declaration returns what this node must declare now. See [routes.Table.Declaration].
 func (m *Member) declaration(isVerified bool) routes.Declaration {
-	return m.Client.Routes().Declaration(m.Auth.Users[m.Config.Cluster.Listener].Name(), isVerified)
+	saslUser, certificate := m.Auth.Principals(m.Config.Cluster.Listener)
+	return m.Client.Routes().Declaration(saslUser, certificate, isVerified)
 }
 
 // registeredFeatures returns the features of a new registration.

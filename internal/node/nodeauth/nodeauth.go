@@ -153,6 +153,11 @@ func (a *Auth) CertificatePrincipal(listener string) string {
 	return anonymous
 }
 
+// Principals returns this node's SASL user and certificate principal on a listener. At least one of them is empty.
+func (a *Auth) Principals(listener string) (saslUser, certificate string) {
+	return a.Users[listener].Name(), a.certificateUsers[listener]
+}
+
 // certificateUsers returns this node's principal on each inter-node listener where clients are known by certificate.
 // Errors in the keystore or the mapping rules are reported when the listener is opened.
 func certificateUsers(c *config.Broker) map[string]string {

@@ -23,9 +23,9 @@ func CheckEnforceable(c *config.Broker, fsys vfs.FS) error {
 	return &config.InvalidError{Message: strings.Join(problems, "; ") + " (docs/operating/access.md)"}
 }
 
-// unenforced adds what only the keystores show to [config.Broker.Unenforced].
+// unenforced adds the choice of the inter-broker listener, and what only the keystores show, to [config.Broker.Unenforced].
 func unenforced(c *config.Broker) []config.Unenforced {
-	all := c.Unenforced()
+	all := append(c.Unenforced(), otherInterBrokerListener(c)...)
 	for _, l := range c.AllListeners() {
 		if !l.Encrypted() {
 			continue
@@ -35,6 +35,24 @@ func unenforced(c *config.Broker) []config.Unenforced {
 		}
 	}
 	return all
+}
+
+// otherInterBrokerListener reports that Kafka would replicate over another listener. It takes the one that is named after
+// security.inter.broker.protocol. Barnabas takes the first with that protocol, and existing clusters depend on that.
+func otherInterBrokerListener(c *config.Broker) []config.Unenforced {
+	used, _ := c.InterBrokerListener() // Missing credentials do not change the choice.
+	i := slices.IndexFunc(c.Listeners, func(l config.Listener) bool { return l.Name == used.Protocol && l.Name != used.Name })
+	if i < 0 || c.Cluster.OwnListener || !c.Cluster.SeparatesControllers || !c.Cluster.Joins() {
+		return nil
+	}
+	onKafka := c.Listeners[i]
+	if !c.NamesInterBrokerListener() && !c.IsWeaker(used, onKafka) {
+		return nil
+	}
+	return []config.Unenforced{{
+		Setting: "security.inter.broker.protocol=" + used.Protocol,
+		Advice:  "it selects listener " + used.Name + " here and listener " + onKafka.Name + " on Kafka, so name one in inter.broker.listener.name instead",
+	}}
 }
 
 // hasRunIn reports whether a data directory has files that a running Barnabas wrote. A directory taken over from Kafka has

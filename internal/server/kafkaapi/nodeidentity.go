@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"errors"
 	"net"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -107,6 +108,14 @@ func (p *peerPolicy) trustedRoles(conn *connection, table *routes.Table) config.
 	}
 	// Kafka's sample configurations replicate between machines over the listener of the clients.
 	return rolesIf(isExpected && (c.Observer || !conn.roles.HasAny(config.ControllerRole)), config.InterBrokerRole)
+}
+
+// mayNamePrincipal reports whether a peer may act for any client. On Kafka, CLUSTER_ACTION allows that only on a controller
+// listener. Elsewhere the peer must therefore be a broker, or have every permission anyway.
+func (p *peerPolicy) mayNamePrincipal(conn *connection) bool {
+	a := p.config.Authorizer
+	return a == nil || slices.Contains(a.Super, "User:"+conn.user) || p.isPeer(conn, config.ControllerRole) ||
+		p.hasOwnPrincipal(conn) || p.cluster.Routes().MayBeBroker(conn.listener, conn.user)
 }
 
 func rolesIf(condition bool, roles config.Roles) config.Roles {

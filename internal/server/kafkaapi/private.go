@@ -79,7 +79,7 @@ func privateMessages(h PrivateHandlers, own *handlers, cluster *config.Cluster) 
 }
 
 func (s *session) servePrivate(c *call, m privateMessage, q *wire.EnvelopeRequest, body []byte) {
-	if !s.api.peers.isPeer(c.conn, m.roles(body)) {
+	if !s.api.peers.isPeer(c.conn, m.roles(body)) || m.rights == asClient && !s.api.peers.mayNamePrincipal(c.conn) {
 		s.api.responder.rejectEnvelope(c, wire.ClusterAuthorizationFailed)
 		return
 	}

@@ -32,9 +32,13 @@ type Limits struct {
 // ListenerLimits are those of one listener.
 type ListenerLimits struct {
 	Connections, Rate int
-	// IsForNodes exempts the listener from the limits of the whole node, as Kafka does with the inter-broker listener.
+	// IsForNodes exempts the listener from the limits of the whole node.
 	IsForNodes bool
+	// IsInterBroker exempts it only from the node's Connections and Rate, as on Kafka. Its clients must not exhaust the memory.
+	IsInterBroker bool
 }
+
+func (l ListenerLimits) isProtected() bool { return l.IsForNodes || l.IsInterBroker }
 
 // The estimated memory of a connection: its goroutines, its buffers and its socket.
 const (
@@ -144,7 +148,7 @@ func (g *Gate) recordConnection(listener string) time.Duration {
 	r := g.rateLocked(listener)
 	r.Record(g.window, 1, now)
 	ms := int64(0)
-	if bound := g.mu.limits.Rate; bound < Unlimited && !g.listenerLocked(listener).IsForNodes {
+	if bound := g.mu.limits.Rate; bound < Unlimited && !g.listenerLocked(listener).isProtected() {
 		ms = g.mu.rate.Wait(g.window, float64(bound), now)
 	}
 	if bound := g.listenerLocked(listener).Rate; bound < Unlimited {
@@ -176,7 +180,7 @@ func (g *Gate) decide(listener string, from netip.Addr, bytes int64) (verdict, <
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l, own := &g.mu.limits, g.listenerLocked(listener)
-	if g.mu.total >= l.Connections && !own.IsForNodes || g.mu.byListener[listener] >= own.Connections {
+	if g.mu.total >= l.Connections && !own.isProtected() || g.mu.byListener[listener] >= own.Connections {
 		return verdict{}, g.mu.changed
 	}
 	if l.Memory > 0 && g.mu.memory+bytes > l.Memory && !own.IsForNodes {

@@ -2,6 +2,8 @@ package simulation
 
 import (
 	"bytes"
+	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -10,10 +12,14 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/private"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // combinedNode returns the settings of a node with the given listeners beside a plaintext controller listener and a
@@ -156,5 +162,58 @@ func TestNewNodeNeedsInterBrokerCredentials(t *testing.T) {
 		prepare(settings()...)
 		c.startWithin(t, time.Minute)
 		mustFailToStart(t, prepare(settings()...), "nodes must authenticate on listener USERS")
+	})
+}
+
+// Every certificate has CLUSTER_ACTION here, but only those of brokers and super users may relay a client's request.
+func TestOnlyBrokersNamePrincipals(t *testing.T) {
+	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
+		issue := certificateAuthority(t)
+		for i := range 3 {
+			prepare(append(combinedNode("TLS://kafka-{N}:9095,", "inter.broker.listener.name=TLS", "authorizer.class.name="+config.StandardAuthorizer,
+				"allow.everyone.if.no.acl.found=true", "super.users=User:CN=admin;User:ANONYMOUS"), issue(fmt.Sprint("kafka-", i+1), false)...)...)
+		}
+		c.startWithin(t, time.Minute)
+		checkHealthy(t, c, c.addPlainWriter(t, 3, nil))
+		for name, want := range map[string]wire.ErrorCode{"kafka-2": wire.None, "admin": wire.None, "olga": wire.ClusterAuthorizationFailed} {
+			text := []byte(strings.ReplaceAll(strings.Join(issue(name, false)[:2], ""), "=-----BEGIN", "\n-----BEGIN"))
+			pair, err := tls.X509KeyPair(text, text)
+			must(t, err)
+			o := conn.Options{SoftwareName: peers.SoftwareName, TLS: &tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true}}
+			r, err := peers.As[*wire.EnvelopeResponse](c.requestOnce("10.0.0.1:9095", o, kafkaapi.ActAsEnvelope(acl.Client{User: "CN=admin"}, "TLS")))
+			if must(t, err); wire.ErrorCode(r.ErrorCode) != want {
+				t.Errorf("%s acts as another user: %v, want %v", name, wire.ErrorCode(r.ErrorCode), want)
+			}
+		}
+	})
+}
+
+// As on Kafka, the clients of another listener cannot keep a follower out, even if no setting names the inter-broker listener.
+func TestFollowerConnectsAtMaxConnections(t *testing.T) {
+	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
+		const limit = 60
+		for range 3 {
+			prepare(combinedNode("PLAINTEXT://kafka-{N}:9094,", fmt.Sprint("max.connections=", limit),
+				"listener.security.protocol.map=CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT")...)
+		}
+		c.startWithin(t, time.Minute)
+		for range limit {
+			client := conn.New("10.0.0.1:9092", conn.Options{Dial: c.net.host("visitor").dial})
+			defer client.Close()
+			if _, err := client.Do(context.Background(), wire.NewApiVersionsRequest()); err != nil {
+				_, err = c.requestOnce("10.0.0.1:9094", conn.Options{SoftwareName: peers.SoftwareName}, wire.NewApiVersionsRequest())
+				must(t, err)
+				return
+			}
+		}
+		t.Error("max.connections does not limit the clients")
+	})
+}
+
+func TestNewNodeRejectsAmbiguousInterBrokerListener(t *testing.T) {
+	withMachines(t, func(t *testing.T, _ *Cluster, prepare func(...string) *node) {
+		n := prepare(combinedNode("OLD://kafka-{N}:9094,PLAINTEXT://kafka-{N}:9095,", "security.inter.broker.protocol=PLAINTEXT",
+			"listener.security.protocol.map=CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT,OLD:PLAINTEXT,PLAINTEXT:PLAINTEXT")...)
+		mustFailToStart(t, n, "listener OLD here and listener PLAINTEXT on Kafka")
 	})
 }
