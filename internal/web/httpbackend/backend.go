@@ -133,8 +133,8 @@ func (b *Backend) Connect(id gateway.Identity) *cluster.Map {
 func (b *Backend) dial(ctx context.Context, id gateway.Identity, address string) (net.Conn, error) {
 	node, ok := b.nodeAt(address)
 	switch {
-	case !ok:
-		return nil, errors.New("no broker advertises this address any more")
+	case !ok: // A network error makes the caller refresh its metadata and retry.
+		return nil, &net.OpError{Op: "dial", Err: errors.New("no broker advertises this address any more")}
 	case node != b.opts.Self:
 		return b.opts.Nodes.DialAndHandOver(ctx, node, kafkaapi.ActAsEnvelope(acl.Client(id), b.opts.Listener))
 	}
