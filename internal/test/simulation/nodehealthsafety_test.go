@@ -106,8 +106,8 @@ func TestSlowLeaderHandsOverAcksOneRecords(t *testing.T) {
 	f("slow links of the controller", slowLinks(slowTime), true)
 }
 
-// A slow leader learns late of its successor. Records that it took until then would have to be truncated on the slow disk.
-func TestSlowLeaderSendsProducersAwayDuringItsHandover(t *testing.T) {
+// A slow leader learns late of its successor. An earlier rejection would name no other leader, and use up the retries.
+func TestSlowLeaderHoldsProducersUntilItKnowsItsSuccessor(t *testing.T) {
 	healthSetup{options: []string{"cluster.balancer=off"}}.run(t, func(h *healthRun) {
 		old, w := h.others[0], h.addPlainWriter(h.t, 1, nil)
 		h.leadEverything(old)
@@ -118,10 +118,10 @@ func TestSlowLeaderSendsProducersAwayDuringItsHandover(t *testing.T) {
 		must(h.t, b.Add(record.Record{Timestamp: time.Now().UnixMilli()}))
 		_, batch, err := b.Build(nil)
 		must(h.t, err)
-		began := time.Now()
 		r, err := w.sendTo(old.address(), 0, batch, -1, nil)
-		if took := time.Since(began); err != nil || wire.ErrorCode(r.ErrorCode) != wire.NotLeaderOrFollower || took > slowTime {
-			h.t.Errorf("after %v: %+v, %v", took, r, err)
+		namesSuccessor := r.CurrentLeader.LeaderID >= 0 && r.CurrentLeader.LeaderID != int32(old.current.broker.NodeID())
+		if err != nil || wire.ErrorCode(r.ErrorCode) != wire.NotLeaderOrFollower || !namesSuccessor || r.BaseOffset >= 0 {
+			h.t.Errorf("%+v, %v", r, err)
 		}
 	})
 }
