@@ -79,19 +79,50 @@ func (w *RemoteWriter) sendBatch(leader model.NodeID, batch []pendingMarker) {
 		t.Name, t.PartitionIndexes = p.partition.Topic, []int32{p.partition.Index}
 	}
 	resp, err := w.send(w.ctx, leader, req)
-	r, ok := resp.(*wire.WriteTxnMarkersResponse)
-	for i, p := range batch {
-		switch {
-		case err != nil:
+	results := resultsOf(resp)
+	for _, p := range batch {
+		if err != nil {
 			p.done(err)
-		case !ok || i >= len(r.Markers) || len(r.Markers[i].Topics) != 1 || len(r.Markers[i].Topics[0].Partitions) != 1:
-			p.done(wire.UnknownServerError)
-		default:
-			if e := wire.ErrorCode(r.Markers[i].Topics[0].Partitions[0].ErrorCode); e != wire.None {
-				p.done(e)
-			} else {
-				p.done(nil)
+		} else {
+			p.done(results.take(markerKey{p.marker.ProducerID, p.partition}))
+		}
+	}
+}
+
+type markerKey struct {
+	producer  model.ProducerID
+	partition model.Partition
+}
+
+// markerResults indexes a response, because Kafka merges the results of each producer and returns them in any order. A key
+// has several results if a superseded marker was still queued.
+type markerResults map[markerKey][]wire.ErrorCode
+
+func resultsOf(resp wire.Response) markerResults {
+	r, _ := resp.(*wire.WriteTxnMarkersResponse)
+	if r == nil {
+		return nil
+	}
+	results := markerResults{}
+	for _, m := range r.Markers {
+		for _, t := range m.Topics {
+			for _, p := range t.Partitions {
+				key := markerKey{model.ProducerID(m.ProducerID), model.Partition{Topic: t.Name, Index: p.PartitionIndex}}
+				results[key] = append(results[key], wire.ErrorCode(p.ErrorCode))
 			}
 		}
 	}
+	return results
+}
+
+// take removes and returns the first result for a key.
+func (r markerResults) take(key markerKey) error {
+	codes := r[key]
+	if len(codes) == 0 {
+		return wire.UnknownServerError
+	}
+	if r[key] = codes[1:]; codes[0] != wire.None {
+		return codes[0]
+	}
+	return nil
 }
