@@ -37,8 +37,9 @@ type Appended struct {
 type AppendOptions struct {
 	// AcksAll rejects the batch if the ISR is below min.insync.replicas.
 	AcksAll bool
-	// IsProduced says that the batch is from a Produce request, whose handler deals with a [PausedError].
-	IsProduced bool
+	// ExpectsResponse says that the batch is from a Produce request, whose handler deals with a [PausedError]. A batch
+	// with acks=0 is never paused, because its producer would not send it again to the successor.
+	ExpectsResponse bool
 	// Guard is the value that VerifyTransaction returned for a transactional batch. The transaction coordinator has
 	// since confirmed that this partition is in the transaction.
 	Guard producerstate.Guard
@@ -67,7 +68,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 		return Appended{}, err
 	}
 	check := producerstate.CheckOptions{Guard: o.Guard, FollowsRejected: o.FollowsRejected}
-	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, isProduced: o.IsProduced, epoch: model.NoEpoch, check: check}, now)
+	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, expectsResponse: o.ExpectsResponse, epoch: model.NoEpoch, check: check}, now)
 	if cfg.LogAppendTime && !a.Duplicate {
 		a.LogAppendTime = info.MaxTimestamp
 	}
@@ -76,7 +77,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 
 // appendConditions are the preconditions of an append.
 type appendConditions struct {
-	acksAll, isProduced bool
+	acksAll, expectsResponse bool
 
 	epoch model.Epoch // The expected leader epoch, or NoEpoch.
 	check producerstate.CheckOptions
@@ -164,8 +165,8 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas
 	}
-	isResendable := t.isProduced && b.ProducerID() == model.NoProducer
-	if t.isProduced {
+	isResendable := t.expectsResponse && b.ProducerID() == model.NoProducer
+	if t.expectsResponse {
 		var until time.Time
 		if a.AwaitsCommit, until = p.mu.replica.AdmitBatch(now); isResendable && now.Before(until) {
 			return a, &PausedError{until}

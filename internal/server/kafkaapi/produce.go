@@ -281,7 +281,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 		}
 	}
 	earlier := p.state.rejected.takeBefore(w)
-	o := partition.AppendOptions{AcksAll: acks == acksAll, IsProduced: true, FollowsRejected: earlier != wire.None}
+	o := partition.AppendOptions{AcksAll: acks == acksAll, ExpectsResponse: acks != 0, FollowsRejected: earlier != wire.None}
 	if batch.IsTransactional() {
 		if o.Guard, err = x.verdicts.of(t.Name, in.Index); err != nil {
 			return err

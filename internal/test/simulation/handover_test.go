@@ -11,17 +11,22 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// produceAcksOne sends one record with acks=1 to a node's replica of the first partition, without retries.
-func (w *writer) produceAcksOne(t *testing.T, to *node) wire.ProduceResponsePartitionProduceResponse {
+func (w *writer) singleRecordRequest(t *testing.T, acks int16) *wire.ProduceRequest {
 	t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
 	must(t, b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("v")}))
 	_, batch, err := b.Build(nil)
 	must(t, err)
 	q := wire.NewProduceRequest()
-	q.Acks, q.TimeoutMs = 1, 3000
+	q.Acks, q.TimeoutMs = acks, 3000
 	q.TopicData = []wire.ProduceRequestTopicProduceData{{TopicID: w.id, PartitionData: []wire.ProduceRequestPartitionProduceData{{Records: batch}}}}
-	r, err := peers.As[*wire.ProduceResponse](w.request(to.address(), q))
+	return q
+}
+
+// produceAcksOne sends one record with acks=1 to a node's replica of the first partition, without retries.
+func (w *writer) produceAcksOne(t *testing.T, to *node) wire.ProduceResponsePartitionProduceResponse {
+	t.Helper()
+	r, err := peers.As[*wire.ProduceResponse](w.request(to.address(), w.singleRecordRequest(t, 1)))
 	must(t, err)
 	return r.Responses[0].PartitionResponses[0]
 }
@@ -156,4 +161,20 @@ func TestElectionOfALaggingReplicaIsPostponed(t *testing.T) {
 			t.Errorf("the successor must have the seven acknowledged records, but responds with %+v", r)
 		}
 	}, "node.health.enable=false")
+}
+
+// Nobody resends a batch with acks=0, so it would be lost if it were held and then rejected.
+func TestHandoverAppendsAcksZeroRecords(t *testing.T) {
+	withLaggingSuccessor(t, func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func()) {
+		done := make(chan error, 1)
+		go func() { done <- changes["election"]() }()
+		time.Sleep(300 * time.Millisecond)
+		_, err := w.request(leader.address(), w.singleRecordRequest(t, 0))
+		time.AfterFunc(200*time.Millisecond, catchUp)
+		must(t, err, <-done)
+		time.Sleep(time.Second)
+		if r := w.produceAcksOne(t, successor); r.ErrorCode != 0 || r.BaseOffset != 3 {
+			t.Errorf("the successor must have three records, but responds with %+v", r)
+		}
+	})
 }
