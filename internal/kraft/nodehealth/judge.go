@@ -43,6 +43,8 @@ type node struct {
 	pings
 	storage Storage
 	cutFrom []model.NodeID // See [Judge.CutFrom].
+	// areCutsAssumed says that no report has confirmed cutFrom yet.
+	areCutsAssumed bool
 	// downAt is when it was last seen fenced or stopping, and faultyAt when it was last not known to be free of faults.
 	downAt, faultyAt time.Time
 }
@@ -63,6 +65,7 @@ func (s Storage) Impaired() bool { return s.Stalled || len(s.Full) > 0 }
 func NewJudge(o Options, image *metadata.Image, now time.Time) *Judge {
 	j := &Judge{Options: o, nodes: map[model.NodeID]*node{}}
 	j.Track(image, now)
+	j.assumeCuts(image)
 	return j
 }
 

@@ -77,9 +77,27 @@ func (j *Judge) addLinkFaults(f faults, all []*node, now time.Time) {
 	}
 }
 
+// assumeCuts counts all links of an unreachable broker as cut until the reports tell. The metadata does not say which ones the
+// previous controller knew of, and a leader that is elected across a cut lacks every acks=1 record since it began.
+func (j *Judge) assumeCuts(image *metadata.Image) {
+	for id, n := range j.nodes {
+		if n.areCutsAssumed = n.broker.Demotion.Cause == metadata.Unreachable; !n.areCutsAssumed {
+			continue
+		}
+		for _, peer := range image.Brokers() {
+			if peer.ID != id {
+				n.cutFrom = append(n.cutFrom, peer.ID)
+			}
+		}
+	}
+}
+
 // rememberCuts adds the other ends of a broker's cut links to cutFrom. If the broker accepts no connections at all, the
 // fault is its own, and any broker that it reaches is a better leader.
 func (n *node) rememberCuts(cut, healthy []link) {
+	if n.areCutsAssumed {
+		n.cutFrom, n.areCutsAssumed = nil, false
+	}
 	isReached := slices.ContainsFunc(healthy, func(l link) bool { return l.to == n })
 	for _, l := range cut {
 		if peer := l.otherEnd(n).broker.ID; (l.from == n || isReached) && !slices.Contains(n.cutFrom, peer) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http/httptrace"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -209,4 +210,28 @@ func (c movableConn) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
+}
+
+// The next controller finds the demotion in the metadata, but has yet to learn which link is cut. If it is the follower,
+// it hears nothing from the leader and fences it, as Kafka would.
+func TestNewControllerElectsNoLeaderAcrossACut(t *testing.T) {
+	for _, downtime := range []time.Duration{0, 2 * time.Second} {
+		t.Run(downtime.String(), func(t *testing.T) {
+			healthSetup{}.run(t, func(h *healthRun) {
+				a, b := h.ids[h.others[0]], h.ids[h.others[1]]
+				h.create(admin.NewTopic{Name: "pair", Placed: [][]model.NodeID{{b, a}}})
+				h.inject(cutFromOther, h.others[0])
+				h.within(2*reactionTime, h.demoted(metadata.Unreachable, h.others[1]))
+				h.first.crash(powerCut, 0)
+				time.Sleep(downtime)
+				h.startNode(h.first)
+				h.throughout(10*time.Second, func(image *metadata.Image) error {
+					if p := image.Topic("pair").Partitions[0]; p.Leader != b && slices.Contains(p.ISR, b) {
+						return fmt.Errorf("the partition has %s", describeAssignment(p))
+					}
+					return nil
+				})
+			})
+		})
+	}
 }
