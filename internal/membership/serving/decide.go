@@ -175,8 +175,10 @@ func (v View) hasLostLeader(p *metadata.Partition) bool {
 // disk are judged a ContactWindow ahead, which the followers have for fetching the last records that were acknowledged.
 func (v View) mayLoseUncommitted(p *metadata.Partition, minISR int) bool {
 	switch {
-	case v.Stopping && len(p.ISR) >= max(2, min(minISR, p.ReplicationFactor())): // A smaller ISR has no successor, or commits nothing.
+	case v.Stopping && len(p.ISR) >= max(2, min(minISR, p.ReplicationFactor())): // A smaller ISR commits nothing.
 		return true
+	case v.Stopping && len(p.ISR) < 2: // An ELR member is elected if it returns before this node.
+		return len(p.ELR) > 0
 	case !v.UsesLeases(): // Nothing replaces the leader sooner than Kafka would, so it acknowledges as soon as Kafka does.
 		return false
 	case len(p.ISR) < 2:
