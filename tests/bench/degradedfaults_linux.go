@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -19,6 +20,10 @@ const (
 	reactionTime = 5 * time.Second
 	// A fault that stops writes lasts until the cluster has recovered, within these limits.
 	minOutage, maxOutage = 10 * time.Second, 45 * time.Second
+	// A brief fault outlasts a lease but not a session. A long one outlasts both.
+	briefFault, longFault = 3 * time.Second, 15 * time.Second
+	// lossWindow is for how long a leader that is cut off may acknowledge acks=1 records.
+	lossWindow = 500 * time.Millisecond
 )
 
 // degradedRow is a fault and its goal.
@@ -43,8 +48,22 @@ func degradedRows() []degradedRow {
 		{"one-link", (*trial).cutLink, writesResume(6 * time.Second), bothOthers, 3},
 		{"silent", (*trial).silence, newLeaders(3 * time.Second), other, 3},
 		{"silent-controller", (*trial).silence, newLeaders(5 * time.Second), controller, 3},
-		{"leader-change", (*trial).changeLeaders, noAcksOneLoss(), nil, 3},
+		{"leader-change", (*trial).changeLeaders, acksOneLoss(0), nil, 3},
+		{"passing-cut-3s", passing((*trial).cutFromPeers, briefFault), acksOneLoss(lossWindow), other, 3},
+		{"passing-stall-3s", passing((*trial).hangDisk, briefFault), acksOneLoss(0), other, 3},
+		{"passing-cut-15s", passing((*trial).cutFromPeers, longFault), acksOneLoss(lossWindow), other, 3},
 		{"killed-rack", (*trial).killNodes, writesResume(3 * time.Second), other, 6},
+	}
+}
+
+// passing ends a cut or a hang after some time.
+func passing(inject func(*trial, context.Context) error, length time.Duration) func(*trial, context.Context) error {
+	return func(t *trial, ctx context.Context) error {
+		err := inject(t, ctx)
+		sleep(ctx, length)
+		t.network.fault.Store(nil)
+		t.badVolume().hung.Store(false)
+		return err
 	}
 }
 
@@ -91,6 +110,11 @@ func (t *trial) blockPeers(context.Context) error {
 	return t.drop(func(dialer, listener int32) bool { return dialer != clientHost && t.isBad(listener) })
 }
 
+// cutFromPeers leaves the node reachable for the client.
+func (t *trial) cutFromPeers(context.Context) error {
+	return t.drop(func(dialer, listener int32) bool { return dialer != clientHost && t.isBad(dialer) != t.isBad(listener) })
+}
+
 func (t *trial) cutLink(context.Context) error {
 	return t.drop(func(dialer, listener int32) bool { return t.isBad(dialer) && t.isBad(listener) })
 }
@@ -126,6 +150,8 @@ func (t *trial) changeLeaders(ctx context.Context) error {
 type goal struct {
 	text    string
 	acksOne bool
+	// mayLose is the period whose records the partitions of one leader may lose.
+	mayLose time.Duration
 	// measure runs during the fault, which ends when it returns.
 	measure func(context.Context, *trial) (result string, met bool)
 }
@@ -181,9 +207,14 @@ func newLeaders(within time.Duration) goal {
 	}}
 }
 
-// noAcksOneLoss has no condition of its own, because a lost record fails every row.
-func noAcksOneLoss() goal {
-	return goal{text: "no acks=1 loss", acksOne: true, measure: func(ctx context.Context, t *trial) (string, bool) {
+// allowedLoss returns mayLose as a number of records.
+func (g goal) allowedLoss() int {
+	return int(math.Ceil(g.mayLose.Seconds() * float64(*steadyRate) / clusterSize))
+}
+
+// acksOneLoss has no condition of its own, because every row counts its lost records.
+func acksOneLoss(mayLose time.Duration) goal {
+	return goal{text: fmt.Sprint("acks=1 loses ", mayLose), acksOne: true, mayLose: mayLose, measure: func(ctx context.Context, t *trial) (string, bool) {
 		sleep(ctx, reactionTime)
 		return t.describeSlowestWrite(), true
 	}}
