@@ -20,6 +20,8 @@ const (
 	tickInterval = time.Second
 	// turnsPerStep is how often a probe may have to wait for a CPU in one step: at its start, and after each system call.
 	turnsPerStep = 4
+	// relapseTicks is for how long after the end of a stall another one counts as a relapse.
+	relapseTicks = 60
 )
 
 // Monitor detects log directories that are full or stalled, and measures their latency.
@@ -56,14 +58,16 @@ type monitoredDir struct {
 
 	// blocked is the number of ticks for which the probe has been in the same operation.
 	blocked atomic.Int64
-	// stalled is set when blocked reaches the timeout. It is cleared only after the probe has been
-	// fast for another timeout, so a disk at the threshold does not flap.
+	// stalled is set when blocked reaches the timeout. It is cleared once a new round has been fast, because partitions
+	// may be waiting for the replicas. After a relapse that takes another timeout, so a disk at the threshold does not flap.
 	stalled atomic.Bool
 
 	// Only the monitor's goroutine uses these.
 	progress uint64
 	fast     int // Rounds completed since an operation last took more than half the timeout.
 	full     bool
+	// probation is how many of the relapseTicks are left. They do not pass during a stall.
+	probation int
 }
 
 // NewMonitor returns a Monitor for all directories of a Set.
@@ -151,13 +155,18 @@ func (m *Monitor) updateStalled(d *monitoredDir) {
 	} else if blocked > m.timeout/2 {
 		d.fast = 0
 	}
+	if !d.stalled.Load() {
+		d.probation = max(d.probation-1, 0)
+	}
+	hasRecovered := d.fast > m.timeout || d.fast > 1 && d.probation == 0 // The first round to complete is the one that hung.
 	switch {
 	case blocked == m.timeout:
 		if !d.stalled.Swap(true) {
 			m.log.Error("log directory is stalled: its disk does not complete writes", "dir", d.Path(), "timeout", time.Duration(m.timeout)*tickInterval)
 		}
 		m.changes.Wake()
-	case d.fast > m.timeout && d.stalled.Swap(false):
+	case hasRecovered && d.stalled.Swap(false):
+		d.probation = relapseTicks
 		m.log.Info("log directory is no longer stalled", "dir", d.Path())
 		m.changes.Wake()
 	}

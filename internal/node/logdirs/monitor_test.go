@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -58,4 +59,28 @@ func TestLackOfCPUIsNotBlamedOnTheDisk(t *testing.T) {
 			t.Errorf("a hung disk is stalled: %v, hung: %v", stalled, hung)
 		}
 	})
+}
+
+func TestOnlyARelapseProlongsAStall(t *testing.T) {
+	var dir datadir.Dir
+	m, d := &Monitor{timeout: 5, log: slog.New(slog.DiscardHandler), changes: wake.NewSignal()}, &monitoredDir{Dir: &dir}
+	tick := func(blocked int) {
+		d.blocked.Store(int64(blocked))
+		m.updateStalled(d)
+	}
+	for _, c := range []struct{ healthyBefore, want int }{{0, 2}, {relapseTicks / 2, 6}, {relapseTicks, 2}} {
+		for range c.healthyBefore {
+			tick(0)
+		}
+		for blocked := range 2 * relapseTicks {
+			tick(blocked + 1)
+		}
+		ticks := 0
+		for ; d.stalled.Load() && ticks < relapseTicks; ticks++ {
+			tick(0)
+		}
+		if ticks != c.want {
+			t.Errorf("after %d healthy ticks, a stall outlasts the hang by %d ticks, want %d", c.healthyBefore, ticks, c.want)
+		}
+	}
 }
