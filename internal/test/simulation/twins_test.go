@@ -91,10 +91,13 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		if kind == acksOneProducer && f.kind != twinKill && f.kind != twinFullDisk && f.kind != twinBlackout {
 			a.pause += min(f.length(), 5*time.Second)
 		}
+		if f.kind == twinHungDisk && (f.length()-6*time.Second).Abs() < 1500*time.Millisecond {
+			a.pause += time.Second // Only the run with node health may notice a stall, which ends at the monitor's second tick.
+		}
 		if f.cutsLinks() && s.replicas == 1 { // The only replica is fenced after its lease instead of its session.
 			a.pause += min(f.length(), 7*time.Second)
 		} else if f.cutsLinks() {
-			a.lost += int(500 * time.Millisecond / kind.interval())
+			a.lost += int(500*time.Millisecond/kind.interval()) + 1 // There may be a record at each end of that time.
 		}
 		if f.kind == twinBlackout && f.from < s.faults[i-1].to+3*time.Second+s.reconnectTime(acksAllProducer) {
 			a.pause += f.length() // The replica of the first fault may still be out of its ISRs.
@@ -108,10 +111,7 @@ func (s twinSchedule) reconnectTime(kind producerKind) time.Duration {
 	if !s.slowDNS {
 		return 0
 	}
-	lookups := 1 // A follower connects to the leader.
-	if s.replicationMode == "chain" {
-		lookups++ // It then connects to its predecessor.
-	}
+	lookups := 2 // A follower connects to the leader, and once more if it has had to truncate its log.
 	if kind == transactionalProducer {
 		lookups += 2 // The leader and the coordinator connect to each other.
 	}
