@@ -111,7 +111,7 @@ func (s twinSchedule) reconnectTime(kind producerKind) time.Duration {
 	if !s.slowDNS {
 		return 0
 	}
-	lookups := 2 // A follower connects to the leader, and once more if it has had to truncate its log.
+	lookups := 3 // A returning follower connects to catch up and again to follow. Its leader may connect to a new controller.
 	if kind == transactionalProducer {
 		lookups += 2 // The leader and the coordinator connect to each other.
 	}
