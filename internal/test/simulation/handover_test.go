@@ -163,7 +163,7 @@ func TestElectionOfALaggingReplicaIsPostponed(t *testing.T) {
 	}, "node.health.enable=false")
 }
 
-// Nobody resends a batch with acks=0, so it would be lost if it were held and then rejected.
+// No producer resends a batch with acks=0, so it would be lost if it were held and then rejected.
 func TestHandoverAppendsAcksZeroRecords(t *testing.T) {
 	withLaggingSuccessor(t, func(w *writer, leader, successor *node, changes map[string]func() error, catchUp func()) {
 		done := make(chan error, 1)
