@@ -47,7 +47,9 @@ func (t *Table) ReplicatesOverControllerListener() bool {
 // listener, if it has any. isVerified means that it has reached every other broker there.
 func (t *Table) Declaration(saslUser, certificate string, isVerified bool) Declaration {
 	d := Declaration{Stage: t.nextStage(isVerified), SeparatesControllers: t.config.Cluster.SeparatesControllers}
-	if l, err := t.config.InterBrokerListener(); err == nil && (d.Stage != OverController || t.prefersInterBrokerListener()) {
+	usesListener := d.Stage != OverController || t.prefersInterBrokerListener() ||
+		slices.ContainsFunc(t.others, func(n node) bool { return !n.hasControllerListener })
+	if l, err := t.config.InterBrokerListener(); err == nil && usesListener {
 		d.Listener, d.User, d.Certificate = l.Name, saslUser, certificate
 	}
 	return d
@@ -66,7 +68,7 @@ func (t *Table) nextStage(isVerified bool) Stage {
 		return Moving
 	case t.ReplicatesOverControllerListener() || slices.ContainsFunc(t.others, func(n node) bool { return n.isBefore(Separated) }):
 		return OverController
-	case t.keepsControllerRouteAlone():
+	case t.keepsControllerRouteAlone(), t.addsStrongerControllerListener():
 		return OverController
 	case SelectsInterBrokerListener(c):
 		return Separated
@@ -86,6 +88,14 @@ func (t *Table) keepsControllerRouteAlone() bool {
 	c := t.config
 	to, _ := c.InterBrokerListener()
 	return t.self.isBefore(Moving) && !c.IsWeaker(c.QuorumListener(), to) && (t.self.Stage == OverController || c.IsWeaker(to, c.QuorumListener()))
+}
+
+// addsStrongerControllerListener reports whether this node has run without a controller listener, and now has one that
+// protects more than its inter-broker listener. Operators do that to encrypt a running cluster, and then remove the old one.
+func (t *Table) addsStrongerControllerListener() bool {
+	c := t.config
+	old, _ := c.InterBrokerListener()
+	return t.self.lacksControllerListener() && c.IsWeaker(old, c.QuorumListener()) && !c.IsWeaker(c.QuorumListener(), old)
 }
 
 // prefersInterBrokerListener reports whether a move gains protection, or keeps it and gives the operator the network

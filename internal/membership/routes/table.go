@@ -34,6 +34,11 @@ type node struct {
 	hasControllerListener bool
 }
 
+// lacksControllerListener reports whether n is a Barnabas node that may send quorum requests to inter-broker listeners.
+func (n node) lacksControllerListener() bool {
+	return !n.hasControllerListener && !n.SeparatesControllers && (n.Stage != Undeclared || n.isEarlierRelease)
+}
+
 // New returns the table of node self.
 func New(c *config.Broker, image *metadata.Image, self model.NodeID) *Table {
 	t := &Table{config: c, image: image, roles: map[string]config.Roles{}}
@@ -79,8 +84,7 @@ func (t *Table) rolesForOthers(listener string) (roles config.Roles) {
 			roles |= config.InterBrokerRole
 		}
 		// A rolling restart is adding the controller listener, and this node does not have it yet.
-		lacksControllerListener := !n.hasControllerListener && !n.SeparatesControllers && (n.Stage != Undeclared || n.isEarlierRelease)
-		if lacksControllerListener && listener == c.Listener && c.Remote == nil {
+		if n.lacksControllerListener() && listener == c.Listener && c.Remote == nil {
 			roles |= config.ControllerRole
 		}
 	}
@@ -124,6 +128,8 @@ func (t *Table) Listeners(role config.Roles, to model.NodeID, usesKey bool) []st
 		target = t.others[i]
 	}
 	switch {
+	case t.self.Stage == OverController && slices.Contains(c.Controllers, target.Listener): // The target has made that its inter-broker listener.
+		return []string{target.Listener}
 	case role == config.InterBrokerRole && target.isBroker && !replicateOverController(t.self, target) && (!usesKey || t.keyCoversInterBrokerListener()):
 		return []string{c.Listener}
 	case c.Remote != nil && !c.ControllerOnly:

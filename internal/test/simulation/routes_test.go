@@ -217,3 +217,34 @@ func TestNewNodeRejectsAmbiguousInterBrokerListener(t *testing.T) {
 		mustFailToStart(t, n, "listener OLD here and listener PLAINTEXT on Kafka")
 	})
 }
+
+// Records stay on a controller listener that was added to encrypt them, and a broker without one can still follow and lead.
+func TestStrongerControllerListenerCarriesReplication(t *testing.T) {
+	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
+		issue, observed := certificateAuthority(t), c.eavesdrop()
+		for i := range 3 {
+			prepare(slices.Concat(threeNodeBootstrap(), c.nodeListener("PLAINTEXT", "inter.broker.listener.name=NODES"), issue(fmt.Sprint("kafka-", i+1), false))...)
+		}
+		c.startWithin(t, time.Minute)
+		w := c.addPlainWriter(t, 3, nil)
+		const named, protocols = "controller.listener.names=TLS", "listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT,TLS:SSL"
+		const kept = "CLIENTS://10.0.0.{N}:9092,TLS://kafka-{N}:9094"
+		c.rollWith(t, w, named, protocols, "listeners="+kept+",NODES://10.0.0.{N}:9093", "advertised.listeners="+kept+",NODES://10.0.0.{N}:9093")
+		c.rollWith(t, w, "listeners="+kept, "advertised.listeners="+kept, "inter.broker.listener.name=CLIENTS")
+		if replicatesInTheClear(t, w, observed) {
+			t.Error("records are in the clear")
+		}
+		broker := prepare(append(issue("kafka-4", false), named, protocols, "process.roles=broker", "node.id=4", "controller.quorum.bootstrap.servers=kafka-1:9094",
+			"listeners=CLIENTS://10.0.0.4:9092", "advertised.listeners=CLIENTS://10.0.0.4:9092")...)
+		c.voters = 3
+		broker.start(1)
+		must(t, broker.await())
+		spread := c.addPlainWriter(t, 4, nil)
+		must(t, spread.produceAll(1))
+		time.Sleep(time.Minute)
+		must(t, c.inSync())
+		if !slices.ContainsFunc(c.partitionsOf(t, spread.topic), func(p wire.MetadataResponsePartition) bool { return p.LeaderID == 4 }) {
+			t.Error("the broker leads no partition")
+		}
+	})
+}
