@@ -32,7 +32,7 @@ func newServers(t *testing.T, s *script, useKafka bool) *servers {
 		case useKafka:
 			n.properties += "controller.quorum.voters=" + strings.Join(voters, ",") + "\n"
 		case i > 0:
-			n.properties += "controller.quorum.voters=\ncluster.join=" + c.address() + "\n"
+			n.properties += fmt.Sprintf("controller.quorum.voters=\ncluster.join=127.0.0.1:%d\n", c.controllerPort)
 		}
 	}
 	return c
