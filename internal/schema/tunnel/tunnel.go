@@ -49,13 +49,11 @@ func Join(parts []string) ([]byte, error) {
 
 // Open returns a transport to the registry of any broker, or [ErrNotOffered].
 func Open(ctx context.Context, brokers cluster.Broker) (http.RoundTripper, error) {
-	q := wire.NewDescribeClusterRequest()
-	q.EndpointType = EndpointType
-	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, brokers, q)
+	isOffered, err := IsOffered(ctx, brokers, EndpointType)
 	switch {
 	case err != nil && (cluster.Retriable(err) || ctx.Err() != nil):
 		return nil, err
-	case err != nil || r.ErrorCode != 0 || r.EndpointType != EndpointType: // An old broker lacks the request or the field.
+	case !isOffered:
 		return nil, ErrNotOffered
 	}
 	return transport{brokers}, nil
