@@ -159,12 +159,16 @@ func TestIdlePartitionsCostNoFetches(t *testing.T) {
 		}
 		c.awaitConvergence("x", 10*time.Second)
 		time.Sleep(5 * time.Second) // Partitions are listed once more when they leave the catch-up fetcher.
+		c.mu.Lock()
 		fetches, listed := c.mu.fetches, c.mu.listed
+		c.mu.Unlock()
 		for i := range int32(20) {
 			c.append("x", i, "b")
 			time.Sleep(time.Second)
 		}
 		c.awaitConvergence("x", 10*time.Second)
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		if more := c.mu.fetches - fetches; more > 200 {
 			t.Errorf("%d fetches in 20 s", more)
 		}
