@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -104,7 +105,7 @@ func addOffline(dirs []health.LogDir, all []replicas.OfflineReplica) {
 	}
 }
 
-func addStrays(dir *health.LogDir, all []replicas.KeptStray) {
+func addStrays(dir *health.LogDir, all []strays.Report) {
 	for _, s := range all {
 		if s.Dir != dir.Path {
 			continue

@@ -26,21 +26,12 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
 		BeingAdded: slices.Contains(p.Adding, r.opts.Self), SteppingDown: p.SteppingDown, ReceivedAt: r.opts.Now(),
 		Demoted: p.Demoted, KeepsDemotedOut: p.KeepsDemotedOut,
-		Replaced: election.IsReplaced(electionView(p), r.opts.Self, x.Config().FsyncAcks),
+		Replaced: election.IsReplaced(controller.ElectionView(p), r.opts.Self, x.Config().FsyncAcks),
 		Stopping: r.isStopping(r.image.Load()),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
 	r.trackTiering(x)
-}
-
-// electionView returns a partition's metadata as package election sees it.
-func electionView(p *metadata.Partition) *election.Partition {
-	return &election.Partition{
-		Leader: p.Leader, Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Replicas: p.Replicas, Adding: p.Adding, Removing: p.Removing,
-		ISR: p.ISR, ELR: p.ELR, LastKnownELR: p.LastKnownELR, Unverified: p.Unverified, SteppingDown: p.SteppingDown,
-		Demoted: p.Demoted, KeepsDemotedOut: p.KeepsDemotedOut,
-	}
 }
 
 // replicaOf returns the replica for p, or nil if it has been removed.

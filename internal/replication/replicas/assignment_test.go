@@ -57,7 +57,7 @@ func TestReplicasFollowReassignments(t *testing.T) {
 		if err := p.Err(); err == nil {
 			t.Error("the removed replica is still usable")
 		}
-		w.reviewStrays(t.Context())
+		w.strays.Review(t.Context())
 	}
 	deleted := 0
 	for _, name := range w.files("/a") {

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -238,7 +239,7 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 	case errors.Is(err, context.Canceled): // A move, a configuration change or shutdown cancelled the pass.
 	case isInterruption(err) || x.Err() != nil:
 		c.backOff(x, nil) // Something else changed the log, or took it offline.
-	case isShortage(err):
+	case datadir.IsShortage(err):
 		if c.backOff(x, err) {
 			log.Warn("log compaction postponed", "err", err)
 		}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -63,7 +63,7 @@ func (r *Replicas) diskFailed(d *disk) {
 // file, as when it is missing, corrupt or unreadable, it probes the directory.
 func (d *disk) checkDiskError(err error) {
 	switch {
-	case err == nil || isShortage(err) || d.failure() != nil:
+	case err == nil || datadir.IsShortage(err) || d.failure() != nil:
 	case vfs.Classify(err) == vfs.FailedDisk:
 		d.fail(err)
 	default:
@@ -74,15 +74,9 @@ func (d *disk) checkDiskError(err error) {
 // probe fails the disk if the directory was removed, replaced or has become unreadable. If no file descriptor is left for
 // the probe, the disk stays online until the next error.
 func (d *disk) probe() {
-	if err := d.dir.Check(); err != nil && !isShortage(err) {
+	if err := d.dir.Check(); err != nil && !datadir.IsShortage(err) {
 		d.fail(err)
 	}
-}
-
-// isShortage reports whether err is a transient lack of disk space, file descriptors or memory.
-func isShortage(err error) bool {
-	fault := vfs.Classify(err)
-	return fault == vfs.Full || fault == vfs.Transient || errors.Is(err, commitlog.ErrNoSpace)
 }
 
 func (r *Replicas) failedDisks() []*disk {

@@ -414,7 +414,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 	w.kill()
 	w.removed[w.id("unknown")] = struct{}{}
 	w.start()
-	w.reviewStrays(t.Context())
+	w.strays.Review(t.Context())
 	w.now = w.now.Add(time.Minute)
 	w.ok(w.disks[0].retention.remove())
 	if d := cmp.Diff(map[string]datadir.DirKind{"again": datadir.Live}, kinds(w)); d != "" {

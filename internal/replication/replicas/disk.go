@@ -34,7 +34,6 @@ type disk struct {
 	failureReported atomic.Bool    // The failure has been reported to the controller.
 	loggedFull      bool           // The maintenance loop has logged that the disk is full.
 	compactedBytes  atomic.Int64   // Bytes appended to compacted logs since startup.
-	strayBytes      atomic.Int64   // The size of the stray logs.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// appliedTurn serializes writeApplied. Between writes, it holds the highest offset that was passed to writeApplied.
@@ -167,14 +166,14 @@ func withAssignment(o commitlog.Options, p *metadata.Partition) commitlog.Option
 	return o
 }
 
-// failUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory, or one unreadable
+// FailUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory, or one unreadable
 // file. Such errors are only logged, because the operation is retried.
-func (d *disk) failUnlessTransient(what string, err error) {
+func (d *disk) FailUnlessTransient(what string, err error) {
 	switch {
 	case err == nil:
 	case vfs.IsNoSpace(err):
 		d.owner.opts.Log.Error("disk full", "dir", d.dir.Path(), "doing", what, "err", err)
-	case isShortage(err):
+	case datadir.IsShortage(err):
 		d.owner.opts.Log.Error("out of file descriptors or memory", "dir", d.dir.Path(), "doing", what, "err", err)
 	case vfs.IsUnreadable(err):
 		d.owner.opts.Log.Error("cannot read file", "dir", d.dir.Path(), "doing", what, "err", err)
@@ -245,7 +244,7 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 // power failure. In a single-broker cluster the mark is not written at once, to keep startup fast: until a second broker
 // registers, there is no other replica to compare logs with.
 func (d *disk) recordOwner(image *metadata.Image) {
-	d.failUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), image.BrokerCount() > 1))
+	d.FailUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), image.BrokerCount() > 1))
 }
 
 // close stores the outstanding recovery points, closes all logs and, unless the disk has failed, writes the clean

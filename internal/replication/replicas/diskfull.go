@@ -1,6 +1,10 @@
 package replicas
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+)
 
 // recoverFromFullDisk restores the reserve once a full disk has space again, and retries the partitions that could not be
 // opened.
@@ -30,7 +34,7 @@ func (d *disk) retryPartitions() error {
 	for p, found := range d.retryable.take() {
 		x, t := r.lookup(p), image.Topic(p.Topic)
 		stillHere := x != nil && t != nil && x.id == t.ID && x.disk == d
-		if !stillHere || !isShortage(x.err) {
+		if !stillHere || !datadir.IsShortage(x.err) {
 			continue // The partition's topic was deleted.
 		}
 		if found {

@@ -24,7 +24,7 @@
 //
 // # Stray logs
 //
-// The log of a partition that still exists is deleted only once its leader has confirmed the records. See strays.go.
+// The log of a partition that still exists is deleted only once its leader has confirmed the records. See package strays.
 //
 // # Missing partition directories
 //

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -42,7 +43,7 @@ func (d *disk) persistPendingLogStarts() error {
 	failed := map[model.Partition]error{}
 	d.persistLogStarts(pending, failed)
 	for _, err := range failed {
-		if !errors.Is(err, ErrUnknown) && !isShortage(err) { // A full disk is logged elsewhere.
+		if !errors.Is(err, ErrUnknown) && !datadir.IsShortage(err) { // A full disk is logged elsewhere.
 			return err
 		}
 	}

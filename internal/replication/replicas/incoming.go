@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
@@ -27,7 +28,7 @@ func (in *incoming) init(d *disk) {
 
 // isIncoming reports whether a reassignment is adding the local replica, which has yet to catch up.
 func (r *Replicas) isIncoming(p *metadata.Partition) bool {
-	return electionView(p).IsBeingCopied(r.opts.Self)
+	return controller.ElectionView(p).IsBeingCopied(r.opts.Self)
 }
 
 // track notes the assignment that a replica has just been given.
@@ -145,7 +146,7 @@ func (d *disk) exemptBytes() (bytes int64) {
 		for _, m := range d.owner.movesTo(o) {
 			bytes += m.size.Load()
 		}
-		bytes += o.strayBytes.Load()
+		bytes += o.owner.strays.Bytes(o)
 	}
 	return bytes
 }

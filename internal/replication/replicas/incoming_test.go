@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -99,7 +100,7 @@ func TestStrayLogsDisplaceNoRecordsOnAFullDisk(t *testing.T) {
 	w.flush()
 	w.assignTo("x", 2)
 	fill()
-	w.wantKept(keptForLeader)
+	w.wantKept(strays.KeptForLeader)
 }
 
 // The target has ten records.

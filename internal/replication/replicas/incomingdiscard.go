@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/strays"
 )
 
 // The target of a move that waits for room is emptied before it lets the disk fill, because it can be copied again. Its last
@@ -36,7 +36,7 @@ func (d *disk) discardWaitingTargets() {
 	for _, o := range d.sameFileSystem() {
 		for _, x := range o.crowdingTargets() {
 			if !o.discardTarget(x, nil) {
-				d.owner.strays.wake.Wake()
+				d.owner.strays.Wake()
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func (r *Replicas) reviewWaitingTargets(ctx context.Context) bool {
 		return false // The image may not show yet that a target joined the ISR before the restart.
 	}
 	var targets []*replica
-	var proofs []*redundancyProof
+	var proofs []*strays.Proof
 	for _, d := range r.disks {
 		for _, x := range d.crowdingTargets() {
 			t := image.TopicByID(x.id)
@@ -67,19 +67,18 @@ func (r *Replicas) reviewWaitingTargets(ctx context.Context) bool {
 				continue
 			}
 			p := t.Partitions[x.ID.Index]
-			if c, err := contentsOf(x.Log(), x.HighWatermark()); err == nil && r.isIncoming(p) && !p.AwaitsElection() {
-				targets, proofs = append(targets, x), append(proofs, newRedundancyProof(strayKey{x.id, x.ID.Index}, c))
+			if c, err := strays.ContentsOf(x.Log(), x.HighWatermark()); err == nil && r.isIncoming(p) && !p.AwaitsElection() {
+				targets, proofs = append(targets, x), append(proofs, strays.NewProof(x.id, x.ID.Index, c))
 			}
 		}
 	}
 	if len(targets) == 0 {
 		return false
 	}
-	r.askLeaders(ctx, image, proofs)
+	r.strays.AskLeaders(ctx, image, proofs)
 	for i, x := range targets {
-		p, proof := image.TopicByID(x.id).Partitions[x.ID.Index], proofs[i]
-		if proof.fate(p) == election.Redundant {
-			x.disk.discardTarget(x, &partition.Position{Epoch: p.LeaderEpoch, End: proof.end, LastEpoch: proof.lastEpoch})
+		if at := proofs[i].RedundantAt(image.TopicByID(x.id).Partitions[x.ID.Index]); at != nil {
+			x.disk.discardTarget(x, at)
 		}
 	}
 	return true

@@ -101,9 +101,9 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bo
 		// The move has renamed its old log, but after a kill the rename may not be durable. Sync it before the note of
 		// the move is cleared.
 		if err := d.dir.SyncEntries(); err != nil {
-			d.failUnlessTransient("sync", err)
+			d.FailUnlessTransient("sync", err)
 		} else {
-			f.disk.failUnlessTransient("forget", f.disk.dir.ClearMovedFrom(p))
+			f.disk.FailUnlessTransient("forget", f.disk.dir.ClearMovedFrom(p))
 		}
 		return true
 	}
@@ -160,12 +160,12 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 	// directories.
 	if ends[best].End != model.NoOffset {
 		if err := best.disk.syncLog(best); err != nil {
-			best.disk.failUnlessTransient("sync", err)
+			best.disk.FailUnlessTransient("sync", err)
 			return []foundLog{best}
 		}
 	}
 	// Use the highest log start offset of all the directories, so that deleted records stay deleted.
-	best.disk.failUnlessTransient("start", best.disk.raiseStart(p, start))
+	best.disk.FailUnlessTransient("start", best.disk.raiseStart(p, start))
 	for _, f := range fs {
 		if f != best {
 			r.retireDuplicate(p, best, f)
@@ -202,19 +202,7 @@ func (d *disk) syncLog(f foundLog) error {
 
 // withLog opens a log, calls do and closes it.
 func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
-	return d.withLogOptions(f.Name, d.logOptions(f.Partition, true), do)
-}
-
-func (d *disk) withLogOptions(name string, o commitlog.Options, do func(*commitlog.Log) error) error {
-	var l *commitlog.Log
-	err := d.dir.WithReserve(func() (err error) {
-		l, err = commitlog.Open(d.dir.FS(), d.dir.LogPath(name), o)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(l), l.Close())
+	return d.dir.WithLog(f.Name, d.logOptions(f.Partition, true), do)
 }
 
 // raiseStart durably raises the log start offset with which a log will be opened.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -471,7 +472,7 @@ func TestJournalIsKeptUntilRestored(t *testing.T) {
 			t.Fatalf("%v, want %v", err, cause)
 		}
 		w.expectRecords(1, 1)
-		if w.fault = nil; isShortage(cause) {
+		if w.fault = nil; datadir.IsShortage(cause) {
 			w.ok(w.disks[0].recoverFromFullDisk())
 		} else {
 			w.ok(w.disks[0].emptyJournal())

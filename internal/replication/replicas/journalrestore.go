@@ -154,7 +154,7 @@ func (j *journalRestore) restoreOne(k datadir.JournalKey, sync bool) error {
 	if id, known, err := d.topicID(p); err != nil || !known || id != k.TopicID {
 		return err // If err is nil, the log was deleted or moved to another disk.
 	}
-	return d.withLogOptions(p.String(), j.withEntries(d.logOptions(p, true), k), func(l *commitlog.Log) error {
+	return d.dir.WithLog(p.String(), j.withEntries(d.logOptions(p, true), k), func(l *commitlog.Log) error {
 		if !sync {
 			return nil
 		}

@@ -86,7 +86,7 @@ func (d *disk) openDeferred(l *deferredLog) {
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: l.topic.ID, err: ErrMissing})
 	case x.err == nil:
-		d.failUnlessTransient("recover", d.syncRecovered([]*replica{x}))
+		d.FailUnlessTransient("recover", d.syncRecovered([]*replica{x}))
 		if err := d.failure(); err != nil { // The disk may have failed before the partition was in the table.
 			x.Fail(err)
 		}

@@ -130,7 +130,7 @@ func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {
 		// Write the checkpoint now. After a crash, its old high watermark would mark the records that replace the
 		// truncated ones as committed.
 		d.checkpoints.markStale(p.ID)
-		d.failUnlessTransient("high watermark checkpoint", d.checkpoints.writeHighWatermarks())
+		d.FailUnlessTransient("high watermark checkpoint", d.checkpoints.writeHighWatermarks())
 	}
 	return err
 }

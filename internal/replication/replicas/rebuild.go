@@ -5,7 +5,9 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -15,7 +17,7 @@ import (
 
 // markBroken notes a replica that failed with err.
 func (d *disk) markBroken(p model.Partition, err error) {
-	if isShortage(err) || d.failure() != nil {
+	if datadir.IsShortage(err) || d.failure() != nil {
 		return
 	}
 	// A replica is rebuilt only once per start, so that a lasting fault does not fill the disk with strays.
@@ -32,7 +34,7 @@ func (r *Replicas) needsRebuild(x *replica, err error, failures int) bool {
 	}
 	// The other replicas have evicted the damaged records to remote storage. This replica would normally evict them too,
 	// but the damage can prevent that.
-	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(deletedError)) && failures > reportRepairAfter
+	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(repair.DeletedError)) && failures > reportRepairAfter
 	_, dirErr := x.disk.dir.FS().Stat(x.Log().Dir())
 	// The repair itself may need an unreadable file, such as an index that it has to continue.
 	isBlocked := vfs.IsUnreadable(err) && failures > reportRepairAfter

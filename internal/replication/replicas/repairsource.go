@@ -7,11 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // repairBytes is how much one repair fetch asks for.
@@ -84,8 +83,8 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 	deletedBelow := to
 	for i, node := range s.replicas {
 		got, theirs, err := s.fetchFrom(ctx, node, from)
-		deleted, _ := errors.AsType[deletedError](err)
-		deletedBelow = min(deletedBelow, deleted.logStart)
+		deleted, _ := errors.AsType[repair.DeletedError](err)
+		deletedBelow = min(deletedBelow, deleted.LogStart)
 		incompatible := lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)
 		if err == nil && incompatible {
 			s.diverged = cmp.Or(s.diverged, &divergence{theirs, node, from, to})
@@ -107,11 +106,6 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 	}
 	return commitlog.Replacement{}, errors.Join(errs...)
 }
-
-// deletedError reports that a replica's log starts above the requested offset.
-type deletedError struct{ logStart model.Offset }
-
-func (e deletedError) Error() string { return fmt.Sprintf("its log start offset is %d", e.logStart) }
 
 // lacksTombstones reports whether log a may have removed a tombstone in [from, to) while log b still has the record
 // that the tombstone deleted.
@@ -162,7 +156,7 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 // fetchFrom sends a repair fetch to one replica. Kafka and earlier Barnabas releases treat it as a consumer fetch:
 // they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
-	p, err := s.owner.fetchForRepair(ctx, node, s.replica.id, s.replica.ID.Index, from, repairBytes)
+	p, err := s.owner.peers().Fetch(ctx, node, s.replica.id, s.replica.ID.Index, from, repairBytes)
 	if err != nil {
 		return got, theirs, err
 	}
@@ -176,38 +170,6 @@ func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from mo
 	}
 	removedEnd := model.Offset(p.RemovedEndOffset)
 	return got, compaction{removedEnd, max(removedEnd, model.Offset(p.CleanedEndOffset))}, err
-}
-
-// fetchForRepair sends a repair fetch for one partition. The other node verifies the batches
-// before it responds, and so finds its own damage there.
-func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, topic model.TopicID, index int32, from model.Offset, maxBytes int32) (*wire.FetchResponsePartitionData, error) {
-	const readCommitted = 1
-	q := wire.NewFetchRequest()
-	q.Repair, q.IsolationLevel, q.SessionEpoch, q.MaxWaitMs, q.MaxBytes = true, readCommitted, -1, 0, maxBytes
-	t := wire.Extend(&q.Topics)
-	t.TopicID = topic
-	p := wire.Extend(&t.Partitions)
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, int64(from), maxBytes
-
-	ctx, cancel := context.WithTimeout(ctx, r.config.Load().Cluster.Fetch.Timeout)
-	defer cancel()
-	response, err := peers.As[*wire.FetchResponse](r.opts.SendBulk(ctx, node, 0, q))
-	switch {
-	case err != nil:
-		return nil, err
-	case response.ErrorCode != 0:
-		return nil, wire.ErrorCode(response.ErrorCode)
-	case len(response.Responses) != 1 || len(response.Responses[0].Partitions) != 1:
-		return nil, errors.New("fetch response without the partition")
-	}
-	data := &response.Responses[0].Partitions[0]
-	if start := model.Offset(data.LogStartOffset); wire.ErrorCode(data.ErrorCode) == wire.OffsetOutOfRange && start > from {
-		return nil, deletedError{start}
-	}
-	if data.ErrorCode != 0 {
-		return nil, wire.ErrorCode(data.ErrorCode)
-	}
-	return data, nil
 }
 
 // wholeBatches returns the leading batches of a fetch response that are complete and have the right checksum, and their

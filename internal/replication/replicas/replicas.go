@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
@@ -91,7 +92,7 @@ type Replicas struct {
 	hasReports atomic.Bool
 
 	moves      moves
-	strays     strayTable
+	strays     *strays.Table
 	fetchers   *fetcher.Manager
 	isrChanges *alterisr.Sender
 	tasks      taskRunner
@@ -137,7 +138,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
 	r.moves.wake = wake.NewSignal()
-	r.strays.init()
+	r.strays = r.newStrayTable()
 	r.initReplication()
 	r.tasks.wake = wake.NewSignal()
 	r.initTiering()
@@ -177,7 +178,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 	}
 	for _, f := range dirs {
 		if f.Kind == datadir.Stray { // The first review drops those that have just been restored.
-			r.strays.add(f.disk, f.Name, nil)
+			r.strays.Add(f.disk, f.Name, nil)
 		}
 	}
 	if reclaimed {
@@ -207,8 +208,8 @@ func (r *Replicas) load(image *metadata.Image) error {
 	}
 	for _, d := range r.disks {
 		if d.failure() == nil {
-			d.failUnlessTransient("marks", d.adoptLogs())
-			d.failUnlessTransient("applied", d.writeApplied(image.End()))
+			d.FailUnlessTransient("marks", d.adoptLogs())
+			d.FailUnlessTransient("applied", d.writeApplied(image.End()))
 			d.recordOwner(image)
 		}
 	}
@@ -392,7 +393,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		r.fetchers.Apply() // Stop fetching before the logs are closed.
 		r.releaseReplicas(toRelease)
 	}
-	r.strays.wake.Wake()
+	r.strays.Wake()
 	r.createAll(image, toCreate)
 	r.notePublished(image)
 	for _, id := range delta.Topics {
@@ -482,11 +483,11 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 			}
 		}
 		if !each {
-			d.failUnlessTransient("create", d.dir.SyncAll())
+			d.FailUnlessTransient("create", d.dir.SyncAll())
 		}
 		// Store the applied offset only after the directories are durable. Otherwise, after a power failure, startup
 		// would treat a missing directory as lost and not as new.
-		d.failUnlessTransient("applied", d.writeApplied(image.End()))
+		d.FailUnlessTransient("applied", d.writeApplied(image.End()))
 		d.io.WakeWriteback() // Wake the writeback, so that it creates a journal file before the first append.
 	}
 }
@@ -512,7 +513,7 @@ func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, 
 	d.uncreated.set(p, true)
 	r.markOffline(d, p, id, err)
 	r.wakeDirReporter()
-	if isShortage(err) {
+	if datadir.IsShortage(err) {
 		d.retryable.set(p, false)
 	}
 }
@@ -552,7 +553,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	})
 	if err != nil {
 		r.markOffline(d, p, id, err)
-		if isShortage(err) {
+		if datadir.IsShortage(err) {
 			d.retryable.set(p, found)
 		}
 		return
@@ -578,9 +579,7 @@ func (r *Replicas) removeTopic(t *metadata.Topic) {
 	for i := range t.Partitions {
 		p := model.Partition{Topic: t.Name, Index: int32(i)}
 		r.awaitRelease(p)
-		for _, s := range r.strays.of(t.ID, p.Index) {
-			s.topicDeleted.Store(true)
-		}
+		r.strays.TopicDeleted(t.ID, p.Index)
 		if x := r.removeReplica(p, t.ID); x != nil {
 			if err := x.disk.retire(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
@@ -635,7 +634,7 @@ func (r *Replicas) Run(ctx context.Context) {
 	all.Go(func() { r.limitProducers(ctx) })
 	all.Go(func() { r.runDirReporter(ctx) })
 	all.Go(func() { r.runAppliedWriter(ctx) })
-	all.Go(func() { r.runStrayReview(ctx) })
+	all.Go(func() { r.strays.Run(ctx, r.reviewWaitingTargets) })
 	all.Go(func() { r.cleaner.run(ctx) })
 	all.Go(func() { r.scrubber.scrubPeriodically(ctx) })
 	all.Go(func() { r.scrubber.repairPending(ctx) })

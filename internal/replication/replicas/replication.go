@@ -6,6 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -44,7 +45,11 @@ func (h fetcherHost) PlanCatchUp(f iosched.CatchUpFetch) iosched.CatchUpPlan {
 
 // RequestVerification sends a repair fetch, which makes the other broker verify the batches that it reads.
 func (h fetcherHost) RequestVerification(ctx context.Context, broker model.NodeID, topic model.TopicID, index int32, from model.Offset) {
-	_, _ = h.fetchForRepair(ctx, broker, topic, index, from, int32(h.config.Load().Cluster.Fetch.MaxBytes))
+	_, _ = h.peers().Fetch(ctx, broker, topic, index, from, int32(h.config.Load().Cluster.Fetch.MaxBytes))
 }
 
 func (h fetcherHost) ReplicaDiscarded() { h.scrubber.stats.Rebuilt.Add(1) }
+
+func (r *Replicas) peers() repair.Peers {
+	return repair.Peers{Send: r.opts.SendBulk, Config: r.config.Load}
+}

@@ -97,7 +97,7 @@ func (r *Replicas) DirStats() []DirStats {
 	all := make([]DirStats, 0, len(r.disks))
 	for _, d := range r.disks {
 		all = append(all, DirStats{
-			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))), StrayBytes: d.strayBytes.Load(),
+			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))), StrayBytes: d.owner.strays.Bytes(d),
 			DeletedSegments: uint64(d.retention.deleted.segments.Load()), DeletedBytes: uint64(d.retention.deleted.bytes.Load()),
 			Percent: d.trimmer.percent.Load(), PercentStuck: d.trimmer.stuck.Load(),
 			PercentSegments: uint64(d.trimmer.dropped.segments.Load()), PercentBytes: uint64(d.trimmer.dropped.bytes.Load()),

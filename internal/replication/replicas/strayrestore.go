@@ -3,12 +3,12 @@ package replicas
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
@@ -153,7 +153,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 		return err
 	}
 	var ok bool
-	if c.stored, ok, err = c.disk.strayCheckpoint(c.Name); err != nil {
+	if c.stored, ok, err = strays.Checkpoint(c.disk.dir, c.Name); err != nil {
 		return err
 	}
 	log := c.stored.Log
@@ -187,7 +187,7 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 		return
 	}
 	if err := d.checkpointClaims(mine); err != nil {
-		d.failUnlessTransient("checkpoint", err)
+		d.FailUnlessTransient("checkpoint", err)
 		return
 	}
 	for _, c := range mine {
@@ -198,11 +198,11 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 		log.Warn("restored stray log, which belongs to a topic again", "topic", c.partition.Topic, "partition", c.partition.Index, "dir", c.path())
 	}
 	if err := d.dir.SyncEntries(); err != nil {
-		d.failUnlessTransient("restore", err)
+		d.FailUnlessTransient("restore", err)
 		return
 	}
 	for _, c := range mine {
-		d.failUnlessTransient("restore", d.dir.ClearStrayCheckpoint(c.partition))
+		d.FailUnlessTransient("restore", d.dir.ClearStrayCheckpoint(c.partition))
 	}
 }
 
@@ -247,24 +247,11 @@ func (c *strayClaim) displace() bool {
 	return true
 }
 
-// strayCheckpoint is like [datadir.Dir.StrayCheckpoint], but also returns options for a log without stored checkpoints.
-func (d *disk) strayCheckpoint(name string) (c datadir.StrayCheckpoint, ok bool, err error) {
-	if c, ok, err = d.dir.StrayCheckpoint(name); !ok {
-		c.Log.WrittenByKafka = true // Open then recovers the whole log, and accepts the gaps that compaction left.
-	}
-	return c, ok, err
-}
-
 // supersedeStrays keeps the stray logs of a replica's partition from being restored. If the replica's directory were lost,
 // one of them would otherwise take its place in the ISR or the ELR.
 func (r *Replicas) supersedeStrays(x *replica, p *metadata.Partition) {
 	if len(p.Replicas) == 1 && x.End() == 0 {
 		return // A stray log may still displace this one.
 	}
-	for _, s := range r.strays.of(x.id, x.ID.Index) {
-		if err := s.disk.dir.MarkSuperseded(s.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.opts.Log.Error("cannot mark a stray log as superseded", "dir", s.path(), "err", err)
-			s.disk.checkDiskError(err)
-		}
-	}
+	r.strays.Supersede(x.id, x.ID.Index)
 }

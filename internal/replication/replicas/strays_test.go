@@ -14,7 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -78,7 +78,7 @@ func (w *fixture) startAdding(topic string) {
 func (w *fixture) wantKept(want ...string) {
 	w.t.Helper()
 	w.now = w.now.Add(time.Minute)
-	w.reviewStrays(w.t.Context())
+	w.strays.Review(w.t.Context())
 	w.ok(w.disks[0].retention.removeNow(true))
 	var reasons []string
 	var bytes int64
@@ -97,13 +97,13 @@ func TestStrayIsDeletedOnlyWithProof(t *testing.T) {
 			leaderEnd := int64(-1)
 			w, mem := tenRecordsFixture(t, &leaderEnd)
 			moveAway(w, mem)
-			w.wantKept(keptForLeader)
+			w.wantKept(strays.KeptForLeader)
 			leaderEnd = 10
 			w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader, m.Isr = -1, []int32{} })
-			w.wantKept(keptForReplicas)
+			w.wantKept(strays.KeptForReplicas)
 			leaderEnd = 9
 			w.assignTo("x", 2)
-			w.wantKept(keptUnique)
+			w.wantKept(strays.KeptUnique)
 			leaderEnd = 10
 			w.assignTo("x", 3)
 			w.wantKept()
@@ -151,7 +151,7 @@ func TestStrayTailIsKeptIfTheLeaderMayHaveLostIt(t *testing.T) {
 		w.wantKept(want...)
 	}
 	f(false, 10)
-	f(true, 10, keptUnique)
+	f(true, 10, strays.KeptUnique)
 	f(true, 12)
 }
 
@@ -171,6 +171,7 @@ func TestCompactionDoesNotHideALossFromAStray(t *testing.T) {
 				fetched(w, wire.Extend(&wire.Extend(&r.Responses).Partitions))
 				return r, nil
 			}
+			w.strays = w.newStrayTable()
 			topic := metadata.Resource{Type: metadata.ResourceTopic, Name: "x"}
 			w.apply(metadata.Record{Message: metadata.ConfigRecord(topic, "cleanup.policy", new(policy))})
 			w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Replicas, m.Isr = []int32{1, 2}, []int32{1, 2} })
@@ -195,14 +196,14 @@ func TestCompactionDoesNotHideALossFromAStray(t *testing.T) {
 		}
 	}
 	f("a gap without a restart", false, 15, batchAt(15, 1))
-	f("a gap", true, 15, batchAt(15, 3), keptUnique)
-	f("a gap that ends with the log", true, 10, batchAt(10, 3), keptUnique)
+	f("a gap", true, 15, batchAt(15, 3), strays.KeptUnique)
+	f("a gap that ends with the log", true, 10, batchAt(10, 3), strays.KeptUnique)
 	f("the last batch", true, 10, batchAt(9, 0))
 	f("a later batch of the same epoch", true, 15, batchAt(12, 0))
 	f("deleted by retention", true, 15, startsAt(10))
-	f("truncated meanwhile", true, 15, startsAt(0), keptForLeader)
+	f("truncated meanwhile", true, 15, startsAt(0), strays.KeptForLeader)
 	policy = "delete"
-	f("a gap from an earlier policy", true, 15, batchAt(15, 3), keptUnique)
+	f("a gap from an earlier policy", true, 15, batchAt(15, 3), strays.KeptUnique)
 }
 
 // A slow disk holds up only those later changes that concern the removed replica.
@@ -225,13 +226,13 @@ func TestPublishDoesNotWaitForARemovedReplica(t *testing.T) {
 			w.create("other", 1)
 			time.AfterFunc(time.Second, func() { close(proceed) })
 			next(w)
-			if len(w.strays.all()) != 1 {
+			if w.strays.Bytes(w.disks[0]) == 0 {
 				t.Error("the next change did not wait for the stray log")
 			}
 			w.wantKept(want...)
 		})
 	}
-	f(func(w *fixture) { w.startAdding("x") }, keptForLeader)
+	f(func(w *fixture) { w.startAdding("x") }, strays.KeptForLeader)
 	f(func(w *fixture) { w.remove("x") })
 }
 
@@ -253,8 +254,8 @@ func TestHungDiskDoesNotHoldUpTheReleasesOfAnother(t *testing.T) {
 		w.assignTo("x", 2)
 		w.assignTo("y", 2)
 		synctest.Wait()
-		if all := w.strays.all(); len(all) != 1 || all[0].disk != w.disks[1] {
-			t.Errorf("got %d stray logs, want the one in /b", len(all))
+		if a, b := w.strays.Bytes(w.disks[0]), w.strays.Bytes(w.disks[1]); a > 0 || b == 0 {
+			t.Errorf("the stray logs have %d and %d bytes, want only the one in /b", a, b)
 		}
 	})
 }
@@ -275,7 +276,7 @@ func TestRemovedReplicaOnAFailingDiskKeepsItsJournaledRecords(t *testing.T) {
 	w.fs = mem.DurableClone(func(string) bool { return true })
 	w.kill()
 	w.start()
-	w.wantKept(keptUnique)
+	w.wantKept(strays.KeptUnique)
 }
 
 func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {
@@ -287,13 +288,13 @@ func TestStrayOutlastsTheCopyingOfItsSuccessor(t *testing.T) {
 	}))
 	w.assignTo("x", 2)
 	w.startAdding("x")
-	w.wantKept(keptForReplicas)
+	w.wantKept(strays.KeptForReplicas)
 	p := w.mustPartition("x", 0)
 	at, err := p.Position()
 	w.ok(err)
 	w.ok(p.Replicate(at, batches, partition.LeaderProgress{HighWatermark: 10}, w.now))
 	w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Isr, m.AddingReplicas = []int32{2, 1}, []int32{} })
-	w.wantKept(keptForReplicas)
+	w.wantKept(strays.KeptForReplicas)
 	w.flush()
 	w.wantKept()
 }
@@ -307,7 +308,7 @@ func TestStrayThatWasNeverSyncedIsNotKeptForGood(t *testing.T) {
 	w.create("x", 1, "durability=os")
 	w.mustAppend("x", 0, 100, 10)
 	w.assignTo("x", 2)
-	segment := w.strays.all()[0].path() + "/00000000000000000000.log"
+	segment := "/a/" + slices.Max(w.files("/a")) + "/00000000000000000000.log"
 	w.kill()
 	batches, err := vfs.ReadFile(mem, segment, 1<<20)
 	w.ok(err)
@@ -315,14 +316,14 @@ func TestStrayThatWasNeverSyncedIsNotKeptForGood(t *testing.T) {
 	w.ok(vfs.WriteFile(mem, segment, batches))
 	w.changePartition("x", func(m *wire.PartitionChangeRecord) { m.Leader = -1 })
 	w.start()
-	w.wantKept(keptForReplicas)
+	w.wantKept(strays.KeptForReplicas)
 	w.assignTo("x", 2)
 	w.wantKept()
 }
 
 // A node is killed before a new replica has its topic id, and the partition moves away. Any other file keeps the directory.
 func TestUnfinishedDirectoryDoesNotBecomeAStray(t *testing.T) {
-	for file, want := range map[string][]string{datadir.PartitionMetaFile + ".tmp": nil, "notes": {keptUnknown}} {
+	for file, want := range map[string][]string{datadir.PartitionMetaFile + ".tmp": nil, "notes": {strays.KeptUnknown}} {
 		w, mem := tenRecordsFixture(t, new(int64(10)))
 		w.create("other", 1) // A single node does not start if all its logs are unknown.
 		w.stop()
@@ -344,7 +345,7 @@ func TestUnreadableStrayIsKeptUntilItsTopicIsDeleted(t *testing.T) {
 		return nil
 	})
 	w.start()
-	w.wantKept(keptUnreadable)
+	w.wantKept(strays.KeptUnreadable)
 	w.remove("x")
 	w.wantKept()
 }
@@ -359,32 +360,14 @@ func TestSupersededStrayIsNotRestored(t *testing.T) {
 	w.assignTo("x", 1)
 	w.mustAppend("x", 0, 100, 20)
 	w.flush()
-	w.wantKept(keptUnique)
+	w.wantKept(strays.KeptUnique)
 	w.stop()
 	w.ok(mem.RemoveAll("/a/x-0"))
 	w.start()
 	if _, err := w.Partition(partitionX0()); !errors.Is(err, ErrMissing) {
 		t.Errorf("got %v, want %v", err, ErrMissing)
 	}
-	w.wantKept(keptForLeader)
+	w.wantKept(strays.KeptForLeader)
 	w.ok(mem.RemoveAll("/a/" + w.KeptStrays()[0].Name))
 	w.wantKept()
-}
-
-func TestWhatALeaderConfirms(t *testing.T) {
-	c := logContents{end: 200, lastEpoch: 3, epochs: []commitlog.EpochStart{{Epoch: 1}, {Epoch: 3, Start: 100}}}
-	f := func(name string, epoch model.Epoch, end model.Offset, isCompacted bool, want model.Offset) {
-		t.Helper()
-		got := c.presumedBy(partition.EpochEnd{Epoch: epoch, End: end}, isCompacted)
-		if got != want {
-			t.Errorf("%s: got %d, want %d", name, got, want)
-		}
-	}
-	f("longer, or deleted by retention", 3, 500, false, 200)
-	f("shorter", 3, 150, false, 150)
-	f("other records of an earlier epoch", 2, 500, false, 100)
-	f("unknown epoch", -1, -1, false, 0)
-	f("epoch removed by compaction", 1, 250, true, 200)
-	f("compaction may hide a divergence", 3, 250, true, 200)
-	f("compacted, with the same end", 3, 200, true, 200)
 }

@@ -52,7 +52,7 @@ func (x *replica) remoteBytes() int64 {
 
 // dropStaleRemote makes a replica forget its uploaded records if tiering has been disabled since they were uploaded.
 func (d *disk) dropStaleRemote(p *partition.Partition) {
-	d.failUnlessTransient("disable tiering", p.Log().DropRemoteUnless(p.Config().Tiering.StorageID))
+	d.FailUnlessTransient("disable tiering", p.Log().DropRemoteUnless(p.Config().Tiering.StorageID))
 }
 
 // configureTiering applies a change of a topic's storage id to a replica whose assignment is p.

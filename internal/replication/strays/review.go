@@ -1,0 +1,209 @@
+package strays
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	// strayPause is the shortest time between reviews, which collects a burst of metadata changes. While nothing changes,
+	// the time doubles up to strayInterval.
+	strayPause    = 100 * time.Millisecond
+	strayInterval = 10 * time.Second
+	// strayGrace is how long a log may wait for other nodes before it is reported. Every move causes a short wait.
+	strayGrace = 30 * time.Second
+)
+
+// The reasons for keeping a stray log.
+const (
+	KeptUnknown     = "its topic is unknown"
+	KeptUnreadable  = "it cannot be read"
+	KeptForReplicas = "its partition has no writable leader, or its new replica on this node is not in sync"
+	KeptForLeader   = "the leader has not confirmed its records"
+	KeptUnique      = "it may have committed records that the leader lacks"
+	KeptAside       = "it has records that were set aside after an unclean election"
+	KeptUndeletable = "it cannot be renamed for deletion"
+)
+
+// strayReview is what the review knows of a stray log. Only the review uses it.
+type strayReview struct {
+	since time.Time
+	proof *Proof // Nil until the log has been read.
+	err   error  // Why the log could not be read or renamed.
+}
+
+// Run reviews the stray logs until ctx ends. Each review begins with reviewOthers, which reports whether it had any logs.
+func (t *Table) Run(ctx context.Context, reviewOthers func(context.Context) bool) {
+	var again <-chan time.Time
+	for wait := strayPause; ; wait = min(2*wait, strayInterval) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.wake:
+			wait = strayPause
+		case <-again:
+		}
+		if again = nil; reviewOthers(ctx) || len(t.all()) > 0 {
+			t.Review(ctx)
+			again = time.After(wait)
+			backoff.Sleep(ctx, strayPause)
+		}
+	}
+}
+
+// Review deletes the stray logs that are redundant, and reports the others.
+func (t *Table) Review(ctx context.Context) {
+	// Take the logs before the image, so that the image is not older than the change that made one of them stray.
+	all := t.all()
+	image := t.opts.Image()
+	unconfirmed := t.settleStrays(ctx, image, all)
+	proofs := make([]*Proof, len(unconfirmed))
+	for i, s := range unconfirmed {
+		proofs[i] = s.review.proof
+	}
+	t.AskLeaders(ctx, image, proofs)
+	t.settleStrays(ctx, t.opts.Image(), unconfirmed)
+}
+
+// settleStrays deletes or keeps each log, and returns those about which the leader must be asked.
+func (t *Table) settleStrays(ctx context.Context, image *metadata.Image, logs []*stray) (unconfirmed []*stray) {
+	redundant := map[Dir][]*stray{}
+	for _, s := range logs {
+		if ctx.Err() != nil {
+			return nil
+		}
+		if _, err := s.dir.Data().FS().Stat(s.path()); errors.Is(err, fs.ErrNotExist) { // An operator has removed it.
+			t.remove(s)
+			continue
+		}
+		why := t.reasonToKeep(image, s)
+		if why == "" {
+			redundant[s.dir] = append(redundant[s.dir], s)
+			continue
+		}
+		if t.reportStray(s, why); why == KeptForLeader {
+			unconfirmed = append(unconfirmed, s)
+		}
+	}
+	for d, some := range redundant {
+		t.deleteStrays(d, some)
+	}
+	return unconfirmed
+}
+
+// reasonToKeep returns why a stray log must not be deleted, or "".
+func (t *Table) reasonToKeep(image *metadata.Image, s *stray) string {
+	topic := image.TopicByID(s.topic)
+	switch {
+	case s.topicDeleted.Load():
+		return ""
+	case topic == nil || int(s.index) >= len(topic.Partitions):
+		return KeptUnknown
+	}
+	p, v := topic.Partitions[s.index], &s.review
+	cfg, err := t.opts.TopicConfig(image, topic.Name)
+	if err == nil && v.proof == nil && (v.err == nil || datadir.IsShortage(v.err)) {
+		var contents *Contents
+		if contents, v.err = s.read(cfg); contents != nil {
+			v.proof = NewProof(s.topic, s.index, contents)
+		}
+	}
+	if err != nil || v.proof == nil {
+		return KeptUnreadable
+	}
+	c := v.proof
+	hasAside := t.opts.Now().Before(c.asideUntil)
+	switch fate := c.fate(p); {
+	case fate == election.AwaitsReplicas, hasAside && p.AwaitsElection():
+		return KeptForReplicas
+	case fate == election.AwaitsConfirmation:
+		return KeptForLeader
+	case fate != election.Redundant:
+		return KeptUnique
+	case c.lastEpoch != model.NoEpoch && t.awaitsOwnReplica(topic, s.index, c.presumed):
+		return KeptForReplicas
+	case p.UncleanEpoch > 0 && hasAside:
+		return KeptAside
+	}
+	return ""
+}
+
+// read recovers a stray log to learn what it holds.
+func (s *stray) read(cfg *config.Topic) (c *Contents, err error) {
+	stored, ok, err := Checkpoint(s.dir.Data(), s.name)
+	if err != nil {
+		return nil, err
+	}
+	o := stored.Log
+	o.KeepStart, o.OpenTxns, o.Mirrored = true, partition.OpenTxnsOf, cfg.Mirror.Mode != config.NeverMirrored
+	o.HighWatermark, o.CommittedIsSynced = stored.HighWatermark, cfg.FsyncAcks
+	err = s.dir.Data().WithLog(s.name, o, func(l *commitlog.Log) (err error) {
+		if !ok { // Any record may have been committed.
+			stored.HighWatermark = l.End()
+		} else if !cfg.FsyncAcks { // A power failure may have taken committed records that were not synced, which is no damage.
+			stored.HighWatermark = min(stored.HighWatermark, max(l.End(), o.RecoveryPoint.Offset, o.KafkaRecoveryPoint))
+		}
+		c, err = ContentsOf(l, stored.HighWatermark)
+		return err
+	})
+	return c, err
+}
+
+// reportStray records why a log is kept, and logs each new reason.
+func (t *Table) reportStray(s *stray, why string) {
+	isWait := why == KeptForReplicas || why == KeptForLeader
+	was := s.keptBecause.Load()
+	if isWait && (t.opts.Now().Sub(s.review.since) < strayGrace || was != nil && *was == KeptUnique) || was != nil && *was == why {
+		return
+	}
+	s.keptBecause.Store(&why)
+	attrs := []any{"dir", s.path(), "bytes", s.bytes, "reason", why}
+	if s.review.err != nil {
+		attrs = append(attrs, "err", s.review.err)
+	}
+	t.opts.Log.Warn("keeping a stray log", attrs...)
+}
+
+// deleteStrays renames stray logs to -delete, and schedules their removal.
+func (t *Table) deleteStrays(d Dir, logs []*stray) {
+	renamed, bytes := map[*stray]string{}, int64(0)
+	for _, s := range logs {
+		name, err := d.Data().RenameStrayForDeletion(s.name, t.opts.Random)
+		if err != nil {
+			s.review.err = err
+			t.reportStray(s, KeptUndeletable)
+			d.CheckError(err)
+			continue
+		}
+		renamed[s], bytes = name, bytes+s.bytes
+	}
+	if len(renamed) == 0 {
+		return
+	}
+	// Sync before any file is removed, so that a power failure cannot leave a part of a log that could be restored.
+	d.FailUnlessTransient("sync", d.Data().SyncEntries())
+	for s, name := range renamed {
+		d.RemoveLater(name)
+		t.remove(s)
+	}
+	t.opts.Log.Info("deleting redundant stray logs", "dir", d.Data().Path(), "logs", len(renamed), "bytes", bytes)
+}
+
+// Checkpoint is like [datadir.Dir.StrayCheckpoint], but also returns options for a log without stored checkpoints.
+func Checkpoint(d *datadir.Dir, name string) (c datadir.StrayCheckpoint, ok bool, err error) {
+	if c, ok, err = d.StrayCheckpoint(name); !ok {
+		c.Log.WrittenByKafka = true // Open then recovers the whole log, and accepts the gaps that compaction left.
+	}
+	return c, ok, err
+}
