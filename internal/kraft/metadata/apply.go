@@ -245,9 +245,9 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 	}
 	b.byName.Delete(t)
 	b.byID.Delete(t)
-	b.configs.Delete(&configs{resource: Resource{ResourceTopic, t.Name}})
-	b.configs.Delete(&configs{resource: mirrorResourceOf(t)})
-	b.configs.Delete(&configs{resource: Resource{ResourcePlacement, t.ID.String()}})
+	for _, r := range resourcesOf(t) {
+		b.configs.Delete(&configs{resource: r})
+	}
 	b.partitionCount -= len(t.Partitions)
 	for _, p := range t.Partitions {
 		b.countAssignment(p, -1)

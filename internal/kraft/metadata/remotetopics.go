@@ -22,7 +22,7 @@ const (
 	// RemoteNew means that the active controller has not yet verified that the cluster owns the remote storage.
 	RemoteNew  RemoteState = "new"
 	RemoteLive RemoteState = "live"
-	// RemoteDeleted means that tiering was disabled or the topic was deleted.
+	// RemoteDeleted means that tiering was disabled or the topic was deleted and is not kept.
 	RemoteDeleted RemoteState = "deleted"
 )
 
@@ -69,7 +69,7 @@ func (i *Image) appendRemoteTopics(all []RemoteTopic, name string, values map[st
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		state := RemoteState(values[key])
-		if i.TopicByID(topic) == nil {
+		if i.TopicByID(topic) == nil && !i.IsKept(topic) {
 			state = RemoteDeleted
 		}
 		if id, err := model.ParseUUID(key); err == nil {
