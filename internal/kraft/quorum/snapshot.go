@@ -90,6 +90,18 @@ type snapshot struct {
 	bootstrapRecords []metadata.Record
 }
 
+// continues reports whether the snapshot is known to follow from an image. A quorum that was restored from backups may have
+// reached a higher offset without ever having the image's topics, but most of its voters have then registered again.
+func (s snapshot) continues(earlier *metadata.Image) bool {
+	unchanged := 0
+	for _, v := range s.voters {
+		if was, is := earlier.Node(v.ID), s.image.Node(v.ID); was != nil && is != nil && was.Epoch == is.Epoch && was.Incarnation == is.Incarnation {
+			unchanged++
+		}
+	}
+	return earlier.End() <= s.image.End() && 2*unchanged > len(s.voters)
+}
+
 // loadSnapshot returns the newest complete snapshot. An incomplete snapshot is skipped: it was being written when
 // the node stopped, and the log still has its records. A complete snapshot that cannot be parsed is an error,
 // because the log that it covers either was deleted or contains the same unparsable records.

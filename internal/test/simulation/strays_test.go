@@ -39,30 +39,42 @@ func TestReturningNodeDeletesItsStraysAndRegainsItsShare(t *testing.T) {
 	})
 }
 
-// The node has the topic's creation only in its metadata log, and learns of the deletion only from a snapshot.
+// The node has the topic's creation only in its metadata log, and learns of the deletion only from a snapshot. If the other
+// voters have restarted, it cannot tell that from a restore of their backups, and keeps the logs.
 func TestTopicDeletedWhileDownLeavesNoStrays(t *testing.T) {
-	withNodes(t, nil, func(c *Cluster, w *writer) {
-		n := c.nodes[2]
-		must(t, w.produce(0), c.Settle())
-		n.crash(powerCut, 0)
-		c.nodes, c.seeds = c.nodes[:2], c.seeds[:2]
-		for _, other := range c.nodes {
-			must(t, other.stop())
-			other.options = []string{"metadata.log.max.record.bytes.between.snapshots=1"}
-		}
-		must(t, c.startTogether(), w.deleteTopic(w.topic))
-		time.Sleep(time.Minute)
-		logs := new(logCapture)
-		c.nodes, n.log = append(c.nodes, n), slog.New(slog.NewTextHandler(logs, nil))
-		n.start(1)
-		must(t, n.await())
-		time.Sleep(3 * time.Minute)
-		left, err := n.disk.ReadDir("/data")
-		must(t, err)
-		if logs.count("a snapshot from the leader") == 0 || slices.ContainsFunc(left, func(i vfs.Info) bool { return strings.HasPrefix(i.Name, w.topic) }) {
-			t.Errorf("the node has %v, and logged:\n%s", left, &logs.text)
-		}
-	})
+	for _, othersRestart := range []bool{false, true} {
+		withNodes(t, nil, func(c *Cluster, w *writer) {
+			restartOthers := func() {
+				for _, other := range c.nodes[:2] {
+					must(t, other.stop())
+					other.options = []string{"metadata.log.max.record.bytes.between.snapshots=1"}
+					other.start(1)
+					must(t, other.await())
+				}
+			}
+			n := c.nodes[2]
+			must(t, w.produce(0))
+			restartOthers()
+			must(t, c.Settle())
+			n.crash(powerCut, 0)
+			if c.nodes, c.seeds = c.nodes[:2], c.seeds[:2]; othersRestart {
+				restartOthers()
+			}
+			must(t, w.deleteTopic(w.topic))
+			time.Sleep(time.Minute)
+			logs := new(logCapture)
+			c.nodes, n.log = append(c.nodes, n), slog.New(slog.NewTextHandler(logs, nil))
+			n.start(1)
+			must(t, n.await())
+			time.Sleep(3 * time.Minute)
+			left, err := n.disk.ReadDir("/data")
+			must(t, err)
+			keepsLogs := slices.ContainsFunc(left, func(i vfs.Info) bool { return strings.HasPrefix(i.Name, w.topic) })
+			if logs.count("a snapshot from the leader") == 0 || keepsLogs != othersRestart {
+				t.Errorf("the others have restarted: %t. The node has %v, and logged:\n%s", othersRestart, left, &logs.text)
+			}
+		})
+	}
 }
 
 // No planner has checked this move, so only its target can keep it from displacing records.
