@@ -71,3 +71,14 @@ func (m *Meter) Latency() time.Duration {
 
 // SlowFor returns for how long most measurements have been slow.
 func (m *Meter) SlowFor() time.Duration { return m.slowFor }
+
+// CountStalls returns how many stalls of a disk to report, given their ends within [StallMemory] in order. They count as one
+// while the next is overdue, so that a disk that has stopped stalling returns to the ISRs, and another stall is a relapse.
+func CountStalls(ends []time.Time, now time.Time) int {
+	for i := 1; i < len(ends); i++ {
+		if now.Sub(ends[len(ends)-1]) <= ends[i].Sub(ends[i-1]) {
+			return len(ends)
+		}
+	}
+	return min(len(ends), 1)
+}

@@ -94,7 +94,7 @@ func (m *Monitor) observe(d *monitoredDir, syncsFileSystem, isShortOfCPU bool, n
 	}
 	l.stalls = slices.DeleteFunc(l.stalls, func(at time.Time) bool { return now.Sub(at) > nodehealth.StallMemory })
 	o := wire.BrokerHeartbeatRequestDiskObservation{
-		Path: d.Path(), BlockedMs: int32(l.blocked.Milliseconds()), Hung: l.blocked > m.HangTime(), Stalls: int16(len(l.stalls)),
+		Path: d.Path(), BlockedMs: int32(l.blocked.Milliseconds()), Hung: l.blocked > m.HangTime(), Stalls: int16(nodehealth.CountStalls(l.stalls, now)),
 	}
 	if now.Sub(l.measuredAt) <= sampleMemory {
 		o.LatencyMicros, o.SlowForMs = l.meter.Latency().Microseconds(), int32(l.meter.SlowFor().Milliseconds())

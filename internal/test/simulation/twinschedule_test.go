@@ -42,6 +42,17 @@ func (f twinFault) cutsLinks() bool {
 	return slices.Contains([]twinFaultKind{twinCut, twinUnevenCut, twinOneLink, twinClosedPort, twinPause}, f.kind)
 }
 
+// The rhythm of a twinStallingDisk.
+const twinStall, twinStallGap = 1500 * time.Millisecond, 2 * time.Second
+
+// seemsOverAt returns when the fault's end can be observed. For a stalling disk, that is when the next stall fails to come.
+func (f twinFault) seemsOverAt() time.Duration {
+	if f.kind == twinStallingDisk {
+		return f.to + twinStall + twinStallGap
+	}
+	return f.to
+}
+
 type period struct{ from, to time.Duration }
 
 func (p period) length() time.Duration { return p.to - p.from }
@@ -160,6 +171,6 @@ func (f twinFault) begin(h *healthRun) (repair func()) {
 	}
 	return map[twinFaultKind]nodeFault{
 		twinCut: cutFromPeers, twinClosedPort: closedToPeers, twinPause: vanished, twinSlowLinks: slowLinks(slowTime),
-		twinHungDisk: hungDisk, twinSlowDisk: slowDisk(slowTime), twinStallingDisk: flapping(hungDisk, 1500*time.Millisecond, 2*time.Second),
+		twinHungDisk: hungDisk, twinSlowDisk: slowDisk(slowTime), twinStallingDisk: flapping(hungDisk, twinStall, twinStallGap),
 	}[f.kind](h, n)
 }
