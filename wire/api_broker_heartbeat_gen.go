@@ -19,6 +19,7 @@ type BrokerHeartbeatRequest struct {
 	Ping                  BrokerHeartbeatRequestPing              // versions 0+, tag 10005
 	Disks                 []BrokerHeartbeatRequestDiskObservation // versions 0+, tag 10006
 	Links                 []BrokerHeartbeatRequestLinkObservation // versions 0+, tag 10007
+	Lags                  []BrokerHeartbeatRequestFollowerLag     // versions 0+, tag 10008
 }
 
 // NewBrokerHeartbeatRequest returns a BrokerHeartbeatRequest with Kafka's defaults.
@@ -68,6 +69,7 @@ func (m *BrokerHeartbeatRequest) Reset() {
 	m.Ping.Reset()
 	m.Disks = m.Disks[:0]
 	m.Links = m.Links[:0]
+	m.Lags = m.Lags[:0]
 }
 
 func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -112,6 +114,9 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		tags++
 	}
 	if len(m.Links) != 0 {
+		tags++
+	}
+	if len(m.Lags) != 0 {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -197,6 +202,17 @@ func (m *BrokerHeartbeatRequest) appendTo(dst []byte, version int16) ([]byte, er
 		}
 		dst = closeTag(dst, start)
 	}
+	if len(m.Lags) != 0 {
+		dst = openTag(dst, 10008)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Lags), true)
+		for i := range m.Lags {
+			if dst, err = m.Lags[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -216,6 +232,7 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 	m.Ping.Reset()
 	m.Disks = m.Disks[:0]
 	m.Links = m.Links[:0]
+	m.Lags = m.Lags[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -293,6 +310,16 @@ func (m *BrokerHeartbeatRequest) readFrom(r *Reader, version int16) {
 			m.Links = sized(r, m.Links, r.arrayLen(true, false, 33))
 			for i := range m.Links {
 				m.Links[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
+		case 10008:
+			end := r.enter(size)
+			m.Lags = sized(r, m.Lags, r.arrayLen(true, false, 13))
+			for i := range m.Lags {
+				m.Lags[i].readFrom(r, version)
 				if r.failed() {
 					return
 				}
@@ -583,6 +610,35 @@ func (m *BrokerHeartbeatRequestLinkObservation) readFrom(r *Reader, version int1
 	m.LatencyMicros = r.Int64()
 	m.SlowForMs = r.Int32()
 	m.UnansweredMs = r.Int32()
+	r.SkipTags()
+}
+
+// BrokerHeartbeatRequestFollowerLag is Kafka's FollowerLag, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestFollowerLag struct {
+	LeaderID   int32 // versions 0+
+	FollowerID int32 // versions 0+
+	LagMs      int32 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestFollowerLag) Reset() {
+	m.LeaderID = 0
+	m.FollowerID = 0
+	m.LagMs = 0
+}
+
+func (m *BrokerHeartbeatRequestFollowerLag) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.LeaderID)
+	dst = AppendInt32(dst, m.FollowerID)
+	dst = AppendInt32(dst, m.LagMs)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestFollowerLag) readFrom(r *Reader, version int16) {
+	m.LeaderID = r.Int32()
+	m.FollowerID = r.Int32()
+	m.LagMs = r.Int32()
 	r.SkipTags()
 }
 

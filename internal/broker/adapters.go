@@ -134,6 +134,7 @@ func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
 		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
 		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove, CutFrom: b.nodeHealth.CutFrom,
+		Lags: b.nodeHealth.Lags,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

@@ -54,6 +54,11 @@ const ours = `{
 			{"name": "LatencyMicros", "type": "int64", "versions": "0+"},
 			{"name": "SlowForMs", "type": "int32", "versions": "0+"},
 			{"name": "UnansweredMs", "type": "int32", "versions": "0+"}
+		]},
+		{"name": "Lags", "type": "[]FollowerLag", "versions": "0+", "taggedVersions": "0+", "tag": 10008, "fields": [
+			{"name": "LeaderId", "type": "int32", "versions": "0+"},
+			{"name": "FollowerId", "type": "int32", "versions": "0+"},
+			{"name": "LagMs", "type": "int32", "versions": "0+"}
 		]}
 	],
 	"BrokerHeartbeatResponse": [

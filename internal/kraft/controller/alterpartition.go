@@ -60,6 +60,7 @@ func (r Rules) alterPartition(
 	}
 	// A leader that is stepping down proposes an unchanged ISR to say that its successor has caught up.
 	v.handedOver = v.SteppingDown && len(v.ISR) == len(v.original.ISR) && len(without(v.ISR, v.original.ISR)) == 0
+	v.lags = nil // The leader knows its successor's progress better than its last ping did.
 	records = v.build()
 	if v.Leader != from {
 		resp.ErrorCode = int16(wire.NewLeaderElected)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -15,6 +16,9 @@ func (v *partitionUpdate) listDemoted(conditions map[model.NodeID]condition) {
 		if cutFrom := conditions[n].cutFrom; len(cutFrom) > 0 && slices.Contains(demoted, n) {
 			demoted = v.avoidCut(demoted, n, cutFrom)
 		}
+	}
+	if nodehealth.KeepsLeader(v.original, conditions[v.Leader].farBehind) {
+		demoted = without(demoted, []model.NodeID{v.Leader})
 	}
 	canCommit := !v.AwaitsElection() && len(v.ISR) >= min(v.minISR, v.ReplicationFactor())
 	v.Demoted = slices.DeleteFunc(slices.Clone(v.Replicas), func(n model.NodeID) bool {

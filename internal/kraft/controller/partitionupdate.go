@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -46,6 +47,7 @@ type electionPolicy struct {
 	handsOver        bool // Every node supports leaders that are stepping down.
 	reports          *LogReports
 	silent, leaving  func(model.NodeID) bool
+	lags             func(leader model.NodeID) nodehealth.Lags
 	onDecision       func(LeaderDecision)
 }
 
@@ -61,7 +63,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
-		of.readOnlyLeaders, of.handsOver, of.leaving = readOnlyLeaders, handsOver, r.isLeaving
+		of.readOnlyLeaders, of.handsOver, of.leaving, of.lags = readOnlyLeaders, handsOver, r.isLeaving, r.Lags
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -128,7 +130,7 @@ func (v *partitionUpdate) electionView() election.Partition {
 // elect updates the ISR, the ELR, the leader and its epoch, and completes a reassignment.
 func (v *partitionUpdate) elect() {
 	was, before := v.original, v.electionView()
-	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver}
+	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lags}
 	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
 	after, d := election.Update(before, event, election.Policy{
 		MinISR: v.minISR, Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,

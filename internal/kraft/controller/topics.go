@@ -36,6 +36,8 @@ type Rules struct {
 	Leaving func(model.NodeID) bool
 	// CutFrom, if not nil, is [nodehealth.Judge.CutFrom].
 	CutFrom func(model.NodeID) []model.NodeID
+	// Lags, if not nil, is [nodehealth.Judge.Lags].
+	Lags func(leader model.NodeID) nodehealth.Lags
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
 	// OnLeaderDecision, if not nil, is called for each decision about a leader. The decision's records are not committed

@@ -50,6 +50,8 @@ type condition struct {
 	isGone, isBack bool
 	// cutFrom is [nodehealth.Judge.CutFrom].
 	cutFrom []model.NodeID
+	// farBehind are the followers of a demoted broker that are [nodehealth.FarBehind], although they have had the time for a handover.
+	farBehind []model.NodeID
 }
 
 // settledHealth is the input for which ApplyHealth last found nothing to do. It saves most scans of the partitions.
@@ -126,8 +128,12 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 		if !b.Fenced {
 			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.isLeaving(b.ID)
 		}
-		if since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause); c.isDemoted && (limit == 0 || !since.IsZero()) {
+		since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause)
+		if c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit
+		}
+		if c.isDemoted && l.rules.Lags != nil && (c.isOverdue || now.Sub(time.UnixMilli(b.Demotion.SinceMillis)) >= limit) {
+			c.farBehind = nodehealth.FarBehind(l.rules.Lags(b.ID))
 		}
 		all[b.ID] = c
 	}

@@ -14,13 +14,18 @@ func (u *update) electByISR() Decision {
 	if len(complete) == 0 {
 		complete = u.ELR
 	}
-	electable := u.avoidingDemoted(func(n model.NodeID) bool { return slices.Contains(complete, n) && u.isLive(n) && !u.refusesToLead(n) })
+	canLead := func(n model.NodeID) bool { return slices.Contains(complete, n) && u.isLive(n) && !u.refusesToLead(n) }
+	electable := u.avoidingDemoted(canLead)
 	prefersFirst := u.event.Preferred && electable(u.Replicas[0])
 	if !prefersFirst && electable(u.before.Leader) {
 		return u.keepLeader()
 	}
 	if i := slices.IndexFunc(u.Replicas, electable); i >= 0 {
-		return Decision{Leader: u.Replicas[i], Reason: FirstComplete}
+		next := u.Replicas[i]
+		if !electable(u.before.Leader) {
+			next = u.leastLagging(next, canLead)
+		}
+		return Decision{Leader: next, Reason: FirstComplete}
 	}
 	last := u.LastKnownELR
 	lastLeaderIsLive := len(last) == 1 && slices.Contains(u.Replicas, last[0]) && u.isLive(last[0])
@@ -38,6 +43,21 @@ func (u *update) electByISR() Decision {
 		return u.await(AwaitAnyReplica, awaited)
 	}
 	return u.await(AwaitComplete, awaited)
+}
+
+// leastLagging returns the given successor, unless another lacks fewer of the leader's acks=1 records. That may be a demoted
+// one, which then hands the records over.
+func (u *update) leastLagging(best model.NodeID, canLead func(model.NodeID) bool) model.NodeID {
+	if u.event.Lags == nil {
+		return best
+	}
+	lags := u.event.Lags(u.before.Leader)
+	for _, n := range u.Replicas {
+		if lags[n] < lags[best] && n != u.before.Leader && canLead(n) && !u.event.Node(n).Silent {
+			best = n
+		}
+	}
+	return best
 }
 
 // keepLeader returns the decision to keep the current leader. If a follower still refuses to truncate its log to the

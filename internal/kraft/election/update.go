@@ -2,6 +2,7 @@ package election
 
 import (
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/invariant"
 	"github.com/barnabas-log/barnabas/model"
@@ -96,6 +97,8 @@ type Event struct {
 	Preferred bool
 	// HandedOver says that the successor of a leader that is stepping down has caught up, or is no longer awaited.
 	HandedOver bool
+	// Lags, if not nil, returns the time span of the acks=1 records that each follower of a leader lacks.
+	Lags func(leader model.NodeID) map[model.NodeID]time.Duration
 }
 
 // update is the work of one call of Update. The embedded Partition becomes the result.

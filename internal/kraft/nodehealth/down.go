@@ -52,7 +52,7 @@ func (j *Judge) Down(image *metadata.Image, usesLeases bool, now time.Time) (out
 		case n.isDown && now.Before(n.recheckAt):
 		case n.hasCrashed:
 			evidence = "its process has crashed"
-		case usesLeases && j.hasLostLease(n, now):
+		case usesLeases && j.hasLostLease(n, now) && !j.isKeptAsLeader(image, b.ID):
 			evidence = "it has been silent for " + describe(now.Sub(n.heardAt))
 		case j.hasLostSession(n, now):
 			evidence = "its session has expired"

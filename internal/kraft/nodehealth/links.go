@@ -93,12 +93,16 @@ func (j *Judge) assumeCuts(image *metadata.Image) {
 }
 
 // rememberCuts adds the other ends of a broker's cut links to cutFrom. If the broker accepts no connections at all, the
-// fault is its own, and any broker that it reaches is a better leader.
+// fault is its own, and any other broker is a better leader.
 func (n *node) rememberCuts(cut, healthy []link) {
 	if n.areCutsAssumed {
 		n.cutFrom, n.areCutsAssumed = nil, false
 	}
 	isReached := slices.ContainsFunc(healthy, func(l link) bool { return l.to == n })
+	if !isReached && len(incomingLinks(n, cut)) > 1 {
+		n.cutFrom = nil
+		return
+	}
 	for _, l := range cut {
 		if peer := l.otherEnd(n).broker.ID; (l.from == n || isReached) && !slices.Contains(n.cutFrom, peer) {
 			n.cutFrom = append(n.cutFrom, peer)
@@ -166,8 +170,12 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
+func incomingLinks(n *node, links []link) []link {
+	return slices.DeleteFunc(slices.Clone(links), func(l link) bool { return l.to != n })
+}
+
 func describeCut(n *node, links []link) string {
-	if incoming := slices.DeleteFunc(slices.Clone(links), func(l link) bool { return l.to != n }); len(incoming) > 0 {
+	if incoming := incomingLinks(n, links); len(incoming) > 0 {
 		return listPeers(n, incoming) + " cannot reach it"
 	}
 	return "it cannot reach " + listPeers(n, links)

@@ -195,7 +195,8 @@ func (v View) yieldsToFollower(p *metadata.Partition) bool {
 }
 
 // isInContact reports whether every possible successor fetches, or else the silent ones are to blame. They are if the
-// controller hears this node and another follower fetches. If there is no other follower, any broker can be the witness.
+// quorum hears this node and another follower fetches. If there is no other follower, any broker can be the witness. A leader
+// that the controller keeps anyway needs no witness.
 func (v View) isInContact(p *metadata.Partition) bool {
 	followers, fetching := len(p.ISR)-1, 0
 	for _, id := range p.ISR {
@@ -206,8 +207,10 @@ func (v View) isInContact(p *metadata.Partition) bool {
 	switch {
 	case fetching == followers:
 		return true
-	case !v.isRecent(v.lease.grantedAt) && v.follows(acksNeedGrant):
+	case !v.isRecent(min(v.lease.grantedAt, v.lease.majorityAt)) && v.follows(acksNeedGrant):
 		return false
+	case nodehealth.KeepsLeader(p, v.lease.FarBehind):
+		return true
 	case followers > 1:
 		return fetching > 0 || !v.follows(acksNeedFollower)
 	}

@@ -17,7 +17,8 @@ import (
 // The intended exceptions are:
 //   - A CommittedRead, such as ListOffsets, may be behind the successor's.
 //   - Without leases, acks=1 loses records as it does on Kafka.
-//   - A leader does not wait for a follower that alone is cut off. If a second fault elects it, it lacks more records.
+//   - A leader does not wait for a follower that alone is cut off. If there is no other, and the leader then loses its session
+//     or its disk, that follower is elected as on Kafka.
 
 type faultKind string
 

@@ -45,6 +45,9 @@ type lease struct {
 	Round
 	until     Instant // Zero while the cluster uses no leases.
 	grantedAt Instant // When the latest grant arrived.
+	// majorityAt is the time since which most voters have answered a ping. A controller goes on granting leases for some
+	// seconds after it has lost its majority.
+	majorityAt Instant
 	// doubtsUntil is set while the node may be losing partitions to a demotion that its metadata does not show. It has a limit,
 	// because no controller may be left to end the doubt.
 	doubtsUntil Instant
@@ -69,14 +72,16 @@ const (
 // Round describes a node that is about to send its pings.
 type Round struct {
 	Disk Disk
-	// NeedsWitness says that a grant alone does not show that the node is connected: the node grants its own lease, or there
-	// are enough brokers to demote it as unreachable.
+	// NeedsWitness says that a grant alone does not show that the node is connected, because there are enough brokers to
+	// demote it as unreachable.
 	NeedsWitness bool
+	// FarBehind is [nodehealth.FarBehind] of the lags that the pings report.
+	FarBehind []model.NodeID
 }
 
 // StartLeases records that the cluster has begun to use leases. The controller allows a full one for the first ping.
 func (s *State) StartLeases(now Instant) {
-	s.lease = lease{until: now + nodehealth.Lease(s.SessionTimeout), grantedAt: now}
+	s.lease = lease{until: now + nodehealth.Lease(s.SessionTimeout), grantedAt: now, majorityAt: now}
 }
 
 // StopLeases records that the cluster no longer uses leases.
@@ -88,6 +93,9 @@ func (s *State) BeginRound(r Round, now Instant) {
 		s.lease.until, s.lease.doubtsUntil = min(s.lease.until, now), now+s.SessionTimeout
 	}
 }
+
+// ReachedMajority records that most voters have answered a ping since the given time.
+func (s *State) ReachedMajority(since Instant) { s.lease.majorityAt = max(s.lease.majorityAt, since) }
 
 // PingResult is the active controller's response to a ping.
 type PingResult struct {

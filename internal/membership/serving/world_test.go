@@ -59,6 +59,7 @@ type machine struct {
 	pingSent                   [brokers]Instant // Of the unanswered pings.
 	isHeartbeating, isFetching bool
 	logEnd, reportsInFlight    int
+	relayed                    []wire.BrokerHeartbeatRequestFollowerLag
 	// What the leader knows of it.
 	contact          Contact
 	fetches, reports Responses
@@ -77,6 +78,12 @@ func newWorld(t *testing.T, s schedule) *world {
 		w.commit(&wire.RegisterBrokerRecord{BrokerID: int32(id)})
 	}
 	w.partition = metadata.Partition{Leader: leader, ISR: s.ISR}
+	created := &wire.PartitionRecord{TopicID: model.UUID{1}, Leader: int32(leader)}
+	for _, id := range s.ISR {
+		created.Replicas, created.Isr = append(created.Replicas, int32(id)), append(created.Isr, int32(id))
+	}
+	w.commit(&wire.TopicRecord{Name: "t", TopicID: created.TopicID})
+	w.commit(created)
 	w.state.Options = Options{Self: leader, SessionTimeout: sessionTimeout, FetchWait: 2 * tick}
 	if w.applyMetadata(); s.UsesLeases {
 		w.state.StartLeases(w.now)
@@ -199,7 +206,7 @@ func (w *world) heartbeat(id model.NodeID) {
 				w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(id), Fenced: -1})
 			}
 			if id == leader && w.has(fullDisk) {
-				w.elect(slices.Min(w.followerEnds()))
+				w.elect(w.leastLaggingEnd())
 			}
 		}
 		return func() {
@@ -213,9 +220,13 @@ func (w *world) heartbeat(id model.NodeID) {
 func (w *world) buildPing(id model.NodeID) *wire.BrokerHeartbeatRequest {
 	millis := func(d time.Duration) int32 { return int32(d.Milliseconds()) }
 	q := &wire.BrokerHeartbeatRequest{BrokerID: int32(id), Disks: []wire.BrokerHeartbeatRequestDiskObservation{{LatencyMicros: 5000}}}
+	q.Lags = w.nodes[id].relayed
 	q.Ping.LeaseMs, q.Ping.ConnectedMs = millis(nodehealth.Lease(sessionTimeout)), millis(time.Hour)
 	if id == leader {
-		round := Round{NeedsWitness: true}
+		round := Round{NeedsWitness: true, FarBehind: nodehealth.FarBehind(w.lags())}
+		for follower, lag := range w.lags() {
+			q.Lags = append(q.Lags, wire.BrokerHeartbeatRequestFollowerLag{LeaderID: int32(leader), FollowerID: int32(follower), LagMs: millis(lag)})
+		}
 		if w.blocked > hangTime {
 			round.Disk = DiskHung
 		} else if w.blocked > hangTime-ContactWindow {
@@ -236,6 +247,9 @@ func (w *world) ping(from, to model.NodeID, q *wire.BrokerHeartbeatRequest) {
 	r, mustApply := PingResult{Sent: w.now}, model.Offset(0)
 	w.nodes[from].pingSent[to] = w.now
 	w.call(from, to, func() func() {
+		if from == leader {
+			w.nodes[to].relayed = q.Lags
+		}
 		if to == leader {
 			w.reachedAt = w.now
 		} else if to == controller && w.judge != nil {
@@ -245,6 +259,7 @@ func (w *world) ping(from, to model.NodeID, q *wire.BrokerHeartbeatRequest) {
 		return func() {
 			if w.nodes[from].pingSent[to] = 0; from == leader {
 				r.IsCaughtUp = w.applied >= mustApply
+				w.state.ReachedMajority(w.now)
 				w.state.ApplyPing(r, w.now)
 			}
 		}
@@ -282,6 +297,29 @@ func (w *world) followerEnds() (ends []int) {
 		ends = append(ends, w.nodes[id].logEnd)
 	}
 	return ends
+}
+
+func (w *world) lags() nodehealth.Lags {
+	lags := nodehealth.Lags{}
+	for _, id := range w.ISR[1:] {
+		if lacking := w.acknowledgedAfter(w.nodes[id].logEnd); len(lacking) > 0 {
+			lags[id] = time.Duration(lacking[len(lacking)-1]-lacking[0]) * tick
+		}
+	}
+	return lags
+}
+
+func (w *world) acknowledgedAfter(end int) []int {
+	kept, _ := slices.BinarySearch(w.acknowledged, end+1)
+	return w.acknowledged[kept:]
+}
+
+// leastLaggingEnd returns the log end offset of the worst follower that the controller may choose.
+func (w *world) leastLaggingEnd() int {
+	lags := w.judge.Lags(leader)
+	return w.nodes[slices.MinFunc(w.ISR[1:], func(a, b model.NodeID) int {
+		return cmp.Or(cmp.Compare(lags[a], lags[b]), cmp.Compare(w.nodes[a].logEnd, w.nodes[b].logEnd))
+	})].logEnd
 }
 
 func (w *world) applyMetadata() {
@@ -323,7 +361,7 @@ func (w *world) applyVerdicts() {
 	for _, o := range w.judge.Down(w.tracker.Image(), w.UsesLeases, w.clock()) {
 		if w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(o.Node), Fenced: 1}); o.Node == leader {
 			w.wasFenced = true
-			w.elect(slices.Min(w.followerEnds()))
+			w.elect(w.leastLaggingEnd())
 		}
 	}
 	policy := nodehealth.Policy{Automatic: w.UsesLeases}
@@ -334,14 +372,15 @@ func (w *world) applyVerdicts() {
 		w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(v.Node), Demotion: wire.BrokerRegistrationChangeRecordDemotion(v.Wire())})
 	}
 	b, p := w.tracker.Image().Broker(leader), &w.partition
-	if p.Leader == leader && p.SteppingDown != b.IsDemoted() {
-		if p.SteppingDown, p.Demoted, w.steppingDownAt = b.IsDemoted(), nil, w.now; p.SteppingDown {
+	yields := b.IsDemoted() && !nodehealth.KeepsLeader(p, nodehealth.FarBehind(w.judge.Lags(leader)))
+	if p.Leader == leader && p.SteppingDown != yields {
+		if p.SteppingDown, p.Demoted, w.steppingDownAt = yields, nil, w.now; p.SteppingDown {
 			p.Demoted = []model.NodeID{leader}
 		}
 		p.PartitionEpoch++
 	}
 	if p.SteppingDown && w.judge.RevokeLease(leader, w.clock()) && w.now-w.steppingDownAt >= nodehealth.HandoverTime(b.Demotion.Cause) {
-		w.elect(slices.Min(w.followerEnds()))
+		w.elect(w.leastLaggingEnd())
 	}
 }
 
@@ -353,12 +392,16 @@ func (w *world) elect(end int) {
 	w.now++
 	w.partition, w.replacedAt = metadata.Partition{Leader: other}, w.now
 	w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(other)}) // It stands for the change of the partition.
-	kept, _ := slices.BinarySearch(w.acknowledged, end+1)
-	lost, limit := len(w.acknowledged)-kept, 0
+	lost, limit := len(w.acknowledgedAfter(end)), 0
 	if w.includes(cutFromAll, cutFromController, receivesNothing, acceptsNothing, paused) {
 		limit = 1 + int(ContactWindow/tick) // One record is on its way when the fault begins.
 	}
-	if isExcepted := !w.UsesLeases || len(w.Faults) > 1 && w.includes(cutFromFollower); lost > limit && !isExcepted {
+	if len(w.Faults) > 1 && w.includes(cutFromFollower) {
+		limit += 4 // The follower may lag by this much before it is far behind.
+	}
+	isLasting := !w.judge.HasSession(leader, w.clock()) || w.has(fullDisk)
+	hasNoOtherCopy := w.includes(cutFromFollower) && end == slices.Max(w.followerEnds())
+	if lost > limit && w.UsesLeases && !(isLasting && hasNoOtherCopy) {
 		w.fail(fmt.Sprint(lost, " lost records"))
 	}
 }

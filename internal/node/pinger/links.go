@@ -31,6 +31,7 @@ type link struct {
 	meter   nodehealth.Meter
 	// unansweredSince is the time of the first ping since the last response, or zero.
 	unansweredSince time.Time
+	answeredAt      time.Time
 	// isCurrent says that the node had its turn in the latest round.
 	isCurrent, isInFlight bool
 	dialing               dialing
@@ -39,7 +40,7 @@ type link struct {
 func (l *link) isSuspect() bool { return !l.unansweredSince.IsZero() || l.meter.SlowFor() > 0 }
 
 // begin starts a round, and returns the links on which to send a ping.
-func (all *links) begin(image *metadata.Image, self, controller model.NodeID, now time.Time) (due []*link) {
+func (all *links) begin(image *metadata.Image, self, controller model.NodeID, voters []model.NodeID, now time.Time) (due []*link) {
 	maps.DeleteFunc(all.to, func(id model.NodeID, l *link) bool { return image.Node(id) == nil || image.Node(id).Epoch != l.epoch })
 	for _, l := range all.to {
 		l.isCurrent = false
@@ -53,8 +54,11 @@ func (all *links) begin(image *metadata.Image, self, controller model.NodeID, no
 		l := all.linkTo(b)
 		l.isCurrent = l.isSuspect() || (i+all.turn)%len(others) < fanOut
 	}
-	if c := image.Node(controller); c != nil && controller != self {
-		all.linkTo(c).isCurrent = true
+	for _, n := range image.Nodes() {
+		isLiveVoter := slices.Contains(voters, n.ID) && (image.Broker(n.ID) == nil || !n.Fenced)
+		if n.ID != self && (n.ID == controller || isLiveVoter) {
+			all.linkTo(n).isCurrent = true
+		}
 	}
 	for _, l := range all.to {
 		switch {
@@ -81,11 +85,29 @@ func (all *links) linkTo(n *metadata.Broker) *link {
 func (all *links) answered(l *link, sent time.Time, peerLeaseMs int32, lease time.Duration) {
 	now := time.Now()
 	l.meter.AddPing(now.Sub(sent), now)
-	l.unansweredSince, l.leaseMs = time.Time{}, peerLeaseMs
+	l.unansweredSince, l.answeredAt, l.leaseMs = time.Time{}, now, peerLeaseMs
 	if now.Sub(all.answeredAt) > lease {
 		all.connectedAt = now
 	}
 	all.answeredAt = now
+}
+
+// majoritySince returns the latest time since which most voters have answered, if they ever have.
+func (all *links) majoritySince(self model.NodeID, voters []model.NodeID, now time.Time) (time.Time, bool) {
+	var times []time.Time
+	for _, id := range voters {
+		if id == self {
+			times = append(times, now)
+		} else if l := all.to[id]; l != nil && !l.answeredAt.IsZero() {
+			times = append(times, l.answeredAt)
+		}
+	}
+	majority := len(voters)/2 + 1
+	if len(times) < majority {
+		return time.Time{}, false
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times[len(times)-majority], true
 }
 
 func (all *links) connectedFor() time.Duration { return all.answeredAt.Sub(all.connectedAt) }

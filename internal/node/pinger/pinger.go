@@ -50,6 +50,7 @@ type Pinger struct {
 	mu         struct {
 		lockorder.Mutex[lockorder.Observations]
 		links
+		relayed relayedLags
 		// controller is the quorum's leader in controllerEpoch. A node whose disk hangs learns of it only from other nodes.
 		controller      model.NodeID
 		controllerEpoch model.Epoch
@@ -60,7 +61,7 @@ type Pinger struct {
 // New returns a Pinger that answers pings. Call Run to send some.
 func New(o Options) *Pinger {
 	p := &Pinger{Options: o, lease: nodehealth.Lease(o.SessionTimeout), replaced: wake.NewSignal(), leaseLost: wake.NewSignal()}
-	p.mu.controller = model.NoNode
+	p.mu.controller, p.mu.relayed = model.NoNode, relayedLags{}
 	return p
 }
 
@@ -83,6 +84,9 @@ func (p *Pinger) Serve(q *wire.BrokerHeartbeatRequest) *wire.BrokerHeartbeatResp
 	resp.Ping.ControllerID, resp.Ping.ControllerEpoch = int32(leader), int32(epoch)
 	if model.NodeID(q.BrokerID) != p.Self {
 		p.Gate.RecordPing()
+		p.mu.Lock()
+		p.mu.relayed.record(q, time.Now())
+		p.mu.Unlock()
 	}
 	if p.Gate.State().UsesLeases() {
 		resp.Ping.LeaseMs = millis(p.lease)
@@ -159,13 +163,14 @@ func (p *Pinger) pingWhileUsed(ctx context.Context) {
 	}
 }
 
-// pingAll completes the report q, and sends it to the controller and to the brokers whose turn it is.
+// pingAll completes the report q, and sends it to the voters and to the brokers whose turn it is.
 func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.BrokerHeartbeatRequest) {
-	now := time.Now()
+	now, lags := time.Now(), p.Gate.Lags()
+	voters, _ := p.Quorum.VoterIDs()
 	p.mu.Lock()
 	p.learnControllerLocked(p.Quorum.Leader())
-	grantsOwnLease := p.mu.controller == p.Self && !p.Quorum.IsSoleVoter()
-	round := serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: grantsOwnLease || len(image.Live()) > 2}
+	q.Lags = p.mu.relayed.report(p.Self, lags, now.Add(-3*p.SessionTimeout)) // Each new controller gives a silent leader a new session.
+	round := serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: len(image.Live()) > 2, FarBehind: nodehealth.FarBehind(lags)}
 	p.Gate.Update(func(s *serving.State) { s.BeginRound(round, p.Gate.At(now)) })
 	if p.mu.isHung = round.Disk == serving.DiskHung; !p.mu.isHung {
 		p.isReplaced.Store(false)
@@ -174,11 +179,11 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 	if !q.Ping.HoldsLease && !p.mu.isHung {
 		p.leaseLost.Wake()
 	}
-	due, controller := p.mu.begin(image, p.Self, p.mu.controller, now), p.mu.controller
+	due, controller := p.mu.begin(image, p.Self, p.mu.controller, voters, now), p.mu.controller
 	p.mu.Unlock()
 	for _, l := range due {
 		role := config.InterBrokerRole
-		if l.node == controller { // Like Kafka's broker session, the lease depends only on the controller listener.
+		if l.node == controller || image.Broker(l.node) == nil { // Like Kafka's broker session, the lease depends only on the controller listener.
 			role = config.ControllerRole
 		}
 		p.sending.Go(func() { p.ping(ctx, role, l, q) })
@@ -205,6 +210,10 @@ func (p *Pinger) ping(ctx context.Context, role config.Roles, l *link, q *wire.B
 func (p *Pinger) applyResult(r *wire.BrokerHeartbeatResponsePingResult, sent time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	voters, _ := p.Quorum.VoterIDs()
+	if since, ok := p.mu.majoritySince(p.Self, voters, time.Now()); ok {
+		p.Gate.Update(func(s *serving.State) { s.ReachedMajority(p.Gate.At(since)) })
+	}
 	p.learnControllerLocked(model.NodeID(r.ControllerID), model.Epoch(r.ControllerEpoch))
 	switch {
 	case model.Epoch(r.ControllerEpoch) < p.mu.controllerEpoch:

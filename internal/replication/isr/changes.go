@@ -47,6 +47,7 @@ type followerState struct {
 	goalSetAt  time.Time
 	// rejectedAt is when the controller last rejected adding the peer to the ISR.
 	rejectedAt time.Time
+	acks       ackProgress
 }
 
 // joinTimeout is how long a replica that is about to join the ISR may hold back the high watermark. It is also the
@@ -60,7 +61,7 @@ func (r *Replica) assign(in Assigned) {
 		r.beginHandover(in.ReceivedAt)
 	}
 	if was.Leader != in.Leader {
-		r.resendableEnd = 0
+		r.resendableEnd, r.lastEarlyAck = 0, earlyAck{}
 	}
 	known := r.followers
 	var lagging []followerState // Followers that were already lagging.
@@ -89,7 +90,7 @@ func (r *Replica) assign(in Assigned) {
 			p = known[i]
 		}
 		if i := slices.IndexFunc(lagging, func(p followerState) bool { return p.ID == id }); i >= 0 {
-			p.lastCaughtUp = lagging[i].lastCaughtUp // Otherwise each new epoch would reset a hung follower's lag timer.
+			p.lastCaughtUp, p.acks = lagging[i].lastCaughtUp, lagging[i].acks // Otherwise each new epoch would reset a hung follower's lag timer.
 		}
 		p.inISR, p.joining = slices.Contains(in.ISR, id), p.joining && !changed
 		p.demoted = slices.Contains(in.Demoted, id)
@@ -126,7 +127,9 @@ func (r *Replica) recordFetch(in FollowerFetched) {
 	case has >= r.end:
 		p.lastCaughtUp = in.Now
 	case p.goalOffset != model.NoOffset && has >= p.goalOffset:
-		p.lastCaughtUp = p.goalSetAt
+		if p.goalSetAt.After(p.lastCaughtUp) { // The goal of an idle partition is older than its latest append.
+			p.lastCaughtUp = p.goalSetAt
+		}
 	case p.goalOffset != model.NoOffset:
 		return
 	}

@@ -120,6 +120,7 @@ type Replica struct {
 	electionOffset model.Offset
 	handover       handover
 	resendableEnd  model.Offset // See [Replica.NoteResendable].
+	lastEarlyAck   earlyAck
 	// minLogStart is the log start offset that a follower needs to join the ISR.
 	minLogStart   model.Offset
 	now           time.Time       // The latest time seen in an input.

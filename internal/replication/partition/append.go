@@ -37,6 +37,8 @@ type Appended struct {
 type AppendOptions struct {
 	// AcksAll rejects the batch if the ISR is below min.insync.replicas.
 	AcksAll bool
+	// AcksEarly says that the batch is acknowledged before it is committed, unless [Appended.AwaitsCommit].
+	AcksEarly bool
 	// ExpectsResponse says that the batch is from a Produce request, whose handler deals with a [PausedError]. A batch
 	// with acks=0 is never paused, because its producer would not send it again to the successor.
 	ExpectsResponse bool
@@ -68,7 +70,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 		return Appended{}, err
 	}
 	check := producerstate.CheckOptions{Guard: o.Guard, FollowsRejected: o.FollowsRejected}
-	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, expectsResponse: o.ExpectsResponse, epoch: model.NoEpoch, check: check}, now)
+	a, err := p.append(b, appendConditions{acksAll: o.AcksAll, acksEarly: o.AcksEarly, expectsResponse: o.ExpectsResponse, epoch: model.NoEpoch, check: check}, now)
 	if cfg.LogAppendTime && !a.Duplicate {
 		a.LogAppendTime = info.MaxTimestamp
 	}
@@ -77,7 +79,7 @@ func (p *Partition) AppendWith(b record.Batch, o AppendOptions, now time.Time) (
 
 // appendConditions are the preconditions of an append.
 type appendConditions struct {
-	acksAll, expectsResponse bool
+	acksAll, acksEarly, expectsResponse bool
 
 	epoch model.Epoch // The expected leader epoch, or NoEpoch.
 	check producerstate.CheckOptions
@@ -203,6 +205,10 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	p.afterAppendLocked(a.End, int64(len(b)), int64(b.Count()), now, w)
 	if isResendable {
 		p.mu.replica.NoteResendable()
+	}
+	if t.acksEarly && !a.AwaitsCommit {
+		p.mu.replica.NoteEarlyAck()
+		p.publishLagsLocked()
 	}
 	return a, nil
 }

@@ -20,6 +20,7 @@ func (p *Partition) recordFollowerFetch(w *ReadRequest) (State, error) {
 		p.mu.Lock()
 	}
 	s, hasProposal := p.stateLocked(), p.mu.replica.CanExpandISR() || p.mu.replica.CanStepDown()
+	p.reviewLagsLocked()
 	p.mu.Unlock()
 	if hasProposal {
 		p.Disk().ISRChangeReady(p)

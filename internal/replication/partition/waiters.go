@@ -98,6 +98,7 @@ func (w *wakeList) add(waker Waker) {
 
 // unlock releases the lock, and then calls the collected wakers.
 func (p *Partition) unlock(w *wakeList) {
+	p.reviewLagsLocked()
 	p.mu.Unlock()
 	for _, waker := range w.list {
 		waker.Wake()

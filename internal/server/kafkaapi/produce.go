@@ -261,7 +261,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	acks, kind := p.acks, serving.Write
 	if acks == 1 && replica.Config().AcksOneAsAll {
 		acks = acksAll
-	} else if acks == 1 {
+	} else if acks == 1 && !replica.Config().SyncEach {
 		kind = serving.LeaderWrite
 	}
 	answer := h.askToWrite(kind, replica, t)
@@ -282,6 +282,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	}
 	earlier := p.state.rejected.takeBefore(w)
 	o := partition.AppendOptions{AcksAll: acks == acksAll, ExpectsResponse: acks != 0, FollowsRejected: earlier != wire.None}
+	o.AcksEarly = kind == serving.LeaderWrite && answer == serving.Serve
 	if batch.IsTransactional() {
 		if o.Guard, err = x.verdicts.of(t.Name, in.Index); err != nil {
 			return err
@@ -307,8 +308,10 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	traffic := h.stats.topics.of(t.Name)
 	traffic.ProducedBytes.Add(uint64(size))
 	traffic.ProducedRecords.Add(uint64(at.End - at.Base))
-	if replica.Config().SyncEach || at.AwaitsCommit {
+	if at.AwaitsCommit {
 		kind = serving.Write
+	} else if o.AcksEarly {
+		h.gate.WatchLags(replica)
 	}
 	// The append may have waited for a disk for longer than a failover takes, so the first answer is not enough.
 	if acks == 0 || kind == serving.LeaderWrite && answer == serving.Serve && h.askToWrite(kind, replica, t) == serving.Serve {

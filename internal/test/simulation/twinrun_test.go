@@ -150,7 +150,7 @@ func (r *twinRun) addProducer(kind producerKind, partitions ...int) *twinProduce
 
 func (r *twinRun) startProducers() {
 	// Each kind of producer writes to every partition, because the two runs may fence different ends of a cut link.
-	must(r.t, r.addProducer(transactionalProducer, []int{0, 1, 2, 3}[:len(r.nodes)]...).begin())
+	must(r.t, r.addProducer(transactionalProducer, []int{0, 1, 2, 3, 4}[:len(r.nodes)]...).begin())
 	var producing, refreshing sync.WaitGroup
 	load, endLoad := context.WithCancel(context.Background())
 	refreshes, endRefreshes := context.WithCancel(context.Background())

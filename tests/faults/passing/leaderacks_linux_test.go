@@ -176,6 +176,24 @@ func TestCutOffLeaderStopsAcknowledging(t *testing.T) {
 	p.expectLoss(during, 110) // Half a second has 50. On a busy machine, the followers may also lack the 50 from before the cut.
 }
 
+func TestFollowerThatWasCutOffFirstIsNotElected(t *testing.T) {
+	t.Parallel()
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startLedPartition(t, 3)
+	during := p.writeDuring(func() {
+		p.bothWays(p.net.Drop, p.leader, p.follower)
+		time.Sleep(1500 * time.Millisecond)
+		p.bothWays(p.net.Drop, p.leader, p.controller)
+		time.Sleep(time.Second)
+	})
+	p.commitRecord(p.follower, p.controller)
+	p.bothWays(p.net.Restore, p.leader, p.follower)
+	p.bothWays(p.net.Restore, p.leader, p.controller)
+	p.expectLoss(during, 110) // As in TestCutOffLeaderStopsAcknowledging.
+}
+
 // Only the disk of the metadata log is frozen, because a frozen file system also blocks appends, which a hung sync does not.
 func TestStalledLeaderLosesNoRecord(t *testing.T) {
 	t.Parallel()

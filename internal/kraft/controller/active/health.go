@@ -63,6 +63,12 @@ func (h *Health) CutFrom(id model.NodeID) (peers []model.NodeID) {
 	return peers
 }
 
+// Lags implements [controller.Rules.Lags].
+func (h *Health) Lags(leader model.NodeID) (lags nodehealth.Lags) {
+	h.with(func(j *nodehealth.Judge) { lags = j.Lags(leader) })
+	return lags
+}
+
 // IsLeaving implements [controller.Rules.Leaving].
 func (h *Health) IsLeaving(id model.NodeID) (yes bool) {
 	h.with(func(j *nodehealth.Judge) { yes = j.IsLeaving(id) })

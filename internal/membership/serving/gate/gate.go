@@ -4,6 +4,7 @@ package gate
 
 import (
 	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,7 @@ type Gate struct {
 	state     atomic.Pointer[serving.State]
 	contacts  atomic.Pointer[map[model.NodeID]*contact] // Copied when a broker is added.
 	reachedAt latest
+	lagging   sync.Map // A set of LedPartition.
 }
 
 type contact struct{ fetchedAt, followedAt, respondedAt latest }

@@ -1,0 +1,45 @@
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+)
+
+// A leader acknowledges without its first successor, which is cut off, and then has a fault of its own. Node 1 is the
+// controller, so its successor knows the lags only from other nodes.
+func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
+	f := func(replicas, leader int, second twinFaultKind, lasts time.Duration, atMost int) {
+		t.Helper()
+		const first, later = 3 * time.Second, 4700 * time.Millisecond
+		s := twinSchedule{replicas: replicas, minISR: replicas - 1, replicationMode: "isr", faults: []twinFault{
+			{twinOneLink, leader - 1, leader % 3, period{first, later + lasts}}, {second, leader - 1, 0, period{later, later + lasts}},
+		}}
+		if o := s.run(t, seeds.One(t), true); o.producers[acksOneProducer].lost > atMost {
+			t.Errorf("%v: %v", s, o)
+		}
+	}
+	const halfASecond = 3
+	for leader := 1; leader <= 2; leader++ {
+		f(3, leader, twinCut, 3*time.Second, halfASecond)
+		f(3, leader, twinCut, 15*time.Second, halfASecond)
+		f(2, leader, twinCut, 5*time.Second, halfASecond)
+	}
+	f(3, 2, twinKill, 3*time.Second, 1)
+	f(3, 2, twinHungDisk, 3500*time.Millisecond, 0)
+	f(2, 2, twinHungDisk, 3500*time.Millisecond, 0)
+}
+
+// The controller goes on granting leases on the smaller side of a cut, until it misses its majority.
+func TestLeaderThatIsCutOffWithTheControllerStopsAcknowledging(t *testing.T) {
+	s := twinSchedule{racks: "abcde", replicas: 3, minISR: 2, replicationMode: "isr"}
+	for node := range 2 {
+		for peer := 2; peer < 5; peer++ {
+			s.faults = append(s.faults, twinFault{twinOneLink, node, peer, period{3 * time.Second, 18 * time.Second}})
+		}
+	}
+	if o := s.run(t, seeds.One(t), true); o.producers[acksOneProducer].lost > 3 {
+		t.Error(o)
+	}
+}
