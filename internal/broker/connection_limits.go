@@ -114,6 +114,9 @@ func (l *connectionLimits) perIPOverrides(cfg *config.Broker, unknown map[string
 
 // ipQuotas returns the connection rate quotas by IP address.
 func (l *connectionLimits) ipQuotas(image *metadata.Image, unknown map[string]bool) quota.Limits {
+	if l.broker.config.LockoutRecovery {
+		return quota.Limits{}
+	}
 	if limits, ok := image.AddressLimits(); ok {
 		return limits
 	}

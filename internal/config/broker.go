@@ -30,6 +30,8 @@ type Broker struct {
 
 	AutoCreateTopics      bool
 	DeleteTopics          bool
+	StateTopicProtection  bool
+	LockoutRecovery       bool
 	NumPartitions         int32
 	ReplicationFactor     int16 // default.replication.factor
 	ReplicationGiven      bool  // set explicitly; otherwise the default depends on the cluster size
@@ -101,6 +103,7 @@ type Broker struct {
 	static          map[string]string // file, environment and flags
 	clusterDefaults map[string]string // dynamic cluster-wide defaults
 	dynamic         map[string]string // dynamic per-broker settings
+	withIgnored     *Broker           // see described
 	origin          origin
 	memoryBytes     int64
 	topicEntries    []Entry // for a topic without overrides: see describeTopics
@@ -123,9 +126,13 @@ func (l Listener) String() string { return l.Name + "://" + l.Address() }
 // WithDynamic returns the configuration with per-broker and cluster-wide dynamic settings applied over the static
 // ones. Unparsable settings are ignored. An error is an [*InvalidError] about conflicting values.
 func (b *Broker) WithDynamic(broker, all map[string]string) (*Broker, error) {
-	n, err := newBroker(b.static, Readable(all, false), Readable(broker, true), b.memoryBytes)
+	all, broker = Readable(all, false), Readable(broker, true)
+	n, err := newBroker(b.static, b.applicable(all), b.applicable(broker), b.memoryBytes)
 	if err != nil {
 		return nil, err
+	}
+	if b.LockoutRecovery {
+		n.withIgnored = &Broker{static: b.static, clusterDefaults: all, dynamic: broker}
 	}
 	n.NodeIDGiven, n.origin = b.NodeIDGiven, b.origin
 	return n, nil
@@ -267,6 +274,7 @@ func (b *Broker) fillNumbers() {
 	secret, _ := b.value("mirror.credentials.secret")
 	b.MirrorSecret = secret.text
 	b.DeleteTopics = b.bool("delete.topic.enable")
+	b.StateTopicProtection, b.LockoutRecovery = b.bool(StateTopicProtectionKey), b.bool(LockoutRecoveryKey)
 	b.NumPartitions = int32(b.int("num.partitions"))
 	b.ReplicationFactor = int16(b.int("default.replication.factor"))
 	b.ReplicationGiven = b.intIfGiven("default.replication.factor") >= 0

@@ -114,6 +114,10 @@ func topicLifecycleRows() []row {
 			"Creates a topic when a client requests its metadata and allows auto-creation.",
 		},
 		{
+			"state.topic.protection", Boolean, "true", nil, ours | weakens, works,
+			"Makes the controller reject changes that would corrupt the topics with group offsets, transactions, share state and the built-in registry's schemas.",
+		},
+		{
 			"delete.topic.enable", Boolean, "true", nil, readOnly, works,
 			"Allows topics to be deleted.",
 		},

@@ -380,7 +380,7 @@ func consumerGroupRows() []row {
 			"Interval between checks for expired offsets.",
 		},
 		{
-			"offsets.retention.minutes", Int, "10080", atLeast(1), readOnly, works,
+			"offsets.retention.minutes", Int, "10080", atLeast(1), readOnly | deletes, works,
 			"Retention time of an empty group's committed offsets, in minutes.",
 		},
 		{

@@ -62,27 +62,27 @@ func listenerRows() []row {
 			"Listener for inter-broker connections.",
 		},
 		{
-			"listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", nil, perBroker, works,
+			"listener.security.protocol.map", String, "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT", nil, perBroker | locksOut, works,
 			"Security protocol of each listener name.",
 		},
 		{
-			"listeners", List, "PLAINTEXT://:9092", someDistinct, perBroker, works,
+			"listeners", List, "PLAINTEXT://:9092", someDistinct, perBroker | locksOut, works,
 			"Addresses to listen on, as NAME://host:port. If unset, barnabas serve uses 127.0.0.1:9092, which other machines cannot reach. Listeners can be added and removed at runtime; a changed address applies at the next start.",
 		},
 		{
-			"max.connection.creation.rate", Int, "2147483647", atLeast(0), 0, works,
+			"max.connection.creation.rate", Int, "2147483647", atLeast(0), locksOut, works,
 			"Maximum new connections per second.",
 		},
 		{
-			"max.connections", Int, "2147483647", atLeast(0), 0, works,
+			"max.connections", Int, "2147483647", atLeast(0), locksOut, works,
 			"Maximum open connections of the broker.",
 		},
 		{
-			"max.connections.per.ip", Int, "2147483647", atLeast(0), 0, works,
+			"max.connections.per.ip", Int, "2147483647", atLeast(0), locksOut, works,
 			"Maximum open connections from one address.",
 		},
 		{
-			"max.connections.per.ip.overrides", String, "", nil, 0, works,
+			"max.connections.per.ip.overrides", String, "", nil, locksOut, works,
 			"Limits of open connections for single addresses, as host:limit.",
 		},
 		{

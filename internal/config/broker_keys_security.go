@@ -126,7 +126,7 @@ func saslRows() []row {
 			"Delay before a connection is closed after failed authentication.",
 		},
 		{
-			"connections.max.reauth.ms", Long, "0", nil, readOnly, works,
+			"connections.max.reauth.ms", Long, "0", nil, readOnly | locksOut, works,
 			"Maximum session lifetime before a client must re-authenticate; 0 means no limit.",
 		},
 		{
@@ -150,11 +150,11 @@ func saslRows() []row {
 			"Java class of the SASL client callback handler.",
 		},
 		{
-			"sasl.enabled.mechanisms", List, "GSSAPI", distinct(), perBroker, partial,
+			"sasl.enabled.mechanisms", List, "GSSAPI", distinct(), perBroker | locksOut, partial,
 			"SASL mechanisms that clients may use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, not yet GSSAPI.",
 		},
 		{
-			"sasl.jaas.config", Password, null, nil, perBroker, partial,
+			"sasl.jaas.config", Password, null, nil, perBroker | locksOut, partial,
 			"JAAS configuration, as listener.name.NAME.MECHANISM.sasl.jaas.config: the users of PLAIN, and this node's own credentials.",
 		},
 		{
@@ -226,7 +226,7 @@ func saslRows() []row {
 			"SASL mechanism with which nodes authenticate on controller.listener.names: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, not yet GSSAPI.",
 		},
 		{
-			"sasl.mechanism.inter.broker.protocol", String, "GSSAPI", nil, perBroker, partial,
+			"sasl.mechanism.inter.broker.protocol", String, "GSSAPI", nil, perBroker | locksOut, partial,
 			"SASL mechanism for inter-broker authentication: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, not yet GSSAPI. A change applies at the next start.",
 		},
 		{
@@ -234,7 +234,7 @@ func saslRows() []row {
 			"Java class of the SASL server callback handler.",
 		},
 		{
-			"sasl.server.max.receive.size", Int, "524288", nil, readOnly, works,
+			"sasl.server.max.receive.size", Int, "524288", nil, readOnly | locksOut, works,
 			"Maximum size of one SASL message.",
 		},
 		{
@@ -260,23 +260,23 @@ func tlsRows() []row {
 			"Allows a dynamically updated keystore to drop subject alternative names of the old one.",
 		},
 		{
-			"ssl.cipher.suites", List, "", distinct(), perBroker, works,
+			"ssl.cipher.suites", List, "", distinct(), perBroker | locksOut, works,
 			"Cipher suites for TLS 1.2. Suites that Go lacks or considers insecure are dropped if at least one remains. TLS 1.3 always uses its three suites.",
 		},
 		{
-			"ssl.client.auth", String, "none", oneOf("required", "requested", "none"), perBroker, works,
+			"ssl.client.auth", String, "none", oneOf("required", "requested", "none"), perBroker | locksOut, works,
 			"Whether a client certificate (mTLS) is required, requested or not used.",
 		},
 		{
-			"ssl.crl.location", String, null, nil, perBroker | ours, works,
+			"ssl.crl.location", String, null, nil, perBroker | ours | locksOut, works,
 			"File with certificate revocation lists, in PEM or DER. Listed certificates of clients and nodes are rejected, and their connections closed, within seconds of a change.",
 		},
 		{
-			"ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3", distinct(), perBroker, works,
+			"ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3", distinct(), perBroker | locksOut, works,
 			"TLS versions that are offered.",
 		},
 		{
-			"ssl.endpoint.identification.algorithm", String, "https", nil, perBroker, works,
+			"ssl.endpoint.identification.algorithm", String, "https", nil, perBroker | locksOut, works,
 			"Hostname verification for inter-broker TLS connections: https turns it on, empty turns it off.",
 		},
 		{
@@ -284,7 +284,7 @@ func tlsRows() []row {
 			"Java class that creates TLS engines.",
 		},
 		{
-			"ssl.key.password", Password, null, nil, perBroker, works,
+			"ssl.key.password", Password, null, nil, perBroker | locksOut, works,
 			"Password of the private key.",
 		},
 		{
@@ -292,31 +292,31 @@ func tlsRows() []row {
 			"Java's key manager algorithm.",
 		},
 		{
-			"ssl.keystore.certificate.chain", Password, null, nil, perBroker, works,
+			"ssl.keystore.certificate.chain", Password, null, nil, perBroker | locksOut, works,
 			"Certificate chain in PEM.",
 		},
 		{
-			"ssl.keystore.key", Password, null, nil, perBroker, works,
+			"ssl.keystore.key", Password, null, nil, perBroker | locksOut, works,
 			"Private key in PEM.",
 		},
 		{
-			"ssl.keystore.location", String, null, nil, perBroker, works,
+			"ssl.keystore.location", String, null, nil, perBroker | locksOut, works,
 			"File with the key and its certificates (PEM, PKCS12 or JKS), or a directory with tls.key and tls.crt. It is reloaded within seconds of a change.",
 		},
 		{
-			"ssl.keystore.password", Password, null, nil, perBroker, works,
+			"ssl.keystore.password", Password, null, nil, perBroker | locksOut, works,
 			"Password of the keystore.",
 		},
 		{
-			"ssl.keystore.type", String, "JKS", nil, perBroker, partial,
+			"ssl.keystore.type", String, "JKS", nil, perBroker | locksOut, partial,
 			"Format of the keystore. It is detected from the file, regardless of this setting.",
 		},
 		{
-			"ssl.principal.mapping.rules", String, "DEFAULT", nil, readOnly, works,
+			"ssl.principal.mapping.rules", String, "DEFAULT", nil, readOnly | locksOut, works,
 			"Rules that map a client certificate to a principal, such as RULE:^CN=(.*?),OU=Castle$/$1/L,DEFAULT. The first match applies; DEFAULT uses the whole distinguished name.",
 		},
 		{
-			"ssl.protocol", String, "TLSv1.3", nil, perBroker, works,
+			"ssl.protocol", String, "TLSv1.3", nil, perBroker | locksOut, works,
 			"With TLSv1.2, a node does not use TLS 1.3 for the connections that it opens to other nodes.",
 		},
 		{
@@ -332,19 +332,19 @@ func tlsRows() []row {
 			"Java's trust manager algorithm.",
 		},
 		{
-			"ssl.truststore.certificates", Password, null, nil, perBroker, works,
+			"ssl.truststore.certificates", Password, null, nil, perBroker | locksOut, works,
 			"Trusted certificates in PEM.",
 		},
 		{
-			"ssl.truststore.location", String, null, nil, perBroker, works,
+			"ssl.truststore.location", String, null, nil, perBroker | locksOut, works,
 			"File of the trusted certificates.",
 		},
 		{
-			"ssl.truststore.password", Password, null, nil, perBroker, works,
+			"ssl.truststore.password", Password, null, nil, perBroker | locksOut, works,
 			"Password of the truststore.",
 		},
 		{
-			"ssl.truststore.type", String, "JKS", nil, perBroker, partial,
+			"ssl.truststore.type", String, "JKS", nil, perBroker | locksOut, partial,
 			"Format of the truststore. It is detected from the file, regardless of this setting.",
 		},
 	}
@@ -354,7 +354,7 @@ func tlsRows() []row {
 func authorizationRows() []row {
 	return []row{
 		{
-			"allow.everyone.if.no.acl.found", Boolean, "false", nil, readOnly | internal, works,
+			"allow.everyone.if.no.acl.found", Boolean, "false", nil, readOnly | internal | locksOut, works,
 			"Allows all users to access resources that have no ACL.",
 		},
 		{
@@ -362,7 +362,7 @@ func authorizationRows() []row {
 			"Java class that may veto changes of configuration.",
 		},
 		{
-			"authorizer.class.name", String, "", authorizers, readOnly, works,
+			"authorizer.class.name", String, "", authorizers, readOnly | locksOut, works,
 			"Authorizer: " + StandardAuthorizer + " enforces the ACLs of barnabas acl and kafka-acls. Without an authorizer, every connected client may do everything.",
 		},
 		{
@@ -374,7 +374,11 @@ func authorizationRows() []row {
 			"Java class that derives the principal of a connection.",
 		},
 		{
-			"super.users", String, "", nil, readOnly | internal, works,
+			"lockout.recovery.enable", Boolean, "false", nil, readOnly | ours | locksOut, works,
+			"Makes the node ignore quotas and the stored settings that can lock clients out, so that an administrator can connect and remove them.",
+		},
+		{
+			"super.users", String, "", nil, readOnly | internal | locksOut, works,
 			"Principals that bypass ACLs, such as User:ANNA;User:BERT. Include the nodes, unless they have the cluster key.",
 		},
 	}

@@ -60,7 +60,7 @@ func retentionRows() []row {
 			"Interval between checks for segments to delete.",
 		},
 		{
-			"log.retention.disk.percent", Int, "-1", percentOrOff, ours, works,
+			"log.retention.disk.percent", Int, "-1", percentOrOff, ours | deletes, works,
 			"Disk usage, in percent as df shows it, above which the oldest segments of a log directory are deleted regardless of topic retention. Compacted topics are exempt; -1 turns it off.",
 		},
 		{

@@ -86,6 +86,7 @@ type Key struct {
 	Ours       bool      // Barnabas only; omitted from comparisons with Kafka
 	Synonyms   []Synonym // for a topic or group setting: the broker settings that supply its default, by precedence
 	Status     Status
+	Risk       Risk
 	Doc        string // one sentence
 
 	check check
@@ -145,6 +146,9 @@ const (
 	perBroker                   // may be changed for a single broker only
 	internal
 	ours
+	deletes // This flag and the next two give the setting its Risk.
+	weakens
+	locksOut
 )
 
 // null marks a setting without a default. No file can hold this text, so it never equals a real value.
@@ -191,7 +195,7 @@ var (
 		return t
 	})
 	clientMetricsTable = sync.OnceValue(func() *table { return newTable(clientMetricsRows()) })
-	brokerTable        = sync.OnceValue(func() *table { return newTable(brokerRows()) })
+	brokerTable        = sync.OnceValue(func() *table { return withTopicRisks(newTable(brokerRows())) })
 )
 
 func newTable(rows []row) *table {
@@ -205,7 +209,7 @@ func newTable(rows []row) *table {
 
 func (r row) key() Key {
 	k := Key{
-		Name: r.name, Type: r.typ, HasDefault: r.value != null, Sensitive: r.typ == Password,
+		Name: r.name, Type: r.typ, HasDefault: r.value != null, Sensitive: r.typ == Password, Risk: r.flags.risk(),
 		Internal: r.flags&internal != 0, Ours: r.flags&ours != 0, Status: r.status, Doc: r.doc, Update: ClusterWide, check: r.check,
 	}
 	if k.HasDefault {

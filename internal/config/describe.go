@@ -157,6 +157,7 @@ func DescribeClientMetrics(configs map[string]string) []Entry {
 // DescribeBroker returns this broker's DescribeConfigs entries: any unknown settings that are set, and all known
 // ones in Kafka's order.
 func DescribeBroker(b *Broker) []Entry {
+	b = b.described()
 	var entries []Entry
 	for _, layer := range []struct {
 		values map[string]string
@@ -209,6 +210,7 @@ func listenersKey(name string) (Key, bool) {
 // DescribeClusterDefaults returns the DescribeConfigs entries of the unnamed broker resource, which holds the
 // cluster-wide defaults.
 func DescribeClusterDefaults(b *Broker) []Entry {
+	b = b.described()
 	var entries []Entry
 	for _, name := range sortedKeys(b.clusterDefaults) {
 		e := b.defaultEntry(name)

@@ -99,6 +99,7 @@ func configurationPage() string {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), changeable, k.Doc)
 		}
 	}
+	riskLists(&b)
 	b.WriteString("\n## Groups\n\nA group inherits an unset setting from the broker setting in the last column.\n\n")
 	resourceTable(&b, GroupKeys())
 	b.WriteString("\n## Client metrics\n\nThese settings define a subscription to client metrics (KIP-714).\n\n")
@@ -112,6 +113,24 @@ func configurationPage() string {
 		}
 	}
 	return b.String()
+}
+
+func riskLists(b *strings.Builder) {
+	b.WriteString("\n## Risky settings\n\nCommands and status [guard](operating/guards.md) these settings, and the broker settings that give their defaults.\n\n")
+	for i, harm := range []string{DeletesRecords: "Can delete records", WeakensDurability: "Can weaken durability", LocksOut: "Can lock clients out"} {
+		var names, defaults []string
+		for _, k := range slices.Concat(byName(TopicKeys()), byName(BrokerKeys())) {
+			if k.Risk == Risk(i) && !slices.Contains(defaults, k.Name) {
+				names = append(names, k.Name)
+			}
+			for _, s := range k.Synonyms {
+				defaults = append(defaults, s.Name)
+			}
+		}
+		if harm != "" {
+			fmt.Fprintf(b, "- %s: `%s`.\n", harm, strings.Join(names, "`, `"))
+		}
+	}
 }
 
 var tuningNames = regexp.MustCompile(`^(group\.(\w+\.)?(min|max)|offsets\.topic|transaction\.state\.log|share\.coordinator|replica\.fetch|` +

@@ -139,7 +139,10 @@ func Load(s Sources) (*Broker, []string, error) {
 		warnings = append(warnings, c+": Kafka would not start with these settings")
 	}
 	secured := b.Cluster.Key != nil || s.Secured != nil && s.Secured(b.Disks.Metadata)
-	for _, w := range []string{b.reachabilityWarning(secured), b.openToAll(secured), b.outgoingProblem(), EvenQuorumWarning(b.Cluster.BootstrapExpect), b.misplacedControllerSettings()} {
+	for _, w := range []string{
+		b.reachabilityWarning(secured), b.openToAll(secured), b.outgoingProblem(), EvenQuorumWarning(b.Cluster.BootstrapExpect),
+		b.misplacedControllerSettings(), b.lockoutRecoveryWarning(),
+	} {
 		if w != "" {
 			warnings = append(warnings, w)
 		}

@@ -26,7 +26,7 @@ func TestDefaults(t *testing.T) {
 	b, warnings := load(t, Sources{})
 	want := Broker{
 		NodeID: 1, Listeners: []Listener{{"PLAINTEXT", "127.0.0.1", 9092, "PLAINTEXT"}}, LogDirs: []string{"barnabas-data"},
-		AutoCreateTopics: true, DeleteTopics: true, NumPartitions: 1, ReplicationFactor: 1, MaxDescribePartitions: 2000,
+		AutoCreateTopics: true, DeleteTopics: true, StateTopicProtection: true, NumPartitions: 1, ReplicationFactor: 1, MaxDescribePartitions: 2000,
 		RequestMaxBytes: 100 << 20, InFlightBytes: 2 << 30, FetchMaxBytes: 55 << 20, FetchSessions: 1000,
 		SendBufferBytes: -1, ReceiveBufferBytes: -1, ListenBacklog: -1, ConnectionsMaxIdle: 10 * time.Minute,
 		MaxConnections: 1<<31 - 1, MaxConnectionsPerIP: 1<<31 - 1, PerIPOverrides: map[string]int{}, MaxConnectionRate: 1<<31 - 1,

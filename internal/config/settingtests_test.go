@@ -39,6 +39,8 @@ func proofs() map[string]string {
 		"broker.TestTopicCreationSettings":       "auto.create.topics.enable num.partitions default.replication.factor delete.topic.enable",
 		"test/simulation.TestDeletionProtection": "deletion.protection",
 		"broker.TestProducerStateLimit":          "producer.state.memory.max.bytes",
+		"test/simulation.TestStateTopicGuards":   "state.topic.protection",
+		"test/simulation.TestLockoutRecovery":    "lockout.recovery.enable",
 		"broker.TestProducerSettings":            "producer.id.expiration.ms producer.id.expiration.check.interval.ms",
 		"broker.TestCheckpointSettings":          "replica.high.watermark.checkpoint.interval.ms log.flush.start.offset.checkpoint.interval.ms",
 		"broker.TestRecoverySettings":            "num.recovery.threads.per.data.dir",

@@ -25,11 +25,11 @@ func topicRows() []row {
 			"Leader replicas that leader.replication.throttled.rate applies to, as partition:broker pairs or *.",
 		},
 		{
-			"remote.storage.enable", Boolean, "false", nil, 0, works,
+			"remote.storage.enable", Boolean, "false", nil, deletes, works,
 			"Uploads the topic's closed segments to remote.storage.url, so that local retention can be shorter than retention.",
 		},
 		{
-			"min.insync.replicas", Int, "1", atLeast(1), 0, partial,
+			"min.insync.replicas", Int, "1", atLeast(1), weakens, partial,
 			"Minimum ISR size for writes with acks=all. If unset, topics that are created with three or more replicas get 2.",
 		},
 		{
@@ -45,7 +45,7 @@ func topicRows() []row {
 			"Time an uploaded segment stays on the broker's own disk; -2 means retention.ms.",
 		},
 		{
-			"cleanup.policy", List, "delete", distinct("compact", "delete"), 0, works,
+			"cleanup.policy", List, "delete", distinct("compact", "delete"), deletes, works,
 			"Cleanup policy for old segments: delete, compact (keep the last value of each key), both, or empty to keep them forever.",
 		},
 		{
@@ -65,7 +65,7 @@ func topicRows() []row {
 			"Size at which a segment is rolled.",
 		},
 		{
-			"retention.ms", Long, "604800000", atLeast(-1), 0, works,
+			"retention.ms", Long, "604800000", atLeast(-1), deletes, works,
 			"Retention time of a segment, from its newest timestamp; -1 means no limit, 0 keeps nothing.",
 		},
 		{
@@ -97,7 +97,7 @@ func topicRows() []row {
 			"Maximum size of a record batch after compression, including its header.",
 		},
 		{
-			"min.compaction.lag.ms", Long, "0", atLeast(0), 0, works,
+			"min.compaction.lag.ms", Long, "0", atLeast(0), deletes, works,
 			"Minimum time after a record is written before it can be compacted.",
 		},
 		{
@@ -121,15 +121,15 @@ func topicRows() []row {
 			"Ratio of uncompacted bytes above which a log is compacted.",
 		},
 		{
-			"unclean.leader.election.enable", Boolean, "false", nil, 0, works,
+			"unclean.leader.election.enable", Boolean, "false", nil, weakens, works,
 			"Allows a replica outside the ISR to become leader if no other is available, which loses records.",
 		},
 		{
-			"retention.bytes", Long, "-1", nil, 0, works,
+			"retention.bytes", Long, "-1", nil, deletes, works,
 			"Maximum size of a partition before its oldest segments are deleted; -1 means no limit, 0 keeps nothing.",
 		},
 		{
-			"delete.retention.ms", Long, "86400000", atLeast(0), 0, works,
+			"delete.retention.ms", Long, "86400000", atLeast(0), deletes, works,
 			"How long a tombstone stays readable after the first compaction pass that sees it.",
 		},
 		{
@@ -157,7 +157,7 @@ func topicRows() []row {
 			"Segment size below the public minimum; for Kafka's own tests.",
 		},
 		{
-			"durability", String, "fsync", oneOf("fsync", "os"), ours, works,
+			"durability", String, "fsync", oneOf("fsync", "os"), ours | weakens, works,
 			"When writes with acks=all are acknowledged: after fsync (fsync), or once they are in the page cache (os).",
 		},
 		{
@@ -165,7 +165,7 @@ func topicRows() []row {
 			"How a batch is validated before it is stored: every record (full), or only its header and checksum (header). Compacted topics always use full.",
 		},
 		{
-			"acks.one.as.all", Boolean, "false", nil, ours, works,
+			"acks.one.as.all", Boolean, "false", nil, ours | weakens, works,
 			"Whether a produce request with acks=1 is treated as acks=all, including min.insync.replicas, so that a failover loses none of its records. It does not affect acks=0.",
 		},
 		{
@@ -173,7 +173,7 @@ func topicRows() []row {
 			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor.",
 		},
 		{
-			"retention.topic.bytes", Long, "-1", atLeast(-1), ours, works,
+			"retention.topic.bytes", Long, "-1", atLeast(-1), ours | deletes, works,
 			"Maximum total size of the topic's partitions, not counting replicas. Each partition gets an equal share; -1 means no limit.",
 		},
 		{
@@ -201,7 +201,7 @@ func topicRows() []row {
 			"The subjects whose schemas pass schema validation: TOPIC-key and TOPIC-value (topic), or all (any), for producers with another subject name strategy.",
 		},
 		{
-			"deletion.protection", Boolean, "false", nil, ours, works,
+			"deletion.protection", Boolean, "false", nil, ours | weakens, works,
 			"Makes the controller reject the deletion of the topic. Retention and DeleteRecords still delete records.",
 		},
 		{

@@ -310,3 +310,16 @@ func throttledReplicas(name string, v value) (value, error) {
 	}
 	return v, nil
 }
+
+// Canonical returns one spelling for all texts that mean the same value of the setting, taking a list as a set.
+func (k *Key) Canonical(text string) string {
+	v, err := k.parse(text)
+	switch {
+	case err != nil:
+		return text
+	case k.Name == "super.users":
+		return strings.Join(slices.Sorted(slices.Values(SuperUsers(text))), ";")
+	}
+	slices.Sort(v.list)
+	return v.String()
+}

@@ -106,6 +106,12 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 	if c.Resource.Type != metadata.ResourceTopic {
 		return records, nil
 	}
+	if err := r.checkStateSettings(image, c.Resource.Name, after, altered); err != nil {
+		return nil, err
+	}
+	if c.Resource.Name == SchemasTopic && OwnsSchemas(image) { // The change may remove the settings that show the owner.
+		records = append(records, ClaimSchemas(image)...)
+	}
 	tiering, err := r.tieringRecords(image, c.Resource.Name, image.Topic(c.Resource.Name).ID, after)
 	return append(records, tiering...), err
 }
@@ -335,7 +341,7 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			// A value for one broker would stop applying when another node becomes the controller.
 			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
-		case (isBalancerSetting(key) || key == demotedKey) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
+		case (isBalancerSetting(key) || key == demotedKey || key == config.StateTopicProtectionKey) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			return &config.InvalidError{Message: key + " cannot be set for one broker: set it for the cluster."}
 		case key == demotedKey && addsToList(before[key], value) && !r.knowsDemotions(image):
 			return &config.InvalidError{Message: "No node can be demoted while one runs Kafka or an earlier release."}

@@ -56,6 +56,9 @@ func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease, placeme
 		return nil, reject(ErrInvalidAssignment,
 			"Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", more, len(m.Assignment))
 	}
+	if err := r.checkGrowable(image, m.Topic); err != nil {
+		return nil, err
+	}
 	if err := r.chargeQuota(more); err != nil {
 		return nil, err
 	}

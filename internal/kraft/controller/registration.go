@@ -36,7 +36,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)},
 			metadata.Feature{Name: clustertls.RotationFeature, Max: int16(clustertls.RejectOldKey)})
 	}
-	return slices.Concat(out, keptSmallFeatures(b), scramUserFeatures(b))
+	return slices.Concat(out, keptSmallFeatures(b), scramUserFeatures(b), retentionFeatures(b))
 }
 
 func featuresOf(list []Feature) []metadata.Feature {

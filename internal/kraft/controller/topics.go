@@ -318,7 +318,7 @@ func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metad
 			errs[i] = reject(ErrUnknownTopicID, "%s", wire.UnknownTopicID.Message())
 			continue
 		}
-		if errs[i] = r.checkUnprotected(image, t.Name); errs[i] != nil {
+		if errs[i] = r.checkDeletable(image, t.Name); errs[i] != nil {
 			continue
 		}
 		if errs[i] = r.chargeQuota(len(t.Partitions)); errs[i] != nil {
@@ -329,21 +329,6 @@ func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metad
 		records = append(records, metadata.Record{Message: m})
 	}
 	return records, errs
-}
-
-const deletionProtection = "deletion.protection"
-
-// checkUnprotected rejects the deletion of a topic that has deletion.protection.
-func (r Rules) checkUnprotected(image *metadata.Image, topic string) error {
-	isProtected, origin := r.effective(image).Topic.DeletionProtection, "the cluster's default "
-	if text, isSet := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})[deletionProtection]; isSet {
-		isProtected, origin = !strings.EqualFold(strings.TrimSpace(text), "false"), "its setting "
-	}
-	if !isProtected {
-		return nil
-	}
-	return reject(ErrPolicy, "Topic '%[1]s' is protected from deletion by %[2]s%[3]s=true. To delete it, first run: barnabas config set topic %[1]s %[3]s=false",
-		topic, origin, deletionProtection)
 }
 
 // maxNameLength is the longest topic name that fits in a file name with the partition number and the suffix of a

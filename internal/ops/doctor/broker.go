@@ -117,6 +117,9 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 	for _, warning := range h.StrayWarnings() {
 		d.note("cluster", "see docs/operating/balancing.md", "%s", warning)
 	}
+	for _, warning := range h.SettingWarnings() {
+		d.note("cluster", "see docs/operating/guards.md", "%s", warning)
+	}
 	if h.Balancer != nil {
 		d.checkBalancer(h.Balancer)
 	}

@@ -31,6 +31,7 @@ func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.Metad
 	if h.Controller == model.NoNode { // The voters are unknown, and nothing can fail over anyway.
 		return nil
 	}
+	h.checkSettings(ctx, b, meta)
 	s, err := survey.Read(ctx, b, survey.Options{Meta: meta, Now: now})
 	if err != nil {
 		return err

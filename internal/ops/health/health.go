@@ -36,7 +36,7 @@ type Cluster struct {
 	Leaderless  int     `json:"withoutLeader"`
 	Behind      int     `json:"withTooFewInSync"`
 	Moving      int     `json:"moving"`
-	// Problems make the cluster unhealthy. Warnings are the planner's goals that are not met, and stray logs, which do not.
+	// Problems make the cluster unhealthy. Warnings are the planner's goals that are not met, stray logs and risky settings, which do not.
 	Problems []string `json:"problems"`
 	Warnings []string `json:"warnings,omitempty"`
 	// Survival is nil without an active controller, and Balancer also with Kafka's or that of an earlier release.
@@ -51,11 +51,12 @@ type Cluster struct {
 	elections []wire.DescribeQuorumResponseElection
 	voters    int // Size of the quorum, including controller-only nodes.
 	// isCounted means that the counts come from the controller, and so cover all topics.
-	isCounted    bool
-	hasZooKeeper bool
-	metadataEnd  int64            // The high watermark of the metadata log.
-	layout       *planner.Cluster // Set together with Survival.
-	topics       map[string]topicSettings
+	isCounted       bool
+	hasZooKeeper    bool
+	metadataEnd     int64            // The high watermark of the metadata log.
+	layout          *planner.Cluster // Set together with Survival.
+	topics          map[string]topicSettings
+	settingWarnings []string
 	// adding lists the replicas that reassignments are adding. They are not part of the replication factor.
 	adding map[model.Partition][]int32
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -140,7 +141,7 @@ func (h *Cluster) nodeWarnings() (warnings []string) {
 			warnings = append(warnings, n.RouteWarning)
 		}
 	}
-	return append(warnings, h.StrayWarnings()...)
+	return slices.Concat(warnings, h.StrayWarnings(), h.settingWarnings)
 }
 
 // StrayWarnings describes the directories that keep stray logs.

@@ -2,6 +2,8 @@ package health
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -13,6 +15,8 @@ import (
 type topicSettings struct {
 	isChained bool // Kafka has no chains.
 	minISR    int  // 0 if it is unknown.
+	// needed has the values of the settings in [metadata.StateTopic.Needs].
+	needed map[string]string
 }
 
 // readTopicSettings leaves out the topics that have been deleted since, or whose settings the caller may not describe.
@@ -23,6 +27,9 @@ func readTopicSettings(ctx context.Context, b cluster.Broker, topics []wire.Meta
 		if t.Name != nil {
 			x := wire.Extend(&q.Resources)
 			x.ResourceType, x.ResourceName, x.ConfigurationKeys = int8(metadata.ResourceTopic), *t.Name, keys
+			if s, ok := metadata.LookupStateTopic(*t.Name); ok {
+				x.ConfigurationKeys = slices.AppendSeq(slices.Clone(keys), maps.Keys(s.Needs))
+			}
 		}
 	}
 	r, err := cluster.Ask[*wire.DescribeConfigsResponse](ctx, b, q)
@@ -32,9 +39,15 @@ func readTopicSettings(ctx context.Context, b cluster.Broker, topics []wire.Meta
 	all := make(map[string]topicSettings, len(r.Results))
 	for _, of := range r.Results {
 		var s topicSettings
+		state, isState := metadata.LookupStateTopic(of.ResourceName)
+		if isState {
+			s.needed = map[string]string{}
+		}
 		for _, c := range of.Configs {
 			switch {
 			case c.Value == nil:
+			case state.Needs[c.Name] != "":
+				s.needed[c.Name] = *c.Value
 			case c.Name == modeKey:
 				s.isChained = *c.Value == "chain"
 			case c.Name == minISRKey:

@@ -401,6 +401,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 			r.divideLimits(image, to.Name)
 		}
 	}
+	r.followPeerRetention(delta, image)
 	for _, c := range delta.Configs {
 		switch c.Type {
 		case metadata.ResourceTopic:

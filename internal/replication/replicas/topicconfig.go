@@ -2,6 +2,8 @@ package replicas
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -22,10 +24,7 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 	}
 	r.cleaner.reconfigure()
 	image := r.image.Load()
-	image.Topics("", func(t *metadata.Topic) bool {
-		r.configure(image, t.Name)
-		return true
-	})
+	r.configureAll(image)
 	if before.Cluster.Fetch.Fetchers != b.Cluster.Fetch.Fetchers {
 		for _, x := range r.opened() {
 			if t := image.TopicByID(x.id); t != nil {
@@ -40,7 +39,8 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 type topicConfigCache struct {
 	image  *metadata.Image
 	broker *config.Broker
-	topics sync.Map // Maps a topic name to its *config.Topic.
+	backed map[string]string // See controller.BackedRetention.
+	topics sync.Map          // Maps a topic name to its *config.Topic.
 }
 
 // topicConfig is the effective configuration of a topic.
@@ -48,27 +48,33 @@ func (r *Replicas) topicConfig(image *metadata.Image, topic string) (*config.Top
 	broker := r.config.Load()
 	e := r.topicConfigs.Load()
 	if e == nil || e.image != image || e.broker != broker {
-		e = &topicConfigCache{image: image, broker: broker}
+		e = &topicConfigCache{image: image, broker: broker, backed: controller.BackedRetention(image, r.opts.Self, broker)}
 		r.topicConfigs.Store(e)
 	}
 	if c, ok := e.topics.Load(topic); ok {
 		return c.(*config.Topic), nil
 	}
-	c, err := resolveTopicConfig(image, broker, topic)
+	c, err := e.resolve(topic)
 	if err == nil {
 		e.topics.Store(topic, c)
 	}
 	return c, err
 }
 
-// resolveTopicConfig applies a topic's overrides to the broker defaults. Topics without overrides share one value.
-func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic string) (*config.Topic, error) {
+// resolve applies a topic's overrides to the broker defaults. Topics without overrides share one value.
+func (e *topicConfigCache) resolve(topic string) (*config.Topic, error) {
+	image, broker := e.image, e.broker
 	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
 	mirrored := image.MirrorTopic(image.Topic(topic))
-	if len(set) == 0 && broker.Topic.TopicBytes < 0 && mirrored == nil {
+	overrides := set
+	if len(e.backed) > 0 && isReplicated(image.Topic(topic)) {
+		overrides = maps.Clone(e.backed)
+		maps.Copy(overrides, set)
+	}
+	if len(overrides) == 0 && broker.Topic.TopicBytes < 0 && mirrored == nil {
 		return &broker.Topic, nil
 	}
-	c, err := config.ResolveTopic(broker, set)
+	c, err := config.ResolveTopic(broker, overrides)
 	if err != nil {
 		return nil, fmt.Errorf("config of topic %s: %w", topic, err)
 	}
@@ -83,6 +89,34 @@ func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic stri
 		c.Tiering.StorageID = image.StorageID(t.ID)
 	}
 	return &c, nil
+}
+
+func isReplicated(t *metadata.Topic) bool {
+	return t != nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) > 1 })
+}
+
+// followPeerRetention reconfigures the topics for which [controller.BackedRetention] changes, or begins or ends to apply.
+func (r *Replicas) followPeerRetention(delta *metadata.Delta, image *metadata.Image) {
+	backedIn := func(i *metadata.Image) map[string]string {
+		return controller.BackedRetention(i, r.opts.Self, r.config.Load())
+	}
+	if (delta.Brokers || len(delta.Configs) > 0) && !maps.Equal(backedIn(delta.From), backedIn(image)) {
+		r.configureAll(image)
+		return
+	}
+	for _, id := range delta.Topics {
+		from, to := delta.From.TopicByID(id), image.TopicByID(id)
+		if from != nil && to != nil && isReplicated(from) != isReplicated(to) && len(backedIn(image)) > 0 {
+			r.configure(image, to.Name)
+		}
+	}
+}
+
+func (r *Replicas) configureAll(image *metadata.Image) {
+	image.Topics("", func(t *metadata.Topic) bool {
+		r.configure(image, t.Name)
+		return true
+	})
 }
 
 // divideLimits reconfigures a topic that has got more partitions, if they share a limit.

@@ -81,7 +81,7 @@ func (l *Log) Leader() (leader model.NodeID, isSelf bool, err error) {
 // controller.
 func (l *Log) RefreshMetadata(ctx context.Context) error { return l.opts.Nodes.CatchUp(ctx) }
 
-// Create creates the topic unless it exists.
+// Create creates the topic, or marks an existing one as this registry's, so that the controller guards it.
 func (l *Log) Create(ctx context.Context) error {
 	if l.opts.Nodes.IsController() {
 		return l.createHere(ctx)
@@ -94,7 +94,10 @@ func (l *Log) Create(ctx context.Context) error {
 
 func (l *Log) createHere(ctx context.Context) error {
 	return l.opts.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-		if err := l.opts.CheckUnclaimed(image, controller.SchemasTopic); err != nil && image.Topic(controller.SchemasTopic) == nil {
+		if image.Topic(controller.SchemasTopic) != nil {
+			return controller.ClaimSchemas(image), nil
+		}
+		if err := l.opts.CheckUnclaimed(image, controller.SchemasTopic); err != nil {
 			return nil, err
 		}
 		return l.opts.Rules.StateTopic(image, controller.SchemasTopic)
@@ -168,6 +171,7 @@ func (l *Log) Append(ctx context.Context, epoch model.Epoch, batch record.Batch)
 	if err != nil {
 		return err
 	}
+	l.claim(ctx)
 	committed := wake.NewSignal()
 	defer replica.CancelAwaitCommitted(committed)
 	for {
@@ -181,4 +185,17 @@ func (l *Log) Append(ctx context.Context, epoch model.Epoch, batch record.Batch)
 			return fmt.Errorf("the write was not replicated in time: %w", ctx.Err())
 		}
 	}
+}
+
+// claimTimeout is short, because a write must succeed without a controller.
+const claimTimeout = time.Second
+
+// claim takes over a topic that a user or another registry has created.
+func (l *Log) claim(ctx context.Context) {
+	if controller.OwnsSchemas(l.opts.Image()) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	_ = l.Create(ctx) // After a failure, the next write tries again.
 }

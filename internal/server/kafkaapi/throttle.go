@@ -23,6 +23,7 @@ const anonymous = "ANONYMOUS"
 type throttle struct {
 	accounts                          *accounts.Table
 	produce, fetch, request, mutation meter
+	ignoresQuotas                     bool
 
 	mu  sync.Mutex
 	end model.Offset // The end offset of the newest image whose limits are enforced.
@@ -42,7 +43,7 @@ func (t *throttle) meters() []*meter { return []*meter{&t.produce, &t.fetch, &t.
 
 // init prepares the meters, without quotas.
 func (t *throttle) init(cfg *config.Broker, table *accounts.Table) {
-	t.end, t.accounts = -1, table
+	t.end, t.accounts, t.ignoresQuotas = -1, table, cfg.LockoutRecovery
 	t.produce.kind, t.fetch.kind, t.request.kind, t.mutation.kind = quota.Produce, quota.Fetch, quota.Request, quota.Mutation
 	for _, m := range t.meters() {
 		m.accounts, m.window = table, quota.Window{Samples: cfg.QuotaSamples, Length: cfg.QuotaSample}
@@ -54,7 +55,7 @@ func (t *throttle) init(cfg *config.Broker, table *accounts.Table) {
 func (t *throttle) set(image *metadata.Image) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if image.End() <= t.end {
+	if image.End() <= t.end || t.ignoresQuotas {
 		return
 	}
 	t.end = image.End()

@@ -1,0 +1,42 @@
+package controller
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func TestStateTopicsRejectOnlyDamage(t *testing.T) {
+	c := newCluster(t, 1)
+	set := func(topic, key, value string, want error) {
+		t.Helper()
+		if err := c.alter(ConfigChange{Resource: topicNamed(topic), Keys: []KeyChange{{Name: key, Value: value}}})[0]; !errors.Is(err, want) {
+			t.Errorf("%s=%s for %s: %v, want %v", key, value, topic, err, want)
+		}
+	}
+	for _, name := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic, SchemasTopic} {
+		records, err := c.rules.StateTopic(c.tracker.Image(), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.apply(records)
+		set(name, "compression.type", "zstd", nil) // _schemas no longer looks as the registry created it.
+		set(name, "cleanup.policy", "compact,delete", ErrPolicy)
+		image := c.tracker.Image()
+		_, deleted := c.rules.DeleteTopics(image, []model.TopicID{image.Topic(name).ID})
+		_, grown, _ := c.rules.CreatePartitions(image, []PartitionIncrease{{Topic: name, Count: 60}})
+		replaced := c.alter(ConfigChange{Resource: topicNamed(name), Replace: true})
+		if !errors.Is(deleted[0], ErrPolicy) || !errors.Is(grown[0], ErrPolicy) || !errors.Is(replaced[0], ErrPolicy) {
+			t.Errorf("%s: deletion %v, more partitions %v, no settings %v", name, deleted, grown, replaced)
+		}
+	}
+	set(ShareStateTopic, "retention.ms", "1000", ErrPolicy)
+	set(OffsetsTopic, "retention.ms", "1000", nil) // It has no effect on a compacted topic.
+
+	c = newCluster(t, 1)
+	c.create(topicSpec(OffsetsTopic)) // It lacks compaction from the start.
+	set(OffsetsTopic, "retention.ms", "1000", ErrPolicy)
+	set(OffsetsTopic, "leader.replication.throttled.replicas", "*", nil)
+	set(OffsetsTopic, "cleanup.policy", " compact", nil)
+}

@@ -1,0 +1,44 @@
+package controller
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Followers adopt their leader's log start offset. What one replica deletes is therefore deleted everywhere as soon as
+// that replica leads. To keep one mistyped file from doing so, each broker registers its retention as features with this
+// prefix, followed by KEY=VALUE.
+const staticSettingPrefix = "barnabas.static."
+
+func retentionFeatures(b *config.Broker) (features []metadata.Feature) {
+	values := b.StaticRetention()
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		features = append(features, metadata.Feature{Name: staticSettingPrefix + key + "=" + values[key], Max: 1})
+	}
+	return features
+}
+
+// BackedRetention returns the topic settings that replace a broker's defaults in replicated topics, because no other
+// broker deletes as much. Brokers that are down count. Those that run Kafka or an earlier release register nothing.
+func BackedRetention(image *metadata.Image, self model.NodeID, effective *config.Broker) map[string]string {
+	var peers []config.PeerSettings
+	for _, b := range image.Brokers() {
+		p := config.PeerSettings{Static: map[string]string{}}
+		for _, f := range b.Features {
+			if setting, ok := strings.CutPrefix(f.Name, staticSettingPrefix); ok {
+				key, value, _ := strings.Cut(setting, "=")
+				p.Static[key] = value
+			}
+		}
+		if b.ID != self && len(p.Static) > 0 {
+			p.Dynamic, p.ClusterDefaults = Dynamic(image, b.ID)
+			peers = append(peers, p)
+		}
+	}
+	return effective.RetentionBackedBy(peers)
+}
