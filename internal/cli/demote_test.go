@@ -21,6 +21,8 @@ func TestDemoteNode(t *testing.T) {
 		t.Errorf("the status blames the replicas:\n%s", status)
 	}
 	mustFail(t, at, "cluster health --json", `"demotion":{"cause":"manual",`)
+	mustFail(t, at, "cluster health", "use --allow-demoted")
+	mustRun(t, at, "cluster status --wait 40s --allow-demoted")
 	mustRun(t, at, "cluster health --without 2", "everything would stay available")
 	mustFail(t, at, "cluster health --without 3", "only if they can catch up")
 	if out, _ := runAt(t, at, "doctor"); !strings.Contains(out, "demoted by an operator") || strings.Contains(out, "under-replicated") {
@@ -32,4 +34,14 @@ func TestDemoteNode(t *testing.T) {
 
 	mustRun(t, at, "cluster demote 2 --end", "node 2 is not demoted")
 	mustRun(t, at, "cluster health --wait 40s")
+}
+
+func TestPausedBalancerIsAWarning(t *testing.T) {
+	t.Parallel()
+	at := barnabastest.Cluster(t, 3, outlastStalls, "node.health.enable=false")[0].Address()
+	mustRun(t, at, "cluster rebalance --pause")
+	mustRun(t, at, "cluster health --wait 40s", "Warning: lost replicas are not rebuilt while the balancer is paused")
+	if out, _ := runAt(t, at, "doctor"); !strings.Contains(out, "barnabas cluster rebalance --resume") {
+		t.Errorf("doctor does not name the pause:\n%s", out)
+	}
 }

@@ -25,8 +25,11 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
+const allowDemotedUsage = "do not fail for demoted nodes that can still replicate"
+
 func newClusterStatusCmd(f *connect.Flags) *cobra.Command {
 	var wait time.Duration
+	var allowsDemoted bool
 	cmd := &cobra.Command{
 		Use:     "status",
 		Aliases: []string{"info"},
@@ -45,8 +48,11 @@ With --wait, the command returns as soon as the cluster is healthy, or fails aft
 rolling restart.`,
 		Example: "  barnabas cluster status\n  barnabas cluster status --wait 2m",
 		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait, judgeHealth(wait != 0)) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return runStatus(cmd, f, wait, judgeHealth(wait != 0, allowsDemoted))
+		},
 	}
+	cmd.Flags().BoolVar(&allowsDemoted, "allow-demoted", false, allowDemotedUsage)
 	cmdline.DurationVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
 	return cmd
 }
@@ -54,6 +60,7 @@ rolling restart.`,
 func newClusterHealthCmd(f *connect.Flags) *cobra.Command {
 	var wait time.Duration
 	var without []string
+	var allowsDemoted bool
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Show the cluster's status, and fail if it has problems",
@@ -67,7 +74,7 @@ or writes with acks=all to any partition. If a rack's name is also a node's id, 
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case !cmd.Flags().Changed("without"):
-				return runStatus(cmd, f, wait, judgeHealth(true))
+				return runStatus(cmd, f, wait, judgeHealth(true, allowsDemoted))
 			case len(without) == 0: // A script has passed an empty variable.
 				return usage.Errorf("--without: want a node id or a rack")
 			}
@@ -76,6 +83,8 @@ or writes with acks=all to any partition. If a rack's name is also a node's id, 
 	}
 	cmdline.DurationVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "check whether this `NODE|RACK` can be stopped now; several are checked together")
+	cmd.Flags().BoolVar(&allowsDemoted, "allow-demoted", false, allowDemotedUsage)
+	cmd.MarkFlagsMutuallyExclusive("without", "allow-demoted")
 	for _, name := range []string{"exit-when-healthy", "e"} { // rpk waits without a limit.
 		cmdline.HiddenSwitch(cmd.Flags(), name, func() { wait = cmp.Or(wait, 365*24*time.Hour) })
 	}
@@ -90,15 +99,20 @@ type verdict struct {
 	result  any // For --json.
 	print   func(io.Writer) error
 	failure string // "" if the command succeeds.
+	advice  string // It follows the failure.
 }
 
 // judge returns an error only if waiting cannot help.
 type judge func(*health.Cluster) (verdict, error)
 
 // judgeHealth returns a judge that prints the whole report. With mustBeHealthy, problems are a failure.
-func judgeHealth(mustBeHealthy bool) judge {
+func judgeHealth(mustBeHealthy, allowsDemoted bool) judge {
 	return func(h *health.Cluster) (verdict, error) {
-		return verdict{h, func(out io.Writer) error { return printHealth(out, h) }, phrase.If(mustBeHealthy && len(h.Problems) > 0, "cluster is not healthy")}, nil
+		v := verdict{result: h, print: func(out io.Writer) error { return printHealth(out, h) }}
+		if onlyDemotions := h.IsHealthyButForDemotions(); mustBeHealthy && len(h.Problems) > 0 && !(allowsDemoted && onlyDemotions) {
+			v.failure, v.advice = "cluster is not healthy", phrase.If(onlyDemotions, "; to restart other nodes beside a demoted one, use --allow-demoted")
+		}
+		return v, nil
 	}
 }
 
@@ -125,7 +139,7 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 			if err := f.Print(cmd.OutOrStdout(), v.result, v.print); err != nil || v.failure == "" {
 				return err
 			}
-			return errors.New(v.failure + phrase.If(wait != 0, " after "+wait.String()))
+			return errors.New(v.failure + phrase.If(wait != 0, " after "+wait.String()) + v.advice)
 		}
 		if !backoff.Sleep(cmd.Context(), pollInterval) {
 			return cmd.Context().Err()

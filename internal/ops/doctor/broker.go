@@ -77,6 +77,9 @@ func (d *doctor) checkCluster(ctx context.Context, a *admin.Client) {
 }
 
 func (d *doctor) checkBalancer(b *health.Balancer) {
+	if b.Paused {
+		d.note("cluster", "unless a backup is running: barnabas cluster rebalance --resume", "the balancer is paused, and rebuilds no lost replicas")
+	}
 	for _, f := range b.Findings {
 		if remedy := f.Remedy(); remedy != "" {
 			d.change("cluster", remedy, "%s", f)
@@ -97,6 +100,8 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 		switch check := fmt.Sprintf("node %d", n.ID); {
 		case n.Fenced && n.Maintenance != nil:
 			d.note(check, "start it before its maintenance ends", "down for maintenance until %s", n.Maintenance.Format(time.RFC3339))
+		case n.Fenced && h.Controller == model.NoNode: // Removing a node needs a controller.
+			d.change(check, "start it", "the node at %s is down", n.Address)
 		case n.Fenced:
 			d.change(check, fmt.Sprintf("start it, or remove it permanently: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
 		case n.Demotion != nil && n.Demotion.IsManual():

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,8 +10,10 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -183,4 +186,14 @@ func TestCapabilities(t *testing.T) {
 	f(diskInfo{rotating: true, virtual: true}, throttledAt(75*time.Millisecond), Note)
 	f(diskInfo{rotating: true}, throttledAt(75*time.Millisecond), OK)
 	f(diskInfo{}, vfs.Capabilities{FileSystem: "zfs"}, Note)
+}
+
+func TestNoCommandIsOfferedWithoutAController(t *testing.T) {
+	for controller, want := range map[model.NodeID]bool{model.NoNode: false, 1: true} {
+		d := newTestDoctor()
+		d.checkHealth(&health.Cluster{Controller: controller, Nodes: []*health.Node{{ID: 1}, {ID: 2, Fenced: true}}})
+		if strings.Contains(fmt.Sprint(d.findings), "barnabas ") != want {
+			t.Errorf("with the controller %d: %+v", controller, d.findings)
+		}
+	}
 }

@@ -71,6 +71,15 @@ func (h *Cluster) DemotionsExplainLag() bool {
 	return explained >= max(h.Behind, 1)
 }
 
+// IsHealthyButForDemotions reports whether the only problems are demoted brokers that can still replicate. Their replicas rejoin
+// the ISRs when another broker stops, so a rolling restart can go on.
+func (h *Cluster) IsHealthyButForDemotions() bool {
+	replicating := slices.DeleteFunc(h.DemotedNodes(), func(n *Node) bool {
+		return n.Demotion.Cause == metadata.HungDisk.String() || n.Demotion.Cause == metadata.Unreachable.String()
+	})
+	return len(h.Problems) == len(replicating) // Each demotion is one problem.
+}
+
 // DemotionReason completes the sentence "Node 2 is " for a demoted node.
 func (n *Node) DemotionReason() string {
 	switch d := n.Demotion; {

@@ -32,3 +32,19 @@ func TestDemotedNodeIsBlamed(t *testing.T) {
 	f(metadata.Recovering, "it is slow", nil, "node 2 is recovering from a fault (it is slow)", effect+"within 40s if it stays healthy.")
 	f(metadata.Manual, "", nil, "node 2 is demoted by an operator", effect+"after 'barnabas cluster demote 2 --end'.")
 }
+
+func TestOnlyDemotedNodesThatReplicateAreAllowed(t *testing.T) {
+	f := func(cause metadata.DemotionCause, other Node, want bool) {
+		t.Helper()
+		h := &Cluster{Behind: 5, Nodes: []*Node{&other, {ID: 2, Copies: 5, Behind: 5}}}
+		h.attachDemotions([]wire.DescribeQuorumResponseDemotion{{NodeID: 2, Cause: int8(cause)}})
+		if h.findProblems(); h.IsHealthyButForDemotions() != want {
+			t.Errorf("%v: want %t with %q", cause, want, h.Problems)
+		}
+	}
+	f(metadata.SlowDisk, Node{}, true)
+	f(metadata.HungDisk, Node{}, false)
+	f(metadata.Unreachable, Node{}, false)
+	f(metadata.Manual, Node{Behind: 1}, false)
+	f(metadata.Manual, Node{Fenced: true}, false)
+}

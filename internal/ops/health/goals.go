@@ -88,6 +88,9 @@ func (h *Cluster) attachBalancer(s *planner.Status) {
 	if s.PlannedOffset == 0 { // A single broker needs no plan, and reports the end of the log.
 		h.Warnings = append(h.Warnings, "the controller has not checked the placement of replicas yet")
 	}
+	if s.Paused {
+		h.Warnings = append(h.Warnings, "lost replicas are not rebuilt while the balancer is paused")
+	}
 	stalled := slices.DeleteFunc(slices.Clone(s.Moves), func(m planner.Progress) bool { return !IsStalled(m) })
 	if len(stalled) > 0 {
 		h.reportIf(true, "%s stalled, such as that of %s-%d", phrase.Plural(int64(len(stalled)), "move is", "moves are"), stalled[0].Topic, stalled[0].Partition)

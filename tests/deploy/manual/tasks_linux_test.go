@@ -108,6 +108,13 @@ func TestOperatingProceduresWork(t *testing.T) {
 		o.nodes[1].Restart()
 		o.sh("barnabas cluster status --wait 1m")
 	}})
+	o.sh("barnabas cluster demote 2")
+	for _, id := range []int{1, 2} {
+		o.nodes[id].Restart()
+		o.sh("barnabas cluster status --wait 2m --allow-demoted")
+	}
+	o.sh("barnabas cluster demote 2 --end")
+	o.sh("barnabas cluster status --wait 2m")
 	o.follow("upgrade.md", "Enable share groups and streams groups", nil)
 	o.follow("upgrade.md", "Take a node down for longer", nil)
 	o.sh("barnabas cluster maintenance 3 --end")
