@@ -254,6 +254,7 @@ func TestDecompressionLimitIsExact(t *testing.T) {
 
 // A decompression bomb of 64 MiB of zeros costs memory in proportion to the limit, whatever size it declares.
 func TestBombsAreBounded(t *testing.T) {
+	//test:norace
 	zeros := make([]byte, 64<<20)
 	const limit = 2 << 20
 	for c := record.Gzip; c <= record.Zstd; c++ {

@@ -46,6 +46,7 @@ func batchWithSizes(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 
 // The result of Check does not depend on the codec, or on where the window boundaries fall within the records.
 func TestCheckIsIndependentOfWindowBoundaries(t *testing.T) {
+	//test:slow,norace
 	const window = 256 << 10
 	f := func(name string, sizes ...int) {
 		t.Helper()
@@ -114,6 +115,7 @@ func repeat(size, n int) []int {
 
 // An invalid field deep in a large batch is detected, and reported as in a small batch.
 func TestCheckFindsInvalidFieldsInLargeBatches(t *testing.T) {
+	//test:norace
 	f := func(name string, at func(records []byte) int, to ...byte) {
 		t.Helper()
 		for c := record.Gzip; c <= record.Zstd; c++ {
@@ -179,6 +181,7 @@ func withPayload(b record.Batch, c record.Codec, payload []byte) record.Batch {
 // A batch that decompresses to 100 MiB costs only a window and a decoder, valid or not. It may hold one huge record,
 // many small ones, or none.
 func TestCheckBombsCostAWindow(t *testing.T) {
+	//test:slow,norace
 	header := batchWithSizes(t, record.None, 1)
 	for c := record.Gzip; c <= record.Zstd; c++ {
 		huge, err := record.Compress(c, 1, nil, make([]byte, 100<<20))
@@ -208,6 +211,7 @@ func TestCheckBombsCostAWindow(t *testing.T) {
 
 // A batch larger than the window is recompressed as a stream.
 func TestRecompressStreamsLargeBatches(t *testing.T) {
+	//test:norace
 	for from := record.None; from <= record.Zstd; from++ {
 		b := batchWithSizes(t, from, 10, 700_000, 10, 400_000, 10)
 		want := collect(t, b)
@@ -231,6 +235,7 @@ func TestRecompressStreamsLargeBatches(t *testing.T) {
 
 // FirstSince agrees with a scan of all records, with any codec and with the offset gaps that compaction leaves.
 func TestFirstSinceAgreesWithFullScan(t *testing.T) {
+	//test:norace
 	for c := record.None; c <= record.Zstd; c++ {
 		b := record.NewBuilder(record.BuilderOptions{BaseOffset: 100, Codec: c})
 		var all []record.Record
@@ -278,6 +283,7 @@ func TestCheckReleasesCodecSlots(t *testing.T) {
 // A frame that declares a larger window than the decoder keeps is still read. Producers with zstd levels above 19
 // write such frames.
 func TestCheckZstdWithLargeWindow(t *testing.T) {
+	//test:norace
 	f := func(size, want int) {
 		t.Helper()
 		b := batchWithSizes(t, record.None, size)

@@ -1,27 +1,29 @@
-package wire
+package wire_test
 
 import (
 	"bytes"
 	"testing"
+
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Inserting the records at the cuts gives the same frame as AppendRequest.
 func TestScatteredProduceEqualsWholeFrame(t *testing.T) {
 	id := "castle"
-	req := &ProduceRequest{Acks: -1, TimeoutMs: 5, TransactionalID: &id, TopicData: []ProduceRequestTopicProduceData{
-		{Name: "letters", TopicID: UUID{1}, PartitionData: []ProduceRequestPartitionProduceData{
+	req := &wire.ProduceRequest{Acks: -1, TimeoutMs: 5, TransactionalID: &id, TopicData: []wire.ProduceRequestTopicProduceData{
+		{Name: "letters", TopicID: wire.UUID{1}, PartitionData: []wire.ProduceRequestPartitionProduceData{
 			{Index: 1, Records: bytes.Repeat([]byte{1}, 300)}, {Index: 2}, {Index: 3, Records: []byte{}},
 		}},
-		{Name: "parcels", TopicID: UUID{2}, PartitionData: []ProduceRequestPartitionProduceData{{Index: 0, Records: []byte{7, 8, 9}}}},
+		{Name: "parcels", TopicID: wire.UUID{2}, PartitionData: []wire.ProduceRequestPartitionProduceData{{Index: 0, Records: []byte{7, 8, 9}}}},
 	}}
-	for _, r := range []*ProduceRequest{req, {}} {
+	for _, r := range []*wire.ProduceRequest{req, {}} {
 		for version := int16(3); version <= 13; version++ {
-			h := RequestHeader{Version: version, ClientID: &id}
-			want, err := AppendRequest([]byte("before"), h, r)
+			h := wire.RequestHeader{Version: version, ClientID: &id}
+			want, err := wire.AppendRequest([]byte("before"), h, r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, cuts, err := AppendProduce([]byte("before"), h, r)
+			got, cuts, err := wire.AppendProduce([]byte("before"), h, r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -40,7 +42,7 @@ func TestScatteredProduceEqualsWholeFrame(t *testing.T) {
 			}
 		}
 	}
-	if _, _, err := AppendProduce(nil, RequestHeader{Version: 14}, req); err == nil {
+	if _, _, err := wire.AppendProduce(nil, wire.RequestHeader{Version: 14}, req); err == nil {
 		t.Error("version 14 was written")
 	}
 }

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-long, test-stress RUNS=5, govulncheck]
+        target: [test-long, test-stress RUNS=5, "-f .ci/stages.mk govulncheck"]
     steps:
       - uses: actions/checkout@v4
         with:

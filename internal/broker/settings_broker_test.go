@@ -58,6 +58,7 @@ func (c *client) sendPartialFrame(size, bytes int) bool {
 }
 
 func TestRequestSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "socket.request.max.bytes=2000", true, false, func(w *fixture) bool {
 		c := w.dial()
 		if c.sendPartialFrame(3000, 0) {
@@ -103,6 +104,7 @@ func TestRequestSettings(t *testing.T) {
 }
 
 func TestTopicCreationSettings(t *testing.T) {
+	//test:norace
 	metadata := func(w *fixture) wire.MetadataResponseTopic {
 		name := "auto-created"
 		req := wire.NewMetadataRequest()
@@ -137,6 +139,7 @@ func TestTopicCreationSettings(t *testing.T) {
 }
 
 func TestProducerSettings(t *testing.T) {
+	//test:norace
 	known := func(d time.Duration) func(w *fixture) int {
 		return func(w *fixture) int {
 			w.createTopic("t")
@@ -152,6 +155,7 @@ func TestProducerSettings(t *testing.T) {
 }
 
 func TestCheckpointSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "replica.high.watermark.checkpoint.interval.ms=600000", true, false, func(w *fixture) bool {
 		w.createTopic("t")
 		time.Sleep(time.Minute)
@@ -172,6 +176,7 @@ func TestCheckpointSettings(t *testing.T) {
 
 // If a setting is read only at startup, a dynamic change to it applies at the next startup.
 func TestRecoverySettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "num.recovery.threads.per.data.dir=4", 2, 4, func(w *fixture) int64 {
 		w.createPartitionedTopic("t", 8)
 		most := w.delayDiskOps(vfs.OpReadDir, "/a/t-*", time.Second)
@@ -181,6 +186,7 @@ func TestRecoverySettings(t *testing.T) {
 }
 
 func TestIdentitySettings(t *testing.T) {
+	//test:norace
 	node := func(w *fixture) string { return fmt.Sprint(w.b.NodeID()) }
 	checkBrokerSetting(t, "node.id=7", "1", "7", node)
 	checkBrokerSetting(t, "broker.id=7", "1", "7", node)

@@ -12,6 +12,7 @@ import (
 
 // The settings determine how many keys a compaction pass holds and how much it reads at a time.
 func TestCleanerMemorySettings(t *testing.T) {
+	//test:norace
 	// compacted produces some thousands of keys and waits for compaction.
 	compacted := func(w *fixture) {
 		w.createTopic("t", "cleanup.policy=compact", "internal.segment.bytes=40000", "min.cleanable.dirty.ratio=0.01")
@@ -47,6 +48,7 @@ func TestCleanerMemorySettings(t *testing.T) {
 
 // Dynamic changes of the log cleaner's settings take effect, and so does deleting them.
 func TestCleanerRunSettings(t *testing.T) {
+	//test:norace
 	// dirty creates a topic that needs compaction: 30 records with the same key.
 	dirty := func(w *fixture, topic string) {
 		w.createTopic(topic, "cleanup.policy=compact", "internal.segment.bytes=5000", "min.cleanable.dirty.ratio=0.01")

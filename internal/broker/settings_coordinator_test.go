@@ -72,6 +72,7 @@ func (w *fixture) committedOffset() int64 {
 }
 
 func TestOffsetSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "offset.metadata.max.bytes=5", 0, int16(wire.OffsetMetadataTooLarge), func(w *fixture) int16 { return w.createAndCommit("longer") })
 	later := func(w *fixture) int64 {
 		w.createAndCommit("")
@@ -91,6 +92,7 @@ func TestOffsetSettings(t *testing.T) {
 
 // An offset commit on a hanging disk fails after offsets.commit.timeout.ms.
 func TestCommitTimeoutSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "offsets.commit.timeout.ms=20000", 5*time.Second, 20*time.Second, func(w *fixture) time.Duration {
 		w.createAndCommit("")
 		hangs := make(chan struct{})
@@ -112,6 +114,7 @@ func TestCommitTimeoutSettings(t *testing.T) {
 }
 
 func TestClassicGroupSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "group.initial.rebalance.delay.ms=20000", 3*time.Second, 20*time.Second, func(w *fixture) time.Duration {
 		w.awaitCoordinator(groupCoordinator, "g")
 		began := time.Now().Add(time.Second)
@@ -188,6 +191,7 @@ func assignedSoon(w *fixture) bool {
 }
 
 func TestConsumerGroupSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "group.coordinator.rebalance.protocols=classic", 0, int16(wire.UnsupportedVersion), func(w *fixture) int16 {
 		return w.sendHeartbeat(joiningHeartbeat(memberOne)).ErrorCode
 	})
@@ -246,6 +250,7 @@ func TestConsumerGroupSettings(t *testing.T) {
 
 // A group's own config applies to it, and overrides the broker setting.
 func TestPerGroupSettings(t *testing.T) {
+	//test:norace
 	own := func(w *fixture, key, value string) {
 		w.t.Helper()
 		if code := w.setGroupConfig(key, value); code != 0 {
@@ -306,6 +311,7 @@ func (w *fixture) describeTxn() wire.DescribeTransactionsResponseTransactionStat
 }
 
 func TestTransactionSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "transaction.max.timeout.ms=5000", 0, int16(wire.InvalidTransactionTimeout), func(w *fixture) int16 {
 		_, code := w.initProducer(10 * time.Second)
 		return code

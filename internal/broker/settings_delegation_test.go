@@ -9,6 +9,7 @@ import (
 )
 
 func TestDelegationSettings(t *testing.T) {
+	//test:norace
 	create := func(want wire.ErrorCode, options ...string) (r *wire.CreateDelegationTokenResponse, again []byte) {
 		t.Helper()
 		withBroker(t, append(options, "listeners=PLAINTEXT://127.0.0.1:9092,USERS://127.0.0.1:9093", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,USERS:SASL_PLAINTEXT",

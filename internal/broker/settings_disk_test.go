@@ -34,6 +34,7 @@ func (w *fixture) alterLogDir(dir string, topics ...string) {
 }
 
 func TestDirectorySettings(t *testing.T) {
+	//test:norace
 	at := func(names ...string) func(w *fixture) string {
 		return func(w *fixture) (there string) {
 			w.createPartitionedTopic("t", 2)
@@ -53,6 +54,7 @@ func TestDirectorySettings(t *testing.T) {
 }
 
 func TestMoveSettings(t *testing.T) {
+	//test:norace
 	two := "log.dirs=/a,/b"
 	prepared := func(w *fixture) {
 		w.createPartitionedTopic("x", 2) // Partition 0 is in the first directory.
@@ -89,6 +91,7 @@ func TestDiskPercent(t *testing.T) {
 
 // A node that cannot report a failed disk to the controller stops after log.dir.failure.timeout.ms.
 func TestDirectoryFailureSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "log.dir.failure.timeout.ms=5000", 30*time.Second, 5*time.Second, func(w *fixture) time.Duration {
 		w.createPartitionedTopic("t", 2)
 		w.mu.Lock()
@@ -115,6 +118,7 @@ func TestDirectoryFailureSettings(t *testing.T) {
 }
 
 func TestMetadataLogSettings(t *testing.T) {
+	//test:norace
 	logs := func(suffix string) func(w *fixture) int {
 		return func(w *fixture) int {
 			for i := range 5 {

@@ -29,6 +29,7 @@ func (w *fixture) countServed(n int, addresses ...string) (served int) {
 }
 
 func TestConnectionSettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "connections.max.idle.ms=5000", true, false, func(w *fixture) bool {
 		c := w.dial()
 		alive := c.isAlive()
@@ -66,6 +67,7 @@ func (w *fixture) disconnect() {
 }
 
 func TestQuotaWindowSettings(t *testing.T) {
+	//test:norace
 	// countCreated returns how many topics can be created in a burst with a quota of one per second.
 	countCreated := func(w *fixture) (n int) {
 		req := wire.NewAlterClientQuotasRequest()
@@ -92,6 +94,7 @@ func TestQuotaWindowSettings(t *testing.T) {
 }
 
 func TestTelemetrySettings(t *testing.T) {
+	//test:norace
 	checkBrokerSetting(t, "telemetry.max.bytes=1000", int16(0), int16(wire.TelemetryTooLarge), func(w *fixture) int16 {
 		get := roundTrip[*wire.GetTelemetrySubscriptionsResponse](w.mainClient(), wire.NewGetTelemetrySubscriptionsRequest())
 		req := wire.NewPushTelemetryRequest()
@@ -128,6 +131,7 @@ func TestSubscriptions(t *testing.T) {
 }
 
 func TestListenerSettings(t *testing.T) {
+	//test:norace
 	advertised := func(w *fixture, at string) string {
 		c := w.dialFrom(clientIP, at)
 		b := roundTrip[*wire.MetadataResponse](c, wire.NewMetadataRequest()).Brokers[0]

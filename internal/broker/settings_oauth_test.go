@@ -20,6 +20,7 @@ import (
 )
 
 func TestOAuthSettings(t *testing.T) {
+	//test:norace
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)

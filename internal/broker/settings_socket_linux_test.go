@@ -49,6 +49,7 @@ func readSocketOption(t *testing.T, c syscall.Conn, f func(fd int) (int, error))
 
 // The socket settings reach real sockets.
 func TestSocketSettings(t *testing.T) {
+	//test:norace
 	conns := make(chan net.Conn, 1)
 	started := func(spy bool, option string) (*Broker, *net.TCPListener) {
 		t.Helper()

@@ -30,6 +30,7 @@ func (w *fixture) dialTLS(listener string, o *tls.Config) *client {
 
 // Each TLS listener uses its own settings, or else the broker-wide ones.
 func TestTLSSettings(t *testing.T) {
+	//test:norace
 	file := func(name string) string {
 		b, err := os.ReadFile(testCertificates + name)
 		if err != nil {
@@ -117,6 +118,7 @@ func TestTLSSettings(t *testing.T) {
 
 // As in Kafka, a dynamically set keystore is rejected if it is unreadable or has another subject or other SANs.
 func TestDynamicKeystoreSettings(t *testing.T) {
+	//test:norace
 	f := func(setting, rejection, wantName string, options ...string) {
 		withBroker(t, append(options, "listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092", "ssl.keystore.location="+testCertificates+"server.pem"), func(w *fixture) {
 			got := w.tryAlterConfigs(brokerResource, "1", "listener.name.ssl."+setting)

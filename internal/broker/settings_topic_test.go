@@ -74,6 +74,7 @@ const (
 )
 
 func TestRetentionSettings(t *testing.T) {
+	//test:norace
 	// Advancing virtual time is slow, because the node's periodic tasks still run. So only the settings whose unit is
 	// hours are tested with hours.
 	often := []string{"log.retention.check.interval.ms=10000"}
@@ -162,6 +163,7 @@ func TestRetentionSettings(t *testing.T) {
 }
 
 func TestSegmentSettings(t *testing.T) {
+	//test:norace
 	segments := func(w *fixture) int { return w.partition("t", 0).Log().Segments() }
 	three := func(size int) func(w *fixture) int {
 		return func(w *fixture) int {
@@ -222,6 +224,7 @@ func (w *fixture) syncCount() int {
 }
 
 func TestFlushSettings(t *testing.T) {
+	//test:norace
 	lazy := []string{"durability=os"}
 	within := func(d time.Duration) func(w *fixture) bool {
 		return func(w *fixture) bool {
@@ -267,6 +270,7 @@ func TestFlushSettings(t *testing.T) {
 }
 
 func TestCompressionSettings(t *testing.T) {
+	//test:norace
 	text := strings.Repeat("Whoever compresses better than others needs more time for it. ", 40)
 	for i := range 400 {
 		text += fmt.Sprint(i * i * 7919)
@@ -298,6 +302,7 @@ const (
 )
 
 func TestMessageSettings(t *testing.T) {
+	//test:norace
 	code := func(build func(w *fixture) record.Batch) func(w *fixture) int16 {
 		return func(w *fixture) int16 { return w.produce("t", build(w)).ErrorCode }
 	}
@@ -338,6 +343,7 @@ func TestMessageSettings(t *testing.T) {
 }
 
 func TestCompactionSettings(t *testing.T) {
+	//test:norace
 	compacted := []string{"cleanup.policy=compact", "internal.segment.bytes=1000"}
 	kept := func(w *fixture) (n int) {
 		w.partition("t", 0).Log().Scan(0, func(b record.Batch) error { n += int(b.Count()); return nil })

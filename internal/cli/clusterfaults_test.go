@@ -104,6 +104,7 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 }
 
 func TestRaiseReplicationFactorOfAllTopics(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
@@ -139,6 +140,7 @@ func TestRaiseReplicationFactorOfAllTopics(t *testing.T) {
 
 // The new controller does not list the fourth node as an observer until that node has fetched from it.
 func TestRemoveFormerControllerKeepsQuorumSize(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 4, outlastStalls)
 	at := nodes[1].Address()
@@ -202,6 +204,7 @@ func TestStatusExplainsElections(t *testing.T) {
 }
 
 func TestSpreadReportsLeaderlessPartitions(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3, outlastStalls)
 	at := nodes[0].Address()
@@ -215,6 +218,7 @@ func TestSpreadReportsLeaderlessPartitions(t *testing.T) {
 
 // TestMovesIgnoreDeletedTopic deletes a topic after a command has planned its moves and before the controller sees them.
 func TestMovesIgnoreDeletedTopic(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	var direct string
 	var ready sync.WaitGroup

@@ -210,6 +210,7 @@ func compactedMove(skipsEpoch bool) setup {
 }
 
 func TestModel(t *testing.T) {
+	//test:slow,thorough
 	all := slices.Concat(
 		setups(bound{outages: 3})[4:],
 		setups(bound{records: 1, outages: 2})[4:],
@@ -280,6 +281,7 @@ func TestModelUnderKafkaController(t *testing.T) {
 
 // Each rule is needed: without it, the named property fails. With -v, this prints a shortest counterexample for each.
 func TestEveryRuleIsNeeded(t *testing.T) {
+	//test:slow
 	two := func(minISR int, fsync bool, b bound) setup {
 		return setup{replicas: 2, minISR: minISR, fsync: fsync, bound: b}
 	}

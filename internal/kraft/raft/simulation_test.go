@@ -553,6 +553,7 @@ func (w *simulation) leader() (leader *node) {
 
 // A crashed leader is replaced without waiting for the fetch timeout.
 func TestFastFailoverAfterLeaderCrash(t *testing.T) {
+	//test:slow
 	var slowest time.Duration
 	for seed := range uint64(300) {
 		voters := 3 + 2*int(seed%2)

@@ -169,7 +169,7 @@ func TestCleanerCompactsOnlyCompactedTopics(t *testing.T) {
 }
 
 // Each topic setting for compaction takes effect.
-func TestCompactionSettings(t *testing.T) {
+func TestCleanerFollowsTopicSettings(t *testing.T) {
 	f := func(name string, want bool, configs []string, prepare func(w *fixture)) {
 		t.Helper()
 		w := newFixture(t, vfs.NewMem())

@@ -665,7 +665,7 @@ func TestCheckpointsAreWrittenOnlyWhenChanged(t *testing.T) {
 }
 
 // flush.messages and flush.ms make partitions of durability=os durable too.
-func TestFlushSettings(t *testing.T) {
+func TestFlusherFollowsTopicSettings(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("count", 1, "durability=os", "flush.messages=3")

@@ -58,6 +58,7 @@ func TestReferencedSchemaIsExtendedRecursively(t *testing.T) {
 }
 
 func TestDynamicScopesAreBounded(t *testing.T) {
+	//test:norace
 	var resources, refs []string
 	for i := range 30 {
 		refs = append(refs, fmt.Sprintf(`{"$ref":"r%d"}`, i))

@@ -54,6 +54,7 @@ func validation(c codec, data []byte) ([]byte, error) { return nil, c.validate(d
 
 // Small values that would decode to gigabytes are rejected before they are decoded.
 func TestValuesThatExpandAreRejected(t *testing.T) {
+	//test:norace
 	f := func(what, kind, schema string, convert conversion, input []byte, want string) {
 		t.Helper()
 		c, err := (&Source{Type: kind, Text: schema}).compile()
@@ -95,6 +96,7 @@ func TestValuesThatExpandAreRejected(t *testing.T) {
 
 // Values of the default max.message.bytes with ordinary schemas stay within the limits.
 func TestLargeOrdinaryValuesAreConverted(t *testing.T) {
+	//test:norace
 	f := func(kind, schema string, text []byte) {
 		t.Helper()
 		c, err := (&Source{Type: kind, Text: schema}).compile()

@@ -74,6 +74,7 @@ func readText(t testing.TB, file string) string {
 
 // Damaged stores are rejected, wherever the damage is.
 func TestDamagedStoresAreRejected(t *testing.T) {
+	//test:slow,norace
 	for _, file := range []string{"server.p12", "server.jks", "trust.p12", "trust.jks", "server.pem", "encrypted.pem"} {
 		whole := []byte(readText(t, "testdata/"+file))
 		for n := range whole {

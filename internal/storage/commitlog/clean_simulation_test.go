@@ -701,6 +701,7 @@ func (w *compactionSim) fork(mem *vfs.Mem, rng *rand.Rand) *compactionSim {
 // The test crashes one pass at each of its durable operations, and checks many of the disk states that each crash
 // may leave.
 func TestCleanCrashAtEveryOperation(t *testing.T) {
+	//test:slow,norace
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 12))
 		w := &compactionSim{

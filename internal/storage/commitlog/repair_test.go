@@ -174,6 +174,7 @@ func mustEqual(t *testing.T, l *Log, want []byte) {
 // Whichever bit of a batch flips, no reader gets a wrong or incomplete log, and the repair
 // restores the original bytes.
 func TestRepairAnyFlippedBit(t *testing.T) {
+	//test:slow,norace
 	good := plainLog(t)
 	peer := good.clone().open(t)
 	want, _ := consume(peer, 1<<20)

@@ -24,6 +24,7 @@ func onAll(resource, operation int8, deny bool) admin.ACL {
 // Olga has every right but those of one row. The row lists what Kafka's protocol reveals only with one of them, which no
 // page may then contain, and the routes that must refuse her. Every other page must keep working.
 func TestConsoleDemandsTheProtocolsRights(t *testing.T) {
+	//test:slow
 	t.Parallel()
 	const topic, group, whole, txn = admin.ACLResourceTopic, admin.ACLResourceGroup, admin.ACLResourceCluster, admin.ACLResourceTransactionalID
 	const events = " /cluster/events /cluster/events/node "

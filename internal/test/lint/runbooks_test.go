@@ -28,7 +28,7 @@ func TestEveryAlertLinksToItsRunbook(t *testing.T) {
 func TestManualHasEveryErrorMessage(t *testing.T) {
 	const page = "docs/operating/log-messages.md"
 	text := read(t, "../../../"+page)
-	tree, err := Load("../../..")
+	tree, err := repository()
 	if err != nil {
 		t.Fatal(err)
 	}

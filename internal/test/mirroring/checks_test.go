@@ -143,6 +143,7 @@ func TestVendorsTopicsAreLeftOutUnlessNamed(t *testing.T) {
 }
 
 func TestVerifyPassesWhileGroupsRun(t *testing.T) {
+	//test:race
 	layout{}.run(t, func(t *testing.T, source, target *site) {
 		mirrorOrders(source, target)
 		producer := source.producer("")

@@ -23,6 +23,7 @@ import (
 // TestCrashesOnBothSides crashes nodes while transactions are mirrored, and again during the stop. The mirror must hold a
 // prefix of the source's log, and every write after the stop must be readable on each replica.
 func TestCrashesOnBothSides(t *testing.T) {
+	//test:race
 	for seed := range seeds.Each(t, 8) {
 		layout{seed: seed, sourceNodes: 3, targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
 			rng := rand.New(rand.NewPCG(seed, 1))

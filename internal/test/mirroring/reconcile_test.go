@@ -96,6 +96,7 @@ func TestSlowFirstCopyOfACompactedTopicIsReconciled(t *testing.T) {
 
 // The source also removes the marker of a transaction that was open when the mirror was paused.
 func TestEveryReplicaIsReconciled(t *testing.T) {
+	//test:race
 	layout{targetNodes: 3, sourceSettings: []string{"producer.id.expiration.ms=5000", "producer.id.expiration.check.interval.ms=1000"}}.
 		run(t, func(t *testing.T, source, target *site) {
 			mirrorOrders(source, target, compactsPromptly...)

@@ -61,6 +61,7 @@ func TestPromotedTopicIsNotMirroredAgain(t *testing.T) {
 }
 
 func TestFailoverAndFailback(t *testing.T) {
+	//test:race
 	layout{targetNodes: 3}.run(t, func(t *testing.T, primary, standby *site) {
 		primary.createTopic("results", 1)
 		mirrorOrders(primary, standby)

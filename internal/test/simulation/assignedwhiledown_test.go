@@ -12,6 +12,7 @@ import (
 // A node creates a partition that was assigned to it while it was down, even if it learns of the assignment from a
 // metadata snapshot. A partition whose log the node once had and has lost stays offline.
 func TestPartitionAssignedWhileDown(t *testing.T) {
+	//test:slow
 	for operations := 0; operations < 40; operations += 4 {
 		assignWhileDown(t, operations)
 	}

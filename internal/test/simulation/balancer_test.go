@@ -131,6 +131,7 @@ func (o *operator) hasNoMajority(voters string) bool {
 // The quorum survives the loss of each rack, whatever the order in which the nodes started. Replicas are rebuilt only
 // after the longer delay, and return to the rack when it does.
 func TestClusterSurvivesEachRack(t *testing.T) {
+	//test:slow
 	options := []string{"replica.replacement.delay.ms=5000", "replica.replacement.rack.delay.ms=80000", "cluster.balancer.delay.ms=5000"}
 	withRacks(t, "a a a b b c c", options, func(o *operator) {
 		o.create(admin.NewTopic{Name: "t", Partitions: 6})
@@ -415,6 +416,7 @@ func TestMovesHonorANodesRetentionLimit(t *testing.T) {
 // A node that restarts catches up at full speed while a partition of the same topic, or the very same one, moves slowly.
 // Afterwards the throttle settings are as they were.
 func TestThrottleAffectsOnlyTheMove(t *testing.T) {
+	//test:slow
 	withRacks(t, "- - - -", []string{"replica.fetch.max.bytes=20000"}, func(o *operator) {
 		w := newWriter(o.net, 0, o.rng, o.seeds[:2])
 		defer w.close()
@@ -492,6 +494,7 @@ func TestBalancerReachesTheBrokers(t *testing.T) {
 
 // Drained nodes are about to be stopped, so they do not keep a majority of the votes.
 func TestQuorumDoesNotDependOnDrainedNodes(t *testing.T) {
+	//test:slow
 	for _, racks := range []string{"- - - -", "a b c a b c a b"} {
 		withRacks(t, racks, nil, func(o *operator) {
 			voters := func() (all []string) {

@@ -139,6 +139,7 @@ func (n *node) restartLogging(t *testing.T) *logBuffer {
 // Every replica has every kind of damage, each at different offsets. Consumers get every record, even before the
 // scrubber has run, and the replicas end up with the same bytes.
 func TestEveryReplicaDamaged(t *testing.T) {
+	//test:slow
 	for _, mode := range []string{"isr", "chain"} {
 		t.Run(mode, func(t *testing.T) {
 			withTopic(t, mode, []string{scrubberOff}, func(t *testing.T, c *Cluster, w *writer) {
@@ -209,6 +210,7 @@ func TestFollowerReportsCorruption(t *testing.T) {
 // A leader that loses its first segment restores the segment, and does not make its followers delete their copies.
 // If retention has deleted the segment on all other replicas, it stays deleted.
 func TestFirstSegmentLost(t *testing.T) {
+	//test:slow
 	for _, onAll := range []bool{false, true} {
 		withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
 			w.fillSegments(t)

@@ -130,6 +130,7 @@ func TestBootstrapWithSeveralNodes(t *testing.T) {
 // Nine nodes start within seconds, all with the manual's settings. The three in cluster.join bootstrap the cluster,
 // whatever the order.
 func TestAllNodesStartAtOnce(t *testing.T) {
+	//test:slow,race
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &Cluster{rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed), voters: 5}

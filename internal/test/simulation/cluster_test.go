@@ -129,6 +129,7 @@ var faultSeeds = flag.Int("clusters", 10, "number of seeds for TestClusterSurviv
 // network is partitioned in one or both directions. Acknowledged records must be kept exactly once and in order, and
 // all replicas must end up in sync and identical.
 func TestClusterSurvivesRandomFaults(t *testing.T) {
+	//test:slow,race
 	for seed := range seeds.Each(t, *faultSeeds) {
 		synctest.Test(t, func(t *testing.T) {
 			if err := runFaultSimulation(seed, clusterLog(t)); err != nil {

@@ -26,6 +26,7 @@ import (
 // Each seed draws a combination of features, and keeps the balancer moving replicas. No node may ever give up the last
 // durable copy of a committed record. In seeds with only planned changes, records with acks=1 must survive too.
 func TestCombinations(t *testing.T) {
+	//test:thorough,race
 	seeds.Run(t, 40, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newCombinationRun(t, seed)

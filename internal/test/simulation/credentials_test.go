@@ -106,6 +106,7 @@ func (p passwordChange) run(t *testing.T, c *Cluster) {
 }
 
 func TestNodePasswordIsReplacedOneNodeAtATime(t *testing.T) {
+	//test:slow
 	for _, p := range []passwordChange{
 		{"shared", "SCRAM-SHA-256", "node2", false},
 		{"shared", "PLAIN", "node", true},

@@ -74,6 +74,7 @@ func without(nodes []*node, gone ...*node) []*node {
 // The whole cluster goes down, one node loses synced records, and that node restarts first. Whichever node it is,
 // the other nodes keep their records, and the damaged node fetches the missing ones.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
+	//test:slow
 	for how := range dataLosses {
 		for _, end := range []stopKind{stop, kill} {
 			// Derive the settings from the test case, instead of testing every combination.
@@ -116,6 +117,7 @@ func withLastInSync(t *testing.T, configs map[string]string, options []string, f
 // With min.insync.replicas=1, only the last leader is an eligible leader. If it is restored from a backup, an intact
 // replica is elected instead, whether the intact replicas restart before or after it.
 func TestRestoredBackupDoesNotLead(t *testing.T) {
+	//test:slow
 	for _, order := range [][]int{{1, 2, 0}, {0, 1, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem) {
@@ -129,6 +131,7 @@ func TestRestoredBackupDoesNotLead(t *testing.T) {
 // A node that was rolled back to a file system snapshot looks as if it had only crashed, so it becomes the leader if
 // the other replicas stay down for long. When those return, they refuse to truncate, and one of them takes over.
 func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
+	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem) {
 		time.Sleep(10 * time.Second) // The followers learn the high watermark.
 		must(t, replicas[2].stop(), replicas[1].stop())
@@ -144,6 +147,7 @@ func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
 // A crashed replica commits nothing together with one that was lagging, even after a clean restart, because only the replica
 // that is still down can show what its disk has lost.
 func TestUnconfirmedLeaderCommitsNothing(t *testing.T) {
+	//test:slow
 	for _, unclean := range []bool{false, true} {
 		settings := map[string]string{"min.insync.replicas": "2", "unclean.leader.election.enable": fmt.Sprint(unclean)}
 		withLastInSync(t, settings, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -170,6 +174,7 @@ func TestUnconfirmedLeaderCommitsNothing(t *testing.T) {
 
 // A crashed replica has lost so much that a lagging one has the longer log. That log is not complete either.
 func TestLaggingReplicaDoesNotConfirmCrashedOne(t *testing.T) {
+	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		crashed, intact, lagging := replicas[0], replicas[1], replicas[2]
 		earlier := crashed.disk.KillClone()
@@ -188,6 +193,7 @@ func TestLaggingReplicaDoesNotConfirmCrashedOne(t *testing.T) {
 
 // A node remembers a data loss across restarts, although each start writes a new recovery point.
 func TestLossSurvivesRestarts(t *testing.T) {
+	//test:slow
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.loseData(replicas[0], shortenSegment, nil))
 		for range 2 {
@@ -251,6 +257,7 @@ func TestClusterRestoredFromBackups(t *testing.T) {
 
 // One node after the other loses synced data under load, alone or while the whole cluster is down.
 func TestClusterRepairsDataLoss(t *testing.T) {
+	//test:race
 	for seed := range seeds.Each(t, 6) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3+2*int(seed%2), clusterLog(t))

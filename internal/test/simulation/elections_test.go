@@ -47,6 +47,7 @@ func (w *writer) hasSetAside(t *testing.T, n *node) bool {
 
 // With durability=os, two replicas lose their page cache. The third still has all records, and returns last, slowly.
 func TestLastReplicaToReturnKeepsItsRecords(t *testing.T) {
+	//test:slow
 	for _, end := range []stopKind{kill, powerCut} {
 		withLastInSync(t, map[string]string{"min.insync.replicas": "2", "durability": "os"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 			last := replicas[2]
@@ -107,6 +108,7 @@ func TestNewControllerWaitsForStartingReplica(t *testing.T) {
 // With min.insync.replicas=1, a replica continues alone soon after a power failure, although its disk may have lost records.
 // The replica that returns with those sets them aside, unless nothing was written meanwhile.
 func TestMinISROneChoosesAvailability(t *testing.T) {
+	//test:slow
 	for _, writes := range []bool{false, true} {
 		withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 			earlier, kept := replicas[0].disk.KillClone(), w.parts[0]

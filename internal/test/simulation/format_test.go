@@ -185,6 +185,7 @@ func TestStaticVotersSurviveCrashes(t *testing.T) {
 
 // In each mode of barnabas format, three formatted nodes become one cluster.
 func TestFormattedNodesBecomeOneCluster(t *testing.T) {
+	//test:slow
 	voters, err := format.ParseVoters("1@10.0.0.1:9093:TLifn49P4zWRKZAhwq7uEQ,2@10.0.0.2:9093:TLifn49P4zWRKZAhwq7uEg,3@10.0.0.3:9093:TLifn49P4zWRKZAhwq7uEw")
 	must(t, err)
 	same := func(m format.Mode) [3]format.Mode { return [3]format.Mode{m, m, m} }

@@ -28,6 +28,7 @@ const journalPartitions = 30
 // again during startup. No record is lost, no retried record is duplicated, and transactions, including open ones,
 // end as requested.
 func TestJournalsSurvivePowerFailures(t *testing.T) {
+	//test:slow
 	restored := &restoreCounter{}
 	for seed := range seeds.Each(t, *powerFailureSeeds) {
 		synctest.Test(t, func(t *testing.T) {

@@ -99,6 +99,7 @@ const (
 // and admit a node with a new disk. With controller.quorum.bootstrap.servers, a node's settings do not say which of
 // the listed addresses is its own.
 func TestCertificatesWithOnlyHostNames(t *testing.T) {
+	//test:slow
 	for name, settings := range map[string][]string{
 		"voters":            {votersByName, "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"},
 		"bootstrap servers": {serversByName, "listeners=PLAINTEXT://:9092,CONTROLLER://0.0.0.0:9093"},

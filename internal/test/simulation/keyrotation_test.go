@@ -110,6 +110,7 @@ func TestNodesJoinDuringUnfinishedKeyRotation(t *testing.T) {
 
 // A node loses power as soon as the controller has stored a part of the rotation, when the nodes are not all in one phase.
 func TestKeyRotationSurvivesCrashAtEveryStep(t *testing.T) {
+	//test:slow
 	steps := []func(clustertls.Stored) bool{
 		func(s clustertls.Stored) bool { return s.NewKey != nil },
 		func(s clustertls.Stored) bool { return s.Phase >= clustertls.AcceptNewKey },
@@ -155,6 +156,7 @@ func (c *Cluster) crashDuringRotation(t *testing.T, ofController bool, isReached
 }
 
 func TestKeyRotationSurvivesRandomFaults(t *testing.T) {
+	//test:slow,race
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))

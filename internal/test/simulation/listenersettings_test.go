@@ -64,6 +64,7 @@ func TestTLSSettingsOnEveryBroker(t *testing.T) {
 }
 
 func TestOAuthSettingsOnEveryBroker(t *testing.T) {
+	//test:slow
 	for _, other := range []string{"", "sasl.oauthbearer.expected.issuer=other", "sasl.oauthbearer.expected.audience=other"} {
 		i, unknown := newIssuer(t), newIssuer(t)
 		withSecondListener(t, "SASL_PLAINTEXT", func(*testing.T) []string {
@@ -82,6 +83,7 @@ func TestOAuthSettingsOnEveryBroker(t *testing.T) {
 
 // Each broker enforces connection limits, and replication continues under them.
 func TestConnectionLimitsOnEveryBroker(t *testing.T) {
+	//test:slow
 	const limit = 30
 	for _, setting := range []string{"listener.name.second.max.connections", "max.connections.per.ip"} {
 		withSecondListener(t, "PLAINTEXT", func(*testing.T) []string { return []string{fmt.Sprint(setting, "=", limit)} },

@@ -228,6 +228,7 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 
 // An outage of one broker can be followed in the log and the metrics.
 func TestIncidentIsLoggedAndCounted(t *testing.T) {
+	//test:slow
 	withMonitoredCluster(t, "isr", func(t *testing.T, c *Cluster, w *writer, log *capturedLog) {
 		expectLogged := func(patterns ...string) {
 			t.Helper()

@@ -78,6 +78,7 @@ func TestNodeHealthSettings(t *testing.T) {
 // A slow follower never reaches replica.lag.time.max.ms, and outside the ISR it is always about to catch up. Leaders
 // must stop waiting for it all the same. A degraded controller must also resign.
 func TestLatencyRecoversFromADegradedNode(t *testing.T) {
+	//test:slow
 	f := func(cause metadata.DemotionCause, fault nodeFault, within, until time.Duration) {
 		run := func(name string, s healthSetup, isController bool) {
 			t.Run(fmt.Sprint(cause, "/", name), func(t *testing.T) {
@@ -148,6 +149,7 @@ func TestWritesResumeAfterARackIsKilled(t *testing.T) {
 
 // Pings must work where only authenticated nodes may send them.
 func TestNodeHealthInASecuredCluster(t *testing.T) {
+	//test:slow
 	var certificate []string
 	s := healthSetup{options: openAuthorizer("super.users=User:node"), adjust: func(h *healthRun, n *node) {
 		if certificate == nil {
@@ -193,6 +195,7 @@ func TestDemotionKeepsMinISR(t *testing.T) {
 }
 
 func TestDemotedNodeIsReadmittedAfterASecondFault(t *testing.T) {
+	//test:slow
 	f := func(name string, fault nodeFault, isController bool, longestPause time.Duration) {
 		t.Run(name, func(t *testing.T) {
 			healthSetup{}.run(t, func(h *healthRun) {
@@ -221,6 +224,7 @@ func TestDemotedNodeIsReadmittedAfterASecondFault(t *testing.T) {
 }
 
 func TestOnlyOneRackIsDemoted(t *testing.T) {
+	//test:slow
 	healthSetup{racks: "abcabca"}.run(t, func(h *healthRun) {
 		rack := []*node{h.nodes[1], h.nodes[4]}
 		h.startLoad(h.first)
@@ -254,6 +258,7 @@ func TestLeadersWaitUntilADemotionIsCommitted(t *testing.T) {
 
 // A demoted node has less work and so looks healthy. Neither elections nor the balancer may return work to it early.
 func TestDemotedNodeReturnsLaterAfterARelapse(t *testing.T) {
+	//test:slow
 	healthSetup{options: []string{"leader.imbalance.check.interval.seconds=2", "cluster.balancer.delay.ms=0"}}.run(t, func(h *healthRun) {
 		bad := h.others[0]
 		for _, period := range []time.Duration{healthyPeriod, 2 * healthyPeriod} {
@@ -270,6 +275,7 @@ func TestDemotedNodeReturnsLaterAfterARelapse(t *testing.T) {
 
 // Without writes, a disk that is still slow must not pass for a healthy one. Nor may a new controller forget it.
 func TestDemotionOutlastsTheLoadAndTheController(t *testing.T) {
+	//test:slow
 	healthSetup{controllers: 3}.run(t, func(h *healthRun) {
 		bad := h.demoteSlowDisk()
 		h.stopLoad()
@@ -292,6 +298,7 @@ func TestBalancerMovesNothingToADemotedNode(t *testing.T) {
 }
 
 func TestBusyIsNotDegraded(t *testing.T) {
+	//test:slow
 	f := func(name string, s healthSetup, disturb func(*healthRun)) {
 		t.Run(name, func(t *testing.T) {
 			s.run(t, func(h *healthRun) {

@@ -15,6 +15,7 @@ import (
 
 // A node that is replaced long before its session expires must not serve state that its successors have changed.
 func TestNodeReplacedEarlyServesNothingStale(t *testing.T) {
+	//test:slow
 	f := func(name string, fault nodeFault, isController bool) {
 		t.Run(name, func(t *testing.T) {
 			s := healthSetup{options: shareSetup("http.api.enable=true", "cluster.balancer=off")}

@@ -57,6 +57,7 @@ func (i *issuer) options() []string {
 // Nodes bootstrap a cluster with OAuth tokens, renew them without an election, and reconnect after a period without
 // valid tokens.
 func TestNodesAuthenticateWithOAuth(t *testing.T) {
+	//test:slow
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		i := newIssuer(t)
 		for range 3 {

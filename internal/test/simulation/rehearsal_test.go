@@ -173,6 +173,7 @@ func (s *versionedStore) List(ctx context.Context, prefix, after string) ([]objs
 }
 
 func TestListingsSkipTheDeleteMarkersOfAVersionedBucket(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, withCleaner(backupOften, "auto.leader.rebalance.enable=false"), func(c *tieredCluster) {
 		t, store := c.t, &versionedStore{Store: c.store}
 		for _, n := range c.nodes {

@@ -158,6 +158,7 @@ func keptMetadata(image *metadata.Image, writers ...*writer) string {
 }
 
 func TestRestoreOfADestroyedCluster(t *testing.T) {
+	//test:slow
 	options := openAuthorizer(shareSetup("super.users=User:ANONYMOUS", backupOften, "remote.storage.backup.password=castle", "log.remote.upload.interval.ms=60000")...)
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		defer c.stopAlone()
@@ -295,6 +296,7 @@ func TestRestoreOfADestroyedCluster(t *testing.T) {
 }
 
 func TestBackupsFollowChanges(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{"remote.storage.backup.interval.ms=30000"}, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1)
 		must(t, w.produceAll(1), w.commit(0))

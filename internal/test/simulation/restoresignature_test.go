@@ -16,6 +16,7 @@ import (
 
 // The cluster has no secrets, so only the signatures can show that a backup was replaced.
 func TestRestoreVerifiesEveryBackup(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{backupOften, "remote.storage.backup.password=castle"}, func(c *tieredCluster) {
 		defer c.stopAlone()
 		t, ctx, w := c.t, c.t.Context(), c.addTopic(1)

@@ -215,6 +215,7 @@ var tieredSeeds = flag.Int("tiered", 4, "number of seeds for the simulations of 
 // responses, completes writes late and corrupts bytes. Every replica must serve every acknowledged record, and the store
 // must end up with all records and nothing else.
 func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
+	//test:race
 	for seed := range seeds.Each(t, *tieredSeeds) {
 		withTiering(t, seed, 3, []string{fmt.Sprint("follower.fetch.last.tiered.offset.enable=", seed%2 == 0)}, func(c *tieredCluster) {
 			c.addTopic(2, "remote.upload.interval.ms=7000").deletesRecords = true
@@ -244,6 +245,7 @@ func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
 
 // Segments hold one or two batches here, so most transactions have their marker in a later segment, in either tier.
 func TestTieredTransactionsAreAtomic(t *testing.T) {
+	//test:race
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			x := &transactor{writer: c.addTopic(2, "internal.segment.bytes=200")}
@@ -488,6 +490,7 @@ func (c *tieredCluster) segmentsInStore(w *writer) int {
 // Retention counts both tiers. A partition that has nothing to do sends no request, and its segments still expire
 // on time, even after a restart.
 func TestRemoteRetentionAndIdlePartitions(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{"log.remote.upload.interval.ms=20000", "log.local.retention.ms=30000", noBackups}, func(c *tieredCluster) {
 		t := c.t
 		byTime := c.addTopic(1, "retention.ms=1800000", "local.retention.bytes=")

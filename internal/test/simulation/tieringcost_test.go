@@ -23,6 +23,7 @@ var fullSizeCatchUp = flag.Bool("full-size-catch-up", false, "run TestManyPartit
 // default: 1 MiB for each partition and 50 MiB in all, with the partitions that returned records last. It takes a while to
 // process each response.
 func TestManyPartitionsAreDownloadedOnce(t *testing.T) {
+	//test:slow
 	const partitions, batchBytes = 120, 100_000
 	cacheBytes, batches, bytesPerSecond := 64<<20, 13, 1<<20
 	if *fullSizeCatchUp {
@@ -120,6 +121,7 @@ func (s *listCountingStore) List(ctx context.Context, prefix, after string) ([]o
 // A partition with a long history gets a trickle of records, and uploads a segment every 20 minutes. Its followers wait for
 // those uploads most of the time. The listings must depend neither on the history nor on that wait.
 func TestListingsDoNotGrowWithTheHistory(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
 		t, store := c.t, &listCountingStore{Store: c.store}
 		c.useStore(store)

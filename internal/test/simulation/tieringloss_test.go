@@ -129,6 +129,7 @@ func TestUnmountedDirectoryGetsNoUploads(t *testing.T) {
 // Objects are deleted while every replica still has their records, and nothing reads them. Local retention must not evict
 // the last copy: the leader uploads it again, whether it has a cached listing or has restarted without one.
 func TestDeletedObjectsAreUploadedAgainBeforeEviction(t *testing.T) {
+	//test:slow
 	for _, x := range []struct {
 		suffix  string
 		restart bool
@@ -166,6 +167,7 @@ func TestDeletedObjectsAreUploadedAgainBeforeEviction(t *testing.T) {
 
 // The leader's retention deletes objects while the followers list them for an eviction. That is no loss.
 func TestRetentionIsNotTakenForMissingObjects(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		var logs []*logBuffer
 		for _, n := range c.nodes {

@@ -82,6 +82,7 @@ func (s *orderedStore) Get(ctx context.Context, key string, offset, limit int64)
 // A partition with a backlog uploads several segments at once, on workers that are idle. If one of them fails, the
 // earlier ones count, the later ones are abandoned, and the retry uploads one segment alone.
 func TestBacklogIsUploadedInParallel(t *testing.T) {
+	//test:slow
 	for workers, want := range map[int]string{2: "[1 1 1 1 1]", 4: "[1 3 3 1 3]", 10: "[1 4 4 1 4]"} {
 		withTiering(t, seeds.One(t), 3, []string{fmt.Sprint("remote.log.manager.copier.thread.pool.size=", workers)}, func(c *tieredCluster) {
 			var mu sync.Mutex
@@ -158,6 +159,7 @@ func TestDeposedLeaderCompletesNoWaitingUpload(t *testing.T) {
 // Parallel uploads finish in any order, while the store misbehaves and their leaders fail. The manifests never have a
 // gap, and nothing of the abandoned uploads is left.
 func TestParallelUploadsSurviveRandomFaults(t *testing.T) {
+	//test:slow,race
 	for seed := range seeds.Each(t, *tieredSeeds/2) {
 		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
 			var running atomic.Int32

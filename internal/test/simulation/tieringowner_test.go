@@ -80,6 +80,7 @@ func (c *tieredCluster) expectProblem(want string) {
 // A copy of a cluster has its id, its topics and its storage ids. It must neither add to the original's objects nor delete
 // them, by retention or with a topic.
 func TestCopyOfAClusterChangesNothing(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
 		t, w := c.t, c.addTopic(1)
 		c.fill(w, 20)

@@ -43,6 +43,7 @@ func (c *tieredCluster) takeObjects(keys ...string) (putBack func()) {
 // A replica loses the record of its remote segments, and is elected either before or after it can look in the store. It must
 // not take its first local offset for the log start offset, nor bring deleted records back.
 func TestReplicaWithoutRemoteRangeDeletesNothing(t *testing.T) {
+	//test:slow
 	for _, looksAsFollower := range []bool{false, true} {
 		withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 			t, w := c.t, c.addTopic(1)

@@ -12,6 +12,7 @@ import (
 
 // Thousands of replicas with remote records send no request while they are idle, nor when the whole cluster restarts.
 func TestThousandsOfIdleReplicasSendNoRequests(t *testing.T) {
+	//test:slow
 	options := []string{noBackups, "log.retention.check.interval.ms=60000", "remote.log.manager.task.interval.ms=120000"}
 	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		const partitions = 700
@@ -32,6 +33,7 @@ func TestThousandsOfIdleReplicasSendNoRequests(t *testing.T) {
 
 // A node starts from one small file per partition, whatever the remote history, and does not wait for the store.
 func TestStartDoesNotDependOnTheRemoteHistory(t *testing.T) {
+	//test:slow
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
 		t, n, w := c.t, c.nodes[0], c.addTopic(1)
 		footprint := func(batches int) (files, remoteBytes int) {

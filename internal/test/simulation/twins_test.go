@@ -19,6 +19,7 @@ var (
 // Each seed runs one schedule of faults with node health and without it. The first run must not be worse than the second,
 // beyond the trade-offs of docs/node-health.md.
 func TestTwins(t *testing.T) {
+	//test:thorough
 	pattern, err := regexp.Compile(*twinPattern)
 	must(t, err)
 	seeds.Run(t, 20, func(t *testing.T, seed uint64) {

@@ -5,7 +5,7 @@
 // "barnabas log verify" must have reported whatever the node then finds. In others the damage is a page whose
 // reads fail, or the file systems lack some capabilities.
 //
-// "make test" runs a sample, and "make sweep" a long run. The test binary has these flags:
+// "make test" runs a sample, and docs/fault-tests.md has the command for a long run. The test binary has these flags:
 //
 //	-cases FROM-TO  run these cases, and print a summary by kind of file
 //	-files REGEXP   damage only files whose kind matches, such as 'plain-0/N.log'

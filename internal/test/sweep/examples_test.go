@@ -92,6 +92,7 @@ func (c *cluster) startAndHeal() error {
 }
 
 func TestKnownDamage(t *testing.T) {
+	//test:slow
 	t.Run("BaseOffsetBitOnFollower", testBaseOffsetBitOnFollower)
 	t.Run("OneBitPerNode", testOneBitPerNode)
 	t.Run("IntactReplicaIsLate", testIntactReplicaIsLate)

@@ -59,6 +59,7 @@ func TestDirectoryDeletedUnderLeader(t *testing.T) {
 
 // Each of these files is still well-formed after the damage.
 func TestWrongValueInIdentityFile(t *testing.T) {
+	//test:slow
 	for _, x := range []struct{ name, before string }{
 		{datadir.MetaFile, "cluster.id="},
 		{datadir.MetaFile, "directory.id="},
@@ -240,6 +241,7 @@ func TestFirstCompactedSegmentDeleted(t *testing.T) {
 
 // The old files hold aborted and deleted records, whose markers and tombstones compaction has removed since.
 func TestCompactedFilesPutBack(t *testing.T) {
+	//test:slow
 	l := standardLoads.get(t, 2, inSync)
 	for _, name := range []string{"/ledger-0/00000000000000000000.log", "/ledger-0/"} {
 		for _, running := range []bool{false, true} {
@@ -314,6 +316,7 @@ func TestAbortedBatchAtLogStart(t *testing.T) {
 
 // The controller has committed a term but not written it, and the object of the term before is lost.
 func TestLatestTermObjectDeleted(t *testing.T) {
+	//test:slow
 	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
 		terms := func() []string {
 			keys := slices.DeleteFunc(c.bucket.Keys("owners/"), func(key string) bool { return kindOf(key) != "bucket/owners/term" })

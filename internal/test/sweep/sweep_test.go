@@ -249,6 +249,7 @@ func saveLog(seed uint64, log string) {
 }
 
 func TestSweep(t *testing.T) {
+	//test:thorough,race
 	if *caseRange == "" {
 		for seed := range seeds.Each(t, sampleCases) {
 			if r := runCase(t, seed); r.Outcome == failed {
@@ -270,6 +271,7 @@ func TestSweep(t *testing.T) {
 
 // The sweep damages only files that are in a snapshot. A kind of file that is missing from all snapshots would escape it.
 func TestSweepReachesEveryKindOfFile(t *testing.T) {
+	//test:race
 	l := standardLoads.get(t, 0, secured)
 	files := standardLoads.get(t, 0, inSync).killed.files()
 	for _, s := range append([]snapshot{l.killed, l.stopped}, l.older...) {

@@ -9,5 +9,5 @@
 // read from their tails; the three-node and five-node tests use different halves.
 //
 // The tests need root, which CI has. They inject about a hundred faults in total, or run for the duration in
-// $BARNABAS_SOAK (make soak).
+// $BARNABAS_SOAK.
 package cluster

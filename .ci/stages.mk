@@ -1,0 +1,106 @@
+# The stages of .ci/run. The Makefile's test-all, test-long, lint and check run some of them. To run one alone:
+#
+#	make -f .ci/stages.mk vet
+
+TAGS = ranked
+include Makefile
+
+# These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
+ALONE   = faults/cluster faults/passing faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
+# The others mostly wait, so they overlap. These start first, because they take the longest.
+LONGEST = compat/released compat/access deploy/kubernetes deploy/manual clients/thirdparty compat/mixed compat/formats
+# A range of seeds that no earlier run has used.
+newSeeds = $(shell now=$$(date +%s); echo $${now}0001-$${now}$(1))
+
+.PHONY: test-rest test-simulated test-alone test-overlapping long-combinations long-twins long-model long-worlds long-rounds \
+	race-build race-simulated race-rest vet cross staticcheck fmt tidy actionlint govulncheck
+
+# The two halves of test, with the slow tests. The second runs in virtual time, so CI can run it beside other tests.
+test-rest: TEST_PKG = $(call except,$(SIMULATED))
+test-rest: TEST_SKIP = $(call marked,thorough)
+test-rest: test
+
+test-simulated: $(REPORT)
+	@{ $(TEST) -skip '$(call marked,thorough)' $(SIMULATED) $(FAILED); \
+	BARNABAS_WORLDS=1 $(TEST) -run '$(call marked,thorough)' $(SIMULATED) ./internal/kraft/election $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=1
+
+test-alone: $(REPORT) bin/go.work
+	@{ ($(BLACK_BOX) $(ALONE:%=./%)) $(FAILED); } 2>&1 | $(REPORT)
+
+test-overlapping: PKG = $(ALL_TAGS) ./...
+test-overlapping: $(REPORT) bin/go.work
+	@{ ($(BLACK_BOX) -p 4 $(LONGEST:%=./%) $(call except,$(addprefix tests/,smoke $(ALONE) $(LONGEST)))) $(FAILED); } 2>&1 | $(REPORT)
+
+# The parts of test-long
+
+long-combinations: SEEDED = TestCombinations
+long-combinations: SEEDS = $(call newSeeds,2000)
+long-twins: SEEDED = TestTwins
+long-twins: SEEDS = $(call newSeeds,1000)
+long-combinations long-twins: $(REPORT)
+	@seeds=$(SEEDS); echo "seeds $$seeds"; \
+	{ BARNABAS_SEED=$$seeds $(TEST) -timeout 0 -count 1 -run '^$(SEEDED)$$' ./internal/test/simulation $(FAILED); } 2>&1 | $(REPORT) BARNABAS_SEED=$$seeds
+
+long-model: $(REPORT)
+	@{ $(TEST) -timeout 0 ./internal/kraft/election -run '^TestModel$$' -bound 1,3,1,0 $(FAILED); } 2>&1 | $(REPORT)
+
+long-worlds: $(REPORT)
+	@{ BARNABAS_WORLDS=3 $(TEST) -count 1 $(SIMULATED) ./... $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=3
+
+long-rounds: $(REPORT) bin/go.work
+	@{ (export BARNABAS_ROUNDS=50; $(BLACK_BOX) -run '^Test(AckedRecordsSurviveKill|ExactlyOnce)' ./faults/crash ./faults/txn) $(FAILED); } 2>&1 | $(REPORT) BARNABAS_ROUNDS=50
+
+# The race detector finds races by ordering, not by chance, so one seed and one processor are enough. With more
+# processors, virtual-time timers can crash the detector (golang/go#78156). The detector's one-second sleep at exit is
+# turned off, because the command tests start hundreds of processes.
+RACE_OMIT = $(SEQUENTIAL)
+RACE_PKG  = $(call except,$(RACE_OMIT))
+# Under the detector all simulations take half an hour, so only test-long runs more than these.
+RACE_SAMPLE = $(call marked,race)
+
+race-build:
+	@$(GO) list -race -tags ranked -export -test -f '{{""}}' $(RACE_PKG)
+
+race-simulated: PKG = $(SIMULATED)
+race-simulated: RACE_RUN = -run '$(RACE_SAMPLE)'
+# These take the longest, so they start first.
+race-rest: PKG = ./internal/test/httpapi ./internal/replication/replicas ./...
+race-rest: RACE_OMIT += $(SIMULATED)
+race-simulated race-rest: $(REPORT)
+	@{ BARNABAS_SEED=$${BARNABAS_SEED:-1} $(TEST) -race -p 3 -parallel 2 -exec 'env GOMAXPROCS=1 GORACE=atexit_sleep_ms=0' \
+		$(RACE_RUN) -skip '$(call marked,norace)' $(RACE_PKG) $(FAILED); } 2>&1 | $(REPORT) -race
+
+# Checks
+
+bin/staticcheck bin/gofumpt: tools/go.mod
+	@cd tools && $(GO) build -o ../bin/ honnef.co/go/tools/cmd/staticcheck mvdan.cc/gofumpt
+	@touch bin/staticcheck bin/gofumpt
+
+vet: bin/go.work
+	@$(SHARED) $(GO) vet $(ALL_TAGS),images $(WORKSPACE:%=./%/...)
+	@cd tools && $(GO) vet $(ALL_TAGS) ./...
+
+# Files that only other systems build.
+cross:
+	@cd tools && $(GO) build -o ../bin/ ./crosscheck
+	@GOGC=300 bin/crosscheck "darwin/arm64 freebsd/amd64 linux/arm64" ./...
+	@bin/crosscheck windows/amd64 ./cmd/barnabas
+
+staticcheck: bin/staticcheck bin/go.work
+	@$(SHARED) bin/staticcheck $(ALL_TAGS),images $(WORKSPACE:%=./%/...)
+	@cd tools && ../bin/staticcheck $(ALL_TAGS) ./...
+
+# The tables of settings have two lines per row, which gofumpt would spread over four.
+fmt: bin/gofumpt
+	@out=$$(git ls-files -co --exclude-standard '*.go' | grep -v -e _gen.go -e 'internal/config/.*_keys' | xargs bin/gofumpt -l); \
+	if [ -n "$$out" ]; then echo "bin/gofumpt -w would change:"; echo "$$out"; exit 1; fi
+
+tidy:
+	@for m in $(WORKSPACE) tools tools/release; do (cd $$m && $(GO) mod tidy -diff) || exit 1; done
+
+actionlint:
+	@$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+
+govulncheck: bin/go.work
+	@GOBIN="$(CURDIR)/bin" $(GO) install golang.org/x/vuln/cmd/govulncheck@v1.11.0
+	@$(SHARED) bin/govulncheck ./... $(OBSERVERS:%=./%/...)
