@@ -326,7 +326,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	r := b.replicas.Load()
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
-		Accounts: b.clientWork.accounts, Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
+		Accounts: b.clientWork.accounts, Replicas: replicasAdapter{r}, Disks: r, DeletedLogs: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		LeaderDecisions: b.elections.Decisions, BalancerReport: b.balancerReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Gate: b.member.Gate,
@@ -361,6 +361,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	tasks := &housekeeping.Tasks{Config: b.config, Quorum: b.quorum, Rules: b.rules(), Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker")}
 	tasks.ReconcileMinISR(ctx)
 	b.running.Go(func() { tasks.RemoveExpiredTokens(ctx) })
+	b.running.Go(func() { tasks.EraseExpiredTopics(ctx) })
 	b.running.Go(func() { b.runBalancer(ctx) })
 	b.member.StartBackgroundTasks(ctx)
 	b.startTieringController(ctx)

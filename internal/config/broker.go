@@ -32,6 +32,7 @@ type Broker struct {
 	DeleteTopics          bool
 	StateTopicProtection  bool
 	LockoutRecovery       bool
+	DeletedTopicRetention time.Duration
 	NumPartitions         int32
 	ReplicationFactor     int16 // default.replication.factor
 	ReplicationGiven      bool  // set explicitly; otherwise the default depends on the cluster size
@@ -275,6 +276,7 @@ func (b *Broker) fillNumbers() {
 	b.MirrorSecret = secret.text
 	b.DeleteTopics = b.bool("delete.topic.enable")
 	b.StateTopicProtection, b.LockoutRecovery = b.bool(StateTopicProtectionKey), b.bool(LockoutRecoveryKey)
+	b.DeletedTopicRetention = b.millis("deleted.topic.retention.ms")
 	b.NumPartitions = int32(b.int("num.partitions"))
 	b.ReplicationFactor = int16(b.int("default.replication.factor"))
 	b.ReplicationGiven = b.intIfGiven("default.replication.factor") >= 0

@@ -122,6 +122,10 @@ func topicLifecycleRows() []row {
 			"Allows topics to be deleted.",
 		},
 		{
+			"deleted.topic.retention.ms", Long, "0", atLeast(0), ours, works,
+			"How long a deleted topic is kept, so that 'barnabas topic undelete' can bring it back. 0 erases it at once, as Kafka does. A change applies to later deletions.",
+		},
+		{
 			"deletion.protection", Boolean, "false", nil, ours, works,
 			"Makes the controller reject the deletion of topics that do not override this setting.",
 		},

@@ -102,7 +102,7 @@ func (b *Broker) misplacedControllerSettings() string {
 	names := slices.DeleteFunc([]string{
 		"auto.leader.rebalance.enable", "delete.topic.enable", "deletion.protection", "leader.imbalance.check.interval.seconds", "replica.replacement.delay.ms",
 		"unclean.leader.election.enable", "unclean.leader.election.interval.ms",
-		"cluster.demoted", StateTopicProtectionKey,
+		"cluster.demoted", "deleted.topic.retention.ms", StateTopicProtectionKey,
 		"cluster.balancer", "cluster.balancer.delay.ms", "cluster.balancer.paused", "leader.preferred.racks", "replica.replacement.rack.delay.ms",
 	}, func(name string) bool { _, given := b.static[name]; return !given })
 	if !b.Cluster.Observer || len(names) == 0 {

@@ -37,6 +37,7 @@ func proofs() map[string]string {
 		"broker.TestRequestSettings": "socket.request.max.bytes fetch.max.bytes queued.max.request.bytes max.request.partition.size.limit " +
 			"max.incremental.fetch.session.cache.slots",
 		"broker.TestTopicCreationSettings":       "auto.create.topics.enable num.partitions default.replication.factor delete.topic.enable",
+		"test/simulation.TestUndelete":           "deleted.topic.retention.ms",
 		"test/simulation.TestDeletionProtection": "deletion.protection",
 		"broker.TestProducerStateLimit":          "producer.state.memory.max.bytes",
 		"test/simulation.TestStateTopicGuards":   "state.topic.protection",

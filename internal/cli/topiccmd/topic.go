@@ -41,12 +41,13 @@ func New() *cobra.Command {
 	}
 	f.Add(cmd)
 	cmd.AddCommand(newTopicCreateCmd(f), newTopicListCmd(f), newTopicDescribeCmd(f), newTopicAlterCmd(f),
-		newTopicAddPartitionsCmd(f), newTopicSetReplicationFactorCmd(f), newTopicTrimCmd(f), newTopicDeleteCmd(f))
+		newTopicAddPartitionsCmd(f), newTopicSetReplicationFactorCmd(f), newTopicTrimCmd(f), newTopicDeleteCmd(f),
+		newTopicUndeleteCmd(f), newTopicPurgeCmd(f))
 	return cmd
 }
 
 func newTopicListCmd(f *connect.Flags) *cobra.Command {
-	var internal bool
+	var internal, deleted bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
@@ -54,10 +55,14 @@ func newTopicListCmd(f *connect.Flags) *cobra.Command {
 		Example: "  barnabas topic list\n  barnabas topic list --internal --json",
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if deleted {
+				return listDeletedTopics(cmd, f)
+			}
 			return listTopics(cmd.Context(), f, cmd.OutOrStdout(), internal)
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "list the deleted topics that can be undeleted")
 	cmdline.Alias(cmd.Flags(), "internal", "i")
 	cmdline.HiddenSwitch(cmd.Flags(), "exclude-internal", func() { internal = false })
 	return cmd

@@ -121,7 +121,11 @@ func (m *Machine) ApplyMarker(o coordinator.Origin, commit bool) error {
 // Loaded implements [coordinator.Machine]. It starts the members' session timers.
 func (m *Machine) Loaded(now time.Time) {
 	m.setTime(now)
-	m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
+	firstSweep := m.now + m.settings.OffsetsCheck
+	if m.offsets.awaitsMoves = len(m.offsets.dueMoves(nil)) > 0; m.offsets.awaitsMoves {
+		firstSweep = m.now
+	}
+	m.timers.start(&m.sweepTimer, firstSweep)
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		m.protocolOf(g).resume(g)

@@ -44,8 +44,8 @@ func (m *Machine) updateMetadata(in MetadataUpdate) {
 		m.share.topicsChanged(changed, gone)
 		m.streams.topicsChanged(changed)
 	}
-	if len(gone) > 0 {
-		m.offsets.deleteOffsetsOfTopics(gone)
+	if len(gone) > 0 || changesKeptTopics(old, in) {
+		m.offsets.followTopics(gone)
 	}
 }
 

@@ -61,7 +61,7 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 	for _, name := range g.offsets.topics() {
 		topic := g.offsets[name]
 		examined += len(topic.list)
-		if policy.isSubscribed(g, name) {
+		if isKeptName(name) || policy.isSubscribed(g, name) {
 			remaining = true
 			continue
 		}

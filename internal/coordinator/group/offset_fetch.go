@@ -1,6 +1,8 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -45,6 +47,10 @@ func (m *offsetManager) fetch(q *Request, body *wire.OffsetFetchRequest) *wire.O
 
 func (m *offsetManager) fetchGroup(version int16, in *wire.OffsetFetchRequestGroup, stable bool, out *wire.OffsetFetchResponseGroup) {
 	out.GroupID = in.GroupID
+	if m.awaitsMoves {
+		m.fetchError(version, in, out, wire.CoordinatorLoadInProgress)
+		return
+	}
 	g := m.group(in.GroupID)
 	if g != nil {
 		if code := m.policyOf(g).validateFetch(g, in); code != wire.None {
@@ -115,7 +121,7 @@ func offsetResult(c *committedOffset, held bool, id wire.UUID) wire.OffsetFetchR
 
 // fetchAll returns all of a group's committed offsets.
 func (m *offsetManager) fetchAll(version int16, g *group, held pendingIndex) (list []wire.OffsetFetchResponseTopics) {
-	for _, name := range g.offsets.topics() {
+	for _, name := range slices.DeleteFunc(g.offsets.topics(), isKeptName) {
 		out := wire.OffsetFetchResponseTopics{Name: name}
 		if version >= fetchIDVersion {
 			t := m.image.Topic(name)

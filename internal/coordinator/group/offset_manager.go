@@ -15,6 +15,8 @@ type offsetManager struct {
 
 	pending map[model.ProducerID]transaction
 	order   uint64 // The sequence number of the last offset record.
+	// awaitsMoves is set from the end of loading until followTopics has run, if that has work to do.
+	awaitsMoves bool
 
 	// Scratch space, reused between inputs.
 	scratch applyScratch

@@ -60,6 +60,9 @@ func (m *Machine) appendPositions(all []TopicPositions, g *group) []TopicPositio
 		}
 	})
 	for topic, t := range g.offsets {
+		if isKeptName(topic) {
+			continue
+		}
 		all = append(all, TopicPositions{g.id, topic, positionsOf(t.list, uncommitted[topic])})
 		delete(uncommitted, topic)
 	}

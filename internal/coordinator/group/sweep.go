@@ -6,6 +6,11 @@ const maxSweepOffsets = 50_000
 // sweep runs one step of the scan for expired offsets and groups. A new scan starts every
 // offsets.retention.check.interval.ms.
 func (m *Machine) sweep() {
+	if m.offsets.awaitsMoves {
+		m.offsets.followTopics(nil)
+		m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
+		return
+	}
 	if m.sweeping == nil {
 		m.sweeping = sortedKeys(m.groups)
 	}

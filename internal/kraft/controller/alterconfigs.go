@@ -341,7 +341,7 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			// A value for one broker would stop applying when another node becomes the controller.
 			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
-		case (isBalancerSetting(key) || key == demotedKey || key == config.StateTopicProtectionKey) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
+		case (isBalancerSetting(key) || key == demotedKey || key == deletedRetentionKey || key == config.StateTopicProtectionKey) && of.Type == metadata.ResourceBroker && of.Name != "" && set:
 			return &config.InvalidError{Message: key + " cannot be set for one broker: set it for the cluster."}
 		case key == demotedKey && addsToList(before[key], value) && !r.knowsDemotions(image):
 			return &config.InvalidError{Message: "No node can be demoted while one runs Kafka or an earlier release."}

@@ -22,7 +22,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 		metadata.Feature{Name: LogReportsVersion, Max: 1}, metadata.Feature{Name: metadata.GroupTypesVersion, Max: 1},
 		metadata.Feature{Name: metadata.MirrorVersion, Max: metadata.LatestMirrorVersion}, metadata.Feature{Name: ElectionsVersion, Max: 1},
 		metadata.Feature{Name: HandoverVersion, Max: 1}, metadata.Feature{Name: metadata.NodeHealthVersion, Max: 1},
-		metadata.Feature{Name: metadata.SchemasVersion, Max: 1})
+		metadata.Feature{Name: metadata.SchemasVersion, Max: 1}, metadata.Feature{Name: metadata.UndeleteVersion, Max: 1})
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}
@@ -85,7 +85,7 @@ func (r Rules) BrokerRegistration(
 	loss := func(t *metadata.Topic, p *metadata.Partition) election.Loss {
 		return lossAtRestart(image, q, old, t, p)
 	}
-	return append(records, r.partitionChanges(image, loss, next)...), resp
+	return slices.Concat(records, r.partitionChanges(image, loss, next), keptLossRecords(image, q, old)), resp
 }
 
 // validateRegistration returns why a broker may not register, or None.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -47,6 +48,8 @@ type Rules struct {
 	Silent func(model.NodeID) bool
 	// Random is the source of topic IDs.
 	Random io.Reader
+	// Now dates the deletion of a topic that is kept.
+	Now func() time.Time
 	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
 	ChargeQuota func(partitions int) error
@@ -149,21 +152,29 @@ func metadataTopicError() error {
 	return reject(ErrInvalidRequest, "Creation of internal topic %s is prohibited.", metadata.LogTopic)
 }
 
+// checkNewName rejects a name that is invalid, reserved or taken.
+func checkNewName(image *metadata.Image, name string) error {
+	if err := CheckName(name); err != nil {
+		return err
+	}
+	if name == metadata.LogTopic {
+		return metadataTopicError()
+	}
+	if name == "barnabas-journal" { // Its partition directories would have the names of the journal's files.
+		return reject(ErrInvalidRequest, "The topic name %s is reserved.", name)
+	}
+	if image.Topic(name) != nil {
+		return reject(ErrTopicExists, "Topic '%s' already exists.", name)
+	}
+	if other, ok := findCollision(image, name); ok {
+		return reject(ErrInvalidName, "Topic '%s' collides with existing topic: %s", name, other)
+	}
+	return nil
+}
+
 func (r Rules) create(image *metadata.Image, s TopicSpec, placement *placement, c *TopicCreated) ([]metadata.Record, error) {
-	if err := CheckName(s.Name); err != nil {
+	if err := checkNewName(image, s.Name); err != nil {
 		return nil, err
-	}
-	if s.Name == metadata.LogTopic {
-		return nil, metadataTopicError()
-	}
-	if s.Name == "barnabas-journal" { // Its partition directories would have the names of the journal's files.
-		return nil, reject(ErrInvalidRequest, "The topic name %s is reserved.", s.Name)
-	}
-	if image.Topic(s.Name) != nil {
-		return nil, reject(ErrTopicExists, "Topic '%s' already exists.", s.Name)
-	}
-	if other, ok := findCollision(image, s.Name); ok {
-		return nil, reject(ErrInvalidName, "Topic '%s' collides with existing topic: %s", s.Name, other)
 	}
 	configs, err := config.CheckTopic(r.effective(image), s.Configs)
 	if err != nil {
@@ -324,9 +335,13 @@ func (r Rules) DeleteTopics(image *metadata.Image, ids []model.TopicID) ([]metad
 		if errs[i] = r.chargeQuota(len(t.Partitions)); errs[i] != nil {
 			continue
 		}
+		var kept []metadata.Record
+		if kept, errs[i] = r.keepRecords(image, t); errs[i] != nil {
+			continue
+		}
 		m := wire.NewRemoveTopicRecord()
 		m.TopicID = id
-		records = append(records, metadata.Record{Message: m})
+		records = append(append(records, kept...), metadata.Record{Message: m})
 	}
 	return records, errs
 }

@@ -29,6 +29,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 		Replaced: election.IsReplaced(controller.ElectionView(p), r.opts.Self, x.Config().FsyncAcks),
 		Stopping: r.isStopping(r.image.Load()),
 	})
+	r.abortInterruptedTransactions(x)
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
 	r.trackTiering(x)

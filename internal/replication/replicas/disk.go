@@ -51,6 +51,8 @@ type disk struct {
 	retryable lockedMap[lockorder.Disk, model.Partition, bool]
 	// broken are partitions that failed although the disk works, and whether they still await their rebuild.
 	broken lockedMap[lockorder.Disk, model.Partition, bool]
+	// adopted holds the checkpoint entries of the logs of undeleted topics, which replace those in recovery.
+	adopted lockedMap[lockorder.Disk, model.Partition, *strayClaim]
 
 	mu struct {
 		lockorder.Mutex[lockorder.Disk]
@@ -156,6 +158,15 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 		o.Mirrored = err == nil && cfg.Mirror.Mode != config.NeverMirrored
 		o = withAssignment(o, t.Partitions[p.Index])
 	}
+	return d.withCheckpoints(p, o)
+}
+
+// withCheckpoints adds to o the checkpoint entries of an existing log.
+func (d *disk) withCheckpoints(p model.Partition, o commitlog.Options) commitlog.Options {
+	if c := d.adopted.get(p); c != nil {
+		o.RecoveryPoint, o.HighWatermark, o.CleanedTo = c.mark, c.stored.HighWatermark, c.stored.Log.CleanedTo
+		return o
+	}
 	o.CleanedTo = d.cleanerCheckpoint.atStart[p]
 	return d.recovery.Options(p, o)
 }
@@ -219,6 +230,7 @@ func (d *disk) prepareNew(p model.Partition) error {
 
 // forgetCheckpoints drops the checkpoint entries of a partition that has left the disk.
 func (d *disk) forgetCheckpoints(p model.Partition) {
+	d.adopted.delete(p)
 	d.recoveryPoints.Forget(p)
 	d.checkpoints.markStale(p)
 	d.removeCleanedOffset(p)

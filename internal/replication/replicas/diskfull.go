@@ -4,11 +4,13 @@ import (
 	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // recoverFromFullDisk restores the reserve once a full disk has space again, and retries the partitions that could not be
 // opened.
 func (d *disk) recoverFromFullDisk() error {
+	d.giveWayIfFilling()
 	switch {
 	case !d.dir.ReserveSpent():
 	case d.dir.RestoreReserve():
@@ -37,9 +39,13 @@ func (d *disk) retryPartitions() error {
 		if !stillHere || !datadir.IsShortage(x.err) {
 			continue // The partition's topic was deleted.
 		}
-		if found {
+		switch {
+		case found:
 			r.open(image, d, p, t.ID, true)
-		} else {
+		case r.needsKeptLog(image, t, p.Index):
+			d.uncreated.delete(p)
+			r.adoptAll(image, []model.Partition{p})
+		default:
 			r.create(image, d, p, t.ID, true)
 		}
 		if x = r.lookup(p); x.err == nil {

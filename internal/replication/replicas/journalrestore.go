@@ -154,7 +154,11 @@ func (j *journalRestore) restoreOne(k datadir.JournalKey, sync bool) error {
 	if id, known, err := d.topicID(p); err != nil || !known || id != k.TopicID {
 		return err // If err is nil, the log was deleted or moved to another disk.
 	}
-	return d.dir.WithLog(p.String(), j.withEntries(d.logOptions(p, true), k), func(l *commitlog.Log) error {
+	o := d.logOptions(p, true)
+	if d.owner.image.Load().TopicByID(k.TopicID) == nil { // The leader epoch and settings of a new topic with this name do not apply.
+		o = d.withCheckpoints(p, d.logOptions(p, false))
+	}
+	return d.dir.WithLog(p.String(), j.withEntries(o, k), func(l *commitlog.Log) error {
 		if !sync {
 			return nil
 		}

@@ -121,12 +121,13 @@ func (d *disk) isEmptyLog(name string) bool {
 	})
 }
 
-// renameStray renames a directory that belongs to no topic. If the metadata log shows that its topic was deleted, a crash
+// renameStray renames a directory that belongs to no topic. If the metadata log shows that its topic was erased, a crash
 // interrupted the deletion and the directory is removed. Otherwise it is kept as -stray, because its data may be
 // needed. It reports whether the directory was renamed.
 func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool {
 	log, kind := d.owner.opts.Log, datadir.Stray
-	if known && d.owner.wasRemoved(id) {
+	survives := known && d.owner.image.Load().Survives(id)
+	if known && !survives && d.owner.wasRemoved(id) {
 		kind = datadir.Deleted
 	}
 	name, err := d.renameLog(l.Partition, kind)
@@ -136,6 +137,9 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool 
 	case kind == datadir.Deleted:
 		log.Info("directory of a deleted topic renamed for deletion", "dir", d.dir.LogPath(name))
 		d.retention.removeLater(name)
+	case survives:
+		d.owner.strays.TopicDeleted(id, l.Partition.Index)
+		log.Info("directory of a deleted topic renamed to *-stray, for an undelete", "dir", d.dir.LogPath(name))
 	default:
 		log.Warn("directory belongs to no topic, renamed to *-stray", "dir", d.dir.LogPath(name))
 	}
@@ -156,7 +160,8 @@ func (d *disk) renameLog(p model.Partition, kind datadir.DirKind) (name string, 
 	if kind != datadir.Stray {
 		return d.dir.RenameLog(p, kind, d.owner.opts.Random)
 	}
-	return d.renameToStray(p, datadir.StrayCheckpoint{Log: d.logOptions(p, true), HighWatermark: d.recovery.HighWatermarks[p]}, nil)
+	o := d.logOptions(p, true)
+	return d.renameToStray(p, datadir.StrayCheckpoint{Log: o, HighWatermark: o.HighWatermark}, nil)
 }
 
 // dropUnassignedRecoveryPoints drops the recovery points of partitions that the image does not assign here.

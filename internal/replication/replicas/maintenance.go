@@ -32,6 +32,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		{every: c.StartCheckpoint, do: d.checkpoints.writeLogStarts},
 		{every: idleAfter, do: d.closeIdleFiles},
 		{every: idleAfter, do: d.markChanged},
+		{every: idleAfter, do: d.retryAborts},
 		{every: time.Second, do: d.rebuildFailed},
 		{every: time.Second, do: d.incoming.resume},
 		{every: asideCheckInterval, do: d.retention.expireAside},

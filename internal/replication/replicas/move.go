@@ -231,7 +231,7 @@ func (r *Replicas) endMove(p model.Partition, x *replica) {
 	if finishing != nil {
 		// Unless the new log can be synced, the old one may have the only durable copy of some records.
 		kind := datadir.Deleted
-		if r.image.Load().TopicByID(x.id) != nil && (x.Partition == nil || x.Log().Sync() != nil) {
+		if r.image.Load().Survives(x.id) && (x.Partition == nil || x.Log().Sync() != nil) {
 			kind = datadir.Stray
 		}
 		r.retireOldLog(finishing, kind)

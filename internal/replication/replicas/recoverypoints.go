@@ -9,10 +9,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
-// adoptLogs takes recovery points for all logs in a directory that is new or has no valid Barnabas recovery points.
+// takeFirstRecoveryPoints takes recovery points for all logs in a directory that is new or has no valid Barnabas recovery points.
 // From then on, any log without a recovery point is known to have been created by Barnabas. Recovery therefore
 // rejects, in such a log, the offset gaps that Kafka's cleaner would leave.
-func (d *disk) adoptLogs() error {
+func (d *disk) takeFirstRecoveryPoints() error {
 	if d.recovery.HasPoints {
 		return nil
 	}

@@ -22,9 +22,13 @@ type releases struct {
 	last chan struct{}
 }
 
-// releaseReplicas starts to turn the replicas that reassignments have removed into stray logs. They have left the table.
+// releaseReplicas starts to turn removed replicas into stray logs. They have left the table.
 // The caller holds changing.
 func (r *Replicas) releaseReplicas(removed []removedReplica) {
+	if len(removed) == 0 {
+		return
+	}
+	r.fetchers.Apply() // Stop fetching before the logs are closed.
 	byDisk := map[*disk][]removedReplica{}
 	for _, x := range removed {
 		byDisk[x.replica.disk] = append(byDisk[x.replica.disk], x)
@@ -50,6 +54,9 @@ func (d *disk) release(removed []removedReplica) {
 			if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
 				d.checkDiskError(err)
+			}
+			if d.owner.image.Load().TopicByID(x.id) == nil { // The topic may be purged before a review sees that it is kept.
+				d.owner.strays.TopicDeleted(x.id, p.Index)
 			}
 		})
 		d.releases.done.deleteFunc(func(_ model.Partition, batch chan struct{}) bool { return batch == done })

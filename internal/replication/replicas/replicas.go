@@ -101,6 +101,8 @@ type Replicas struct {
 	cleaner  *cleaner
 	scrubber scrubber
 
+	undeleted lockedMap[lockorder.Disk, model.Partition, Undeleted]
+
 	// changing is held while creating, opening, moving or removing partitions.
 	changing lockorder.Mutex[lockorder.PartitionChanges]
 
@@ -201,14 +203,24 @@ func (r *Replicas) load(image *metadata.Image) error {
 	if !slices.Contains(errs, nil) {
 		return errors.Join(errs...)
 	}
+	var toAdopt []model.Partition
 	for p, t := range assigned {
-		if !r.has(p) {
+		switch {
+		case r.has(p):
+		case r.needsKeptLog(image, t, p.Index):
+			toAdopt = append(toAdopt, p)
+		default:
 			r.createMissing(image, p, t)
 		}
 	}
 	for _, d := range r.disks {
 		if d.failure() == nil {
-			d.FailUnlessTransient("marks", d.adoptLogs())
+			d.FailUnlessTransient("marks", d.takeFirstRecoveryPoints())
+		}
+	}
+	r.adoptAll(image, toAdopt) // It writes the recovery points, so all other logs must have theirs.
+	for _, d := range r.disks {
+		if d.failure() == nil {
 			d.FailUnlessTransient("applied", d.writeApplied(image.End()))
 			d.recordOwner(image)
 		}
@@ -237,13 +249,14 @@ func (r *Replicas) assignedPartitions(image *metadata.Image) map[model.Partition
 	return assigned
 }
 
-// createMissing handles an assigned partition that has no directory at startup. If the node stopped before creating it,
-// createMissing creates it. If it had been created, it goes offline, unless it can be re-replicated.
+// createMissing handles an assigned partition that has no directory at startup or after an undelete. If the node has yet to
+// create it, createMissing does. If it had been created, it goes offline, unless it can be re-replicated.
 func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
 	assignment := t.Partitions[p.Index]
 	d := r.diskFor(p, assignment, false)
+	mayBeNew := !r.needsKeptLog(image, t, p.Index) || r.isOnlyReplica(assignment)
 	mayCreate := d != nil && d.failure() == nil &&
-		(!d.shouldExist(assignment.Created) || r.mayStartEmpty(assignment) || r.continuesOnNewDisk(p, assignment))
+		(mayBeNew && !d.shouldExist(assignment.Created) || r.mayStartEmpty(assignment) || r.continuesOnNewDisk(p, assignment))
 	if !mayCreate {
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: t.ID, err: ErrMissing})
@@ -380,21 +393,17 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 			}
 		}
 	}
-	var toCreate []newPartition
-	var toRelease []removedReplica
+	var work publishWork
 	for _, id := range slices.Compact(delta.Topics) {
-		add, removed := r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)
-		toCreate, toRelease = append(toCreate, add...), append(toRelease, removed...)
+		r.applyTopicChange(&work, delta.From.TopicByID(id), image.TopicByID(id), image)
 	}
 	if r.isStopping(image) && !r.isStopping(delta.From) {
 		r.announceShutdown(image)
 	}
-	if len(toRelease) > 0 {
-		r.fetchers.Apply() // Stop fetching before the logs are closed.
-		r.releaseReplicas(toRelease)
-	}
+	r.releaseReplicas(work.release)
 	r.strays.Wake()
-	r.createAll(image, toCreate)
+	r.createAll(image, work.create)
+	r.adoptAll(image, work.adopt)
 	r.notePublished(image)
 	for _, id := range delta.Topics {
 		if from, to := delta.From.TopicByID(id), image.TopicByID(id); from != nil && to != nil && len(from.Partitions) != len(to.Partitions) {
@@ -412,6 +421,13 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	}
 }
 
+// publishWork is the disk work that an image causes.
+type publishWork struct {
+	create  []newPartition
+	adopt   []model.Partition
+	release []removedReplica
+}
+
 // newPartition is a partition to create on a disk.
 type newPartition struct {
 	disk      *disk
@@ -419,19 +435,19 @@ type newPartition struct {
 	id        model.TopicID
 }
 
-// removedReplica is a replica that a reassignment has removed from this node.
+// removedReplica is a replica that a reassignment, or the deletion of a topic that is kept, has removed from this node.
 type removedReplica struct {
 	partition model.Partition
 	replica   *replica
 }
 
-// applyTopicChange applies the changes of one topic. It returns the partitions to create, and the replicas to release.
-func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Image) (add []newPartition, removed []removedReplica) {
+// applyTopicChange applies the changes of one topic, and adds to work what is done for all topics together.
+func (r *Replicas) applyTopicChange(work *publishWork, from, to *metadata.Topic, image *metadata.Image) {
 	if to == nil {
 		if from != nil {
-			r.removeTopic(from)
+			r.removeTopic(from, image.Survives(from.ID))
 		}
-		return nil, nil
+		return
 	}
 	for i, p := range to.Partitions {
 		if from != nil && i < len(from.Partitions) && from.Partitions[i] == p {
@@ -442,12 +458,14 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 		switch {
 		case !slices.Contains(p.Replicas, r.opts.Self):
 			if x := r.removeReplica(name, to.ID); x != nil {
-				removed = append(removed, removedReplica{name, x})
+				work.release = append(work.release, removedReplica{name, x})
 			}
+		case x == nil && r.needsKeptLog(image, to, name.Index):
+			work.adopt = append(work.adopt, name)
 		case x == nil || r.mayRecreate(x, p):
 			r.awaitRelease(name)
 			if d := r.diskFor(name, p, x == nil); d != nil {
-				add = append(add, newPartition{d, name, to.ID})
+				work.create = append(work.create, newPartition{d, name, to.ID})
 			} else {
 				r.opts.Log.Error("partition offline: no log directory can take it", "topic", to.Name, "partition", i)
 				r.put(name, &replica{id: to.ID, err: ErrMissing})
@@ -461,7 +479,6 @@ func (r *Replicas) applyTopicChange(from, to *metadata.Topic, image *metadata.Im
 			}
 		}
 	}
-	return add, removed
 }
 
 // maxSyncedSingly is the largest number of new partitions that are synced one by one. A larger number is created first
@@ -543,9 +560,9 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		options.Log = withAssignment(options.Log, t.Partitions[p.Index])
 	}
 	var x *partition.Partition
-	options.Crashed = found && !d.recovery.Clean
+	options.Crashed = found && !d.recovery.Clean && d.adopted.get(p) == nil
 	if found {
-		options.HighWatermark = d.recovery.HighWatermarks[p]
+		options.HighWatermark = options.Log.HighWatermark
 		options.Log = d.journalRestore.withEntries(options.Log, datadir.JournalKey{Partition: p, TopicID: id})
 	}
 	err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes, which must succeed on a full disk.
@@ -575,18 +592,23 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	}
 }
 
-// removeTopic deletes the replicas and the stray logs of a deleted topic.
-func (r *Replicas) removeTopic(t *metadata.Topic) {
+// removeTopic deletes the replicas and the stray logs of a deleted topic. If the topic is kept, its replicas become stray.
+func (r *Replicas) removeTopic(t *metadata.Topic, isKept bool) {
+	var kept []removedReplica
 	for i := range t.Partitions {
 		p := model.Partition{Topic: t.Name, Index: int32(i)}
 		r.awaitRelease(p)
 		r.strays.TopicDeleted(t.ID, p.Index)
-		if x := r.removeReplica(p, t.ID); x != nil {
+		r.undeleted.delete(p)
+		if x := r.removeReplica(p, t.ID); x != nil && isKept {
+			kept = append(kept, removedReplica{p, x})
+		} else if x != nil {
 			if err := x.disk.retire(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
 			}
 		}
 	}
+	r.releaseReplicas(kept) // This cannot wait for the other topics, one of which may take the name.
 }
 
 // removeReplica takes the local replica of a partition out of the table, and stops the work on it. It returns the replica

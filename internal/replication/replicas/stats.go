@@ -81,7 +81,7 @@ type DirStats struct {
 	Path string
 	// Partitions counts the partitions here, including future replicas. Moving counts only the future replicas.
 	Partitions, Moving int64
-	// StrayBytes is the size of the stray logs.
+	// StrayBytes is the size of the stray logs, without those of deleted topics that are kept.
 	StrayBytes int64
 	// DeletedSegments and DeletedBytes count deletions for any reason.
 	DeletedSegments, DeletedBytes uint64
@@ -97,7 +97,7 @@ func (r *Replicas) DirStats() []DirStats {
 	all := make([]DirStats, 0, len(r.disks))
 	for _, d := range r.disks {
 		all = append(all, DirStats{
-			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))), StrayBytes: d.owner.strays.Bytes(d),
+			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))), StrayBytes: d.owner.strays.UnexplainedBytes(d),
 			DeletedSegments: uint64(d.retention.deleted.segments.Load()), DeletedBytes: uint64(d.retention.deleted.bytes.Load()),
 			Percent: d.trimmer.percent.Load(), PercentStuck: d.trimmer.stuck.Load(),
 			PercentSegments: uint64(d.trimmer.dropped.segments.Load()), PercentBytes: uint64(d.trimmer.dropped.bytes.Load()),

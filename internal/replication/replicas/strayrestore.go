@@ -25,10 +25,11 @@ type strayClaim struct {
 	foundLog
 	partition model.Partition
 	// displaces are the directories that must be renamed first: they have the partition's name, but hold none of its records.
-	displaces []foundLog
-	stored    datadir.StrayCheckpoint // Zero if the log has none.
-	mark      commitlog.RecoveryPoint // Recovery point of the log in its current state.
-	err       error
+	displaces      []foundLog
+	stored         datadir.StrayCheckpoint // Zero if the log has none.
+	mark           commitlog.RecoveryPoint // Recovery point of the log in its current state.
+	mayLackRecords bool
+	err            error
 }
 
 // restoreStrays restores stray logs to their partitions and reports whether it found any. It returns an error if
@@ -71,8 +72,7 @@ func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partiti
 			known++
 		default:
 			id, ok, err := f.disk.dir.TopicID(f.Name)
-			elsewhere := image.TopicByID(id) != nil // The topic exists, so its replicas are on other brokers.
-			isExplained := err == nil && ok && (elsewhere || r.wasRemoved(id))
+			isExplained := err == nil && ok && (image.Survives(id) || r.wasRemoved(id))
 			if !isExplained {
 				unknown, example = unknown+1, f
 			}
@@ -169,6 +169,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 		return err
 	}
 	c.mark, err = checkpoint(x)
+	c.mayLackRecords = x.Log().Lost() || x.Log().Doubt() != "" || x.End() < c.stored.HighWatermark
 	return errors.Join(err, x.Close())
 }
 

@@ -32,6 +32,8 @@ import (
 // It deletes no records for the logs that [disk.exemptBytes] counts, even if they fill the disk. For those it only evicts
 // uploaded segments, and empties the targets of moves that wait for room.
 //
+// The logs of deleted topics that are kept go before any segment of another topic.
+//
 // If deleting frees no space, as under a file system snapshot, it stops until the file system has freed some.
 //
 // Below the limit it also frees space for a segment that the cleaner is about to write.
@@ -323,7 +325,7 @@ func (t *trimmer) measure() (over, exempt int64, err error) {
 
 // freeWithoutLoss removes files awaiting removal or evicts an uploaded segment, and reports whether it did.
 func (t *trimmer) freeWithoutLoss(bytes int64) bool {
-	if t.removeWaiting() {
+	if t.removeWaiting() || t.disk.GiveWay(bytes) {
 		return true
 	}
 	evicted, _, _ := t.dropOldest(bytes, true)
@@ -344,7 +346,7 @@ func (t *trimmer) heldBytes(after time.Time) (held int64) {
 // rolls the largest active segment. bytes is the space that is lacking. pending means that a segment could be deleted once
 // it is synced.
 func (t *trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
-	if t.removeWaiting() {
+	if t.removeWaiting() || t.disk.GiveWay(bytes) {
 		return true, false
 	}
 	freed, pending, unconfirmed := t.dropOldest(bytes, false)

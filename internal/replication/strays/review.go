@@ -2,8 +2,6 @@ package strays
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -34,13 +32,15 @@ const (
 	KeptUnique      = "it may have committed records that the leader lacks"
 	KeptAside       = "it has records that were set aside after an unclean election"
 	KeptUndeletable = "it cannot be renamed for deletion"
+	keptForUndelete = "its topic can still be undeleted"
 )
 
 // strayReview is what the review knows of a stray log. Only the review uses it.
 type strayReview struct {
-	since time.Time
-	proof *Proof // Nil until the log has been read.
-	err   error  // Why the log could not be read or renamed.
+	since    time.Time
+	proof    *Proof // Nil until the log has been read.
+	err      error  // Why the log could not be read or renamed.
+	isMarked bool   // The log has stored that its topic was deleted.
 }
 
 // Run reviews the stray logs until ctx ends. Each review begins with reviewOthers, which reports whether it had any logs.
@@ -83,33 +83,57 @@ func (t *Table) settleStrays(ctx context.Context, image *metadata.Image, logs []
 		if ctx.Err() != nil {
 			return nil
 		}
-		if _, err := s.dir.Data().FS().Stat(s.path()); errors.Is(err, fs.ErrNotExist) { // An operator has removed it.
-			t.remove(s)
-			continue
-		}
-		why := t.reasonToKeep(image, s)
-		if why == "" {
+		switch t.settle(image, s) {
+		case "":
 			redundant[s.dir] = append(redundant[s.dir], s)
-			continue
-		}
-		if t.reportStray(s, why); why == KeptForLeader {
+		case KeptForLeader:
 			unconfirmed = append(unconfirmed, s)
 		}
 	}
 	for d, some := range redundant {
-		t.deleteStrays(d, some)
+		if n, bytes := t.deleteStrays(d, some); n > 0 {
+			t.opts.Log.Info("deleting redundant stray logs", "dir", d.Data().Path(), "logs", n, "bytes", bytes)
+		}
 	}
 	return unconfirmed
 }
 
+// settle reports why a log is kept, and returns that reason, or "" if the log can be deleted.
+func (t *Table) settle(image *metadata.Image, s *stray) (why string) {
+	isKept := s.isKept(image)
+	if isKept {
+		s.keptBecause.Store(nil)
+		s.review.since = t.opts.Now()
+	}
+	if isKept && s.review.isMarked { // There may be thousands of these, so they cost no I/O.
+		return keptForUndelete
+	}
+	if !t.acquire(s) {
+		return ""
+	}
+	defer s.release()
+	if isKept || image.LatestID(s.topic) != s.topic {
+		s.markDeleted()
+	}
+	if isKept {
+		return keptForUndelete
+	}
+	if why = t.reasonToKeep(image, s); why != "" {
+		t.reportStray(s, why)
+	}
+	return why
+}
+
 // reasonToKeep returns why a stray log must not be deleted, or "".
 func (t *Table) reasonToKeep(image *metadata.Image, s *stray) string {
-	topic := image.TopicByID(s.topic)
+	topic := image.TopicByID(image.LatestID(s.topic))
 	switch {
-	case s.topicDeleted.Load():
+	case topic == nil && s.topicDeleted.Load():
 		return ""
 	case topic == nil || int(s.index) >= len(topic.Partitions):
 		return KeptUnknown
+	case t.awaitsAdoption(s, topic):
+		return KeptForReplicas
 	}
 	p, v := topic.Partitions[s.index], &s.review
 	cfg, err := t.opts.TopicConfig(image, topic.Name)
@@ -123,6 +147,7 @@ func (t *Table) reasonToKeep(image *metadata.Image, s *stray) string {
 		return KeptUnreadable
 	}
 	c := v.proof
+	c.topic = topic.ID
 	hasAside := t.opts.Now().Before(c.asideUntil)
 	switch fate := c.fate(p); {
 	case fate == election.AwaitsReplicas, hasAside && p.AwaitsElection():
@@ -175,21 +200,24 @@ func (t *Table) reportStray(s *stray, why string) {
 	t.opts.Log.Warn("keeping a stray log", attrs...)
 }
 
-// deleteStrays renames stray logs to -delete, and schedules their removal.
-func (t *Table) deleteStrays(d Dir, logs []*stray) {
-	renamed, bytes := map[*stray]string{}, int64(0)
+// deleteStrays renames stray logs to -delete, and schedules their removal. It returns their number and size.
+func (t *Table) deleteStrays(d Dir, logs []*stray) (n int, bytes int64) {
+	renamed := map[*stray]string{}
 	for _, s := range logs {
-		name, err := d.Data().RenameStrayForDeletion(s.name, t.opts.Random)
-		if err != nil {
+		if !t.acquire(s) {
+			continue
+		}
+		if name, err := d.Data().RenameStrayForDeletion(s.name, t.opts.Random); err != nil {
 			s.review.err = err
 			t.reportStray(s, KeptUndeletable)
 			d.CheckError(err)
-			continue
+		} else {
+			renamed[s], bytes = name, bytes+s.bytes
 		}
-		renamed[s], bytes = name, bytes+s.bytes
+		s.release()
 	}
 	if len(renamed) == 0 {
-		return
+		return 0, 0
 	}
 	// Sync before any file is removed, so that a power failure cannot leave a part of a log that could be restored.
 	d.FailUnlessTransient("sync", d.Data().SyncEntries())
@@ -197,7 +225,7 @@ func (t *Table) deleteStrays(d Dir, logs []*stray) {
 		d.RemoveLater(name)
 		t.remove(s)
 	}
-	t.opts.Log.Info("deleting redundant stray logs", "dir", d.Data().Path(), "logs", len(renamed), "bytes", bytes)
+	return len(renamed), bytes
 }
 
 // Checkpoint is like [datadir.Dir.StrayCheckpoint], but also returns options for a log without stored checkpoints.

@@ -1,6 +1,7 @@
 // Package strays holds the logs that a node no longer uses as replicas. Such a log is renamed to TOPIC-N.HEX-stray, whether
 // its partition has moved away, its replica is rebuilt, it is a duplicate, or its topic is unknown. It is deleted once it is
-// proven redundant, unless it returns to its partition first. Until then it is reported.
+// proven redundant, unless it returns to its partition first. Until then it is reported. The logs of a deleted topic that
+// can still be undeleted are stray too.
 package strays
 
 import (
@@ -66,6 +67,24 @@ type stray struct {
 	topicDeleted atomic.Bool
 	keptBecause  atomic.Pointer[string] // Nil until the log is reported.
 	review       strayReview
+	turn         chan struct{} // A lock that is held while the log is reviewed, renamed or claimed.
+}
+
+// acquire takes a log's turn. It fails if the log is gone, for example because an operator has removed it.
+func (t *Table) acquire(s *stray) bool {
+	if s.turn <- struct{}{}; s.isGone() {
+		t.remove(s)
+		s.release()
+		return false
+	}
+	return true
+}
+
+func (s *stray) release() { <-s.turn }
+
+func (s *stray) isGone() bool {
+	_, err := s.dir.Data().FS().Stat(s.path())
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 func (s *stray) path() string { return s.dir.Data().LogPath(s.name) }
@@ -101,10 +120,11 @@ func (t *Table) Bytes(d Dir) int64 {
 // Add enters a -stray directory. If contents is nil, the review reads the log.
 func (t *Table) Add(d Dir, name string, contents *Contents) {
 	l, _ := datadir.ParseLogDir(name)
-	s := &stray{strayKey: strayKey{index: l.Partition.Index}, dir: d, name: name, bytes: d.Data().LogBytes(name)}
+	s := &stray{strayKey: strayKey{index: l.Partition.Index}, dir: d, name: name, bytes: d.Data().LogBytes(name), turn: make(chan struct{}, 1)}
 	if id, known, err := d.Data().TopicID(name); err == nil && known {
 		s.topic = id
-		s.topicDeleted.Store(t.opts.WasRemoved(id))
+		s.review.isMarked = d.Data().IsTopicDeleted(name)
+		s.topicDeleted.Store(s.review.isMarked || t.opts.WasRemoved(id))
 	}
 	if s.review.since = t.opts.Now(); contents != nil {
 		s.review.proof = NewProof(s.topic, s.index, contents)
@@ -119,18 +139,24 @@ func (t *Table) Add(d Dir, name string, contents *Contents) {
 func (t *Table) remove(s *stray) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.bytes[s.dir] -= s.bytes
+	if slices.Contains(t.mu.logs[s.strayKey], s) {
+		t.mu.bytes[s.dir] -= s.bytes
+	}
 	rest := slices.DeleteFunc(t.mu.logs[s.strayKey], func(o *stray) bool { return o == s })
 	if t.mu.logs[s.strayKey] = rest; len(rest) == 0 {
 		delete(t.mu.logs, s.strayKey)
 	}
 }
 
-// of returns the stray logs of a partition.
-func (t *Table) of(topic model.TopicID, index int32) []*stray {
+// of returns the stray logs of a partition, including those from before its topic was undeleted.
+func (t *Table) of(topic model.TopicID, index int32) (logs []*stray) {
+	image := t.opts.Image()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Clone(t.mu.logs[strayKey{topic, index}])
+	for ; len(t.mu.logs) > 0 && !topic.IsZero(); topic = image.Origin(topic).ID {
+		logs = append(logs, t.mu.logs[strayKey{topic, index}]...)
+	}
+	return logs
 }
 
 // all returns the stray logs of the disks that have not failed.

@@ -68,10 +68,11 @@ type Options struct {
 	Accounts *accounts.Table
 	// YieldTime returns how much longer this node prioritizes producers; nil means never. Followers that are catching up
 	// receive the value.
-	YieldTime func() time.Duration
-	Disks     Disks
-	Tiering   *tiering.Manager // Nil without remote storage.
-	Rules     controller.Rules
+	YieldTime   func() time.Duration
+	Disks       Disks
+	DeletedLogs DeletedLogs
+	Tiering     *tiering.Manager // Nil without remote storage.
+	Rules       controller.Rules
 	// Groups, Transactions and Shares are this node's coordinators.
 	Groups, Transactions, Shares Coordinator
 	Now                          func() time.Time

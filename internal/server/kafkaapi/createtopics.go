@@ -24,6 +24,9 @@ type topicHandler struct {
 
 // createTopics creates topics, or only validates the request.
 func (h *topicHandler) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Response {
+	if isUndelete(q) {
+		return h.undeleteTopic(c, q)
+	}
 	r := wire.NewCreateTopicsResponse()
 	specs := make([]controller.TopicSpec, 0, len(q.Topics))
 	named := make(map[string]int, len(q.Topics))

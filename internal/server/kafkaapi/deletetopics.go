@@ -39,6 +39,9 @@ func (h *topicHandler) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.R
 	if err != nil {
 		return h.deleted(c, requested, err)
 	}
+	if isPurge(requested) {
+		return h.deleted(c, requested, h.purgeTopic(c, image, requested[0].id, q.TimeoutMs))
+	}
 	requested = h.resolveDeletions(c, requested, image)
 	var ids []model.TopicID
 	for i := range requested {

@@ -6,6 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/exposure"
@@ -18,6 +19,7 @@ type tunnelHandler struct {
 	responder              *responder
 	auditor                *auditor
 	auth                   *accessControl
+	deletedLogs            DeletedLogs
 	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
 	describeNodes          func(context.Context) []exposure.Node
 	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte
@@ -35,6 +37,7 @@ func tunnelTypes() []tunnelType {
 	return []tunnelType{
 		{tunnel.ResourceType, config.ClientRole, (*tunnelHandler).serveRegistryTunnel},
 		{mirror.ResourceType, config.ClientRole, (*tunnelHandler).serveMirrorCommand},
+		{undelete.ResourceType, config.ClientRole, (*tunnelHandler).serveDeletedTopics},
 		{clientreport.ResourceType, config.ClientRole, (*tunnelHandler).serveClientReport},
 		{exposure.ResourceType, config.ClientRole, (*tunnelHandler).serveExposure},
 	}

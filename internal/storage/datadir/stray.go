@@ -19,6 +19,9 @@ const StrayFile = "barnabas-stray"
 // StrayFile, which a stray log may lack, and which a full disk has no room to replace.
 const supersededFile = "barnabas-superseded"
 
+// topicDeletedFile is an empty file in a stray log whose topic was deleted, but could still be undeleted then.
+const topicDeletedFile = "barnabas-topic-deleted"
+
 // The first two lines of StrayFile. The header ends with the name of the stray directory, which is unique. A file that
 // a crash or a manual rename left in a live log therefore never applies if the log becomes stray again.
 const (
@@ -45,7 +48,7 @@ func (d *Dir) RenameToStray(p model.Partition, c StrayCheckpoint, random io.Read
 		c.Log.Start, c.HighWatermark, c.Log.CleanedTo, c.Log.KafkaRecoveryPoint, c.Log.Clean, c.Log.WrittenByKafka)
 	b = appendChecksum(appendRecoveryPoint(b, p, c.Log.RecoveryPoint))
 	notStored = d.writeText(filepath.Join(p.String(), StrayFile), b)
-	_ = d.removeFromLog(p, supersededFile) // Only a log that was restored by hand has it.
+	_ = errors.Join(d.removeFromLog(p, supersededFile), d.removeFromLog(p, topicDeletedFile)) // Only a restored log may have them.
 	if err := d.WithReserve(func() error { return d.rename(p.String(), name, random) }); err != nil {
 		return "", notStored, err
 	}
@@ -75,9 +78,31 @@ func (d *Dir) StrayCheckpoint(name string) (c StrayCheckpoint, ok bool, err erro
 func (d *Dir) ClearStrayCheckpoint(p model.Partition) error { return d.removeFromLog(p, StrayFile) }
 
 // MarkSuperseded durably records that the node has a newer log of a stray log's partition.
-func (d *Dir) MarkSuperseded(name string) error {
+func (d *Dir) MarkSuperseded(name string) error { return d.markStray(name, supersededFile) }
+
+// MarkTopicDeleted durably records that a stray log's topic was deleted.
+func (d *Dir) MarkTopicDeleted(name string) error { return d.markStray(name, topicDeletedFile) }
+
+// IsTopicDeleted reports whether MarkTopicDeleted is known to have been called for a stray log.
+func (d *Dir) IsTopicDeleted(name string) bool {
+	_, err := d.fs.Stat(filepath.Join(d.LogPath(name), topicDeletedFile))
+	return err == nil
+}
+
+// AdoptStray makes a stray log a partition of another topic. SyncEntries makes that durable.
+func (d *Dir) AdoptStray(name string, p model.Partition, topic model.TopicID, random io.Reader) error {
+	if err := d.fs.RemoveAll(filepath.Join(d.LogPath(name), topicDeletedFile)); err != nil {
+		return wrap(err)
+	}
+	if err := d.writeText(filepath.Join(name, PartitionMetaFile), FormatTopicID(topic)); err != nil {
+		return err
+	}
+	return d.WithReserve(func() error { return d.RestoreLogName(name, p, random) })
+}
+
+func (d *Dir) markStray(name, file string) error {
 	return d.WithReserve(func() error {
-		f, err := d.fs.Create(filepath.Join(d.LogPath(name), supersededFile))
+		f, err := d.fs.Create(filepath.Join(d.LogPath(name), file))
 		if err == nil {
 			err = f.Close()
 		}

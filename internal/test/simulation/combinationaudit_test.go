@@ -22,9 +22,10 @@ import (
 // auditor checks each disk operation that takes records from a replica: if all nodes lost power right after it, the
 // partition's replicas or the bucket must still have the committed ones. Random faults rarely hit that moment.
 type auditor struct {
-	t      *testing.T
-	ledger *ledger
-	bucket *faultystore.Store
+	t       *testing.T
+	ledger  *ledger
+	bucket  *faultystore.Store
+	topicID model.TopicID // The first id of the audited topic.
 	// mu is held during an audited operation, so that two nodes cannot each count on the other's copy.
 	mu struct {
 		sync.Mutex
@@ -46,6 +47,23 @@ func (a *auditor) observe(id model.NodeID, l *incarnation, fs vfs.FS) vfs.FS {
 	a.refreshImageLocked()
 	a.mu.nodes[id] = l
 	return auditedFS{fs, a, id, l}
+}
+
+func (a *auditor) follow(topic model.TopicID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.topicID = topic
+}
+
+// topicLocked returns the audited topic, even while it is deleted. It returns nil once the topic is erased.
+func (a *auditor) topicLocked() *metadata.Topic {
+	image, id := a.mu.image, a.mu.image.LatestID(a.topicID)
+	if k := image.KeptTopic(id); k != nil {
+		var err error
+		image, err = k.Image()
+		must(a.t, err)
+	}
+	return image.TopicByID(id)
 }
 
 // image returns the newest metadata that any node has.
@@ -216,19 +234,26 @@ func (a *auditor) forgetSetAside(removed recordSet, disk *vfs.Mem, dir string) {
 // not count, because no election would find it.
 func (a *auditor) checkDurableLocked(id model.Partition, removed recordSet, node model.NodeID, name string) error {
 	a.refreshImageLocked()
-	topic, durable := a.mu.image.Topic(id.Topic), newRecordSet()
+	topic, durable := a.topicLocked(), newRecordSet()
+	if topic == nil {
+		return nil
+	}
 	p := topic.Partitions[id.Index]
 	a.addUploaded(durable, a.mu.image.StorageID(topic.ID), id.Index)
 	var lost []receipt
 	for _, holder := range append([]model.NodeID{node}, p.Replicas...) {
 		for _, dir := range a.ledger.dirs {
+			if holder != node && a.mu.image.TopicByID(a.topicID) == nil {
+				a.addUnadoptedLocked(durable, holder, dir, id)
+			}
 			disk := a.durableLogLocked(holder, dir, id, holder == node)
 			ends := addSegments(durable, segmentsAt(disk, dir))
 			logDir := path.Join(dir, id.String())
-			_, err := disk.Stat(path.Join(logDir, datadir.PartitionMetaFile))
+			label, err := vfs.ReadFile(disk, path.Join(logDir, datadir.PartitionMetaFile), 1<<10)
+			logTopic, _ := datadir.ParseTopicID(label) // A node may not know of an undelete yet.
 			// The journal may still have what was just removed from this very log, but only until it is recycled.
 			if hasLog := err == nil; hasLog && (holder != node || path.Dir(name) != logDir) {
-				if err := addJournal(durable, disk, dir, datadir.JournalKey{Partition: id, TopicID: topic.ID}, ends); err != nil {
+				if err := addJournal(durable, disk, dir, datadir.JournalKey{Partition: id, TopicID: cmp.Or(logTopic, topic.ID)}, ends); err != nil {
 					return err
 				}
 			}
@@ -260,6 +285,21 @@ func (a *auditor) durableLogLocked(node model.NodeID, dir string, id model.Parti
 		file := path.Base(name)
 		return name == dir || file == datadir.MetaFile || file == datadir.PartitionMetaFile || strings.HasPrefix(file, "barnabas-journal-")
 	})
+}
+
+// addUnadoptedLocked adds the durable records of a replica that has only stray logs, as it does from a deletion until it has
+// learned of the undelete.
+func (a *auditor) addUnadoptedLocked(to recordSet, node model.NodeID, dir string, id model.Partition) {
+	disk, _ := a.mu.nodes[node].machine.Disk()
+	durable := disk.DurableClone(func(name string) bool {
+		log, ok := logOfPath(name)
+		return name == dir || ok && log.Partition == id && log.Kind == datadir.Stray
+	})
+	for name, segment := range segmentsAt(durable, dir) {
+		if _, err := disk.Stat(path.Join(path.Dir(name), "barnabas-superseded")); err != nil {
+			to.add(segment)
+		}
+	}
 }
 
 // addSegments adds a log's records. It returns the log's end offset with and without its last empty segments. A roll syncs

@@ -89,6 +89,9 @@ func (c *ledgerClient) produceTransaction(index int) error {
 	err := c.end(outcome == fateCommitted)
 	if c.canTransact = err == nil; c.canTransact {
 		c.ledger.note(outcome, slices.Concat(first, second)...)
+		if outcome == fateCommitted {
+			c.ledger.locked(func() { c.ledger.mu.lastTransaction = slices.Concat(first, second) })
+		}
 	}
 	return err
 }

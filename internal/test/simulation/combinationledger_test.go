@@ -85,11 +85,12 @@ type ledger struct {
 	combination
 	mu struct {
 		sync.Mutex
-		serial      int
-		receipts    map[storedRecord]receipt
-		hotKeys     [4]string // These are overwritten until they are deleted.
-		deletedKeys map[string]bool
-		logStarts   [combinationPartitions]model.Offset // As requested with DeleteRecords.
+		serial          int
+		receipts        map[storedRecord]receipt
+		hotKeys         [4]string // These are overwritten until they are deleted.
+		lastTransaction []receipt // The latest one that has committed.
+		deletedKeys     map[string]bool
+		logStarts       [combinationPartitions]model.Offset // As requested with DeleteRecords.
 		// Records that were sent before these times were on a disk that exceeded its limit, or lost power.
 		overLimitUntil, powerCutUntil time.Time
 	}
@@ -99,6 +100,13 @@ func newLedger(c combination) *ledger {
 	l := &ledger{combination: c}
 	l.mu.receipts, l.mu.deletedKeys = map[storedRecord]receipt{}, map[string]bool{}
 	return l
+}
+
+// fork returns a ledger for another topic, whose records differ from all of this one's.
+func (l *ledger) fork() *ledger {
+	other := newLedger(l.combination)
+	other.mu.serial = 1 << 30
+	return other
 }
 
 // locked runs f with access to l.mu.
@@ -132,6 +140,15 @@ func (l *ledger) note(f fate, receipts ...receipt) {
 	for _, r := range receipts {
 		r.fate = f
 		l.mu.receipts[r.storedRecord] = r
+	}
+}
+
+// forgetLastTransaction accepts that the deletion of the topic has overtaken a transaction's markers.
+func (l *ledger) forgetLastTransaction() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.mu.lastTransaction {
+		delete(l.mu.receipts, r.storedRecord)
 	}
 }
 

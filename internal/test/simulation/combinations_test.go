@@ -44,6 +44,9 @@ func TestCombinations(t *testing.T) {
 					t.Errorf("partition %d: %v", i, err)
 				}
 			}
+			if s.undeletes {
+				s.deleteForGood()
+			}
 		})
 	})
 }
@@ -61,7 +64,7 @@ type combination struct {
 	cleanupPolicy, durability, replicationMode string
 	replicas, minISR                           int
 	unclean, transactions, tiered              bool
-	diskPercent, deleteRecords                 bool
+	diskPercent, deleteRecords, undeletes      bool
 	retention                                  time.Duration // Negative if it is unlimited.
 	rebuildDelay                               time.Duration
 	dirs                                       []string
@@ -87,6 +90,7 @@ func drawCombination(rng *rand.Rand) combination {
 	if c.deletes() && oneIn(5) {
 		c.retention = 15 * time.Second
 	}
+	c.undeletes = oneIn(2)
 	return c
 }
 
@@ -103,6 +107,9 @@ func (c combination) brokerSettings() []string {
 	}
 	if c.tiered {
 		settings = append(settings, "remote.storage.url=s3://bucket/prefix", noBackups)
+	}
+	if c.undeletes {
+		settings = append(settings, keepDeletedKey+"=3600000")
 	}
 	if c.diskPercent {
 		settings = append(settings, fmt.Sprint("log.retention.disk.percent=", volumeLimitPercent))
@@ -184,6 +191,7 @@ func (s *combinationRun) form() {
 		n.join = strings.Join(slices.Delete(slices.Clone(s.seeds), i, i+1), ",")
 	}
 	s.create(s.topic())
+	s.auditor.follow(s.auditor.image().Topic(combinationTopic).ID)
 	s.net.setMaxLatency(s.latency)
 }
 
@@ -203,12 +211,9 @@ func (s *combinationRun) newClient() *ledgerClient {
 	return &ledgerClient{transactor: transactor{writer: w}, ledger: s.ledger}
 }
 
-// changeUnderLoad runs the clients. In each round it makes the balancer move replicas, and disturbs those moves.
-func (s *combinationRun) changeUnderLoad() {
+func (s *combinationRun) startClients() (stop func()) {
 	var clients sync.WaitGroup
-	defer clients.Wait()
 	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
 	repeat := func(maxPause time.Duration, request func(*ledgerClient, int) error) {
 		c := s.newClient()
 		clients.Go(func() {
@@ -233,9 +238,27 @@ func (s *combinationRun) changeUnderLoad() {
 	if s.deleteRecords {
 		repeat(8*time.Second, (*ledgerClient).deleteOldRecords)
 	}
+	return func() {
+		cancel()
+		clients.Wait()
+	}
+}
+
+// changeUnderLoad runs the clients. In each round it makes the balancer move replicas, and disturbs those moves.
+func (s *combinationRun) changeUnderLoad() {
+	stopClients := s.startClients()
+	defer func() { stopClients() }()
 	time.Sleep(2 * time.Second)
-	for range combinationRounds {
-		s.writeBack()
+	for round := range combinationRounds {
+		if s.writeBack(); s.undeletes && round == combinationRounds/2 {
+			down := s.deleteDuringMove()
+			s.perhapsCrash(down)
+			stopClients()
+			s.ledger.forgetLastTransaction()
+			s.recreateAndUndelete(down)
+			stopClients = s.startClients()
+			continue
+		}
 		s.drainNext()
 		s.awaitMoment()
 		oneOf(s.rng, s.changes()...)()

@@ -1,0 +1,157 @@
+package topiccmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func deletedTopics(ctx context.Context, f *connect.Flags) (topics []undelete.Topic, err error) {
+	err = f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
+		topics, err = undelete.List(ctx, m)
+		return err
+	})
+	return topics, err
+}
+
+func listDeletedTopics(cmd *cobra.Command, f *connect.Flags) error {
+	topics, err := deletedTopics(cmd.Context(), f)
+	if err != nil {
+		return err
+	}
+	return f.Print(cmd.OutOrStdout(), topics, func(out io.Writer) error { return printDeleted(out, topics) })
+}
+
+func printDeleted(out io.Writer, topics []undelete.Topic) error {
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "TOPIC\tID\tPARTITIONS\tSIZE\tDELETED\tKEPT UNTIL\tSTATE")
+	for _, t := range topics {
+		state := "complete"
+		if len(t.Incomplete) > 0 {
+			state = "incomplete: " + partitionList(t.Incomplete)
+		} else if len(t.Unavailable) > 0 {
+			state = "on nodes that are down: " + partitionList(t.Unavailable)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", phrase.Printable(t.Name), phrase.Printable(t.ID), t.Partitions, units.FormatBytes(float64(t.Bytes)),
+			t.DeletedAt.Format(time.RFC3339), t.Deadline.Format(time.RFC3339), state)
+	}
+	return w.Flush()
+}
+
+func partitionList(indexes []int32) string {
+	return "partition" + phrase.If(len(indexes) > 1, "s") + " " + strings.ReplaceAll(strings.Trim(fmt.Sprint(indexes), "[]"), " ", ", ")
+}
+
+// deletedTopicCommand completes a command whose argument, with --id if that is ambiguous, names one deleted topic.
+func deletedTopicCommand(f *connect.Flags, cmd *cobra.Command, run func(*cobra.Command, undelete.Topic) error) *cobra.Command {
+	id := cmd.Flags().String("id", "", "the topic's `ID`, if several deleted topics have this name")
+	f.TopicCommand(cmd, func(cmd *cobra.Command, name string) error {
+		topics, err := deletedTopics(cmd.Context(), f)
+		hasID := cmd.Flags().Changed("id")
+		topics = slices.DeleteFunc(topics, func(t undelete.Topic) bool { return t.Name != name || hasID && t.ID != *id })
+		switch {
+		case err != nil:
+			return err
+		case len(topics) == 0:
+			return fmt.Errorf("no deleted topic %s%s is kept: see 'barnabas topic list --deleted' and the setting deleted.topic.retention.ms",
+				phrase.Printable(name), phrase.If(hasID, " with this id"))
+		case len(topics) > 1:
+			return cmp.Or(printDeleted(cmd.ErrOrStderr(), topics), fmt.Errorf("%d deleted topics are named %s: choose one with --id", len(topics), name))
+		}
+		return run(cmd, topics[0])
+	})
+	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+		return f.CompleteFrom(func(ctx context.Context, a *admin.Client) (names []string, _ error) {
+			topics, err := undelete.List(ctx, a.Cluster())
+			for _, t := range topics {
+				names = append(names, t.Name)
+			}
+			return slices.Compact(names), err
+		})
+	}
+	return cmd
+}
+
+func newTopicUndeleteCmd(f *connect.Flags) *cobra.Command {
+	var as string
+	cmd := deletedTopicCommand(f, &cobra.Command{
+		Use:   "undelete NAME",
+		Short: "Bring back a deleted topic with its records, settings and group offsets",
+		Long: `Bring back a topic that was deleted less than deleted.topic.retention.ms ago, with its records at their offsets, its settings
+and its consumer groups' offsets. The topic gets a new id. Stop its clients first.
+
+The command waits for the partitions' leaders until --timeout. It fails, naming the partitions, if some are still offline or may
+lack records. The topic exists nonetheless.`,
+		Example: "  barnabas topic undelete letters\n  barnabas topic undelete letters --as letters-old",
+	}, func(cmd *cobra.Command, t undelete.Topic) error {
+		name := t.Name
+		if cmd.Flags().Changed("as") {
+			name = as
+		}
+		var r undelete.Result
+		err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) (err error) {
+			r, err = undelete.Restore(ctx, m, t, name)
+			return err
+		})
+		if errors.Is(err, wire.TopicAlreadyExists) {
+			return fmt.Errorf("topic %s exists: delete it first, or choose another name with --as", name)
+		} else if err != nil {
+			return fmt.Errorf("undelete %s: %w", t.Name, err)
+		}
+		if len(r.Aborted) > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: aborted the transactions that were open in %s; they may have committed elsewhere\n", partitionList(r.Aborted))
+		}
+		return errors.Join(f.Printf(cmd, r, "undeleted %s%s\n", t.Name, phrase.If(name != t.Name, " as "+name)), shortfall(r))
+	})
+	cmd.Flags().StringVar(&as, "as", "", "give the topic another `NAME`")
+	return cmd
+}
+
+// shortfall returns an error that names the partitions that are not back with all their records, or nil.
+func shortfall(r undelete.Result) error {
+	var errs []error
+	if len(r.Incomplete) > 0 {
+		errs = append(errs, fmt.Errorf("%s may lack records, because no replica is known to be complete", partitionList(r.Incomplete)))
+	}
+	if len(r.Offline) > 0 {
+		errs = append(errs, fmt.Errorf("no leader yet for %s: 'barnabas cluster status' shows what the election waits for", partitionList(r.Offline)))
+	}
+	return errors.Join(errs...)
+}
+
+func newTopicPurgeCmd(f *connect.Flags) *cobra.Command {
+	var yes bool
+	cmd := deletedTopicCommand(f, &cobra.Command{
+		Use:     "purge NAME",
+		Short:   "Erase a deleted topic now, so that it cannot be undeleted",
+		Example: "  barnabas topic purge letters",
+	}, func(cmd *cobra.Command, t undelete.Topic) error {
+		what := fmt.Sprintf("this erases the deleted topic %s (%s) for good", t.Name, units.FormatBytes(float64(t.Bytes)))
+		if err := cmdline.ConfirmDestructive(cmd, yes, what); err != nil {
+			return err
+		}
+		if err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return undelete.Purge(ctx, m, t) }); err != nil {
+			return fmt.Errorf("purge %s: %w", t.Name, err)
+		}
+		return f.Printf(cmd, map[string]any{"topic": t.Name, "id": t.ID, "purged": true}, "purged %s\n", t.Name)
+	})
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}

@@ -1,0 +1,101 @@
+package group
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The offsets of a deleted topic that can still be undeleted are stored under keptPrefix and the topic's id. That frees
+// the topic's name, needs no new record type, and cannot collide with a topic, whose name has no colon.
+const keptPrefix = "deleted:"
+
+func isKeptName(topic string) bool { return strings.HasPrefix(topic, keptPrefix) }
+
+// offsetMove is an offset that is not stored where its topic's state requires.
+type offsetMove struct {
+	committedOffset
+	group string
+	// from and to are topic names. to is "" if the offset is dropped.
+	from, to string
+}
+
+// followTopics deletes the offsets of the topics that are gone, and moves those of kept and undeleted topics. The order
+// lets one topic take another's name, and loses no offset if only the first records are committed.
+func (m *offsetManager) followTopics(gone []*metadata.Topic) {
+	moves := m.dueMoves(gone)
+	for _, x := range moves {
+		if isKeptName(x.to) {
+			m.writer.offset(x.group, x.to, &x.committedOffset)
+		}
+	}
+	m.deleteOffsetsOfTopics(gone)
+	for _, x := range moves {
+		if !isKeptName(x.from) {
+			m.writer.deleteOffset(x.group, x.from, x.partition)
+		}
+	}
+	for _, x := range moves {
+		if x.to != "" && !isKeptName(x.to) {
+			m.writer.offset(x.group, x.to, &x.committedOffset)
+		}
+		if isKeptName(x.from) {
+			m.writer.deleteOffset(x.group, x.from, x.partition)
+		}
+	}
+	m.awaitsMoves = false
+}
+
+// dueMoves compares the offsets with the image, because a shard may have had no leader while a topic was deleted or
+// undeleted. gone only identifies the offsets that have no topic id.
+func (m *offsetManager) dueMoves(gone []*metadata.Topic) (moves []offsetMove) {
+	ids := map[string]model.TopicID{}
+	for _, t := range gone {
+		ids[t.Name] = t.ID
+	}
+	for _, id := range sortedKeys(m.groups) {
+		g := m.groups[id]
+		for _, name := range g.offsets.topics() {
+			current, unlabeled := m.image.Topic(name), ids[name]
+			if text, ok := strings.CutPrefix(name, keptPrefix); ok {
+				unlabeled, _ = model.ParseUUID(text) // No topic has the zero id.
+			}
+			for _, c := range g.offsets[name].list {
+				if current != nil && c.topicID == current.ID {
+					continue
+				}
+				c.topicID = m.image.LatestID(cmp.Or(c.topicID, unlabeled))
+				if to, isDue := m.destination(g, name, &c); isDue {
+					moves = append(moves, offsetMove{c, g.id, name, to})
+				}
+			}
+		}
+	}
+	return moves
+}
+
+// destination returns [offsetMove.to] for an offset that has its topic's latest id, and whether the offset must move.
+func (m *offsetManager) destination(g *group, from string, c *committedOffset) (to string, isDue bool) {
+	if t := m.image.TopicByID(c.topicID); t != nil {
+		if newer := g.offsets.get(t.Name, c.partition); newer != nil && newer.topicID == t.ID {
+			return "", true
+		}
+		return t.Name, true
+	}
+	if m.image.IsKept(c.topicID) {
+		to = keptPrefix + c.topicID.String()
+		return to, to != from
+	}
+	return "", isKeptName(from)
+}
+
+// changesKeptTopics reports whether an update may have undeleted or erased a kept topic.
+func changesKeptTopics(old *metadata.Image, in MetadataUpdate) bool {
+	if d := in.Delta; d != nil && d.From == old {
+		return slices.ContainsFunc(d.Configs, func(r metadata.Resource) bool { return r.Type == metadata.ResourceDeletedTopic })
+	}
+	return !slices.Equal(slices.Collect(old.DeletedTopicIDs), slices.Collect(in.Image.DeletedTopicIDs))
+}

@@ -1,0 +1,175 @@
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// The controller alone decides when a kept topic is undeleted or erased, so that the two cannot race. Nodes keep its logs,
+// offsets and objects for as long as [metadata.Image.Survives] is true.
+
+const deletedRetentionKey = "deleted.topic.retention.ms"
+
+// allKeepTopics reports whether every node keeps deleted topics. Any other node erases its logs and offsets, and as the
+// controller also the objects in remote storage.
+func allKeepTopics(image *metadata.Image) bool {
+	return !slices.ContainsFunc(image.Nodes(), func(n *metadata.Broker) bool { return !n.Supports(metadata.UndeleteVersion) })
+}
+
+// keepRecords returns the records that keep a topic that is being deleted, or nil if it is erased. Coordinators could not
+// return to an earlier state, and the source of a running mirror still has the records.
+func (r Rules) keepRecords(image *metadata.Image, t *metadata.Topic) ([]metadata.Record, error) {
+	retention := r.effective(image).DeletedTopicRetention
+	if retention <= 0 || IsInternalTopic(t.Name) || image.MirrorState(t).IsReadOnly() || !allKeepTopics(image) || r.hasKafkaVoter(image) {
+		return nil, nil
+	}
+	now := r.Now()
+	return image.KeepRecords(t, now, now.Add(retention))
+}
+
+// hasKafkaVoter reports whether the quorum has a dedicated Kafka controller, which is not among the image's nodes.
+func (r Rules) hasKafkaVoter(image *metadata.Image) bool {
+	return r.Voters != nil && slices.ContainsFunc(r.Voters(), func(n model.NodeID) bool { return image.Broker(n) == nil && image.Controller(n) == nil })
+}
+
+// keptLossRecords returns the records that note what a returning broker may have lost of the kept topics.
+func keptLossRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, old *metadata.Broker) (records []metadata.Record) {
+	id := model.NodeID(q.BrokerID)
+	for _, k := range image.KeptTopics() {
+		was, err := k.Image()
+		if err != nil {
+			continue // The topic cannot be undeleted either.
+		}
+		var losses []election.Loss
+		t := was.TopicByID(k.ID)
+		for _, p := range t.Partitions {
+			if slices.Contains(p.Replicas, id) {
+				losses = append(losses, lossAtRestart(was, q, old, t, p))
+			}
+		}
+		// The losses differ only for directories that are gone, which the election finds out by itself.
+		if len(losses) > 0 && int(slices.Min(losses)) > k.Loss(id) {
+			records = append(records, k.LossRecord(id, int(slices.Min(losses))))
+		}
+	}
+	return records
+}
+
+// NotKeptError is the rejection for an id that no kept topic has.
+func NotKeptError(id model.TopicID) error {
+	return reject(ErrInvalidRequest, "No deleted topic with the id %s is kept: it has expired, or was purged or undeleted.", id)
+}
+
+// UndeleteTopic creates a topic from a kept one. The topic gets a new id, so that late work on behalf of the deletion cannot
+// harm it. A repeated request returns the same id and no records.
+func (r Rules) UndeleteTopic(image *metadata.Image, from model.TopicID, name string) (_ []metadata.Record, id model.TopicID, err error) {
+	if t := image.Topic(name); t != nil && !from.IsZero() && image.Origin(t.ID).ID == from {
+		return nil, t.ID, nil
+	}
+	k := image.KeptTopic(from)
+	switch {
+	case k == nil || !allKeepTopics(image):
+		return nil, id, NotKeptError(from)
+	case name != k.Name && (IsInternalTopic(name) || name == SchemasTopic):
+		return nil, id, reject(ErrInvalidRequest, "The topic name %s is reserved.", name)
+	}
+	if err := checkNewName(image, name); err != nil {
+		return nil, id, err
+	}
+	if err := r.chargeQuota(k.Partitions); err != nil {
+		return nil, id, err
+	}
+	if id, err = model.NewUUID(r.Random); err != nil {
+		return nil, id, err
+	}
+	records, err := successorRecords(image, k, name, id)
+	if err == nil {
+		records, err = r.withElections(image, records, k, id)
+	}
+	return records, id, err
+}
+
+// successorRecords returns the records of a topic that takes over all that a kept one had.
+func successorRecords(image *metadata.Image, k *metadata.KeptTopic, name string, id model.TopicID) ([]metadata.Record, error) {
+	records, err := k.RecordsAs(name, id)
+	if err != nil {
+		return nil, err
+	}
+	origin, wasMirrored, settings := metadata.Origin{ID: k.ID, Partitions: int32(k.Partitions)}, false, map[string]string{}
+	var partitions []*wire.PartitionRecord
+	for _, r := range records {
+		switch m := r.Message.(type) {
+		case *wire.PartitionRecord:
+			partitions, origin.LastEpoch = append(partitions, m), max(origin.LastEpoch, model.Epoch(m.LeaderEpoch))
+		case *wire.ConfigRecord:
+			kind := metadata.ResourceType(m.ResourceType)
+			if wasMirrored = wasMirrored || kind == metadata.ResourceMirrorTopic; kind == metadata.ResourceTopic && m.Value != nil {
+				settings[m.Name] = *m.Value
+			}
+		}
+	}
+	for _, m := range partitions {
+		m.LeaderEpoch, m.LeaderRecoveryState, m.Demoted, m.KeepsDemotedOut = int32(origin.LastEpoch), 0, nil, false
+	}
+	if wasMirrored && image.Feature(metadata.MirrorVersion) == 0 {
+		records = append(records, metadata.Record{Message: metadata.FeatureRecord(metadata.MirrorVersion, metadata.LatestMirrorVersion)})
+	}
+	if config.IsTiered(settings) && image.StorageID(k.ID).IsZero() {
+		return nil, reject(ErrPolicy, "Topic '%s' cannot be undeleted, because an earlier release has deleted its objects in remote storage.", k.Name)
+	}
+	for _, t := range image.RemoteTopics() {
+		if t.Topic == k.ID && t.State != metadata.RemoteDeleted {
+			t.Topic = id
+			records = append(records, metadata.RemoteTopic{Topic: k.ID, StorageID: t.StorageID}.Record(), t.Record())
+		}
+	}
+	return append(records, image.SuccessionRecords(origin, id)...), nil
+}
+
+// withElections adds the changes that an undeleted topic would have seen if all its brokers had failed at the deletion, and
+// the live ones had returned now. A partition with several replicas then waits until their logs are compared.
+func (r Rules) withElections(image *metadata.Image, records []metadata.Record, k *metadata.KeptTopic, id model.TopicID) ([]metadata.Record, error) {
+	for _, allDown := range []bool{true, false} {
+		next := metadata.NewTracker(image)
+		if _, err := next.Apply(image.End(), records); err != nil {
+			return nil, err
+		}
+		t := next.Image().TopicByID(id)
+		policy := r.policies(next.Image())(t)
+		for i, p := range t.Partitions {
+			v := newPartitionUpdate(next.Image(), policy, t, int32(i))
+			if allDown {
+				v.ISR, v.leader, v.onDecision, v.losses = nil, nil, nil, map[model.NodeID]election.Loss{}
+				v.canLead = func(model.NodeID) bool { return false }
+				for _, n := range p.Replicas {
+					v.losses[n] = election.Loss(k.Loss(n))
+				}
+			}
+			records = append(records, v.build()...)
+		}
+	}
+	return records, nil
+}
+
+// ExpiredTopics returns the records that erase the kept topics whose deadlines have passed, or all of them once a node has
+// joined that does not keep them. They also remove the earlier ids of topics that are gone.
+func ExpiredTopics(image *metadata.Image, now time.Time) (records []metadata.Record, expired []*metadata.KeptTopic) {
+	canKeep := allKeepTopics(image)
+	for id := range image.DeletedTopicIDs {
+		if k := image.KeptTopic(id); k != nil && (!canKeep || !now.Before(k.Deadline)) {
+			expired = append(expired, k)
+		} else if image.Survives(id) {
+			continue
+		}
+		if records = append(records, image.PurgeRecords(id)...); len(records) >= maxRecords {
+			break
+		}
+	}
+	return records, expired
+}

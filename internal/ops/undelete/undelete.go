@@ -1,0 +1,162 @@
+package undelete
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Topic is a deleted topic that the cluster keeps.
+type Topic struct {
+	Name       string    `json:"topic"`
+	ID         string    `json:"id"`
+	Partitions int       `json:"partitions"`
+	DeletedAt  time.Time `json:"deletedAt"`
+	Deadline   time.Time `json:"keptUntil"`
+	// Bytes is the local size of all replicas on the brokers that have responded.
+	Bytes int64 `json:"bytes"`
+	// Incomplete are the partitions of which no complete replica is left. Unavailable are those whose only complete replicas
+	// may be on brokers that have not responded.
+	Incomplete  []int32 `json:"incomplete,omitempty"`
+	Unavailable []int32 `json:"unavailable,omitempty"`
+}
+
+// List returns the kept topics that the caller may describe, by name and then by the time of their deletion.
+func List(ctx context.Context, m admin.Cluster) ([]Topic, error) {
+	all, err := reports(ctx, m, "")
+	byID := map[string]map[model.NodeID]KeptReport{}
+	for node, r := range all {
+		for _, k := range r.Kept {
+			if byID[k.ID] == nil {
+				byID[k.ID] = map[model.NodeID]KeptReport{}
+			}
+			byID[k.ID][node] = k
+		}
+	}
+	topics := []Topic{}
+	for _, views := range byID {
+		topics = append(topics, merge(views))
+	}
+	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.DeletedAt.Compare(b.DeletedAt)) })
+	return topics, err
+}
+
+func merge(views map[model.NodeID]KeptReport) Topic {
+	k := views[slices.Min(slices.Collect(maps.Keys(views)))]
+	t := Topic{Name: k.Name, ID: k.ID, Partitions: len(k.Logs), DeletedAt: k.DeletedAt, Deadline: k.Deadline}
+	for _, v := range views {
+		t.Bytes += v.Bytes
+	}
+	for i, log := range k.Logs {
+		isSilent := func(n model.NodeID) bool { return i >= len(views[n].Logs) }
+		switch {
+		case slices.ContainsFunc(log.Complete, func(n model.NodeID) bool { return !isSilent(n) && views[n].Logs[i].IsHeld }):
+		case slices.ContainsFunc(log.Complete, isSilent):
+			t.Unavailable = append(t.Unavailable, int32(i))
+		default:
+			t.Incomplete = append(t.Incomplete, int32(i))
+		}
+	}
+	return t
+}
+
+// Result is the outcome of an undelete.
+type Result struct {
+	Name string `json:"topic"`
+	ID   string `json:"id"`
+	// Incomplete are the partitions that may lack acknowledged records, and Offline those that have no leader yet.
+	Incomplete []int32 `json:"incomplete,omitempty"`
+	Offline    []int32 `json:"offline,omitempty"`
+	// Aborted are the partitions in which transactions were open at the deletion.
+	Aborted []int32 `json:"abortedTransactions,omitempty"`
+}
+
+const (
+	changeTimeoutMs = 30_000
+	pollInterval    = 200 * time.Millisecond
+)
+
+// Restore undeletes a topic under a name. It then waits until all partitions have leaders, or ctx ends.
+func Restore(ctx context.Context, m admin.Cluster, t Topic, name string) (Result, error) {
+	q := wire.NewCreateTopicsRequest()
+	x := wire.Extend(&q.Topics)
+	q.TimeoutMs, x.Name, x.NumPartitions, x.ReplicationFactor = changeTimeoutMs, name, -1, -1
+	setting := wire.Extend(&x.Configs)
+	setting.Name, setting.Value = SourceSetting, &t.ID
+	result := Result{Name: name}
+	err := change(ctx, m, q, func(r *wire.CreateTopicsResponse) error {
+		if len(r.Topics) != 1 {
+			return wire.InvalidRequest
+		}
+		result.ID = r.Topics[0].TopicID.String()
+		return cluster.ResponseError(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+	})
+	if err != nil {
+		return result, err
+	}
+	for i, p := range awaitLeaders(ctx, m, result.ID, t.Partitions) {
+		if p.LostRecords || slices.Contains(t.Incomplete, int32(i)) {
+			result.Incomplete = append(result.Incomplete, int32(i))
+		}
+		if !p.Leads {
+			result.Offline = append(result.Offline, int32(i))
+		}
+		if p.AbortedTransactions > 0 {
+			result.Aborted = append(result.Aborted, int32(i))
+		}
+	}
+	return result, nil
+}
+
+// awaitLeaders merges the brokers' reports on an undeleted topic until each partition has had a leader, or ctx ends.
+func awaitLeaders(ctx context.Context, m admin.Cluster, id string, partitions int) []PartitionReport {
+	merged := make([]PartitionReport, partitions)
+	for {
+		all, _ := reports(ctx, m, id) // Without reports, the partitions count as offline.
+		for _, r := range all {
+			for i, p := range r.Undeleted[:min(partitions, len(r.Undeleted))] {
+				was := merged[i]
+				merged[i] = PartitionReport{was.Leads || p.Leads, was.LostRecords || p.LostRecords, max(was.AbortedTransactions, p.AbortedTransactions)}
+			}
+		}
+		if !slices.ContainsFunc(merged, func(p PartitionReport) bool { return !p.Leads }) || !backoff.Sleep(ctx, pollInterval) {
+			return merged
+		}
+	}
+}
+
+// Purge erases a kept topic.
+func Purge(ctx context.Context, m admin.Cluster, t Topic) error {
+	id, err := model.ParseUUID(t.ID)
+	if err != nil {
+		return err
+	}
+	q := wire.NewDeleteTopicsRequest()
+	x := wire.Extend(&q.Topics)
+	q.TimeoutMs, x.Name, x.TopicID = changeTimeoutMs, new(PurgeName), id
+	return change(ctx, m, q, func(r *wire.DeleteTopicsResponse) error {
+		if len(r.Responses) != 1 {
+			return wire.InvalidRequest
+		}
+		return cluster.ResponseError(r.Responses[0].ErrorCode, r.Responses[0].ErrorMessage)
+	})
+}
+
+// change sends a request that is safe to repeat, until the controller has accepted or rejected it.
+func change[R wire.Response](ctx context.Context, m admin.Cluster, q wire.Request, errorOf func(R) error) error {
+	return cluster.Retry(ctx, func() error {
+		r, err := cluster.Request[R](ctx, m, q)
+		if err != nil {
+			return err
+		}
+		return errorOf(r)
+	})
+}

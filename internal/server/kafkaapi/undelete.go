@@ -1,0 +1,154 @@
+package kafkaapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// DeletedLogs is what this node's replicas know about kept and undeleted topics. [replicas.Replicas] documents the methods.
+type DeletedLogs interface {
+	KeptLog(model.TopicID, model.Partition) (bytes int64, ok bool)
+	Undeleted(model.TopicID, model.Partition) (_ replicas.Undeleted, leads bool)
+}
+
+func isUndelete(q *wire.CreateTopicsRequest) bool {
+	return len(q.Topics) == 1 && len(q.Topics[0].Configs) == 1 && q.Topics[0].Configs[0].Name == undelete.SourceSetting
+}
+
+// undeleteTopic serves a request for which isUndelete is true.
+func (h *topicHandler) undeleteTopic(c *call, q *wire.CreateTopicsRequest) wire.Response {
+	r := wire.NewCreateTopicsResponse()
+	out, name := wire.Extend(&r.Topics), strings.Clone(q.Topics[0].Name)
+	changes := h.controller.mutations(c, strictCreate)
+	defer changes.end(c)
+	var id model.TopicID
+	from, err := h.checkUndelete(c, &q.Topics[0], q.TimeoutMs)
+	if validateOnly := q.ValidateOnly; err == nil {
+		err = h.controller.propose(c, h.controller.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) (records []metadata.Record, err error) {
+			if records, id, err = changes.rules().UndeleteTopic(image, from, name); validateOnly {
+				records = nil
+			}
+			return records, err
+		})
+	}
+	if out.Name = name; err != nil {
+		out.ErrorCode, out.ErrorMessage = h.responder.codeOf(err, c), message(err)
+	} else {
+		out.TopicID, out.ErrorMessage = id, nil
+	}
+	return r
+}
+
+// checkUndelete returns the id of the topic to undelete, if the caller may reverse its deletion. Another name would put the
+// records under other ACLs, so that takes the right to change ACLs.
+func (h *topicHandler) checkUndelete(c *call, t *creatableTopic, timeoutMs int32) (from model.TopicID, err error) {
+	if !h.auth.authorizeCreate(c, t.Name) {
+		return from, deniedTopic()
+	}
+	from, err = model.ParseUUID(*cmp.Or(t.Configs[0].Value, new("")))
+	if err != nil || t.NumPartitions != -1 || t.ReplicationFactor != -1 || len(t.Assignments) > 0 {
+		return from, invalidRequest(undelete.SourceSetting + " takes a topic id, and excludes partitions and replicas.")
+	}
+	image, err := h.controller.controllerImage(c, timeoutMs)
+	if err != nil {
+		return from, err
+	}
+	switch k := image.KeptTopic(from); {
+	case image.TopicByID(from) != nil: // It could be deleted before the proposal, which would skip the checks below.
+		err = controller.NotKeptError(from)
+	case k == nil:
+	case !h.mayDelete(c, k.Name):
+		err = deniedTopic()
+	case k.Name != t.Name && !h.auth.authorizeCluster(c, acl.Alter):
+		err = &controller.Rejection{Cause: wire.ClusterAuthorizationFailed, Message: "Undeleting a topic under another name requires Alter on the cluster."}
+	}
+	return from, err
+}
+
+func (h *topicHandler) mayDelete(c *call, topic string) bool {
+	return h.auth.authorizeAllTopics(c, acl.Delete, topic) || h.auth.authorizeTopic(c, acl.Delete, topic)
+}
+
+func isPurge(requested []deletion) bool {
+	return len(requested) == 1 && requested[0].name != nil && *requested[0].name == undelete.PurgeName && !requested[0].id.IsZero()
+}
+
+// purgeTopic erases a kept topic. It succeeds if the topic is erased already, so that the request can be repeated.
+func (h *topicHandler) purgeTopic(c *call, image *metadata.Image, id model.TopicID, timeoutMs int32) error {
+	k := image.KeptTopic(id)
+	if k != nil && !h.mayDelete(c, k.Name) {
+		return deniedTopic()
+	}
+	return h.controller.propose(c, h.controller.remainingTimeout(c, timeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
+		switch {
+		case k != nil && image.IsKept(id):
+			return image.PurgeRecords(id), nil
+		case image.Survives(id):
+			return nil, controller.NotKeptError(id)
+		}
+		return nil, nil
+	})
+}
+
+// serveDeletedTopics responds with an [undelete.Report] on the topics that the caller may describe.
+func (h *tunnelHandler) serveDeletedTopics(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if h.deletedLogs == nil {
+		return nil
+	}
+	var id model.TopicID
+	request, err := tunnel.Join(q.Resources[0].ConfigurationKeys)
+	if err == nil && len(request) > 0 {
+		id, err = model.ParseUUID(string(request))
+	}
+	if err != nil {
+		return tunnel.Rejection(undelete.ResourceType, wire.InvalidRequest)
+	}
+	var report undelete.Report
+	image := h.image()
+	if t := image.TopicByID(id); t != nil && h.auth.isVisible(c, acl.Topic, t.Name) {
+		report.Undeleted = h.describeUndeleted(t, image.Origin(id))
+	}
+	for _, k := range image.KeptTopics() {
+		if len(request) == 0 && h.auth.isVisible(c, acl.Topic, k.Name) {
+			report.Kept = append(report.Kept, h.describeKept(image, k))
+		}
+	}
+	text, _ := json.Marshal(report) // Its times were decoded from JSON.
+	return tunnel.Reply(undelete.ResourceType, text)
+}
+
+func (h *tunnelHandler) describeKept(image *metadata.Image, k *metadata.KeptTopic) undelete.KeptReport {
+	r := undelete.KeptReport{Name: k.Name, ID: k.ID.String(), DeletedAt: k.DeletedAt, Deadline: k.Deadline}
+	was, err := k.Image()
+	if err != nil {
+		r.Logs = make([]undelete.LogReport, k.Partitions) // All partitions count as incomplete.
+		return r
+	}
+	for i, p := range was.TopicByID(k.ID).Partitions {
+		complete := slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(n model.NodeID) bool { return image.Broker(n) == nil })
+		bytes, isHeld := h.deletedLogs.KeptLog(k.ID, model.Partition{Topic: k.Name, Index: int32(i)})
+		r.Bytes, r.Logs = r.Bytes+bytes, append(r.Logs, undelete.LogReport{Complete: complete, IsHeld: isHeld})
+	}
+	return r
+}
+
+func (h *tunnelHandler) describeUndeleted(t *metadata.Topic, origin metadata.Origin) (all []undelete.PartitionReport) {
+	for i, p := range t.Partitions[:origin.Partitions] {
+		cost, leads := h.deletedLogs.Undeleted(t.ID, model.Partition{Topic: t.Name, Index: int32(i)})
+		all = append(all, undelete.PartitionReport{
+			Leads: leads && !p.AwaitsElection(), LostRecords: cost.LostRecords || p.UncleanEpoch > origin.LastEpoch, AbortedTransactions: cost.AbortedTransactions,
+		})
+	}
+	return all
+}
