@@ -10,6 +10,7 @@ image:
   pullSecrets: [] # Names of Secrets.
 
 # Broker settings under Kafka's names, such as "num.partitions: 6". A change restarts the nodes one at a time.
+# A new release keeps deleted topics for a day, unless you set deleted.topic.retention.ms.
 config: {}
 
 # More environment variables for the brokers. A setting can refer to one as ${env:NAME}.

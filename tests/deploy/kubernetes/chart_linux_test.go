@@ -64,6 +64,8 @@ func testLifecycle(t *testing.T, r *release) {
 	if settings := r.broker(0).exec(t, "config", "describe", "broker", "0", "--json"); !strings.Contains(settings, "1209600000") {
 		t.Errorf("the new setting is not in effect: %s", settings)
 	}
+	r.broker(0).exec(t, "topic", "delete", "outside")
+	r.broker(0).exec(t, "topic", "undelete", "outside", "--timeout", "2m") // The upgrade has kept the default of a new release.
 	checkDisruptionBudget(t, r)
 	r.setBeforeReady(r.namespace, nil) // The next node is new, and may be ready before it has replicas.
 	load.GoesOn("after the eviction")

@@ -130,3 +130,16 @@ func TestDefinitionsAreAppliedByAJob(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+func TestOnlyNewReleasesKeepDeletedTopics(t *testing.T) {
+	f := func(want bool, values string, args ...string) {
+		t.Helper()
+		out, err := helm(t, values, append([]string{"template", "barnabas", chart}, args...)...)
+		if err != nil || strings.Contains(out, `BARNABAS_DELETED_TOPIC_RETENTION_MS, value: "86400000"`) != want {
+			t.Errorf("%v\n%s", err, out)
+		}
+	}
+	f(true, "")
+	f(false, "", "--is-upgrade")
+	f(false, "config: {deleted.topic.retention.ms: 0}")
+}

@@ -145,3 +145,17 @@ func TestRPMScriptsRestartAfterTheTransaction(t *testing.T) {
 	}
 	h.expect("without a running systemd", "--no-reload disable", "posttrans 2", "preremove 0", "postremove 0")
 }
+
+func TestOnlyNewInstallationsKeepDeletedTopics(t *testing.T) {
+	const file = "etc/barnabas/server.properties"
+	for invocation, want := range map[string]int{"postinstall configure": 1, "postinstall 1": 1, "postinstall configure 0.7.0": 0, "postinstall 2": 0} {
+		h := newPackageHost(t)
+		for _, empty := range []string{file, "bin/chgrp", "bin/systemctl"} {
+			h.install(empty, "")
+		}
+		h.expect(invocation, "", invocation, invocation)
+		if text, err := os.ReadFile(filepath.Join(h.root, file)); err != nil || strings.Count(string(text), "\ndeleted.topic.retention.ms=86400000\n") != want {
+			t.Errorf("%s: %v\n%s", invocation, err, text)
+		}
+	}
+}

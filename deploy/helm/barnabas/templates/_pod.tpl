@@ -93,6 +93,13 @@ spec:
         {{- /* The PodTopologyLabels admission plugin copies this label from the machine. Without it the variable is empty, which means no rack. */}}
         - name: BARNABAS_BROKER_RACK
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- /* Only a new release starts to keep deleted topics. This is not in the ConfigMap, where an older image would reject it. */}}
+        {{- $keepDeleted := "BARNABAS_DELETED_TOPIC_RETENTION_MS" }}
+        {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "barnabas.name" .) | dig "spec" dict | toJson }}
+        {{- $isChosen := or (hasKey (.Values.config | default dict) "deleted.topic.retention.ms") (contains $keepDeleted (toJson .Values.extraEnv)) }}
+        {{- if and (or .Release.IsInstall (contains $keepDeleted $running)) (not $isChosen) }}
+        - {name: {{ $keepDeleted }}, value: "86400000"}
+        {{- end }}
         {{- with .Values.clusterKey.secretName }}
         - name: BARNABAS_CLUSTER_KEY
           valueFrom: {secretKeyRef: {name: {{ quote . }}, key: key}}
