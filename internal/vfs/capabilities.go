@@ -17,12 +17,20 @@ type Capabilities struct {
 	WritesRanges bool
 	// SyncsFS is set if [FS.SyncFS] writes everything and reports all errors.
 	SyncsFS bool
+	// Unwritten tells how much SyncFS may have to write, or is nil.
+	Unwritten Gauge
 	// PageCache identifies the page cache of the file system, and is 0 if a rollback could go unnoticed. It is the same for all
 	// processes, also in containers, until the file system is unmounted or rolled back, or the kernel stops.
 	PageCache uint64
 	// WritebackTarget is the read latency above which the kernel throttles its writeback to the device. It is negative if
 	// the kernel does not throttle.
 	WritebackTarget time.Duration
+}
+
+// Gauge measures an amount of data that changes.
+type Gauge interface {
+	// Bytes returns the current amount, or 0 if it is unknown.
+	Bytes() int64
 }
 
 // String describes the capabilities to an operator.

@@ -21,7 +21,7 @@ func (OS) Capabilities(dir string) Capabilities {
 		return Capabilities{}
 	}
 	c := capabilitiesOf(uint32(fs.Type), thisKernel())
-	c.PageCache = pageCacheID(dir, &fs)
+	c.PageCache, c.Unwritten = pageCacheID(dir, &fs), dirtyPages{}
 	if micros, known := deviceSetting(&st, "queue/wbt_lat_usec"); micros > 0 {
 		c.WritebackTarget = time.Duration(micros) * time.Microsecond
 	} else if known {
@@ -65,4 +65,22 @@ func deviceSetting(file *unix.Stat_t, name string) (value int, known bool) {
 	}
 	value, err = strconv.Atoi(strings.TrimSpace(string(text)))
 	return value, err == nil
+}
+
+// dirtyPages measures the unwritten data of the whole machine. Linux has the figure for one device only in debugfs.
+type dirtyPages struct{}
+
+func (dirtyPages) Bytes() int64 {
+	text, _ := os.ReadFile("/proc/meminfo")
+	return unwrittenBytes(string(text))
+}
+
+func unwrittenBytes(meminfo string) (bytes int64) {
+	for line := range strings.Lines(meminfo) {
+		if name, value, _ := strings.Cut(line, ":"); name == "Dirty" || name == "Writeback" {
+			kib, _ := strconv.ParseInt(strings.Trim(value, " kB\n"), 10, 64)
+			bytes += kib << 10
+		}
+	}
+	return bytes
 }

@@ -76,3 +76,10 @@ func TestMountIdentity(t *testing.T) {
 		t.Error("a Btrfs snapshot has the identity of its origin")
 	}
 }
+
+func TestUnwrittenBytes(t *testing.T) {
+	const meminfo = "MemFree:   900 kB\nDirty:      1500000 kB\nWriteback:       24 kB\nWritebackTmp:     7 kB\n"
+	if got := unwrittenBytes(meminfo); got != 1500024<<10 {
+		t.Errorf("got %d bytes", got)
+	}
+}

@@ -493,7 +493,9 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 	}
 	for d, some := range byDisk {
 		each := len(some) <= maxSyncedSingly || !d.dir.HasSyncFS()
+		var logs []model.Partition
 		for _, m := range some {
+			logs = append(logs, m.partition)
 			if err := d.failure(); err != nil {
 				r.creationFailed(d, m.partition, m.id, err)
 			} else if r.create(image, d, m.partition, m.id, each) && r.assignedDirOf(m.partition) != d.id() {
@@ -501,7 +503,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 			}
 		}
 		if !each {
-			d.FailUnlessTransient("create", d.dir.SyncAll())
+			d.FailUnlessTransient("create", d.dir.SyncNewLogs(logs))
 		}
 		// Store the applied offset only after the directories are durable. Otherwise, after a power failure, startup
 		// would treat a missing directory as lost and not as new.

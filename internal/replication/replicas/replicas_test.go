@@ -720,9 +720,10 @@ func TestRecoveredRecordsAreSynced(t *testing.T) {
 func TestUnsyncedDirectoriesAreSyncedAfterKill(t *testing.T) {
 	mem := vfs.NewMem()
 	var killed *vfs.Mem
+	var kill sync.Once
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
-		if o.Kind == vfs.OpSyncFS && killed == nil {
-			killed = mem.KillClone()
+		if o.Matches(vfs.OpSync, "partition.metadata") {
+			kill.Do(func() { killed = mem.KillClone() })
 		}
 		return nil
 	}))

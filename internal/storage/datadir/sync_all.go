@@ -5,7 +5,9 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // HasSyncFS reports whether SyncAll is a single system call. Otherwise SyncAll opens every file, and a caller
@@ -35,15 +37,49 @@ func (d *Dir) SyncFS() error {
 	return err
 }
 
-// syncFSThreshold is the number of logs from which a syncfs pays off.
-const syncFSThreshold = 8
+const (
+	// syncFSThreshold is the number of logs from which a syncfs can pay off.
+	syncFSThreshold = 8
+	// A syncfs also waits for the data of other topics and other programs. A disk writes about bytesPerSync in the time
+	// that it takes to sync one log, and negligibleBytes in a tenth of a second at most.
+	bytesPerSync    = 256 << 10
+	negligibleBytes = 16 << 20
+	// parallelSyncs is how many new logs are synced at once, so that they share the commits of the file system.
+	parallelSyncs = 16
+)
 
-// SyncFor returns SyncFS if that is cheaper than syncing the files of n logs individually, and nil otherwise.
+// SyncFor returns SyncFS if that is now cheaper than syncing the files of n logs individually, and nil otherwise.
 func (d *Dir) SyncFor(n int) func() error {
 	if n < syncFSThreshold || !d.HasSyncFS() {
 		return nil
 	}
+	if unwritten := d.capabilities.Unwritten; unwritten != nil && unwritten.Bytes() > negligibleBytes+int64(n)*bytesPerSync {
+		return nil
+	}
 	return d.SyncFS
+}
+
+// SyncNewLogs makes logs durable that were created without a sync. It skips those that do not exist.
+func (d *Dir) SyncNewLogs(logs []model.Partition) error {
+	if sync := d.SyncFor(len(logs)); sync != nil {
+		return sync()
+	}
+	errs := make([]error, len(logs))
+	parallel.For(parallelSyncs, len(logs), func(i int) {
+		if err := d.syncLog(d.LogPath(logs[i].String())); !errors.Is(err, fs.ErrNotExist) {
+			errs[i] = err
+		}
+	})
+	errs = append(errs, d.SyncEntries())
+	for _, err := range errs {
+		if err != nil && vfs.Classify(err) != vfs.Transient {
+			return err
+		}
+	}
+	if errors.Join(errs...) != nil {
+		return d.SyncAll() // A syncfs needs no further file descriptor.
+	}
+	return nil
 }
 
 // SyncAhead prepares for syncing n logs individually. If n is large, it runs one syncfs first, so that the

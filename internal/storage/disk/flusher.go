@@ -225,7 +225,7 @@ func (d *Disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
 	switch {
 	case len(syncs) == 1:
 		return []error{syncs[0].Flush()}
-	case len(syncs) >= iosched.SyncFSLogs && d.dir.HasSyncFS():
+	case len(syncs) >= iosched.SyncFSLogs && d.dir.SyncFor(len(syncs)) != nil:
 		return slices.Repeat([]error{d.syncFS()}, len(syncs))
 	}
 	return commitlog.FlushAll(syncs, &device.Pacer{})
