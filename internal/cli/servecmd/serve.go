@@ -14,6 +14,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/maxprocs"
 	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
@@ -210,6 +212,10 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	}
 	limitMemory(log, cfg)
 	addProcessorForTLS(cfg)
+	defer followAvailableCores(cmd.Context(), log)()
+	if cfg.HTTPPprof {
+		runtime.SetMutexProfileFraction(mutexSampling)
+	}
 	log.Debug("configuration", "settings", effectiveSettings(cfg))
 	// The command's context has caught signals since the process started, so one that arrived before this point still counts.
 	stopping := make(chan struct{})
@@ -323,6 +329,20 @@ func limitMemory(log *slog.Logger, cfg *config.Broker) {
 func addProcessorForTLS(cfg *config.Broker) {
 	if runtime.GOMAXPROCS(0) == 1 && os.Getenv("GOMAXPROCS") == "" && slices.ContainsFunc(cfg.AllListeners(), config.Listener.Encrypted) {
 		runtime.GOMAXPROCS(2)
+	}
+}
+
+// mutexSampling is the number of waits for a lock of which the mutex profile records one.
+const mutexSampling = 100
+
+// followAvailableCores adjusts GOMAXPROCS until stop is called.
+func followAvailableCores(ctx context.Context, log *slog.Logger) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { maxprocs.Run(ctx, log) })
+	return func() {
+		cancel()
+		running.Wait()
 	}
 }
 
