@@ -103,6 +103,7 @@ func (u usage) asksConstantlyForMetadata() bool {
 // total is the sum of some usages.
 type total struct {
 	connections int64
+	hosts       int64 // The most that one node has reported for one client.
 	long        accounts.Counts
 	longPeriod  time.Duration
 	// These are recent rates.
@@ -112,6 +113,7 @@ type total struct {
 func sum(usages []usage) (t total) {
 	for _, u := range usages {
 		t.connections += int64(u.Connections)
+		t.hosts = max(t.hosts, int64(u.HostCount))
 		t.long.Add(&u.Long)
 		t.longPeriod = max(t.longPeriod, u.report.LongPeriod)
 		t.connects += perSecond(u.Recent.Connects, u.report.RecentPeriod)
@@ -124,6 +126,13 @@ func sum(usages []usage) (t total) {
 func (t *total) churnsProducers() bool {
 	n := t.long.ProducerIDs
 	return n >= max(minProducers, churnFactor*t.connections) && t.long.Produces >= n/2 && t.long.Produces <= maxProducesPerProducer*n
+}
+
+// leaksProducers recognizes producers that are used once and never closed. A fleet that has just started looks the same,
+// except that it does not have so many producers on each host.
+func (t *total) leaksProducers() bool {
+	n := t.long.ProducerIDs
+	return t.hosts > 0 && n >= minProducers*t.hosts && t.connections >= n && t.long.Produces >= n/2 && t.long.Produces < 2*n
 }
 
 // churnsConnections ignores connections that do no work, such as the probes of a load balancer.
@@ -173,20 +182,17 @@ func findMistakes(reports []*accounts.Report) []Finding {
 
 // mistakesOf returns the mistakes of one application.
 func mistakesOf(usages []usage) (findings []Finding) {
-	if guilty := those(usages, usage.pollsBusily); len(guilty) > 0 {
-		t := sum(guilty)
-		f := newFinding(BusyPolling, guilty, "%.0f empty fetches a second on %s", t.emptyFetches, phrase.Count(int(t.connections), "connection"))
-		f.Quota, f.Command = requestQuota(guilty)
-		findings = append(findings, f)
+	if b := blameFor(usages, usage.pollsBusily); len(b.guilty) > 0 {
+		findings = append(findings, b.finding(BusyPolling, sum(b.guilty).emptyFetches, "empty fetches"))
 	}
-	if guilty := those(usages, usage.asksConstantlyForMetadata); len(guilty) > 0 {
-		t := sum(guilty)
-		f := newFinding(ConstantMetadata, guilty, "%.0f requests a second on %s", t.metadataRequests, phrase.Count(int(t.connections), "connection"))
-		f.Quota, f.Command = requestQuota(guilty)
-		findings = append(findings, f)
+	if b := blameFor(usages, usage.asksConstantlyForMetadata); len(b.guilty) > 0 {
+		findings = append(findings, b.finding(ConstantMetadata, sum(b.guilty).metadataRequests, "requests"))
 	}
 	var f Finding
 	switch t := sum(usages); {
+	case t.leaksProducers():
+		return append(findings, newFinding(ProducerPerMessage, usages, "%d new producers for %d produce requests in %s, and %d connections are still open",
+			t.long.ProducerIDs, t.long.Produces, phrase.Duration(t.longPeriod), t.connections))
 	case t.connects == 0: // Many clients that ran briefly and have stopped look like one that keeps reconnecting.
 		return findings
 	case t.churnsProducers():

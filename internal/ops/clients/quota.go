@@ -84,6 +84,9 @@ func connectionQuota(guilty []usage) (sentence, command string) {
 	if len(addresses) == 0 {
 		return "", ""
 	}
+	if len(addresses) > 1 && slices.ContainsFunc(guilty, usage.hasDefaultID) {
+		return sharedID, ""
+	}
 	sentence = "until then, limit the new connections of all clients at its address"
 	if len(addresses) > 1 {
 		sentence += ", and likewise at " + phrase.List(addresses[1:])

@@ -55,6 +55,7 @@ type Client struct {
 	Topics    []Topic `json:"topics"`
 
 	application application
+	busiest     accounts.Host // The host with the most requests to one node, if the client has several.
 }
 
 // Topic is a client's use of a topic. Produces and Fetches cover the last five minutes.
@@ -137,6 +138,10 @@ func newView(topic string, reports []nodeReport, missing []MissingNode) *View {
 func (c *Client) add(from *accounts.Client, period time.Duration) {
 	c.ClientIDs = max(c.ClientIDs, from.ClientIDs)
 	c.Addresses = addSorted(c.Addresses, from.Addresses...)
+	if len(from.Hosts) > 0 && from.Hosts[0].Recent.Requests > c.busiest.Recent.Requests {
+		c.busiest = from.Hosts[0]
+		c.Addresses = addSorted(c.Addresses, c.busiest.Address.String())
+	}
 	if c.Library == "" {
 		c.Library, c.Version = from.Library, from.Version
 	}
@@ -213,8 +218,11 @@ func (c *Client) Software() string {
 	return strings.TrimSpace(phrase.Printable(c.Library) + " " + phrase.Printable(c.Version))
 }
 
-// Address returns one address and the number of the others, or "" if none is known.
-func (c *Client) Address() string { return firstOf(c.Addresses) }
+// Address returns the busiest address and the number of the others, or "" if none is known.
+func (c *Client) Address() string {
+	i := max(slices.Index(c.Addresses, c.busiest.Address.String()), 0)
+	return firstOf(slices.Concat(c.Addresses[i:], c.Addresses[:i]))
+}
 
 // Group returns one group and the number of the others, or "" if the client has joined none that the caller may describe.
 func (c *Client) Group() string { return firstOf(c.Groups) }

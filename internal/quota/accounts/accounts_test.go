@@ -242,3 +242,12 @@ func TestRequestsTakeNoSharedLockAndAllocateNothing(t *testing.T) {
 		t.Errorf("%v allocations", allocations)
 	}
 }
+
+func TestLongClientIDsHaveTheirOwnQuotas(t *testing.T) {
+	n, prefix := newNode(), strings.Repeat("a", maxName)
+	q := quota.Quota{Kind: quota.Produce, Window: quota.Window{Samples: 2, Length: time.Second}, Bound: 10, PerClient: true}
+	isThrottled := func(id string) bool { return n.connect("u", id).Account().Charge(q, 8, n.now) > 0 }
+	if isThrottled(prefix+"x") || isThrottled(prefix+"y") || !isThrottled(prefix+"x") {
+		t.Error("the wrong client ids share a quota")
+	}
+}

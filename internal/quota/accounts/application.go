@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"crypto/sha256"
 	"strings"
 	"unicode"
 )
@@ -10,6 +11,15 @@ const maxName = 255
 
 // shorten returns the part of a name that is kept.
 func shorten(name string) string { return name[:min(len(name), maxName)] }
+
+// keyOf returns a bounded name for a client id. It begins with the shortened id, and differs for different ids.
+func keyOf(client string) string {
+	if len(client) <= maxName {
+		return client
+	}
+	digest := sha256.Sum256([]byte(client))
+	return shorten(client) + string(digest[:])
+}
 
 // applicationOf returns a client id with "*" in place of the end that tells the instances of an application apart. That
 // end starts at the first number or random word, as in "consumer-billing-17" or "loader-7d9f8b-xkqzp". Short words such

@@ -20,6 +20,7 @@ type Meter struct {
 	mu struct {
 		sync.Mutex
 		pending Counts
+		recent  history[Counts] // What the connection has passed on, which tells the hosts of a client id apart.
 		topics  []pendingTopic
 		// firstTopic backs topics while there is only one, which saves most requests a cache miss.
 		firstTopic [1]pendingTopic
@@ -73,6 +74,7 @@ func (m *Meter) Identify(user, client string, now time.Time) {
 	defer m.mu.Unlock()
 	if m.Account() != nil {
 		m.flushLocked()
+		m.mu.recent = history[Counts]{}
 	}
 	m.countConnectLocked()
 	t := m.table
@@ -224,6 +226,7 @@ func (m *Meter) flushLocked() {
 
 func (m *Meter) payLocked(a *Account) {
 	second := m.second.Load()
+	addAt(&m.mu.recent, second/recentBucket, &m.mu.pending)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.activityLocked().add(second, &m.mu.pending)

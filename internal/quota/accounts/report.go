@@ -1,6 +1,9 @@
 package accounts
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Counts is what a client has done on one node in some period.
 type Counts struct {
@@ -87,6 +90,10 @@ type Client struct {
 	ClientIDs int `json:"clientIds,omitempty"`
 	// Addresses has the IP addresses of some of the latest connections.
 	Addresses []string `json:"addresses,omitempty"`
+	// HostCount is the number of addresses with open connections. If there are several, Hosts has the busiest ones first,
+	// and the quietest one last. Release 0.7.0 reports neither.
+	HostCount int    `json:"hostCount,omitempty"`
+	Hosts     []Host `json:"hosts,omitempty"`
 	// Library and Version are what the latest connection sent in ApiVersions, or empty.
 	Library string `json:"library,omitempty"`
 	Version string `json:"version,omitempty"`
@@ -97,6 +104,13 @@ type Client struct {
 	Recent      Counts  `json:"recent"`
 	Long        Counts  `json:"long"`
 	Topics      []Topic `json:"topics,omitempty"`
+}
+
+// Host is the part of a client's open connections that comes from one address.
+type Host struct {
+	Address     netip.Addr `json:"address"`
+	Connections int        `json:"connections"`
+	Recent      Counts     `json:"recent"`
 }
 
 // Topic is a client's use of one topic within the report's LongPeriod.

@@ -28,8 +28,11 @@ func (t *Table) Report(q Query, now time.Time) *Report {
 	t.mu.Lock()
 	meters := slices.Collect(maps.Keys(t.meters))
 	t.mu.Unlock()
+	connections := map[*Account][]*Meter{}
 	for _, m := range meters {
 		m.flush()
+		a := m.Account()
+		connections[a] = append(connections[a], m)
 	}
 	var entries []*entry
 	for _, application := range t.applications() {
@@ -46,7 +49,7 @@ func (t *Table) Report(q Query, now time.Time) *Report {
 		entries, r.Omitted = entries[:q.Limit], len(entries)-q.Limit
 	}
 	for _, e := range entries {
-		r.Clients = append(r.Clients, e.describe(q, now.Unix()))
+		r.Clients = append(r.Clients, e.describe(q, connections, now.Unix()))
 	}
 	return r
 }
@@ -107,7 +110,7 @@ func (app application) entries(topic string, now int64, total *Counts) (rows []*
 func (app application) entryOf(a *Account, topic string, now int64) (e *entry, usesTopic bool) {
 	e = &entry{Client{User: app.user, ClientID: app.name, Application: app.name}, []*Account{a}}
 	if a.children == nil {
-		e.ClientID, e.Connections = a.name, int(a.connections.Load())
+		e.ClientID, e.Connections = shorten(a.name), int(a.connections.Load())
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -120,10 +123,12 @@ func (app application) entryOf(a *Account, topic string, now int64) (e *entry, u
 }
 
 // describe completes the entry with the details and topics that the query may see.
-func (e *entry) describe(q Query, now int64) Client {
+func (e *entry) describe(q Query, connections map[*Account][]*Meter, now int64) Client {
 	var d details
 	topics := map[string]*Topic{}
+	var meters []*Meter
 	for _, a := range e.accounts {
+		meters = append(meters, connections[a]...)
 		a.mu.Lock()
 		d.update(&a.mu.details)
 		for name, use := range a.mu.topics.byName {
@@ -137,6 +142,7 @@ func (e *entry) describe(q Query, now int64) Client {
 		a.mu.Unlock()
 	}
 	c := e.Client
+	c.HostCount, c.Hosts = hostsOf(meters, now)
 	c.Library, c.Version = d.library, d.version
 	if d.group != "" && (q.IsGroupVisible == nil || q.IsGroupVisible(d.group)) {
 		c.Group = d.group
