@@ -66,7 +66,7 @@ func Start(ctx context.Context, o Options) (_ *Broker, err error) {
 		return nil, err
 	}
 	b := new(Broker)
-	nodeOptions := node.Options{Config: cfg, FS: vfs.OS{}, Log: o.Log, Now: time.Now, Abort: ctx.Done()}
+	nodeOptions := node.Options{Config: cfg, FS: vfs.OS{}, Log: o.Log, Now: time.Now, Abort: ctx.Done(), IsEmbedded: !o.Private}
 	if o.Dir == "" {
 		nodeOptions.FS = memoryFS{vfs.NewMem()}
 	}

@@ -43,7 +43,8 @@ type Options struct {
 	FS     vfs.FS
 	Log    *slog.Logger
 	Now    func() time.Time
-	// Listen opens a listener; nil is net.Listen. Any other network counts as simulated, so no client waits for the CPU.
+	// Listen opens a listener; nil is net.Listen. Any other network counts as simulated unless IsEmbedded is set, so no
+	// client waits for the CPU.
 	Listen func(network, address string) (net.Listener, error)
 	// ListenHTTP is Listen for http.listen.
 	ListenHTTP func(network, address string) (net.Listener, error)
@@ -55,6 +56,8 @@ type Options struct {
 	RemoteStore objstore.Store
 	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
 	Abort <-chan struct{}
+	// IsEmbedded means that the node serves a real network from within another program.
+	IsEmbedded bool
 	// RenameStrays is [replicas.Options.RenameStrays].
 	RenameStrays bool
 	// Alive is called about once a second, including during startup, unless the broker is stalled. It may be nil.

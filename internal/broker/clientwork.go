@@ -22,7 +22,7 @@ type clientWork struct {
 	backlog   *admission.RuntimeBacklog
 }
 
-func (w *clientWork) open(c *config.Broker, isSimulated bool) (err error) {
+func (w *clientWork) open(c *config.Broker, isSimulated, isEmbedded bool) (err error) {
 	w.budget = listener.NewNodeBudget(c.InFlightBytes, c.MemoryBytes())
 	if isSimulated {
 		w.accounts = accounts.NewTable(nil, time.Now())
@@ -31,7 +31,11 @@ func (w *clientWork) open(c *config.Broker, isSimulated bool) (err error) {
 	if w.backlog, err = admission.NewRuntimeBacklog(); err != nil {
 		return err
 	}
-	w.scheduler = admission.New(w.backlog)
+	if isEmbedded {
+		w.scheduler = admission.NewEmbedded(w.backlog)
+	} else {
+		w.scheduler = admission.New(w.backlog)
+	}
 	w.accounts = accounts.NewTable(&w.scheduler.Established, time.Now())
 	return nil
 }

@@ -178,3 +178,8 @@ func (l *connectionLimits) resolve(names map[string]bool) {
 		l.mu.Unlock()
 	}
 }
+
+// servesNodes reports whether other nodes may connect to a listener.
+func (b *Broker) servesNodes(name string) bool {
+	return clusterAdapter{b}.Routes().Roles(name).HasAny(config.NodeRoles)
+}

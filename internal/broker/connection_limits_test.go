@@ -22,12 +22,12 @@ func TestConnectionLimitsChange(t *testing.T) {
 			t.Errorf("%d connections are open, at most 2", n)
 		}
 		w.client = nil // The shared connection may be among those that were closed.
-		waiting := make(chan bool)
+		waiting := make(chan bool, 1)
 		c := w.dial()
 		go func() { waiting <- c.isAlive() }()
 		synctest.Wait()
-		if n := w.b.listeners.mu.open[0].server.Stats().Open.Load(); n != 2 {
-			t.Errorf("%d connections are open, at most 2", n)
+		if len(waiting) > 0 {
+			t.Fatal("a third connection does not wait")
 		}
 		w.propose(metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceBroker}, "max.connections", new("10")))
 		if !<-waiting {

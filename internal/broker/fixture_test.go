@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"io"
@@ -23,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -35,6 +37,8 @@ type fixture struct {
 	b       *Broker
 	mem     *vfs.Mem
 	options []string
+	memory  int64 // The node's memory; 0 is 1 GiB.
+	store   objstore.Store
 	client  *client
 	log     bytes.Buffer // The node's log. Read it only while the node is idle or stopped.
 
@@ -49,12 +53,19 @@ type fixture struct {
 // withBroker runs f against a node with the given key=value settings.
 func withBroker(t *testing.T, options []string, f func(w *fixture)) {
 	t.Helper()
+	withPreparedBroker(t, func(w *fixture) { w.options = options }, f)
+}
+
+// withPreparedBroker is withBroker for a fixture that prepare changes before the node starts.
+func withPreparedBroker(t *testing.T, prepare, f func(w *fixture)) {
+	t.Helper()
 	// Objects that a sync.Pool keeps from an earlier synctest bubble cannot be used in this one. Two collections empty
 	// the pools.
 	runtime.GC()
 	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
-		w := &fixture{t: t, mem: vfs.NewMem(), options: options}
+		w := &fixture{t: t, mem: vfs.NewMem()}
+		prepare(w)
 		w.start()
 		defer w.stop()
 		f(w)
@@ -68,13 +79,13 @@ func (w *fixture) start() {
 	if !slices.ContainsFunc(w.options, func(o string) bool { return strings.HasPrefix(o, "log.dirs=") || strings.HasPrefix(o, "log.dir=") }) {
 		options = append(options, "log.dirs=/a")
 	}
-	cfg, _, err := config.Load(config.Sources{Options: options, MemoryBytes: 1 << 30})
+	cfg, _, err := config.Load(config.Sources{Options: options, MemoryBytes: cmp.Or(w.memory, 1<<30)})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.b, err = Start(Options{
 		Config: cfg, FS: vfs.NewFaulty(w.mem, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel})), Now: time.Now, Listen: w.listen,
-		ListenHTTP: w.listen,
+		ListenHTTP: w.listen, RemoteStore: w.store,
 		Dial: func(_ context.Context, address string) (net.Conn, error) {
 			return w.dialFrom(clientIP, address).conn, nil
 		},

@@ -218,7 +218,7 @@ func (l *listeners) startServer(ctx context.Context, d *openListener, limits *co
 	d.server = listener.NewServer(listener.Options{
 		Budget: l.b.clientWork.budget, Accounts: l.b.clientWork.accounts, Scheduler: l.b.clientWork.scheduler,
 		MaxFrame: int(c.RequestMaxBytes), Idle: c.ConnectionsMaxIdle,
-		Name: d.Name, Gate: limits.gate,
+		Name: d.Name, Gate: limits.gate, ServesNodes: func() bool { return l.b.servesNodes(d.Name) },
 		SendBuffer: c.SendBufferBytes, ReceiveBuffer: c.ReceiveBufferBytes,
 		Lane: kafkaapi.Lane, TLS: d.tlsConfig(), OptionalTLS: l.b.auth.OptionalTLS(d.Listener),
 		Open: l.b.sessionFactory(ctx, d.Listener, l.advertisedAddress(d)), Dropped: l.b.connectionDropped,

@@ -34,8 +34,8 @@ import (
 
 // Start starts a node. The node is serving when Start returns, and serves until Stop is called.
 func Start(o Options) (*Broker, error) {
-	isSimulated := o.Listen != nil
-	if !isSimulated {
+	isSimulated := o.Listen != nil && !o.IsEmbedded
+	if o.Listen == nil {
 		o.Listen = net.Listen
 	}
 	if o.Dial == nil {
@@ -54,7 +54,7 @@ func Start(o Options) (*Broker, error) {
 	b.watchdog = watchdog.New(disk, b.log("broker"), o.Alive)
 	b.localAddress.Log = b.log("broker")
 	b.listeners.init(b)
-	if err := b.clientWork.open(b.config, isSimulated); err != nil {
+	if err := b.clientWork.open(b.config, isSimulated, o.IsEmbedded); err != nil {
 		return nil, fmt.Errorf("broker: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -29,8 +29,8 @@ type Account struct {
 
 	acrossUsers atomic.Pointer[Account] // See Table.acrossUsersOf.
 	connections atomic.Int64            // Includes those of the children.
-	// Only applications have these. See AddMemory and Enter.
-	memory atomic.Int64
+	// Only applications have these. See Memory and Slots.
+	memory Memory
 	slots  [queues]chan struct{}
 
 	mu struct {
@@ -53,8 +53,8 @@ func (a *Account) Flow() *fairqueue.Flow { return &a.flow }
 // ApplicationConnections returns the number of open connections of the client's application.
 func (a *Account) ApplicationConnections() int { return int(a.parent.connections.Load()) }
 
-// AddMemory changes the bytes that the responses of the client's application hold, and returns the result.
-func (a *Account) AddMemory(bytes int) int64 { return a.parent.memory.Add(int64(bytes)) }
+// Memory returns what the responses of the client's application hold.
+func (a *Account) Memory() *Memory { return &a.parent.memory }
 
 func (a *Account) addConnections(n int64) {
 	a.connections.Add(n)

@@ -166,7 +166,7 @@ func (t *task) read(q partition.ReadRequest, limit model.Offset, w remote.Waker)
 				finished = t.chunksKey(m, span)
 			}
 			if err != nil || end > at {
-				return commitlog.MemoryView(batches, q.From, end), finished, err
+				return commitlog.SharedView(chunk.([]byte), batches, q.From, end), finished, err
 			}
 			if !isLast {
 				break

@@ -57,7 +57,8 @@ type Scheduler struct {
 	waits   histogram.Durations
 	waiting atomic.Int64
 	backlog Backlog
-	cores   int
+	cores   func() int
+	crowd   *crowd // Nil unless the broker is embedded.
 	created time.Time
 	// queueFrom is the time from which turns are queued, and nextCheck the time of the next look for a backlog. Both are in
 	// nanoseconds after created.
@@ -78,13 +79,17 @@ const never = math.MaxInt64
 
 // New returns a scheduler. The caller must close it after its last turn.
 func New(b Backlog) *Scheduler {
-	s := &Scheduler{backlog: b, cores: runtime.GOMAXPROCS(0), created: time.Now()}
+	s := &Scheduler{backlog: b, cores: usableCores, created: time.Now()}
 	s.queueFrom.Store(never)
 	s.Established.Init(&s.mu.root, establishedWeight)
 	s.Authenticating.Init(&s.mu.root, authenticatingWeight)
 	s.Connecting.Init(&s.mu.root, connectingWeight)
 	return s
 }
+
+// usableCores can change while the process runs. A single core counts as two if Go has the processors, because the kernel
+// then interrupts a long turn.
+func usableCores() int { return min(runtime.GOMAXPROCS(0), max(runtime.NumCPU(), 2)) }
 
 // Close waits for the dispatcher. It ends once no turn waits, even if other work in the process keeps the processors busy.
 func (s *Scheduler) Close() {
@@ -102,7 +107,7 @@ func (s *Scheduler) Stats() (waiting int64, waits histogram.Counts) {
 
 // IsShort reports whether the CPU is short, so that work must call [Turn.Await] before it runs.
 func (s *Scheduler) IsShort(now time.Time) bool {
-	if s == nil {
+	if !s.isActive(now) {
 		return false
 	}
 	at := int64(now.Sub(s.created))
@@ -118,7 +123,7 @@ func (s *Scheduler) IsShort(now time.Time) bool {
 // Observe tells the scheduler the CPU time of work that has just ended. The work that is running when a check falls due is
 // a sample of what the CPU is spent on.
 func (s *Scheduler) Observe(now time.Time, cost time.Duration) {
-	if s == nil {
+	if !s.isActive(now) {
 		return
 	}
 	if due, at := s.nextCheck.Load(), int64(now.Sub(s.created)); at >= due {
@@ -132,7 +137,7 @@ func (s *Scheduler) check(due, at int64, cost time.Duration) {
 	if !s.nextCheck.CompareAndSwap(due, at+int64(checkInterval)) || s.queueFrom.Load() != never {
 		return
 	}
-	if n := s.backlog.Runnable(); n < longBacklog && cost*time.Duration(n) < time.Duration(s.cores)*lateRound {
+	if n := s.backlog.Runnable(); n < longBacklog && cost*time.Duration(n) < time.Duration(s.cores())*lateRound {
 		return
 	}
 	s.mu.Lock()
@@ -174,14 +179,14 @@ func (s *Scheduler) startDispatcherLocked() bool {
 func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.root.IsIdle() && (took < lateRound || s.isClosed.Load()) {
+	if s.mu.root.IsIdle() && (took < lateRound || s.isClosed.Load() || !s.isActive(now)) {
 		s.mu.isDispatching = false
 		s.queueFrom.Store(never)
 		return false
 	}
 	chains := 1
 	if took >= forcedPoll { // No processor was idle, so no further round will follow soon.
-		chains = s.cores
+		chains = s.cores()
 	}
 	if s.mu.root.IsIdle() {
 		s.queueFrom.Store(int64(now.Sub(s.created) + lateRound))
@@ -206,7 +211,7 @@ func (s *Scheduler) grantLocked(now, chainEnd time.Time) {
 func (s *Scheduler) countLocked(t *Turn, change int) {
 	if t.kind == Handshake {
 		s.mu.handshakes += change
-		s.Connecting.SetPaused(s.mu.handshakes >= max(s.cores-1, 1))
+		s.Connecting.SetPaused(s.mu.handshakes >= max(s.cores()-1, 1))
 		if change < 0 {
 			s.dispatchLocked()
 		}
@@ -230,11 +235,22 @@ const (
 type Turn struct {
 	waiter  fairqueue.Waiter
 	kind    Kind
+	counted int64          // The latest second in which a crowd has counted this turn.
 	granted chan time.Time // Receives the end of the chain.
 	// These are set while a granted turn runs.
 	scheduler *Scheduler
 	flow      *fairqueue.Flow
 	chainEnd  time.Time
+}
+
+// MustWait reports whether work that is about to begin must call Await first.
+func (t *Turn) MustWait(s *Scheduler, kind Kind, now time.Time) bool {
+	if s != nil && s.crowd != nil {
+		if s.crowd.count(t, s.secondOf(now)); s.waiting.Load() >= crowdSize/2 { // Those that wait cannot count themselves.
+			s.crowd.seen(s.secondOf(now))
+		}
+	}
+	return kind == Handshake && s.isActive(now) || s.IsShort(now)
 }
 
 // Await waits in a flow until the turn is granted. It returns false if stop is closed first.

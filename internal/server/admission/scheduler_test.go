@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -58,7 +59,7 @@ func TestOnlyALargeBacklogIsProbed(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := New(fixedBacklog{runnable: runnable, round: lateRound - 1})
 			defer s.Close()
-			s.cores = 2
+			s.cores = func() int { return 2 }
 			if cost > 0 {
 				s.Observe(time.Now(), cost)
 			} else { // No work ends.
@@ -80,7 +81,7 @@ func TestHandshakesLeaveAProcessorFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(fixedBacklog{round: time.Microsecond})
 		defer s.Close()
-		s.cores = 4
+		s.cores = func() int { return 4 }
 		connecting, finish, giveUp := flowBelow(&s.Connecting), make(chan struct{}), make(chan struct{})
 		var begun atomic.Int64
 		for i := range 20 {
@@ -106,4 +107,34 @@ func TestHandshakesLeaveAProcessorFree(t *testing.T) {
 			t.Errorf("%d handshakes have run, and %d wait", begun.Load(), waiting)
 		}
 	})
+}
+
+func TestEmbeddedBrokerQueuesOnlyACrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewEmbedded(fixedBacklog{runnable: 8, round: 40 * time.Millisecond})
+		defer s.Close()
+		f := func(goroutines int, want bool) {
+			t.Helper()
+			turns, waits := make([]Turn, goroutines), false
+			for range 300 {
+				time.Sleep(10 * time.Millisecond)
+				for i := range turns {
+					waits = turns[i].MustWait(s, Ordinary, time.Now())
+				}
+			}
+			if waits != want || turns[0].MustWait(s, Handshake, time.Now()) != want {
+				t.Errorf("%d goroutines: requests wait: %v, want %v for them and for handshakes", goroutines, waits, want)
+			}
+		}
+		f(2, false)
+		f(crowdSize, true)
+		f(crowdSize/2, false)
+	})
+}
+
+func TestProcessorsWithoutCoresDoNotCount(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 62))
+	if got := New(fixedBacklog{}).cores(); got > runtime.NumCPU()+1 {
+		t.Errorf("%d cores on a machine with %d", got, runtime.NumCPU())
+	}
 }

@@ -40,6 +40,9 @@ func (s *session) identify(client string) bool {
 		return true
 	}
 	p.isKnown, p.user = true, conn.user
+	if conn.isCommandAtNode() {
+		conn.socket.ExemptFromLimits()
+	}
 	return conn.socket.IdentifyClient(p.user, p.client)
 }
 

@@ -245,6 +245,8 @@ func Lane(head []byte) listener.Lane {
 	switch key {
 	case wire.ProduceKey:
 		return produceLane
+	case wire.FetchKey, wire.ShareFetchKey:
+		return listener.Records
 	case wire.OffsetCommitKey:
 		if len(head) >= largeCommit {
 			return listener.Query

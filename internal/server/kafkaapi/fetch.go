@@ -140,6 +140,7 @@ type fetchOp struct {
 
 	parts  []fetchPart
 	bytes  int
+	room   int            // The memory from which the response takes no more records.
 	exist  int            // The number of partitions that exist.
 	urgent bool           // Some partition has a result that must not wait.
 	failed wire.ErrorCode // The top-level error.
@@ -283,7 +284,8 @@ func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartit
 // large (KIP-74).
 func (f *fetchOp) readAll() {
 	f.release()
-	left := f.maxBytes
+	f.room = f.call.response.Conn().RecordRoom()
+	left, held := f.maxBytes, 0
 	image := f.handler.image()
 	f.throttleRate = f.rateOf(image)
 	if f.isolation != partition.ReadToLogEnd {
@@ -317,6 +319,10 @@ func (f *fetchOp) readAll() {
 		f.loading = f.loading || p.read.Loading
 		f.bytes += n
 		left = max(0, left-n)
+		// Records that are sent from a file hold no memory, so they never make a fetch smaller.
+		if held += max(len(p.read.View.Memory()), len(p.read.View.Shared())); held >= f.room {
+			left, f.urgent = 0, true
+		}
 	}
 	if w := f.idleWatch(); w != nil {
 		f.dropIdle(w)
@@ -631,7 +637,7 @@ func (f *fetchOp) charge(now time.Time) {
 		return
 	}
 	size := float64(f.size())
-	c.mute(h.throttle.fetch.charge(c, size, now))
+	h.throttle.mute(c, h.throttle.fetch.charge(c, size, now))
 	if c.throttleTime > 0 {
 		h.throttle.fetch.refund(c, size, now)
 	}

@@ -22,7 +22,7 @@ const minRemoteLoads = 4
 // hold. With a chunk for each of many partitions, the cache would evict most of them before the consumer gets to them.
 func (f *fetchOp) readRemote(p *fetchPart, want partition.ReadRequest) {
 	var waker remote.Waker
-	if f.remoteLoads < max(minRemoteLoads, f.maxBytes/remote.ChunkBytes) {
+	if f.remoteLoads < max(minRemoteLoads, min(f.maxBytes, f.room)/remote.ChunkBytes) {
 		waker = f.call.response
 	}
 	p.read.View, p.aborted, p.err = f.handler.tiering.Read(p.partition, want, p.read.State, waker)

@@ -109,7 +109,7 @@ func (l *controllerLink) forward(c *call) bool {
 		return false
 	}
 	if r, ok := decodeForwardedResponse(c.RequestHeader, resp); ok {
-		c.mute(throttleTimeOf(r)) // The controller tracks the quota, but only this node can mute the client's connection.
+		l.throttle.mute(c, throttleTimeOf(r)) // The controller tracks the quota, but only this node can mute the client's connection.
 	}
 	out, start := wire.BeginFrame(c.response.Buffer())
 	out = wire.EndFrame(append(out, resp...), start)

@@ -29,6 +29,7 @@ func (s *session) Close() {
 	s.api.telemetry.forgetInstance(&s.conn)
 	s.api.shareLeader.Disconnect(&s.shareFetch.sessions)
 	s.conn.serving.Wait()
+	s.api.throttle.forget(s.conn.socket)
 }
 
 // Handle handles one request. Like Kafka, it closes the connection if it cannot parse the request, and ignores
@@ -60,7 +61,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	if h.ClientID != nil {
 		client = *h.ClientID
 	}
-	if !s.conn.payer.isCurrent(client) && !s.identify(client) {
+	if !s.conn.payer.isCurrent(client) && !s.identify(client) || !s.passesLimitsBefore(h.Key) {
 		a.Hangup()
 		return
 	}
@@ -86,6 +87,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	socket.Waited(c.idle)
 	if h.Key == wire.SaslAuthenticateKey || h.Key == wire.ApiVersionsKey || h.Key == wire.EnvelopeKey {
 		s.identify(client) // These requests tell who the peer is, and the next one should wait in the right queue.
+		s.awaitLimitsUnlessCandidate()
 	}
 	*c = call{}
 }

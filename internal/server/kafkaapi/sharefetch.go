@@ -149,7 +149,7 @@ func (f *shareFetchOp) plan(q *wire.ShareFetchRequest, slots []*shareleader.Slot
 	if q.MaxRecords <= 0 || q.MaxBytes <= 0 || len(slots) == 0 {
 		return
 	}
-	maxBytes := h.throttle.fetch.maxPerRequest(&f.call, min(int(q.MaxBytes), int(h.config.FetchMaxBytes), maxShareFetchBytes))
+	maxBytes := h.throttle.fetch.maxPerRequest(&f.call, min(int(q.MaxBytes), int(h.config.FetchMaxBytes), maxShareFetchBytes, f.call.response.Conn().RecordRoom()))
 	f.want = shareleader.Fetch{MaxBytes: maxBytes, MinOneBatch: true, Request: sharepartition.Request{
 		Member: f.share.Member(), MaxRecords: int64(q.MaxRecords), BatchSize: int64(q.BatchSize), Strict: q.ShareAcquireMode == recordLimitMode,
 	}}

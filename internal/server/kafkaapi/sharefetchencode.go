@@ -22,7 +22,7 @@ func (f *shareFetchOp) send() {
 	}
 	r, now := f.response(), h.now()
 	h.responder.chargeTime(c, now)
-	c.mute(h.throttle.fetch.charge(c, float64(fetchOverhead+fetchPartOverhead*len(r.Responses)+f.bytes), now))
+	h.throttle.mute(c, h.throttle.fetch.charge(c, float64(fetchOverhead+fetchPartOverhead*len(r.Responses)+f.bytes), now))
 	r.ThrottleTimeMs = int32(c.throttleTime.Milliseconds())
 	r.EachError(func(e wire.ErrorCode) { h.stats.failed(c, e) })
 	f.countSent(now)

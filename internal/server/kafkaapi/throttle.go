@@ -11,12 +11,17 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // anonymous is the user name of unauthenticated clients.
 const anonymous = "ANONYMOUS"
+
+// maxThrottle limits one wait. Kafka's formula gives hours after a mistyped quota, and a client keeps to the time that it
+// was told even if the quota is corrected. A wait of this length expires no record with the clients' default timeouts.
+const maxThrottle = 30 * time.Second
 
 // throttle enforces user and client quotas. A throttled client gets its response at once, with the throttle time,
 // and its connection is muted for that time (KIP-219).
@@ -27,6 +32,22 @@ type throttle struct {
 
 	mu  sync.Mutex
 	end model.Offset // The end offset of the newest image whose limits are enforced.
+	// muted has the open connections that have been muted since their quotas last changed.
+	muted map[*listener.Conn]mutedClient
+}
+
+// mutedClient is a client with the quotas under which it was muted.
+type mutedClient struct {
+	user, client string
+	quotas       [quota.Kinds]quota.Quota
+}
+
+func (t *throttle) describe(user, client string) mutedClient {
+	described := mutedClient{user: user, client: client}
+	for _, m := range t.meters() {
+		described.quotas[m.kind], _ = m.quotaOf(&call{user: user, client: client})
+	}
+	return described
 }
 
 // meter charges one kind of quota to the clients' accounts.
@@ -44,6 +65,7 @@ func (t *throttle) meters() []*meter { return []*meter{&t.produce, &t.fetch, &t.
 // init prepares the meters, without quotas.
 func (t *throttle) init(cfg *config.Broker, table *accounts.Table) {
 	t.end, t.accounts, t.ignoresQuotas = -1, table, cfg.LockoutRecovery
+	t.muted = map[*listener.Conn]mutedClient{}
 	t.produce.kind, t.fetch.kind, t.request.kind, t.mutation.kind = quota.Produce, quota.Fetch, quota.Request, quota.Mutation
 	for _, m := range t.meters() {
 		m.accounts, m.window = table, quota.Window{Samples: cfg.QuotaSamples, Length: cfg.QuotaSample}
@@ -51,12 +73,19 @@ func (t *throttle) init(cfg *config.Broker, table *accounts.Table) {
 	t.mutation.window = quota.Window{Samples: cfg.MutationSamples, Length: cfg.MutationSample}
 }
 
-// set applies an image's quotas, unless a newer image was already applied.
+// set applies an image's quotas, unless a newer image was already applied. It ends the waits of the clients whose quotas
+// have changed.
 func (t *throttle) set(image *metadata.Image) {
+	for _, conn := range t.replaceLimits(image) {
+		conn.Unmute()
+	}
+}
+
+func (t *throttle) replaceLimits(image *metadata.Image) (affected []*listener.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if image.End() <= t.end || t.ignoresQuotas {
-		return
+		return nil
 	}
 	t.end = image.End()
 	for _, m := range t.meters() {
@@ -66,6 +95,20 @@ func (t *throttle) set(image *metadata.Image) {
 			m.limits.Store(&l)
 		}
 	}
+	for conn, was := range t.muted {
+		if t.describe(was.user, was.client) != was {
+			affected = append(affected, conn)
+			delete(t.muted, conn)
+		}
+	}
+	return affected
+}
+
+// forget must be called for a connection that has ended.
+func (t *throttle) forget(conn *listener.Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.muted, conn)
 }
 
 func (m *meter) isEnabled() bool { return m.limits.Load() != nil }
@@ -106,7 +149,7 @@ func (m *meter) refund(c *call, v float64, now time.Time) {
 func (m *meter) count(wait time.Duration) {
 	if wait > 0 {
 		m.responses.Add(1)
-		m.nanos.Add(uint64(wait))
+		m.nanos.Add(uint64(min(wait, maxThrottle)))
 	}
 }
 
@@ -120,24 +163,28 @@ func (m *meter) maxPerRequest(c *call, n int) int {
 
 // mute records a call's throttle time and mutes its connection. A forwarding node's connection is not muted,
 // because it carries other clients too.
-func (c *call) mute(wait time.Duration) {
+func (t *throttle) mute(c *call, wait time.Duration) {
 	if wait <= 0 {
 		return
 	}
+	wait = min(wait, maxThrottle)
 	if c.throttleTime = max(c.throttleTime, wait); c.envelope == nil {
 		c.response.Conn().Mute(wait)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.muted[c.response.Conn()] = t.describe(c.user, c.client)
 	}
 }
 
 // chargeProduce counts the bytes of a Produce.
 func (h *produceHandler) chargeProduce(c *call) {
-	c.mute(h.throttle.produce.charge(c, float64(c.bytes), c.began))
+	h.throttle.mute(c, h.throttle.produce.charge(c, float64(c.bytes), c.began))
 }
 
 // chargeTime charges a request's processing time to the request quota.
 func (x *responder) chargeTime(c *call, now time.Time) {
 	if x.throttle.request.isEnabled() && !c.quotaExempt && (c.envelope != nil || !x.peers.isNode(c.conn, config.NodeRoles)) {
-		c.mute(x.throttle.request.charge(c, percent(c.processing(now)), now))
+		x.throttle.mute(c, x.throttle.request.charge(c, percent(c.processing(now)), now))
 	}
 	x.auditor.logThrottled(c)
 }
@@ -213,7 +260,7 @@ func (m *mutations) end(c *call) {
 	m.mu.Unlock()
 	if wait > 0 {
 		m.link.throttle.mutation.count(wait)
-		c.mute(wait)
+		m.link.throttle.mute(c, wait)
 	}
 }
 

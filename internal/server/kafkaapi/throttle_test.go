@@ -74,6 +74,35 @@ func TestProduceQuota(t *testing.T) {
 	})
 }
 
+func TestWaitIsLimitedAndEndsWithItsQuota(t *testing.T) {
+	f := func(changed string, to *float64, want time.Duration) {
+		t.Helper()
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, "durability=os")
+			n.topic("t", 1)
+			n.limit(quota.Produce, 10)
+			c, q := n.dial(), produce("t", 0, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 500_000))))
+			if r := roundTrip[*wire.ProduceResponse](c, q, 9); r.ThrottleTimeMs != 30_000 {
+				t.Errorf("told to wait %d ms", r.ThrottleTimeMs)
+			}
+			synctest.Wait()
+			n.change(func(*metadata.Image) ([]metadata.Record, error) {
+				return []metadata.Record{{Message: metadata.QuotaRecord(quota.Entity{Client: quota.Named(changed)}, quota.Produce.Key(), to)}}, nil
+			})
+			if took := elapsed(func() { roundTrip[*wire.ProduceResponse](c, q, 9) }); took != want {
+				t.Errorf("muted for %v after a change for %s", took, changed)
+			}
+			c.conn.Close()
+			if n.server.Stop(t.Context()); len(n.api.throttle.muted) > 0 {
+				t.Error("a closed connection is remembered")
+			}
+		})
+	}
+	f("test", nil, 0)
+	f("test", new(1e7), 0)
+	f("other", new(1e7), maxThrottle)
+}
+
 // A producer with acks=0 is muted too.
 func TestProduceQuotaWithoutAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

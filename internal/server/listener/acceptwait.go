@@ -1,7 +1,6 @@
 package listener
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -29,24 +28,22 @@ func (a *acceptTurns) await() {
 
 func (a *acceptTurns) end() { a.turn.End(maxTurn) }
 
-// acceptWaits has the start times of the connections that are waiting for the gate. There is one per accepting goroutine at most.
+// acceptWaits has the time since which the first connection in line has waited for the gate, or the zero time.
 type acceptWaits struct {
 	sync.Mutex
-	began []time.Time
+	began time.Time
 }
 
 // beginAcceptWait records that a connection waits for the gate, until the returned function is called.
 func (s *Stats) beginAcceptWait() (end func()) {
-	began := time.Now()
 	s.waits.Lock()
 	defer s.waits.Unlock()
-	s.waits.began = append(s.waits.began, began)
+	s.waits.began = time.Now()
 	return func() {
 		s.waits.Lock()
 		defer s.waits.Unlock()
-		i := slices.Index(s.waits.began, began)
-		s.waits.began = slices.Delete(s.waits.began, i, i+1)
-		s.WaitNanos.Add(uint64(time.Since(began)))
+		s.WaitNanos.Add(uint64(time.Since(s.waits.began)))
+		s.waits.began = time.Time{}
 	}
 }
 
@@ -56,7 +53,7 @@ func (s *Stats) AcceptWait() time.Duration {
 	s.waits.Lock()
 	defer s.waits.Unlock()
 	total := time.Duration(s.WaitNanos.Load())
-	for _, began := range s.waits.began {
+	if began := s.waits.began; !began.IsZero() {
 		total += time.Since(began)
 	}
 	return total

@@ -67,7 +67,7 @@ func (b *Budget) Total() int64 { return b.large.total + b.small.total }
 
 // ResponseBytes returns the memory of the unread responses, and the limit above which clients begin to wait.
 func (b *Budget) ResponseBytes() (used, limit int64) {
-	return b.responses.used.Load(), b.responses.limit
+	return b.responses.used.Total(), b.responses.limit
 }
 
 // BodyClaim is the memory that an HTTP request body holds.

@@ -61,8 +61,12 @@ type Conn struct {
 	hasResponded   atomic.Bool  // Something has been sent to the client, if only a part of the TLS handshake.
 	chargedBytes   atomic.Int64 // What the unsent responses count against the budget.
 	output         output
-	// hasSmallResponses describes the lane of the requests that are being handled or are parked.
-	hasSmallResponses atomic.Bool
+	activeLane     atomic.Int32 // The Lane of the requests that are being handled or are parked.
+	fetchesLittle  atomic.Bool  // The latest response in the lane Records was small.
+	// ticket is set while the connection is on trial. Only the reader uses it.
+	ticket   *ticket
+	isSpared atomic.Bool // Shed skips the connection, because it is on trial or exempt from the limits.
+	isPeer   bool        // The gate counts the connection as one of a node. Only the reader uses it.
 	// These are set while the connection uses the reserve and is unidentified. Only the reader uses them.
 	reserveShare int
 	reserveTimer *time.Timer
@@ -425,7 +429,7 @@ func newConn(s *Server, nc net.Conn) *Conn {
 	c := &Conn{socket: nc, net: nc, server: s, wake: wake.NewSignal(), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
 	c.sender = sender{conn: c, cork: corker(nc)}
 	c.reader.conn, c.writer.conn, c.output.conn = c, c, c
-	c.muted.created = time.Now()
+	c.muted.created, c.muted.lifted = time.Now(), wake.NewSignal()
 	c.space = sync.NewCond(&c.mu)
 	c.frames = frameReader{
 		conn: nc, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,

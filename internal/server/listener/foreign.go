@@ -88,7 +88,7 @@ var errWaitedTooLong = errors.New("listener: the connection has waited too long 
 func (c *foreignConn) Read(b []byte) (int, error) {
 	n, err := c.TCPConn.Read(b)
 	arrived := time.Now()
-	if n == 0 || !c.listener.scheduler.IsShort(arrived) {
+	if n == 0 || !c.turn.MustWait(c.listener.scheduler, admission.Urgent, arrived) {
 		return n, err
 	}
 	flow, isNew := &c.host.authenticating, !c.endTurn(false)

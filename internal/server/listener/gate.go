@@ -56,12 +56,12 @@ func NoLimits() Limits {
 	return Limits{Connections: Unlimited, PerAddress: Unlimited, Rate: Unlimited}
 }
 
-// Gate enforces connection limits across all listeners of a node. At a count or rate limit, the listener stops
-// accepting, so that connections wait in the kernel backlog. A connection that exceeds a per-address limit is
-// rejected.
+// Gate enforces connection limits across all listeners of a node. At a count or rate limit, a connection waits with a
+// [ticket]. A connection that exceeds a per-address limit is rejected.
 type Gate struct {
-	window  quota.Window
-	created time.Time
+	window    quota.Window
+	created   time.Time
+	trialRate quota.Limits
 
 	mu struct {
 		sync.Mutex
@@ -73,6 +73,8 @@ type Gate struct {
 		rate       quota.Rate
 		rates      map[string]*quota.Rate // Keyed by listener name.
 		addresses  *quota.AddressMeter
+		peers      map[netip.Addr]int // The open connections of other nodes.
+		trials     *quota.AddressMeter
 		changed    chan struct{} // Closed and replaced when there may be space.
 	}
 }
@@ -80,7 +82,8 @@ type Gate struct {
 // NewGate returns a gate. w is the window over which connection rates are measured, and it also bounds the throttle
 // time.
 func NewGate(w quota.Window, l Limits) *Gate {
-	g := &Gate{window: w, created: time.Now()}
+	g := &Gate{window: w, created: time.Now(), trialRate: quota.Addresses(map[quota.Part]float64{quota.Default(): 1})}
+	g.mu.peers, g.mu.trials = map[netip.Addr]int{}, quota.NewAddressMeter(quota.Window{Samples: 11, Length: time.Second})
 	g.mu.byListener, g.mu.byAddress, g.mu.rates = map[string]int{}, map[netip.Addr]int{}, map[string]*quota.Rate{}
 	g.mu.addresses = quota.NewAddressMeter(w)
 	g.mu.changed = make(chan struct{})
@@ -107,7 +110,7 @@ type verdict struct {
 	admitted bool
 	// wait delays closing a rejected connection, so that the client does not reconnect at once.
 	wait time.Duration
-	// limit names the limit that has rejected the connection. It is nil during shutdown.
+	// limit names the limit that has rejected the connection. It is nil if the wait was ended.
 	limit error
 	// connections is the number of open connections, and isReserve whether this one uses the reserve of memory.
 	connections int
@@ -122,7 +125,7 @@ var (
 // enter waits until a listener may take another connection, then admits or rejects it. The caller must call leave
 // for an admitted connection.
 func (g *Gate) enter(listener string, from netip.Addr, bytes int64, halt <-chan struct{}) verdict {
-	if wait := g.recordConnection(listener); wait > 0 && !sleep(wait, halt, nil) {
+	if wait := g.recordConnection(listener, 1); wait > 0 && !sleep(wait, halt, nil) {
 		return verdict{}
 	}
 	for {
@@ -138,15 +141,26 @@ func (g *Gate) enter(listener string, from netip.Addr, bytes int64, halt <-chan 
 	}
 }
 
-// recordConnection counts a new connection and returns how long to wait until the connection rates are within their
+// tryEnter is enter without the wait. It returns false, and counts nothing, if the connection would have to wait.
+func (g *Gate) tryEnter(listener string, from netip.Addr, bytes int64) (v verdict, isDecided bool) {
+	if g.recordConnection(listener, 1) == 0 {
+		if v, changed := g.decide(listener, from, bytes); changed == nil {
+			return v, true
+		}
+	}
+	g.recordConnection(listener, -1)
+	return verdict{}, false
+}
+
+// recordConnection counts n new connections and returns how long to wait until the connection rates are within their
 // limits.
-func (g *Gate) recordConnection(listener string) time.Duration {
+func (g *Gate) recordConnection(listener string, n float64) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.nowMillis()
-	g.mu.rate.Record(g.window, 1, now)
+	g.mu.rate.Record(g.window, n, now)
 	r := g.rateLocked(listener)
-	r.Record(g.window, 1, now)
+	r.Record(g.window, n, now)
 	ms := int64(0)
 	if bound := g.mu.limits.Rate; bound < Unlimited && !g.listenerLocked(listener).isProtected() {
 		ms = g.mu.rate.Wait(g.window, float64(bound), now)
@@ -194,11 +208,51 @@ func (g *Gate) decide(listener string, from netip.Addr, bytes int64) (verdict, <
 	if g.mu.byAddress[from] >= g.perAddressLocked(from) {
 		return verdict{limit: errAddressLimit}, nil
 	}
+	g.countLocked(listener, from, bytes)
+	return verdict{admitted: true, connections: g.mu.total, isReserve: l.Memory > 0 && g.mu.memory > l.Memory-l.Memory/reserveParts}, nil
+}
+
+func (g *Gate) countLocked(listener string, from netip.Addr, bytes int64) {
 	g.mu.total++
 	g.mu.memory += bytes
 	g.mu.byListener[listener]++
 	g.mu.byAddress[from]++
-	return verdict{admitted: true, connections: g.mu.total, isReserve: l.Memory > 0 && g.mu.memory > l.Memory-l.Memory/reserveParts}, nil
+}
+
+// enterExempt admits a connection whatever the limits are.
+func (g *Gate) enterExempt(listener string, from netip.Addr, bytes int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.countLocked(listener, from, bytes)
+}
+
+// countPeer changes the number of connections that other nodes have from an address.
+func (g *Gate) countPeer(from netip.Addr, change int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mu.peers[from] += change; g.mu.peers[from] == 0 {
+		delete(g.mu.peers, from)
+	}
+}
+
+// isFromNodeMachine reports whether a connection comes from this machine, or from that of a connected node.
+func (g *Gate) isFromNodeMachine(nc net.Conn) bool {
+	from := addressOf(nc.RemoteAddr())
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return from.IsLoopback() || from == addressOf(nc.LocalAddr()) || g.mu.peers[from] > 0
+}
+
+// allowsTrial reports whether a connection over a limit may show that it is exempt. That can cost a TLS handshake, so an
+// unknown address gets one trial a second. A limit of 0 bans an address, and must not depend on what its client claims.
+func (g *Gate) allowsTrial(nc net.Conn, servesNodes bool) bool {
+	from, isKnown := addressOf(nc.RemoteAddr()), g.isFromNodeMachine(nc)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if n, ok := g.mu.limits.Overrides[from]; ok && n == 0 {
+		return false
+	}
+	return isKnown || servesNodes && g.perAddressLocked(from) > 0 && g.mu.trials.Admit(&g.trialRate, from, g.nowMillis()) == 0
 }
 
 // addressWaitLocked records a connection from an address and returns its throttle time. A throttled connection does

@@ -135,6 +135,7 @@ func TestConnectionsAboveRateAreDelayed(t *testing.T) {
 			began := time.Now()
 			for range 60 {
 				c := w.dial()
+				c.send(request(opEcho, 1))
 				if c.closed() {
 					t.Fatal("closed")
 				}

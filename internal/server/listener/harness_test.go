@@ -32,6 +32,7 @@ const (
 	opMute         = 'm' // Respond at once, and mute the connection for muteFor.
 	opAuthenticate = 'i' // Respond at once, and treat the client as authenticated.
 	opIdentify     = 'n' // Respond at once. The payload is the client id, or nodeName.
+	opRecords      = 'r' // Respond at once with a view of as many KiB in memory as the ID says.
 	opWork         = 'w' // Respond after workTime.
 )
 
@@ -135,7 +136,7 @@ func (w *fixture) checkEnd() {
 	w.parks.check(w.t, "parked responses")
 	w.opens.check(w.t, "sessions")
 	b := w.budget
-	if n := b.InUse() + b.unauthenticated.inUse() + b.nodes.inUse() + b.responses.used.Load() + b.allowances.used.Load() + b.allowances.holders.Load(); n != 0 {
+	if n := b.InUse() + b.unauthenticated.inUse() + b.nodes.inUse() + b.responses.used.Total() + b.allowances.used.Load() + b.allowances.holders.Load(); n != 0 {
 		w.t.Errorf("%d bytes are charged without any connection", n)
 	}
 	if n := w.server.Stats().Open.Load(); n != 0 {
@@ -196,6 +197,10 @@ func (s *session) Handle(frame []byte, a *Response) {
 		s.w.sendInViews(a, expectedResponse(frame))
 	case opLarge:
 		a.Send(append(binary.BigEndian.AppendUint32(a.Buffer(), largeResponse), make([]byte, largeResponse)...))
+	case opRecords:
+		out := append(a.Buffer(), expectedResponse(frame)...)
+		a.Insert(len(out), memoryView{make(bytesView, binary.BigEndian.Uint32(frame[1:])<<10)})
+		a.Send(out)
 	case opMute:
 		a.Conn().Mute(muteFor)
 		a.Send(append(a.Buffer(), expectedResponse(frame)...))
@@ -205,7 +210,7 @@ func (s *session) Handle(frame []byte, a *Response) {
 	case opIdentify:
 		if name := string(frame[5:]); name == nodeName {
 			a.Conn().IdentifyNode()
-		} else {
+		} else if a.Conn().AwaitLimits() {
 			a.Conn().IdentifyClient("user", name)
 		}
 		a.Send(append(a.Buffer(), expectedResponse(frame)...))
@@ -241,6 +246,10 @@ func (w *fixture) emptyView() *view {
 	w.views.begun.Add(1)
 	return &view{w: w}
 }
+
+type memoryView struct{ bytesView }
+
+func (v memoryView) Memory() []byte { return v.bytesView }
 
 type view struct {
 	w      *fixture

@@ -36,6 +36,11 @@ func (c *Conn) IdentifyClient(user, client string) bool {
 // IdentifyNode records that the peer is another node. Its work then waits neither for clients' work nor for the memory that
 // they use. Call it only from Handle.
 func (c *Conn) IdentifyNode() {
+	c.ExemptFromLimits()
+	if !c.isPeer {
+		c.isPeer = true
+		c.server.opts.Gate.countPeer(addressOf(c.RemoteAddr()), 1)
+	}
 	c.meter.Exempt(time.Now())
 	c.isNode.Store(true)
 	c.output.release()

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
@@ -12,6 +13,7 @@ import (
 type mute struct {
 	until   atomic.Int64 // Nanoseconds after created, or 0 if the connection is not muted.
 	created time.Time
+	lifted  wake.Signal // Holds a token after Unmute.
 }
 
 // set mutes the connection for d from now, unless it is already muted for longer.
@@ -48,6 +50,12 @@ func (c *Conn) Mute(d time.Duration) {
 	}
 }
 
+// Unmute ends the effect of Mute. Any goroutine may call it.
+func (c *Conn) Unmute() {
+	c.muted.until.Store(0)
+	c.muted.lifted.Wake()
+}
+
 // awaitUnmuted waits until the connection is unmuted. The idle timeout still applies, or a departed client would hold the
 // connection for the whole throttle time.
 func (c *Conn) awaitUnmuted() error {
@@ -67,7 +75,12 @@ func (c *Conn) awaitUnmuted() error {
 			}
 			left = min(left, rest)
 		}
-		if !sleep(left, c.serverStop, c.closedCh) {
+		select {
+		case <-time.After(left):
+		case <-c.muted.lifted:
+		case <-c.serverStop:
+			return errStopped
+		case <-c.closedCh:
 			return errStopped
 		}
 	}

@@ -19,7 +19,9 @@ const (
 const (
 	// outputInterval is how often a connection that sends large responses checks its client's progress.
 	outputInterval = time.Second
-	// maxStalledChecks is the number of checks without progress after which a connection is closed if memory is short.
+	// A connection without progress is closed after maxPausedChecks if memory is short, and after maxStalledChecks if it
+	// is exhausted. A Java consumer may read nothing while its application processes the previous records.
+	maxPausedChecks  = 30
 	maxStalledChecks = 5
 	// maxWritingChecks limits one send if memory is exhausted, because all clients wait for it. It matches the Java client's
 	// request.timeout.ms. With a short limit, a saturated network would have every response cut off and requested again.
@@ -113,7 +115,8 @@ func (o *output) check() {
 	o.mu.writingChecks = countIf(isWriting, o.mu.writingChecks)
 	o.mu.stalledChecks = countIf(isWriting && isQuiet, o.mu.stalledChecks)
 	switch m := &c.server.opts.Budget.responses; {
-	case isCharged && (o.mu.stalledChecks >= maxStalledChecks && m.isShort() || o.mu.writingChecks >= maxWritingChecks && m.isExhausted()):
+	case isCharged && m.isShort() && o.mu.stalledChecks >= maxPausedChecks,
+		isCharged && m.isExhausted() && (o.mu.stalledChecks >= maxStalledChecks || o.mu.writingChecks >= maxWritingChecks):
 		c.server.stats.NotReading.Add(1)
 		c.reset(errNotReading) // A reset frees the socket's buffer at once.
 	case isQuiet && !isCharged && now.unsent <= minAllowance/2:

@@ -293,6 +293,27 @@ func TestSmallResponsesDoNotWaitForMemory(t *testing.T) {
 	})
 }
 
+func TestOnlyLargeFetchesWaitForRecords(t *testing.T) {
+	lane := func(head []byte) Lane { return map[byte]Lane{opRecords: Records}[head[0]] }
+	withAccounts(t, Options{Budget: NewNodeBudget(64<<20, 8<<20), Lane: lane}, func(t *testing.T, w *fixture) {
+		tailing, paused := w.named("rdkafka"), w.named("rdkafka")
+		tailing.roundTrip(request(opRecords, 0))
+		paused.send(request(opRecords, 1024))
+		synctest.Wait()
+		if !tailing.roundTrip(request(opRecords, 0)) || !w.named("rdkafka").roundTrip(request(opEcho, 0)) || w.budget.ResponseWaits.Counts().Sum > 0 {
+			t.Error("a small response has waited")
+		}
+		w.named("rdkafka").send(request(opRecords, 1024))
+		time.Sleep(20 * time.Second)
+		if w.budget.ResponseWaits.Counts().Sum == 0 {
+			t.Error("a large fetch has not waited")
+		}
+		if _, err := io.CopyN(io.Discard, paused, 1<<20); err != nil {
+			t.Errorf("a consumer that paused for a poll was cut off: %v", err)
+		}
+	})
+}
+
 func TestQueriesOfOneApplicationAreLimited(t *testing.T) {
 	lane := func(head []byte) Lane { return map[byte]Lane{opPark: Query}[head[0]] }
 	withAccounts(t, Options{Lane: lane}, func(t *testing.T, w *fixture) {

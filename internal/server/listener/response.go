@@ -25,6 +25,14 @@ func memoryOf(v View) []byte {
 	return nil
 }
 
+// sharedOf returns the buffer that a view keeps alive together with other views, which it tells with a method Shared.
+func sharedOf(v View) []byte {
+	if s, ok := v.(interface{ Shared() []byte }); ok {
+		return s.Shared()
+	}
+	return nil
+}
+
 // Pending is a delayed response.
 type Pending interface {
 	// Poll is called when the response is next on its connection and Wake has been called since the last Poll. It

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -36,6 +35,9 @@ type Options struct {
 	Name string
 	// Gate enforces connection limits. Nil admits every connection.
 	Gate *Gate
+	// ServesNodes reports whether other nodes may connect here. Unless it is nil, some connections over the gate's limits
+	// are served on trial, so the session must call [Conn.AwaitLimits] or [Conn.ExemptFromLimits].
+	ServesNodes func() bool
 	// Lane classifies a request by its first bytes. A request may be handled while responses of the same lane are
 	// parked; otherwise it waits for all earlier responses (see [Conn.awaitEarlierResponses]). If Lane is nil, no request waits.
 	Lane func(head []byte) Lane
@@ -66,6 +68,8 @@ const (
 	Query Lane = -2
 	// Controller has requests that each hold a slot in [accounts.Controller].
 	Controller Lane = -3
+	// Records has the requests for records, whose responses keep to [Conn.RecordRoom].
+	Records Lane = -4
 )
 
 // hasSmallResponses reports whether the lane's requests need not wait for the memory of responses.
@@ -99,17 +103,21 @@ type Server struct {
 	connecting, authenticating fairqueue.Flow
 	accepting                  fairqueue.Flow
 	hosts                      hosts
+	// waiting counts the tickets that wait for the gate. The first of them holds the token of atGate.
+	waiting atomic.Int64
+	atGate  chan struct{}
 
 	mu struct {
 		sync.Mutex
 		conns     map[*Conn]struct{}
 		delayed   map[net.Conn]*time.Timer // Connections that were rejected but are not closed yet.
 		newcomers list.List                // The latest unidentified connections in the reserve, oldest first.
+		tickets   list.List                // Holds *ticket values, oldest first.
 		listeners []net.Listener
 		stopped   bool
 	}
 	stopCh  chan struct{}  // Closed by Stop.
-	running sync.WaitGroup // Counts the open connections.
+	running sync.WaitGroup // Counts the open connections and the tickets.
 	// descriptors is the lowest file descriptor that connections may not use.
 	descriptors uintptr
 }
@@ -123,7 +131,7 @@ func NewServer(opts Options) *Server {
 	if opts.Gate == nil {
 		opts.Gate = NewGate(quota.Window{Samples: 1, Length: time.Second}, NoLimits())
 	}
-	s := &Server{opts: opts, stopCh: make(chan struct{}), descriptors: fdreserve.ClientLimit()}
+	s := &Server{opts: opts, stopCh: make(chan struct{}), atGate: make(chan struct{}, 1), descriptors: fdreserve.ClientLimit()}
 	s.mu.conns, s.mu.delayed = map[*Conn]struct{}{}, map[net.Conn]*time.Timer{}
 	s.hosts.init(&s.connecting, &s.authenticating)
 	if opts.Scheduler != nil {
@@ -166,35 +174,53 @@ func (s *Server) Run(l net.Listener) error {
 	}
 }
 
-// Admit starts a connection, once the gate lets it in.
+// Admit starts a connection, at once or when the gate lets it in. It does not wait.
 func (s *Server) Admit(nc net.Conn) {
 	s.stats.Accepted.Add(1)
-	descriptor := fdreserve.DescriptorOf(nc)
-	if descriptor >= s.descriptors {
+	if fdreserve.DescriptorOf(nc) >= s.descriptors {
 		s.opts.Dropped(nc.RemoteAddr(), errDescriptors)
 		s.reject(nc, 0)
 		return
 	}
 	s.tune(nc)
-	from := addressOf(nc.RemoteAddr())
-	endWait := s.stats.beginAcceptWait()
-	v := s.opts.Gate.enter(s.opts.Name, from, s.connectionBytes(), s.stopCh)
-	endWait()
-	if !v.admitted {
-		if v.limit != nil {
-			s.opts.Dropped(nc.RemoteAddr(), v.limit)
-		}
-		s.reject(nc, v.wait)
+	var v verdict
+	isDecided := false
+	if s.waiting.Load() == 0 {
+		v, isDecided = s.opts.Gate.tryEnter(s.opts.Name, addressOf(nc.RemoteAddr()), s.connectionBytes())
+	}
+	isTrial := !v.admitted && v.limit != errCrowded && s.opts.ServesNodes != nil && s.opts.Gate.allowsTrial(nc, s.opts.ServesNodes())
+	if isDecided && !isTrial {
+		s.follow(nc, v)
+	} else {
+		s.issueTicket(nc, v, isTrial)
+	}
+}
+
+// follow carries out the gate's verdict.
+func (s *Server) follow(nc net.Conn, v verdict) {
+	if v.admitted {
+		s.start(nc, v, nil)
 		return
 	}
+	if v.limit != nil {
+		s.opts.Dropped(nc.RemoteAddr(), v.limit)
+	}
+	s.reject(nc, v.wait)
+}
+
+// start serves a connection that the gate has admitted, or that is on trial with a ticket.
+func (s *Server) start(nc net.Conn, v verdict, trial *ticket) {
+	from, descriptor := addressOf(nc.RemoteAddr()), fdreserve.DescriptorOf(nc)
 	s.mu.Lock()
 	if s.mu.stopped {
 		s.mu.Unlock()
-		s.opts.Gate.leave(s.opts.Name, from, s.connectionBytes())
-		s.reject(nc, 0)
+		s.leaveGate(nc, trial)
+		nc.Close()
 		return
 	}
 	c := newConn(s, nc)
+	c.ticket = trial
+	c.isSpared.Store(trial != nil)
 	s.mu.conns[c] = struct{}{}
 	s.running.Add(1)
 	s.mu.Unlock()
@@ -217,7 +243,10 @@ func (s *Server) Admit(nc net.Conn) {
 		delete(s.mu.conns, c)
 		s.mu.Unlock()
 		s.hosts.remove(from)
-		s.opts.Gate.leave(s.opts.Name, from, s.connectionBytes())
+		if c.isPeer {
+			s.opts.Gate.countPeer(from, -1)
+		}
+		s.leaveGate(nc, c.ticket)
 	}()
 }
 
@@ -261,9 +290,7 @@ func (s *Server) reject(nc net.Conn, wait time.Duration) {
 // Shed closes up to n connections, idle ones first, and returns how many it closed. Kafka does the same when
 // max.connections is lowered.
 func (s *Server) Shed(n int) int {
-	s.mu.Lock()
-	conns := slices.Collect(maps.Keys(s.mu.conns))
-	s.mu.Unlock()
+	conns := slices.DeleteFunc(s.openConns(), func(c *Conn) bool { return c.isSpared.Load() })
 	var idle, busy []*Conn
 	for _, c := range conns {
 		if c.busy() {
@@ -308,6 +335,9 @@ func (s *Server) Stop(ctx context.Context) {
 		nc.Close()
 	}
 	clear(s.mu.delayed)
+	for e := s.mu.tickets.Front(); e != nil; e = e.Next() {
+		e.Value.(*ticket).withdraw()
+	}
 	conns := make([]*Conn, 0, len(s.mu.conns))
 	for c := range s.mu.conns {
 		conns = append(conns, c)

@@ -52,8 +52,8 @@ func (c *Conn) awaitLane(head []byte) error {
 		return err
 	}
 	// During the wait, the writer has worked for the earlier lane.
-	if isSmall := c.lane.hasSmallResponses(); isSmall != c.hasSmallResponses.Load() {
-		c.hasSmallResponses.Store(isSmall)
+	if int32(c.lane) != c.activeLane.Load() {
+		c.activeLane.Store(int32(c.lane))
 	}
 	if !c.needsSlot() {
 		return nil

@@ -60,7 +60,7 @@ func (w *worker) admitAgain() bool {
 // begin begins a turn. It returns false if the connection has ended.
 func (w *worker) begin(kind admission.Kind) bool {
 	c, now := w.conn, w.conn.age()
-	if s := c.server.opts.Scheduler; s != nil && kind == admission.Handshake || s.IsShort(c.muted.created.Add(now)) && !c.isNode.Load() {
+	if s := c.server.opts.Scheduler; w.turn.MustWait(s, kind, c.muted.created.Add(now)) && !c.isNode.Load() {
 		flow, isNew := c.flow()
 		if isNew {
 			kind = max(kind, admission.Urgent)

@@ -13,6 +13,11 @@ func MemoryView(batches []byte, from, end model.Offset) View {
 	return memoryFile{batches: batches}.view(from, end)
 }
 
+// SharedView is MemoryView for batches that are sliced from a buffer which other views use too.
+func SharedView(buffer, batches []byte, from, end model.Offset) View {
+	return memoryFile{batches: batches, shared: buffer}.view(from, end)
+}
+
 func (f memoryFile) view(from, end model.Offset) View {
 	h := &handle{File: f}
 	h.refs.Store(1)
@@ -23,6 +28,7 @@ func (f memoryFile) view(from, end model.Offset) View {
 type memoryFile struct {
 	vfs.File
 	batches []byte
+	shared  []byte // The buffer of a SharedView.
 	onClose func() // Close calls it, unless it is nil.
 }
 
@@ -47,4 +53,13 @@ func (v View) Memory() []byte {
 		return f.batches[v.pos:][:v.size]
 	}
 	return nil
+}
+
+// Shared returns the whole buffer that a [SharedView] keeps alive, and nil for other views.
+func (v View) Shared() []byte {
+	if v.size == 0 {
+		return nil
+	}
+	f, _ := v.file.File.(memoryFile)
+	return f.shared
 }
