@@ -95,7 +95,15 @@ func barnabas(args ...string) error {
 }
 
 // startBarnabasCluster starts nodes that join the first, which has further settings of its own.
-func startBarnabasCluster(binary string, nodes int, settings []string, ofFirst ...string) (c cluster, err error) {
+func startBarnabasCluster(binary string, nodes int, settings []string, ofFirst ...string) (cluster, error) {
+	c, err := startNodes(binary, nodes, settings, ofFirst)
+	if err != nil {
+		return c, err
+	}
+	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
+}
+
+func startNodes(binary string, nodes int, settings, ofFirst []string) (c cluster, err error) {
 	for i := range nodes {
 		own := ofFirst
 		if i > 0 {
@@ -107,7 +115,26 @@ func startBarnabasCluster(binary string, nodes int, settings []string, ofFirst .
 		}
 		c = append(c, b)
 	}
-	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
+	return c, nil
+}
+
+// tlsSettings encrypt the usual listeners, which keep their names. There are none without a certificate file.
+func tlsSettings(certificate string) []string {
+	if certificate == "" {
+		return nil
+	}
+	return []string{
+		"listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:SSL", "inter.broker.listener.name=PLAINTEXT",
+		"ssl.keystore.type=PEM", "ssl.keystore.location=" + certificate, "ssl.truststore.type=PEM", "ssl.truststore.location=" + certificate,
+	}
+}
+
+func startTLSCluster(binary, certificate string) (cluster, error) {
+	c, err := startNodes(binary, clusterSize, tlsSettings(certificate), nil)
+	if err != nil {
+		return c, err
+	}
+	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr, "--ca", certificate)
 }
 
 func startKafkaCluster(further []string) (c cluster, err error) {

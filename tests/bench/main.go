@@ -14,17 +14,20 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/barnabas-log/barnabas/record"
 )
 
 var (
 	program        = flag.String("barnabas", "../barnabas", "the binary to measure")
 	dir            = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
 	withKafka      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only           = flag.String("only", "", "run the loads whose name contains this; with -production or -end-to-end, the systems; with -cloud, -degraded or -overload, a pattern")
+	only           = flag.String("only", "", "run the loads whose name contains this; with -fleet, -production or -end-to-end, the systems; with -cloud, -degraded or -overload, a pattern")
 	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
 	endToEnd       = flag.Int("end-to-end", 0, "measure the latency of three replicas of this many partitions with franz-go instead")
-	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -production, -end-to-end, -cloud, -degraded or -overload")
+	fleetRate      = flag.Int("fleet", 0, "measure three nodes with TLS, to which 60 small producers send this many records a second, instead")
+	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -fleet, -production, -end-to-end, -cloud, -degraded or -overload")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
 	fastVolume     = flag.Bool("fast", false, "with -cloud: volumes of 2 GB/s and 80,000 operations a second; use with -stretch 80")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
@@ -34,8 +37,8 @@ var (
 	nodeLogs       = flag.Bool("logs", false, "with -overload: print the end of each node's log")
 	bystander      = flag.String("bystander", "", "run only the producer that -overload starts, with this address")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
-	seconds        = flag.Float64("seconds", 4, "with -production or -end-to-end: how long to measure each of the three runs at a rate")
-	warmUpRounds   = flag.Int("warm-up", 200, "with -production: the most rounds for which to warm up")
+	seconds        = flag.Float64("seconds", 4, "with -fleet, -production or -end-to-end: how long to measure each run at a rate")
+	warmUpRounds   = flag.Int("warm-up", 200, "with -fleet or -production: the most rounds for which to warm up")
 	chainMode      = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
@@ -125,6 +128,7 @@ func loads() []load {
 			args:      []string{"produce", "--connections", "16", "--depth", "1", "--batch", "16384", "--partitions", "16"},
 			baselines: []baseline{{"write, one syncfs", []string{"--fsync", "--batch", "16384", "--partitions", "16"}}},
 		},
+		codecLoad(record.Snappy), codecLoad(record.LZ4), codecLoad(record.Zstd), codecLoad(record.Gzip),
 		fetch(1), fetch(64),
 		{name: "first read from the disk, 1 partition", bytes: 1e9, ourConfig: "durability=os", measure: measureColdRead, partitions: 1},
 		{name: "produce with five consumers, 6 partitions", bytes: 1e9, ourConfig: "durability=os", measure: measureFanOut, partitions: 6},
@@ -178,6 +182,9 @@ func run() error {
 	}
 	if *productionMode {
 		return compareProduction()
+	}
+	if *fleetRate > 0 {
+		return compareFleets(*fleetRate)
 	}
 	if *endToEnd > 0 {
 		return compareEndToEnd(*endToEnd)

@@ -29,9 +29,15 @@ var sweepRates = []int{1_000, 2_000, 5_000, 10_000, 20_000, 40_000, 80_000}
 const backlogLiveRate = 2_000
 
 // systems returns the systems that the flags select.
-func systems() []system {
+func systems() []system { return systemsWith("") }
+
+// systemsWith is systems for nodes that use TLS for all connections, unless the certificate file is empty.
+func systemsWith(certificate string) []system {
 	ours := func(name, binary string) system {
 		start := func() (cluster, error) { return startBarnabasCluster(binary, clusterSize, nil) }
+		if certificate != "" {
+			start = func() (cluster, error) { return startTLSCluster(binary, certificate) }
+		}
 		return system{name, start, [2]string{"durability=os", "durability=fsync"}}
 	}
 	all := []system{ours("Barnabas", *program)}
@@ -39,7 +45,7 @@ func systems() []system {
 		all = append(all, ours(filepath.Base(*against), *against))
 	}
 	if *withKafka {
-		start := func() (cluster, error) { return startKafkaCluster(nil) }
+		start := func() (cluster, error) { return startKafkaCluster(tlsSettings(certificate)) }
 		all = append(all, system{"Kafka", start, [2]string{fmt.Sprint("flush.messages=", int64(math.MaxInt64)), "flush.messages=1"}})
 	}
 	return slices.DeleteFunc(all, func(s system) bool { return !strings.Contains(s.name, *only) })
