@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
@@ -76,7 +77,7 @@ func describeRemoteStorage(s *tiering.Status, backups *uploader.Counters) *healt
 }
 
 // addDamage adds the damage that lies in a directory to its description. all is sorted by partition.
-func addDamage(dir *health.LogDir, all []replicas.Damage) {
+func addDamage(dir *health.LogDir, all []repair.Damage) {
 	var last model.Partition
 	for _, d := range all {
 		if d.Dir != dir.Path {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -39,7 +39,7 @@ type CompactOptions struct {
 // Compact keeps only the latest record of each key in the log of a stopped broker. It calls progress with the number
 // of bytes that each step has read or written.
 func Compact(ctx context.Context, dir string, o CompactOptions, progress func(bytes int)) (r Compacted, _ error) {
-	err := offlineLog{dir: dir, segmentBytes: o.SegmentBytes, deleteRetention: o.DeleteRetention}.use(func(offline *replicas.OfflineLog) error {
+	err := offlineLog{dir: dir, segmentBytes: o.SegmentBytes, deleteRetention: o.DeleteRetention}.use(func(offline *repair.OfflineLog) error {
 		began, log := time.Now(), offline.Log()
 		keys, err := commitlog.NewOffsetMap(o.MemoryBytes, 0.9)
 		if err != nil {
@@ -76,7 +76,7 @@ type Reindexed struct {
 // Reindex rebuilds the indexes in the log of a stopped broker. It calls progress with the number of bytes that each step
 // has read.
 func Reindex(ctx context.Context, dir string, progress func(bytes int)) (r Reindexed, _ error) {
-	err := offlineLog{dir: dir}.use(func(offline *replicas.OfflineLog) error {
+	err := offlineLog{dir: dir}.use(func(offline *repair.OfflineLog) error {
 		began := time.Now()
 		done, err := offline.Reindex(ctx, progress)
 		r = Reindexed{

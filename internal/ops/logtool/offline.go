@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -70,7 +70,7 @@ type offlineLog struct {
 }
 
 // use opens the log, calls do, and closes it.
-func (l offlineLog) use(do func(*replicas.OfflineLog) error) error {
+func (l offlineLog) use(do func(*repair.OfflineLog) error) error {
 	o, err := l.open()
 	if err == nil {
 		err = errors.Join(addAdvice(do(o)), o.Close())
@@ -81,7 +81,7 @@ func (l offlineLog) use(do func(*replicas.OfflineLog) error) error {
 	return nil
 }
 
-func (l offlineLog) open() (*replicas.OfflineLog, error) {
+func (l offlineLog) open() (*repair.OfflineLog, error) {
 	dir, err := filepath.Abs(l.dir)
 	if err != nil {
 		return nil, err
@@ -96,15 +96,15 @@ func (l offlineLog) open() (*replicas.OfflineLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	open := replicas.OpenOffline
+	open := repair.OpenOffline
 	if l.forRepair {
-		open = replicas.OpenForRepair
+		open = repair.OpenForRepair
 	}
 	o, err := open(vfs.OS{}, dir, c)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, fmt.Errorf("%s is in use by a broker: stop it first", filepath.Dir(dir))
-	case errors.Is(err, replicas.ErrNoLog):
+	case errors.Is(err, repair.ErrNoLog):
 		return nil, errors.New("not a partition directory: want a name of the form TOPIC-NUMBER")
 	}
 	return o, err

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -22,7 +22,7 @@ type RepairOptions struct {
 
 // Repair restores or discards the damaged records in the log of a stopped broker. Remaining damage is an error.
 func Repair(ctx context.Context, dir string, o RepairOptions) error {
-	return offlineLog{dir: dir, forRepair: true}.use(func(offline *replicas.OfflineLog) error {
+	return offlineLog{dir: dir, forRepair: true}.use(func(offline *repair.OfflineLog) error {
 		log := offline.Log()
 		if err := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
 			return err
@@ -35,7 +35,7 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 			err = offline.RepairFromBackup(ctx, vfs.OS{}, o.Backup)
 		}
 		// If the backup is unusable, do not discard anything, because the backup may still hold the records.
-		if err != nil && o.ConfirmDiscard != nil && !errors.Is(err, replicas.ErrBadBackup) {
+		if err != nil && o.ConfirmDiscard != nil && !errors.Is(err, repair.ErrBadBackup) {
 			if err = o.ConfirmDiscard(log.Damaged()); err == nil {
 				err = offline.Repair(ctx, commitlog.NewRepairer(log).Placeholder)
 			}

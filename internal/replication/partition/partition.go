@@ -299,6 +299,15 @@ func (p *Partition) BeginRecoveryPoint() (*commitlog.PendingRecoveryPoint, error
 	return p.BeginRecoveryPointOn(p.Disk())
 }
 
+// TakeRecoveryPoint begins and finishes a recovery point, for a partition that no log directory manages.
+func (p *Partition) TakeRecoveryPoint() (commitlog.RecoveryPoint, error) {
+	m, err := p.BeginRecoveryPoint()
+	if err != nil {
+		return commitlog.RecoveryPoint{}, err
+	}
+	return m.Finish()
+}
+
 // BeginRecoveryPointOn is BeginRecoveryPoint for the owner of a log directory. It returns ErrMoved if the partition has moved to
 // another directory.
 func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoint, error) {

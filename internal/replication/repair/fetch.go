@@ -1,4 +1,3 @@
-// Package repair fetches verified records from other replicas.
 package repair
 
 import (

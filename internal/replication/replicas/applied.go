@@ -80,7 +80,7 @@ func (d *disk) shouldExist(created model.Offset) bool {
 // writeApplied records that all partitions assigned before metadata offset end have directories here. It does nothing if
 // a partition could not be created, so that the next startup retries that partition.
 func (d *disk) writeApplied(end model.Offset) error {
-	if d.uncreated.len() > 0 {
+	if d.uncreated.Len() > 0 {
 		return nil
 	}
 	end = max(end, <-d.appliedTurn)

@@ -86,11 +86,11 @@ func (m *backgroundWorkModel) runUntilCrash(steps int) {
 	var all sync.WaitGroup
 	for i := range 2 {
 		all.Go(func() { m.runMover(ctx) })
-		all.Go(func() { m.disks[i].trimmer.run(ctx) })
+		all.Go(func() { m.disks[i].trimmer.Run(ctx) })
 		rng := rand.New(rand.NewPCG(m.rng.Uint64(), 7))
 		all.Go(func() { m.runDiskJobs(ctx, m.disks[i], rng) })
 	}
-	all.Go(func() { m.cleaner.run(ctx) })
+	all.Go(func() { m.cleaner.Run(ctx) })
 	if m.rng.IntN(4) > 0 {
 		m.crashAfter(1 + m.rng.IntN(3000))
 	}
@@ -108,14 +108,14 @@ func (m *backgroundWorkModel) runUntilCrash(steps int) {
 func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *disk, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.io.Flush(); return nil },
-		d.emptyJournal, d.advanceRecoveryRound, d.retention.check, d.retention.deleteBelowLogStart, d.retention.remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
+		d.emptyJournal, d.advanceRecoveryRound, d.retention.Check, d.retention.DeleteBelowLogStart, d.retention.Remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
 	}
 	for ctx.Err() == nil {
 		err := jobs[rng.IntN(len(jobs))]()
 		if err != nil && !m.crashed() && d.failure() == nil {
 			m.t.Error(err)
 		}
-		d.trimmer.wake.Wake()
+		d.trimmer.Wake()
 		time.Sleep(time.Duration(rng.IntN(200)) * time.Microsecond)
 	}
 }
@@ -324,7 +324,7 @@ func (m *backgroundWorkModel) settle() {
 	m.flush()
 	m.compact()
 	for _, d := range m.disks {
-		m.ok(d.retention.remove())
+		m.ok(d.retention.Remove())
 	}
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		for key, offsets := range m.readKeys(p, x.Log().Start()) {

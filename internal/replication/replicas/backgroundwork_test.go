@@ -39,11 +39,11 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 			}
 		})
 	}
-	for d.trimmer.dropped.segments.Load() < 60 {
+	for d.trimmer.Dropped().Segments.Load() < 60 {
 		u, err := mems["/a"].DiskUsage("/")
 		w.ok(err)
 		mems["/a"].SetCapacity(100 * (u.Used - 10_000))
-		d.trimmer.enforceLimit(t.Context())
+		d.trimmer.EnforceLimit(t.Context())
 	}
 	cancel()
 	checkers.Wait()
@@ -74,7 +74,7 @@ func TestPolicyChangeStopsCompactionPass(t *testing.T) {
 			}
 			return ctx.Err()
 		}
-		if !w.cleaner.cleanOne(t.Context(), tools) {
+		if !w.cleaner.CleanOne(t.Context(), tools) {
 			t.Fatal("nothing to clean")
 		}
 		<-changed
@@ -144,14 +144,14 @@ func TestCompactionAtDiskUsageLimit(t *testing.T) {
 		mems["/a"].SetCapacity(100 * (u.Used + 20_000))
 		ctx, cancel := context.WithCancel(t.Context())
 		var trimmer sync.WaitGroup
-		trimmer.Go(func() { w.disks[0].trimmer.run(ctx) })
+		trimmer.Go(func() { w.disks[0].trimmer.Run(ctx) })
 		time.Sleep(2 * time.Second)
 		if start := w.logStarts("x")[0]; start != 0 {
 			t.Errorf("deleted up to %d below the limit", start)
 		}
 		before := w.mustPartition("y", 0).Log().Size()
 		for range 5 {
-			w.cleaner.cleanOne(t.Context(), w.cleanResources())
+			w.cleaner.CleanOne(t.Context(), w.cleanResources())
 		}
 		if now := w.mustPartition("y", 0).Log().Size(); now > before/5 {
 			t.Errorf("%d of %d bytes are left", now, before)
@@ -159,7 +159,7 @@ func TestCompactionAtDiskUsageLimit(t *testing.T) {
 		if start := w.logStarts("x")[0]; start > 9 {
 			t.Errorf("deleted up to %d to make space for a segment", start)
 		}
-		if w.disks[0].trimmer.stuck.Load() {
+		if w.disks[0].trimmer.IsStuck() {
 			t.Error("stuck")
 		}
 		cancel()
@@ -187,9 +187,9 @@ func TestRunningOutOfDescriptorsKeepsPartitionsOnline(t *testing.T) {
 	out.Store(true)
 	d := w.disks[0]
 	w.put("x", "k1=1")
-	w.cleaner.cleanOne(t.Context(), w.cleanResources())
+	w.cleaner.CleanOne(t.Context(), w.cleanResources())
 	d.LogGrew(w.mustPartition("x", 0))
-	for _, do := range []func() error{d.emptyJournal, d.retention.remove, d.checkpoints.writeLogStarts, d.checkpoints.writeHighWatermarks} {
+	for _, do := range []func() error{d.emptyJournal, d.retention.Remove, d.checkpoints.writeLogStarts, d.checkpoints.writeHighWatermarks} {
 		d.checkDiskError(do())
 	}
 	w.create("y", 1)
@@ -228,9 +228,10 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 		}
 	}
 	for _, d := range w.disks {
-		w.ok(d.retention.remove())
-		n := d.trimmer.rolled.len() + d.retention.deleting.len() + d.retryable.len() + d.uncreated.len() + len(d.mu.movedStarts)
-		n += len(d.retention.mu.touched) + d.retention.trimmed.len() + len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
+		w.ok(d.retention.Remove())
+		checks, removals := d.retention.Pending()
+		n := d.trimmer.Pending() + checks + removals + d.retryable.Len() + d.uncreated.Len() + len(d.mu.movedStarts)
+		n += len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
 		if n > 0 {
 			t.Errorf("%d entries remain for deleted topics", n)
 		}
@@ -254,7 +255,7 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 		mems["/b"].SetCapacity(100 * limit)
 		ctx, cancel := context.WithCancel(t.Context())
 		var trimmer sync.WaitGroup
-		trimmer.Go(func() { w.disks[1].trimmer.run(ctx) })
+		trimmer.Go(func() { w.disks[1].trimmer.Run(ctx) })
 		time.Sleep(1500 * time.Millisecond)
 		w.ok(w.Move(partitionX0(), "/b"))
 		most := int64(0)
@@ -286,12 +287,12 @@ func TestTrimmerRemovesFilesDespiteClockChange(t *testing.T) {
 	w.create("x", 1, smallSegments, "retention.bytes=1000")
 	w.mustAppend("x", 0, 90_000, 3)
 	w.flush()
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if n := w.mustPartition("x", 0).Log().PendingDeletions(); n != 2 {
 		t.Fatalf("%d segments wait", n)
 	}
 	w.now = w.now.Add(-time.Hour)
-	if !w.disks[0].trimmer.removeWaiting() || w.disks[0].trimmer.removeWaiting() {
+	if !w.disks[0].trimmer.RemoveWaiting() || w.disks[0].trimmer.RemoveWaiting() {
 		t.Error("the files were not removed in one call")
 	}
 }

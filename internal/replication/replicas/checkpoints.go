@@ -3,6 +3,7 @@ package replicas
 import (
 	"maps"
 
+	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -21,7 +22,7 @@ type checkpoints struct {
 	logStarts datadir.Offsets
 	// stale are the partitions whose checkpointed high watermark may be out of date. Partitions that have grown are
 	// rechecked too, without being listed here.
-	stale lockedMap[lockorder.StaleWatermarks, model.Partition, bool]
+	stale locked.Map[lockorder.StaleWatermarks, model.Partition, bool]
 }
 
 // prepareNew must be called before a partition is created. It removes from the file the high watermark of any
@@ -54,7 +55,7 @@ func (c *checkpoints) invalidate() {
 
 // markStale makes the next high watermark checkpoint examine a partition, because it was added, was removed or got a new
 // recovery point.
-func (c *checkpoints) markStale(p model.Partition) { c.stale.set(p, true) }
+func (c *checkpoints) markStale(p model.Partition) { c.stale.Set(p, true) }
 
 // writeHighWatermarks writes the high watermark checkpoint. It examines only the partitions that may have changed,
 // because a broker with 100,000 partitions rarely writes to all of them.
@@ -68,7 +69,7 @@ func (c *checkpoints) writeHighWatermarks() error {
 	for _, p := range c.disk.recoveryPoints.Grown() {
 		c.markStale(p.(*partition.Partition).ID)
 	}
-	for p := range c.stale.take() {
+	for p := range c.stale.Take() {
 		before, known := c.highWatermarks[p]
 		now, here := c.highWatermarkOf(p)
 		switch {

@@ -76,7 +76,7 @@ func (w *fixture) cleanResources() partition.CleanResources {
 func (w *fixture) compact() (passes int) {
 	w.t.Helper()
 	w.takeRecoveryPoints()
-	for w.cleaner.cleanOne(w.t.Context(), w.cleanResources()) {
+	for w.cleaner.CleanOne(w.t.Context(), w.cleanResources()) {
 		if passes++; passes > 100 {
 			w.t.Fatal("compaction does not terminate")
 		}
@@ -115,7 +115,7 @@ func TestCleanerCompactsOnlyCompactedTopics(t *testing.T) {
 	w.create("plain", 1, "internal.segment.bytes=1000", "durability=os")
 	w.fill("x", 100, 7)
 	w.fill("plain", 100, 7)
-	if w.cleaner.cleanOne(t.Context(), w.cleanResources()) {
+	if w.cleaner.CleanOne(t.Context(), w.cleanResources()) {
 		t.Error("compacted segments above the recovery point")
 	}
 	if w.compact() != 1 || w.records("plain") != 100 {
@@ -157,12 +157,12 @@ func TestCleanerCompactsOnlyCompactedTopics(t *testing.T) {
 	deleted := func() bool {
 		return slices.ContainsFunc(w.files("/a/x-0"), func(n string) bool { return strings.HasSuffix(n, ".deleted") })
 	}
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	if !deleted() {
 		t.Error("nothing waits for file.delete.delay.ms")
 	}
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	if deleted() {
 		t.Error(w.files("/a/x-0"))
 	}
@@ -289,7 +289,7 @@ func TestCompactionFollowsCleanupPolicy(t *testing.T) {
 	}
 	left := w.records("x")
 	w.now = w.now.Add(8 * 24 * time.Hour)
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if n := w.records("x"); n >= left {
 		t.Errorf("%d of %d records are kept for ever", n, left)
 	}
@@ -297,8 +297,8 @@ func TestCompactionFollowsCleanupPolicy(t *testing.T) {
 	w.fill("x", 100, 7)
 	w.now = w.now.Add(8 * 24 * time.Hour)
 	left = w.records("x")
-	w.disks[0].retention.schedule(w.mustPartition("x", 0))
-	w.ok(w.disks[0].retention.check())
+	w.disks[0].retention.Schedule(w.mustPartition("x", 0))
+	w.ok(w.disks[0].retention.Check())
 	if n := w.records("x"); n != left {
 		t.Errorf("%d of %d records with cleanup.policy=compact", n, left)
 	}
@@ -322,24 +322,21 @@ func TestCleanerTakesDirtiestLogFirst(t *testing.T) {
 		w.mustPartition(name, 0).Log().Roll()
 	}
 	w.takeRecoveryPoints()
-	var order []string
-	for range 3 {
-		x, _, ok := w.cleaner.reserveNext(t.Context())
-		if !ok {
-			t.Fatal(order)
-		}
-		order = append(order, x.ID.Topic)
-		if len(order) == 1 {
-			if got := w.CleanerStats().DirtyPercent.Load(); got < 40 || got > 60 {
-				t.Errorf("the dirtiest has %d%%", got)
+	for _, want := range []string{"b", "c", "a"} {
+		p, tools := model.Partition{Topic: want}, w.cleanResources()
+		before := w.CleanedEnd(p)
+		tools.Pace = func(ctx context.Context, _ int) error {
+			if want == "a" && w.cleaner.CleanOne(ctx, w.cleanResources()) {
+				t.Error("took one that is being cleaned")
 			}
+			return nil
 		}
-	}
-	if !slices.Equal(order, []string{"b", "c", "a"}) {
-		t.Error(order)
-	}
-	if _, _, ok := w.cleaner.reserveNext(t.Context()); ok {
-		t.Error("took one that is being cleaned")
+		if !w.cleaner.CleanOne(t.Context(), tools) || w.CleanedEnd(p) == before {
+			t.Fatalf("%s was not the next log", want)
+		}
+		if got := w.CleanerStats().DirtyPercent.Load(); want == "b" && (got < 40 || got > 60) {
+			t.Errorf("the dirtiest has %d%%", got)
+		}
 	}
 }
 
@@ -407,8 +404,8 @@ func TestCompactionIsPostponedWithoutDiskSpace(t *testing.T) {
 		t.Errorf("%+v, %s", w.CleanerStats(), &logged)
 	}
 	w.takeRecoveryPoints()
-	w.cleaner.cleanOne(t.Context(), w.cleanResources())
-	if w.cleaner.cleanOne(t.Context(), w.cleanResources()) {
+	w.cleaner.CleanOne(t.Context(), w.cleanResources())
+	if w.cleaner.CleanOne(t.Context(), w.cleanResources()) {
 		t.Error("tried again at once")
 	}
 	// Compaction does not fill a disk that is nearly full.
@@ -497,7 +494,7 @@ func TestMoveSuspendsCompaction(t *testing.T) {
 		<-began
 		w.Move(model.Partition{Topic: "x"}, "/b")
 	}()
-	if !w.cleaner.cleanOne(t.Context(), tools) {
+	if !w.cleaner.CleanOne(t.Context(), tools) {
 		t.Fatal("nothing to clean")
 	}
 	<-moved
@@ -527,7 +524,7 @@ func (w *fixture) startCleaner() (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w.cleaner.run(ctx)
+		w.cleaner.Run(ctx)
 	}()
 	return func() { cancel(); <-done }
 }
@@ -617,6 +614,10 @@ func TestCleanerSettings(t *testing.T) {
 
 // The offset map and the buffers have the configured sizes, divided among the threads.
 func TestCleanerMemoryIsDividedAmongThreads(t *testing.T) {
+	synctest.Test(t, testCleanerMemoryIsDividedAmongThreads)
+}
+
+func testCleanerMemoryIsDividedAmongThreads(t *testing.T) {
 	reads := 0
 	mem := vfs.NewMem()
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -633,20 +634,10 @@ func TestCleanerMemoryIsDividedAmongThreads(t *testing.T) {
 		w.takeRecoveryPoints()
 		reads = 0
 		before := w.CleanerStats().Passes.Load()
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
 		cfg.Backoff = time.Hour
-		done := make(chan struct{})
-		go func() { w.cleaner.work(ctx, cfg); close(done) }()
-		for d := time.Now().Add(3 * time.Second); time.Now().Before(d); time.Sleep(time.Millisecond) {
-			w.cleaner.choosing.Lock()
-			_, more := w.cleaner.dirtiest()
-			w.cleaner.choosing.Unlock()
-			if !more && activePasses(w) == 0 {
-				break
-			}
-		}
-		cancel()
-		<-done
+		w.cleaner.Work(ctx, cfg)
 		return int(w.CleanerStats().Passes.Load() - before), reads
 	}
 	plain := config.Cleaner{Threads: 1, MapBytes: 1 << 20, MapLoad: 0.9, BufferBytes: 1 << 20}
@@ -673,5 +664,5 @@ func TestCleanerMemoryIsDividedAmongThreads(t *testing.T) {
 }
 
 func activePasses(w *fixture) int {
-	return w.cleaner.busy.len()
+	return int(w.CleanerStats().Busy.Load())
 }

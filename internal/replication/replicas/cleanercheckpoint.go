@@ -78,3 +78,21 @@ func (d *disk) writeCleanerCheckpoint(next datadir.Offsets) error {
 	clear(d.cleanerCheckpoint.stale)
 	return nil
 }
+
+// cleanedOffset is where the last pass over a log ended, or model.NoOffset.
+func (d *disk) cleanedOffset(p model.Partition) model.Offset {
+	d.cleanerCheckpoint.Lock()
+	defer d.cleanerCheckpoint.Unlock()
+	if o, ok := d.cleanerCheckpoint.offsets[p]; ok {
+		return o
+	}
+	return model.NoOffset
+}
+
+// CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
+func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
+	if x := r.lookupOpen(p); x != nil && x.disk != nil {
+		return max(0, x.disk.cleanedOffset(p))
+	}
+	return 0
+}

@@ -20,7 +20,7 @@ func TestRetentionIgnoresClockJumpForAnHour(t *testing.T) {
 		t.Helper()
 		w.now = now
 		d.runDue(nil)
-		w.ok(d.retention.check())
+		w.ok(d.retention.Check())
 		if start := w.mustPartition("time", 0).Log().Start(); (start > 0) != deleted {
 			t.Errorf("at %v the log starts at %d", now.Sub(right), start)
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/background"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -592,7 +593,7 @@ func contents(t *testing.T, x *partition.Partition) (all []string) {
 		all = append(all, fmt.Sprintf("%d@%d %x", b.BaseOffset(), b.LeaderEpoch(), b.CRC()))
 		return nil
 	})
-	if err = ignoreClosed(err); err != nil { // The replica may have been removed meanwhile.
+	if err = background.IgnoreClosed(err); err != nil { // The replica may have been removed meanwhile.
 		t.Error(err)
 	}
 	return all

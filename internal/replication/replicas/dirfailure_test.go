@@ -129,7 +129,7 @@ func TestFailedLogDirTakesOnlyItsPartitionsOffline(t *testing.T) {
 		if !errors.Is(err, commitlog.ErrDamaged) || w.disks[1].failure() != nil {
 			t.Errorf("reading: one error is no evidence about the directory: %v, %v", err, w.disks[1].failure())
 		}
-		w.scrubber.verifyAndRepair(t.Context(), model.Partition{Topic: "x", Index: 3}, 0) // It finds that nothing is readable.
+		w.scrubber.VerifyAndRepair(t.Context(), model.Partition{Topic: "x", Index: 3}, 0) // It finds that nothing is readable.
 	})
 	f("a checkpoint", vfs.OpRename, syscall.EIO, func(w *fixture) {
 		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.writeHighWatermarks}})
@@ -406,7 +406,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 		t.Error("an old log serves a new topic")
 	}
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	if d := cmp.Diff(map[string]datadir.DirKind{"unknown": datadir.Stray, "again": datadir.Live}, kinds(w)); d != "" {
 		t.Error(d)
 	}
@@ -416,7 +416,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 	w.start()
 	w.strays.Review(t.Context())
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	if d := cmp.Diff(map[string]datadir.DirKind{"again": datadir.Live}, kinds(w)); d != "" {
 		t.Error(d)
 	}
@@ -445,7 +445,7 @@ func TestTopicsFollowBrokerDefaults(t *testing.T) {
 	}
 	f("follows", time.Second)
 	f("own", 5*time.Second)
-	if w.disks[0].trimmer.percent.Load() != 80 {
+	if w.disks[0].trimmer.Percent() != 80 {
 		t.Error("the disk usage limit has not changed")
 	}
 	w.create("later", 1)
@@ -457,7 +457,7 @@ func TestTopicsFollowBrokerDefaults(t *testing.T) {
 	w.mustAppend("later", 0, 100, 1)
 	w.flush()
 	w.now = w.now.Add(2 * time.Second)
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if l := w.mustPartition("later", 0).Log(); l.Start() != 1 {
 		t.Errorf("starts at %d", l.Start())
 	}

@@ -10,9 +10,11 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
@@ -46,13 +48,13 @@ type disk struct {
 	loadErr error
 
 	// uncreated are partitions whose directory could not be created.
-	uncreated lockedMap[lockorder.Disk, model.Partition, bool]
+	uncreated locked.Map[lockorder.Disk, model.Partition, bool]
 	// retryable are partitions that failed for lack of space or file descriptors, and whether their directories existed.
-	retryable lockedMap[lockorder.Disk, model.Partition, bool]
+	retryable locked.Map[lockorder.Disk, model.Partition, bool]
 	// broken are partitions that failed although the disk works, and whether they still await their rebuild.
-	broken lockedMap[lockorder.Disk, model.Partition, bool]
+	broken locked.Map[lockorder.Disk, model.Partition, bool]
 	// adopted holds the checkpoint entries of the logs of undeleted topics, which replace those in recovery.
-	adopted lockedMap[lockorder.Disk, model.Partition, *strayClaim]
+	adopted locked.Map[lockorder.Disk, model.Partition, *strayClaim]
 
 	mu struct {
 		lockorder.Mutex[lockorder.Disk]
@@ -64,8 +66,8 @@ type disk struct {
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints    *diskio.RecoveryPoints
 	journalRestore    journalRestore
-	retention         retention
-	trimmer           *trimmer
+	retention         *retention.Retention
+	trimmer           *retention.Trimmer
 	incoming          incoming
 	cleanerCheckpoint cleanerCheckpoint
 	checkpoints       checkpoints
@@ -79,9 +81,6 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
 	})
 	k.journalRestore.disk = k
-	k.trimmer = newTrimmer(k)
-	k.trimmer.reconfigure(r.config.Load())
-	k.retention.init(k)
 	k.incoming.init(k)
 	k.checkpoints.disk = k
 	k.mu.movedStarts, k.logStartTurn = map[model.Partition]*replica{}, make(chan struct{}, 1)
@@ -93,6 +92,7 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 	}
 	k.recoveryPoints = k.io.LoadRecoveryPoints(k.recovery.Points)
+	k.initRetention()
 	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
 	k.loadCleanerCheckpoint()
 	k.appliedTurn = make(chan model.Offset, 1)
@@ -108,8 +108,8 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 	return k, nil
 }
 
-// wakeMaintenance makes the maintenance loop run urgent jobs ahead of schedule.
-func (d *disk) wakeMaintenance() { d.wake.Wake() }
+// WakeMaintenance makes the maintenance loop run urgent jobs ahead of schedule.
+func (d *disk) WakeMaintenance() { d.wake.Wake() }
 
 // replicaOf returns the replica for p, or nil if it has been removed or moved to another disk.
 func (d *disk) replicaOf(p *partition.Partition) *replica {
@@ -163,7 +163,7 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 
 // withCheckpoints adds to o the checkpoint entries of an existing log.
 func (d *disk) withCheckpoints(p model.Partition, o commitlog.Options) commitlog.Options {
-	if c := d.adopted.get(p); c != nil {
+	if c := d.adopted.Get(p); c != nil {
 		o.RecoveryPoint, o.HighWatermark, o.CleanedTo = c.mark, c.stored.HighWatermark, c.stored.Log.CleanedTo
 		return o
 	}
@@ -210,8 +210,8 @@ func (d *disk) closeRetired(x *replica) {
 		d.owner.opts.Log.Debug("cannot close deleted log", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 	}
 	d.recoveryPoints.ForgetGrown(x.Partition)
-	d.retention.forget(x.Partition)
-	d.trimmer.rolled.delete(x.ID)
+	d.retention.Forget(x.Partition)
+	d.trimmer.Forget(x.ID)
 }
 
 // prepareNew prepares for a new partition by removing checkpoint entries of an earlier one with the same name.
@@ -230,7 +230,7 @@ func (d *disk) prepareNew(p model.Partition) error {
 
 // forgetCheckpoints drops the checkpoint entries of a partition that has left the disk.
 func (d *disk) forgetCheckpoints(p model.Partition) {
-	d.adopted.delete(p)
+	d.adopted.Delete(p)
 	d.recoveryPoints.Forget(p)
 	d.checkpoints.markStale(p)
 	d.removeCleanedOffset(p)
@@ -248,7 +248,7 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 	if err != nil {
 		return err
 	}
-	d.retention.removeLater(name)
+	d.retention.RemoveLater(name)
 	return nil
 }
 

@@ -19,7 +19,7 @@ func (d *disk) NeedsSync(p *partition.Partition) { d.io.Queue(p) }
 // LogGrew records that a partition has data above its recovery point.
 func (d *disk) LogGrew(p *partition.Partition) {
 	d.recoveryPoints.MarkGrown(p)
-	d.retention.schedule(p)
+	d.retention.Schedule(p)
 }
 
 // Full implements [partition.Disk].
@@ -36,14 +36,14 @@ func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 	if cfg.Compact {
 		d.compactedBytes.Add(int64(bytes))
 	}
-	d.trimmer.beginAppend(cfg, bytes)
+	d.trimmer.BeginAppend(cfg, bytes)
 	if !awaited && bytes > 0 {
 		d.incoming.pauseIfFull()
 	}
 }
 
 // EndAppend implements [partition.Disk].
-func (d *disk) EndAppend(bytes int) { d.trimmer.endAppend(bytes) }
+func (d *disk) EndAppend(bytes int) { d.trimmer.EndAppend(bytes) }
 
 // PartitionFailed handles a partition that went offline. If the disk itself is healthy, it notifies the controller so that
 // another replica can lead.
@@ -77,7 +77,7 @@ func (d *disk) BeginSync(of diskio.Partition) (diskio.Sync, bool) {
 // BeginRecoveryPoint implements [diskio.Owner].
 func (d *disk) BeginRecoveryPoint(of diskio.Partition) (*commitlog.PendingRecoveryPoint, error) {
 	p := of.(*partition.Partition)
-	d.retention.schedule(p)             // The last retention check may have run before the last append.
+	d.retention.Schedule(p)             // The last retention check may have run before the last append.
 	defer d.checkpoints.markStale(p.ID) // The high watermark checkpoint examines the grown partitions, and this one leaves that set.
 	point, err := p.BeginRecoveryPointOn(d)
 	if errors.Is(err, partition.ErrMoved) {
@@ -107,7 +107,7 @@ func (d *disk) Lookup(p model.Partition) diskio.Partition {
 func (d *disk) Synced(took time.Duration, newBytes int64, partitions int) {
 	d.owner.stats.recordFlush(took, newBytes, partitions)
 	if d.io.IsRoundDue() {
-		d.wakeMaintenance()
+		d.WakeMaintenance()
 	}
 }
 

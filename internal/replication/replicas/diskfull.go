@@ -20,7 +20,7 @@ func (d *disk) recoverFromFullDisk() error {
 		d.owner.opts.Log.Error("disk full, writes are rejected until space is freed", "dir", d.dir.Path())
 		d.loggedFull = true
 	}
-	if d.retryable.len() == 0 || d.dir.ReserveSpent() || d.dir.LowOnSpace() {
+	if d.retryable.Len() == 0 || d.dir.ReserveSpent() || d.dir.LowOnSpace() {
 		return nil
 	}
 	return d.retryPartitions()
@@ -33,7 +33,7 @@ func (d *disk) retryPartitions() error {
 	defer r.changing.Unlock()
 	defer r.fetchers.Apply()
 	image := r.image.Load()
-	for p, found := range d.retryable.take() {
+	for p, found := range d.retryable.Take() {
 		x, t := r.lookup(p), image.Topic(p.Topic)
 		stillHere := x != nil && t != nil && x.id == t.ID && x.disk == d
 		if !stillHere || !datadir.IsShortage(x.err) {
@@ -43,7 +43,7 @@ func (d *disk) retryPartitions() error {
 		case found:
 			r.open(image, d, p, t.ID, true)
 		case r.needsKeptLog(image, t, p.Index):
-			d.uncreated.delete(p)
+			d.uncreated.Delete(p)
 			r.adoptAll(image, []model.Partition{p})
 		default:
 			r.create(image, d, p, t.ID, true)

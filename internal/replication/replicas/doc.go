@@ -1,6 +1,6 @@
 // Package replicas is the replica manager. It creates, opens, assigns, configures and removes this node's
 // partitions as the metadata image changes, and runs the periodic work of the log directories. It knows nothing of
-// client requests or groups.
+// client requests or groups. Packages retention, cleaner, repair and strays decide what that work deletes or rewrites.
 //
 // # Goroutines
 //

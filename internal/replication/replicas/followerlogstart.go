@@ -23,7 +23,7 @@ func (d *disk) LogStartMoved(p *partition.Partition) {
 	d.mu.Lock()
 	d.mu.movedStarts[x.ID] = x
 	d.mu.Unlock()
-	d.wakeMaintenance()
+	d.WakeMaintenance()
 }
 
 // pendingLogStarts are the replicas whose log start offset has moved and is not durable yet.

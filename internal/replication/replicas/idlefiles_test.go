@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -54,7 +55,7 @@ func TestWrittenPartitionClosesReplayedSegments(t *testing.T) {
 	}
 	opened := fs.opened.Load()
 	for round, want := range []int32{segments, 1, 1} {
-		w.now = w.now.Add(idleAfter)
+		w.now = w.now.Add(retention.IdleAfter)
 		w.mustAppend("t", 0, 100, 1)
 		w.ok(w.disks[0].closeIdleFiles())
 		if open := fs.opened.Load() - fs.closed.Load(); open != want || fs.opened.Load() != opened {

@@ -40,7 +40,7 @@ func (in *incoming) track(x *replica, p *metadata.Partition) {
 	in.mu.Lock()
 	in.mu.copying[x.ID] = x
 	in.mu.Unlock()
-	if x.Log().Size() > 0 && !in.disk.trimmer.hasRoomFor(0) {
+	if x.Log().Size() > 0 && !in.disk.trimmer.HasRoomFor(0) {
 		in.pause(x)
 	}
 }
@@ -51,7 +51,7 @@ func (in *incoming) forget(p model.Partition) {
 	defer in.mu.Unlock()
 	if in.mu.copying[p] != nil {
 		delete(in.mu.copying, p)
-		in.disk.trimmer.segmentRolled(p) // The trimmer has skipped its segments so far.
+		in.disk.trimmer.SegmentRolled(p) // The trimmer has skipped its segments so far.
 	}
 }
 
@@ -70,10 +70,10 @@ func (in *incoming) all() []*replica {
 // pauseIfFull pauses the replicas if the appends in progress take the disk above its limit. It runs before such an append,
 // because the fetch that follows could tell the leader that the replica has caught up.
 func (in *incoming) pauseIfFull() {
-	if t := in.disk.trimmer; !t.hasRoomFor(t.appendingBytes()) {
+	if t := in.disk.trimmer; !t.HasRoomFor(t.AppendingBytes()) {
 		in.pause(in.all()...)
 		in.disk.owner.fetchers.Apply()
-		t.wake.Wake()
+		t.Wake()
 	}
 }
 
@@ -97,7 +97,7 @@ func (in *incoming) resume() error {
 	paused := slices.Collect(maps.Keys(in.mu.paused))
 	in.mu.Unlock()
 	for _, p := range paused {
-		if in.has(p) && !in.disk.trimmer.hasRoomFor(0) {
+		if in.has(p) && !in.disk.trimmer.HasRoomFor(0) {
 			continue
 		}
 		in.mu.Lock()
@@ -132,13 +132,13 @@ func (r *Replicas) AwaitingRoom(dir string) int {
 	return 0
 }
 
-// exemptBytes returns the size of the logs on the disk's file system that are not replicas yet, or no longer: incoming
+// ExemptBytes returns the size of the logs on the disk's file system that are not replicas yet, or no longer: incoming
 // and future replicas, and stray logs.
-func (d *disk) exemptBytes() (bytes int64) {
+func (d *disk) ExemptBytes() (bytes int64) {
 	for _, o := range d.sameFileSystem() {
 		copying := o.incoming.all()
 		if len(copying) > 0 {
-			bytes += o.trimmer.appendingBytes() // An append takes space before the log's size includes it.
+			bytes += o.trimmer.AppendingBytes() // An append takes space before the log's size includes it.
 		}
 		for _, x := range copying {
 			bytes += x.Log().Size()

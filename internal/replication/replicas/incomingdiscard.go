@@ -13,13 +13,13 @@ import (
 
 // isCrowded reports whether the exempt logs take more than half of the space above log.retention.disk.percent.
 func (d *disk) isCrowded() bool {
-	percent := d.trimmer.percent.Load()
+	percent := d.trimmer.Percent()
 	u, err := d.dir.Usage()
 	if err != nil || percent == 0 {
 		return false
 	}
 	over := u.Above(percent)
-	return min(over, d.exemptBytes()) > (u.Free+over)/2
+	return min(over, d.ExemptBytes()) > (u.Free+over)/2
 }
 
 // crowdingTargets returns the waiting targets that should give up their space on this disk.
@@ -31,8 +31,8 @@ func (d *disk) crowdingTargets() []*replica {
 	return all
 }
 
-// discardWaitingTargets empties the crowding targets on the disk's file system, or leaves them to the review.
-func (d *disk) discardWaitingTargets() {
+// DiscardWaitingTargets empties the crowding targets on the disk's file system, or leaves them to the review.
+func (d *disk) DiscardWaitingTargets() {
 	for _, o := range d.sameFileSystem() {
 		for _, x := range o.crowdingTargets() {
 			if !o.discardTarget(x, nil) {

@@ -241,7 +241,7 @@ func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 	}
 	r.opts.Log.Warn("renamed duplicate partition directory, using the other one", "dir", f.disk.dir.LogPath(name), "instead", best.path())
 	if kind == datadir.Deleted {
-		f.disk.retention.removeLater(name)
+		f.disk.retention.RemoveLater(name)
 	}
 }
 
@@ -259,7 +259,7 @@ func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLo
 			taken = true
 			r.enqueueMove(&move{partition: p, to: f.disk, name: f.Name})
 		default:
-			f.disk.retention.removeLater(f.Name)
+			f.disk.retention.RemoveLater(f.Name)
 		}
 	}
 }

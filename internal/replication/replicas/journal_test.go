@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -563,7 +564,7 @@ func TestJournalRestoreIgnoresSegmentSize(t *testing.T) {
 	for _, segmentBytes := range []int64{50, 250} {
 		cfg := w.offlineTopic()
 		cfg.SegmentBytes = segmentBytes
-		o, err := OpenOffline(w.mem.CrashClone(rand.New(loseAllUnsynced{})), "/a/x-0", cfg)
+		o, err := repair.OpenOffline(w.mem.CrashClone(rand.New(loseAllUnsynced{})), "/a/x-0", cfg)
 		if w.ok(err); o.End() != 2 {
 			t.Errorf("%d records", o.End())
 		}
@@ -653,7 +654,7 @@ func TestOfflineLogIncludesJournal(t *testing.T) {
 	w := newJournalFixture(t)
 	w.write()
 	left := w.mem.CrashClone(rand.New(loseAllUnsynced{}))
-	o, err := OpenOffline(left, "/a/x-0", w.offlineTopic())
+	o, err := repair.OpenOffline(left, "/a/x-0", w.offlineTopic())
 	if w.ok(err); o.End() != 1 {
 		t.Errorf("%d records", o.End())
 	}

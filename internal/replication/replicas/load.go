@@ -65,7 +65,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	log := d.owner.opts.Log
 	if l.Kind != datadir.Live {
 		if l.Kind == datadir.Deleted {
-			d.retention.removeLater(l.Name)
+			d.retention.RemoveLater(l.Name)
 		}
 		return
 	}
@@ -76,7 +76,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		// The power failed while the directory was being created, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RenameLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
-			d.retention.removeLater(name)
+			d.retention.RemoveLater(name)
 		}
 	case err != nil:
 		log.Error("cannot read partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
@@ -136,7 +136,7 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool 
 		log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 	case kind == datadir.Deleted:
 		log.Info("directory of a deleted topic renamed for deletion", "dir", d.dir.LogPath(name))
-		d.retention.removeLater(name)
+		d.retention.RemoveLater(name)
 	case survives:
 		d.owner.strays.TopicDeleted(id, l.Partition.Index)
 		log.Info("directory of a deleted topic renamed to *-stray, for an undelete", "dir", d.dir.LogPath(name))

@@ -14,15 +14,15 @@ func (d *disk) logEventHandler(p model.Partition) func(commitlog.Event) {
 	return func(e commitlog.Event) {
 		switch e.Kind {
 		case commitlog.EventRolled:
-			d.trimmer.segmentRolled(p)
+			d.trimmer.SegmentRolled(p)
 			if m := d.owner.tiering; m != nil {
 				m.Wake(p)
 			}
 		case commitlog.EventSuspect:
-			d.owner.scrubber.schedule(p)
+			d.owner.scrubber.Schedule(p)
 		case commitlog.EventDeleted:
-			d.retention.deleted.segments.Add(1)
-			d.retention.deleted.bytes.Add(e.Bytes)
+			d.retention.Deleted().Segments.Add(1)
+			d.retention.Deleted().Bytes.Add(e.Bytes)
 		}
 		d.owner.opts.Log.Log(context.Background(), levelOf(e), string(e.Kind), attrsOf(p, e)...)
 	}

@@ -30,7 +30,7 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 			// A broken replica that is in the ELR (eligible leader replicas) reports its log as lost once another
 			// replica leads. The controller then removes it from the ELR, which allows it to start empty.
 			abandoned := slices.Contains(p.ELR, r.opts.Self) && !p.AwaitsElection() &&
-				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.broken.get(name))
+				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.broken.Get(name))
 			needsReport := p.AwaitsElection() || abandoned || x.err == nil && x.HasLossOrConflict()
 			if !needsReport {
 				continue

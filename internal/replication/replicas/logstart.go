@@ -3,6 +3,7 @@ package replicas
 import (
 	"errors"
 
+	"github.com/barnabas-log/barnabas/internal/replication/background"
 	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -74,7 +75,7 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 			failed[x.ID] = errs[i]
 			d.checkDiskError(errs[i])
 		}
-		d.retention.logStartMoved(x.Partition)
+		d.retention.LogStartMoved(x.Partition)
 	}
 }
 
@@ -105,7 +106,7 @@ func (d *disk) writeLogStarts(moved []*replica) []error {
 	if err == nil {
 		batch := make([]diskio.Partition, len(moved))
 		for i, x := range moved { // Store each log's state first, so that the recovery point refers to the new revision of that state.
-			batch[i], stored[i] = x.Partition, ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
+			batch[i], stored[i] = x.Partition, background.IgnoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}
 		errs = d.recoveryPoints.Take(batch...)
 		err = errors.Join(d.recoveryPoints.Write(false), d.checkpoints.writeLogStarts())

@@ -8,37 +8,34 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
-// Periods of the maintenance loop's work that Kafka has no setting for.
-const (
-	asideCheckInterval = time.Hour
-	// idleAfter is how long a segment must be unused before its file is closed.
-	idleAfter = 30 * time.Second
-)
+// asideCheckInterval is how often records that were set aside are checked for expiry.
+const asideCheckInterval = time.Hour
 
 // runMaintenance does the periodic work of a disk until ctx ends.
 func (d *disk) runMaintenance(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*maintenanceJob{
 		jobRecoveryPoints: {every: iosched.RoundInterval, do: d.advanceRecoveryRound},
-		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
+		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.Check},
 		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
 		{every: flushCheckInterval(c), do: d.flushDue},
 		{every: time.Second, do: d.recoverFromFullDisk},
 		{every: iosched.RoundInterval, do: d.logOfflinePartitions},
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},
 		{every: c.StartCheckpoint, do: d.checkpoints.writeLogStarts},
-		{every: idleAfter, do: d.closeIdleFiles},
-		{every: idleAfter, do: d.markChanged},
-		{every: idleAfter, do: d.retryAborts},
+		{every: retention.IdleAfter, do: d.closeIdleFiles},
+		{every: retention.IdleAfter, do: d.markChanged},
+		{every: retention.IdleAfter, do: d.retryAborts},
 		{every: time.Second, do: d.rebuildFailed},
 		{every: time.Second, do: d.incoming.resume},
-		{every: asideCheckInterval, do: d.retention.expireAside},
+		{every: asideCheckInterval, do: d.retention.ExpireAside},
 		{every: c.ProducerExpirationCheck, do: d.expireProducers},
-		{every: time.Second, do: d.retention.deleteBelowLogStart},
-		{every: time.Second, do: d.retention.remove},
+		{every: time.Second, do: d.retention.DeleteBelowLogStart},
+		{every: time.Second, do: d.retention.Remove},
 	}
 	now := d.owner.opts.Now()
 	for _, j := range jobs {
@@ -75,7 +72,7 @@ func (d *disk) expediteJobs(jobs []*maintenanceJob) {
 		jobs[jobRecoveryPoints].due = time.Time{}
 	}
 	jobs[jobLogStarts].due = time.Time{}
-	if d.retention.continueNow.Swap(false) { // A retention check is in progress.
+	if d.retention.TakeUnfinished() { // A retention check is in progress.
 		jobs[jobRetention].due = time.Time{}
 	}
 }
@@ -98,7 +95,7 @@ func (d *disk) runDue(jobs []*maintenanceJob) {
 		return
 	}
 	now := d.owner.opts.Now()
-	d.watchClock(now)
+	d.retention.WatchClock(now)
 	for _, j := range jobs {
 		if now.Before(j.due) || j.every <= 0 {
 			continue

@@ -41,9 +41,9 @@ func TestRetentionChecksOnlyPartitionsThatAreDue(t *testing.T) {
 	w.mustAppend("hour", 0, 100, 1)
 	w.mustAppend("day", 0, 100, 1)
 	w.flush()
-	r := &w.disks[0].retention
-	w.ok(r.check()) // The first check examines every partition.
-	if due, _ := r.takeDue(w.now.Add(2*time.Hour), retentionBatch); len(due) != 1 || due[0] != w.mustPartition("hour", 0) {
+	r := w.disks[0].retention
+	w.ok(r.Check()) // The first check examines every partition.
+	if due, _ := r.TakeDue(w.now.Add(2*time.Hour), 3); len(due) != 1 || due[0] != w.mustPartition("hour", 0) {
 		t.Errorf("%d partitions are due after two hours, want only hour-0", len(due))
 	}
 }

@@ -172,7 +172,7 @@ func (r *Replicas) enqueueMove(m *move) {
 	r.moves.queue = append(r.moves.queue, m)
 	r.moves.Unlock()
 	if x := r.lookup(m.partition); x != nil && x.err == nil {
-		r.cleaner.stop(x.Partition) // Compaction does not resume until the move ends.
+		r.cleaner.Stop(x.Partition) // Compaction does not resume until the move ends.
 	}
 	r.moves.wake.Wake()
 }
@@ -202,9 +202,12 @@ func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error
 				return err
 			}
 		}
-		backoff.Sleep(ctx, syncWaitInterval)
+		backoff.Sleep(ctx, movePollInterval)
 	}
 }
+
+// movePollInterval is how often a move checks whether the partition's previous move has ended.
+const movePollInterval = 10 * time.Millisecond
 
 // cancelMove cancels a move; its mover then deletes the future replica. The caller holds changing.
 func (r *Replicas) cancelMove(m *move) {
@@ -297,7 +300,7 @@ func (r *Replicas) runMove(ctx context.Context, m *move) {
 
 // removeFutureReplica removes the directory of a future replica.
 func (r *Replicas) removeFutureReplica(m *move) {
-	defer m.to.retention.beginRemoval()()
+	defer m.to.retention.BeginRemoval()()
 	m.to.partitionCount.Add(-1)
 	if err := m.to.dir.RemoveLog(m.name); err != nil {
 		r.opts.Log.Error("cannot remove the directory of a future replica", "dir", m.to.dir.LogPath(m.name), "err", err)
@@ -356,7 +359,7 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 			backoff.Sleep(ctx, moveRetry)
 			continue
 		}
-		if missing := x.Log().Size() - f.Size(); missing > 0 && !m.to.trimmer.hasRoomFor(missing) {
+		if missing := x.Log().Size() - f.Size(); missing > 0 && !m.to.trimmer.HasRoomFor(missing) {
 			return errAboveLimit
 		}
 		n, err := f.Copy(piece)
@@ -450,8 +453,8 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	r.moves.Unlock()
 	m.from.partitionCount.Add(-1)
 	m.from.checkpoints.markStale(m.partition)
-	m.to.retention.schedule(y.Partition)
-	m.to.trimmer.segmentRolled(m.partition)
+	m.to.retention.Schedule(y.Partition)
+	m.to.trimmer.SegmentRolled(m.partition)
 	return nil
 }
 

@@ -82,7 +82,7 @@ func TestPartitionStaysUsableDuringLogDirMove(t *testing.T) {
 		t.Fatal(start, err)
 	}
 	w.ok(errors.Join(w.PersistLogStarts([]model.Partition{partitionX0()})...))
-	w.ok(w.disks[0].retention.deleteBelowLogStart())
+	w.ok(w.disks[0].retention.DeleteBelowLogStart())
 	w.ok(w.disks[0].takeRecoveryPoints())
 	before := w.readAll(partitionX0())
 
@@ -147,7 +147,7 @@ func TestPartitionStaysUsableDuringLogDirMove(t *testing.T) {
 	}
 	w.now = w.now.Add(time.Minute)
 	for _, d := range w.disks {
-		w.ok(d.retention.remove())
+		w.ok(d.retention.Remove())
 	}
 	if got := w.files("/b"); slices.ContainsFunc(got, func(n string) bool { return strings.HasPrefix(n, "x-") }) {
 		t.Error(got)
@@ -216,7 +216,7 @@ func TestMoveIsRedirectedOrCanceled(t *testing.T) {
 		do()
 		w.runAllMoves(t.Context())
 		for _, d := range w.disks {
-			w.ok(d.retention.remove())
+			w.ok(d.retention.Remove())
 		}
 		if got := w.logDirsOf(partitionX0()); !slices.Equal(got, want) {
 			t.Errorf("%s: in %v, want %v", what, got, want)
@@ -229,7 +229,7 @@ func TestMoveIsRedirectedOrCanceled(t *testing.T) {
 		}
 		w.remove("x")
 		for i, d := range w.disks {
-			w.ok(d.retention.remove())
+			w.ok(d.retention.Remove())
 			if n := d.partitionCount.Load(); n != 0 {
 				t.Errorf("%s: disk %d counts %d partitions", what, i, n)
 			}
@@ -528,7 +528,7 @@ func (m *moveModel) step() {
 		}
 	case 11:
 		for _, d := range m.disks {
-			err := errors.Join(d.emptyJournal(), d.retention.deleteBelowLogStart(), d.retention.remove())
+			err := errors.Join(d.emptyJournal(), d.retention.DeleteBelowLogStart(), d.retention.Remove())
 			if err != nil && !m.crashed() {
 				m.t.Error(err)
 			}
@@ -577,7 +577,7 @@ func (m *moveModel) settleAll() {
 	m.runAllMoves(m.t.Context())
 	m.reportDirAssignments(m.t.Context())
 	for _, d := range m.disks {
-		m.ok(d.retention.remove())
+		m.ok(d.retention.Remove())
 	}
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
 		want := []string{x.Disk().(*disk).dir.Path()}

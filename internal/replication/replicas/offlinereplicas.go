@@ -31,7 +31,7 @@ func (r *Replicas) OfflineReplicas() (all []OfflineReplica) {
 	}
 	r.mu.RUnlock()
 	for _, d := range r.disks {
-		for p, awaitsRebuild := range d.broken.snapshot() {
+		for p, awaitsRebuild := range d.broken.Snapshot() {
 			if awaitsRebuild && d.failure() == nil {
 				all = append(all, OfflineReplica{p, d.dir.Path()})
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
@@ -30,9 +31,9 @@ func (w *fixture) offlineTopic() *config.Topic {
 	return &c
 }
 
-func (w *fixture) openOffline(dir string) *OfflineLog {
+func (w *fixture) openOffline(dir string) *repair.OfflineLog {
 	w.t.Helper()
-	o, err := OpenOffline(w.fs, dir, w.offlineTopic())
+	o, err := repair.OpenOffline(w.fs, dir, w.offlineTopic())
 	w.ok(err)
 	return o
 }
@@ -59,7 +60,7 @@ func TestOfflineCompactionIsDurable(t *testing.T) {
 		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
 		end(w)
 		o := w.openOffline("/a/x-0")
-		if _, err := OpenOffline(w.fs, "/a/x-0", w.offlineTopic()); !errors.Is(err, vfs.ErrLocked) {
+		if _, err := repair.OpenOffline(w.fs, "/a/x-0", w.offlineTopic()); !errors.Is(err, vfs.ErrLocked) {
 			t.Errorf("%s: opened twice: %v", name, err)
 		}
 		sum, passes, err := o.Compact(t.Context(), w.now, w.cleanResources())
@@ -159,16 +160,16 @@ func TestOfflineToolsRejectUnusableLogs(t *testing.T) {
 	w.mustAppend("x", 0, 10, 3)
 	f := func(dir string, want error) {
 		t.Helper()
-		if _, err := OpenOffline(w.fs, dir, w.offlineTopic()); !errors.Is(err, want) {
+		if _, err := repair.OpenOffline(w.fs, dir, w.offlineTopic()); !errors.Is(err, want) {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}
 	f("/a/x-0", vfs.ErrLocked)
 	w.ok(w.disks[0].checkpoints.writeHighWatermarks())
 	w.kill()
-	f("/a", ErrNoLog)
+	f("/a", repair.ErrNoLog)
 	f("/a/x-1", fs.ErrNotExist)
-	f("/a/meta.properties", ErrNoLog)
+	f("/a/meta.properties", repair.ErrNoLog)
 	o := w.openOffline("/a/x-0")
 	tools := w.cleanResources()
 	tools.KeysRequired = true
@@ -261,7 +262,7 @@ func TestInterruptedReindexLeavesNoStaleRecoveryPoint(t *testing.T) {
 		crashed := errors.New("crashed")
 		left := n
 		clone := mem.KillClone()
-		o, err := OpenOffline(vfs.NewFaulty(clone, func(op vfs.Op) error {
+		o, err := repair.OpenOffline(vfs.NewFaulty(clone, func(op vfs.Op) error {
 			if op.Durable() {
 				left--
 			}

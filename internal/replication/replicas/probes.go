@@ -19,13 +19,13 @@ func (r *Replicas) Probes() []Probe {
 	steps := []Probe{
 		lockProbe("partitions", &r.mu),
 		lockProbe("moves", &r.moves),
-		lockProbe("cleaner", &r.cleaner.busy.mu),
+		lockProbe("cleaner", r.cleaner.Liveness()),
 	}
 	for _, d := range r.disks {
 		dir := d.dir.Path()
 		appends, flusher := d.io.Liveness()
 		steps = append(steps,
-			lockProbe("marks of "+dir, d.recoveryPoints.Liveness()), lockProbe("retention of "+dir, &d.retention.mu), lockProbe("appends of "+dir, appends),
+			lockProbe("marks of "+dir, d.recoveryPoints.Liveness()), lockProbe("retention of "+dir, d.retention.Liveness()), lockProbe("appends of "+dir, appends),
 			LoopProbe("keeper of "+dir, d.heartbeat), LoopProbe("flusher of "+dir, flusher))
 	}
 	return steps

@@ -3,12 +3,8 @@ package replicas
 import (
 	"errors"
 	"io/fs"
-	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/replication/repair"
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -21,30 +17,14 @@ func (d *disk) markBroken(p model.Partition, err error) {
 		return
 	}
 	// A replica is rebuilt only once per start, so that a lasting fault does not fill the disk with strays.
-	d.broken.update(p, func(due, known bool) bool { return due || !known })
+	d.broken.Update(p, func(due, known bool) bool { return due || !known })
 	d.owner.requestLogReport()
-}
-
-// needsRebuild reports whether a replica should be re-replicated from scratch after its repair failed with err. That is
-// the case if further repairs cannot succeed and another replica is in the ISR.
-func (r *Replicas) needsRebuild(x *replica, err error, failures int) bool {
-	t, isOther := r.image.Load().TopicByID(x.id), func(n model.NodeID) bool { return n != r.opts.Self }
-	if err == nil || isInterruption(err) || t == nil || !slices.ContainsFunc(t.Partitions[x.ID.Index].ISR, isOther) {
-		return false
-	}
-	// The other replicas have evicted the damaged records to remote storage. This replica would normally evict them too,
-	// but the damage can prevent that.
-	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(repair.DeletedError)) && failures > reportRepairAfter
-	_, dirErr := x.disk.dir.FS().Stat(x.Log().Dir())
-	// The repair itself may need an unreadable file, such as an index that it has to continue.
-	isBlocked := vfs.IsUnreadable(err) && failures > reportRepairAfter
-	return evicted || isBlocked || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
 }
 
 // rebuildFailed re-replicates the broken replicas for which mayStartEmpty is true.
 func (d *disk) rebuildFailed() error {
 	var errs []error
-	for p, due := range d.broken.snapshot() {
+	for p, due := range d.broken.Snapshot() {
 		if due {
 			errs = append(errs, d.rebuild(p))
 		}
@@ -59,13 +39,13 @@ func (d *disk) rebuild(p model.Partition) error {
 	image := r.image.Load()
 	x, t := r.lookupOpen(p), image.Topic(p.Topic)
 	if x == nil || t == nil || x.id != t.ID || x.disk != d || x.failure() == nil {
-		d.broken.delete(p) // The broken replica is gone.
+		d.broken.Delete(p) // The broken replica is gone.
 		return nil
 	}
 	if !r.mayStartEmpty(t.Partitions[p.Index]) {
 		return nil
 	}
-	d.broken.set(p, false)
+	d.broken.Set(p, false)
 	defer r.fetchers.Apply()
 	cause := x.failure()
 	if x.Partition != nil {

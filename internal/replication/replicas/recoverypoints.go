@@ -54,9 +54,9 @@ func (d *disk) advanceRecoveryRound() error {
 	}
 	err := d.io.AdvanceRound()
 	if d.io.IsInRound() {
-		d.wakeMaintenance()
+		d.WakeMaintenance()
 	} else { // The round may have left logs out, whose appends do not call LogGrew again until they get a recovery point.
-		d.eachGrown(d.retention.schedule)
+		d.eachGrown(d.retention.Schedule)
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/model"
@@ -18,7 +19,7 @@ const strayWorkers = 16
 type releases struct {
 	// done has a channel for each partition, which is closed once its directory is renamed. Batches end in order, and last
 	// is the channel of the latest.
-	done lockedMap[lockorder.Disk, model.Partition, chan struct{}]
+	done locked.Map[lockorder.Disk, model.Partition, chan struct{}]
 	last chan struct{}
 }
 
@@ -42,7 +43,7 @@ func (d *disk) release(removed []removedReplica) {
 	previous, done := d.releases.last, make(chan struct{})
 	d.releases.last = done
 	for _, x := range removed {
-		d.releases.done.set(x.partition, done)
+		d.releases.done.Set(x.partition, done)
 	}
 	go func() {
 		defer close(done)
@@ -59,14 +60,14 @@ func (d *disk) release(removed []removedReplica) {
 				d.owner.strays.TopicDeleted(x.id, p.Index)
 			}
 		})
-		d.releases.done.deleteFunc(func(_ model.Partition, batch chan struct{}) bool { return batch == done })
+		d.releases.done.DeleteFunc(func(_ model.Partition, batch chan struct{}) bool { return batch == done })
 	}()
 }
 
 // awaitRelease waits until a partition's former replica, if any, is a stray log. The caller holds changing.
 func (r *Replicas) awaitRelease(p model.Partition) {
 	for _, d := range r.disks {
-		if done := d.releases.done.get(p); done != nil {
+		if done := d.releases.done.Get(p); done != nil {
 			<-done
 		}
 	}

@@ -15,11 +15,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
+	"github.com/barnabas-log/barnabas/internal/replication/cleaner"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -98,10 +101,10 @@ type Replicas struct {
 	tasks      taskRunner
 	tiering    *tiering.Manager // Nil without remote storage.
 
-	cleaner  *cleaner
-	scrubber scrubber
+	cleaner  *cleaner.Cleaner
+	scrubber *repair.Scrubber
 
-	undeleted lockedMap[lockorder.Disk, model.Partition, Undeleted]
+	undeleted locked.Map[lockorder.Disk, model.Partition, Undeleted]
 
 	// changing is held while creating, opening, moving or removing partitions.
 	changing lockorder.Mutex[lockorder.PartitionChanges]
@@ -144,8 +147,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.initReplication()
 	r.tasks.wake = wake.NewSignal()
 	r.initTiering()
-	r.cleaner = newCleaner(r)
-	r.scrubber.init(r)
+	r.cleaner = r.newCleaner()
 	r.moves.limiter.Rate = r.moveRate
 	for i, device := range r.newDevices(o.Dirs) {
 		k, err := openDisk(r, o.Dirs[i], device)
@@ -154,6 +156,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 		}
 		r.disks = append(r.disks, k)
 	}
+	r.scrubber = r.newScrubber()
 	if err := r.load(image); err != nil {
 		r.Abandon()
 		return nil, fmt.Errorf("replicas: %w", err)
@@ -232,7 +235,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 // AllCreated reports whether all partitions that the published images assign to this node have been created. Failed
 // disks are ignored.
 func (r *Replicas) AllCreated() bool {
-	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.failure() == nil && d.uncreated.len() > 0 })
+	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.failure() == nil && d.uncreated.Len() > 0 })
 }
 
 // assignedPartitions returns the partitions that the image assigns to this node.
@@ -530,11 +533,11 @@ func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id 
 // creationFailed records a partition whose directory could not be created. It is retried at the next startup, or once
 // space or file descriptors are available.
 func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, err error) {
-	d.uncreated.set(p, true)
+	d.uncreated.Set(p, true)
 	r.markOffline(d, p, id, err)
 	r.wakeDirReporter()
 	if datadir.IsShortage(err) {
-		d.retryable.set(p, false)
+		d.retryable.Set(p, false)
 	}
 }
 
@@ -562,7 +565,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		options.Log = withAssignment(options.Log, t.Partitions[p.Index])
 	}
 	var x *partition.Partition
-	options.Crashed = found && !d.recovery.Clean && d.adopted.get(p) == nil
+	options.Crashed = found && !d.recovery.Clean && d.adopted.Get(p) == nil
 	if found {
 		options.HighWatermark = options.Log.HighWatermark
 		options.Log = d.journalRestore.withEntries(options.Log, datadir.JournalKey{Partition: p, TopicID: id})
@@ -574,18 +577,18 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	if err != nil {
 		r.markOffline(d, p, id, err)
 		if datadir.IsShortage(err) {
-			d.retryable.set(p, found)
+			d.retryable.Set(p, found)
 		}
 		return
 	}
 	d.dropStaleRemote(x)
-	d.uncreated.delete(p)
+	d.uncreated.Delete(p)
 	d.partitionCount.Add(1)
 	y := &replica{Partition: x, id: id, disk: d}
 	y.ioState.NoteRecoveryPoint(r.opts.Now())
 	r.put(p, y)
-	d.retention.schedule(x)
-	d.trimmer.segmentRolled(p) // The partition may have segments that the trimmer can delete.
+	d.retention.Schedule(x)
+	d.trimmer.SegmentRolled(p) // The partition may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
 		r.logLoss(y, t.Partitions[p.Index])
 		r.supersedeStrays(y, t.Partitions[p.Index])
@@ -601,7 +604,7 @@ func (r *Replicas) removeTopic(t *metadata.Topic, isKept bool) {
 		p := model.Partition{Topic: t.Name, Index: int32(i)}
 		r.awaitRelease(p)
 		r.strays.TopicDeleted(t.ID, p.Index)
-		r.undeleted.delete(p)
+		r.undeleted.Delete(p)
 		if x := r.removeReplica(p, t.ID); x != nil && isKept {
 			kept = append(kept, removedReplica{p, x})
 		} else if x != nil {
@@ -628,7 +631,7 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) *replic
 	if x.disk == nil {
 		return nil
 	}
-	x.disk.uncreated.delete(p)
+	x.disk.uncreated.Delete(p)
 	r.stopReplication(p, x)
 	return x
 }
@@ -653,16 +656,16 @@ func (r *Replicas) Run(ctx context.Context) {
 	for _, d := range r.disks {
 		all.Go(func() { d.io.Run(ctx) })
 		all.Go(func() { d.runMaintenance(ctx) })
-		all.Go(func() { d.trimmer.run(ctx) })
+		all.Go(func() { d.trimmer.Run(ctx) })
 	}
 	all.Go(r.openAllDeferred)
 	all.Go(func() { r.limitProducers(ctx) })
 	all.Go(func() { r.runDirReporter(ctx) })
 	all.Go(func() { r.runAppliedWriter(ctx) })
 	all.Go(func() { r.strays.Run(ctx, r.reviewWaitingTargets) })
-	all.Go(func() { r.cleaner.run(ctx) })
-	all.Go(func() { r.scrubber.scrubPeriodically(ctx) })
-	all.Go(func() { r.scrubber.repairPending(ctx) })
+	all.Go(func() { r.cleaner.Run(ctx) })
+	all.Go(func() { r.scrubber.ScrubPeriodically(ctx) })
+	all.Go(func() { r.scrubber.RepairPending(ctx) })
 	if len(r.disks) > 1 {
 		for range max(1, r.config.Load().Disks.MoveThreads) {
 			all.Go(func() { r.runMover(ctx) })

@@ -360,7 +360,7 @@ func TestFullDiskRejectsAppendsButServesReads(t *testing.T) {
 		t.Errorf("logged %q", logged.String())
 	}
 	w.remove("big")
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	w.ok(w.disks[0].recoverFromFullDisk())
 	w.mustAppend("small", 0, 1000, 10)
 	w.flush()
@@ -379,12 +379,12 @@ func TestRetentionDeletesSegmentsBySizeAndTime(t *testing.T) {
 	for _, topic := range []string{"bytes", "time"} {
 		w.mustAppend(topic, 0, 500_000, 10)
 	}
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if p := w.mustPartition("bytes", 0); p.Log().Start() != 0 {
 		t.Error("uncommitted records were deleted")
 	}
 	w.flush()
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if l := w.mustPartition("bytes", 0).Log(); l.Start() == 0 || l.Size() < 2_000_000 || l.Size() > 3_100_000 {
 		t.Errorf("retention.bytes: start %d, %d bytes", l.Start(), l.Size())
 	}
@@ -392,20 +392,20 @@ func TestRetentionDeletesSegmentsBySizeAndTime(t *testing.T) {
 		t.Errorf("retention.ms: start %d", l.Start())
 	}
 	w.now = w.now.Add(2 * time.Hour)
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if l := w.mustPartition("time", 0).Log(); l.Start() != 10 || l.End() != 10 || l.Size() != 0 {
 		t.Errorf("retention.ms: [%d,%d) %d bytes", l.Start(), l.End(), l.Size())
 	}
 	deleted := func() bool {
 		return slices.ContainsFunc(w.files("/a/time-0"), func(n string) bool { return strings.HasSuffix(n, ".deleted") })
 	}
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	if !deleted() {
 		t.Error("freed before file.delete.delay.ms")
 	}
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].retention.remove())
-	if deleted() || w.disks[0].retention.deleting.len() != 0 {
+	w.ok(w.disks[0].retention.Remove())
+	if _, removals := w.disks[0].retention.Pending(); deleted() || removals != 0 {
 		t.Error("not freed after file.delete.delay.ms")
 	}
 	w.mustAppend("time", 0, 100, 1)
@@ -452,7 +452,7 @@ func TestDeletedTopicIsRenamedThenRemoved(t *testing.T) {
 	w.kill()
 	w.start() // Directories renamed to -delete before a restart are removed too.
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].retention.remove())
+	w.ok(w.disks[0].retention.Remove())
 	if live, gone := count(); live != 2 || gone != 0 {
 		t.Error(live, gone)
 	}

@@ -48,7 +48,7 @@ func (h fetcherHost) RequestVerification(ctx context.Context, broker model.NodeI
 	_, _ = h.peers().Fetch(ctx, broker, topic, index, from, int32(h.config.Load().Cluster.Fetch.MaxBytes))
 }
 
-func (h fetcherHost) ReplicaDiscarded() { h.scrubber.stats.Rebuilt.Add(1) }
+func (h fetcherHost) ReplicaDiscarded() { h.scrubber.Stats().Rebuilt.Add(1) }
 
 func (r *Replicas) peers() repair.Peers {
 	return repair.Peers{Send: r.opts.SendBulk, Config: r.config.Load}

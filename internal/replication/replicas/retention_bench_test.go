@@ -45,7 +45,7 @@ func benchRetention(b *testing.B, written bool, options []string) {
 	d := w.disks[0]
 	began := time.Now()
 	w.checkAll(b)
-	first, deleted := time.Since(began), d.retention.deleted.segments.Load()
+	first, deleted := time.Since(began), d.retention.Deleted().Segments.Load()
 	b.ResetTimer()
 	const checks = 2 * 12
 	took := time.Duration(0)
@@ -53,7 +53,7 @@ func benchRetention(b *testing.B, written bool, options []string) {
 		for range checks {
 			w.now = w.now.Add(5 * time.Minute)
 			if written {
-				w.each(func(x *replica) { d.retention.schedule(x.Partition) })
+				w.each(func(x *replica) { d.retention.Schedule(x.Partition) })
 			}
 			began := time.Now()
 			w.checkAll(b)
@@ -62,7 +62,7 @@ func benchRetention(b *testing.B, written bool, options []string) {
 	}
 	b.ReportMetric(100*took.Hours()/2/float64(b.N), "core-%")
 	b.ReportMetric(float64(first.Microseconds())/1000, "first-ms")
-	b.ReportMetric(float64(d.retention.deleted.segments.Load()-deleted)/float64(b.N), "deleted")
+	b.ReportMetric(float64(d.retention.Deleted().Segments.Load()-deleted)/float64(b.N), "deleted")
 	if t.Failed() {
 		b.Fatal("the fixture failed")
 	}
@@ -70,12 +70,12 @@ func benchRetention(b *testing.B, written bool, options []string) {
 
 // checkAll runs the periodic retention check and the trimmer.
 func (w *fixture) checkAll(b *testing.B) {
-	for d, more := w.disks[0], true; more; more = d.retention.continueNow.Swap(false) {
-		if err := d.retention.check(); err != nil {
+	for d, more := w.disks[0], true; more; more = d.retention.TakeUnfinished() {
+		if err := d.retention.Check(); err != nil {
 			b.Fatal(err)
 		}
-		d.trimmer.enforceLimit(b.Context())
-		if err := d.retention.remove(); err != nil {
+		d.trimmer.EnforceLimit(b.Context())
+		if err := d.retention.Remove(); err != nil {
 			b.Fatal(err)
 		}
 	}

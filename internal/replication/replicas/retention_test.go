@@ -22,7 +22,7 @@ func TestFutureTimestampThatStopsRetentionIsLogged(t *testing.T) {
 		w.appendAt("microseconds", i, 10, time.UnixMilli(w.now.UnixMicro()))
 	}
 	w.flush()
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	if log := logged.String(); strings.Count(log, "future timestamps") != 1 || !strings.Contains(log, `deletes nothing" topic=microseconds`) {
 		t.Errorf("want one warning that names the topic:\n%s", log)
 	}
@@ -48,7 +48,7 @@ func TestRetentionOnAFullDisk(t *testing.T) {
 		w.ok(err)
 		mem.SetCapacity(u.Used)
 		w.now = w.now.AddDate(1, 0, 0)
-		if err := w.disks[0].retention.check(); log.Start() != want {
+		if err := w.disks[0].retention.Check(); log.Start() != want {
 			t.Errorf("reserve %t: log start offset %d, want %d: %v", hasReserve, log.Start(), want, err)
 		}
 		mem.SetCapacity(0)

@@ -102,13 +102,12 @@ func TestScrubberResumesAfterRestart(t *testing.T) {
 		w.flush()
 		for lives := 1; ; lives++ {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-			progress := loadScrubProgress(w.disks)
-			finished := w.scrubber.scrubAll(ctx, progress)
+			w.scrubber.ScrubOnce(ctx)
+			finished := w.ScrubStats().Passes.Load() > 0
 			if cancel(); finished != (lives*5*60*bytesPerSecond > total*5/4) {
 				t.Fatalf("finished: %v after %d starts", finished, lives)
 			}
 			if finished {
-				progress.finish()
 				break
 			}
 			w.kill()
@@ -116,7 +115,7 @@ func TestScrubberResumesAfterRestart(t *testing.T) {
 			mem = w.fs.(*vfs.Mem)
 			w.start()
 		}
-		if loadScrubProgress(w.disks).resumed {
+		if !w.scrubber.ScrubOnce(t.Context()) {
 			t.Error("the next pass would skip what this one has read")
 		}
 	})

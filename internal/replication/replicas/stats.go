@@ -98,9 +98,9 @@ func (r *Replicas) DirStats() []DirStats {
 	for _, d := range r.disks {
 		all = append(all, DirStats{
 			Path: d.dir.Path(), Partitions: d.partitionCount.Load(), Moving: int64(len(r.movesTo(d))), StrayBytes: d.owner.strays.UnexplainedBytes(d),
-			DeletedSegments: uint64(d.retention.deleted.segments.Load()), DeletedBytes: uint64(d.retention.deleted.bytes.Load()),
-			Percent: d.trimmer.percent.Load(), PercentStuck: d.trimmer.stuck.Load(),
-			PercentSegments: uint64(d.trimmer.dropped.segments.Load()), PercentBytes: uint64(d.trimmer.dropped.bytes.Load()),
+			DeletedSegments: uint64(d.retention.Deleted().Segments.Load()), DeletedBytes: uint64(d.retention.Deleted().Bytes.Load()),
+			Percent: d.trimmer.Percent(), PercentStuck: d.trimmer.IsStuck(),
+			PercentSegments: uint64(d.trimmer.Dropped().Segments.Load()), PercentBytes: uint64(d.trimmer.Dropped().Bytes.Load()),
 		})
 	}
 	return all

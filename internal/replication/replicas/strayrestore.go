@@ -168,7 +168,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	if err != nil {
 		return err
 	}
-	c.mark, err = checkpoint(x)
+	c.mark, err = x.TakeRecoveryPoint()
 	c.mayLackRecords = x.Log().Lost() || x.Log().Doubt() != "" || x.End() < c.stored.HighWatermark
 	return errors.Join(err, x.Close())
 }

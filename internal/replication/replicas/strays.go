@@ -22,7 +22,7 @@ func (r *Replicas) KeptStrays() []strays.Report { return r.strays.Reports() }
 func (d *disk) Data() *datadir.Dir { return d.dir }
 
 // RemoveLater implements [strays.Dir].
-func (d *disk) RemoveLater(name string) { d.retention.removeLater(name) }
+func (d *disk) RemoveLater(name string) { d.retention.RemoveLater(name) }
 
 // makeStray closes a replica on which all work has stopped, and renames its directory to -stray.
 func (d *disk) makeStray(p model.Partition, x *replica) (name string, err error) {

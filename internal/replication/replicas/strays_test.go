@@ -79,7 +79,7 @@ func (w *fixture) wantKept(want ...string) {
 	w.t.Helper()
 	w.now = w.now.Add(time.Minute)
 	w.strays.Review(w.t.Context())
-	w.ok(w.disks[0].retention.removeNow(true))
+	w.ok(w.disks[0].retention.RemoveNow(true))
 	var reasons []string
 	var bytes int64
 	for _, s := range w.KeptStrays() {

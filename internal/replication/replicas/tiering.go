@@ -58,7 +58,7 @@ func (d *disk) dropStaleRemote(p *partition.Partition) {
 // configureTiering applies a change of a topic's storage id to a replica whose assignment is p.
 func (r *Replicas) configureTiering(x *replica, p *metadata.Partition) {
 	x.disk.dropStaleRemote(x.Partition)
-	x.disk.trimmer.segmentRolled(x.ID)
+	x.disk.trimmer.SegmentRolled(x.ID)
 	if x.AwaitsRemote() {
 		r.assign(x, p)
 	}
@@ -87,16 +87,16 @@ func (h tieringHost) RecordUpload(p *partition.Partition, store func() error) er
 	before := p.Log().Remote().End
 	err := x.disk.dir.WithReserve(store)
 	if p.Log().Remote().End > before {
-		x.disk.retention.schedule(p)
-		x.disk.trimmer.segmentRolled(p.ID)
-		x.disk.trimmer.wake.Wake()
+		x.disk.retention.Schedule(p)
+		x.disk.trimmer.SegmentRolled(p.ID)
+		x.disk.trimmer.Wake()
 	}
 	return err
 }
 
 func (h tieringHost) EvictionConfirmed(p *partition.Partition) {
 	if x := h.replicaOf(p); x != nil {
-		x.disk.trimmer.wake.Wake()
+		x.disk.trimmer.Wake()
 	}
 }
 

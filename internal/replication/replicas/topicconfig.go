@@ -20,9 +20,9 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 	defer r.fetchers.Apply()
 	before := r.config.Swap(b)
 	for _, d := range r.disks {
-		d.trimmer.reconfigure(b)
+		d.trimmer.Reconfigure(b)
 	}
-	r.cleaner.reconfigure()
+	r.cleaner.Reconfigure()
 	image := r.image.Load()
 	r.configureAll(image)
 	if before.Cluster.Fetch.Fetchers != b.Cluster.Fetch.Fetchers {
@@ -148,12 +148,12 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 				r.configureTiering(x, t.Partitions[i])
 			}
 			if !cfg.Compact {
-				r.cleaner.stop(x.Partition) // The topic is not compacted, so a running pass must not remove any more records.
+				r.cleaner.Stop(x.Partition) // The topic is not compacted, so a running pass must not remove any more records.
 			}
 			x.SetProducerExpiry(r.config.Load().ProducerExpiration)
 			x.SetUnverified(!r.config.Load().Coordinators.Txn.Verify)
-			x.disk.retention.schedule(x.Partition)
-			r.cleaner.retry(x.Partition)
+			x.disk.retention.Schedule(x.Partition)
+			r.cleaner.Retry(x.Partition)
 		}
 	}
 }

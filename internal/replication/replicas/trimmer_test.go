@@ -12,7 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -34,7 +36,7 @@ func trimmerFixture(t *testing.T, percent int, paths ...string) (*fixture, map[s
 
 func (w *fixture) runTrimmers() {
 	for _, d := range w.disks {
-		d.trimmer.enforceLimit(w.t.Context())
+		d.trimmer.EnforceLimit(w.t.Context())
 	}
 }
 
@@ -92,7 +94,7 @@ func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 	}
 	w.mustAppend("x", 1, 10, 1) // Appends still work.
 	d := w.disks[0]
-	if n := d.trimmer.dropped.segments.Load(); n != 7 {
+	if n := d.trimmer.Dropped().Segments.Load(); n != 7 {
 		t.Errorf("%d segments counted", n)
 	}
 	w.flush()
@@ -163,7 +165,7 @@ func TestTrimmerCountsAppendInProgressOnce(t *testing.T) {
 		w.mustAppend("x", 0, 90_000, 1)
 	}
 	w.flush()
-	w.disks[0].trimmer.beginAppend(w.mustPartition("x", 0).Config(), 90_000)
+	w.disks[0].trimmer.BeginAppend(w.mustPartition("x", 0).Config(), 90_000)
 	u, err := mems["/a"].DiskUsage("/")
 	w.ok(err)
 	mems["/a"].SetCapacity(2 * (u.Used - 45_000))
@@ -208,7 +210,7 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 	f(0, 1, 0)
 	over(10_000)
 	f(0, 1, 1)
-	if w.disks[0].trimmer.stuck.Load() {
+	if w.disks[0].trimmer.IsStuck() {
 		t.Error("stuck")
 	}
 	over(600_000)
@@ -218,12 +220,12 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 			t.Errorf("%s starts at %d", topic, got)
 		}
 	}
-	if !w.disks[0].trimmer.stuck.Load() || w.disks[0].trimmer.headroom() != trimRetryBytes {
+	if !w.disks[0].trimmer.IsStuck() || w.disks[0].trimmer.Headroom() != retention.TrimRetryBytes {
 		t.Error("not stuck")
 	}
 	mems["/a"].SetCapacity(1 << 40)
 	w.runTrimmers()
-	if w.disks[0].trimmer.stuck.Load() {
+	if w.disks[0].trimmer.IsStuck() {
 		t.Error("stuck for ever")
 	}
 }
@@ -241,7 +243,7 @@ func TestTrimmerRemovesDeletedFilesFirst(t *testing.T) {
 		w.mustAppend("retained", 0, 90_000, 1)
 	}
 	w.flush()
-	w.ok(w.disks[0].retention.check())
+	w.ok(w.disks[0].retention.Check())
 	w.remove("gone")
 	u, err := mems["/a"].DiskUsage("/")
 	w.ok(err)
@@ -271,17 +273,17 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 	w.ok(err)
 	// The in-memory file system frees a removed file at once, whereas a real disk keeps it while it is being read. Set
 	// the limit as it would be on a real disk.
-	w.disks[0].trimmer.percent.Store(50)
+	w.disks[0].trimmer.Reconfigure(&config.Broker{Disks: config.Disks{RetentionPercent: 50}})
 	mems["/a"].SetCapacity(2 * (u.Used - 10_000))
 	w.runTrimmers()
 	l := w.mustPartition("x", 0).Log()
-	if l.Start() != 1 || l.HeldBytes(w.now.Add(-heldFileGrace)) == 0 {
-		t.Fatalf("start %d, held %d", l.Start(), l.HeldBytes(w.now.Add(-heldFileGrace)))
+	if l.Start() != 1 || l.HeldBytes(w.now.Add(-retention.HeldFileGrace)) == 0 {
+		t.Fatalf("start %d, held %d", l.Start(), l.HeldBytes(w.now.Add(-retention.HeldFileGrace)))
 	}
-	over, err := w.disks[0].trimmer.excessBytes()
+	over, err := w.disks[0].trimmer.ExcessBytes()
 	w.ok(err)
-	w.now = w.now.Add(heldFileGrace + time.Second)
-	later, err := w.disks[0].trimmer.excessBytes()
+	w.now = w.now.Add(retention.HeldFileGrace + time.Second)
+	later, err := w.disks[0].trimmer.ExcessBytes()
 	w.ok(err)
 	if held := later - over; held != int64(r.View.Size()) {
 		t.Errorf("counted as free: %d, then nothing; the reader has %d", held, r.View.Size())
@@ -326,7 +328,7 @@ func TestTrimmerKeepsUncommittedRecords(t *testing.T) {
 		w.ok(err)
 		mems["/a"].SetCapacity(2 * (u.Used - 150_000))
 		go func() {
-			time.Sleep(5 * syncWaitInterval)
+			time.Sleep(50 * time.Millisecond)
 			if got := w.logStarts("x")[0]; got != 0 {
 				t.Errorf("uncommitted records deleted up to %d", got)
 			}
@@ -382,7 +384,7 @@ func TestProducerWaitsForTrimmer(t *testing.T) {
 		if over := most - capacity/2; over > 2*200_000 || over < 0 {
 			t.Errorf("%d bytes above the limit at most, two segments are %d", over, 2*200_000)
 		}
-		if n := w.disks[0].trimmer.dropped.segments.Load(); n < 100 {
+		if n := w.disks[0].trimmer.Dropped().Segments.Load(); n < 100 {
 			t.Errorf("only %d segments were deleted", n)
 		}
 	})

@@ -116,7 +116,7 @@ func (r *Replicas) finishAdoption(image *metadata.Image, a *adoption) {
 	default:
 		d, cleanedTo := c.disk, c.stored.Log.CleanedTo
 		d.FailUnlessTransient("restore", d.dir.ClearStrayCheckpoint(p))
-		d.adopted.set(p, c)
+		d.adopted.Set(p, c)
 		r.open(image, d, p, a.topic.ID, true)
 		if x := r.lookupOpen(p); x.err == nil && cleanedTo > 0 {
 			d.FailUnlessTransient("checkpoint", d.setCleanedOffset(x.Partition, cleanedTo))
@@ -125,7 +125,7 @@ func (r *Replicas) finishAdoption(image *metadata.Image, a *adoption) {
 	// With several replicas, the election finds out whether the partition has lost records.
 	if r.isOnlyReplica(a.topic.Partitions[p.Index]) && (c == nil || c.mayLackRecords) {
 		r.opts.Log.Error("the only replica of an undeleted partition is missing or damaged", "topic", p.Topic, "partition", p.Index)
-		r.undeleted.update(p, func(was Undeleted, _ bool) Undeleted { return Undeleted{true, was.AbortedTransactions} })
+		r.undeleted.Update(p, func(was Undeleted, _ bool) Undeleted { return Undeleted{true, was.AbortedTransactions} })
 	}
 }
 
@@ -143,7 +143,7 @@ func (r *Replicas) abortInterruptedTransactions(x *replica) {
 	if n, _ := x.AbortTransactionsUpTo(origin.LastEpoch, epoch, r.opts.Now()); n > 0 {
 		r.opts.Log.Warn("aborted transactions that were open when the topic was deleted; they may have committed in other partitions",
 			"topic", x.ID.Topic, "partition", x.ID.Index, "transactions", n)
-		r.undeleted.update(x.ID, func(was Undeleted, _ bool) Undeleted { return Undeleted{was.LostRecords, was.AbortedTransactions + n} })
+		r.undeleted.Update(x.ID, func(was Undeleted, _ bool) Undeleted { return Undeleted{was.LostRecords, was.AbortedTransactions + n} })
 	}
 }
 
@@ -164,12 +164,12 @@ func (r *Replicas) Undeleted(topic model.TopicID, p model.Partition) (_ Undelete
 		_, leader := x.Epoch()
 		leads = leader == r.opts.Self
 	}
-	return r.undeleted.get(p), leads
+	return r.undeleted.Get(p), leads
 }
 
 // KeptLog returns the size of this node's log of a kept topic's partition, and whether it has one.
 func (r *Replicas) KeptLog(topic model.TopicID, p model.Partition) (bytes int64, ok bool) {
-	isReleasing := slices.ContainsFunc(r.disks, func(d *disk) bool { return d.releases.done.get(p) != nil })
+	isReleasing := slices.ContainsFunc(r.disks, func(d *disk) bool { return d.releases.done.Get(p) != nil })
 	bytes, ok = r.strays.Held(topic, p.Index)
 	return bytes, ok || isReleasing
 }
@@ -205,7 +205,7 @@ func (d *disk) GiveWay(bytes int64) (erased bool) {
 		}
 		if freed := d.owner.strays.GiveWay(o, bytes); freed > 0 {
 			bytes, erased = bytes-freed, true
-			o.FailUnlessTransient("remove", o.retention.removeNow(true))
+			o.FailUnlessTransient("remove", o.retention.RemoveNow(true))
 		}
 	}
 	return erased

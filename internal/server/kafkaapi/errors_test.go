@@ -27,13 +27,11 @@ func TestErrorMapIsComplete(t *testing.T) {
 		"commitlog.ErrOtherEpoch":           "met by repairs",
 		"commitlog.ErrNotSealed":            "met by repairs",
 		"commitlog.ErrNoReplica":            "met by repairs",
-		"replicas.ErrBadBackup":             "met by commands on a broker that is stopped",
 		"commitlog.ErrNotNext":              "followers append with offsets, clients without",
 		"commitlog.ErrNoSpace":              "met by the cleaner",
 		"commitlog.ErrLoading":              "becomes ReadResult.Loading",
 		"commitlog.ErrNoKey":                "met by the cleaner",
 		"commitlog.ErrChanged":              "met by the cleaner",
-		"replicas.ErrNoLog":                 "met by commands on a broker that is stopped",
 		"quorum.ErrMajoritySurvives":        "met by commands on a broker that is stopped",
 	}
 	source, err := os.ReadFile("errors.go")

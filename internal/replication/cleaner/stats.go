@@ -1,14 +1,16 @@
-package replicas
+package cleaner
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/replication/background"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 )
 
-// CleanerStats are the log cleaner's metrics.
-type CleanerStats struct {
+// Stats are the log cleaner's metrics.
+type Stats struct {
 	// Passes counts successful passes and Failed unsuccessful ones. Interrupted passes count as neither.
 	Passes, Failed atomic.Uint64
 	// BytesRead includes both building the offset map and rewriting. BytesWritten is the output, and BytesFreed is
@@ -31,15 +33,12 @@ type CleanerStats struct {
 	LastScanNanos atomic.Int64
 }
 
-// CleanerStats returns the counters of compaction.
-func (r *Replicas) CleanerStats() *CleanerStats { return &r.cleaner.stats }
-
-func (s *CleanerStats) recordPass(done commitlog.CleanResult, err error, took time.Duration) {
+func (s *Stats) recordPass(done commitlog.CleanResult, err error, took time.Duration) {
 	switch {
 	case err == nil:
 		s.Passes.Add(1)
 		s.MapPercent.Store(int64(100 * done.MapUse))
-	case !isInterruption(err):
+	case !background.IsInterruption(err):
 		s.Failed.Add(1)
 	}
 	s.BytesRead.Add(uint64(done.BytesIndexed + done.BytesRead))
@@ -50,8 +49,14 @@ func (s *CleanerStats) recordPass(done commitlog.CleanResult, err error, took ti
 	s.Nanos.Add(uint64(took))
 }
 
-func (s *CleanerStats) recordScan(now time.Time, ratio float64, delay time.Duration) {
+func (s *Stats) recordScan(now time.Time, ratio float64, delay time.Duration) {
 	s.LastScanNanos.Store(now.UnixNano())
 	s.DirtyPercent.Store(int64(100 * ratio))
 	s.DelayMillis.Store(delay.Milliseconds())
 }
+
+// Stats returns the counters of compaction.
+func (c *Cleaner) Stats() *Stats { return &c.stats }
+
+// Liveness returns a lock that is never held during I/O.
+func (c *Cleaner) Liveness() sync.Locker { return c.busy.Liveness() }

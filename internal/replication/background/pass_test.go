@@ -1,4 +1,4 @@
-package replicas
+package background
 
 import (
 	"testing"
@@ -15,14 +15,14 @@ func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
 		var policy iosched.Policy
 		required := int64(5000)
 		pause := func(worked time.Duration, debt iosched.Debt) time.Duration { return policy.Pause(worked, debt) }
-		limiter := &ratelimit.Limiter{Rate: func() int64 { return 1e12 }, Burst: maxBurst}
-		p := backgroundPass{limiter: limiter, pause: pause, required: func() int64 { return required }}
+		limiter := &ratelimit.Limiter{Rate: func() int64 { return 1e12 }, Burst: MaxBurst}
+		p := Pass{Limiter: limiter, Pause: pause, Required: func() int64 { return required }}
 		expect := func(what string, work, want time.Duration) {
 			t.Helper()
 			began := time.Now()
 			for range 10 {
 				time.Sleep(work)
-				if err := p.pace(t.Context(), 1000); err != nil {
+				if err := p.Pace(t.Context(), 1000); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -30,7 +30,7 @@ func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
 				t.Errorf("%s: ten pieces took %v, want %v", what, got, want)
 			}
 		}
-		p.begin()
+		p.Begin()
 		expect("alone", ms, 10*ms)
 		policy.Advance(time.Now(), time.Now())
 		expect("beside producers", ms, 40*ms)
@@ -38,7 +38,7 @@ func TestBackgroundPassYieldsToProducersWithoutFsync(t *testing.T) {
 		required += 8500
 		expect("behind the producers for eight pieces", ms, 16*ms)
 		required += 1e6
-		p.begin()
+		p.Begin()
 		expect("in a new pass", ms, 40*ms)
 	})
 }

@@ -1,13 +1,16 @@
-package replicas
+package repair
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/replication/background"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -19,16 +22,16 @@ const (
 	reportRepairAfter = 5
 )
 
-// verifyAndRepair scrubs the suspect segments of a partition and repairs its damage. It
+// VerifyAndRepair scrubs the suspect segments of a partition and repairs its damage. It
 // reports false if it has to be called again.
-func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failures int) (done bool) {
-	x := s.owner.lookup(p)
+func (s *Scrubber) VerifyAndRepair(ctx context.Context, p model.Partition, failures int) (done bool) {
+	x := s.opts.Lookup(p)
 	s.forgetReplaced(p, x)
-	if x == nil || x.failure() != nil {
+	if x == nil || x.Err() != nil {
 		return true
 	}
 	// Files also go missing or become unreadable when the whole disk does. A scrub would try each of their pages.
-	if x.disk.probe(); x.disk.failure() != nil {
+	if x.Host.ProbeDir(); x.Dir.Failure() != nil {
 		return true
 	}
 	var err error
@@ -50,11 +53,11 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	}
 	if logErr := x.Log().Err(); errors.Is(logErr, commitlog.ErrOffline) {
 		x.Fail(logErr)
-	} else if s.owner.needsRebuild(x, err, failures) {
+	} else if s.needsRebuild(x, err, failures) {
 		x.Fail(err)
 	}
 	if failures == reportRepairAfter && ctx.Err() == nil && !errors.Is(err, commitlog.ErrNoReplica) {
-		s.owner.opts.Log.Error("cannot repair damaged log yet, retrying", "topic", p.Topic, "partition", p.Index, "err", err,
+		s.opts.Log.Error("cannot repair damaged log yet, retrying", "topic", p.Topic, "partition", p.Index, "err", err,
 			"action", "start the other replicas; if none has the records, "+manualRepair(x))
 	}
 	return false
@@ -62,33 +65,33 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 
 // resume is called when a replica has no known damage left. If the replica was waiting for the repair, it may now lead.
 // resume reports false if rebuilding the producer state found more damage.
-func (s *scrubber) resume(x *replica) bool {
+func (s *Scrubber) resume(x *Replica) bool {
 	switch repaired, err := x.Repaired(); {
 	case err != nil:
 		x.Fail(err)
 	case repaired:
-		s.owner.reassign(x.Partition)
+		x.Host.Reassign()
 	}
 	return len(x.Log().Damaged()) == 0
 }
 
 // forgetReplaced drops the recorded damage of earlier replicas of partition p. x is the current replica, or nil.
-func (s *scrubber) forgetReplaced(p model.Partition, x *replica) {
-	s.damaged.deleteFunc(func(old *partition.Partition, _ []commitlog.DamagedRange) bool {
+func (s *Scrubber) forgetReplaced(p model.Partition, x *Replica) {
+	s.damaged.DeleteFunc(func(old *partition.Partition, _ []commitlog.DamagedRange) bool {
 		return old.ID == p && (x == nil || x.Partition != old)
 	})
 }
 
 // report publishes the current damage of a replica and logs what has changed.
-func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
-	known := s.damaged.get(x.Partition)
-	if s.damaged.set(x.Partition, damage); len(damage) == 0 {
-		s.damaged.delete(x.Partition)
+func (s *Scrubber) report(x *Replica, damage []commitlog.DamagedRange) {
+	known := s.damaged.Get(x.Partition)
+	if s.damaged.Set(x.Partition, damage); len(damage) == 0 {
+		s.damaged.Delete(x.Partition)
 	}
-	log := s.owner.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
+	log := s.opts.Log.With("topic", x.ID.Topic, "partition", x.ID.Index)
 	if len(damage) == 0 && len(known) > 0 {
 		s.stats.Repaired.Add(1)
-		s.owner.cleaner.retry(x.Partition)
+		s.opts.Cleaner.Retry(x.Partition)
 		log.Info("damaged log repaired")
 	}
 	for _, d := range damage {
@@ -100,7 +103,7 @@ func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
 			log.Warn("damaged segment files, rewriting the segment; no record is affected", "dir", x.Log().Dir(), "segment", d.File(), "err", d.Err)
 		} else {
 			action := "none, the records are restored from another replica"
-			if len(s.owner.otherReplicas(x)) == 0 {
+			if len(s.otherReplicas(x)) == 0 {
 				action = "there is no other replica: " + manualRepair(x)
 			}
 			log.Error("corrupt records in log segment", "firstOffset", d.From, "lastOffset", d.To-1,
@@ -110,19 +113,18 @@ func (s *scrubber) report(x *replica, damage []commitlog.DamagedRange) {
 }
 
 // manualRepair tells an operator how to get rid of damage that no replica can repair.
-func manualRepair(x *replica) string {
+func manualRepair(x *Replica) string {
 	return fmt.Sprintf("stop this node and run 'barnabas log repair --from BACKUP %[1]s', or give the records up with 'barnabas log repair --discard %[1]s'", x.Log().Dir())
 }
 
 // repair makes one attempt to repair all known damage of a replica.
-func (s *scrubber) repair(ctx context.Context, x *replica) error {
-	r := s.owner
-	ctx, release := r.cleaner.pauseFor(ctx, x)
+func (s *Scrubber) repair(ctx context.Context, x *Replica) error {
+	ctx, release := s.opts.Cleaner.PauseFor(ctx, x.Partition)
 	defer release()
-	defer x.disk.retention.scheduleFileRemoval(x.Partition) // Remove the files that a segment rewrite replaces.
-	source := newRepairSource(r, x)
+	defer x.Host.ScheduleFileRemoval() // Remove the files that a segment rewrite replaces.
+	source := s.newRepairSource(x)
 	attempt := func() error {
-		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.Written(x.ID), Compacted: source.compacted, Now: r.opts.Now()}
+		o := commitlog.RepairOptions{RecoveryPoint: x.Host.RecoveryPoint(), Compacted: source.compacted, Now: s.opts.Now()}
 		if len(source.replicas) > 0 {
 			o.Fetch = source.fetch
 		}
@@ -134,7 +136,7 @@ func (s *scrubber) repair(ctx context.Context, x *replica) error {
 	}
 	err := attempt()
 	if errors.Is(err, commitlog.ErrNotSealed) {
-		if err = x.disk.seal(x); err == nil {
+		if err = seal(x); err == nil {
 			err = attempt()
 		}
 	}
@@ -142,27 +144,25 @@ func (s *scrubber) repair(ctx context.Context, x *replica) error {
 }
 
 // seal rolls a log and stores its recovery point, after which all its records may be rewritten.
-func (d *disk) seal(x *replica) error {
+func seal(x *Replica) error {
 	if err := x.Roll(); err != nil {
 		return err
 	}
-	return d.storeRecoveryPoint(x)
+	return x.Host.StoreRecoveryPoint()
 }
 
-// pauseFor cancels any compaction pass over a replica, and prevents new passes until release is called. Any event
-// that would cancel a pass, such as a move, cancels the returned context.
-func (c *cleaner) pauseFor(ctx context.Context, x *replica) (_ context.Context, release func()) {
-	ctx, stop := context.WithCancel(ctx)
-	for taken := false; !taken; {
-		c.stop(x.Partition)
-		c.choosing.Lock()
-		if taken = c.busy.get(x.Partition) == nil; taken {
-			c.busy.set(x.Partition, &compactionPass{stop, make(chan struct{})})
-		}
-		c.choosing.Unlock()
+// needsRebuild reports whether a replica should be re-replicated from scratch after its repair failed with err. That is
+// the case if further repairs cannot succeed and another replica is in the ISR.
+func (s *Scrubber) needsRebuild(x *Replica, err error, failures int) bool {
+	t, isOther := s.opts.Image().TopicByID(x.Topic), func(n model.NodeID) bool { return n != s.opts.Self }
+	if err == nil || background.IsInterruption(err) || t == nil || !slices.ContainsFunc(t.Partitions[x.ID.Index].ISR, isOther) {
+		return false
 	}
-	return ctx, func() {
-		c.release(x)
-		stop()
-	}
+	// The other replicas have evicted the damaged records to remote storage. This replica would normally evict them too,
+	// but the damage can prevent that.
+	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(DeletedError)) && failures > reportRepairAfter
+	_, dirErr := x.Dir.Data().FS().Stat(x.Log().Dir())
+	// The repair itself may need an unreadable file, such as an index that it has to continue.
+	isBlocked := vfs.IsUnreadable(err) && failures > reportRepairAfter
+	return evicted || isBlocked || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
 }

@@ -1,4 +1,4 @@
-package replicas
+package repair
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, mod
 			return fmt.Errorf("cannot repair %s: %w", log.Damaged()[0].File(), log.Damaged()[0].Err)
 		}
 		before = state
-		point, err := o.takeRecoveryPoint()
+		point, err := o.storeRecoveryPoint()
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package replicas
+package retention
 
 import (
 	"container/heap"

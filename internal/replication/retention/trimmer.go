@@ -1,4 +1,4 @@
-package replicas
+package retention
 
 import (
 	"context"
@@ -10,8 +10,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
+	"github.com/barnabas-log/barnabas/internal/replication/background"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -29,7 +31,7 @@ import (
 // producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file that is
 // being read is freed when the read ends.
 //
-// It deletes no records for the logs that [disk.exemptBytes] counts, even if they fill the disk. For those it only evicts
+// It deletes no records for the logs that [TrimmedDir.ExemptBytes] counts, even if they fill the disk. For those it only evicts
 // uploaded segments, and empties the targets of moves that wait for room.
 //
 // The logs of deleted topics that are kept go before any segment of another topic.
@@ -42,12 +44,12 @@ const (
 	// trimWaitTimeout is how long an append waits when usage exceeds the limit by more than half a segment. Deleting
 	// takes milliseconds, and a short wait is better for a producer than a rejection on a full disk.
 	trimWaitTimeout = time.Second
-	// heldFileGrace is how long the largest removed file that is still being read counts as free space. Without this
+	// HeldFileGrace is how long the largest removed file that is still being read counts as free space. Without this
 	// grace period, one slow reader would cause the next segment to be deleted too. Only the largest file counts,
 	// because counting all of them would let many readers fill the disk.
-	heldFileGrace = 10 * time.Second
-	// trimRetryBytes is how many bytes may be appended before the trimmer retries after finding nothing to delete.
-	trimRetryBytes = 16 << 20
+	HeldFileGrace = 10 * time.Second
+	// TrimRetryBytes is how many bytes may be appended before the trimmer retries after finding nothing to delete.
+	TrimRetryBytes = 16 << 20
 	// syncWaitInterval is how long the trimmer waits for a sync that must precede a deletion, and maxSyncWaits is the
 	// number of attempts.
 	syncWaitInterval = 10 * time.Millisecond
@@ -60,10 +62,12 @@ const (
 	trimWarnInterval = time.Minute
 )
 
-// trimmer enforces log.retention.disk.percent on one disk.
-type trimmer struct {
-	disk    *disk
-	percent atomic.Int64 // The disk usage limit; 0 disables it.
+// Trimmer enforces log.retention.disk.percent on one disk.
+type Trimmer struct {
+	dir       TrimmedDir
+	opts      Options
+	retention *Retention
+	percent   atomic.Int64 // The disk usage limit; 0 disables it.
 	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the disk
 	// reaches its usage limit. A check of the disk usage sets limit relative to done, because the measured usage
 	// includes the completed appends. Appends in progress then count against the headroom, so none is missed.
@@ -77,10 +81,10 @@ type trimmer struct {
 		round chan struct{}
 	}
 	// rolled are partitions that recently rolled a segment. holders are those whose removed files may still be read.
-	rolled  lockedMap[lockorder.Trimmer, model.Partition, bool]
-	holders lockedMap[lockorder.Trimmer, *partition.Partition, bool]
-	dropped struct{ segments, bytes atomic.Int64 }
-	stuck   atomic.Bool // Usage is above the limit, and either nothing can be deleted or deleting frees no space.
+	rolled  locked.Map[lockorder.Trimmer, model.Partition, bool]
+	holders locked.Map[lockorder.Trimmer, *partition.Partition, bool]
+	dropped Deletions
+	stuck   atomic.Bool
 	// wanted is the free space, in bytes below the limit, that the cleaner is waiting for.
 	wanted atomic.Int64
 
@@ -99,42 +103,50 @@ type trimmer struct {
 	}
 }
 
-func newTrimmer(d *disk) *trimmer {
-	t := &trimmer{disk: d, wake: wake.NewSignal(), oldest: newPartitionQueue()}
+// NewTrimmer returns the trimmer of the directory that r belongs to.
+func NewTrimmer(d TrimmedDir, r *Retention) *Trimmer {
+	t := &Trimmer{dir: d, opts: r.opts, retention: r, wake: wake.NewSignal(), oldest: newPartitionQueue()}
 	t.mu.round = make(chan struct{})
 	t.limit.Store(math.MaxInt64)
+	t.Reconfigure(r.opts.Config())
 	return t
 }
 
-// reconfigure applies a new log.retention.disk.percent.
-func (t *trimmer) reconfigure(c *config.Broker) {
+// Reconfigure applies a new log.retention.disk.percent.
+func (t *Trimmer) Reconfigure(c *config.Broker) {
 	t.percent.Store(int64(c.Disks.RetentionPercent))
 	t.wake.Wake()
 }
 
+// Wake asks for a check of the disk usage.
+func (t *Trimmer) Wake() { t.wake.Wake() }
+
+// Forget forgets a partition that is gone.
+func (t *Trimmer) Forget(p model.Partition) { t.rolled.Delete(p) }
+
 // nextRound wakes the waiters so that they check again.
-func (t *trimmer) nextRound() {
+func (t *Trimmer) nextRound() {
 	t.mu.Lock()
 	close(t.mu.round)
 	t.mu.round = make(chan struct{})
 	t.mu.Unlock()
 }
 
-// headroom is how many bytes may be appended before the limit is reached, as far as
+// Headroom is how many bytes may be appended before the limit is reached, as far as
 // is known.
-func (t *trimmer) headroom() int64 { return t.limit.Load() - t.begun.Load() }
+func (t *Trimmer) Headroom() int64 { return t.limit.Load() - t.begun.Load() }
 
-// endAppend records the end of an append announced by beginAppend.
-func (t *trimmer) endAppend(bytes int) {
-	if t.done.Add(int64(bytes)); t.headroom() < 0 {
+// EndAppend records the end of an append announced by BeginAppend.
+func (t *Trimmer) EndAppend(bytes int) {
+	if t.done.Add(int64(bytes)); t.Headroom() < 0 {
 		t.wake.Wake()
 	}
 }
 
-// beginAppend announces an append. It wakes the trimmer when usage reaches the limit, and waits for the trimmer if
+// BeginAppend announces an append. It wakes the trimmer when usage reaches the limit, and waits for the trimmer if
 // usage exceeds the limit by more than half a segment. Appends to topics without cleanup.policy=delete never wait,
 // because the trimmer frees nothing in those topics.
-func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
+func (t *Trimmer) BeginAppend(cfg *config.Topic, bytes int) {
 	left := t.limit.Load() - t.begun.Add(int64(bytes))
 	if left > 0 || t.percent.Load() == 0 {
 		return
@@ -146,26 +158,26 @@ func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
 	t.blocked.Add(int64(bytes))
 	defer t.blocked.Add(-int64(bytes))
 	t.wake.Wake()
-	t.await(context.Background(), func() bool { return t.headroom() >= -cfg.SegmentBytes/2 })
+	t.await(context.Background(), func() bool { return t.Headroom() >= -cfg.SegmentBytes/2 })
 }
 
-// appendingBytes returns the size of the appends in progress.
-func (t *trimmer) appendingBytes() int64 {
+// AppendingBytes returns the size of the appends in progress.
+func (t *Trimmer) AppendingBytes() int64 {
 	done := t.done.Load()
 	return t.begun.Load() - done
 }
 
-// hasRoomFor reports whether the disk can take more bytes without exceeding the limit.
-func (t *trimmer) hasRoomFor(bytes int64) bool {
+// HasRoomFor reports whether the disk can take more bytes without exceeding the limit.
+func (t *Trimmer) HasRoomFor(bytes int64) bool {
 	if t.percent.Load() == 0 {
 		return true
 	}
-	over, err := t.excessBytes()
+	over, err := t.ExcessBytes()
 	return err != nil || over+bytes <= 0 // A trimmer that cannot measure the disk deletes nothing.
 }
 
 // await waits for the trimmer until enough returns true. It reports false on timeout.
-func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
+func (t *Trimmer) await(ctx context.Context, enough func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, trimWaitTimeout)
 	defer cancel()
 	for {
@@ -183,8 +195,8 @@ func (t *trimmer) await(ctx context.Context, enough func() bool) bool {
 	}
 }
 
-// awaitSpace waits until usage is at least bytes below the limit, and reports whether that happened.
-func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
+// AwaitSpace waits until usage is at least bytes below the limit, and reports whether that happened.
+func (t *Trimmer) AwaitSpace(ctx context.Context, bytes int64) bool {
 	t.wanted.Add(bytes)
 	defer t.wanted.Add(-bytes)
 	t.wake.Wake()
@@ -197,46 +209,46 @@ func (t *trimmer) awaitSpace(ctx context.Context, bytes int64) bool {
 	return enough && failed == nil
 }
 
-// segmentRolled notes a partition that has one more sealed segment.
-func (t *trimmer) segmentRolled(p model.Partition) {
+// SegmentRolled notes a partition that has one more sealed segment.
+func (t *Trimmer) SegmentRolled(p model.Partition) {
 	if t.percent.Load() != 0 {
-		t.rolled.set(p, true)
+		t.rolled.Set(p, true)
 	}
 }
 
-// run trims until ctx ends.
-func (t *trimmer) run(ctx context.Context) {
+// Run trims until ctx ends.
+func (t *Trimmer) Run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for t.wake.WaitOr(ctx, tick.C) {
-		t.enforceLimit(ctx)
+		t.EnforceLimit(ctx)
 	}
 }
 
-// enforceLimit deletes segments until usage, including the appends that wait, is within the limit and the cleaner has the
+// EnforceLimit deletes segments until usage, including the appends that wait, is within the limit and the cleaner has the
 // space it is waiting for.
-func (t *trimmer) enforceLimit(ctx context.Context) {
-	if t.percent.Load() == 0 || t.disk.failure() != nil {
+func (t *Trimmer) EnforceLimit(ctx context.Context) {
+	if t.percent.Load() == 0 || t.dir.Failure() != nil {
 		if t.limit.Load() != math.MaxInt64 {
 			t.disable()
 		}
 		return
 	}
 	for tries := 0; ctx.Err() == nil; {
-		t.disk.discardWaitingTargets()
+		t.dir.DiscardWaitingTargets()
 		done := t.done.Load()
 		_, removed := t.removals()
 		over, exempt, err := t.measure()
 		if err != nil {
-			t.disk.owner.opts.Log.Error("cannot read disk usage", "dir", t.disk.dir.Path(), "err", err)
+			t.opts.Log.Error("cannot read disk usage", "dir", t.opts.Data.Path(), "err", err)
 			t.disable()
-			t.disk.checkDiskError(err)
+			t.dir.CheckError(err)
 			return
 		}
 		t.limit.Store(done - over)
 		// Decide from the measured usage and the blocked appends, not from the headroom. The headroom may count an
 		// append in progress twice, if the usage already includes it. That may delay another append, but must not cause
-		// records to be deleted. endAppend asks for another check.
+		// records to be deleted. EndAppend asks for another check.
 		left := -over - t.blocked.Load()
 		t.nextRound()
 		if left >= 0 {
@@ -254,7 +266,7 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 			continue
 		}
 		if t.awaitsFreedSpace(t.wanted.Load()-left, left < 0) {
-			t.removeWaiting()
+			t.RemoveWaiting()
 			return
 		}
 		t.warnOverLimit()
@@ -274,58 +286,58 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 }
 
 // awaitsFreedSpace reports whether the trimmer must pause, because its last deletions have not freed space. If usage is
-// above the limit, it also lets appends continue for another trimRetryBytes bytes.
-func (t *trimmer) awaitsFreedSpace(lacking int64, overLimit bool) bool {
+// above the limit, it also lets appends continue for another TrimRetryBytes bytes.
+func (t *Trimmer) awaitsFreedSpace(lacking int64, overLimit bool) bool {
 	if t.unfreed.Bytes() == 0 {
 		return false
 	}
-	u, err := t.disk.dir.Usage()
+	u, err := t.opts.Data.Usage()
 	if err != nil {
 		return true // The next round reports the error.
 	}
-	pause, overdue := t.unfreed.Check(lacking, u, t.disk.owner.opts.Now())
+	pause, overdue := t.unfreed.Check(lacking, u, t.opts.Now())
 	if !pause || !overLimit {
 		return pause
 	}
 	if overdue && !t.stuck.Swap(true) {
-		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but deleting segments frees no space, so no more are deleted",
-			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "deleted_bytes", t.unfreed.Bytes(),
+		t.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but deleting segments frees no space, so no more are deleted",
+			"dir", t.opts.Data.Path(), "percent", t.percent.Load(), "deleted_bytes", t.unfreed.Bytes(),
 			"action", "remove the file system's snapshots or the hard links to the segments, or add space")
 	}
-	t.limit.Store(t.begun.Load() + trimRetryBytes)
+	t.limit.Store(t.begun.Load() + TrimRetryBytes)
 	t.nextRound()
 	return true
 }
 
 // disable disables the limit and releases all waiters.
-func (t *trimmer) disable() {
+func (t *Trimmer) disable() {
 	t.limit.Store(math.MaxInt64)
 	t.queueValid, t.unfreed = false, datadir.Unfreed{}
 	t.stuck.Store(false)
 	t.nextRound()
 }
 
-// excessBytes returns the bytes by which usage exceeds the limit, negative if below it. The cleaner calls it too.
-func (t *trimmer) excessBytes() (int64, error) {
-	u, err := t.disk.dir.Usage()
+// ExcessBytes returns the bytes by which usage exceeds the limit, negative if below it. The cleaner calls it too.
+func (t *Trimmer) ExcessBytes() (int64, error) {
+	u, err := t.opts.Data.Usage()
 	if err != nil {
 		return 0, err
 	}
-	held := t.heldBytes(t.disk.owner.opts.Now().Add(-heldFileGrace))
+	held := t.heldBytes(t.opts.Now().Add(-HeldFileGrace))
 	return u.Above(t.percent.Load()) - held, nil
 }
 
 // measure returns the bytes by which usage exceeds the limit if the exempt bytes are left out, and those bytes.
-func (t *trimmer) measure() (over, exempt int64, err error) {
-	exempt = t.disk.exemptBytes()
-	over, err = t.excessBytes()
-	exempt = max(exempt, t.disk.exemptBytes()) // The logs may have grown or gone meanwhile.
+func (t *Trimmer) measure() (over, exempt int64, err error) {
+	exempt = t.dir.ExemptBytes()
+	over, err = t.ExcessBytes()
+	exempt = max(exempt, t.dir.ExemptBytes()) // The logs may have grown or gone meanwhile.
 	return over - exempt, exempt, err
 }
 
 // freeWithoutLoss removes files awaiting removal or evicts an uploaded segment, and reports whether it did.
-func (t *trimmer) freeWithoutLoss(bytes int64) bool {
-	if t.removeWaiting() || t.disk.GiveWay(bytes) {
+func (t *Trimmer) freeWithoutLoss(bytes int64) bool {
+	if t.RemoveWaiting() || t.dir.GiveWay(bytes) {
 		return true
 	}
 	evicted, _, _ := t.dropOldest(bytes, true)
@@ -333,8 +345,8 @@ func (t *trimmer) freeWithoutLoss(bytes int64) bool {
 }
 
 // heldBytes returns the size of the largest file that was removed after the given time and is still being read.
-func (t *trimmer) heldBytes(after time.Time) (held int64) {
-	t.holders.deleteFunc(func(p *partition.Partition, _ bool) bool {
+func (t *Trimmer) heldBytes(after time.Time) (held int64) {
+	t.holders.DeleteFunc(func(p *partition.Partition, _ bool) bool {
 		bytes := p.Log().HeldBytes(after)
 		held = max(held, bytes)
 		return bytes == 0
@@ -345,8 +357,8 @@ func (t *trimmer) heldBytes(after time.Time) (held int64) {
 // freeSpace takes one step: it removes files awaiting removal, deletes the oldest segment or, if maySeal is set,
 // rolls the largest active segment. bytes is the space that is lacking. pending means that a segment could be deleted once
 // it is synced.
-func (t *trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
-	if t.removeWaiting() || t.disk.GiveWay(bytes) {
+func (t *Trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
+	if t.RemoveWaiting() || t.dir.GiveWay(bytes) {
 		return true, false
 	}
 	freed, pending, unconfirmed := t.dropOldest(bytes, false)
@@ -362,43 +374,43 @@ func (t *trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
 }
 
 // removals returns how many removals of directories have begun and ended on the file system.
-func (t *trimmer) removals() (begun, ended int64) {
-	for _, d := range t.disk.sameFileSystem() {
+func (t *Trimmer) removals() (begun, ended int64) {
+	for _, d := range t.dir.SameFileSystem() {
 		begun, ended = begun+d.retention.removals.begun.Load(), ended+d.retention.removals.ended.Load()
 	}
 	return begun, ended
 }
 
-// removeWaiting removes the file system's deleted files that are still waiting for file.delete.delay.ms.
-func (t *trimmer) removeWaiting() (removed bool) {
-	for _, d := range t.disk.sameFileSystem() {
+// RemoveWaiting removes the file system's deleted files that are still waiting for file.delete.delay.ms.
+func (t *Trimmer) RemoveWaiting() (removed bool) {
+	for _, d := range t.dir.SameFileSystem() {
 		waiting := d.retention.retiredCount()
-		for p := range d.retention.deleting.snapshot() {
+		for p := range d.retention.deleting.Snapshot() {
 			waiting += p.Log().PendingDeletions()
 		}
-		if waiting > 0 && d.failure() == nil {
-			d.trimmer.handleError(d.retention.removeNow(true))
+		if waiting > 0 && d.dir.Failure() == nil {
+			d.handleError(d.retention.RemoveNow(true))
 			removed = true
 		}
 	}
 	return removed
 }
 
-func (t *trimmer) handleError(err error) {
+func (t *Trimmer) handleError(err error) {
 	if err != nil {
-		t.disk.owner.opts.Log.Error("cannot free disk space", "dir", t.disk.dir.Path(), "err", err)
-		t.disk.checkDiskError(err)
+		t.opts.Log.Error("cannot free disk space", "dir", t.opts.Data.Path(), "err", err)
+		t.dir.CheckError(err)
 	}
 }
 
 // isTrimmable reports whether the trimmer may touch a replica. An incoming one must get all the records of its source.
-func isTrimmable(x *replica) bool {
-	return !controller.IsInternalTopic(x.ID.Topic) && x.Err() == nil && (x.Config().Tiering.IsOn() || !x.disk.incoming.has(x.ID))
+func (t *Trimmer) isTrimmable(x *partition.Partition) bool {
+	return !controller.IsInternalTopic(x.ID.Topic) && x.Err() == nil && (x.Config().Tiering.IsOn() || !t.dir.IsIncoming(x.ID))
 }
 
 // deletableSegment describes a partition's oldest segment if it may be deleted.
-func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
-	if !isTrimmable(x) {
+func (t *Trimmer) deletableSegment(x *partition.Partition) (o commitlog.Oldest, ok bool, err error) {
+	if !t.isTrimmable(x) {
 		return o, false, nil
 	}
 	if o, ok, err = x.DeletableSegment(); x.Config().Tiering.IsOn() {
@@ -411,34 +423,34 @@ func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 
 // refreshQueue updates t.oldest. The first time the limit is exceeded it scans all partitions. After that it scans
 // only those that rolled a segment.
-func (t *trimmer) refreshQueue() {
-	rolled := t.rolled.take()
+func (t *Trimmer) refreshQueue() {
+	rolled := t.rolled.Take()
 	if !t.queueValid {
 		t.queueValid = true
 		t.oldest = newPartitionQueue()
-		t.disk.each(t.enqueue)
+		t.dir.Each(t.enqueue)
 		return
 	}
-	t.disk.eachOf(rolled, t.enqueue)
+	t.dir.EachOf(rolled, t.enqueue)
 }
 
 // enqueue queues a partition by the timestamp of its oldest segment.
-func (t *trimmer) enqueue(x *replica) {
-	o, ok, err := deletableSegment(x)
-	t.handleError(ignoreClosed(err))
+func (t *Trimmer) enqueue(x *partition.Partition) {
+	o, ok, err := t.deletableSegment(x)
+	t.handleError(background.IgnoreClosed(err))
 	if ok {
-		t.oldest.set(x.Partition, o.Time)
+		t.oldest.set(x, o.Time)
 	} else {
-		t.oldest.remove(x.Partition)
+		t.oldest.remove(x)
 	}
 }
 
 // dropOldest deletes the oldest deletable segment on the disk. bytes is the space that is lacking. pending is set if a
 // segment cannot be deleted until it is synced. unconfirmed is set if uploaded segments must first be verified in remote
 // storage, which dropOldest has then requested.
-func (t *trimmer) dropOldest(bytes int64, onlyUploaded bool) (dropped, pending, unconfirmed bool) {
+func (t *Trimmer) dropOldest(bytes int64, onlyUploaded bool) (dropped, pending, unconfirmed bool) {
 	t.refreshQueue()
-	var waiting, requested []*replica
+	var waiting, requested []*partition.Partition
 	defer func() {
 		for _, x := range append(waiting, requested...) {
 			t.enqueue(x)
@@ -449,30 +461,30 @@ func (t *trimmer) dropOldest(bytes int64, onlyUploaded bool) (dropped, pending, 
 		if !ok {
 			break
 		}
-		x := t.disk.replicaOf(q.partition)
-		if x == nil {
+		x := q.partition
+		if !t.dir.Has(x) {
 			continue // The replica is no longer on this disk.
 		}
-		o, ok, err := deletableSegment(x)
+		o, ok, err := t.deletableSegment(x)
 		switch {
 		case err != nil || !ok:
-			t.handleError(ignoreClosed(err))
+			t.handleError(background.IgnoreClosed(err))
 			continue
 		case o.Time > q.at: // The segment that was queued has been deleted meanwhile. Queue the partition again with its new oldest segment.
-			t.oldest.set(x.Partition, o.Time)
+			t.oldest.set(x, o.Time)
 			continue
 		case x.Config().Tiering.IsOn():
 			isConfirmed, err := x.RequestEviction(bytes)
-			if t.handleError(ignoreClosed(err)); !isConfirmed {
+			if t.handleError(background.IgnoreClosed(err)); !isConfirmed {
 				requested = append(requested, x)
 				continue
 			}
 		case len(requested) > 0 || onlyUploaded:
-			t.oldest.set(x.Partition, o.Time)
+			t.oldest.set(x, o.Time)
 			return false, len(waiting) > 0, len(requested) > 0
 		}
 		dropped, err := t.drop(x, o)
-		t.handleError(ignoreClosed(err))
+		t.handleError(background.IgnoreClosed(err))
 		if dropped {
 			t.enqueue(x)
 			return true, false, len(requested) > 0
@@ -483,24 +495,24 @@ func (t *trimmer) dropOldest(bytes int64, onlyUploaded bool) (dropped, pending, 
 }
 
 // drop deletes the oldest segment of a partition and its files.
-func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
-	now := t.disk.owner.opts.Now()
+func (t *Trimmer) drop(x *partition.Partition, o commitlog.Oldest) (bool, error) {
+	now := t.opts.Now()
 	dropped, err := x.DeleteOldestSegment(now)
 	if !dropped {
 		return false, err
 	}
-	t.disk.segmentsDeleted(x)
-	t.holders.set(x.Partition, true)
+	t.retention.segmentsDeleted(x)
+	t.holders.Set(x, true)
 	if x.Config().Tiering.IsOn() {
 		t.evicted++
 	} else {
-		t.dropped.segments.Add(1)
-		t.dropped.bytes.Add(o.Bytes)
+		t.dropped.Segments.Add(1)
+		t.dropped.Bytes.Add(o.Bytes)
 	}
 	done := t.done.Load()
-	before, beforeErr := t.disk.dir.Usage()
-	_, err2 := t.disk.retention.removeSegmentsOf(x.Partition, now, 0)
-	after, afterErr := t.disk.dir.Usage()
+	before, beforeErr := t.opts.Data.Usage()
+	_, err2 := t.retention.removeSegmentsOf(x, now, 0)
+	after, afterErr := t.opts.Data.Usage()
 	// Do not count a file that is still being read, because its space is freed only when the read ends.
 	if isHeld := x.Log().HeldBytes(now.Add(-time.Nanosecond)) > 0; !isHeld && beforeErr == nil && afterErr == nil {
 		t.unfreed.Deleted(o.Bytes, t.done.Load()-done, before, after)
@@ -509,11 +521,11 @@ func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 }
 
 // rollLargest rolls the largest active segment that would then be deletable.
-func (t *trimmer) rollLargest() bool {
-	var largest *replica
+func (t *Trimmer) rollLargest() bool {
+	var largest *partition.Partition
 	size := int64(0)
-	t.disk.each(func(x *replica) {
-		if !isTrimmable(x) || !mayRollForSpace(x) {
+	t.dir.Each(func(x *partition.Partition) {
+		if !t.isTrimmable(x) || !mayRollForSpace(x) {
 			return
 		}
 		if n := x.Log().ActiveSize(); n > size {
@@ -523,14 +535,14 @@ func (t *trimmer) rollLargest() bool {
 	if largest == nil {
 		return false
 	}
-	err := t.disk.dir.WithReserve(largest.Roll)
-	t.handleError(ignoreClosed(err))
+	err := t.opts.Data.WithReserve(largest.Roll)
+	t.handleError(background.IgnoreClosed(err))
 	return err == nil
 }
 
 // mayRollForSpace reports whether rolling a partition would let the trimmer delete its active segment. That is not so
 // while earlier segments of a tiered partition are waiting for their upload.
-func mayRollForSpace(x *replica) bool {
+func mayRollForSpace(x *partition.Partition) bool {
 	if t := &x.Config().Tiering; t.IsOn() {
 		return !t.CopyDisabled && x.Log().Segments() == 1
 	}
@@ -539,26 +551,26 @@ func mayRollForSpace(x *replica) bool {
 
 // warnOverLimit logs a rate-limited warning that segments are being deleted for space, with the totals since the last
 // warning.
-func (t *trimmer) warnOverLimit() {
-	now := t.disk.owner.opts.Now()
+func (t *Trimmer) warnOverLimit() {
+	now := t.opts.Now()
 	if now.Sub(t.lastWarning.at) < trimWarnInterval {
 		return
 	}
-	segments, bytes := t.dropped.segments.Load(), t.dropped.bytes.Load()
-	t.disk.owner.opts.Log.Warn("disk usage exceeds log.retention.disk.percent, deleting the oldest segments", "dir", t.disk.dir.Path(),
+	segments, bytes := t.dropped.Segments.Load(), t.dropped.Bytes.Load()
+	t.opts.Log.Warn("disk usage exceeds log.retention.disk.percent, deleting the oldest segments", "dir", t.opts.Data.Path(),
 		"percent", t.percent.Load(), "segments", segments-t.lastWarning.segments, "bytes", bytes-t.lastWarning.bytes, "evicted", t.evicted)
 	t.evicted = 0
 	t.lastWarning.at, t.lastWarning.segments, t.lastWarning.bytes = now, segments, bytes
 }
 
-// markStuck logs that nothing can be deleted and lets appends continue for another trimRetryBytes bytes.
-func (t *trimmer) markStuck(over int64) {
-	t.limit.Store(t.begun.Load() + trimRetryBytes)
+// markStuck logs that nothing can be deleted and lets appends continue for another TrimRetryBytes bytes.
+func (t *Trimmer) markStuck(over int64) {
+	t.limit.Store(t.begun.Load() + TrimRetryBytes)
 	isWaiting := !t.awaitsEviction.IsZero()
 	hasGivenUp := !isWaiting || time.Since(t.awaitsEviction) >= evictionTimeout
 	if hasGivenUp && !t.stuck.Swap(true) {
-		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but no segment can be deleted",
-			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "bytes", over, "awaitsRemoteStorage", isWaiting)
+		t.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but no segment can be deleted",
+			"dir", t.opts.Data.Path(), "percent", t.percent.Load(), "bytes", over, "awaitsRemoteStorage", isWaiting)
 	}
 	t.nextRound()
 }

@@ -1,4 +1,4 @@
-package replicas
+package repair
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -23,14 +22,6 @@ type compaction struct {
 	removedEnd, cleanedEnd model.Offset
 }
 
-// CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
-func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
-	if x := r.lookupOpen(p); x != nil && x.disk != nil {
-		return max(0, x.disk.cleanedOffset(p))
-	}
-	return 0
-}
-
 // repairSource fetches the replacement for damaged records from the other replicas.
 //
 // Replicas compact independently, so a range from one log does not always fit another. The fetched range must not
@@ -38,8 +29,8 @@ func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
 // replica has removed. Either can happen only if one replica's cleaner is delete.retention.ms ahead of the other's.
 // If every other replica is that far apart, resync replaces a larger part of the log.
 type repairSource struct {
-	owner     *Replicas
-	replica   *replica
+	peers     Peers
+	replica   *Replica
 	replicas  []model.NodeID
 	compacted bool
 	// diverged is set if another replica has the needed range, but its compaction state differs too much to use it.
@@ -53,27 +44,27 @@ type divergence struct {
 	from, to model.Offset
 }
 
-func newRepairSource(r *Replicas, x *replica) *repairSource {
+func (s *Scrubber) newRepairSource(x *Replica) *repairSource {
 	return &repairSource{
-		owner: r, replica: x, replicas: r.otherReplicas(x),
-		compacted: x.Config().Compact || x.Log().RemovedEnd() > 0 || r.CleanedEnd(x.ID) > 0,
+		peers: s.opts.Peers, replica: x, replicas: s.otherReplicas(x),
+		compacted: x.Config().Compact || x.Log().RemovedEnd() > 0 || x.Host.CleanedOffset() > 0,
 	}
 }
 
 // otherReplicas returns the other replicas of a partition, those in the ISR first.
-func (r *Replicas) otherReplicas(x *replica) []model.NodeID {
-	t := r.image.Load().TopicByID(x.id)
-	if t == nil || r.opts.SendToBroker == nil || int(x.ID.Index) >= len(t.Partitions) {
+func (s *Scrubber) otherReplicas(x *Replica) []model.NodeID {
+	t := s.opts.Image().TopicByID(x.Topic)
+	if t == nil || s.opts.Peers.Send == nil || int(x.ID.Index) >= len(t.Partitions) {
 		return nil
 	}
 	p := t.Partitions[x.ID.Index]
 	others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id model.NodeID) bool { return slices.Contains(p.ISR, id) })
-	return slices.DeleteFunc(slices.Concat(p.ISR, others), func(id model.NodeID) bool { return id == r.opts.Self })
+	return slices.DeleteFunc(slices.Concat(p.ISR, others), func(id model.NodeID) bool { return id == s.opts.Self })
 }
 
 func (s *repairSource) own() compaction {
 	removedEnd := s.replica.Log().RemovedEnd()
-	return compaction{removedEnd, max(removedEnd, s.owner.CleanedEnd(s.replica.ID))}
+	return compaction{removedEnd, max(removedEnd, s.replica.Host.CleanedOffset())}
 }
 
 // fetch implements [commitlog.RepairOptions.Fetch] with the first replica that has the records.
@@ -83,7 +74,7 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 	deletedBelow := to
 	for i, node := range s.replicas {
 		got, theirs, err := s.fetchFrom(ctx, node, from)
-		deleted, _ := errors.AsType[repair.DeletedError](err)
+		deleted, _ := errors.AsType[DeletedError](err)
 		deletedBelow = min(deletedBelow, deleted.LogStart)
 		incompatible := lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)
 		if err == nil && incompatible {
@@ -97,11 +88,11 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		}
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
-	s.replica.disk.retention.schedule(s.replica.Partition) // Retention evicts damaged records that are in remote storage.
+	s.replica.Host.ScheduleRetention() // Retention evicts damaged records that are in remote storage.
 	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() && !s.replica.Config().Tiering.IsOn() {
 		// Retention has deleted these records on every other replica, so delete them here too. In a tiered topic the
 		// others may only have evicted them, and this replica evicts its own.
-		s.replica.disk.recoveryPoints.MarkGrown(s.replica.Partition)
+		s.replica.Host.MarkChanged()
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
 	return commitlog.Replacement{}, errors.Join(errs...)
@@ -118,8 +109,8 @@ func lacksTombstones(a, b compaction, from, to model.Offset) bool {
 // tombstones.
 func (s *repairSource) adopt(theirs compaction, from, to model.Offset) (err error) {
 	own := s.own()
-	if cleaned := max(from, theirs.cleanedEnd); cleaned < s.owner.CleanedEnd(s.replica.ID) {
-		err = s.replica.disk.setCleanedOffset(s.replica.Partition, cleaned)
+	if cleaned := max(from, theirs.cleanedEnd); cleaned < s.replica.Host.CleanedOffset() {
+		err = s.replica.Host.SetCleanedOffset(cleaned)
 	}
 	if removed := min(to, theirs.removedEnd); err == nil && removed > max(from, own.removedEnd) {
 		err = s.replica.Log().SetRemovedEnd(removed)
@@ -156,7 +147,7 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 // fetchFrom sends a repair fetch to one replica. Kafka and earlier Barnabas releases treat it as a consumer fetch:
 // they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
-	p, err := s.owner.peers().Fetch(ctx, node, s.replica.id, s.replica.ID.Index, from, repairBytes)
+	p, err := s.peers.Fetch(ctx, node, s.replica.Topic, s.replica.ID.Index, from, repairBytes)
 	if err != nil {
 		return got, theirs, err
 	}

@@ -1,4 +1,4 @@
-package replicas
+package repair
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 )
 
 // ErrNoLog says that a directory is not the log of a partition.
-var ErrNoLog = errors.New("replicas: not a partition directory")
+var ErrNoLog = errors.New("repair: not a partition directory")
 
 // OfflineLog is a partition log, written by Barnabas or Kafka, opened for maintenance while no broker uses it.
 type OfflineLog struct {
@@ -119,7 +119,7 @@ func (o *OfflineLog) Compact(ctx context.Context, now time.Time, t partition.Cle
 	if err := o.Roll(); err != nil {
 		return sum, 0, err
 	}
-	point, err := o.takeRecoveryPoint()
+	point, err := o.storeRecoveryPoint()
 	if err != nil {
 		return sum, 0, err
 	}
@@ -141,7 +141,7 @@ func (o *OfflineLog) Compact(ctx context.Context, now time.Time, t partition.Cle
 			return sum, passes, err
 		}
 		if from = done.End; done.End <= d.From {
-			return sum, passes, fmt.Errorf("replicas: compaction of %s does not get beyond offset %d", o.ID, from)
+			return sum, passes, fmt.Errorf("repair: compaction of %s does not get beyond offset %d", o.ID, from)
 		}
 	}
 }
@@ -166,23 +166,14 @@ func (o *OfflineLog) highWatermark() model.Offset {
 	return o.recovery.HighWatermarks[o.ID]
 }
 
-// takeRecoveryPoint takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
+// storeRecoveryPoint takes a recovery point and stores it if the directory has Barnabas recovery points. A directory last written
 // by Kafka has none, and Kafka's checkpoints remain authoritative.
-func (o *OfflineLog) takeRecoveryPoint() (commitlog.RecoveryPoint, error) {
-	point, err := checkpoint(o.Partition)
+func (o *OfflineLog) storeRecoveryPoint() (commitlog.RecoveryPoint, error) {
+	point, err := o.TakeRecoveryPoint()
 	if err != nil {
 		return point, err
 	}
 	return point, o.writeRecoveryPoint(point)
-}
-
-// checkpoint makes a partition durable and returns its recovery point, without storing it.
-func checkpoint(p *partition.Partition) (commitlog.RecoveryPoint, error) {
-	m, err := p.BeginRecoveryPoint()
-	if err != nil {
-		return commitlog.RecoveryPoint{}, err
-	}
-	return m.Finish()
 }
 
 func (o *OfflineLog) writeRecoveryPoint(m commitlog.RecoveryPoint) error {
@@ -208,7 +199,7 @@ func (o *OfflineLog) writeCleanedOffset(end model.Offset) error {
 
 // Reindex rebuilds all indexes of the log.
 func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
-	point, err := checkpoint(o.Partition)
+	point, err := o.TakeRecoveryPoint()
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}
@@ -225,6 +216,6 @@ func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (com
 	if err != nil {
 		return done, err
 	}
-	_, err = o.takeRecoveryPoint()
+	_, err = o.storeRecoveryPoint()
 	return done, err
 }

@@ -1,4 +1,4 @@
-package replicas
+package repair
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/replication/background"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -21,18 +22,18 @@ const (
 
 // scrubProgress lets a pass continue after a restart, because a pass over a large disk takes days. Losing it only repeats work.
 type scrubProgress struct {
-	offsets map[*disk]datadir.Offsets
+	offsets map[background.Dir]datadir.Offsets
 	savedAt time.Time
 	// resumed is set if the pass was begun before the node started.
 	resumed bool
 }
 
-func loadScrubProgress(disks []*disk) *scrubProgress {
-	p := &scrubProgress{offsets: map[*disk]datadir.Offsets{}, savedAt: time.Now()}
+func loadScrubProgress(disks []background.Dir) *scrubProgress {
+	p := &scrubProgress{offsets: map[background.Dir]datadir.Offsets{}, savedAt: time.Now()}
 	for _, d := range disks {
 		p.offsets[d] = datadir.Offsets{}
-		if d.failure() == nil {
-			stored, _ := d.dir.Checkpoint(scrubbedFile)
+		if d.Failure() == nil {
+			stored, _ := d.Data().Checkpoint(scrubbedFile)
 			maps.Copy(p.offsets[d], stored)
 			p.resumed = p.resumed || len(stored) > 0
 		}
@@ -41,15 +42,15 @@ func loadScrubProgress(disks []*disk) *scrubProgress {
 }
 
 // advance records that a log is intact below an offset.
-func (p *scrubProgress) advance(x *replica, end model.Offset) {
-	p.offsets[x.disk][x.ID] = end
+func (p *scrubProgress) advance(x *Replica, end model.Offset) {
+	p.offsets[x.Dir][x.ID] = end
 	if time.Since(p.savedAt) < scrubSaveInterval {
 		return
 	}
 	p.savedAt = time.Now()
 	for d, offsets := range p.offsets {
-		if len(offsets) > 0 && d.failure() == nil && !d.dir.RejectsAppends() {
-			d.checkDiskError(d.dir.WriteCheckpoint(scrubbedFile, offsets))
+		if len(offsets) > 0 && d.Failure() == nil && !d.Data().RejectsAppends() {
+			d.CheckError(d.Data().WriteCheckpoint(scrubbedFile, offsets))
 		}
 	}
 }
@@ -57,12 +58,12 @@ func (p *scrubProgress) advance(x *replica, end model.Offset) {
 // finish removes the files of a complete pass.
 func (p *scrubProgress) finish() {
 	for d := range p.offsets {
-		path := filepath.Join(d.dir.Path(), scrubbedFile)
-		if d.failure() != nil {
+		path := filepath.Join(d.Data().Path(), scrubbedFile)
+		if d.Failure() != nil {
 			continue
 		}
-		if _, err := d.dir.FS().Stat(path); !errors.Is(err, fs.ErrNotExist) {
-			d.checkDiskError(d.dir.FS().Remove(path))
+		if _, err := d.Data().FS().Stat(path); !errors.Is(err, fs.ErrNotExist) {
+			d.CheckError(d.Data().FS().Remove(path))
 		}
 	}
 }
