@@ -73,13 +73,13 @@ func readApplied(d *datadir.Dir) (end model.Offset, copied bool) {
 // shouldExist reports whether a partition that was created at the given metadata offset should already have a directory
 // on this disk. That is assumed for a partition from a metadata snapshot, whose creation offset is unknown. A log
 // directory taken over from Kafka has no applied offset, so its missing partitions are created, as Kafka does.
-func (d *disk) shouldExist(created model.Offset) bool {
+func (d *logDir) shouldExist(created model.Offset) bool {
 	return d.appliedOffset > 0 && (created == model.NoOffset || created < d.appliedOffset)
 }
 
 // writeApplied records that all partitions assigned before metadata offset end have directories here. It does nothing if
 // a partition could not be created, so that the next startup retries that partition.
-func (d *disk) writeApplied(end model.Offset) error {
+func (d *logDir) writeApplied(end model.Offset) error {
 	if d.uncreated.Len() > 0 {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (r *Replicas) runAppliedWriter(ctx context.Context) {
 	for {
 		select {
 		case image := <-r.published:
-			i := slices.IndexFunc(r.disks, func(d *disk) bool { return d.failure() == nil })
+			i := slices.IndexFunc(r.disks, func(d *logDir) bool { return d.failure() == nil })
 			if i >= 0 && len(image.Nodes()) > 1 {
 				r.disks[i].checkDiskError(r.disks[i].writeApplied(image.End()))
 			}

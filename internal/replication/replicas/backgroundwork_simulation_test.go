@@ -105,7 +105,7 @@ func (m *backgroundWorkModel) runUntilCrash(steps int) {
 }
 
 // runDiskJobs runs the jobs of a disk's flusher and maintenance loop in random order.
-func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *disk, rng *rand.Rand) {
+func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *logDir, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.io.Flush(); return nil },
 		d.emptyJournal, d.advanceRecoveryRound, d.retention.Check, d.retention.DeleteBelowLogStart, d.retention.Remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
@@ -137,7 +137,7 @@ func (m *backgroundWorkModel) step() {
 	case 20:
 		p := m.anyPart()
 		s, err := m.mustPartition(p.Topic, p.Index).State(model.NoEpoch)
-		if d := m.mustPartition(p.Topic, p.Index).Disk().(*disk); err == nil && s.End > 0 && d.failure() == nil {
+		if d := m.mustPartition(p.Topic, p.Index).Disk().(*logDir); err == nil && s.End > 0 && d.failure() == nil {
 			m.setLimit(d)
 		}
 	case 21:
@@ -170,7 +170,7 @@ func (m *backgroundWorkModel) step() {
 }
 
 // setLimit puts the limit of log.retention.disk.percent slightly above or below the current usage.
-func (m *backgroundWorkModel) setLimit(d *disk) {
+func (m *backgroundWorkModel) setLimit(d *logDir) {
 	mem := m.mems[d.dir.Path()]
 	u, err := mem.DiskUsage("/")
 	m.ok(err)
@@ -332,8 +332,8 @@ func (m *backgroundWorkModel) settle() {
 				m.t.Errorf("%s: key %s still at %v", p, key, offsets)
 			}
 		}
-		if got := m.logDirsOf(p); len(got) != 1 || got[0] != x.Disk().(*disk).dir.Path() {
-			m.t.Errorf("%s: directories in %v, the partition is in %s", p, got, x.Disk().(*disk).dir.Path())
+		if got := m.logDirsOf(p); len(got) != 1 || got[0] != x.Disk().(*logDir).dir.Path() {
+			m.t.Errorf("%s: directories in %v, the partition is in %s", p, got, x.Disk().(*logDir).dir.Path())
 		}
 	})
 	m.checkKeys()

@@ -223,7 +223,7 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 		w.takeRecoveryPoints()
 		w.compact()
 		w.remove(name)
-		if slices.ContainsFunc(w.disks, func(d *disk) bool { return d.hasRecoveryPoint(name) }) {
+		if slices.ContainsFunc(w.disks, func(d *logDir) bool { return d.hasRecoveryPoint(name) }) {
 			t.Errorf("the recovery point of %s remains", name)
 		}
 	}

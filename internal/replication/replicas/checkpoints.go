@@ -12,7 +12,7 @@ import (
 
 // checkpoints maintains a disk's two Kafka checkpoint files: high watermarks and log start offsets.
 type checkpoints struct {
-	disk    *disk
+	disk    *logDir
 	writing lockorder.Mutex[lockorder.Checkpoints] // Held while a file is written; guards the cached contents.
 	// highWatermarks is nil until all partitions have been scanned. unwritten means that the file is out of date.
 	highWatermarks datadir.Offsets

@@ -51,7 +51,7 @@ func (h replicaHost) HasSpace(ctx context.Context, bytes int64) bool {
 // hasSpaceToCompact reports whether the disk can hold a new segment in addition to the segments it will replace. If
 // producers keep the disk at log.retention.disk.percent, the trimmer frees space for it. Without that, compacted
 // topics would grow until they had displaced all topics with cleanup.policy=delete.
-func (d *disk) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
+func (d *logDir) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
 	u, err := d.dir.Usage()
 	if err != nil || d.dir.ReserveSpent() || u.Free-bytes < compactionFreeBytes {
 		return false

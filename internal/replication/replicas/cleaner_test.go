@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -58,7 +58,7 @@ func (w *fixture) fill(topic string, n, keys int) {
 func (w *fixture) takeRecoveryPoints() {
 	w.t.Helper()
 	for _, d := range w.disks {
-		var all []diskio.Partition
+		var all []disk.Partition
 		d.each(func(x *replica) { all = append(all, x.Partition) })
 		w.ok(errors.Join(d.recoveryPoints.Take(all...)...))
 		w.ok(d.recoveryPoints.Write(false))
@@ -346,7 +346,7 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 	w := newFixture(t, mem)
 	w.start()
 	var logged bytes.Buffer
-	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
+	*w.opts.Log = *slog.New(slog.NewTextHandler(&logged, nil))
 	w.create("x", 1, compacted...)
 	w.create("y", 1, compacted...)
 	w.fill("x", 100, 7)
@@ -392,7 +392,7 @@ func TestCompactionIsPostponedWithoutDiskSpace(t *testing.T) {
 	}), "log.cleaner.backoff.ms=1000")
 	w.start()
 	var logged bytes.Buffer
-	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
+	*w.opts.Log = *slog.New(slog.NewTextHandler(&logged, nil))
 	w.create("x", 1, compacted...)
 	w.fill("x", 100, 7)
 	failure = syscall.ENOSPC

@@ -21,7 +21,7 @@ type cleanerCheckpoint struct {
 }
 
 // loadCleanerCheckpoint reads the checkpoint. If it is unreadable, logs are compacted from their start.
-func (d *disk) loadCleanerCheckpoint() {
+func (d *logDir) loadCleanerCheckpoint() {
 	d.cleanerCheckpoint.stale = map[model.Partition]struct{}{}
 	var err error
 	if d.cleanerCheckpoint.offsets, err = d.dir.Checkpoint(datadir.CleanerFile); err != nil {
@@ -32,7 +32,7 @@ func (d *disk) loadCleanerCheckpoint() {
 }
 
 // setCleanedOffset stores where a compaction pass ended, unless the partition has been removed.
-func (d *disk) setCleanedOffset(p *partition.Partition, o model.Offset) error {
+func (d *logDir) setCleanedOffset(p *partition.Partition, o model.Offset) error {
 	d.cleanerCheckpoint.Lock()
 	defer d.cleanerCheckpoint.Unlock()
 	if d.replicaOf(p) == nil || d.cleanerCheckpoint.offsets[p.ID] == o {
@@ -45,7 +45,7 @@ func (d *disk) setCleanedOffset(p *partition.Partition, o model.Offset) error {
 
 // removeCleanedOffset drops a removed partition. The file is updated at the next write, or when a partition with the same
 // name is created.
-func (d *disk) removeCleanedOffset(p model.Partition) {
+func (d *logDir) removeCleanedOffset(p model.Partition) {
 	d.cleanerCheckpoint.Lock()
 	defer d.cleanerCheckpoint.Unlock()
 	if _, ok := d.cleanerCheckpoint.offsets[p]; ok {
@@ -55,7 +55,7 @@ func (d *disk) removeCleanedOffset(p model.Partition) {
 }
 
 // resetCleanedOffset prepares for a new partition by removing any entry left by an earlier one with the same name.
-func (d *disk) resetCleanedOffset(p model.Partition) error {
+func (d *logDir) resetCleanedOffset(p model.Partition) error {
 	d.removeCleanedOffset(p)
 	d.cleanerCheckpoint.Lock()
 	defer d.cleanerCheckpoint.Unlock()
@@ -66,7 +66,7 @@ func (d *disk) resetCleanedOffset(p model.Partition) error {
 }
 
 // writeCleanerCheckpoint replaces the file, omitting removed partitions. The caller holds the lock.
-func (d *disk) writeCleanerCheckpoint(next datadir.Offsets) error {
+func (d *logDir) writeCleanerCheckpoint(next datadir.Offsets) error {
 	maps.DeleteFunc(next, func(p model.Partition, _ model.Offset) bool {
 		x := d.owner.lookup(p)
 		return x == nil || x.disk != d
@@ -80,7 +80,7 @@ func (d *disk) writeCleanerCheckpoint(next datadir.Offsets) error {
 }
 
 // cleanedOffset is where the last pass over a log ended, or model.NoOffset.
-func (d *disk) cleanedOffset(p model.Partition) model.Offset {
+func (d *logDir) cleanedOffset(p model.Partition) model.Offset {
 	d.cleanerCheckpoint.Lock()
 	defer d.cleanerCheckpoint.Unlock()
 	if o, ok := d.cleanerCheckpoint.offsets[p]; ok {

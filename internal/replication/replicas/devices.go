@@ -28,8 +28,8 @@ func (r *Replicas) newDevices(dirs []*datadir.Dir) []*device.Device {
 }
 
 // sameFileSystem returns the disks that share their space with d, including d.
-func (d *disk) sameFileSystem() []*disk {
-	return slices.DeleteFunc(slices.Clone(d.owner.disks), func(o *disk) bool { return o.device != d.device })
+func (d *logDir) sameFileSystem() []*logDir {
+	return slices.DeleteFunc(slices.Clone(d.owner.disks), func(o *logDir) bool { return o.device != d.device })
 }
 
 // YieldTime returns how much longer replicas that catch up should hold back for the producers on any disk of this broker.

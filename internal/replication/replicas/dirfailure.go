@@ -24,7 +24,7 @@ type UnusableDir struct {
 }
 
 // fail takes all partitions of the disk offline.
-func (d *disk) fail(err error) {
+func (d *logDir) fail(err error) {
 	why := fmt.Errorf("%w: %s: %w", ErrDirFailed, d.dir.Path(), err)
 	if !d.failed.CompareAndSwap(nil, &why) {
 		return
@@ -40,7 +40,7 @@ func (d *disk) fail(err error) {
 }
 
 // failure returns why the disk has failed, or nil if it is usable.
-func (d *disk) failure() error {
+func (d *logDir) failure() error {
 	if why := d.failed.Load(); why != nil {
 		return *why
 	}
@@ -48,7 +48,7 @@ func (d *disk) failure() error {
 }
 
 // diskFailed stops the node if it cannot run without the disk, and otherwise schedules a report to the controller.
-func (r *Replicas) diskFailed(d *disk) {
+func (r *Replicas) diskFailed(d *logDir) {
 	switch {
 	case d.dir.Path() == r.opts.MetadataDir:
 		r.opts.Fatal(fmt.Errorf("%w; it holds the metadata log, which the node needs to run", d.failure()))
@@ -61,7 +61,7 @@ func (r *Replicas) diskFailed(d *disk) {
 
 // checkDiskError fails the disk if an error on one file shows that the disk has failed. If the error may concern only that
 // file, as when it is missing, corrupt or unreadable, it probes the directory.
-func (d *disk) checkDiskError(err error) {
+func (d *logDir) checkDiskError(err error) {
 	switch {
 	case err == nil || datadir.IsShortage(err) || d.failure() != nil:
 	case vfs.Classify(err) == vfs.FailedDisk:
@@ -73,12 +73,12 @@ func (d *disk) checkDiskError(err error) {
 
 // probe fails the disk if the directory was removed, replaced or has become unreadable. If no file descriptor is left for
 // the probe, the disk stays online until the next error.
-func (d *disk) probe() {
+func (d *logDir) probe() {
 	if err := d.dir.Check(); err != nil && !datadir.IsShortage(err) {
 		d.fail(err)
 	}
 }
 
-func (r *Replicas) failedDisks() []*disk {
-	return slices.DeleteFunc(slices.Clone(r.disks), func(d *disk) bool { return d.failure() == nil })
+func (r *Replicas) failedDisks() []*logDir {
+	return slices.DeleteFunc(slices.Clone(r.disks), func(d *logDir) bool { return d.failure() == nil })
 }

@@ -46,7 +46,7 @@ func (r *Replicas) runDirReporter(ctx context.Context) {
 // log.dir.failure.timeout.ms, because until then clients are sent to offline replicas.
 func (r *Replicas) reportFailedDirs(ctx context.Context) {
 	failed := r.failedDisks()
-	if !slices.ContainsFunc(failed, func(d *disk) bool { return !d.failureReported.Load() }) {
+	if !slices.ContainsFunc(failed, func(d *logDir) bool { return !d.failureReported.Load() }) {
 		return
 	}
 	late, cancel := context.WithTimeoutCause(ctx, r.config.Load().LogDirFailureTimeout, errFailureNotReported)
@@ -72,7 +72,7 @@ func (r *Replicas) reportFailedDirs(ctx context.Context) {
 var errFailureNotReported = errors.New("the controller did not record the failure within log.dir.failure.timeout.ms")
 
 // sendOfflineDirs reports failed disks to the active controller in a heartbeat.
-func (r *Replicas) sendOfflineDirs(ctx context.Context, failed []*disk) error {
+func (r *Replicas) sendOfflineDirs(ctx context.Context, failed []*logDir) error {
 	q := wire.NewBrokerHeartbeatRequest()
 	q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(r.opts.Self), r.brokerEpoch(), int64(r.image.Load().End())-1
 	for _, d := range failed {

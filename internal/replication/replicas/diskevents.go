@@ -7,29 +7,29 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// disk implements [partition.Disk] for its partitions, and [diskio.Owner] for the work that syncs them.
+// logDir implements [partition.Disk] for its partitions, and [disk.Owner] for the work that syncs them.
 
 // NeedsSync queues a partition for the flusher.
-func (d *disk) NeedsSync(p *partition.Partition) { d.io.Queue(p) }
+func (d *logDir) NeedsSync(p *partition.Partition) { d.io.Queue(p) }
 
 // LogGrew records that a partition has data above its recovery point.
-func (d *disk) LogGrew(p *partition.Partition) {
+func (d *logDir) LogGrew(p *partition.Partition) {
 	d.recoveryPoints.MarkGrown(p)
 	d.retention.Schedule(p)
 }
 
 // Full implements [partition.Disk].
-func (d *disk) Full() bool { return d.dir.ReserveSpent() }
+func (d *logDir) Full() bool { return d.dir.ReserveSpent() }
 
 // OutOfSpace implements [partition.Disk].
-func (d *disk) OutOfSpace() { d.dir.NoteNoSpace() }
+func (d *logDir) OutOfSpace() { d.dir.NoteNoSpace() }
 
 // BeginAppend implements [partition.Disk].
-func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
+func (d *logDir) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 	if awaited && !cfg.FsyncAcks { // Appends with durability=fsync reach the scheduler through the flusher.
 		d.device.NoteUnsynced()
 	}
@@ -43,11 +43,11 @@ func (d *disk) BeginAppend(cfg *config.Topic, bytes int, awaited bool) {
 }
 
 // EndAppend implements [partition.Disk].
-func (d *disk) EndAppend(bytes int) { d.trimmer.EndAppend(bytes) }
+func (d *logDir) EndAppend(bytes int) { d.trimmer.EndAppend(bytes) }
 
 // PartitionFailed handles a partition that went offline. If the disk itself is healthy, it notifies the controller so that
 // another replica can lead.
-func (d *disk) PartitionFailed(p *partition.Partition, err error) {
+func (d *logDir) PartitionFailed(p *partition.Partition, err error) {
 	if d.checkDiskError(err); d.failure() == nil {
 		d.markBroken(p.ID, err)
 		d.owner.wakeDirReporter()
@@ -55,17 +55,17 @@ func (d *disk) PartitionFailed(p *partition.Partition, err error) {
 }
 
 // LeaderInDoubt implements [partition.Disk].
-func (d *disk) LeaderInDoubt(p *partition.Partition, follower model.NodeID) {
+func (d *logDir) LeaderInDoubt(p *partition.Partition, follower model.NodeID) {
 	d.owner.opts.Log.Warn("another replica has records that this leader may have lost in a crash, asking for another election",
 		"topic", p.ID.Topic, "partition", p.ID.Index, "node", follower)
 	d.owner.requestLogReport()
 }
 
 // ISRChangeReady queues a leader's ISR change.
-func (d *disk) ISRChangeReady(p *partition.Partition) { d.owner.isrChanges.Notify(p) }
+func (d *logDir) ISRChangeReady(p *partition.Partition) { d.owner.isrChanges.Notify(p) }
 
-// BeginSync implements [diskio.Owner].
-func (d *disk) BeginSync(of diskio.Partition) (diskio.Sync, bool) {
+// BeginSync implements [disk.Owner].
+func (d *logDir) BeginSync(of disk.Partition) (disk.Sync, bool) {
 	p := of.(*partition.Partition)
 	s, err := p.BeginSyncOn(d)
 	if err != nil && !errors.Is(err, commitlog.ErrClosed) && !errors.Is(err, partition.ErrMoved) { // Those mean deleted, or on another disk.
@@ -74,8 +74,8 @@ func (d *disk) BeginSync(of diskio.Partition) (diskio.Sync, bool) {
 	return s, err == nil
 }
 
-// BeginRecoveryPoint implements [diskio.Owner].
-func (d *disk) BeginRecoveryPoint(of diskio.Partition) (*commitlog.PendingRecoveryPoint, error) {
+// BeginRecoveryPoint implements [disk.Owner].
+func (d *logDir) BeginRecoveryPoint(of disk.Partition) (*commitlog.PendingRecoveryPoint, error) {
 	p := of.(*partition.Partition)
 	d.retention.Schedule(p)             // The last retention check may have run before the last append.
 	defer d.checkpoints.markStale(p.ID) // The high watermark checkpoint examines the grown partitions, and this one leaves that set.
@@ -86,33 +86,33 @@ func (d *disk) BeginRecoveryPoint(of diskio.Partition) (*commitlog.PendingRecove
 	return point, err
 }
 
-// Describe implements [diskio.Owner].
-func (d *disk) Describe(p diskio.Partition) (diskio.Description, bool) {
+// Describe implements [disk.Owner].
+func (d *logDir) Describe(p disk.Partition) (disk.Description, bool) {
 	x := d.replicaOf(p.(*partition.Partition))
 	if x == nil {
-		return diskio.Description{}, false
+		return disk.Description{}, false
 	}
-	return diskio.Description{ID: x.ID, TopicID: x.id, State: &x.ioState, SyncedOnAppend: x.Config().FsyncAcks, Compacted: x.Config().Compact}, true
+	return disk.Description{ID: x.ID, TopicID: x.id, State: &x.ioState, SyncedOnAppend: x.Config().FsyncAcks, Compacted: x.Config().Compact}, true
 }
 
-// Lookup implements [diskio.Owner].
-func (d *disk) Lookup(p model.Partition) diskio.Partition {
+// Lookup implements [disk.Owner].
+func (d *logDir) Lookup(p model.Partition) disk.Partition {
 	if x := d.owner.lookupOpen(p); x != nil && x.disk == d && x.err == nil {
 		return x.Partition
 	}
 	return nil
 }
 
-// Synced implements [diskio.Owner].
-func (d *disk) Synced(took time.Duration, newBytes int64, partitions int) {
+// Synced implements [disk.Owner].
+func (d *logDir) Synced(took time.Duration, newBytes int64, partitions int) {
 	d.owner.stats.recordFlush(took, newBytes, partitions)
 	if d.io.IsRoundDue() {
 		d.WakeMaintenance()
 	}
 }
 
-// CheckError implements [diskio.Owner].
-func (d *disk) CheckError(err error) { d.checkDiskError(err) }
+// CheckError implements [disk.Owner].
+func (d *logDir) CheckError(err error) { d.checkDiskError(err) }
 
-// Failure implements [diskio.Owner].
-func (d *disk) Failure() error { return d.failure() }
+// Failure implements [disk.Owner].
+func (d *logDir) Failure() error { return d.failure() }

@@ -9,7 +9,7 @@ import (
 
 // recoverFromFullDisk restores the reserve once a full disk has space again, and retries the partitions that could not be
 // opened.
-func (d *disk) recoverFromFullDisk() error {
+func (d *logDir) recoverFromFullDisk() error {
 	d.giveWayIfFilling()
 	switch {
 	case !d.dir.ReserveSpent():
@@ -27,7 +27,7 @@ func (d *disk) recoverFromFullDisk() error {
 }
 
 // retryPartitions retries the partitions that could not be opened or created for lack of resources.
-func (d *disk) retryPartitions() error {
+func (d *logDir) retryPartitions() error {
 	r := d.owner
 	r.changing.Lock()
 	defer r.changing.Unlock()

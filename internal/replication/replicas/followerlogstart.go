@@ -15,7 +15,7 @@ import (
 // wait for it, and the replica fetcher polls for the result.
 
 // LogStartMoved implements [partition.Disk].
-func (d *disk) LogStartMoved(p *partition.Partition) {
+func (d *logDir) LogStartMoved(p *partition.Partition) {
 	x := d.replicaOf(p)
 	if x == nil {
 		return
@@ -27,7 +27,7 @@ func (d *disk) LogStartMoved(p *partition.Partition) {
 }
 
 // pendingLogStarts are the replicas whose log start offset has moved and is not durable yet.
-func (d *disk) pendingLogStarts() []*replica {
+func (d *logDir) pendingLogStarts() []*replica {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.mu.movedStarts, func(_ model.Partition, x *replica) bool { return d.replicaOf(x.Partition) == nil })
@@ -35,7 +35,7 @@ func (d *disk) pendingLogStarts() []*replica {
 }
 
 // persistPendingLogStarts makes the pending log start offsets durable. Those that fail stay pending.
-func (d *disk) persistPendingLogStarts() error {
+func (d *logDir) persistPendingLogStarts() error {
 	pending := slices.DeleteFunc(d.pendingLogStarts(), func(x *replica) bool { return x.Err() != nil })
 	if len(pending) == 0 {
 		return nil

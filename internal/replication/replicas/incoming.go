@@ -14,7 +14,7 @@ import (
 // log.retention.disk.percent. The trimmer does not count their bytes. They stop fetching above the limit, because their
 // bytes would count once they had joined the ISR.
 type incoming struct {
-	disk *disk
+	disk *logDir
 	mu   struct {
 		lockorder.Mutex[lockorder.Incoming]
 		copying map[model.Partition]*replica
@@ -22,7 +22,7 @@ type incoming struct {
 	}
 }
 
-func (in *incoming) init(d *disk) {
+func (in *incoming) init(d *logDir) {
 	in.disk, in.mu.copying, in.mu.paused = d, map[model.Partition]*replica{}, map[model.Partition]struct{}{}
 }
 
@@ -134,7 +134,7 @@ func (r *Replicas) AwaitingRoom(dir string) int {
 
 // ExemptBytes returns the size of the logs on the disk's file system that are not replicas yet, or no longer: incoming
 // and future replicas, and stray logs.
-func (d *disk) ExemptBytes() (bytes int64) {
+func (d *logDir) ExemptBytes() (bytes int64) {
 	for _, o := range d.sameFileSystem() {
 		copying := o.incoming.all()
 		if len(copying) > 0 {

@@ -12,7 +12,7 @@ import (
 // fetch usually proves that the ISR has its records. After a restart or a new leader epoch, the leader is asked instead.
 
 // isCrowded reports whether the exempt logs take more than half of the space above log.retention.disk.percent.
-func (d *disk) isCrowded() bool {
+func (d *logDir) isCrowded() bool {
 	percent := d.trimmer.Percent()
 	u, err := d.dir.Usage()
 	if err != nil || percent == 0 {
@@ -23,7 +23,7 @@ func (d *disk) isCrowded() bool {
 }
 
 // crowdingTargets returns the waiting targets that should give up their space on this disk.
-func (d *disk) crowdingTargets() []*replica {
+func (d *logDir) crowdingTargets() []*replica {
 	all := slices.DeleteFunc(d.incoming.waiting(), func(x *replica) bool { return x.Log().Size() == 0 })
 	if len(all) == 0 || !d.isCrowded() {
 		return nil
@@ -32,7 +32,7 @@ func (d *disk) crowdingTargets() []*replica {
 }
 
 // DiscardWaitingTargets empties the crowding targets on the disk's file system, or leaves them to the review.
-func (d *disk) DiscardWaitingTargets() {
+func (d *logDir) DiscardWaitingTargets() {
 	for _, o := range d.sameFileSystem() {
 		for _, x := range o.crowdingTargets() {
 			if !o.discardTarget(x, nil) {
@@ -42,7 +42,7 @@ func (d *disk) DiscardWaitingTargets() {
 	}
 }
 
-func (d *disk) discardTarget(x *replica, redundant *partition.Position) bool {
+func (d *logDir) discardTarget(x *replica, redundant *partition.Position) bool {
 	emptied, _ := x.DiscardIncomplete(redundant) // A disk error takes the replica offline, which is logged.
 	if emptied {
 		d.checkpoints.markStale(x.ID)

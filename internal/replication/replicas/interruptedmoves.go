@@ -18,7 +18,7 @@ import (
 
 // foundLog is a log's directory found on a disk.
 type foundLog struct {
-	disk *disk
+	disk *logDir
 	datadir.LogDir
 }
 
@@ -40,9 +40,9 @@ func (r *Replicas) listLogs() (all []foundLog) {
 
 // selectLogs selects the directories to load on each disk, one per partition. It resumes the moves of future replicas
 // instead of loading them.
-func (r *Replicas) selectLogs(assigned map[model.Partition]*metadata.Topic, all []foundLog) map[*disk][]datadir.LogDir {
+func (r *Replicas) selectLogs(assigned map[model.Partition]*metadata.Topic, all []foundLog) map[*logDir][]datadir.LogDir {
 	live, futures := map[model.Partition][]foundLog{}, map[model.Partition][]foundLog{}
-	open := map[*disk][]datadir.LogDir{}
+	open := map[*logDir][]datadir.LogDir{}
 	for _, f := range all {
 		switch {
 		case f.Kind == datadir.Future:
@@ -53,7 +53,7 @@ func (r *Replicas) selectLogs(assigned map[model.Partition]*metadata.Topic, all 
 			open[f.disk] = append(open[f.disk], f.LogDir)
 		}
 	}
-	diskOf := map[model.Partition]*disk{}
+	diskOf := map[model.Partition]*logDir{}
 	for p, fs := range live {
 		for _, f := range r.chooseLog(p, assigned[p], fs) {
 			open[f.disk] = append(open[f.disk], f.LogDir)
@@ -117,8 +117,8 @@ func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bo
 	return false
 }
 
-func (r *Replicas) diskByID(id model.UUID) *disk {
-	i := slices.IndexFunc(r.disks, func(d *disk) bool { return d.id() == id })
+func (r *Replicas) diskByID(id model.UUID) *logDir {
+	i := slices.IndexFunc(r.disks, func(d *logDir) bool { return d.id() == id })
 	if i < 0 {
 		return nil
 	}
@@ -183,7 +183,7 @@ func epochOrder(a, b model.Epoch) int {
 }
 
 // offsetRange opens a log to see where it starts and ends.
-func (d *disk) offsetRange(f foundLog) (start model.Offset, end partition.EpochEnd, err error) {
+func (d *logDir) offsetRange(f foundLog) (start model.Offset, end partition.EpochEnd, err error) {
 	if err := d.journalRestore.restoreRemaining(f.Partition); err != nil {
 		return 0, end, err
 	}
@@ -196,17 +196,17 @@ func (d *disk) offsetRange(f foundLog) (start model.Offset, end partition.EpochE
 }
 
 // syncLog makes a log's contents and directory name durable.
-func (d *disk) syncLog(f foundLog) error {
+func (d *logDir) syncLog(f foundLog) error {
 	return errors.Join(d.withLog(f, (*commitlog.Log).Sync), d.dir.SyncEntries())
 }
 
 // withLog opens a log, calls do and closes it.
-func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
+func (d *logDir) withLog(f foundLog, do func(*commitlog.Log) error) error {
 	return d.dir.WithLog(f.Name, d.logOptions(f.Partition, true), do)
 }
 
 // raiseStart durably raises the log start offset with which a log will be opened.
-func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
+func (d *logDir) raiseStart(p model.Partition, start model.Offset) error {
 	if !d.recovery.HasPoints {
 		d.recovery.LogStarts[p] = max(d.recovery.LogStarts[p], start)
 		return nil
@@ -228,7 +228,7 @@ func (d *disk) raiseStart(p model.Partition, start model.Offset) error {
 // as -stray.
 func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 	kind := datadir.Stray
-	for _, x := range []struct{ here, other *disk }{{best.disk, f.disk}, {f.disk, best.disk}} {
+	for _, x := range []struct{ here, other *logDir }{{best.disk, f.disk}, {f.disk, best.disk}} {
 		if from, moved, err := x.here.dir.MovedFrom(p); err == nil && moved && from == x.other.id() {
 			kind = datadir.Deleted
 		}
@@ -247,7 +247,7 @@ func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 
 // resumeMove resumes a partition's move from an existing future replica, and deletes future replicas that are not
 // needed.
-func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLog, diskOf *disk) {
+func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLog, diskOf *logDir) {
 	taken := false
 	for _, f := range fs {
 		id, known, err := f.disk.dir.TopicID(f.Name)

@@ -74,7 +74,7 @@ func (w *journalFixture) pass(d time.Duration) {
 }
 
 // takeRecoveryPoints completes a round of recovery points.
-func (d *disk) takeRecoveryPoints() error {
+func (d *logDir) takeRecoveryPoints() error {
 	err := d.advanceRecoveryRound()
 	for d.io.IsInRound() {
 		err = errors.Join(err, d.advanceRecoveryRound())
@@ -83,7 +83,7 @@ func (d *disk) takeRecoveryPoints() error {
 }
 
 // emptyJournal does the writeback and takes the recovery points that are due after a minute.
-func (d *disk) emptyJournal() error {
+func (d *logDir) emptyJournal() error {
 	later := d.owner.opts.Now().Add(journalMaxAge)
 	d.io.WriteBack(context.Background(), func() time.Time { return later })
 	return cmp.Or(d.failure(), d.takeRecoveryPoints())
@@ -585,7 +585,7 @@ func TestUnreadableJournalFailsStartup(t *testing.T) {
 
 // After a failed sync, later syncs may falsely succeed, so the journal must be kept.
 func TestJournalIsKeptAfterFailedSync(t *testing.T) {
-	f := func(name string, kind vfs.OpKind, pattern string, do func(w *journalFixture, d *disk)) {
+	f := func(name string, kind vfs.OpKind, pattern string, do func(w *journalFixture, d *logDir)) {
 		w := newJournalFixture(t)
 		d := w.disks[0]
 		w.write()
@@ -599,14 +599,14 @@ func TestJournalIsKeptAfterFailedSync(t *testing.T) {
 		w.powerCut()
 		w.expectRecords(0, 1)
 	}
-	f("paced write", vfs.OpWriteOut, "*.log", func(_ *journalFixture, d *disk) { _ = d.emptyJournal() })
-	f("paced sync", vfs.OpSync, "*.log", func(_ *journalFixture, d *disk) { _ = d.emptyJournal() })
-	f("idle", vfs.OpSyncFS, "*", func(w *journalFixture, _ *disk) { w.pass(journalMaxAge) })
-	f("recovery points", vfs.OpSyncFS, "*", func(w *journalFixture, d *disk) {
+	f("paced write", vfs.OpWriteOut, "*.log", func(_ *journalFixture, d *logDir) { _ = d.emptyJournal() })
+	f("paced sync", vfs.OpSync, "*.log", func(_ *journalFixture, d *logDir) { _ = d.emptyJournal() })
+	f("idle", vfs.OpSyncFS, "*", func(w *journalFixture, _ *logDir) { w.pass(journalMaxAge) })
+	f("recovery points", vfs.OpSyncFS, "*", func(w *journalFixture, d *logDir) {
 		w.now = w.now.Add(time.Minute)
 		_ = d.takeRecoveryPoints()
 	})
-	f("stop", vfs.OpSyncFS, "*", func(w *journalFixture, _ *disk) {
+	f("stop", vfs.OpSyncFS, "*", func(w *journalFixture, _ *logDir) {
 		_ = w.Close(1)
 		w.Replicas = nil
 	})

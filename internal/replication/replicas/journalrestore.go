@@ -16,7 +16,7 @@ import (
 // journalRestore replays a disk's journal at startup. A log gets its entries when it is opened as a partition, so that it
 // is recovered and synced only once. The other logs are opened just for that purpose.
 type journalRestore struct {
-	disk *disk
+	disk *logDir
 	// unrestored holds the entries that may not be durable in their logs. It is written only at startup.
 	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
 	// damage describes the damage that startup found in the journal, or is "". If it is set, any log may lack records.

@@ -18,7 +18,7 @@ import (
 
 // deferredLog is a log whose opening was deferred at startup.
 type deferredLog struct {
-	disk  *disk
+	disk  *logDir
 	topic *metadata.Topic // As of startup; the topic may have been deleted since.
 	log   datadir.LogDir
 	// opened is closed when the partition is in the table. It is nil until opening begins.
@@ -27,7 +27,7 @@ type deferredLog struct {
 
 // deferOpen defers opening a log that needs no recovery. Replicated partitions are never deferred, because other
 // brokers wait for them.
-func (d *disk) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
+func (d *logDir) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
 	if l.Kind != datadir.Live || t == nil || !d.recovery.HasPoints {
 		return false
 	}
@@ -72,7 +72,7 @@ func (r *Replicas) openDeferred(p model.Partition) {
 	close(l.opened)
 }
 
-func (d *disk) openDeferred(l *deferredLog) {
+func (d *logDir) openDeferred(l *deferredLog) {
 	r, p := d.owner, l.log.Partition
 	d.partitionCount.Add(-1) // The partition is counted again once it is open.
 	if err := d.failure(); err != nil {

@@ -8,13 +8,13 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // load opens the partitions whose directories are here.
-func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
+func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
 	parallel.For(d.recoveryWorkers(), len(logs), func(i int) {
 		if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
@@ -51,7 +51,7 @@ func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadat
 
 // recoveryWorkers returns how many logs to open at a time. It is higher after a crash: each log then needs a series of
 // small reads from a cold disk, and a cloud volume reaches its full throughput only with many reads in flight.
-func (d *disk) recoveryWorkers() int {
+func (d *logDir) recoveryWorkers() int {
 	const logsPerThread = 4
 	if d.recovery.Clean {
 		return d.owner.config.Load().RecoveryThreads
@@ -61,7 +61,7 @@ func (d *disk) recoveryWorkers() int {
 
 // loadOne opens a log, or renames it to -stray or -delete. t is the topic that has the directory's topic name, or
 // nil if the partition is not assigned to this broker.
-func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDir) {
+func (d *logDir) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDir) {
 	log := d.owner.opts.Log
 	if l.Kind != datadir.Live {
 		if l.Kind == datadir.Deleted {
@@ -106,13 +106,13 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 }
 
 // isUnfinished reports whether a directory is known to hold nothing but the beginnings of its topic id.
-func (d *disk) isUnfinished(name string) bool {
+func (d *logDir) isUnfinished(name string) bool {
 	files, err := d.dir.FS().ReadDir(d.dir.LogPath(name))
 	return err == nil && !slices.ContainsFunc(files, func(f vfs.Info) bool { return !strings.HasPrefix(f.Name, datadir.PartitionMetaFile) })
 }
 
 // isEmptyLog reports whether a directory is known to have no records.
-func (d *disk) isEmptyLog(name string) bool {
+func (d *logDir) isEmptyLog(name string) bool {
 	fsys, dir := d.dir.FS(), d.dir.LogPath(name)
 	files, err := fsys.ReadDir(dir)
 	return err == nil && !slices.ContainsFunc(files, func(f vfs.Info) bool {
@@ -124,7 +124,7 @@ func (d *disk) isEmptyLog(name string) bool {
 // renameStray renames a directory that belongs to no topic. If the metadata log shows that its topic was erased, a crash
 // interrupted the deletion and the directory is removed. Otherwise it is kept as -stray, because its data may be
 // needed. It reports whether the directory was renamed.
-func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool {
+func (d *logDir) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool {
 	log, kind := d.owner.opts.Log, datadir.Stray
 	survives := known && d.owner.image.Load().Survives(id)
 	if known && !survives && d.owner.wasRemoved(id) {
@@ -147,7 +147,7 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool 
 }
 
 // renameReassigned renames to -stray the directory of a partition that was reassigned to other brokers.
-func (d *disk) renameReassigned(l datadir.LogDir) {
+func (d *logDir) renameReassigned(l datadir.LogDir) {
 	if _, err := d.renameLog(l.Partition, datadir.Stray); err != nil {
 		d.owner.opts.Log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		return
@@ -156,7 +156,7 @@ func (d *disk) renameReassigned(l datadir.LogDir) {
 }
 
 // renameLog renames a log that has not been opened to -delete or -stray.
-func (d *disk) renameLog(p model.Partition, kind datadir.DirKind) (name string, err error) {
+func (d *logDir) renameLog(p model.Partition, kind datadir.DirKind) (name string, err error) {
 	if kind != datadir.Stray {
 		return d.dir.RenameLog(p, kind, d.owner.opts.Random)
 	}
@@ -165,7 +165,7 @@ func (d *disk) renameLog(p model.Partition, kind datadir.DirKind) (name string, 
 }
 
 // dropUnassignedRecoveryPoints drops the recovery points of partitions that the image does not assign here.
-func (d *disk) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metadata.Topic) {
+func (d *logDir) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metadata.Topic) {
 	for p := range d.recovery.Points {
 		if assigned[p] == nil {
 			d.recoveryPoints.Forget(p)
@@ -175,9 +175,9 @@ func (d *disk) dropUnassignedRecoveryPoints(assigned map[model.Partition]*metada
 
 // syncRecovered syncs the recovered records of the given partitions and notifies them, so that the records can be
 // committed.
-func (d *disk) syncRecovered(opened []*replica) error {
+func (d *logDir) syncRecovered(opened []*replica) error {
 	found := slices.DeleteFunc(opened, func(x *replica) bool { return x.Log().SyncedEnd() >= x.Log().End() })
-	syncs := make([]diskio.Sync, len(found))
+	syncs := make([]disk.Sync, len(found))
 	for i, x := range found {
 		var err error
 		if syncs[i], err = x.BeginSyncOn(d); err != nil {

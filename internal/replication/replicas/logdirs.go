@@ -43,7 +43,7 @@ func (r *Replicas) LogDirs(wanted map[model.Partition]bool) []LogDir {
 	return dirs
 }
 
-func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
+func (d *logDir) describe(wanted map[model.Partition]bool) LogDir {
 	l := LogDir{Path: d.dir.Path(), Err: d.failure()}
 	if l.Err != nil {
 		return l
@@ -74,7 +74,7 @@ func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
 }
 
 // eachOf is like each, but visits only the wanted partitions and does not scan the others.
-func (d *disk) eachOf(wanted map[model.Partition]bool, do func(*replica)) {
+func (d *logDir) eachOf(wanted map[model.Partition]bool, do func(*replica)) {
 	for p := range wanted {
 		if x := d.owner.lookup(p); x != nil && x.err == nil && x.disk == d {
 			do(x)
@@ -83,7 +83,7 @@ func (d *disk) eachOf(wanted map[model.Partition]bool, do func(*replica)) {
 }
 
 // movesTo returns the moves to a disk that are still copying.
-func (r *Replicas) movesTo(d *disk) (to []*move) {
+func (r *Replicas) movesTo(d *logDir) (to []*move) {
 	r.moves.Lock()
 	defer r.moves.Unlock()
 	for _, m := range r.moves.copying {

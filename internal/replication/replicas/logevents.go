@@ -10,7 +10,7 @@ import (
 )
 
 // logEventHandler returns the handler that logs a partition's commitlog events.
-func (d *disk) logEventHandler(p model.Partition) func(commitlog.Event) {
+func (d *logDir) logEventHandler(p model.Partition) func(commitlog.Event) {
 	return func(e commitlog.Event) {
 		switch e.Kind {
 		case commitlog.EventRolled:

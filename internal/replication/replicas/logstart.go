@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/replication/background"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -16,7 +16,7 @@ import (
 // segments below them. It returns an error or nil for each partition.
 func (r *Replicas) PersistLogStarts(ps []model.Partition) []error {
 	errs := make([]error, len(ps))
-	byDisk := map[*disk][]*replica{}
+	byDisk := map[*logDir][]*replica{}
 	for i, p := range ps {
 		x := r.lookup(p)
 		switch {
@@ -41,7 +41,7 @@ func (r *Replicas) PersistLogStarts(ps []model.Partition) []error {
 }
 
 // persistLogStarts implements PersistLogStarts for one disk and records errors in failed.
-func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]error) {
+func (d *logDir) persistLogStarts(moved []*replica, failed map[model.Partition]error) {
 	mine := map[*replica]bool{}
 	d.mu.Lock()
 	for _, x := range moved {
@@ -81,7 +81,7 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 
 // logStartsToPersist returns all replicas with a pending log start offset. It returns nil if none of the caller's own
 // replicas (mine) is still pending.
-func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
+func (d *logDir) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	waits := false
@@ -100,11 +100,11 @@ func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 }
 
 // writeLogStarts takes and writes recovery points. It returns an error or nil for each replica.
-func (d *disk) writeLogStarts(moved []*replica) []error {
+func (d *logDir) writeLogStarts(moved []*replica) []error {
 	err := d.failure()
 	errs, stored := make([]error, len(moved)), make([]error, len(moved))
 	if err == nil {
-		batch := make([]diskio.Partition, len(moved))
+		batch := make([]disk.Partition, len(moved))
 		for i, x := range moved { // Store each log's state first, so that the recovery point refers to the new revision of that state.
 			batch[i], stored[i] = x.Partition, background.IgnoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}

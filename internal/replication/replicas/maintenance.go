@@ -16,7 +16,7 @@ import (
 const asideCheckInterval = time.Hour
 
 // runMaintenance does the periodic work of a disk until ctx ends.
-func (d *disk) runMaintenance(ctx context.Context) {
+func (d *logDir) runMaintenance(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*maintenanceJob{
 		jobRecoveryPoints: {every: iosched.RoundInterval, do: d.advanceRecoveryRound},
@@ -67,7 +67,7 @@ func flushCheckInterval(c *config.Broker) time.Duration {
 }
 
 // expediteJobs makes the urgent jobs due immediately.
-func (d *disk) expediteJobs(jobs []*maintenanceJob) {
+func (d *logDir) expediteJobs(jobs []*maintenanceJob) {
 	if d.io.IsRoundDue() || d.io.IsInRound() {
 		jobs[jobRecoveryPoints].due = time.Time{}
 	}
@@ -90,7 +90,7 @@ type maintenanceJob struct {
 	do           func() error
 }
 
-func (d *disk) runDue(jobs []*maintenanceJob) {
+func (d *logDir) runDue(jobs []*maintenanceJob) {
 	if d.failure() != nil {
 		return
 	}
@@ -110,7 +110,7 @@ func (d *disk) runDue(jobs []*maintenanceJob) {
 
 // logOfflinePartitions logs partitions that went offline individually. A failed
 // log directory has already been logged as a whole.
-func (d *disk) logOfflinePartitions() error {
+func (d *logDir) logOfflinePartitions() error {
 	if d.failure() != nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (d *disk) logOfflinePartitions() error {
 }
 
 // flushDue syncs partitions whose flush.ms has passed.
-func (d *disk) flushDue() error {
+func (d *logDir) flushDue() error {
 	now := d.owner.opts.Now()
 	d.eachGrown(func(p *partition.Partition) {
 		if p.NeedsFlush(now) {
@@ -135,12 +135,12 @@ func (d *disk) flushDue() error {
 }
 
 // closeIdleFiles closes the segments that were not used since its last run, also in partitions that are being written.
-func (d *disk) closeIdleFiles() error {
+func (d *logDir) closeIdleFiles() error {
 	d.each(func(x *replica) { x.Log().Idle() })
 	return nil
 }
 
-func (d *disk) expireProducers() error {
+func (d *logDir) expireProducers() error {
 	now := d.owner.opts.Now()
 	d.each(func(x *replica) { x.ExpireProducers(now) })
 	return nil

@@ -64,7 +64,7 @@ const (
 // move is a partition's move to another log directory.
 type move struct {
 	partition model.Partition
-	to        *disk
+	to        *logDir
 	name      string // Directory name of the future replica.
 
 	cancelled atomic.Bool
@@ -72,7 +72,7 @@ type move struct {
 	size, end atomic.Int64 // The future replica's size and end offset, which LogDirs reports.
 
 	// from and oldLog are the source disk and the old log, set from step 2 on. Guarded by changing.
-	from   *disk
+	from   *logDir
 	oldLog *commitlog.Log
 }
 
@@ -116,7 +116,7 @@ func (r *Replicas) Move(p model.Partition, path string) error {
 }
 
 // targetDisk returns the disk at path, or an error if the partition cannot move there.
-func (r *Replicas) targetDisk(p model.Partition, path string) (*disk, error) {
+func (r *Replicas) targetDisk(p model.Partition, path string) (*logDir, error) {
 	if !datadir.FutureNameFits(p) {
 		return nil, ErrLongName
 	}
@@ -138,7 +138,7 @@ func (r *Replicas) targetDisk(p model.Partition, path string) (*disk, error) {
 }
 
 // setPreferredDisk remembers the disk on which to create a partition.
-func (r *Replicas) setPreferredDisk(p model.Partition, d *disk) {
+func (r *Replicas) setPreferredDisk(p model.Partition, d *logDir) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.mu.preferred[p]; ok || len(r.mu.preferred) < maxPreferred {
@@ -147,7 +147,7 @@ func (r *Replicas) setPreferredDisk(p model.Partition, d *disk) {
 }
 
 // beginMove creates the future replica's directory and queues the move. The caller holds changing.
-func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
+func (r *Replicas) beginMove(p model.Partition, x *replica, to *logDir) error {
 	err := to.prepareNew(p)
 	name := ""
 	if err == nil {

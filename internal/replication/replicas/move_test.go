@@ -580,11 +580,11 @@ func (m *moveModel) settleAll() {
 		m.ok(d.retention.Remove())
 	}
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
-		want := []string{x.Disk().(*disk).dir.Path()}
+		want := []string{x.Disk().(*logDir).dir.Path()}
 		if got := m.logDirsOf(p); !slices.Equal(got, want) {
 			m.t.Errorf("%s: directories in %v, the partition is in %v", p, got, want)
 		}
-		if m.assignedDirOf(p) != x.Disk().(*disk).id() {
+		if m.assignedDirOf(p) != x.Disk().(*logDir).id() {
 			m.t.Errorf("%s: the metadata has the wrong log directory", p)
 		}
 	})

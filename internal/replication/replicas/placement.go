@@ -24,7 +24,7 @@ func (r *Replicas) Place(p model.Partition) model.UUID {
 
 // chooseDisk is like Place but returns the disk, or nil. The partition counts toward the disk's load immediately.
 // All partitions of a topic are assigned before the first is created, so they would otherwise all get the same disk.
-func (r *Replicas) chooseDisk(p model.Partition) *disk {
+func (r *Replicas) chooseDisk(p model.Partition) *logDir {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.mu.preferred[p]
@@ -39,7 +39,7 @@ func (r *Replicas) chooseDisk(p model.Partition) *disk {
 
 // plannedPlacement is the disk chosen for a partition that has not been created yet.
 type plannedPlacement struct {
-	disk      *disk
+	disk      *logDir
 	plannedAt time.Time
 }
 
@@ -47,7 +47,7 @@ type plannedPlacement struct {
 // that the creation is assumed to have been rejected.
 const placementTTL = time.Minute
 
-func (r *Replicas) planLocked(p model.Partition, d *disk) {
+func (r *Replicas) planLocked(p model.Partition, d *logDir) {
 	r.unplanLocked(p)
 	if len(r.mu.plans) >= maxPreferred {
 		// Too many placements are pending, so forget them all. They are spread evenly over the disks, so this does not
@@ -78,8 +78,8 @@ func (r *Replicas) Cordoned() bool {
 
 // emptiestLocked returns the disk with the fewest partitions, or nil if every disk has failed or is cordoned. It
 // returns a full disk only as a last resort.
-func (r *Replicas) emptiestLocked() *disk {
-	var best *disk
+func (r *Replicas) emptiestLocked() *logDir {
+	var best *logDir
 	for _, d := range r.disks {
 		if d.failure() != nil || d.cordoned(r.config.Load()) {
 			continue
@@ -111,7 +111,7 @@ func (r *Replicas) expirePlans() {
 }
 
 // id returns the log directory's ID.
-func (d *disk) id() model.UUID { return d.dir.Meta().Directory }
+func (d *logDir) id() model.UUID { return d.dir.Meta().Directory }
 
 // cordoned reports whether the disk accepts no new partitions.
-func (d *disk) cordoned(b *config.Broker) bool { return b.Disks.IsCordoned(d.dir.Path()) }
+func (d *logDir) cordoned(b *config.Broker) bool { return b.Disks.IsCordoned(d.dir.Path()) }

@@ -12,7 +12,7 @@ import (
 // replica leads and this one cannot be elected, its directory is renamed to -stray, and it is replicated again.
 
 // markBroken notes a replica that failed with err.
-func (d *disk) markBroken(p model.Partition, err error) {
+func (d *logDir) markBroken(p model.Partition, err error) {
 	if datadir.IsShortage(err) || d.failure() != nil {
 		return
 	}
@@ -22,7 +22,7 @@ func (d *disk) markBroken(p model.Partition, err error) {
 }
 
 // rebuildFailed re-replicates the broken replicas for which mayStartEmpty is true.
-func (d *disk) rebuildFailed() error {
+func (d *logDir) rebuildFailed() error {
 	var errs []error
 	for p, due := range d.broken.Snapshot() {
 		if due {
@@ -32,7 +32,7 @@ func (d *disk) rebuildFailed() error {
 	return errors.Join(errs...)
 }
 
-func (d *disk) rebuild(p model.Partition) error {
+func (d *logDir) rebuild(p model.Partition) error {
 	r := d.owner
 	r.changing.Lock()
 	defer r.changing.Unlock()

@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 )
 
 // takeFirstRecoveryPoints takes recovery points for all logs in a directory that is new or has no valid Barnabas recovery points.
 // From then on, any log without a recovery point is known to have been created by Barnabas. Recovery therefore
 // rejects, in such a log, the offset gaps that Kafka's cleaner would leave.
-func (d *disk) takeFirstRecoveryPoints() error {
+func (d *logDir) takeFirstRecoveryPoints() error {
 	if d.recovery.HasPoints {
 		return nil
 	}
@@ -25,7 +25,7 @@ func (d *disk) takeFirstRecoveryPoints() error {
 }
 
 // changedLogs returns the open, online partitions whose logs have changed since their recovery points.
-func (d *disk) changedLogs() (changed []diskio.Partition) {
+func (d *logDir) changedLogs() (changed []disk.Partition) {
 	for _, x := range d.all() {
 		if x.Err() == nil && !x.Log().IsCoveredBy(d.recoveryPoints.Newest(x.ID)) {
 			changed = append(changed, x.Partition)
@@ -36,7 +36,7 @@ func (d *disk) changedLogs() (changed []diskio.Partition) {
 
 // markChanged finds the logs that have changed without an append, for example by compaction. They need a new recovery point
 // too: startup detects a lost or outdated state file only if the recovery point has its current revision.
-func (d *disk) markChanged() error {
+func (d *logDir) markChanged() error {
 	for _, p := range d.changedLogs() {
 		d.recoveryPoints.MarkGrown(p)
 	}
@@ -44,11 +44,11 @@ func (d *disk) markChanged() error {
 }
 
 // storeRecoveryPoint takes a partition's recovery point, and makes it durable.
-func (d *disk) storeRecoveryPoint(x *replica) error {
+func (d *logDir) storeRecoveryPoint(x *replica) error {
 	return errors.Join(d.recoveryPoints.Take(x.Partition)[0], d.recoveryPoints.Write(false))
 }
 
-func (d *disk) advanceRecoveryRound() error {
+func (d *logDir) advanceRecoveryRound() error {
 	if !d.io.IsInRound() && !d.io.BeginRound(d.owner.config.Load().RecoveryCheckpoint) {
 		return nil
 	}
@@ -62,6 +62,6 @@ func (d *disk) advanceRecoveryRound() error {
 }
 
 // eachGrown calls do for each online partition with data above its recovery point.
-func (d *disk) eachGrown(do func(*partition.Partition)) {
-	d.recoveryPoints.EachGrown(func(p diskio.Partition, _ diskio.Description) { do(p.(*partition.Partition)) })
+func (d *logDir) eachGrown(do func(*partition.Partition)) {
+	d.recoveryPoints.EachGrown(func(p disk.Partition, _ disk.Description) { do(p.(*partition.Partition)) })
 }

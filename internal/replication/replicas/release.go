@@ -30,7 +30,7 @@ func (r *Replicas) releaseReplicas(removed []removedReplica) {
 		return
 	}
 	r.fetchers.Apply() // Stop fetching before the logs are closed.
-	byDisk := map[*disk][]removedReplica{}
+	byDisk := map[*logDir][]removedReplica{}
 	for _, x := range removed {
 		byDisk[x.replica.disk] = append(byDisk[x.replica.disk], x)
 	}
@@ -39,7 +39,7 @@ func (r *Replicas) releaseReplicas(removed []removedReplica) {
 	}
 }
 
-func (d *disk) release(removed []removedReplica) {
+func (d *logDir) release(removed []removedReplica) {
 	previous, done := d.releases.last, make(chan struct{})
 	d.releases.last = done
 	for _, x := range removed {

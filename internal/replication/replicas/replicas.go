@@ -26,7 +26,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -83,7 +83,7 @@ type Options struct {
 // Replicas manages all partition replicas on this node.
 type Replicas struct {
 	opts         Options
-	disks        []*disk
+	disks        []*logDir
 	producers    *partition.ProducerBudget
 	stats        Stats
 	config       atomic.Pointer[config.Broker]
@@ -115,7 +115,7 @@ type Replicas struct {
 		// deferred are the logs deferred at startup that are not yet in parts or not yet ready for use.
 		deferred map[model.Partition]*deferredLog
 		// preferred holds the requested disks of partitions that do not exist yet.
-		preferred map[model.Partition]*disk
+		preferred map[model.Partition]*logDir
 		plans     map[model.Partition]plannedPlacement
 	}
 }
@@ -124,10 +124,10 @@ type Replicas struct {
 type replica struct {
 	*partition.Partition
 	id   model.TopicID
-	disk *disk // Nil if it is not known where the directory is.
-	err  error // If set, Partition is nil.
+	disk *logDir // Nil if it is not known where the directory is.
+	err  error   // If set, Partition is nil.
 
-	ioState       diskio.LogState
+	ioState       disk.LogState
 	offlineLogged bool // The replica has been logged as offline. Owned by the maintenance loop.
 }
 
@@ -140,7 +140,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	// Check for reports at the first heartbeat, because a missing log gets no assignment that would trigger its report.
 	r.hasReports.Store(true)
 	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
-	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
+	r.mu.preferred, r.mu.plans = map[model.Partition]*logDir{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
 	r.moves.wake = wake.NewSignal()
 	r.strays = r.newStrayTable()
@@ -150,7 +150,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.cleaner = r.newCleaner()
 	r.moves.limiter.Rate = r.moveRate
 	for i, device := range r.newDevices(o.Dirs) {
-		k, err := openDisk(r, o.Dirs[i], device)
+		k, err := openLogDir(r, o.Dirs[i], device)
 		if err != nil {
 			return nil, fmt.Errorf("replicas: %w", err)
 		}
@@ -235,7 +235,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 // AllCreated reports whether all partitions that the published images assign to this node have been created. Failed
 // disks are ignored.
 func (r *Replicas) AllCreated() bool {
-	return !slices.ContainsFunc(r.disks, func(d *disk) bool { return d.failure() == nil && d.uncreated.Len() > 0 })
+	return !slices.ContainsFunc(r.disks, func(d *logDir) bool { return d.failure() == nil && d.uncreated.Len() > 0 })
 }
 
 // assignedPartitions returns the partitions that the image assigns to this node.
@@ -293,7 +293,7 @@ func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
 // diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
 // disk is absent. It falls back to chooseDisk when no disk is assigned, or when the disk was replaced and the replica
 // may start empty. isNew means that the replica was assigned after startup, so no unusable directory can have it.
-func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition, isNew bool) *disk {
+func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition, isNew bool) *logDir {
 	switch id := r.assignedDir(p); {
 	case r.continuesOnNewDisk(name, p):
 		r.opts.Log.Warn("the disk of a partition's only replica is gone, continuing after its last record in remote storage", "topic", name.Topic, "partition", name.Index)
@@ -433,7 +433,7 @@ type publishWork struct {
 
 // newPartition is a partition to create on a disk.
 type newPartition struct {
-	disk      *disk
+	disk      *logDir
 	partition model.Partition
 	id        model.TopicID
 }
@@ -490,7 +490,7 @@ const maxSyncedSingly = 4
 
 // createAll creates and opens partitions, and makes their directories durable.
 func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
-	byDisk := map[*disk][]newPartition{}
+	byDisk := map[*logDir][]newPartition{}
 	for _, m := range add {
 		byDisk[m.disk] = append(byDisk[m.disk], m)
 	}
@@ -516,7 +516,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 }
 
 // create creates and opens one partition, and reports whether its directory exists. With sync, the directory is durable.
-func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id model.TopicID, sync bool) bool {
+func (r *Replicas) create(image *metadata.Image, d *logDir, p model.Partition, id model.TopicID, sync bool) bool {
 	// Remove old checkpoint entries before the directory exists, so that startup can never apply them to the new log.
 	err := d.prepareNew(p)
 	if err == nil {
@@ -532,7 +532,7 @@ func (r *Replicas) create(image *metadata.Image, d *disk, p model.Partition, id 
 
 // creationFailed records a partition whose directory could not be created. It is retried at the next startup, or once
 // space or file descriptors are available.
-func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, err error) {
+func (r *Replicas) creationFailed(d *logDir, p model.Partition, id model.TopicID, err error) {
 	d.uncreated.Set(p, true)
 	r.markOffline(d, p, id, err)
 	r.wakeDirReporter()
@@ -541,7 +541,7 @@ func (r *Replicas) creationFailed(d *disk, p model.Partition, id model.TopicID, 
 	}
 }
 
-func (r *Replicas) markOffline(d *disk, p model.Partition, id model.TopicID, err error) {
+func (r *Replicas) markOffline(d *logDir, p model.Partition, id model.TopicID, err error) {
 	r.opts.Log.Error("partition offline", "topic", p.Topic, "partition", p.Index, "err", err)
 	why := partition.ErrOffline
 	if vfs.IsNoSpace(err) {
@@ -554,7 +554,7 @@ func (r *Replicas) markOffline(d *disk, p model.Partition, id model.TopicID, err
 
 // open opens a partition whose directory exists, and applies its assignment. found means that the directory was not
 // just created.
-func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id model.TopicID, found bool) {
+func (r *Replicas) open(image *metadata.Image, d *logDir, p model.Partition, id model.TopicID, found bool) {
 	cfg, err := r.topicConfig(image, p.Topic)
 	if err != nil {
 		r.markOffline(d, p, id, err)

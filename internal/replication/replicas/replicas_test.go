@@ -791,6 +791,6 @@ func TestRecoveryRejectsOffsetGapsInOwnLogs(t *testing.T) {
 	}
 }
 
-func (d *disk) hasRecoveryPoint(topic string) bool {
+func (d *logDir) hasRecoveryPoint(topic string) bool {
 	return d.recoveryPoints.Newest(model.Partition{Topic: topic}) != commitlog.RecoveryPoint{}
 }

@@ -27,14 +27,14 @@ func (r *Replicas) initReplication() {
 type fetcherHost struct{ *Replicas }
 
 func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
-	if d, ok := p.Disk().(*disk); ok {
+	if d, ok := p.Disk().(*logDir); ok {
 		return d.io.NextFlush()
 	}
 	return nil
 }
 
 func (fetcherHost) FetchesAhead(p *partition.Partition, bytes int) bool {
-	d, ok := p.Disk().(*disk)
+	d, ok := p.Disk().(*logDir)
 	return !ok || d.device.Policy().FetchesAhead(bytes)
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-func (d *disk) initRetention() {
+func (d *logDir) initRetention() {
 	r := d.owner
 	d.retention = retention.New(retentionHost{d}, retention.Options{
 		Data: d.dir, RecoveryPoints: d.recoveryPoints, Config: r.config.Load, Now: r.opts.Now, Log: r.opts.Log,
@@ -15,7 +15,7 @@ func (d *disk) initRetention() {
 }
 
 // retentionHost implements [retention.TrimmedDir].
-type retentionHost struct{ *disk }
+type retentionHost struct{ *logDir }
 
 func (h retentionHost) Has(p *partition.Partition) bool { return h.replicaOf(p) != nil }
 

@@ -14,7 +14,7 @@ func TestFutureTimestampThatStopsRetentionIsLogged(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	var logged strings.Builder
-	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
+	*w.opts.Log = *slog.New(slog.NewTextHandler(&logged, nil))
 	w.create("present", 1)
 	w.create("microseconds", 2)
 	w.mustAppend("present", 0, 10, 1)

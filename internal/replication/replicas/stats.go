@@ -109,7 +109,7 @@ func (r *Replicas) DirStats() []DirStats {
 // Online reports whether the data directory at a path is one of this node's,
 // and has not failed.
 func (r *Replicas) Online(path string) bool {
-	return slices.ContainsFunc(r.disks, func(d *disk) bool { return d.dir.Path() == path && d.failure() == nil })
+	return slices.ContainsFunc(r.disks, func(d *logDir) bool { return d.dir.Path() == path && d.failure() == nil })
 }
 
 // PartitionStats calls the callback for every local partition that can be served, in no particular order.

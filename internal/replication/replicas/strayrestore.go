@@ -122,14 +122,14 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 // mayRestoreOn reports whether a partition's stray log on d may be its newest log. That is so if the metadata assigns
 // the partition to d. If the metadata assigns no log directory, all log directories must be readable. A partition that
 // moves back to this node starts empty, because a follower would truncate the records for which the stray log was kept.
-func (r *Replicas) mayRestoreOn(d *disk, p *metadata.Partition) bool {
+func (r *Replicas) mayRestoreOn(d *logDir, p *metadata.Partition) bool {
 	if slices.Contains(p.Adding, r.opts.Self) {
 		return false
 	}
 	if id := r.assignedDir(p); !id.IsZero() {
 		return id == d.id()
 	}
-	return len(r.opts.Unusable) == 0 && !slices.ContainsFunc(r.disks, func(o *disk) bool { return o.loadErr != nil })
+	return len(r.opts.Unusable) == 0 && !slices.ContainsFunc(r.disks, func(o *logDir) bool { return o.loadErr != nil })
 }
 
 // mayHoldRecords reports whether a live directory has, or may have, records of a topic.
@@ -176,7 +176,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 // restoreClaims gives this disk's claimed stray logs their partitions' names again. Checkpoint entries are keyed by
 // partition name, so the order matters: it frees the names, then writes the entries, and renames the logs last. After a
 // crash at any step, no live log has the entries of another log.
-func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
+func (d *logDir) restoreClaims(claims map[model.Partition]*strayClaim) {
 	log := d.owner.opts.Log
 	var mine []*strayClaim
 	for _, c := range claims {
@@ -210,7 +210,7 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 // checkpointClaims replaces the entries of the claimed partitions in every checkpoint, in memory and on disk. The old
 // entries may be those of another topic with the same name. It cannot use prepareNew, which also drops the entries of
 // all logs that are not open yet.
-func (d *disk) checkpointClaims(claims []*strayClaim) error {
+func (d *logDir) checkpointClaims(claims []*strayClaim) error {
 	for _, c := range claims {
 		p := c.partition
 		d.recovery.KafkaRecoveryPoints[p], d.recovery.LogStarts[p] = c.mark.Offset, c.mark.Start

@@ -19,13 +19,13 @@ func (r *Replicas) newStrayTable() *strays.Table {
 func (r *Replicas) KeptStrays() []strays.Report { return r.strays.Reports() }
 
 // Data implements [strays.Dir].
-func (d *disk) Data() *datadir.Dir { return d.dir }
+func (d *logDir) Data() *datadir.Dir { return d.dir }
 
 // RemoveLater implements [strays.Dir].
-func (d *disk) RemoveLater(name string) { d.retention.RemoveLater(name) }
+func (d *logDir) RemoveLater(name string) { d.retention.RemoveLater(name) }
 
 // makeStray closes a replica on which all work has stopped, and renames its directory to -stray.
-func (d *disk) makeStray(p model.Partition, x *replica) (name string, err error) {
+func (d *logDir) makeStray(p model.Partition, x *replica) (name string, err error) {
 	if x.Partition == nil {
 		defer d.forgetCheckpoints(p)
 		return d.renameLog(p, datadir.Stray)
@@ -34,7 +34,7 @@ func (d *disk) makeStray(p model.Partition, x *replica) (name string, err error)
 	return d.closeAsStray(p, x.Log(), x.HighWatermark())
 }
 
-func (d *disk) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark model.Offset) (name string, err error) {
+func (d *logDir) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark model.Offset) (name string, err error) {
 	defer d.incoming.forget(p)
 	defer d.forgetCheckpoints(p)
 	var contents *strays.Contents
@@ -52,7 +52,7 @@ func (d *disk) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark
 }
 
 // renameToStray renames a log that is not open. The log takes its checkpoint entries with it, because opening it needs them.
-func (d *disk) renameToStray(p model.Partition, c datadir.StrayCheckpoint, contents *strays.Contents) (string, error) {
+func (d *logDir) renameToStray(p model.Partition, c datadir.StrayCheckpoint, contents *strays.Contents) (string, error) {
 	if err := d.failure(); err != nil {
 		// The journal may have records that the log lacks. The next startup restores them, but only to a log with this name.
 		return "", err

@@ -51,7 +51,7 @@ func (x *replica) remoteBytes() int64 {
 }
 
 // dropStaleRemote makes a replica forget its uploaded records if tiering has been disabled since they were uploaded.
-func (d *disk) dropStaleRemote(p *partition.Partition) {
+func (d *logDir) dropStaleRemote(p *partition.Partition) {
 	d.FailUnlessTransient("disable tiering", p.Log().DropRemoteUnless(p.Config().Tiering.StorageID))
 }
 

@@ -11,7 +11,7 @@ import (
 // topicID returns the topic id of a live log, like [datadir.Dir.TopicID]. If the id is lost or damaged, and this disk is
 // known to have created the partition's directory, it restores the id from the metadata. That matters because the log
 // may be the only complete replica, and its journal entries are found by topic id.
-func (d *disk) topicID(p model.Partition) (id model.TopicID, known bool, err error) {
+func (d *logDir) topicID(p model.Partition) (id model.TopicID, known bool, err error) {
 	id, known, err = d.dir.TopicID(p.String())
 	t := d.owner.image.Load().Topic(p.Topic)
 	if t == nil || int(p.Index) >= len(t.Partitions) {

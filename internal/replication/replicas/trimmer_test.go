@@ -484,7 +484,7 @@ func (m *trimmerModel) fill() {
 	before := map[model.Partition][]modelSegment{}
 	total := int64(0)
 	m.eachPart(func(p model.Partition, x *partition.Partition) {
-		if x.Disk().(*disk).dir.Path() == path {
+		if x.Disk().(*logDir).dir.Path() == path {
 			before[p] = m.segments(path, p)
 			for _, c := range before[p] {
 				total += c.bytes

@@ -65,7 +65,7 @@ func (r *Replicas) beginAdoption(image *metadata.Image, p model.Partition) *adop
 	}
 	a.claims = r.strays.Claim(a.topic.ID, p.Index)
 	for _, s := range a.claims {
-		c := &strayClaim{foundLog: foundLog{s.Dir.(*disk), datadir.LogDir{Name: s.Name}}, partition: p}
+		c := &strayClaim{foundLog: foundLog{s.Dir.(*logDir), datadir.LogDir{Name: s.Name}}, partition: p}
 		c.err = c.disk.dir.WithReserve(func() error { return r.readClaim(image, c) })
 		if c.err != nil { // The unreadable log may be the longest.
 			a.best = c
@@ -80,7 +80,7 @@ func (r *Replicas) beginAdoption(image *metadata.Image, p model.Partition) *adop
 
 // renameAdopted stores the logs' recovery points, then their new topic ids, and renames them last. After a crash at any
 // step, a log is either complete or still stray, and then startup adopts it.
-func (d *disk) renameAdopted(all []*adoption) {
+func (d *logDir) renameAdopted(all []*adoption) {
 	if len(all) == 0 {
 		return
 	}
@@ -147,7 +147,7 @@ func (r *Replicas) abortInterruptedTransactions(x *replica) {
 	}
 }
 
-func (d *disk) retryAborts() error {
+func (d *logDir) retryAborts() error {
 	d.each(d.owner.abortInterruptedTransactions)
 	return nil
 }
@@ -169,7 +169,7 @@ func (r *Replicas) Undeleted(topic model.TopicID, p model.Partition) (_ Undelete
 
 // KeptLog returns the size of this node's log of a kept topic's partition, and whether it has one.
 func (r *Replicas) KeptLog(topic model.TopicID, p model.Partition) (bytes int64, ok bool) {
-	isReleasing := slices.ContainsFunc(r.disks, func(d *disk) bool { return d.releases.done.Get(p) != nil })
+	isReleasing := slices.ContainsFunc(r.disks, func(d *logDir) bool { return d.releases.done.Get(p) != nil })
 	bytes, ok = r.strays.Held(topic, p.Index)
 	return bytes, ok || isReleasing
 }
@@ -182,7 +182,7 @@ const (
 )
 
 // giveWayIfFilling erases logs of kept topics before the disk is full.
-func (d *disk) giveWayIfFilling() {
+func (d *logDir) giveWayIfFilling() {
 	if d.failure() != nil || d.owner.strays.Bytes(d) == 0 {
 		return
 	}
@@ -198,7 +198,7 @@ func (d *disk) giveWayIfFilling() {
 }
 
 // GiveWay erases logs of kept topics on the disk's file system to free some bytes, and reports whether there were any.
-func (d *disk) GiveWay(bytes int64) (erased bool) {
+func (d *logDir) GiveWay(bytes int64) (erased bool) {
 	for _, o := range d.sameFileSystem() {
 		if bytes <= 0 || o.failure() != nil {
 			continue

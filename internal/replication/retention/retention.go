@@ -94,7 +94,7 @@ func (r *Retention) Forget(p *partition.Partition) {
 }
 
 // TakeDue returns up to atMost partitions to check; more means that others remain. A partition touched during a
-// Check waits for the next one.
+// check waits for the next one.
 func (r *Retention) TakeDue(now time.Time, atMost int) (due []*partition.Partition, more bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

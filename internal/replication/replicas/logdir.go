@@ -18,16 +18,16 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
-	diskio "github.com/barnabas-log/barnabas/internal/storage/disk"
+	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// disk is one log directory and its background work.
-type disk struct {
+// logDir is one log directory and its background work.
+type logDir struct {
 	owner           *Replicas
 	dir             *datadir.Dir
-	io              *diskio.Disk   // Makes the appends durable.
+	io              *disk.Disk     // Makes the appends durable.
 	device          *device.Device // The I/O scheduler, shared by all directories on one file system.
 	partitionCount  atomic.Int64   // Number of partitions here.
 	planned         int64          // Partitions assigned here but not created yet; guarded by the partition table's lock.
@@ -64,7 +64,7 @@ type disk struct {
 	logStartTurn      chan struct{} // A lock that is held while log start offsets are made durable.
 	wake              wake.Signal   // Wakes the maintenance loop.
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
-	recoveryPoints    *diskio.RecoveryPoints
+	recoveryPoints    *disk.RecoveryPoints
 	journalRestore    journalRestore
 	retention         *retention.Retention
 	trimmer           *retention.Trimmer
@@ -74,9 +74,9 @@ type disk struct {
 	releases          releases // Guarded by Replicas.changing.
 }
 
-func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error) {
-	k := &disk{owner: r, dir: d, device: device, wake: wake.NewSignal(), heartbeat: make(chan struct{})}
-	k.io = diskio.New(diskio.Options{
+func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, error) {
+	k := &logDir{owner: r, dir: d, device: device, wake: wake.NewSignal(), heartbeat: make(chan struct{})}
+	k.io = disk.New(disk.Options{
 		Dir: d, Device: device, Owner: k, Start: r.tasks.start, Now: r.opts.Now, Log: r.opts.Log,
 		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
 	})
@@ -109,10 +109,10 @@ func openDisk(r *Replicas, d *datadir.Dir, device *device.Device) (*disk, error)
 }
 
 // WakeMaintenance makes the maintenance loop run urgent jobs ahead of schedule.
-func (d *disk) WakeMaintenance() { d.wake.Wake() }
+func (d *logDir) WakeMaintenance() { d.wake.Wake() }
 
 // replicaOf returns the replica for p, or nil if it has been removed or moved to another disk.
-func (d *disk) replicaOf(p *partition.Partition) *replica {
+func (d *logDir) replicaOf(p *partition.Partition) *replica {
 	if x := d.owner.replicaOf(p); x != nil && x.disk == d {
 		return x
 	}
@@ -120,7 +120,7 @@ func (d *disk) replicaOf(p *partition.Partition) *replica {
 }
 
 // each calls do for every partition on this disk.
-func (d *disk) each(do func(*replica)) {
+func (d *logDir) each(do func(*replica)) {
 	d.owner.openAllDeferred()
 	for _, x := range d.all() {
 		do(x)
@@ -128,12 +128,12 @@ func (d *disk) each(do func(*replica)) {
 }
 
 // all returns the partitions on this disk that are already open.
-func (d *disk) all() []*replica {
+func (d *logDir) all() []*replica {
 	return slices.DeleteFunc(d.owner.opened(), func(x *replica) bool { return x.disk != d })
 }
 
 // partitionOptions returns the options for a partition on this disk.
-func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commitlog.Options) partition.Options {
+func (d *logDir) partitionOptions(p model.Partition, cfg *config.Topic, log commitlog.Options) partition.Options {
 	r := d.owner
 	log.Device = d.device
 	return partition.Options{
@@ -144,7 +144,7 @@ func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commit
 }
 
 // logOptions returns the commitlog options for a partition. found means that its directory already existed.
-func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
+func (d *logDir) logOptions(p model.Partition, found bool) commitlog.Options {
 	o := commitlog.Options{Events: d.logEventHandler(p), OpenTxns: partition.OpenTxnsOf}
 	if !found {
 		return o
@@ -162,7 +162,7 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 }
 
 // withCheckpoints adds to o the checkpoint entries of an existing log.
-func (d *disk) withCheckpoints(p model.Partition, o commitlog.Options) commitlog.Options {
+func (d *logDir) withCheckpoints(p model.Partition, o commitlog.Options) commitlog.Options {
 	if c := d.adopted.Get(p); c != nil {
 		o.RecoveryPoint, o.HighWatermark, o.CleanedTo = c.mark, c.stored.HighWatermark, c.stored.Log.CleanedTo
 		return o
@@ -179,7 +179,7 @@ func withAssignment(o commitlog.Options, p *metadata.Partition) commitlog.Option
 
 // FailUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory, or one unreadable
 // file. Such errors are only logged, because the operation is retried.
-func (d *disk) FailUnlessTransient(what string, err error) {
+func (d *logDir) FailUnlessTransient(what string, err error) {
 	switch {
 	case err == nil:
 	case vfs.IsNoSpace(err):
@@ -196,14 +196,14 @@ func (d *disk) FailUnlessTransient(what string, err error) {
 
 // retire closes a partition of a deleted topic and renames its directory; it is
 // removed after file.delete.delay.ms.
-func (d *disk) retire(p model.Partition, x *replica) error {
+func (d *logDir) retire(p model.Partition, x *replica) error {
 	if x.Partition != nil {
 		d.closeRetired(x)
 	}
 	return d.renameForDeletion(p)
 }
 
-func (d *disk) closeRetired(x *replica) {
+func (d *logDir) closeRetired(x *replica) {
 	d.partitionCount.Add(-1)
 	if err := x.Close(); err != nil {
 		// This is harmless. It happens if a full disk has no space to write the indexes.
@@ -215,7 +215,7 @@ func (d *disk) closeRetired(x *replica) {
 }
 
 // prepareNew prepares for a new partition by removing checkpoint entries of an earlier one with the same name.
-func (d *disk) prepareNew(p model.Partition) error {
+func (d *logDir) prepareNew(p model.Partition) error {
 	if err := d.resetCleanedOffset(p); err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (d *disk) prepareNew(p model.Partition) error {
 }
 
 // forgetCheckpoints drops the checkpoint entries of a partition that has left the disk.
-func (d *disk) forgetCheckpoints(p model.Partition) {
+func (d *logDir) forgetCheckpoints(p model.Partition) {
 	d.adopted.Delete(p)
 	d.recoveryPoints.Forget(p)
 	d.checkpoints.markStale(p)
@@ -237,7 +237,7 @@ func (d *disk) forgetCheckpoints(p model.Partition) {
 }
 
 // renameForDeletion renames a removed partition's directory to -delete and schedules its removal.
-func (d *disk) renameForDeletion(p model.Partition) error {
+func (d *logDir) renameForDeletion(p model.Partition) error {
 	defer d.incoming.forget(p)
 	d.forgetCheckpoints(p)
 	var name string
@@ -255,13 +255,13 @@ func (d *disk) renameForDeletion(p model.Partition) error {
 // recordOwner marks the directory as owned by this incarnation, so that the next one can tell a killed process from a
 // power failure. In a single-broker cluster the mark is not written at once, to keep startup fast: until a second broker
 // registers, there is no other replica to compare logs with.
-func (d *disk) recordOwner(image *metadata.Image) {
+func (d *logDir) recordOwner(image *metadata.Image) {
 	d.FailUnlessTransient("marks", d.dir.RecordOwner(d.owner.brokerEpoch(), image.BrokerCount() > 1))
 }
 
 // close stores the outstanding recovery points, closes all logs and, unless the disk has failed, writes the clean
 // shutdown marker.
-func (d *disk) close(brokerEpoch int64) error {
+func (d *logDir) close(brokerEpoch int64) error {
 	if d.failure() != nil {
 		d.closeFailed()
 		return nil
@@ -302,7 +302,7 @@ func (d *disk) close(brokerEpoch int64) error {
 }
 
 // closeFailed closes the files of a failed disk and ignores errors.
-func (d *disk) closeFailed() {
+func (d *logDir) closeFailed() {
 	for _, x := range d.all() {
 		x.Close()
 	}
