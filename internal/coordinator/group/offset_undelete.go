@@ -56,12 +56,15 @@ func (m *offsetManager) dueMoves(gone []*metadata.Topic) (moves []offsetMove) {
 	for _, t := range gone {
 		ids[t.Name] = t.ID
 	}
+	keepsNothing := len(slices.Collect(m.image.DeletedTopicIDs)) == 0
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		for _, name := range g.offsets.topics() {
 			current, unlabeled := m.image.Topic(name), ids[name]
 			if text, ok := strings.CutPrefix(name, keptPrefix); ok {
 				unlabeled, _ = model.ParseUUID(text) // No topic has the zero id.
+			} else if keepsNothing {
+				continue
 			}
 			for _, c := range g.offsets[name].list {
 				if current != nil && c.topicID == current.ID {

@@ -71,8 +71,11 @@ func (d *logDir) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.Log
 	}
 	id, known, err := d.topicID(l.Partition)
 	isReassigned := t == nil && known && image.TopicByID(id) != nil
+	isNew := t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created)
+	// An adopted log gets its topic id before its name, so this one is left from another topic that had the name.
+	blocksAdoption := isNew && !known && d.owner.needsKeptLog(image, t, l.Partition.Index)
 	switch {
-	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created) && d.isEmptyLog(l.Name):
+	case isNew && (err != nil || blocksAdoption) && d.isEmptyLog(l.Name):
 		// The power failed while the directory was being created, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RenameLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
@@ -88,12 +91,12 @@ func (d *logDir) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.Log
 		d.checkDiskError(d.renameForDeletion(l.Partition))
 	case isReassigned:
 		d.renameReassigned(l)
-	case t == nil || known && id != t.ID:
+	case t == nil || known && id != t.ID || blocksAdoption:
 		d.renameStray(l, id, known)
 	case d.owner.lookupOpen(l.Partition) != nil:
 		log.Error("partition found in two log directories, ignoring the second", "dir", d.dir.LogPath(l.Name))
 	default:
-		if !d.shouldExist(t.Partitions[l.Partition.Index].Created) {
+		if isNew {
 			d.needsSync.Store(true) // The log exists, but perhaps only in the page cache.
 		}
 		if !known { // The topic ID was lost in a power failure, or the log predates Kafka's topic IDs.
@@ -138,6 +141,7 @@ func (d *logDir) renameStray(l datadir.LogDir, id model.TopicID, known bool) boo
 		log.Info("directory of a deleted topic renamed for deletion", "dir", d.dir.LogPath(name))
 		d.retention.RemoveLater(name)
 	case survives:
+		d.needsSync.Store(true) // After a kill, its newest records may be only in the page cache.
 		d.owner.strays.TopicDeleted(id, l.Partition.Index)
 		log.Info("directory of a deleted topic renamed to *-stray, for an undelete", "dir", d.dir.LogPath(name))
 	default:

@@ -52,11 +52,15 @@ func (d *logDir) release(removed []removedReplica) {
 		}
 		parallel.For(strayWorkers, len(removed), func(i int) {
 			p, x := removed[i].partition, removed[i].replica
+			isDeleted := d.owner.image.Load().TopicByID(x.id) == nil
+			if isDeleted && x.Partition != nil && x.Log().Err() == nil { // A clean shutdown vouches for this log too, but will not sync it.
+				d.checkDiskError(x.Log().Sync())
+			}
 			if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
 				d.checkDiskError(err)
 			}
-			if d.owner.image.Load().TopicByID(x.id) == nil { // The topic may be purged before a review sees that it is kept.
+			if isDeleted { // The topic may be purged before a review sees that it is kept.
 				d.owner.strays.TopicDeleted(x.id, p.Index)
 			}
 		})

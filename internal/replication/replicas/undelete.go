@@ -112,7 +112,9 @@ func (r *Replicas) finishAdoption(image *metadata.Image, a *adoption) {
 	case c == nil:
 		r.createMissing(image, p, a.topic)
 	case c.err != nil:
-		r.creationFailed(c.disk, p, a.topic.ID, c.err)
+		if r.markOffline(c.disk, p, a.topic.ID, c.err); datadir.IsShortage(c.err) {
+			c.disk.retryable.Set(p, false)
+		}
 	default:
 		d, cleanedTo := c.disk, c.stored.Log.CleanedTo
 		d.FailUnlessTransient("restore", d.dir.ClearStrayCheckpoint(p))

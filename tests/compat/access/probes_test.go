@@ -167,6 +167,7 @@ func (v variables) extensions(t *testing.T) []probe {
 		envelope(t, "private/http", private.HTTP, httpRequest("GET", recordsPath, "")),
 		tunneled("tunnel/registry", tunnel.ResourceType, httpRequest("GET", subjectPath+"/1", "")),
 		tunneled("tunnel/mirror", 121, `{"op":"describe","timeoutMs":30000}`),
+		tunneled("tunnel/deleted", 123, ""),
 		tunneled("tunnel/clients", 124, `{}`),
 		tunneled("tunnel/ports", 125, ""),
 	}
