@@ -472,8 +472,9 @@ func (m *month) rest() {
 
 // checkGrowth adds a node, and compares all bytes copied with those that the node ends up with.
 //
-// If goals were blocked, the node also makes room for repairs elsewhere, which count as necessary. If other files also keep
+// If goals were blocked, the node also makes room for repairs elsewhere, which count as necessary. If other files keep
 // a disk from taking its share, the remaining nodes are above theirs, and exchange replicas when the shares shrink.
+// Replicas move whole, so the limit may be exceeded by one of average size.
 func (m *month) checkGrowth() {
 	wasBlocked := slices.ContainsFunc(m.status.Findings, func(f planner.Finding) bool { return f.Obstacle != "" })
 	isCrowdedOut := slices.ContainsFunc(m.usable(), func(n *monthNode) bool { return n.disks[0].other > 0 && n.disks[0].used > n.disks[0].total*3/4 })
@@ -490,12 +491,12 @@ func (m *month) checkGrowth() {
 		for _, bytes := range m.repairs {
 			needed += bytes
 		}
-		if isCrowdedOut {
-			factor = 2
-		}
+	}
+	if isCrowdedOut {
+		factor = 2
 	}
 	m.t.Logf("node %d received %d GiB; %d GiB were copied, and %d GiB had to be; limit %g", n.id, received/gib, m.copied/gib, needed/gib, factor)
-	if received == 0 || float64(m.copied) > factor*float64(needed) {
+	if received == 0 || float64(m.copied-received/int64(len(n.replicas))) > factor*float64(needed) {
 		m.t.Error("too much was copied")
 	}
 }
