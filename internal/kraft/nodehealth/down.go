@@ -1,6 +1,7 @@
 package nodehealth
 
 import (
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -52,7 +53,7 @@ func (j *Judge) Down(image *metadata.Image, usesLeases bool, now time.Time) (out
 		case n.isDown && now.Before(n.recheckAt):
 		case n.hasCrashed:
 			evidence = "its process has crashed"
-		case usesLeases && j.hasLostLease(n, now) && !j.isKeptAsLeader(image, b.ID):
+		case usesLeases && j.hasLostLease(image, n, now) && !j.isKeptAsLeader(image, b.ID):
 			evidence = "it has been silent for " + describe(now.Sub(n.heardAt))
 		case j.hasLostSession(n, now):
 			evidence = "its session has expired"
@@ -87,13 +88,13 @@ func (j *Judge) hasLostSession(n *node, now time.Time) bool {
 }
 
 // hasLostLease reports whether a broker is silent in a cluster that is otherwise punctual, and knows by now that it may
-// be replaced.
-func (j *Judge) hasLostLease(n *node, now time.Time) bool {
+// be replaced. If other brokers hear from it, it must also hold up a partition, or fencing would only shrink working ISRs.
+func (j *Judge) hasLostLease(image *metadata.Image, n *node, now time.Time) bool {
 	silence := now.Sub(n.heardAt)
 	if silence < Lease(j.SessionTimeout) || n.report != nil && n.isShortOfCPU() {
 		return false
 	}
-	lease, unfenced, punctual, hearing, missing := n.lease(), 0, 0, 0, 0
+	lease, unfenced, punctual, hearing, cutFrom := n.lease(), 0, 0, 0, []model.NodeID{j.Self}
 	for _, other := range j.nodes {
 		if other.broker.Fenced {
 			continue
@@ -107,14 +108,28 @@ func (j *Judge) hasLostLease(n *node, now time.Time) bool {
 			if link.UnansweredMs == 0 {
 				hearing++
 			} else if millis(link.UnansweredMs) > PingInterval && other.broker.ID != j.Self {
-				missing++
+				cutFrom = append(cutFrom, other.broker.ID)
 			}
 		}
 	}
-	if hearing > 0 || missing == 0 {
+	if hearing > 0 || len(cutFrom) == 1 {
 		lease *= 2
 	}
-	return lease > 0 && silence >= lease && 2*punctual > unfenced
+	return lease > 0 && silence >= lease && 2*punctual > unfenced && (hearing == 0 || sharesISR(image, n.broker.ID, cutFrom))
+}
+
+func sharesISR(image *metadata.Image, id model.NodeID, others []model.NodeID) bool {
+	return anyPartition(image, func(p *metadata.Partition) bool {
+		return slices.Contains(p.ISR, id) && slices.ContainsFunc(others, func(other model.NodeID) bool { return slices.Contains(p.ISR, other) })
+	})
+}
+
+func anyPartition(image *metadata.Image, matches func(*metadata.Partition) bool) (found bool) {
+	image.Topics("", func(t *metadata.Topic) bool {
+		found = slices.ContainsFunc(t.Partitions, matches)
+		return !found
+	})
+	return found
 }
 
 // Deadline returns when Down must next be called, or the zero time if never.

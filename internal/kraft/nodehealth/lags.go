@@ -58,15 +58,8 @@ func (j *Judge) Lags(leader model.NodeID) Lags {
 }
 
 // isKeptAsLeader reports whether [KeepsLeader] holds for any partition that a broker leads.
-func (j *Judge) isKeptAsLeader(image *metadata.Image, id model.NodeID) (isKept bool) {
+func (j *Judge) isKeptAsLeader(image *metadata.Image, id model.NodeID) bool {
 	// A fenced follower is not elected, even if it is in the ELR.
 	farBehind := slices.DeleteFunc(FarBehind(j.Lags(id)), func(n model.NodeID) bool { return image.Broker(n) == nil || image.Broker(n).Fenced })
-	if len(farBehind) == 0 {
-		return false
-	}
-	image.Topics("", func(t *metadata.Topic) bool {
-		isKept = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == id && KeepsLeader(p, farBehind) })
-		return !isKept
-	})
-	return isKept
+	return len(farBehind) > 0 && anyPartition(image, func(p *metadata.Partition) bool { return p.Leader == id && KeepsLeader(p, farBehind) })
 }

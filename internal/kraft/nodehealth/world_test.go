@@ -52,12 +52,16 @@ type machine struct {
 // newWorld returns a cluster that has been healthy for a minute. racks has one letter for each broker.
 func newWorld(t *testing.T, racks string) *world {
 	w := &world{t: t, tracker: metadata.NewTracker(metadata.Empty()), policy: Policy{Automatic: true}, now: time.Unix(1e9, 0)}
+	shared := &wire.PartitionRecord{TopicID: model.UUID{1}}
 	for id := range racks {
+		shared.Replicas, shared.Isr = append(shared.Replicas, int32(id)), append(shared.Isr, int32(id))
 		w.machines = append(w.machines, &machine{
 			sync: 5 * ms, delay: ms, blocks: map[int]bool{}, links: make([]Meter, len(racks)), unanswered: make([]time.Duration, len(racks)),
 		})
 		w.register(id, new(racks[id:id+1]))
 	}
+	w.apply(&wire.TopicRecord{Name: "t", TopicID: shared.TopicID})
+	w.apply(shared)
 	w.newTerm()
 	w.run(time.Minute)
 	return w
