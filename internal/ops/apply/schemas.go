@@ -68,6 +68,8 @@ func (f *File) indexOf(id versionID) int {
 type registryState struct {
 	// versions has the registry's number of each version that it has.
 	versions map[versionID]int32
+	// latest has the number of each subject's latest version. It is not read for [Options.OnlyCreate].
+	latest map[string]int32
 	// compatibility is the level in effect for each subject.
 	compatibility map[string]string
 	// hasOwnLevel has the subjects that override the registry's compatibility level.
@@ -130,9 +132,18 @@ func hasVersions(ctx context.Context, registry *serde.Registry, subject string) 
 	return len(versions) > 0, err
 }
 
+func latestVersion(ctx context.Context, registry *serde.Registry, subject string) (int32, error) {
+	var latest serde.Schema
+	err := registry.Do(ctx, http.MethodGet, serde.Path("subjects", subject, "versions", "latest"), nil, &latest)
+	if isNotFound(err) {
+		return 0, nil
+	}
+	return latest.Version, err
+}
+
 func (r *registryState) read(ctx context.Context, registry *serde.Registry, f *File, o Options) error {
 	r.versions, r.compatibility = map[versionID]int32{}, map[string]string{}
-	r.hasOwnLevel, r.exists = map[string]bool{}, map[string]bool{}
+	r.hasOwnLevel, r.exists, r.latest = map[string]bool{}, map[string]bool{}, map[string]int32{}
 	ordered, err := f.orderSchemas()
 	for i := 0; i < len(ordered) && err == nil; i++ {
 		err = r.lookUp(ctx, registry, f, ordered[i])
@@ -143,6 +154,8 @@ func (r *registryState) read(ctx context.Context, registry *serde.Registry, f *F
 		}
 		if err == nil && o.OnlyCreate {
 			r.exists[subject], err = hasVersions(ctx, registry, subject)
+		} else if err == nil && len(s.Versions) > 0 {
+			r.latest[subject], err = latestVersion(ctx, registry, subject)
 		}
 	}
 	return err
@@ -232,14 +245,18 @@ func repeatsLast(versions []serde.Schema) bool {
 	return slices.ContainsFunc(versions[:last], func(s serde.Schema) bool { return s.Text == versions[last].Text })
 }
 
-// checkLatest reports a subject whose versions the registry has in another order, so that clients get another latest one.
+// checkLatest reports a subject whose clients get another latest version than the file's last one.
 func (d *differ) checkLatest(versions []serde.Schema) {
 	if len(versions) == 0 || repeatsLast(versions) {
 		return
 	}
 	numbers, last := d.have.registry.versions, idOf(&versions[len(versions)-1])
-	if numbers[last] != 0 && slices.ContainsFunc(versions, func(s serde.Schema) bool { return numbers[idOf(&s)] > numbers[last] }) {
+	switch latest := d.have.registry.latest[last.subject]; {
+	case numbers[last] == 0:
+	case slices.ContainsFunc(versions, func(s serde.Schema) bool { return numbers[idOf(&s)] > numbers[last] }):
 		d.Skipped = append(d.Skipped, fmt.Sprintf("the registry has the versions of subject %s in another order", phrase.Printable(last.subject)))
+	case latest > numbers[last]:
+		d.Skipped = append(d.Skipped, fmt.Sprintf("the latest version of subject %s is %d, which the file does not have", phrase.Printable(last.subject), latest))
 	}
 }
 

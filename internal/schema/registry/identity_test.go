@@ -132,6 +132,17 @@ func TestOnlyAnImportMayReferenceADeletedVersion(t *testing.T) {
 	expect(t, n.submit("b", Submission{ID: 2, Content: letter}), "version 1, ID 2")
 }
 
+func TestImportKeepsItsTextAlthoughTheSubjectNormalizes(t *testing.T) {
+	const text = `{"type":"string","z":1,"a":2}`
+	n := takeOver(t)
+	_, err := n.Write(t.Context(), false, func(*State) (Change, error) {
+		return Change{records: []record.Record{put(newKey(configKey, "a", 0), ScopeConfig{Normalize: new(true)})}}, nil
+	}, nil)
+	must(t, err)
+	n.setMode("a", ImportMode)
+	expect(t, n.mustSubmit("a", Submission{ID: 2, Content: Content{Text: text}}).Text, text)
+}
+
 func TestNewSchemaIsNumberedAsItsSenderWrites(t *testing.T) {
 	source, derived := protobuf(mapField+eventMessages), protobuf(mapSpelledOut+eventMessages)
 	schema, err := protoschema.Compile(derived.Text, nil)

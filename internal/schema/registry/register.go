@@ -131,7 +131,7 @@ func (s *State) Register(subject string, q Submission) (Change, error) {
 		return Change{}, Errorf(CodeNotPermitted, `the subject %s is in IMPORT mode, which needs an "id"`, subject)
 	case isImport:
 		v.ID, err = q.ID, s.checkImportedID(subject, q.ID, c)
-		if !c.normalize { // The GUID is derived from the text, and records may carry it.
+		if !q.Normalize { // The subject's setting does not apply, because records may carry the GUID, which is derived from the text.
 			c.Text = q.Text
 		}
 	case q.ID > 0:

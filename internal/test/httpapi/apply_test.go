@@ -150,6 +150,11 @@ schemas:
 	if err := plan.Validate(t.Context(), c.applyTarget()); err == nil || !strings.Contains(err.Error(), "register version 8 of subject z: it is invalid or incompatible") {
 		t.Errorf("an incompatible version: %v", err)
 	}
+	reverted := parseDefinitions(t, `schemas: {z: {versions: [{schema: '{"type": "enum", "name": "Z", "symbols": ["X"]}'}]}}`)
+	plan, err = apply.NewPlan(t.Context(), c.applyTarget(), reverted, apply.Options{})
+	if must(t, err); !plan.Differs() {
+		t.Error("a file without the latest version matches the cluster")
+	}
 }
 
 func parseDefinitions(t *testing.T, text string) *apply.File {
