@@ -157,6 +157,18 @@ func TestManualAbortIsLogged(t *testing.T) {
 	})
 }
 
+func TestTimestampsInSecondsAreLogged(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
+		w.createTopic("t")
+		for _, timestamp := range []int64{time.Now().UnixMilli(), 1_700_000_000, 1_700_000_001} {
+			w.produce("t", w.batchAt(time.UnixMilli(timestamp), record.BuilderOptions{}, "a"))
+		}
+		if log := w.expectLogged("in seconds.*host=" + clientIP + ".* topic=t timestamp=1700000000"); strings.Count(log, "in seconds") != 1 {
+			t.Error(log)
+		}
+	})
+}
+
 func TestLateTransactionIsLogged(t *testing.T) {
 	for age, want := range map[time.Duration]bool{0: false, time.Hour: true} {
 		withBroker(t, nil, func(w *fixture) {

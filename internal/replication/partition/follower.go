@@ -237,7 +237,7 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 		if err := p.checkTruncationLocked(start); err != nil {
 			return err
 		}
-		why := commitlog.ReasonRequest
+		why := commitlog.ReasonBelowStart
 		if start < log.End() {
 			// The leader has not deleted the records from start on, but lacks them. This reason sets them aside.
 			why = commitlog.ReasonElection

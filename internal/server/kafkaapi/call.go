@@ -50,6 +50,8 @@ type connection struct {
 
 	// wasThrottled means that the log has named this connection as throttled.
 	wasThrottled atomic.Bool
+	// sentSeconds means that the log has named this connection for timestamps in seconds.
+	sentSeconds atomic.Bool
 }
 
 // call is one request in progress. The session reuses it for the next request, so code that runs after Handle has

@@ -301,6 +301,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 		return err
 	}
 	out.BaseOffset, out.LogAppendTimeMs, out.LogStartOffset = int64(at.Base), at.LogAppendTime, int64(at.LogStart)
+	h.auditor.warnOfSeconds(c, replica, batch.MaxTimestamp())
 	h.stats.ProducedBatches.Add(1)
 	h.stats.ProducedBytes.Add(uint64(size))
 	h.stats.ProducedRecords.Add(uint64(at.End - at.Base))

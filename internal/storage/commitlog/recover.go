@@ -128,7 +128,7 @@ func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 		return err
 	}
 	if o.mu.start > o.mu.end { // All surviving records lie below the log start offset.
-		return o.restart(o.mu.start, ReasonRequest)
+		return o.restart(o.mu.start, ReasonBelowStart)
 	}
 	if err := o.removeRecoveredSnapshots(v.listing); err != nil {
 		return err

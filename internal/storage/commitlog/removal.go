@@ -27,8 +27,10 @@ const (
 	ReasonRetention Reason = "retention"
 	// ReasonDiskSpace: the disk exceeds log.retention.disk.percent.
 	ReasonDiskSpace Reason = "disk space"
-	// ReasonRequest: the owner of the log asked for it, for example by moving the log start offset.
+	// ReasonRequest: the owner of the log asked for it.
 	ReasonRequest Reason = "request"
+	// ReasonBelowStart: the log start offset has passed the records, by DeleteRecords or by the leader's retention.
+	ReasonBelowStart Reason = "below the log start offset"
 	// ReasonUploaded: remote storage has the records.
 	ReasonUploaded Reason = "in remote storage"
 	// ReasonSuperseded: a snapshot or another copy of the log replaces the records.

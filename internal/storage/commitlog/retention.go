@@ -130,7 +130,7 @@ func (l *Log) findDeletable(segments []*segment, size int64, now time.Time, r Re
 		case next.base > r.Limit || l.DependsOnJournal(next.base): // The segment may have been sealed since Retain checked.
 			return reasons, nil
 		case next.base <= l.Start():
-			why = ReasonRequest
+			why = ReasonBelowStart
 		case r.UploadedBelow > 0:
 			why = ReasonUploaded
 		case i < r.Oldest:
