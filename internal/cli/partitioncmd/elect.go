@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // election holds the flags of partition elect.
@@ -93,7 +94,9 @@ func elect(cmd *cobra.Command, f *connect.Flags, e *election, topics []string) e
 	}
 	var rejected error
 	err = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
-		rejected = e.run(ctx, a, found)
+		if rejected = e.run(ctx, a, found); len(topics) == 0 {
+			rejected = withoutDeletedTopics(rejected)
+		}
 		return readLeaders(ctx, a, found)
 	})
 	if err == nil {
@@ -150,6 +153,18 @@ func (e *election) run(ctx context.Context, a *admin.Client, found []*electable)
 		return a.ElectUnclean(ctx, partitions...)
 	}
 	return a.ElectLeaders(ctx, partitions...)
+}
+
+// withoutDeletedTopics drops the errors for topics that were deleted after they were listed.
+func withoutDeletedTopics(err error) error {
+	failed, isList := errors.AsType[admin.Errors](err)
+	if !isList {
+		return err
+	}
+	if failed = slices.DeleteFunc(failed, func(e *admin.Error) bool { return errors.Is(e, wire.UnknownTopicOrPartition) }); len(failed) == 0 {
+		return nil
+	}
+	return failed
 }
 
 // readLeaders updates the leaders after an election.
