@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/groups"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 )
 
 func newGroupLagCmd(f *connect.Flags) *cobra.Command {
@@ -51,8 +52,23 @@ func groupLag(cmd *cobra.Command, f *connect.Flags, group string) error {
 		if err != nil {
 			return err
 		}
+		if !f.JSON {
+			warnOfLongTransactions(ctx, cmd, a, offsets)
+		}
 		return f.Print(cmd.OutOrStdout(), offsets, func(out io.Writer) error { return printOffsets(out, offsets) })
 	})
+}
+
+// warnOfLongTransactions names the transactions that may explain a group's lag.
+func warnOfLongTransactions(ctx context.Context, cmd *cobra.Command, a *admin.Client, offsets []groups.Offset) {
+	if !slices.ContainsFunc(offsets, func(o groups.Offset) bool { return o.Lag > 0 }) {
+		return
+	}
+	for _, t := range lookup.LongTransactions(ctx, a) {
+		if slices.ContainsFunc(offsets, func(o groups.Offset) bool { return slices.Contains(t.Partitions, o.Of()) }) {
+			cmd.PrintErrf("warning: %s; %s\n", t, lookup.FenceAdvice)
+		}
+	}
 }
 
 func allLags(cmd *cobra.Command, f *connect.Flags) error {

@@ -35,7 +35,7 @@ func New() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newTxnListCmd(f), newTxnDescribeCmd(f), newTxnFindHangingCmd(f), newTxnAbortCmd(f))
+	cmd.AddCommand(newTxnListCmd(f), newTxnDescribeCmd(f), newTxnFindHangingCmd(f), newTxnAbortCmd(f), newTxnFenceCmd(f))
 	return cmd
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
@@ -59,6 +60,9 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 		seen = append(seen, x)
 	}
 	d.checkClients(ctx, a)
+	for _, t := range lookup.LongTransactions(ctx, a) {
+		d.note("transactions", lookup.FenceAdvice, "%s", t)
+	}
 	return seen
 }
 

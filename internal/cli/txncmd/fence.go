@@ -1,0 +1,46 @@
+package txncmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+)
+
+func newTxnFenceCmd(f *connect.Flags) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "fence TRANSACTIONAL-ID",
+		Short: "Abort a producer's open transaction without waiting for its timeout",
+		Long: `Abort the open transaction of a transactional id in all its partitions, without waiting for its timeout. If its producer still
+runs, it gets PRODUCER_FENCED and must restart. The command needs WRITE on the transactional id.`,
+		Example: "  barnabas txn fence payments-1",
+		Args:    cmdline.Args(cobra.ExactArgs(1)),
+		RunE:    func(cmd *cobra.Command, ids []string) error { return fence(cmd, f, ids[0], yes) },
+	}
+	cmdline.AddYesFlag(cmd, &yes)
+	return cmd
+}
+
+func fence(cmd *cobra.Command, f *connect.Flags, id string, yes bool) error {
+	name := phrase.Printable(id)
+	// Fencing would create a mistyped id, and report success.
+	t, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (admin.Transaction, error) { return a.Transaction(ctx, id) })
+	if err != nil {
+		return adminerr.Wrap("transactional id "+name, err)
+	}
+	effect := fmt.Sprintf("this fences the producer of %s, and aborts its uncommitted records in %s", name, phrase.Count(len(t.Partitions), "partition"))
+	if err := cmdline.ConfirmDestructive(cmd, yes, effect); err != nil {
+		return err
+	}
+	if err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return a.Fence(ctx, id) }); err != nil {
+		return adminerr.Cause(err)
+	}
+	return f.Printf(cmd, map[string]string{"fenced": id}, "fenced %s\n", name)
+}
