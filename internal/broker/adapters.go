@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
@@ -109,6 +110,11 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 		},
 		Ports: func(context.Context, []byte) ([]byte, error) { return json.Marshal(b.describeSelf()) },
 		HTTP:  b.serveForwardedHTTP,
+
+		History: func(ctx context.Context, body []byte) ([]byte, error) { return nil, b.history.Serve(ctx, body) },
+		HistoryFlush: func(ctx context.Context, _ []byte) ([]byte, error) {
+			return []byte(strconv.Itoa(b.flushHistory(ctx))), nil
+		},
 
 		SchemaLogRoles: schemalog.RolesOf, MirrorRoles: control.RolesOf,
 	}

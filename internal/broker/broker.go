@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -102,6 +103,7 @@ type Broker struct {
 	nodeHealth     active.Health // The reports that brokers have sent to this node while it was the active controller.
 	controller     *active.Controller
 	member         *lifecycle.Member
+	history        *history.Recorder
 	clientWork     clientWork
 	limits         atomic.Pointer[connectionLimits]
 	replicas       atomic.Pointer[replicas.Replicas]
@@ -192,6 +194,9 @@ func (b *Broker) StopWithoutHandover() error { return b.shutDown(false) }
 func (b *Broker) shutDown(handOver bool) error {
 	b.ready.Store(false)
 	b.stopGateway()
+	if handOver {
+		b.flushHistory(context.Background())
+	}
 	b.member.Shutdown(handOver) // Shutdown waits only for other nodes, so it runs outside the stall watchdog.
 	return b.watchdog.AwaitStop(b.stop)
 }

@@ -35,8 +35,8 @@ func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	return console.Register(g, o)
 }
 
-// recordHistory samples the console's charts. Traffic is always sampled, because it is cheap and another node may serve the console.
-func (b *Broker) recordHistory(ctx context.Context) {
+// recordCharts samples the console's charts. Traffic is always sampled, because it is cheap and another node may serve the console.
+func (b *Broker) recordCharts(ctx context.Context) {
 	history := &b.chartHistory
 	b.running.Go(func() { history.RecordTraffic(ctx, b.traffic) })
 	if b.ConsoleURL() != "" {

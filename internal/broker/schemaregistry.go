@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/mirror"
@@ -54,6 +55,7 @@ func (b *Broker) registerSchemaRegistry(g *gateway.Gateway) {
 		Registry: b.schemas().registry, ClusterID: b.ClusterID(),
 		ConfluentDialect: controller.UsesConfluentDialect(b.Image(), b.config.HTTPAPI.Dialect),
 		HasLegacyBrokers: func() bool { return b.Image().HasLegacyRegistry() },
+		Audit:            func(client gateway.Identity, e history.Entry) { b.api.Audit(acl.Client(client), e) },
 		MayDescribe: func(client gateway.Identity, topic string) bool {
 			return b.api.MayDescribeTopic(acl.Client(client), topic)
 		},

@@ -88,6 +88,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.createMember(ctx, newCluster)
+	b.startHistory(ctx)
 	if err := b.register(ctx); err != nil {
 		return err
 	}
@@ -317,7 +318,7 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 	audit(nil, image)
 	b.events = active.NewEventLog(b.NodeID(), b.log("broker"), b.client.IsController)
 	b.subscribers = append(b.subscribers, audit, r.Publish, b.reconfigure, b.publishToMirrors,
-		b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, b.events.Publish)
+		b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, b.events.Publish, b.history.Publish)
 	return nil
 }
 
@@ -332,7 +333,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Gate: b.member.Gate,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), DescribeNodes: b.describeNodes, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
-		ExecuteMirrorCommand: b.mirrors.Execute, DeclaredTopics: b.opts.DeclaredTopics,
+		ExecuteMirrorCommand: b.mirrors.Execute, DeclaredTopics: b.opts.DeclaredTopics, History: b.history, SyncHistory: b.syncHistory,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)
@@ -377,7 +378,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status, Certificates: b.certificateChains,
 		RouteWarning: b.member.RouteWarning,
 	})
-	b.recordHistory(ctx)
+	b.recordCharts(ctx)
 	var steps []watchdog.Step
 	for _, s := range append(r.Probes(), replicas.LoopProbe("metadata log", b.quorum.Beat()), replicas.LoopProbe("metadata images", b.quorum.PublishBeat())) {
 		steps = append(steps, watchdog.Step{Name: s.Name, Disk: s.Disk, Pass: s.Run})

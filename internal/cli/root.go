@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/dafkacmd"
 	"github.com/barnabas-log/barnabas/internal/cli/doctorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/groupcmd"
+	"github.com/barnabas-log/barnabas/internal/cli/historycmd"
 	"github.com/barnabas-log/barnabas/internal/cli/kafkatools"
 	"github.com/barnabas-log/barnabas/internal/cli/logcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/mirrorcmd"
@@ -116,7 +117,7 @@ func addCommands(root *cobra.Command) {
 	section("Basic", servecmd.New(), topic, recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), groupcmd.New())
 	section("Cluster", clustercmd.New(), nodecmd.New(), configcmd.New(), partitioncmd.New(), mirrorcmd.New(), applycmd.NewApply(), applycmd.NewExport())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
-	section("Diagnostic", doctorcmd.New(), topcmd.New(), consolecmd.New(), txncmd.New(), logcmd.New(), benchcmd.New())
+	section("Diagnostic", doctorcmd.New(), topcmd.New(), historycmd.New(), consolecmd.New(), txncmd.New(), logcmd.New(), benchcmd.New())
 	section("Development", servecmd.NewDev(), schemacmd.New(), shellcmd.New(NewRoot), topiccmd.NewMeta(), topiccmd.NewOffset(), groupcmd.NewCoord())
 	section("Other", servecmd.NewFormat(), chaincmd.New(), dafkacmd.New(), groupcmd.NewRollback(), newVersionCmd())
 	root.SetHelpCommandGroupID("Other")

@@ -82,6 +82,7 @@ type Broker struct {
 	RemoteStorage    RemoteStorage
 	Coordinators     Coordinators
 	MetadataLog      MetadataLog
+	History          History
 	Cluster          Cluster
 	TokenKey         string        // delegation.token.secret.key
 	TokenRenewal     time.Duration // delegation.token.expiry.time.ms

@@ -13,7 +13,14 @@ type MetadataLog struct {
 	SnapshotInterval time.Duration
 }
 
+// History holds the limits of the history of changes, which is part of the metadata.
+type History struct {
+	Retention time.Duration // history.retention.ms
+	Bytes     int64         // history.retention.bytes
+}
+
 func (b *Broker) fillMetadataLog() {
+	b.History = History{Retention: b.millis("history.retention.ms"), Bytes: b.int("history.retention.bytes")}
 	b.MetadataLog = MetadataLog{
 		SegmentBytes: b.int("metadata.log.segment.bytes"), SegmentAge: b.millis("metadata.log.segment.ms"),
 		SnapshotBytes:    b.int("metadata.log.max.record.bytes.between.snapshots"),

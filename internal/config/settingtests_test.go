@@ -92,6 +92,7 @@ func proofs() map[string]string {
 		"test/simulation.TestScrubberSettings": "log.scrub.bytes.per.second log.scrub.interval.ms",
 		"broker.TestDiskPercent":               "log.retention.disk.percent",
 		"test/simulation.TestSlowDisk":         "log.dir.stall.timeout.ms",
+		"broker.TestHistoryIsBounded":          "history.retention.ms history.retention.bytes",
 		"broker.TestDirectoryFailureSettings":  "log.dir.failure.timeout.ms",
 		"broker.TestMetadataLogSettings": "metadata.log.segment.ms metadata.log.segment.bytes metadata.log.max.snapshot.interval.ms " +
 			"metadata.log.max.record.bytes.between.snapshots",

@@ -26,6 +26,8 @@ const (
 	Image        Message = "\xffbarnabas image 1\n"
 	Placement    Message = "\xffbarnabas placement 1\n"
 	Ports        Message = "\xffbarnabas ports 1\n"
+	History      Message = "\xffbarnabas history 1\n"
+	HistoryFlush Message = "\xffbarnabas history flush 1\n"
 )
 
 // Envelope returns the request that carries the message with the given body.

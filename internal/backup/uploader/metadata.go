@@ -46,7 +46,7 @@ func (u *uploader) uploadMetadata(ctx context.Context, s *series, image *metadat
 // contentOf selects records by type, so that a type that is added later is not uploaded in the clear by default.
 func contentOf(image *metadata.Image) (c metadataContent, err error) {
 	brokers := map[model.NodeID]bool{}
-	for _, r := range image.Snapshot() {
+	for _, r := range image.SnapshotWithoutHistory() {
 		to := &c.Public
 		switch m := r.Message.(type) {
 		case *wire.FeatureLevelRecord, *wire.TopicRecord, *wire.ClientQuotaRecord, *wire.AccessControlEntryRecord, *wire.ProducerIDsRecord:

@@ -39,7 +39,7 @@ func newGroupResetCmd(client *connect.Flags) *cobra.Command {
 		Long: `Reset the committed offsets of a group. The group must be empty: stop its consumers first.
 
 Without --topic, this applies to all topics for which the group has offsets. An out-of-range offset is clamped to the start or end
-of the partition.
+of the partition. The old and new offsets are shown first, and "barnabas history group GROUP" has the way back.
 
 For a share group, this sets the start offsets, and forgets the acknowledgements and delivery counts of those partitions. A group
 that does not exist becomes a consumer group, or with --share a share group.`,
@@ -91,6 +91,9 @@ func (f *resetFlags) check() error {
 	if n != 1 {
 		return usage.Errorf("missing target: want one of --to-earliest, --to-latest, --to-offset, --to-time, --shift-by, --from-file, --to-group")
 	}
+	if f.file != "" && len(f.topics) > 0 {
+		return usage.Errorf("--from-file excludes --topic: the file names the topics")
+	}
 	return nil
 }
 
@@ -100,27 +103,53 @@ func (f *resetFlags) reset(cmd *cobra.Command, group string) error {
 		return err
 	}
 	var offsets []groups.Offset
+	var moves []groups.Move
 	err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
-		offsets, err = plan(ctx, a)
+		if offsets, err = plan(ctx, a); err == nil {
+			moves, err = groups.Moves(ctx, a, group, offsets)
+		}
 		return err
 	})
-	switch {
-	case err != nil:
-	case len(offsets) == 0:
-		err = fmt.Errorf("group %s has no offsets: name its topics with --topic", group)
-	case !f.dryRun:
-		if err = cmdline.Confirm(cmd, f.yes, fmt.Sprintf("Set %d offsets of group %s?", len(offsets), group)); err == nil {
-			commit := groups.Commit
-			if f.share {
-				commit = groups.SetStartOffsets
-			}
-			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return commit(ctx, a, group, offsets) })
-		}
-	}
 	if err != nil {
 		return err
+	} else if len(offsets) == 0 {
+		return fmt.Errorf("group %s has no offsets: name its topics with --topic", phrase.Printable(group))
 	}
-	return f.Print(cmd.OutOrStdout(), offsets, func(out io.Writer) error { return printOffsets(out, offsets) })
+	if !f.JSON || cmdline.WillAsk(cmd, f.yes) {
+		printMoves(cmd.ErrOrStderr(), moves) // Scripts read the columns of the standard output.
+	}
+	if !f.dryRun {
+		if err := f.commit(cmd, group, offsets); err != nil {
+			return err
+		}
+	}
+	return f.Print(cmd.OutOrStdout(), moves, func(out io.Writer) error { return printOffsets(out, offsets) })
+}
+
+func (f *resetFlags) commit(cmd *cobra.Command, group string, offsets []groups.Offset) error {
+	if err := cmdline.Confirm(cmd, f.yes, fmt.Sprintf("Set %d offsets of group %s?", len(offsets), phrase.Printable(group))); err != nil {
+		return err
+	}
+	commit := groups.Commit
+	if f.share {
+		commit = groups.SetStartOffsets
+	}
+	return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return commit(ctx, a, group, offsets) })
+}
+
+func printMoves(out io.Writer, moves []groups.Move) {
+	for _, m := range moves {
+		switch from, to := m.Previous, m.Offset.Offset; {
+		case from < 0:
+			fmt.Fprintf(out, "%s: (none) -> %d\n", m.Of(), to)
+		case to > from:
+			fmt.Fprintf(out, "%s: %d -> %d, skips %d\n", m.Of(), from, to, to-from)
+		case to < from:
+			fmt.Fprintf(out, "%s: %d -> %d, reads %d again\n", m.Of(), from, to, from-to)
+		default:
+			fmt.Fprintf(out, "%s: stays at %d\n", m.Of(), to)
+		}
+	}
 }
 
 // planner returns a function that computes the new offsets.

@@ -8,12 +8,10 @@ import (
 	"math"
 	"slices"
 	"time"
-	"unicode"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/clients"
 )
@@ -139,26 +137,11 @@ func (t *top) clientsOnce(ctx context.Context, flags *connect.Flags, out, notes 
 	if err != nil {
 		return err
 	}
-	return flags.Print(out, escapeUnprintable(text), func(out io.Writer) error {
+	return flags.Print(out, output.EscapeUnprintable(text), func(out io.Writer) error {
 		err := t.writeTable(out)
 		for _, note := range t.now.notes() {
 			fmt.Fprintln(notes, "note:", note)
 		}
 		return err
 	})
-}
-
-// escapeUnprintable escapes what compact JSON may still contain in strings, such as the one-character form of ESC [.
-func escapeUnprintable(text []byte) json.RawMessage {
-	var escaped []byte
-	for _, r := range string(text) {
-		if unicode.IsPrint(r) {
-			escaped = utf8.AppendRune(escaped, r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
-		}
-	}
-	return escaped
 }

@@ -32,12 +32,15 @@ func (m *Machine) request(to coordinator.Token, q *Request) {
 	case *wire.LeaveGroupRequest:
 		m.reply(to, m.leave(q, body))
 	case *wire.OffsetDeleteRequest:
-		m.reply(to, m.offsets.deleteOffsets(body))
+		r := m.offsets.deleteOffsets(body)
+		m.offsets.auditOffsetDelete(q.Audit, body.GroupID, r)
+		m.reply(to, r)
 	case *wire.ListGroupsRequest:
 		m.reply(to, m.list(body))
 	case *wire.DescribeGroupsRequest:
 		m.reply(to, m.classic.describe(q, body))
 	case *wire.DeleteGroupsRequest:
+		m.offsets.auditDeleteGroups(q.Audit, body.GroupsNames)
 		m.deleteGroups(to, body)
 	case *wire.ConsumerGroupDescribeRequest:
 		m.reply(to, m.consumer.consumerDescribe(body))

@@ -31,6 +31,8 @@ type Request struct {
 	// subscriptions and may be retained as long as the group has the expression, so it must always use the current
 	// ACLs.
 	CanDescribe func(topic string) bool
+	// Audit, if not nil, receives the offsets that the request replaces.
+	Audit *OffsetAudit
 	// Bytes is the approximate memory size of Body.
 	Bytes int
 }

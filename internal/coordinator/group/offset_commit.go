@@ -96,6 +96,7 @@ func (m *offsetManager) commit(q *Request, body *wire.OffsetCommitRequest) *wire
 		expires = max(m.millis+body.RetentionTimeMs, 0)
 	}
 	m.commitAll(&committer{body.GroupID, body.MemberID, body.GroupInstanceID, body.GenerationIDOrMemberEpoch, q.Version, false, 0}, expires)
+	m.auditCommit(q, body, r)
 	return r
 }
 

@@ -64,7 +64,9 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 	case *wire.RemoveTopicRecord:
 		return b.removeTopic(m)
 	case *wire.ConfigRecord:
-		b.setConfig(m)
+		if !b.setHistory(m) {
+			b.setConfig(m)
+		}
 	case *wire.ClientQuotaRecord:
 		if !b.setQuota(m) {
 			b.retained.put(r)

@@ -157,6 +157,8 @@ type Image struct {
 	partitionCount int // Partitions of all topics.
 	assignments    tree[*assignment]
 	retained       retainedRecords
+	history        tree[*HistoryItem]
+	historyBytes   int64
 	// controllers holds the dedicated Barnabas controllers. Their records are in retained.
 	controllers map[model.NodeID]*Broker
 }
@@ -178,6 +180,7 @@ func Empty() *Image {
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
 
+		history:     newTree(newerItem),
 		assignments: newTree(lessAssignment),
 		controllers: map[model.NodeID]*Broker{},
 	}
@@ -262,6 +265,6 @@ func (i *Image) NextProducerID() model.ProducerID { return i.nextPID }
 func (i *Image) clone() *Image {
 	c := *i
 	c.byName, c.byID, c.configs, c.quotas = cloneTree(i.byName), cloneTree(i.byID), cloneTree(i.configs), cloneTree(i.quotas)
-	c.retained = i.retained.clone()
+	c.retained, c.history = i.retained.clone(), cloneTree(i.history)
 	return &c
 }

@@ -13,6 +13,16 @@ const MetadataVersion = "metadata.version"
 
 // Snapshot returns records that describe the entire image, in an order that FromSnapshot and Kafka can apply.
 func (i *Image) Snapshot() []Record {
+	out := i.SnapshotWithoutHistory()
+	i.history.Scan(func(h *HistoryItem) bool {
+		out = append(out, h.Record())
+		return true
+	})
+	return out
+}
+
+// SnapshotWithoutHistory is Snapshot without the history of changes, which can be far larger than all the rest.
+func (i *Image) SnapshotWithoutHistory() []Record {
 	var out []Record
 	add := func(m wire.MetadataRecord, version int16) { out = append(out, Record{m, version}) }
 	i.snapshotFeatures(add)

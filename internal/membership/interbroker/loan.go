@@ -33,7 +33,7 @@ func (l *loan) encode(message private.Message, known model.Offset) (out []byte, 
 	if l.image.End() <= known {
 		return out, nil
 	}
-	for _, r := range l.image.Snapshot() {
+	for _, r := range l.image.SnapshotWithoutHistory() {
 		if !isLent(message, r) {
 			continue
 		}
@@ -70,7 +70,7 @@ func decodeLoan(message private.Message, b []byte, known *metadata.Image) (l *lo
 	}
 	if message == private.Placement {
 		records = slices.DeleteFunc(records, func(r metadata.Record) bool { return !isLent(message, r) })
-		records = append(records, slices.DeleteFunc(known.Snapshot(), func(r metadata.Record) bool { return isLent(message, r) })...)
+		records = append(records, slices.DeleteFunc(known.SnapshotWithoutHistory(), func(r metadata.Record) bool { return isLent(message, r) })...)
 	}
 	if l.image, err = metadata.FromSnapshot(end, records); err != nil {
 		return nil, err

@@ -93,6 +93,25 @@ func PlanCopy(ctx context.Context, a *admin.Client, source string, selection Sel
 	return offsets, ShiftBy(0).apply(ctx, a, offsets)
 }
 
+// Move is a planned offset, and the one that it replaces.
+type Move struct {
+	Offset
+	Previous int64 `json:"previous"` // -1 if the group has none.
+}
+
+// Moves adds a group's current offsets to planned ones.
+func Moves(ctx context.Context, a *admin.Client, group string, planned []Offset) ([]Move, error) {
+	committed, err := committedOffsets(ctx, a, group)
+	current, moves := offsetMap(committed), make([]Move, len(planned))
+	for i, o := range planned {
+		moves[i] = Move{o, -1}
+		if previous, ok := current[o.Of()]; ok {
+			moves[i].Previous = int64(previous)
+		}
+	}
+	return moves, err
+}
+
 // currentOffsets returns the committed offsets, with -1 for selected partitions that have none.
 func currentOffsets(ctx context.Context, a *admin.Client, group string, selection Selection) ([]Offset, error) {
 	committed, err := committedOffsets(ctx, a, group)

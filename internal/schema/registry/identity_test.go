@@ -25,7 +25,7 @@ func takeOver(t *testing.T, versions ...Version) testNode {
 
 func (n testNode) mustSubmit(subject string, q Submission) *Version {
 	n.t.Helper()
-	v, err := n.Write(n.t.Context(), false, func(s *State) (Change, error) { return s.Register(subject, q) }, nil)
+	v, err := n.Write(n.t.Context(), false, func(s *State) (Change, error) { return s.Register(subject, q) }, nil, nil)
 	must(n.t, err)
 	return v.(*Version)
 }
@@ -167,7 +167,7 @@ func TestNewSchemaIsNumberedAsItsSenderWrites(t *testing.T) {
 		submit := func(n testNode) *Version {
 			_, err := n.Write(t.Context(), false, func(*State) (Change, error) {
 				return Change{records: []record.Record{put(newKey(configKey, "", 0), ScopeConfig{Normalize: &c.registryNormalizes})}}, nil
-			}, nil)
+			}, nil, nil)
 			must(t, err)
 			return n.mustSubmit("a", c.sent)
 		}

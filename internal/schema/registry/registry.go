@@ -163,12 +163,13 @@ type Change struct {
 }
 
 // Write makes a change if this node is the leader, and otherwise calls forward with the leader. isForwarded says that
-// another node has done that.
+// another node has done that. The leader calls committed, if it is not nil, with the effects of the change.
 //
 // Write first tries decide on this node's state. A rejected request or an already registered schema therefore does not
 // create _schemas, and does not need the topic to be writable.
 func (r *Registry) Write(
 	ctx context.Context, isForwarded bool, decide func(*State) (Change, error), forward func(context.Context, model.NodeID) error,
+	committed func(Effects),
 ) (response any, err error) {
 	if !isForwarded {
 		if c, err := Query(ctx, r, decide); err != nil || len(c.records) == 0 {
@@ -185,7 +186,7 @@ func (r *Registry) Write(
 	case err != nil:
 		return nil, unavailable(err)
 	case isSelf:
-		return r.commit(ctx, decide)
+		return r.commit(ctx, decide, committed)
 	}
 	return nil, forward(ctx, leader)
 }
@@ -205,7 +206,7 @@ func (r *Registry) findLeader(ctx context.Context) (leader model.NodeID, isSelf 
 }
 
 // commit calls decide and appends the resulting records. This node must be the leader.
-func (r *Registry) commit(ctx context.Context, decide func(*State) (Change, error)) (response any, err error) {
+func (r *Registry) commit(ctx context.Context, decide func(*State) (Change, error), committed func(Effects)) (response any, err error) {
 	if err := r.writing.take(ctx); err != nil {
 		return nil, unavailable(err)
 	}
@@ -240,6 +241,9 @@ func (r *Registry) commit(ctx context.Context, decide func(*State) (Change, erro
 		return nil, Errorf(CodeNotPermitted, "The registry is in read-only mode until the mirror of _schemas is promoted.")
 	} else if err != nil {
 		return nil, unavailable(err)
+	}
+	if committed != nil {
+		committed(s.effectsOf(c))
 	}
 	_ = r.catchUp(ctx) // This only makes the change visible at once to lookups by ID on this node.
 	return c.Response, nil

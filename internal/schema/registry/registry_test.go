@@ -100,7 +100,7 @@ func outcome(response any, err error) string {
 }
 
 func (n testNode) write(decide func(*State) (Change, error)) string {
-	return outcome(n.Write(n.t.Context(), false, decide, nil))
+	return outcome(n.Write(n.t.Context(), false, decide, nil, nil))
 }
 
 func (n testNode) submit(subject string, q Submission) string {

@@ -67,16 +67,13 @@ func (h *securityHandler) createACLs(c *call, q *wire.CreateAclsRequest) wire.Re
 			Principal: strings.Clone(x.Principal), Host: strings.Clone(x.Host), Operation: acl.Operation(x.Operation), Permission: acl.Permission(x.PermissionType),
 		}
 	}
-	decided, err := h.changeACLs(c, func(image *metadata.Image) (records []metadata.Record, err error) {
+	err := h.changeACLs(c, func(image *metadata.Image) (records []metadata.Record, err error) {
 		var each []error
 		records, each, err = controller.CreateACLs(image, rules, h.rules.Random)
 		copy(errs, each)
 		return records, err
 	})
 	for i := range rules {
-		if decided && errs[i] == nil {
-			h.auditor.auditACL(c, "ACL added", &rules[i])
-		}
 		if err != nil {
 			errs[i] = err
 		}
@@ -90,21 +87,21 @@ func (h *securityHandler) createACLs(c *call, q *wire.CreateAclsRequest) wire.Re
 
 // changeACLs writes an ACL change to the metadata log, if an authorizer is configured. It returns once every live
 // node enforces the change, so that a successful revocation is already in effect.
-func (h *securityHandler) changeACLs(c *call, decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
+func (h *securityHandler) changeACLs(c *call, decide func(*metadata.Image) ([]metadata.Record, error)) error {
 	if h.auth.authorizer() == nil {
-		return false, &controller.Rejection{Cause: wire.SecurityDisabled, Message: noAuthorizer}
+		return &controller.Rejection{Cause: wire.SecurityDisabled, Message: noAuthorizer}
 	}
 	if err := h.controller.propose(c, configTimeoutMillis, decide); err != nil || h.cluster == nil {
-		return err == nil, err
+		return err
 	}
 	began := h.now()
 	defer func() { c.idle += h.now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(c.conn.ctx, configTimeoutMillis*time.Millisecond)
 	defer cancel()
 	if h.cluster.Everywhere(ctx) != nil {
-		return true, wire.RequestTimedOut // Some node may not have applied the change yet.
+		return wire.RequestTimedOut // Some node may not have applied the change yet.
 	}
-	return true, nil
+	return nil
 }
 
 // deleteACLs deletes and returns the ACLs that match the filters.
@@ -119,18 +116,13 @@ func (h *securityHandler) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Re
 		}
 	}
 	gone, errs := make([][]*acl.Binding, len(filters)), make([]error, len(filters))
-	decided, err := h.changeACLs(c, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := h.changeACLs(c, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each, rejected := controller.DeleteACLs(image, filters)
 		copy(gone, each)
 		copy(errs, rejected)
 		return records, nil
 	})
 	for i := range filters {
-		if decided {
-			for _, binding := range gone[i] {
-				h.auditor.auditACL(c, "ACL removed", binding)
-			}
-		}
 		if err != nil {
 			errs[i] = err
 		}

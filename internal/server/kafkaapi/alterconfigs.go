@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -207,6 +208,8 @@ func (h *configHandler) changeLoggers(c *call, a *configChange, validateOnly boo
 			return &config.InvalidError{Message: err.Error()}
 		}
 		h.log.Warn("log level changed", "logger", k.Name, "level", level, "peer", c.conn.socket.RemoteAddr())
+		x := newChange(history.SettingChanged, history.TypeBrokerLogger, a.name)
+		h.responder.auditor.record(c.author(), x.value(k.Name, new(levels[k.Name]), new(h.levels()[k.Name])))
 	}
 	return nil
 }

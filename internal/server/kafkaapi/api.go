@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
@@ -102,6 +103,11 @@ type Options struct {
 	ExecuteMirrorCommand func(context.Context, *mirror.Command) *mirror.Result
 	// DescribeNodes asks every node for its ports and routes. It is nil while the node starts.
 	DescribeNodes func(context.Context) []exposure.Node
+	// History stores the changes of clients. If it is nil, they are only logged.
+	History *history.Recorder
+	// SyncHistory waits briefly until the image has all acknowledged changes, and returns warnings if it may not. It is nil
+	// while the node starts.
+	SyncHistory func(context.Context) []string
 	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that enable schema
 	// validation.
 	ValidateSchemas func(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error

@@ -40,14 +40,8 @@ func (a *auditor) auditCoordinated(c *call, of coordinatorKey, r wire.Response) 
 			failure = e
 		}
 	})
-	switch {
-	case needsAttention(failure):
+	if needsAttention(failure) {
 		a.logClient(c, "coordinator rejected a request", of.kind, of.id, "api", c.Key, "err", failure)
-	case failure != wire.None:
-	case c.Key == wire.OffsetDeleteKey, c.Key == wire.DeleteShareGroupOffsetsKey:
-		a.auditFrequent(c, "group offsets deleted", of.kind, of.id)
-	case c.Key == wire.AlterShareGroupOffsetsKey:
-		a.auditFrequent(c, "share group offsets reset", of.kind, of.id)
 	}
 }
 

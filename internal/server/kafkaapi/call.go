@@ -41,6 +41,7 @@ type connection struct {
 
 	// Used by Handle only.
 	payer    payer
+	commits  commitHabits
 	software software   // The client's reported software name and version.
 	instance model.UUID // The client metrics instance that was created on this connection (KIP-714).
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -74,7 +75,9 @@ func (h *securityHandler) createToken(c *call, q *wire.CreateDelegationTokenRequ
 		r.ErrorCode = h.responder.codeOf(err, c)
 		return r
 	}
-	h.auditor.auditChange(c, "delegation token created", "token", t.TokenID, "owner", t.Owner, "until", controller.TokenTime(t.ExpirationTimestamp))
+	h.auditor.record(c.author(), newChange(history.TokenCreated, history.TypeToken, t.TokenID).
+		value("owner", nil, &t.Owner).value("until", nil, tokenExpiry(t.ExpirationTimestamp)).
+		line("token", t.TokenID, "owner", t.Owner, "until", controller.TokenTime(t.ExpirationTimestamp)))
 	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.TokenID, r.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, h.tokenSecret(t.TokenID)
 	return r
 }
@@ -104,10 +107,10 @@ func (h *securityHandler) changeToken(c *call, secret []byte, renew bool, d time
 	if err != nil {
 		return 0, h.responder.codeOf(err, c)
 	}
-	id := ""
+	id, oldEnd := "", int64(0)
 	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
 		if hmac.Equal(h.tokenSecret(t.TokenID), secret) {
-			id = t.TokenID
+			id, oldEnd = t.TokenID, t.ExpirationTimestamp
 		}
 		return id == ""
 	})
@@ -119,7 +122,8 @@ func (h *securityHandler) changeToken(c *call, secret []byte, renew bool, d time
 	if err != nil {
 		return 0, h.responder.codeOf(err, c)
 	}
-	h.auditor.auditChange(c, "delegation token changed", "token", id, "until", controller.TokenTime(ends))
+	h.auditor.record(c.author(), newChange(history.TokenChanged, history.TypeToken, id).
+		value("until", tokenExpiry(oldEnd), tokenExpiry(ends)).line("token", id, "until", controller.TokenTime(ends)))
 	return ends, 0
 }
 
@@ -160,3 +164,6 @@ func (h *securityHandler) describeToken(c *call, t *wire.DelegationTokenRecord, 
 		x.PrincipalType, x.PrincipalName, _ = strings.Cut(renewer, ":")
 	}
 }
+
+// tokenExpiry formats the end of a delegation token for the history.
+func tokenExpiry(millis int64) *string { return new(time.UnixMilli(millis).UTC().Format(time.RFC3339)) }

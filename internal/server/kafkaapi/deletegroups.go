@@ -1,7 +1,6 @@
 package kafkaapi
 
 import (
-	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -14,21 +13,19 @@ func (h *groupHandler) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
 		x.GroupID, x.ErrorCode = q.GroupsNames[i], int16(wire.NotCoordinator)
 	}
 	parts := h.router.byShard(c, acl.Delete, len(q.GroupsNames), func(i int) (string, *int16) { return q.GroupsNames[i], &r.Results[i].ErrorCode })
+	allowed := wire.NewDeleteGroupsRequest()
 	for i := range parts {
 		one := wire.NewDeleteGroupsRequest()
 		for _, at := range parts[i].groupIndexes {
 			one.GroupsNames = append(one.GroupsNames, q.GroupsNames[at])
 		}
+		allowed.GroupsNames = append(allowed.GroupsNames, one.GroupsNames...)
 		parts[i].in = h.router.groupInput(c, one)
 	}
-	sender := &call{user: c.user, host: c.host} // c is reused before the shards respond.
-	h.router.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+	h.router.gatherFrom(c, h.router.coordinatorFor(c, allowed), parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			if r.Results[at].ErrorCode = int16(e); e == wire.None {
 				r.Results[at] = got.(*wire.DeleteGroupsResponse).Results[n]
-			}
-			if r.Results[at].ErrorCode == 0 {
-				h.auditor.auditFrequent(sender, "group deleted", "group", loglimit.Shorten(r.Results[at].GroupID))
 			}
 		}
 	}, func() wire.Response { return r })

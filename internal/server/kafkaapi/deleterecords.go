@@ -2,8 +2,10 @@ package kafkaapi
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -20,6 +22,7 @@ type recordDeletion struct {
 	partition model.Partition
 	topic     int // The index of its topic.
 	to        model.Offset
+	oldStart  model.Offset
 	start     model.Offset
 	replica   *partition.Partition // Set once the replica's log start offset has been advanced.
 	err       error
@@ -45,9 +48,9 @@ func (h *partitionHandler) deleteRecords(c *call, q *wire.DeleteRecordsRequest) 
 		}
 		if t.start, t.err = h.deletePartitionRecords(image.Topic(t.partition.Topic), t, late); t.err == nil {
 			moved = append(moved, t.partition)
-			h.auditor.auditFrequent(c, "records deleted", "topic", t.replica.ID.Topic, "partition", t.partition.Index, "before", t.start)
 		}
 	}
+	h.auditDeletions(c, deletions)
 	h.persistLogStarts(deletions, moved)
 	h.awaitFollowerStarts(c, deletions, timeout-h.now().Sub(c.began))
 	r := wire.NewDeleteRecordsResponse()
@@ -65,6 +68,22 @@ func (h *partitionHandler) deleteRecords(c *call, q *wire.DeleteRecordsRequest) 
 		}
 	}
 	return r
+}
+
+func (h *partitionHandler) auditDeletions(c *call, deletions []recordDeletion) {
+	var list changeList
+	for _, t := range deletions {
+		if t.err != nil {
+			continue
+		}
+		x := list.of(newChange(history.RecordsDeleted, history.TypeTopic, t.replica.ID.Topic))
+		x.line("topic", x.Name, "partition", t.partition.Index, "before", t.start)
+		if t.start > t.oldStart {
+			x.value(fmt.Sprint(t.partition.Index), history.Value(t.oldStart), history.Value(t.start))
+		}
+		x.onlyLogged = len(x.Changes) == 0
+	}
+	h.auditor.record(c.author(), list.all...)
 }
 
 // recordDeletionsOf lists the partitions of a request, and counts their topics.
@@ -109,7 +128,7 @@ func (h *partitionHandler) deletePartitionRecords(topic *metadata.Topic, t *reco
 	case late[replica]:
 		return model.NoOffset, wire.RequestTimedOut
 	}
-	t.replica = replica
+	t.replica, t.oldStart = replica, replica.Start()
 	return replica.DeleteRecords(t.to)
 }
 

@@ -32,7 +32,7 @@
 //
 //   - nodeView has the node's identity, configuration, metadata image, clock and logger.
 //   - responder sends and parks responses.
-//   - accessControl authorizes the caller, peerPolicy recognizes other nodes, and auditor logs what clients do.
+//   - accessControl authorizes the caller, peerPolicy recognizes other nodes, and auditor records what clients do.
 //   - controllerLink proposes metadata changes or forwards them to the controller.
 //   - stateTopics creates internal topics.
 //   - localReplicas and localShards reach the replicas and coordinators, if package serving allows it.

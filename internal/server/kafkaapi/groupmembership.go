@@ -13,7 +13,6 @@ import (
 type groupHandler struct {
 	*nodeView
 	responder        *responder
-	auditor          *auditor
 	auth             *accessControl
 	router           *groupRouter
 	groupCoordinator Coordinator

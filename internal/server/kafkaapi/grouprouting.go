@@ -15,6 +15,7 @@ type groupRouter struct {
 	responder        *responder
 	auth             *accessControl
 	groupCoordinator Coordinator
+	shareStarts      func(c *call, groups ...string) map[string]*shareGroupOffsets
 }
 
 // groupInput builds the input for a group's shard.
@@ -47,7 +48,7 @@ func (gr *groupRouter) submitToGroup(c *call, id string, body wire.Request, reje
 		gr.responder.reply(c, rejected(wire.NotCoordinator))
 		return
 	}
-	gr.responder.submit(c, gr.groupCoordinator, coordinatorKey{"group", id}, shard, gr.groupInput(c, body), rejected)
+	gr.responder.submit(c, gr.coordinatorFor(c, body), coordinatorKey{"group", id}, shard, gr.groupInput(c, body), rejected)
 }
 
 // shardPart is one shard's part of a request for several groups.
@@ -91,11 +92,15 @@ func (gr *groupRouter) byShard(c *call, o acl.Operation, n int, group func(i int
 
 // gather submits all parts, passes each result to take, and responds.
 func (gr *groupRouter) gather(c *call, parts []shardPart, take func(p shardPart, got any, e wire.ErrorCode), whole func() wire.Response) {
+	gr.gatherFrom(c, gr.groupCoordinator, parts, take, whole)
+}
+
+func (gr *groupRouter) gatherFrom(c *call, of Coordinator, parts []shardPart, take func(p shardPart, got any, e wire.ErrorCode), whole func() wire.Response) {
 	inputs := make([]shardInput, 0, len(parts))
 	for _, p := range parts {
 		inputs = append(inputs, shardInput{p.shard, p.in})
 	}
-	gr.responder.submitAll(c, gr.groupCoordinator, inputs, func(got []any, errs []error) wire.Response {
+	gr.responder.submitAll(c, of, inputs, func(got []any, errs []error) wire.Response {
 		for i, p := range parts {
 			take(p, got[i], code(errs[i]))
 		}

@@ -48,7 +48,7 @@ func (a *API) initServices() {
 	a.responder = responder{
 		nodeView: &a.view, auditor: &a.auditor, peers: &a.peers, stats: &a.stats, throttle: &a.throttle,
 	}
-	a.auditor = auditor{nodeView: &a.view}
+	a.auditor = auditor{nodeView: &a.view, history: o.History}
 	a.peers = peerPolicy{
 		nodeView: &a.view, cluster: o.Cluster, clusterTLS: o.ClusterTLS,
 		quorumListener: o.Config.QuorumListener().Name,
@@ -61,7 +61,9 @@ func (a *API) initServices() {
 		metadataLog: o.Metadata, rules: o.Rules,
 	}
 	a.stateTopics = stateTopics{nodeView: &a.view, controller: &a.controller, rules: o.Rules}
-	a.router = groupRouter{nodeView: &a.view, responder: &a.responder, auth: &a.auth, groupCoordinator: o.Groups}
+	a.router = groupRouter{
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, groupCoordinator: o.Groups, shareStarts: a.shareGroups.startOffsets,
+	}
 	a.verifier = txnVerifier{
 		nodeView: &a.view, replicas: a.replicas, cluster: o.Cluster, txnCoordinator: o.Transactions,
 	}
@@ -103,12 +105,12 @@ func (a *API) initHandlers() {
 	}
 	a.tunnels = tunnelHandler{
 		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, describeNodes: o.DescribeNodes, executeMirrorCommand: o.ExecuteMirrorCommand,
-		deletedLogs: o.DeletedLogs, serveRegistry: o.ServeRegistry, requiresAuthentication: a.authn.requiresAuthentication,
+		deletedLogs: o.DeletedLogs, serveRegistry: o.ServeRegistry, requiresAuthentication: a.authn.requiresAuthentication, syncHistory: o.SyncHistory,
 	}
 	a.quotas = quotaHandler{nodeView: &a.view, responder: &a.responder, controller: &a.controller, isHost: o.IsHost}
 	a.logDirs = logDirHandler{nodeView: &a.view, responder: &a.responder, disks: o.Disks}
 	a.groups = groupHandler{
-		nodeView: &a.view, responder: &a.responder, auditor: &a.auditor, auth: &a.auth, router: &a.router,
+		nodeView: &a.view, responder: &a.responder, auth: &a.auth, router: &a.router,
 		groupCoordinator: o.Groups,
 	}
 	a.shareGroups = shareGroupHandler{

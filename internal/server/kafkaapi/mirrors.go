@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -33,7 +34,8 @@ func (h *tunnelHandler) serveMirrorCommand(c *call, q *wire.DescribeConfigsReque
 	result := h.executeMirrorCommand(c.conn.ctx, &command)
 	c.idle += h.now().Sub(began)
 	if !command.Op.OnlyDescribes() && command.Op != mirror.Read && !command.DryRun && result.Error == "" && result.Problems == nil {
-		h.auditor.auditChange(c, "mirror changed", "mirror", command.Name, "command", command.Op, "topics", len(result.Topics))
+		h.auditor.record(c.author(), newChange(history.MirrorChanged, history.TypeMirror, command.Name).
+			value("command", nil, history.Value(command.Op)).line("mirror", command.Name, "command", command.Op, "topics", len(result.Topics)))
 	}
 	return mirrorReply(result)
 }

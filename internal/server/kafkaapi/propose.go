@@ -37,15 +37,16 @@ func (l *controllerLink) propose(c *call, timeoutMs int32, decide func(*metadata
 	ctx, cancel := context.WithTimeout(c.conn.ctx, timeout)
 	defer cancel()
 	defer c.enterController(ctx)()
-	var before *metadata.Image
-	var records []metadata.Record
-	err := l.metadataLog.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {
-		before = image
-		records, err = decide(image)
+	var committed func()
+	err := l.metadataLog.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		records, err := decide(image)
+		if err == nil && len(records) > 0 {
+			records, committed = l.auditor.auditMetadata(c, image, records)
+		}
 		return records, err
 	})
-	if err == nil {
-		l.auditor.auditMetadata(c, before, records)
+	if err == nil && committed != nil {
+		committed()
 	}
 	return err
 }

@@ -56,23 +56,12 @@ func (h *securityHandler) alterScram(c *call, q *wire.AlterUserScramCredentialsR
 			results = append(results, controller.ScramResult{User: d.Name})
 		}
 	}
-	set := make(map[string]bool, len(q.Upsertions))
-	for _, u := range q.Upsertions {
-		set[u.Name] = true
-	}
 	for _, x := range results {
 		of := wire.Extend(&r.Results)
 		if x.Err == nil {
 			x.Err = err
 		}
 		of.User, of.ErrorCode, of.ErrorMessage = x.User, h.responder.codeOf(x.Err, c), message(x.Err)
-		switch {
-		case x.Err != nil:
-		case set[x.User]:
-			h.auditor.auditChange(c, "password set", "of", x.User)
-		default:
-			h.auditor.auditChange(c, "password removed", "of", x.User)
-		}
 	}
 	return r
 }

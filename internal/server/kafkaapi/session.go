@@ -104,6 +104,7 @@ func notServedOn(conn *connection) error {
 
 // run checks the API's required cluster permission and then handles the request.
 func (s *session) run(op *operation, c *call) {
+	s.conn.commits.observe(c.Key)
 	if op.isForNodesOnly() { // Kafka's nodes do not name Barnabas as their software.
 		s.conn.identifyNode()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
@@ -23,6 +24,7 @@ type tunnelHandler struct {
 	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
 	describeNodes          func(context.Context) []exposure.Node
 	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte
+	syncHistory            func(context.Context) []string
 	requiresAuthentication func() bool
 }
 
@@ -40,6 +42,7 @@ func tunnelTypes() []tunnelType {
 		{undelete.ResourceType, config.ClientRole, (*tunnelHandler).serveDeletedTopics},
 		{clientreport.ResourceType, config.ClientRole, (*tunnelHandler).serveClientReport},
 		{exposure.ResourceType, config.ClientRole, (*tunnelHandler).serveExposure},
+		{history.ResourceType, config.ClientRole, (*tunnelHandler).serveHistory},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -152,7 +153,9 @@ func (h *txnHandler) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 					continue
 				}
 				if !in.TransactionResult && !h.peers.isNode(c.conn, config.InterBrokerRole) {
-					h.auditor.auditFrequent(c, "transaction abort requested", "topic", loglimit.Shorten(t.Name), "partition", index, "producer", in.ProducerID)
+					x := newChange(history.TransactionAborted, history.TypeTopic, t.Name).
+						value("partition", nil, history.Value(index)).value("producer", nil, history.Value(in.ProducerID))
+					h.auditor.record(c.author(), x.line("topic", loglimit.Shorten(t.Name), "partition", index, "producer", in.ProducerID))
 				}
 				h.writeMarker(in, model.Partition{Topic: t.Name, Index: index}, done)
 			}

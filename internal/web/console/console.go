@@ -160,6 +160,7 @@ func routes() map[string]func(*request) error {
 		"GET /console/cluster/mirrors":               (*request).showMirrors,
 		"GET /console/cluster/chains":                (*request).showChains,
 		"GET /console/cluster/dafka":                 (*request).showDafka,
+		"GET /console/cluster/history":               (*request).showChanges,
 		"GET /console/cluster/events":                (*request).showEvents,
 		"GET /console/cluster/events/node":           (*request).sendNodeEvents,
 		"GET /console/cluster/nodes/{node}":          (*request).showNode,

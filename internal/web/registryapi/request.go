@@ -121,7 +121,7 @@ func (q *request) read(f func(*registry.State) (any, error)) (any, error) {
 func (q *request) write(decide func(*registry.State) (registry.Change, error)) (any, error) {
 	return q.Registry.Write(q.http.Context(), q.caller.Forwarded, decide, func(ctx context.Context, leader model.NodeID) error {
 		return q.caller.Forward(q.w, q.http.WithContext(ctx), q.body, leader)
-	})
+	}, q.audit)
 }
 
 // page applies the parameters offset and limit to a list.

@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
@@ -21,6 +22,8 @@ type API struct {
 	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log entry,
 	// so it is used to filter listings.
 	MayDescribe func(client gateway.Identity, topic string) bool
+	// Audit puts a client's change on record.
+	Audit func(gateway.Identity, history.Entry)
 }
 
 // Register adds the registry's routes to a gateway.

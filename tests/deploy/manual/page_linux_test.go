@@ -13,6 +13,7 @@ import (
 // taskPages are the pages whose commands must all be run by a test of this package.
 var taskPages = []string{
 	"README.md", "deploy.md", "secure.md", "observability.md", "upgrade.md", "decommission.md", "replace-disk.md", "recovery.md", "migrate.md",
+	"undo.md",
 }
 
 // section is the text under one heading.
@@ -25,7 +26,7 @@ type section struct {
 type command struct{ line, output string }
 
 var (
-	commandLine = regexp.MustCompile(`^ {4,}((?:\./)?(?:barnabas|sudo|echo|seq|export|openssl|cat|curl|make) .*)`)
+	commandLine = regexp.MustCompile(`^ {4,}((?:\./)?(?:barnabas|sudo|echo|seq|export|openssl|cat|curl|make|printf|bash) .*)`)
 	settingLine = regexp.MustCompile(`^ {4,}([a-z.]+=\S+)$`)
 )
 

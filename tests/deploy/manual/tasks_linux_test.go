@@ -132,6 +132,33 @@ func TestOperatingProceduresWork(t *testing.T) {
 	o.checkOrders()
 }
 
+func TestMistakesCanBeUndone(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.deploy(append(o.section("deploy.md", "Serve the console and the schema registry").settings, "offsets.topic.num.partitions=3")...)
+	o.sh("seq 1000 | barnabas produce orders --partition 0")
+	o.sh("barnabas group reset-offsets billing --topic orders:0 --to-offset 400")
+	o.sh(`echo '"long"' | barnabas schema register orders-value - --type avro`)
+	o.sh("barnabas config set topic orders retention.ms=7d")
+
+	o.sh("barnabas config set topic orders retention.ms=1h")
+	o.sh("barnabas quota set --client shop producer_byte_rate=10 && barnabas quota set --client loader producer_byte_rate=10")
+	o.sh("barnabas group reset-offsets billing --to-latest && barnabas schema delete orders-value")
+	o.await("barnabas history | grep -c 'orders-0: 400 ->\\|schema deleted'", "2")
+	o.nodes[3].Stop()
+
+	o.follow("undo.md", "Find the change", nil)
+	o.follow("undo.md", "Restore a setting, a quota or an ACL", nil)
+	o.await("barnabas quota list --json", "[]")
+	o.follow("undo.md", "Restore a group's offsets", nil)
+	o.follow("undo.md", "Restore a deleted schema", nil)
+	o.await("barnabas schema get orders-value --json", `"id":1`)
+	o.await("barnabas group lag billing --json", `"offset":400`)
+}
+
 func TestShrinkAndRestore(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {

@@ -297,7 +297,7 @@ const tasks = (page, problems) => {
         await open(`/cluster/${path}`);
         await see(text);
       }
-      for (const path of ["topics/orders/partitions", "topics/orders/consumers", "schemas", "cluster", "cluster/chains", "cluster/dafka", "topics/none"]) {
+      for (const path of ["topics/orders/partitions", "topics/orders/consumers", "schemas", "cluster", "cluster/history", "cluster/chains", "cluster/dafka", "topics/none"]) {
         await open(`/${path}`);
         await check(path.split("/").at(-1) ?? "");
       }

@@ -1,0 +1,79 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+)
+
+// ResourceType is that of the tunnel in DescribeConfigs, which carries a [Query] and its [Page].
+const ResourceType = 126
+
+// ErrNotSupported means that no broker has a history.
+var ErrNotSupported = errors.New("the brokers keep no history: they run Kafka, or a Barnabas release before 0.8.0")
+
+// Fetch returns the entries that match, up to the query's limit. Their undo commands get the connection flags, which
+// have the form --name=value, so that they reach the same cluster.
+func Fetch(ctx context.Context, m admin.Cluster, q Query, connection []string) (all Page, _ error) {
+	b, err := findBroker(ctx, m)
+	if err != nil {
+		return all, err
+	}
+	for limit := q.Limit; ; q.Before, q.Limit = all.Next, max(limit-len(all.Entries), 0) {
+		page, err := fetchPage(ctx, b, q)
+		if err != nil {
+			return all, fmt.Errorf("read the history: %w", err)
+		}
+		for _, e := range page.Entries {
+			e.Undo = undoCommand(&e, connection)
+			all.Entries = append(all.Entries, e)
+		}
+		for _, warning := range page.Warnings {
+			if !slices.Contains(all.Warnings, warning) {
+				all.Warnings = append(all.Warnings, warning)
+			}
+		}
+		if all.Next = page.Next; all.Next == "" || limit > 0 && len(all.Entries) >= limit {
+			return all, nil
+		}
+	}
+}
+
+// findBroker returns a broker that serves the history. During an upgrade or a migration, not every broker does.
+func findBroker(ctx context.Context, m admin.Cluster) (cluster.Broker, error) {
+	b, err := m.Any(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if isOffered, err := tunnel.IsOffered(ctx, b, ResourceType); isOffered || err != nil {
+		return b, err
+	}
+	nodes, err := m.Nodes(ctx)
+	for _, n := range nodes {
+		if b, err := m.Node(ctx, n.ID); err == nil {
+			if isOffered, _ := tunnel.IsOffered(ctx, b, ResourceType); isOffered {
+				return b, nil
+			}
+		}
+	}
+	return nil, cmp.Or(err, ErrNotSupported)
+}
+
+func fetchPage(ctx context.Context, b cluster.Broker, q Query) (page Page, _ error) {
+	request, err := json.Marshal(q)
+	if err != nil {
+		return page, err
+	}
+	reply, err := tunnel.Exchange(ctx, b, ResourceType, request)
+	if err == nil {
+		err = json.Unmarshal(reply, &page)
+	}
+	return page, err
+}
