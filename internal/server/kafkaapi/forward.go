@@ -3,7 +3,7 @@ package kafkaapi
 import (
 	"bytes"
 	"context"
-	"net"
+	"net/netip"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -122,7 +122,7 @@ func (l *controllerLink) forward(c *call) bool {
 // the response has a size prefix. It returns false if there is no controller.
 func (l *controllerLink) runOnController(c *call, request []byte, timeout time.Duration) (resp []byte, ok bool) {
 	q := wire.NewEnvelopeRequest()
-	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(c.conn.user, c.conn.byToken), encodeHost(c.conn.socket.RemoteAddr())
+	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(c.conn.user, c.conn.byToken), encodeHost(c.conn.host)
 	r, err := l.sendToController(c, q, timeout)
 	if err != nil {
 		return nil, false
@@ -173,12 +173,9 @@ func (l *controllerLink) sendToController(c *call, q wire.Request, timeout time.
 }
 
 // encodeHost encodes an IP address as four or sixteen bytes.
-func encodeHost(a net.Addr) []byte {
-	if tcp, ok := a.(*net.TCPAddr); ok {
-		if v4 := tcp.IP.To4(); v4 != nil {
-			return v4
-		}
-		return tcp.IP
+func encodeHost(a netip.Addr) []byte {
+	if !a.IsValid() { // The client is not on TCP.
+		a = netip.IPv4Unspecified()
 	}
-	return net.IPv4zero.To4()
+	return a.AsSlice()
 }
