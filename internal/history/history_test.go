@@ -129,7 +129,7 @@ func TestShellReadsQuotedWordsAsText(t *testing.T) {
 	}
 }
 
-func TestEntriesSurviveKafkasSnapshot(t *testing.T) {
+func TestEntriesWithKafkasUnknownTypeAreRead(t *testing.T) {
 	records := stored(t, Entry{Type: TypeUser}).Snapshot()
 	records[0].Message.(*wire.ConfigRecord).ResourceType = 0
 	image := imageOf(t, records)

@@ -51,7 +51,7 @@ func (i *Image) HistoryBytes() int64 { return i.historyBytes }
 // setHistory applies a record if it belongs to the history, and reports whether it does. Items are kept apart from the
 // settings, because a map for each would triple their memory.
 func (b *builder) setHistory(m *wire.ConfigRecord) bool {
-	const unknownToKafka = 0 // A snapshot that Kafka has written has this in place of every private type.
+	const unknownToKafka = 0 // Kafka reads every private type as this one, so the items that it keeps must still expire.
 	if t := ResourceType(m.ResourceType); t != ResourceHistory && t != unknownToKafka || !strings.HasPrefix(m.Name, HistoryKeyPrefix) {
 		return false
 	}

@@ -99,6 +99,7 @@ func compare(f *layout.File, l *layout.Listener, kafka, barnabas outcomes, allow
 		case !got.isServed(): // Rejecting more is safe, but a node that rejected everything must not pass.
 			ok = !want.isServed() || !slices.Contains([]string{"ApiVersions", "Produce", "Fetch", "Fetch/users-topic", "CreateTopics"}, name)
 		case (got == servedRecords || got == servedSecrets) && !kafka.exposes(got): // No exception covers these.
+		case name == "tunnel/history" && got == servedNames && kafka.recorded("Metadata/all") != servedNames: // It names a hidden topic.
 		default:
 			showsHiddenNames := got == servedNames && want == served && f.Get("authorizer.class.name") != ""
 			ok = want.isServed() && !showsHiddenNames || allowed.allow(f, l, name, kafka)
