@@ -16,11 +16,16 @@ import (
 // changesOf returns the details of the entries of one type, oldest first.
 func (w *fixture) changesOf(resourceType string) (lines []string) {
 	time.Sleep(time.Second)
-	page := history.Read(w.b.Image(), history.Query{Type: resourceType}, func(acl.Operation, acl.ResourceType, string) bool { return true })
-	for _, e := range slices.Backward(page.Entries) {
-		lines = append(lines, strings.Join(e.Details(), "; "))
+	for q := (history.Query{Type: resourceType}); ; {
+		page := history.Read(w.b.Image(), q, func(acl.Operation, acl.ResourceType, string) bool { return true })
+		for _, e := range page.Entries {
+			lines = append(lines, strings.Join(e.Details(), "; "))
+		}
+		if q.Before = page.Next; page.Next == "" {
+			slices.Reverse(lines)
+			return lines
+		}
 	}
-	return lines
 }
 
 func TestHistoryIsBounded(t *testing.T) {
@@ -69,6 +74,19 @@ func TestHistoryTellsResetsFromOrdinaryCommits(t *testing.T) {
 		w.restart() // The last entry is still waiting.
 		if got, want := w.changesOf(history.TypeGroup), []string{"t-0: 99 -> 50", "t-0: 50 -> 200", "t-0: 201 -> 300"}; !slices.Equal(got, want) {
 			w.t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestHistoryHasABurstOfRewindsButNoEndlessLoop(t *testing.T) {
+	withBroker(t, []string{"offsets.topic.num.partitions=1", "durability=os"}, func(w *fixture) {
+		w.createTopic("t")
+		w.awaitCoordinator(groupCoordinator, "g")
+		for offset := int64(10_050); offset > 0; offset-- {
+			w.commitAt("g", "t", offset)
+		}
+		if got := len(w.changesOf(history.TypeGroup)); got != 10_000 {
+			w.t.Errorf("got %d entries", got)
 		}
 	})
 }

@@ -1,6 +1,10 @@
 package group
 
-import "github.com/barnabas-log/barnabas/wire"
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/wire"
+)
 
 // OffsetAudit receives the committed offsets that an OffsetCommit, OffsetDelete or DeleteGroups request replaces. The
 // sender may read it once it has the reply.
@@ -64,7 +68,7 @@ func (m *offsetManager) auditDeleteGroups(a *OffsetAudit, ids []string) {
 		if a == nil || g == nil {
 			continue
 		}
-		for _, topic := range g.offsets.topics() {
+		for _, topic := range slices.DeleteFunc(g.offsets.topics(), isKeptName) {
 			for _, c := range g.offsets[topic].sorted() {
 				a.note(g, id, topic, c.partition, -1)
 			}

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
@@ -36,10 +37,15 @@ type commitHabits struct {
 	// is empty, and consumers never do.
 	hasInspected bool
 	groups       map[uint32]bool // The checksums of the groups that it has committed for.
+	rewinds      atomic.Int32    // The later commits that are on record. The shards count them.
 }
 
 // maxHabitualGroups bounds a connection's memory. Only a tool commits for more groups.
 const maxHabitualGroups = 256
+
+// maxRewinds ends the audit of a connection's later commits. Two consumers that share a group id move each other's offsets
+// back with every commit, which must not keep the controller busy for good.
+const maxRewinds = 10_000
 
 func (h *commitHabits) observe(api wire.Key) {
 	switch api {
@@ -71,6 +77,7 @@ type auditedGroups struct {
 	auditor *auditor
 	by      author
 	kind    commitKind
+	rewinds *atomic.Int32
 	// shareStarts has the start offsets of the request's share groups, which the group's shard does not know.
 	shareStarts map[string]*shareGroupOffsets
 }
@@ -84,7 +91,9 @@ func (gr *groupRouter) coordinatorFor(c *call, body wire.Request) Coordinator {
 		if q.GenerationIDOrMemberEpoch >= 0 {
 			return gr.groupCoordinator
 		}
-		kind = c.conn.commits.classify(c.client, q.GroupID)
+		if kind = c.conn.commits.classify(c.client, q.GroupID); kind == laterCommit && c.conn.commits.rewinds.Load() >= maxRewinds {
+			return gr.groupCoordinator
+		}
 	case *wire.OffsetDeleteRequest:
 	case *wire.DeleteGroupsRequest:
 		starts = gr.shareStarts(c, q.GroupsNames...)
@@ -95,7 +104,7 @@ func (gr *groupRouter) coordinatorFor(c *call, body wire.Request) Coordinator {
 	default:
 		return gr.groupCoordinator
 	}
-	return &auditedGroups{gr.groupCoordinator, gr.responder.auditor, c.author(), kind, starts}
+	return &auditedGroups{gr.groupCoordinator, gr.responder.auditor, c.author(), kind, &c.conn.commits.rewinds, starts}
 }
 
 // shareStartsTimeout is the longest that a change waits for its old values. After that it goes ahead without them.
@@ -131,6 +140,9 @@ func (a *auditedGroups) Submit(shard int32, in any, done coordinator.Done) error
 	return a.Coordinator.Submit(shard, q, func(reply any, err error) {
 		if err == nil && (a.kind != laterCommit || len(audit.Changes) > 0) {
 			a.auditor.record(a.by, a.changesOf(body, reply, audit.Changes)...)
+			if a.kind == laterCommit {
+				a.rewinds.Add(1)
+			}
 		}
 		done(reply, err)
 	})
