@@ -21,3 +21,16 @@ func TestScriptsWithAuthorizer(t *testing.T) {
 		},
 	})
 }
+
+func TestScriptsWithOpenAuthorizer(t *testing.T) {
+	t.Parallel()
+	testscript.Run(t, testscript.Params{
+		Dir:                 "testdata/openauthorizer",
+		RequireExplicitExec: true,
+		Setup: func(env *testscript.Env) error {
+			env.Setenv("BARNABAS_BROKERS", serveProcess(env.T().(testing.TB), env.Defer, env.WorkDir,
+				"-o", "authorizer.class.name="+config.StandardAuthorizer, "-o", "allow.everyone.if.no.acl.found=true"))
+			return nil
+		},
+	})
+}

@@ -92,7 +92,7 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer m.Close()
-	target := apply.Target{Admin: admin.New(m)}
+	target := apply.Target{Name: f.ClusterName, Admin: admin.New(m)}
 	if len(file.Schemas) > 0 {
 		if target.Registry, err = f.OpenRegistry(ctx, m); err != nil {
 			return err
@@ -114,6 +114,9 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 	}
 	for _, text := range plan.Skipped {
 		cmd.PrintErrln("warning:", text)
+	}
+	for _, path := range plan.UnreadFiles {
+		cmd.PrintErrf("note: skipped %s, because its name does not end in .yaml, .yml or .json\n", phrase.Printable(path))
 	}
 	r := result{Plan: plan}
 	if err = f.confirm(cmd, plan); err == nil && !f.dryRun && !f.check {
@@ -138,7 +141,10 @@ func (f *applyFlags) confirm(cmd *cobra.Command, plan *apply.Plan) error {
 		return errors.New("the cluster differs from the file")
 	}
 	isSettled := f.yes || f.dryRun
-	if err := cmdline.ConfirmDestructive(cmd, isSettled, plan.Risks()...); err != nil {
+	for _, s := range plan.Steps {
+		cmdline.Warn(cmd, slices.Concat(s.Risks, s.Notes)...)
+	}
+	if err := cmdline.Confirm(cmd, isSettled || len(plan.Risks()) == 0, "Continue?"); err != nil {
 		return err
 	}
 	if len(plan.Risks()) > 0 && !isSettled && !cmdline.WillAsk(cmd, false) {

@@ -27,11 +27,16 @@ func AddYesFlag(cmd *cobra.Command, yes *bool) {
 // An effect starts in lower case, for example "this deletes topic letters and all its records". The time at the
 // prompt must not count against a request timeout, so do not call this inside Flags.WithAdmin or Flags.WithCluster.
 func ConfirmDestructive(cmd *cobra.Command, yes bool, effects ...string) error {
+	Warn(cmd, effects...)
+	return Confirm(cmd, yes || len(effects) == 0, "Continue?")
+}
+
+// Warn prints effects as [ConfirmDestructive] does, without a question.
+func Warn(cmd *cobra.Command, effects ...string) {
 	stderr := cmd.ErrOrStderr()
 	for _, effect := range effects {
 		fmt.Fprintln(stderr, output.Styled(stderr, output.Red, "warning:"), effect)
 	}
-	return Confirm(cmd, yes || len(effects) == 0, "Continue?")
 }
 
 // Confirm asks the question if stdin is a terminal and --yes was not given. Scripts are never asked.

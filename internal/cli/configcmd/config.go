@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
-	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
@@ -311,20 +311,21 @@ func (f *changeFlags) alteration(pairs []string) (*dynconfig.Alteration, error) 
 
 // Alter applies a change of settings and prints it. A change that deletes records or weakens durability needs confirmation.
 func Alter(cmd *cobra.Command, f *connect.Flags, r dynconfig.Resource, a *dynconfig.Alteration, yes bool) error {
-	var effects []string
+	var report consequences.Report
 	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, client *admin.Client) error {
 		if err := checkUnset(ctx, client, r, a.Unset, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
-		if effects = configeffects.Describe(ctx, client, r, a); len(effects) == 0 {
+		live := consequences.Cluster{Admin: client, Name: f.ClusterName}
+		if report = live.Assess(ctx, consequences.Settings{Resource: r, Alteration: a}); len(report.All()) == 0 {
 			return dynconfig.Alter(ctx, client, r, a)
 		}
 		check := *a // Do not warn about a change that the broker would reject.
 		check.DryRun = true
 		return dynconfig.Alter(ctx, client, r, &check)
 	})
-	if err == nil && len(effects) > 0 {
-		if err = cmdline.ConfirmDestructive(cmd, yes || a.DryRun, effects...); err == nil {
+	if err == nil && len(report.All()) > 0 {
+		if err = cmdline.ConfirmDestructive(cmd, yes || a.DryRun || len(report.Risks) == 0, report.All()...); err == nil {
 			err = f.WithAdmin(cmd.Context(), func(ctx context.Context, client *admin.Client) error { return dynconfig.Alter(ctx, client, r, a) })
 		}
 	}

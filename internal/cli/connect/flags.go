@@ -34,9 +34,11 @@ type Flags struct {
 	Brokers []string
 	// BrokersGiven is false if Brokers is only the default address.
 	BrokersGiven bool
-	Timeout      time.Duration
-	JSON         bool
-	quiet        bool // Suppresses notes during shell completion.
+	// ClusterName is the entry of the clusters file that the brokers come from, or "".
+	ClusterName string
+	Timeout     time.Duration
+	JSON        bool
+	quiet       bool // Suppresses notes during shell completion.
 	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
 	overrides           []string // The values of -X.

@@ -1,14 +1,18 @@
 package connect
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 )
 
 // chooseCluster returns the brokers, registry and credentials of the one cluster that the command is for. The command line
@@ -59,6 +63,9 @@ func (f *Flags) overNamedCluster(s *clientconfig.Settings, isNamedByFlag bool) (
 		}
 		return s, nil
 	}
+	if s.Brokers == nil {
+		f.ClusterName = cmp.Or(f.cluster, clusters.Default)
+	}
 	return s.Over(entry), nil
 }
 
@@ -70,4 +77,14 @@ func isEntryFor(entry *clientconfig.Settings, brokers []string) bool {
 	listed, _ := brokerAddresses(entry.Brokers) // Invalid addresses match nothing, and are reported if they are used.
 	given, _ := brokerAddresses(brokers)
 	return slices.ContainsFunc(given, func(address string) bool { return slices.Contains(listed, address) })
+}
+
+// Assess returns the consequences of a change for the command's cluster.
+func (f *Flags) Assess(ctx context.Context, change consequences.Change) consequences.Report {
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	m := f.Open()
+	defer m.Close()
+	live := consequences.Cluster{Admin: admin.New(m).Once(), Name: f.ClusterName}
+	return live.Assess(ctx, change)
 }

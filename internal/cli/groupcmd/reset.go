@@ -219,14 +219,18 @@ func (f *resetFlags) readFile(cmd *cobra.Command, group string) ([]groups.Offset
 	defer in.Close()
 	text, err := io.ReadAll(in)
 	var offsets []groups.Offset
+	var skipped int
 	if err == nil {
-		offsets, err = groups.ParseOffsets(text, group)
+		offsets, skipped, err = groups.ParseOffsets(text, group)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.file, err)
 	}
 	if len(offsets) == 0 {
 		return nil, fmt.Errorf("%s has no offsets for group %s", f.file, group)
+	}
+	if skipped > 0 {
+		cmd.PrintErrf("note: skipped %s whose first of four fields names another group\n", phrase.Count(skipped, "line"))
 	}
 	return offsets, nil
 }

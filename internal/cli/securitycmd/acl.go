@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/adminacl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -48,6 +49,7 @@ takes precedence over any allow ACL, and whatever no ACL allows is denied.`,
 
 func newACLAddCmd(f *connect.Flags, verb string) *cobra.Command {
 	var group, from string
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   verb + " USER OPERATION TYPE [NAME]",
 		Short: "Add ACLs that allow an operation",
@@ -59,6 +61,9 @@ func newACLAddCmd(f *connect.Flags, verb string) *cobra.Command {
 		Args:              cmdline.Args(cobra.RangeArgs(3, 4)),
 		ValidArgsFunction: completeACL,
 		RunE: func(cmd *cobra.Command, words []string) error {
+			if from == "" && cmd.Flags().Changed("from") { // A script's unset variable must not widen the ACL to all hosts.
+				return usage.Errorf("--from is empty: give it a value, or leave it out")
+			}
 			acls, err := parseACLs(words, from)
 			if err != nil {
 				return err
@@ -75,7 +80,7 @@ func newACLAddCmd(f *connect.Flags, verb string) *cobra.Command {
 					acls[i].Permission = acl.Deny
 				}
 			}
-			return changeACLs(cmd, f, acls, (*admin.Client).AddACLs, "")
+			return addACLs(cmd, f, acls, yes)
 		},
 	}
 	if verb == "deny" {
@@ -84,6 +89,7 @@ func newACLAddCmd(f *connect.Flags, verb string) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&group, "group", "", "also apply to reading as a member of this consumer `group`")
 	cmd.Flags().StringVar(&from, "from", "", "apply only to clients from this `address` or network")
+	cmdline.AddYesFlag(cmd, &yes)
 	return cmd
 }
 
@@ -163,6 +169,21 @@ func parseACLs(words []string, from string) (acls []acl.Binding, err error) {
 
 // principalOf returns a user's principal. The "User:" prefix is optional.
 func principalOf(user string) string { return acl.Principal(strings.TrimPrefix(user, "User:")) }
+
+// addACLs warns of ACLs that lock clients out. It asks only if the caller may be unable to remove them again.
+func addACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, yes bool) error {
+	change := consequences.AddACLs(adminACLs(acls))
+	report := f.Assess(cmd.Context(), change)
+	mayLockOutCaller := len(report.Risks) > 0 && change.ConcernsCluster()
+	if err := cmdline.ConfirmDestructive(cmd, yes || !mayLockOutCaller, report.All()...); err != nil {
+		return err
+	}
+	err := changeACLs(cmd, f, acls, (*admin.Client).AddACLs, "")
+	if err != nil && mayLockOutCaller {
+		return fmt.Errorf("%w\nthe ACLs may be stored nevertheless: %s", err, consequences.WayBack)
+	}
+	return err
+}
 
 // changeACLs creates or deletes ACLs and prints them.
 func changeACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {

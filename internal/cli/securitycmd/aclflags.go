@@ -150,6 +150,7 @@ func forPrincipals(grants []acl.Binding, permission acl.Permission, users, hosts
 
 func newACLCreateCmd(f *connect.Flags) *cobra.Command {
 	var selected aclFlags
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   "create",
 		Short: "Add ACLs with the flags of rpk and kafka-acls",
@@ -162,10 +163,11 @@ func newACLCreateCmd(f *connect.Flags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return changeACLs(cmd, f, acls, (*admin.Client).AddACLs, "")
+			return addACLs(cmd, f, acls, yes)
 		},
 	}
 	selected.add(cmd, f)
+	cmdline.AddYesFlag(cmd, &yes)
 	return cmd
 }
 

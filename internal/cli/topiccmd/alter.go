@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
@@ -99,6 +100,7 @@ func addPartitions(cmd *cobra.Command, f *connect.Flags, name string, total int3
 	if err != nil {
 		return err
 	}
+	cmdline.Warn(cmd, f.Assess(cmd.Context(), consequences.AddPartitions(name)).All()...)
 	return f.Print(cmd.OutOrStdout(), map[string]any{"topic": name, "partitions": total, "dryRun": dryRun}, func(out io.Writer) error {
 		has := "has"
 		if dryRun {

@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -82,6 +83,7 @@ func createTopics(cmd *cobra.Command, f *connect.Flags, topics []admin.NewTopic,
 		err := rejected["topic "+t.Name]
 		switch i := slices.IndexFunc(created, func(m admin.Created) bool { return m.Name == t.Name }); {
 		case i >= 0:
+			cmdline.Warn(cmd, f.Assess(cmd.Context(), consequences.CreateTopic(t)).All()...)
 			err = showCreated(cmd.OutOrStdout(), f, created[i])
 		case ifNotExists && errors.Is(err, wire.TopicAlreadyExists), errors.Is(err, admin.ErrRepeated):
 			err = showExists(cmd.OutOrStdout(), f, t.Name)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 )
 
 func newTopicDeleteCmd(f *connect.Flags) *cobra.Command {
@@ -30,11 +30,7 @@ expand them. Patterns never match Kafka's internal topics or _schemas.`,
 		if err != nil {
 			return err
 		}
-		which := "topic " + names[0] + " and all its records"
-		if len(names) > 1 {
-			which = fmt.Sprintf("%d topics (%s) and all their records", len(names), strings.Join(names, ", "))
-		}
-		if err := cmdline.ConfirmDestructive(cmd, yes, "this deletes "+which); err != nil {
+		if err := cmdline.ConfirmDestructive(cmd, yes, f.Assess(cmd.Context(), consequences.DeleteTopics(names)).All()...); err != nil {
 			return err
 		}
 		return deleteTopics(cmd, f, names)

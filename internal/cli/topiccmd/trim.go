@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -83,7 +84,7 @@ func (f *trimFlags) run(cmd *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
-	if err := cmdline.ConfirmDestructive(cmd, f.yes, trimEffect(topic, before)); err != nil {
+	if err := cmdline.ConfirmDestructive(cmd, f.yes, f.Assess(cmd.Context(), consequences.Trim{Topic: topic, Before: before}).All()...); err != nil {
 		return err
 	}
 	var done []trimmed
@@ -132,15 +133,6 @@ func byIndex(found lookup.Offsets, err error) (map[int32]model.Offset, error) {
 		out[p.Index] = o
 	}
 	return out, err
-}
-
-func trimEffect(topic string, before map[int32]model.Offset) string {
-	var where []string
-	for p, o := range before {
-		where = append(where, fmt.Sprintf("%d before offset %d", p, o))
-	}
-	slices.Sort(where)
-	return fmt.Sprintf("this deletes records of topic %s: partition %s", topic, phrase.List(where))
 }
 
 // deleteRecords deletes the records before the offsets and returns a result per partition.

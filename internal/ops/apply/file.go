@@ -23,6 +23,8 @@ type File struct {
 	blankSection *yaml.Node
 	// blankIn names the file with that section, if several were merged.
 	blankIn string
+	// unread lists the files of directories that were skipped because of their names.
+	unread []string
 }
 
 // Topic is a topic's definition. A count of 0 is the broker's default for a new topic, and leaves an existing one alone.

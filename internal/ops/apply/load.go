@@ -19,9 +19,9 @@ func Load(path string) (*File, error) { return LoadAll([]string{path}, nil) }
 // LoadAll merges files in YAML or JSON. A directory stands for the YAML and JSON files in and below it, and "-" for
 // stdin unless that is nil. Errors name the file and the line.
 func LoadAll(paths []string, stdin io.Reader) (*File, error) {
-	var files []string
+	var files, unread []string
 	for _, path := range paths {
-		found, err := filesAt(path, nil)
+		found, err := filesAt(path, nil, &unread)
 		if err != nil {
 			return nil, err
 		}
@@ -30,7 +30,7 @@ func LoadAll(paths []string, stdin io.Reader) (*File, error) {
 		}
 		files = append(files, found...)
 	}
-	m := merger{File: new(File), origins: map[string]string{}, acls: map[admin.ACL]bool{}}
+	m := merger{File: &File{unread: unread}, origins: map[string]string{}, acls: map[admin.ACL]bool{}}
 	for _, path := range files {
 		f, err := loadFile(path, stdin)
 		if err != nil {
@@ -49,7 +49,8 @@ func LoadAll(paths []string, stdin io.Reader) (*File, error) {
 
 // filesAt lists the files that a path stands for. It descends into subdirectories and follows links, because pruning
 // would delete what an unread file defines. It leaves out hidden entries, such as .git and those of a mounted ConfigMap.
-func filesAt(path string, parents []os.FileInfo) (files []string, err error) {
+// It adds other files that it skips to unread.
+func filesAt(path string, parents []os.FileInfo, unread *[]string) (files []string, err error) {
 	info, err := os.Stat(path)
 	isNamed := len(parents) == 0
 	switch {
@@ -57,9 +58,10 @@ func filesAt(path string, parents []os.FileInfo) (files []string, err error) {
 		return nil, err
 	case err != nil || !info.IsDir(): // Reading a named file reports its error.
 		if isNamed || slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) {
-			files = []string{path}
+			return []string{path}, nil
 		}
-		return files, nil
+		*unread = append(*unread, path)
+		return nil, nil
 	case slices.ContainsFunc(parents, func(parent os.FileInfo) bool { return os.SameFile(parent, info) }):
 		return nil, nil
 	}
@@ -68,7 +70,7 @@ func filesAt(path string, parents []os.FileInfo) (files []string, err error) {
 		if strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		found, err := filesAt(filepath.Join(path, e.Name()), append(parents, info))
+		found, err := filesAt(filepath.Join(path, e.Name()), append(parents, info), unread)
 		if err != nil {
 			return nil, err
 		}

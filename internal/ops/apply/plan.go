@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -38,6 +39,10 @@ type Step struct {
 	Changes []string `json:"changes"`
 	// Risks say how the step deletes records or locks clients out. [Plan.Validate] completes them.
 	Risks []string `json:"risks,omitempty"`
+	// Notes are figures and warnings that need no confirmation.
+	Notes []string `json:"notes,omitempty"`
+	// change, if not nil, gives the step its risks and notes when the plan is validated.
+	change consequences.Change
 	// check validates the step without changing anything, and returns further risks. It may be nil.
 	check func(context.Context, Target) ([]string, error)
 	run   func(context.Context, Target) error
@@ -53,6 +58,8 @@ type Plan struct {
 	Steps []*Step `json:"steps"`
 	// Skipped lists the differences that cannot be removed, and that do not keep the other steps from running.
 	Skipped []string `json:"skipped,omitempty"`
+	// UnreadFiles lists the files that a directory holds besides its definitions.
+	UnreadFiles []string `json:"unreadFiles,omitempty"`
 }
 
 // Differs reports whether the cluster behaves otherwise than the file says.
@@ -96,7 +103,7 @@ type differ struct {
 // diff orders the steps so that an interruption leaves clients with more than they had, not less: whatever is revoked or
 // deleted comes last.
 func diff(want *File, have *state, o Options) (*Plan, error) {
-	d := &differ{Plan: Plan{Steps: []*Step{}}, Options: o, want: want, have: have, growing: map[string]int{}}
+	d := &differ{Plan: Plan{Steps: []*Step{}, UnreadFiles: want.unread}, Options: o, want: want, have: have, growing: map[string]int{}}
 	d.checkPrunePrefix()
 	d.users()
 	d.topics()
@@ -125,7 +132,12 @@ func (p *Plan) Validate(ctx context.Context, t Target) error {
 			errs = append(errs, p.Steps[i].explain(err))
 		}
 	}
+	live := consequences.Cluster{Admin: t.Admin, Name: t.Name}
 	for _, s := range p.Steps {
+		if s.change != nil {
+			report := live.Assess(ctx, s.change)
+			s.Risks, s.Notes = report.Risks, report.Notes
+		}
 		if s.check == nil {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -95,22 +96,6 @@ func lowerName(name fmt.Stringer) string {
 	return strings.ReplaceAll(strings.ToLower(name.String()), "_", "-")
 }
 
-func describeResource(a admin.ACL) string {
-	if acl.ResourceType(a.Resource) == acl.Cluster {
-		return "the cluster"
-	}
-	return lowerName(acl.ResourceType(a.Resource)) + " " + phrase.Printable(a.Name) + phrase.If(a.Prefixed, "*")
-}
-
-func describeACL(a admin.ACL) string {
-	permission := "allow"
-	if a.Deny {
-		permission = "deny"
-	}
-	return fmt.Sprintf("ACL: %s %s %s on %s%s", permission, phrase.Printable(a.Principal), lowerName(acl.Operation(a.Operation)), describeResource(a),
-		phrase.If(a.Host != acl.Wildcard, " from "+a.Host))
-}
-
 // without returns the ACLs of all that are not in others.
 func without(all, others []admin.ACL) []admin.ACL {
 	known := make(map[admin.ACL]bool, len(others))
@@ -125,7 +110,7 @@ func (d *differ) missingACLs() []admin.ACL {
 	missing := slices.DeleteFunc(without(d.want.ACLs, d.have.ACLs), func(a admin.ACL) bool {
 		wasDeleted := d.granted[aclKey(a)] && !d.have.hasNoAuthorizer
 		if wasDeleted {
-			d.Skipped = append(d.Skipped, describeACL(a)+" was deleted, and stays deleted: run barnabas apply to create it again")
+			d.Skipped = append(d.Skipped, consequences.DescribeACL(a)+" was deleted, and stays deleted: run barnabas apply to create it again")
 		}
 		return wasDeleted
 	})
@@ -146,19 +131,10 @@ func (d *differ) grantACLs(missing []admin.ACL) {
 		return
 	}
 	s := &Step{altersCluster: true, run: func(ctx context.Context, t Target) error { return t.Admin.AddACLs(ctx, missing...) }}
-	guarded := map[string]bool{}
-	for _, a := range d.have.ACLs {
-		guarded[describeResource(a)] = true
-	}
+	s.Risks = consequences.AddACLs(missing).Risks(d.have.ACLs, d.have.allowsByDefault)
 	for _, a := range missing {
 		d.errs = append(d.errs, checkCanMatch(a))
-		s.Changes = append(s.Changes, "add "+describeACL(a))
-		if a.Deny {
-			s.Risks = append(s.Risks, "this can lock clients out, whatever other ACLs allow: add "+describeACL(a))
-		}
-		if r := describeResource(a); d.have.allowsByDefault && !guarded[r] {
-			guarded[r], s.Risks = true, append(s.Risks, "the first ACL on "+r+" locks out everyone else, because of allow.everyone.if.no.acl.found")
-		}
+		s.Changes = append(s.Changes, "add "+consequences.DescribeACL(a))
 	}
 	d.Steps = append(d.Steps, s)
 }
@@ -172,7 +148,7 @@ func (d *differ) pruneACLs() {
 	}
 	s := &Step{altersCluster: true, run: func(ctx context.Context, t Target) error { return t.Admin.DeleteACLs(ctx, stale...) }}
 	for _, a := range stale {
-		s.Changes = append(s.Changes, "delete "+describeACL(a))
+		s.Changes = append(s.Changes, "delete "+consequences.DescribeACL(a))
 	}
 	s.Risks = []string{fmt.Sprintf("deleting %s changes what clients may do", phrase.Count(len(stale), "ACL"))}
 	d.Steps = append(d.Steps, s)

@@ -21,6 +21,7 @@ import (
 
 // Target is a cluster to read or change.
 type Target struct {
+	Name  string // What the user calls the cluster, or "".
 	Admin *admin.Client
 	// Registry is needed only for schemas.
 	Registry *serde.Registry

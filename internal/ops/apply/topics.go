@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
-	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 	"github.com/barnabas-log/barnabas/wire"
@@ -64,10 +64,11 @@ func (d *differ) createTopic(name string, want Topic) {
 		}
 		return err
 	}
-	d.add(func(ctx context.Context, t Target) error {
+	s := d.add(func(ctx context.Context, t Target) error {
 		return unlessReached(ctx, t, name, want, unlessExists(t.Admin.CreateTopics(ctx, topic)))
-	}, "create topic %s%s", phrase.Printable(name), phrase.If(details != nil, ": "+strings.Join(details, ", ")),
-	).check = func(ctx context.Context, t Target) ([]string, error) {
+	}, "create topic %s%s", phrase.Printable(name), phrase.If(details != nil, ": "+strings.Join(details, ", ")))
+	s.change = consequences.CreateTopic(topic)
+	s.check = func(ctx context.Context, t Target) ([]string, error) {
 		return nil, unlessExists(t.Admin.CheckTopics(ctx, topic))
 	}
 }
@@ -159,7 +160,7 @@ func (d *differ) addPartitions(name string, want, have int32) {
 		s := d.add(func(ctx context.Context, t Target) error {
 			return unlessReached(ctx, t, name, Topic{Partitions: want}, t.Admin.AddPartitions(ctx, name, want))
 		}, "grow topic %s from %d to %d partitions", name, have, want)
-		s.Risks = []string{fmt.Sprintf("with more partitions, the keys of topic %s map to other partitions, which breaks their order", name)}
+		s.Risks = []string{consequences.AddPartitions(name).Risk()}
 		s.check = func(ctx context.Context, t Target) ([]string, error) {
 			return nil, t.Admin.CheckPartitions(ctx, name, want)
 		}
@@ -196,10 +197,11 @@ func (d *differ) changeSettings(r dynconfig.Resource, want, have Settings) {
 	s.isInEffect = r.Kind != dynconfig.Group && len(a.Unset) == 0 && !slices.ContainsFunc(a.Set, func(p dynconfig.Pair) bool {
 		return p.Value == "" || !isSameValue(d.have.inherited(r.Name, p.Key), p.Value)
 	})
+	s.change = consequences.Settings{Resource: r, Alteration: &a}
 	s.check = func(ctx context.Context, t Target) ([]string, error) {
 		dryRun := a
 		dryRun.DryRun = true
-		return configeffects.Describe(ctx, t.Admin, r, &a), dynconfig.Alter(ctx, t.Admin, r, &dryRun)
+		return nil, dynconfig.Alter(ctx, t.Admin, r, &dryRun)
 	}
 }
 
@@ -248,6 +250,7 @@ func (d *differ) deleteTopics(names []string, added []admin.ACL) {
 		s.check = func(context.Context, Target) ([]string, error) {
 			return nil, d.have.caller.checkDelete(d.Caller, name, added)
 		}
-		s.Risks = []string{fmt.Sprintf("this deletes topic %s and all its records", name)}
+		deletion := consequences.DeleteTopics{name}
+		s.change, s.Risks = deletion, []string{deletion.Risk()}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -68,7 +69,7 @@ func checkCanMatch(a admin.ACL) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%s can match nothing, because %s", describeACL(a), why)
+	return fmt.Errorf("%s can match nothing, because %s", consequences.DescribeACL(a), why)
 }
 
 func checkTwoInSync(ctx context.Context, t Target, topic string) error {

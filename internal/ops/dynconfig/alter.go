@@ -13,9 +13,14 @@ import (
 // Pair is a setting's key and value.
 type Pair struct{ Key, Value string }
 
-// Touches reports whether the alteration sets, appends to or unsets a key.
-func (a *Alteration) Touches(key string) bool {
-	return slices.Contains(a.Unset, key) || slices.ContainsFunc(slices.Concat(a.Set, a.Append), func(p Pair) bool { return p.Key == key })
+// Keys returns the keys that the alteration sets, appends to or unsets, in sorted order.
+func (a *Alteration) Keys() []string {
+	keys := slices.Clone(a.Unset)
+	for _, p := range slices.Concat(a.Set, a.Append) {
+		keys = append(keys, p.Key)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 // ResultFor returns the value of a key after the alteration.

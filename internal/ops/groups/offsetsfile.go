@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // separator detects the field separator. In locales with a decimal comma, spreadsheets export with semicolons.
@@ -52,31 +53,42 @@ func parseOffset(fields []string) (o Offset, err error) {
 }
 
 // ParseOffsets reads lines of the form topic,partition,offset, or group,topic,partition,offset as Kafka's tool
-// exports them for several groups. Lines of other groups are skipped.
-func ParseOffsets(saved []byte, group string) (offsets []Offset, err error) {
+// exports them for several groups. Lines of other groups are skipped, and counted.
+func ParseOffsets(saved []byte, group string) (offsets []Offset, skipped int, err error) {
 	if saved, err = bom.Text(saved); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	saved = bytes.ReplaceAll(bytes.ReplaceAll(saved, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	text := bufio.NewReader(bytes.NewReader(saved))
 	lines := csv.NewReader(text)
 	lines.FieldsPerRecord, lines.Comment, lines.TrimLeadingSpace, lines.Comma = -1, '#', true, separator(text)
+	seen := map[model.Partition]int64{}
 	for {
 		fields, err := lines.Read()
 		if errors.Is(err, io.EOF) {
-			return offsets, nil
+			return offsets, skipped, nil
 		}
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
-		if fields = trimFields(fields); len(fields) == 0 || len(fields) == 4 && fields[0] != strings.TrimSpace(group) {
+		line, _ := lines.FieldPos(0)
+		switch fields = trimFields(fields); {
+		case len(fields) == 0:
+			continue
+		case len(fields) > 4:
+			return nil, 0, fmt.Errorf("line %d has %d fields: want topic,partition,offset", line, len(fields))
+		case len(fields) == 4 && fields[0] != strings.TrimSpace(group):
+			skipped++
 			continue
 		}
 		o, err := parseOffset(fields[max(0, len(fields)-3):])
 		if err != nil {
-			line, _ := lines.FieldPos(0)
-			return nil, fmt.Errorf("line %d: want topic,partition,offset: %w", line, err)
+			return nil, 0, fmt.Errorf("line %d: want topic,partition,offset: %w", line, err)
 		}
+		if earlier, ok := seen[o.Of()]; ok && earlier != o.Offset {
+			return nil, 0, fmt.Errorf("line %d: an earlier line gives this partition the offset %d", line, earlier)
+		}
+		seen[o.Of()] = o.Offset
 		offsets = append(offsets, o)
 	}
 }

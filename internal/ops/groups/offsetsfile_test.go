@@ -13,11 +13,13 @@ func TestOffsetsFromSpreadsheets(t *testing.T) {
 		"orders,0,12\rorders,1,40\r",
 		"readers ;orders;0;12;\r\nothers;orders;0;7;\r\nreaders;orders;1;40;\r\n",
 	} {
-		if got, err := ParseOffsets([]byte(text), "readers"); err != nil || !slices.Equal(got, want) {
+		if got, _, err := ParseOffsets([]byte(text), "readers"); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
-	if got, err := ParseOffsets([]byte("orders,0,\n"), "readers"); err == nil {
-		t.Errorf("a line without an offset: %v", got)
+	for _, text := range []string{"orders,0,\n", "x,others,orders,0,7\n", "orders,0,12\norders,0,40\n"} {
+		if got, _, err := ParseOffsets([]byte(text), "readers"); err == nil {
+			t.Errorf("%q is accepted as %v", text, got)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/adminacl"
@@ -120,11 +121,11 @@ func (r *request) addACL() error {
 		r.awaitACL(a, true)
 		return r.done("/console/acls", "created")
 	}
-	if !a.Deny {
-		return add()
+	question := confirmation{Title: "Add this ACL?", Button: "Add ACL"}
+	if a.Deny {
+		question.Title = "Deny this access?"
 	}
-	effects := []string{describeBinding(adminacl.Binding(a)) + ".", "It takes precedence over every ALLOW, also for clients that are running."}
-	return r.confirm(confirmation{Title: "Deny this access?", Button: "Add ACL", Effects: effects}, add)
+	return r.confirmChange(question, consequences.AddACLs{a}, add)
 }
 
 func (r *request) deleteACL() error {

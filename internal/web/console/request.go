@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
@@ -187,4 +188,19 @@ func (r *request) confirm(c confirmation, action func() error) error {
 		return badInput("nothing was changed, because the confirmation is not %q", c.Phrase)
 	}
 	return action()
+}
+
+// confirmChange is like confirm, with the consequences of a change as the effects. It does not ask if there are none.
+func (r *request) confirmChange(c confirmation, change consequences.Change, action func() error) error {
+	if r.posted.Has("confirm") {
+		return r.confirm(c, action)
+	}
+	live := consequences.Cluster{Admin: r.reader()}
+	for _, text := range live.Assess(r.ctx, change).All() {
+		c.Effects = append(c.Effects, strings.ToUpper(text[:1])+text[1:]+".")
+	}
+	if len(c.Effects) == 0 {
+		return action()
+	}
+	return r.confirm(c, action)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -216,11 +217,13 @@ func (r *request) createTopic() error {
 		return err
 	}
 	t := admin.NewTopic{Name: r.field("name"), Partitions: int32(partitions), Replicas: int16(replicas), Config: settings}
-	if err := r.writer().CreateTopics(r.ctx, t); err != nil {
-		return err
-	}
-	r.awaitMetadata(func() bool { _, err := r.reader().Ends(r.ctx, t.Name); return !cluster.Retriable(err) })
-	return r.done(topicURL(t.Name), "created")
+	return r.confirmChange(confirmation{Title: "Create topic " + phrase.Printable(t.Name) + "?", Button: "Create topic"}, consequences.CreateTopic(t), func() error {
+		if err := r.writer().CreateTopics(r.ctx, t); err != nil {
+			return err
+		}
+		r.awaitMetadata(func() bool { _, err := r.reader().Ends(r.ctx, t.Name); return !cluster.Retriable(err) })
+		return r.done(topicURL(t.Name), "created")
+	})
 }
 
 // awaitMetadata waits briefly until a change is visible, so that the next page shows it. The controller acknowledges a
@@ -255,8 +258,7 @@ func (r *request) deleteTopic() error {
 	if err != nil {
 		return err
 	}
-	effect := fmt.Sprintf("This deletes %s with all records, and cannot be undone.", phrase.Count(len(t.Partitions), "partition"))
-	return r.confirm(confirmation{Title: "Delete topic " + t.Name + "?", Button: "Delete topic", Effects: []string{effect}, Phrase: t.Name}, func() error {
+	return r.confirmChange(confirmation{Title: "Delete topic " + t.Name + "?", Button: "Delete topic", Phrase: t.Name}, consequences.DeleteTopics{t.Name}, func() error {
 		if err := r.writer().DeleteTopics(r.ctx, t.Name); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
-	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -74,9 +74,8 @@ func (r *request) addPartitions() error {
 	}
 	question := confirmation{
 		Title: fmt.Sprintf("Grow %s from %d to %d partitions?", t.Name, len(t.Partitions), total), Button: "Add partitions",
-		Effects: []string{"Keys may map to other partitions afterwards, which breaks their order. Partitions cannot be removed."},
 	}
-	return r.confirm(question, func() error {
+	return r.confirmChange(question, consequences.AddPartitions(t.Name), func() error {
 		if err := r.writer().AddPartitions(r.ctx, t.Name, int32(total)); err != nil {
 			return err
 		}
@@ -158,9 +157,5 @@ func (r *request) alterTopicSetting() error {
 		})
 		return r.done(topicURL(resource.Name, "settings"), "saved")
 	}
-	effects := configeffects.Describe(r.ctx, r.reader(), resource, change)
-	if len(effects) == 0 {
-		return alter()
-	}
-	return r.confirm(confirmation{Title: "Change " + key + "?", Button: "Change setting", Effects: effects}, alter)
+	return r.confirmChange(confirmation{Title: "Change " + key + "?", Button: "Change setting"}, consequences.Settings{Resource: resource, Alteration: change}, alter)
 }

@@ -2,11 +2,10 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -21,12 +20,11 @@ func (r *request) deleteRecords() error {
 	if err := cmp.Or(err1, err2); err != nil {
 		return err
 	}
-	partitions, what, where := partitionsOf(t.Topic), "all records", phrase.Count(len(t.Partitions), "partition")
+	partitions := partitionsOf(t.Topic)
 	if index >= 0 {
-		partitions, where = partitions[index:index+1], fmt.Sprint("partition ", index)
+		partitions = partitions[index : index+1]
 	}
 	if offset >= 0 {
-		what = fmt.Sprint("the records before offset ", offset)
 		// Otherwise the request would fail for the shorter partitions, and still delete from the others.
 		ends, err := r.reader().ListOffsets(r.ctx, admin.OffsetQuery{Timestamp: admin.LatestTimestamp}, partitions...)
 		if err != nil {
@@ -38,13 +36,12 @@ func (r *request) deleteRecords() error {
 			}
 		}
 	}
-	effects := []string{fmt.Sprintf("This deletes %s of %s, and cannot be undone.", what, where)}
-	question := confirmation{Title: "Delete records of " + t.Name + "?", Button: "Delete records", Effects: effects, Phrase: t.Name}
-	return r.confirm(question, func() error {
-		before := map[model.Partition]model.Offset{}
-		for _, p := range partitions {
-			before[p] = model.Offset(offset)
-		}
+	before, trim := map[model.Partition]model.Offset{}, consequences.Trim{Topic: t.Name, Before: map[int32]model.Offset{}}
+	for _, p := range partitions {
+		before[p], trim.Before[p.Index] = model.Offset(offset), model.Offset(offset)
+	}
+	question := confirmation{Title: "Delete records of " + t.Name + "?", Button: "Delete records", Phrase: t.Name}
+	return r.confirmChange(question, trim, func() error {
 		if _, err := r.writer().DeleteRecords(r.ctx, before); err != nil {
 			return err
 		}

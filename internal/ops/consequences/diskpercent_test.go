@@ -1,4 +1,4 @@
-package configeffects
+package consequences
 
 import (
 	"strings"

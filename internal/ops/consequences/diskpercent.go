@@ -1,4 +1,4 @@
-package configeffects
+package consequences
 
 import (
 	"context"
@@ -7,28 +7,15 @@ import (
 	"strconv"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// diskPercentEffects describes what a lower log.retention.disk.percent deletes, and on which brokers deletion starts
-// at once.
-func diskPercentEffects(ctx context.Context, client *admin.Client, r dynconfig.Resource, a *dynconfig.Alteration) []string {
-	if r.Kind != dynconfig.Broker || !a.Touches(dynconfig.DiskPercentKey) {
-		return nil
-	}
-	before, inherited := settingValues(ctx, client, r, dynconfig.DiskPercentKey, "-1")
-	after := a.ResultFor(dynconfig.DiskPercentKey, before, inherited)
-	limit, lowered := lowersLimit(before, after)
-	if !lowered {
-		return nil
-	}
-	effects := []string{fmt.Sprintf("changing %s of %s from %s to %s deletes the oldest records of topics with cleanup.policy=delete whenever a disk is more than %d%% full; "+
-		"tiered topics only evict uploaded segments, and keep their records",
-		dynconfig.DiskPercentKey, r, phrase.Printable(before), phrase.Printable(after), limit)}
+// diskPercentEffects says on which brokers a lower log.retention.disk.percent starts to delete at once.
+func diskPercentEffects(ctx context.Context, client *admin.Client, r dynconfig.Resource, percent string) (effects []string) {
+	limit, _ := parseLimit(percent)
 	var only *model.NodeID
 	if id, err := strconv.ParseInt(r.Name, 10, 32); err == nil {
 		only = new(model.NodeID(id))

@@ -1,0 +1,92 @@
+package consequences
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	policyKey         = "cleanup.policy"
+	ageKey            = "retention.ms"
+	partitionBytesKey = "retention.bytes"
+	topicBytesKey     = "retention.topic.bytes"
+	tieredKey         = "remote.storage.enable"
+)
+
+func retentionKeys() []string { return []string{policyKey, ageKey, partitionBytesKey, topicBytesKey} }
+
+// describeExpiry says which of today's records exceed the retention once r has the changed values, by topic setting.
+func (c *Cluster) describeExpiry(ctx context.Context, r dynconfig.Resource, changed map[string]string) []string {
+	var topics []string
+	if r.Kind == dynconfig.Topic {
+		topics = []string{r.Name}
+	} else if r.Name != "" {
+		return []string{"in replicated topics, a Barnabas broker deletes only what another broker's settings would delete too"}
+	}
+	return c.measure(ctx, topics, func(ctx context.Context, logs []*partitionLog) []string {
+		byAge := map[int64][]*partitionLog{}
+		for _, l := range logs {
+			value := func(key string) string {
+				if v, ok := changed[key]; ok && (r.Kind == dynconfig.Topic || !l.topic.overrides[key]) {
+					return v
+				}
+				return l.topic.values[key]
+			}
+			if l.isUnknown || !strings.Contains(value(policyKey), "delete") {
+				continue
+			}
+			if ms, ok := parseLimit(value(ageKey)); ok {
+				byAge[ms] = append(byAge[ms], l)
+			}
+			if bytes, ok := parseLimit(value(partitionBytesKey)); ok {
+				l.cutToSize(bytes)
+			}
+			if bytes, ok := parseLimit(value(topicBytesKey)); ok {
+				l.cutToSize(bytes / int64(l.topic.partitions))
+			}
+		}
+		for ms, of := range byAge {
+			c.cutAtTime(ctx, of, max(0, time.Now().UnixMilli()-ms))
+		}
+		if !slices.ContainsFunc(logs, func(l *partitionLog) bool { return l.cut > l.start }) {
+			return nil
+		}
+		return c.describeLoss(ctx, "deletes up to", logs) // Retention deletes only whole segments.
+	})
+}
+
+// parseLimit reports false if there is no limit.
+func parseLimit(text string) (int64, bool) {
+	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+	return n, err == nil && n >= 0
+}
+
+func (l *partitionLog) cutToSize(bytes int64) {
+	if l.bytes > bytes {
+		l.cutAt(l.end - model.Offset(float64(l.end-l.start)*float64(bytes)/float64(l.bytes)))
+	}
+}
+
+func (c *Cluster) cutAtTime(ctx context.Context, logs []*partitionLog, unixMillis int64) {
+	ids := make([]model.Partition, len(logs))
+	for i, l := range logs {
+		ids[i] = l.id
+	}
+	found := c.offsetsAt(ctx, unixMillis, ids)
+	for _, l := range logs {
+		switch o, ok := found[l.id]; {
+		case !ok:
+			l.isUnknown = true
+		case o == model.NoOffset: // Every record is older.
+			l.cutAt(l.end)
+		default:
+			l.cutAt(o)
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package consequences
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+)
+
+// Settings alters the settings of a resource.
+type Settings struct {
+	Resource dynconfig.Resource
+	*dynconfig.Alteration
+}
+
+func (s Settings) assess(ctx context.Context, c *Cluster) (r Report) {
+	changed, expires := map[string]string{}, false
+	for _, name := range s.Keys() {
+		key := s.definition(name)
+		if key.Risk == config.NoRisk {
+			continue
+		}
+		before, inherited := settingValues(ctx, c.Admin, s.Resource, name, key.Default)
+		after := s.ResultFor(name, before, inherited)
+		changed[key.Name] = after
+		if name == dynconfig.MinISRKey && s.Resource.Name == "" && before == "1" && slices.Contains(s.Set, dynconfig.Pair{Key: name, Value: "1"}) {
+			r.Risks = append(r.Risks, "setting the cluster-wide "+name+" to 1 replaces the default of 2 for topics with three or more replicas")
+		}
+		effect := effectOf(key.Name, before, after)
+		text := fmt.Sprintf("changing %s of %s from %s to %s %s", phrase.Printable(name), s.Resource, phrase.Printable(before), phrase.Printable(after), effect)
+		switch {
+		case key.Risk == config.LocksOut && key.Type != config.Int && before != after: // The values may be secret.
+			r.Notes = append(r.Notes, fmt.Sprintf("a wrong %s can lock clients out: %s", phrase.Printable(name), WayBack))
+		case effect == "":
+		case key.Name == "delete.retention.ms" || key.Name == "acks.one.as.all": // Scripts apply these without --yes.
+			r.Notes = append(r.Notes, text)
+		case name == dynconfig.DiskPercentKey:
+			r.Risks = append(append(r.Risks, text), diskPercentEffects(ctx, c.Admin, s.Resource, after)...)
+		default:
+			r.Risks, expires = append(r.Risks, text), expires || slices.Contains(retentionKeys(), key.Name)
+		}
+	}
+	if expires {
+		r.Notes = append(r.Notes, c.describeExpiry(ctx, s.Resource, changed)...)
+	}
+	return r
+}
+
+// definition returns the zero Key for an unknown setting.
+func (s Settings) definition(name string) (key config.Key) {
+	switch s.Resource.Kind {
+	case dynconfig.Topic:
+		key, _ = config.LookupTopicKey(name)
+	case dynconfig.Broker:
+		key, _ = config.LookupBaseKey(name)
+	}
+	return asTopicKey(key)
+}
+
+// asTopicKey replaces a broker setting with the topic setting whose default it is, if there is one.
+func asTopicKey(key config.Key) config.Key {
+	for _, k := range config.TopicKeys() {
+		if len(k.Synonyms) > 0 && k.Synonyms[0].Name == key.Name {
+			return k
+		}
+	}
+	return key
+}
+
+// effectOf words the harm of a change to a risky setting, or returns "" if the change goes in the safe direction.
+func effectOf(key, before, after string) string {
+	limit, isLowered := lowersLimit(before, after)
+	isTurnedOff := isTrue(before) && !isTrue(after)
+	switch key {
+	case ageKey:
+		return phrase.If(isLowered, "deletes records older than "+formatMillis(limit))
+	case partitionBytesKey:
+		return phrase.If(isLowered, "deletes the oldest records of every partition that is larger than "+units.FormatBytes(float64(limit)))
+	case topicBytesKey:
+		return phrase.If(isLowered, "deletes the oldest records of every partition that exceeds its share of "+units.FormatBytes(float64(limit)))
+	case dynconfig.DiskPercentKey:
+		return phrase.If(isLowered, fmt.Sprintf("deletes the oldest records of topics with cleanup.policy=delete whenever a disk is more than %d%% full; "+
+			"tiered topics only evict uploaded segments, and keep their records", limit))
+	case policyKey:
+		adds := func(policy string) bool { return strings.Contains(after, policy) && !strings.Contains(before, policy) }
+		if adds("compact") {
+			return "deletes all but the latest record of each key"
+		}
+		return phrase.If(adds("delete"), "deletes records that exceed the retention limits, including the latest record of a key")
+	case "min.compaction.lag.ms":
+		return phrase.If(isLowered, "lets compaction delete overwritten records once they are older than "+formatMillis(limit))
+	case "delete.retention.ms":
+		return phrase.If(isLowered, "lets consumers miss tombstones if they are more than "+formatMillis(limit)+" behind")
+	case tieredKey:
+		return phrase.If(isTurnedOff, "deletes the records that are only in remote storage")
+	case "deletion.protection":
+		return phrase.If(isTurnedOff, "removes the protection against topic deletion")
+	case config.StateTopicProtectionKey:
+		return phrase.If(isTurnedOff, "lets clients destroy group offsets, transactions and schemas")
+	case dynconfig.MinISRKey:
+		return phrase.If(isLowered, "acknowledges acks=all writes with only "+phrase.Count(int(limit), "in-sync replica"))
+	case "acks.one.as.all":
+		return phrase.If(isTurnedOff, "lets a failover lose records that were written with acks=1")
+	case "unclean.leader.election.enable":
+		return phrase.If(isTrue(after) && !isTrue(before), "lets an out-of-sync replica become leader, which loses acknowledged records")
+	case "durability":
+		return phrase.If(after == "os" && before != "os", "acknowledges records before they are synced to disk")
+	case "max.connections", "max.connections.per.ip", "max.connection.creation.rate":
+		return phrase.If(isLowered, "locks out the clients above that limit")
+	}
+	return ""
+}
+
+func isTrue(value string) bool { return strings.EqualFold(strings.TrimSpace(value), "true") }
+
+// lowersLimit parses the new value of a limit and reports whether it is stricter than the old one. Negative means unlimited.
+func lowersLimit(before, after string) (int64, bool) {
+	old, err1 := strconv.ParseInt(strings.TrimSpace(before), 10, 64)
+	limit, err2 := strconv.ParseInt(strings.TrimSpace(after), 10, 64)
+	return limit, err1 == nil && err2 == nil && limit >= 0 && (old < 0 || limit < old)
+}
+
+func formatMillis(ms int64) string {
+	const day = 24 * 60 * 60 * 1000
+	if ms >= day && ms%day == 0 || ms > math.MaxInt64/int64(time.Millisecond) {
+		return fmt.Sprintf("%dd", ms/day)
+	}
+	d := time.Duration(ms) * time.Millisecond
+	if d > 0 && d%time.Minute == 0 {
+		return phrase.Duration(d)
+	}
+	return d.String()
+}
+
+// settingValues returns the current value of a setting, and the value that applies once it is unset for r. It assumes the
+// fallback if the broker cannot describe the setting, because a user may be allowed to alter settings but not to describe them.
+func settingValues(ctx context.Context, client *admin.Client, r dynconfig.Resource, key, fallback string) (current, inherited string) {
+	described := r
+	if r.Name == "" { // Describing the cluster-wide defaults does not show inherited values, but describing any broker does.
+		if nodes, err := client.Cluster().Nodes(ctx); err == nil && len(nodes) > 0 {
+			described.Name = strconv.Itoa(int(nodes[0].ID))
+		}
+	}
+	list, err := dynconfig.Describe(ctx, client, described, dynconfig.DescribeOptions{Keys: []string{key}, Synonyms: true})
+	if err != nil || len(list) == 0 {
+		return fallback, fallback
+	}
+	var values, inheritedValues []string // In order of precedence.
+	for _, s := range list[0].Synonyms {
+		if s.Value == nil || described != r && s.Source == dynconfig.Broker.Word {
+			continue
+		}
+		value := inMillis(s.Key, *s.Value)
+		values = append(values, value)
+		if !r.Overrides(dynconfig.Setting{Source: s.Source}) {
+			inheritedValues = append(inheritedValues, value)
+		}
+	}
+	if list[0].Value != nil && described == r {
+		values = []string{*list[0].Value}
+	}
+	return append(values, fallback)[0], append(inheritedValues, fallback)[0]
+}
+
+// inMillis converts the value of a synonym in hours or minutes, such as log.retention.hours. Other values are unchanged.
+func inMillis(key, value string) string {
+	n, err := strconv.ParseInt(value, 10, 32)
+	switch {
+	case err != nil || n < 0:
+		return value
+	case strings.HasSuffix(key, ".hours"):
+		n *= time.Hour.Milliseconds()
+	case strings.HasSuffix(key, ".minutes"):
+		n *= time.Minute.Milliseconds()
+	}
+	return strconv.FormatInt(n, 10)
+}

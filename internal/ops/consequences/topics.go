@@ -1,0 +1,110 @@
+package consequences
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const irreversible = "this cannot be undone"
+
+// DeleteTopics deletes the named topics.
+type DeleteTopics []string
+
+// Risk is the part of the report that needs no cluster.
+func (d DeleteTopics) Risk() string {
+	if len(d) == 1 {
+		return "this deletes topic " + phrase.Printable(d[0]) + " and all its records"
+	}
+	return fmt.Sprintf("this deletes %d topics (%s) and all their records", len(d), strings.Join(d, ", "))
+}
+
+func (d DeleteTopics) assess(ctx context.Context, c *Cluster) Report {
+	return Report{Risks: []string{d.Risk()}, Notes: c.measure(ctx, d, func(ctx context.Context, logs []*partitionLog) []string {
+		for _, l := range logs {
+			l.cutAt(l.end)
+		}
+		return append(c.describeLoss(ctx, "deletes", logs), describeUndelete(ctx, c.Admin)...)
+	})}
+}
+
+func describeUndelete(ctx context.Context, a *admin.Client) []string {
+	const key = "deleted.topic.retention.ms"
+	values := anyBrokerValues(ctx, a, key, "delete.topic.enable") // Every broker has the second setting, if the caller may see it.
+	if ms, _ := strconv.ParseInt(values[key], 10, 64); ms > 0 {
+		return []string{"for up to " + formatMillis(ms) + ", this can be undone with barnabas topic undelete"}
+	} else if len(values) > 0 {
+		return []string{irreversible}
+	}
+	return nil
+}
+
+func anyBrokerValues(ctx context.Context, a *admin.Client, keys ...string) map[string]string {
+	nodes, _ := a.Cluster().Nodes(ctx)
+	if len(nodes) == 0 {
+		return nil
+	}
+	return dynconfig.BrokerValues(ctx, a, nodes[0].ID, keys...)
+}
+
+// Trim deletes the records before an offset, by partition. A negative offset stands for all records.
+type Trim struct {
+	Topic  string
+	Before map[int32]model.Offset
+}
+
+func (t Trim) assess(ctx context.Context, c *Cluster) Report {
+	var where []string
+	for _, p := range slices.Sorted(maps.Keys(t.Before)) {
+		where = append(where, fmt.Sprint(p)+phrase.If(t.Before[p] >= 0, fmt.Sprintf(" before offset %d", t.Before[p])))
+	}
+	notes := c.measure(ctx, []string{t.Topic}, func(ctx context.Context, logs []*partitionLog) []string {
+		for _, l := range logs {
+			if before := t.Before[l.id.Index]; before < 0 {
+				l.cutAt(l.end)
+			} else {
+				l.cutAt(before)
+			}
+		}
+		return c.describeLoss(ctx, "deletes", logs)
+	})
+	return Report{Risks: []string{fmt.Sprintf("this deletes records of topic %s: partition %s", t.Topic, phrase.List(where))}, Notes: append(notes, irreversible)}
+}
+
+// AddPartitions grows the named topic.
+type AddPartitions string
+
+// Risk is the part of the report that needs no cluster.
+func (a AddPartitions) Risk() string {
+	return fmt.Sprintf("with more partitions, the keys of topic %s map to other partitions, which breaks their order", string(a))
+}
+
+func (a AddPartitions) assess(context.Context, *Cluster) Report {
+	return Report{Risks: []string{a.Risk()}, Notes: []string{"partitions cannot be removed"}}
+}
+
+// CreateTopic creates a topic.
+type CreateTopic admin.NewTopic
+
+// assess warns of limits so low that their unit was probably forgotten.
+func (t CreateTopic) assess(context.Context, *Cluster) (r Report) {
+	if policy, isSet := t.Config[policyKey]; isSet && !strings.Contains(policy, "delete") {
+		return r
+	}
+	plausible := map[string]int64{ageKey: time.Minute.Milliseconds(), partitionBytesKey: 64 << 10, topicBytesKey: 64 << 10}
+	for _, key := range slices.Sorted(maps.Keys(plausible)) {
+		if effect := effectOf(key, strconv.FormatInt(plausible[key], 10), t.Config[key]); effect != "" {
+			r.Notes = append(r.Notes, fmt.Sprintf("the setting %s=%s of topic %s %s; values can have units, such as 7d or 50GB", key, phrase.Printable(t.Config[key]), phrase.Printable(t.Name), effect))
+		}
+	}
+	return r
+}
