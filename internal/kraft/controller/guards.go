@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -42,6 +44,21 @@ func (r Rules) checkStateSettings(image *metadata.Image, topic string, after map
 		}
 	}
 	return nil
+}
+
+// completeStateSettings adds the settings that a new state topic needs, in case a client creates it before the cluster
+// does. It rejects other values for them.
+func (r Rules) completeStateSettings(image *metadata.Image, topic string, configs map[string]string) error {
+	s, ok := r.guarded(image, topic)
+	if !ok {
+		return nil
+	}
+	for name, value := range s.Needs {
+		if _, isSet := configs[name]; !isSet {
+			configs[name] = value
+		}
+	}
+	return r.checkStateSettings(image, topic, configs, slices.Sorted(maps.Keys(s.Needs)))
 }
 
 func rejectDamage(topic string, s metadata.StateTopic, rule string) error {

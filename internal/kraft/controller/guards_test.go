@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -35,7 +37,15 @@ func TestStateTopicsRejectOnlyDamage(t *testing.T) {
 	set(OffsetsTopic, "retention.ms", "1000", nil) // It has no effect on a compacted topic.
 
 	c = newCluster(t, 1)
-	c.create(topicSpec(OffsetsTopic)) // It lacks compaction from the start.
+	expiring := topicSpec(OffsetsTopic)
+	expiring.Configs = []config.Override{{Name: "cleanup.policy", Value: new("delete")}}
+	if err := c.create(expiring)[0].Err; !errors.Is(err, ErrPolicy) {
+		t.Errorf("creation without compaction: %v", err)
+	}
+	if got := c.create(topicSpec(OffsetsTopic))[0]; got.Configs["cleanup.policy"] != "compact" {
+		t.Errorf("creation without settings: %+v", got)
+	}
+	c.apply([]metadata.Record{{Message: metadata.ConfigRecord(topicNamed(OffsetsTopic), "cleanup.policy", nil)}}) // An earlier release allowed this.
 	set(OffsetsTopic, "retention.ms", "1000", ErrPolicy)
 	set(OffsetsTopic, "leader.replication.throttled.replicas", "*", nil)
 	set(OffsetsTopic, "cleanup.policy", " compact", nil)

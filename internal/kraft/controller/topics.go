@@ -177,6 +177,9 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, placement *placement, 
 		return nil, err
 	}
 	configs, err := config.CheckTopic(r.effective(image), s.Configs)
+	if err == nil {
+		err = r.completeStateSettings(image, s.Name, configs)
+	}
 	if err != nil {
 		return nil, err
 	}

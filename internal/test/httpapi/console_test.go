@@ -171,7 +171,7 @@ func TestConsoleManagesTopics(t *testing.T) {
 	}
 	n.page("", "/topics?sort=colour").expect(t, 400, "want one of")
 
-	n.submit("", "/topics/letters/delete").expect(t, 200, "cannot be undone")
+	n.submit("", "/topics/letters/delete").expect(t, 200, "cannot be undone").expect(t, 200, "On cluster ")
 	n.submit("", "/topics/letters/delete", "confirm", "yes").expect(t, 400, "nothing was changed")
 	n.submit("", "/topics/letters/delete", "confirm", "letters").expectDone(t)
 	n.page("", "/topics/letters").expect(t, 404, "Not found")

@@ -133,6 +133,14 @@ func TestRetentionOfOneBrokerDeletesNothing(t *testing.T) {
 			w.electNextReplica(t)
 			expectRecord("with a wrong setting on single brokers", true, c.nodes[:3]...)
 		}
+		alone := c.addPlainWriter(t, 1, nil)
+		must(t, alone.produce(0), c.administer(func(ctx context.Context, a *admin.Client) error {
+			return a.Reassign(ctx, map[model.Partition][]model.NodeID{{Topic: alone.topic}: {model.NodeID(c.idOf(2))}})
+		}))
+		time.Sleep(10 * time.Second)
+		if got := alone.listOffset(c.seeds[2], consumerReplica, -1, earliestOffset); got != fmt.Sprint("offset ", alone.recordsSent()) {
+			t.Errorf("a topic that is left with one replica ignores its broker's retention, and starts at %s", got)
+		}
 		restart(c.nodes[1], "log.retention.ms=168")
 		expectRecord("after a second broker got the setting", false, c.nodes[1:3]...)
 	})
