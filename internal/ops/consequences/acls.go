@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 )
 
@@ -44,7 +45,8 @@ func (added AddACLs) assess(ctx context.Context, c *Cluster) (r Report) {
 	defer cancel()
 	const key = "allow.everyone.if.no.acl.found"
 	var existing []admin.ACL
-	allowsByDefault := isTrue(anyBrokerValues(ctx, c.Admin.Once(), key)[key])
+	nodes, _ := c.Admin.Cluster().Nodes(ctx)
+	allowsByDefault := len(nodes) > 0 && isTrue(dynconfig.BrokerValues(ctx, c.Admin.Once(), nodes[0].ID, key)[key])
 	if allowsByDefault {
 		existing, _ = c.Admin.ACLs(ctx) // If in doubt, warn.
 	}

@@ -35,6 +35,7 @@ type Cluster struct {
 
 	sizes     map[model.Partition]int64
 	positions map[string][]groups.Offset // By group.
+	undelete  []string                   // The result of describeUndelete.
 	// lacksGroups is set if some groups could not be read, and isSlow once a measurement has timed out.
 	lacksGroups, isSlow bool
 }

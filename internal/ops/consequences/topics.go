@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/model"
@@ -33,27 +34,37 @@ func (d DeleteTopics) assess(ctx context.Context, c *Cluster) Report {
 		for _, l := range logs {
 			l.cutAt(l.end)
 		}
-		return append(c.describeLoss(ctx, "deletes", logs), describeUndelete(ctx, c.Admin)...)
+		notes := c.describeLoss(ctx, "deletes", logs)
+		if slices.ContainsFunc(d, controller.IsInternalTopic) {
+			return append(notes, irreversible)
+		}
+		if c.undelete == nil {
+			c.undelete = describeUndelete(ctx, c.Admin)
+		}
+		return append(notes, c.undelete...)
 	})}
 }
 
+// describeUndelete asks every broker, because one that runs Kafka or an earlier release keeps the cluster from keeping
+// topics. It makes no promise, since a dedicated controller's setting and a full disk are out of its sight.
 func describeUndelete(ctx context.Context, a *admin.Client) []string {
 	const key = "deleted.topic.retention.ms"
-	values := anyBrokerValues(ctx, a, key, "delete.topic.enable") // Every broker has the second setting, if the caller may see it.
-	if ms, _ := strconv.ParseInt(values[key], 10, 64); ms > 0 {
-		return []string{"for up to " + formatMillis(ms) + ", this can be undone with barnabas topic undelete"}
-	} else if len(values) > 0 {
+	nodes, _ := a.Cluster().Nodes(ctx)
+	var millis []int64
+	for _, n := range nodes {
+		// Every broker has the second setting, so an empty result means that the request failed.
+		if values := dynconfig.BrokerValues(ctx, a.Once(), n.ID, key, "delete.topic.enable"); len(values) > 0 {
+			ms, _ := parseLimit(values[key])
+			millis = append(millis, ms)
+		}
+	}
+	switch {
+	case millis == nil:
+		return nil
+	case slices.Min(millis) <= 0:
 		return []string{irreversible}
 	}
-	return nil
-}
-
-func anyBrokerValues(ctx context.Context, a *admin.Client, keys ...string) map[string]string {
-	nodes, _ := a.Cluster().Nodes(ctx)
-	if len(nodes) == 0 {
-		return nil
-	}
-	return dynconfig.BrokerValues(ctx, a, nodes[0].ID, keys...)
+	return []string{"the brokers are set to keep deleted topics for up to " + formatMillis(slices.Min(millis)) + ": see barnabas topic undelete"}
 }
 
 // Trim deletes the records before an offset, by partition. A negative offset stands for all records.

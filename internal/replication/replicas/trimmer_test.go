@@ -182,11 +182,11 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 	w.create("x", 3)
 	w.create("compacted", 1, "cleanup.policy=compact", smallSegments)
 	w.create("kept", 1, "cleanup.policy=", smallSegments)
-	w.create("__consumer_offsets", 1, smallSegments)
+	w.create("__share_group_state", 1, smallSegments)
 	for i, bytes := range []int{300_000, 900_000, 500_000} {
 		w.mustAppend("x", int32(i), bytes, 1)
 	}
-	for _, topic := range []string{"compacted", "kept", "__consumer_offsets"} {
+	for _, topic := range []string{"compacted", "kept", "__share_group_state"} {
 		for range 4 {
 			_, err := w.mustPartition(topic, 0).Append(w.keyedBatch(80_000), true, w.now)
 			w.ok(err)
@@ -215,7 +215,7 @@ func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
 	}
 	over(600_000)
 	f(1, 1, 1)
-	for _, topic := range []string{"compacted", "kept", "__consumer_offsets"} {
+	for _, topic := range []string{"compacted", "kept", "__share_group_state"} {
 		if got := w.logStarts(topic)[0]; got != 0 {
 			t.Errorf("%s starts at %d", topic, got)
 		}

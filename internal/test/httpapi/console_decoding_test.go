@@ -138,7 +138,7 @@ func TestConsoleDeletesRecords(t *testing.T) {
 		}
 		return r
 	}
-	trim(3).expect(t, 200, "all records of 2 partitions")
+	trim(3).expect(t, 200, "this deletes 3 records")
 	trim(3, "before", "2", "confirm", "letters").expect(t, 400, "letters-1 ends at offset 1")
 	trim(2, "partition", "0", "before", "1", "confirm", "letters").expectDone(t)
 	trim(0, "confirm", "letters").expectDone(t)
