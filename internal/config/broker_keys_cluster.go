@@ -130,7 +130,7 @@ func topicLifecycleRows() []row {
 			"Allows topics to be deleted.",
 		},
 		{
-			"deleted.topic.retention.ms", Long, "0", atLeast(0), ours, works,
+			"deleted.topic.retention.ms", Long, "0", atLeast(0), ours | weakens, works,
 			"How long a deleted topic is kept, so that 'barnabas topic undelete' can bring it back. 0 erases it at once, as Kafka does. A change applies to later deletions.",
 		},
 		{

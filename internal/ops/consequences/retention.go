@@ -16,6 +16,7 @@ const (
 	ageKey            = "retention.ms"
 	partitionBytesKey = "retention.bytes"
 	topicBytesKey     = "retention.topic.bytes"
+	keptKey           = "deleted.topic.retention.ms"
 	tieredKey         = "remote.storage.enable"
 )
 

@@ -104,6 +104,8 @@ func effectOf(key, before, after string) string {
 		return phrase.If(isTurnedOff, "deletes the records that are only in remote storage")
 	case "deletion.protection":
 		return phrase.If(isTurnedOff, "removes the protection against topic deletion")
+	case keptKey:
+		return phrase.If(isLowered, "erases the topics that are deleted from now on after "+formatMillis(limit))
 	case config.StateTopicProtectionKey:
 		return phrase.If(isTurnedOff, "lets clients destroy group offsets, transactions and schemas")
 	case dynconfig.MinISRKey:

@@ -48,13 +48,12 @@ func (d DeleteTopics) assess(ctx context.Context, c *Cluster) Report {
 // describeUndelete asks every broker, because one that runs Kafka or an earlier release keeps the cluster from keeping
 // topics. It makes no promise, since a dedicated controller's setting and a full disk are out of its sight.
 func describeUndelete(ctx context.Context, a *admin.Client) []string {
-	const key = "deleted.topic.retention.ms"
 	nodes, _ := a.Cluster().Nodes(ctx)
 	var millis []int64
 	for _, n := range nodes {
 		// Every broker has the second setting, so an empty result means that the request failed.
-		if values := dynconfig.BrokerValues(ctx, a.Once(), n.ID, key, "delete.topic.enable"); len(values) > 0 {
-			ms, _ := parseLimit(values[key])
+		if values := dynconfig.BrokerValues(ctx, a.Once(), n.ID, keptKey, "delete.topic.enable"); len(values) > 0 {
+			ms, _ := parseLimit(values[keptKey])
 			millis = append(millis, ms)
 		}
 	}
