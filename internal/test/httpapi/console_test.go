@@ -107,7 +107,7 @@ func TestConsoleGivesNothingToUsersWithoutRights(t *testing.T) {
 
 	// These pages list only what the user may describe, or are empty forms.
 	open := strings.Fields(`/console /console/offsets /console/topics /console/new-topic /console/groups /console/transactions
-		/console/cluster /console/cluster/nodes/{node} /console/schemas`)
+		/console/cluster /console/cluster/history /console/cluster/nodes/{node} /console/schemas`)
 	for _, pattern := range console.Patterns() {
 		request, form := consoleRequest(pattern)
 		n.do("", request, form).expect(t, 401, `"error_code":40101`)
