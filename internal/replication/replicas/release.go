@@ -18,7 +18,7 @@ const strayWorkers = 16
 // finds the logs unassigned.
 type releases struct {
 	// done has a channel for each partition, which is closed once its directory is renamed. Batches end in order, and last
-	// is the channel of the latest.
+	// is closed at the end of the latest.
 	done locked.Map[lockorder.Disk, model.Partition, chan struct{}]
 	last chan struct{}
 }
@@ -42,8 +42,10 @@ func (r *Replicas) releaseReplicas(removed []removedReplica) {
 func (d *logDir) release(removed []removedReplica) {
 	previous, done := d.releases.last, make(chan struct{})
 	d.releases.last = done
-	for _, x := range removed {
-		d.releases.done.Set(x.partition, done)
+	renamed := make([]chan struct{}, len(removed))
+	for i, x := range removed {
+		renamed[i] = make(chan struct{})
+		d.releases.done.Set(x.partition, renamed[i])
 	}
 	go func() {
 		defer close(done)
@@ -52,6 +54,8 @@ func (d *logDir) release(removed []removedReplica) {
 		}
 		parallel.For(strayWorkers, len(removed), func(i int) {
 			p, x := removed[i].partition, removed[i].replica
+			defer close(renamed[i])
+			defer d.releases.done.Delete(p)
 			isDeleted := d.owner.image.Load().TopicByID(x.id) == nil
 			if isDeleted && x.Partition != nil && x.Log().Err() == nil { // A clean shutdown vouches for this log too, but will not sync it.
 				d.checkDiskError(x.Log().Sync())
@@ -64,7 +68,6 @@ func (d *logDir) release(removed []removedReplica) {
 				d.owner.strays.TopicDeleted(x.id, p.Index)
 			}
 		})
-		d.releases.done.DeleteFunc(func(_ model.Partition, batch chan struct{}) bool { return batch == done })
 	}()
 }
 

@@ -93,7 +93,7 @@ func TestUndelete(t *testing.T) {
 		for range 2 {
 			must(t, w.produceAll(1), w.deleteTopic(w.topic))
 			o.wantUndeleted(w, undeletedWhole)
-			must(t, w.checkCommitted(0), w.readAll(0), w.readAll(1))
+			must(t, w.checkCommitted(0), w.produceAll(1), w.readAll(0), w.readAll(1))
 		}
 		must(t, c.startAll(0, sleeper), c.Settle(), w.checkReplica(sleeper.address(), 0))
 		if start := sleeper.logOf(t, w, 1).LogStart(); start != 3 || o.overrides(w.topic) != settings || len(o.logsOf(w.topic, "/data")) != 6 {
