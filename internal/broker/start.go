@@ -205,8 +205,9 @@ func (b *Broker) openQuorum() error {
 		Peers: b.client.ControlPool(), InitialVoters: initialVoters, Join: cluster.Joins() || initialVoters != nil, Observer: cluster.Observer,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
 		Endpoint: b.listeners.quorumEndpoint, CurrentAddress: b.discovery.Load().GossipedAddress,
-		Seeds:            func() []string { return b.member.Seeds() },
-		IsConfiguredSize: b.isConfiguredQuorumSize,
+		Seeds:             func() []string { return b.member.Seeds() },
+		HasLateConnection: b.client.ControlPool().HasLateConnection,
+		IsConfiguredSize:  b.isConfiguredQuorumSize,
 		CompleteFormat: func(formatted []metadata.Record) ([]metadata.Record, error) {
 			records, err := controller.CompleteFormat(formatted, b.config.Topic.MinISR)
 			return append(slices.Clip(records), controller.DialectMarker(), controller.BalancerMarker()), err

@@ -57,6 +57,8 @@ type Options struct {
 	Peers Peers
 	// Seeds returns the HOST:PORT addresses of possible peers. It must not block, and may be nil.
 	Seeds func() []string
+	// HasLateConnection reports whether a connection to an address was opened too late for its request. It may be nil.
+	HasLateConnection func(address string) bool
 	// CurrentAddress returns a node's current HOST:PORT, or "" if unknown. It may be nil.
 	CurrentAddress func(model.NodeID) string
 	// Join prevents this node from bootstrapping a cluster. With an empty log it waits to join one through the

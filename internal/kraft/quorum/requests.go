@@ -71,6 +71,11 @@ func (q *Quorum) nextPeerAddress() string {
 	if len(known) == 0 {
 		return ""
 	}
+	for _, at := range known { // With slow DNS, each connection would otherwise be closed again before its address has its next turn.
+		if q.opts.HasLateConnection != nil && q.opts.HasLateConnection(at) {
+			return at
+		}
+	}
 	q.nextSeed++
 	return known[q.nextSeed%len(known)]
 }

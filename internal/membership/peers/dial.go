@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
@@ -13,8 +14,9 @@ import (
 // maxDialTime limits a dial that has outlasted its request. It allows for one lost DNS query, which costs five seconds.
 const maxDialTime = 10 * time.Second
 
-// lateConnectionLife is how long the connection of such a dial waits for a request. It outlasts the backoff.
-const lateConnectionLife = 2 * time.Second
+// lateConnectionLife is how long the connection of such a dial waits for a request. It outlasts the backoff, and a
+// quorum request to another address.
+const lateConnectionLife = 3 * time.Second
 
 type dialFunc = func(ctx context.Context, address string) (net.Conn, error)
 
@@ -25,6 +27,7 @@ type dialer struct {
 	open dialFunc
 	// late passes on the connections whose requests have given up.
 	late     chan net.Conn
+	waiting  atomic.Int32                     // The number of such connections.
 	mu       lockorder.Mutex[lockorder.Peers] // Orders the start of a dial and close.
 	lifetime context.Context
 	end      context.CancelFunc
@@ -79,6 +82,8 @@ func (d *dialer) dialFor(request context.Context, address string, own chan<- dia
 	if err != nil {
 		return
 	}
+	d.waiting.Add(1)
+	defer d.waiting.Add(-1)
 	select {
 	case d.late <- c:
 	case <-time.After(lateConnectionLife):
@@ -86,6 +91,14 @@ func (d *dialer) dialFor(request context.Context, address string, own chan<- dia
 	case <-d.lifetime.Done():
 		c.Close()
 	}
+}
+
+// HasLateConnection reports whether a dial has succeeded after its request gave up, and the connection is still unused.
+func (p *Peers) HasLateConnection(address string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	x := p.mu.peers[address]
+	return x != nil && x.dialer.waiting.Load() > 0
 }
 
 // close ends all dials, and waits for them.

@@ -86,6 +86,7 @@ func (r *twinRun) now() time.Duration { return time.Since(r.outcome.began) }
 func (r *twinRun) form() {
 	s := r.schedule
 	options := []string{fmt.Sprint("node.health.enable=", r.enabled), "transaction.state.log.num.partitions=1"}
+	options = append(options, "cluster.balancer=off") // It would move other replicas off a full disk in each run.
 	configs := map[string]string{"min.insync.replicas": fmt.Sprint(s.minISR), "replication.mode": s.replicationMode}
 	if s.electsPreferred {
 		options = append(options, "leader.imbalance.check.interval.seconds=5")
