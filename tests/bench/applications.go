@@ -3,18 +3,18 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/barnabas-log/barnabas/tests/harness/crowd"
 )
 
 // The fleet is the load of many small applications: idempotent producers of keyed lz4 events, and groups that read them.
@@ -29,10 +29,15 @@ const (
 // compareFleets runs the fleet against three nodes with TLS. Each system has its default durability.
 func compareFleets(rate int) error {
 	certificate := filepath.Join(*dir, "broker.pem")
-	trust, err := crowd.WriteCertificate(certificate)
+	if err := writeCertificate(certificate); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(certificate)
 	if err != nil {
 		return err
 	}
+	trust := &tls.Config{RootCAs: x509.NewCertPool()}
+	trust.RootCAs.AppendCertsFromPEM(text)
 	var first fleetResult
 	for i, s := range systemsWith(certificate) {
 		r, err := s.measureFleet(trust, certificate, rate)
