@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -35,8 +36,7 @@ func openStream(c Codec, src []byte) (stream, error) {
 	return nil, fmt.Errorf("%w: %d", ErrCodec, c)
 }
 
-// source is an io.Reader over bytes; ReadByte spares gzip a buffered reader of
-// its own.
+// source is an io.Reader over bytes.
 type source struct {
 	head []byte // Bytes that are read before b.
 	b    []byte
@@ -56,18 +56,9 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (s *source) ReadByte() (byte, error) {
-	if len(s.b) == 0 {
-		return 0, io.EOF
-	}
-	c := s.b[0]
-	s.b = s.b[1:]
-	return c, nil
-}
-
 // gzipStream reads all gzip members. Like Java, it ignores trailing bytes that do not start a member.
 type gzipStream struct {
-	src source
+	src bytes.Reader // The decoder has a fast path for this type, and otherwise makes an indirect call for each byte.
 	z   gzip.Reader
 }
 
@@ -76,7 +67,7 @@ func openGzip(src []byte) (stream, error) {
 	if s == nil {
 		s = new(gzipStream)
 	}
-	s.src.b = src
+	s.src.Reset(src)
 	if err := s.z.Reset(&s.src); err != nil {
 		return nil, fmt.Errorf("%w: gzip: %w", ErrCompressed, err)
 	}
@@ -94,8 +85,8 @@ func (s *gzipStream) Read(p []byte) (int, error) {
 			return n, fmt.Errorf("%w: gzip: %w", ErrCompressed, err)
 		case n > 0:
 			return n, nil // The next Read sees io.EOF again.
-		case len(s.src.b) == 0 || s.z.Reset(&s.src) != nil:
-			s.src.b = nil
+		case s.src.Len() == 0 || s.z.Reset(&s.src) != nil:
+			s.src.Reset(nil)
 			return 0, io.EOF
 		}
 		s.z.Multistream(false)
@@ -103,7 +94,7 @@ func (s *gzipStream) Read(p []byte) (int, error) {
 }
 
 func (s *gzipStream) release(reusable bool) {
-	s.src.b = nil
+	s.src.Reset(nil)
 	if reusable {
 		streams.gzip.Put(s)
 	}
