@@ -153,6 +153,7 @@ bin/release-%:
 
 bench-compare: barnabas bin/release-$(AGAINST)
 	@cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.25
+	@cd tests && for rate in 500 5000; do $(GO) run ./bench -against ../bin/release-$(AGAINST) -fleet $$rate -seconds 10 || exit 1; done
 	@if [ "$$(id -u)" != 0 ]; then echo 'Not run: the loads on emulated cloud volumes, which need root.'; else \
 		cd tests && $(GO) run ./bench -against ../bin/release-$(AGAINST) -scale 0.5 -cloud ext4 \
 		-only '^(default|against)\.(few|backfill|backfill_alone|bulk|rebuild|small|small_few|large|compaction)$$' && \
