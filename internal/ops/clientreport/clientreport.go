@@ -129,7 +129,7 @@ func decode(text []byte) (*accounts.Report, error) {
 // mapNames replaces each string that a client has chosen. These travel percent-encoded, because JSON would replace
 // invalid UTF-8, and so turn one client's name into that of another.
 func mapNames(c *accounts.Client, f func(string) string) {
-	for _, name := range []*string{&c.User, &c.ClientID, &c.Application, &c.Library, &c.Version, &c.Group} {
+	for _, name := range []*string{&c.User, &c.ClientID, &c.Application, &c.Library, &c.Version, &c.Group, &c.UnknownTopic} {
 		*name = f(*name)
 	}
 	for i := range c.Topics {

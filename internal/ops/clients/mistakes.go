@@ -20,6 +20,7 @@ const (
 	ProducerPerMessage   Mistake = "a producer per message"
 	ConnectionPerMessage Mistake = "a connection per message"
 	ConstantMetadata     Mistake = "constant metadata requests"
+	RepeatedCommits      Mistake = "repeated commits"
 	ConstantRebalancing  Mistake = "constant rebalancing"
 )
 
@@ -32,6 +33,8 @@ func (m Mistake) fix() string {
 		return "create one producer when the application starts, share it between threads, and let linger.ms (Java and librdkafka) batch its records"
 	case ConnectionPerMessage:
 		return "keep one client open for the life of the application, and leave connections.max.idle.ms at its default (Java 540000, librdkafka 0)"
+	case RepeatedCommits:
+		return "commit only after a poll has returned records, or set enable.auto.commit (Java and librdkafka) to true"
 	case ConstantMetadata:
 		return "set metadata.max.age.ms (Java) or topic.metadata.refresh.interval.ms (librdkafka) to 300000, do not list topics for each record, " +
 			"and check that the client's topics exist"
@@ -70,6 +73,8 @@ type usage struct {
 const (
 	// An idle consumer makes 2 empty fetches a second with the defaults, and 10 with the 100 ms that some applications set.
 	busyFetchesPerSecond = 20
+	// Many applications commit after each poll, which repeats a commit as often as an idle consumer fetches.
+	repeatedCommitsPerSecond = busyFetchesPerSecond
 	// A client asks for metadata when it connects, and up to 10 times a second for the few seconds of a failover.
 	constantMetadataRequests  = 150
 	constantMetadataPerSecond = 0.5
@@ -100,6 +105,10 @@ func (u usage) asksConstantlyForMetadata() bool {
 		perSecond(u.Recent.MetadataRequests, u.report.RecentPeriod) >= constantMetadataPerSecond*float64(u.Connections)
 }
 
+func (u usage) repeatsCommits() bool {
+	return u.Connections > 0 && perSecond(u.Recent.RepeatedCommits, u.report.RecentPeriod) >= repeatedCommitsPerSecond*float64(u.Connections)
+}
+
 // total is the sum of some usages.
 type total struct {
 	connections int64
@@ -107,7 +116,7 @@ type total struct {
 	long        accounts.Counts
 	longPeriod  time.Duration
 	// These are recent rates.
-	connects, emptyFetches, metadataRequests float64
+	connects, emptyFetches, metadataRequests, repeatedCommits float64
 }
 
 func sum(usages []usage) (t total) {
@@ -116,6 +125,7 @@ func sum(usages []usage) (t total) {
 		t.hosts = max(t.hosts, int64(u.HostCount))
 		t.long.Add(&u.Long)
 		t.longPeriod = max(t.longPeriod, u.report.LongPeriod)
+		t.repeatedCommits += perSecond(u.Recent.RepeatedCommits, u.report.RecentPeriod)
 		t.connects += perSecond(u.Recent.Connects, u.report.RecentPeriod)
 		t.emptyFetches += perSecond(u.Recent.EmptyFetches, u.report.RecentPeriod)
 		t.metadataRequests += perSecond(u.Recent.MetadataRequests, u.report.RecentPeriod)
@@ -186,7 +196,14 @@ func mistakesOf(usages []usage) (findings []Finding) {
 		findings = append(findings, b.finding(BusyPolling, sum(b.guilty).emptyFetches, "empty fetches"))
 	}
 	if b := blameFor(usages, usage.asksConstantlyForMetadata); len(b.guilty) > 0 {
-		findings = append(findings, b.finding(ConstantMetadata, sum(b.guilty).metadataRequests, "requests"))
+		f := b.finding(ConstantMetadata, sum(b.guilty).metadataRequests, "requests")
+		if i := slices.IndexFunc(b.guilty, func(u usage) bool { return u.UnknownTopic != "" }); i >= 0 {
+			f.Evidence += "; it asks for topic " + displayName(b.guilty[i].UnknownTopic) + ", which does not exist"
+		}
+		findings = append(findings, f)
+	}
+	if b := blameFor(usages, usage.repeatsCommits); len(b.guilty) > 0 {
+		findings = append(findings, b.finding(RepeatedCommits, sum(b.guilty).repeatedCommits, "commits of unchanged offsets"))
 	}
 	var f Finding
 	switch t := sum(usages); {

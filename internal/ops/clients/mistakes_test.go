@@ -45,6 +45,9 @@ func TestMistakes(t *testing.T) {
 		{"a consumer that does not wait", 3, counts{EmptyFetches: 20_000}, counts{}, BusyPolling},
 		{"2,000 of them overload the node", 2000, counts{EmptyFetches: 30_000, Queued: 9500 * time.Second}, counts{}, BusyPolling},
 
+		{"a commit after each poll of 100 ms", 1, counts{RepeatedCommits: 50}, counts{}, ""},
+		{"commits in a loop", 2, counts{RepeatedCommits: 1000}, counts{}, RepeatedCommits},
+
 		{"500 clients start", 1000, counts{MetadataRequests: 1500, Connects: 1500}, counts{MetadataRequests: 1500, Connects: 1500, ProducerIDs: 500, Produces: 500}, ""},
 		{"a failover of ten seconds", 1, counts{MetadataRequests: 50}, counts{MetadataRequests: 100}, ""},
 		{"an outage that is over", 1, counts{}, counts{MetadataRequests: 1000}, ""},
@@ -98,6 +101,14 @@ func TestQuotaCommands(t *testing.T) {
 				t.Errorf("got %q for %q, want %q", got, f.Subject, want)
 			}
 		}
+	}
+}
+
+func TestMistypedTopicIsNamed(t *testing.T) {
+	c := client(1, counts{MetadataRequests: 500}, counts{MetadataRequests: 30_000})
+	c.UnknownTopic = "odrers"
+	if got := findMistakes([]*accounts.Report{reportOf(c)}); len(got) != 1 || !strings.Contains(got[0].Evidence, "topic odrers") {
+		t.Error(got)
 	}
 }
 

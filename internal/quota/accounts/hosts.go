@@ -16,9 +16,6 @@ func hostsOf(meters []*Meter, now int64) (count int, listed []Host) {
 	for _, m := range meters {
 		m.addToHost(byAddress, now)
 	}
-	if len(byAddress) < 2 {
-		return len(byAddress), nil
-	}
 	hosts := slices.SortedFunc(maps.Values(byAddress), func(a, b *Host) int {
 		return cmp.Or(cmp.Compare(b.Recent.Requests, a.Recent.Requests), a.Address.Compare(b.Address))
 	})

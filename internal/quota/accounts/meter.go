@@ -13,9 +13,10 @@ const maxPendingTopics = 32
 
 // Meter counts for one connection. It is safe for concurrent use. The methods of a nil Meter count nothing.
 type Meter struct {
-	table   *Table
-	account atomic.Pointer[Account] // Nil until the client is identified.
-	second  atomic.Int64            // The Unix second that the pending counts belong to. It changes under mu.
+	table        *Table
+	account      atomic.Pointer[Account] // Nil until the client is identified.
+	second       atomic.Int64            // The Unix second that the pending counts belong to. It changes under mu.
+	unknownTopic atomic.Pointer[string]  // See SetUnknownTopic.
 
 	mu struct {
 		sync.Mutex
@@ -190,6 +191,13 @@ func (m *Meter) addTraffic(topic string, t traffic) {
 // SetLibrary records the client's software.
 func (m *Meter) SetLibrary(name, version string) {
 	m.updateDetails(&details{library: strings.Clone(shorten(name)), version: strings.Clone(shorten(version))})
+}
+
+// SetUnknownTopic records a valid topic name that the latest Metadata request has asked for in vain, or "" for none.
+func (m *Meter) SetUnknownTopic(name string) {
+	if m != nil {
+		m.unknownTopic.Store(new(strings.Clone(name)))
+	}
 }
 
 // Joined counts a request with which the client joins a group.

@@ -31,6 +31,8 @@ type Counts struct {
 	ProducerIDs      int64 `json:"producerIds,omitempty"`
 	// Joins counts JoinGroup requests that have a member id, and heartbeats with which a member joins a group.
 	Joins int64 `json:"joins,omitempty"`
+	// RepeatedCommits counts OffsetCommit requests that equal the previous one of their connection.
+	RepeatedCommits int64 `json:"repeatedCommits,omitempty"`
 }
 
 // Add adds other to c.
@@ -49,6 +51,7 @@ func (c *Counts) Add(other *Counts) {
 	c.MetadataRequests += other.MetadataRequests
 	c.ProducerIDs += other.ProducerIDs
 	c.Joins += other.Joins
+	c.RepeatedCommits += other.RepeatedCommits
 }
 
 // Query selects what a report contains.
@@ -90,8 +93,8 @@ type Client struct {
 	ClientIDs int `json:"clientIds,omitempty"`
 	// Addresses has the IP addresses of some of the latest connections.
 	Addresses []string `json:"addresses,omitempty"`
-	// HostCount is the number of addresses with open connections. If there are several, Hosts has the busiest ones first,
-	// and the quietest one last. Release 0.7.0 reports neither.
+	// HostCount is the number of addresses with open connections. If Addresses has several, Hosts has the busiest ones
+	// first, and the quietest one last. Release 0.7.0 reports neither.
 	HostCount int    `json:"hostCount,omitempty"`
 	Hosts     []Host `json:"hosts,omitempty"`
 	// Library and Version are what the latest connection sent in ApiVersions, or empty.
@@ -99,6 +102,8 @@ type Client struct {
 	Version string `json:"version,omitempty"`
 	// Group is the group that the client has joined last, or empty.
 	Group string `json:"group,omitempty"`
+	// UnknownTopic is a topic that did not exist when an open connection last asked for topics by name, or empty.
+	UnknownTopic string `json:"unknownTopic,omitempty"`
 	// Connections is the number of open connections.
 	Connections int     `json:"connections"`
 	Recent      Counts  `json:"recent"`

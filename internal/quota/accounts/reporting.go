@@ -142,7 +142,14 @@ func (e *entry) describe(q Query, connections map[*Account][]*Meter, now int64) 
 		a.mu.Unlock()
 	}
 	c := e.Client
-	c.HostCount, c.Hosts = hostsOf(meters, now)
+	if c.HostCount, c.Hosts = hostsOf(meters, now); len(d.addresses) < 2 {
+		c.Hosts = nil // It would repeat the client's own counts.
+	}
+	for _, m := range meters {
+		if name := m.unknownTopic.Load(); name != nil && *name > c.UnknownTopic && (q.IsTopicVisible == nil || q.IsTopicVisible(*name)) {
+			c.UnknownTopic = *name
+		}
+	}
 	c.Library, c.Version = d.library, d.version
 	if d.group != "" && (q.IsGroupVisible == nil || q.IsGroupVisible(d.group)) {
 		c.Group = d.group

@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"hash/crc32"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -55,7 +56,7 @@ func (conn *connection) identifyNode() {
 }
 
 // countRequest counts the kinds of requests that show a client's usual mistakes.
-func countRequest(k wire.Key, counts *accounts.Counts) {
+func (s *session) countRequest(k wire.Key, body []byte, counts *accounts.Counts) {
 	switch k {
 	case wire.ProduceKey:
 		counts.Produces++
@@ -65,6 +66,11 @@ func countRequest(k wire.Key, counts *accounts.Counts) {
 		counts.MetadataRequests++
 	case wire.InitProducerIDKey:
 		counts.ProducerIDs++
+	case wire.OffsetCommitKey:
+		previous := s.lastCommit
+		if s.lastCommit = crc32.ChecksumIEEE(body); s.lastCommit == previous {
+			counts.RepeatedCommits++
+		}
 	}
 }
 

@@ -70,3 +70,28 @@ func TestReplicaIDAloneGivesNoPriority(t *testing.T) {
 	f(true)
 	f(false)
 }
+
+func TestRepeatedCommitsAndUnknownTopicsAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		c := n.dial()
+		for _, offset := range []int64{1, 2, 2, 2, 3} {
+			q := wire.NewOffsetCommitRequest()
+			wire.Extend(&wire.Extend(&q.Topics).Partitions).CommittedOffset = offset
+			roundTrip[*wire.OffsetCommitResponse](c, q, 8)
+		}
+		f := func(isVisible bool, want string) {
+			t.Helper()
+			roundTrip[*wire.MetadataResponse](c, &wire.MetadataRequest{Topics: []wire.MetadataRequestTopic{{Name: new("odrers")}}}, 12)
+			synctest.Wait()
+			got := n.api.responder.clientReport(accounts.Query{IsTopicVisible: func(string) bool { return isVisible }}).Clients[0]
+			if got.UnknownTopic != want || got.Long.RepeatedCommits != 2 {
+				t.Errorf("got %+v, want topic %q", got, want)
+			}
+		}
+		f(true, "odrers")
+		f(false, "")
+		n.topic("odrers", 1)
+		f(true, "")
+	})
+}

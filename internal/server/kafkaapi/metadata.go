@@ -134,6 +134,7 @@ func (h *metadataHandler) topicsByID(image *metadata.Image, r *wire.MetadataResp
 
 func (h *metadataHandler) topicsByName(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
 	var seen keyIndex[string]
+	unknown := ""
 	for i := range q.Topics {
 		name := q.Topics[i].Name
 		if _, isNew := seen.at(*name); !isNew {
@@ -156,11 +157,14 @@ func (h *metadataHandler) topicsByName(image *metadata.Image, r *wire.MetadataRe
 			continue
 		case controller.CheckName(*name) != nil:
 			x.ErrorCode = int16(wire.InvalidTopicException)
+		default:
+			unknown = *name
 		}
 		if q.IncludeTopicAuthorizedOperations {
 			x.TopicAuthorizedOperations = h.auth.authorizedOperations(c, acl.Topic, *name)
 		}
 	}
+	c.meter.SetUnknownTopic(unknown)
 }
 
 func (h *metadataHandler) topicMetadata(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest, t *metadata.Topic) {

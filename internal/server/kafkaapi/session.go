@@ -12,9 +12,10 @@ import (
 
 // session dispatches the requests of one connection to the handlers, and holds the state that they keep for it.
 type session struct {
-	api  *API
-	conn connection
-	call call // The request that Handle is handling.
+	api        *API
+	conn       connection
+	call       call   // The request that Handle is handling.
+	lastCommit uint32 // The checksum of the latest OffsetCommit request.
 
 	produce    produceState
 	fetch      fetchState
@@ -70,7 +71,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 		RequestHeader: h, conn: &s.conn, response: a, client: s.conn.payer.client, user: s.conn.user, host: s.conn.host,
 		meter: socket.Meter(), account: socket.Meter().Account(), byToken: s.conn.byToken, began: s.api.opts.Now(), bytes: len(frame),
 	}
-	countRequest(h.Key, socket.Counts())
+	s.countRequest(h.Key, frame[s.conn.reader.Offset():], socket.Counts())
 	c.quotaExempt = s.conn.sasl != nil && !s.conn.sasl.authenticated
 	s.api.stats.received(h.Key, len(frame))
 	if s.conn.sasl != nil && !s.conn.sasl.admits(h.Key, c.began) {

@@ -290,7 +290,7 @@ func (b *bufferedConn) Close() error {
 	return b.Conn.SetReadDeadline(time.Now())
 }
 
-// TestThrottledRecordIsStoredOnce has the broker mute the connection for longer than the producer waits for a response.
+// TestThrottledRecordIsStoredOnce has the broker mute the connection for as long as the producer waits for a response.
 func TestThrottledRecordIsStoredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := privateBroker(t)
