@@ -22,8 +22,9 @@ const (
 	fleetTopic                      = "events"
 	eventPartitions, fleetProducers = 48, 60
 	fleetGroups, fleetMembers       = 2, 3
-	// fleetSettleTime lets the groups form.
-	fleetSettleTime = 10 * time.Second
+	// A cold JVM is slow to deliver the first record. After that, fleetSettleTime lets all members join.
+	fleetStartTimeout = 2 * time.Minute
+	fleetSettleTime   = 10 * time.Second
 )
 
 // compareFleets runs the fleet against three nodes with TLS. Each system has its default durability.
@@ -88,6 +89,9 @@ func (s system) measureFleet(trust *tls.Config, certificate string, rate int) (r
 	}
 	for i := range fleetProducers {
 		running.Go(func() { cancel(a.produce(ctx, rand.New(rand.NewPCG(1, uint64(i))), float64(rate)/fleetProducers)) })
+	}
+	for began := time.Now(); len(a.takeDelays()) == 0 && ctx.Err() == nil && time.Since(began) < fleetStartTimeout; {
+		time.Sleep(time.Second)
 	}
 	time.Sleep(fleetSettleTime)
 	history, err := c.processes().untilSteady(*warmUpRounds, func() (cost float64, err error) {
