@@ -25,10 +25,10 @@ func (p *Plan) readCompacted(ctx context.Context) error {
 		}
 		// A topic that is no longer compacted may have an outdated backup. If the policy is unknown, a backup decides.
 		isCompacted := strings.Contains(policy, "compact")
-		if !isCompacted && policy != "" || !t.storageID.IsZero() || controller.IsInternalTopic(name) || name == controller.SchemasTopic {
+		if !isCompacted && policy != "" || !t.storageID.IsZero() || controller.IsInternalTopic(name) || t.name == controller.SchemasTopic {
 			continue
 		}
-		backups, err := p.newestOfPartitions(ctx, len(t.partitions), func(i int) backup.Series { return t.logID(i).Series() })
+		backups, err := p.newestLogs(ctx, t)
 		if err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func (p *Plan) readCompacted(ctx context.Context) error {
 		}
 		if !isSet && p.defaults[defaultPolicy] == "" {
 			t.set("cleanup.policy", "compact")
-			p.warn("topic %s got cleanup.policy=compact, because the backups do not say which %s all brokers had", name, defaultPolicy)
+			p.warn("topic %s got cleanup.policy=compact, because the backups do not say which %s all brokers had", t.name, defaultPolicy)
 		}
 		if err := p.useCompacted(t, backups); err != nil {
 			return err
@@ -46,7 +46,24 @@ func (p *Plan) readCompacted(ctx context.Context) error {
 	return nil
 }
 
-func (t *topic) logID(index int) backup.LogID { return backup.LogID{Topic: t.id, Index: int32(index)} }
+// newestLogs returns the newest backup of each partition, and sets its logID. Until an undeleted partition is backed up
+// again, its backup has an earlier topic id.
+func (p *Plan) newestLogs(ctx context.Context, t *topic) ([]found, error) {
+	backups := make([]found, len(t.partitions))
+	for id := t.id; !id.IsZero() && slices.ContainsFunc(backups, func(b found) bool { return b.Backup == nil }); id = p.old.Origin(id).ID {
+		logID := func(i int) backup.LogID { return backup.LogID{Topic: id, Index: int32(i)} }
+		ofID, err := p.newestOfPartitions(ctx, len(backups), func(i int) backup.Series { return logID(i).Series() })
+		if err != nil {
+			return nil, err
+		}
+		for i, b := range ofID {
+			if backups[i].Backup == nil {
+				backups[i], t.partitions[i].logID = b, logID(i)
+			}
+		}
+	}
+	return backups, nil
+}
 
 func (p *Plan) useCompacted(t *topic, backups []found) error {
 	incomplete := map[string][]string{} // The partitions, by reason.
@@ -87,7 +104,7 @@ func (p *Plan) writeCompacted(ctx context.Context, fsys vfs.FS, dir string) erro
 		}
 		err := forEach(ctx, len(t.partitions), func(ctx context.Context, i int) error {
 			if err := p.download(ctx, fsys, dir, t, i); err != nil {
-				return fmt.Errorf("%s-%d: %w", t.name, i, explainCorruption(err, t.logID(i).Series()))
+				return fmt.Errorf("%s-%d: %w", t.name, i, explainCorruption(err, t.partitions[i].logID.Series()))
 			}
 			return nil
 		})
@@ -109,7 +126,7 @@ func (p *Plan) download(ctx context.Context, fsys vfs.FS, dataDir string, t *top
 	}
 	w := segmentWriter{fsys: fsys, dir: dir, base: log.Start, next: log.Start, end: log.End}
 	for _, c := range log.Chunks {
-		batches, err := backup.ChunkStore{Store: p.opts.Store, Cluster: log.Cluster}.Get(ctx, t.logID(index), c)
+		batches, err := backup.ChunkStore{Store: p.opts.Store, Cluster: log.Cluster}.Get(ctx, t.partitions[index].logID, c)
 		if err == nil {
 			err = w.write(batches)
 		}

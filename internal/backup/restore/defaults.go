@@ -103,7 +103,7 @@ func (p *Plan) suspendUnknownRetention() {
 		if _, isSet := t.settings["retention.ms"]; !isSet && t.hasRecords() && t.settings["cleanup.policy"] != "compact" &&
 			!controller.IsInternalTopic(name) {
 			t.set("retention.ms", "-1")
-			names = append(names, name)
+			names = append(names, t.name)
 		}
 	}
 	if slices.Sort(names); names != nil {

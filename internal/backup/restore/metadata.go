@@ -138,7 +138,7 @@ func (p *Plan) isKept(r metadata.Record) bool {
 		if kind == metadata.ResourceBroker {
 			return p.isBrokerSettingKept(m)
 		}
-		return kind != metadata.ResourceTopic && kind != metadata.ResourceRemoteTopic
+		return kind != metadata.ResourceTopic && kind != metadata.ResourceRemoteTopic && kind != metadata.ResourceDeletedTopic
 	case *wire.UserScramCredentialRecord:
 		p.Report.ScramCredentials++
 	case *wire.AccessControlEntryRecord:
@@ -160,7 +160,7 @@ func (p *Plan) isBrokerSettingKept(m *wire.ConfigRecord) bool {
 }
 
 // records returns the topic's metadata with every partition on one node.
-func (t *topic) records(node int32) ([]metadata.Record, error) {
+func (t *topic) records(node int32) (_ []metadata.Record, err error) {
 	m := wire.NewTopicRecord()
 	m.Name, m.TopicID = t.name, t.id
 	records := []metadata.Record{{Message: m}}
@@ -178,6 +178,11 @@ func (t *topic) records(node int32) ([]metadata.Record, error) {
 	for _, key := range slices.Sorted(maps.Keys(t.settings)) {
 		if key != "leader.replication.throttled.replicas" && key != "follower.replication.throttled.replicas" || t.settings[key] == "*" {
 			records = append(records, metadata.Record{Message: metadata.ConfigRecord(metadata.Resource{Type: metadata.ResourceTopic, Name: t.name}, key, new(t.settings[key]))})
+		}
+	}
+	if t.kept != nil {
+		if records, err = t.asDeleted(records); err != nil {
+			return nil, err
 		}
 	}
 	if !t.storageID.IsZero() {

@@ -77,9 +77,16 @@ func (r *Reclaim) findSegments(ctx context.Context, image *metadata.Image) error
 	if err != nil {
 		return err
 	}
-	topics := map[model.UUID]*metadata.Topic{}
+	all, err := topicsOf(image)
+	if err != nil {
+		return err
+	}
+	byID, topics := map[model.TopicID]*topic{}, map[model.UUID]*topic{}
+	for _, t := range all {
+		byID[t.id] = t
+	}
 	for _, t := range image.RemoteTopics() {
-		topics[t.StorageID] = image.TopicByID(t.Topic)
+		topics[t.StorageID] = byID[t.Topic]
 	}
 	keys, warnings := make([][]string, len(partitions)), make([]string, len(partitions))
 	err = forEach(ctx, len(partitions), func(ctx context.Context, i int) (err error) {
@@ -90,11 +97,11 @@ func (r *Reclaim) findSegments(ctx context.Context, image *metadata.Image) error
 				return err
 			}
 			id, _ := model.ParseUUID(l.Newest.TopicID) // No topic has the zero id.
-			t = image.TopicByID(id)
+			t = byID[id]
 		}
 		name, epoch := p.Prefix(), model.Epoch(0)
-		if t != nil && p.Index >= 0 && int(p.Index) < len(t.Partitions) {
-			name, epoch = model.Partition{Topic: t.Name, Index: p.Index}.String(), t.Partitions[p.Index].LeaderEpoch
+		if t != nil && p.Index >= 0 && int(p.Index) < len(t.partitions) {
+			name, epoch = model.Partition{Topic: t.name, Index: p.Index}.String(), t.partitions[p.Index].lastEpoch
 		}
 		var deleted model.Offset // Half of the gap allows for the old cluster's elections, before and after the restore.
 		if keys[i], deleted, err = p.IndexKeysFrom(ctx, epoch+remote.TakeoverEpochGap/2); deleted > 0 {

@@ -27,7 +27,7 @@ type Report struct {
 	ShareGroups      int           `json:"shareGroups"`
 	// Defaults are the old brokers' retention defaults that have become cluster-wide settings.
 	Defaults map[string]string `json:"defaults"`
-	// Topics does not list the state topics.
+	// Topics does not list the state topics or deleted topics.
 	Topics  []TopicReport   `json:"topics"`
 	Lowered []LoweredOffset `json:"loweredOffsets"`
 	// Warnings name what is left out, damaged or uncertain.
@@ -81,7 +81,7 @@ type LoweredOffset struct {
 func (p *Plan) reportTopics() {
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
 		t := p.topics[name]
-		if controller.IsInternalTopic(name) || name == controller.SchemasTopic && t.storageID.IsZero() {
+		if t.kept != nil || controller.IsInternalTopic(name) || name == controller.SchemasTopic && t.storageID.IsZero() {
 			continue
 		}
 		r := TopicReport{Name: name, Tiered: !t.storageID.IsZero(), Compacted: t.compacted, PreviousReplicas: t.replicas}

@@ -59,7 +59,7 @@ type Plan struct {
 	oldPolicy string
 	// old is the image in the metadata backup, and image that of the new cluster.
 	old, image *metadata.Image
-	topics     map[string]*topic
+	topics     map[string]*topic // By [topic.key].
 	// state holds the backups of the state topics, by partition.
 	state map[string][]found
 	// logs holds the records of the state topics.
@@ -94,6 +94,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 			return nil, err
 		}
 	}
+	p.selectDeleted()
 	if err := p.convertStateTopics(); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,8 @@ import (
 type stateRestore struct {
 	*Plan
 	byID map[model.TopicID]*topic
+	// byUploadID holds the topics by the ids in their newest manifests, which may be from an undelete after the metadata backup.
+	byUploadID map[string]*topic
 	// consumerGroups are the groups with committed offsets, and shareGroups holds the partitions of each share group.
 	consumerGroups map[string]bool
 	shareGroups    map[string]map[model.TopicID][]int32
@@ -58,9 +61,12 @@ func explainCorruption(err error, s backup.Series) error {
 }
 
 func (p *Plan) convertStateTopics() error {
-	s := &stateRestore{p, map[model.TopicID]*topic{}, map[string]bool{}, map[string]map[model.TopicID][]int32{}}
+	s := &stateRestore{p, map[model.TopicID]*topic{}, map[string]*topic{}, map[string]bool{}, map[string]map[model.TopicID][]int32{}}
 	for _, t := range p.topics {
 		s.byID[t.id] = t
+		for _, part := range t.partitions {
+			s.byUploadID[part.topicID] = t
+		}
 	}
 	if err := s.convertTopic(controller.SchemasTopic, func(r []backup.Record) ([]backup.Record, error) { return r, nil }); err != nil {
 		return err
@@ -119,6 +125,15 @@ func endOf(t *topic, index int32) (end model.Offset, exists bool) {
 	return t.partitions[index].End, true
 }
 
+// topicOf returns the topic of a committed offset, or nil. The topic may have been deleted or undeleted between the backups
+// of the metadata and of the offset.
+func (s *stateRestore) topicOf(name string, id model.TopicID) *topic {
+	if t := s.topics[name]; id.IsZero() && t != nil && !t.replaces {
+		return t
+	}
+	return cmp.Or(s.byID[s.old.LatestID(id)], s.byUploadID[id.String()])
+}
+
 // lowerOffsets drops the offsets of unknown partitions, and lowers those that are past the end.
 func (s *stateRestore) lowerOffsets(records []backup.Record) (out []backup.Record, err error) {
 	for _, r := range records {
@@ -131,13 +146,17 @@ func (s *stateRestore) lowerOffsets(records []backup.Record) (out []backup.Recor
 		if _, err := wire.ReadCoordinatorValue(r.Value, v); err != nil {
 			return nil, err
 		}
-		t := s.topics[k.Topic]
+		t := s.topicOf(k.Topic, v.TopicID)
 		end, exists := endOf(t, k.Partition)
-		if !exists || v.TopicID != t.id && (t.replaces || !v.TopicID.IsZero()) {
+		if !exists {
 			continue
 		}
+		k.Topic, v.TopicID = t.key(), t.id
+		if r.Key, err = wire.AppendCoordinatorKey(nil, k); err != nil {
+			return nil, err
+		}
 		if v.Offset > int64(end) {
-			s.Report.Lowered = append(s.Report.Lowered, LoweredOffset{k.Group, k.Topic, k.Partition, model.Offset(v.Offset), end})
+			s.Report.Lowered = append(s.Report.Lowered, LoweredOffset{k.Group, t.name, k.Partition, model.Offset(v.Offset), end})
 		}
 		if v.Offset >= int64(end) { // The epoch may be that of a lost record.
 			v.Offset, v.LeaderEpoch = int64(end), int32(model.NoEpoch)
@@ -163,7 +182,7 @@ func (s *stateRestore) lowerShareState(records []backup.Record) (out []backup.Re
 	states := machine.States()
 	for k, old := range states {
 		end, exists := endOf(s.byID[k.Topic], k.Partition)
-		if !exists || s.consumerGroups[k.Group] { // The group changed its type between two backups.
+		if !exists || s.byID[k.Topic].kept != nil || s.consumerGroups[k.Group] { // A group may change its type between two backups.
 			delete(states, k)
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
@@ -38,6 +39,16 @@ type topic struct {
 	replaces bool
 	// compacted is set if the records come from backups of the partitions.
 	compacted bool
+	// kept is nil unless the topic is deleted.
+	kept *metadata.KeptTopic
+}
+
+// key returns the topic's unique name, which is also the one in its committed offsets.
+func (t *topic) key() string {
+	if t.kept != nil {
+		return group.KeptName(t.id)
+	}
+	return t.name
 }
 
 // partition is what is left of a partition. The zero value is an empty one.
@@ -46,8 +57,9 @@ type partition struct {
 	// lastEpoch is the highest leader epoch that is known to have been used.
 	lastEpoch   model.Epoch
 	maxProducer model.ProducerID
-	// log is the backup of a compacted partition, or nil.
-	log *backup.Log
+	// log is the backup of a compacted partition, or nil. logID may have a topic id from before an undelete.
+	log   *backup.Log
+	logID backup.LogID
 	// The other fields come from the newest manifest, if there is one.
 	topic, topicID string
 	uploadedAt     int64
@@ -66,27 +78,24 @@ func (p *Plan) readTopics(ctx context.Context) error {
 			p.noteWrite(part.uploadedAt)
 		}
 	}
-	p.old.Topics("", func(old *metadata.Topic) bool {
-		if old.Name == controller.TransactionsTopic { // No transaction survives, and the first producer creates the topic again.
-			return true
+	topics, err := topicsOf(p.old)
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		if t.name != controller.TransactionsTopic { // No transaction survives, and the first producer creates the topic again.
+			t.setRecords(stored[t.storageID])
+			p.topics[t.key()] = t
 		}
-		t := &topic{name: old.Name, id: old.ID, storageID: p.old.StorageID(old.ID), partitions: make([]partition, len(old.Partitions))}
-		t.settings = p.old.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: old.Name})
-		for i, part := range old.Partitions {
-			t.partitions[i].lastEpoch, t.replicas = part.LeaderEpoch, max(t.replicas, part.ReplicationFactor())
-		}
-		t.setRecords(stored[t.storageID])
-		p.topics[t.name] = t
-		return true
-	})
+	}
 	for _, t := range p.old.RemoteTopics() {
 		delete(stored, t.StorageID)
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(stored), func(a, b model.UUID) int { return slices.Compare(a[:], b[:]) }) {
 		p.addNewerTopic(id, stored[id])
 	}
-	for name := range p.topics {
-		if err := controller.CheckName(name); err != nil { // The name becomes a directory.
+	for _, t := range p.topics {
+		if err := controller.CheckName(t.name); err != nil { // The name becomes a directory.
 			return fmt.Errorf("%w: %w", backup.ErrCorrupt, err)
 		}
 	}

@@ -131,7 +131,11 @@ func (p *Plan) writeLog(fsys vfs.FS, dir string, id model.Partition, records []b
 
 // makeLogDir creates the directory of a partition, and returns its path.
 func (t *topic) makeLogDir(fsys vfs.FS, dataDir string, index int32) (string, error) {
-	dir := filepath.Join(dataDir, datadir.DirName(model.Partition{Topic: t.name, Index: index}, datadir.Live, model.UUID{}))
+	kind := datadir.Live
+	if t.kept != nil {
+		kind = datadir.Stray
+	}
+	dir := filepath.Join(dataDir, datadir.DirName(model.Partition{Topic: t.name, Index: index}, kind, t.id))
 	if err := fsys.MkdirAll(dir); err != nil {
 		return "", err
 	}

@@ -159,7 +159,7 @@ func (u *logUploader) warnOfLargeTopics(limit int64) {
 	}
 }
 
-// deleteTopics has the active controller delete the backups of deleted topics.
+// deleteTopics has the active controller delete the backups of deleted topics that are not kept.
 func (u *logUploader) deleteTopics(ctx context.Context, compacted []*metadata.Topic) error {
 	if !u.IsController() {
 		u.topics = nil
@@ -180,7 +180,7 @@ func (u *logUploader) deleteTopics(ctx context.Context, compacted []*metadata.To
 	}
 	for id, since := range u.topics {
 		switch {
-		case u.Image().TopicByID(id) != nil:
+		case u.Image().TopicByID(id) != nil, u.Image().IsKept(id):
 		case since.IsZero():
 			u.topics[id] = time.Now()
 		case time.Since(since)-deletedGrace >= u.Config.BackupInterval: // By now the metadata backup lacks the topic too.

@@ -92,9 +92,6 @@ func (c *metadataContent) listFor(m *wire.ConfigRecord) *[]backup.Record {
 	if kind == metadata.ResourcePlacement { // A restore reassigns every partition.
 		return nil
 	}
-	if kind == metadata.ResourceDeletedTopic { // The logs of a deleted topic are lost with the nodes.
-		return nil
-	}
 	if kind != metadata.ResourceBroker || m.ResourceName == "-1" { // See controller.MinISRMarker.
 		return &c.Public
 	}

@@ -13,6 +13,9 @@ import (
 // the topic's name, needs no new record type, and cannot collide with a topic, whose name has no colon.
 const keptPrefix = "deleted:"
 
+// KeptName returns the topic name under which the offsets of a kept topic are stored.
+func KeptName(id model.TopicID) string { return keptPrefix + id.String() }
+
 func isKeptName(topic string) bool { return strings.HasPrefix(topic, keptPrefix) }
 
 // offsetMove is an offset that is not stored where its topic's state requires.
@@ -89,7 +92,7 @@ func (m *offsetManager) destination(g *group, from string, c *committedOffset) (
 		return t.Name, true
 	}
 	if m.image.IsKept(c.topicID) {
-		to = keptPrefix + c.topicID.String()
+		to = KeptName(c.topicID)
 		return to, to != from
 	}
 	return "", isKeptName(from)
