@@ -109,7 +109,7 @@ func validateRegistration(
 			return wire.InvalidRegistration // Another broker has this directory id, so the disk was copied.
 		}
 	}
-	if !supportsAllFeatures(image, featuresIn(q)) {
+	if !supportsAllFeatures(image, featuresIn(q)) || wouldEraseUndeleted(image, q) {
 		return wire.UnsupportedVersion
 	}
 	return wire.None

@@ -61,6 +61,24 @@ func keptLossRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, o
 	return records
 }
 
+// wouldEraseUndeleted reports whether a broker that knows nothing of undeletes may have the log that an undeleted partition
+// is still waiting for. It would erase that log as one of a deleted topic, and then lead with an empty one.
+func wouldEraseUndeleted(image *metadata.Image, q *wire.BrokerRegistrationRequest) bool {
+	if registers(q, metadata.UndeleteVersion) {
+		return false
+	}
+	for id := range image.DeletedTopicIDs {
+		t, origin := image.TopicByID(id), image.Origin(id)
+		if t != nil && slices.ContainsFunc(t.Partitions[:origin.Partitions], func(p *metadata.Partition) bool {
+			// The undelete itself takes one epoch, and gaining and losing a leader takes two.
+			return p.Leader == model.NoNode && p.LeaderEpoch <= origin.LastEpoch+1 && slices.Contains(p.Replicas, model.NodeID(q.BrokerID))
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
 // NotKeptError is the rejection for an id that no kept topic has.
 func NotKeptError(id model.TopicID) error {
 	return reject(ErrInvalidRequest, "No deleted topic with the id %s is kept: it has expired, or was purged or undeleted.", id)
@@ -116,9 +134,12 @@ func successorRecords(image *metadata.Image, k *metadata.KeptTopic, name string,
 	}
 	for _, m := range partitions {
 		m.LeaderEpoch, m.LeaderRecoveryState, m.Demoted, m.KeepsDemotedOut = int32(origin.LastEpoch), 0, nil, false
+		dropIrreplaceable(image, m)
 	}
-	if wasMirrored && image.Feature(metadata.MirrorVersion) == 0 {
-		records = append(records, metadata.Record{Message: metadata.FeatureRecord(metadata.MirrorVersion, metadata.LatestMirrorVersion)})
+	if wasMirrored {
+		if records, err = withMirrorState(image, records, k, id); err != nil {
+			return nil, err
+		}
 	}
 	if config.IsTiered(settings) && image.StorageID(k.ID).IsZero() {
 		return nil, reject(ErrPolicy, "Topic '%s' cannot be undeleted, because an earlier release has deleted its objects in remote storage.", k.Name)
@@ -130,6 +151,34 @@ func successorRecords(image *metadata.Image, k *metadata.KeptTopic, name string,
 		}
 	}
 	return append(records, image.SuccessionRecords(origin, id)...), nil
+}
+
+// dropIrreplaceable drops a partition's replicas on removed nodes if too few brokers are left to replace them, as a forced
+// removal or a recovery has done for the other topics. The partition might never reach min.insync.replicas otherwise.
+func dropIrreplaceable(image *metadata.Image, m *wire.PartitionRecord) {
+	isRemoved := func(n int32) bool { return image.Broker(model.NodeID(n)) == nil }
+	if complete := slices.DeleteFunc(slices.Concat(m.Isr, m.EligibleLeaderReplicas), isRemoved); len(complete) > 0 && len(m.Replicas) > image.BrokerCount() {
+		metadata.RemoveLostReplicas(m, isRemoved)
+	}
+}
+
+// withMirrorState adds what a promoted mirror topic needs. It leaves its mirror if that is gone, or knows it by another name.
+func withMirrorState(image *metadata.Image, records []metadata.Record, k *metadata.KeptTopic, id model.TopicID) ([]metadata.Record, error) {
+	if image.Feature(metadata.MirrorVersion) == 0 {
+		records = append(records, metadata.Record{Message: metadata.FeatureRecord(metadata.MirrorVersion, metadata.LatestMirrorVersion)})
+	}
+	next := metadata.NewTracker(image)
+	if _, err := next.Apply(image.End(), records); err != nil {
+		return nil, err
+	}
+	t := next.Image().MirrorTopic(next.Image().TopicByID(id))
+	if t == nil {
+		return records, nil
+	}
+	if m := image.Mirror(t.Mirror); m == nil || m.SourceCluster != t.SourceCluster || t.Name != k.Name {
+		t.Mirror = ""
+	}
+	return append(records, t.Records()...), nil
 }
 
 // withElections adds the changes that an undeleted topic would have seen if all its brokers had failed at the deletion, and

@@ -98,3 +98,39 @@ func TestUndeleteKnowsOfPowerFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierReleaseCannotEraseAnUndeletedLog(t *testing.T) {
+	c := newKeepingCluster(t)
+	setFenced := func(fenced bool) {
+		b := *c.tracker.Image().Broker(1)
+		m := wire.NewBrokerRegistrationChangeRecord()
+		m.BrokerID, m.BrokerEpoch, m.Fenced, b.Fenced = 1, b.Epoch, map[bool]int8{true: 1, false: -1}[fenced], fenced
+		c.apply(append(c.rules.partitionChanges(c.tracker.Image(), nil, &b), metadata.Record{Message: m}))
+	}
+	expect := func(without string, want wire.ErrorCode) {
+		t.Helper()
+		q := wire.NewBrokerRegistrationRequest()
+		q.BrokerID, q.LogDirs = 1, []model.UUID{{7}}
+		for _, f := range SupportedFeatures(c.rules.Config) {
+			if f.Name != without {
+				x := wire.Extend(&q.Features)
+				x.Name, x.MinSupportedVersion, x.MaxSupportedVersion = f.Name, f.Min, f.Max
+			}
+		}
+		if _, r := c.rules.BrokerRegistration(c.tracker.Image(), "", q, nil); wire.ErrorCode(r.ErrorCode) != want {
+			t.Errorf("got %v, want %v", wire.ErrorCode(r.ErrorCode), want)
+		}
+	}
+	old, _ := c.createAndDelete(topicSpec("a"))
+	setFenced(true)
+	records, _, err := c.rules.UndeleteTopic(c.tracker.Image(), old, "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.apply(records)
+	expect(metadata.UndeleteVersion, wire.UnsupportedVersion)
+	expect("", wire.None)
+	setFenced(false)
+	setFenced(true)
+	expect(metadata.UndeleteVersion, wire.None)
+}

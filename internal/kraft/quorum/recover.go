@@ -108,7 +108,7 @@ func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID
 			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, so replicas that join later must be allowed to truncate.
 			m.PartitionEpoch += recoveryGap
 			m.Leader, m.SteppingDown = int32(model.NoNode), false
-			removeLostReplicas(m, isLost)
+			metadata.RemoveLostReplicas(m, isLost)
 			if slices.Contains(m.Isr, self) || slices.Contains(m.EligibleLeaderReplicas, self) {
 				m.Leader, m.Isr, m.EligibleLeaderReplicas, m.LastKnownElr, m.Unverified = self, []int32{self}, nil, nil, nil
 			}
@@ -118,37 +118,6 @@ func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID
 		out = append(out, r)
 	}
 	return out
-}
-
-// removeLostReplicas removes the replicas on lost nodes from a partition. If no replica would remain, the partition
-// is left visibly leaderless instead.
-func removeLostReplicas(m *wire.PartitionRecord, isLost func(int32) bool) {
-	if !slices.ContainsFunc(m.Replicas, func(id int32) bool { return !isLost(id) }) {
-		return
-	}
-	isOld := func(id int32) bool { return !slices.Contains(m.AddingReplicas, id) }
-	var replicas, old []int32
-	var dirs []model.UUID
-	for i, id := range m.Replicas {
-		if isLost(id) {
-			continue
-		}
-		if replicas = append(replicas, id); isOld(id) {
-			old = append(old, id)
-		}
-		if i < len(m.Directories) {
-			dirs = append(dirs, m.Directories[i])
-		}
-	}
-	m.Replicas, m.Directories, m.AddingReplicas, m.RemovingReplicas = replicas, dirs, nil, nil
-	for _, set := range []*[]int32{&m.Isr, &m.EligibleLeaderReplicas, &m.LastKnownElr} {
-		*set = slices.DeleteFunc(slices.Clone(*set), isLost)
-	}
-	if len(m.Isr)+len(m.EligibleLeaderReplicas) == 0 { // All up-to-date replicas are lost.
-		if m.Isr = old; len(old) == 0 { // The incomplete target of a move is the last resort.
-			m.Isr = slices.Clone(replicas)
-		}
-	}
 }
 
 // ReadImage returns the metadata in a data directory, committed or not. It changes nothing.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 func TestLocalProducerIsNotTakenForAMirroredOne(t *testing.T) {
@@ -58,6 +60,39 @@ func TestPromotedTopicIsNotMirroredAgain(t *testing.T) {
 		target.awaitCopy(source, results)
 		must(t, differ("topics", len(target.status().MirrorTopics), 1))
 	})
+}
+
+// The undeleted log still has the source's producers, whose ids collide with local ones.
+func TestUndeleteOfAPromotedTopic(t *testing.T) {
+	for name, deletesMirror := range map[string]bool{"orders": true, "renamed": false} {
+		layout{targetNodes: 3, targetSettings: []string{"deleted.topic.retention.ms=3600000"}}.run(t, func(t *testing.T, source, target *site) {
+			mirrorOrders(source, target)
+			source.commit("g", orders, 2)
+			must(t, cmp.Or(target.try(mirror.Promote, "orders"), target.admin.DeleteTopics(target.ctx, "orders")))
+			if deletesMirror {
+				must(t, target.try(mirror.Delete))
+			}
+			time.Sleep(time.Minute)
+			kept, err := undelete.List(target.ctx, target.brokers)
+			must(t, cmp.Or(err, differ("kept topics", len(kept), 1)))
+			r, err := undelete.Restore(target.ctx, target.brokers, kept[0], name)
+			must(t, cmp.Or(err, differ("result", r, undelete.Result{Name: name, ID: r.ID})))
+			p := model.Partition{Topic: name}
+			source.write(orders, "not mirrored")
+			target.write(p, "x", "y", "z")
+			time.Sleep(time.Minute)
+			target.expect(p, "0:a", "1:b", "2:c", "4:x", "5:y", "6:z")
+			must(t, target.hasCommit("g", p, 2))
+			if deletesMirror { // A new mirror with the old name does not own the topic.
+				source.createTopic("results", 1)
+				again := mirrorOf(source)
+				again.Definition.Topics = "results"
+				target.do(again)
+				target.awaitCopy(source, results)
+				must(t, differ("topics of the new mirror", len(target.status().MirrorTopics), 1))
+			}
+		})
+	}
 }
 
 func TestFailoverAndFailback(t *testing.T) {

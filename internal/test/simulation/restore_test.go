@@ -425,17 +425,22 @@ func TestRestoreOfAnIncompleteStore(t *testing.T) {
 	})
 }
 
+// recoverOn cuts the power of all nodes, and makes a new cluster from one of them.
+func (c *tieredCluster) recoverOn(n *node, lost ...model.NodeID) {
+	must(c.t, stopAll(c.nodes, powerCut))
+	dir, err := datadir.OpenAsIs(n.disk, "/data")
+	must(c.t, err)
+	_, err = quorum.Recover(dir, lost, time.Now())
+	must(c.t, err, dir.SetClusterID(model.UUID{7}.String()), dir.Close(), c.startAll(0, n))
+}
+
 // The recovery from a lost quorum gives the cluster a new id.
 func TestRecoveredClusterKeepsItsRemoteStorage(t *testing.T) {
 	withTiering(t, seeds.One(t), 3, []string{"log.remote.upload.interval.ms=5000"}, func(c *tieredCluster) {
 		defer c.stopAlone()
 		t, w, n := c.t, c.addTopic(1), c.nodes[0]
 		c.fill(w, 20)
-		must(t, stopAll(c.nodes, powerCut))
-		dir, err := datadir.OpenAsIs(n.disk, "/data")
-		must(t, err)
-		_, err = quorum.Recover(dir, []model.NodeID{2, 3}, time.Now())
-		must(t, err, dir.SetClusterID(model.UUID{7}.String()), dir.Close(), c.startAll(0, n))
+		c.recoverOn(n, 2, 3)
 		w.seeds = c.seeds[:1]
 		c.fill(w, 20)
 		if l, err := c.objectsOf(w, 0).Lineage(context.Background()); err != nil || int(l.History.End) != w.recordsSent() {

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -140,6 +141,20 @@ func TestUndeleteWithMissingLogs(t *testing.T) {
 		q.ElectionType, x.Topic, x.Partitions = 1, w.topic, []int32{1}
 		_, err := w.request(c.seeds[0], q)
 		must(t, err, c.Settle(), w.checkReplica(c.seeds[0], 0))
+	})
+}
+
+// The recovered node is alone, so the replicas on the lost nodes must not count for min.insync.replicas.
+func TestUndeleteAfterARecovery(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, keepDeleted(), func(c *tieredCluster) {
+		defer c.stopAlone()
+		t, w, n := c.t, c.addTopic(3, "min.insync.replicas=2"), c.nodes[0]
+		must(t, w.produceAll(3), w.deleteTopic(w.topic))
+		time.Sleep(time.Second)
+		c.recoverOn(n, 2, 3)
+		w.seeds = c.seeds[:1]
+		(&operator{Cluster: c.Cluster, t: t}).wantUndeleted(w, undeletedWhole)
+		must(t, w.produceAll(1), w.readAll(0), w.readAll(1), w.readAll(2))
 	})
 }
 
