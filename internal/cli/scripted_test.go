@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"os/exec"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/wire"
@@ -45,9 +46,9 @@ func TestUnusualBrokerResponses(t *testing.T) {
 		topic.Name, topic.ErrorCode = new("letters"), int16(wire.LeaderNotAvailable)
 		return resp
 	})
-	var fetches atomic.Int32
+	firstFetch := sync.OnceValue(time.Now)
 	f("shell", "use letters\nsend Dear K.\npoll 1\n", "Dear K.", func(q wire.Request) wire.Response { // The fetches fail for a while.
-		if q.Key() != wire.FetchKey || fetches.Add(1) > 35 { // With backoff, this outlasts the shell's wait for the first record.
+		if q.Key() != wire.FetchKey || time.Since(firstFetch()) > 6*time.Second { // This outlasts the shell's wait for the first record.
 			return nil
 		}
 		resp := wire.NewFetchResponse()
