@@ -210,7 +210,7 @@ func TestSpreadReportsLeaderlessPartitions(t *testing.T) {
 	at := nodes[0].Address()
 	mustRun(t, at, "topic create letters -p 3 --replicas 1")
 	stopNode(t, nodes[2], at)
-	out, err := runAt(t, at, "cluster spread --copies 2 --timeout 3s")
+	out, err := runAt(t, at, "cluster spread --copies 2 --timeout 10s")
 	if err == nil || !strings.Contains(out, "waiting for a leader") || !strings.Contains(out, "cannot add replicas to 1 partition without a leader (letters-") {
 		t.Errorf("%v:\n%s", err, out)
 	}

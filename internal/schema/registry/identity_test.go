@@ -137,7 +137,7 @@ func TestImportKeepsItsTextAlthoughTheSubjectNormalizes(t *testing.T) {
 	n := takeOver(t)
 	_, err := n.Write(t.Context(), false, func(*State) (Change, error) {
 		return Change{records: []record.Record{put(newKey(configKey, "a", 0), ScopeConfig{Normalize: new(true)})}}, nil
-	}, nil)
+	}, nil, nil)
 	must(t, err)
 	n.setMode("a", ImportMode)
 	expect(t, n.mustSubmit("a", Submission{ID: 2, Content: Content{Text: text}}).Text, text)
