@@ -69,7 +69,7 @@ func (d *logDir) resetCleanedOffset(p model.Partition) error {
 func (d *logDir) writeCleanerCheckpoint(next datadir.Offsets) error {
 	maps.DeleteFunc(next, func(p model.Partition, _ model.Offset) bool {
 		x := d.owner.lookup(p)
-		return x == nil || x.disk != d
+		return (x == nil || x.disk != d) && d.releases.byName.Get(p) == nil // A stray log takes its entry with it.
 	})
 	if err := d.dir.WriteCheckpoint(datadir.CleanerFile, next); err != nil {
 		return err

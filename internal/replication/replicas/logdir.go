@@ -71,7 +71,7 @@ type logDir struct {
 	incoming          incoming
 	cleanerCheckpoint cleanerCheckpoint
 	checkpoints       checkpoints
-	releases          releases // Guarded by Replicas.changing.
+	releases          releases
 }
 
 func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, error) {
@@ -81,6 +81,7 @@ func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, er
 		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
 	})
 	k.journalRestore.disk = k
+	k.releases.slots = make(chan struct{}, strayWorkers)
 	k.incoming.init(k)
 	k.checkpoints.disk = k
 	k.mu.movedStarts, k.logStartTurn = map[model.Partition]*replica{}, make(chan struct{}, 1)

@@ -3,10 +3,11 @@ package replicas
 import (
 	"errors"
 	"io/fs"
+	"sync/atomic"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
-	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -17,10 +18,22 @@ const strayWorkers = 16
 // background: clients learn of the new leaders only once Publish has returned. If the node fails first, its next startup
 // finds the logs unassigned.
 type releases struct {
-	// done has a channel for each partition, which is closed once its directory is renamed. Batches end in order, and last
-	// is closed at the end of the latest.
-	done locked.Map[lockorder.Disk, model.Partition, chan struct{}]
-	last chan struct{}
+	// Both maps hold each release until its directory is renamed.
+	byName locked.Map[lockorder.Disk, model.Partition, *release]
+	byID   locked.Map[lockorder.Disk, releaseID, *release]
+	// slots has room for strayWorkers releases in the background.
+	slots chan struct{}
+}
+
+type releaseID struct {
+	topic model.TopicID
+	index int32
+}
+
+type release struct {
+	removedReplica
+	hasBegun atomic.Bool
+	done     chan struct{}
 }
 
 // releaseReplicas starts to turn removed replicas into stray logs. They have left the table.
@@ -30,52 +43,57 @@ func (r *Replicas) releaseReplicas(removed []removedReplica) {
 		return
 	}
 	r.fetchers.Apply() // Stop fetching before the logs are closed.
-	byDisk := map[*logDir][]removedReplica{}
 	for _, x := range removed {
-		byDisk[x.replica.disk] = append(byDisk[x.replica.disk], x)
-	}
-	for d, some := range byDisk {
-		d.release(some)
+		d, pending := x.replica.disk, &release{removedReplica: x, done: make(chan struct{})}
+		d.releases.byName.Set(x.partition, pending)
+		d.releases.byID.Set(releaseID{x.replica.id, x.partition.Index}, pending)
+		go func() {
+			d.releases.slots <- struct{}{}
+			d.finishRelease(pending)
+			<-d.releases.slots
+		}()
 	}
 }
 
-func (d *logDir) release(removed []removedReplica) {
-	previous, done := d.releases.last, make(chan struct{})
-	d.releases.last = done
-	renamed := make([]chan struct{}, len(removed))
-	for i, x := range removed {
-		renamed[i] = make(chan struct{})
-		d.releases.done.Set(x.partition, renamed[i])
+// finishRelease returns once a release, which may be nil, is done. It does the work itself if that has not begun, so that
+// no metadata change waits behind the releases of thousands of other topics.
+func (d *logDir) finishRelease(pending *release) {
+	if pending == nil {
+		return
 	}
-	go func() {
-		defer close(done)
-		if previous != nil {
-			<-previous
-		}
-		parallel.For(strayWorkers, len(removed), func(i int) {
-			p, x := removed[i].partition, removed[i].replica
-			defer close(renamed[i])
-			defer d.releases.done.Delete(p)
-			isDeleted := d.owner.image.Load().TopicByID(x.id) == nil
-			if isDeleted && x.Partition != nil && x.Log().Err() == nil { // A clean shutdown vouches for this log too, but will not sync it.
-				d.checkDiskError(x.Log().Sync())
-			}
-			if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
-				d.checkDiskError(err)
-			}
-			if isDeleted { // The topic may be purged before a review sees that it is kept.
-				d.owner.strays.TopicDeleted(x.id, p.Index)
-			}
-		})
-	}()
+	if pending.hasBegun.Swap(true) {
+		<-pending.done
+		return
+	}
+	p, x := pending.partition, pending.replica
+	defer close(pending.done)
+	defer d.releases.byName.Delete(p)
+	defer d.releases.byID.Delete(releaseID{x.id, p.Index})
+	isDeleted := d.owner.image.Load().TopicByID(x.id) == nil
+	if isDeleted && x.Partition != nil && x.Log().Err() == nil { // A clean shutdown vouches for this log too, but will not sync it.
+		d.checkDiskError(x.Log().Sync())
+	}
+	if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
+		d.checkDiskError(err)
+	}
+	if isDeleted { // The topic may be purged before a review sees that it is kept.
+		d.owner.strays.TopicDeleted(x.id, p.Index)
+	}
 }
 
 // awaitRelease waits until a partition's former replica, if any, is a stray log. The caller holds changing.
 func (r *Replicas) awaitRelease(p model.Partition) {
 	for _, d := range r.disks {
-		if done := d.releases.done.Get(p); done != nil {
-			<-done
+		d.finishRelease(d.releases.byName.Get(p))
+	}
+}
+
+// awaitKeptLog is like awaitRelease, for the replicas that a partition had before its topic was undeleted.
+func (r *Replicas) awaitKeptLog(image *metadata.Image, topic model.TopicID, index int32) {
+	for id := image.Origin(topic).ID; !id.IsZero(); id = image.Origin(id).ID {
+		for _, d := range r.disks {
+			d.finishRelease(d.releases.byID.Get(releaseID{id, index}))
 		}
 	}
 }
@@ -84,10 +102,10 @@ func (r *Replicas) awaitRelease(p model.Partition) {
 func (r *Replicas) awaitReleases() {
 	for _, d := range r.disks {
 		r.changing.Lock()
-		last := d.releases.last
+		all := d.releases.byName.Snapshot()
 		r.changing.Unlock()
-		if last != nil {
-			<-last
+		for _, pending := range all {
+			<-pending.done
 		}
 	}
 }

@@ -33,11 +33,6 @@ func (r *Replicas) adoptAll(image *metadata.Image, partitions []model.Partition)
 	if len(partitions) == 0 {
 		return
 	}
-	for _, d := range r.disks {
-		if d.releases.last != nil {
-			<-d.releases.last
-		}
-	}
 	all := make([]*adoption, len(partitions))
 	parallel.For(strayWorkers, len(all), func(i int) { all[i] = r.beginAdoption(image, partitions[i]) })
 	for _, d := range r.disks {
@@ -59,6 +54,8 @@ func (r *Replicas) adoptAll(image *metadata.Image, partitions []model.Partition)
 // beginAdoption recovers a partition's stray logs and chooses the longest. An interrupted move between log directories leaves two.
 func (r *Replicas) beginAdoption(image *metadata.Image, p model.Partition) *adoption {
 	a := &adoption{partition: p, topic: image.Topic(p.Topic)}
+	r.awaitRelease(p)
+	r.awaitKeptLog(image, a.topic.ID, p.Index)
 	assignment := a.topic.Partitions[p.Index]
 	if d := r.diskByID(r.assignedDir(assignment)); d != nil && d.failure() != nil || r.awaitsUnusableDir(assignment) {
 		return a // A log in another directory may be stale.
@@ -171,7 +168,7 @@ func (r *Replicas) Undeleted(topic model.TopicID, p model.Partition) (_ Undelete
 
 // KeptLog returns the size of this node's log of a kept topic's partition, and whether it has one.
 func (r *Replicas) KeptLog(topic model.TopicID, p model.Partition) (bytes int64, ok bool) {
-	isReleasing := slices.ContainsFunc(r.disks, func(d *logDir) bool { return d.releases.done.Get(p) != nil })
+	isReleasing := slices.ContainsFunc(r.disks, func(d *logDir) bool { return d.releases.byID.Get(releaseID{topic, p.Index}) != nil })
 	bytes, ok = r.strays.Held(topic, p.Index)
 	return bytes, ok || isReleasing
 }

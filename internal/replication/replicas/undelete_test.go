@@ -1,11 +1,14 @@
 package replicas
 
 import (
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -53,6 +56,35 @@ func TestUndeleteSurvivesPowerFailures(t *testing.T) {
 			t.Fatalf("cut %d of %d", i, len(cuts))
 		}
 	}
+}
+
+// A script has deleted many topics, and the disk is slow. Other changes, which also rewrite the checkpoints, go first.
+func TestUndeleteOvertakesOtherDeletions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem, proceed := vfs.NewMem(), make(chan struct{})
+		w, check, _, _ := strayFixture(t, mem)
+		w.releasesLate, w.fs = true, vfs.NewFaulty(mem, func(op vfs.Op) error {
+			if op.Kind == vfs.OpCreate && strings.HasPrefix(op.Path, "/a/slow-") && strings.Contains(op.Path, datadir.StrayFile) {
+				<-proceed
+			}
+			return nil
+		})
+		w.start()
+		w.create("slow", strayWorkers)
+		w.keep("slow")
+		synctest.Wait()
+		x, compacted := w.keep("x"), w.keep("compacted")
+		w.create("x", 1)
+		w.ok(w.disks[0].setCleanedOffset(w.mustPartition("x", 0), 1))
+		w.keep("x")
+		w.undelete(x)
+		w.undelete(compacted)
+		close(proceed)
+		w.awaitReleases()
+		if check(w); w.CleanedEnd(model.Partition{Topic: "compacted"}) == 0 {
+			t.Error("the log has lost its cleaner checkpoint")
+		}
+	})
 }
 
 // After a clean shutdown the controller trusts the node's logs, so those of kept topics must be durable too.
