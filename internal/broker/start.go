@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
 	"github.com/barnabas-log/barnabas/internal/node/pinger"
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -201,7 +202,7 @@ func (b *Broker) openQuorum() error {
 	q, err := quorum.Open(quorum.Options{
 		Dir: b.dirs.Metadata, Self: b.NodeID(), Now: b.opts.Now, Log: b.log("quorum"), Publish: b.publish, AllLogsCreated: b.allLogsCreated,
 		SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval, SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge,
-		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: replicas.IsCopiedDir(b.dirs.Metadata),
+		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: checkpoints.IsCopiedDir(b.dirs.Metadata),
 		Peers: b.client.ControlPool(), InitialVoters: initialVoters, Join: cluster.Joins() || initialVoters != nil, Observer: cluster.Observer,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
 		Endpoint: b.listeners.quorumEndpoint, CurrentAddress: b.discovery.Load().GossipedAddress,

@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
-	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -158,7 +158,7 @@ func rejoin(cmd *cobra.Command, f *connect.Flags, r *recovery, dirs []*datadir.D
 		return err
 	}
 	for _, d := range dirs {
-		if err := replicas.ResetAppliedOffset(d); err != nil {
+		if err := checkpoints.ResetAppliedOffset(d); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
-	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -155,7 +155,7 @@ func (m *Member) newRegistration(incarnation model.UUID, endpoints []metadata.En
 // registrationRequest builds the BrokerRegistration request of a new incarnation.
 func (m *Member) registrationRequest(ctx context.Context, incarnation model.UUID) *wire.BrokerRegistrationRequest {
 	req, features := m.newRegistration(incarnation, m.registeredEndpoints(m.declaration(false).Stage)), m.registeredFeatures()
-	req.CopiedLogDir = slices.ContainsFunc(m.Dirs.Logs, replicas.IsCopiedDir)
+	req.CopiedLogDir = slices.ContainsFunc(m.Dirs.Logs, checkpoints.IsCopiedDir)
 	if m.isDirect(ctx) {
 		features = append(features, directFeature)
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -152,7 +153,7 @@ func (s *Set) All() []*datadir.Dir {
 // SyncedMetadataOffset returns the offset up to which the data directories know the metadata log to be synced.
 func (s *Set) SyncedMetadataOffset() (end model.Offset) {
 	for _, d := range s.Logs {
-		end = max(end, replicas.AppliedOffset(d))
+		end = max(end, checkpoints.AppliedOffset(d))
 	}
 	return end
 }

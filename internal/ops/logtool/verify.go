@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -136,7 +136,7 @@ func (v *verifier) verifyMetadataLog(dir string, e *datadir.Expectations) error 
 		return nil // verifyCheckpoints reports a damaged meta.properties.
 	}
 	return quorum.Verify(v.fs, dir, quorum.Options{
-		Self: contents.Meta.Node, Synced: replicas.AppliedOffset(e.Dir()), FromBackup: replicas.IsCopiedDir(e.Dir()),
+		Self: contents.Meta.Node, Synced: checkpoints.AppliedOffset(e.Dir()), FromBackup: checkpoints.IsCopiedDir(e.Dir()),
 	})
 }
 

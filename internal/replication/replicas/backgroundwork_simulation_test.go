@@ -108,7 +108,7 @@ func (m *backgroundWorkModel) runUntilCrash(steps int) {
 func (m *backgroundWorkModel) runDiskJobs(ctx context.Context, d *logDir, rng *rand.Rand) {
 	jobs := []func() error{
 		func() error { d.io.Flush(); return nil },
-		d.emptyJournal, d.advanceRecoveryRound, d.retention.Check, d.retention.DeleteBelowLogStart, d.retention.Remove, d.closeIdleFiles, d.checkpoints.writeLogStarts,
+		d.emptyJournal, d.advanceRecoveryRound, d.retention.Check, d.retention.DeleteBelowLogStart, d.retention.Remove, d.closeIdleFiles, d.checkpoints.WriteLogStarts,
 	}
 	for ctx.Err() == nil {
 		err := jobs[rng.IntN(len(jobs))]()

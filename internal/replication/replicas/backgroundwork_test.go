@@ -189,7 +189,7 @@ func TestRunningOutOfDescriptorsKeepsPartitionsOnline(t *testing.T) {
 	w.put("x", "k1=1")
 	w.cleaner.CleanOne(t.Context(), w.cleanResources())
 	d.LogGrew(w.mustPartition("x", 0))
-	for _, do := range []func() error{d.emptyJournal, d.retention.Remove, d.checkpoints.writeLogStarts, d.checkpoints.writeHighWatermarks} {
+	for _, do := range []func() error{d.emptyJournal, d.retention.Remove, d.checkpoints.WriteLogStarts, d.checkpoints.WriteHighWatermarks} {
 		d.checkDiskError(do())
 	}
 	w.create("y", 1)
@@ -231,7 +231,12 @@ func TestDeletedTopicsLeaveNoState(t *testing.T) {
 		w.ok(d.retention.Remove())
 		checks, removals := d.retention.Pending()
 		n := d.trimmer.Pending() + checks + removals + d.retryable.Len() + d.uncreated.Len() + len(d.mu.movedStarts)
-		n += len(d.cleanerCheckpoint.offsets) + len(d.recoveryPoints.Grown())
+		n += len(d.recoveryPoints.Grown())
+		for i := range int32(100) {
+			if d.checkpoints.CleanedOffset(model.Partition{Topic: fmt.Sprint("t", i/2), Index: i % 2}) != model.NoOffset {
+				n++
+			}
+		}
 		if n > 0 {
 			t.Errorf("%d entries remain for deleted topics", n)
 		}

@@ -26,7 +26,7 @@ func TestIncrementalHighWatermarkCheckpointEqualsFull(t *testing.T) {
 				s, _ := x.State(model.NoEpoch)
 				want[x.ID] = s.HighWatermark
 			})
-			w.ok(d.checkpoints.writeHighWatermarks())
+			w.ok(d.checkpoints.WriteHighWatermarks())
 			got, err := w.dirs[i].Checkpoint(datadir.HighWatermarkFile)
 			w.ok(err)
 			if diff := cmp.Diff(want, got); diff != "" {

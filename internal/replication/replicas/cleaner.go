@@ -29,10 +29,10 @@ func (h replicaHost) RecoveryPoint() commitlog.RecoveryPoint {
 	return h.disk.recoveryPoints.Written(h.ID)
 }
 
-func (h replicaHost) CleanedOffset() model.Offset { return h.disk.cleanedOffset(h.ID) }
+func (h replicaHost) CleanedOffset() model.Offset { return h.disk.checkpoints.CleanedOffset(h.ID) }
 
 func (h replicaHost) SetCleanedOffset(o model.Offset) error {
-	return h.disk.setCleanedOffset(h.Partition, o)
+	return h.disk.checkpoints.SetCleanedOffset(h.Partition, o)
 }
 
 func (h replicaHost) ScheduleFileRemoval() { h.disk.retention.ScheduleFileRemoval(h.Partition) }
@@ -57,4 +57,12 @@ func (d *logDir) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
 		return false
 	}
 	return d.trimmer.Percent() == 0 || d.trimmer.IsStuck() || d.trimmer.AwaitSpace(ctx, bytes)
+}
+
+// CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
+func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
+	if x := r.lookupOpen(p); x != nil && x.disk != nil {
+		return max(0, x.disk.checkpoints.CleanedOffset(p))
+	}
+	return 0
 }

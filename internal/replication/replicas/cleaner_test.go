@@ -138,7 +138,7 @@ func TestCleanerCompactsOnlyCompactedTopics(t *testing.T) {
 	}
 	w.kill()
 	w.start()
-	if o := w.disks[0].cleanedOffset(p.ID); o != kept[p.ID] {
+	if o := w.disks[0].checkpoints.CleanedOffset(p.ID); o != kept[p.ID] {
 		t.Errorf("after a restart %d, kept %v", o, kept)
 	}
 	if w.records("x") != sealed {
@@ -440,24 +440,24 @@ func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 	w.fill("y", 100, 7)
 	w.compact()
 	p := model.Partition{Topic: "x"}
-	if w.disks[0].cleanedOffset(p) <= 0 {
+	if w.disks[0].checkpoints.CleanedOffset(p) <= 0 {
 		t.Fatal("not compacted")
 	}
 	w.remove("x")
 	w.create("x", 1, compacted...)
-	if o := w.disks[0].cleanedOffset(p); o != model.NoOffset {
+	if o := w.disks[0].checkpoints.CleanedOffset(p); o != model.NoOffset {
 		t.Errorf("a new log is compacted up to %d", o)
 	}
 	w.kill()
 	w.start()
-	if o := w.disks[0].cleanedOffset(p); o != model.NoOffset {
+	if o := w.disks[0].checkpoints.CleanedOffset(p); o != model.NoOffset {
 		t.Errorf("after a crash it is compacted up to %d", o)
 	}
-	if o := w.disks[0].cleanedOffset(model.Partition{Topic: "y"}); o <= 0 {
+	if o := w.disks[0].checkpoints.CleanedOffset(model.Partition{Topic: "y"}); o <= 0 {
 		t.Errorf("the other one is compacted up to %d", o)
 	}
 	// A checkpoint beyond the log end offset is ignored, as is a malformed file.
-	w.disks[0].cleanerCheckpoint.offsets[p] = 1000
+	w.ok(w.disks[0].checkpoints.SetCleanedOffset(w.mustPartition("x", 0), 1000))
 	w.fill("x", 100, 7)
 	if w.compact(); w.records("x") >= 100 {
 		t.Error("a checkpoint beyond the log end was used")
@@ -468,7 +468,7 @@ func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 	w.ok(err)
 	f.WriteAt([]byte("7\nnonsense"), 0)
 	w.start()
-	if o := w.disks[0].cleanedOffset(p); o != model.NoOffset {
+	if o := w.disks[0].checkpoints.CleanedOffset(p); o != model.NoOffset {
 		t.Errorf("a malformed checkpoint gave offset %d", o)
 	}
 }
@@ -513,7 +513,7 @@ func TestMoveSuspendsCompaction(t *testing.T) {
 	if w.compact() != 1 || w.records("x") >= 100 {
 		t.Error("not compacted where it is now")
 	}
-	if w.disks[1].cleanedOffset(model.Partition{Topic: "x"}) <= 0 {
+	if w.disks[1].checkpoints.CleanedOffset(model.Partition{Topic: "x"}) <= 0 {
 		t.Error("no cleaner checkpoint in the new directory")
 	}
 }

@@ -132,10 +132,10 @@ func TestFailedLogDirTakesOnlyItsPartitionsOffline(t *testing.T) {
 		w.scrubber.VerifyAndRepair(t.Context(), model.Partition{Topic: "x", Index: 3}, 0) // It finds that nothing is readable.
 	})
 	f("a checkpoint", vfs.OpRename, syscall.EIO, func(w *fixture) {
-		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.writeHighWatermarks}})
+		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.WriteHighWatermarks}})
 	})
 	f("taken away", "", syscall.ENOENT, func(w *fixture) {
-		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.writeHighWatermarks}})
+		w.disks[1].runDue([]*maintenanceJob{{every: time.Second, do: w.disks[1].checkpoints.WriteHighWatermarks}})
 	})
 }
 

@@ -78,7 +78,7 @@ func (d *logDir) BeginSync(of disk.Partition) (disk.Sync, bool) {
 func (d *logDir) BeginRecoveryPoint(of disk.Partition) (*commitlog.PendingRecoveryPoint, error) {
 	p := of.(*partition.Partition)
 	d.retention.Schedule(p)             // The last retention check may have run before the last append.
-	defer d.checkpoints.markStale(p.ID) // The high watermark checkpoint examines the grown partitions, and this one leaves that set.
+	defer d.checkpoints.MarkStale(p.ID) // The high watermark checkpoint examines the grown partitions, and this one leaves that set.
 	point, err := p.BeginRecoveryPointOn(d)
 	if errors.Is(err, partition.ErrMoved) {
 		err = commitlog.ErrClosed

@@ -1,6 +1,7 @@
 // Package replicas is the replica manager. It creates, opens, assigns, configures and removes this node's
 // partitions as the metadata image changes, and runs the periodic work of the log directories. It knows nothing of
 // client requests or groups. Packages retention, cleaner, repair and strays decide what that work deletes or rewrites.
+// Packages checkpoints and journalrestore handle the files that the logs of a directory share.
 //
 // # Goroutines
 //
@@ -30,6 +31,6 @@
 //
 // If a partition's directory should exist and does not, the partition is offline. It starts as an empty log only if
 // other brokers have the records and know that this one does not; it is then re-replicated. Each log directory
-// stores the metadata offset up to which the node has created its partitions (appliedFile). A partition assigned
+// stores the metadata offset up to which the node has created its partitions (checkpoints.AppliedFile). A partition assigned
 // after that offset is created at startup; one assigned before it is missing.
 package replicas

@@ -45,7 +45,7 @@ func (d *logDir) DiscardWaitingTargets() {
 func (d *logDir) discardTarget(x *replica, redundant *partition.Position) bool {
 	emptied, _ := x.DiscardIncomplete(redundant) // A disk error takes the replica offline, which is logged.
 	if emptied {
-		d.checkpoints.markStale(x.ID)
+		d.checkpoints.MarkStale(x.ID)
 		d.owner.opts.Log.Warn("emptied a new replica that waits for room, because other logs need the space", "topic", x.ID.Topic, "partition", x.ID.Index)
 	}
 	return emptied

@@ -136,7 +136,7 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		begin, end, err := f.disk.offsetRange(f)
 		if err != nil {
 			r.opts.Log.Error("cannot read one of the duplicate directories of a partition", "dir", f.path(), "err", err)
-			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journalRestore.hasUnrestoredEntries(p, t.ID) {
+			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journalRestore.HasUnrestoredEntries(p, t.ID) {
 				// The unreadable log may have the latest records: it replaced another log in a move, or was being written until the
 				// crash.
 				r.opts.Log.Error("partition offline until its unreadable directory can be read", "topic", p.Topic, "partition", p.Index)
@@ -184,7 +184,7 @@ func epochOrder(a, b model.Epoch) int {
 
 // offsetRange opens a log to see where it starts and ends.
 func (d *logDir) offsetRange(f foundLog) (start model.Offset, end partition.EpochEnd, err error) {
-	if err := d.journalRestore.restoreRemaining(f.Partition); err != nil {
+	if err := d.journalRestore.RestoreRemaining(f.Partition); err != nil {
 		return 0, end, err
 	}
 	err = d.withLog(f, func(l *commitlog.Log) (err error) {

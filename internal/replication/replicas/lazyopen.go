@@ -36,7 +36,7 @@ func (d *logDir) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
 		return false
 	}
 	point := d.recovery.Points[l.Partition]
-	if d.journalRestore.hasEntriesFrom(l.Partition, t.ID, point.Offset) || !point.IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
+	if d.journalRestore.HasEntriesFrom(l.Partition, t.ID, point.Offset) || !point.IsAtLogEnd(d.dir.FS(), d.dir.LogPath(l.Name)) {
 		return false
 	}
 	r := d.owner

@@ -26,7 +26,7 @@ func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metad
 		d.owner.opts.Log.Info("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray until they are proven redundant",
 			"dir", d.dir.Path(), "logs", n)
 	}
-	// Sync before appliedFile records the directories as created: the process may have been killed between creating
+	// Sync before checkpoints.AppliedFile records the directories as created: the process may have been killed between creating
 	// and syncing them.
 	if d.needsSync.Load() {
 		if err := d.dir.SyncAll(); err != nil {
@@ -37,7 +37,7 @@ func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metad
 	if err := d.syncRecovered(d.all()); err != nil {
 		return err
 	}
-	if err := d.journalRestore.finish(assigned); err != nil {
+	if err := d.journalRestore.Finish(assigned); err != nil {
 		return err
 	}
 	logAtLevel := d.owner.opts.Log.Info

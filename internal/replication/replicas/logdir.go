@@ -3,7 +3,6 @@ package replicas
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -13,6 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
+	"github.com/barnabas-log/barnabas/internal/replication/journalrestore"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -61,17 +62,16 @@ type logDir struct {
 		// movedStarts are the replicas whose new log start offset is not yet durable.
 		movedStarts map[model.Partition]*replica
 	}
-	logStartTurn      chan struct{} // A lock that is held while log start offsets are made durable.
-	wake              wake.Signal   // Wakes the maintenance loop.
-	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
-	recoveryPoints    *disk.RecoveryPoints
-	journalRestore    journalRestore
-	retention         *retention.Retention
-	trimmer           *retention.Trimmer
-	incoming          incoming
-	cleanerCheckpoint cleanerCheckpoint
-	checkpoints       checkpoints
-	releases          releases
+	logStartTurn   chan struct{} // A lock that is held while log start offsets are made durable.
+	wake           wake.Signal   // Wakes the maintenance loop.
+	heartbeat      chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
+	recoveryPoints *disk.RecoveryPoints
+	journalRestore *journalrestore.Restore
+	retention      *retention.Retention
+	trimmer        *retention.Trimmer
+	incoming       incoming
+	checkpoints    *checkpoints.Files
+	releases       releases
 }
 
 func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, error) {
@@ -80,10 +80,9 @@ func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, er
 		Dir: d, Device: device, Owner: k, Start: r.tasks.start, Now: r.opts.Now, Log: r.opts.Log,
 		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
 	})
-	k.journalRestore.disk = k
+	k.journalRestore = journalrestore.New(d, k.io, fileHost{k}, r.opts.Log)
 	k.releases.slots = make(chan struct{}, strayWorkers)
 	k.incoming.init(k)
-	k.checkpoints.disk = k
 	k.mu.movedStarts, k.logStartTurn = map[model.Partition]*replica{}, make(chan struct{}, 1)
 	var err error
 	if k.recovery, err = d.TakeRecovery(); err != nil {
@@ -94,11 +93,10 @@ func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, er
 	}
 	k.recoveryPoints = k.io.LoadRecoveryPoints(k.recovery.Points)
 	k.initRetention()
-	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
-	k.loadCleanerCheckpoint()
+	k.checkpoints = checkpoints.Load(d, fileHost{k}, k.recovery.HighWatermarks, r.opts.Log)
 	k.appliedTurn = make(chan model.Offset, 1)
 	k.appliedTurn <- 0
-	switch k.appliedOffset, err = readAppliedFile(d); {
+	switch k.appliedOffset, err = checkpoints.ReadAppliedFile(d); {
 	case err == nil:
 	case errors.Is(err, datadir.ErrDamaged): // Assume that all partitions were created, so that a missing one is not treated as new.
 		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
@@ -168,7 +166,7 @@ func (d *logDir) withCheckpoints(p model.Partition, o commitlog.Options) commitl
 		o.RecoveryPoint, o.HighWatermark, o.CleanedTo = c.mark, c.stored.HighWatermark, c.stored.Log.CleanedTo
 		return o
 	}
-	o.CleanedTo = d.cleanerCheckpoint.atStart[p]
+	o.CleanedTo = d.checkpoints.CleanedAtStart(p)
 	return d.recovery.Options(p, o)
 }
 
@@ -217,10 +215,7 @@ func (d *logDir) closeRetired(x *replica) {
 
 // prepareNew prepares for a new partition by removing checkpoint entries of an earlier one with the same name.
 func (d *logDir) prepareNew(p model.Partition) error {
-	if err := d.resetCleanedOffset(p); err != nil {
-		return err
-	}
-	if err := d.checkpoints.prepareNew(p); err != nil {
+	if err := d.checkpoints.PrepareNew(p); err != nil {
 		return err
 	}
 	if d.recoveryPoints.Forget(p) { // The old recovery point would make recovery trust the new log's data.
@@ -233,8 +228,8 @@ func (d *logDir) prepareNew(p model.Partition) error {
 func (d *logDir) forgetCheckpoints(p model.Partition) {
 	d.adopted.Delete(p)
 	d.recoveryPoints.Forget(p)
-	d.checkpoints.markStale(p)
-	d.removeCleanedOffset(p)
+	d.checkpoints.MarkStale(p)
+	d.checkpoints.RemoveCleanedOffset(p)
 }
 
 // renameForDeletion renames a removed partition's directory to -delete and schedules its removal.
@@ -284,8 +279,8 @@ func (d *logDir) close(brokerEpoch int64) error {
 		err = d.recoveryPoints.Write(true)
 	}
 	if err == nil {
-		d.checkpoints.invalidate()
-		err = errors.Join(d.checkpoints.writeHighWatermarks(), d.checkpoints.writeLogStarts())
+		d.checkpoints.Invalidate()
+		err = errors.Join(d.checkpoints.WriteHighWatermarks(), d.checkpoints.WriteLogStarts())
 	}
 	d.checkDiskError(err)
 	// Close the journal before the logs. It syncs the logs that rely on it, and would treat a closed log as deleted.

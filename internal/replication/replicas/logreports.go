@@ -129,8 +129,8 @@ func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {
 		h.opts.Log.Warn(message, "topic", p.ID.Topic, "partition", p.ID.Index, "from", p.End(), "to", end, "high_watermark", committed)
 		// Write the checkpoint now. After a crash, its old high watermark would mark the records that replace the
 		// truncated ones as committed.
-		d.checkpoints.markStale(p.ID)
-		d.FailUnlessTransient("high watermark checkpoint", d.checkpoints.writeHighWatermarks())
+		d.checkpoints.MarkStale(p.ID)
+		d.FailUnlessTransient("high watermark checkpoint", d.checkpoints.WriteHighWatermarks())
 	}
 	return err
 }

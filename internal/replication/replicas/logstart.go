@@ -59,7 +59,7 @@ func (d *logDir) persistLogStarts(moved []*replica, failed map[model.Partition]e
 	for i, x := range todo {
 		kept[i] = x.Start()
 	}
-	errs := d.writeLogStarts(todo)
+	errs := d.WriteLogStarts(todo)
 	d.mu.Lock()
 	for i, x := range todo {
 		if errs[i] == nil && x.Start() == kept[i] { // If the log start offset has moved again, it stays pending.
@@ -99,8 +99,8 @@ func (d *logDir) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 	return todo
 }
 
-// writeLogStarts takes and writes recovery points. It returns an error or nil for each replica.
-func (d *logDir) writeLogStarts(moved []*replica) []error {
+// WriteLogStarts takes and writes recovery points. It returns an error or nil for each replica.
+func (d *logDir) WriteLogStarts(moved []*replica) []error {
 	err := d.failure()
 	errs, stored := make([]error, len(moved)), make([]error, len(moved))
 	if err == nil {
@@ -109,7 +109,7 @@ func (d *logDir) writeLogStarts(moved []*replica) []error {
 			batch[i], stored[i] = x.Partition, background.IgnoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}
 		errs = d.recoveryPoints.Take(batch...)
-		err = errors.Join(d.recoveryPoints.Write(false), d.checkpoints.writeLogStarts())
+		err = errors.Join(d.recoveryPoints.Write(false), d.checkpoints.WriteLogStarts())
 	}
 	for i, x := range moved {
 		errs[i] = errors.Join(errs[i], err, stored[i])

@@ -33,8 +33,8 @@ func BenchmarkCheckpoint(b *testing.B) {
 	b.Cleanup(w.kill)
 	w.start()
 	w.create("x", 10_000)
-	w.ok(w.disks[0].checkpoints.writeHighWatermarks())
+	w.ok(w.disks[0].checkpoints.WriteHighWatermarks())
 	for b.Loop() {
-		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
+		w.ok(w.disks[0].checkpoints.WriteHighWatermarks())
 	}
 }

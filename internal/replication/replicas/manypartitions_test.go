@@ -25,8 +25,8 @@ func TestCheckpointSkipsIdlePartitions(t *testing.T) {
 		w := newFixture(t, vfs.NewMem())
 		w.start()
 		w.create("x", partitions)
-		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
-		return testing.AllocsPerRun(10, func() { w.ok(w.disks[0].checkpoints.writeHighWatermarks()) })
+		w.ok(w.disks[0].checkpoints.WriteHighWatermarks())
+		return testing.AllocsPerRun(10, func() { w.ok(w.disks[0].checkpoints.WriteHighWatermarks()) })
 	}
 	if few, many := allocations(10), allocations(1000); many > few {
 		t.Errorf("%.0f allocations with 10 partitions, %.0f with 1000", few, many)

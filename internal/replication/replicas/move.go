@@ -452,7 +452,7 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	r.moves.finishing[m.partition] = m
 	r.moves.Unlock()
 	m.from.partitionCount.Add(-1)
-	m.from.checkpoints.markStale(m.partition)
+	m.from.checkpoints.MarkStale(m.partition)
 	m.to.retention.Schedule(y.Partition)
 	m.to.trimmer.SegmentRolled(m.partition)
 	return nil

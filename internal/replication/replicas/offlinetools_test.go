@@ -57,7 +57,7 @@ func TestOfflineCompactionIsDurable(t *testing.T) {
 		w.fill("x", 100, 7)
 		w.put("x", "k3")
 		w.flush()
-		w.ok(w.disks[0].checkpoints.writeHighWatermarks())
+		w.ok(w.disks[0].checkpoints.WriteHighWatermarks())
 		end(w)
 		o := w.openOffline("/a/x-0")
 		if _, err := repair.OpenOffline(w.fs, "/a/x-0", w.offlineTopic()); !errors.Is(err, vfs.ErrLocked) {
@@ -78,8 +78,8 @@ func TestOfflineCompactionIsDurable(t *testing.T) {
 		if k := w.keys("x"); len(k) != 7 || !slices.Equal(k["k3"], []model.Offset{100}) || !slices.Equal(k["k0"], []model.Offset{98}) {
 			t.Errorf("%s: %v", name, k)
 		}
-		if w.disks[0].cleanedOffset(model.Partition{Topic: "x"}) != 101 {
-			t.Errorf("%s: compacted up to %d", name, w.disks[0].cleanedOffset(model.Partition{Topic: "x"}))
+		if w.disks[0].checkpoints.CleanedOffset(model.Partition{Topic: "x"}) != 101 {
+			t.Errorf("%s: compacted up to %d", name, w.disks[0].checkpoints.CleanedOffset(model.Partition{Topic: "x"}))
 		}
 		w.fill("x", 100, 7)
 		w.mustPartition("x", 0).Log().Roll()
@@ -165,7 +165,7 @@ func TestOfflineToolsRejectUnusableLogs(t *testing.T) {
 		}
 	}
 	f("/a/x-0", vfs.ErrLocked)
-	w.ok(w.disks[0].checkpoints.writeHighWatermarks())
+	w.ok(w.disks[0].checkpoints.WriteHighWatermarks())
 	w.kill()
 	f("/a", repair.ErrNoLog)
 	f("/a/x-1", fs.ErrNotExist)

@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/repair"
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
+	"github.com/barnabas-log/barnabas/internal/replication/topicconfig"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/disk"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
@@ -87,7 +88,7 @@ type Replicas struct {
 	producers    *partition.ProducerBudget
 	stats        Stats
 	config       atomic.Pointer[config.Broker]
-	topicConfigs atomic.Pointer[topicConfigCache]
+	topicConfigs topicconfig.Cache
 	image        atomic.Pointer[metadata.Image] // The latest published image.
 	published    chan *metadata.Image           // The latest image that runAppliedWriter has not seen.
 	reportWake   wake.Signal                    // Signals that there is something to report to the controller.
@@ -174,7 +175,7 @@ func (r *Replicas) load(image *metadata.Image) error {
 			d.recordOwner(image)
 		}
 		// Read the journal before anything opens a log. Without its journaled records, a log would look as if it had lost them.
-		d.loadErr = d.journalRestore.begin(assigned)
+		d.loadErr = d.journalRestore.Begin(assigned)
 	}
 	dirs := r.listLogs()
 	reclaimed, err := r.restoreStrays(image, assigned, dirs)
@@ -332,7 +333,7 @@ func (r *Replicas) put(p model.Partition, x *replica) {
 	r.unplanLocked(p)
 	r.mu.Unlock()
 	if x.disk != nil {
-		x.disk.checkpoints.markStale(p)
+		x.disk.checkpoints.MarkStale(p)
 	}
 }
 
@@ -568,7 +569,7 @@ func (r *Replicas) open(image *metadata.Image, d *logDir, p model.Partition, id 
 	options.Crashed = found && !d.recovery.Clean && d.adopted.Get(p) == nil
 	if found {
 		options.HighWatermark = options.Log.HighWatermark
-		options.Log = d.journalRestore.withEntries(options.Log, datadir.JournalKey{Partition: p, TopicID: id})
+		options.Log = d.journalRestore.WithEntries(options.Log, datadir.JournalKey{Partition: p, TopicID: id})
 	}
 	err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes, which must succeed on a full disk.
 		x, err = partition.Open(options)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -486,7 +487,7 @@ func TestMissingDirectoryTakesPartitionOffline(t *testing.T) {
 	}
 	w.kill()
 	// With a damaged applied file, a missing partition must not be taken for a new one.
-	w.ok(vfs.WriteFile(mem, "/a/"+appliedFile, []byte("0\n7\n")))
+	w.ok(vfs.WriteFile(mem, "/a/"+checkpoints.AppliedFile, []byte("0\n7\n")))
 	w.start()
 	if _, err := w.Partition(model.Partition{Topic: "x"}); !errors.Is(err, ErrMissing) {
 		t.Error(err)
@@ -646,7 +647,7 @@ func TestCheckpointsAreWrittenOnlyWhenChanged(t *testing.T) {
 	f := func(want int) {
 		t.Helper()
 		written = 0
-		w.ok(errors.Join(w.disks[0].checkpoints.writeHighWatermarks(), w.disks[0].checkpoints.writeLogStarts()))
+		w.ok(errors.Join(w.disks[0].checkpoints.WriteHighWatermarks(), w.disks[0].checkpoints.WriteLogStarts()))
 		if written != want {
 			t.Errorf("%d written, want %d", written, want)
 		}

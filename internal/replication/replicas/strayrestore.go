@@ -214,22 +214,14 @@ func (d *logDir) checkpointClaims(claims []*strayClaim) error {
 	for _, c := range claims {
 		p := c.partition
 		d.recovery.KafkaRecoveryPoints[p], d.recovery.LogStarts[p] = c.mark.Offset, c.mark.Start
-		d.recovery.HighWatermarks[p], d.checkpoints.loaded[p] = c.stored.HighWatermark, c.stored.HighWatermark
-		delete(d.cleanerCheckpoint.atStart, p)
-		delete(d.cleanerCheckpoint.offsets, p)
-		if to := c.stored.Log.CleanedTo; to > 0 {
-			d.cleanerCheckpoint.atStart[p], d.cleanerCheckpoint.offsets[p] = to, to
-		}
+		d.recovery.HighWatermarks[p] = c.stored.HighWatermark
+		d.checkpoints.Restore(p, c.stored)
 		if d.recovery.HasPoints {
 			d.recovery.Points[p] = c.mark
 			d.recoveryPoints.Set(p, c.mark)
 		}
 	}
-	err := errors.Join(
-		d.dir.WriteCheckpoint(datadir.LogStartFile, d.recovery.LogStarts),
-		d.dir.WriteCheckpoint(datadir.HighWatermarkFile, d.checkpoints.loaded),
-		d.dir.WriteCheckpoint(datadir.CleanerFile, d.cleanerCheckpoint.offsets),
-	)
+	err := errors.Join(d.dir.WriteCheckpoint(datadir.LogStartFile, d.recovery.LogStarts), d.checkpoints.WriteRestored())
 	if d.recovery.HasPoints {
 		return errors.Join(err, d.recoveryPoints.Write(true))
 	}

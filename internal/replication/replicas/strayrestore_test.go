@@ -304,7 +304,7 @@ func TestRestoredStrayKeepsItsCheckpoints(t *testing.T) {
 	w.fill("x", 100, 100)
 	w.flush()
 	w.compact()
-	cleaned := w.disks[0].cleanedOffset(partitionX0())
+	cleaned := w.disks[0].checkpoints.CleanedOffset(partitionX0())
 	if cleaned == 0 {
 		t.Fatal("not compacted")
 	}
@@ -318,7 +318,7 @@ func TestRestoredStrayKeepsItsCheckpoints(t *testing.T) {
 	w.corruptByte("/a/x-0/00000000000000000000.log", 65)
 	check := func() {
 		p := w.mustPartition("x", 0)
-		got := []model.Offset{p.Start(), p.HighWatermark(), p.End(), w.disks[0].cleanedOffset(partitionX0())}
+		got := []model.Offset{p.Start(), p.HighWatermark(), p.End(), w.disks[0].checkpoints.CleanedOffset(partitionX0())}
 		if want := []model.Offset{7, 100, 110, cleaned}; !slices.Equal(got, want) {
 			t.Errorf("log start offset, high watermark, log end offset and cleaner checkpoint are %v, want %v", got, want)
 		}

@@ -47,7 +47,7 @@ func (d *logDir) closeAsStray(p model.Partition, log *commitlog.Log, highWaterma
 		contents, _ = strays.ContentsOf(log, highWatermark) // After an error, the review reads the log again.
 	}
 	log.Close() // If a full disk has no space for the indexes, recovery rebuilds them.
-	options := commitlog.Options{RecoveryPoint: d.recoveryPoints.Written(p), CleanedTo: max(0, d.cleanedOffset(p))}
+	options := commitlog.Options{RecoveryPoint: d.recoveryPoints.Written(p), CleanedTo: max(0, d.checkpoints.CleanedOffset(p))}
 	return d.renameToStray(p, datadir.StrayCheckpoint{Log: options, HighWatermark: highWatermark}, contents)
 }
 

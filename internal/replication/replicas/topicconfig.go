@@ -1,14 +1,12 @@
 package replicas
 
 import (
-	"fmt"
 	"maps"
-	"slices"
-	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/topicconfig"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -34,65 +32,8 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 	}
 }
 
-// topicConfigCache caches topic configurations for one image and one broker configuration. All partitions of a topic share
-// one, and thousands may be opened at once.
-type topicConfigCache struct {
-	image  *metadata.Image
-	broker *config.Broker
-	backed map[string]string // See controller.BackedRetention.
-	topics sync.Map          // Maps a topic name to its *config.Topic.
-}
-
-// topicConfig is the effective configuration of a topic.
 func (r *Replicas) topicConfig(image *metadata.Image, topic string) (*config.Topic, error) {
-	broker := r.config.Load()
-	e := r.topicConfigs.Load()
-	if e == nil || e.image != image || e.broker != broker {
-		e = &topicConfigCache{image: image, broker: broker, backed: controller.BackedRetention(image, r.opts.Self, broker)}
-		r.topicConfigs.Store(e)
-	}
-	if c, ok := e.topics.Load(topic); ok {
-		return c.(*config.Topic), nil
-	}
-	c, err := e.resolve(topic)
-	if err == nil {
-		e.topics.Store(topic, c)
-	}
-	return c, err
-}
-
-// resolve applies a topic's overrides to the broker defaults. Topics without overrides share one value.
-func (e *topicConfigCache) resolve(topic string) (*config.Topic, error) {
-	image, broker := e.image, e.broker
-	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
-	mirrored := image.MirrorTopic(image.Topic(topic))
-	overrides := set
-	if len(e.backed) > 0 && isReplicated(image.Topic(topic)) {
-		overrides = maps.Clone(e.backed)
-		maps.Copy(overrides, set)
-	}
-	if len(overrides) == 0 && broker.Topic.TopicBytes < 0 && mirrored == nil {
-		return &broker.Topic, nil
-	}
-	c, err := config.ResolveTopic(broker, overrides)
-	if err != nil {
-		return nil, fmt.Errorf("config of topic %s: %w", topic, err)
-	}
-	if topic == controller.ShareStateTopic { // The broker's default size limits would delete state that is still needed.
-		c.RetentionBytes, c.TopicBytes = -1, -1
-	}
-	if mirrored != nil {
-		applyMirroring(&c, mirrored, set)
-	}
-	if t := image.Topic(topic); t != nil {
-		c = c.Shared(len(t.Partitions))
-		c.Tiering.StorageID = image.StorageID(t.ID)
-	}
-	return &c, nil
-}
-
-func isReplicated(t *metadata.Topic) bool {
-	return t != nil && slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) > 1 })
+	return r.topicConfigs.Get(image, r.opts.Self, r.config.Load(), topic)
 }
 
 // followPeerRetention reconfigures the topics for which [controller.BackedRetention] changes, or begins or ends to apply.
@@ -106,7 +47,7 @@ func (r *Replicas) followPeerRetention(delta *metadata.Delta, image *metadata.Im
 	}
 	for _, id := range delta.Topics {
 		from, to := delta.From.TopicByID(id), image.TopicByID(id)
-		if from != nil && to != nil && isReplicated(from) != isReplicated(to) && len(backedIn(image)) > 0 {
+		if from != nil && to != nil && topicconfig.IsReplicated(from) != topicconfig.IsReplicated(to) && len(backedIn(image)) > 0 {
 			r.configure(image, to.Name)
 		}
 	}

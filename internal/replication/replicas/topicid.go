@@ -30,7 +30,7 @@ func (d *logDir) topicID(p model.Partition) (id model.TopicID, known bool, err e
 // topicID returns the topic id of a live log that competes with another directory for a topic's partition. It restores
 // a damaged id only if the journal shows that the topic was being written here.
 func (f foundLog) topicID(topic model.TopicID) (id model.TopicID, known bool, err error) {
-	if f.disk.journalRestore.hasUnrestoredEntries(f.Partition, topic) {
+	if f.disk.journalRestore.HasUnrestoredEntries(f.Partition, topic) {
 		return f.disk.topicID(f.Partition)
 	}
 	return f.disk.dir.TopicID(f.Name)

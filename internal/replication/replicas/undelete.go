@@ -118,7 +118,7 @@ func (r *Replicas) finishAdoption(image *metadata.Image, a *adoption) {
 		d.adopted.Set(p, c)
 		r.open(image, d, p, a.topic.ID, true)
 		if x := r.lookupOpen(p); x.err == nil && cleanedTo > 0 {
-			d.FailUnlessTransient("checkpoint", d.setCleanedOffset(x.Partition, cleanedTo))
+			d.FailUnlessTransient("checkpoint", d.checkpoints.SetCleanedOffset(x.Partition, cleanedTo))
 		}
 	}
 	// With several replicas, the election finds out whether the partition has lost records.

@@ -75,7 +75,7 @@ func TestUndeleteOvertakesOtherDeletions(t *testing.T) {
 		synctest.Wait()
 		x, compacted := w.keep("x"), w.keep("compacted")
 		w.create("x", 1)
-		w.ok(w.disks[0].setCleanedOffset(w.mustPartition("x", 0), 1))
+		w.ok(w.disks[0].checkpoints.SetCleanedOffset(w.mustPartition("x", 0), 1))
 		w.keep("x")
 		w.undelete(x)
 		w.undelete(compacted)
