@@ -18,6 +18,9 @@ func guardSelectors(cmd *cobra.Command) {
 	if cmd.HasParent() && cmd.Parent().Name() == "quota" { // Elsewhere, --user authenticates.
 		selectors = append(selectors, "user")
 	}
+	if cmd.HasParent() && cmd.Parent().Name() == "cluster" {
+		selectors = append(selectors, "data-dir")
+	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		// A hidden flag passes its values on to another flag, or to the arguments.
 		if _, isList := f.Value.(pflag.SliceValue); !isList && !f.Hidden && slices.Contains(selectors, f.Name) {

@@ -32,6 +32,7 @@ unless --lower-replication-factor removes them. If the command is interrupted, r
 		Example: "  barnabas cluster drain 3\n  barnabas cluster drain 3 --end",
 	}, func(cmd *cobra.Command, id model.NodeID) error {
 		if end {
+			warnUnused(cmd, "with --end", "lower-replication-factor", "throttle")
 			return endDrain(cmd, f, id)
 		}
 		if dropReplicas {

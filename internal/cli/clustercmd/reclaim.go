@@ -50,6 +50,7 @@ func (r *reclaimFlags) run(cmd *cobra.Command, f *connect.Flags) error {
 	if r.from == "" || r.cluster == "" {
 		return usage.Errorf("name the remote storage and the cluster that gets it back, as in --from s3://BUCKET/PREFIX --cluster-id ID")
 	}
+	warnOffline(cmd, "--from")
 	store, err := r.bucket.Open(r.from)
 	if err != nil {
 		return err

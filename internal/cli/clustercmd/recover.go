@@ -79,6 +79,7 @@ func runRecover(cmd *cobra.Command, f *connect.Flags, r *recovery) (err error) {
 	if r.join {
 		err = rejoin(cmd, f, r, dirs)
 	} else {
+		warnOffline(cmd, "--data-dir")
 		err = r.bootstrap(cmd, dirs)
 	}
 	if err != nil {

@@ -133,6 +133,7 @@ func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
 }
 
 func (r *restoreFlags) write(cmd *cobra.Command, plan *restore.Plan, isJSON bool) error {
+	warnOffline(cmd, "--from")
 	// A script may parse stdout and stderr together. The JSON has the time of the last write.
 	if plan.DisplacesLiveOwner() && (!isJSON || cmdline.WillAsk(cmd, r.yes)) {
 		effect := fmt.Sprintf("cluster %s wrote to the remote storage %s ago and may still be running; "+
