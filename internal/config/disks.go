@@ -23,7 +23,7 @@ type Disks struct {
 // fillDisks must run after fillIdentity, which sets LogDirs.
 func (b *Broker) fillDisks() {
 	b.Disks = Disks{
-		RetentionPercent: max(0, int(b.int("log.retention.disk.percent"))), MoveBytesPerSecond: b.int("replica.alter.log.dirs.io.max.bytes.per.second"),
+		RetentionPercent: max(0, int(b.int(diskPercentKey))), MoveBytesPerSecond: b.int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		MoveThreads: len(b.LogDirs), Metadata: b.LogDirs[0],
 	}
 	if n, ok := b.value("num.replica.alter.log.dirs.threads"); ok {

@@ -1,5 +1,12 @@
 package config
 
+import (
+	"cmp"
+	"strconv"
+)
+
+const diskPercentKey = "log.retention.disk.percent"
+
 // peerRetentionKeys lists the topic settings whose defaults brokers compare with each other.
 func peerRetentionKeys() []string {
 	return []string{"cleanup.policy", "retention.bytes", "retention.ms", "retention.topic.bytes"}
@@ -13,6 +20,7 @@ func (b *Broker) StaticRetention() map[string]string {
 		v, _ := local.topicDefault(&key)
 		values[key.Synonyms[0].Name] = v.String()
 	}
+	values[diskPercentKey] = strconv.FormatInt(local.int(diskPercentKey), 10)
 	return values
 }
 
@@ -44,4 +52,23 @@ func (b *Broker) RetentionBackedBy(peers []PeerSettings) map[string]string {
 		}
 	}
 	return relaxed
+}
+
+// loneDiskPercent backs a disk limit that no peer has. The limit then still keeps its disk from filling.
+const loneDiskPercent = 90
+
+// DiskPercentBackedBy returns the lowest log.retention.disk.percent among the peers, below which a broker must not delete
+// records for space. It is 0 without peers.
+func DiskPercentBackedBy(peers []PeerSettings) (lowest int64) {
+	if len(peers) == 0 {
+		return 0
+	}
+	peer := new(Broker)
+	for _, p := range peers {
+		peer.static, peer.clusterDefaults, peer.dynamic = p.Static, p.ClusterDefaults, p.Dynamic
+		if v, _ := peer.value(diskPercentKey); v.int > 0 && (lowest == 0 || v.int < lowest) {
+			lowest = v.int
+		}
+	}
+	return cmp.Or(lowest, loneDiskPercent)
 }

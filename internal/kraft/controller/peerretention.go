@@ -26,7 +26,15 @@ func retentionFeatures(b *config.Broker) (features []metadata.Feature) {
 // BackedRetention returns the topic settings that replace a broker's defaults in replicated topics, because no other
 // broker deletes as much. Brokers that are down count. Those that run Kafka or an earlier release register nothing.
 func BackedRetention(image *metadata.Image, self model.NodeID, effective *config.Broker) map[string]string {
-	var peers []config.PeerSettings
+	return effective.RetentionBackedBy(peerSettings(image, self))
+}
+
+// BackedDiskPercent is like BackedRetention, for log.retention.disk.percent.
+func BackedDiskPercent(image *metadata.Image, self model.NodeID) int64 {
+	return config.DiskPercentBackedBy(peerSettings(image, self))
+}
+
+func peerSettings(image *metadata.Image, self model.NodeID) (peers []config.PeerSettings) {
 	for _, b := range image.Brokers() {
 		p := config.PeerSettings{Static: map[string]string{}}
 		for _, f := range b.Features {
@@ -40,5 +48,5 @@ func BackedRetention(image *metadata.Image, self model.NodeID, effective *config
 			peers = append(peers, p)
 		}
 	}
-	return effective.RetentionBackedBy(peers)
+	return peers
 }

@@ -24,14 +24,44 @@ func (h *Cluster) SettingWarnings() []string { return h.settingWarnings }
 
 func (h *Cluster) checkSettings(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse) {
 	h.settingWarnings = nil
+	var brokers []brokerSettings
+	if nodes, ok := b.(nodeDialer); ok {
+		brokers = h.readBrokerSettings(ctx, nodes)
+	}
 	for _, t := range meta.Topics {
 		if t.Name != nil {
 			h.settingWarnings = append(h.settingWarnings, stateTopicWarnings(*t.Name, len(t.Partitions), h.topics[*t.Name].needed)...)
+			h.settingWarnings = append(h.settingWarnings, growthWarnings(*t.Name, len(t.Partitions), brokers)...)
 		}
 	}
-	if nodes, ok := b.(nodeDialer); ok {
-		h.settingWarnings = append(h.settingWarnings, brokerWarnings(h.readBrokerSettings(ctx, nodes))...)
+	h.settingWarnings = append(h.settingWarnings, brokerWarnings(brokers)...)
+}
+
+// partitionCountKeys returns, by internal topic, the setting with which it is created.
+func partitionCountKeys() map[string]string {
+	return map[string]string{
+		"__consumer_offsets": "offsets.topic.num.partitions", "__transaction_state": "transaction.state.log.num.partitions",
+		"__share_group_state": "share.coordinator.state.topic.num.partitions",
 	}
+}
+
+// growthWarnings names an internal topic that has more partitions than any broker's setting or its default would give it.
+// The metadata does not record the original number.
+func growthWarnings(topic string, partitions int, brokers []brokerSettings) []string {
+	if _, isState := metadata.LookupStateTopic(topic); !isState {
+		return nil
+	}
+	key, _ := config.LookupBrokerKey(partitionCountKeys()[topic])
+	configured := 0
+	for _, b := range brokers {
+		n, _ := strconv.Atoi(b.values[key.Name]) // A broker that has not responded does not count.
+		configured = max(configured, n)
+	}
+	if byDefault, _ := strconv.Atoi(key.Default); configured == 0 || partitions <= max(configured, byDefault) {
+		return nil
+	}
+	return []string{fmt.Sprintf("topic %[1]s has %[2]d partitions, but %[3]s is %[4]d: if partitions were added, most of its earlier state is lost; "+
+		"check the applications, then set %[3]s=%[2]d", topic, partitions, key.Name, configured)}
 }
 
 func stateTopicWarnings(topic string, partitions int, values map[string]string) (warnings []string) {
@@ -53,7 +83,7 @@ type nodeDialer interface {
 	Node(context.Context, model.NodeID) (cluster.Broker, error)
 }
 
-// brokerSettings has the values of comparedKeys that a broker shows. It is empty if the broker did not respond.
+// brokerSettings has the values of comparedKeys and partitionCountKeys that a broker shows. It is empty if the broker did not respond.
 type brokerSettings struct {
 	id     model.NodeID
 	values map[string]string
@@ -91,6 +121,7 @@ func describeBroker(ctx context.Context, nodes nodeDialer, id model.NodeID, keys
 	q, values := wire.NewDescribeConfigsRequest(), map[string]string{}
 	x := wire.Extend(&q.Resources)
 	x.ResourceType, x.ResourceName = int8(metadata.ResourceBroker), fmt.Sprint(id)
+	x.ConfigurationKeys = slices.Sorted(maps.Values(partitionCountKeys()))
 	for _, k := range keys {
 		if x.ConfigurationKeys = append(x.ConfigurationKeys, k.Name); k.Internal { // It is described only if it is set.
 			values[k.Name] = k.Default

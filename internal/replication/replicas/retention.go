@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/retention"
 	"github.com/barnabas-log/barnabas/model"
@@ -20,6 +21,10 @@ type retentionHost struct{ *logDir }
 func (h retentionHost) Has(p *partition.Partition) bool { return h.replicaOf(p) != nil }
 
 func (h retentionHost) IsIncoming(p model.Partition) bool { return h.incoming.has(p) }
+
+func (h retentionHost) BackedPercent() int64 {
+	return controller.BackedDiskPercent(h.owner.image.Load(), h.owner.opts.Self)
+}
 
 func (h retentionHost) Opened() (all []*partition.Partition) {
 	for _, x := range h.all() {

@@ -48,6 +48,8 @@ type TrimmedDir interface {
 	SameFileSystem() []*Trimmer
 	// ExemptBytes returns the size of the logs that are not replicas yet, or no longer.
 	ExemptBytes() int64
+	// BackedPercent returns the usage up to which no other broker would delete records.
+	BackedPercent() int64
 	// IsIncoming reports whether a reassignment is still copying a partition here.
 	IsIncoming(model.Partition) bool
 	// DiscardWaitingTargets empties the incoming replicas that crowd the file system.

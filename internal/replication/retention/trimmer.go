@@ -32,7 +32,8 @@ import (
 // being read is freed when the read ends.
 //
 // It deletes no records for the logs that [TrimmedDir.ExemptBytes] counts, even if they fill the disk. For those it only evicts
-// uploaded segments, and empties the targets of moves that wait for room.
+// uploaded segments, and empties the targets of moves that wait for room. The space between its limit and
+// [TrimmedDir.BackedPercent] is exempt too, because the other replicas lose what it deletes once this broker leads.
 //
 // The logs of deleted topics that are kept go before any segment of another topic.
 //
@@ -332,6 +333,10 @@ func (t *Trimmer) measure() (over, exempt int64, err error) {
 	exempt = t.dir.ExemptBytes()
 	over, err = t.ExcessBytes()
 	exempt = max(exempt, t.dir.ExemptBytes()) // The logs may have grown or gone meanwhile.
+	if own, backed := t.percent.Load(), t.dir.BackedPercent(); err == nil && own < backed {
+		u, usageErr := t.opts.Data.Usage()
+		exempt, err = exempt+u.Above(own)-u.Above(backed), usageErr
+	}
 	return over - exempt, exempt, err
 }
 

@@ -99,7 +99,31 @@ func TestStateTopicGuards(t *testing.T) {
 		must(t, c.administer(create), remove(controller.SchemasTopic), c.administer(create))
 		register()
 		expectGuarded(controller.SchemasTopic)
+
+		must(t, c.changeSetting(dynconfig.BrokerDefaults(), "state.topic.protection=false"),
+			c.administer(func(ctx context.Context, a *admin.Client) error {
+				return a.AddPartitions(ctx, controller.OffsetsTopic, 51)
+			}))
+		c.expectSettingWarnings(t, "partitions, but offsets.topic.num.partitions is 3", "state.topic.protection is false")
 	})
+}
+
+func TestDiskLimitOfOneBrokerDeletesNothing(t *testing.T) {
+	for others, backed := range map[string]int64{"70": 70, "-1": 90} {
+		withRacks(t, "- - -", []string{"cluster.balancer=off", dynconfig.DiskPercentKey + "=" + others}, func(o *operator) {
+			o.writeOn(0, 20, 3, 1, 2)
+			o.set(dynconfig.OfBroker(3), dynconfig.DiskPercentKey, "7")
+			for _, percent := range []int64{backed - 5, backed + 5} {
+				usage, err := o.nodes[2].disk.DiskUsage("/data")
+				must(o.t, err)
+				o.nodes[2].disk.SetCapacity(usage.Used * 100 / percent)
+				time.Sleep(10 * time.Second)
+				if deleted := scrapeAll(o.t, o.Cluster).sum("datadir_percent_deleted_bytes_total", ""); (deleted > 0) != (percent > backed) {
+					o.t.Errorf("beside a limit of %s, %v bytes are deleted at %d%%", others, deleted, percent)
+				}
+			}
+		})
+	}
 }
 
 func TestRetentionOfOneBrokerDeletesNothing(t *testing.T) {
