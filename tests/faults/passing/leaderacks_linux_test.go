@@ -181,17 +181,19 @@ func TestFollowerThatWasCutOffFirstIsNotElected(t *testing.T) {
 	if !node.OwnNetwork(t) {
 		return
 	}
-	p := startLedPartition(t, 3)
-	during := p.writeDuring(func() {
-		p.bothWays(p.net.Drop, p.leader, p.follower)
-		time.Sleep(1500 * time.Millisecond)
-		p.bothWays(p.net.Drop, p.leader, p.controller)
-		time.Sleep(time.Second)
-	})
+	p := startLedPartition(t, 3, "broker.session.timeout.ms=24000") // With a short lease, a demotion would precede the second cut.
+	p.bothWays(p.net.Drop, p.leader, p.follower)
+	// The leader now acknowledges only while its pings are answered. So however slow the machine is, the controller knows of
+	// the lag after this many records.
+	var during []string
+	for to := p.dial(p.leader); len(during) < 200 && p.write(t.Context(), to, 1); time.Sleep(10 * time.Millisecond) {
+		during = append(during, strconv.Itoa(p.sent))
+	}
+	p.bothWays(p.net.Drop, p.leader, p.controller)
 	p.commitRecord(p.follower, p.controller)
 	p.bothWays(p.net.Restore, p.leader, p.follower)
 	p.bothWays(p.net.Restore, p.leader, p.controller)
-	p.expectLoss(during, 110) // As in TestCutOffLeaderStopsAcknowledging.
+	p.expectLoss(during, 150) // The first follower lacks all 200, and the other one usually none.
 }
 
 // Only the disk of the metadata log is frozen, because a frozen file system also blocks appends, which a hung sync does not.
