@@ -51,6 +51,10 @@ func (u *update) completeReassignment(d Decision) Decision {
 		if i < 0 {
 			return d
 		}
+		if u.HandsOver && u.leastLagging(replicas[i], in([]model.NodeID{u.Leader})) == u.Leader {
+			u.SteppingDown = true // A failover has just elected it for acks=1 records that the remaining replica lacks.
+			return d
+		}
 		d = Decision{Leader: replicas[i], Reason: FirstComplete}
 	}
 	if len(u.Removing) > 0 {

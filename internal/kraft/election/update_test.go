@@ -3,6 +3,7 @@ package election
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -99,6 +100,23 @@ func TestUpdateOutsideTheModel(t *testing.T) {
 		if _, got := Update(before, event, policy); !cmp.Equal(tc.want, got) {
 			t.Errorf("%s: got %q with leader %d, want %q with leader %d", name, got, got.Leader, tc.want, tc.want.Leader)
 		}
+	}
+}
+
+// Leader 1 fails during a move to replica 2, and only replica 3 has its last acks=1 records.
+func TestFailoverEndsNoMoveToALaggingReplica(t *testing.T) {
+	p := Partition{Leader: 1, Replicas: ids(2, 1, 3), Removing: ids(1, 3), ISR: ids(1, 2, 3), SteppingDown: true}
+	e := Event{ISR: ids(2, 3), Node: func(n model.NodeID) Node { return Node{Registered: true, Unfenced: n != 1, Live: n != 1} }}
+	e.Lags = func(model.NodeID) map[model.NodeID]time.Duration {
+		return map[model.NodeID]time.Duration{2: time.Second}
+	}
+	policy := Policy{MinISR: 1, HasELR: true, ComparesLogs: true, HandsOver: true}
+	if p, _ = Update(p, e, policy); p.Leader != 3 || !p.SteppingDown {
+		t.Fatalf("after the failover: %+v", p)
+	}
+	e.HandedOver = true
+	if p, _ = Update(p, e, policy); p.Leader != 2 || len(p.Replicas) != 1 {
+		t.Errorf("after the handover: %+v", p)
 	}
 }
 
