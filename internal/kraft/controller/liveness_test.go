@@ -41,7 +41,7 @@ func (c *controllerTerm) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbea
 func (c *controllerTerm) Expire(image *metadata.Image, now time.Time) []metadata.Record {
 	rules := c.rules
 	rules.Silent = func(id model.NodeID) bool { return c.IsFailing(id, now) }
-	return rules.Fence(image, c.Down(image, false, now))
+	return rules.Fence(image, c.Down(image, nodehealth.Policy{}, now))
 }
 
 func newSessionCluster(t *testing.T, brokers ...byte) *sessionCluster {

@@ -62,7 +62,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	}
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
-		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
+		of := electionPolicy{minISR: base.MinISR, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
 		of.readOnlyLeaders, of.handsOver, of.leaving, of.lags = readOnlyLeaders, handsOver, r.isLeaving, r.Lags
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
@@ -74,11 +74,16 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 		if n, err := strconv.Atoi(strings.TrimSpace(own[minISR])); err == nil {
 			of.minISR = n
 		}
-		if text, set := own["unclean.leader.election.enable"]; set {
-			of.unclean = strings.EqualFold(strings.TrimSpace(text), "true")
-		}
+		of.unclean = electsUnclean(own, base.UncleanElection)
 		return of
 	}
+}
+
+func electsUnclean(topicConfig map[string]string, byDefault bool) bool {
+	if text, set := topicConfig["unclean.leader.election.enable"]; set {
+		return strings.EqualFold(strings.TrimSpace(text), "true")
+	}
+	return byDefault
 }
 
 // newPartitionUpdate starts a change to a partition.

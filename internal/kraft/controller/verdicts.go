@@ -16,8 +16,11 @@ func (r Rules) HealthPolicy(image *metadata.Image) nodehealth.Policy {
 	if !r.knowsDemotions(image) {
 		return nodehealth.Policy{}
 	}
-	c := &r.effective(image).Cluster
-	return nodehealth.Policy{Automatic: c.NodeHealth, Manual: c.Demoted}
+	c := r.effective(image)
+	unclean := func(t *metadata.Topic) bool {
+		return electsUnclean(image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}), c.Topic.UncleanElection)
+	}
+	return nodehealth.Policy{Automatic: c.Cluster.NodeHealth, Manual: c.Cluster.Demoted, ElectsUnclean: unclean}
 }
 
 // Fence fences brokers in one batch, so that none of them is elected leader.

@@ -40,9 +40,8 @@ type Outage struct {
 	Evidence string
 }
 
-// Down returns the unfenced brokers that must be fenced now, which never include the controller. usesLeases is
-// node.health.enable.
-func (j *Judge) Down(image *metadata.Image, usesLeases bool, now time.Time) (outages []Outage) {
+// Down returns the unfenced brokers that must be fenced now, which never include the controller.
+func (j *Judge) Down(image *metadata.Image, policy Policy, now time.Time) (outages []Outage) {
 	j.Track(image, now)
 	for _, b := range image.Brokers() {
 		if b.Fenced || b.ID == j.Self {
@@ -53,7 +52,7 @@ func (j *Judge) Down(image *metadata.Image, usesLeases bool, now time.Time) (out
 		case n.isDown && now.Before(n.recheckAt):
 		case n.hasCrashed:
 			evidence = "its process has crashed"
-		case usesLeases && j.hasLostLease(image, n, now) && !j.isKeptAsLeader(image, b.ID):
+		case policy.Automatic && j.hasLostLease(image, n, now) && !j.fencingRisksRecords(image, b.ID, policy, now):
 			evidence = "it has been silent for " + describe(now.Sub(n.heardAt))
 		case j.hasLostSession(n, now):
 			evidence = "its session has expired"
@@ -119,14 +118,14 @@ func (j *Judge) hasLostLease(image *metadata.Image, n *node, now time.Time) bool
 }
 
 func sharesISR(image *metadata.Image, id model.NodeID, others []model.NodeID) bool {
-	return anyPartition(image, func(p *metadata.Partition) bool {
+	return anyPartition(image, func(_ *metadata.Topic, p *metadata.Partition) bool {
 		return slices.Contains(p.ISR, id) && slices.ContainsFunc(others, func(other model.NodeID) bool { return slices.Contains(p.ISR, other) })
 	})
 }
 
-func anyPartition(image *metadata.Image, matches func(*metadata.Partition) bool) (found bool) {
+func anyPartition(image *metadata.Image, matches func(*metadata.Topic, *metadata.Partition) bool) (found bool) {
 	image.Topics("", func(t *metadata.Topic) bool {
-		found = slices.ContainsFunc(t.Partitions, matches)
+		found = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return matches(t, p) })
 		return !found
 	})
 	return found

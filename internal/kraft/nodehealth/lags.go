@@ -29,12 +29,8 @@ func FarBehind(l Lags) (ids []model.NodeID) {
 // KeepsLeader reports whether a partition has successors, but all of them are far behind. Node health then leaves the
 // leader in place, as Kafka would, because its fault may pass.
 func KeepsLeader(p *metadata.Partition, farBehind []model.NodeID) bool {
-	successors := p.ISR
-	if len(successors) < 2 {
-		successors = p.ELR
-	}
 	isClose := func(id model.NodeID) bool { return id != p.Leader && !slices.Contains(farBehind, id) }
-	return len(successors) > 0 && !slices.ContainsFunc(successors, isClose)
+	return len(p.ISR) > 1 && !slices.ContainsFunc(p.ISR, isClose)
 }
 
 // Lags returns the lags that a leader has last reported. If it has sent no ping in this term, as when it was the previous
@@ -57,9 +53,26 @@ func (j *Judge) Lags(leader model.NodeID) Lags {
 	return lags
 }
 
-// isKeptAsLeader reports whether [KeepsLeader] holds for any partition that a broker leads.
-func (j *Judge) isKeptAsLeader(image *metadata.Image, id model.NodeID) bool {
-	// A fenced follower is not elected, even if it is in the ELR.
-	farBehind := slices.DeleteFunc(FarBehind(j.Lags(id)), func(n model.NodeID) bool { return image.Broker(n) == nil || image.Broker(n).Fenced })
-	return len(farBehind) > 0 && anyPartition(image, func(p *metadata.Partition) bool { return p.Leader == id && KeepsLeader(p, farBehind) })
+// fencingRisksRecords reports whether fencing a silent broker could elect a replica that lacks acknowledged records. The
+// broker then gets its whole session, as in Kafka, because its fault may pass.
+func (j *Judge) fencingRisksRecords(image *metadata.Image, id model.NodeID, policy Policy, now time.Time) bool {
+	farBehind := FarBehind(j.Lags(id))
+	responds := func(n model.NodeID) bool { return n != id && !j.isSilent(n, now) }
+	canSucceed := func(n model.NodeID) bool { return responds(n) && !slices.Contains(farBehind, n) }
+	return anyPartition(image, func(t *metadata.Topic, p *metadata.Partition) bool {
+		if !slices.Contains(p.ISR, id) {
+			return false
+		}
+		if slices.ContainsFunc(p.ISR, responds) {
+			return p.Leader == id && !slices.ContainsFunc(p.ISR, canSucceed)
+		}
+		// A silent ISR is emptied as a whole. The first electable replica to return would lead, even one that is fenced now.
+		isOutOfSync := func(n model.NodeID) bool { return !slices.Contains(p.ISR, n) && !slices.Contains(p.Adding, n) }
+		lags := func(n model.NodeID) bool { return j.Lags(p.Leader)[n] > maxFailoverLag }
+		return len(p.ELR) > 0 || slices.ContainsFunc(p.ISR, lags) || slices.ContainsFunc(p.Replicas, isOutOfSync) && policy.ElectsUnclean(t)
+	})
+}
+
+func (j *Judge) isSilent(id model.NodeID, now time.Time) bool {
+	return j.nodes[id] == nil || j.IsFailing(id, now) || now.Sub(j.nodes[id].heardAt) > maxPingGap
 }

@@ -104,7 +104,7 @@ func (w *world) run(d time.Duration) {
 			}
 		}
 		if isAnySilent {
-			for _, o := range w.Down(w.tracker.Image(), w.policy.Automatic, w.now) {
+			for _, o := range w.Down(w.tracker.Image(), w.policy, w.now) {
 				w.verdicts++
 				w.setFenced(int(o.Node), 1)
 			}

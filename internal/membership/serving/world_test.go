@@ -358,7 +358,7 @@ func (w *world) applyVerdicts() {
 	if w.judge == nil {
 		return
 	}
-	for _, o := range w.judge.Down(w.tracker.Image(), w.UsesLeases, w.clock()) {
+	for _, o := range w.judge.Down(w.tracker.Image(), nodehealth.Policy{Automatic: w.UsesLeases, ElectsUnclean: func(*metadata.Topic) bool { return false }}, w.clock()) {
 		if w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(o.Node), Fenced: 1}); o.Node == leader {
 			w.wasFenced = true
 			w.elect(w.leastLaggingEnd())

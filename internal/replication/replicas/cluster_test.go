@@ -142,7 +142,7 @@ func (c *testCluster) expire(ctx context.Context) {
 		c.mu.Lock()
 		image, rules, now := c.mu.tracker.Image(), c.mu.rules, time.Now()
 		rules.Silent = func(id model.NodeID) bool { return c.mu.judge.IsFailing(id, now) }
-		c.applyLocked(rules.Fence(image, c.mu.judge.Down(image, false, now))...)
+		c.applyLocked(rules.Fence(image, c.mu.judge.Down(image, nodehealth.Policy{}, now))...)
 		c.applyLocked(c.mu.rules.ActOnLogReports(c.mu.tracker.Image(), time.Now())...)
 		c.mu.Unlock()
 	}

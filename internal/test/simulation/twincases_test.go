@@ -31,6 +31,27 @@ func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
 	f(2, 2, twinHungDisk, 3500*time.Millisecond, 0)
 }
 
+// Node 2 leads, and is cut off for less than a session. The only replica that could take over is on node 3, and lacks records.
+func TestShortCutElectsNoReplicaThatLacksRecords(t *testing.T) {
+	f := func(name string, s twinSchedule, faults ...twinFault) {
+		t.Run(name, func(t *testing.T) {
+			s.racks, s.replicationMode, s.faults = "abcde", "isr", faults
+			if o := s.run(t, seeds.One(t), true); o.producers[acksOneProducer].lost > 3 {
+				t.Error(o)
+			}
+		})
+	}
+	during := func(from, to time.Duration) period { return period{from * time.Millisecond, to * time.Millisecond} }
+	followerReturnsFirst := []twinFault{{twinOneLink, 2, 1, during(3000, 13000)}, {twinCut, 1, 0, during(7500, 13000)}}
+	for _, peer := range []int{0, 3, 4} {
+		followerReturnsFirst = append(followerReturnsFirst, twinFault{twinOneLink, 2, peer, during(3000, 10500)})
+	}
+	f("from the ELR", twinSchedule{replicas: 2, minISR: 2}, followerReturnsFirst...)
+	f("unclean", twinSchedule{replicas: 2, minISR: 1, electsUnclean: true}, followerReturnsFirst...)
+	f("the other follower is cut off too", twinSchedule{replicas: 3, minISR: 2},
+		twinFault{twinOneLink, 1, 2, during(3000, 10000)}, twinFault{twinCut, 1, 0, during(4700, 10000)}, twinFault{twinCut, 3, 0, during(5200, 10000)})
+}
+
 // The controller goes on granting leases on the smaller side of a cut, until it misses its majority.
 func TestLeaderThatIsCutOffWithTheControllerStopsAcknowledging(t *testing.T) {
 	s := twinSchedule{racks: "abcde", replicas: 3, minISR: 2, replicationMode: "isr"}

@@ -91,6 +91,9 @@ func (r *twinRun) form() {
 	if s.electsPreferred {
 		options = append(options, "leader.imbalance.check.interval.seconds=5")
 	}
+	if s.electsUnclean {
+		configs["unclean.leader.election.enable"] = "true"
+	}
 	if s.throttled {
 		options = append(options, "replica.fetch.max.bytes=500") // Otherwise a replica catches up with its first fetch.
 		configs["leader.replication.throttled.replicas"], configs["follower.replication.throttled.replicas"] = "*", "*"

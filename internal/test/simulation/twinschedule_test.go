@@ -66,6 +66,7 @@ type twinSchedule struct {
 	placesDescending                    bool // Of two nodes with the same bad link, the id decides which is demoted.
 	replicationMode                     string
 	throttled, slowDNS, electsPreferred bool
+	electsUnclean                       bool
 	faults                              []twinFault
 }
 

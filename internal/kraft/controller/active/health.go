@@ -119,7 +119,7 @@ func (c *Controller) recordVerdicts(image *metadata.Image) []metadata.Record {
 	var extensions []nodehealth.Extension
 	var verdicts []nodehealth.Verdict
 	c.opts.Health.with(func(j *nodehealth.Judge) {
-		outages, extensions, verdicts = j.Down(image, policy.Automatic, now), j.TakeExtensions(), j.Demotions(policy, now)
+		outages, extensions, verdicts = j.Down(image, policy, now), j.TakeExtensions(), j.Demotions(policy, now)
 	})
 	for _, e := range extensions {
 		c.opts.Log.Warn("not fencing a broker yet, because the heartbeats of most brokers are late: check the cluster's CPU and network", "node", e.Node, "grace", e.By.Round(time.Second))
