@@ -690,3 +690,18 @@ const (
 	rationedRecoveryPoints    = 16
 	fastWrite                 = 400 * time.Microsecond
 )
+
+// A start after a crash reads the whole journal, so it must fit in the memory that requests use otherwise.
+func TestJournalFitsInAQuarterOfTheMemory(t *testing.T) {
+	w := &journalFixture{fixture: newFixture(t, nil)}
+	w.memoryBytes = 8 << 20
+	w.startOn(vfs.NewMem())
+	w.create("x", journalParts)
+	for range 4 {
+		w.writeLarge()
+		w.pass(time.Millisecond)
+	}
+	if size := w.journalBytes(); size < w.memoryBytes/8 || size > w.memoryBytes/4 {
+		t.Errorf("the journal has %d bytes, with %d of memory", size, w.memoryBytes)
+	}
+}

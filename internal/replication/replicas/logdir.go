@@ -78,7 +78,8 @@ func openLogDir(r *Replicas, d *datadir.Dir, device *device.Device) (*logDir, er
 	k := &logDir{owner: r, dir: d, device: device, wake: wake.NewSignal(), heartbeat: make(chan struct{})}
 	k.io = disk.New(disk.Options{
 		Dir: d, Device: device, Owner: k, Start: r.tasks.start, Now: r.opts.Now, Log: r.opts.Log,
-		HasLogs: func() bool { return k.partitionCount.Load() > 0 },
+		MemoryBytes: r.opts.Config.MemoryBytes() / int64(len(r.opts.Dirs)),
+		HasLogs:     func() bool { return k.partitionCount.Load() > 0 },
 	})
 	k.journalRestore = journalrestore.New(d, k.io, fileHost{k}, r.opts.Log)
 	k.releases.slots = make(chan struct{}, strayWorkers)

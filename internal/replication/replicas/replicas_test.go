@@ -29,6 +29,7 @@ import (
 
 // fixture is one node's replica manager on in-memory disks, with a clock and cluster metadata that the test controls.
 type fixture struct {
+	memoryBytes int64
 	// releasesLate lets a metadata change return before the replicas that it removes are stray logs.
 	releasesLate bool
 	*Replicas
@@ -59,7 +60,7 @@ func (w *fixture) fsOf(path string) vfs.FS {
 
 func newFixture(t testing.TB, fs vfs.FS, options ...string) *fixture {
 	w := &fixture{
-		t: t, fs: fs, paths: []string{"/a"}, options: options, now: time.UnixMilli(1_700_000_000_000),
+		t: t, fs: fs, memoryBytes: 1 << 30, paths: []string{"/a"}, options: options, now: time.UnixMilli(1_700_000_000_000),
 		tracker: metadata.NewTracker(metadata.Empty()), ids: map[string]byte{}, random: rand.NewChaCha8([32]byte{5}),
 	}
 	t.Cleanup(func() { w.kill() })
@@ -75,7 +76,7 @@ func (w *fixture) start() {
 func (w *fixture) tryStart() error {
 	w.t.Helper()
 	cfg, _, err := config.Load(config.Sources{
-		Flags: map[string]string{"log.dirs": strings.Join(w.paths, ",")}, Options: w.options, MemoryBytes: 1 << 30,
+		Flags: map[string]string{"log.dirs": strings.Join(w.paths, ",")}, Options: w.options, MemoryBytes: w.memoryBytes,
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -73,6 +73,8 @@ type Options struct {
 	Dir    *datadir.Dir
 	Device *device.Device
 	Owner  Owner
+	// MemoryBytes is this directory's part of the node's memory.
+	MemoryBytes int64
 	// HasLogs reports whether the directory has any partition, and so needs a journal.
 	HasLogs func() bool
 	// Start runs a task in a new goroutine, and must not block.
@@ -102,7 +104,7 @@ type Disk struct {
 // New returns a Disk that does nothing until Run is called.
 func New(o Options) *Disk {
 	d := &Disk{dir: o.Dir, device: o.Device, owner: o.Owner, hasLogs: o.HasLogs, start: o.Start, now: o.Now, log: o.Log}
-	d.journal.init(d)
+	d.journal.init(d, o.MemoryBytes)
 	d.writeback.init(d)
 	d.flusher, d.kernelWriteback.disk = newFlusher(d), d
 	return d

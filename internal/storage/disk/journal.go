@@ -47,8 +47,12 @@ type journalFile struct {
 	since      time.Time                       // When it became current or free. The journal's lock guards it.
 }
 
-func (j *journal) init(d *Disk) {
-	j.disk, j.limit, j.mu.large = d, d.dir.JournalLimit(), map[*commitlog.Log]struct{}{}
+// journalMemoryShare is the inverse of the part of the memory that the journal's size may reach. A start after a crash reads
+// the whole journal, into the quarter that requests use while the node runs.
+const journalMemoryShare = 4
+
+func (j *journal) init(d *Disk, memoryBytes int64) {
+	j.disk, j.limit, j.mu.large = d, min(d.dir.JournalLimit(), memoryBytes/journalMemoryShare), map[*commitlog.Log]struct{}{}
 }
 
 // sync makes the small syncs of a group durable through the journal. It appends the other syncs to rest, and the caller
