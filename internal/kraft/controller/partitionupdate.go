@@ -137,9 +137,11 @@ func (v *partitionUpdate) elect() {
 	was, before := v.original, v.electionView()
 	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lags}
 	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
+	// Kafka's rule never elects a replica whose directory is gone, not even if an administrator asks for it.
+	lostOnlyReplica := len(v.Replicas) == 1 && len(event.Reports) == 1 && event.Reports[0].DirectoryGone && !v.canLead(v.Replicas[0])
 	after, d := election.Update(before, event, election.Policy{
 		MinISR: v.minISR, Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
-		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas),
+		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas) || lostOnlyReplica,
 		ReadOnlyLeaders: v.readOnlyLeaders, HandsOver: v.handsOver,
 	})
 	v.Leader, v.LeaderEpoch, v.SteppingDown = after.Leader, after.Epoch, after.SteppingDown

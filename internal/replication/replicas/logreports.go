@@ -19,7 +19,7 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 	}
 	r.image.Load().Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if len(p.Replicas) < 2 || !slices.Contains(p.Replicas, r.opts.Self) {
+			if !r.mayReportLog(p) || !slices.Contains(p.Replicas, r.opts.Self) {
 				continue
 			}
 			name := model.Partition{Topic: t.Name, Index: int32(i)}
@@ -44,6 +44,12 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 		return true
 	})
 	return reports
+}
+
+// mayReportLog reports whether an election can depend on the local log: there are others to compare it with, or its
+// log directory is gone.
+func (r *Replicas) mayReportLog(p *metadata.Partition) bool {
+	return len(p.Replicas) > 1 || !r.assignedDir(p).IsZero() && r.diskByID(r.assignedDir(p)) == nil
 }
 
 // reportOf describes one log. It reports false if the records may exist but cannot be read now, as on a disk that

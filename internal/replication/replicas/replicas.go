@@ -286,9 +286,11 @@ func (r *Replicas) awaitsUnusableDir(p *metadata.Partition) bool {
 }
 
 // isElectedWithoutLog reports whether an administrator forced an unclean election of this replica although it reported
-// its log as missing. A controller that compares logs never elects such a replica by itself.
+// its log as missing. A controller that compares logs never elects such a replica by itself. It does elect an only
+// replica, but clears its directory only for an administrator.
 func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
-	return p.Leader == r.opts.Self && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0 && r.comparesLogs(p)
+	isForced := r.comparesLogs(p) || len(p.Directories) == 1 && p.Directories[0].IsZero()
+	return p.Leader == r.opts.Self && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0 && isForced
 }
 
 // diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
