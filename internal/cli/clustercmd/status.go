@@ -45,7 +45,7 @@ With chain replication, SOLO, HEAD, MIDDLE and TAIL count the partitions in whic
 no other replica is in sync. ROLE appears if the cluster has controller-only nodes.
 
 With --wait, the command returns as soon as the cluster is healthy, or fails after that time. Use it between the nodes of a
-rolling restart.`,
+rolling restart. Even without --wait, it fails if the given addresses, or those that a node is to join, lead to separate clusters.`,
 		Example: "  barnabas cluster status\n  barnabas cluster status --wait 2m",
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -127,8 +127,12 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 		})
 		var v verdict
 		if err == nil {
+			h.CompareBootstrap(cmd.Context(), f.Brokers, f.Conn)
 			if v, err = decide(h); err != nil {
 				return err
+			}
+			if len(h.Splits()) > 0 { // No verdict on one of the clusters answers the user's question.
+				v.failure, v.advice = "the nodes form separate clusters", "; "+health.SplitAdvice
 			}
 		}
 		switch {

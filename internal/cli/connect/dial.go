@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -25,17 +26,17 @@ const dialNoticeDelay = time.Second
 type dialer struct {
 	bootstrap []string // Given by the user; other addresses are advertised by brokers.
 	notes     io.Writer
+	advised   *sync.Map // Shared by the dialers of a command that polls.
 	mu        struct {
 		sync.Mutex
 		connected bool                   // Some address has been reached.
 		failing   map[string]*time.Timer // Keyed by address. A timer runs from the first attempt until an attempt succeeds.
-		notified  map[string]bool
 	}
 }
 
-func newDialer(named []string, notes io.Writer) *dialer {
-	d := &dialer{bootstrap: named, notes: notes}
-	d.mu.failing, d.mu.notified = map[string]*time.Timer{}, map[string]bool{}
+func newDialer(named []string, notes io.Writer, advised *sync.Map) *dialer {
+	d := &dialer{bootstrap: named, notes: notes, advised: cmp.Or(advised, new(sync.Map))}
+	d.mu.failing = map[string]*time.Timer{}
 	return d
 }
 
@@ -65,10 +66,12 @@ func (d *dialer) advise(address string) {
 	defer d.mu.Unlock()
 	// Skip an unreachable bootstrap address once a connection has succeeded. Users list several because any node may be
 	// down.
-	if d.mu.notified[address] || d.mu.connected && len(d.bootstrap) > 1 && slices.Contains(d.bootstrap, address) {
+	if d.mu.connected && len(d.bootstrap) > 1 && slices.Contains(d.bootstrap, address) {
 		return
 	}
-	d.mu.notified[address] = true
+	if _, isRepeated := d.advised.LoadOrStore(address, true); isRepeated {
+		return
+	}
 	if slices.Contains(d.bootstrap, address) {
 		fmt.Fprintf(d.notes, "barnabas: no broker responds at %s: start one with \"barnabas serve\", or give its address with -b\n", address)
 		return

@@ -14,6 +14,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,7 +39,8 @@ type Flags struct {
 	ClusterName string
 	Timeout     time.Duration
 	JSON        bool
-	quiet       bool // Suppresses notes during shell completion.
+	quiet       bool      // Suppresses notes during shell completion.
+	advised     *sync.Map // The addresses about which this run of a command has printed advice. Set by check.
 	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
 	overrides           []string // The values of -X.
@@ -88,6 +90,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 
 // check validates the flags and normalizes the broker addresses.
 func (f *Flags) check() error {
+	f.advised = new(sync.Map)
 	if f.Timeout <= 0 {
 		return usage.Errorf("--timeout %s: want more than 0", f.Timeout)
 	}
@@ -207,7 +210,7 @@ func (f *Flags) Open() *cluster.Map {
 		notes = io.Discard
 	}
 	o := f.Conn
-	o.ClientID, o.SoftwareVersion, o.Dial = cmp.Or(o.ClientID, "barnabas-cli"), buildinfo.Version, newDialer(f.Brokers, notes).dial
+	o.ClientID, o.SoftwareVersion, o.Dial = cmp.Or(o.ClientID, "barnabas-cli"), buildinfo.Version, newDialer(f.Brokers, notes, f.advised).dial
 	return cluster.New(f.Brokers, func(address string) cluster.Conn { return conn.New(address, o) })
 }
 

@@ -177,7 +177,7 @@ func (m *Member) waitForNextHeartbeat(ctx context.Context, d time.Duration, epoc
 func (m *Member) Report() []byte {
 	dirs := m.Disks.Report(m.Replicas())
 	if len(dirs) > 0 {
-		dirs[0].RouteWarning = m.RouteWarning()
+		dirs[0].RouteWarning, dirs[0].ForeignSeed = m.RouteWarning(), m.foreignSeed.Load()
 	}
 	return health.EncodeLogDirs(dirs)
 }

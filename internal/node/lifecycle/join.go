@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/membership/routes"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -140,21 +141,31 @@ func describeCluster(ctx context.Context, p *peers.Peers, seed string) (cluster 
 	return r.ClusterID, highest, nil
 }
 
-// warnOfForeignSeeds warns if the seeds belong to another cluster. checkCluster misses that if the seeds start after
-// this node or run Apache Kafka. This is only a warning, because the node is already serving.
-func (m *Member) warnOfForeignSeeds(ctx context.Context) {
+// watchForeignSeeds tells the log and cluster status while the seeds belong to another cluster. checkCluster misses that
+// if the seeds start after this node or run Apache Kafka. The node does not stop, because it is already serving.
+func (m *Member) watchForeignSeeds(ctx context.Context) {
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
-		m.Discovery.finder.Cached()
-		for _, address := range m.Seeds() {
-			cluster, _, err := describeCluster(ctx, m.Client.ControlPool(), address)
-			if err != nil {
-				continue
-			}
-			if cluster != m.clusterID {
-				m.Log.Warn("not joining the configured cluster: the data directory belongs to another cluster; to join, start with an empty data directory",
-					"address", address, "cluster", cluster, "own", m.clusterID)
-			}
+		foreign, hasJoined := m.findForeignSeed(ctx)
+		if before := m.foreignSeed.Swap(foreign); foreign != nil && before == nil {
+			m.Log.Warn("not joining the configured cluster: the data directory belongs to another cluster; to join, start with an empty data directory",
+				"address", foreign.Address, "cluster", foreign.Cluster, "own", m.clusterID)
+		}
+		if hasJoined {
 			return
 		}
 	}
+}
+
+// findForeignSeed returns a seed of another cluster, unless some seed shows that this node is in the configured one.
+func (m *Member) findForeignSeed(ctx context.Context) (foreign *health.ForeignNode, hasJoined bool) {
+	for _, address := range m.Seeds() {
+		switch cluster, _, err := describeCluster(ctx, m.Client.ControlPool(), address); {
+		case err != nil:
+		case cluster != m.clusterID:
+			foreign = &health.ForeignNode{Address: address, Cluster: cluster}
+		case !m.isAlone(): // A single node has only reached itself under another name.
+			return nil, true
+		}
+	}
+	return foreign, false
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/node/pinger"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -69,6 +70,7 @@ type Member struct {
 	sessionBegan     wake.Signal
 	notInSync        atomic.Pointer[string] // What the node has yet to catch up on since startup.
 	routeWarning     atomic.Pointer[string]
+	foreignSeed      atomic.Pointer[health.ForeignNode]
 	mayBeWiped       atomic.Bool // Enables the check in detectWipedDisk.
 	restored         atomic.Bool // Set by detectRestoredBackup if the directory is a restored backup.
 }
@@ -87,7 +89,7 @@ func NewMember(o Options, c Components) *Member {
 func (m *Member) StartBackgroundTasks(ctx context.Context) {
 	m.warnOfUnusedFormat()
 	if m.Config.Cluster.Joins() {
-		m.Go(func() { m.warnOfForeignSeeds(ctx) })
+		m.Go(func() { m.watchForeignSeeds(ctx) })
 	}
 	if m.Config.Cluster.Key != nil {
 		m.Go(func() { m.persistClusterKey(ctx) })

@@ -77,6 +77,10 @@ func (d *doctor) checkCluster(ctx context.Context, a *admin.Client) {
 		d.note("cluster", "run doctor as a user who may describe the cluster", "cannot tell whether nodes are down: %v", err)
 		return
 	}
+	h.CompareBootstrap(ctx, d.Brokers, d.Conn)
+	for _, split := range h.Splits() {
+		d.change("cluster", health.SplitAdvice, "%s", split)
+	}
 	d.checkHealth(h)
 }
 
@@ -133,13 +137,17 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 		d.checkBalancer(h.Balancer)
 	}
 	if h.Leaderless > 0 {
-		d.change("cluster", "start the nodes that have their replicas", "%s without a leader", phrase.Count(h.Leaderless, "partition"))
+		advice := "start the nodes that have their replicas"
+		if !slices.ContainsFunc(h.Nodes, func(n *health.Node) bool { return n.Fenced }) {
+			advice = "restore their log directories, or accept the loss of their records: barnabas partition elect --unclean"
+		}
+		d.change("cluster", advice, "%s without a leader", phrase.Count(h.Leaderless, "partition"))
 	}
 	explained := map[string]bool{} // A failed node makes many partitions wait for the same reason, so one of them stands for all.
 	for _, e := range h.Elections {
 		if e.Remedy != "" && !explained[e.Reason] {
 			explained[e.Reason] = true
-			d.change(fmt.Sprintf("partition %s-%d", e.Topic, e.Partition), "start the replicas that it waits for, or run: "+e.Remedy, "%s", e.Reason)
+			d.change(fmt.Sprintf("partition %s-%d", e.Topic, e.Partition), "bring back the replicas that it waits for, or run: "+e.Remedy, "%s", e.Reason)
 		}
 	}
 }

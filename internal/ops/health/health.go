@@ -57,6 +57,7 @@ type Cluster struct {
 	layout          *planner.Cluster // Set together with Survival.
 	topics          map[string]topicSettings
 	settingWarnings []string
+	splits          []string
 	// adding lists the replicas that reassignments are adding. They are not part of the replication factor.
 	adding map[model.Partition][]int32
 }
@@ -96,6 +97,8 @@ type Node struct {
 	// RouteWarning says why the node replicates over a weaker listener than its configuration asks for. It is not among the
 	// problems, because a rolling upgrade waits until there are none.
 	RouteWarning string `json:"routeWarning,omitempty"`
+	// ForeignSeed is set if the addresses that the node is configured to join lead only to other clusters.
+	ForeignSeed *ForeignNode `json:"foreignSeed,omitempty"`
 }
 
 // State describes a node's state in a few words, such as "up, drained".
@@ -511,6 +514,7 @@ func nodeIDs(all []int32) []model.NodeID {
 
 // findProblems fills in h.Problems.
 func (h *Cluster) findProblems() {
+	h.findForeignSeeds()
 	report := h.reportIf
 	report(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {

@@ -39,6 +39,7 @@ type LogDir struct {
 	Version       string         `json:"version,omitempty"`
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 	RouteWarning  string         `json:"routeWarning,omitempty"`
+	ForeignSeed   *ForeignNode   `json:"foreignSeed,omitempty"`
 }
 
 // Stray is a log that its broker no longer uses as a replica, but cannot prove redundant.
@@ -104,6 +105,7 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 				n.RemoteStorage, dirs[0].RemoteStorage = dirs[0].RemoteStorage, nil
 				n.Version, dirs[0].Version = dirs[0].Version, ""
 				n.RouteWarning, dirs[0].RouteWarning = dirs[0].RouteWarning, ""
+				n.ForeignSeed, dirs[0].ForeignSeed = dirs[0].ForeignSeed, nil
 			}
 		}
 	}

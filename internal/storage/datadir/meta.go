@@ -172,7 +172,8 @@ func (d *Dir) SetClusterID(cluster string) error {
 
 func (m Meta) checkIdentity(want Identity, path string) error {
 	if want.Node != model.NoNode && want.Node != m.Node {
-		return fmt.Errorf("%w node: %s has node.id %d, but the configuration has %d: set node.id to %d, or use another directory",
+		return fmt.Errorf("%w node: %s has node.id %d, but the configuration has %d: set node.id to %d, or use another directory; "+
+			"a node that has run alone can join a cluster only with an empty one",
 			ErrIdentity, path, m.Node, want.Node, m.Node)
 	}
 	if want.Cluster != "" && want.Cluster != m.Cluster {
