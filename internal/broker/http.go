@@ -62,8 +62,6 @@ func (b nodeStatus) DiskMonitor() *logdirs.Monitor { return b.diskMonitor.Load()
 
 func (b nodeStatus) MetricSources() *metrics.Sources { return b.metricSources.Load() }
 
-func (b nodeStatus) NotInSyncReason() string { return b.member.NotInSyncReason() }
-
 func (b nodeStatus) GossipMembers() []discovery.Member {
 	if d := b.discovery.Load(); d != nil {
 		return d.GossipMembers()
@@ -94,7 +92,18 @@ func stalledMessage(dir string) string {
 }
 
 // NotReadyReason returns why the node is not ready, or "" if it is serving and has no offline partitions.
-func (b nodeStatus) NotReadyReason() string {
+func (b nodeStatus) NotReadyReason() string { return b.notReadyReason(func() int { return 0 }) }
+
+// NotInSyncReason returns why the next node of a rolling restart must not stop yet, or "".
+func (b nodeStatus) NotInSyncReason() string {
+	if reason := b.notReadyReason(func() int { return b.member.OfflineEverywhere() }); reason != "" {
+		return reason
+	}
+	return b.member.NotInSyncReason()
+}
+
+// notReadyReason calls toleratedOffline only if the node has started and has offline partitions.
+func (b nodeStatus) notReadyReason(toleratedOffline func() int) string {
 	if reason := b.StallReason(); reason != "" {
 		return reason // On a stalled node, the checks below would block.
 	}
@@ -107,7 +116,7 @@ func (b nodeStatus) NotReadyReason() string {
 	if b.opts.IsInitializing != nil && b.opts.IsInitializing() {
 		return "applying --init"
 	}
-	if t := b.replicas.Load().Totals(); t.Offline > 0 {
+	if t := b.replicas.Load().Totals(); t.Offline > 0 && t.Offline > toleratedOffline() {
 		return fmt.Sprintf("%d of %d partitions are offline", t.Offline, t.Partitions)
 	}
 	return ""

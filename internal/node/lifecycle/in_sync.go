@@ -29,6 +29,25 @@ func (m *Member) NotInSyncReason() string {
 	return "the metadata log has not caught up with the active controller"
 }
 
+// OfflineEverywhere counts this node's offline replicas of replicated partitions that no other node leads or could lead.
+// Stopping another node cannot harm those. If they made every node unready, new clients would reach no topic at all.
+func (m *Member) OfflineEverywhere() (count int) {
+	isOther := func(n model.NodeID) bool { return n != m.self }
+	m.Quorum.Image().Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			isServedElsewhere := p.Leader != model.NoNode && slices.ContainsFunc(p.ISR, isOther)
+			if len(p.Replicas) < 2 || !slices.Contains(p.Replicas, m.self) || isServedElsewhere {
+				continue
+			}
+			if local, err := m.Replicas().Partition(model.Partition{Topic: t.Name, Index: int32(i)}); err != nil || local.Stats().Offline {
+				count++
+			}
+		}
+		return true
+	})
+	return count
+}
+
 // trackInSync updates NotInSyncReason until the node is in sync or ctx ends.
 func (m *Member) trackInSync(ctx context.Context) {
 	for m.catchUpUnfenced(ctx) != nil {

@@ -31,11 +31,7 @@ func readyHandler(node Node) http.HandlerFunc {
 
 func inSyncHandler(node Node) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		reason := node.NotReadyReason()
-		if reason == "" {
-			reason = node.NotInSyncReason()
-		}
-		if reason != "" {
+		if reason := node.NotInSyncReason(); reason != "" {
 			http.Error(w, reason, http.StatusServiceUnavailable)
 			return
 		}

@@ -30,7 +30,7 @@ type Node interface {
 	StallReason() string
 	// NotReadyReason returns why the node is not ready, or "".
 	NotReadyReason() string
-	// NotInSyncReason returns what the node has yet to catch up on since its startup, or "". The node must be ready.
+	// NotInSyncReason returns why the next node of a rolling restart must not stop yet, or "".
 	NotInSyncReason() string
 	// FullDirs returns the data directories that reject records for lack of space. The node must be ready.
 	FullDirs() []string
@@ -67,6 +67,13 @@ func NewHandler(o Options) http.Handler {
 	mux.HandleFunc("GET /ready/in-sync", inSyncHandler(o.Node))
 	mux.HandleFunc("GET /cluster", clusterHandler(o.Node))
 	mux.HandleFunc("GET /cluster/gossip", gossipHandler(o.Node))
+	if !o.Config.HTTPAPI.Enabled {
+		for _, pattern := range []string{"GET /{$}", "GET /console", "GET /console/"} {
+			mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) {
+				http.Error(w, "this port serves only metrics and health checks: for the console, set http.api.enable=true", http.StatusNotFound)
+			})
+		}
+	}
 	if o.Config.HTTPPprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/cmdline", cmdlineHandler(os.Args))
