@@ -22,6 +22,7 @@ x-settings: &settings
   BARNABAS_INTER_BROKER_LISTENER_NAME: NODES
   BARNABAS_CLUSTER_JOIN: barnabas-1:19093,barnabas-2:19093,barnabas-3:19093
   BARNABAS_CLUSTER_BOOTSTRAP_EXPECT: 3
+  BARNABAS_BROKERS: barnabas-1:19092,barnabas-2:19092,barnabas-3:19092 # For commands that run in a container.
 
 # The ports are published only on loopback, because there is no authentication.
 services:

@@ -58,6 +58,7 @@ func (r *release) buildMinimalImage(t target, program file) error {
 	config := v1.Config{
 		User: "65532:65532", Entrypoint: []string{"/barnabas"}, StopSignal: "SIGTERM", Volumes: map[string]struct{}{"/data": {}},
 		Cmd:          []string{"serve", "--data-dir", "/data", "--listen", "0.0.0.0:9092", "--http", "0.0.0.0:9644"},
+		Env:          []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/"},
 		ExposedPorts: map[string]struct{}{"9092/tcp": {}, "9644/tcp": {}},
 	}
 	return r.buildImage(t, ".image.tar", minimalFiles(program), config, "barnabas:"+r.version)

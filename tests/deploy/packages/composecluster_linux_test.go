@@ -107,7 +107,7 @@ func TestComposeClusterBootstraps(t *testing.T) {
 		awaitReady(t, broker)
 	}
 	must(t, command("barnabas-1", []string{"cluster", "status", "--wait", "1m", "--brokers", "barnabas-1:19092"}).Run())
-	must(t, command("barnabas-1", []string{"topic", "create", "letters", "--replicas", "3", "--brokers", "barnabas-1:19092"}).Run())
+	must(t, command("barnabas-2", []string{"topic", "create", "letters", "--replicas", "3"}).Run())
 
 	for name, s := range project.Services {
 		must(t, command(name, s.Healthcheck.Test[2:]).Run())
