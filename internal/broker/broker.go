@@ -57,6 +57,8 @@ type Options struct {
 	RemoteStore objstore.Store
 	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
 	Abort <-chan struct{}
+	// OnWait is [lifecycle.Options.OnWait].
+	OnWait func(what string)
 	// IsEmbedded means that the node serves a real network from within another program.
 	IsEmbedded bool
 	// RenameStrays is [replicas.Options.RenameStrays].

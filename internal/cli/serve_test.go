@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -201,4 +202,20 @@ func TestLogLinesNameTheirLogger(t *testing.T) {
 			t.Errorf("%s: %q, want it to end with %q", format, &out, want)
 		}
 	}
+}
+
+func TestContainerWarnings(t *testing.T) {
+	f := func(want string, root fstest.MapFS, options ...string) {
+		t.Helper()
+		cfg, _, err := config.Load(config.Sources{Options: options})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(servecmd.ContainerWarnings(root, cfg), "; "); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("%q: got %q, want %s", options, got, want)
+		}
+	}
+	f(`^$`, nil)
+	f(`^$`, fstest.MapFS{"barnabas": {}}, "listeners=PLAINTEXT://:9092", "http.listen=:9644")
+	f(`all listeners.*BARNABAS_HTTP_LISTEN.*initdb.d/a.sh`, fstest.MapFS{"barnabas": {}, "docker-entrypoint-initdb.d/a.sh": {}})
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -30,6 +31,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -40,7 +42,8 @@ type Flags struct {
 	pprof, dev, dafka, renameStrayLogs                                                                              bool
 	declaredTopics                                                                                                  []string
 	initFile                                                                                                        string
-	compatibleImage                                                                                                 bool
+	defaultDir                                                                                                      defaultDir
+	compatibleImage, onlyChecks                                                                                     bool
 	options                                                                                                         []string
 }
 
@@ -73,6 +76,8 @@ that order of precedence.`,
 	}
 	f.Add(cmd)
 	cmd.Flags().StringVar(&f.initFile, "init", "", initUsage)
+	cmd.Flags().BoolVar(&f.onlyChecks, "check", false, "check the settings and the listeners' keystores, and exit; it opens no port and writes nothing")
+	cmd.Flags().StringVar((*string)(&f.defaultDir), "default-data-dir", "", "data directory if log.dirs is not set; a node that has data there does not start elsewhere")
 	cmd.Flags().StringArrayVar(&f.declaredTopics, "declared-topic", nil, "a `topic` that \"dev cluster --init\" creates")
 	cmd.Flags().Lookup("declared-topic").Hidden = true
 	return cmd
@@ -179,12 +184,11 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	began := time.Now()
 	process.IgnoreSIGPIPE()
 	process.DisableCoreDumps()
-	sources := f.Sources()
-	sources.Secured = isSecured
-	cfg, warnings, err := config.Load(sources)
+	settings, err := f.load()
 	if err != nil {
 		return &usage.Error{Err: err}
 	}
+	cfg := settings.Broker
 	definitions, err := loadInit(f.initFile)
 	if err != nil {
 		return err
@@ -192,14 +196,27 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	if definitions != nil && cfg.Cluster.ControllerOnly {
 		return usage.Errorf("--init needs a broker, and this node is a dedicated controller")
 	}
-	handler := LogHandler(cmd.ErrOrStderr(), cfg)
+	handler := LogHandler(sdnotify.WithPriorities(cmd.ErrOrStderr()), cfg)
 	log, err := loggers.RootLogger(handler, cfg.LogLevels)
 	if err != nil {
 		return &usage.Error{Err: err}
 	}
-	for _, w := range warnings {
+	for _, w := range slices.Concat(settings.warnings, ContainerWarnings(os.DirFS("/"), cfg), rootWarnings(cfg.LogDirs)) {
 		log.Warn(w)
 	}
+	if f.onlyChecks {
+		if err := checkSecurity(cfg); err != nil {
+			return &usage.Error{Err: err}
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "the configuration is valid")
+		return err
+	}
+	return f.runBroker(cmd, settings, definitions, handler, log, began)
+}
+
+// runBroker is the part of serve that has effects.
+func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *apply.File, handler slog.Handler, log *slog.Logger, began time.Time) error {
+	cfg := settings.Broker
 	conflict, release, err := claimZooKeeper(cmd.Context(), cfg, log)
 	if err != nil {
 		return err
@@ -228,10 +245,13 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		os.Exit(1) // A second signal skips the clean shutdown.
 	})()
 	var initialized atomic.Bool
+	var service sdnotify.Service
 	b, err := broker.Start(broker.Options{
 		DeclaredTopics: append(definitions.TopicNames(), f.declaredTopics...),
 		IsInitializing: func() bool { return definitions != nil && !initialized.Load() },
-		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: sdnotify.Watchdog(), Abort: stopping,
+		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: service.Alive, Abort: stopping,
+		// A script may start the other nodes only after "systemctl start" has returned for this one.
+		OnWait: func(what string) { service.Started("waiting for " + what) },
 	})
 	if errors.Is(err, broker.ErrAborted) {
 		return nil
@@ -239,8 +259,14 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	if errors.As(err, new(*config.InvalidError)) {
 		return &usage.Error{Err: err} // Restarting does not fix a configuration, and the exit status tells systemd so.
 	}
+	if isDeniedIn(err, cfg.LogDirs) {
+		return fmt.Errorf("%w; the data directories and all files in them must belong to user %d (chown -R)", err, os.Geteuid())
+	}
 	if err != nil {
 		return err
+	}
+	if !settings.ignoresLogDirs {
+		f.defaultDir.mark(cfg, log)
 	}
 	warnUnreachable(log, cfg)
 	defer createImageTopics(cmd.Context(), b, cfg, log)()
@@ -250,6 +276,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	}
 	defer stopInit()
 	initialized.Store(true)
+	service.Started("serving")
 	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
 	if f.compatibleImage {
 		announceAsKafka(cmd.OutOrStdout(), b)
@@ -360,4 +387,9 @@ func warnUnreachable(log *slog.Logger, cfg *config.Broker) {
 func isSecured(dir string) bool {
 	s, err := clustertls.Read(vfs.OS{}, dir)
 	return err == nil && s.Step == clustertls.RejectPlain
+}
+
+// isDeniedIn reports whether err is a lack of rights for a file inside one of the directories.
+func isDeniedIn(err error, dirs []string) bool {
+	return errors.Is(err, os.ErrPermission) && slices.ContainsFunc(dirs, func(dir string) bool { return strings.Contains(err.Error(), filepath.Clean(dir)+"/") })
 }

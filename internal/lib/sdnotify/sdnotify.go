@@ -1,24 +1,40 @@
-// Package sdnotify sends notifications to systemd.
+// Package sdnotify sends notifications to systemd (sd_notify(3)), and marks log lines for its journal.
 package sdnotify
 
 import (
 	"net"
 	"os"
+	"sync/atomic"
 )
 
-// Watchdog returns a function that pings the systemd watchdog (sd_notify(3), WatchdogSec=), or nil if there
-// is no watchdog.
-func Watchdog() func() {
+// Service reports the state of this process. Its methods do nothing outside systemd.
+type Service struct{ hasStarted atomic.Bool }
+
+// Started lets "systemctl start" succeed, and sets the text that "systemctl status" shows.
+func (s *Service) Started(status string) {
+	s.hasStarted.Store(true)
+	send("READY=1\nSTATUS=" + status)
+}
+
+// Alive pings the watchdog. systemd arms that only after the start, so until then Alive extends the start's timeout.
+func (s *Service) Alive() {
+	if !s.hasStarted.Load() {
+		send("EXTEND_TIMEOUT_USEC=30000000")
+	}
+	if os.Getenv("WATCHDOG_USEC") != "" {
+		send("WATCHDOG=1")
+	}
+}
+
+func send(message string) {
 	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" || os.Getenv("WATCHDOG_USEC") == "" {
-		return nil
+	if socket == "" {
+		return
 	}
-	return func() {
-		c, err := net.Dial("unixgram", socket)
-		if err != nil {
-			return // Ignore the error, because systemd reports the missing ping.
-		}
-		defer c.Close()
-		c.Write([]byte("WATCHDOG=1"))
+	c, err := net.Dial("unixgram", socket)
+	if err != nil {
+		return // Ignore the error, because systemd reports the missing notification.
 	}
+	defer c.Close()
+	c.Write([]byte(message))
 }

@@ -6,12 +6,8 @@ import (
 	"testing"
 )
 
-func TestWatchdogPingsSystemd(t *testing.T) {
-	t.Setenv("NOTIFY_SOCKET", "")
+func TestTimeoutIsExtendedOnlyDuringTheStart(t *testing.T) {
 	t.Setenv("WATCHDOG_USEC", "30000000")
-	if Watchdog() != nil {
-		t.Error("got a watchdog function without NOTIFY_SOCKET")
-	}
 	socket := filepath.Join(t.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
@@ -19,9 +15,14 @@ func TestWatchdogPingsSystemd(t *testing.T) {
 	}
 	defer l.Close()
 	t.Setenv("NOTIFY_SOCKET", socket)
-	Watchdog()()
-	b := make([]byte, 100)
-	if n, err := l.Read(b); err != nil || string(b[:n]) != "WATCHDOG=1" {
-		t.Errorf("%q %v", b[:n], err)
+	var s Service
+	s.Alive()
+	s.Started("serving")
+	s.Alive()
+	for _, want := range []string{"EXTEND_TIMEOUT_USEC=30000000", "WATCHDOG=1", "READY=1\nSTATUS=serving", "WATCHDOG=1"} {
+		b := make([]byte, 100)
+		if n, err := l.Read(b); err != nil || string(b[:n]) != want {
+			t.Fatalf("got %q, want %q: %v", b[:n], want, err)
+		}
 	}
 }

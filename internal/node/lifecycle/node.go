@@ -38,6 +38,8 @@ type Options struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
 	Abort <-chan struct{}
+	// OnWait is called while the startup waits for other nodes without a time limit. It may be nil.
+	OnWait func(what string)
 
 	// ListedAddress is this node's entry in controller.quorum.bootstrap.servers. It is set only if the node's settings
 	// do not show which entry that is: see [Identity] and [ListedAddress].
@@ -88,7 +90,7 @@ func (n *node) retryUntilDone(ctx context.Context, what string, try func(context
 	var inUseSince time.Time // When the controller began to report that the node id is in use.
 	// An attempt to reach an unresponsive address takes the whole timeout. Log earlier, so that the operator does not
 	// have to wait that long.
-	slow := time.AfterFunc(slowAttemptLog, func() { n.Log.Warn("waiting for "+what, "err", "no response yet") })
+	slow := time.AfterFunc(slowAttemptLog, func() { n.reportWait(what, errors.New("no response yet")) })
 	for logged := n.Now().Add(firstWaitLog - waitLogInterval); ; {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := try(attempt)
@@ -108,11 +110,18 @@ func (n *node) retryUntilDone(ctx context.Context, what string, try func(context
 		n.LocalAddress.Forget()
 		if now := n.Now(); now.Sub(logged) >= waitLogInterval {
 			logged = now
-			n.Log.Warn("waiting for "+what, "err", err)
+			n.reportWait(what, err)
 		}
 		if backoff.Sleep(ctx, interbroker.RetryBackoff); ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+	}
+}
+
+func (n *node) reportWait(what string, reason error) {
+	n.Log.Warn("waiting for "+what, "err", reason)
+	if n.OnWait != nil && !errors.Is(reason, errIDInUse) {
+		n.OnWait(what)
 	}
 }
 

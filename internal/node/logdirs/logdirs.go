@@ -129,7 +129,8 @@ func ExplainError(path string, err error) error {
 	case errors.Is(err, vfs.ErrLocked):
 		err = fmt.Errorf("data directory %s is in use by another broker: stop that one, or give this one its own directory (--data-dir): %w", path, err)
 	case errors.Is(err, syscall.EROFS):
-		err = fmt.Errorf("data directory %s is on a read-only file system: mount it read-write, or use another directory: %w", path, err)
+		err = fmt.Errorf("data directory %s is on a read-only file system: mount it read-write, or use another directory; "+
+			"under systemd, add it to ReadWritePaths with \"systemctl edit barnabas\": %w", path, err)
 	case errors.Is(err, fs.ErrPermission):
 		err = fmt.Errorf("data directory %s is not writable by the user of this process: change its owner, or use another directory%s: %w", path, ownerAdvice(path), err)
 	}

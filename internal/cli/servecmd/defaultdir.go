@@ -1,0 +1,88 @@
+package servecmd
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// defaultDir is the value of --default-data-dir. The systemd unit of releases before 0.8.0 passed it as --data-dir, so
+// a node may have its data there although its file has always named other directories.
+type defaultDir string
+
+// followsLogDirsMarker is a file in the default directory of a node that has run as its log.dirs says. A later
+// difference between the two is then a new edit, which can be rejected without stopping an upgrade.
+const followsLogDirsMarker = "barnabas-follows-log-dirs"
+
+// overrides reports whether the node must stay in d although log.dirs is set.
+func (d defaultDir) overrides(cfg *config.Broker) (bool, error) {
+	contents, err := datadir.Inspect(vfs.OS{}, string(d))
+	others := slices.DeleteFunc(slices.Clone(cfg.LogDirs), d.is)
+	isListed, holdsNode := len(others) < len(cfg.LogDirs), contents.Used || contents.HasMetadata && !d.is(cfg.Disks.Metadata)
+	switch {
+	case isListed && (len(others) == 0 || d.isMarked() || slices.ContainsFunc(others, isFormatted)):
+		return false, nil
+	case err != nil:
+		return false, logdirs.ExplainError(string(d), err)
+	case holdsNode && d.isMarked():
+		return false, fmt.Errorf("cannot use %s", d.explainConflict(cfg))
+	}
+	return holdsNode, nil
+}
+
+func (d defaultDir) explainConflict(cfg *config.Broker) string {
+	return fmt.Sprintf("log.dirs=%s, because this node has its data in %s: to keep it there, remove log.dirs; otherwise stop the node, "+
+		"and move everything out of %[2]s", strings.Join(cfg.LogDirs, ","), d)
+}
+
+// is also recognizes d behind a symbolic link or a bind mount.
+func (d defaultDir) is(dir string) bool {
+	own, ownErr := os.Stat(string(d))
+	other, otherErr := os.Stat(dir)
+	return ownErr == nil && otherErr == nil && os.SameFile(own, other)
+}
+
+func (d defaultDir) isMarked() bool {
+	_, err := os.Stat(filepath.Join(string(d), followsLogDirsMarker))
+	return err == nil
+}
+
+// mark writes followsLogDirsMarker if the node runs in d.
+func (d defaultDir) mark(cfg *config.Broker, log *slog.Logger) {
+	if !slices.ContainsFunc(cfg.LogDirs, d.is) || d.isMarked() {
+		return
+	}
+	if err := vfs.WriteFile(vfs.OS{}, filepath.Join(string(d), followsLogDirsMarker), nil); err != nil {
+		log.Warn("cannot write "+followsLogDirsMarker, "dir", string(d), "err", err)
+	}
+}
+
+func isFormatted(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, datadir.MetaFile))
+	return err == nil
+}
+
+// rejectPrivateTmp fails for a directory that systemd deletes when the service stops. Kafka's sample files name one.
+func rejectPrivateTmp(dirs []string) error {
+	mounts, _ := os.ReadFile("/proc/self/mountinfo") // Only Linux has this file.
+	for _, dir := range dirs {
+		var source, point string // Of the innermost mount that contains dir.
+		for line := range strings.Lines(string(mounts)) {
+			if f := strings.Fields(line); len(f) > 4 && len(f[4]) >= len(point) && strings.HasPrefix(filepath.Clean(dir)+"/", f[4]+"/") {
+				source, point = f[3], f[4]
+			}
+		}
+		if strings.Contains(source, "/systemd-private-") {
+			return fmt.Errorf("data directory %s is in the service's private %s, which systemd deletes at each stop: move the data, and change log.dirs", dir, point)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package servecmd
+
+func rootWarnings([]string) []string { return nil }
