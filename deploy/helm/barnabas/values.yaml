@@ -13,6 +13,13 @@ image:
 # A new release keeps deleted topics for a day, unless you set deleted.topic.retention.ms.
 config: {}
 
+# Whether a Job checks the settings before an upgrade.
+checkSettings: true
+
+# How long a rolling update pauses after each node. A new pod has a new address, so if your DNS caches the names of pods,
+# set this a little above the cache's time, such as 35 for 30 seconds.
+minReadySeconds: 0
+
 # More environment variables for the brokers. A setting can refer to one as ${env:NAME}.
 extraEnv: []
 

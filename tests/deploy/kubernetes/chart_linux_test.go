@@ -57,6 +57,7 @@ func testLifecycle(t *testing.T, r *release) {
 	load := ledger.Open(t, 3, r.bootstrapAddress())
 	load.GoesOn("after the installation")
 
+	r.expectRejectedUpgrade(t, installed+"config: {log.retention.hours: abc}", "barnabas-check")
 	r.setBeforeReady(r.namespace, func(p *pod) { checkReplicasInSync(t, p) })
 	defer r.setBeforeReady(r.namespace, nil)
 	r.upgrade(t, upgraded)

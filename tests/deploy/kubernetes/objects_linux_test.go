@@ -48,7 +48,13 @@ type volume struct {
 	Name                  string
 	PersistentVolumeClaim *struct{ ClaimName string }
 	ConfigMap, Secret     *fileSource
-	Projected             *struct {
+	DownwardAPI           *struct {
+		Items []struct {
+			Path     string
+			FieldRef struct{ FieldPath string }
+		}
+	}
+	Projected *struct {
 		DefaultMode uint32
 		Sources     []struct{ Secret fileSource }
 	}

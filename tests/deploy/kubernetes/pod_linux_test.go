@@ -98,6 +98,11 @@ func (p *pod) writeVolumeFiles() error {
 			return p.writeEntries("configmaps", *v.ConfigMap, path)
 		case v.Secret != nil:
 			return p.writeEntries("secrets", *v.Secret, path)
+		case v.DownwardAPI != nil:
+			for _, item := range v.DownwardAPI.Items {
+				key := strings.Trim(strings.TrimPrefix(item.FieldRef.FieldPath, "metadata.annotations"), "[']")
+				err = errors.Join(err, p.writeFile(filepath.Join(path, item.Path), []byte(p.Metadata.Annotations[key]), 0o644))
+			}
 		case v.Projected != nil:
 			for _, source := range v.Projected.Sources {
 				source.Secret.DefaultMode = v.Projected.DefaultMode

@@ -143,3 +143,17 @@ func TestOnlyNewReleasesKeepDeletedTopics(t *testing.T) {
 	f(false, "", "--is-upgrade")
 	f(false, "config: {deleted.topic.retention.ms: 0}")
 }
+
+func TestUpgradeOptions(t *testing.T) {
+	f := func(values, text string, want bool) {
+		t.Helper()
+		if out, err := helm(t, values, "template", "barnabas", chart, "--is-upgrade"); err != nil || strings.Contains(out, text) != want {
+			t.Errorf("%q: %v\n%s", values, err, out)
+		}
+	}
+	f("", "--check", true)
+	f("checkSettings: false", "--check", false)
+	f("image: {tag: 0.7.0}", "--check", false)
+	f(secured, "--check", false) // The certificate does not exist yet.
+	f("minReadySeconds: 35", "minReadySeconds: 35", true)
+}

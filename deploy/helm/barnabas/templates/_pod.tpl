@@ -57,8 +57,10 @@ terminationMessagePolicy: FallbackToLogsOnError
 metadata:
   labels: {{- merge (include "barnabas.brokerSelector" . | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
   annotations:
-    {{- /* Brokers read the ConfigMap only when they start, so a change to it has to change the pod. */}}
-    checksum/settings: {{ print (include "barnabas.settings" .) .Values.external.firstNodePort | sha256sum }}
+    {{- /* Brokers read their port from the ConfigMap only when they start, so a change to it has to change the pod. */}}
+    barnabas/first-node-port: {{ quote .Values.external.firstNodePort }}
+    {{- /* The settings are part of the pod, so that a pod that an upgrade has not reached restarts with its old ones. */}}
+    barnabas/settings: {{ include "barnabas.settings" . | trim | quote }}
     {{- with .Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   {{- include "barnabas.podDefaults" . | nindent 2 }}
@@ -79,7 +81,7 @@ spec:
       {{- include "barnabas.containerDefaults" . | nindent 6 }}
       args:
         - serve
-        - --config=/etc/barnabas/config/server.yaml
+        - --config=/etc/barnabas/settings/server.yaml
         - --node-id=$(POD_INDEX)
         - --option=advertised.listeners=CLIENTS://{{ $host }}:9092,NODES://{{ $host }}:9093
           {{- if .Values.external.type }},EXTERNAL://{{ include "barnabas.externalAddress" . }}{{ end }}
@@ -93,7 +95,7 @@ spec:
         {{- /* The PodTopologyLabels admission plugin copies this label from the machine. Without it the variable is empty, which means no rack. */}}
         - name: BARNABAS_BROKER_RACK
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-        {{- /* Only a new release starts to keep deleted topics. This is not in the ConfigMap, where an older image would reject it. */}}
+        {{- /* Only a new release starts to keep deleted topics. This is not among the settings, where an older image would reject it. */}}
         {{- $keepDeleted := "BARNABAS_DELETED_TOPIC_RETENTION_MS" }}
         {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "barnabas.name" .) | dig "spec" dict | toJson }}
         {{- $isChosen := or (hasKey (.Values.config | default dict) "deleted.topic.retention.ms") (contains $keepDeleted (toJson .Values.extraEnv)) }}
@@ -133,8 +135,12 @@ spec:
       resources: {{- toYaml .Values.resources | nindent 8 }}
       volumeMounts:
         - {name: data, mountPath: /data}
+        - {name: settings, mountPath: /etc/barnabas/settings, readOnly: true}
         {{- include "barnabas.configMounts" . | nindent 8 }}
   volumes:
+    - name: settings
+      downwardAPI:
+        items: [{path: server.yaml, fieldRef: {fieldPath: "metadata.annotations['barnabas/settings']"}}]
     - name: config
       configMap: {name: {{ include "barnabas.name" . }}}
     {{- with include "barnabas.tlsSecret" . }}

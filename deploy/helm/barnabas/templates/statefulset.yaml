@@ -12,6 +12,7 @@ spec:
   serviceName: {{ include "barnabas.name" . }}-nodes
   {{- /* No node is ready before a quorum exists, so all pods must be created at once. Updates still go one pod at a time. */}}
   podManagementPolicy: Parallel
+  minReadySeconds: {{ int .Values.minReadySeconds }}
   updateStrategy: {type: RollingUpdate}
   selector:
     matchLabels: {{- include "barnabas.brokerSelector" . | nindent 6 }}
