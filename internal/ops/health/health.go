@@ -380,7 +380,7 @@ func (h *Cluster) readQuorum(ctx context.Context, b cluster.Broker) error {
 	for _, v := range p.CurrentVoters {
 		h.Node(v.ReplicaID).Votes = true
 	}
-	for _, v := range slices.Concat(p.CurrentVoters, p.Observers) {
+	for _, v := range slices.Concat(p.Observers, p.CurrentVoters) { // A voter's previous disk may still be listed as an observer.
 		if v.LogEndOffset >= 0 {
 			h.Node(v.ReplicaID).Lag = new(max(0, end-v.LogEndOffset))
 		}

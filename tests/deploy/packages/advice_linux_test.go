@@ -90,7 +90,7 @@ func TestAdvisedElectionRevivesOnlyReplicas(t *testing.T) {
 	awaitExit(t, "cluster health"+brokers, 1, "To end the wait of letters-")
 	awaitExit(t, "doctor"+brokers, 1, "accept the loss of their records: barnabas partition elect --unclean")
 	awaitExit(t, "partition elect --unclean --yes"+brokers, 0, "")
-	awaitExit(t, "cluster health"+brokers, 0, "in sync")
+	awaitExit(t, "cluster health --json"+brokers, 0, `"address":"`+n.Addr+`","fenced":false,"votes":true,"lag":0,`) // The lag is that of the new disk.
 	useAllPartitions()
 }
 
