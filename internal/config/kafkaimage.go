@@ -151,6 +151,9 @@ func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Source
 	if static["broker.id"]+static["node.id"] == "" {
 		k.setup.AddressWithoutID = static["advertised.listeners"]
 	}
+	if key := "listener.security.protocol.map"; static[key] == "" && strings.Contains(static["listeners"], "PLAINTEXT_HOST://") {
+		static[key] = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT" // Users of confluent-local rely on its default.
+	}
 	if static["listeners"] != "" || s.Listen != "" {
 		return
 	}

@@ -85,7 +85,9 @@ func (r *release) buildCompatibleImage(t target, program file) error {
 
 // addEntryPoints adds the scripts and their configuration. Start scripts edit some of them, under any user id.
 func addEntryPoints(files tree, source fs.FS) error {
-	for _, dir := range []string{"etc/confluent/docker", "etc/kafka", "etc/kafka/secrets", "home/appuser", "kafka", "opt/kafka/config"} {
+	for _, dir := range []string{
+		"etc/confluent/docker", "etc/kafka", "etc/kafka/secrets", "home/appuser", "kafka", "opt/kafka", "opt/kafka/config", "var/log/kafka",
+	} {
 		files.addDir(dir, 0o777, kafkaUser)
 	}
 	return fs.WalkDir(source, ".", func(name string, d fs.DirEntry, err error) error {

@@ -214,3 +214,13 @@ func BenchmarkStart(b *testing.B) {
 	b.ReportMetric(theirs.Seconds()/float64(b.N), "kafka-s")
 	b.ReportMetric(theirs.Seconds()/own.Seconds(), "ratio")
 }
+
+func TestDefaultsOfTheOriginalImages(t *testing.T) {
+	t.Parallel()
+	c := newProject(t).create(compatible, "kafka", service{Environment: map[string]string{
+		"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:29092,PLAINTEXT_HOST://localhost:9092",
+		"KAFKA_LOG_DIRS":             "/opt/kafka/data,/var/log/kafka",
+	}}).start().ready()
+	c.sh("ls /opt/kafka/data/meta.properties /var/log/kafka/meta.properties")
+	wantText(t, c.log(), "BARNABAS_HTTP_LISTEN")
+}

@@ -93,6 +93,10 @@ func TestTestcontainers(t *testing.T) {
 			}
 			c.stop(syscall.SIGKILL)
 			wantText(t, c.start().ready().sh("kafka-topics --list --bootstrap-server localhost:"+brokerPort), "letters")
+			if name == "Go" {
+				c.stop(syscall.SIGTERM)
+				wantText(t, c.log(), "msg=stopping")
+			}
 		})
 	}
 }
