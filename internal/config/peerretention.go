@@ -3,13 +3,18 @@ package config
 import (
 	"cmp"
 	"strconv"
+	"time"
 )
 
-const diskPercentKey = "log.retention.disk.percent"
+// Brokers also compare these settings, which no topic can override.
+const (
+	diskPercentKey      = "log.retention.disk.percent"
+	offsetsRetentionKey = "offsets.retention.minutes"
+)
 
 // peerRetentionKeys lists the topic settings whose defaults brokers compare with each other.
 func peerRetentionKeys() []string {
-	return []string{"cleanup.policy", "retention.bytes", "retention.ms", "retention.topic.bytes"}
+	return []string{"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms", "retention.topic.bytes"}
 }
 
 // StaticRetention returns, by broker setting, the retention that this node's file, environment and flags ask for.
@@ -20,7 +25,9 @@ func (b *Broker) StaticRetention() map[string]string {
 		v, _ := local.topicDefault(&key)
 		values[key.Synonyms[0].Name] = v.String()
 	}
-	values[diskPercentKey] = strconv.FormatInt(local.int(diskPercentKey), 10)
+	for _, name := range []string{diskPercentKey, offsetsRetentionKey} {
+		values[name] = strconv.FormatInt(local.int(name), 10)
+	}
 	return values
 }
 
@@ -54,21 +61,31 @@ func (b *Broker) RetentionBackedBy(peers []PeerSettings) map[string]string {
 	return relaxed
 }
 
-// loneDiskPercent backs a disk limit that no peer has. The limit then still keeps its disk from filling.
-const loneDiskPercent = 90
+// unreachablePercent is a usage that no disk reaches, even with the space that the cleaner asks for.
+const unreachablePercent = 1000
 
 // DiskPercentBackedBy returns the lowest log.retention.disk.percent among the peers, below which a broker must not delete
 // records for space. It is 0 without peers.
-func DiskPercentBackedBy(peers []PeerSettings) (lowest int64) {
+func DiskPercentBackedBy(peers []PeerSettings) int64 {
 	if len(peers) == 0 {
 		return 0
 	}
+	return cmp.Or(lowestLimit(peers, diskPercentKey), unreachablePercent)
+}
+
+// OffsetsRetentionBackedBy returns the shortest offsets.retention.minutes among the peers. It is 0 without peers.
+func OffsetsRetentionBackedBy(peers []PeerSettings) time.Duration {
+	return Millis(lowestLimit(peers, offsetsRetentionKey) * time.Minute.Milliseconds())
+}
+
+// lowestLimit returns the lowest positive value of a setting, or 0.
+func lowestLimit(peers []PeerSettings, name string) (lowest int64) {
 	peer := new(Broker)
 	for _, p := range peers {
 		peer.static, peer.clusterDefaults, peer.dynamic = p.Static, p.ClusterDefaults, p.Dynamic
-		if v, _ := peer.value(diskPercentKey); v.int > 0 && (lowest == 0 || v.int < lowest) {
+		if v, _ := peer.value(name); v.int > 0 && (lowest == 0 || v.int < lowest) {
 			lowest = v.int
 		}
 	}
-	return cmp.Or(lowest, loneDiskPercent)
+	return lowest
 }

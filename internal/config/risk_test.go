@@ -45,6 +45,8 @@ func TestRetentionNeedsOnePeer(t *testing.T) {
 	f("retention.ms:3600000", "log.retention.ms=168", "", "log.retention.hours=1", "log.retention.ms=-1")
 	f("retention.ms:-1", "", "log.retention.hours=-1")
 	f("retention.bytes:-1 retention.topic.bytes:-1", "log.retention.bytes=0 log.retention.topic.bytes=50", "")
+	f("delete.retention.ms:86400000", "log.cleaner.delete.retention.ms=24", "")
+	f("min.compaction.lag.ms:5000", "", "log.cleaner.min.compaction.lag.ms=5000")
 	f("cleanup.policy:", "", "log.cleanup.policy=compact")
 	f("cleanup.policy:delete", "log.cleanup.policy=compact,delete", "")
 }

@@ -107,7 +107,7 @@ func New(o Options) *Host {
 func (h *Host) newGroupMachine(shard int32, share *coordinator.Share) coordinator.Machine {
 	image := h.opts.Image()
 	return group.New(group.Options{
-		Shard: shard, Settings: h.opts.ConfigFor(image).Coordinators.Groups, Image: image, Rand: newRand(), MaxBatch: maxBatchBytes, Memory: share,
+		Shard: shard, Settings: controller.BackedGroups(image, h.opts.Self, h.opts.ConfigFor(image)), Image: image, Rand: newRand(), MaxBatch: maxBatchBytes, Memory: share,
 		Observe: h.observeGroup,
 	})
 }
@@ -174,9 +174,9 @@ func (h *Host) Publish(d *metadata.Delta, i *metadata.Image) {
 	h.assignShards(h.Transactions, controller.TransactionsTopic, i)
 	h.assignShards(h.Shares, controller.ShareStateTopic, i)
 	h.Shares.Broadcast(share.MetadataUpdate{Image: i, Removed: d == nil || d.Removed})
-	settings := h.opts.ConfigFor(i).Coordinators
-	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: &settings.Groups})
-	h.Transactions.Broadcast(txn.ConfigUpdate{Settings: settings.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
+	settings := h.opts.ConfigFor(i)
+	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: new(controller.BackedGroups(i, h.opts.Self, settings))})
+	h.Transactions.Broadcast(txn.ConfigUpdate{Settings: settings.Coordinators.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
 }
 
 func (h *Host) assignShards(r *coordinator.Runtime, name string, i *metadata.Image) {

@@ -34,6 +34,13 @@ func BackedDiskPercent(image *metadata.Image, self model.NodeID) int64 {
 	return config.DiskPercentBackedBy(peerSettings(image, self))
 }
 
+// BackedGroups returns a broker's group settings, with an offsets retention that is not shorter than that of all other brokers.
+func BackedGroups(image *metadata.Image, self model.NodeID, effective *config.Broker) config.Groups {
+	groups := effective.Coordinators.Groups
+	groups.OffsetsRetention = max(groups.OffsetsRetention, config.OffsetsRetentionBackedBy(peerSettings(image, self)))
+	return groups
+}
+
 func peerSettings(image *metadata.Image, self model.NodeID) (peers []config.PeerSettings) {
 	for _, b := range image.Brokers() {
 		p := config.PeerSettings{Static: map[string]string{}}

@@ -109,11 +109,11 @@ func TestStateTopicGuards(t *testing.T) {
 }
 
 func TestDiskLimitOfOneBrokerDeletesNothing(t *testing.T) {
-	for others, backed := range map[string]int64{"70": 70, "-1": 90} {
+	for others, backed := range map[string]int64{"70": 70, "-1": 100} {
 		withRacks(t, "- - -", []string{"cluster.balancer=off", dynconfig.DiskPercentKey + "=" + others}, func(o *operator) {
 			o.writeOn(0, 20, 3, 1, 2)
 			o.set(dynconfig.OfBroker(3), dynconfig.DiskPercentKey, "7")
-			for _, percent := range []int64{backed - 5, backed + 5} {
+			for _, percent := range []int64{backed - 5, min(backed+5, 98)} {
 				usage, err := o.nodes[2].disk.DiskUsage("/data")
 				must(o.t, err)
 				o.nodes[2].disk.SetCapacity(usage.Used * 100 / percent)
@@ -208,4 +208,31 @@ func TestLockoutRecovery(t *testing.T) {
 		c.restartWith(t, "lockout.recovery.enable=false", "super.users=")
 		c.expectSettingWarnings(t)
 	}, open...)
+}
+
+func TestOffsetsRetentionOfOneBrokerExpiresNothing(t *testing.T) {
+	for mistyped, wantsOffsets := range map[int]bool{1: true, 2: false} {
+		withNodes(t, []string{"offsets.retention.check.interval.ms=1000"}, func(c *Cluster, w *writer) {
+			for _, n := range c.nodes[:mistyped] {
+				must(t, n.stop())
+				n.options = append(slices.Clone(n.options), "offsets.retention.minutes=1")
+				n.start(1)
+				must(t, n.await(), c.Settle())
+			}
+			must(t, c.administer(func(ctx context.Context, a *admin.Client) error {
+				for group := range 9 {
+					must(t, a.Commit(ctx, fmt.Sprint(group), map[model.Partition]model.Offset{{Topic: w.topic}: 0}))
+				}
+				return nil
+			}))
+			time.Sleep(70 * time.Second)
+			must(t, c.administer(func(ctx context.Context, a *admin.Client) error {
+				groups, err := a.Groups(ctx)
+				if (len(groups) == 9) != wantsOffsets {
+					t.Errorf("with the setting on %d brokers, %d of 9 groups remain", mistyped, len(groups))
+				}
+				return err
+			}))
+		})
+	}
 }

@@ -96,6 +96,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	p.expectFiring(func() {
 		c.faulty.broken.Store(true)
 		c.faulty.hanging.Store(false)
+		c.Run("config set broker 1 log.retention.disk.percent=95") // A limit that only one broker has deletes nothing.
 		c.Run("config set broker 2 log.retention.disk.percent=80")
 		c.fillDisk(faults, 2, 2)
 		c.write(faults, "only-on-2", 1)
