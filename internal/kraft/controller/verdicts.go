@@ -53,7 +53,7 @@ type condition struct {
 	isGone, isBack bool
 	// cutFrom is [nodehealth.Judge.CutFrom].
 	cutFrom []model.NodeID
-	// farBehind are the followers of a demoted broker that are [nodehealth.FarBehind], although they have had the time for a handover.
+	// farBehind are the followers that are [nodehealth.FarBehind], once the broker would be replaced without a handover.
 	farBehind []model.NodeID
 }
 
@@ -89,7 +89,8 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 			v := newPartitionUpdate(image, of, t, int32(i))
 			v.listDemoted(conditions)
 			v.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(n model.NodeID) bool {
-				return conditions[n].isImpaired && l.rules.hasHealthierISRMember(image, p, n)
+				isKept := n == p.Leader && nodehealth.KeepsLeader(p, conditions[n].farBehind) && l.rules.storage(n).Stalled
+				return conditions[n].isImpaired && !isKept && l.rules.hasHealthierISRMember(image, p, n)
 			})
 			v.handedOver = conditions[p.Leader].isOverdue && slices.Contains(v.Demoted, p.Leader)
 			records = append(records, v.build()...)
@@ -135,7 +136,8 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 		if c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit
 		}
-		if c.isDemoted && l.rules.Lags != nil && (c.isOverdue || now.Sub(time.UnixMilli(b.Demotion.SinceMillis)) >= limit) {
+		hadItsTime := c.isDemoted && (c.isOverdue || now.Sub(time.UnixMilli(b.Demotion.SinceMillis)) >= limit)
+		if l.rules.Lags != nil && (hadItsTime || c.isImpaired) {
 			c.farBehind = nodehealth.FarBehind(l.rules.Lags(b.ID))
 		}
 		all[b.ID] = c

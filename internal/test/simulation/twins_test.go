@@ -60,8 +60,14 @@ func (s twinSchedule) isAlwaysWorse(with, without []twinOutcome) bool {
 
 // compare returns what is worse with node health than the trade-offs allow.
 func (s twinSchedule) compare(with, without twinOutcome) (worse []string) {
+	savesRecords := len(s.faults) > 1 && with.producers[acksOneProducer].lost < without.producers[acksOneProducer].lost
 	for kind := range producerKinds {
 		a, b, allowed := with.producers[kind], without.producers[kind], s.tradeOffs(kind)
+		for _, f := range s.faults {
+			if savesRecords && f.kind == twinHungDisk { // The leader stays, because only it has those records.
+				allowed.pause += f.length()
+			}
+		}
 		if a.lost > b.lost+allowed.lost {
 			worse = append(worse, fmt.Sprintf("%v loses %d records against %d", kind, a.lost, b.lost))
 		}
@@ -94,6 +100,12 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		}
 		if f.kind == twinHungDisk && (f.length()-6*time.Second).Abs() < 1500*time.Millisecond {
 			a.pause += time.Second // Only the run with node health may notice a stall, which ends at the monitor's second tick.
+		}
+		if kind == acksOneProducer && len(s.faults) > 1 {
+			a.doubled += int(f.length() / (10 * time.Second)) // A held batch is sent again after each request timeout.
+		}
+		if f.kind == twinOneLink && i > 0 && s.faults[0].node == 0 && f.node != 0 && f.peer != 0 {
+			a.pause += min(f.length(), 9*time.Second) // Node 1 was the controller. This link may lead to its successor.
 		}
 		if f.cutsLinks() && s.replicas == 1 { // The only replica is fenced after its lease instead of its session.
 			a.pause += min(f.length(), 7*time.Second)
