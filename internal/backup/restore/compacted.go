@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -25,7 +25,7 @@ func (p *Plan) readCompacted(ctx context.Context) error {
 		}
 		// A topic that is no longer compacted may have an outdated backup. If the policy is unknown, a backup decides.
 		isCompacted := strings.Contains(policy, "compact")
-		if !isCompacted && policy != "" || !t.storageID.IsZero() || controller.IsInternalTopic(name) || t.name == controller.SchemasTopic {
+		if !isCompacted && policy != "" || !t.storageID.IsZero() || metadata.IsInternalTopic(name) || t.name == metadata.SchemasTopic {
 			continue
 		}
 		backups, err := p.newestLogs(ctx, t)

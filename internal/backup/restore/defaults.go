@@ -11,7 +11,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
@@ -101,7 +100,7 @@ func (p *Plan) suspendUnknownRetention() {
 	var names []string
 	for name, t := range p.topics {
 		if _, isSet := t.settings["retention.ms"]; !isSet && t.hasRecords() && t.settings["cleanup.policy"] != "compact" &&
-			!controller.IsInternalTopic(name) {
+			!metadata.IsInternalTopic(name) {
 			t.set("retention.ms", "-1")
 			names = append(names, t.name)
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -81,7 +81,7 @@ type LoweredOffset struct {
 func (p *Plan) reportTopics() {
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {
 		t := p.topics[name]
-		if t.kept != nil || controller.IsInternalTopic(name) || name == controller.SchemasTopic && t.storageID.IsZero() {
+		if t.kept != nil || metadata.IsInternalTopic(name) || name == metadata.SchemasTopic && t.storageID.IsZero() {
 			continue
 		}
 		r := TopicReport{Name: name, Tiered: !t.storageID.IsZero(), Compacted: t.compacted, PreviousReplicas: t.replicas}

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -29,7 +29,7 @@ type stateRestore struct {
 }
 
 func (p *Plan) readStateTopics(ctx context.Context) (err error) {
-	for _, name := range []string{controller.SchemasTopic, controller.OffsetsTopic, controller.ShareStateTopic} {
+	for _, name := range []string{metadata.SchemasTopic, metadata.OffsetsTopic, metadata.ShareStateTopic} {
 		t := p.old.Topic(name)
 		if t == nil || !p.old.StorageID(t.ID).IsZero() {
 			continue
@@ -68,13 +68,13 @@ func (p *Plan) convertStateTopics() error {
 			s.byUploadID[part.topicID] = t
 		}
 	}
-	if err := s.convertTopic(controller.SchemasTopic, func(r []backup.Record) ([]backup.Record, error) { return r, nil }); err != nil {
+	if err := s.convertTopic(metadata.SchemasTopic, func(r []backup.Record) ([]backup.Record, error) { return r, nil }); err != nil {
 		return err
 	}
-	if err := s.convertTopic(controller.OffsetsTopic, s.lowerOffsets); err != nil {
+	if err := s.convertTopic(metadata.OffsetsTopic, s.lowerOffsets); err != nil {
 		return err
 	}
-	if err := s.convertTopic(controller.ShareStateTopic, s.lowerShareState); err != nil {
+	if err := s.convertTopic(metadata.ShareStateTopic, s.lowerShareState); err != nil {
 		return err
 	}
 	p.Report.Groups, p.Report.ShareGroups = len(s.consumerGroups), len(s.shareGroups)
@@ -97,7 +97,7 @@ func (s *stateRestore) convertTopic(name string, convert func([]backup.Record) (
 		if err := s.authenticate(b.Backup); err != nil {
 			return err
 		}
-		if b.ClusterID != s.owner.ClusterID && name != controller.SchemasTopic && len(b.Records) > 0 {
+		if b.ClusterID != s.owner.ClusterID && name != metadata.SchemasTopic && len(b.Records) > 0 {
 			outdated = append(outdated, id.String())
 		}
 		if s.logs[id], err = convert(b.Records); err != nil {
@@ -203,7 +203,7 @@ func (s *stateRestore) lowerShareState(records []backup.Record) (out []backup.Re
 // addShareGroups writes the group coordinator's records of the share groups. They are derived from the share state, because
 // the two topics are backed up at different times. If they disagreed, a group would reset a partition or never get it.
 func (s *stateRestore) addShareGroups() error {
-	offsets := s.topics[controller.OffsetsTopic]
+	offsets := s.topics[metadata.OffsetsTopic]
 	if offsets == nil || len(offsets.partitions) == 0 {
 		return nil
 	}

@@ -83,7 +83,7 @@ func (p *Plan) readTopics(ctx context.Context) error {
 		return err
 	}
 	for _, t := range topics {
-		if t.name != controller.TransactionsTopic { // No transaction survives, and the first producer creates the topic again.
+		if t.name != metadata.TransactionsTopic { // No transaction survives, and the first producer creates the topic again.
 			t.setRecords(stored[t.storageID])
 			p.topics[t.key()] = t
 		}
@@ -127,7 +127,7 @@ func (p *Plan) addNewerTopic(storageID model.UUID, stored []partition) {
 	case newest.topic == "":
 		return // There are no records.
 	case err != nil || newest.uploadedAt < p.Report.MetadataTime.UnixMilli() || t != nil && t.hasRecords() ||
-		sameID != nil && sameID.Name != newest.topic || controller.IsInternalTopic(newest.topic):
+		sameID != nil && sameID.Name != newest.topic || metadata.IsInternalTopic(newest.topic):
 		p.warn("left out the records of topic %s below %s, which the metadata backup does not name; 'barnabas log dump' reads them",
 			newest.topic, remote.TopicPrefix(storageID))
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -26,10 +26,10 @@ type content interface {
 }
 
 func newContent(topic string) content {
-	if topic == controller.ShareStateTopic {
+	if topic == metadata.ShareStateTopic {
 		return shareContent{share.New(share.Options{})}
 	}
-	return &compacted{onlyOffsets: topic == controller.OffsetsTopic, latest: map[string]entry{}, pending: map[model.ProducerID][]entry{}}
+	return &compacted{onlyOffsets: topic == metadata.OffsetsTopic, latest: map[string]entry{}, pending: map[model.ProducerID][]entry{}}
 }
 
 // shareContent replays the share state topic, in which the latest record of a key is only a change.

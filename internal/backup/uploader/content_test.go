@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -19,7 +19,7 @@ func TestCommittedOffsetsAreThoseOfTheCoordinator(t *testing.T) {
 		"1 2": "[2]", "1 -": "[]", "1 t2": "[1]", "1 t2 abort": "[1]", "1 t2 commit": "[2]", "t1 abort t2 commit": "[2]", "1 t2 abort commit": "[1]",
 		"t1 2 commit": "[2]", "t1 - commit": "[]", "- t1 commit": "[1]", "l1": "[1]", "l1 -": "[]", "l1 2": "[2]",
 	} {
-		c, got := newContent(controller.OffsetsTopic), []int64{}
+		c, got := newContent(metadata.OffsetsTopic), []int64{}
 		for i, step := range strings.Fields(script) {
 			check(t, c.apply(batchOf(t, model.Offset(i), step)))
 			records, err := c.records()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -55,7 +54,7 @@ func isCompacted(image *metadata.Image, defaults *config.Broker, t *metadata.Top
 	settings := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 	policy, isSet := settings["cleanup.policy"]
 	return (strings.Contains(policy, "compact") || !isSet && defaults.Topic.Compact) && settings[config.DafkaProducers] == "" &&
-		!controller.IsInternalTopic(t.Name) && t.Name != controller.SchemasTopic && image.StorageID(t.ID).IsZero()
+		!metadata.IsInternalTopic(t.Name) && t.Name != metadata.SchemasTopic && image.StorageID(t.ID).IsZero()
 }
 
 func compactedTopics(image *metadata.Image, defaults *config.Broker) (topics []*metadata.Topic) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -43,7 +42,7 @@ func (u *uploader) uploadPartition(ctx context.Context, s *series, image *metada
 			return err
 		}
 	}
-	if id.Topic != controller.SchemasTopic && len(s.held.Records) > 0 {
+	if id.Topic != metadata.SchemasTopic && len(s.held.Records) > 0 {
 		if err := u.gate.check(ctx, s.held.read); err != nil {
 			return err
 		}

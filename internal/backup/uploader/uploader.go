@@ -19,7 +19,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -232,7 +231,7 @@ func (u *uploader) step(ctx context.Context) (failure error) {
 }
 
 func (u *uploader) eachLedPartition(image *metadata.Image, each func(*metadata.Topic, model.Partition)) {
-	for _, name := range []string{controller.SchemasTopic, controller.OffsetsTopic, controller.ShareStateTopic} {
+	for _, name := range []string{metadata.SchemasTopic, metadata.OffsetsTopic, metadata.ShareStateTopic} {
 		t := image.Topic(name)
 		if t == nil || !image.StorageID(t.ID).IsZero() { // A user may have created _schemas as an ordinary tiered topic.
 			continue

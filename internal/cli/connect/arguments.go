@@ -12,7 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
@@ -74,7 +74,7 @@ func (f *Flags) ExpandTopics(ctx context.Context, words []string) (names []strin
 		err = f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
 			all, err := lookup.AllTopics(ctx, a)
 			for _, t := range all {
-				if !t.Internal && t.Name != controller.SchemasTopic {
+				if !t.Internal && t.Name != metadata.SchemasTopic {
 					topics = append(topics, t.Name)
 				}
 			}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -112,12 +112,12 @@ func (c *call) matchingTopics(ctx context.Context, a *admin.Client) ([]cluster.T
 	}
 	pattern.Longest()
 	// The schema registry's topic is changed only if it is named, because deleting it deletes every schema.
-	sparesSchemas := (c.has("delete") || c.has("alter")) && !slices.Contains(strings.Split(text, "|"), controller.SchemasTopic)
+	sparesSchemas := (c.has("delete") || c.has("alter")) && !slices.Contains(strings.Split(text, "|"), metadata.SchemasTopic)
 	topics, err := a.Topics(ctx)
 	slices.SortFunc(topics, func(a, b cluster.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.DeleteFunc(topics, func(t cluster.Topic) bool {
 		return pattern.FindString(t.Name) != t.Name || t.Internal && c.has("exclude-internal") ||
-			sparesSchemas && t.Name == controller.SchemasTopic
+			sparesSchemas && t.Name == metadata.SchemasTopic
 	}), err
 }
 

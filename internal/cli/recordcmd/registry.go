@@ -12,7 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/record"
@@ -168,7 +168,7 @@ func (s *schemas) warnIfOutOfReach(w io.Writer, m *cluster.Map, e encoding) {
 		return
 	}
 	for _, t := range all.Topics {
-		if t.Name != nil && *t.Name == controller.SchemasTopic {
+		if t.Name != nil && *t.Name == metadata.SchemasTopic {
 			fmt.Fprintln(w, "barnabas: warning: cannot reach this cluster's schema registry, so lines are written without a schema; "+
 				"use --registry URL, or --registry none if the topic has no subject")
 		}

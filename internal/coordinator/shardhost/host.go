@@ -170,9 +170,9 @@ func (h *Host) leaderOf(p model.Partition) (model.NodeID, model.Epoch) {
 
 // Publish loads the shards that this node leads in the image, at their leader epochs, and unloads the others.
 func (h *Host) Publish(d *metadata.Delta, i *metadata.Image) {
-	h.assignShards(h.Groups, controller.OffsetsTopic, i)
-	h.assignShards(h.Transactions, controller.TransactionsTopic, i)
-	h.assignShards(h.Shares, controller.ShareStateTopic, i)
+	h.assignShards(h.Groups, metadata.OffsetsTopic, i)
+	h.assignShards(h.Transactions, metadata.TransactionsTopic, i)
+	h.assignShards(h.Shares, metadata.ShareStateTopic, i)
 	h.Shares.Broadcast(share.MetadataUpdate{Image: i, Removed: d == nil || d.Removed})
 	settings := h.opts.ConfigFor(i)
 	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: new(controller.BackedGroups(i, h.opts.Self, settings))})

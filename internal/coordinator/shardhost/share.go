@@ -3,7 +3,7 @@ package shardhost
 import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -38,7 +38,7 @@ func (h *Host) pruneShareState() {
 	h.mu.Unlock()
 	var moved []model.Partition
 	for shard, below := range wanted {
-		p := model.Partition{Topic: controller.ShareStateTopic, Index: shard}
+		p := model.Partition{Topic: metadata.ShareStateTopic, Index: shard}
 		replica, err := h.opts.Replicas.Partition(p)
 		if err == nil {
 			_, err = replica.DeleteRecords(below)

@@ -11,7 +11,6 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -106,8 +105,8 @@ func (c *Cluster) MoveLeadersOff(ctx context.Context, id int) error {
 
 // CoordinatorPartition returns the partition whose leader coordinates a group or a transactional id.
 func (c *Cluster) CoordinatorPartition(ctx context.Context, kind cluster.CoordinatorKind, key string) (p model.Partition, err error) {
-	if p.Topic = controller.OffsetsTopic; kind == cluster.OfTransaction {
-		p.Topic = controller.TransactionsTopic
+	if p.Topic = metadata.OffsetsTopic; kind == cluster.OfTransaction {
+		p.Topic = metadata.TransactionsTopic
 	}
 	m := c.connect()
 	defer m.Close()

@@ -109,7 +109,7 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 	if err := r.checkStateSettings(image, c.Resource.Name, after, altered); err != nil {
 		return nil, err
 	}
-	if c.Resource.Name == SchemasTopic && OwnsSchemas(image) { // The change may remove the settings that show the owner.
+	if c.Resource.Name == metadata.SchemasTopic && OwnsSchemas(image) { // The change may remove the settings that show the owner.
 		records = append(records, ClaimSchemas(image)...)
 	}
 	tiering, err := r.tieringRecords(image, c.Resource.Name, image.Topic(c.Resource.Name).ID, after)

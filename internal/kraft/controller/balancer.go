@@ -185,7 +185,7 @@ func (r Rules) markEvictable(image *metadata.Image, c *planner.Cluster) {
 	defaults, isEvictable := r.effective(image), map[string]bool{}
 	image.Topics("", func(t *metadata.Topic) bool {
 		settings, err := config.ResolveTopic(defaults, image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
-		isEvictable[t.Name] = err == nil && settings.Tiering.IsOn() && !settings.Tiering.CopyDisabled && !IsInternalTopic(t.Name)
+		isEvictable[t.Name] = err == nil && settings.Tiering.IsOn() && !settings.Tiering.CopyDisabled && !metadata.IsInternalTopic(t.Name)
 		return true
 	})
 	for i := range c.Partitions {

@@ -37,7 +37,7 @@ func TestChainsSetting(t *testing.T) {
 	}
 	l.apply(more)
 	check("hello", true)
-	if _, err := l.testCluster.rules.StateTopic(l.tracker.Image(), OffsetsTopic); err != nil {
+	if _, err := l.testCluster.rules.StateTopic(l.tracker.Image(), metadata.OffsetsTopic); err != nil {
 		t.Error(err)
 	}
 	_, created, err := l.testCluster.rules.CreateTopics(l.tracker.Image(), []TopicSpec{{Name: "xylophone", Partitions: 1, Replication: 1}})

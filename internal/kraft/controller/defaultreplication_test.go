@@ -12,12 +12,12 @@ import (
 
 // createWithDefaults creates a client's topic, a Dafka producer's and an internal one, and returns their errors by name.
 func (c *testCluster) createWithDefaults() map[string]error {
-	records, err := c.rules.StateTopic(c.tracker.Image(), OffsetsTopic)
+	records, err := c.rules.StateTopic(c.tracker.Image(), metadata.OffsetsTopic)
 	c.apply(records)
 	return map[string]error{
-		OffsetsTopic: err,
-		"t":          c.create(TopicSpec{Name: "t", Partitions: 3, Replication: -1})[0].Err,
-		"dafka":      c.addProducers(10, "dafka", "A"),
+		metadata.OffsetsTopic: err,
+		"t":                   c.create(TopicSpec{Name: "t", Partitions: 3, Replication: -1})[0].Err,
+		"dafka":               c.addProducers(10, "dafka", "A"),
 	}
 }
 
@@ -66,7 +66,7 @@ func TestDefaultsWaitForAFormingCluster(t *testing.T) {
 
 func TestStateTopicsDoNotGrowWhileTheBalancerIsPaused(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
-	c.create(TopicSpec{Name: OffsetsTopic, Partitions: 1, Replication: 1})
+	c.create(TopicSpec{Name: metadata.OffsetsTopic, Partitions: 1, Replication: 1})
 	for _, paused := range []string{"true", "false"} {
 		c.apply([]metadata.Record{{Message: metadata.ConfigRecord(allBrokers, "cluster.balancer.paused", &paused)}})
 		if records := c.rules.GrowStateTopics(c.tracker.Image()); (len(records) == 0) != (paused == "true") {

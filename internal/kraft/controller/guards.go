@@ -69,7 +69,7 @@ func rejectDamage(topic string, s metadata.StateTopic, rule string) error {
 // guarded reports whether state.topic.protection applies to a topic.
 func (r Rules) guarded(image *metadata.Image, topic string) (metadata.StateTopic, bool) {
 	s, ok := metadata.LookupStateTopic(topic)
-	return s, ok && (topic != SchemasTopic || OwnsSchemas(image)) && r.effective(image).StateTopicProtection
+	return s, ok && (topic != metadata.SchemasTopic || OwnsSchemas(image)) && r.effective(image).StateTopicProtection
 }
 
 // schemasMarkerKey is the config of markerResource that holds the id of the _schemas that the built-in registry uses.
@@ -78,19 +78,19 @@ const schemasMarkerKey = "barnabas.schemas.topic.id"
 // OwnsSchemas reports whether the built-in registry has created _schemas or written to it. Otherwise the topic belongs
 // to another registry or to a mirror.
 func OwnsSchemas(image *metadata.Image) bool {
-	t := image.Topic(SchemasTopic)
+	t := image.Topic(metadata.SchemasTopic)
 	if t == nil || image.MirrorState(t).IsReadOnly() {
 		return false
 	}
 	// Earlier releases wrote no marker, so the settings of stateTopic identify a topic that the registry has created.
-	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: SchemasTopic})
+	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: metadata.SchemasTopic})
 	return image.Config(markerResource)[schemasMarkerKey] == t.ID.String() ||
 		set["compression.type"] == "producer" && set["segment.bytes"] != "" && set["unclean.leader.election.enable"] == "false"
 }
 
 // ClaimSchemas returns the record that marks the existing _schemas as the built-in registry's, unless it is marked.
 func ClaimSchemas(image *metadata.Image) []metadata.Record {
-	t := image.Topic(SchemasTopic)
+	t := image.Topic(metadata.SchemasTopic)
 	if image.Config(markerResource)[schemasMarkerKey] == t.ID.String() || image.MirrorState(t).IsReadOnly() {
 		return nil
 	}

@@ -17,7 +17,7 @@ func TestStateTopicsRejectOnlyDamage(t *testing.T) {
 			t.Errorf("%s=%s for %s: %v, want %v", key, value, topic, err, want)
 		}
 	}
-	for _, name := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic, SchemasTopic} {
+	for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionsTopic, metadata.ShareStateTopic, metadata.SchemasTopic} {
 		records, err := c.rules.StateTopic(c.tracker.Image(), name)
 		if err != nil {
 			t.Fatal(err)
@@ -33,20 +33,20 @@ func TestStateTopicsRejectOnlyDamage(t *testing.T) {
 			t.Errorf("%s: deletion %v, more partitions %v, no settings %v", name, deleted, grown, replaced)
 		}
 	}
-	set(ShareStateTopic, "retention.ms", "1000", ErrPolicy)
-	set(OffsetsTopic, "retention.ms", "1000", nil) // It has no effect on a compacted topic.
+	set(metadata.ShareStateTopic, "retention.ms", "1000", ErrPolicy)
+	set(metadata.OffsetsTopic, "retention.ms", "1000", nil) // It has no effect on a compacted topic.
 
 	c = newCluster(t, 1)
-	expiring := topicSpec(OffsetsTopic)
+	expiring := topicSpec(metadata.OffsetsTopic)
 	expiring.Configs = []config.Override{{Name: "cleanup.policy", Value: new("delete")}}
 	if err := c.create(expiring)[0].Err; !errors.Is(err, ErrPolicy) {
 		t.Errorf("creation without compaction: %v", err)
 	}
-	if got := c.create(topicSpec(OffsetsTopic))[0]; got.Configs["cleanup.policy"] != "compact" {
+	if got := c.create(topicSpec(metadata.OffsetsTopic))[0]; got.Configs["cleanup.policy"] != "compact" {
 		t.Errorf("creation without settings: %+v", got)
 	}
-	c.apply([]metadata.Record{{Message: metadata.ConfigRecord(topicNamed(OffsetsTopic), "cleanup.policy", nil)}}) // An earlier release allowed this.
-	set(OffsetsTopic, "retention.ms", "1000", ErrPolicy)
-	set(OffsetsTopic, "leader.replication.throttled.replicas", "*", nil)
-	set(OffsetsTopic, "cleanup.policy", " compact", nil)
+	c.apply([]metadata.Record{{Message: metadata.ConfigRecord(topicNamed(metadata.OffsetsTopic), "cleanup.policy", nil)}}) // An earlier release allowed this.
+	set(metadata.OffsetsTopic, "retention.ms", "1000", ErrPolicy)
+	set(metadata.OffsetsTopic, "leader.replication.throttled.replicas", "*", nil)
+	set(metadata.OffsetsTopic, "cleanup.policy", " compact", nil)
 }

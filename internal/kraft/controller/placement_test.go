@@ -176,7 +176,7 @@ func TestPlacementOnFenced(t *testing.T) {
 // then gets min.insync.replicas=2.
 func TestCoordinatorTopicsGrowToThreeReplicas(t *testing.T) {
 	c := newCluster(t, 1)
-	records, err := c.rules.StateTopic(c.tracker.Image(), OffsetsTopic)
+	records, err := c.rules.StateTopic(c.tracker.Image(), metadata.OffsetsTopic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ func TestCoordinatorTopicsGrowToThreeReplicas(t *testing.T) {
 	steps := 0
 	for records := c.rules.GrowStateTopics(c.tracker.Image()); len(records) > 0; records = c.rules.GrowStateTopics(c.tracker.Image()) {
 		c.apply(records)
-		topic := c.tracker.Image().Topic(OffsetsTopic)
+		topic := c.tracker.Image().Topic(metadata.OffsetsTopic)
 		growing := 0
 		for i, p := range topic.Partitions {
 			if len(p.Adding) > 0 {
@@ -212,16 +212,16 @@ func TestCoordinatorTopicsGrowToThreeReplicas(t *testing.T) {
 	}
 	image := c.tracker.Image()
 	leaders := map[model.NodeID]int{}
-	for _, p := range image.Topic(OffsetsTopic).Partitions {
+	for _, p := range image.Topic(metadata.OffsetsTopic).Partitions {
 		if leaders[p.Replicas[0]]++; len(p.Replicas) != 3 || len(p.ISR) != 3 {
 			t.Fatalf("%+v", p)
 		}
 	}
-	if got := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: OffsetsTopic})[minISR]; got != config.StoredDefaultMinISR || len(leaders) != 3 {
+	if got := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: metadata.OffsetsTopic})[minISR]; got != config.StoredDefaultMinISR || len(leaders) != 3 {
 		t.Errorf("%s=%q, first replicas %v", minISR, got, leaders)
 	}
 	c.apply(c.rules.PreferLeaders(image))
-	for i, p := range c.tracker.Image().Topic(OffsetsTopic).Partitions {
+	for i, p := range c.tracker.Image().Topic(metadata.OffsetsTopic).Partitions {
 		if p.Leader != p.Replicas[0] {
 			t.Errorf("%d is led by %d of %v", i, p.Leader, p.Replicas)
 		}

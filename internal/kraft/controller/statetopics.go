@@ -10,17 +10,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The topics that coordinators keep their state in.
-const (
-	OffsetsTopic      = "__consumer_offsets"
-	TransactionsTopic = "__transaction_state"
-	ShareStateTopic   = "__share_group_state"
-)
-
-// SchemasTopic holds the schema registry. It is created and replicated like __consumer_offsets, but as in Confluent's
-// platform it is not an internal topic, so that it can be mirrored from another cluster.
-const SchemasTopic = "_schemas"
-
 // StateTopic returns the records that create a coordinator's internal topic on first use. If the cluster has too few
 // brokers for the configured replication factor, Barnabas lowers it. Kafka does not, which leaves a small cluster
 // without coordinators.
@@ -44,7 +33,7 @@ func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
 }
 
 func (r Rules) stateTopic(name string) TopicSpec {
-	if name == ShareStateTopic { // This topic is not compacted. The share coordinator deletes the records that it no longer needs.
+	if name == metadata.ShareStateTopic { // This topic is not compacted. The share coordinator deletes the records that it no longer needs.
 		of := r.Config.ShareCoordinator().Topic
 		return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: []config.Override{
 			{Name: "cleanup.policy", Value: new("delete")},
@@ -55,7 +44,7 @@ func (r Rules) stateTopic(name string) TopicSpec {
 		}}
 	}
 	of, compression := r.Config.Coordinators.Offsets, "producer"
-	if name == TransactionsTopic {
+	if name == metadata.TransactionsTopic {
 		of, compression = r.Config.Coordinators.Transactions, "uncompressed"
 	}
 	configs := []config.Override{
@@ -63,10 +52,10 @@ func (r Rules) stateTopic(name string) TopicSpec {
 		{Name: "compression.type", Value: &compression},
 		{Name: "segment.bytes", Value: new(strconv.FormatInt(of.SegmentBytes, 10))},
 	}
-	if name == SchemasTopic { // Disable unclean elections, which could give one ID to two schemas.
+	if name == metadata.SchemasTopic { // Disable unclean elections, which could give one ID to two schemas.
 		of.Partitions, configs = 1, append(configs, config.Override{Name: "unclean.leader.election.enable", Value: new("false")})
 	}
-	if name == TransactionsTopic {
+	if name == metadata.TransactionsTopic {
 		configs = append(configs,
 			config.Override{Name: "min.insync.replicas", Value: new(strconv.Itoa(of.MinISR))},
 			config.Override{Name: "unclean.leader.election.enable", Value: new("false")})
@@ -87,7 +76,7 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	}
 	placer := r.newPlacer(image, live)
 	var records []metadata.Record
-	for _, name := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic, SchemasTopic} {
+	for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionsTopic, metadata.ShareStateTopic, metadata.SchemasTopic} {
 		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication && !isKeptSmall(image, name) {
 			records = append(records, r.grow(image, t, placer)...)
 		}
@@ -100,9 +89,9 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 // replicas. As in Kafka, the broker's configuration decides, not the controller's.
 func keptSmallFeature(topic string) string {
 	switch topic {
-	case TransactionsTopic:
+	case metadata.TransactionsTopic:
 		return "barnabas.small.transactions.version"
-	case ShareStateTopic:
+	case metadata.ShareStateTopic:
 		return "barnabas.small.shares.version"
 	}
 	return "barnabas.small.offsets.version"
@@ -110,7 +99,7 @@ func keptSmallFeature(topic string) string {
 
 // keptSmallFeatures returns the features from keptSmallFeature that apply to a node's configuration.
 func keptSmallFeatures(b *config.Broker) (features []metadata.Feature) {
-	for _, topic := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic} {
+	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionsTopic, metadata.ShareStateTopic} {
 		if b.Cluster.Observer && (Rules{Config: b}).stateTopic(topic).Replication < minBrokersForReplication {
 			features = append(features, metadata.Feature{Name: keptSmallFeature(topic), Max: 1})
 		}
@@ -156,9 +145,4 @@ func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *planner.Pl
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(topic, minISR, &value)})
 	}
 	return records
-}
-
-// IsInternalTopic reports whether name is one of Kafka's internal topics, which only coordinators write.
-func IsInternalTopic(name string) bool {
-	return name == OffsetsTopic || name == TransactionsTopic || name == ShareStateTopic
 }

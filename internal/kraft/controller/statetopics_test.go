@@ -12,7 +12,7 @@ import (
 func TestStateTopicReplicationFollowsBrokerCount(t *testing.T) {
 	for brokers, want := range map[int]int{1: 1, 2: 1, 3: 3, 5: 3} {
 		c := newCluster(t, nodes(brokers)...)
-		for _, name := range []string{OffsetsTopic, TransactionsTopic} {
+		for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionsTopic} {
 			records, err := c.rules.StateTopic(c.tracker.Image(), name)
 			if err != nil {
 				t.Fatal(err)
@@ -65,6 +65,6 @@ func TestStateTopicSettings(t *testing.T) {
 			}
 		}
 	}
-	f(OffsetsTopic, 4, 2, map[string]string{"segment.bytes": "2000000"})
-	f(TransactionsTopic, 5, 4, map[string]string{"segment.bytes": "3000000", "min.insync.replicas": "3"})
+	f(metadata.OffsetsTopic, 4, 2, map[string]string{"segment.bytes": "2000000"})
+	f(metadata.TransactionsTopic, 5, 4, map[string]string{"segment.bytes": "3000000", "min.insync.replicas": "3"})
 }

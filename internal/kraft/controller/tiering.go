@@ -22,7 +22,7 @@ func (r Rules) tieringRecords(image *metadata.Image, name string, id model.Topic
 		return nil, nil
 	case !enable:
 		return []metadata.Record{metadata.RemoteTopic{Topic: id, StorageID: storageID, State: metadata.RemoteDeleted}.Record()}, nil
-	case IsInternalTopic(name):
+	case metadata.IsInternalTopic(name):
 		return nil, &config.InvalidError{Message: fmt.Sprintf("remote.storage.enable cannot be set on the internal topic %s.", name)}
 	}
 	for _, n := range image.Nodes() {

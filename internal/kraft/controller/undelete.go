@@ -26,7 +26,7 @@ func allKeepTopics(image *metadata.Image) bool {
 // return to an earlier state, and the source of a running mirror still has the records.
 func (r Rules) keepRecords(image *metadata.Image, t *metadata.Topic) ([]metadata.Record, error) {
 	retention := r.effective(image).DeletedTopicRetention
-	if retention <= 0 || IsInternalTopic(t.Name) || image.MirrorState(t).IsReadOnly() || !allKeepTopics(image) || r.hasKafkaVoter(image) {
+	if retention <= 0 || metadata.IsInternalTopic(t.Name) || image.MirrorState(t).IsReadOnly() || !allKeepTopics(image) || r.hasKafkaVoter(image) {
 		return nil, nil
 	}
 	now := r.Now()
@@ -94,7 +94,7 @@ func (r Rules) UndeleteTopic(image *metadata.Image, from model.TopicID, name str
 	switch {
 	case k == nil || !allKeepTopics(image):
 		return nil, id, NotKeptError(from)
-	case name != k.Name && (IsInternalTopic(name) || name == SchemasTopic):
+	case name != k.Name && (metadata.IsInternalTopic(name) || name == metadata.SchemasTopic):
 		return nil, id, reject(ErrInvalidRequest, "The topic name %s is reserved.", name)
 	}
 	if err := checkNewName(image, name); err != nil {

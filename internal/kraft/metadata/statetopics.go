@@ -1,5 +1,21 @@
 package metadata
 
+// The topics that coordinators keep their state in.
+const (
+	OffsetsTopic      = "__consumer_offsets"
+	TransactionsTopic = "__transaction_state"
+	ShareStateTopic   = "__share_group_state"
+)
+
+// SchemasTopic holds the schema registry. It is created and replicated like __consumer_offsets, but as in Confluent's
+// platform it is not an internal topic, so that it can be mirrored from another cluster.
+const SchemasTopic = "_schemas"
+
+// IsInternalTopic reports whether name is one of Kafka's internal topics, which only coordinators write.
+func IsInternalTopic(name string) bool {
+	return name == OffsetsTopic || name == TransactionsTopic || name == ShareStateTopic
+}
+
 // StateTopic describes a topic in which the cluster keeps its own state.
 type StateTopic struct {
 	Holds string // What is lost with the topic, such as "the offsets of all groups".
@@ -10,13 +26,13 @@ type StateTopic struct {
 // LookupStateTopic goes by the name alone. The controller knows whether _schemas belongs to the built-in registry.
 func LookupStateTopic(name string) (StateTopic, bool) {
 	switch name {
-	case "__consumer_offsets":
+	case OffsetsTopic:
 		return compacted("the offsets of all groups"), true
-	case "__transaction_state":
+	case TransactionsTopic:
 		return compacted("the state of all transactions"), true
-	case "_schemas":
+	case SchemasTopic:
 		return compacted("the schemas of the registry"), true
-	case "__share_group_state": // The share coordinator deletes the records that it no longer needs.
+	case ShareStateTopic: // The share coordinator deletes the records that it no longer needs.
 		return StateTopic{"the state of all share groups", map[string]string{"cleanup.policy": "delete", "retention.ms": "-1"}}, true
 	}
 	return StateTopic{}, false

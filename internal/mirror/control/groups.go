@@ -14,7 +14,6 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/mirror"
@@ -83,7 +82,7 @@ func (l groupListing) firstError() error {
 
 // checkCoordinators returns an error if the source's metadata shows that a listing lacks the groups of some coordinator.
 func checkCoordinators(source *sourceclient.Metadata) error {
-	if t := source.Topics[controller.OffsetsTopic]; t != nil {
+	if t := source.Topics[metadata.OffsetsTopic]; t != nil {
 		for _, p := range t.Partitions {
 			if p.Leader == model.NoNode {
 				return fmt.Errorf("%s-%d has no leader on the source, so its groups are missing", t.Name, p.Index)
@@ -177,16 +176,16 @@ func (s *Service) sendOffsets(ctx context.Context, groups []group.MirroredOffset
 }
 
 func (s *Service) byCoordinator(ctx context.Context, groups []group.MirroredOffsets) (map[model.NodeID][]group.MirroredOffsets, error) {
-	if len(groups) > 0 && s.Quorum.Image().Topic(controller.OffsetsTopic) == nil {
+	if len(groups) > 0 && s.Quorum.Image().Topic(metadata.OffsetsTopic) == nil {
 		create := func(image *metadata.Image) ([]metadata.Record, error) {
-			return s.Rules.StateTopic(image, controller.OffsetsTopic)
+			return s.Rules.StateTopic(image, metadata.OffsetsTopic)
 		}
 		if err := cmp.Or(s.Quorum.Propose(ctx, create), s.AwaitPropagation(ctx)); err != nil {
 			return nil, err
 		}
 		backoff.Sleep(ctx, retryPause) // Give the coordinators time to load the empty partitions of the new offsets topic.
 	}
-	topic, batches := s.Quorum.Image().Topic(controller.OffsetsTopic), map[model.NodeID][]group.MirroredOffsets{}
+	topic, batches := s.Quorum.Image().Topic(metadata.OffsetsTopic), map[model.NodeID][]group.MirroredOffsets{}
 	for _, g := range groups {
 		if topic == nil {
 			return nil, wire.CoordinatorNotAvailable

@@ -11,7 +11,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/mirror"
@@ -128,7 +127,7 @@ func topicDifferences(
 		}
 	}
 	image.Topics("", func(t *metadata.Topic) bool {
-		isOwn := controller.IsInternalTopic(t.Name) || t.Name == controller.SchemasTopic
+		isOwn := metadata.IsInternalTopic(t.Name) || t.Name == metadata.SchemasTopic
 		if !isOwn && mirrored[t.Name] == nil && source.Topics[t.Name] == nil && selected.whyLeftOut(t.Name) == "" {
 			add(t.Name, "the mirror did not create it", true)
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/mirror"
@@ -164,7 +163,7 @@ func timeoutOf(c *mirror.Command) time.Duration {
 
 // storeOffsets passes offsets to this node's group coordinator, and returns a code for each group.
 func (s *Service) storeOffsets(ctx context.Context, groups []group.MirroredOffsets) (codes []wire.ErrorCode) {
-	topic := s.Quorum.Image().Topic(controller.OffsetsTopic)
+	topic := s.Quorum.Image().Topic(metadata.OffsetsTopic)
 	if topic == nil {
 		return nil
 	}

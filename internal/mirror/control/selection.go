@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
@@ -41,7 +40,7 @@ func vendorPrefix(topic string) string {
 }
 
 func isInternal(t *sourceclient.Topic) bool {
-	return t.Internal || controller.IsInternalTopic(t.Name) || t.Name == "__remote_log_metadata"
+	return t.Internal || metadata.IsInternalTopic(t.Name) || t.Name == "__remote_log_metadata"
 }
 
 // selection decides which topics a mirror's patterns select.
@@ -59,7 +58,7 @@ func newSelection(def *metadata.Mirror) (selection, error) {
 // whyLeftOut returns why the mirror does not select a topic, or "" if it does.
 func (s selection) whyLeftOut(topic string) string {
 	switch prefix := vendorPrefix(topic); {
-	case !s.include.MatchString(topic) && topic != controller.SchemasTopic:
+	case !s.include.MatchString(topic) && topic != metadata.SchemasTopic:
 		return "it does not match --topics"
 	case s.exclude.MatchString(topic):
 		return "it matches --exclude"
@@ -110,8 +109,8 @@ func topicPatternWarnings(def *metadata.Mirror, source *sourceclient.Metadata) (
 	if len(ofVendors) > 0 {
 		warnings = append(warnings, "vendors' own topics are left out unless --topics names them: "+phrase.List(ofVendors))
 	}
-	if all, _ := wantedTopics(metadata.Empty(), def, source); len(warnings) == 0 && (len(all) == 0 || slices.Equal(all, []string{controller.SchemasTopic})) {
-		warnings = append(warnings, "--topics and --exclude select no topic besides "+controller.SchemasTopic)
+	if all, _ := wantedTopics(metadata.Empty(), def, source); len(warnings) == 0 && (len(all) == 0 || slices.Equal(all, []string{metadata.SchemasTopic})) {
+		warnings = append(warnings, "--topics and --exclude select no topic besides "+metadata.SchemasTopic)
 	}
 	return warnings
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
 	"github.com/barnabas-log/barnabas/model"
@@ -39,12 +38,12 @@ func (v *supervisor) readTransactions(ctx context.Context, source *sourceclient.
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/3)
 	defer cancel()
 	t := &transactions{committing: map[model.ProducerID]bool{}}
-	if offsets := source.Topics[controller.OffsetsTopic]; offsets != nil {
+	if offsets := source.Topics[metadata.OffsetsTopic]; offsets != nil {
 		t.offsetsPartitions = int32(len(offsets.Partitions))
 	}
 	partitions = slices.Clone(partitions)
 	for i := range t.offsetsPartitions {
-		partitions = append(partitions, model.Partition{Topic: controller.OffsetsTopic, Index: i})
+		partitions = append(partitions, model.Partition{Topic: metadata.OffsetsTopic, Index: i})
 	}
 	t.producers = v.transactionalProducers(ctx, partitions)
 	// If this fails, the markers of committing transactions are assumed to be written within one round.
@@ -90,7 +89,7 @@ func (t *transactions) committers(group string) map[model.ProducerID]admin.Activ
 	if t.offsetsPartitions == 0 {
 		return nil
 	}
-	return t.producers[model.Partition{Topic: controller.OffsetsTopic, Index: coordinator.Partition(group, t.offsetsPartitions)}]
+	return t.producers[model.Partition{Topic: metadata.OffsetsTopic, Index: coordinator.Partition(group, t.offsetsPartitions)}]
 }
 
 // mayLink reports whether a transaction may have both committed a group's offsets and written to a partition.
@@ -112,7 +111,7 @@ func (t *transactions) mayLink(group string, p model.Partition) bool {
 func (t *transactions) advice(group string, p model.Partition) string {
 	switch {
 	case t.committers(group) == nil:
-		return " (to tell which groups are, the mirror needs Kafka 2.8 and READ on " + controller.OffsetsTopic + ")"
+		return " (to tell which groups are, the mirror needs Kafka 2.8 and READ on " + metadata.OffsetsTopic + ")"
 	case t.producers[p] == nil:
 		return " (the source does not describe its producers)"
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/model"
@@ -35,7 +35,7 @@ func (d DeleteTopics) assess(ctx context.Context, c *Cluster) Report {
 			l.cutAt(l.end)
 		}
 		notes := c.describeLoss(ctx, "deletes", logs)
-		if slices.ContainsFunc(d, controller.IsInternalTopic) {
+		if slices.ContainsFunc(d, metadata.IsInternalTopic) {
 			return append(notes, irreversible)
 		}
 		if c.undelete == nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
@@ -410,7 +410,7 @@ func (t *Trimmer) handleError(err error) {
 
 // isTrimmable reports whether the trimmer may touch a replica. An incoming one must get all the records of its source.
 func (t *Trimmer) isTrimmable(x *partition.Partition) bool {
-	return !controller.IsInternalTopic(x.ID.Topic) && x.Err() == nil && (x.Config().Tiering.IsOn() || !t.dir.IsIncoming(x.ID))
+	return !metadata.IsInternalTopic(x.ID.Topic) && x.Err() == nil && (x.Config().Tiering.IsOn() || !t.dir.IsIncoming(x.ID))
 }
 
 // deletableSegment describes a partition's oldest segment if it may be deleted.

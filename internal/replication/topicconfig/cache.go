@@ -60,7 +60,7 @@ func (e *resolved) resolve(topic string) (*config.Topic, error) {
 	if err != nil {
 		return nil, fmt.Errorf("config of topic %s: %w", topic, err)
 	}
-	if topic == controller.ShareStateTopic { // The broker's default size limits would delete state that is still needed.
+	if topic == metadata.ShareStateTopic { // The broker's default size limits would delete state that is still needed.
 		c.RetentionBytes, c.TopicBytes = -1, -1
 	}
 	if mirrored != nil {

@@ -65,7 +65,7 @@ type Chunk struct {
 
 // Leader returns the partition's leader as far as this node knows, and whether that is this node.
 func (l *Log) Leader() (leader model.NodeID, isSelf bool, err error) {
-	switch t := l.opts.Image().Topic(controller.SchemasTopic); {
+	switch t := l.opts.Image().Topic(metadata.SchemasTopic); {
 	case t == nil:
 		return 0, false, ErrNoTopic
 	case len(t.Partitions) != 1:
@@ -94,13 +94,13 @@ func (l *Log) Create(ctx context.Context) error {
 
 func (l *Log) createHere(ctx context.Context) error {
 	return l.opts.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-		if image.Topic(controller.SchemasTopic) != nil {
+		if image.Topic(metadata.SchemasTopic) != nil {
 			return controller.ClaimSchemas(image), nil
 		}
-		if err := l.opts.CheckUnclaimed(image, controller.SchemasTopic); err != nil {
+		if err := l.opts.CheckUnclaimed(image, metadata.SchemasTopic); err != nil {
 			return nil, err
 		}
-		return l.opts.Rules.StateTopic(image, controller.SchemasTopic)
+		return l.opts.Rules.StateTopic(image, metadata.SchemasTopic)
 	})
 }
 
@@ -117,11 +117,11 @@ func (l *Log) Read(ctx context.Context, from model.Offset) (Chunk, error) {
 }
 
 func (l *Log) replica() (*partition.Partition, error) {
-	return l.opts.Replica(model.Partition{Topic: controller.SchemasTopic})
+	return l.opts.Replica(model.Partition{Topic: metadata.SchemasTopic})
 }
 
 func (l *Log) readHere(from model.Offset) (Chunk, error) {
-	topic := l.opts.Image().Topic(controller.SchemasTopic)
+	topic := l.opts.Image().Topic(metadata.SchemasTopic)
 	if topic == nil {
 		return Chunk{}, ErrNoTopic
 	}

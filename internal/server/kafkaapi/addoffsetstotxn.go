@@ -2,7 +2,7 @@ package kafkaapi
 
 import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -22,7 +22,7 @@ func (h *txnHandler) addOffsetsToTxn(c *call, q *wire.AddOffsetsToTxnRequest) {
 		h.responder.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
-	t, err := h.stateTopics.stateTopic(c, controller.OffsetsTopic)
+	t, err := h.stateTopics.stateTopic(c, metadata.OffsetsTopic)
 	if err != nil {
 		h.responder.reply(c, rejected(code(err)))
 		return

@@ -1,7 +1,6 @@
 package kafkaapi
 
 import (
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
@@ -40,7 +39,7 @@ func (h *txnHandler) unknownPartitions(c *call, topics []wire.AddPartitionsToTxn
 	image := h.image()
 	denied, missing := map[string]wire.ErrorCode{}, false
 	for i := range topics {
-		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !h.auth.authorizeTopic(c, acl.Write, name)) {
+		if name := topics[i].Name; c.Version < firstBatchedAdd && (metadata.IsInternalTopic(name) || !h.auth.authorizeTopic(c, acl.Write, name)) {
 			denied[name] = wire.TopicAuthorizationFailed
 			continue
 		} else if image.MirrorState(image.Topic(name)).IsReadOnly() {

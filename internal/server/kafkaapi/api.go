@@ -144,9 +144,9 @@ func New(o Options) *API {
 	a.opts.Rules.Effective = a.view.configs.In
 	a.view.image, a.operations = a.view.newestImage, newTable(&a.handlers)
 	a.replicas = localReplicas{o.Replicas, &a.view}
-	a.opts.Groups = a.shardsOf(o.Groups, controller.OffsetsTopic)
-	a.opts.Transactions = a.shardsOf(o.Transactions, controller.TransactionsTopic)
-	a.opts.Shares = a.shardsOf(o.Shares, controller.ShareStateTopic)
+	a.opts.Groups = a.shardsOf(o.Groups, metadata.OffsetsTopic)
+	a.opts.Transactions = a.shardsOf(o.Transactions, metadata.TransactionsTopic)
+	a.opts.Shares = a.shardsOf(o.Shares, metadata.ShareStateTopic)
 	a.shareState = a.newShareStateClient()
 	a.shareLeader = a.newShareLeader()
 	a.throttle.init(o.Config, cmp.Or(o.Accounts, accounts.NewTable(nil, o.Now())))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/history"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/quota"
@@ -124,7 +123,7 @@ func (a *metadataAudit) topicCreated(m *wire.TopicRecord) {
 		x.value(history.KeyPartitions, nil, history.Value(len(partitions)))
 		x.value(history.KeyReplicationFactor, nil, history.Value(len(partitions[0].Replicas)))
 	}
-	x.onlyLogged, a.newTopics[m.Name] = controller.IsInternalTopic(m.Name), x
+	x.onlyLogged, a.newTopics[m.Name] = metadata.IsInternalTopic(m.Name), x
 }
 
 func (a *metadataAudit) topicDeleted(t *metadata.Topic) {

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/history"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -112,7 +112,7 @@ const shareStartsTimeout = time.Second
 
 // startOffsets reads the start offsets of those groups that are share groups.
 func (h *shareGroupHandler) startOffsets(c *call, ids ...string) map[string]*shareGroupOffsets {
-	if h.image().Topic(controller.ShareStateTopic) == nil {
+	if h.image().Topic(metadata.ShareStateTopic) == nil {
 		return nil
 	}
 	began := h.now()

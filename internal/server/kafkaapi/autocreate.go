@@ -31,7 +31,7 @@ func (h *metadataHandler) autoCreate(c *call, q *wire.MetadataRequest) {
 	var seen keyIndex[string]
 	for i := range q.Topics {
 		name := *q.Topics[i].Name
-		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !h.auth.isVisible(c, acl.Topic, name) || !h.auth.authorizeCreate(c, name) {
+		if image.Topic(name) != nil || controller.CheckName(name) != nil || metadata.IsInternalTopic(name) || !h.auth.isVisible(c, acl.Topic, name) || !h.auth.authorizeCreate(c, name) {
 			continue
 		}
 		if slices.Contains(h.declaredTopics, name) {

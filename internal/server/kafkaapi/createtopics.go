@@ -48,7 +48,7 @@ func (h *topicHandler) createTopics(c *call, q *wire.CreateTopicsRequest) wire.R
 	changes := h.controller.mutations(c, strictCreate)
 	defer changes.end(c)
 	rules := changes.rules()
-	if len(specs) == 1 && controller.IsInternalTopic(specs[0].Name) && c.envelope == nil && h.peers.isNode(c.conn, config.ControllerRole) {
+	if len(specs) == 1 && metadata.IsInternalTopic(specs[0].Name) && c.envelope == nil && h.peers.isNode(c.conn, config.ControllerRole) {
 		rules = h.rules // Skip the quota, which could mute the connection that carries the requesting node's heartbeats.
 	}
 	err := h.controller.propose(c, q.TimeoutMs, func(image *metadata.Image) (records []metadata.Record, err error) {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/history"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -123,7 +122,7 @@ func (h *partitionHandler) deletePartitionRecords(topic *metadata.Topic, t *reco
 	switch {
 	case err != nil:
 		return model.NoOffset, err
-	case controller.IsInternalTopic(topic.Name):
+	case metadata.IsInternalTopic(topic.Name):
 		return model.NoOffset, wire.InvalidTopicException
 	case late[replica]:
 		return model.NoOffset, wire.RequestTimedOut

@@ -107,7 +107,7 @@ func (h *metadataHandler) namesToDescribe(c *call, image *metadata.Image, q *wir
 
 func (h *metadataHandler) describePartitions(c *call, r *wire.DescribeTopicPartitionsResponse, t *metadata.Topic, first, end int) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, controller.IsInternalTopic(t.Name), h.auth.authorizedOperations(c, acl.Topic, t.Name)
+	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, metadata.IsInternalTopic(t.Name), h.auth.authorizedOperations(c, acl.Topic, t.Name)
 	for i := first; i < end; i++ {
 		p := t.Partitions[i]
 		y := wire.Extend(&x.Partitions)

@@ -3,7 +3,7 @@ package kafkaapi
 import (
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -51,7 +51,7 @@ func noCoordinator(e wire.ErrorCode) coordinatorLocation {
 }
 
 func (h *metadataHandler) coordinatorOf(c *call, keyType int8, key string) coordinatorLocation {
-	topic := controller.OffsetsTopic
+	topic := metadata.OffsetsTopic
 	sharePartition, isShareKey := share.ParseKey(key)
 	switch {
 	case keyType < groupCoordinator || keyType > shareCoordinator:
@@ -65,9 +65,9 @@ func (h *metadataHandler) coordinatorOf(c *call, keyType int8, key string) coord
 	case keyType == shareCoordinator && (c.Version < 6 || !isShareKey):
 		return noCoordinator(wire.InvalidRequest)
 	case keyType == shareCoordinator:
-		topic, key = controller.ShareStateTopic, sharePartition.String()
+		topic, key = metadata.ShareStateTopic, sharePartition.String()
 	case keyType == txnCoordinator:
-		topic = controller.TransactionsTopic
+		topic = metadata.TransactionsTopic
 	}
 	t, err := h.stateTopics.stateTopic(c, topic)
 	if err != nil {

@@ -198,7 +198,7 @@ func (h *metadataHandler) locator(c *call, image *metadata.Image) locator {
 }
 
 func (l locator) describeTopic(x *wire.MetadataResponseTopic, t *metadata.Topic, version int16) {
-	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, controller.IsInternalTopic(t.Name)
+	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, metadata.IsInternalTopic(t.Name)
 	x.Partitions = slices.Grow(x.Partitions, len(t.Partitions))
 	for i, p := range t.Partitions {
 		y := wire.Extend(&x.Partitions)

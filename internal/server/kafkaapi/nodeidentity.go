@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/membership/routes"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -185,7 +185,7 @@ func sentByNodes(k wire.Key, resource string) config.Roles {
 	case wire.FindCoordinatorKey: // Nodes send this request in createStateTopic.
 		return rolesIf(resource == "", config.ControllerRole)
 	case wire.CreateTopicsKey:
-		return rolesIf(controller.IsInternalTopic(resource), config.ControllerRole)
+		return rolesIf(metadata.IsInternalTopic(resource), config.ControllerRole)
 	}
 	return 0
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -248,7 +247,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	if p.acks < acksAll || p.acks > 1 {
 		return wire.InvalidRequiredAcks
 	}
-	if controller.IsInternalTopic(t.Name) && c.client != adminClient {
+	if metadata.IsInternalTopic(t.Name) && c.client != adminClient {
 		return wire.InvalidTopicException
 	}
 	if in.Index < 0 || int(in.Index) >= len(t.Partitions) {

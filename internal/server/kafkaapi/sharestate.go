@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -29,7 +29,7 @@ func (a *API) newShareStateClient() *stateclient.Client {
 			return a.opts.Cluster.AskNode(ctx, to, q)
 		},
 		CreateTopic: func(ctx context.Context) {
-			_, _ = a.stateTopics.stateTopic(internalCall(ctx), controller.ShareStateTopic) // stateTopic logs the error.
+			_, _ = a.stateTopics.stateTopic(internalCall(ctx), metadata.ShareStateTopic) // stateTopic logs the error.
 		},
 	})
 }
@@ -70,7 +70,7 @@ func (h *shareStateHandler) serveShareState(c *call, q wire.Request) {
 	var left atomic.Int64
 	left.Store(int64(len(ops)))
 	for i := range ops {
-		h.submitShareState(h.shardOf(controller.ShareStateTopic, ops[i].Key.String()), &ops[i], func(r share.Result) {
+		h.submitShareState(h.shardOf(metadata.ShareStateTopic, ops[i].Key.String()), &ops[i], func(r share.Result) {
 			if results[i] = r; left.Add(-1) == 0 {
 				p.completeWith(response)
 			}

@@ -40,9 +40,9 @@ func (st *stateTopics) stateTopic(c *call, name string) (*metadata.Topic, error)
 func (st *stateTopics) createStateTopic(c *call, name string) error {
 	prefix, keyType, key := "offsets.topic.", int8(groupCoordinator), ""
 	switch name {
-	case controller.TransactionsTopic:
+	case metadata.TransactionsTopic:
 		prefix, keyType = "transaction.state.log.", txnCoordinator
-	case controller.ShareStateTopic:
+	case metadata.ShareStateTopic:
 		prefix, keyType, key = "share.coordinator.state.topic.", shareCoordinator, share.Key{Group: "any"}.String()
 	}
 	if st.controller.mustForward(c) && st.config.SetsAny(prefix) {
@@ -85,6 +85,6 @@ func (v *nodeView) shardOf(topic, key string) int32 {
 	return coordinator.Partition(key, int32(len(t.Partitions)))
 }
 
-func (v *nodeView) groupShard(group string) int32 { return v.shardOf(controller.OffsetsTopic, group) }
+func (v *nodeView) groupShard(group string) int32 { return v.shardOf(metadata.OffsetsTopic, group) }
 
-func (v *nodeView) txnShard(id string) int32 { return v.shardOf(controller.TransactionsTopic, id) }
+func (v *nodeView) txnShard(id string) int32 { return v.shardOf(metadata.TransactionsTopic, id) }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -86,7 +87,7 @@ func (h *streamsGroupHandler) checkTopologyTopics(c *call, t *wire.StreamsGroupH
 	}
 	topics = unique(topics)
 	for _, name := range topics {
-		if controller.IsInternalTopic(name) {
+		if metadata.IsInternalTopic(name) {
 			internal = append(internal, name)
 		} else if controller.CheckName(name) != nil {
 			invalid = append(invalid, name)

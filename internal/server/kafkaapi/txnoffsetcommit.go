@@ -1,7 +1,7 @@
 package kafkaapi
 
 import (
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
@@ -51,7 +51,7 @@ func (h *txnHandler) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 		return
 	}
 	by := supportOf(c.Version, firstAbortableOffsets, firstImplicitOffsets)
-	at := model.Partition{Topic: controller.OffsetsTopic, Index: shard}
+	at := model.Partition{Topic: metadata.OffsetsTopic, Index: shard}
 	v := h.verifier.verification(at, record.Producer{ID: model.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch, Sequence: record.NoSequence}, by)
 	if v.err != nil {
 		h.responder.reply(c, rejected(offsetsCode(code(v.err))))

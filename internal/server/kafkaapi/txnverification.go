@@ -5,7 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -58,7 +58,7 @@ func addPartitionsInput(id string, producer int64, epoch int16, by txnClientSupp
 // submitAdd submits an addPartitionsInput to a transaction's coordinator shard, which may be on another node.
 func (tv *txnVerifier) submitAdd(conn *connection, shard int32, input txn.Request, done coordinator.Done) error {
 	leader := tv.self
-	if t := tv.image().Topic(controller.TransactionsTopic); t != nil {
+	if t := tv.image().Topic(metadata.TransactionsTopic); t != nil {
 		leader = t.Partitions[shard].Leader
 	}
 	if leader == tv.self || tv.cluster == nil {

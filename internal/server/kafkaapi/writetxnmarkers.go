@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
 	"github.com/barnabas-log/barnabas/internal/history"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -47,7 +47,7 @@ func (h *txnHandler) appendMarkerOnce(p model.Partition, m partition.Marker, don
 }
 
 func (h *txnHandler) appendMarker(p model.Partition, m partition.Marker, done func(error)) {
-	if p.Topic == controller.OffsetsTopic {
+	if p.Topic == metadata.OffsetsTopic {
 		h.writeOffsetMarker(p.Index, m, done)
 		return
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/wire"
@@ -70,7 +69,7 @@ func TestAutomaticTopicSettingsOnBrokers(t *testing.T) {
 		for _, kind := range []int8{0, 1} {
 			request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{KeyType: kind, CoordinatorKeys: []string{"key"}})
 		}
-		for topic, want := range map[string][2]int{"automatic": {4, 2}, controller.OffsetsTopic: {3, 2}, controller.TransactionsTopic: {5, 3}} {
+		for topic, want := range map[string][2]int{"automatic": {4, 2}, metadata.OffsetsTopic: {3, 2}, metadata.TransactionsTopic: {5, 3}} {
 			p := c.partitionsOf(t, topic)
 			if got := [2]int{len(p), len(p[0].ReplicaNodes)}; got != want {
 				t.Errorf("%s has %d partitions and replicas, want %d", topic, got, want)

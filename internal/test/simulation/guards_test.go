@@ -12,7 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -81,28 +81,28 @@ func TestStateTopicGuards(t *testing.T) {
 		}
 		must(t, w.produce(0), w.commit(0))
 		register()
-		expectGuarded(controller.OffsetsTopic)
-		expectGuarded(controller.SchemasTopic)
+		expectGuarded(metadata.OffsetsTopic)
+		expectGuarded(metadata.SchemasTopic)
 		must(t, w.checkCommitted(0))
 		c.expectSettingWarnings(t)
 
-		offsets := dynconfig.OfTopic(controller.OffsetsTopic)
-		must(t, c.changeSetting(dynconfig.BrokerDefaults(), "state.topic.protection=false"), remove(controller.SchemasTopic), c.changeSetting(offsets, "cleanup.policy"))
+		offsets := dynconfig.OfTopic(metadata.OffsetsTopic)
+		must(t, c.changeSetting(dynconfig.BrokerDefaults(), "state.topic.protection=false"), remove(metadata.SchemasTopic), c.changeSetting(offsets, "cleanup.policy"))
 		c.expectSettingWarnings(t, "config set topic __consumer_offsets cleanup.policy=compact", "state.topic.protection is false")
 		must(t, c.changeSetting(dynconfig.BrokerDefaults(), "state.topic.protection"), c.changeSetting(offsets, "cleanup.policy=compact"))
 		c.expectSettingWarnings(t)
 
 		// Another registry's topic is the user's, until the built-in registry writes to it.
 		create := func(ctx context.Context, a *admin.Client) error {
-			return a.CreateTopics(ctx, admin.NewTopic{Name: controller.SchemasTopic, Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}})
+			return a.CreateTopics(ctx, admin.NewTopic{Name: metadata.SchemasTopic, Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}})
 		}
-		must(t, c.administer(create), remove(controller.SchemasTopic), c.administer(create))
+		must(t, c.administer(create), remove(metadata.SchemasTopic), c.administer(create))
 		register()
-		expectGuarded(controller.SchemasTopic)
+		expectGuarded(metadata.SchemasTopic)
 
 		must(t, c.changeSetting(dynconfig.BrokerDefaults(), "state.topic.protection=false"),
 			c.administer(func(ctx context.Context, a *admin.Client) error {
-				return a.AddPartitions(ctx, controller.OffsetsTopic, 51)
+				return a.AddPartitions(ctx, metadata.OffsetsTopic, 51)
 			}))
 		c.expectSettingWarnings(t, "partitions, but offsets.topic.num.partitions is 3", "state.topic.protection is false")
 	})

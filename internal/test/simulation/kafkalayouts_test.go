@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
@@ -263,7 +263,7 @@ func TestUnreplicatedOffsetsTopicSetting(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("offsets.topic.replication.factor=1"), func(t *testing.T, c *Cluster) {
 		request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{CoordinatorKeys: []string{"key"}})
 		time.Sleep(time.Minute)
-		if replicas := c.partitionsOf(t, controller.OffsetsTopic)[0].ReplicaNodes; len(replicas) != 1 {
+		if replicas := c.partitionsOf(t, metadata.OffsetsTopic)[0].ReplicaNodes; len(replicas) != 1 {
 			t.Errorf("the topic has the replicas %v", replicas)
 		}
 	})

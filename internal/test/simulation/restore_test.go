@@ -19,7 +19,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/backup/restore"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
@@ -168,7 +167,7 @@ func TestRestoreOfADestroyedCluster(t *testing.T) {
 		open := &transactor{writer: c.addTopic(1)}
 		schemas := newWriter(c.net, 99, rand.New(rand.NewPCG(1, 1)), c.seeds)
 		defer schemas.close()
-		schemas.topic = controller.SchemasTopic
+		schemas.topic = metadata.SchemasTopic
 		must(t, schemas.create(1, map[string]string{"cleanup.policy": "compact"}))
 		schemas.put(t, "b=1", "a=1", "gone=1", "b=2", "gone")
 		c.addUser("olga")
@@ -276,7 +275,7 @@ func TestRestoreOfADestroyedCluster(t *testing.T) {
 		c.checkReplicas(events)
 		c.checkReplicas(local)
 		time.Sleep(2 * time.Minute)
-		for _, name := range []string{controller.OffsetsTopic, controller.ShareStateTopic, controller.SchemasTopic, events.topic} {
+		for _, name := range []string{metadata.OffsetsTopic, metadata.ShareStateTopic, metadata.SchemasTopic, events.topic} {
 			if p := first.current.broker.Image().Topic(name).Partitions[0]; len(p.ISR) != 3 {
 				t.Errorf("%s has the ISR %v", name, p.ISR)
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/backup/restore"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -35,7 +35,7 @@ func TestRestoreVerifiesEveryBackup(t *testing.T) {
 		expect(restore.Options{}, nil, "without verifying")
 		otherKey, err := backup.NewKey("inn")
 		must(t, err)
-		for _, series := range []backup.Series{backup.Metadata, backup.SeriesOf(model.Partition{Topic: controller.OffsetsTopic})} {
+		for _, series := range []backup.Series{backup.Metadata, backup.SeriesOf(model.Partition{Topic: metadata.OffsetsTopic})} {
 			b, _, err := backup.Newest(ctx, c.store, series)
 			must(t, err, c.putBackup(series, backup.Position{Generation: 2}, b, otherKey))
 			expect(restore.Options{Password: "castle"}, backup.ErrPassword, "")

@@ -14,7 +14,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
@@ -391,7 +390,7 @@ func TestShareCoordinatorSettings(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second) // The broker's retention settings must not apply.
 		var types []byte
-		for _, b := range w.batchesOf(t, controller.ShareStateTopic, 0) {
+		for _, b := range w.batchesOf(t, metadata.ShareStateTopic, 0) {
 			for r := range b.Records(0) {
 				if types = append(types, "su"[r.Key[1]]); b.Codec() != record.Gzip {
 					t.Errorf("a batch has codec %v", b.Codec())
@@ -401,15 +400,15 @@ func TestShareCoordinatorSettings(t *testing.T) {
 		if string(types) != "ssuuusu" {
 			t.Errorf("snapshots and updates: %s", types)
 		}
-		partitions := c.partitionsOf(t, controller.ShareStateTopic)
-		configs := c.nodes[0].current.broker.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: controller.ShareStateTopic})
+		partitions := c.partitionsOf(t, metadata.ShareStateTopic)
+		configs := c.nodes[0].current.broker.Image().Config(metadata.Resource{Type: metadata.ResourceTopic, Name: metadata.ShareStateTopic})
 		if len(partitions) != 1 || len(partitions[0].ReplicaNodes) != 2 || configs["min.insync.replicas"] != "1" || configs["segment.bytes"] != "1048577" {
 			t.Fatalf("the state topic has %+v and %v", partitions, configs)
 		}
 
 		time.Sleep(time.Minute)
 		state := *w
-		state.topic = controller.ShareStateTopic
+		state.topic = metadata.ShareStateTopic
 		leader, follower := c.nodes[partitions[0].ReplicaNodes[0]-1], c.nodes[partitions[0].ReplicaNodes[1]-1]
 		if got := state.listOffset(leader.address(), consumerReplica, -1, earliestOffset); got != "offset 7" {
 			t.Errorf("the state topic begins at %s", got)
@@ -440,7 +439,7 @@ func TestShareStateTopicGrowsWithTheCluster(t *testing.T) {
 		w.newQueue(t, "g")
 		must(t, c.add(t, c.seeds[0], shareSetup()), c.add(t, c.seeds[0], shareSetup()))
 		time.Sleep(2 * time.Minute)
-		for _, p := range c.partitionsOf(t, controller.ShareStateTopic) {
+		for _, p := range c.partitionsOf(t, metadata.ShareStateTopic) {
 			if len(p.IsrNodes) != 3 {
 				t.Errorf("partition %d has the ISR %v", p.PartitionIndex, p.IsrNodes)
 			}

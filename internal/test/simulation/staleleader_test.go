@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
@@ -114,7 +114,7 @@ func TestFormerLeaderDoesNotDenySchemas(t *testing.T) {
 		expect(http.StatusOK, c.nodes[0], "POST", "/subjects/a/versions", `{"schema": "\"int\""}`)
 		must(t, c.Settle())
 		q := wire.NewMetadataRequest()
-		wire.Extend(&q.Topics).Name = new(controller.SchemasTopic)
+		wire.Extend(&q.Topics).Name = new(metadata.SchemasTopic)
 		m, err := peers.As[*wire.MetadataResponse](w.request(c.seeds[0], q))
 		must(t, err)
 		leader := m.Topics[0].Partitions[0].LeaderID

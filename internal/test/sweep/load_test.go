@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -39,7 +39,7 @@ func standardTopics() []*topic {
 		replicated("transactions", true, 3),
 		replicated("ledger", true, 1, eager...),
 		replicated("tiered", true, 2, tier, "local.retention.bytes=1"),
-		replicated(controller.SchemasTopic, false, 3, compact),
+		replicated(metadata.SchemasTopic, false, 3, compact),
 		replicated("doomed", false, 1),
 	}
 }
@@ -169,7 +169,7 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 
 func (c *cluster) shrinkInternalSegments() error {
 	key, value, _ := strings.Cut(smallSegments, "=")
-	for _, name := range []string{controller.OffsetsTopic, controller.TransactionsTopic, controller.ShareStateTopic} {
+	for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionsTopic, metadata.ShareStateTopic} {
 		if err := c.configure(name, key, value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
@@ -69,7 +69,7 @@ func (d *partDecoder) display(x *cluster.Record) payload {
 	case d.name != "auto":
 		text, err := decodeFixed(d.name, stored.Data)
 		return p.decoded(d.name, []byte(text), "", err)
-	case controller.IsInternalTopic(x.Topic):
+	case metadata.IsInternalTopic(x.Topic):
 		text, typeName, err := decodeCoordinatorRecord(x, d.isKey)
 		return p.decoded("internal", text, typeName, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"reflect"
 
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -17,9 +17,9 @@ import (
 func decodeCoordinatorRecord(x *cluster.Record, isKey bool) (text []byte, typeName string, err error) {
 	newKey, newValue := wire.NewGroupKey, wire.NewGroupValue
 	switch x.Topic {
-	case controller.TransactionsTopic:
+	case metadata.TransactionsTopic:
 		newKey, newValue = wire.NewTransactionKey, wire.NewTransactionValue
-	case controller.ShareStateTopic:
+	case metadata.ShareStateTopic:
 		newKey, newValue = wire.NewShareKey, wire.NewShareValue
 	}
 	key, err := wire.ReadCoordinatorKey(x.Key, newKey)

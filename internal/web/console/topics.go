@@ -13,7 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
@@ -39,7 +39,7 @@ func (s *topicSummary) IsInternal() bool { return isInternalTopic(s.Name, s.Inte
 
 // isInternalTopic is the one definition that all counts of topics use. Metadata does not flag the registry's topic.
 func isInternalTopic(name string, isFlagged bool) bool {
-	return isFlagged || name == controller.SchemasTopic
+	return isFlagged || name == metadata.SchemasTopic
 }
 
 func summarize(t cluster.Topic) *topicSummary {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -128,7 +127,7 @@ func (x *call) attempt() {
 		x.giveUp()
 		return
 	}
-	t := c.opts.Image().Topic(controller.ShareStateTopic)
+	t := c.opts.Image().Topic(metadata.ShareStateTopic)
 	if t == nil {
 		c.createTopic()
 		x.completed(share.Failure(wire.CoordinatorNotAvailable))

@@ -11,7 +11,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -39,7 +38,7 @@ func newClient(t *testing.T) (*Client, *cluster) {
 
 func (c *cluster) createTopic(context.Context) {
 	id := model.TopicID{1}
-	records := []metadata.Record{{Message: &wire.TopicRecord{Name: controller.ShareStateTopic, TopicID: id}}}
+	records := []metadata.Record{{Message: &wire.TopicRecord{Name: metadata.ShareStateTopic, TopicID: id}}}
 	for i := range int32(2) {
 		records = append(records, metadata.Record{Message: &wire.PartitionRecord{TopicID: id, PartitionID: i, Replicas: []int32{i}, Isr: []int32{i}, Leader: i}})
 	}
