@@ -62,7 +62,7 @@ func (b *Balancer) Advice() string {
 	const enable = "barnabas config set broker --default cluster.balancer=balance"
 	switch {
 	case b.Paused:
-		return "The balancer is paused. To resume: barnabas config set broker --default cluster.balancer.paused=false"
+		return "The balancer is paused. To resume: barnabas cluster rebalance --resume"
 	case b.Mode == planner.Replace:
 		return "The balancer only rebuilds lost replicas. To have it keep racks, disks and load even too: " + enable
 	}
