@@ -17,7 +17,7 @@ func (v *partitionUpdate) listDemoted(conditions map[model.NodeID]condition) {
 			demoted = v.avoidCut(demoted, n, cutFrom)
 		}
 	}
-	if nodehealth.KeepsLeader(v.original, conditions[v.Leader].farBehind) {
+	if nodehealth.KeepsLeader(v.original, conditions[v.Leader].farBehind) || v.hungLeaderAwaitsFollower() {
 		demoted = without(demoted, []model.NodeID{v.Leader})
 	}
 	canCommit := !v.AwaitsElection() && len(v.ISR) >= min(v.minISR, v.ReplicationFactor())
@@ -27,6 +27,12 @@ func (v *partitionUpdate) listDemoted(conditions map[model.NodeID]condition) {
 		}
 		return !slices.Contains(demoted, n) && !v.isRejoining(n, conditions[n])
 	})
+}
+
+// hungLeaderAwaitsFollower reports whether a leader with a hung disk has to add a successor to its ISR first. It cannot learn
+// of a new partition epoch, so any change of the partition would make its AlterPartition request fail.
+func (v *partitionUpdate) hungLeaderAwaitsFollower() bool {
+	return v.leader != nil && v.leader.Demotion.Cause == metadata.HungDisk && len(v.ISR) == 1 && len(v.Replicas) > 1 && !slices.Contains(v.original.Demoted, v.Leader)
 }
 
 // onDemotedBrokers returns the replicas that a partition should do without. If that would be all that it has or is moving

@@ -83,3 +83,12 @@ func TestObserverStartsAlthoughDNSIsSlow(t *testing.T) {
 		t.Error(o.defects, o)
 	}
 }
+
+func TestHungLeaderAddsItsSuccessorToTheISR(t *testing.T) {
+	s := twinSchedule{racks: "abca", replicas: 2, minISR: 2, replicationMode: "isr", placesDescending: true, faults: []twinFault{
+		{twinKill, 1, 0, period{3800 * time.Millisecond, 8500 * time.Millisecond}}, {twinHungDisk, 2, 0, period{5300 * time.Millisecond, 38 * time.Second}},
+	}}
+	if o := s.run(t, seeds.One(t), true); o.producers[acksOneProducer].timeWithoutWrites() > 15*time.Second {
+		t.Error(o)
+	}
+}

@@ -47,7 +47,10 @@ const twinStall, twinStallGap = 1500 * time.Millisecond, 2 * time.Second
 
 // seemsOverAt returns when the fault's end can be observed. For a stalling disk, that is when the next stall fails to come.
 func (f twinFault) seemsOverAt() time.Duration {
-	if f.kind == twinStallingDisk {
+	switch f.kind {
+	case twinSlowDisk, twinSlowLinks:
+		return f.to + 1500*time.Millisecond // The median of five measurements needs three new ones.
+	case twinStallingDisk:
 		return f.to + twinStall + twinStallGap
 	}
 	return f.to
