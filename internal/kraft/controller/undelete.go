@@ -35,7 +35,7 @@ func (r Rules) keepRecords(image *metadata.Image, t *metadata.Topic) ([]metadata
 
 // hasKafkaVoter reports whether the quorum has a dedicated Kafka controller, which is not among the image's nodes.
 func (r Rules) hasKafkaVoter(image *metadata.Image) bool {
-	return r.Voters != nil && slices.ContainsFunc(r.Voters(), func(n model.NodeID) bool { return image.Broker(n) == nil && image.Controller(n) == nil })
+	return r.Voters != nil && slices.ContainsFunc(r.Voters(), func(n model.NodeID) bool { return image.Node(n) == nil })
 }
 
 // keptLossRecords returns the records that note what a returning broker may have lost of the kept topics.

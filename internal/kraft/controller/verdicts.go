@@ -147,6 +147,5 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 
 // knowsDemotions reports whether no broker or voter runs Kafka or an earlier release.
 func (r Rules) knowsDemotions(image *metadata.Image) bool {
-	isKafka := func(voter model.NodeID) bool { return image.Node(voter) == nil }
-	return image.SupportsNodeHealth() && (r.Voters == nil || !slices.ContainsFunc(r.Voters(), isKafka))
+	return image.SupportsNodeHealth() && !r.hasKafkaVoter(image)
 }
