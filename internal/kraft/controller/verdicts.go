@@ -49,7 +49,8 @@ type condition struct {
 	isDemoted, isImpaired, isLeaving bool
 	// isOverdue says that a demoted broker has had its time to hand over.
 	isOverdue bool
-	// isGone says that the broker has been fenced for a whole session timeout, and isBack that it has just returned sooner.
+	// isGone says that the broker has been fenced for a whole session timeout. isBack says that it has just returned
+	// sooner, or that its disk has stalled, so that its replicas may rejoin the ISRs without a throttle.
 	isGone, isBack bool
 	// cutFrom is [nodehealth.Judge.CutFrom].
 	cutFrom []model.NodeID
@@ -124,7 +125,9 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 	all, sessionTimeout := map[model.NodeID]condition{}, l.rules.effective(image).Cluster.SessionTimeout
 	for _, b := range image.Brokers() {
 		c := condition{isDemoted: b.IsDemoted()}
-		c.isGone, c.isBack = l.sessionOf(b).trackFencing(b, sessionTimeout, now)
+		s := l.sessionOf(b)
+		s.isBack = s.isBack || l.rules.storage(b.ID).Stalled
+		c.isGone, c.isBack = s.trackFencing(b, sessionTimeout, now)
 		c.isBack = c.isBack && l.rules.HealthPolicy(image).Automatic
 		if c.isDemoted && l.rules.CutFrom != nil {
 			c.cutFrom = l.rules.CutFrom(b.ID)
@@ -132,7 +135,7 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 		if !b.Fenced {
 			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.isLeaving(b.ID)
 		}
-		since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause)
+		since, limit := s.steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause)
 		if c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit
 		}
