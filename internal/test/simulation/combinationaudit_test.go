@@ -55,10 +55,11 @@ func (a *auditor) follow(topic model.TopicID) {
 	a.topicID = topic
 }
 
-// topicLocked returns the audited topic, even while it is deleted. It returns nil once the topic is erased.
+// topicLocked returns the audited topic, even while it is deleted. It returns nil from the topic's deadline on, because a node
+// can erase the logs before it shows the image that says so.
 func (a *auditor) topicLocked() *metadata.Topic {
 	image, id := a.mu.image, a.mu.image.LatestID(a.topicID)
-	if k := image.KeptTopic(id); k != nil {
+	if k := image.KeptTopic(id); k != nil && time.Now().Before(k.Deadline) {
 		var err error
 		image, err = k.Image()
 		must(a.t, err)
