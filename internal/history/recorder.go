@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -49,7 +50,7 @@ type Recorder struct {
 	opts Options
 	// suffix keeps the IDs of this process apart from those of all others.
 	suffix   string
-	wake     chan struct{}
+	wake     wake.Signal
 	warnings loglimit.PerKey
 
 	mu          sync.Mutex
@@ -61,7 +62,7 @@ type Recorder struct {
 
 // NewRecorder returns a Recorder. It does no I/O until there is an entry to store or to remove.
 func NewRecorder(o Options) *Recorder {
-	return &Recorder{opts: o, suffix: strings.ToLower(rand.Text()[:6]), wake: make(chan struct{}, 1)}
+	return &Recorder{opts: o, suffix: strings.ToLower(rand.Text()[:6]), wake: wake.NewSignal()}
 }
 
 // Record stores entries in the background. It never waits.
@@ -130,20 +131,13 @@ func (r *Recorder) enqueue(items []*metadata.HistoryItem) {
 		r.warnings.Log("", r.opts.Now(), r.opts.Log.Warn,
 			"changes are missing from the history: more than history.retention.bytes are waiting for the controller", "changes", len(items)-n)
 	}
-	r.signal()
-}
-
-func (r *Recorder) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wake.Wake()
 }
 
 // Publish must be called with each new image.
 func (r *Recorder) Publish(_ *metadata.Delta, image *metadata.Image) {
 	if image.HistoryBytes() > r.opts.Limits.Bytes {
-		r.signal()
+		r.wake.Wake()
 	}
 }
 
@@ -181,10 +175,10 @@ func (r *Recorder) Run(ctx context.Context) {
 		r.expire(ctx, clock.ExpiryTime(now))
 		switch hasBacklog, err := r.deliver(ctx); {
 		case err != nil:
-			r.signal()
+			r.wake.Wake()
 			backoff.Sleep(ctx, retryPause)
 		case hasBacklog:
-			r.signal()
+			r.wake.Wake()
 		default:
 			backoff.Sleep(ctx, deliveryPause)
 		}
