@@ -93,7 +93,7 @@ func TestHungLeaderAddsItsSuccessorToTheISR(t *testing.T) {
 	}
 }
 
-// The controller is paused, so its successor learns of the stall only after its end, and demotes nobody.
+// The controller is paused, so its successor learns of the stall only after its end, and demotes no broker.
 func TestStalledReplicaRejoinsUnderAThrottle(t *testing.T) {
 	s := twinSchedule{racks: "abab", replicas: 4, minISR: 2, replicationMode: "isr", throttled: true, faults: []twinFault{
 		{twinHungDisk, 2, 0, period{3700 * time.Millisecond, 9800 * time.Millisecond}}, {twinPause, 0, 0, period{4200 * time.Millisecond, 14300 * time.Millisecond}},
