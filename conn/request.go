@@ -66,7 +66,7 @@ func (s *session) encode(req wire.Request, inPlace bool) (*call, error) {
 func (s *session) encodeFrame(c *call, req wire.Request, inPlace bool) (err error) {
 	p, ok := req.(*wire.ProduceRequest)
 	if !ok { // Other requests are small.
-		c.frame, err = wire.AppendRequest(nil, s.header(c.version), req)
+		c.frame, err = wire.AppendRequest(make([]byte, 0, 192), s.header(c.version), req)
 		return err
 	}
 	c.noResponse = p.Acks == 0

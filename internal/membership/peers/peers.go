@@ -141,8 +141,12 @@ func (p *Peers) Send(ctx context.Context, address string, req wire.Request) (wir
 	if err != nil {
 		return nil, err
 	}
-	timeoutCtx, cancel := context.WithTimeout(requestCtx, p.opts.RequestTimeout)
-	defer cancel()
+	timeoutCtx := requestCtx
+	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > p.opts.RequestTimeout {
+		var cancel context.CancelFunc
+		timeoutCtx, cancel = context.WithTimeout(requestCtx, p.opts.RequestTimeout)
+		defer cancel()
+	}
 	resp, err := x.lanes[l].Do(timeoutCtx, req)
 	p.end(timeoutCtx, x, l, &abort, err)
 	if errors.Is(err, conn.ErrUnsupported) {
