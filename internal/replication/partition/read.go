@@ -140,6 +140,9 @@ type ReadRequest struct {
 	Waker Waker
 	// Encrypted says that the records are sent over TLS, which cannot use sendfile.
 	Encrypted bool
+	// IsTailing says that the reader follows the end of the log, so that it may get [commitlog.Log.ReadRecent]. Other reads
+	// also serve to check the file.
+	IsTailing bool
 
 	// Follower identifies the replica that fetches with isolation ReadToLogEnd. It has all records before From, and
 	// those before Synced are on disk. Synced is NoOffset if the follower does not report it.
@@ -227,6 +230,11 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 }
 
 func (w *ReadRequest) readFrom(log *commitlog.Log, limit, highWatermark model.Offset) (commitlog.View, error) {
+	if w.IsTailing {
+		if view, ok := log.ReadRecent(w.From, limit, w.MaxBytes); ok {
+			return view, nil
+		}
+	}
 	q := commitlog.FetchRequest{From: w.From, Limit: limit, MaxBytes: w.MaxBytes, MinOneBatch: w.MinOneBatch, Waker: w.Waker, Copies: w.Encrypted}
 	switch {
 	case w.Isolation != ReadToLogEnd:

@@ -84,23 +84,29 @@ func (l *appendSizes) removeUpTo(to model.Offset) (bytes int64) {
 // wakeList collects wakers while the lock is held. Its array is enough for the
 // usual case without a heap allocation.
 type wakeList struct {
-	list        []Waker
 	array       [4]Waker
+	inArray     int
+	more        []Waker
 	afterUnlock func() // Optional callback to run after unlocking; rarely set.
 }
 
 func (w *wakeList) add(waker Waker) {
-	if w.list == nil {
-		w.list = w.array[:0]
+	if w.inArray == len(w.array) {
+		w.more = append(w.more, waker)
+		return
 	}
-	w.list = append(w.list, waker)
+	w.array[w.inArray] = waker
+	w.inArray++
 }
 
 // unlock releases the lock, and then calls the collected wakers.
 func (p *Partition) unlock(w *wakeList) {
 	p.reviewLagsLocked()
 	p.mu.Unlock()
-	for _, waker := range w.list {
+	for _, waker := range w.array[:w.inArray] {
+		waker.Wake()
+	}
+	for _, waker := range w.more {
 		waker.Wake()
 	}
 	if w.afterUnlock != nil {

@@ -381,6 +381,7 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		want.Now = f.handler.now()
 	}
 	want.Waker, want.Encrypted = f.call.response, f.call.response.Conn().IsEncrypted()
+	want.IsTailing = f.incremental || f.parked
 	if !f.durableStart && p.cached != nil && p.cached.known {
 		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
 		// again, it has applied the log start offset from the previous response.

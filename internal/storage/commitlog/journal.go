@@ -26,25 +26,32 @@ type JournalEntry struct {
 // gap between segments, and no journal entry could fill that gap.
 func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool) {
 	l := s.log
-	v, err := l.Read(s.from, s.end, maxBytes, false)
-	if err != nil {
-		return JournalEntry{}, false
-	}
-	defer v.Close()
-	if v.End() != s.end {
-		return JournalEntry{}, false
-	}
-	t := JournalEntry{From: s.from, Batches: slices.Grow(buf, v.Size())[:len(buf)+v.Size()]}
-	if _, err := v.Bytes(t.Batches[len(buf):]); err != nil {
-		return JournalEntry{}, false
-	}
-	if t.Epoch, err = l.EpochAt(s.from - 1); err != nil {
+	batches, ok := s.appendBatches(buf, maxBytes)
+	epoch, err := l.EpochAt(s.from - 1)
+	if !ok || err != nil {
 		return JournalEntry{}, false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// If the generation changed, the bytes may mix data from before and after a truncation.
-	return t, s.generation == l.mu.generation && l.mu.synced >= l.active().base
+	return JournalEntry{s.from, epoch, batches}, s.generation == l.mu.generation && l.mu.synced >= l.active().base
+}
+
+func (s *PendingSync) appendBatches(buf []byte, maxBytes int) ([]byte, bool) {
+	if all, ok := s.log.appendRecent(buf, s.from, s.end, maxBytes); ok {
+		return all, true
+	}
+	v, err := s.log.Read(s.from, s.end, maxBytes, false)
+	if err != nil {
+		return nil, false
+	}
+	defer v.Close()
+	if v.End() != s.end {
+		return nil, false
+	}
+	all := slices.Grow(buf, v.Size())[:len(buf)+v.Size()]
+	_, err = v.Bytes(all[len(buf):])
+	return all, err == nil
 }
 
 // Journaled records that the entry is durable in the journal. FinishSync then advances SyncedEnd and leaves the

@@ -57,6 +57,7 @@ type Log struct {
 		// generation counts truncations. Cached positions and syncs from an older generation are invalid.
 		generation int64
 		positions  positionCache
+		recent     recentAppends
 		// deleted are segments that retention renamed and DeleteExpired removes.
 		deleted []deletedSegment
 		// held are removed files that readers keep open.
@@ -294,6 +295,7 @@ func (l *Log) publish(s *segment, h *handle, b []byte, in appendInfo) {
 	invariant.Must(in.first >= l.mu.end && in.end > in.first, "append below the log end offset")
 	l.mu.positions.add(cachedPosition{in.first, s.base, s.size})
 	l.noteAppendedLocked(h, checkedRange{s.size, s.size + int64(len(b)), in.first, in.end}, now)
+	l.rememberLocked(s, b, in)
 	err := eachBatch(b, func(batch record.Batch) error {
 		s.indexHeader(batch, s.size, int64(len(batch)), l.opts.IndexInterval)
 		return nil
@@ -546,6 +548,7 @@ func (l *Log) Idle() {
 	}
 	if idle {
 		l.mu.positions.reset()
+		l.mu.recent = recentAppends{}
 	}
 	l.mu.Unlock()
 	if s := l.active(); idle && l.Err() == nil && len(s.offsets.tail)+len(s.times.tail) > 0 {

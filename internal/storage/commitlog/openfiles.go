@@ -22,7 +22,8 @@ import (
 // the file.
 type Files struct {
 	vfs.FS
-	limit int
+	limit  int
+	recent recentRing
 	// freed counts closed files, so that an operation that ran out of descriptors knows to retry.
 	freed atomic.Uint64
 	mu    struct {
