@@ -8,6 +8,12 @@ import (
 
 // For calls do for each index below n, on up to workers goroutines. One of them is the caller's.
 func For(workers, n int, do func(i int)) {
+	if min(workers, n) <= 1 { // This allocates nothing.
+		for i := range n {
+			do(i)
+		}
+		return
+	}
 	var next atomic.Int64
 	work := func() {
 		for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {

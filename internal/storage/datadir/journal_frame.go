@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -44,23 +46,71 @@ func (f *Frame) Size() int64 { return int64(len(f.b) - f.start) }
 // Room returns how many more bytes of entries fit in the frame's file.
 func (f *Frame) Room() int64 { return f.room - (f.Size() - entriesAt) }
 
-// Add adds the entry of a sync. It reports false if the entry is unavailable or does not fit.
-func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.PendingSync) bool {
-	at := len(f.b)
-	b := append(append(f.b, make([]byte, entryHeaderBytes)...), p.Topic...)
-	t, ok := s.JournalEntry(b, int(max(f.Room()-EntrySize(p, 0), 0)))
-	if !ok || int64(len(t.Batches)-at) > f.Room() {
-		return false
+// Entry is a sync that is to be journaled.
+type Entry struct {
+	Partition model.Partition
+	TopicID   model.TopicID
+	Sync      *commitlog.PendingSync
+	// ExpectedBytes is the likely size of its batches. A truncation or another sync can change that.
+	ExpectedBytes int64
+	// IsAdded is the result. It is false if the entry is unavailable or does not fit.
+	IsAdded bool
+
+	from, to int // The place that addInPlace has given it.
+}
+
+// Add adds entries, on up to the given number of goroutines.
+func (f *Frame) Add(entries []Entry, workers int) {
+	if workers > 1 {
+		f.addInPlace(entries, workers)
 	}
-	f.b = t.Batches
-	head := f.b[at:]
-	copy(head, topic[:])
+	for i := range entries {
+		if e := &entries[i]; !e.IsAdded {
+			f.b, e.IsAdded = e.appendTo(f.b, f.Room())
+		}
+	}
+}
+
+// addInPlace gives each entry a place of its expected size, so that all can be read at once. It adds those that fit theirs.
+func (f *Frame) addInPlace(entries []Entry, workers int) {
+	end, limit := len(f.b), len(f.b)+int(f.Room())
+	for i := range entries {
+		e := &entries[i]
+		e.from, end = end, min(end+int(EntrySize(e.Partition, e.ExpectedBytes)), limit)
+		e.to = end
+	}
+	f.b = vfs.AlignedBuffer(f.b, end)
+	all := f.b[:end]
+	parallel.For(workers, len(entries), func(i int) {
+		e := &entries[i]
+		b, ok := e.appendTo(all[e.from:e.from:e.to], int64(e.to-e.from))
+		e.to, e.IsAdded = e.from+len(b), ok
+	})
+	for _, e := range entries {
+		if e.from == len(f.b) {
+			f.b = all[:e.to]
+		} else { // An earlier entry has left a gap.
+			f.b = append(f.b, all[e.from:e.to]...)
+		}
+	}
+}
+
+// appendTo appends the entry if it takes at most room bytes, and otherwise returns buf as it is.
+func (e *Entry) appendTo(buf []byte, room int64) ([]byte, bool) {
+	p := e.Partition
+	b := append(append(buf, make([]byte, entryHeaderBytes)...), p.Topic...)
+	t, ok := e.Sync.JournalEntry(b, int(max(room-EntrySize(p, 0), 0)))
+	if !ok || int64(len(t.Batches)-len(buf)) > room {
+		return buf, false
+	}
+	head := t.Batches[len(buf):]
+	copy(head, e.TopicID[:])
 	binary.BigEndian.PutUint32(head[16:], uint32(p.Index))
 	binary.BigEndian.PutUint64(head[20:], uint64(t.From))
 	binary.BigEndian.PutUint32(head[28:], uint32(t.Epoch))
 	binary.BigEndian.PutUint16(head[32:], uint16(len(p.Topic)))
-	binary.BigEndian.PutUint32(head[34:], uint32(len(f.b)-len(b)))
-	return true
+	binary.BigEndian.PutUint32(head[34:], uint32(len(t.Batches)-len(b)))
+	return t.Batches, true
 }
 
 func cutEntry(b []byte) (key JournalKey, t commitlog.JournalEntry, rest []byte, ok bool) {

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -237,4 +238,15 @@ func (d *Disk) syncFS() error {
 	err := d.dir.SyncFS()
 	d.owner.CheckError(err)
 	return err
+}
+
+// workersFor returns how many goroutines share the work on a group's logs and bytes. Each gets about 50 µs of it or more, because
+// waking a core costs a part of that. On a small machine the flusher alone is faster than the other stages.
+func workersFor(logs int, bytes int64) int {
+	const logsPerWorker, bytesPerWorker, coresPerWorker = 32, 128 << 10, 4
+	wanted := logs/logsPerWorker + int(bytes/bytesPerWorker)
+	if wanted <= 1 {
+		return 1
+	}
+	return max(min(wanted, runtime.GOMAXPROCS(0)/coresPerWorker), 1)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/lib/parallel"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
@@ -36,7 +37,8 @@ type journal struct {
 	incomplete bool
 	// Owned by the flusher.
 	frame   datadir.Frame
-	inFrame []pendingSync
+	inFrame []*pendingSync
+	entries []datadir.Entry // One for each element of inFrame, until the frame is filled.
 }
 
 // journalFile is one file of the journal. The flusher owns it while it is current or being written. After that, the
@@ -59,6 +61,7 @@ func (j *journal) init(d *Disk, memoryBytes int64) {
 // must sync those in their own files.
 func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 	var f *journalFile
+	var planned int64 // The size of j.entries.
 	usable := j.isUsable()
 	for i := range group {
 		x := &group[i]
@@ -68,13 +71,14 @@ func (j *journal) sync(group, rest []pendingSync) []pendingSync {
 			continue
 		}
 		size := datadir.EntrySize(described.ID, x.syncing.NewBytes)
-		needsNewFrame := f == nil || size > j.frame.Room() || j.frame.Size() >= maxFrame
+		needsNewFrame := f == nil || planned+size > j.frame.Room() || planned >= maxFrame
 		if needsNewFrame {
 			rest = j.finishFrame(f, rest)
-			f = j.beginFrame(size)
+			f, planned = j.beginFrame(size), 0
 		}
-		if usable = f != nil; usable && j.frame.Add(described.ID, described.TopicID, &x.syncing.PendingSync) {
-			j.inFrame = append(j.inFrame, *x)
+		if usable = f != nil; usable {
+			e := datadir.Entry{Partition: described.ID, TopicID: described.TopicID, Sync: &x.syncing.PendingSync, ExpectedBytes: x.syncing.NewBytes}
+			j.inFrame, j.entries, planned = append(j.inFrame, x), append(j.entries, e), planned+size
 		} else {
 			rest = append(rest, *x)
 		}
@@ -117,6 +121,25 @@ func (j *journal) claimFile(size int64) *journalFile {
 	return j.mu.current
 }
 
+// fillFrame reads the entries into the frame. It moves the syncs whose entries are unavailable from inFrame to rest.
+func (j *journal) fillFrame(rest []pendingSync) []pendingSync {
+	var bytes int64
+	for i := range j.entries {
+		bytes += j.entries[i].ExpectedBytes
+	}
+	j.frame.Add(j.entries, workersFor(len(j.entries), bytes))
+	added := j.inFrame[:0]
+	for i, x := range j.inFrame {
+		if j.entries[i].IsAdded {
+			added = append(added, x)
+		} else {
+			rest = append(rest, *x)
+		}
+	}
+	j.inFrame, j.entries = added, j.entries[:0]
+	return rest
+}
+
 // finishFrame writes the frame that was begun in f, if any, and completes its syncs. If that fails, it appends them to rest.
 func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync {
 	if f == nil {
@@ -124,21 +147,27 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 	}
 	var large []*commitlog.Log
 	defer func() { j.releaseFile(large) }()
-	if len(j.inFrame) == 0 {
+	if rest = j.fillFrame(rest); len(j.inFrame) == 0 {
 		return rest
 	}
 	if err := j.timeWrite(j.frame.Size(), func() error { return f.Write(&j.frame) }); err != nil {
 		// The caller syncs the logs' own files instead. That may work even on a full disk, because their space is already allocated.
 		j.disk.owner.CheckError(err)
-		return append(rest, j.inFrame...)
+		for _, x := range j.inFrame {
+			rest = append(rest, *x)
+		}
+		return rest
 	}
 	// The frame is durable, so its appends may now be acknowledged. Each log is recorded in endOffsets before
 	// releaseFile lets the writeback see the file, which would otherwise recycle it as unneeded.
+	parallel.For(workersFor(len(j.inFrame), 0), len(j.inFrame), func(i int) {
+		x := j.inFrame[i]
+		x.syncing.Journaled()
+		x.partition.FinishSync(x.syncing, nil)
+	})
 	for _, x := range j.inFrame {
 		l := x.syncing.Log
 		f.endOffsets[l] = x.syncing.End()
-		x.syncing.Journaled()
-		x.partition.FinishSync(x.syncing, nil)
 		if l.UnsyncedBytes() >= iosched.WritebackBytes {
 			large = append(large, l)
 		}
