@@ -45,7 +45,7 @@ func replicationRows() []row {
 		},
 		{
 			"num.replica.fetchers", Int, "1", atLeast(1), 0, works,
-			"Number of replica fetchers per source broker, each with its own connection and its share of the partitions.",
+			"Number of replica fetchers per source broker, each with its own connection and its share of the partitions. If unset, heavy load raises it, up to 8 or a quarter of the cores.",
 		},
 		{
 			"replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", atLeast(0), internal, works,

@@ -103,7 +103,10 @@ func (c *Cluster) Joins() bool {
 
 // ReplicaFetch configures the replica fetchers.
 type ReplicaFetch struct {
-	Fetchers      int           // num.replica.fetchers
+	Fetchers int // num.replica.fetchers
+	// MaxFetchers is the number to which load may raise Fetchers. It is 0, which leaves it to the number of cores, unless
+	// num.replica.fetchers is set.
+	MaxFetchers   int
 	Wait          time.Duration // replica.fetch.wait.max.ms
 	MinBytes      int           // replica.fetch.min.bytes
 	MaxBytes      int           // replica.fetch.max.bytes, per partition
@@ -132,6 +135,7 @@ func (b *Broker) fillCluster() {
 			Wait: b.millis("replica.fetch.wait.max.ms"), MinBytes: int(b.int("replica.fetch.min.bytes")), MaxBytes: int(b.int("replica.fetch.max.bytes")),
 			ResponseBytes: int(b.int("replica.fetch.response.max.bytes")), Backoff: b.millis("replica.fetch.backoff.ms"),
 			Timeout: b.millis("replica.socket.timeout.ms"), Fetchers: int(b.int("num.replica.fetchers")),
+			MaxFetchers: int(max(b.intIfGiven("num.replica.fetchers"), 0)),
 		},
 		Throttle: Throttle{Leader: b.int("leader.replication.throttled.rate"), Follower: b.int("follower.replication.throttled.rate")},
 		Lag:      b.millis("replica.lag.time.max.ms"), Replacement: b.millis("replica.replacement.delay.ms"),

@@ -49,7 +49,7 @@ func TestDefaults(t *testing.T) {
 			Balancer:        Balancer{Mode: "auto", Delay: time.Minute, RackDelay: time.Hour},
 			ElectionTimeout: time.Second, QuorumFetch: 2 * time.Second, NodeHealth: true,
 			Lag: 30 * time.Second, Throttle: Throttle{Unlimited, Unlimited},
-			Fetch: ReplicaFetch{1, 500 * time.Millisecond, 1, 1 << 20, 10 << 20, time.Second, 30 * time.Second},
+			Fetch: ReplicaFetch{1, 0, 500 * time.Millisecond, 1, 1 << 20, 10 << 20, time.Second, 30 * time.Second},
 		},
 		Cleaner: Cleaner{
 			Enabled: true, Threads: 1, MapBytes: 128 << 20, MapLoad: 0.9, BufferBytes: 512 << 10,

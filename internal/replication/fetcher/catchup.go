@@ -1,7 +1,6 @@
 package fetcher
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -15,11 +14,6 @@ import (
 
 // catchUpRatio is how many records must be fetched for each one that is produced, or the replica might never catch up.
 const catchUpRatio = 2
-
-// fetchBytes returns the size of the next fetch, at most allowed.
-func (f *fetcher) fetchBytes(allowed int) int {
-	return min(allowed, cmp.Or(f.plan.FetchBytes, allowed))
-}
 
 // recordProgress records how many records of a partition were fetched, and how many were produced meanwhile.
 func (f *fetcher) recordProgress(x *partitionState, highWatermark model.Offset) {

@@ -124,12 +124,12 @@ func TestCatchUpPausesOnlyIfNoSyncPacesIt(t *testing.T) {
 			w.follow("x")
 			f := w.fetcher()
 			f.applyUpdates()
-			w.replicas, f.wake = oneDisk{}, nil
+			w.replicas, f.wake, f.catchUp = oneDisk{}, nil, true
 			f.recordProgress(f.duePartitions[0], 100)
 			f.recordProgress(f.duePartitions[0], 100+c.produced)
 			began := time.Now()
 			f.paceCatchUp(t.Context(), took, c.sourceIsBusy)
-			if pause, bytes := time.Since(began), f.fetchBytes(allowed); pause != c.pause || bytes != c.bytes {
+			if pause, bytes := time.Since(began), f.responseBytes(); pause != c.pause || bytes != c.bytes {
 				t.Errorf("%s: pauses for %v and fetches %d bytes, want %v and %d", name, pause, bytes, c.pause, c.bytes)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
@@ -141,17 +142,20 @@ func (f *fetcher) awaitSync(ctx context.Context) {
 	if !slices.ContainsFunc(f.duePartitions, f.awaitsSync) {
 		return
 	}
-	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
-	defer cancel()
+	timeout := time.NewTimer(f.manager.opts.Config().Cluster.Fetch.Wait)
+	defer timeout.Stop()
 	for _, x := range f.duePartitions {
-		for timeout.Err() == nil && f.awaitsSync(x) {
+		for f.awaitsSync(x) {
 			synced := f.manager.replicas.NextSync(x.Partition)
 			if synced == nil || !f.awaitsSync(x) { // The sync may have ended just before NextSync.
 				break
 			}
 			select {
 			case <-synced:
-			case <-timeout.Done():
+			case <-timeout.C:
+				return
+			case <-ctx.Done():
+				return
 			}
 		}
 	}

@@ -60,6 +60,7 @@ type fetcher struct {
 	sessionEpoch int32 // Fetch session epoch; 0 starts a new session.
 	failures     int
 	lastWarning  time.Time
+	count        int // The number of fetchers for which it has last sorted out its partitions.
 	// plan and debt pace a catch-up fetcher.
 	plan iosched.CatchUpPlan
 	debt iosched.Debt
@@ -113,9 +114,7 @@ func (f *fetcher) queueUpdate(id partitionID, n assignment) {
 func (f *fetcher) interruptLongPoll(ctx context.Context) {
 	defer f.interrupting.Store(false)
 	for ctx.Err() == nil && f.hasUpdates() {
-		q := wire.NewFetchRequest()
-		q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(f.manager.opts.Self), 0, -1
-		if _, err := f.send(ctx, q); err != nil {
+		if _, err := f.send(ctx, f.manager.newEmptyFetch()); err != nil {
 			return // If the connection has failed, no fetch is waiting on it either.
 		}
 		backoff.Sleep(ctx, initialBackoff)
@@ -146,7 +145,7 @@ func (f *fetcher) run(ctx context.Context) {
 			f.handleFetchError(ctx, err)
 			continue
 		}
-		f.handleResponse(resp)
+		load := f.handleResponse(resp)
 		f.resetOutOfRange(ctx)
 		f.restartAboveRemote(ctx)
 		f.scheduleUnsynced()
@@ -155,6 +154,7 @@ func (f *fetcher) run(ctx context.Context) {
 		} else {
 			f.fetchAhead()
 			f.awaitSync(ctx)
+			f.followSpread(ctx, load)
 		}
 		if len(f.toReport) > 0 {
 			f.manager.report(f.toReport)
@@ -165,22 +165,17 @@ func (f *fetcher) run(ctx context.Context) {
 
 // send sends a request to the peer.
 func (f *fetcher) send(ctx context.Context, q wire.Request) (wire.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Timeout)
-	defer cancel()
-	send := f.manager.opts.Send
-	if f.catchUp {
-		send = f.manager.opts.SendBulk
-	}
-	return send(ctx, f.peer, f.number, q)
+	return f.manager.send(ctx, f.source, q)
 }
 
 // applyUpdates applies the pending changes. If no partitions are left, it unregisters the fetcher and returns false.
 func (f *fetcher) applyUpdates() bool {
 	mu := &f.manager.mu
 	mu.Lock()
-	updates := f.updates
-	f.updates = map[partitionID]assignment{}
-	if len(updates) == 0 && len(f.partitions) == 0 {
+	var updates map[partitionID]assignment
+	if len(f.updates) > 0 {
+		updates, f.updates = f.updates, map[partitionID]assignment{}
+	} else if len(f.partitions) == 0 {
 		delete(mu.bySource, f.source)
 		mu.Unlock()
 		return false
@@ -199,7 +194,7 @@ func (f *fetcher) applyUpdates() bool {
 			f.partitions[id] = &partitionState{assignment: n, id: id, lastHighWatermark: model.NoOffset, caughtUp: !f.catchUp}
 			f.schedule(f.partitions[id])
 		case f.catchUp && n.IsInSync():
-			f.handOver(x)
+			f.handOver(x, false)
 		default: // The leader epoch changed, which may have resolved the partition's errors.
 			x.failures, x.retryAt = 0, time.Time{}
 			f.schedule(x)
@@ -287,7 +282,7 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.DurableLogStart = true
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(f.manager.opts.Self), f.manager.opts.BrokerEpoch()
-	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(f.fetchBytes(cfg.ResponseBytes))
+	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(f.responseBytes())
 	q.SessionID, q.SessionEpoch = f.sessionID, f.sessionEpoch
 	topics := map[model.TopicID]int{}
 	due := f.duePartitions
@@ -376,8 +371,8 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 	return !known
 }
 
-// handleResponse applies a fetch response to the partitions.
-func (f *fetcher) handleResponse(resp *wire.FetchResponse) {
+// handleResponse applies a fetch response to the partitions, and returns its load for [spread].
+func (f *fetcher) handleResponse(resp *wire.FetchResponse) (load int) {
 	f.failures, f.acceptsUnsynced = 0, resp.AcceptsUnsynced && resp.SessionID != 0
 	switch f.sessionID = resp.SessionID; {
 	case f.sessionID == 0: // The leader's fetch session cache is full.
@@ -394,8 +389,12 @@ func (f *fetcher) handleResponse(resp *wire.FetchResponse) {
 			if x := f.partitions[partitionID{t.TopicID, p.PartitionIndex}]; x != nil && x.inSession {
 				f.handlePartition(x, p)
 			}
+			if len(p.Records) > 0 {
+				load += appendLoad + len(p.Records)
+			}
 		}
 	}
+	return load
 }
 
 func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartitionData) {
@@ -473,7 +472,7 @@ func (f *fetcher) finishPartition(x *partitionState, err error, moved bool) {
 			f.schedule(x)
 		}
 		if f.catchUp == (x.caughtUp || x.IsInSync()) {
-			f.handOver(x)
+			f.handOver(x, !f.catchUp)
 		}
 	}
 }

@@ -34,7 +34,7 @@ type Replicas interface {
 	ReplicaDiscarded()
 }
 
-// SendFunc sends a request to another broker and waits for the response. fetcher is below num.replica.fetchers, and selects
+// SendFunc sends a request to another broker and waits for the response. fetcher is the number of a fetcher, and selects
 // the connections.
 type SendFunc func(ctx context.Context, to model.NodeID, fetcher int, q wire.Request) (wire.Response, error)
 
@@ -55,8 +55,8 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Manager tracks which partitions are fetched from which broker. It runs up to num.replica.fetchers fetchers per source
-// broker, and as many again while some partitions are catching up. It is safe for concurrent use.
+// Manager tracks which partitions are fetched from which broker. It runs one or more fetchers per source
+// broker, and further ones while some partitions are catching up. It is safe for concurrent use.
 type Manager struct {
 	// ReceivedBytes counts the records in all fetch responses.
 	ReceivedBytes atomic.Uint64
@@ -72,6 +72,7 @@ type Manager struct {
 		// chains holds the links of partitions that use chain replication.
 		chains    map[partitionID]*chainLink
 		reporters map[model.NodeID]*chainReporter
+		spreads   map[model.NodeID]*spread
 		// changes are queued for the fetchers; see Apply.
 		changes []leaderChange
 	}
@@ -83,6 +84,7 @@ func NewManager(o Options, replicas Replicas) *Manager {
 	m.throttle.manager = m
 	m.mu.bySource, m.mu.byPartition = map[source]*fetcher{}, map[partitionID]*fetcher{}
 	m.mu.chains, m.mu.reporters = map[partitionID]*chainLink{}, map[model.NodeID]*chainReporter{}
+	m.mu.spreads = map[model.NodeID]*spread{}
 	return m
 }
 
@@ -181,6 +183,11 @@ func (m *Manager) Apply() {
 		m.applyChangeLocked(x)
 	}
 	m.mu.changes = nil
+	m.interruptLongPollsLocked()
+}
+
+// interruptLongPollsLocked makes the fetchers apply their pending changes.
+func (m *Manager) interruptLongPollsLocked() {
 	for _, x := range m.mu.bySource {
 		if len(x.updates) > 0 && !x.interrupting.Swap(true) {
 			m.opts.Go(x.interruptLongPoll)
@@ -189,12 +196,11 @@ func (m *Manager) Apply() {
 }
 
 func (m *Manager) applyChangeLocked(x leaderChange) {
-	number := x.id.fetcherNumber(m.opts.Config().Cluster.Fetch.Fetchers)
-	if was := m.mu.chains[x.id]; was != nil && (was.predecessor != x.predecessor || was.fetcher.number != number) {
+	if was := m.mu.chains[x.id]; was != nil && was.fetcher.source != m.sourceLocked(x.id, x.predecessor, was.fetcher.catchUp) {
 		delete(m.mu.chains, x.id)
 		was.fetcher.queueUpdate(x.id, assignment{})
 	}
-	if was := m.mu.byPartition[x.id]; was != nil && (was.peer != x.leader || was.number != number) {
+	if was := m.mu.byPartition[x.id]; was != nil && was.source != m.sourceLocked(x.id, x.leader, was.catchUp) {
 		delete(m.mu.byPartition, x.id)
 		was.queueUpdate(x.id, assignment{})
 	}
@@ -204,14 +210,14 @@ func (m *Manager) applyChangeLocked(x leaderChange) {
 	if x.predecessor != model.NoNode {
 		l := m.mu.chains[x.id]
 		if l == nil {
-			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(source{x.predecessor, number, !x.partition.IsInSync()})}
+			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(m.sourceLocked(x.id, x.predecessor, !x.partition.IsInSync()))}
 			m.mu.chains[x.id] = l
 		}
 		l.lastDelivery.Store(nil) // The chain starts over in a new epoch.
 		l.fetcher.queueUpdate(x.id, assignment{x.partition, l, true})
 	}
 	if m.mu.byPartition[x.id] == nil {
-		m.mu.byPartition[x.id] = m.fetcherLocked(source{x.leader, number, !x.partition.IsInSync()})
+		m.mu.byPartition[x.id] = m.fetcherLocked(m.sourceLocked(x.id, x.leader, !x.partition.IsInSync()))
 	}
 	m.mu.byPartition[x.id].queueUpdate(x.id, assignment{x.partition, m.mu.chains[x.id], false})
 }
@@ -220,14 +226,15 @@ func (m *Manager) applyChangeLocked(x leaderChange) {
 func (m *Manager) fetcherLocked(s source) *fetcher {
 	if m.mu.bySource[s] == nil {
 		m.mu.bySource[s] = newFetcher(m, s)
+		m.mu.bySource[s].count = m.countLocked(s.peer, s.catchUp)
 		m.opts.Go(m.mu.bySource[s].run)
 	}
 	return m.mu.bySource[s]
 }
 
-// handOver moves a partition that has caught up or fallen behind to the other fetcher for the same peer. No fetch
+// handOver moves a partition to the same peer's fetcher that it now belongs to, for example because it has caught up. No fetch
 // for it may be in flight. A pending change for the partition takes precedence.
-func (f *fetcher) handOver(x *partitionState) {
+func (f *fetcher) handOver(x *partitionState, catchUp bool) {
 	all := f.manager
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -236,11 +243,28 @@ func (f *fetcher) handOver(x *partitionState) {
 	}
 	f.removeFromSession(x)
 	delete(f.partitions, x.id)
-	next := f.manager.fetcherLocked(source{f.peer, f.number, !f.catchUp})
+	next := all.fetcherLocked(all.sourceLocked(x.id, f.peer, catchUp))
 	if x.chained {
 		x.link.fetcher = next
 	} else {
 		all.mu.byPartition[x.id] = next
 	}
 	next.queueUpdate(x.id, x.assignment)
+}
+
+// send sends a request on a fetcher's connections.
+func (m *Manager) send(ctx context.Context, s source, q wire.Request) (wire.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.opts.Config().Cluster.Fetch.Timeout)
+	defer cancel()
+	if s.catchUp {
+		return m.opts.SendBulk(ctx, s.peer, s.number, q)
+	}
+	return m.opts.Send(ctx, s.peer, s.number, q)
+}
+
+// newEmptyFetch returns a fetch without partitions, which does not wait.
+func (m *Manager) newEmptyFetch() *wire.FetchRequest {
+	q := wire.NewFetchRequest()
+	q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(m.opts.Self), 0, -1
+	return q
 }

@@ -43,6 +43,7 @@ type testCluster struct {
 	syncDelay       atomic.Int64 // The duration of a sync on node 2. It takes twice as long on node 3.
 	catchUpRequests atomic.Int64 // The number of requests from catch-up fetchers.
 	batchImages     atomic.Bool  // Nodes sometimes get several metadata changes at once.
+	cannotDial      atomic.Bool  // Only the first fetcher for each peer has a connection.
 	brokenDir       atomic.Value // Path of a directory on node 1 in which nothing can be written.
 	mu              struct {
 		sync.Mutex
@@ -169,7 +170,10 @@ func (c *testCluster) start(id model.NodeID) {
 	}
 	x.Replicas, err = Open(Options{
 		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: cryptorand.Reader,
-		SendToBroker: func(ctx context.Context, to model.NodeID, _ int, q wire.Request) (wire.Response, error) {
+		SendToBroker: func(ctx context.Context, to model.NodeID, fetcher int, q wire.Request) (wire.Response, error) {
+			if fetcher > 0 && c.cannotDial.Load() {
+				return nil, errNetwork
+			}
 			return c.callBroker(ctx, x, to, q)
 		},
 		SendBulk: func(ctx context.Context, to model.NodeID, _ int, q wire.Request) (wire.Response, error) {

@@ -14,7 +14,7 @@
 //
 // # Replication
 //
-// Followers use num.replica.fetchers replica fetchers per leader, each with one connection and one fetch session
+// Followers use one or more replica fetchers per leader, each with one connection and one fetch session
 // (package fetcher). ISR changes of all local leaders are batched (package alterisr). A single-node cluster runs none of these
 // goroutines.
 //

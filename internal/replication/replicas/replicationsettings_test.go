@@ -39,7 +39,7 @@ func TestFetcherCount(t *testing.T) {
 		for _, fetchers := range []int{3, 2} {
 			if fetchers == 2 {
 				changed := c.config(1)
-				changed.Cluster.Fetch.Fetchers = fetchers
+				changed.Cluster.Fetch.Fetchers, changed.Cluster.Fetch.MaxFetchers = fetchers, fetchers
 				c.node(1).Reconfigure(changed)
 			}
 			for i := range int32(partitions) {
@@ -52,4 +52,39 @@ func TestFetcherCount(t *testing.T) {
 			}
 		}
 	}, "num.replica.fetchers=3")
+}
+
+// Only heavy load gets more fetchers, and only if they can connect. They end a while after the load.
+func TestFetcherCountFollowsLoad(t *testing.T) {
+	const partitions = 24
+	withCluster(t, 2, func(c *testCluster) {
+		c.create("x", partitions, nil)
+		expect := func(limit int, interval, duration time.Duration, want int) {
+			c.t.Helper()
+			changed := c.config(1)
+			changed.Cluster.Fetch.MaxFetchers = limit
+			c.node(1).Reconfigure(changed)
+			for range duration / interval {
+				for i := range int32(partitions) {
+					if c.assignment("x", i).Leader == 2 {
+						c.append("x", i, "a")
+					}
+				}
+				time.Sleep(interval)
+			}
+			c.awaitConvergence("x", 2*time.Second)
+			if got := c.node(1).fetchers.Status().Fetchers; got != want {
+				c.t.Errorf("%d fetchers with appends every %v, want %d", got, interval, want)
+			}
+		}
+		const heavy, light = 2500 * time.Microsecond, 50 * time.Millisecond
+		expect(8, light, 2*time.Second, 1)
+		c.cannotDial.Store(true)
+		expect(8, heavy, 2200*time.Millisecond, 1)
+		c.cannotDial.Store(false)
+		expect(8, heavy, 2200*time.Millisecond, 2)
+		expect(1, light, 2*time.Second, 1) // num.replica.fetchers is set.
+		expect(8, time.Second, 30*time.Second, 2)
+		expect(8, time.Second, 40*time.Second, 1)
+	})
 }
