@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"math/bits"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -199,19 +198,4 @@ func fixLZ4HeaderChecksum(b []byte) []byte {
 	b = append([]byte(nil), b...)
 	b[end] = byte(xxh32(b[descriptor:end]) >> 8)
 	return b
-}
-
-// xxh32 computes XXH32 with seed 0 for inputs shorter than 16 bytes.
-func xxh32(b []byte) uint32 {
-	const p1, p2, p3, p4, p5 = 2654435761, 2246822519, 3266489917, 668265263, 374761393
-	h := uint32(p5) + uint32(len(b))
-	for ; len(b) >= 4; b = b[4:] {
-		h = bits.RotateLeft32(h+binary.LittleEndian.Uint32(b)*p3, 17) * p4
-	}
-	for _, c := range b {
-		h = bits.RotateLeft32(h+uint32(c)*p5, 11) * p1
-	}
-	h = (h ^ h>>15) * p2
-	h = (h ^ h>>13) * p3
-	return h ^ h>>16
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
-	"github.com/pierrec/lz4/v4"
 )
 
 // stream is a pooled streaming decompressor. release returns it to its pool. If sound is false, the decoder has
@@ -98,84 +97,6 @@ func (s *gzipStream) release(reusable bool) {
 	if reusable {
 		streams.gzip.Put(s)
 	}
-}
-
-type lz4Stream struct {
-	src source
-	z   *lz4.Reader
-}
-
-func openLZ4(src []byte) (stream, error) {
-	frame, err := lz4FrameOf(src)
-	if err != nil {
-		return nil, err
-	}
-	s, _ := streams.lz4.Get().(*lz4Stream)
-	if s == nil {
-		s = &lz4Stream{z: lz4.NewReader(nil)}
-	}
-	s.src.b = frame
-	s.z.Reset(&s.src)
-	return s, nil
-}
-
-func (s *lz4Stream) Read(p []byte) (int, error) {
-	n, err := s.z.Read(p)
-	if err != nil && err != io.EOF {
-		err = fmt.Errorf("%w: lz4: %w", ErrCompressed, err)
-	}
-	return n, err
-}
-
-func (s *lz4Stream) release(reusable bool) {
-	if !reusable {
-		return
-	}
-	s.src.b = nil
-	s.z.Reset(nil)
-	streams.lz4.Put(s)
-}
-
-// The LZ4 frame format, as far as the length of a frame depends on it.
-const (
-	lz4Magic           = 0x184D2204
-	lz4DictID          = 1 << 0
-	lz4ContentChecksum = 1 << 2
-	lz4ContentSize     = 1 << 3
-	lz4BlockChecksum   = 1 << 4
-	lz4Independent     = 1 << 5
-)
-
-// lz4FrameOf returns the first frame of src, the only one that Kafka reads. The
-// library would go on to what follows, and would also read legacy frames and
-// dependent blocks, which no Java client can consume.
-func lz4FrameOf(src []byte) ([]byte, error) {
-	if len(src) < 7 || binary.LittleEndian.Uint32(src) != lz4Magic {
-		return nil, fmt.Errorf("%w: lz4: no frame", ErrCompressed)
-	}
-	flags := src[4]
-	if flags&lz4Independent == 0 || flags&lz4DictID != 0 {
-		return nil, fmt.Errorf("%w: lz4: flags %#x", ErrCompressed, flags)
-	}
-	p := 7
-	if flags&lz4ContentSize != 0 {
-		p += 8
-	}
-	for p+4 <= len(src) {
-		n := int(binary.LittleEndian.Uint32(src[p:]) &^ (1 << 31))
-		p += 4
-		if n == 0 {
-			if flags&lz4ContentChecksum != 0 {
-				p += 4
-			}
-			return src[:min(p, len(src))], nil
-		}
-		if flags&lz4BlockChecksum != 0 {
-			n += 4
-		}
-		p += n
-	}
-	return src, nil // The frame is truncated, which the library will report.
 }
 
 // zstdMaxWindow is what zstd-jni, and so every Java consumer, accepts by
