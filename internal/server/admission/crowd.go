@@ -16,7 +16,8 @@ type crowd struct {
 }
 
 // NewEmbedded returns a scheduler for a broker that shares the runtime with another program. The backlog may then be that
-// program's, and clients that wait would only give it their share of the CPU. So they wait only if they are many.
+// program's, and clients that wait would only give it their share of the CPU. So they wait only if they are many,
+// and only while that shortens the backlog.
 func NewEmbedded(b Backlog) *Scheduler {
 	s := New(b)
 	s.crowd = new(crowd)

@@ -58,7 +58,8 @@ type Scheduler struct {
 	waiting atomic.Int64
 	backlog Backlog
 	cores   func() int
-	crowd   *crowd // Nil unless the broker is embedded.
+	crowd   *crowd  // Nil unless the broker is embedded.
+	program program // It is never busy unless the broker is embedded.
 	created time.Time
 	// queueFrom is the time from which turns are queued, and nextCheck the time of the next look for a backlog. Both are in
 	// nanoseconds after created.
@@ -112,7 +113,7 @@ func (s *Scheduler) IsShort(now time.Time) bool {
 	}
 	at := int64(now.Sub(s.created))
 	if from := s.queueFrom.Load(); from != never {
-		return at >= from
+		return at >= from && !s.program.isBusy(at)
 	}
 	if due := s.nextCheck.Load(); at >= due+int64(overdueCheck) {
 		s.check(due, at, maxCharge)
@@ -179,6 +180,10 @@ func (s *Scheduler) startDispatcherLocked() bool {
 func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	at := int64(now.Sub(s.created))
+	if s.crowd != nil {
+		s.program.observeRound(at, took, !s.mu.root.IsIdle(), s.cores())
+	}
 	if s.mu.root.IsIdle() && (took < lateRound || s.isClosed.Load() || !s.isActive(now)) {
 		s.mu.isDispatching = false
 		s.queueFrom.Store(never)
@@ -188,8 +193,11 @@ func (s *Scheduler) endRound(took time.Duration, now time.Time) bool {
 	if took >= forcedPoll { // No processor was idle, so no further round will follow soon.
 		chains = s.cores()
 	}
+	if s.program.isBusy(at) { // Only handshakes keep their limit.
+		chains = int(s.waiting.Load())
+	}
 	if s.mu.root.IsIdle() {
-		s.queueFrom.Store(int64(now.Sub(s.created) + lateRound))
+		s.queueFrom.Store(at + int64(lateRound))
 	}
 	for range chains {
 		s.grantLocked(now, now.Add(min(max(took/2, minChain), maxChain)))
@@ -294,6 +302,7 @@ func (t *Turn) end(cost time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.flow.Charge(min(cost, maxCharge))
+	s.program.granted += cost
 	s.countLocked(t, -1)
 	if now.Before(t.chainEnd) {
 		s.grantLocked(now, t.chainEnd)

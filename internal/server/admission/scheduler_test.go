@@ -2,6 +2,7 @@ package admission
 
 import (
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -137,4 +138,58 @@ func TestProcessorsWithoutCoresDoNotCount(t *testing.T) {
 	if got := New(fixedBacklog{}).cores(); got > runtime.NumCPU()+1 {
 		t.Errorf("%d cores on a machine with %d", got, runtime.NumCPU())
 	}
+}
+
+// changingBacklog is a runtime whose rounds take as long as a test says.
+type changingBacklog struct{ round atomic.Int64 }
+
+func (*changingBacklog) Runnable() int { return 100 }
+func (b *changingBacklog) Drain()      { time.Sleep(time.Duration(b.round.Load())) }
+
+// countTurns lets a crowd work for some time, with a pause after each turn. It returns the turns, and those that have waited.
+func countTurns(s *Scheduler, cost, length time.Duration) (turns, queued int64) {
+	var all, waited atomic.Int64
+	var clients sync.WaitGroup
+	var flow *fairqueue.Flow
+	if s != nil {
+		flow = flowBelow(&s.Established)
+	}
+	end := time.Now().Add(length)
+	for i := range time.Duration(crowdSize + 50) {
+		clients.Go(func() {
+			var turn Turn
+			for time.Sleep(i * time.Millisecond); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+				if turn.MustWait(s, Ordinary, time.Now()) && turn.Await(s, flow, Ordinary, nil) {
+					waited.Add(1)
+				}
+				time.Sleep(cost)
+				turn.End(cost)
+				all.Add(1)
+			}
+		})
+	}
+	clients.Wait()
+	return all.Load(), waited.Load()
+}
+
+func TestCrowdDoesNotYieldToABusyProgram(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const length, slowRound = busyTime + busyTime/4, 80 * time.Millisecond
+		var backlog changingBacklog
+		backlog.round.Store(int64(slowRound))
+		s := NewEmbedded(&backlog)
+		defer s.Close()
+		s.cores = func() int { return 2 }
+		unprotected, _ := countTurns(nil, time.Millisecond, length)
+		if turns, _ := countTurns(s, time.Millisecond, length); turns < unprotected*95/100 {
+			t.Errorf("the clients had %d turns, and %d without admission", turns, unprotected)
+		}
+
+		backlog.round.Store(int64(time.Millisecond)) // The program has finished its work.
+		time.Sleep(2 * slowRound)
+		backlog.round.Store(int64(slowRound)) // The clients' own long turns now make the rounds slow.
+		if _, queued := countTurns(s, slowRound, 5*time.Second); queued < crowdSize || s.program.busyUntil.Load() != 0 {
+			t.Errorf("the program is blamed for long turns, of which %d have waited", queued)
+		}
+	})
 }
