@@ -189,7 +189,7 @@ func (c *Conn) hangUp() {
 
 // maxTLSWrite is the greatest size of one buffered write. Without buffering, TLS writes each 16 KiB record separately, and
 // the system calls cost more than the encryption.
-const maxTLSWrite = 128 << 10
+const maxTLSWrite = maxBlock
 
 // tlsWriteBuffer buffers TLS records while a response is sent in pieces, as corker does for plaintext connections.
 type tlsWriteBuffer struct {
