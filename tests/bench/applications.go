@@ -71,9 +71,9 @@ type applications struct {
 
 func (s system) measureFleet(trust *tls.Config, certificate string, rate int) (r fleetResult, err error) {
 	c, err := s.start()
-	defer c.stopAndRemove()
+	defer c.close()
 	if err == nil {
-		err = barnabas("topic", "create", fleetTopic, "-b", c[0].addr, "--ca", certificate, "-p", fmt.Sprint(eventPartitions),
+		err = barnabas("topic", "create", fleetTopic, "-b", c.addr(), "--ca", certificate, "-p", fmt.Sprint(eventPartitions),
 			"--replicas", fmt.Sprint(clusterSize), "-c", "min.insync.replicas=2")
 	}
 	if err != nil {
@@ -83,7 +83,7 @@ func (s system) measureFleet(trust *tls.Config, certificate string, rate int) (r
 	defer running.Wait()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	a := &applications{options: []kgo.Opt{kgo.SeedBrokers(c[0].addr), kgo.DialTLSConfig(trust)}, fail: cancel}
+	a := &applications{options: []kgo.Opt{kgo.SeedBrokers(c.addr()), kgo.DialTLSConfig(trust)}, fail: cancel}
 	for i := range fleetGroups * fleetMembers {
 		running.Go(func() { cancel(a.consume(ctx, fmt.Sprint("group-", i%fleetGroups))) })
 	}
@@ -103,10 +103,10 @@ func (s system) measureFleet(trust *tls.Config, certificate string, rate int) (r
 }
 
 func (a *applications) measureRound(c cluster) (fleetResult, error) {
-	before, beforeErr := c.work()
+	before, beforeErr := c.processes().work()
 	a.takeDelays()
 	time.Sleep(time.Duration(*seconds * float64(time.Second)))
-	after, err := c.work()
+	after, err := c.processes().work()
 	delays := a.takeDelays()
 	if len(delays) == 0 {
 		return fleetResult{}, errors.New("no record has arrived")

@@ -25,13 +25,13 @@ const (
 // topic, with and without a replication throttle. It uses durability=os, because the nodes share one disk whose
 // fsyncs would dominate the result.
 func (c cluster) catchUp(ctx context.Context) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.addr()))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	if err := barnabas("topic", "create", "beside", "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", "1", "-c", "min.insync.replicas=2", "-c", "durability=os"); err != nil {
+	if err := barnabas("topic", "create", "beside", "-b", c.addr(), "--replicas", strconv.Itoa(clusterSize), "-p", "1", "-c", "min.insync.replicas=2", "-c", "durability=os"); err != nil {
 		return err
 	}
 	if _, err := c.latency(); err != nil { // Warm-up.
@@ -46,21 +46,21 @@ func (c cluster) catchUp(ctx context.Context) error {
 		if throttle > 0 {
 			label = fmt.Sprintf("throttled to %d MB/s", throttle/1e6)
 		}
-		fmt.Printf("  %-9s %s: p99 %.2f ms, idle %.2f (%.1f ×)", c[0].name, label, during, idle, during/idle)
+		fmt.Printf("  %-9s %s: p99 %.2f ms, idle %.2f (%.1f ×)", c.name(), label, during, idle, during/idle)
 		if took > 0 {
 			fmt.Printf("  caught up at %.0f MB/s", catchUpBytes**scale/1e6/took.Seconds())
 		}
 		fmt.Println()
 	}
-	return barnabas("topic", "delete", "beside", "-b", c[0].addr, "--yes")
+	return barnabas("topic", "delete", "beside", "-b", c.addr(), "--yes")
 }
 
 // measureCatchUp returns the median p99 latency in milliseconds before and during the reassignment, and the duration
 // of the reassignment. With a throttle it does not wait for completion, and the duration is 0.
 func (c cluster) measureCatchUp(ctx context.Context, admin *kadm.Client, throttle int) (idle, during float64, took time.Duration, err error) {
-	err = barnabas("topic", "create", "old", "-b", c[0].addr, "--replicas", "1", "-p", "4", "-c", "durability=os")
+	err = barnabas("topic", "create", "old", "-b", c.addr(), "--replicas", "1", "-p", "4", "-c", "durability=os")
 	if err == nil {
-		_, err = bench("produce", "-b", c[0].addr, "--topic", "old", "--connections", "2", "--bytes", scaledBytes(catchUpBytes))
+		_, err = bench("produce", "-b", c.addr(), "--topic", "old", "--connections", "2", "--bytes", scaledBytes(catchUpBytes))
 	}
 	if err != nil {
 		return 0, 0, 0, err
@@ -100,7 +100,7 @@ func (c cluster) measureCatchUp(ctx context.Context, admin *kadm.Client, throttl
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return idle, during, took, barnabas("topic", "delete", "old", "-b", c[0].addr, "--yes")
+	return idle, during, took, barnabas("topic", "delete", "old", "-b", c.addr(), "--yes")
 }
 
 // addReplicaPlan returns a reassignment that adds one replica to each partition.
@@ -157,7 +157,7 @@ func (c cluster) latencies(still func() (bool, error)) (float64, error) {
 }
 
 func (c cluster) latency() (float64, error) {
-	rows, err := bench("latency", "-b", c[0].addr, "--topic", "beside", "--rate", strconv.Itoa(producerRate), "--seconds", strconv.Itoa(windowSeconds))
+	rows, err := bench("latency", "-b", c.addr(), "--topic", "beside", "--rate", strconv.Itoa(producerRate), "--seconds", strconv.Itoa(windowSeconds))
 	if err != nil || len(rows) != 1 {
 		return 0, fmt.Errorf("%d rows: %w", len(rows), err)
 	}

@@ -21,7 +21,7 @@ func compareChains() error {
 		return err
 	}
 	c, err := startBarnabasCluster(*program, 5, benchSettings, "http.listen="+httpAddr)
-	defer c.stop()
+	defer c.close()
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func compareChains() error {
 		if !strings.Contains(l.String(), *only) {
 			continue
 		}
-		if median[l], err = l.measure(c[0], httpAddr); err != nil {
+		if median[l], err = l.measure(c.first(), httpAddr); err != nil {
 			return err
 		}
 		if without, ok := median[replicationSetup{"isr", l.replicas}]; ok && l.mode == "chain" {
@@ -93,7 +93,7 @@ func cpuAndBytesSent(b *broker, httpAddr string) (cpu time.Duration, sent float6
 	if sent, err = metric(httpAddr, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
 		return 0, 0, err
 	}
-	cpu, err = cluster{b}.cpu()
+	cpu, err = processes{b.PID()}.cpu()
 	return cpu, sent, err
 }
 

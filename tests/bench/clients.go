@@ -40,11 +40,8 @@ func libraries() []library {
 // compareClients produces to one broker with each client library, and measures the client's cost and latency per
 // record.
 func compareClients() error {
-	b, err := startBarnabas()
-	if err != nil {
-		return err
-	}
-	defer b.stop()
+	b := startBarnabas()
+	defer b.close()
 	for _, size := range []int{100, 1024} {
 		n := int(2e9 * *scale / float64(size+100))
 		for range 2 { // The first round warms up.

@@ -120,9 +120,9 @@ func measureCloud(binary, config string, loads []cloudLoad, results map[string]c
 	if len(loads) == 0 {
 		return nil
 	}
-	c := &cloudBench{}
+	c := &cloudBench{cluster: newCluster(binary)}
 	defer c.remove()
-	if err := c.start(binary); err != nil {
+	if err := c.start(); err != nil {
 		return err
 	}
 	if binary == "" { // The JIT compiler needs minutes.
@@ -147,7 +147,7 @@ func measureCloud(binary, config string, loads []cloudLoad, results map[string]c
 }
 
 func (c *cloudBench) createTopic(name string, partitions, replicas int, config string) error {
-	create := []string{"topic", "create", name, "-b", c.cluster[0].addr, "--replicas", strconv.Itoa(replicas), "-p", strconv.Itoa(partitions)}
+	create := []string{"topic", "create", name, "-b", c.addr(), "--replicas", strconv.Itoa(replicas), "-p", strconv.Itoa(partitions)}
 	if config != "" {
 		create = append(create, "-c", config)
 	}
@@ -167,7 +167,7 @@ func (c *cloudBench) syncVolumes() error {
 }
 
 func (c *cloudBench) measure(l cloudLoad, config string) (r cloudResult, err error) {
-	addr := c.cluster[0].addr
+	addr := c.addr()
 	if l.partitions == 0 {
 		time.Sleep(time.Second) // The volumes no longer count as having live I/O.
 		_, wait, err := l.beside.start(c, l.name, config)

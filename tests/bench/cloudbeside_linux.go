@@ -40,7 +40,7 @@ func (c *cloudBench) createBacklog(topic, config string, replicas int, bytes flo
 	if err := c.createTopic(topic, clusterSize, replicas, config); err != nil {
 		return err
 	}
-	if _, err := backlogLoad(bytes).run(c.cluster[0].addr, topic); err != nil {
+	if _, err := backlogLoad(bytes).run(c.addr(), topic); err != nil {
 		return err
 	}
 	return c.evict(topic)
@@ -59,7 +59,7 @@ func (c *cloudBench) evict(topic string) error {
 // prepareBackfill has one replica, because only the leaders read.
 func prepareBackfill(c *cloudBench, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
-		r, err := benchRow("consume", "-b", c.cluster[0].addr, "--topic", topic, "--bytes", scaledBytes(bytes), "--connections", strconv.Itoa(clusterSize))
+		r, err := benchRow("consume", "-b", c.addr(), "--topic", topic, "--bytes", scaledBytes(bytes), "--connections", strconv.Itoa(clusterSize))
 		if read := r.MBps * r.Seconds * 1e6; err == nil && read < 0.95*bytes**scale {
 			err = fmt.Errorf("the consumer stopped after %.0f bytes", read)
 		}
@@ -69,14 +69,14 @@ func prepareBackfill(c *cloudBench, topic, config string, bytes float64) (func()
 
 func prepareBulk(c *cloudBench, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
-		_, err := backlogLoad(bytes).run(c.cluster[0].addr, topic)
+		_, err := backlogLoad(bytes).run(c.addr(), topic)
 		return err
 	}, c.createTopic(topic, clusterSize, clusterSize, config)
 }
 
 func prepareWide(c *cloudBench, topic, config string, _ float64) (func() error, error) {
 	return func() error {
-		_, err := wideLoad.run(c.cluster[0].addr, topic)
+		_, err := wideLoad.run(c.addr(), topic)
 		return err
 	}, c.createTopic(topic, wideLoad.partitions, clusterSize, config)
 }
@@ -87,14 +87,14 @@ func prepareUnsynced(c *cloudBench, topic, _ string, bytes float64) (func() erro
 
 func prepareRebuild(c *cloudBench, topic, config string, bytes float64) (func() error, error) {
 	return func() error {
-		return barnabas("topic", "set-replication-factor", topic, "-r", strconv.Itoa(clusterSize), "-b", c.cluster[0].addr)
+		return barnabas("topic", "set-replication-factor", topic, "-r", strconv.Itoa(clusterSize), "-b", c.addr())
 	}, c.createBacklog(topic, config, 1, bytes)
 }
 
 // prepareCompaction writes each key ten times. The work ends when half of the log has been removed.
 func prepareCompaction(c *cloudBench, topic, _ string, bytes float64) (func() error, error) {
 	ctx := context.Background()
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.cluster[0].addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.addr()), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		return nil, err
 	}

@@ -20,8 +20,8 @@ type cloudBench struct {
 	links   []net.Listener
 }
 
-// start starts three nodes of a Barnabas binary, or of Kafka if binary is empty. The caller must call remove.
-func (c *cloudBench) start(binary string) (err error) {
+// start starts three nodes. The caller must call remove.
+func (c *cloudBench) start() error {
 	// The first half is for clients and replication, the second for the controllers.
 	var ports [2 * clusterSize]int
 	var advertised [2 * clusterSize]string
@@ -43,20 +43,15 @@ func (c *cloudBench) start(binary string) (err error) {
 		if err := v.create(*cloud); err != nil {
 			return err
 		}
-		_, err := c.add(member{binary: binary, home: home, addr: advertised[i], port: ports[i], controller: ports[clusterSize+i], settings: []string{
-			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.dirs=" + filepath.Join(v.dir, "data"),
-			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CONTROLLER://%s", advertised[i], advertised[clusterSize+i]),
-		}})
-		if err != nil {
-			return err
-		}
+		c.addMember(advertised[i], ports[i], ports[clusterSize+i], "controller.quorum.voters="+strings.Join(voters, ","), "log.dirs="+filepath.Join(v.dir, "data"),
+			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CONTROLLER://%s", advertised[i], advertised[clusterSize+i])).Launch()
 	}
 	return c.awaitHealthy()
 }
 
 func (c *cloudBench) awaitHealthy() error {
-	for _, b := range c.cluster {
-		if err := barnabas("cluster", "status", "--wait", "5m", "-b", b.addr); err != nil {
+	for _, addr := range c.Seeds() {
+		if err := barnabas("cluster", "status", "--wait", "5m", "-b", addr); err != nil {
 			return err
 		}
 	}
@@ -68,24 +63,23 @@ func (c *cloudBench) cutPower() (time.Duration, error) {
 	for _, v := range c.volumes {
 		v.poweredOff.Store(true)
 	}
-	c.kill()
+	c.Kill()
 	for _, v := range c.volumes {
 		if err := v.powerOn(); err != nil {
 			return 0, err
 		}
 	}
 	began := time.Now()
-	for _, b := range c.cluster {
-		if err := b.Again(); err != nil {
-			return 0, err
-		}
+	for _, n := range c.Nodes() {
+		n.Launch()
 	}
 	err := c.awaitHealthy()
 	return time.Since(began), err
 }
 
 func (c *cloudBench) remove() {
-	c.kill()
+	c.Kill()
+	c.close()
 	for _, l := range c.links {
 		l.Close()
 	}

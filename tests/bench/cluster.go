@@ -3,38 +3,34 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/harness/process"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // clusterSize is the number of nodes in a measured cluster, and the replication factor of its topics.
 const clusterSize = 3
 
 func compareClusters() error {
-	var clusters []cluster
 	ours, err := startBarnabasCluster(*program, clusterSize, benchSettings)
-	defer ours.stop()
+	defer ours.close()
 	if err != nil {
 		return err
 	}
-	clusters = append(clusters, ours)
+	clusters := []cluster{ours}
 	if *withKafka {
-		theirs, err := startKafkaCluster(benchSettings)
-		defer theirs.stop()
-		if err != nil {
-			return err
-		}
+		theirs := startKafkaCluster(clusterSize, benchSettings)
+		defer theirs.close()
 		clusters = append(clusters, theirs)
 	}
 	if name := "a change of the metadata"; strings.Contains(name, *only) {
@@ -52,37 +48,63 @@ func compareClusters() error {
 	return nil
 }
 
-// cluster is a list of nodes. Clients bootstrap from the first.
-type cluster []*broker
-
-// stop stops all nodes at once. The last nodes of a Kafka cluster wait for a controller that is gone, so they are
-// killed after a timeout.
-func (c cluster) stop() {
-	var all sync.WaitGroup
-	for _, b := range c {
-		all.Go(func() { _ = b.Stop(10 * time.Second) })
-	}
-	all.Wait()
+// cluster is the harness's cluster outside a test. Its Program is empty for Kafka.
+type cluster struct {
+	*node.Cluster
+	scope *scope
 }
 
-func (c cluster) kill() {
-	for _, b := range c {
-		_ = b.Kill()
-	}
+func newCluster(binary string, settings ...string) cluster {
+	s := new(scope)
+	c := cluster{node.NewCluster(s, settings...), s}
+	c.Program = binary
+	return c
 }
+
+// close ends the nodes and deletes their data.
+func (c cluster) close() { c.scope.close() }
+
+func (c cluster) isBarnabas() bool { return c.Program != "" }
+
+func (c cluster) name() string {
+	if c.isBarnabas() {
+		return "barnabas"
+	}
+	return "kafka"
+}
+
+// addr is the address from which clients bootstrap.
+func (c cluster) addr() string { return c.Node(1).Addr }
+
+func (c cluster) size() int { return len(c.IDs()) }
 
 func (c cluster) processes() (all processes) {
-	for _, b := range c {
-		all = append(all, b.PID())
+	for _, n := range c.Nodes() {
+		all = append(all, n.PID())
 	}
 	return all
 }
 
-// stopAndRemove stops all nodes and deletes their data, so that another cluster can start in the same directories.
-func (c cluster) stopAndRemove() {
-	c.stop()
-	for i, b := range c {
-		_ = os.RemoveAll(filepath.Join(*dir, fmt.Sprint(b.name, "-", i)))
+// addMember adds the next node, with the same server.properties on Barnabas and on Kafka. The ports are those on 127.0.0.1,
+// unless the settings have listeners.
+func (c cluster) addMember(addr string, port, controller int, settings ...string) *node.Node {
+	id := c.size() + 1
+	n := c.Add(id)
+	n.Addr, n.Timeout = addr, startStopTimeout
+	properties := kafka.Properties(filepath.Dir(n.Data), port, controller, append([]string{fmt.Sprint("node.id=", id)}, settings...)...)
+	if c.isBarnabas() {
+		n.SetProperties(properties)
+	} else {
+		n.SetKafka(append(productionJVM, keepCompilerThreads), properties)
+	}
+	return n
+}
+
+// logTo returns a [node.Node.Wrap] that redirects the log.
+func logTo(w io.Writer) func(*exec.Cmd) *exec.Cmd {
+	return func(cmd *exec.Cmd) *exec.Cmd {
+		cmd.Stderr = w
+		return cmd
 	}
 }
 
@@ -96,26 +118,10 @@ func barnabas(args ...string) error {
 
 // startBarnabasCluster starts nodes that join the first, which has further settings of its own.
 func startBarnabasCluster(binary string, nodes int, settings []string, ofFirst ...string) (cluster, error) {
-	c, err := startNodes(binary, nodes, settings, ofFirst)
-	if err != nil {
-		return c, err
-	}
-	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
-}
-
-func startNodes(binary string, nodes int, settings, ofFirst []string) (c cluster, err error) {
-	for i := range nodes {
-		own := ofFirst
-		if i > 0 {
-			own = []string{"cluster.join=" + c[0].addr}
-		}
-		b, err := serve(binary, fmt.Sprint("barnabas-", i), "", append(slices.Concat(settings, own), logWarnings))
-		if err != nil {
-			return c, err
-		}
-		c = append(c, b)
-	}
-	return c, nil
+	c := newCluster(binary, append(slices.Clone(settings), logWarnings)...)
+	c.Join(1, ofFirst...)
+	c.Grow(nodes)
+	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c.addr())
 }
 
 // tlsSettings encrypt the usual listeners, which keep their names. There are none without a certificate file.
@@ -130,44 +136,24 @@ func tlsSettings(certificate string) []string {
 }
 
 func startTLSCluster(binary, certificate string) (cluster, error) {
-	c, err := startNodes(binary, clusterSize, tlsSettings(certificate), nil)
-	if err != nil {
-		return c, err
-	}
-	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr, "--ca", certificate)
+	c := newCluster(binary, append(tlsSettings(certificate), logWarnings)...)
+	c.Grow(clusterSize)
+	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c.addr(), "--ca", certificate)
 }
 
-func startKafkaCluster(further []string) (c cluster, err error) {
-	var ports [2 * clusterSize]int
+func startKafkaCluster(nodes int, further []string) cluster {
+	c := newCluster("")
+	controllers := node.FreePorts(c.scope, nodes)
 	var voters []string
-	for i := range ports {
-		if ports[i], err = process.FreePort(); err != nil {
-			return nil, err
-		}
-		if i >= clusterSize {
-			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i-clusterSize+1, ports[i]))
-		}
+	for i, port := range controllers {
+		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i+1, port))
 	}
-	for i := range clusterSize {
-		settings := append([]string{
-			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.initial.task.delay.ms=100",
-		}, further...)
-		cmd, err := kafkaNode(filepath.Join(*dir, fmt.Sprint("kafka-", i)), ports[i], ports[clusterSize+i], settings)
-		if err != nil {
-			return c, err
-		}
-		b := newBroker("kafka", fmt.Sprint("127.0.0.1:", ports[i]), false)
-		if err := b.Start(cmd); err != nil {
-			return c, err
-		}
-		c = append(c, b)
+	settings := append([]string{"controller.quorum.voters=" + strings.Join(voters, ","), "log.initial.task.delay.ms=100"}, further...)
+	for i, port := range node.FreePorts(c.scope, nodes) {
+		c.addMember(fmt.Sprint("127.0.0.1:", port), port, controllers[i], settings...)
 	}
-	for _, b := range c { // They become ready only once a majority is up.
-		if err := b.await(); err != nil {
-			return c, err
-		}
-	}
-	return c, nil
+	c.Launch()
+	return c
 }
 
 // newTopic sends a CreateTopics request to one node.
@@ -188,8 +174,8 @@ func newTopic(ctx context.Context, n *kgo.Broker, topic string) error {
 func (c cluster) metadataPropagation(ctx context.Context) error {
 	const topics = 50
 	var nodes []*kgo.Broker
-	for _, b := range c {
-		cl, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
+	for _, addr := range c.Seeds() {
+		cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
 		if err != nil {
 			return err
 		}
@@ -218,6 +204,6 @@ func (c cluster) metadataPropagation(ctx context.Context) error {
 		took = append(took, float64(time.Since(began))/1e6)
 	}
 	slices.Sort(took)
-	fmt.Printf("  %-9s a new topic is known to all nodes after %.1f ms, %.1f at most\n", c[0].name, took[topics/2], took[topics-1])
+	fmt.Printf("  %-9s a new topic is known to all nodes after %.1f ms, %.1f at most\n", c.name(), took[topics/2], took[topics-1])
 	return nil
 }

@@ -133,7 +133,7 @@ func offsetCommitRate(ctx context.Context, b *broker) (cost, error) {
 	}
 	var n atomic.Int64
 	errs := make(chan error, committers)
-	began, cpu, until := time.Now(), b.cpu(), time.Now().Add(commitTime)
+	began, cpu, until := time.Now(), b.CPU(), time.Now().Add(commitTime)
 	for i := range committers {
 		go func() {
 			errs <- commitUntil(b.addr, offsetCommitFrame(fmt.Sprintf("group-%d", i), "committed", 1), until, &n)
@@ -262,7 +262,7 @@ func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 		}
 		n.Add(1)
 	}
-	began, cpu := time.Now(), b.cpu()
+	began, cpu := time.Now(), b.CPU()
 	for time.Since(began) < txnTime {
 		if id != "" {
 			if err := c.BeginTransaction(); err != nil {
@@ -347,11 +347,9 @@ func offsetLoadTime(ctx context.Context, b *broker) (cost, error) {
 	}); err != nil {
 		return cost{}, err
 	}
-	b.stop()
+	b.Stop()
 	began := time.Now()
-	if err := b.Again(); err != nil {
-		return cost{}, err
-	}
+	b.Launch()
 	at := func(int) time.Duration { return time.Millisecond }
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.RetryBackoffFn(at))
 	if err != nil {
@@ -371,16 +369,10 @@ func offsetLoadTime(ctx context.Context, b *broker) (cost, error) {
 	return cost{summary: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
 }
 
-// cpu returns the CPU time that a broker has used.
-func (b *broker) cpu() time.Duration {
-	cpu, _ := cluster{b}.cpu()
-	return cpu
-}
-
 // rate returns the cost of n units since the given time.
 func (b *broker) rate(n int64, unit string, began time.Time, cpu time.Duration) cost {
 	return cost{
 		perSecond: float64(n) / time.Since(began).Seconds(), unit: unit,
-		micros: float64((b.cpu() - cpu).Microseconds()) / float64(n),
+		micros: float64((b.CPU() - cpu).Microseconds()) / float64(n),
 	}
 }

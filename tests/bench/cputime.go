@@ -12,10 +12,10 @@ import (
 	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
-// stat returns the CPU times of all nodes together.
-func (c cluster) stat() (sum process.Stat, err error) {
-	for _, b := range c {
-		s, err := process.ReadStat(b.PID())
+// stat returns the CPU times of all processes together.
+func (p processes) stat() (sum process.Stat, err error) {
+	for _, pid := range p {
+		s, err := process.ReadStat(pid)
 		if err != nil {
 			return sum, err
 		}
@@ -24,21 +24,21 @@ func (c cluster) stat() (sum process.Stat, err error) {
 	return sum, nil
 }
 
-// cpu returns the total CPU time of all nodes.
-func (c cluster) cpu() (time.Duration, error) {
-	s, err := c.stat()
+// cpu returns the total CPU time of all processes.
+func (p processes) cpu() (time.Duration, error) {
+	s, err := p.stat()
 	return s.CPU(), err
 }
 
 // work is what the nodes have done. On a busy machine, the counts vary less than the CPU time.
 type work struct{ micros, sleeps, calls float64 }
 
-func (c cluster) work() (w work, err error) {
-	cpu, err := c.cpu()
+func (p processes) work() (w work, err error) {
+	cpu, err := p.cpu()
 	w.micros = float64(cpu.Microseconds())
-	for _, b := range c {
-		w.sleeps += sumFields(fmt.Sprintf("/proc/%d/task/*/status", b.PID()), "voluntary_ctxt_switches")
-		w.calls += sumFields(fmt.Sprintf("/proc/%d/io", b.PID()), "syscr", "syscw")
+	for _, pid := range p {
+		w.sleeps += sumFields(fmt.Sprintf("/proc/%d/task/*/status", pid), "voluntary_ctxt_switches")
+		w.calls += sumFields(fmt.Sprintf("/proc/%d/io", pid), "syscr", "syscw")
 	}
 	return w, err
 }

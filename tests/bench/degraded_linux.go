@@ -64,7 +64,7 @@ func (s degradedSystem) measure(ctx context.Context, rows []degradedRow, partiti
 	if len(rows) == 0 {
 		return nil
 	}
-	c := &degradedBench{partitions: partitions}
+	c := &degradedBench{cloudBench: cloudBench{cluster: newCluster(s.binary)}, partitions: partitions}
 	defer c.remove()
 	if err := c.start(ctx, s, rows[0].nodes); err != nil {
 		return err
@@ -160,7 +160,10 @@ func (t *trial) degrade(ctx context.Context) (result string, met bool, all write
 // repair brings the bad nodes back, and returns the end offsets. A restart saves waiting for the end of a demotion.
 func (t *trial) repair(ctx context.Context) (map[int32]int64, error) {
 	for _, id := range t.bad {
-		if t.killed || t.cluster[id-1].isBarnabas {
+		if t.killed {
+			t.Kill(int(id)) // The process has only been signaled so far.
+		}
+		if t.killed || t.isBarnabas() {
 			if err := t.restart(ctx, id); err != nil {
 				return nil, err
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -20,7 +21,7 @@ const (
 	settleTimeout = 10 * time.Minute
 )
 
-// degradedBench has three racks, and a volume and a host for each node. Node i has the id i+1. The first three vote.
+// degradedBench has three racks, and a volume and a host for each node. The first three vote.
 type degradedBench struct {
 	cloudBench
 	network    packetNetwork
@@ -36,7 +37,7 @@ func (c *degradedBench) start(ctx context.Context, s degradedSystem, nodes int32
 		return err
 	}
 	for id := int32(1); id <= nodes; id++ {
-		if err := c.addNode(s.binary, filepath.Join(*dir, fmt.Sprintf("%s-%d-of-%d", s.name, id, nodes)), id); err != nil {
+		if err := c.addNode(filepath.Join(*dir, fmt.Sprintf("%s-%d-of-%d", s.name, id, nodes)), id); err != nil {
 			return err
 		}
 	}
@@ -46,7 +47,7 @@ func (c *degradedBench) start(ctx context.Context, s degradedSystem, nodes int32
 	return c.createSteadyTopic(ctx)
 }
 
-func (c *degradedBench) addNode(binary, home string, id int32) error {
+func (c *degradedBench) addNode(home string, id int32) error {
 	v := &volume{dir: filepath.Join(home, "volume")}
 	c.volumes = append(c.volumes, v)
 	if err := v.create("ext4"); err != nil {
@@ -62,21 +63,22 @@ func (c *degradedBench) addNode(binary, home string, id int32) error {
 	if id <= clusterSize {
 		roles, listeners = "broker,controller", fmt.Sprintf("%s,CONTROLLER://%s:%d", listeners, hostAddress(id), controllerPort)
 	}
-	_, err := c.add(member{binary: binary, home: home, addr: addr, logsToFile: true, namespace: c.network.namespaces[id], settings: []string{
-		fmt.Sprint("node.id=", id), fmt.Sprint("broker.rack=rack", rackOf(id)), "process.roles=" + roles, "log.dirs=" + filepath.Join(v.dir, "data"),
-		"controller.quorum.voters=" + strings.Join(voters, ","), "listeners=" + listeners, "advertised.listeners=" + listeners,
-	}})
-	return err
+	log, err := os.Create(filepath.Join(home, "node.log"))
+	if err != nil {
+		return err
+	}
+	c.scope.Cleanup(func() { log.Close() })
+	n := c.addMember(addr, 0, 0, fmt.Sprint("broker.rack=rack", rackOf(id)), "process.roles="+roles, "log.dirs="+filepath.Join(v.dir, "data"),
+		"controller.quorum.voters="+strings.Join(voters, ","), "listeners="+listeners, "advertised.listeners="+listeners)
+	n.Namespace, n.Wrap = c.network.namespaces[id], logTo(log)
+	n.Launch()
+	return nil
 }
 
 // newClient returns a client that refreshes metadata as soon as Java's does. With franz-go's default, even a quick
 // failover can take 5 s.
 func (c *degradedBench) newClient(options ...kgo.Opt) (*kgo.Client, error) {
-	var seeds []string
-	for _, b := range c.cluster {
-		seeds = append(seeds, b.addr)
-	}
-	return kgo.NewClient(append(options, kgo.SeedBrokers(seeds...), kgo.Dialer(c.network.dial), kgo.MetadataMinAge(100*time.Millisecond),
+	return kgo.NewClient(append(options, kgo.SeedBrokers(c.Seeds()...), kgo.Dialer(c.network.dial), kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.DefaultProduceTopic(steadyTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1<<20))...)
 }
@@ -88,7 +90,7 @@ func (c *degradedBench) createSteadyTopic(ctx context.Context) error {
 	const step = 5000
 	err := retryUntilSettled(ctx, func() error {
 		m, err := admin.Metadata(ctx)
-		if err != nil || len(m.Brokers) < len(c.cluster) {
+		if err != nil || len(m.Brokers) < c.size() {
 			return errors.Join(err, errors.New("a broker has not registered"))
 		}
 		switch have := int32(len(m.Topics[steadyTopic].Partitions)); have {
@@ -136,7 +138,7 @@ func (c *degradedBench) partitionsAt(ctx context.Context, id int32) ([]kmsg.Meta
 // settle waits until all nodes report full ISRs, and elects the preferred leaders.
 func (c *degradedBench) settle(ctx context.Context) error {
 	return retryUntilSettled(ctx, func() error {
-		for i := range int32(len(c.cluster)) {
+		for i := range int32(c.size()) {
 			partitions, err := c.partitionsAt(ctx, i+1)
 			if err != nil {
 				return err
@@ -175,11 +177,8 @@ func (c *degradedBench) heal() {
 
 // restart starts a node again, which may be running or have been killed.
 func (c *degradedBench) restart(ctx context.Context, id int32) error {
-	b := c.cluster[id-1]
-	b.stop()
-	if err := c.network.on(id, b.Again); err != nil {
-		return err
-	}
+	c.Stop(int(id))
+	c.Node(int(id)).Launch()
 	return retryUntilSettled(ctx, func() error {
 		_, err := c.partitionsAt(ctx, id)
 		return err

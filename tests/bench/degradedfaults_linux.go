@@ -125,7 +125,7 @@ func (t *trial) silence(context.Context) error {
 
 func (t *trial) killNodes(context.Context) error {
 	for _, id := range t.bad {
-		t.cluster[id-1].Signal(os.Kill)
+		t.Node(int(id)).Signal(os.Kill)
 	}
 	t.killed = true
 	return nil

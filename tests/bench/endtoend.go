@@ -29,17 +29,17 @@ func compareEndToEnd(partitions int) error {
 
 func (s system) measureEndToEnd(partitions int) error {
 	c, err := s.start()
-	defer c.stopAndRemove()
+	defer c.close()
 	if err != nil {
 		return err
 	}
 	for i, durability := range durabilities {
 		topic := fmt.Sprint("end-to-end-", i)
-		if err := barnabas("topic", "create", topic, "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", strconv.Itoa(partitions),
+		if err := barnabas("topic", "create", topic, "-b", c.addr(), "--replicas", strconv.Itoa(clusterSize), "-p", strconv.Itoa(partitions),
 			"-c", "min.insync.replicas=2", "-c", s.configs[i]); err != nil {
 			return err
 		}
-		client, err := endToEndClient(c[0].addr, topic)
+		client, err := endToEndClient(c.addr(), topic)
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ type endToEndLoad struct {
 // runEndToEnd produces records of 1 KiB and consumes them. Each carries the time at which it was due, so a stall counts for
 // every record that it delays.
 func (c cluster) runEndToEnd(client *kgo.Client, l endToEndLoad) (r workloadResult, err error) {
-	before, err := c.cpu()
+	before, err := c.processes().cpu()
 	if err != nil {
 		return r, err
 	}
@@ -120,7 +120,7 @@ func (c cluster) runEndToEnd(client *kgo.Client, l endToEndLoad) (r workloadResu
 	r.Records, r.Rate = float64(records), float64(records)/time.Since(began).Seconds()
 	slices.Sort(ms)
 	r.P50, r.P99 = ms[records/2], ms[records*99/100]
-	after, err := c.cpu()
+	after, err := c.processes().cpu()
 	r.derive(after-before, l.rate)
 	return r, err
 }

@@ -70,13 +70,13 @@ func (b *broker) produceEvents(topic string, codec record.Codec, bytes float64) 
 		return r, err
 	}
 	defer conn.Close()
-	before, err := cluster{b}.cpu()
+	before, err := processes{b.PID()}.cpu()
 	began := time.Now()
 	for i := 0; err == nil && float64(r.Records*eventBytes) < bytes; i++ {
 		err = conn.Produce(requests[i%len(requests)])
 		r.Records += codecBatchBytes / eventBytes
 	}
-	after, afterErr := cluster{b}.cpu()
+	after, afterErr := processes{b.PID()}.cpu()
 	gb := float64(r.Records*eventBytes) / 1e9
 	r.Seconds = time.Since(began).Seconds()
 	r.MBps, r.BrokerCPU = 1e3*gb/r.Seconds, (after-before).Seconds()/gb

@@ -62,18 +62,17 @@ type failover struct {
 
 func runFailover(durability string, victim int, after time.Duration) (*failover, error) {
 	c, err := startBarnabasCluster(*program, clusterSize, benchSettings)
-	defer c.stopAndRemove()
-	defer c.kill()
+	defer c.close()
 	if err != nil {
 		return nil, err
 	}
-	if err := barnabas("topic", "create", "wide", "-b", c[0].addr, "-p", strconv.Itoa(failoverPartitions), "-c", "durability="+durability); err != nil {
+	if err := barnabas("topic", "create", "wide", "-b", c.addr(), "-p", strconv.Itoa(failoverPartitions), "-c", "durability="+durability); err != nil {
 		return nil, err
 	}
 	syscall.Sync()
 	time.Sleep(settleTime)
 	const again = 20 * time.Millisecond
-	client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr, c[1].addr, c[2].addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Seeds()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(again), kgo.RetryBackoffFn(func(int) time.Duration { return again }), kgo.MaxBufferedRecords(1<<20))
 	if err != nil {
 		return nil, err
@@ -86,7 +85,7 @@ func runFailover(durability string, victim int, after time.Duration) (*failover,
 		if d.killedAt.IsZero() && time.Since(began) >= after { // Kill right before a round, so that the measurement does not include waiting for the next one.
 			d.mu.Lock()
 			d.killedAt = time.Now()
-			c[victim].Signal(os.Kill)
+			c.Node(victim + 1).Signal(os.Kill)
 			d.mu.Unlock()
 		}
 		d.round(ctx, client)

@@ -51,7 +51,7 @@ func measureColdRead(b *broker, l load) (r row, err error) {
 // measureFanOut measures the broker's whole cost for each GB that is produced while several consumers follow it.
 func measureFanOut(b *broker, l load) (r row, err error) {
 	err = b.withTopic(l, func(_ string, args []string) error {
-		before, beforeErr := cluster{b}.cpu()
+		before, beforeErr := processes{b.PID()}.cpu()
 		var consumers sync.WaitGroup
 		var read [consumerGroups]row
 		var errs [consumerGroups]error
@@ -60,7 +60,7 @@ func measureFanOut(b *broker, l load) (r row, err error) {
 		}
 		r, err = benchRow(append([]string{"produce"}, args...)...)
 		consumers.Wait()
-		after, afterErr := cluster{b}.cpu()
+		after, afterErr := processes{b.PID()}.cpu()
 		r.BrokerCPU = (after - before).Seconds() / (r.MBps * r.Seconds / 1e3)
 		for i := range read {
 			if errs[i] == nil && read[i].Records < r.Records*99/100 {

@@ -6,8 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,9 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/barnabas-log/barnabas/tests/harness/node"
-	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 const (
@@ -48,8 +43,8 @@ func measureFleet(nodes int) error {
 	if nodes < 2*fleetRacks {
 		return fmt.Errorf("-nodes %d: want at least %d", nodes, 2*fleetRacks)
 	}
-	f := new(fleet)
-	defer func() { f.kill() }()
+	f := &fleet{cluster: newCluster(*program, logWarnings)}
+	defer f.close()
 	for _, step := range []struct {
 		name string
 		run  func() error
@@ -75,44 +70,27 @@ func measureFleet(nodes int) error {
 }
 
 func (f *fleet) start(nodes int) (err error) {
-	addresses := make([]string, nodes)
-	for i := range addresses {
-		if addresses[i], err = process.FreeAddr(); err != nil {
-			return err
-		}
+	f.Bootstrap(3)
+	for i := range nodes {
+		n := f.Add(i+1, fmt.Sprintf("broker.rack=%c", 'a'+i%fleetRacks))
+		n.Wrap, n.Timeout = logTo(f), fleetTimeout
 	}
-	for i, addr := range addresses {
-		cmd := exec.Command(*program, node.Serve{Addr: addr, Data: filepath.Join(*dir, fmt.Sprint("barnabas-", i)), Options: []string{
-			fmt.Sprint("node.id=", i+1), fmt.Sprintf("broker.rack=%c", 'a'+i%fleetRacks), logWarnings,
-			"cluster.join=" + strings.Join(addresses[:3], ","), "cluster.bootstrap.expect=3",
-		}}.Args()...)
-		cmd.Stderr = f
-		b := newBroker("barnabas", addr, true)
-		if err := b.Start(cmd); err != nil {
-			return err
-		}
-		f.cluster = append(f.cluster, b)
-	}
-	for _, b := range f.cluster {
-		if _, err := b.AwaitReady(fleetTimeout); err != nil {
-			return err
-		}
-	}
-	f.client, err = kgo.NewClient(kgo.SeedBrokers(addresses[1], addresses[2]), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(1<<16),
+	f.Launch()
+	f.client, err = kgo.NewClient(kgo.SeedBrokers(f.Node(2).Addr, f.Node(3).Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(1<<16),
 		kgo.MetadataMinAge(20*time.Millisecond))
 	return cmp.Or(err, f.awaitHealth())
 }
 
 func (f *fleet) awaitHealth() error {
-	return barnabas("cluster", "health", "--wait", fleetTimeout.String(), "-b", f.cluster[1].addr)
+	return barnabas("cluster", "health", "--wait", fleetTimeout.String(), "-b", f.Node(2).Addr)
 }
 
 func (f *fleet) createTopics() error {
-	for i := range 2 * len(f.cluster) {
+	for i := range 2 * f.size() {
 		f.topics = append(f.topics, fmt.Sprint("topic-", i))
 	}
 	for topics := range slices.Chunk(f.topics, 10) {
-		if err := barnabas(slices.Concat([]string{"topic", "create", "-p", fmt.Sprint(fleetPartitions), "--timeout", "2m", "-b", f.cluster[1].addr}, topics)...); err != nil {
+		if err := barnabas(slices.Concat([]string{"topic", "create", "-p", fmt.Sprint(fleetPartitions), "--timeout", "2m", "-b", f.Node(2).Addr}, topics)...); err != nil {
 			return err
 		}
 	}
@@ -121,11 +99,11 @@ func (f *fleet) createTopics() error {
 
 func (f *fleet) idle() error {
 	time.Sleep(fleetIdle) // The nodes are still creating logs.
-	before, err := f.cpu()
+	before, err := f.processes().cpu()
 	time.Sleep(fleetIdle)
-	after, err2 := f.cpu()
+	after, err2 := f.processes().cpu()
 	var resident []int
-	for _, b := range f.cluster {
+	for _, b := range f.Nodes() {
 		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.PID()))
 		_, rest, _ := strings.Cut(string(status), "VmRSS:")
 		var kB int
@@ -136,21 +114,18 @@ func (f *fleet) idle() error {
 	}
 	slices.Sort(resident)
 	fmt.Printf("  a node uses %.1f%% of a core, and %d MB (median), at most %d MB\n",
-		100*(after-before).Seconds()/fleetIdle.Seconds()/float64(len(f.cluster)), resident[len(resident)/2], slices.Max(resident))
+		100*(after-before).Seconds()/fleetIdle.Seconds()/float64(f.size()), resident[len(resident)/2], slices.Max(resident))
 	return cmp.Or(err, err2)
 }
 
 // killNode kills the last node, which is not a seed and so is unlikely to be the active controller.
 func (f *fleet) killNode() error {
-	return f.killWhere(func(index int) bool { return index == len(f.cluster)-1 })
+	return f.killWhere(func(index int) bool { return index == f.size()-1 })
 }
 
 func (f *fleet) restartNode() error {
-	b := f.cluster[len(f.cluster)-1]
-	if err := b.Again(); err != nil {
-		return err
-	}
-	return cmp.Or(b.await(), f.awaitHealth())
+	f.Launch(f.size())
+	return f.awaitHealth()
 }
 
 func (f *fleet) killRack() error {
@@ -160,9 +135,9 @@ func (f *fleet) killRack() error {
 // killWhere kills nodes, and waits until others lead the partitions of a topic. The controller changes the leaders of all
 // topics in one step, and polling them all would take more CPU than the failover.
 func (f *fleet) killWhere(dies func(index int) bool) error {
-	for i, b := range f.cluster {
+	for i, b := range f.Nodes() {
 		if dies(i) {
-			_ = b.Kill()
+			b.Kill()
 		}
 	}
 	for began := time.Now(); time.Since(began) < fleetTimeout; time.Sleep(50 * time.Millisecond) {

@@ -101,11 +101,11 @@ func startJavaClient(dir string) (*javaClient, error) {
 }
 
 func (c *javaClient) run(on cluster, w workload) (r workloadResult, err error) {
-	before, err := on.cpu()
+	before, err := on.processes().cpu()
 	if err != nil {
 		return r, err
 	}
-	if _, err := fmt.Fprintln(c.requests, on[0].addr, w.topic, w.rate, w.seconds, cmp.Or(w.backlog, "-")); err != nil {
+	if _, err := fmt.Fprintln(c.requests, on.addr(), w.topic, w.rate, w.seconds, cmp.Or(w.backlog, "-")); err != nil {
 		return r, err
 	}
 	if !c.results.Scan() {
@@ -114,7 +114,7 @@ func (c *javaClient) run(on cluster, w workload) (r workloadResult, err error) {
 	if err := json.Unmarshal(c.results.Bytes(), &r); err != nil {
 		return r, fmt.Errorf("the Java client printed %q: %w", c.results.Text(), err)
 	}
-	after, err := on.cpu()
+	after, err := on.processes().cpu()
 	r.derive(after-before, w.rate)
 	return r, err
 }

@@ -165,7 +165,8 @@ func main() {
 	}
 }
 
-func run() error {
+func run() (err error) {
+	defer recoverFailure(&err)
 	if *bystander != "" {
 		return runBystander(*bystander)
 	}
@@ -225,18 +226,12 @@ func run() error {
 	if *against != "" {
 		return compareReleases()
 	}
-	ours, err := startBarnabas()
-	if err != nil {
-		return err
-	}
-	defer ours.stop()
+	ours := startBarnabas()
+	defer ours.close()
 	brokers := []*broker{ours}
 	if *withKafka {
-		k, err := startKafka()
-		if err != nil {
-			return err
-		}
-		defer k.stop()
+		k := startKafka()
+		defer k.close()
 		brokers = append(brokers, k)
 	}
 	for _, l := range loads() {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/barnabas-log/barnabas/tests/harness/process"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 const regionRoundTrip = 50 * time.Millisecond
@@ -21,25 +21,20 @@ const regionRoundTrip = 50 * time.Millisecond
 type mirrorBench struct {
 	source, target *broker
 	distant        string
-	started        cluster
+	started        scope
 }
 
 // compareMirrors measures a mirror beside follower replication and MirrorMaker 2, between Barnabas brokers.
 func compareMirrors() (err error) {
 	m := new(mirrorBench)
-	defer func() { m.started.stop() }()
+	defer m.started.close()
 	port, link, err := openLink(regionRoundTrip)
 	if err != nil {
 		return err
 	}
 	defer link.Close()
 	m.distant = link.Addr().String()
-	if m.source, err = m.serve("source", port); err != nil {
-		return err
-	}
-	if m.target, err = m.serve("target", 0); err != nil {
-		return err
-	}
+	m.source, m.target = m.serve("source", port), m.serve("target", 0)
 	for _, part := range []struct {
 		name    string
 		measure func() error
@@ -54,21 +49,17 @@ func compareMirrors() (err error) {
 }
 
 // serve starts a broker. If linked is a port, the broker also listens there, behind the link.
-func (m *mirrorBench) serve(name string, linked int, settings ...string) (*broker, error) {
-	addr, err := process.FreeAddr()
-	if err != nil {
-		return nil, err
-	}
+func (m *mirrorBench) serve(name string, linked int, settings ...string) *broker {
 	if linked != 0 {
+		addr := node.FreeAddr(&m.started)
 		settings = append(settings, fmt.Sprintf("listeners=PLAINTEXT://%s,FAR://127.0.0.1:%d", addr, linked),
 			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,FAR://%s", addr, m.distant),
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT")
 	}
-	b, err := serve(*program, name, addr, append(settings, "log.segment.delete.delay.ms=0"))
-	if err == nil {
-		b.name, m.started = name, append(m.started, b)
-	}
-	return b, err
+	b := serve(*program, append(settings, "log.segment.delete.delay.ms=0"))
+	b.name = name
+	m.started.Cleanup(b.close)
+	return b
 }
 
 // do runs commands against the broker, until one fails.
@@ -102,10 +93,9 @@ func (m *mirrorBench) measureIdle() error {
 	for i := range 100 {
 		names += fmt.Sprint(" idle", i)
 	}
-	ordinary, ordinaryErr := m.serve("ordinary", 0)
-	mirrored, err := m.serve("mirrored", 0)
+	ordinary, mirrored := m.serve("ordinary", 0), m.serve("mirrored", 0)
 	create := "topic create -p 100" + names
-	if err := cmp.Or(ordinaryErr, err, m.source.do(create)); err != nil {
+	if err := m.source.do(create); err != nil {
 		return err
 	}
 	if err := cmp.Or(ordinary.do(create), mirrored.do("mirror create idle --topics idle.* --source "+m.distant)); err != nil {
@@ -116,9 +106,9 @@ func (m *mirrorBench) measureIdle() error {
 }
 
 func (b *broker) printIdle() error {
-	before, beforeErr := cluster{b}.cpu()
+	before, beforeErr := processes{b.PID()}.cpu()
 	time.Sleep(time.Minute)
-	after, afterErr := cluster{b}.cpu()
+	after, afterErr := processes{b.PID()}.cpu()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.PID()))
 	resident := regexp.MustCompile(`VmRSS:.*`).Find(status)
 	fmt.Printf("10,000 idle %s partitions: %.1f%% of a core, %s\n", b.name, 100*(after-before).Minutes(), resident)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // measureCopies copies a backlog of six partitions with MirrorMaker 2, a mirror and a follower, and measures the mirror's lag.
@@ -33,7 +34,7 @@ func (m *mirrorBench) measureCopies() error {
 	if err := m.target.do("mirror create copy --topics backlog|live --source " + m.distant); err != nil {
 		return err
 	}
-	rate, err := m.printCopy("mirror", cluster{m.target}, records)
+	rate, err := m.printCopy("mirror", processes{m.target.PID()}, records)
 	if err != nil {
 		return err
 	}
@@ -41,12 +42,12 @@ func (m *mirrorBench) measureCopies() error {
 }
 
 // printCopy measures the second half of a copy, when a JVM has warmed up, and returns the records per second.
-func (m *mirrorBench) printCopy(name string, processes cluster, records int) (float64, error) {
+func (m *mirrorBench) printCopy(name string, copiers processes, records int) (float64, error) {
 	halfErr := awaitRecords(m.target, "backlog", records/2)
 	began := time.Now()
-	before, beforeErr := processes.cpu()
+	before, beforeErr := copiers.cpu()
 	endErr := awaitRecords(m.target, "backlog", records)
-	after, err := processes.cpu()
+	after, err := copiers.cpu()
 	rate := float64(records/2) / time.Since(began).Seconds()
 	fmt.Printf("%-28s %5.0f MB/s  %5.2f CPU-s/GB\n", name, rate*1024/1e6, (after-before).Seconds()/(float64(records/2)*1024/1e9))
 	return rate, cmp.Or(halfErr, beforeErr, endErr, err)
@@ -70,23 +71,23 @@ func (m *mirrorBench) copyWithMirrorMaker(records int) (float64, error) {
 	cmd := exec.Command("java", append(productionJVM, "-cp", filepath.Join(jars, "*"),
 		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "b")...)
 	cmd.Stderr = os.Stderr
-	maker := newBroker("MirrorMaker 2", "", false)
+	var maker process.Process
 	if err := maker.Start(cmd); err != nil {
 		return 0, err
 	}
-	defer maker.stop()
-	return m.printCopy("MirrorMaker 2 and its target", cluster{maker, m.target}, records)
+	defer maker.Stop(startStopTimeout)
+	return m.printCopy("MirrorMaker 2 and its target", processes{maker.PID(), m.target.PID()}, records)
 }
 
 func (m *mirrorBench) copyWithFollower(records int) error {
-	follower, err := m.serve("follower", 0, "cluster.join="+m.source.addr)
-	if err := cmp.Or(err, m.source.do("topic delete live")); err != nil {
+	follower := m.serve("follower", 0, "cluster.join="+m.source.addr)
+	if err := m.source.do("topic delete live"); err != nil {
 		return err
 	}
 	time.Sleep(settleTime)
-	before, beforeErr := cluster{follower}.cpu()
+	before, beforeErr := processes{follower.PID()}.cpu()
 	copyErr := m.source.do("topic set-replication-factor backlog -r 2")
-	after, err := cluster{follower}.cpu()
+	after, err := processes{follower.PID()}.cpu()
 	fmt.Printf("%-40s %5.2f CPU-s/GB\n", "follower, without the link", (after-before).Seconds()/(float64(records)*1024/1e9))
 	return cmp.Or(beforeErr, copyErr, err)
 }

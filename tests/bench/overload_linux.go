@@ -98,7 +98,7 @@ func compareOverload() error {
 }
 
 func (r overloadRow) run(ctx context.Context, s overloadSystem) (string, error) {
-	c := &overloadBench{overloadSystem: s}
+	c := &overloadBench{overloadSystem: s, cluster: newCluster(s.binary)}
 	defer c.remove()
 	err := c.start(ctx, r.nodes, r.memory)
 	if err == nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,12 +17,12 @@ import (
 
 	"github.com/barnabas-log/barnabas/tests/harness/cgroup"
 	"github.com/barnabas-log/barnabas/tests/harness/crowd"
-	"github.com/barnabas-log/barnabas/tests/harness/process"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // overloadNode has a memory cgroup, a plaintext and a TLS listener.
 type overloadNode struct {
-	*broker
+	*node.Node
 	id               int32
 	memory           *cgroup.Group
 	plain, encrypted crowd.Endpoint
@@ -34,7 +33,6 @@ type overloadBench struct {
 	overloadSystem
 	cluster
 	network *packetNetwork // If not nil, the only node runs on its host 1.
-	home    string
 	nodes   []*overloadNode
 	target  *overloadNode // The active controller, which also leads all partitions.
 	client  *kgo.Client
@@ -42,9 +40,6 @@ type overloadBench struct {
 
 // start starts the nodes, and waits until all have registered. The caller must call remove, also after an error.
 func (c *overloadBench) start(ctx context.Context, size int, memory int64) (err error) {
-	if c.home, err = os.MkdirTemp(*dir, c.name); err != nil {
-		return err
-	}
 	host, dial := "127.0.0.1", new(net.Dialer).DialContext
 	if c.network != nil {
 		host, dial = hostAddress(1), c.network.dial
@@ -53,11 +48,7 @@ func (c *overloadBench) start(ctx context.Context, size int, memory int64) (err 
 	var voters []string
 	for i := range addrs {
 		for j := range addrs[i] {
-			port, err := process.FreePort()
-			if err != nil {
-				return err
-			}
-			addrs[i][j] = fmt.Sprint(host, ":", port)
+			addrs[i][j] = fmt.Sprint(host, ":", node.FreePort(c.scope))
 		}
 		voters = append(voters, fmt.Sprint(i+1, "@", addrs[i][2]))
 	}
@@ -82,16 +73,13 @@ func (c *overloadBench) launch(n *overloadNode, memory int64, settings ...string
 	if n.memory, err = cgroup.New(memory); err != nil {
 		return err
 	}
-	m := member{binary: c.binary, home: filepath.Join(c.home, fmt.Sprint(n.id)), addr: n.plain.Addr, memory: n.memory}
-	m.settings = append(settings, fmt.Sprint("node.id=", n.id), "ssl.keystore.type=PEM", "ssl.keystore.location="+c.certificate,
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT")
-	if c.network != nil {
-		m.namespace = c.network.namespaces[1]
-	}
-	if n.broker, err = c.add(m); err != nil {
-		return errors.Join(err, n.memory.Remove())
-	}
 	c.nodes = append(c.nodes, n)
+	n.Node = c.addMember(n.plain.Addr, 0, 0, append(settings, "ssl.keystore.type=PEM", "ssl.keystore.location="+c.certificate,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT")...)
+	if n.Wrap = n.memory.Command; c.network != nil {
+		n.Namespace = c.network.namespaces[1]
+	}
+	n.Launch()
 	return nil
 }
 
@@ -110,7 +98,7 @@ func (c *overloadBench) awaitNodes(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("%w\n%s", err, &c.nodes[0].Log)
+		return fmt.Errorf("%w\n%s", err, c.Node(1).Log())
 	}
 	return nil
 }
@@ -196,14 +184,14 @@ func (c *overloadBench) remove() {
 	if c.client != nil {
 		c.client.Close()
 	}
-	c.kill()
+	c.Kill()
 	for _, n := range c.nodes {
 		if *nodeLogs {
-			fmt.Fprintf(os.Stderr, "The log of node %d ends with:\n%s", n.id, &n.Log)
+			fmt.Fprintf(os.Stderr, "The log of node %d ends with:\n%s", n.id, n.Log())
 		}
 		if err := n.memory.Remove(); err != nil {
 			fmt.Fprintln(os.Stderr, "bench:", err)
 		}
 	}
-	_ = os.RemoveAll(c.home)
+	c.close()
 }

@@ -39,7 +39,7 @@ func compareLongLink(ctx context.Context, systems [2]overloadSystem) error {
 
 // consumeOverLongLink returns the megabytes per second without and with TLS.
 func (s overloadSystem) consumeOverLongLink(ctx context.Context) (speeds [2]float64, err error) {
-	c := &overloadBench{overloadSystem: s, network: new(packetNetwork)}
+	c := &overloadBench{overloadSystem: s, cluster: newCluster(s.binary), network: new(packetNetwork)}
 	defer c.network.remove()
 	defer c.remove()
 	if err := c.network.create(2); err != nil {
@@ -137,7 +137,7 @@ func compareRequestCost(ctx context.Context, systems [2]overloadSystem) error {
 func measurePair(ctx context.Context, systems [2]overloadSystem, first int, loads []costLoad) (costs [][2]float64, err error) {
 	var nodes [2]*overloadNode
 	for _, side := range []int{first, 1 - first} {
-		c := &overloadBench{overloadSystem: systems[side]}
+		c := &overloadBench{overloadSystem: systems[side], cluster: newCluster(systems[side].binary)}
 		defer c.remove()
 		if err := c.start(ctx, 1, chartMemory); err != nil {
 			return nil, err

@@ -45,7 +45,7 @@ func systemsWith(certificate string) []system {
 		all = append(all, ours(filepath.Base(*against), *against))
 	}
 	if *withKafka {
-		start := func() (cluster, error) { return startKafkaCluster(tlsSettings(certificate)) }
+		start := func() (cluster, error) { return startKafkaCluster(clusterSize, tlsSettings(certificate)), nil }
 		all = append(all, system{"Kafka", start, [2]string{fmt.Sprint("flush.messages=", int64(math.MaxInt64)), "flush.messages=1"}})
 	}
 	return slices.DeleteFunc(all, func(s system) bool { return !strings.Contains(s.name, *only) })
@@ -101,7 +101,7 @@ func topicWith(partitions int) string { return fmt.Sprint("load", partitions) }
 
 func (s system) measure(client *javaClient) (curves []curve, err error) {
 	c, err := s.start()
-	defer c.stopAndRemove()
+	defer c.close()
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (s system) measure(client *javaClient) (curves []curve, err error) {
 // eachTopic runs a subcommand of "barnabas topic" for each topic of the shape.
 func (s shape) eachTopic(command string, on cluster, flags func(partitions int) []string) error {
 	for _, n := range slices.Compact([]int{s.partitions, s.produce.partitions}) {
-		if err := barnabas(append([]string{"topic", command, topicWith(n), "-b", on[0].addr}, flags(n)...)...); err != nil {
+		if err := barnabas(append([]string{"topic", command, topicWith(n), "-b", on.addr()}, flags(n)...)...); err != nil {
 			return err
 		}
 	}

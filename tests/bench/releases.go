@@ -20,10 +20,10 @@ func compareReleases() error {
 	var pair [2]secureBroker
 	for i, binary := range []string{*program, *against} {
 		var err error
-		if pair[i], err = startSecureBroker(certificate, binary, fmt.Sprint("release-", i)); err != nil {
+		if pair[i], err = startSecureBroker(certificate, binary); err != nil {
 			return err
 		}
-		defer pair[i].plain.stop()
+		defer pair[i].plain.close()
 	}
 	fmt.Printf("%-44s %s\n", "one node", "this build / the other = ratio")
 	for _, l := range loads() {

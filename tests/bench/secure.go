@@ -49,18 +49,18 @@ func compareSecure() error {
 		return err
 	}
 	fmt.Printf("AES-128-GCM alone: %.3f CPU-s/GB by openssl speed, %.3f in Go\n", openssl, cipher)
-	ours, err := startSecureBroker(file, *program, "guarded")
+	ours, err := startSecureBroker(file, *program)
 	if err != nil {
 		return err
 	}
-	defer ours.plain.stop()
+	defer ours.plain.close()
 	brokers := []secureBroker{ours}
 	if *withKafka {
-		theirs, err := startSecureBroker(file, "", "")
+		theirs, err := startSecureBroker(file, "")
 		if err != nil {
 			return err
 		}
-		defer theirs.plain.stop()
+		defer theirs.plain.close()
 		for _, verb := range []string{"produce", "consume"} { // Warm-up.
 			if _, err := theirs.encrypted.measure(load{args: []string{verb, "--tls", "--ca", file}, bytes: 2e9}); err != nil {
 				return err
@@ -124,7 +124,7 @@ func (b *broker) median(l load) (_ row, err error) {
 
 // startSecureBroker starts a Barnabas binary, or Kafka if binary is empty, with the certificate in file. Clients authenticate
 // with SCRAM.
-func startSecureBroker(file, binary, subdir string) (g secureBroker, err error) {
+func startSecureBroker(file, binary string) (g secureBroker, err error) {
 	var ports [4]int
 	for i := range ports {
 		if ports[i], err = process.FreePort(); err != nil {
@@ -135,15 +135,14 @@ func startSecureBroker(file, binary, subdir string) (g secureBroker, err error) 
 	listeners := fmt.Sprintf("PLAINTEXT://%s,SSL://%s,SASL_PLAINTEXT://%s", address(0), address(1), address(2))
 	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + file, "sasl.enabled.mechanisms=SCRAM-SHA-256"}, benchSettings...)
 	if binary != "" {
-		g.plain, err = serve(binary, subdir, address(0), append(settings, logWarnings, "listeners="+listeners))
+		g.plain = serve(binary, append(settings, logWarnings, "listeners="+listeners))
 	} else {
 		settings = append(settings, "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
 			"listeners="+listeners+",CONTROLLER://"+address(3), "advertised.listeners="+listeners,
 			"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
-		g.plain, err = serveKafka(ports[0], ports[3], settings)
-	}
-	if err != nil {
-		return g, err
+		c := newCluster("")
+		c.addMember(address(0), ports[0], ports[3], settings...).Again()
+		g.plain = c.first()
 	}
 	encrypted, login := *g.plain, *g.plain
 	encrypted.addr, login.addr = address(1), address(2)
@@ -197,7 +196,7 @@ func (g secureBroker) measureAuthentication() error {
 // broker's CPU time per authentication.
 func (g secureBroker) authenticateDuring(f func() error) (rate float64, cost time.Duration, err error) {
 	const clients = 8
-	before, err := cluster{g.sasl}.cpu()
+	before, err := processes{g.sasl.PID()}.cpu()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -218,7 +217,7 @@ func (g secureBroker) authenticateDuring(f func() error) (rate float64, cost tim
 	failed := f()
 	over.Store(true)
 	all.Wait()
-	after, err := cluster{g.sasl}.cpu()
+	after, err := processes{g.sasl.PID()}.cpu()
 	n := max(1, count.Load())
 	return float64(n) / time.Since(began).Seconds(), (after - before) / time.Duration(n), errors.Join(append(errs, failed, err)...)
 }

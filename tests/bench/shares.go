@@ -62,17 +62,14 @@ const (
 // to delivery. Both brokers have their default durability: Barnabas syncs records and acknowledgements, Kafka does not.
 func compareShares() error {
 	benchSettings = []string{"share.coordinator.state.topic.num.partitions=1"}
-	starts := []func() (*broker, error){startBarnabas}
+	starts := []func() *broker{startBarnabas}
 	if *withKafka {
 		starts = append(starts, startKafka)
 	}
 	for _, start := range starts {
-		b, err := start()
-		if err != nil {
-			return err
-		}
-		err = measureShares(b)
-		if b.stop(); err != nil {
+		b := start()
+		err := measureShares(b)
+		if b.close(); err != nil {
 			return fmt.Errorf("%s: %w", b.name, err)
 		}
 	}
@@ -253,7 +250,7 @@ func (s *shareBench) drain(l shareLoad, d time.Duration) (c cost, err error) {
 	)
 	for began.IsZero() || time.Since(began) < d {
 		goal := n.Load() + shareBacklog
-		err = s.consume("backlog", l, func() { once.Do(func() { began, cpu = time.Now(), s.cpu() }) }, func(p wire.ShareFetchResponsePartitionData) bool {
+		err = s.consume("backlog", l, func() { once.Do(func() { began, cpu = time.Now(), s.CPU() }) }, func(p wire.ShareFetchResponsePartitionData) bool {
 			for _, a := range p.AcquiredRecords {
 				n.Add(a.LastOffset - a.FirstOffset + 1)
 			}

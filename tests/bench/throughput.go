@@ -66,16 +66,16 @@ func (l produceLoad) run(addr, topic string) (row, error) {
 }
 
 func (c cluster) produce(l produceLoad) (throughput, error) {
-	cpuBefore, cpuErr := c.stat()
+	cpuBefore, cpuErr := c.processes().stat()
 	diskBefore, diskErr := readDiskStat(*dir)
 	if err := errors.Join(cpuErr, diskErr); err != nil {
 		return throughput{}, err
 	}
-	r, err := l.run(c[0].addr, topicWith(l.partitions))
+	r, err := l.run(c.addr(), topicWith(l.partitions))
 	if err != nil {
 		return throughput{}, err
 	}
-	cpu, cpuErr := c.stat()
+	cpu, cpuErr := c.processes().stat()
 	disk, diskErr := readDiskStat(*dir)
 	gb := r.MBps * r.Seconds / 1e3
 	user, kernel := (cpu.User - cpuBefore.User).Seconds(), (cpu.Kernel - cpuBefore.Kernel).Seconds()

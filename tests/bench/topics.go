@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/tests/harness/many"
 	"github.com/barnabas-log/barnabas/tests/harness/node"
-	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // idleTime exceeds the two minutes after which Go forces a garbage collection in an idle process.
@@ -27,10 +25,10 @@ const idleTime = 150 * time.Second
 // manyTopics is a broker with very many topics of one partition each.
 type manyTopics struct {
 	*broker
-	dir, httpAddr string // The data directory and the HTTP address.
-	n             int
-	client        *kgo.Client
-	topics        *many.Topics
+	httpAddr string
+	n        int
+	client   *kgo.Client
+	topics   *many.Topics
 }
 
 // measureTopics measures the cost of very many topics that are created, written once, and left idle.
@@ -41,7 +39,7 @@ func measureTopics(n int) error {
 			continue
 		}
 		fmt.Println(name)
-		m, err := startForTopics(n, perRequest)
+		m, err := startForTopics(n)
 		if err != nil {
 			return err
 		}
@@ -50,7 +48,7 @@ func measureTopics(n int) error {
 			err = m.runSteps()
 		}
 		m.client.Close()
-		m.stop()
+		m.close()
 		if err != nil {
 			return err
 		}
@@ -58,41 +56,34 @@ func measureTopics(n int) error {
 	return nil
 }
 
-func startForTopics(n, perRequest int) (*manyTopics, error) {
-	addr, addrErr := process.FreeAddr()
-	httpAddr, err := process.FreeAddr()
-	if err := errors.Join(addrErr, err); err != nil {
-		return nil, err
-	}
-	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), httpAddr: httpAddr}
-	m.broker = newBroker("barnabas", addr, true)
+func startForTopics(n int) (m *manyTopics, err error) {
+	c := newCluster(*program, logWarnings)
+	m = &manyTopics{n: n, httpAddr: node.FreeAddr(c.scope)}
+	first := c.Add(1, "http.listen="+m.httpAddr)
+	first.Addr, first.Wrap, first.Timeout = node.FreeAddr(c.scope), logTo(os.Stderr), startStopTimeout
+	m.broker = c.first()
 	if m.client, err = kgo.NewClient(kgo.SeedBrokers(m.addr)); err != nil {
 		return nil, err
 	}
 	m.topics = many.New(m.client, n)
-	return m, m.start()
+	m.start()
+	return m, nil
 }
 
 // start starts or restarts the broker, and prints how long it took to become ready.
-func (m *manyTopics) start() error {
-	settings := []string{"http.listen=" + m.httpAddr, logWarnings}
-	cmd := exec.Command(*program, node.Serve{Addr: m.addr, Data: m.dir, Options: settings}.Args()...)
-	cmd.Stderr = os.Stderr
+func (m *manyTopics) start() {
 	began := time.Now()
-	if err := m.broker.start(cmd); err != nil {
-		return err
-	}
+	m.Again()
 	fmt.Printf("  ready after %.2f s\n", time.Since(began).Seconds())
-	return nil
 }
 
 // step runs one step, and prints its duration and the broker's resource usage afterwards.
 func (m *manyTopics) step(name string, do func(context.Context) error) error {
-	pid, before, began := m.PID(), m.cpu(), time.Now()
+	pid, before, began := m.PID(), m.CPU(), time.Now()
 	if err := do(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	took, cpu := time.Since(began), m.cpu()
+	took, cpu := time.Since(began), m.CPU()
 	if m.PID() == pid { // Otherwise the broker was restarted.
 		cpu -= before
 	}
@@ -133,11 +124,8 @@ func metric(httpAddr, name string) (value float64, err error) {
 func (m *manyTopics) runSteps() error {
 	idle := func(context.Context) error { time.Sleep(time.Duration(*scale * float64(idleTime))); return nil }
 	last := func(ctx context.Context) error { return m.topics.Read(ctx, m.n-1) }
-	stopped := func(context.Context) error { m.stop(); return m.start() }
-	killed := func(context.Context) error {
-		_ = m.Kill()
-		return m.start()
-	}
+	stopped := func(context.Context) error { m.Stop(); m.start(); return nil }
+	killed := func(context.Context) error { m.Kill(); m.start(); return nil }
 	for _, s := range []struct {
 		name string
 		do   func(context.Context) error
@@ -178,7 +166,7 @@ func (m *manyTopics) metadata(ctx context.Context) error {
 // printDiskUsage prints the disk space and inodes per topic.
 func (m *manyTopics) printDiskUsage() error {
 	var files, bytes int64
-	err := filepath.WalkDir(m.dir, func(path string, d os.DirEntry, err error) error {
+	err := filepath.WalkDir(m.Data, func(path string, d os.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}

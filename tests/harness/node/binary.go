@@ -65,7 +65,7 @@ func repositoryRoot() (string, error) {
 }
 
 // Binary returns the path of the binary, for tests that run commands other than serve.
-func Binary(t *testing.T) string {
+func Binary(t T) string {
 	t.Helper()
 	file, err := built()
 	if err != nil {
@@ -110,7 +110,7 @@ func RunTool(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-func must(t *testing.T, err error) {
+func must(t T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

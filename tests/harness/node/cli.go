@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 )
 
@@ -18,7 +17,7 @@ const commandTimeout = 5 * time.Minute
 // CLI runs commands of the binary under test. A command is a line that is split at white space, followed by arguments
 // that are not. At and the With methods return changed copies.
 type CLI struct {
-	t          *testing.T
+	t          T
 	ctx        context.Context
 	brokers    func() []string // It is nil for commands that connect to no broker.
 	flags, env []string
@@ -27,7 +26,7 @@ type CLI struct {
 }
 
 // NewCLI returns a CLI that connects to brokers. Without any, it is for commands such as "log verify".
-func NewCLI(t *testing.T, brokers ...string) CLI {
+func NewCLI(t T, brokers ...string) CLI {
 	return CLI{t: t, ctx: t.Context(), timeout: commandTimeout}.At(brokers...)
 }
 

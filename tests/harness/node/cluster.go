@@ -33,7 +33,7 @@ type Cluster struct {
 }
 
 // NewCluster returns a cluster without nodes. The options apply to all that are added.
-func NewCluster(t *testing.T, options ...string) *Cluster {
+func NewCluster(t T, options ...string) *Cluster {
 	c := &Cluster{CLI: NewCLI(t), Options: options, nodes: map[int]*Node{}}
 	c.brokers = func() []string {
 		return Seeds(slices.DeleteFunc(c.Nodes(), func(n *Node) bool { return !n.isRunning() }))

@@ -7,12 +7,12 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/tests/harness/kafka"
@@ -35,13 +35,18 @@ type Node struct {
 	Flags []string
 	// Namespace, if not nil, is the network namespace in which the node starts.
 	Namespace interface{ Do(func() error) error }
+	// Wrap, if not nil, changes the command of each start, for example to run it in a cgroup.
+	Wrap func(*exec.Cmd) *exec.Cmd
+	// Timeout, if not 0, replaces the minute that the broker has to start or stop.
+	Timeout time.Duration
 
-	t       *testing.T
+	t       T
 	dir     string
 	options []string
 	process process.Process
 	running bool
 	peer    *kafka.Broker
+	java    []string // The command line that SetKafka has prepared.
 }
 
 // Peer reports whether Apache Kafka runs in place of Barnabas.
@@ -49,7 +54,7 @@ func Peer() bool { return os.Getenv("BARNABAS_TEST_PEER") == "kafka" }
 
 // Start runs a broker with an empty data directory and settings (key=value),
 // and stops it when the test ends.
-func Start(t *testing.T, options ...string) *Node {
+func Start(t T, options ...string) *Node {
 	t.Helper()
 	n := New(t, options...)
 	n.Again()
@@ -57,7 +62,7 @@ func Start(t *testing.T, options ...string) *Node {
 }
 
 // New is like Start but does not start the broker. Call Again to start it.
-func New(t *testing.T, options ...string) *Node {
+func New(t T, options ...string) *Node {
 	t.Helper()
 	dir := t.TempDir()
 	n := &Node{t: t, dir: dir, Data: filepath.Join(dir, "data"), options: options}
@@ -92,6 +97,15 @@ func (n *Node) SetProperties(text string) {
 	must(n.t, os.WriteFile(n.Config, []byte(text), 0o600))
 }
 
+// SetKafka makes the node run Apache Kafka with a server.properties, in place of its program and options. It formats the
+// data directory. The caller must set Addr.
+func (n *Node) SetKafka(jvm kafka.JVM, properties string) {
+	n.t.Helper()
+	cmd, err := jvm.Prepare(n.dir, properties)
+	must(n.t, err)
+	n.java = cmd.Args
+}
+
 // Restart stops the broker if it is running, and starts it again.
 func (n *Node) Restart() {
 	n.t.Helper()
@@ -113,15 +127,18 @@ func (n *Node) Again() {
 func StartAll(nodes ...*Node) {
 	for _, n := range nodes {
 		n.t.Helper()
-		n.launch()
+		n.Launch()
 	}
 	for _, n := range nodes {
 		n.awaitReady()
 	}
 }
 
-func (n *Node) launch() {
+func (n *Node) command() *exec.Cmd {
 	n.t.Helper()
+	if n.java != nil {
+		return exec.Command(n.java[0], n.java[1:]...)
+	}
 	file := n.Program
 	if file == "" {
 		file = Binary(n.t)
@@ -130,7 +147,17 @@ func (n *Node) launch() {
 	if serve.Addr == "" && serve.usesAddr() { // Another test could get an ephemeral port while this node is down.
 		serve.Addr = FreeAddr(n.t)
 	}
-	start := func() error { return n.process.Start(exec.Command(file, append(serve.Args(), n.Flags...)...)) }
+	return exec.Command(file, append(serve.Args(), n.Flags...)...)
+}
+
+// Launch starts the broker without waiting until it is ready.
+func (n *Node) Launch() {
+	n.t.Helper()
+	cmd := n.command()
+	if n.Wrap != nil {
+		cmd = n.Wrap(cmd)
+	}
+	start := func() error { return n.process.Start(cmd) }
 	if n.Namespace != nil {
 		must(n.t, n.Namespace.Do(start))
 	} else {
@@ -141,7 +168,11 @@ func (n *Node) launch() {
 
 func (n *Node) awaitReady() {
 	n.t.Helper()
-	addrs, err := n.process.AwaitReady(startStopTimeout)
+	if n.java != nil {
+		must(n.t, n.process.AwaitListener(n.Addr, n.timeout()))
+		return
+	}
+	addrs, err := n.process.AwaitReady(n.timeout())
 	if err != nil {
 		n.running = false
 		n.t.Fatal(err)
@@ -162,18 +193,23 @@ func (n *Node) startPeer() {
 	n.Addr = n.peer.Addr
 }
 
+func (n *Node) timeout() time.Duration { return cmp.Or(n.Timeout, startStopTimeout) }
+
 func (n *Node) isRunning() bool { return n.running || n.peer != nil }
 
 // Log returns the last 64 KiB of the broker's log.
 func (n *Node) Log() string { return n.process.Log.String() }
 
-// PID is the broker's process id, or 0 where Apache Kafka runs.
+// PID is the broker's process id, or 0 if it is down or [Peer] is true.
 func (n *Node) PID() int {
 	if !n.running {
 		return 0
 	}
 	return n.process.PID()
 }
+
+// Signal sends a signal to the broker, and does not wait for its effect.
+func (n *Node) Signal(s os.Signal) { n.process.Signal(s) }
 
 // CPU is the processor time that the broker has used since it was started.
 func (n *Node) CPU() time.Duration {
@@ -195,7 +231,7 @@ func (n *Node) Stop() {
 		}
 		n.peer = nil
 	case n.running:
-		if err := n.process.Stop(startStopTimeout); err != nil {
+		if err := n.process.Stop(n.timeout()); err != nil && n.java == nil { // Java exits with a nonzero status after SIGTERM.
 			n.t.Errorf("the broker ended badly: %v", err)
 		}
 		n.running = false

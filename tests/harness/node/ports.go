@@ -2,13 +2,12 @@ package node
 
 import (
 	"fmt"
-	"testing"
 
 	"github.com/barnabas-log/barnabas/tests/harness/process"
 )
 
 // FreePort is [process.FreePort] for tests.
-func FreePort(t *testing.T) int {
+func FreePort(t T) int {
 	t.Helper()
 	port, err := process.FreePort()
 	if err != nil {
@@ -18,7 +17,7 @@ func FreePort(t *testing.T) int {
 }
 
 // FreePorts returns n free ports.
-func FreePorts(t *testing.T, n int) (ports []int) {
+func FreePorts(t T, n int) (ports []int) {
 	t.Helper()
 	for range n {
 		ports = append(ports, FreePort(t))
@@ -27,7 +26,7 @@ func FreePorts(t *testing.T, n int) (ports []int) {
 }
 
 // FreeAddr returns 127.0.0.1 with a free port.
-func FreeAddr(t *testing.T) string {
+func FreeAddr(t T) string {
 	t.Helper()
 	return fmt.Sprint("127.0.0.1:", FreePort(t))
 }
