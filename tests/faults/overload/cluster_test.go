@@ -7,8 +7,9 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -67,14 +68,15 @@ func eventually(t *testing.T, step func() error) {
 	}
 }
 
-func startService(t *testing.T, users ...string) *service {
+// startService starts the nodes with further environment variables, as NAME=value.
+func startService(t *testing.T, env []string, users ...string) *service {
 	c := &service{certificate: filepath.Join(t.TempDir(), "broker.pem")}
 	var err error
 	c.tls, err = crowd.WriteCertificate(c.certificate)
 	must(t, err)
 	nodes := node.NewCluster(t)
 	for range 3 {
-		c.addMember(t, nodes)
+		c.addMember(t, nodes, env)
 	}
 	c.target = c.members[0]
 	unsecured := nodes.At(c.target.Addrs[1]).WithTimeout(stepTimeout)
@@ -97,7 +99,7 @@ func startService(t *testing.T, users ...string) *service {
 	return c
 }
 
-func (c *service) addMember(t *testing.T, nodes *node.Cluster) {
+func (c *service) addMember(t *testing.T, nodes *node.Cluster, env []string) {
 	memory, err := cgroup.New(chartMemory)
 	must(t, err)
 	t.Cleanup(func() { must(t, memory.Remove()) })
@@ -111,8 +113,9 @@ func (c *service) addMember(t *testing.T, nodes *node.Cluster) {
 		options = append(options, "cluster.join="+c.members[0].Addrs[1])
 	}
 	m.Node = nodes.Add(len(c.members)+1, options...)
-	m.Program = filepath.Join(t.TempDir(), "launch")
-	must(t, os.WriteFile(m.Program, []byte(memory.Launcher(node.Tool(t, "taskset"), "-c", fmt.Sprint(firstCore(t)), node.Binary(t))), 0o755))
+	m.Wrap = func(serve *exec.Cmd) *exec.Cmd {
+		return memory.Command(exec.Command(node.Tool(t, "taskset"), slices.Concat([]string{"-c", fmt.Sprint(firstCore(t)), "env"}, env, serve.Args)...))
+	}
 	m.Again()
 	c.members = append(c.members, m)
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,7 +25,7 @@ func TestMain(m *testing.M) {
 
 // The events share one cluster, so each also shows that the node has recovered from the previous ones.
 func TestNoApplicationTakesANodeDown(t *testing.T) {
-	c := startService(t, "reconnecting", "polling", "many", "few", "stalling", "listing")
+	c := startService(t, nil, "reconnecting", "polling", "many", "few", "stalling", "listing")
 	c.createTopic(t, idleTopic, idlePartitions, 1)
 	step := func(name string, event func(*testing.T)) {
 		if !t.Run(name, event) {
@@ -46,6 +47,22 @@ func TestNoApplicationTakesANodeDown(t *testing.T) {
 			c.createTopic(t, fmt.Sprint("listed-", i), listedPartitions/listedTopics, 1+i%3)
 		}
 		c.survive(t, listAllTopics)
+	})
+}
+
+// A pod without a CPU limit sees all cores of its host, however few it gets.
+func TestProtectionsWorkWithManyProcessorsOnOneCore(t *testing.T) {
+	c := startService(t, []string{"GOMAXPROCS=64"}, "polling")
+	c.createTopic(t, idleTopic, idlePartitions, 1)
+	c.survive(t, func(e *event) {
+		const clients, maxRounds = 200, 500 // The node needs up to a second of load to notice that it is starved.
+		all := e.connect(e.ctx, t, "polling", clients)
+		stop := startPolling(all)
+		for i := 0; i < maxRounds && !strings.Contains(c.target.Log(), "lowering GOMAXPROCS"); i++ {
+			e.awaitResponses(all, clients)
+		}
+		must(t, stop())
+		pollWithoutWaiting(e)
 	})
 }
 

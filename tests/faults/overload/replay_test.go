@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -29,31 +28,47 @@ func (c slowConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// The consumers have their library's defaults, including its client id.
-func TestReplaysOfATieredTopicNeverWait(t *testing.T) {
-	const nodeMemory, consumers, partitions, recordsEach = 256 << 20, 20, 16, 1
-	memory, err := cgroup.New(nodeMemory)
+// startTiered starts a single node with remote storage. The program is a [node.Node.Program].
+func startTiered(t *testing.T, program string, limit int64, options ...string) member {
+	memory, err := cgroup.New(limit)
 	must(t, err)
 	t.Cleanup(func() { must(t, memory.Remove()) })
-	m, data := member{memory: memory, http: node.FreeAddr(t)}, t.TempDir()
-	m.Node = node.NewCluster(t).Add(1, "http.listen="+m.http, "log.dirs="+data, "remote.storage.url=file://"+t.TempDir(),
-		"log.initial.task.delay.ms=0", "log.retention.check.interval.ms=100", "remote.log.manager.task.interval.ms=100")
-	m.Program = filepath.Join(t.TempDir(), "launch")
-	must(t, os.WriteFile(m.Program, []byte(memory.Launcher(node.Binary(t))), 0o755))
+	m := member{memory: memory, http: node.FreeAddr(t)}
+	m.Node = node.New(t, append(options, "http.listen="+m.http, "remote.storage.url=file://"+t.TempDir(),
+		"log.initial.task.delay.ms=0", "log.retention.check.interval.ms=100", "remote.log.manager.task.interval.ms=100")...)
+	m.Program, m.Wrap = program, memory.Command
 	m.Again()
-	m.CLI().Run(fmt.Sprint("topic create old -c remote.storage.enable=true -c local.retention.ms=100 -p ", partitions))
+	return m
+}
+
+// fillBacklog writes large records to each partition.
+func (m member) fillBacklog(t *testing.T, topic string, partitions, recordsEach int32) {
 	producer := open(t, crowd.Endpoint{Addr: m.Addr}, "setup")
-	for i := range int32(partitions * recordsEach) {
-		q, err := crowd.ProduceRequest("old", i%partitions, recordSize)
+	for i := range partitions * recordsEach {
+		q, err := crowd.ProduceRequest(topic, i%partitions, recordSize)
 		must(t, err)
 		eventually(t, func() error { return producer.Produce(q) })
 	}
+}
+
+// createTieredTopic creates a topic whose records are only in remote storage.
+func (m member) createTieredTopic(t *testing.T, topic string, partitions, recordsEach int32) {
+	m.CLI().Run("topic create -c remote.storage.enable=true", topic, "-p", fmt.Sprint(partitions))
+	m.fillBacklog(t, topic, partitions, recordsEach)
+	m.CLI().Run("topic alter -c local.retention.ms=100 --yes", topic)
 	eventually(t, func() error {
-		if local, _ := filepath.Glob(data + "/old-*/00000000000000000000.log"); len(local) > 0 {
+		if local, _ := filepath.Glob(filepath.Join(m.Data, topic+"-*", "00000000000000000000.log")); len(local) > 0 {
 			return errors.New("the records are still on the local disk")
 		}
 		return nil
 	})
+}
+
+// The consumers have their library's defaults, including its client id.
+func TestReplaysOfATieredTopicNeverWait(t *testing.T) {
+	const nodeMemory, consumers, partitions, recordsEach = 256 << 20, 20, 16, 1
+	m := startTiered(t, "", nodeMemory)
+	m.createTieredTopic(t, "old", partitions, recordsEach)
 
 	var replays sync.WaitGroup
 	for range consumers {
