@@ -37,7 +37,7 @@ type Restore struct {
 	host Host
 	log  *slog.Logger
 	// unrestored holds the entries that may not be durable in their logs. It is written only at startup.
-	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
+	unrestored map[datadir.JournalKey]datadir.LogJournal
 	// damage describes the damage that startup found in the journal, or is "". If it is set, any log may lack records.
 	damage string
 	// logs and bytes count what the logs lacked.
@@ -113,8 +113,8 @@ func (j *Restore) doubtAllLogs(damage error) error {
 	logs, err := j.dir.Logs()
 	for _, l := range logs {
 		id, known, _ := j.dir.TopicID(l.Name) // A log without a readable topic id is not opened at all.
-		if key := (datadir.JournalKey{Partition: l.Partition, TopicID: id}); l.Kind == datadir.Live && known && j.unrestored[key] == nil {
-			j.unrestored[key] = []commitlog.JournalEntry{}
+		if key := (datadir.JournalKey{Partition: l.Partition, TopicID: id}); l.Kind == datadir.Live && known && j.unrestored[key].Len() == 0 {
+			j.unrestored[key] = datadir.LogJournal{}
 		}
 	}
 	return err
@@ -122,13 +122,13 @@ func (j *Restore) doubtAllLogs(damage error) error {
 
 // HasUnrestoredEntries reports whether a log has journal entries that may not be durable in its files.
 func (j *Restore) HasUnrestoredEntries(p model.Partition, topic model.TopicID) bool {
-	return j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}] != nil
+	_, has := j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}]
+	return has
 }
 
 // HasEntriesFrom reports whether one of those entries begins at or after an offset.
 func (j *Restore) HasEntriesFrom(p model.Partition, topic model.TopicID, from model.Offset) bool {
-	entries := j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}]
-	return slices.ContainsFunc(entries, func(e commitlog.JournalEntry) bool { return e.From >= from })
+	return j.unrestored[datadir.JournalKey{Partition: p, TopicID: topic}].HasEntriesFrom(from)
 }
 
 // RestoreRemaining replays a log's remaining journal entries. It must succeed before the log is opened without them.
@@ -148,9 +148,11 @@ func (j *Restore) RestoreRemaining(p model.Partition) error {
 
 // WithEntries adds a log's remaining journal entries to its options. The caller must sync the log after opening it.
 func (j *Restore) WithEntries(o commitlog.Options, k datadir.JournalKey) commitlog.Options {
-	if o.Journal = j.unrestored[k]; o.Journal == nil {
+	entries, has := j.unrestored[k]
+	if !has {
 		return o
 	}
+	o.Journal = entries
 	logEvent, uncounted := o.Events, int64(1)
 	o.Doubt, o.Events = j.damage, func(e commitlog.Event) {
 		if logEvent(e); e.Kind == commitlog.EventRestored {

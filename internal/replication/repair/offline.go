@@ -88,7 +88,7 @@ func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.
 }
 
 // journalEntries returns the records that a power failure may have left only in the journal.
-func (o *OfflineLog) journalEntries(p model.Partition) ([]commitlog.JournalEntry, error) {
+func (o *OfflineLog) journalEntries(p model.Partition) (commitlog.Journal, error) {
 	if o.data == nil {
 		return nil, nil
 	}

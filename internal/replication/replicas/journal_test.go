@@ -691,7 +691,7 @@ const (
 	fastWrite                 = 400 * time.Microsecond
 )
 
-// A start after a crash reads the whole journal, so it must fit in the memory that requests use otherwise.
+// A start after a crash reads the journal out of order, so it should fit in the page cache.
 func TestJournalFitsInAQuarterOfTheMemory(t *testing.T) {
 	w := &journalFixture{fixture: newFixture(t, nil)}
 	w.memoryBytes = 8 << 20

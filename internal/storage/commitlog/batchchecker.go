@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// checkBlock is the read size of recovery.
-const checkBlock = 1 << 20
+// checkBlock is the read size of recovery, which has such a buffer for each of the logs that it opens at a time.
+const checkBlock = 256 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

@@ -68,10 +68,6 @@ func (o *opener) reportLostSnapshot(r *Report, ls dirListing) error {
 
 // reportMissing adds the records that are missing before, between and after the segments to a report.
 func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
-	journal, err := chainOf(o.given.Journal)
-	if err != nil {
-		return err
-	}
 	retired := ls.hasDeletedSegments(o.state.Load())
 	if err := o.adoptListing(ls); err != nil {
 		return err
@@ -93,7 +89,13 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	// checkRecovered checks a gap that Open would try to fill from the journal. It reports the records that the journal
 	// lacks, if they begin below held.
 	checkRecovered := func(base model.Offset, size int64, from, to model.Offset) {
-		if _, from = journal.between(from, to); from < min(to, held) {
+		if from >= min(to, held) {
+			return
+		}
+		journal, err := chainFrom(o.given.Journal, from)
+		if err != nil {
+			r.problem(FileName(base, logSuffix), size, "%v", err)
+		} else if _, from = journal.between(from, to); from < min(to, held) {
 			report(base, size, from, to)
 		}
 	}

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -75,26 +76,58 @@ func (l *Log) DependsOnJournal(below model.Offset) bool {
 	return l.mu.synced < min(l.mu.journaled, below)
 }
 
-// journalChain holds the journal's entries for one log, split into one entry per batch, in offset order.
-type journalChain []JournalEntry
+// Journal gives access to one log's journal entries, in the order in which they were taken. Recovery reads only those that the
+// log lacks, because a journal can be larger than the memory.
+type Journal interface {
+	Len() int
+	// From returns that field of the i-th entry, without I/O.
+	From(i int) model.Offset
+	// Entry reads the i-th entry.
+	Entry(i int) (JournalEntry, error)
+}
 
-// chainOf splits entries into batches. The entries must be in the order in which they were taken.
-func chainOf(entries []JournalEntry) (chain journalChain, err error) {
-	for _, t := range entries {
-		// If an entry overlaps earlier ones, the log was truncated in between. Drop the earlier batches that it replaces.
-		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {
-			chain = chain[:len(chain)-1]
+// scanJournal calls visit with one entry for each batch from an offset on, in offset order. The journal may be nil.
+func scanJournal(j Journal, from model.Offset, visit func(JournalEntry) error) error {
+	if j == nil {
+		return nil
+	}
+	// If an entry overlaps earlier ones, the log was truncated in between. So each entry is valid only below the starts of all
+	// later ones, and limits holds those offsets, for the last entry first.
+	var limits []model.Offset
+	for i, limit := j.Len()-1, model.Offset(math.MaxInt64); i >= 0 && limit > from; i-- {
+		limits, limit = append(limits, limit), min(limit, j.From(i))
+	}
+	for back, limit := range slices.Backward(limits) {
+		t, err := j.Entry(j.Len() - 1 - back)
+		if err != nil {
+			return err
 		}
 		for len(t.Batches) > 0 {
 			b, rest, err := record.Next(t.Batches)
 			if err != nil {
-				return nil, fmt.Errorf("journal: %w", err)
+				return fmt.Errorf("journal: %w", err)
 			}
-			chain = append(chain, JournalEntry{t.From, t.Epoch, b})
+			if t.From >= from && b.End() <= limit {
+				if err := visit(JournalEntry{t.From, t.Epoch, b}); err != nil {
+					return err
+				}
+			}
 			t = JournalEntry{b.End(), max(t.Epoch, b.LeaderEpoch()), rest}
 		}
 	}
-	return chain, nil
+	return nil
+}
+
+// journalChain holds the journal's entries for one log, split into one entry per batch, in offset order.
+type journalChain []JournalEntry
+
+// chainFrom reads a journal's batches from an offset on.
+func chainFrom(j Journal, from model.Offset) (chain journalChain, err error) {
+	err = scanJournal(j, from, func(t JournalEntry) error {
+		chain = append(chain, t)
+		return nil
+	})
+	return chain, err
 }
 
 // between returns the consecutive batches from an offset up to at most to, and their end offset. If to is
@@ -110,15 +143,15 @@ func (c journalChain) between(from, to model.Offset) (batches []byte, end model.
 // appendJournal appends the journal's batches that continue the log at its end offset and leader epoch. That may restore
 // records that a truncation had removed, if no later entry replaced them. The result is the same as if the crash had
 // happened before the truncation.
-func (o *opener) appendJournal(chain journalChain) error {
+func (o *opener) appendJournal() error {
 	// The batches were accepted under earlier limits, so the current ones must not reject them. The caller has no producer
 	// state for a snapshot yet.
 	defer func(s settings) { o.opts = s }(o.opts)
 	o.opts.segmentSettings, o.opts.Snapshot = Options{IndexInterval: o.opts.IndexInterval}.segmentSettings(), nil
 	from, bytes := o.End(), 0
-	for _, t := range chain {
+	err := scanJournal(o.given.Journal, from, func(t JournalEntry) error {
 		if t.From != o.End() {
-			continue
+			return nil
 		}
 		last, err := o.EpochAt(t.From - 1)
 		if err != nil {
@@ -126,12 +159,14 @@ func (o *opener) appendJournal(chain journalChain) error {
 		}
 		epochsDiffer := last != t.Epoch && last != model.NoEpoch && t.Epoch != model.NoEpoch
 		if epochsDiffer {
-			continue
-		}
-		if _, err := o.AppendAt(t.Batches); err != nil {
-			return err
+			return nil
 		}
 		bytes += len(t.Batches)
+		_, err = o.AppendAt(t.Batches)
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	if bytes > 0 {
 		o.mu.unconfirmed = model.NoOffset // The journal has confirmed the batch that it continues.

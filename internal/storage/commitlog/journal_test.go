@@ -129,7 +129,7 @@ func (w *journalSim) sync(between func()) {
 
 // crash checks what a power failure would leave now.
 func (w *journalSim) crash() {
-	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{Journal: w.entries})
+	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{Journal: entryList(w.entries)})
 	w.ok(err)
 	defer l.Close()
 	durable := w.log.SyncedEnd()
@@ -159,7 +159,7 @@ func syncToJournal(t *testing.T, l *Log, entries []JournalEntry) []JournalEntry 
 // restored.
 func checkAfterCrashes(t *testing.T, mem *vfs.Mem, o Options, entries []JournalEntry, from, to model.Offset) {
 	t.Helper()
-	o.Journal = entries
+	o.Journal = entryList(entries)
 	for seed := range uint64(100) {
 		l := mustOpen(t, mem.CrashClone(rand.New(rand.NewPCG(seed, 2))), o)
 		next := from
@@ -228,7 +228,7 @@ func TestRestoreBelowRecoveryPoint(t *testing.T) {
 	}
 	s := store(t, mem, l)
 	s.edit(t, FileName(0, logSuffix), func(b []byte) []byte { return b[:len(b)/2] })
-	l = mustOpen(t, mem, Options{RecoveryPoint: s.recoveryPoint, Journal: entries})
+	l = mustOpen(t, mem, Options{RecoveryPoint: s.recoveryPoint, Journal: entryList(entries)})
 	if err := errors.Join(l.Sync(), l.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -351,9 +351,41 @@ func TestJournalIsRestoredAfterFailedSync(t *testing.T) {
 	if err := errors.Join(l.Close(), vfs.WriteFile(mem, l.path(0, logSuffix), make([]byte, len(cache)))); err != nil {
 		t.Fatal(err)
 	}
-	l = mustOpen(t, cleanPages{mem, cache}, Options{Journal: entries})
+	l = mustOpen(t, cleanPages{mem, cache}, Options{Journal: entryList(entries)})
 	if err := l.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	checkAfterCrashes(t, mem, Options{}, nil, 0, 3)
+}
+
+// entryList is a Journal in memory.
+type entryList []JournalEntry
+
+func (l entryList) Len() int                          { return len(l) }
+func (l entryList) From(i int) model.Offset           { return l[i].From }
+func (l entryList) Entry(i int) (JournalEntry, error) { return l[i], nil }
+
+type countingJournal struct {
+	entryList
+	reads int
+}
+
+func (j *countingJournal) Entry(i int) (JournalEntry, error) {
+	j.reads++
+	return j.entryList.Entry(i)
+}
+
+func TestRecoveryReadsOnlyTheEntriesThatTheLogLacks(t *testing.T) {
+	var all entryList
+	for o := range model.Offset(20) {
+		b := makeBatch(1, 100, 1, 1)
+		b.SetBaseOffset(o)
+		b.SetLeaderEpoch(0)
+		all = append(all, JournalEntry{From: o, Batches: b})
+	}
+	mem, journal := vfs.NewMem(), &countingJournal{entryList: all}
+	mustOpen(t, mem, Options{Journal: all[:17]})
+	if l := mustOpen(t, mem.KillClone(), Options{Journal: journal}); l.End() != 20 || journal.reads != 3 {
+		t.Errorf("the log ends at %d, after %d reads", l.End(), journal.reads)
+	}
 }

@@ -61,7 +61,7 @@ func TestVerifyReportsGapThatJournalDoesNotFill(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.remove(t, 8)
-		opts := Options{Replicated: true, WrittenByKafka: isCopy, Journal: []JournalEntry{{From: 8, Epoch: 2, Batches: batches}}}
+		opts := Options{Replicated: true, WrittenByKafka: isCopy, Journal: entryList{{From: 8, Epoch: 2, Batches: batches}}}
 		if !isCopy {
 			opts.RecoveryPoint = s.recoveryPoint
 		}

@@ -45,10 +45,6 @@ func newOpener(fs vfs.FS, dir string, opts Options) *opener {
 }
 
 func (o *opener) open() error {
-	journal, err := chainOf(o.given.Journal)
-	if err != nil {
-		return err
-	}
 	ls, err := o.list()
 	if err != nil {
 		return err
@@ -57,14 +53,14 @@ func (o *opener) open() error {
 		return err
 	}
 	o.given.Clean = o.given.Clean && o.Doubt() == "" // A log that was offline at the shutdown may end in a torn write.
-	if err := o.openSegments(ls, journal); err != nil {
+	if err := o.openSegments(ls); err != nil {
 		return err
 	}
 	if err := o.openRemote(); err != nil {
 		return err
 	}
 	// Append the journal's batches only now, because they must continue the log at its recovered end.
-	if err := o.appendJournal(journal); err != nil {
+	if err := o.appendJournal(); err != nil {
 		return err
 	}
 	o.mu.start = max(o.mu.start, min(o.state.Load().Start, o.mu.end))
@@ -74,7 +70,7 @@ func (o *opener) open() error {
 }
 
 // openSegments finishes interrupted work, and recovers the segments.
-func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
+func (o *opener) openSegments(ls dirListing) (err error) {
 	t := trustOf(o.given, o.state.Load())
 	o.recoveryPoint, o.storedStart, o.mu.generation = t.point, t.start, t.generation
 	o.epochs.checked = t.point
@@ -117,7 +113,7 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	if o.given.CommittedIsSynced && !o.given.WrittenByKafka {
 		t.durable = max(t.durable, o.given.HighWatermark)
 	}
-	return o.recover(ls, t.durable, journal)
+	return o.recover(ls, t.durable)
 }
 
 // adoptListing builds the log's list of segments from a directory listing.

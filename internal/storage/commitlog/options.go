@@ -81,9 +81,9 @@ type Options struct {
 	// set if records are committed only after they are synced. A hole below HighWatermark then cannot be a torn write.
 	HighWatermark     model.Offset
 	CommittedIsSynced bool
-	// Journal holds the log's journal entries, of any age, in the order in which they were taken. Open restores the
+	// Journal holds the log's journal entries, of any age, or is nil. Open restores the
 	// records that the log lacks. The caller must keep the entries until the next sync.
-	Journal []JournalEntry
+	Journal Journal
 	// Doubt, if not empty, becomes the log's [Log.Doubt].
 	Doubt string
 	// Replicated says that other replicas exist. Missing segments at the start of the log then

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -34,7 +35,25 @@ type evidence struct {
 	segments []finding
 	// durable is an offset below which all records were once synced. No hole below it is a torn write.
 	durable model.Offset
+	// journal has the journal's batches from firstGap on.
 	journal journalChain
+}
+
+// firstGap returns the lowest offset at which the journal may have to fill a hole. That excludes a torn end of the log.
+func (e evidence) firstGap() model.Offset {
+	first := model.Offset(math.MaxInt64)
+	for i, s := range e.segments {
+		isLast := i == len(e.segments)-1
+		for _, h := range s.holes {
+			if h.To >= 0 || !isLast {
+				first = min(first, h.From)
+			}
+		}
+		if !isLast && s.end >= 0 && s.end != e.segments[i+1].base {
+			first = min(first, s.end)
+		}
+	}
+	return first
 }
 
 // plan is what recovery does to a log.

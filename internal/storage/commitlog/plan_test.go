@@ -122,7 +122,7 @@ func TestTruncatedBatchFillsNoHole(t *testing.T) {
 		mustAppend(t, l, makeBatch(1, 100, 4, 1), 1)
 		entries = syncToJournal(t, l, entries)
 		storedLog{fs: mem}.flip(t, FileName(0, logSuffix), int(l.Size()/2*8))
-		if l = mustOpen(t, mem.KillClone(), Options{Journal: entries}); l.End() != 3 || len(l.Damaged()) != wantHoles {
+		if l = mustOpen(t, mem.KillClone(), Options{Journal: entryList(entries)}); l.End() != 3 || len(l.Damaged()) != wantHoles {
 			t.Errorf("end %d and damage %v, want 3 and %d holes", l.End(), l.Damaged(), wantHoles)
 		}
 	}

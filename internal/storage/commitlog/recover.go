@@ -11,7 +11,8 @@ import (
 )
 
 // recover surveys the log and applies the plan for what it found. durable is [evidence.durable].
-func (o *opener) recover(ls dirListing, durable model.Offset, journal journalChain) error {
+func (o *opener) recover(ls dirListing, durable model.Offset) error {
+	journal := o.given.Journal
 	for {
 		v, err := o.survey(ls, durable, journal)
 		if err != nil {

@@ -18,8 +18,8 @@ type survey struct {
 	unconfirmed model.Offset
 }
 
-func (o *opener) survey(ls dirListing, durable model.Offset, journal journalChain) (*survey, error) {
-	v := &survey{opener: o, listing: ls, evidence: evidence{durable: durable, journal: journal}, unconfirmed: model.NoOffset}
+func (o *opener) survey(ls dirListing, durable model.Offset, journal Journal) (*survey, error) {
+	v := &survey{opener: o, listing: ls, evidence: evidence{durable: durable}, unconfirmed: model.NoOffset}
 	if !o.given.WrittenByKafka { // In a copy, the metadata may be older than the log.
 		v.epochs.unassigned = o.given.NextEpoch
 	}
@@ -37,7 +37,9 @@ func (o *opener) survey(ls dirListing, durable model.Offset, journal journalChai
 		}
 		v.from, v.evidence.segments = append(v.from, from), append(v.evidence.segments, f)
 	}
-	return v, nil
+	var err error
+	v.evidence.journal, err = chainFrom(journal, v.evidence.firstGap())
+	return v, err
 }
 
 // startOf returns the position from which the i-th segment must be read, or -1 if it is trusted.

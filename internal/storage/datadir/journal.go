@@ -19,7 +19,7 @@ const (
 	journalFile = "barnabas-journal-"
 	// MaxJournalFiles limits the number of files, which all stay open.
 	MaxJournalFiles = 32
-	// maxJournalBytes limits the total size of the files, and hence how much startup reads into memory.
+	// maxJournalBytes limits the total size of the files, and hence how much startup reads.
 	maxJournalBytes = 128 << 20
 	// journalShare is the inverse of the part of a small disk that the journal may take.
 	journalShare = 32

@@ -6,11 +6,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -22,60 +23,134 @@ type JournalKey struct {
 	TopicID model.TopicID
 }
 
-// JournalContents is what a journal holds.
+// JournalContents is an index of a journal. It is valid until the journal is written or removed.
 type JournalContents struct {
-	// Entries are the intact entries of each log, the oldest first.
-	Entries map[JournalKey][]commitlog.JournalEntry
+	// Entries are the intact entries of each log.
+	Entries map[JournalKey]LogJournal
 	// Damage names a place where entries that were once durable may be missing. They may belong to any log. A frame
 	// that a crash tore before it was acknowledged is not damage.
 	Damage error
 }
 
-// ReadJournal reads the journal. It fails only if a file cannot be read or was written by a later release.
+// ReadJournal checks and indexes the journal, with one file in memory at a time. It fails only if a file cannot be read or
+// was written by a later release.
 func (d *Dir) ReadJournal() (JournalContents, error) {
-	files := make([][]byte, MaxJournalFiles)
-	for i := range files {
-		var err error
-		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), maxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return JournalContents{}, wrap(err)
-		}
-	}
-	contents, err := parseJournal(files...)
-	if err != nil {
+	r := journalReader{dir: d, contents: JournalContents{Entries: map[JournalKey]LogJournal{}}}
+	if err := r.readAll(); err != nil {
 		return JournalContents{}, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
 	}
-	return contents, nil
+	return r.contents, nil
 }
 
-// parseJournal takes the contents of the files by index, with nil for a missing one.
-func parseJournal(files ...[]byte) (JournalContents, error) {
-	read := legacyFramesOf
-	count := uint64(0)
-	for _, b := range files {
-		if first := checksummed(b); first != nil && first[versionAt] > journalVersion {
-			return JournalContents{}, fmt.Errorf("unsupported journal version %d: run the release that wrote it", first[versionAt])
-		}
+type journalReader struct {
+	dir      *Dir
+	contents JournalContents
+	buf      []byte
+	largest  int64 // The size of the largest file, so that buf need not grow in steps.
+	// runs has the numbers of all frames.
+	runs []frameRun
+	// firstNumbers has the number of each file's first frame.
+	firstNumbers [MaxJournalFiles]uint64
+}
+
+// frameRun stands for frames of one file that follow each other without a gap. The first one names previous as its predecessor.
+type frameRun struct{ previous, first, last uint64 }
+
+func (r *journalReader) readAll() error {
+	count, isRemoved, isLegacy := uint64(0), false, false
+	err := r.eachFile(vfs.BlockSize, func(_ int, b []byte) error {
 		h, ok := headerOf(b)
-		if ok && h.files == 0 {
-			return JournalContents{}, nil
+		count, isRemoved = max(count, h.files), isRemoved || ok && h.files == 0
+		return nil
+	})
+	if err == nil && count == 0 && !isRemoved {
+		err = r.eachFile(maxJournalBytes, func(_ int, b []byte) error {
+			isLegacy = isLegacy || isLegacyJournalFile(b)
+			return nil
+		})
+	}
+	if err != nil || isRemoved {
+		return err
+	}
+	parse := framesOf
+	if isLegacy {
+		parse = legacyFramesOf
+	}
+	err = r.eachFile(maxJournalBytes, func(i int, b []byte) error {
+		if first := checksummed(b); first != nil && first[versionAt] > journalVersion {
+			return fmt.Errorf("unsupported journal version %d: run the release that wrote it", first[versionAt])
 		}
-		count = max(count, h.files)
-	}
-	if count > 0 || !slices.ContainsFunc(files, isLegacyJournalFile) {
-		read = framesOf
-	}
-	var frames []storedFrame
-	var damage error
-	for i, b := range files {
-		some, damaged := read(b)
+		frames, damaged := parse(b)
 		if _, hasHeader := headerOf(b); damaged || !hasHeader && uint64(i) < count {
-			damage = fmt.Errorf("%s%d was %w", journalFile, i, ErrDamaged)
+			r.contents.Damage = fmt.Errorf("%s%d was %w", journalFile, i, ErrDamaged)
 		}
-		frames = append(frames, some...)
+		return r.index(i, b, frames)
+	})
+	// A file gets all its frames before the next file gets any.
+	for _, log := range r.contents.Entries {
+		slices.SortFunc(log.entries, func(a, b entryPlace) int {
+			return cmp.Or(cmp.Compare(r.firstNumbers[a.file], r.firstNumbers[b.file]), cmp.Compare(a.position, b.position))
+		})
 	}
-	slices.SortFunc(frames, func(a, b storedFrame) int { return cmp.Compare(a.number, b.number) })
-	entries, err := entriesOf(frames)
-	return JournalContents{entries, cmp.Or(damage, missingFrame(frames))}, err
+	r.contents.Damage = cmp.Or(r.contents.Damage, missingFrame(r.runs))
+	return err
+}
+
+// eachFile calls visit with the index and up to limit bytes of each file. A missing file has no bytes.
+func (r *journalReader) eachFile(limit int64, visit func(int, []byte) error) error {
+	for i := range MaxJournalFiles {
+		b, err := r.read(i, limit)
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			err = visit(i, b)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *journalReader) read(i int, limit int64) ([]byte, error) {
+	f, err := r.dir.fs.Open(r.dir.journalPath(i))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return nil, err
+	}
+	r.largest = max(r.largest, size)
+	if size = min(size, limit); size > int64(len(r.buf)) {
+		r.buf = make([]byte, min(r.largest, limit))
+	}
+	n, err := f.ReadAt(r.buf[:size], 0)
+	if err == io.EOF {
+		err = nil
+	}
+	return r.buf[:n], err
+}
+
+// index notes the frames of the i-th file, which are slices of its content.
+func (r *journalReader) index(i int, content []byte, frames []storedFrame) error {
+	for n, f := range frames {
+		if n == 0 || f.previous > frames[n-1].number {
+			r.runs = append(r.runs, frameRun{previous: f.previous, first: f.number})
+		}
+		r.runs[len(r.runs)-1].last, r.firstNumbers[i] = f.number, frames[0].number
+		for b := f.entries; len(b) > 0; {
+			key, t, rest, ok := cutEntry(b)
+			if !ok {
+				return ErrDamaged
+			}
+			place := entryPlace{
+				from: t.From, epoch: t.Epoch, file: uint8(i), position: uint32(cap(content) - cap(t.Batches)),
+				size: uint32(len(t.Batches)), checksum: crc32.Checksum(t.Batches, castagnoli),
+			}
+			r.contents.Entries[key], b = LogJournal{r.dir, append(r.contents.Entries[key].entries, place)}, rest
+		}
+	}
+	return nil
 }
 
 // framesOf returns the frames of one file. A frame is synced before the next is written, so anything but a frame before
@@ -110,26 +185,13 @@ func framesOf(file []byte) (frames []storedFrame, damaged bool) {
 	return frames, damaged
 }
 
-// missingFrame finds a gap in sorted frames. Files are recycled in the order of their use, so an intact journal has none.
-func missingFrame(frames []storedFrame) error {
-	for i := 1; i < len(frames); i++ {
-		if frames[i].previous > frames[i-1].number {
-			return fmt.Errorf("%s* was %w: frame %d is missing", journalFile, ErrDamaged, frames[i].previous)
+// missingFrame finds a gap between frames. Files are recycled in the order of their use, so an intact journal has none.
+func missingFrame(runs []frameRun) error {
+	slices.SortFunc(runs, func(a, b frameRun) int { return cmp.Compare(a.first, b.first) })
+	for i := 1; i < len(runs); i++ {
+		if runs[i].previous > runs[i-1].last {
+			return fmt.Errorf("%s* was %w: frame %d is missing", journalFile, ErrDamaged, runs[i].previous)
 		}
 	}
 	return nil
-}
-
-func entriesOf(frames []storedFrame) (map[JournalKey][]commitlog.JournalEntry, error) {
-	all := map[JournalKey][]commitlog.JournalEntry{}
-	for _, f := range frames {
-		for b := f.entries; len(b) > 0; {
-			key, t, rest, ok := cutEntry(b)
-			if !ok {
-				return nil, ErrDamaged
-			}
-			all[key], b = append(all[key], t), rest
-		}
-	}
-	return all, nil
 }

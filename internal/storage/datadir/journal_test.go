@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"math/rand/v2"
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -197,4 +201,50 @@ func TestJournalWithAnUnreadableHeaderIsRemoved(t *testing.T) {
 	j := newTestJournal(t, mem, "/", 1, 2*vfs.BlockSize)
 	j.ok(mem.SetUnreadable(j.files[0].path, 0))
 	j.ok(j.RemoveJournal())
+}
+
+type parsedJournal struct {
+	Entries map[JournalKey][]commitlog.JournalEntry
+	Damage  error
+}
+
+// parseJournal reads all entries of a journal. It takes the contents of the files by index, with nil for a missing one.
+func parseJournal(files ...[]byte) (p parsedJournal, err error) {
+	d := &Dir{fs: vfs.NewMem(), path: "/"}
+	for i, b := range files {
+		if b != nil {
+			err = errors.Join(err, vfs.WriteFile(d.fs, d.journalPath(i), b))
+		}
+	}
+	c, readErr := d.ReadJournal()
+	p = parsedJournal{map[JournalKey][]commitlog.JournalEntry{}, c.Damage}
+	for key, log := range c.Entries {
+		for i := range log.Len() {
+			e, entryErr := log.Entry(i)
+			p.Entries[key], err = append(p.Entries[key], e), errors.Join(err, entryErr)
+		}
+	}
+	return p, errors.Join(err, readErr)
+}
+
+func TestJournalIsNotHeldInMemory(t *testing.T) {
+	const files, fileBytes = 16, 256 << 10
+	j := newTestJournal(t, vfs.NewMem(), "/", files, fileBytes)
+	for i := range files {
+		j.write(i, strings.Repeat("a", fileBytes*3/4))
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	c, err := j.ReadJournal()
+	runtime.ReadMemStats(&after)
+	j.ok(err)
+	log := c.Entries[JournalKey{}]
+	if allocated := after.TotalAlloc - before.TotalAlloc; log.Len() != files || allocated > files*fileBytes/4 {
+		t.Errorf("%d entries took %d bytes", log.Len(), allocated)
+	}
+	j.ok(j.files[0].Recycle(files, oneBlock))
+	j.write(0, "b")
+	if _, err := log.Entry(0); err == nil {
+		t.Error("an overwritten entry was read")
+	}
 }

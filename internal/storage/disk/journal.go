@@ -50,7 +50,7 @@ type journalFile struct {
 }
 
 // journalMemoryShare is the inverse of the part of the memory that the journal's size may reach. A start after a crash reads
-// the whole journal, into the quarter that requests use while the node runs.
+// its entries log by log, which is quick only while the page cache holds them.
 const journalMemoryShare = 4
 
 func (j *journal) init(d *Disk, memoryBytes int64) {

@@ -334,7 +334,11 @@ func addJournal(to recordSet, disk *vfs.Mem, dir string, log datadir.JournalKey,
 	journal, err := d.ReadJournal()
 	for _, end := range ends {
 		continued := end
-		for _, e := range journal.Entries[log] {
+		for i := range journal.Entries[log].Len() {
+			e, err := journal.Entries[log].Entry(i)
+			if err != nil {
+				return err
+			}
 			if entryEnd := endOfBatches(e.Batches); e.From <= continued && entryEnd > end {
 				to.add(e.Batches)
 				continued = entryEnd
