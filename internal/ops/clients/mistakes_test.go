@@ -86,7 +86,7 @@ func TestQuotaCommands(t *testing.T) {
 	for want, tests := range map[string][][]accounts.Client{
 		"--user olga --client app request_percentage=1":        {{poller("olga", "app", 0), innocent}},
 		"--user ANONYMOUS --client app-1 request_percentage=1": {{poller(anonymous, "app-1", 0)}},
-		"--user='CN=a b' --client='-x' request_percentage=1":   {{poller("CN=a b", "-x", 0)}},
+		"--user='CN=a b' --client=-x request_percentage=1":     {{poller("CN=a b", "-x", 0)}},
 		"--user olga request_percentage=2":                     {{poller("olga", "app-1", 0), poller("olga", "app-2", 0)}},
 		"--user olga request_percentage=50":                    {{poller("olga", "app-*", 30), innocent}},
 		"--ip 10.0.0.7 connection_creation_rate=20":            {{churner}},

@@ -3,7 +3,6 @@ package clients
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -111,13 +110,10 @@ func roundUp(x float64) float64 {
 // canType reports whether a command can show a name as it is.
 func canType(name string) bool { return name != "" && phrase.Printable(name) == name }
 
-var plainWord = regexp.MustCompile(`^\w[\w.:-]*$`)
-
-// flag returns a flag with a printable value, quoted for a POSIX shell. Backslashes go outside the quotes, where fish
-// reads them as the other shells do.
+// flag returns a flag with its value, quoted for a shell.
 func flag(name, value string) string {
-	if plainWord.MatchString(value) {
-		return "--" + name + " " + value
+	if word := phrase.ShellWord(value); word != value || strings.HasPrefix(value, "-") {
+		return "--" + name + "=" + word
 	}
-	return "--" + name + "='" + strings.NewReplacer(`'`, `'\''`, `\`, `'\\'`).Replace(value) + "'"
+	return "--" + name + " " + value
 }

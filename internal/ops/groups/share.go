@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -122,20 +121,10 @@ func SkippedNotice(ctx context.Context, a *admin.Client, group string, topics []
 	}
 	return fmt.Sprintf("share group %s starts at the end of the log and skips %s, %s. To get them, stop its consumers and run: "+
 		"barnabas group reset-offsets %s --share %s --to-earliest. To start a new group at the beginning, first run: %s",
-		phrase.Printable(group), phrase.Count(int(skipped), "existing record"), certainty, shellWord(group), strings.Join(slices.Sorted(maps.Keys(flags)), " "), StartEarliestCommand(group))
+		phrase.Printable(group), phrase.Count(int(skipped), "existing record"), certainty, phrase.ShellWord(group), strings.Join(slices.Sorted(maps.Keys(flags)), " "), StartEarliestCommand(group))
 }
 
 // StartEarliestCommand returns the command that makes a new share group start at the beginning of its topics.
 func StartEarliestCommand(group string) string {
-	return "barnabas config set group " + shellWord(group) + " " + StartSetting + "=earliest"
-}
-
-var plainWord = regexp.MustCompile(`^\w[\w.-]*$`)
-
-// shellWord quotes a name for a command that the user may paste into a shell.
-func shellWord(name string) string {
-	if plainWord.MatchString(name) {
-		return name
-	}
-	return "'" + strings.ReplaceAll(phrase.Printable(name), "'", `'\''`) + "'"
+	return "barnabas config set group " + phrase.ShellWord(group) + " " + StartSetting + "=earliest"
 }
