@@ -82,7 +82,8 @@ func Load(s Sources) (*Broker, []string, error) {
 	if err := errors.Join(optErr, envErr, fileErr, checkFlags(flags), flags.plain()); err != nil {
 		return nil, nil, err
 	}
-	static := merge([]layer{flags, options, environ, file})
+	layers := []layer{flags, options, environ, file}
+	static := merge(layers)
 	var from origin
 	image, err := applyKafkaImage(static, &s, &from, &warnings)
 	if err != nil {
@@ -117,7 +118,7 @@ func Load(s Sources) (*Broker, []string, error) {
 		err = b.checkTopicDefaults()
 	}
 	if err != nil {
-		return nil, nil, errors.Join(jaasErr, err)
+		return nil, nil, errors.Join(jaasErr, withSources(err, layers, static))
 	}
 	if jaasErr != nil {
 		warnings = append(warnings, jaasErr.Error())
@@ -148,6 +149,25 @@ func Load(s Sources) (*Broker, []string, error) {
 		}
 	}
 	return b, append(warnings, ineffectiveKeyWarnings(static)...), nil
+}
+
+// withSources prefixes the error of each invalid value with the source that has set it.
+func withSources(err error, strongFirst []layer, static map[string]string) error {
+	switch e := err.(type) {
+	case interface{ Unwrap() []error }:
+		var errs []error
+		for _, one := range e.Unwrap() {
+			errs = append(errs, withSources(one, strongFirst, static))
+		}
+		return errors.Join(errs...)
+	case valueError:
+		for _, l := range strongFirst {
+			if value, ok := l.values[e.setting]; ok && value == static[e.setting] && l.from != "" {
+				return fmt.Errorf("%s: %w", l.from, err)
+			}
+		}
+	}
+	return err
 }
 
 // equivalentKeys returns the groups of equivalent settings.

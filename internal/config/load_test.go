@@ -319,7 +319,7 @@ func TestInvalidConfigurationIsRejected(t *testing.T) {
 	f(Sources{Listen: "h:99999"}, true, "--listen")
 	f(Sources{Advertise: "a b:1"}, true, "--advertise")
 	f(o("num.partitions=x"), false, "Invalid value x for configuration num.partitions: Not a number of type INT")
-	f(o("num.partitions=0", "fetch.max.bytes=1"), false, "Invalid value 1 for configuration fetch.max.bytes: Value must be at least 1024\nInvalid value 0")
+	f(o("num.partitions=0", "fetch.max.bytes=1"), false, "Invalid value 1 for configuration fetch.max.bytes: Value must be at least 1024\n-o: Invalid value 0")
 	f(o("offsets.topic.replication.factor=40000"), false, "Not a number of type SHORT")
 	f(o("listeners=PLAINTEXT://:1,PLAINTEXT://:2"), false, "different name")
 	f(o("listeners=PLAINTEXT://:1,SASL_SSL://:2"), false, "GSSAPI: only PLAIN")
@@ -478,4 +478,15 @@ func TestUnits(t *testing.T) {
 	f(Sources{File: "a.yaml", FileData: []byte("log.retention.minutes: 2d\nlog.segment.bytes: 64MiB\n")}, true)
 	f(Sources{File: "a.yaml", FileData: []byte("log.retention.minutes: 90s\n")}, false)
 	f(Sources{File: "a.properties", FileData: []byte("log.retention.ms=2d\nlog.segment.bytes=64MiB\n")}, false)
+}
+
+func TestInvalidValueNamesItsSource(t *testing.T) {
+	_, _, err := Load(Sources{
+		File: "server.properties", FileData: []byte("log.retention.hours=7d\nnum.partitions=3"), Environ: []string{"BARNABAS_NUM_PARTITIONS=x"},
+	})
+	for _, want := range []string{"server.properties: Invalid value 7d", "environment: Invalid value x"} {
+		if !errors.As(err, new(*InvalidError)) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
 }

@@ -22,8 +22,16 @@ type RequestError struct{ Message string }
 // Error returns the message and nothing else, because clients see it.
 func (e *RequestError) Error() string { return e.Message }
 
+// valueError is an InvalidError that concerns the value of one setting.
+type valueError struct {
+	error
+	setting string
+}
+
+func (e valueError) Unwrap() error { return e.error }
+
 func invalid(name, value, why string) error {
-	return &InvalidError{fmt.Sprintf("Invalid value %s for configuration %s: %s", value, name, why)}
+	return valueError{&InvalidError{fmt.Sprintf("Invalid value %s for configuration %s: %s", value, name, why)}, name}
 }
 
 // Validate returns an error with Kafka's message if text is not a valid value for this setting. It does not
