@@ -91,7 +91,7 @@ func runRecover(cmd *cobra.Command, f *connect.Flags, r *recovery) (err error) {
 // openStopped opens the data directories of a stopped node.
 func openStopped(paths []string) (dirs []*datadir.Dir, err error) {
 	for _, path := range paths {
-		d, err := datadir.OpenAsIs(vfs.OS{}, path)
+		d, err := datadir.OpenAsIs(vfs.KeepOwner{}, path)
 		if errors.Is(err, vfs.ErrLocked) {
 			return dirs, fmt.Errorf("%s is in use by a broker: stop it first", path)
 		}

@@ -143,7 +143,7 @@ func (r *restoreFlags) write(cmd *cobra.Command, plan *restore.Plan, isJSON bool
 			return err
 		}
 	}
-	return plan.Write(cmd.Context(), vfs.OS{}, r.dir)
+	return plan.Write(cmd.Context(), vfs.KeepOwner{}, r.dir)
 }
 
 func parseDefaults(args []string) (map[string]string, error) {

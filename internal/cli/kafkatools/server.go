@@ -51,7 +51,7 @@ func (c *call) formatStorage() error {
 		return err
 	}
 	o.Users = append(o.Users, servecmd.ImageUsers(cfg)...)
-	formatted, err := format.Directories(vfs.OS{}, cfg, o, time.Now())
+	formatted, err := format.Directories(vfs.KeepOwner{}, cfg, o, time.Now())
 	metadataDir, _ := filepath.Abs(cfg.Disks.Metadata) // Directories has returned this error, if any.
 	for _, dir := range formatted {
 		kind := "data"

@@ -76,7 +76,7 @@ func (f *formatFlags) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return &usage.Error{Err: err}
 	}
-	formatted, err := format.Directories(vfs.OS{}, cfg, o, time.Now())
+	formatted, err := format.Directories(vfs.KeepOwner{}, cfg, o, time.Now())
 	for _, dir := range formatted {
 		fmt.Fprintln(cmd.OutOrStdout(), "formatted", dir)
 	}

@@ -100,7 +100,7 @@ func (l offlineLog) open() (*repair.OfflineLog, error) {
 	if l.forRepair {
 		open = repair.OpenForRepair
 	}
-	o, err := open(vfs.OS{}, dir, c)
+	o, err := open(vfs.KeepOwner{}, dir, c)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, fmt.Errorf("%s is in use by a broker: stop it first", filepath.Dir(dir))
