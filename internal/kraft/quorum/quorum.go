@@ -140,7 +140,8 @@ type Quorum struct {
 	// removed holds the topics whose deletion was seen in the log. The map is nil after TakeRemoved.
 	removed struct {
 		lockorder.Mutex[lockorder.RemovedTopics]
-		topics map[model.TopicID]struct{}
+		topics   map[model.TopicID]struct{}
+		vanished map[model.TopicID]bool // See HasVanished.
 	}
 
 	// Owned by the event loop.
@@ -343,10 +344,39 @@ func (q *Quorum) noteRemoved(s pendingChange) {
 		return
 	}
 	for _, id := range s.delta.Topics {
-		if s.delta.From.TopicByID(id) != nil && s.image.TopicByID(id) == nil {
+		if s.delta.From.TopicByID(id) != nil && s.image.TopicByID(id) == nil && !q.removed.vanished[id] {
 			q.removed.topics[id] = struct{}{}
 		}
 	}
+}
+
+// HasVanished reports whether a snapshot from the leader has removed a topic that may never have been deleted, because most
+// voters may have been restored from backups that lack it. This node may then have the topic's last logs.
+func (q *Quorum) HasVanished(id model.TopicID) bool {
+	q.removed.Lock()
+	defer q.removed.Unlock()
+	return q.removed.vanished[id]
+}
+
+// noteMissingTopics decides whether the topics that a snapshot from the leader lacks were deleted.
+func (q *Quorum) noteMissingTopics(s snapshot) {
+	// A starting node has not applied the end of its log again, but has the logs of the topics that were created there.
+	newest := q.orHints(q.lastQueued)
+	if s.continues(newest) {
+		q.noteRemoved(pendingChange{image: s.image, delta: metadata.Difference(newest, s.image)})
+		return
+	}
+	q.removed.Lock()
+	defer q.removed.Unlock()
+	if q.removed.vanished == nil {
+		q.removed.vanished = map[model.TopicID]bool{}
+	}
+	q.lastQueued.Topics("", func(t *metadata.Topic) bool {
+		if !s.image.Survives(t.ID) {
+			q.removed.vanished[t.ID] = true
+		}
+		return true
+	})
 }
 
 // Image returns the latest published image.

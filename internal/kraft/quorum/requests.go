@@ -294,10 +294,7 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	q.raft.Restored(at, s.voters)
 	q.staticQuorum = false
 	q.startFrom(s)
-	if q.hints != nil && s.continues(q.hints) {
-		// A starting node has not applied the end of its log again, but has the logs of the topics that were created there.
-		q.noteRemoved(pendingChange{image: s.image, delta: metadata.Difference(q.hints, s.image)})
-	}
+	q.noteMissingTopics(s)
 	q.pending = []pendingChange{q.newChange(metadata.Difference(q.lastQueued, s.image))} // The snapshot covers all pending changes.
 	return nil
 }

@@ -78,7 +78,7 @@ func (d *logDir) finishRelease(pending *release) {
 		d.checkDiskError(err)
 	}
 	if isDeleted { // The topic may be purged before a review sees that it is kept.
-		d.owner.strays.TopicDeleted(x.id, p.Index)
+		d.owner.noteTopicDeleted(x.id, p.Index)
 	}
 }
 

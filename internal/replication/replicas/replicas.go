@@ -56,6 +56,8 @@ type Options struct {
 	MetadataDir string
 	// DeletedTopics are the topics that the metadata log records as deleted. Their remaining logs are removed.
 	DeletedTopics map[model.TopicID]struct{}
+	// HasVanished, if not nil, reports whether a topic has left the metadata without proof of its deletion. Its logs are kept.
+	HasVanished func(model.TopicID) bool
 	// RenameStrays lets startup rename the logs of unknown topics to -stray even if that affects nearly all logs.
 	RenameStrays bool
 	// Config is the effective configuration: see Reconfigure.
@@ -451,7 +453,7 @@ type removedReplica struct {
 func (r *Replicas) applyTopicChange(work *publishWork, from, to *metadata.Topic, image *metadata.Image) {
 	if to == nil {
 		if from != nil {
-			r.removeTopic(from, image.Survives(from.ID))
+			r.removeTopic(from, image.Survives(from.ID) || r.hasVanished(from.ID))
 		}
 		return
 	}
@@ -606,7 +608,7 @@ func (r *Replicas) removeTopic(t *metadata.Topic, isKept bool) {
 	for i := range t.Partitions {
 		p := model.Partition{Topic: t.Name, Index: int32(i)}
 		r.awaitRelease(p)
-		r.strays.TopicDeleted(t.ID, p.Index)
+		r.noteTopicDeleted(t.ID, p.Index)
 		r.undeleted.Delete(p)
 		if x := r.removeReplica(p, t.ID); x != nil && isKept {
 			kept = append(kept, removedReplica{p, x})

@@ -18,6 +18,17 @@ func (r *Replicas) newStrayTable() *strays.Table {
 // KeptStrays returns [strays.Table.Reports].
 func (r *Replicas) KeptStrays() []strays.Report { return r.strays.Reports() }
 
+func (r *Replicas) hasVanished(id model.TopicID) bool {
+	return r.opts.HasVanished != nil && r.opts.HasVanished(id)
+}
+
+// noteTopicDeleted allows the deletion of a partition's stray logs, unless their topic has only vanished.
+func (r *Replicas) noteTopicDeleted(id model.TopicID, index int32) {
+	if !r.hasVanished(id) {
+		r.strays.TopicDeleted(id, index)
+	}
+}
+
 // Data implements [strays.Dir].
 func (d *logDir) Data() *datadir.Dir { return d.dir }
 

@@ -77,6 +77,51 @@ func TestTopicDeletedWhileDownLeavesNoStrays(t *testing.T) {
 	}
 }
 
+// The restored voters have never had the topic, and their metadata log overtakes that of the third node while it is away.
+func TestTopicThatRestoredVotersLackKeepsItsLogs(t *testing.T) {
+	//test:slow
+	for _, keepsRunning := range []bool{false, true} {
+		withNetwork(t, func(t *testing.T, c *Cluster) {
+			for range 3 {
+				must(t, c.add(t, strings.Join(c.seeds, ","), []string{"metadata.log.max.record.bytes.between.snapshots=1"}))
+			}
+			c.awaitReport(t, "all is well")
+			n, others := c.nodes[2], c.nodes[:2]
+			backups := []*vfs.Mem{others[0].disk.KillClone(), others[1].disk.KillClone()}
+			w := c.addPlainWriter(t, 1, nil)
+			must(t, w.produce(0))
+			time.Sleep(time.Minute)
+			comeBack := func() { must(t, c.startAll(0, n)) }
+			if keepsRunning {
+				setLinks := func(set func(link)) {
+					for _, other := range others {
+						set(link{n.name, other.name})
+						set(link{other.name, n.name})
+					}
+				}
+				setLinks(c.net.cut)
+				comeBack = func() { setLinks(c.net.heal) }
+			} else {
+				n.crash(powerCut, 0)
+			}
+			must(t, stopAll(others, powerCut))
+			for i, other := range others {
+				other.disk = backups[i]
+			}
+			must(t, c.startAll(0, others...))
+			for i := range 30 {
+				must(t, w.retry(func() error { return c.alterBroker(c.seeds[0], "", "log.cleaner.backoff.ms", fmt.Sprint(20000+i)) }))
+			}
+			time.Sleep(time.Minute)
+			comeBack()
+			time.Sleep(3 * time.Minute)
+			if kept := n.current.broker.Replicas().KeptStrays(); len(kept) != 1 || !strings.HasPrefix(kept[0].Name, w.topic) || kept[0].Bytes == 0 {
+				t.Errorf("the node kept running: %t. It keeps %+v", keepsRunning, kept)
+			}
+		})
+	}
+}
+
 // No planner has checked this move, so only its target can keep it from displacing records.
 func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
 	withRacks(t, "- - -", []string{"cluster.balancer=off", "log.segment.delete.delay.ms=0"}, func(o *operator) {
