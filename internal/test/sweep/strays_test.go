@@ -2,10 +2,16 @@ package sweep
 
 import (
 	"path"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // A healthy cluster deletes its stray logs at once, so no snapshot of the sweep has one. Here the first node gets an older
@@ -38,5 +44,67 @@ func TestDamageAroundASupersededStray(t *testing.T) {
 	f("marker overwritten, live log removed", func(c *cluster) {
 		c.overwrite(marker, []byte("garbage"))
 		c.remove(live)
+	})
+}
+
+// The standard workload keeps no deleted topic. Here each file of a kept log is damaged in turn, before an undelete.
+func TestDamageInAKeptDeletedTopic(t *testing.T) {
+	//test:slow
+	var kept *history
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		return inOrder(
+			c.keepDeletedTopics,
+			func() error { return c.create(&topic{name: "plain", replicas: []int32{1, 2, 3}}) }, // The first topic has the groups' state.
+			func() error { return c.create(&topic{name: "events", replicas: []int32{1, 2, 3}}) },
+			func() error { return c.write(5) },
+			func() error { time.Sleep(6 * time.Second); kept = c.clone(); return c.deleteTopic("events") },
+			func() error { time.Sleep(6 * time.Second); return nil },
+		)
+	})
+	files := slices.DeleteFunc(l.stopped.files(), func(f file) bool { return f.node != 0 || !strings.HasPrefix(f.logDir(), "events-0") })
+	if !slices.ContainsFunc(files, func(f file) bool { return path.Base(f.path) == "barnabas-topic-deleted" }) {
+		t.Fatalf("the kept log has only %v", files)
+	}
+	for _, f := range files {
+		run := func(name string, damage func(*cluster, file)) {
+			t.Run(kindOf(f.path)+" "+name, func(t *testing.T) {
+				example(t, l, stop, func(c *cluster) error {
+					damage(c, f)
+					c.start(allNodes...)
+					c.history = kept.clone()
+					return inOrder(func() error { return retry(c.checkHealthy) }, func() error { return c.undelete(c.topic("events")) }, c.mustHeal)
+				})
+			})
+		}
+		if run("removed", (*cluster).remove); !f.isDir() {
+			run("overwritten", func(c *cluster, f file) { c.overwrite(f, []byte("garbage")) })
+		}
+	}
+}
+
+func (c *cluster) keepDeletedTopics() error {
+	q := wire.NewIncrementalAlterConfigsRequest()
+	x := wire.Extend(&q.Resources)
+	setting := wire.Extend(&x.Configs)
+	x.ResourceType, setting.Name, setting.Value = int8(metadata.ResourceBroker), "deleted.topic.retention.ms", new("3600000")
+	r, err := askAny[*wire.IncrementalAlterConfigsResponse](c, q)
+	if err != nil {
+		return err
+	}
+	return errorOf(r.Responses[0].ErrorCode)
+}
+
+func (c *cluster) undelete(t *topic) error {
+	q := wire.NewCreateTopicsRequest()
+	x := wire.Extend(&q.Topics)
+	setting := wire.Extend(&x.Configs)
+	x.Name, x.NumPartitions, x.ReplicationFactor, setting.Name, setting.Value = t.name, -1, -1, undelete.SourceSetting, new(t.id.String())
+	return retry(func() error {
+		r, err := askAny[*wire.CreateTopicsResponse](c, q)
+		if err != nil {
+			return err
+		}
+		t.id, t.leader = r.Topics[0].TopicID, unknownNode
+		return errorOf(r.Topics[0].ErrorCode)
 	})
 }
