@@ -62,6 +62,7 @@ func (r Rules) electLeader(
 	v.canLead = func(n model.NodeID) bool {
 		return canLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
 	}
+	v.abandonsOnlyLog = v.forced && len(v.Replicas) == 1 && r.IsLogMissing != nil && r.IsLogMissing(id)
 	hasLeader := !v.original.AwaitsElection() && v.canLead(v.Leader)
 	if hasLeader && e == Preferred && v.Leader == v.Replicas[0] {
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())

@@ -28,6 +28,8 @@ type partitionUpdate struct {
 	losses map[model.NodeID]election.Loss
 	// forced is set if an administrator asked for an unclean election, which waits for nothing.
 	forced bool
+	// abandonsOnlyLog is set if that election is for a partition whose only log is missing on the controller's own node.
+	abandonsOnlyLog bool
 	// preferred elects the preferred replica if it is in sync.
 	preferred bool
 	// handedOver lets a planned change replace a leader that is stepping down.
@@ -137,6 +139,10 @@ func (v *partitionUpdate) elect() {
 	was, before := v.original, v.electionView()
 	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lags}
 	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
+	if v.abandonsOnlyLog { // A single node sends no heartbeats, so it has reported nothing and may still be listed as the leader.
+		before.Leader = model.NoNode
+		event.Reports = []election.Report{{Node: v.Replicas[0], End: model.NoOffset, DirectoryGone: true}}
+	}
 	// Kafka's rule never elects a replica whose directory is gone, not even if an administrator asks for it.
 	lostOnlyReplica := len(v.Replicas) == 1 && len(event.Reports) == 1 && event.Reports[0].DirectoryGone && !v.canLead(v.Replicas[0])
 	after, d := election.Update(before, event, election.Policy{

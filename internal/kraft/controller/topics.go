@@ -53,6 +53,8 @@ type Rules struct {
 	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
 	ChargeQuota func(partitions int) error
+	// IsLogMissing, if not nil, reports whether this node has a replica of a partition whose log is in none of its directories.
+	IsLogMissing func(model.Partition) bool
 }
 
 // chargeQuota applies the controller mutation quota.

@@ -59,7 +59,7 @@ func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (
 	if x.err != nil || abandoned {
 		d := r.diskByID(r.assignedDir(p))
 		out.LeaderEpoch, out.PartitionEpoch, out.LogEndOffset, out.LostRecords = int32(p.LeaderEpoch), p.PartitionEpoch, -1, true
-		missing := errors.Is(x.err, ErrMissing) && (d == nil || d.failure() == nil) && len(r.opts.Unusable) == 0
+		missing := r.isMissingFrom(d, x)
 		out.DirectoryGone = missing && d == nil
 		return out, missing || abandoned && x.disk != nil
 	}
@@ -72,6 +72,17 @@ func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (
 		out.Epochs = append(out.Epochs, wire.BrokerHeartbeatRequestEpochStart{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
 	}
 	return out, err == nil
+}
+
+// IsMissing reports whether a local replica's log is gone, and cannot be in a log directory that has failed.
+func (r *Replicas) IsMissing(p model.Partition) bool {
+	x := r.lookupOpen(p)
+	return x != nil && r.isMissingFrom(r.diskByID(r.assignedDirOf(p)), x)
+}
+
+// isMissingFrom is like IsMissing, given the replica's assigned directory or nil.
+func (r *Replicas) isMissingFrom(d *logDir, x *replica) bool {
+	return errors.Is(x.err, ErrMissing) && (d == nil || d.failure() == nil) && len(r.opts.Unusable) == 0
 }
 
 // requestLogReport asks for a heartbeat with log reports.
