@@ -54,6 +54,9 @@ func groupLag(cmd *cobra.Command, f *connect.Flags, group string) error {
 		}
 		if !f.JSON {
 			warnOfLongTransactions(ctx, cmd, a, offsets)
+			if unlisted := groups.Unlisted(ctx, a, offsets); unlisted != nil {
+				cmd.PrintErrf("note: the group has neither a committed offset nor a member for %s, so the records there do not count as lag\n", phrase.List(unlisted))
+			}
 		}
 		return f.Print(cmd.OutOrStdout(), offsets, func(out io.Writer) error { return printOffsets(out, offsets) })
 	})

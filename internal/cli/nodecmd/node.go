@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/model"
@@ -74,7 +75,9 @@ RETENTION is log.retention.disk.percent: above this disk usage, the oldest segme
 func runStatus(cmd *cobra.Command, f *connect.Flags, only *model.NodeID, top int) error {
 	var status nodestatus.Cluster
 	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
-		status, err = nodestatus.Collect(ctx, a, only)
+		if status, err = nodestatus.Collect(ctx, a, only); err == nil {
+			status.Controller = health.ActiveController(ctx, a.Cluster(), status.Controller)
+		}
 		return err
 	})
 	if err != nil {
@@ -91,7 +94,11 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, only *model.NodeID, top int
 }
 
 func printCluster(out io.Writer, c *nodestatus.Cluster) error {
-	fmt.Fprintf(out, "cluster %s, %s, controller %d\n", c.Cluster, phrase.Count(len(c.Nodes), "node"), c.Controller)
+	controller := "unknown"
+	if c.Controller != model.NoNode {
+		controller = fmt.Sprint(c.Controller)
+	}
+	fmt.Fprintf(out, "cluster %s, %s, controller %s\n", c.Cluster, phrase.Count(len(c.Nodes), "node"), controller)
 	for _, n := range c.Nodes {
 		if err := printNode(out, n); err != nil {
 			return err

@@ -176,7 +176,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	err = errors.Join(err, w.Close())
 	stop()
 	if err != nil {
-		return fmt.Errorf("%s written before: %w", phrase.Count(int(w.Records.Load()), "record"), err)
+		return fmt.Errorf("%s written before the error: %w", phrase.Count(int(w.Records.Load()), "record"), err)
 	}
 	return f.report(cmd, topic, w)
 }

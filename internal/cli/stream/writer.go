@@ -113,9 +113,11 @@ func (w *Writer) reportRetry(at model.Partition, err error) {
 		return
 	}
 	w.notified = true
-	hint := ""
-	if errors.Is(err, wire.KafkaStorageError) {
-		hint = " (is the broker's disk full? \"barnabas node status\" shows it)"
+	fmt.Fprintf(w.opts.Notes, "barnabas: cannot write to %s yet, retrying for up to %v: %v\n", at, w.opts.Timeout, err)
+	switch {
+	case errors.Is(err, wire.KafkaStorageError):
+		fmt.Fprintln(w.opts.Notes, `barnabas: is the broker's disk full? "barnabas node status" shows it`)
+	case errors.Is(err, wire.NotEnoughReplicas):
+		fmt.Fprintln(w.opts.Notes, `barnabas: "barnabas cluster status" shows which nodes are out of sync`)
 	}
-	fmt.Fprintf(w.opts.Notes, "barnabas: %s: %v%s: trying again for %v\n", at, err, hint, w.opts.Timeout)
 }

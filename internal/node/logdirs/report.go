@@ -112,6 +112,7 @@ func addStrays(dir *health.LogDir, all []strays.Report) {
 			continue
 		}
 		dir.StrayLogs, dir.StrayBytes = dir.StrayLogs+1, dir.StrayBytes+s.Bytes
+		dir.StraySizeUnknown = dir.StraySizeUnknown || s.SizeUnknown
 		if len(dir.Strays) < health.MaxDamage {
 			dir.Strays = append(dir.Strays, health.Stray{Name: s.Name, Bytes: s.Bytes, Reason: s.Reason})
 		}

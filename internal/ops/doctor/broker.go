@@ -101,7 +101,7 @@ func (d *doctor) checkBalancer(b *health.Balancer) {
 
 func (d *doctor) checkHealth(h *health.Cluster) {
 	d.lagIsExplained = h.DemotionsExplainLag()
-	if h.Controller == model.NoNode {
+	if d.lacksController = h.Controller == model.NoNode; d.lacksController {
 		d.change("cluster", "start the voters that are down: docs/operating/recovery.md", "there is no active controller")
 	}
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
@@ -123,6 +123,14 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 		for _, problem := range n.RemoteStorageProblems() {
 			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)
 		}
+	}
+	if problem := h.DescribeUnderMinISR(); problem != "" {
+		d.change("cluster", "bring their replicas back, or lower the minimum: docs/operating/runbooks.md#replicas-are-out-of-sync", "%s", problem)
+	}
+	if t := h.Throttle(); t != nil && t.IsDelaying {
+		d.change("cluster", t.Remedy(), "%s", t)
+	} else if t != nil {
+		d.note("cluster", t.Remedy(), "%s", t)
 	}
 	if h.IsAtRisk() && len(h.Problems) == 0 {
 		d.note("cluster", "see barnabas cluster status", "%s", h.DescribeSurvival())
@@ -161,6 +169,10 @@ func (d *doctor) withTimeout(ctx context.Context, do func(context.Context) error
 
 func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) {
 	check := fmt.Sprintf("node %d", n.ID)
+	if d.lacksController && n.IsSilent {
+		d.change(check, "start it; if it is running, check its network", "the node at %s does not respond: %s", n.Address, n.Errors[0])
+		return
+	}
 	for _, e := range n.Errors {
 		d.note(check, "", "%s", e)
 	}
@@ -238,6 +250,7 @@ func (d *doctor) tryAddresses(ctx context.Context, n *brokerNode, check string, 
 		o.TLS.ServerName = host
 	}
 	reached := 0
+	var failures []string
 	for _, a := range addresses {
 		at := net.JoinHostPort(a, port)
 		err := d.withTimeout(ctx, func(ctx context.Context) error {
@@ -249,14 +262,18 @@ func (d *doctor) tryAddresses(ctx context.Context, n *brokerNode, check string, 
 		case errors.Is(err, admin.ErrWrongBroker):
 			d.change(check, "give each broker its own address", "%s: %v", at, err)
 		case err != nil:
-			d.note(check, "clients that try this address first wait until it fails: remove it from the DNS name, or listen on it", "%s: %v", at, err)
+			failures = append(failures, fmt.Sprintf("%s: %v", at, err))
 		default:
 			reached++
 		}
 	}
 	if reached == 0 {
-		d.change(check, "check listeners, advertised.listeners and firewalls", "no broker of this cluster responds at the advertised address %s", n.Address)
+		d.change(check, "unless the node has just stopped, check listeners, advertised.listeners and firewalls",
+			"no broker of this cluster responds at the advertised address %s", strings.Join(append([]string{n.Address}, failures...), "; "))
 		return false
+	}
+	for _, failure := range failures {
+		d.note(check, "clients that try this address first wait until it fails: remove it from the DNS name, or listen on it", "%s", failure)
 	}
 	d.ok(check, "the advertised address %s is reachable", n.Address)
 	return true

@@ -92,6 +92,8 @@ type doctor struct {
 	ports    []exposure.Node
 	// lagIsExplained means that only demoted nodes are out of sync, so the leaders need no finding of their own.
 	lagIsExplained bool
+	// lacksController means that nodes stay listed as up after they have stopped.
+	lacksController bool
 }
 
 func (d *doctor) ok(check, format string, a ...any) {

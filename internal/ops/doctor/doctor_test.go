@@ -197,3 +197,14 @@ func TestNoCommandIsOfferedWithoutAController(t *testing.T) {
 		}
 	}
 }
+
+// Without a controller, the metadata still lists a node that has stopped.
+func TestStoppedNodeGetsNoAdviceOnItsAddress(t *testing.T) {
+	d := newTestDoctor()
+	d.checkHealth(&health.Cluster{Controller: model.NoNode})
+	d.findings = nil
+	d.checkNode(t.Context(), nil, &brokerNode{Node: nodestatus.Node{ID: 2, Errors: []string{"connection refused"}, IsSilent: true}})
+	if got := d.onlyFinding(t); got.Level != Change || !strings.HasPrefix(got.Advice, "start it") {
+		t.Errorf("%+v", got)
+	}
+}

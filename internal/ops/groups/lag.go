@@ -3,12 +3,14 @@ package groups
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // TopicLag is a group's consumer lag in one topic.
@@ -57,6 +59,21 @@ func Lag(ctx context.Context, a *admin.Client, group string) ([]Offset, error) {
 		return offsets, err
 	}
 	return offsets, lookUpLag(ctx, a, offsets)
+}
+
+// Unlisted returns the other partitions of the topics in a result of [Lag]. The group may never read them, so they have no
+// lag, as in Kafka.
+func Unlisted(ctx context.Context, a *admin.Client, offsets []Offset) (names []string) {
+	listed := lookup.IndexesByTopic(PartitionsOf(offsets))
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		t, _ := a.Cluster().Topic(ctx, name) // A topic that is gone has no partitions.
+		for _, p := range t.Partitions {
+			if !slices.Contains(listed[name], p.Index) {
+				names = append(names, model.Partition{Topic: name, Index: p.Index}.String())
+			}
+		}
+	}
+	return names
 }
 
 // LagOfAll returns the lag of all groups per topic, largest first.

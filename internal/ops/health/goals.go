@@ -28,6 +28,7 @@ func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.Metad
 			h.countRoles(&meta.Topics[i])
 		}
 	}
+	h.findUnderMinISR(meta)
 	if h.Controller == model.NoNode { // The voters are unknown, and nothing can fail over anyway.
 		return nil
 	}

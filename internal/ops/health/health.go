@@ -58,6 +58,8 @@ type Cluster struct {
 	topics          map[string]topicSettings
 	settingWarnings []string
 	splits          []string
+	underMinISR     []string // The topics that reject acks=all.
+	throttle        *Throttle
 	// adding lists the replicas that reassignments are adding. They are not part of the replication factor.
 	adding map[model.Partition][]int32
 }
@@ -347,6 +349,18 @@ func (h *Cluster) readControllerState(ctx context.Context, b cluster.Broker, met
 		return nil
 	}
 	return err
+}
+
+// ActiveController returns the leader of the metadata quorum, or NoNode if it is unknown. advertised is the controller in a
+// Metadata response, which is any broker unless the cluster has ZooKeeper.
+func ActiveController(ctx context.Context, b cluster.Broker, advertised model.NodeID) model.NodeID {
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	h := Cluster{Controller: model.NoNode}
+	if errors.Is(h.readQuorum(ctx, b), conn.ErrUnsupported) {
+		return advertised
+	}
+	return h.Controller
 }
 
 // readReassignments counts the partitions being reassigned.

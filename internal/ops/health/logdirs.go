@@ -31,6 +31,8 @@ type LogDir struct {
 	StrayLogs  int     `json:"strayLogs,omitempty"`
 	StrayBytes int64   `json:"strayBytes,omitempty"`
 	Strays     []Stray `json:"strays,omitempty"`
+	// StraySizeUnknown says that StrayBytes leaves out files that the broker cannot read.
+	StraySizeUnknown bool `json:"straySizeUnknown,omitempty"`
 	// RetentionPercent is the broker's log.retention.disk.percent, or 0 if it is off.
 	RetentionPercent int `json:"retentionDiskPercent,omitempty"`
 	// AwaitingRoom counts the targets of moves that wait for room below that limit.
@@ -143,16 +145,20 @@ func (h *Cluster) nodeWarnings() (warnings []string) {
 			warnings = append(warnings, n.RouteWarning)
 		}
 	}
-	return slices.Concat(warnings, h.StrayWarnings(), h.settingWarnings)
+	return slices.Concat(warnings, h.StrayWarnings(), h.settingWarnings, h.throttleWarnings())
 }
 
 // StrayWarnings describes the directories that keep stray logs.
 func (h *Cluster) StrayWarnings() (warnings []string) {
 	for _, n := range h.Nodes {
 		for _, d := range n.LogDirs {
+			size, advice := units.FormatBytes(float64(d.StrayBytes)), "remove those whose records you do not need"
+			if d.StraySizeUnknown {
+				size, advice = "unknown size", "check that the files belong to the broker's user, and restart the node"
+			}
 			if len(d.Strays) > 0 {
-				warnings = append(warnings, fmt.Sprintf("log directory %s of node %d keeps %s of %s (%s: %s); remove those whose records you do not need",
-					d.Path, n.ID, phrase.Count(d.StrayLogs, "stray log"), units.FormatBytes(float64(d.StrayBytes)), d.Strays[0].Name, d.Strays[0].Reason))
+				warnings = append(warnings, fmt.Sprintf("log directory %s of node %d keeps %s of %s (%s: %s); %s",
+					d.Path, n.ID, phrase.Count(d.StrayLogs, "stray log"), size, d.Strays[0].Name, d.Strays[0].Reason, advice))
 			}
 		}
 	}

@@ -35,6 +35,7 @@ func (h *Cluster) checkSettings(ctx context.Context, b cluster.Broker, meta *wir
 		}
 	}
 	h.settingWarnings = append(h.settingWarnings, brokerWarnings(brokers)...)
+	h.findThrottles(meta, brokers)
 }
 
 // partitionCountKeys returns, by internal topic, the setting with which it is created.
@@ -83,7 +84,7 @@ type nodeDialer interface {
 	Node(context.Context, model.NodeID) (cluster.Broker, error)
 }
 
-// brokerSettings has the values of comparedKeys and partitionCountKeys that a broker shows. It is empty if the broker did not respond.
+// brokerSettings has the values of comparedKeys, partitionCountKeys and the throttles that a broker shows. It is empty if the broker did not respond.
 type brokerSettings struct {
 	id     model.NodeID
 	values map[string]string
@@ -121,7 +122,7 @@ func describeBroker(ctx context.Context, nodes nodeDialer, id model.NodeID, keys
 	q, values := wire.NewDescribeConfigsRequest(), map[string]string{}
 	x := wire.Extend(&q.Resources)
 	x.ResourceType, x.ResourceName = int8(metadata.ResourceBroker), fmt.Sprint(id)
-	x.ConfigurationKeys = slices.Sorted(maps.Values(partitionCountKeys()))
+	x.ConfigurationKeys = append(slices.Sorted(maps.Values(partitionCountKeys())), leaderRateKey, followerRateKey)
 	for _, k := range keys {
 		if x.ConfigurationKeys = append(x.ConfigurationKeys, k.Name); k.Internal { // It is described only if it is set.
 			values[k.Name] = k.Default

@@ -15,6 +15,8 @@ import (
 type topicSettings struct {
 	isChained bool // Kafka has no chains.
 	minISR    int  // 0 if it is unknown.
+	// throttledLeaders and throttledFollowers are the lists of throttled replicas.
+	throttledLeaders, throttledFollowers string
 	// needed has the values of the settings in [metadata.StateTopic.Needs].
 	needed map[string]string
 }
@@ -22,7 +24,7 @@ type topicSettings struct {
 // readTopicSettings leaves out the topics that have been deleted since, or whose settings the caller may not describe.
 func readTopicSettings(ctx context.Context, b cluster.Broker, topics []wire.MetadataResponseTopic) (map[string]topicSettings, error) {
 	const modeKey, minISRKey = "replication.mode", "min.insync.replicas"
-	q, keys := wire.NewDescribeConfigsRequest(), []string{modeKey, minISRKey}
+	q, keys := wire.NewDescribeConfigsRequest(), []string{modeKey, minISRKey, throttledLeadersKey, throttledFollowersKey}
 	for _, t := range topics {
 		if t.Name != nil {
 			x := wire.Extend(&q.Resources)
@@ -50,6 +52,10 @@ func readTopicSettings(ctx context.Context, b cluster.Broker, topics []wire.Meta
 				s.needed[c.Name] = *c.Value
 			case c.Name == modeKey:
 				s.isChained = *c.Value == "chain"
+			case c.Name == throttledLeadersKey:
+				s.throttledLeaders = *c.Value
+			case c.Name == throttledFollowersKey:
+				s.throttledFollowers = *c.Value
 			case c.Name == minISRKey:
 				s.minISR, _ = strconv.Atoi(*c.Value)
 			}

@@ -4,6 +4,7 @@ package nodestatus
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Cluster is the status of a cluster's brokers.
@@ -39,6 +41,8 @@ type Node struct {
 	Connections     *int         `json:"connections"` // nil if unknown
 	Directories     []Directory  `json:"directories"`
 	Errors          []string     `json:"errors,omitempty"`
+	// IsSilent says that the first of Errors is not a response of the broker.
+	IsSilent bool `json:"-"`
 	// OpenFiles and MaxOpenFiles are zero if the broker's metrics cannot be read from here.
 	OpenFiles, MaxOpenFiles int `json:"-"`
 }
@@ -107,7 +111,7 @@ func Collect(ctx context.Context, a *admin.Client, only *model.NodeID) (Cluster,
 	}
 	for _, n := range c.Nodes {
 		if err := s.describeNode(ctx, n); err != nil {
-			n.Errors = append(n.Errors, err.Error())
+			n.Errors, n.IsSilent = append(n.Errors, err.Error()), !errors.As(err, new(wire.ErrorCode))
 		}
 	}
 	c.Topics = s.largestTopics()

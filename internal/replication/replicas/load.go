@@ -140,6 +140,8 @@ func (d *logDir) renameStray(l datadir.LogDir, id model.TopicID, known bool) boo
 	case kind == datadir.Deleted:
 		log.Info("directory of a deleted topic renamed for deletion", "dir", d.dir.LogPath(name))
 		d.retention.RemoveLater(name)
+	case known && d.owner.image.Load().TopicByID(id) != nil:
+		log.Info("directory of an existing topic renamed to *-stray, until it is proven redundant", "dir", d.dir.LogPath(name))
 	case survives:
 		d.needsSync.Store(true) // After a kill, its newest records may be only in the page cache.
 		d.owner.strays.TopicDeleted(id, l.Partition.Index)

@@ -104,9 +104,14 @@ func TestStrayLogsAreRestored(t *testing.T) {
 		}
 		return nil
 	})
+	var logged strings.Builder
+	w.optionHooks = []func(*Options){func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&logged, nil)) }}
 	w.start()
 	check(w)
 	w.kill()
+	if w.optionHooks = nil; strings.Contains(logged.String(), "deleted topic") {
+		t.Errorf("no topic was deleted, but the log says:\n%s", &logged)
+	}
 	for i, cut := range append(cuts, mem.CrashClone(r)) {
 		w.fs = cut
 		w.start()

@@ -3,6 +3,7 @@ package replicas
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -370,4 +371,21 @@ func TestSupersededStrayIsNotRestored(t *testing.T) {
 	w.wantKept(strays.KeptForLeader)
 	w.ok(mem.RemoveAll("/a/" + w.KeptStrays()[0].Name))
 	w.wantKept()
+}
+
+func TestUnreadableStrayHasNoSize(t *testing.T) {
+	w, mem := tenRecordsFixture(t, new(int64(-1)))
+	w.assignTo("x", 2)
+	w.stop()
+	w.fs = vfs.NewFaulty(mem, func(o vfs.Op) error {
+		if strings.Contains(o.Path, "-stray") {
+			return fs.ErrPermission
+		}
+		return nil
+	})
+	w.start()
+	w.strays.Review(t.Context())
+	if kept := w.KeptStrays(); len(kept) != 1 || !kept[0].SizeUnknown || kept[0].Reason != strays.KeptUnreadable {
+		t.Errorf("%+v", kept)
+	}
 }

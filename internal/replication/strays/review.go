@@ -130,6 +130,8 @@ func (t *Table) reasonToKeep(image *metadata.Image, s *stray) string {
 	switch {
 	case topic == nil && s.topicDeleted.Load():
 		return ""
+	case s.topic.IsZero() && s.review.err != nil:
+		return KeptUnreadable
 	case topic == nil || int(s.index) >= len(topic.Partitions):
 		return KeptUnknown
 	case t.awaitsAdoption(s, topic):
@@ -193,7 +195,11 @@ func (t *Table) reportStray(s *stray, why string) {
 		return
 	}
 	s.keptBecause.Store(&why)
-	attrs := []any{"dir", s.path(), "bytes", s.bytes, "reason", why}
+	attrs := []any{"dir", s.path()}
+	if s.hasSize {
+		attrs = append(attrs, "bytes", s.bytes)
+	}
+	attrs = append(attrs, "reason", why)
 	if s.review.err != nil {
 		attrs = append(attrs, "err", s.review.err)
 	}

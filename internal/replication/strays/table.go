@@ -64,6 +64,7 @@ type stray struct {
 	dir          Dir
 	name         string
 	bytes        int64
+	hasSize      bool
 	topicDeleted atomic.Bool
 	keptBecause  atomic.Pointer[string] // Nil until the log is reported.
 	review       strayReview
@@ -120,8 +121,11 @@ func (t *Table) Bytes(d Dir) int64 {
 // Add enters a -stray directory. If contents is nil, the review reads the log.
 func (t *Table) Add(d Dir, name string, contents *Contents) {
 	l, _ := datadir.ParseLogDir(name)
-	s := &stray{strayKey: strayKey{index: l.Partition.Index}, dir: d, name: name, bytes: d.Data().LogBytes(name), turn: make(chan struct{}, 1)}
-	if id, known, err := d.Data().TopicID(name); err == nil && known {
+	s := &stray{strayKey: strayKey{index: l.Partition.Index}, dir: d, name: name, turn: make(chan struct{}, 1)}
+	s.bytes, s.hasSize = d.Data().LogBytes(name)
+	if id, known, err := d.Data().TopicID(name); err != nil {
+		s.review.err = err
+	} else if known {
 		s.topic = id
 		s.review.isMarked = d.Data().IsTopicDeleted(name)
 		s.topicDeleted.Store(s.review.isMarked || t.opts.WasRemoved(id))
@@ -171,16 +175,17 @@ func (t *Table) all() (all []*stray) {
 
 // Report describes a stray log that the node cannot prove redundant.
 type Report struct {
-	Dir, Name string // The log directory, and the name of the log in it.
-	Bytes     int64
-	Reason    string
+	Dir, Name   string // The log directory, and the name of the log in it.
+	Bytes       int64
+	Reason      string
+	SizeUnknown bool // Bytes leaves out files that cannot be read.
 }
 
 // Reports returns the stray logs that are kept, the largest first. It does not wait for a disk.
 func (t *Table) Reports() (kept []Report) {
 	for _, s := range t.all() {
 		if why := s.keptBecause.Load(); why != nil {
-			kept = append(kept, Report{s.dir.Data().Path(), s.name, s.bytes, *why})
+			kept = append(kept, Report{s.dir.Data().Path(), s.name, s.bytes, *why, !s.hasSize})
 		}
 	}
 	slices.SortFunc(kept, func(a, b Report) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name)) })

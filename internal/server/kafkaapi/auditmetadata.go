@@ -85,7 +85,9 @@ func (a *metadataAudit) add(record wire.MetadataRecord) {
 		}
 	case *wire.ConfigRecord:
 		if x := a.newTopics[m.ResourceName]; x != nil && metadata.ResourceType(m.ResourceType) == metadata.ResourceTopic {
-			x.value(m.Name, nil, shownSetting(metadata.ResourceTopic, m.Name, m.Value))
+			if shown := shownSetting(metadata.ResourceTopic, m.Name, m.Value); shown != nil {
+				x.value(m.Name, nil, shown)
+			}
 		} else if a.api == wire.AlterConfigsKey || a.api == wire.IncrementalAlterConfigsKey {
 			a.settingChanged(m)
 		} else if metadata.ResourceType(m.ResourceType) == metadata.ResourceDeletedTopic {
@@ -134,7 +136,9 @@ func (a *metadataAudit) topicDeleted(t *metadata.Topic) {
 	}
 	settings := a.before.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		x.value(key, shownSetting(metadata.ResourceTopic, key, new(settings[key])), nil)
+		if shown := shownSetting(metadata.ResourceTopic, key, new(settings[key])); shown != nil {
+			x.value(key, shown, nil)
+		}
 	}
 }
 
@@ -186,12 +190,20 @@ func shownSetting(of metadata.ResourceType, name string, value *string) *string 
 	case metadata.ResourceBroker:
 		key, known = config.LookupBrokerKey(name)
 	case metadata.ResourceTopic:
+		if isDefaultMinISR(name, value) {
+			return nil
+		}
 		key, known = config.LookupTopicKey(name)
 	}
 	if value != nil && (!known || key.Sensitive) {
 		return new(history.Hidden)
 	}
 	return value
+}
+
+// isDefaultMinISR reports whether a topic's stored value only stands for the default.
+func isDefaultMinISR(name string, value *string) bool {
+	return name == "min.insync.replicas" && value != nil && *value == config.StoredDefaultMinISR
 }
 
 func (a *metadataAudit) settingChanged(m *wire.ConfigRecord) {
@@ -212,7 +224,7 @@ func (a *metadataAudit) settingChanged(m *wire.ConfigRecord) {
 		x.TopicID = t.ID.String()
 	}
 	from, to := shownSetting(resource.Type, m.Name, old), shownSetting(resource.Type, m.Name, m.Value)
-	if (old == nil) != (m.Value == nil) || old != nil && *old != *m.Value { // A broker's value is written again to reload a keystore.
+	if (from == nil) != (to == nil) || from != nil && *old != *m.Value { // A broker's value is written again to reload a keystore.
 		x.value(m.Name, from, to)
 	}
 	if x.onlyLogged = len(x.Changes) == 0; kind == history.TypeClientMetrics {

@@ -1,13 +1,19 @@
 package simulation
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -75,6 +81,56 @@ func TestStatusNamesAnOfflineReplicaOnALiveNode(t *testing.T) {
 		must(t, n.stop(), n.disk.RemoveAll("/data/lonely-0"), c.startAll(0, n))
 		if h := c.awaitReport(t, "node 2 has 1 offline replica (lonely-0)"); h.Node(2).State(time.Now()) != "up, offline replicas" {
 			t.Errorf("the node is %s", h.Node(2).State(time.Now()))
+		}
+	})
+}
+
+func TestUncleanElectionRevivesALostLogOfASingleNode(t *testing.T) {
+	for _, lost := range []string{"/data/lonely-0", "/second"} {
+		withNetwork(t, func(t *testing.T, c *Cluster) {
+			must(t, c.add(t, "", []string{"log.dirs=/data" + phrase.If(lost == "/second", ",/second")}))
+			n, lonely := c.nodes[0], model.Partition{Topic: "lonely"}
+			w := newWriter(c.net, 0, c.rng, c.seeds)
+			defer w.close()
+			w.createOn(t, "first", 1)
+			w.createOn(t, lonely.Topic, 1)
+			for range 2 {
+				time.Sleep(time.Minute)
+				must(t, n.stop(), n.disk.RemoveAll(lost), c.startAll(0, n))
+				time.Sleep(time.Minute)
+				if !n.current.broker.Replicas().IsMissing(lonely) {
+					t.Fatalf("without %s, the partition has a log before the election", lost)
+				}
+				must(t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.ElectUnclean(ctx, lonely) }))
+				c.awaitReport(t, "all is well")
+				_, err := n.current.broker.Replicas().Partition(lonely)
+				must(t, err)
+			}
+		})
+	}
+}
+
+func TestStatusNamesWhatKeepsATopicFromTakingWrites(t *testing.T) {
+	withNodes(t, nil, func(c *Cluster, w *writer) {
+		n, topic := c.nodes[2], dynconfig.OfTopic(w.topic)
+		must(t, c.changeSetting(topic, "follower.replication.throttled.replicas=*"), c.changeSetting(dynconfig.BrokerDefaults(), "follower.replication.throttled.rate=1"))
+		var h *health.Cluster
+		examine := func(ctx context.Context, a *admin.Client) (err error) {
+			time.Sleep(5 * time.Second)
+			if h, err = health.Examine(ctx, a.Cluster(), time.Now()); err == nil && health.ActiveController(ctx, a.Cluster(), 9) != h.Controller {
+				err = errors.New("the controller was taken from the metadata")
+			}
+			return err
+		}
+		if must(t, c.administer(examine)); h.Throttle() == nil || strings.Contains(fmt.Sprint(h.Warnings), "throttle") {
+			t.Errorf("in sync, the throttle is %v, and the warnings are %q", h.Throttle(), h.Warnings)
+		}
+		n.options = append(n.options, "replica.fetch.max.bytes=1")
+		must(t, n.stop(), w.produceAll(30), c.changeSetting(topic, "min.insync.replicas=3"), c.startAll(0, n), c.administer(examine))
+		for _, want := range []string{"1 topic rejects acks=all", "throttle of 1 B/s delays", "config unset topic " + w.topic} {
+			if got := fmt.Sprint(h.Problems, h.Warnings); !strings.Contains(got, want) {
+				t.Errorf("the status is %s, want %q", got, want)
+			}
 		}
 	})
 }
