@@ -92,7 +92,11 @@ func (t *transfer) write(fd uintptr) (isDone bool) {
 func (t *transfer) call(number, fd uintptr) {
 	var n uintptr
 	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {
-		n, _, t.errno = syscall.RawSyscall(number, fd, uintptr(unsafe.Pointer(&t.rest[0])), uintptr(len(t.rest)))
+		if monitorAlarm.allowsRawCall() {
+			n, _, t.errno = syscall.RawSyscall(number, fd, uintptr(unsafe.Pointer(&t.rest[0])), uintptr(len(t.rest)))
+		} else {
+			n, _, t.errno = syscall.Syscall(number, fd, uintptr(unsafe.Pointer(&t.rest[0])), uintptr(len(t.rest)))
+		}
 	}
 	if t.errno == 0 {
 		t.rest = t.rest[n:]
