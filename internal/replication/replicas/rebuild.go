@@ -42,7 +42,9 @@ func (d *logDir) rebuild(p model.Partition) error {
 		d.broken.Delete(p) // The broken replica is gone.
 		return nil
 	}
-	if !r.mayStartEmpty(t.Partitions[p.Index]) {
+	// A log that was denied at startup is intact and needs only another owner. Its stray could never be deleted, and a
+	// rolling restart would go on to double the topic on every node.
+	if errors.Is(x.err, fs.ErrPermission) || !r.mayStartEmpty(t.Partitions[p.Index]) {
 		return nil
 	}
 	d.broken.Set(p, false)

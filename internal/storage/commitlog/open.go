@@ -2,6 +2,8 @@ package commitlog
 
 import (
 	"cmp"
+	"errors"
+	"os"
 	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -54,6 +56,9 @@ func (o *opener) open() error {
 	}
 	o.given.Clean = o.given.Clean && o.Doubt() == "" // A log that was offline at the shutdown may end in a torn write.
 	if err := o.openSegments(ls); err != nil {
+		return err
+	}
+	if err := o.checkWritable(); err != nil {
 		return err
 	}
 	if err := o.openRemote(); err != nil {
@@ -114,6 +119,22 @@ func (o *opener) openSegments(ls dirListing) (err error) {
 		t.durable = max(t.durable, o.given.HighWatermark)
 	}
 	return o.recover(ls, t.durable)
+}
+
+// checkWritable fails if this user may not write the active segment. A log that needs no recovery would otherwise look
+// healthy until its first append, by when a rolling restart may have reached every replica.
+func (o *opener) checkWritable() error {
+	if o.active().used { // Recovery has opened it.
+		return nil
+	}
+	f, err := o.fs.OpenWrite(o.path(o.active().base, logSuffix))
+	if err == nil {
+		return f.Close()
+	}
+	if errors.Is(err, os.ErrPermission) {
+		return err
+	}
+	return nil // Other faults may pass, and are handled where the file is used.
 }
 
 // adoptListing builds the log's list of segments from a directory listing.
