@@ -18,6 +18,9 @@ const (
 	minLease = 4 * PingInterval
 	// MaxCPUDelay is the wait for a CPU beyond which a broker might miss its pings for no other reason.
 	MaxCPUDelay = PingInterval / 2
+	// AddressDelay is how long the host name of a restarted broker may lead to its old address. The DNS of most Kubernetes
+	// clusters caches for up to 30 seconds.
+	AddressDelay = 45 * time.Second
 )
 
 // Lease returns for how long after sending a ping a broker may rely on the controller's promise not to replace it.

@@ -17,7 +17,7 @@ import (
 // listening.
 func (c *Client) Probe(ctx context.Context, prober, target model.NodeID) error {
 	if prober != c.self {
-		return c.requestProbe(ctx, prober, target)
+		return c.requestProbe(ctx, c.control, config.ControllerRole, prober, target)
 	}
 	address, err := c.address(config.ControllerRole, target)
 	if err != nil {
@@ -30,14 +30,22 @@ func (c *Client) Probe(ctx context.Context, prober, target model.NodeID) error {
 	return err
 }
 
+// ProbeSelf asks a broker to connect to this node. The request has a connection of its own, which a dial that gets no
+// response holds up.
+func (c *Client) ProbeSelf(ctx context.Context, prober model.NodeID) error {
+	pool := peers.New(c.dialer.PeerOptions(fmt.Sprintf("node-%d", c.self)))
+	defer pool.Close()
+	return c.requestProbe(ctx, pool, config.InterBrokerRole, prober, c.self)
+}
+
 // probeRefused is the error code with which a node reports that the probed node refused its connection.
 const probeRefused = wire.BrokerNotAvailable
 
 // requestProbe asks another node to probe. Older releases do not support the request.
-func (c *Client) requestProbe(ctx context.Context, prober, target model.NodeID) error {
+func (c *Client) requestProbe(ctx context.Context, pool *peers.Peers, role config.Roles, prober, target model.NodeID) error {
 	req := wire.NewBrokerHeartbeatRequest()
 	req.BrokerID, req.BrokerEpoch, req.LookAt = int32(c.self), c.BrokerEpoch(), int32(target)
-	resp, err := peers.As[*wire.BrokerHeartbeatResponse](c.SendControl(ctx, prober, req))
+	resp, err := peers.As[*wire.BrokerHeartbeatResponse](c.send(ctx, pool, role, prober, req))
 	switch {
 	case err != nil: // Do not wrap: a refusal by the prober says nothing about the target.
 		return fmt.Errorf("broker: request to node %d failed: %v", prober, err)
@@ -49,7 +57,7 @@ func (c *Client) requestProbe(ctx context.Context, prober, target model.NodeID) 
 	return nil
 }
 
-// ServeProbe probes a node on behalf of the controller.
+// ServeProbe probes a node on behalf of another.
 func (c *Client) ServeProbe(ctx context.Context, target model.NodeID) wire.Response {
 	resp := wire.NewBrokerHeartbeatResponse()
 	switch err := c.Probe(ctx, c.self, target); {

@@ -52,6 +52,7 @@ func (m *Member) sendsHeartbeats() bool {
 
 // runHeartbeats sends heartbeats while there are other nodes, until ctx ends. It calls onUnfenced whenever the broker is unfenced.
 func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
+	m.awaitKnownAddress(ctx)
 	m.heartbeatTimeout = m.Config.Cluster.SessionTimeout / 2
 	for ctx.Err() == nil {
 		if m.sendsHeartbeats() {

@@ -56,6 +56,7 @@ func (m *Member) trackInSync(ctx context.Context) {
 		}
 	}
 	pending := replicasOf(m.Quorum.Image(), m.self)
+	var reached reachability
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, inSyncCheckInterval) {
 		reason := ""
 		if behind := pending.update(m.Quorum.Image(), m.self, m.hasCaughtUp); behind > 0 {
@@ -64,6 +65,8 @@ func (m *Member) trackInSync(ctx context.Context) {
 			reason = "the metadata quorum still lists this node's previous disk as a voter"
 		} else if m.mayFillVacancy() {
 			reason = "the metadata quorum is one voter short, and has not added this node yet"
+		} else if others := m.unreachableFrom(ctx, &reached); len(others) > 0 {
+			reason = fmt.Sprintf("brokers that cannot connect to this node: %v", others)
 		}
 		if m.notInSync.Store(&reason); reason == "" {
 			return

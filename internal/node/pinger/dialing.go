@@ -3,10 +3,13 @@ package pinger
 import (
 	"context"
 	"net/http/httptrace"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -17,6 +20,8 @@ type dialing struct {
 	resolvingSince time.Time
 	// excusedUntil gives the node time to respond after a slow lookup.
 	excusedUntil time.Time
+	// usesDNS says that the node's address is a host name.
+	usesDNS bool
 }
 
 // awaitsAddress reports whether a slow or failed DNS lookup explains why the node has not responded.
@@ -24,8 +29,22 @@ func (d *dialing) awaitsAddress(now time.Time) bool {
 	return !d.resolvingSince.IsZero() && now.Sub(d.resolvingSince) > nodehealth.PingInterval/2 || now.Before(d.excusedUntil)
 }
 
+// mayHaveOldAddress reports whether a DNS cache can explain why this incarnation of the node has never responded.
+func (l *link) mayHaveOldAddress(now time.Time) bool {
+	return l.dialing.usesDNS && l.answeredAt.IsZero() && now.Sub(l.unansweredSince) < nodehealth.AddressDelay
+}
+
+// follows reports whether one broker replicates from another. Commits then wait for their link, whatever its excuse.
+func follows(image *metadata.Image, follower, leader model.NodeID) (found bool) {
+	image.Topics("", func(t *metadata.Topic) bool {
+		found = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == leader && slices.Contains(p.Replicas, follower) })
+		return !found
+	})
+	return found
+}
+
 func (d *dialing) beginLookup(now time.Time) {
-	if d.resolvingSince.IsZero() {
+	if d.usesDNS = true; d.resolvingSince.IsZero() {
 		d.resolvingSince = now
 	}
 }

@@ -113,9 +113,9 @@ func (all *links) majoritySince(self model.NodeID, voters []model.NodeID, now ti
 func (all *links) connectedFor() time.Duration { return all.answeredAt.Sub(all.connectedAt) }
 
 // report describes the links of the latest round. A node whose address is not known has not been asked, and is left out.
-func (all *links) report(now time.Time) (out []wire.BrokerHeartbeatRequestLinkObservation) {
+func (all *links) report(image *metadata.Image, self model.NodeID, now time.Time) (out []wire.BrokerHeartbeatRequestLinkObservation) {
 	for _, l := range all.to {
-		if !l.isCurrent || l.dialing.awaitsAddress(now) {
+		if !l.isCurrent || l.dialing.awaitsAddress(now) || l.mayHaveOldAddress(now) && !follows(image, self, l.node) {
 			continue
 		}
 		o := wire.BrokerHeartbeatRequestLinkObservation{

@@ -103,7 +103,7 @@ func isSuspect(d disk) bool { return d.SlowForMs > 0 || d.BlockedMs > 0 || d.Sta
 func (p *Pinger) Run(ctx context.Context) {
 	for {
 		image := p.Quorum.Image()
-		if p.isUsedIn(image) {
+		if p.IsUsedIn(image) {
 			p.pingWhileUsed(ctx)
 		} else if p.Quorum.AwaitOffset(ctx, image.End()+1) != nil {
 			return
@@ -114,8 +114,8 @@ func (p *Pinger) Run(ctx context.Context) {
 	}
 }
 
-// isUsedIn reports whether the cluster uses pings. The image does not list Kafka's controllers.
-func (p *Pinger) isUsedIn(image *metadata.Image) bool {
+// IsUsedIn reports whether the cluster uses pings. The image does not list Kafka's controllers.
+func (p *Pinger) IsUsedIn(image *metadata.Image) bool {
 	leader, _ := p.Quorum.Leader()
 	return interbroker.HasOtherNodes(image) && (leader == model.NoNode || image.Node(leader) != nil) && p.IsEnabled(image)
 }
@@ -153,7 +153,7 @@ func (p *Pinger) pingWhileUsed(ctx context.Context) {
 			continue
 		}
 		image := p.Quorum.Image()
-		if !p.isUsedIn(image) {
+		if !p.IsUsedIn(image) {
 			return
 		}
 		q := wire.NewBrokerHeartbeatRequest()
@@ -175,7 +175,7 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 	if p.mu.isHung = round.Disk == serving.DiskHung; !p.mu.isHung {
 		p.isReplaced.Store(false)
 	}
-	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.Gate.State().HasLostLease(p.Gate.Now()), millis(p.mu.connectedFor()), p.mu.report(now)
+	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.Gate.State().HasLostLease(p.Gate.Now()), millis(p.mu.connectedFor()), p.mu.report(image, p.Self, now)
 	if !q.Ping.HoldsLease && !p.mu.isHung {
 		p.leaseLost.Wake()
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -111,7 +112,7 @@ func TestInSyncProbeIgnoresWhatARestartDidNotCause(t *testing.T) {
 		if offline, moving := c.partitionsOf(t, "offline")[0], c.partitionsOf(t, "moving")[0]; offline.LeaderID >= 0 || len(moving.IsrNodes) != 1 {
 			t.Fatalf("want an offline partition and a pending reassignment: %+v, %+v", offline, moving)
 		}
-		n.expectProbe(t, "in sync")
+		n.expectProbe(t, "cannot connect to this node") // Only the last check fails, for the cut that holds the reassignment up.
 	})
 }
 
@@ -145,4 +146,33 @@ func replaceDiskAndStopNextVoter(t *testing.T, downtime time.Duration) {
 		time.Sleep(15 * time.Second)
 		c.createTopic(t, "needs-a-controller", 1, 2)
 	})
+}
+
+// No record arrives after the restart, so only the check at startup can find the fault.
+func TestInSyncProbeFailsIfALogIsNotWritable(t *testing.T) {
+	withOneController(t, func(t *testing.T, c *Cluster) {
+		w, n := c.addPlainWriter(t, 3, nil), c.nodes[2]
+		must(t, w.produce(0), w.produce(1), w.produce(2), n.stop())
+		n.observe = func(_ *incarnation, fs vfs.FS) vfs.FS { return readOnlyTopic{fs, w.topic} }
+		n.start(1)
+		must(t, n.await())
+		time.Sleep(5 * time.Second)
+		if code, body := n.httpGet("/ready/in-sync"); code == http.StatusOK || !strings.Contains(body, "offline") {
+			t.Errorf("/ready/in-sync: %d %q", code, body)
+		}
+		must(t, w.produce(0), w.produce(1), w.produce(2))
+	})
+}
+
+// readOnlyTopic is a file system in which a topic's files belong to another user.
+type readOnlyTopic struct {
+	vfs.FS
+	topic string
+}
+
+func (r readOnlyTopic) OpenWrite(name string) (vfs.File, error) {
+	if strings.Contains(name, "/"+r.topic+"-") {
+		return nil, syscall.EACCES
+	}
+	return r.FS.OpenWrite(name)
 }
