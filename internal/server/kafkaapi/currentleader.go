@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -64,7 +65,14 @@ func (f *fetchOp) nameLeaders() {
 		if p.err == nil {
 			continue
 		}
-		if e := code(p.err); e != wire.NotLeaderOrFollower && e != wire.FencedLeaderEpoch {
+		e := code(p.err)
+		if e != wire.NotLeaderOrFollower && e != wire.FencedLeaderEpoch {
+			continue
+		}
+		if e == wire.FencedLeaderEpoch && f.follower.ID == model.NoNode && f.handler.gate.State().Stopping {
+			// Only this error, without a leader, makes franz-go refresh its metadata until that has changed. Otherwise it
+			// waits five seconds if it has just refreshed, or has asked a broker that was a moment behind.
+			p.err = partition.ErrNotLeader
 			continue
 		}
 		if image == nil {
