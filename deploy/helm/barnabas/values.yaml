@@ -16,9 +16,15 @@ config: {}
 # Whether a Job checks the settings before an upgrade.
 checkSettings: true
 
-# How long a rolling update pauses after each node. A new pod has a new address, so if your DNS caches the names of pods,
-# set this a little above the cache's time, such as 35 for 30 seconds.
+# How long a rolling update pauses after each node.
 minReadySeconds: 0
+
+# Whether each node advertises a Service of its own, whose IP address no restart changes, instead of its pod.
+# null means yes, except to clients with TLS, because their certificate must name those Services.
+stableAddresses: null
+
+# Nodes whose next pod waits instead of starting, so that offline commands can use its volume.
+heldNodes: []
 
 # More environment variables for the brokers. A setting can refer to one as ${env:NAME}.
 extraEnv: []

@@ -141,7 +141,7 @@ func (f *Flags) allOptions() []string {
 func (f *Flags) Sources() config.Sources {
 	s := config.Sources{
 		Flags: map[string]string{}, Listen: f.listen, Advertise: f.advertise,
-		Options: f.allOptions(), Environ: os.Environ(), File: f.file, CompatibleImage: f.compatibleImage,
+		Options: f.allOptions(), Environ: withoutPodVariables(os.Environ()), File: f.file, CompatibleImage: f.compatibleImage,
 	}
 	if f.dataDir != "" {
 		s.Flags["log.dirs"] = f.dataDir
@@ -204,6 +204,10 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	for _, w := range slices.Concat(settings.warnings, ContainerWarnings(os.DirFS("/"), cfg), rootWarnings(cfg.LogDirs)) {
 		log.Warn(w)
 	}
+	waits, err := loadPodWaits()
+	if err != nil {
+		return err
+	}
 	if f.onlyChecks {
 		if err := checkSecurity(cfg); err != nil {
 			return &usage.Error{Err: err}
@@ -211,7 +215,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), "the configuration is valid")
 		return err
 	}
-	return f.runBroker(cmd, settings, definitions, handler, log, began)
+	return waits.surround(cmd.Context(), cfg, log, func() error { return f.runBroker(cmd, settings, definitions, handler, log, began) })
 }
 
 // runBroker is the part of serve that has effects.

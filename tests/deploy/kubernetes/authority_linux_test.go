@@ -1,4 +1,4 @@
-//go:build integration
+//go:build platforms
 
 package kubernetes
 
@@ -53,7 +53,6 @@ func (a *authority) sign(t *testing.T, template *x509.Certificate, key *ecdsa.Pr
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// newTemplate returns a certificate that has always been valid, because Kubernetes keeps the real date under tools/later.
 func newTemplate(name string) *x509.Certificate {
 	return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: time.Unix(0, 0), NotAfter: time.Now().Add(24 * time.Hour)}
 }

@@ -1,7 +1,4 @@
-// Package kubernetes tests the Helm chart in deploy/helm against a real etcd, API server, controller manager and
-// scheduler. No container engine is available, so the test takes the place of the kubelet, the cluster DNS and
-// kube-proxy: it runs each pod's command with the pod's arguments, variables, files and user, in a root directory and a
-// network namespace of its own.
-//
-// Image pulls, storage drivers, load balancers and resource limits are not tested.
+// Package kubernetes tests the Helm chart in deploy/helm. The tests with the tag integration only render it. Those with
+// the tag platforms install the release's image on a real Kubernetes with one machine, which the scripts in testdata
+// start. They take the place of cert-manager, external-dns and a storage provisioner.
 package kubernetes

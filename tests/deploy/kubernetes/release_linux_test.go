@@ -1,102 +1,135 @@
-//go:build integration
+//go:build platforms
 
 package kubernetes
 
 import (
-	"encoding/json"
+	"context"
 	"fmt"
-	"path/filepath"
+	"io"
+	"net/http"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// release is an installation of the chart, named barnabas, in a namespace that enforces the restricted Pod Security Standard.
+// smallPods are values with which the releases of parallel tests fit on a small machine.
+const smallPods = "resources: {requests: {cpu: 50m, memory: 256Mi}, limits: {memory: 512Mi}}\n"
+
+// release is an installation of a chart, named barnabas, in a namespace that enforces the restricted Pod Security Standard.
 type release struct {
-	*kubelet
-	namespace string
+	t                *testing.T
+	namespace, chart string
 }
 
-func newRelease(t *testing.T, k *kubelet, namespace string) *release {
+func newRelease(t *testing.T, namespace string) *release {
 	t.Helper()
-	k.create(t, "/api/v1/namespaces", fmt.Sprintf(`{"metadata": {"name": %q, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}`, namespace))
-	r := &release{kubelet: k, namespace: namespace}
-	await(t, "the default service account", func() error { return k.request("GET", r.path("serviceaccounts/default"), nil, nil) })
+	loadImage(t, "BARNABAS_TEST_DIST")
+	addVolumes(t, 3)
+	apply(t, "apiVersion: v1\nkind: Namespace\nmetadata: {name: %s, labels: {pod-security.kubernetes.io/enforce: restricted}}", namespace)
+	r := &release{t, namespace, chart}
+	t.Cleanup(func() {
+		if t.Failed() {
+			logs, err := tryKubectl("", "logs", "-n", namespace, "-l", "app.kubernetes.io/name=barnabas", "--prefix", "--tail=25", "--ignore-errors")
+			t.Log(r.kubectl("get", "pods"), logs, err)
+		}
+		r.kubectl("delete", "statefulsets,jobs,services,pods", "--all", "--now", "--wait=false")
+	})
 	return r
 }
 
-func (r *release) path(resource string) string {
-	return "/api/v1/namespaces/" + r.namespace + "/" + resource
-}
-
-// tryUpgrade installs or upgrades the release. Helm waits only for the hooks.
-func (r *release) tryUpgrade(t *testing.T, values string) (string, error) {
-	t.Helper()
-	return helm(t, values, "upgrade", "--install", "barnabas", chart, "--namespace", r.namespace, "--timeout", stepTimeout.String(),
-		"--kubeconfig", filepath.Join(r.dir, "kubeconfig"))
-}
-
-// upgrade installs or upgrades the release, waits until all pods are up to date and ready, and returns Helm's output.
-func (r *release) upgrade(t *testing.T, values string) string {
-	t.Helper()
-	out, err := r.tryUpgrade(t, values)
-	if err != nil {
-		t.Fatalf("helm upgrade: %v\n%s", err, out)
-	}
-	r.awaitRollout(t)
+func (r *release) kubectl(args ...string) string {
+	r.t.Helper()
+	out, err := tryKubectl("", append([]string{"-n", r.namespace}, args...)...)
+	must(r.t, err)
 	return out
 }
 
-func (r *release) expectRejectedUpgrade(t *testing.T, values, want string) {
-	t.Helper()
-	if out, err := r.tryUpgrade(t, values); err == nil || !strings.Contains(out, want) {
-		t.Fatalf("helm upgrade: error %v, want one with %q:\n%s", err, want, out)
-	}
+func podOf(id int) string { return fmt.Sprint("barnabas-", id) }
+
+// field returns the part of an object that a JSONPath selects.
+func (r *release) field(object, path string) string {
+	r.t.Helper()
+	return r.kubectl("get", object, "--ignore-not-found", "-o", "jsonpath={"+path+"}")
 }
 
-func (r *release) awaitRollout(t *testing.T) {
-	t.Helper()
-	await(t, "the StatefulSet", func() error {
-		var set struct {
-			Metadata struct{ Generation int }
-			Spec     struct{ Replicas int }
-			Status   struct{ ObservedGeneration, Replicas, ReadyReplicas, UpdatedReplicas int }
+// incarnation identifies the running process of a node.
+func (r *release) incarnation(id int) string {
+	r.t.Helper()
+	return r.field("pod/"+podOf(id), ".status.containerStatuses[0].containerID")
+}
+
+// exec runs the barnabas command in a node's pod.
+func (r *release) exec(id int, args string) string {
+	r.t.Helper()
+	return r.kubectl(append([]string{"exec", podOf(id), "--", "/barnabas"}, strings.Fields(args)...)...)
+}
+
+// awaitHTTP waits until a node's response to a GET request has a text.
+func (r *release) awaitHTTP(id int, path, want string) {
+	r.t.Helper()
+	await(r.t, fmt.Sprintf("%q from node %d", want, id), func() error {
+		resp, err := http.Get("http://" + r.field("pod/"+podOf(id), ".status.podIP") + ":9644" + path)
+		if err != nil {
+			return err
 		}
-		must(t, r.request("GET", "/apis/apps/v1/namespaces/"+r.namespace+"/statefulsets/barnabas", nil, &set))
-		n, s := set.Spec.Replicas, set.Status
-		if s.ObservedGeneration != set.Metadata.Generation || s.Replicas != n || s.ReadyReplicas != n || s.UpdatedReplicas != n {
-			return fmt.Errorf("%+v", set)
+		defer resp.Body.Close()
+		if body, err := io.ReadAll(resp.Body); !strings.Contains(string(body), want) {
+			return fmt.Errorf("%.500s, %v", body, err)
 		}
 		return nil
 	})
 }
 
-// incarnations returns the pods that a node has had, oldest first.
-func (r *release) incarnations(id int) []*pod {
-	return r.started(r.namespace, fmt.Sprintf("barnabas-%d", id))
+// tryUpgrade installs or upgrades the release. Helm waits only for the hooks.
+func (r *release) tryUpgrade(values string) (string, error) {
+	r.t.Helper()
+	return helm(r.t, smallPods+values, "upgrade", "--install", "barnabas", r.chart, "--namespace", r.namespace, "--kubeconfig", os.Getenv("KUBECONFIG"))
 }
 
-// broker returns the current pod of a node.
-func (r *release) broker(id int) *pod {
-	pods := r.incarnations(id)
-	return pods[len(pods)-1]
+// beginUpgrade is a tryUpgrade that must succeed.
+func (r *release) beginUpgrade(values string) (notes string) {
+	r.t.Helper()
+	notes, err := r.tryUpgrade(values)
+	if err != nil {
+		r.t.Fatalf("helm upgrade: %v\n%s", err, notes)
+	}
+	return notes
+}
+
+// upgrade also waits until all pods are up to date and ready.
+func (r *release) upgrade(values string) (notes string) {
+	r.t.Helper()
+	notes = r.beginUpgrade(values)
+	r.awaitRollout()
+	return notes
+}
+
+func (r *release) expectRejectedUpgrade(values, want string) {
+	r.t.Helper()
+	if out, err := r.tryUpgrade(values); err == nil || !strings.Contains(out, want) {
+		r.t.Fatalf("helm upgrade: error %v, want one with %q:\n%s", err, want, out)
+	}
+}
+
+func (r *release) awaitRollout() {
+	r.t.Helper()
+	r.kubectl("rollout", "status", "statefulset/barnabas", "--timeout", stepTimeout.String())
 }
 
 func (r *release) bootstrapAddress() string {
 	return "barnabas." + r.namespace + ".svc.cluster.local:9092"
 }
 
-func (r *release) evict(id int) error {
-	name := fmt.Sprintf("barnabas-%d", id)
-	return r.request("POST", r.path("pods/"+name+"/eviction"), json.RawMessage(`{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "`+name+`"}}`), nil)
-}
-
 // setSecret creates or replaces a Secret.
-func (r *release) setSecret(t *testing.T, name string, entries map[string]string) {
-	t.Helper()
-	must(t, ignoreGone(r.request("DELETE", r.path("secrets/"+name), nil, nil)))
-	must(t, r.request("POST", r.path("secrets"), map[string]any{"metadata": map[string]string{"name": name}, "stringData": entries}, nil))
+func (r *release) setSecret(name string, entries map[string]string) {
+	r.t.Helper()
+	var data strings.Builder
+	for key, value := range entries {
+		fmt.Fprintf(&data, "%s: %q,", key, value)
+	}
+	apply(r.t, "apiVersion: v1\nkind: Secret\nmetadata: {name: %s, namespace: %s}\nstringData: {%s}", name, r.namespace, &data)
 }
 
 func newClient(t *testing.T, seed string, options ...kgo.Opt) *kgo.Client {
@@ -105,4 +138,14 @@ func newClient(t *testing.T, seed string, options ...kgo.Opt) *kgo.Client {
 	must(t, err)
 	t.Cleanup(client.Close)
 	return client
+}
+
+// produceToEachPartition writes to three partitions. They have different leaders, so it fails if an address leads to the wrong node.
+func produceToEachPartition(t *testing.T, seed, topic string, options ...kgo.Opt) error {
+	t.Helper()
+	client := newClient(t, seed, append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic(topic))...)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
+	defer cancel()
+	return client.ProduceSync(ctx, &kgo.Record{Partition: 0}, &kgo.Record{Partition: 1}, &kgo.Record{Partition: 2}).FirstErr()
 }

@@ -3,57 +3,14 @@
 package kubernetes
 
 import (
-	"errors"
-	"io"
-	"os/exec"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
-
-const chart = "../../../deploy/helm/barnabas"
-
-// secured are the values that turn on TLS and authentication.
-const secured = "tls: {issuerRef: {name: ca}}\nclusterKey: {secretName: cluster-key}\nauth: {adminSecretName: admin}\n"
-
-func TestMain(m *testing.M) { node.Main(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// helm runs Helm with values in YAML. It has no credentials unless the arguments name a kubeconfig.
-func helm(t *testing.T, values string, args ...string) (string, error) {
-	t.Helper()
-	cmd := exec.Command(node.Tool(t, "helm"), append(args, "--values", "-")...)
-	cmd.Stdin, cmd.Env = strings.NewReader(values), []string{"HOME=" + t.TempDir()}
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-// render decodes the objects that one template produces.
-func render[T any](t *testing.T, namespace, template, values string) (objects []T) {
-	t.Helper()
-	out, err := helm(t, values, "template", "barnabas", chart, "--namespace", namespace, "--show-only", "templates/"+template)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	for decoder := yaml.NewDecoder(strings.NewReader(out)); ; {
-		var object T
-		err := decoder.Decode(&object)
-		if errors.Is(err, io.EOF) {
-			return objects
-		}
-		must(t, err)
-		objects = append(objects, object)
-	}
-}
 
 func TestChartPassesLint(t *testing.T) {
 	for _, values := range []string{"", "replicas: 1", secured + "external: {type: LoadBalancer, domain: example.com}\nserviceMonitor: {enabled: true}"} {
@@ -67,6 +24,7 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 	const tls = "tls: {secretName: tls}\nclusterKey: {secretName: key}\n"
 	for values, want := range map[string]string{
 		"replicaCount: 3":                            "replicaCount",
+		"heldNodes: [3]":                             "there is no node 3",
 		"replicas: 0":                                "/replicas",
 		"replicas: 2":                                "two nodes have a single voter",
 		"storage: {size: big}":                       "/storage/size",
@@ -156,4 +114,47 @@ func TestUpgradeOptions(t *testing.T) {
 	f("image: {tag: 0.7.0}", "--check", false)
 	f(secured, "--check", false) // The certificate does not exist yet.
 	f("minReadySeconds: 35", "minReadySeconds: 35", true)
+}
+
+func TestAdvertisedNames(t *testing.T) {
+	const service, pod = "-internal.kafka.svc.cluster.local", ".barnabas-nodes.kafka.svc.cluster.local"
+	f := func(values, toClients, toNodes string, isCertified bool) {
+		t.Helper()
+		out, err := helm(t, values, "template", "barnabas", chart, "--namespace", "kafka")
+		must(t, err)
+		for text, want := range map[string]bool{
+			"CLIENTS://$(POD_NAME)" + toClients + ":9092,NODES://$(POD_NAME)" + toNodes + ":9093": true,
+			"name: barnabas-2-internal\n":   toNodes == service,
+			"helm.sh/resource-policy: keep": toNodes == service,
+			"- barnabas-2" + service:        isCertified,
+		} {
+			if strings.Contains(out, text) != want {
+				t.Errorf("%q: the output has %q: %t", values, text, !want)
+			}
+		}
+	}
+	f("", service, service, false)
+	f("stableAddresses: false", pod, pod, false)
+	f(secured, pod, service, false)
+	f(secured+"stableAddresses: true", service, service, true)
+}
+
+func TestHoldingANodeRestartsNoOther(t *testing.T) {
+	const held = "heldNodes: [1]"
+	set := fmt.Sprint(render[any](t, "kafka", "statefulset.yaml", held))
+	if set != fmt.Sprint(render[any](t, "kafka", "statefulset.yaml", "")) || !strings.Contains(set, "/config/hold-$(POD_INDEX)") {
+		t.Errorf("the StatefulSet has changed, or names no hold file: %s", set)
+	}
+	if _, ok := render[struct{ Data map[string]string }](t, "kafka", "configmap.yaml", held)[0].Data["hold-1"]; !ok {
+		t.Error("node 1 has no hold file")
+	}
+}
+
+func TestBrokerAcceptsTheChartsSettings(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "server.yaml")
+	must(t, os.WriteFile(file, []byte(render[struct{ Data map[string]string }](t, "kafka", "configmap.yaml", "")[0].Data["server.yaml"]), 0o600))
+	out := node.RunTool(t, "env", "BARNABAS_HOLD_FILE="+file, "BARNABAS_EXIT_DELAY=6s", node.Binary(t), "serve", "--check", "--config", file)
+	if strings.Contains(out, "BARNABAS_HOLD_FILE") || strings.Contains(out, "BARNABAS_EXIT_DELAY") {
+		t.Errorf("the chart's variables cause a warning:\n%s", out)
+	}
 }

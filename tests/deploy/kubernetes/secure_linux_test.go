@@ -1,4 +1,4 @@
-//go:build integration
+//go:build platforms
 
 package kubernetes
 
@@ -24,18 +24,20 @@ func securedWithUser(acls string) string {
 
 const mayWriteOrders = "{operations: [write], type: topic, name: 'orders*'}"
 
-// testSecureInstall installs a cluster with TLS, users and ACLs, and then changes a user and renews the certificate.
-func testSecureInstall(t *testing.T, r *release) {
+// TestSecureInstall installs a cluster with TLS, users and ACLs, and then changes a user and renews the certificate.
+func TestSecureInstall(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t, "secure")
 	const external = "external: {type: NodePort, domain: kafka.test, firstNodePort: 31092}\n"
 	const externalAddress = "barnabas.kafka.test:31092"
 	ca, values := newAuthority(t), securedWithUser(mayWriteOrders)+external
-	r.createSecrets(t, ca, values, base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32))+"\n")
-	r.upgrade(t, values)
-	r.proxyNodePorts(t, r.namespace)
-	if status := r.broker(0).exec(t, "cluster", "status", "--wait", "2m"); !strings.Contains(status, "secured") {
+	r.createSecrets(t, ca, values)
+	r.upgrade(values)
+	first := r.incarnation(2)
+	if status := r.exec(0, "cluster status --wait 2m"); !strings.Contains(status, "secured") {
 		t.Errorf("the nodes do not use mutual TLS:\n%s", status)
 	}
-	r.broker(0).exec(t, "topic", "create", "orders", "payroll", "--partitions", "3")
+	r.exec(0, "topic create orders payroll --partitions 3")
 	expectProduce := func(seed, topic, password string, want error) {
 		t.Helper()
 		if err := produceToEachPartition(t, seed, topic, asOlga(ca, password)...); !errors.Is(err, want) {
@@ -46,14 +48,14 @@ func testSecureInstall(t *testing.T, r *release) {
 		expectProduce(seed, "orders", "first", nil)
 		expectProduce(seed, "payroll", "first", kerr.TopicAuthorizationFailed)
 	}
-	for _, address := range []string{r.bootstrapAddress(), externalAddress, r.broker(0).ip + ":9093"} {
+	for _, address := range []string{r.bootstrapAddress(), externalAddress, r.field("pod/barnabas-0", ".status.podIP") + ":9093"} {
 		if err := newClient(t, address, kgo.RequestRetries(0)).Ping(t.Context()); err == nil {
 			t.Errorf("%s accepts a client without TLS and credentials", address)
 		}
 	}
 
-	r.setSecret(t, "olga", map[string]string{"password": "second"})
-	r.upgrade(t, securedWithUser("{operations: [write], type: topic, name: payroll}")+external)
+	r.setSecret("olga", map[string]string{"password": "second"})
+	r.upgrade(securedWithUser("{operations: [write], type: topic, name: payroll}") + external)
 	expectProduce(r.bootstrapAddress(), "payroll", "second", nil)
 	expectProduce(r.bootstrapAddress(), "orders", "second", kerr.TopicAuthorizationFailed)
 	if err := newClient(t, r.bootstrapAddress(), asOlga(ca, "first")...).Ping(t.Context()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
@@ -61,15 +63,14 @@ func testSecureInstall(t *testing.T, r *release) {
 	}
 
 	checkCertificateRenewal(t, r, ca, values)
-	if starts := len(r.incarnations(2)); starts != 1 {
-		t.Errorf("node 2 was started %d times, although neither users nor certificates need a restart", starts)
+	if r.incarnation(2) != first {
+		t.Error("node 2 has restarted, although neither users nor certificates need a restart")
 	}
 }
 
 func checkCertificateRenewal(t *testing.T, r *release, ca *authority, values string) {
 	t.Helper()
 	renewed, _ := pem.Decode(r.issueCertificate(t, ca, values))
-	must(t, r.broker(0).writeVolumeFiles())
 	await(t, "node 0 to present the renewed certificate", func() error {
 		conn, err := tls.Dial("tcp", fmt.Sprintf("barnabas-0.barnabas-nodes.%s.svc.cluster.local:9092", r.namespace), ca.clientConfig())
 		if err != nil {
@@ -83,41 +84,47 @@ func checkCertificateRenewal(t *testing.T, r *release, ca *authority, values str
 	})
 }
 
-// testGrowAndSecure follows the manual from one open node to a secured cluster. Several empty nodes that start together
-// must join the existing cluster, and not bootstrap another.
-func testGrowAndSecure(t *testing.T, r *release) {
-	r.upgrade(t, "replicas: 1")
-	r.broker(0).exec(t, "topic", "create", "orders", "--partitions", "3")
-	must(t, produceToEachPartition(t, r.bootstrapAddress(), "orders"))
-	r.upgrade(t, "replicas: 3")
-	r.broker(2).exec(t, "cluster", "status", "--wait", "2m")
-	r.broker(2).exec(t, "cluster", "spread")
-
-	r.broker(0).exec(t, "cluster", "secure")
-	ca, values := newAuthority(t), securedWithUser(mayWriteOrders)
-	r.createSecrets(t, ca, values, r.broker(0).exec(t, "cluster", "key", "--data-dir", "/data"))
-	r.upgrade(t, values)
+// Clients get the stable names only when the certificate has them.
+func TestPreviousReleaseKeepsItsCertificate(t *testing.T) {
+	t.Parallel()
+	const stable = "stableAddresses: true\n"
+	r, ca, values := newRelease(t, "certified"), newAuthority(t), securedWithUser(mayWriteOrders)
+	r.createSecrets(t, ca, values)
+	r.usePreviousRelease()
+	r.upgrade(values)
+	r.exec(0, "topic create orders --partitions 3")
+	r.chart = chart
+	expectText(t, r.upgrade(values), "set stableAddresses: true")
 	must(t, produceToEachPartition(t, r.bootstrapAddress(), "orders", asOlga(ca, "first")...))
-	r.broker(1).exec(t, "consume", "orders", "--from-beginning", "-n", "6")
 
-	r.upgrade(t, values+"replicas: 5")
-	if status := r.broker(4).exec(t, "cluster", "status", "--wait", "2m"); !strings.Contains(status, ", 5 nodes") {
-		t.Errorf("the new nodes have not joined:\n%s", status)
-	}
-	r.expectRejectedUpgrade(t, values+"replicas: 3", "set replicas=4 first")
+	r.expectRejectedUpgrade(stable+strings.Replace(values, "issuerRef: {name: ca}", "secretName: barnabas-tls", 1), "barnabas-2-internal")
+	expectText(t, r.upgrade(stable+values), "Upgrade once more")
+	checkCertificateRenewal(t, r, ca, stable+values)
+	r.upgrade(stable + values)
+	expectText(t, r.exec(0, "cluster status --wait 2m"), "barnabas-0-internal.certified.svc.cluster.local:9092")
+	must(t, produceToEachPartition(t, r.bootstrapAddress(), "orders", asOlga(ca, "first")...))
 }
 
-func (r *release) createSecrets(t *testing.T, ca *authority, values, clusterKey string) {
+func (r *release) createSecrets(t *testing.T, ca *authority, values string) {
 	t.Helper()
-	r.setSecret(t, "cluster-key", map[string]string{"key": clusterKey})
-	r.setSecret(t, "admin", map[string]string{"password": "a+b/c=$d e"})
-	r.setSecret(t, "olga", map[string]string{"password": "first"})
+	r.setSecret("cluster-key", map[string]string{"key": base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32)) + "\n"})
+	r.setSecret("admin", map[string]string{"password": "a+b/c=$d e"})
+	r.setSecret("olga", map[string]string{"password": "first"})
 	r.issueCertificate(t, ca, values)
 }
 
 // issueCertificate takes the place of cert-manager: it stores the certificate that the chart requests, and returns it.
 func (r *release) issueCertificate(t *testing.T, ca *authority, values string) []byte {
 	t.Helper()
+	apply(t, `
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: certificates.cert-manager.io}
+spec:
+  group: cert-manager.io
+  scope: Namespaced
+  names: {plural: certificates, kind: Certificate}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]`)
 	type certificate struct {
 		Spec struct {
 			SecretName string   `yaml:"secretName"`
@@ -126,7 +133,7 @@ func (r *release) issueCertificate(t *testing.T, ca *authority, values string) [
 	}
 	request := render[certificate](t, r.namespace, "certificate.yaml", values)[0].Spec
 	cert, key := ca.issue(t, request.DNSNames...)
-	r.setSecret(t, request.SecretName, map[string]string{"tls.crt": string(cert), "tls.key": string(key), "ca.crt": string(ca.pem)})
+	r.setSecret(request.SecretName, map[string]string{"tls.crt": string(cert), "tls.key": string(key), "ca.crt": string(ca.pem)})
 	return cert
 }
 

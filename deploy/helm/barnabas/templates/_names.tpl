@@ -26,15 +26,46 @@ app.kubernetes.io/component: broker
 {{ include "barnabas.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* What follows a pod's name in the DNS name of its own Service, whose IP address outlasts the pod. */}}
+{{- define "barnabas.stableSuffix" -}}
+-internal.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* What follows a pod's name in the host that it advertises to nodes. Their mutual TLS does not depend on host names. */}}
+{{- define "barnabas.nodeSuffix" -}}
+{{- if eq (toString .Values.stableAddresses) "false" }}.{{ include "barnabas.podDomain" . }}{{ else }}{{ include "barnabas.stableSuffix" . }}{{ end }}
+{{- end }}
+
+{{/* The same for clients, which with TLS accept only the names in the certificate. */}}
+{{- define "barnabas.clientSuffix" -}}
+{{- if and (include "barnabas.tlsSecret" .) (or (not .Values.stableAddresses) (include "barnabas.uncertifiedHosts" .)) -}}
+.{{ include "barnabas.podDomain" . }}
+{{- else }}{{ include "barnabas.nodeSuffix" . }}{{ end }}
+{{- end }}
+
+{{/* The stable names that an existing certificate lacks. Helm cannot parse one, but DER has the names as plain text. */}}
+{{- define "barnabas.uncertifiedHosts" -}}
+{{- if and .Values.stableAddresses (include "barnabas.tlsSecret" .) }}
+{{- with lookup "v1" "Secret" .Release.Namespace (include "barnabas.tlsSecret" .) | dig "data" "tls.crt" "" | b64dec }}
+  {{- $der := regexFind "BEGIN CERTIFICATE-----[^-]*" . | trimPrefix "BEGIN CERTIFICATE-----" | nospace | b64dec }}
+  {{- $wildcard := printf "*.%s.svc.%s" $.Release.Namespace $.Values.clusterDomain }}
+  {{- range until (int $.Values.replicas) }}
+    {{- $host := printf "%s-%d%s" (include "barnabas.name" $) . (include "barnabas.stableSuffix" $) }}
+    {{- if not (or (contains $host $der) (contains $wildcard $der)) }} {{ $host }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/*
-The addresses of the first three pods, for (list $ PORT). Only these pods bootstrap a cluster, so several pods that are
+The addresses of the first three pods, for (list $ SUFFIX PORT). Only these pods bootstrap a cluster, so several pods that are
 added at once cannot form a second one. The list does not depend on later pods, so scaling restarts no broker.
 */}}
 {{- define "barnabas.seeds" -}}
 {{- $root := index . 0 }}
 {{- $seeds := list }}
 {{- range until (min 3 $root.Values.replicas | int) }}
-{{- $seeds = append $seeds (printf "%s-%d.%s:%d" (include "barnabas.name" $root) . (include "barnabas.podDomain" $root) (index $ 1)) }}
+{{- $seeds = append $seeds (printf "%s-%d%s:%d" (include "barnabas.name" $root) . (index $ 1) (index $ 2)) }}
 {{- end }}
 {{- join "," $seeds }}
 {{- end }}

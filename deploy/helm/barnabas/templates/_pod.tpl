@@ -53,7 +53,6 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
 
 {{- define "barnabas.brokerPod" -}}
-{{- $host := print "$(POD_NAME)." (include "barnabas.podDomain" .) -}}
 metadata:
   labels: {{- merge (include "barnabas.brokerSelector" . | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
   annotations:
@@ -83,7 +82,7 @@ spec:
         - serve
         - --config=/etc/barnabas/settings/server.yaml
         - --node-id=$(POD_INDEX)
-        - --option=advertised.listeners=CLIENTS://{{ $host }}:9092,NODES://{{ $host }}:9093
+        - --option=advertised.listeners=CLIENTS://$(POD_NAME){{ include "barnabas.clientSuffix" . }}:9092,NODES://$(POD_NAME){{ include "barnabas.nodeSuffix" . }}:9093
           {{- if .Values.external.type }},EXTERNAL://{{ include "barnabas.externalAddress" . }}{{ end }}
       env:
         - name: POD_NAME
@@ -92,6 +91,11 @@ spec:
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
         - name: HOST_IP
           valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+        - {name: BARNABAS_HOLD_FILE, value: /etc/barnabas/config/hold-$(POD_INDEX)}
+        {{- if and (gt (int .Values.replicas) 1) (not (contains "BARNABAS_EXIT_DELAY" (toJson .Values.extraEnv))) }}
+        {{- /* The pod refuses connections until clients know that its node is gone. franz-go asks at most every 5 s. */}}
+        - {name: BARNABAS_EXIT_DELAY, value: 6s}
+        {{- end }}
         {{- /* The PodTopologyLabels admission plugin copies this label from the machine. Without it the variable is empty, which means no rack. */}}
         - name: BARNABAS_BROKER_RACK
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}

@@ -11,7 +11,7 @@
   "listeners" $listeners
   "listener.security.protocol.map" $protocols
   "inter.broker.listener.name" "NODES"
-  "controller.quorum.bootstrap.servers" (include "barnabas.seeds" (list . 9093))
+  "controller.quorum.bootstrap.servers" (include "barnabas.seeds" (list . (include "barnabas.nodeSuffix" .) 9093))
   "log.dirs" "/data"
   "http.listen" ":9644"
   "config.providers" "env,dir"
@@ -51,7 +51,7 @@
 default: local
 clusters:
   local:
-    brokers: {{ include "barnabas.seeds" (list . 9092) | splitList "," | toJson }}
+    brokers: {{ include "barnabas.seeds" (list . (include "barnabas.clientSuffix" .) 9092) | splitList "," | toJson }}
     {{- if include "barnabas.tlsSecret" . }}
     ca: /etc/barnabas/tls/ca.crt
     {{- end }}

@@ -15,6 +15,12 @@ spec:
     - {{ $name }}.{{ $.Release.Namespace }}.svc
     - {{ include "barnabas.bootstrapHost" $ }}
     - "*.{{ include "barnabas.podDomain" $ }}"
+    {{- if $.Values.stableAddresses }}
+    {{- /* Spare names let new nodes start before the next certificate is issued. */}}
+    {{- range until (add $.Values.replicas 10 | int) }}
+    - {{ $name }}-{{ . }}{{ include "barnabas.stableSuffix" $ }}
+    {{- end }}
+    {{- end }}
     {{- with $.Values.external.domain }}
     - "*.{{ . }}"
     {{- end }}

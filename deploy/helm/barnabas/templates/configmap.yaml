@@ -20,6 +20,9 @@ data:
   {{- with .Values.definitions.file }}
   definitions.yaml: {{ quote . }}
   {{- end }}
+  {{- range .Values.heldNodes }}
+  hold-{{ int . }}: ""
+  {{- end }}
   {{- if eq .Values.external.type "NodePort" }}
   {{- range until (int .Values.replicas) }}
   node-port-{{ . }}: {{ add $.Values.external.firstNodePort 1 . | quote }}

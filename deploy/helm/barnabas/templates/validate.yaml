@@ -12,6 +12,12 @@
 {{- if and $tls (not .Values.clusterKey.secretName) }}
   {{- fail "tls requires clusterKey.secretName, because any pod could otherwise read all records from the inter-broker port" }}
 {{- end }}
+{{- with and .Values.tls.secretName (include "barnabas.uncertifiedHosts" .) }}
+  {{- fail (printf "stableAddresses: first add these names to the certificate in the Secret %s:%s" $tls .) }}
+{{- end }}
+{{- range .Values.heldNodes }}
+  {{- if ge (int .) (int $.Values.replicas) }}{{ fail (printf "heldNodes: there is no node %d" (int .)) }}{{ end }}
+{{- end }}
 {{- with .Values.auth }}
   {{- if and .adminSecretName (not $tls) }}
     {{- fail "auth requires tls.secretName or tls.issuerRef, because the administrator's password would otherwise be sent unencrypted" }}
