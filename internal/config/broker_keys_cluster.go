@@ -21,7 +21,7 @@ func quorumRows() []row {
 		},
 		{
 			"controller.quorum.bootstrap.servers", List, "", addresses, readOnly, works,
-			"Controller addresses, host:port. A node with an empty data directory joins their cluster or, if it is one of them (at most 5), bootstraps it with the others.",
+			"Controller addresses, host:port. A node with an empty data directory joins their cluster or, if it is one of them, bootstraps it with the others.",
 		},
 		{
 			"controller.quorum.election.backoff.max.ms", Int, "1000", atLeast(0), readOnly, notApplicable,
@@ -53,7 +53,7 @@ func quorumRows() []row {
 		},
 		{
 			"controller.quorum.voters", List, "", voters, readOnly, works,
-			"Controller addresses as id@host:port, at most 5. All must be up for the first start; the nodes choose later voters automatically.",
+			"Controller addresses as id@host:port. All must be up for the first start; the nodes choose later voters automatically.",
 		},
 		{
 			"controller.socket.timeout.ms", Int, "30000", nil, readOnly, notApplicable,

@@ -23,13 +23,11 @@ func (b *Broker) fillPeers() error {
 	join, _ := b.value("cluster.join")
 	discover, _ := b.value("cluster.discover")
 	ours := slices.Concat(join.list, discover.list)
-	named, members, err := b.controllers()
+	named, members := b.controllers()
 	b.Cluster.Join = slices.Concat(ours, named)
 	b.Cluster.QuorumAddresses, b.Cluster.StaticVoters = b.quorumAddresses()
 	b.Cluster.Observer, b.Cluster.ControllerOnly = !controls, slices.Equal(roles.list, []string{"controller"})
 	switch {
-	case err != nil:
-		return err
 	case !controls && members > 0:
 		return invalid("process.roles", roles.String(), "the controller addresses include this node: use broker,controller, or remove it from them")
 	case !controls && len(b.Cluster.Join) == 0 && b.Cluster.Gossip.Listen == "":
@@ -106,7 +104,7 @@ func bootstrapExpect(name string, v value) (value, error) {
 // controllers returns the addresses of the other controllers. It also returns the number of controllers including
 // this node, or 0 if this node is not a controller. As in Kafka, controller.quorum.voters takes precedence over the
 // bootstrap servers.
-func (b *Broker) controllers() (others []string, founders int, err error) {
+func (b *Broker) controllers() (others []string, founders int) {
 	voters, _ := b.value("controller.quorum.voters")
 	servers, _ := b.value("controller.quorum.bootstrap.servers")
 	here := false
@@ -130,17 +128,10 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 	if here {
 		founders = 1 + len(others)
 	}
-	if founders > MaxVoters {
-		key, list := "controller.quorum.bootstrap.servers", servers
-		if len(voters.list) > 0 {
-			key, list = "controller.quorum.voters", voters
-		}
-		return nil, 0, invalid(key, list.String(), fmt.Sprintf("the quorum has at most %d voters: list fewer, and let the other nodes join", MaxVoters))
-	}
-	return others, founders, nil
+	return others, founders
 }
 
-// MaxVoters is the maximum number of voters.
+// MaxVoters is the maximum number of voters, unless Kafka's settings list more.
 const MaxVoters = 5
 
 // isOwnAddress reports whether the configuration shows that address leads to this node.
@@ -194,7 +185,7 @@ func (b *Broker) fillControllerListeners(protocols map[string]string) error {
 // remote returns the controller listener if this node connects to it but does not have it.
 func (b *Broker) remote() *Listener {
 	names, _ := b.value("controller.listener.names")
-	others, _, _ := b.controllers()
+	others, _ := b.controllers()
 	if len(b.ControllerListeners) > 0 || len(names.list) == 0 || len(others) == 0 {
 		return nil
 	}

@@ -213,6 +213,9 @@ func (q *Quorum) newVoterChoice(candidates []raft.Voter, ready map[raft.Replica]
 	if c.spreads = q.opts.SpreadsVoters != nil && q.opts.SpreadsVoters(image); c.spreads && !c.isConfigured {
 		c.size = c.racks.Size()
 	}
+	if full := len(c.voters) + 1; full > planner.MaxVoters+1 && q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(full) {
+		c.size = full // Seven configured voters must not become five when one is replaced.
+	}
 	ids := make([]model.NodeID, len(candidates))
 	for i, v := range candidates {
 		ids[i] = v.ID

@@ -88,8 +88,6 @@ func (n *node) checkOwnEntry(entry string) error {
 	switch {
 	case cluster.StaticVoters:
 		return fmt.Errorf("%s is this node, but controller.quorum.voters lists it with another id than node.id=%d: make them equal", entry, n.Config.NodeID)
-	case len(cluster.QuorumAddresses) > config.MaxVoters:
-		return fmt.Errorf("%s is this node, but the quorum has at most %d voters: list fewer in controller.quorum.bootstrap.servers", entry, config.MaxVoters)
 	case len(cluster.QuorumAddresses) == 1 && !namesOneMachine(entry):
 		// If the entry were a DNS name shared by all nodes, each node could start a cluster of its own.
 		return fmt.Errorf("%s leads to this node, but may be a name for several: if this is the only controller, add %s://%[1]s to advertised.listeners; "+

@@ -236,6 +236,33 @@ func TestTwoConfiguredVotersStayTwo(t *testing.T) {
 	})
 }
 
+// Kafka accepts any number of voters. After one has lost its disk, the quorum tolerates as many failures as before.
+func TestMoreThanFiveConfiguredVoters(t *testing.T) {
+	//test:slow
+	for size, afterwards := range map[int]int{6: 5, 7: 7} {
+		withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
+			var voters []string
+			for i := range size {
+				voters = append(voters, fmt.Sprintf("%d@10.0.0.%[1]d:9093", i+1))
+			}
+			for range size {
+				prepare("node.id={N}", "listeners=PLAINTEXT://10.0.0.{N}:9092,CONTROLLER://10.0.0.{N}:9093", "controller.listener.names=CONTROLLER",
+					"controller.quorum.voters="+strings.Join(voters, ","))
+			}
+			c.voters = size
+			c.startWithin(t, time.Minute)
+			w := c.addPlainWriter(t, 3, nil)
+			checkHealthy(t, c, w)
+			must(t, c.nodes[2].stop())
+			c.nodes[2].disk, c.voters = vfs.NewMem(), afterwards
+			c.nodes[2].start(c.rng.Uint64())
+			must(t, c.nodes[2].await())
+			time.Sleep(20 * time.Second)
+			checkHealthy(t, c, w)
+		})
+	}
+}
+
 // Vonnegut's example: a chain of two replicas, found by an SRV record.
 func TestVonnegutChainOfTwoReplicasWorks(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
