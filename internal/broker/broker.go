@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/internal/lib/watchdog"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
@@ -59,6 +60,8 @@ type Options struct {
 	Abort <-chan struct{}
 	// OnWait is [lifecycle.Options.OnWait].
 	OnWait func(what string)
+	// CPU is [lifecycle.Options.CPU].
+	CPU *cgroup.CPUMonitor
 	// IsEmbedded means that the node serves a real network from within another program.
 	IsEmbedded bool
 	// RenameStrays is [replicas.Options.RenameStrays].

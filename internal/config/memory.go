@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 )
 
 // SystemMemory returns the machine's memory or, if lower, the cgroup limit of a container or systemd unit. It
@@ -28,39 +30,13 @@ func SystemMemory() (bytes int64, known bool) {
 // none. The kernel slows a process down severely above that limit, and memlimit reads only memory.max.
 func memoryHigh(root fs.FS) uint64 {
 	lowest := uint64(math.MaxUint64)
-	for _, dir := range cgroupDirs(root) {
-		text, _ := fs.ReadFile(root, path.Join(".", dir, "memory.high"))
+	for _, dir := range cgroup.Dirs(root, "memory") {
+		text, _ := fs.ReadFile(root, path.Join(dir, "memory.high"))
 		if limit, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && limit > 0 {
 			lowest = min(lowest, limit)
 		}
 	}
 	return lowest
-}
-
-// cgroupDirs returns the directories of the process's version 2 cgroup and of the ancestors that are mounted.
-func cgroupDirs(root fs.FS) (dirs []string) {
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
-	_, group, _ := strings.Cut("\n"+string(groups), "\n0::")
-	group, _, _ = strings.Cut(group, "\n")
-	if !path.IsAbs(group) || group != path.Clean(group) { // A cgroup outside the namespace begins with "/..".
-		return nil
-	}
-	mounts, _ := fs.ReadFile(root, "proc/self/mountinfo")
-	unescape := strings.NewReplacer(`\040`, " ", `\134`, `\`).Replace
-	for line := range strings.Lines(string(mounts)) {
-		mount, _, isCgroup := strings.Cut(line, " - cgroup2 ")
-		fields := strings.Fields(mount)
-		if !isCgroup || len(fields) < 5 {
-			continue
-		}
-		mountedGroup, dir := unescape(fields[3]), unescape(fields[4])
-		if below, ok := strings.CutPrefix(group+"/", strings.TrimSuffix(mountedGroup, "/")+"/"); ok {
-			for name := range strings.SplitSeq(below, "/") {
-				dirs, dir = append(dirs, dir), path.Join(dir, name)
-			}
-		}
-	}
-	return dirs
 }
 
 // minMemory is the amount assumed if the memory is unknown.

@@ -27,6 +27,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/internal/lib/maxprocs"
 	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
@@ -233,7 +234,8 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 	}
 	limitMemory(log, cfg)
 	addProcessorForTLS(cfg)
-	defer followAvailableCores(cmd.Context(), log)()
+	var cpu cgroup.CPUMonitor
+	defer startProcessTasks(cmd.Context(), &cpu, log)()
 	if cfg.HTTPPprof {
 		runtime.SetMutexProfileFraction(mutexSampling)
 	}
@@ -256,6 +258,7 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: service.Alive, Abort: stopping,
 		// A script may start the other nodes only after "systemctl start" has returned for this one.
 		OnWait: func(what string) { service.Started("waiting for " + what) },
+		CPU:    &cpu,
 	})
 	if errors.Is(err, broker.ErrAborted) {
 		return nil
@@ -366,11 +369,13 @@ func addProcessorForTLS(cfg *config.Broker) {
 // mutexSampling is the number of waits for a lock of which the mutex profile records one.
 const mutexSampling = 100
 
-// followAvailableCores adjusts GOMAXPROCS until stop is called.
-func followAvailableCores(ctx context.Context, log *slog.Logger) (stop func()) {
+// startProcessTasks starts what belongs to the process and not to its broker, until stop is called.
+func startProcessTasks(ctx context.Context, cpu *cgroup.CPUMonitor, log *slog.Logger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { maxprocs.Run(ctx, log) })
+	running.Go(func() { cpu.Run(ctx, os.DirFS("/"), log) })
+	running.Go(func() { process.ReapOrphans(ctx) })
 	return func() {
 		cancel()
 		running.Wait()

@@ -20,6 +20,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
@@ -40,6 +41,8 @@ type Options struct {
 	Abort <-chan struct{}
 	// OnWait is called while the startup waits for other nodes without a time limit. It may be nil.
 	OnWait func(what string)
+	// CPU tells cluster status whether a limit throttles the node. It may be nil.
+	CPU *cgroup.CPUMonitor
 
 	// ListedAddress is this node's entry in controller.quorum.bootstrap.servers. It is set only if the node's settings
 	// do not show which entry that is: see [Identity] and [ListedAddress].

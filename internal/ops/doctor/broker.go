@@ -135,6 +135,9 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 	if h.IsAtRisk() && len(h.Problems) == 0 {
 		d.note("cluster", "see barnabas cluster status", "%s", h.DescribeSurvival())
 	}
+	for _, warning := range h.CPULimitWarnings() {
+		d.change("cluster", health.CPULimitAdvice, "%s", warning)
+	}
 	for _, warning := range h.StrayWarnings() {
 		d.note("cluster", "see docs/operating/balancing.md", "%s", warning)
 	}

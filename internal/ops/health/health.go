@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/kraft/survival"
+	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
@@ -101,6 +102,8 @@ type Node struct {
 	RouteWarning string `json:"routeWarning,omitempty"`
 	// ForeignSeed is set if the addresses that the node is configured to join lead only to other clusters.
 	ForeignSeed *ForeignNode `json:"foreignSeed,omitempty"`
+	// CPUThrottling is set while the node's CPU limit slows it down.
+	CPUThrottling *cgroup.Throttling `json:"cpuThrottling,omitempty"`
 }
 
 // State describes a node's state in a few words, such as "up, drained".

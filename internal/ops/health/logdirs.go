@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/wire"
@@ -42,6 +43,8 @@ type LogDir struct {
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 	RouteWarning  string         `json:"routeWarning,omitempty"`
 	ForeignSeed   *ForeignNode   `json:"foreignSeed,omitempty"`
+
+	CPUThrottling *cgroup.Throttling `json:"cpuThrottling,omitempty"`
 }
 
 // Stray is a log that its broker no longer uses as a replica, but cannot prove redundant.
@@ -108,6 +111,7 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 				n.Version, dirs[0].Version = dirs[0].Version, ""
 				n.RouteWarning, dirs[0].RouteWarning = dirs[0].RouteWarning, ""
 				n.ForeignSeed, dirs[0].ForeignSeed = dirs[0].ForeignSeed, nil
+				n.CPUThrottling, dirs[0].CPUThrottling = dirs[0].CPUThrottling, nil
 			}
 		}
 	}
@@ -145,7 +149,7 @@ func (h *Cluster) nodeWarnings() (warnings []string) {
 			warnings = append(warnings, n.RouteWarning)
 		}
 	}
-	return slices.Concat(warnings, h.StrayWarnings(), h.settingWarnings, h.throttleWarnings())
+	return slices.Concat(warnings, h.CPULimitWarnings(), h.StrayWarnings(), h.settingWarnings, h.throttleWarnings())
 }
 
 // StrayWarnings describes the directories that keep stray logs.
