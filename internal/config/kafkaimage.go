@@ -22,6 +22,8 @@ type ImageSetup struct {
 	Prefix    string // The prefix of the variables for settings: KAFKA_ or KAFKA_CFG_.
 	// AddressWithoutID is advertised.listeners, if a broker of the compatible image leaves it to ZooKeeper to assign its id.
 	AddressWithoutID string
+	// ReplacesBitnami means that the compatible image has the variables or the file of Bitnami's.
+	ReplacesBitnami bool
 }
 
 // ScramUser is a SCRAM credential that a new cluster starts with.
@@ -30,6 +32,9 @@ type ScramUser struct{ Mechanism, Name, Password string }
 // KafkaVariablesMarker is a file in the first log directory of a node that is configured by the variables of a Kafka
 // image. It distinguishes that directory from one that Barnabas has used while ignoring such variables.
 const KafkaVariablesMarker = "barnabas-kafka-variables"
+
+// KafkaVariablesVersion is the content of a new node's [KafkaVariablesMarker].
+const KafkaVariablesVersion = "1\n"
 
 // kafkaVariablesSwitch is the variable that forces Kafka's variables to be applied or ignored. Its value is "apply"
 // or "ignore".
@@ -40,6 +45,7 @@ type kafkaImage struct {
 	root       string
 	compatible bool              // See Sources.CompatibleImage.
 	lenient    bool              // Unsupported variables cause only a warning.
+	isLegacy   bool              // See hasLegacyMarker.
 	env        map[string]string // The variables that have not been consumed yet.
 	settings   map[string]string
 	setup      ImageSetup
@@ -112,11 +118,12 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 	if err != nil {
 		return nil, err
 	}
+	image.isLegacy = image.hasLegacyMarker(static)
 	if err := image.translate(file); err != nil {
 		return nil, err
 	}
 	image.reportOverriddenVariables(s.File)
-	if unused := image.unusedVariables(); len(unused) > 0 {
+	if unused := append(image.unusedVariables(), unprefixedVariables(s.Environ)...); len(unused) > 0 {
 		*warnings = append(*warnings, "these environment variables have no effect: "+strings.Join(unused, ", "))
 	}
 	dir := cmp.Or(image.settings["log.dirs"], image.settings["log.dir"])
@@ -151,17 +158,33 @@ func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Source
 	if static["broker.id"]+static["node.id"] == "" {
 		k.setup.AddressWithoutID = static["advertised.listeners"]
 	}
-	if key := "listener.security.protocol.map"; static[key] == "" && strings.Contains(static["listeners"], "PLAINTEXT_HOST://") {
-		static[key] = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT" // Users of confluent-local rely on its default.
-	}
+	k.setup.ReplacesBitnami = k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
+	k.applyConfluentLocalDefaults(static)
 	if static["listeners"] != "" || s.Listen != "" {
 		return
 	}
 	s.Listen = "0.0.0.0:9092"
 	// Apache's image and confluent-local serve the host by default, and Bitnami's serves other containers.
-	bitnami := k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
-	if !bitnami && static["advertised.listeners"] == "" {
+	if !k.setup.ReplacesBitnami && static["advertised.listeners"] == "" {
 		s.Advertise = cmp.Or(s.Advertise, "localhost:9092")
+	}
+}
+
+// applyConfluentLocalDefaults adds the settings that only the users of confluent-local can leave out.
+func (k *kafkaImage) applyConfluentLocalDefaults(static map[string]string) {
+	setDefault := func(key, value string) { static[key] = cmp.Or(static[key], value) }
+	listeners := listenersIn(static)
+	if slices.Contains(listeners, "plaintext_host") {
+		setDefault("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT")
+	}
+	if k.isLegacy || k.setup.ZooKeeper != "" {
+		return
+	}
+	if slices.Contains(listeners, "controller") {
+		setDefault("controller.listener.names", "CONTROLLER")
+	}
+	if slices.Contains(listeners, "plaintext_host") && static["process.roles"] == "" {
+		setDefault("group.initial.rebalance.delay.ms", "0")
 	}
 }
 
@@ -269,7 +292,7 @@ func (k *kafkaImage) translate(file layer) error {
 	switch {
 	case bitnamiFile: // With a mounted file, Bitnami's image ignores the settings in variables.
 	case bitnami:
-		k.addBitnamiPrefix()
+		k.resolveBitnamiAliases()
 		k.takeSettings(bitnamiPrefix)
 	default:
 		k.takeSettings("KAFKA_")

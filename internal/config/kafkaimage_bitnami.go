@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -30,14 +31,32 @@ func (k *kafkaImage) hasBitnamiVariables() bool {
 	return slices.ContainsFunc(k.brokerVariables(), func(name string) bool { return strings.HasPrefix(name, bitnamiPrefix) })
 }
 
-// addBitnamiPrefix renames broker variables such as KAFKA_BROKER_ID to their KAFKA_CFG_ form, unless that is set
-// too. Files for Bitnami's image often mix the two forms, and a node must not lose its id or its quorum because of
-// that.
-func (k *kafkaImage) addBitnamiPrefix() {
-	for _, name := range k.brokerVariables() {
-		if prefixed := bitnamiPrefix + strings.TrimPrefix(name, "KAFKA_"); !strings.HasPrefix(name, bitnamiPrefix) && k.env[prefixed] == "" {
-			k.env[prefixed] = k.take(name)
+// bitnamiAlias matches the settings that Bitnami's image also reads without CFG_, apart from those of brokerVariable.
+var bitnamiAlias = regexp.MustCompile(`^KAFKA_(AUTO_CREATE_TOPICS_ENABLE|DELETE_TOPIC_ENABLE|INTER_BROKER_LISTENER_NAME|MESSAGE_MAX_BYTES|` +
+	`(DEFAULT|OFFSETS_TOPIC|TRANSACTION_STATE_LOG)_REPLICATION_FACTOR|TRANSACTION_STATE_LOG_MIN_ISR|SSL_ENDPOINT_IDENTIFICATION_ALGORITHM|` +
+	`LOG_(DIRS|FLUSH_INTERVAL_(MESSAGES|MS)|RETENTION_(BYTES|HOURS)|SEGMENT_BYTES)|SOCKET_\w+_BYTES|` +
+	`NUM_(PARTITIONS|(IO|NETWORK)_THREADS|RECOVERY_THREADS_PER_DATA_DIR))$`)
+
+// resolveBitnamiAliases renames variables such as KAFKA_BROKER_ID to their KAFKA_CFG_ form, unless that is set too.
+// Files for Bitnami's image often mix the two forms.
+func (k *kafkaImage) resolveBitnamiAliases() {
+	rename := func(alias, name string) {
+		if _, isSet := k.env[alias]; isSet && k.env[name] == "" {
+			k.env[name] = k.take(alias)
 		}
+	}
+	brokerVariables := k.brokerVariables()
+	for _, name := range sortedKeys(k.env) {
+		if slices.Contains(brokerVariables, name) && !strings.HasPrefix(name, bitnamiPrefix) || bitnamiAlias.MatchString(name) && !k.isLegacy {
+			rename(name, bitnamiPrefix+strings.TrimPrefix(name, "KAFKA_"))
+		}
+	}
+	if !k.isLegacy {
+		rename("KAFKA_LOGS_DIRS", "KAFKA_CFG_LOG_DIRS")
+		rename("KAFKA_SEGMENT_BYTES", "KAFKA_CFG_LOG_SEGMENT_BYTES")
+		rename("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_CFG_MESSAGE_MAX_BYTES")
+		rename("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
+		rename("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
 	}
 }
 
@@ -49,10 +68,7 @@ func (k *kafkaImage) translateBitnami() {
 	if listeners := saslListenerNames(k.settings); len(listeners) > 0 {
 		k.bitnamiSASL(listeners)
 	}
-	// These only configure the image's start script and its own command-line tools.
-	for _, name := range []string{"KAFKA_ENABLE_KRAFT", "KAFKA_CLIENT_LISTENER_NAME", "KAFKA_CLIENT_SASL_MECHANISM"} {
-		k.take(name)
-	}
+	k.take("KAFKA_ENABLE_KRAFT") // The quorum's settings decide that.
 }
 
 // listenersIn returns the lower-case names of the listeners that a node has or connects to.

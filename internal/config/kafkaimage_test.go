@@ -379,3 +379,27 @@ func TestDeclaredVolumeOfTheCompatibleImage(t *testing.T) {
 		}
 	}
 }
+
+func TestBitnamiAliasesApplyUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
+	const environment = "KAFKA_CFG_NODE_ID=1\nKAFKA_LOG_RETENTION_HOURS=1\nKAFKA_LOGS_DIRS=ROOT/other\nJMX_PORT=9999"
+	f := func(files map[string]string, dir, hours, unused string) {
+		t.Helper()
+		s := inContainer(t, environment, files)
+		b, warnings := loadImage(t, s)
+		if b.LogDirs[0] != s.Root+dir || b.static["log.retention.hours"] != hours || !slices.Contains(warnings, "these environment variables have no effect: "+unused) {
+			t.Errorf("settings %v, warnings %q", b.static, warnings)
+		}
+	}
+	f(nil, "/other", "1", "JMX_PORT")
+	f(map[string]string{"/other/" + KafkaVariablesMarker: KafkaVariablesVersion}, "/other", "1", "JMX_PORT")
+	f(map[string]string{"/bitnami/kafka/data/" + KafkaVariablesMarker: "", "/bitnami/kafka/data/meta.properties": ""},
+		"/bitnami/kafka/data", "", "KAFKA_LOGS_DIRS, KAFKA_LOG_RETENTION_HOURS, JMX_PORT")
+}
+
+func TestDefaultsOfConfluentLocal(t *testing.T) {
+	s := inContainer(t, "KAFKA_LISTENERS=PLAINTEXT://kafka:29092,CONTROLLER://localhost:29093,PLAINTEXT_HOST://0.0.0.0:9092", nil)
+	s.CompatibleImage, s.Flags, s.Listen = true, nil, ""
+	if b, _ := load(t, s); len(b.Listeners) != 2 || len(b.ControllerListeners) != 1 || b.static["group.initial.rebalance.delay.ms"] != "0" {
+		t.Error(b.static)
+	}
+}

@@ -68,3 +68,10 @@ func (k *kafkaImage) reportMisspelledClientAuth(prefix string) {
 		}
 	}
 }
+
+// unprefixedVariables returns the variables that a Kafka image would read although they do not begin with KAFKA_.
+func unprefixedVariables(environ []string) []string {
+	set := variables(environ)
+	return slices.DeleteFunc([]string{"BROKER_ID_COMMAND", "HOSTNAME_COMMAND", "JMX_PORT", "PORT_COMMAND", "RACK_COMMAND"},
+		func(name string) bool { return set[name] == "" })
+}

@@ -38,6 +38,14 @@ var compatibleLinks = map[string]string{
 	// Kafka 3 has its KRaft configuration in a subdirectory.
 	"opt/kafka/config/kraft": ".",
 
+	// Custom commands run or source the steps of the original scripts one by one.
+	"etc/kafka/docker/bash-config":           "/etc/confluent/docker/bash-config",
+	"etc/kafka/docker/configure":             "/etc/confluent/docker/configure",
+	"etc/kafka/docker/configureDefaults":     "/etc/confluent/docker/configure",
+	"etc/kafka/docker/launch":                "run",
+	"etc/confluent/docker/configureDefaults": "configure",
+	"opt/bitnami/scripts/kafka/setup.sh":     "/etc/confluent/docker/configure",
+
 	"usr/local/bin/cub":                "/barnabas",
 	"usr/bin/start-kafka.sh":           "/etc/kafka/docker/run",
 	"opt/bitnami/scripts/kafka/run.sh": "/etc/kafka/docker/run",
@@ -86,7 +94,9 @@ func (r *release) buildCompatibleImage(t target, program file) error {
 // addEntryPoints adds the scripts and their configuration. Start scripts edit some of them, under any user id.
 func addEntryPoints(files tree, source fs.FS) error {
 	for _, dir := range []string{
-		"etc/confluent/docker", "etc/kafka", "etc/kafka/secrets", "home/appuser", "kafka", "opt/kafka", "opt/kafka/config", "var/log/kafka",
+		"etc/confluent/docker", "etc/kafka", "etc/kafka/secrets", "home/appuser", "kafka", "opt/kafka/config",
+		"etc/kafka/docker", "mnt/shared/config", "usr/logs", "var/log/confluent", "docker-entrypoint-initdb.d", "bitnami/kafka/config",
+		"opt/bitnami/kafka", "opt/bitnami/kafka/config", "opt/bitnami/kafka/config/certs", "opt/bitnami/kafka/logs",
 	} {
 		files.addDir(dir, 0o777, kafkaUser)
 	}

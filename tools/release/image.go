@@ -33,7 +33,7 @@ func minimalFiles(program file) tree {
 	// volumes at the other paths.
 	for _, name := range []string{
 		"data", "var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data",
-		"tmp/kraft-combined-logs", "tmp/kafka-logs",
+		"tmp/kraft-combined-logs", "tmp/kafka-logs", "opt/kafka", "var/log/kafka",
 	} {
 		files.addDir(name, 0o777, containerUser)
 	}

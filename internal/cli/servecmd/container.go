@@ -20,8 +20,9 @@ func ContainerWarnings(root fs.FS, cfg *config.Broker) (warnings []string) {
 	if host, _, _ := net.SplitHostPort(cfg.HTTPListen); isLoopback(host) && cfg.HTTPAPI.Enabled {
 		warnings = append(warnings, "the console is on the container's localhost: to publish it, set BARNABAS_HTTP_LISTEN=0.0.0.0:9644 and BARNABAS_HTTP_API_ENABLE=true")
 	}
-	if scripts, _ := fs.Glob(root, "docker-entrypoint-initdb.d/*"); len(scripts) > 0 {
-		warnings = append(warnings, "not running /"+strings.Join(scripts, ", /")+": run start scripts from the container's command")
+	files, _ := fs.Glob(root, initScriptsDir+"/[^.]*")
+	if files = slices.DeleteFunc(files, func(name string) bool { return runsInitScript(cfg, name) }); len(files) > 0 {
+		warnings = append(warnings, "not running /"+strings.Join(files, ", /")+": only the compatible image runs *.sh there, and only with Bitnami's variables")
 	}
 	return warnings
 }

@@ -36,13 +36,12 @@ func prepareAsKafkaImage(cfg *config.Broker) error {
 			return fmt.Errorf("cannot apply the cluster id and users of the environment: %w", err)
 		}
 	}
-	marker := filepath.Join(dir, config.KafkaVariablesMarker)
-	if _, err := fsys.Stat(marker); err == nil { // A full disk must not keep the node from starting.
+	if hasRunAsImage(cfg) { // A full disk must not keep the node from starting.
 		return nil
 	}
 	err := datadir.MakeDir(fsys, dir)
 	if err == nil {
-		err = vfs.WriteFile(fsys, marker, nil)
+		err = vfs.WriteFile(fsys, filepath.Join(dir, config.KafkaVariablesMarker), []byte(config.KafkaVariablesVersion))
 	}
 	if err != nil {
 		return logdirs.ExplainError(dir, err)
@@ -65,7 +64,17 @@ func ImageUsers(cfg *config.Broker) (users []format.User) {
 func ServeAsKafka(ctx context.Context, file string, overrides []string) error {
 	cmd := new(cobra.Command)
 	cmd.SetContext(ctx)
-	return serve(cmd, &Flags{file: file, options: overrides, compatibleImage: true})
+	f := &Flags{file: file, options: overrides, compatibleImage: true}
+	if err := f.runInitScripts(ctx); err != nil {
+		return err
+	}
+	return serve(cmd, f)
+}
+
+// hasRunAsImage reports whether an earlier start has got as far as prepareAsKafkaImage.
+func hasRunAsImage(cfg *config.Broker) bool {
+	_, err := vfs.OS{}.Stat(filepath.Join(cfg.LogDirs[0], config.KafkaVariablesMarker))
+	return err == nil
 }
 
 // announceAsKafka prints the lines of Kafka's log that Testcontainers and scripts wait for.
@@ -83,9 +92,8 @@ func claimZooKeeper(ctx context.Context, cfg *config.Broker, log *slog.Logger) (
 	}
 	log.Warn("starting as a single-node cluster: Barnabas keeps no metadata in ZooKeeper, and only checks there for other brokers",
 		"zookeeper.connect", cfg.Image.ZooKeeper)
-	_, markerErr := vfs.OS{}.Stat(filepath.Join(cfg.LogDirs[0], config.KafkaVariablesMarker)) // A rejected broker never writes it.
 	return zkclaim.Hold(ctx, zkclaim.Options{
-		Connect: cfg.Image.ZooKeeper, Node: int32(cfg.NodeID), Address: cfg.Image.AddressWithoutID, HasRun: markerErr == nil,
+		Connect: cfg.Image.ZooKeeper, Node: int32(cfg.NodeID), Address: cfg.Image.AddressWithoutID, HasRun: hasRunAsImage(cfg),
 		Prefix: cfg.Image.Prefix, Log: log,
 	})
 }
