@@ -38,7 +38,7 @@ except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%
 # lets all targets share one build cache. For a debugger, use "go build".
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
 
-.PHONY: help barnabas run cluster build static release test test-all test-long test-stress test-images fuzz lint check \
+.PHONY: help barnabas run cluster build static release test test-all test-long test-stress test-platforms fuzz lint check \
 	bench bench-compare bench-degraded bench-overload golden record-kafka generate clean
 
 help:
@@ -51,7 +51,7 @@ help:
 	@echo 'make test-all        every test; needs root and the packages that .ci/run installs'
 	@echo 'make test-long       more seeds and rounds, larger models, and all simulations under the race detector; needs only Go'
 	@echo 'make test-stress     the tests that need only Go and start goroutines, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
-	@echo 'make test-images     run the images of make release in namespaces; needs root'
+	@echo 'make test-platforms  install Docker, systemd and a kubelet, and run the release files on them; needs root on Debian 12'
 	@echo 'make fuzz            every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
 	@echo 'make lint            vet (here and for other systems), staticcheck, gofumpt and go mod tidy'
 	@echo 'make check           what a commit has to pass: lint, the quick tests with the lock order checked, and the race detector'
@@ -122,8 +122,9 @@ test-stress: $(REPORT) bin/go.work
 		$(if $(filter ./...,$(PKG)),($(BLACK_BOX) -shuffle on ./smoke) $(FAILED);) \
 	done 2>&1 | $(REPORT)
 
-test-images: bin/go.work
-	@cd tests && $(SHARED) $(GO) test -tags ranked,images -vet off -count 1 -parallel 4 ./deploy/images -dist $(abspath $(DIST)) $(ARGS)
+PLATFORMS ?= ./deploy/docker
+test-platforms: bin/go.work
+	@AGAINST=$(AGAINST) tests/deploy/platforms.sh env $(SHARED) $(GO) test -tags ranked,platforms -vet off -count 1 -p 1 -timeout 1h $(PLATFORMS) $(ARGS)
 
 # Checks
 

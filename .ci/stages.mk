@@ -77,7 +77,7 @@ bin/staticcheck bin/gofumpt: tools/go.mod
 	@touch bin/staticcheck bin/gofumpt
 
 vet: bin/go.work
-	@$(SHARED) $(GO) vet $(ALL_TAGS),images $(WORKSPACE:%=./%/...)
+	@$(SHARED) $(GO) vet $(ALL_TAGS),platforms $(WORKSPACE:%=./%/...)
 	@cd tools && $(GO) vet $(ALL_TAGS) ./...
 
 # Files that only other systems build.
@@ -87,7 +87,7 @@ cross:
 	@bin/crosscheck windows/amd64 ./cmd/barnabas
 
 staticcheck: bin/staticcheck bin/go.work
-	@$(SHARED) bin/staticcheck $(ALL_TAGS),images $(WORKSPACE:%=./%/...)
+	@$(SHARED) bin/staticcheck $(ALL_TAGS),platforms $(WORKSPACE:%=./%/...)
 	@cd tools && ../bin/staticcheck $(ALL_TAGS) ./...
 
 # The tables of settings have two lines per row, which gofumpt would spread over four.
