@@ -386,7 +386,7 @@ func startProcessTasks(ctx context.Context, cpu *cgroup.CPUMonitor, log *slog.Lo
 func warnUnreachable(log *slog.Logger, cfg *config.Broker) {
 	for _, l := range cfg.Listeners {
 		if (l.Host == "" || l.Host == "0.0.0.0" || l.Host == "::") && len(cfg.Advertised) == 0 {
-			log.Warn("advertising the address that each client connected to; behind NAT or a container's port mapping, use --advertise", "listener", l.Name)
+			log.Warn("advertising the address that each client connected to; behind NAT or a container's port mapping, use --advertise or advertised.listeners", "listener", l.Name)
 			return
 		}
 	}

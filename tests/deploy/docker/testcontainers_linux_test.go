@@ -114,7 +114,10 @@ func TestTestcontainersForGo(t *testing.T) {
 	must(t, input.Close())
 	log, err := io.ReadAll(logs)
 	must(t, errors.Join(err, follower.Wait(), program.Wait()))
-	wantText(t, string(log), "msg=stopping", "msg=stopped")
+	wantText(t, string(log), "msg=stopping")
+	if events := docker(t, "events", "--since", "1h", "--until", "0s", "-f", "container="+id); !strings.Contains(events, "signal=15") || strings.Contains(events, "signal=9") {
+		t.Error("the container has not stopped in order:", events)
+	}
 }
 
 func startWithPipe(t *testing.T, cmd *exec.Cmd) io.Reader {
