@@ -41,6 +41,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/topiccmd"
 	"github.com/barnabas-log/barnabas/internal/cli/txncmd"
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
+	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
@@ -72,7 +73,8 @@ func Run(args []string) int {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		return exitInterrupted
 	}
-	fmt.Fprintln(os.Stderr, output.Styled(os.Stderr, output.Red, "barnabas:"), strings.TrimPrefix(output.FormatError(err), "conn: "))
+	message := output.Styled(os.Stderr, output.Red, "barnabas:") + " " + strings.TrimPrefix(output.FormatError(err), "conn: ")
+	fmt.Fprintln(os.Stderr, sdnotify.MarkAsError(os.Stderr, message))
 	connect.PrintAdvice(err)
 	if usage.Is(err) {
 		return ExitUsage

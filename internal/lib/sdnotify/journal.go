@@ -4,16 +4,30 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 )
 
 // WithPriorities returns w, unless that is the journal. It then returns a writer for a handler of log/slog, which
 // prefixes each record with its syslog priority. The journal removes the prefix.
 func WithPriorities(w io.Writer) io.Writer {
-	// The variable alone proves nothing, because child processes with another output inherit it.
-	if f, ok := w.(*os.File); ok && streamID(f) != "" && streamID(f) == os.Getenv("JOURNAL_STREAM") {
+	if isJournal(w) {
 		return priorityWriter{w}
 	}
 	return w
+}
+
+// MarkAsError gives each line of a text the priority of an error, if w is the journal.
+func MarkAsError(w io.Writer, text string) string {
+	if !isJournal(w) {
+		return text
+	}
+	return priorities["ERROR"] + strings.ReplaceAll(text, "\n", "\n"+priorities["ERROR"])
+}
+
+// isJournal does not trust the variable alone, because child processes with another output inherit it.
+func isJournal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && streamID(f) != "" && streamID(f) == os.Getenv("JOURNAL_STREAM")
 }
 
 type priorityWriter struct{ journal io.Writer }

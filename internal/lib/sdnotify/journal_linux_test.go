@@ -17,6 +17,9 @@ func TestOnlyTheJournalGetsPriorities(t *testing.T) {
 		t.Setenv("JOURNAL_STREAM", stream)
 		slog.New(slog.NewTextHandler(WithPriorities(f), nil)).Warn("a")
 	}
+	if got := MarkAsError(f, "a\nb") + MarkAsError(os.Stdin, "c"); got != "<3>a\n<3>bc" {
+		t.Errorf("marked as %q", got)
+	}
 	log := slog.New(slog.NewJSONHandler(WithPriorities(f), nil))
 	log.Error("b")
 	log.Info("level=ERROR")

@@ -61,5 +61,5 @@ func (m machine) ownSettings(ofNode1 string) string {
 func (m machine) failToRestart(text string) string {
 	m.t.Helper()
 	m.enter("! sudo systemctl restart barnabas")
-	return m.awaitOutput(text, "journalctl", "-u", "barnabas", "-o", "cat")
+	return m.awaitOutput(text, "journalctl", "-u", "barnabas", "-p", "err", "-n", "6", "-o", "cat")
 }

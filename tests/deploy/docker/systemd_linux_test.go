@@ -34,7 +34,7 @@ func TestManualLeadsFromInstallationToOneCluster(t *testing.T) {
 		wantText(t, first.enter(export+"! barnabas "+command), "belongs to a separate cluster")
 	}
 	machines[1].configure(machines[1].ownSettings(cluster[1]))
-	machines[1].failToRestart("empty data directory")
+	machines[1].failToRestart("only with an empty one")
 
 	reset := section(t, deployPage, "If the nodes form separate clusters")
 	for _, m := range machines {
