@@ -61,5 +61,6 @@ func (m machine) ownSettings(ofNode1 string) string {
 func (m machine) failToRestart(text string) string {
 	m.t.Helper()
 	m.enter("! sudo systemctl restart barnabas")
+	m.enter("sudo systemctl stop barnabas") // An automatic restart would meet a repair that is half done.
 	return m.awaitOutput(text, "journalctl", "-u", "barnabas", "-p", "err", "-n", "6", "-o", "cat")
 }
