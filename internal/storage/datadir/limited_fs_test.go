@@ -37,6 +37,24 @@ func TestFullDiskIsDetectedWithoutPreallocation(t *testing.T) {
 	}
 }
 
+// readOnlyFiles denies what the kernel would deny to any user but root.
+type readOnlyFiles struct{ vfs.FS }
+
+func (readOnlyFiles) OpenWrite(string) (vfs.File, error) { return nil, syscall.EACCES }
+
+func TestOnlySnapshotsMayBeReadOnly(t *testing.T) {
+	for name, want := range map[string]error{"0-0.checkpoint": nil, "0.log": syscall.EACCES} {
+		const dir = "/__cluster_metadata-0"
+		mem := vfs.NewMem()
+		if err := errors.Join(mem.MkdirAll(dir), vfs.WriteFile(mem, dir+"/"+name, nil)); err != nil {
+			t.Fatal(err)
+		}
+		if err := (&Dir{path: "/", fs: readOnlyFiles{mem}}).syncLog(dir); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", name, err, want)
+		}
+	}
+}
+
 // If the file system has no working syncfs, SyncAll syncs each file.
 func TestSyncAllWithoutSyncFS(t *testing.T) {
 	mem := vfs.NewMem()

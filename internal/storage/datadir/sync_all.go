@@ -120,9 +120,22 @@ func (d *Dir) syncLog(dir string) error {
 		return err
 	}
 	for _, info := range infos {
-		if err := vfs.SyncFile(d.fs, filepath.Join(dir, info.Name)); err != nil {
+		if err := d.syncLogFile(filepath.Join(dir, info.Name)); err != nil {
 			return err
 		}
 	}
 	return d.fs.SyncDir(dir)
+}
+
+// syncLogFile also syncs the metadata snapshots of Kafka, which makes them read-only.
+func (d *Dir) syncLogFile(path string) error {
+	err := vfs.SyncFile(d.fs, path)
+	if !errors.Is(err, fs.ErrPermission) || filepath.Ext(path) != ".checkpoint" {
+		return err
+	}
+	f, err := d.fs.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
 }
