@@ -122,7 +122,7 @@ test-stress: $(REPORT) bin/go.work
 		$(if $(filter ./...,$(PKG)),($(BLACK_BOX) -shuffle on ./smoke) $(FAILED);) \
 	done 2>&1 | $(REPORT)
 
-PLATFORMS ?= ./deploy/docker
+PLATFORMS ?= ./deploy/docker ./deploy/kubernetes
 test-platforms: bin/go.work
 	@AGAINST=$(AGAINST) tests/deploy/platforms.sh env $(SHARED) $(GO) test -tags ranked,platforms -vet off -count 1 -p 1 -timeout 1h $(PLATFORMS) $(ARGS)
 

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # platforms.sh COMMAND… installs the platforms, builds the release files, and runs a command with them. It expects
-# Debian 12, root and micromamba. "make test-platforms" calls it. Either variable replaces a build:
+# Debian 12, root, Java, Maven, Python and micromamba. "make test-platforms" calls it. Either variable replaces a build:
 #
 #	BARNABAS_TEST_DIST            the output of "make release" for this tree
 #	BARNABAS_TEST_PREVIOUS_DIST   the same for the commit in AGAINST
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-debian=(busybox-static conntrack containerd containernetworking-plugins debootstrap docker.io iproute2 iptables openssl tini)
+debian=(busybox-static conntrack containerd containernetworking-plugins debootstrap docker.io iproute2 iptables kcat openssl tini)
 conda=(
 	coredns=1.8.4 docker-compose=5.5.1 etcd=3.4.16 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 kubernetes-node=1.34.3
 	kubernetes-server=1.34.3
@@ -20,6 +20,7 @@ if ! dpkg -s "${debian[@]}" >/dev/null 2>&1; then
 	apt-get update -qq
 	DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "${debian[@]}"
 fi
+python3 -c 'import confluent_kafka' 2>/dev/null || python3 -m pip install -q --break-system-packages confluent-kafka
 micromamba create -q -y -p "$scratch/conda" -c conda-forge "${conda[@]}"
 # Only these go on the PATH, so that the environment's other programs do not hide the system's.
 mkdir "$scratch/bin"
