@@ -30,11 +30,20 @@ func (c *Client) Probe(ctx context.Context, prober, target model.NodeID) error {
 	return err
 }
 
+// ErrProberSilent means that the broker that was to probe does not respond at all.
+var ErrProberSilent = errors.New("the broker does not respond")
+
 // ProbeSelf asks a broker to connect to this node. The request has a connection of its own, which a dial that gets no
 // response holds up.
 func (c *Client) ProbeSelf(ctx context.Context, prober model.NodeID) error {
 	pool := peers.New(c.dialer.PeerOptions(fmt.Sprintf("node-%d", c.self)))
 	defer pool.Close()
+	// The probe alone would time out in the same way, whether the broker or its dial hangs.
+	hello := wire.NewApiVersionsRequest()
+	hello.ClientSoftwareName, hello.ClientSoftwareVersion = peers.SoftwareName, "1"
+	if _, err := c.send(ctx, pool, config.InterBrokerRole, prober, hello); err != nil {
+		return fmt.Errorf("%w: %v", ErrProberSilent, err)
+	}
 	return c.requestProbe(ctx, pool, config.InterBrokerRole, prober, c.self)
 }
 

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -25,6 +27,8 @@ const minProbeTimeout, maxProbeTimeout = time.Second, 8 * time.Second
 type reachability struct {
 	confirmed []model.NodeID
 	timeout   time.Duration
+	// skipsSilent leaves out the brokers that do not respond.
+	skipsSilent bool
 }
 
 // unreachableFrom asks the live brokers that have not connected to this one yet, and returns those that still cannot.
@@ -51,6 +55,8 @@ func (m *Member) unreachableFrom(ctx context.Context, r *reachability) []model.N
 	for id, err := range failures {
 		if *err == nil {
 			r.confirmed = append(r.confirmed, id)
+		}
+		if *err == nil || r.skipsSilent && errors.Is(*err, interbroker.ErrProberSilent) {
 			delete(failures, id)
 		}
 	}
@@ -73,7 +79,8 @@ func (m *Member) awaitKnownAddress(ctx context.Context) {
 		}
 		cancel()
 	})
-	var r reachability
+	// A silent broker may be down. The controller then needs this one, as a witness and as a replica.
+	r := reachability{skipsSilent: true}
 	for logAt := m.Now().Add(firstWaitLog); ; backoff.Sleep(ctx, inSyncCheckInterval) {
 		others := m.unreachableFrom(ctx, &r)
 		if len(others) == 0 || ctx.Err() != nil {

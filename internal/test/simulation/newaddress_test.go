@@ -65,6 +65,29 @@ func TestNodeStaysFencedUntilItsAddressIsKnown(t *testing.T) {
 	})
 }
 
+func TestNodeDoesNotStayFencedForASilentBroker(t *testing.T) {
+	restartAtNewAddress(t, 3, func(t *testing.T, c *Cluster, _ func() *metadata.Broker, updateDNS func()) {
+		controller, silent := c.nodes[0], c.nodes[1]
+		if controller.current.broker.QuorumStatus().Leader == 1 {
+			controller, silent = silent, controller
+		}
+		time.Sleep(time.Second)
+		setLinks := func(set func(link)) {
+			for _, n := range []*node{controller, c.nodes[2]} {
+				set(link{n.name, silent.name})
+				set(link{silent.name, n.name})
+			}
+		}
+		setLinks(c.net.cut)
+		updateDNS()
+		if time.Sleep(5 * time.Second); controller.current.broker.Image().Broker(2).Fenced {
+			t.Error("the node waits for the session of the silent broker to expire")
+		}
+		setLinks(c.net.heal)
+		must(t, c.nodes[2].await())
+	})
+}
+
 func TestNeededNodeServesBeforeItsAddressIsKnown(t *testing.T) {
 	restartAtNewAddress(t, 1, func(t *testing.T, c *Cluster, registration func() *metadata.Broker, updateDNS func()) {
 		if time.Sleep(30 * time.Second); registration().Fenced || registration().IsDemoted() {
