@@ -22,8 +22,8 @@ type ImageSetup struct {
 	Prefix    string // The prefix of the variables for settings: KAFKA_ or KAFKA_CFG_.
 	// AddressWithoutID is advertised.listeners, if a broker of the compatible image leaves it to ZooKeeper to assign its id.
 	AddressWithoutID string
-	// ReplacesBitnami means that the compatible image has the variables or the file of Bitnami's.
-	ReplacesBitnami bool
+	// RunsInitScripts means that the compatible image replaces Bitnami's, and no release without such scripts has set the node up.
+	RunsInitScripts bool
 }
 
 // ScramUser is a SCRAM credential that a new cluster starts with.
@@ -118,7 +118,7 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 	if err != nil {
 		return nil, err
 	}
-	image.isLegacy = image.hasLegacyMarker(static)
+	image.isLegacy = image.hasLegacyMarker(static, file)
 	if err := image.translate(file); err != nil {
 		return nil, err
 	}
@@ -158,14 +158,15 @@ func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Source
 	if static["broker.id"]+static["node.id"] == "" {
 		k.setup.AddressWithoutID = static["advertised.listeners"]
 	}
-	k.setup.ReplacesBitnami = k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
+	bitnami := k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
+	k.setup.RunsInitScripts = bitnami && !k.isLegacy
 	k.applyConfluentLocalDefaults(static)
 	if static["listeners"] != "" || s.Listen != "" {
 		return
 	}
 	s.Listen = "0.0.0.0:9092"
 	// Apache's image and confluent-local serve the host by default, and Bitnami's serves other containers.
-	if !k.setup.ReplacesBitnami && static["advertised.listeners"] == "" {
+	if !bitnami && static["advertised.listeners"] == "" {
 		s.Advertise = cmp.Or(s.Advertise, "localhost:9092")
 	}
 }

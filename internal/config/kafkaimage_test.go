@@ -380,6 +380,20 @@ func TestDeclaredVolumeOfTheCompatibleImage(t *testing.T) {
 	}
 }
 
+func TestInitScriptsRunUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
+	for marker, want := range map[string]bool{"": false, KafkaVariablesVersion: true} {
+		const mounted = "/bitnami/kafka/config/server.properties"
+		s := inContainer(t, "KAFKA_CFG_NODE_ID=1", map[string]string{mounted: "", "/logs/" + KafkaVariablesMarker: marker})
+		if err := os.WriteFile(s.Root+mounted, []byte("log.dirs="+filepath.ToSlash(s.Root)+"/logs"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		s.CompatibleImage = true
+		if b, _ := loadImage(t, s); b.Image.RunsInitScripts != want {
+			t.Errorf("marker %q: the scripts run: %t", marker, !want)
+		}
+	}
+}
+
 func TestBitnamiAliasesApplyUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
 	const environment = "KAFKA_CFG_NODE_ID=1\nKAFKA_LOG_RETENTION_HOURS=1\nKAFKA_LOGS_DIRS=ROOT/other\nJMX_PORT=9999"
 	f := func(files map[string]string, dir, hours, unused string) {

@@ -22,7 +22,8 @@ func ContainerWarnings(root fs.FS, cfg *config.Broker) (warnings []string) {
 	}
 	files, _ := fs.Glob(root, initScriptsDir+"/[^.]*")
 	if files = slices.DeleteFunc(files, func(name string) bool { return runsInitScript(cfg, name) }); len(files) > 0 {
-		warnings = append(warnings, "not running /"+strings.Join(files, ", /")+": only the compatible image runs *.sh there, and only with Bitnami's variables")
+		warnings = append(warnings, "not running /"+strings.Join(files, ", /")+": only the compatible image runs *.sh there, "+
+			"with Bitnami's variables, on a node that was not set up before 0.8.0")
 	}
 	return warnings
 }

@@ -22,7 +22,7 @@ const (
 // runsInitScript reports whether the replaced image would run a file of initScriptsDir. Only Bitnami's has that feature.
 // A script that is mounted into another image may well wait for the broker, which starts only after it.
 func runsInitScript(cfg *config.Broker, name string) bool {
-	return cfg.Image != nil && cfg.Image.ReplacesBitnami && filepath.Ext(name) == ".sh"
+	return cfg.Image != nil && cfg.Image.RunsInitScripts && filepath.Ext(name) == ".sh"
 }
 
 // runInitScripts runs the user's scripts in the order of their names, until they have all succeeded once.
@@ -43,7 +43,7 @@ func (f *Flags) runInitScripts(ctx context.Context) error {
 		log.Info("running an initialization script", "file", file)
 		if err := runInitScript(ctx, file); err != nil && isNew {
 			return fmt.Errorf("initialization script %s: %w: correct it, or remove it", file, err)
-		} else if err != nil { // Releases before 0.8.0 ran no scripts, and an upgrade must not stop their nodes.
+		} else if err != nil { // A script that was added later must not keep records offline.
 			log.Warn("an initialization script failed; the scripts run again at the next start", "file", file, "err", err)
 			return nil
 		}

@@ -64,7 +64,7 @@ func TestInitScripts(t *testing.T) {
 		t.Errorf("runs: %q", runs)
 	}
 
-	c.sh("rm /bitnami/kafka/.user_scripts_initialized") // A node of an earlier release has data, but not this file.
+	c.sh("rm /bitnami/kafka/.user_scripts_initialized") // A node that had no scripts so far has data, but not this file.
 	c.stop("TERM")
 	shell(t, `echo 'exit 3' >"$1/0.sh"`, scripts)
 	wantText(t, c.start().ready().log(), "an initialization script failed")
