@@ -87,7 +87,7 @@ func elect(cmd *cobra.Command, f *connect.Flags, e *election, topics []string) e
 		if err := show(cmd.ErrOrStderr()); err != nil {
 			return err
 		}
-		effect := fmt.Sprintf("an unclean election of %s loses the records that only unavailable replicas have", phrase.Count(len(found), "partition"))
+		effect := fmt.Sprintf("an unclean election of %s loses the records that only unavailable replicas have, which is all of them if no replica is available", phrase.Count(len(found), "partition"))
 		if err := cmdline.ConfirmDestructive(cmd, e.yes, effect); err != nil {
 			return err
 		}
