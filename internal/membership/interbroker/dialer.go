@@ -13,7 +13,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
-	"github.com/barnabas-log/barnabas/internal/lib/rawsocket"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -62,7 +61,6 @@ func (d *Dialer) dial(ctx context.Context, address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	nc = rawsocket.Wrap(nc)
 	l := d.listenerAt(address)
 	if !l.Encrypted() {
 		return d.opts.Trust.WrapClient(ctx, nc)

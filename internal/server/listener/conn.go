@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/lib/rawsocket"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
@@ -38,7 +37,7 @@ type Session interface {
 // Conn is one client's connection.
 type Conn struct {
 	socket           net.Conn
-	net              net.Conn                 // The socket through package rawsocket, or TLS over that. The choice is made before the first request.
+	net              net.Conn                 // The socket, or TLS over it. The choice is made before the first request.
 	tlsConn          atomic.Pointer[tls.Conn] // Nil without TLS.
 	handshaker       handshaker
 	chains           atomic.Pointer[[][]*x509.Certificate] // Nil until the TLS handshake has succeeded.
@@ -427,18 +426,18 @@ func isNormalClose(err error) bool {
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{socket: nc, net: rawsocket.Wrap(nc), server: s, wake: wake.NewSignal(), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
+	c := &Conn{socket: nc, net: nc, server: s, wake: wake.NewSignal(), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
 	c.sender = sender{conn: c, cork: corker(nc)}
 	c.reader.conn, c.writer.conn, c.output.conn = c, c, c
 	c.muted.created, c.muted.lifted = time.Now(), wake.NewSignal()
 	c.space = sync.NewCond(&c.mu)
 	c.frames = frameReader{
-		conn: c.net, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,
+		conn: nc, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,
 		stop: c.closedCh, busy: c.busy, worker: &c.reader, isNode: &c.isNode, stopping: &c.stopping,
 		muted: &c.muted, awaitUnmuted: c.awaitUnmuted, awaitTurn: c.awaitLane,
 	}
 	if s.opts.TLS != nil {
-		c.enableTLS(c.net, s.opts.TLS)
+		c.enableTLS(nc, s.opts.TLS)
 	}
 	return c
 }

@@ -190,7 +190,7 @@ func (s *sender) writeDirectly(write func() error) error {
 func (s *sender) writeFile(v View) (sent int64, err error) {
 	file, ok := v.(io.ReaderAt)
 	if !ok || !s.conn.IsEncrypted() {
-		sent, err = v.WriteTo(s.conn.unwrapped())
+		sent, err = v.WriteTo(s.conn.net)
 		return sent, cmp.Or(err, s.wrote(int(sent)))
 	}
 	size := min(s.allowance/4, maxBlock)
@@ -242,7 +242,7 @@ func (s *sender) writeTogether(b []byte) error {
 	s.scratch = append(s.scratch[:0], s.coalesced, b)
 	s.coalesced = s.coalesced[:0]
 	pieces := s.scratch
-	n, err := pieces.WriteTo(s.conn.unwrapped())
+	n, err := pieces.WriteTo(s.conn.net)
 	return cmp.Or(err, s.wrote(int(n)))
 }
 

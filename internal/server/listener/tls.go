@@ -41,7 +41,7 @@ func (c *Conn) detectTLS() error {
 		return err
 	}
 	if config := c.server.opts.OptionalTLS(); config != nil {
-		c.enableTLS(peekedConn{c.net, io.MultiReader(bytes.NewReader(bytes.Clone(f.buf[:f.w])), c.net)}, config)
+		c.enableTLS(peekedConn{c.socket, io.MultiReader(bytes.NewReader(bytes.Clone(f.buf[:f.w])), c.socket)}, config)
 		f.w = 0
 	}
 	return nil
@@ -143,14 +143,6 @@ func (h *handshaker) Write(b []byte) (int, error) {
 
 // IsEncrypted reports whether the connection uses TLS.
 func (c *Conn) IsEncrypted() bool { return c.tlsConn.Load() != nil }
-
-// unwrapped returns the writer for sendfile and writev, which need a plaintext socket's own type.
-func (c *Conn) unwrapped() io.Writer {
-	if c.IsEncrypted() {
-		return c.net
-	}
-	return c.socket
-}
 
 // Certificate returns the verified client certificate, or nil if there is none. Call it from Handle.
 func (c *Conn) Certificate() *x509.Certificate {
