@@ -12,7 +12,7 @@ const BlockSize = 4096
 
 // DirectWriter writes whole blocks to a file without going through the page cache, which saves a copy and the
 // allocation of pages for data that will not be read. Where direct I/O is unavailable, it uses the page cache. In both
-// cases only a sync makes the data durable.
+// cases only File.Sync makes the data durable.
 type DirectWriter struct {
 	file   File
 	direct bool
@@ -26,44 +26,12 @@ func NewDirectWriter(f File) *DirectWriter {
 // WriteAt writes b, which must come from [AlignedBuffer]. Its length and off must be multiples of BlockSize.
 func (w *DirectWriter) WriteAt(b []byte, off int64) (int, error) {
 	n, err := w.file.WriteAt(b, off)
-	if w.fallsBack(err) {
+	// Some file systems accept the flag and then reject the write, for example because they need larger blocks.
+	if w.direct && errors.Is(err, syscall.EINVAL) && setDirect(w.file, false) {
+		w.direct = false
 		return w.file.WriteAt(b, off)
 	}
 	return n, err
-}
-
-// WriteDurably is WriteAt followed by File.Sync.
-func (w *DirectWriter) WriteDurably(b []byte, off int64) error {
-	err := writeDurably(w.file, b, off)
-	if w.fallsBack(err) {
-		return writeDurably(w.file, b, off)
-	}
-	return err
-}
-
-// fallsBack turns direct I/O off if it has caused an error. Some file systems accept the flag and then reject the write, for
-// example because they need larger blocks.
-func (w *DirectWriter) fallsBack(err error) bool {
-	if !w.direct || !errors.Is(err, syscall.EINVAL) || !setDirect(w.file, false) {
-		return false
-	}
-	w.direct = false
-	return true
-}
-
-// writeDurably is writeAndSync, unless the file has a cheaper way to do both.
-func writeDurably(f File, b []byte, off int64) error {
-	if d, ok := f.(interface{ writeDurably([]byte, int64) error }); ok {
-		return d.writeDurably(b, off)
-	}
-	return writeAndSync(f, b, off)
-}
-
-func writeAndSync(f File, b []byte, off int64) error {
-	if _, err := f.WriteAt(b, off); err != nil {
-		return err
-	}
-	return f.Sync()
 }
 
 // AlignedBuffer returns b with room for n bytes in all, at an address that is a multiple of BlockSize. It copies b only

@@ -203,13 +203,6 @@ func (f watchedFile) WriteAt(b []byte, off int64) (int, error) {
 	return f.File.WriteAt(b, off)
 }
 
-func (f watchedFile) writeDurably(b []byte, off int64) error {
-	defer f.calls.begin().end()
-	f.calls.bytes.Add(int64(len(b)))
-	f.calls.syncs.Add(1)
-	return writeDurably(f.File, b, off)
-}
-
 func (f watchedFile) Close() error {
 	defer f.calls.begin().end()
 	return f.File.Close()

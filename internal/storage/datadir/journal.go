@@ -81,13 +81,20 @@ func (j *JournalFile) Write(f *Frame) error {
 	f.b = vfs.AlignedBuffer(f.b, int(n))
 	clear(f.b[len(f.b):n])
 	j.usedEnd = max(j.usedEnd, from+n)
-	if err := j.writer.WriteDurably(f.b[:n], from); err != nil {
+	if err := j.writeDurably(f.b[:n], from); err != nil {
 		return fmt.Errorf("datadir: journal: %w", err)
 	}
 	f.lastDurable = f.number
 	j.end += f.Size()
 	j.lastBlock = append(j.lastBlock[:0], f.b[len(f.b)&^(vfs.BlockSize-1):]...)
 	return nil
+}
+
+func (j *JournalFile) writeDurably(blocks []byte, at int64) error {
+	if _, err := j.writer.WriteAt(blocks, at); err != nil {
+		return err
+	}
+	return j.file.Sync()
 }
 
 // Recycle durably discards the file's frames, and leaves their bytes for the next frames to overwrite. It erases what is
@@ -111,7 +118,7 @@ func (j *JournalFile) recycle(files int, writeSize func(want int64) int64) error
 	j.salt = rand.Uint64()
 	block := vfs.AlignedBuffer(nil, vfs.BlockSize)[:vfs.BlockSize]
 	journalHeader{j.salt, uint64(j.size), uint64(files)}.put(block)
-	if err := j.writer.WriteDurably(block, 0); err != nil {
+	if err := j.writeDurably(block, 0); err != nil {
 		return err
 	}
 	j.end, j.usedEnd, j.lastBlock = vfs.BlockSize, wholeBlocks(j.end), nil
