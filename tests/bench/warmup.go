@@ -20,7 +20,7 @@ const preTouchHeap = "-XX:+AlwaysPreTouch"
 // processes are the PIDs that take part in a measurement. Any of them may be a JVM that is still compiling.
 type processes []int
 
-// untilSteady repeats a load until its figures stop improving: a round is warm, and it improves on the best earlier one by
+// untilSteady repeats a load until its figures stop improving: a round is warm, and it improves on the best earlier warm one by
 // less than 10%. It gives up after maxRounds, and returns the costs of all rounds as text.
 func (p processes) untilSteady(maxRounds int, round func() (cost float64, err error)) (string, error) {
 	var costs []string
@@ -34,7 +34,10 @@ func (p processes) untilSteady(maxRounds int, round func() (cost float64, err er
 			return "", err
 		}
 		steady = warm && cost >= 0.9*best
-		costs, best = append(costs, fmt.Sprintf("%.4g", cost)), min(best, cost)
+		costs = append(costs, fmt.Sprintf("%.4g", cost))
+		if warm { // A cold system can look cheap while it works off a backlog in large batches.
+			best = min(best, cost)
+		}
 	}
 	return strings.Join(costs, " "), nil
 }
