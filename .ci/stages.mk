@@ -8,7 +8,7 @@ include Makefile
 # These packages measure rates, have short timeouts or starve their nodes, so they cannot share the machine with others.
 ALONE   = faults/cluster faults/passing faults/busy faults/overload faults/hostile faults/txn compat/quota clients/console
 # The others mostly wait, so they overlap. These start first, because they take the longest.
-LONGEST = compat/released compat/access deploy/kubernetes deploy/manual clients/thirdparty compat/mixed compat/formats
+LONGEST = compat/released compat/access deploy/manual clients/thirdparty compat/mixed compat/formats
 # A range of seeds that no earlier run has used.
 newSeeds = $(shell now=$$(date +%s); echo $${now}0001-$${now}$(1))
 
