@@ -3,8 +3,6 @@ package fetcher
 import (
 	"sync/atomic"
 	"time"
-
-	"github.com/barnabas-log/barnabas/model"
 )
 
 // With chain replication (replication.mode=chain) a follower has two replica fetchers, one for its predecessor and
@@ -18,7 +16,6 @@ const predecessorTimeout = 200 * time.Millisecond
 
 // chainLink is a follower's position in a chain.
 type chainLink struct {
-	predecessor  model.NodeID              // The replica before this one in the chain.
 	fetcher      *fetcher                  // Guarded by the Manager's lock.
 	lastDelivery atomic.Pointer[time.Time] // When the predecessor last delivered records; nil after a reset.
 }

@@ -210,7 +210,7 @@ func (m *Manager) applyChangeLocked(x leaderChange) {
 	if x.predecessor != model.NoNode {
 		l := m.mu.chains[x.id]
 		if l == nil {
-			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(m.sourceLocked(x.id, x.predecessor, !x.partition.IsInSync()))}
+			l = &chainLink{fetcher: m.fetcherLocked(m.sourceLocked(x.id, x.predecessor, !x.partition.IsInSync()))}
 			m.mu.chains[x.id] = l
 		}
 		l.lastDelivery.Store(nil) // The chain starts over in a new epoch.
