@@ -42,12 +42,12 @@ func (m *mirrorBench) measureCopies() error {
 }
 
 // printCopy measures the second half of a copy, when a JVM has warmed up, and returns the records per second.
-func (m *mirrorBench) printCopy(name string, copiers processes, records int) (float64, error) {
+func (m *mirrorBench) printCopy(name string, measured processes, records int) (float64, error) {
 	halfErr := awaitRecords(m.target, "backlog", records/2)
 	began := time.Now()
-	before, beforeErr := copiers.cpu()
+	before, beforeErr := measured.cpu()
 	endErr := awaitRecords(m.target, "backlog", records)
-	after, err := copiers.cpu()
+	after, err := measured.cpu()
 	rate := float64(records/2) / time.Since(began).Seconds()
 	fmt.Printf("%-28s %5.0f MB/s  %5.2f CPU-s/GB\n", name, rate*1024/1e6, (after-before).Seconds()/(float64(records/2)*1024/1e9))
 	return rate, cmp.Or(halfErr, beforeErr, endErr, err)

@@ -17,7 +17,7 @@ const (
 	// window is long enough that a start or a burst of requests does not count.
 	window = 30 * time.Second
 	// Nearly every container reaches its limit now and then. The limit matters if it is reached in this share of the
-	// scheduler's periods, and the process then stands still for this share of the time.
+	// scheduler's periods, and the process is then stopped for this share of the time.
 	minThrottledShare = 0.5
 	minStoppedShare   = 0.25
 )

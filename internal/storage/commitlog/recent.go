@@ -20,7 +20,7 @@ const (
 type recentRing struct {
 	added atomic.Uint64
 	slots [recentSlots]struct {
-		// isBusy guards the other fields. Whoever finds it set does without the copy, so that no log waits for another.
+		// isBusy guards the other fields. A caller that finds it set skips the copy, so that no log waits for another.
 		isBusy  atomic.Bool
 		number  uint64
 		batches []byte
