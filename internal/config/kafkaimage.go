@@ -24,6 +24,7 @@ type ImageSetup struct {
 	AddressWithoutID string
 	// RunsInitScripts means that the compatible image replaces Bitnami's, and no release without such scripts has set the node up.
 	RunsInitScripts bool
+	Marker          string // The content of the [KafkaVariablesMarker], if the node has to write it.
 }
 
 // ScramUser is a SCRAM credential that a new cluster starts with.
@@ -33,8 +34,8 @@ type ScramUser struct{ Mechanism, Name, Password string }
 // image. It distinguishes that directory from one that Barnabas has used while ignoring such variables.
 const KafkaVariablesMarker = "barnabas-kafka-variables"
 
-// KafkaVariablesVersion is the content of a new node's [KafkaVariablesMarker].
-const KafkaVariablesVersion = "1\n"
+// kafkaVariablesVersion is the content of a new node's [KafkaVariablesMarker].
+const kafkaVariablesVersion = "1\n"
 
 // kafkaVariablesSwitch is the variable that forces Kafka's variables to be applied or ignored. Its value is "apply"
 // or "ignore".
@@ -43,9 +44,9 @@ const kafkaVariablesSwitch = "BARNABAS_KAFKA_VARIABLES"
 // kafkaImage translates the variables and files of the apache/kafka, Confluent and Bitnami images into settings.
 type kafkaImage struct {
 	root       string
-	compatible bool              // See Sources.CompatibleImage.
-	lenient    bool              // Unsupported variables cause only a warning.
-	isLegacy   bool              // See hasLegacyMarker.
+	compatible bool // See Sources.CompatibleImage.
+	lenient    bool // Unsupported variables cause only a warning.
+	rules      imageRules
 	env        map[string]string // The variables that have not been consumed yet.
 	settings   map[string]string
 	setup      ImageSetup
@@ -118,7 +119,8 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 	if err != nil {
 		return nil, err
 	}
-	image.isLegacy = image.hasLegacyMarker(static, file)
+	image.rules = image.storedRules(static, file)
+	image.setup.Marker = image.rules.marker()
 	if err := image.translate(file); err != nil {
 		return nil, err
 	}
@@ -159,7 +161,7 @@ func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Source
 		k.setup.AddressWithoutID = static["advertised.listeners"]
 	}
 	bitnami := k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
-	k.setup.RunsInitScripts = bitnami && !k.isLegacy
+	k.setup.RunsInitScripts = bitnami && k.rules == currentRules
 	k.applyConfluentLocalDefaults(static)
 	if static["listeners"] != "" || s.Listen != "" {
 		return
@@ -178,7 +180,7 @@ func (k *kafkaImage) applyConfluentLocalDefaults(static map[string]string) {
 	if slices.Contains(listeners, "plaintext_host") {
 		setDefault("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT")
 	}
-	if k.isLegacy || k.setup.ZooKeeper != "" {
+	if k.rules != currentRules || k.setup.ZooKeeper != "" {
 		return
 	}
 	if slices.Contains(listeners, "controller") {

@@ -40,24 +40,28 @@ var bitnamiAlias = regexp.MustCompile(`^KAFKA_(AUTO_CREATE_TOPICS_ENABLE|DELETE_
 // resolveBitnamiAliases renames variables such as KAFKA_BROKER_ID to their KAFKA_CFG_ form, unless that is set too.
 // Files for Bitnami's image often mix the two forms.
 func (k *kafkaImage) resolveBitnamiAliases() {
+	brokerVariables := k.brokerVariables()
 	rename := func(alias, name string) {
-		if _, isSet := k.env[alias]; isSet && k.env[name] == "" {
+		_, isSet := k.env[alias]
+		switch {
+		case !isSet || k.env[name] != "":
+		case k.rules == currentRules || slices.Contains(brokerVariables, alias):
 			k.env[name] = k.take(alias)
+		case k.rules == unknownRules:
+			k.fail("%s: the data directory has no file %s, which says whether this alias has applied so far: rename the variable to %s, or remove it",
+				alias, KafkaVariablesMarker, name)
 		}
 	}
-	brokerVariables := k.brokerVariables()
 	for _, name := range sortedKeys(k.env) {
-		if slices.Contains(brokerVariables, name) && !strings.HasPrefix(name, bitnamiPrefix) || bitnamiAlias.MatchString(name) && !k.isLegacy {
+		if slices.Contains(brokerVariables, name) && !strings.HasPrefix(name, bitnamiPrefix) || bitnamiAlias.MatchString(name) {
 			rename(name, bitnamiPrefix+strings.TrimPrefix(name, "KAFKA_"))
 		}
 	}
-	if !k.isLegacy {
-		rename("KAFKA_LOGS_DIRS", "KAFKA_CFG_LOG_DIRS")
-		rename("KAFKA_SEGMENT_BYTES", "KAFKA_CFG_LOG_SEGMENT_BYTES")
-		rename("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_CFG_MESSAGE_MAX_BYTES")
-		rename("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
-		rename("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
-	}
+	rename("KAFKA_LOGS_DIRS", "KAFKA_CFG_LOG_DIRS")
+	rename("KAFKA_SEGMENT_BYTES", "KAFKA_CFG_LOG_SEGMENT_BYTES")
+	rename("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_CFG_MESSAGE_MAX_BYTES")
+	rename("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
+	rename("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
 }
 
 // translateBitnami derives the TLS and SASL settings that Bitnami's image generates from its own variables.

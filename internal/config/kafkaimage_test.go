@@ -381,7 +381,7 @@ func TestDeclaredVolumeOfTheCompatibleImage(t *testing.T) {
 }
 
 func TestInitScriptsRunUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
-	for marker, want := range map[string]bool{"": false, KafkaVariablesVersion: true} {
+	for marker, want := range map[string]bool{"": false, kafkaVariablesVersion: true} {
 		const mounted = "/bitnami/kafka/config/server.properties"
 		s := inContainer(t, "KAFKA_CFG_NODE_ID=1", map[string]string{mounted: "", "/logs/" + KafkaVariablesMarker: marker})
 		if err := os.WriteFile(s.Root+mounted, []byte("log.dirs="+filepath.ToSlash(s.Root)+"/logs"), 0o644); err != nil {
@@ -405,9 +405,24 @@ func TestBitnamiAliasesApplyUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
 		}
 	}
 	f(nil, "/other", "1", "JMX_PORT")
-	f(map[string]string{"/other/" + KafkaVariablesMarker: KafkaVariablesVersion}, "/other", "1", "JMX_PORT")
+	f(map[string]string{"/other/" + KafkaVariablesMarker: kafkaVariablesVersion}, "/other", "1", "JMX_PORT")
 	f(map[string]string{"/bitnami/kafka/data/" + KafkaVariablesMarker: "", "/bitnami/kafka/data/meta.properties": ""},
 		"/bitnami/kafka/data", "", "KAFKA_LOGS_DIRS, KAFKA_LOG_RETENTION_HOURS, JMX_PORT")
+}
+
+func TestLostMarkerChangesNoRetentionAndRunsNoScript(t *testing.T) {
+	withoutMarker := func(variable string) Sources {
+		s := inContainer(t, "KAFKA_CFG_NODE_ID=1\n"+variable, map[string]string{"/bitnami/kafka/data/barnabas-marks": "", "/bitnami/kafka/data/meta.properties": ""})
+		s.CompatibleImage = true
+		return s
+	}
+	if _, _, err := Load(withoutMarker("KAFKA_LOG_RETENTION_HOURS=1")); err == nil || !strings.Contains(err.Error(), "rename the variable to KAFKA_CFG_LOG_RETENTION_HOURS") {
+		t.Errorf("an alias that may have been ignored: %v", err)
+	}
+	b, _ := loadImage(t, withoutMarker("KAFKA_CFG_LOG_RETENTION_HOURS=1"))
+	if b.static["log.retention.hours"] != "1" || b.Image.RunsInitScripts || b.Image.Marker != "" {
+		t.Errorf("settings %v, setup %+v", b.static, b.Image)
+	}
 }
 
 func TestDefaultsOfConfluentLocal(t *testing.T) {

@@ -41,7 +41,7 @@ func prepareAsKafkaImage(cfg *config.Broker) error {
 	}
 	err := datadir.MakeDir(fsys, dir)
 	if err == nil {
-		err = vfs.WriteFile(fsys, filepath.Join(dir, config.KafkaVariablesMarker), []byte(config.KafkaVariablesVersion))
+		err = vfs.WriteFile(fsys, filepath.Join(dir, config.KafkaVariablesMarker), []byte(cfg.Image.Marker))
 	}
 	if err != nil {
 		return logdirs.ExplainError(dir, err)
