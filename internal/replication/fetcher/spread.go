@@ -32,6 +32,7 @@ type spread struct {
 	since      time.Time // The start of the interval that load counts.
 	lastNeeded time.Time // When the load last needed this many fetchers.
 	isChanging bool
+	hasFailed  bool // The last change failed. It is repeated every loadInterval, but logged once.
 }
 
 // observe adds load, and returns the number of fetchers that it calls for. Powers of two make changes rare.
@@ -98,10 +99,13 @@ func (m *Manager) changeSpread(ctx context.Context, peer model.NodeID, fetchers 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.mu.spreads[peer]
-	if s.isChanging = false; err == nil {
+	if err == nil {
 		s.fetchers = fetchers
 		m.opts.Log.Debug("number of replica fetchers changed", "peer", peer, "fetchers", fetchers)
+	} else if !s.hasFailed && ctx.Err() == nil {
+		m.opts.Log.Warn("cannot change the number of replica fetchers", "peer", peer, "fetchers", s.fetchers, "wanted", fetchers, "err", err)
 	}
+	s.isChanging, s.hasFailed = false, err != nil
 }
 
 // followSpread follows a response. If the number of fetchers has changed, it hands over the partitions that belong to others.
