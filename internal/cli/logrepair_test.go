@@ -32,14 +32,14 @@ func TestLogRepair(t *testing.T) {
 	dir := damaged()
 	run("offsets 5 to 5", "--discard", "repair", dir)
 	run("", "unusable backup", "repair", "--discard", "--from", t.TempDir(), dir)
-	run("repaired", "", "repair", "--from", backup, dir)
+	run("repaired\n", "", "repair", "--from", backup, dir)
 	run("no damage", "", "repair", dir)
 	if got, _ := os.ReadFile(filepath.Join(dir, segment)); !bytes.Equal(got, want) {
 		t.Error("the segment differs from the backup")
 	}
 
 	dir = damaged()
-	run("repaired", "", "repair", "--discard", dir)
+	run("repaired, without the discarded records", "", "repair", "--discard", dir)
 	run("0 problems", "", "verify", dir)
 	run("baseOffset=5 lastOffset=5 count=0", "", "dump", dir)
 }

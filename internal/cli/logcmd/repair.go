@@ -62,6 +62,7 @@ func (f *repairFlags) run(cmd *cobra.Command, dir string) error {
 			for _, d := range damaged {
 				if d.From < d.To {
 					effects = append(effects, fmt.Sprintf("this discards the records at %s of %s", damagedOffsets(d), name))
+					outcome = "repaired, without the discarded records"
 				}
 			}
 			return cmdline.ConfirmDestructive(cmd, f.yes, effects...)
