@@ -34,9 +34,6 @@ type ScramUser struct{ Mechanism, Name, Password string }
 // image. It distinguishes that directory from one that Barnabas has used while ignoring such variables.
 const KafkaVariablesMarker = "barnabas-kafka-variables"
 
-// kafkaVariablesVersion is the content of a new node's [KafkaVariablesMarker].
-const kafkaVariablesVersion = "1\n"
-
 // kafkaVariablesSwitch is the variable that forces Kafka's variables to be applied or ignored. Its value is "apply"
 // or "ignore".
 const kafkaVariablesSwitch = "BARNABAS_KAFKA_VARIABLES"
@@ -120,7 +117,7 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 		return nil, err
 	}
 	image.rules = image.storedRules(static, file)
-	image.setup.Marker = image.rules.marker()
+	image.setup.Marker = string(image.rules)
 	if err := image.translate(file); err != nil {
 		return nil, err
 	}
@@ -180,7 +177,7 @@ func (k *kafkaImage) applyConfluentLocalDefaults(static map[string]string) {
 	if slices.Contains(listeners, "plaintext_host") {
 		setDefault("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT")
 	}
-	if k.rules != currentRules || k.setup.ZooKeeper != "" {
+	if k.rules == legacyRules || k.setup.ZooKeeper != "" {
 		return
 	}
 	if slices.Contains(listeners, "controller") {

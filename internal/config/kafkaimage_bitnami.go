@@ -47,8 +47,8 @@ func (k *kafkaImage) resolveBitnamiAliases() {
 		case !isSet || k.env[name] != "":
 		case k.rules == currentRules || slices.Contains(brokerVariables, alias):
 			k.env[name] = k.take(alias)
-		case k.rules == unknownRules:
-			k.fail("%s: the data directory has no file %s, which says whether this alias has applied so far: rename the variable to %s, or remove it",
+		case k.rules == unknownRules && k.env[alias] != "":
+			k.fail("%s: the node has run without the file %s, so it may have ignored this alias: if its value is the right one, rename the variable to %s",
 				alias, KafkaVariablesMarker, name)
 		}
 	}

@@ -3,45 +3,43 @@ package config
 import (
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // imageRules says under which rules for Kafka's variables a node was set up. Releases before 0.8.0 ignored Bitnami's aliases
 // and scripts, and confluent-local's defaults. Applying them in an upgrade could move the data directory, shorten the
 // retention, or run a script for an empty volume on one with records.
-type imageRules int
+type imageRules string
 
+// These are the contents of the [KafkaVariablesMarker].
 const (
-	currentRules imageRules = iota
-	// unknownRules means that Barnabas has used a directory that has no marker. The node then follows the legacy rules, but
-	// rejects the aliases, because ignoring one can shorten the retention just as applying one can.
-	unknownRules
-	legacyRules
+	currentRules imageRules = "1\n"
+	legacyRules  imageRules = ""
+	// unknownRules is for a node that had run, but had no marker. It runs no scripts and rejects the aliases, because
+	// ignoring an alias can shorten the retention just as applying one can.
+	unknownRules imageRules = "unknown\n"
 )
 
-// storedRules reads the [KafkaVariablesMarker] of each directory that may be the node's first.
+// storedRules looks into each directory that may be the node's, because the one with the marker may have been replaced.
 func (k *kafkaImage) storedRules(static map[string]string, mounted layer) imageRules {
-	lists := []string{ownDataDir(static), k.defaultDataDir(), mounted.values["log.dirs"], mounted.values["log.dir"]}
-	for _, name := range []string{"KAFKA_CFG_LOG_DIRS", "KAFKA_CFG_LOG_DIR", "KAFKA_LOG_DIRS", "KAFKA_LOG_DIR", "KAFKA_LOGS_DIRS"} {
-		lists = append(lists, k.env[name])
+	lists := []string{ownDataDir(static), k.defaultDataDir(), k.env["KAFKA_LOGS_DIRS"]}
+	for _, name := range []string{"LOG_DIRS", "LOG_DIR", "METADATA_LOG_DIR"} {
+		key := settingOfVariable(name)
+		lists = append(lists, static[key], mounted.values[key], k.env[bitnamiPrefix+name], k.env["KAFKA_"+name])
 	}
-	isUsed, isMarked := false, false
-	for _, list := range lists {
-		used, marked := inspectDir(firstDir(list))
-		if info, err := os.Stat(filepath.Join(firstDir(list), KafkaVariablesMarker)); marked && err == nil && info.Size() == 0 {
-			return legacyRules
+	isUsed, markers := false, map[imageRules]bool{}
+	for _, dir := range splitList(strings.Join(lists, ",")) {
+		used, marked := inspectDir(dir)
+		if text, err := os.ReadFile(filepath.Join(dir, KafkaVariablesMarker)); marked && err == nil {
+			markers[imageRules(text)] = true
 		}
-		isUsed, isMarked = isUsed || used, isMarked || marked
+		isUsed = isUsed || used
 	}
-	if isUsed && !isMarked {
-		return unknownRules
+	switch {
+	case markers[legacyRules]:
+		return legacyRules
+	case markers[currentRules] || !isUsed:
+		return currentRules
 	}
-	return currentRules
-}
-
-// marker returns the content of the [KafkaVariablesMarker] that keeps a node on these rules.
-func (r imageRules) marker() string {
-	if r == currentRules {
-		return kafkaVariablesVersion
-	}
-	return ""
+	return unknownRules
 }

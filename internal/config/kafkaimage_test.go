@@ -381,7 +381,7 @@ func TestDeclaredVolumeOfTheCompatibleImage(t *testing.T) {
 }
 
 func TestInitScriptsRunUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
-	for marker, want := range map[string]bool{"": false, kafkaVariablesVersion: true} {
+	for marker, want := range map[string]bool{"": false, string(currentRules): true} {
 		const mounted = "/bitnami/kafka/config/server.properties"
 		s := inContainer(t, "KAFKA_CFG_NODE_ID=1", map[string]string{mounted: "", "/logs/" + KafkaVariablesMarker: marker})
 		if err := os.WriteFile(s.Root+mounted, []byte("log.dirs="+filepath.ToSlash(s.Root)+"/logs"), 0o644); err != nil {
@@ -405,23 +405,26 @@ func TestBitnamiAliasesApplyUnlessAnEarlierReleaseIgnoredThem(t *testing.T) {
 		}
 	}
 	f(nil, "/other", "1", "JMX_PORT")
-	f(map[string]string{"/other/" + KafkaVariablesMarker: kafkaVariablesVersion}, "/other", "1", "JMX_PORT")
+	f(map[string]string{"/other/" + KafkaVariablesMarker: string(currentRules)}, "/other", "1", "JMX_PORT")
 	f(map[string]string{"/bitnami/kafka/data/" + KafkaVariablesMarker: "", "/bitnami/kafka/data/meta.properties": ""},
 		"/bitnami/kafka/data", "", "KAFKA_LOGS_DIRS, KAFKA_LOG_RETENTION_HOURS, JMX_PORT")
 }
 
 func TestLostMarkerChangesNoRetentionAndRunsNoScript(t *testing.T) {
-	withoutMarker := func(variable string) Sources {
-		s := inContainer(t, "KAFKA_CFG_NODE_ID=1\n"+variable, map[string]string{"/bitnami/kafka/data/barnabas-marks": "", "/bitnami/kafka/data/meta.properties": ""})
-		s.CompatibleImage = true
-		return s
-	}
-	if _, _, err := Load(withoutMarker("KAFKA_LOG_RETENTION_HOURS=1")); err == nil || !strings.Contains(err.Error(), "rename the variable to KAFKA_CFG_LOG_RETENTION_HOURS") {
-		t.Errorf("an alias that may have been ignored: %v", err)
-	}
-	b, _ := loadImage(t, withoutMarker("KAFKA_CFG_LOG_RETENTION_HOURS=1"))
-	if b.static["log.retention.hours"] != "1" || b.Image.RunsInitScripts || b.Image.Marker != "" {
-		t.Errorf("settings %v, setup %+v", b.static, b.Image)
+	for _, file := range []string{"/first/barnabas-marks", "/second/barnabas-marks", "/metadata/barnabas-applied", "/first/" + KafkaVariablesMarker} {
+		with := func(variables string) Sources {
+			const dirs = "KAFKA_CFG_LOG_DIRS=ROOT/first, ROOT/second\nKAFKA_CFG_METADATA_LOG_DIR=ROOT/metadata\n"
+			s := inContainer(t, dirs+variables, map[string]string{file: string(unknownRules)})
+			s.CompatibleImage = true
+			return s
+		}
+		if _, _, err := Load(with("KAFKA_LOG_RETENTION_HOURS=1")); err == nil || !strings.Contains(err.Error(), "rename the variable to KAFKA_CFG_LOG_RETENTION_HOURS") {
+			t.Errorf("with only %s, an alias that may have been ignored: %v", file, err)
+		}
+		b, _ := loadImage(t, with("KAFKA_CFG_LOG_RETENTION_HOURS=1\nKAFKA_NUM_PARTITIONS="))
+		if b.static["log.retention.hours"] != "1" || b.Image.RunsInitScripts || b.Image.Marker != string(unknownRules) {
+			t.Errorf("with only %s: settings %v, setup %+v", file, b.static, b.Image)
+		}
 	}
 }
 
