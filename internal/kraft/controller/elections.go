@@ -60,9 +60,9 @@ func (r Rules) electLeader(
 	v.preferred, v.unclean, v.forced = e == Preferred, false, e == Unclean
 	canLead := v.canLead
 	v.canLead = func(n model.NodeID) bool {
-		return canLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
+		return canLead(n) && !v.abandonsOnlyLog && (n != model.NodeID(r.Config.NodeID) || !broken(id))
 	}
-	v.abandonsOnlyLog = v.forced && len(v.Replicas) == 1 && r.IsLogMissing != nil && r.IsLogMissing(id)
+	v.abandonsOnlyLog = v.forced && len(v.Replicas) == 1 && r.isOnlyLogMissing(image, t, id)
 	hasLeader := !v.original.AwaitsElection() && v.canLead(v.Leader)
 	if hasLeader && e == Preferred && v.Leader == v.Replicas[0] {
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
@@ -82,6 +82,12 @@ func (r Rules) electLeader(
 		return nil, reject(reason, "%s", reason.Message())
 	}
 	return records, nil
+}
+
+// isOnlyLogMissing asks this node's replicas too, because a single node sends no heartbeats.
+func (r Rules) isOnlyLogMissing(image *metadata.Image, t *metadata.Topic, id model.Partition) bool {
+	logs, _ := r.Logs.current(image, partitionKey{t.ID, id.Index}, t.Partitions[id.Index])
+	return len(logs) == 1 && logs[0].End == model.NoOffset || r.IsLogMissing != nil && r.IsLogMissing(id)
 }
 
 // maxElections bounds the elections in one automatic leader rebalance.

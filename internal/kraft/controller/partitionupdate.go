@@ -28,7 +28,7 @@ type partitionUpdate struct {
 	losses map[model.NodeID]election.Loss
 	// forced is set if an administrator asked for an unclean election, which waits for nothing.
 	forced bool
-	// abandonsOnlyLog is set if that election is for a partition whose only log is missing on the controller's own node.
+	// abandonsOnlyLog is set if that election is for a partition whose only log is missing.
 	abandonsOnlyLog bool
 	// preferred elects the preferred replica if it is in sync.
 	preferred bool
@@ -139,7 +139,7 @@ func (v *partitionUpdate) elect() {
 	was, before := v.original, v.electionView()
 	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lags}
 	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
-	if v.abandonsOnlyLog { // A single node sends no heartbeats, so it has reported nothing and may still be listed as the leader.
+	if v.abandonsOnlyLog { // Its broker may still be listed as the leader.
 		before.Leader = model.NoNode
 		event.Reports = []election.Report{{Node: v.Replicas[0], End: model.NoOffset, DirectoryGone: true}}
 	}

@@ -51,6 +51,7 @@ const (
 	AwaitAnyReplica
 	AwaitSource
 	AwaitLog
+	AwaitOnlyLog
 
 	reasons
 )
@@ -89,6 +90,7 @@ func (d Decision) String() string {
 		AwaitAnyReplica:   "no replica is live; waiting for " + nodes,
 		AwaitSource:       "the only live replica is the incomplete target of a reassignment; waiting for " + nodes,
 		AwaitLog:          "no live replica has a log; waiting for " + nodes,
+		AwaitOnlyLog:      "its only log is missing; stop " + nodes + ", and mount its disk or restore a backup",
 	}[d.Reason]
 	if d.Leader != model.NoNode && d.Reason.keepsLeaderReadOnly() {
 		return "reads only: " + text

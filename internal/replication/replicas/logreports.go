@@ -19,12 +19,16 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 	}
 	r.image.Load().Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
-			if !r.mayReportLog(p) || !slices.Contains(p.Replicas, r.opts.Self) {
+			if !slices.Contains(p.Replicas, r.opts.Self) {
 				continue
 			}
 			name := model.Partition{Topic: t.Name, Index: int32(i)}
 			x := r.lookupOpen(name)
 			if x == nil || x.id != t.ID {
+				continue
+			}
+			if !r.mayReportLog(p) {
+				reports = append(reports, r.reportMissingOnlyLog(x, p, name.Index)...)
 				continue
 			}
 			// A broken replica that is in the ELR (eligible leader replicas) reports its log as lost once another
@@ -50,6 +54,20 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 // log directory is gone.
 func (r *Replicas) mayReportLog(p *metadata.Partition) bool {
 	return len(p.Replicas) > 1 || !r.assignedDir(p).IsZero() && r.diskByID(r.assignedDir(p)) == nil
+}
+
+// reportMissingOnlyLog tells the controller that a leader without followers has no log. The report has no partition epoch,
+// so it changes nothing until an administrator forces an election. The metadata thus keeps the directory that had the log.
+func (r *Replicas) reportMissingOnlyLog(x *replica, p *metadata.Partition, index int32) []wire.BrokerHeartbeatRequestReplicaLog {
+	if !r.isMissingFrom(r.diskByID(r.assignedDir(p)), x) {
+		return nil
+	}
+	if r.hasReports.Store(true); p.Leader != r.opts.Self || p.AwaitsElection() {
+		return nil
+	}
+	report, _ := r.reportOf(x, p, false)
+	report.TopicID, report.PartitionIndex, report.PartitionEpoch = x.id, index, -1
+	return []wire.BrokerHeartbeatRequestReplicaLog{report}
 }
 
 // reportOf describes one log. It reports false if the records may exist but cannot be read now, as on a disk that

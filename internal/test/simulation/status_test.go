@@ -72,16 +72,34 @@ func TestStatusNamesUnmetGoals(t *testing.T) {
 	})
 }
 
-// The controller does not learn that a partition's only replica is offline, and keeps naming the node as its leader.
-func TestStatusNamesAnOfflineReplicaOnALiveNode(t *testing.T) {
-	withQueue(t, nil, func(t *testing.T, c *Cluster, w *writer) {
-		w.createOn(t, "lonely", 2)
+// Node 2 is not the controller. Only an administrator gives a log up, whatever unclean.leader.election.enable says.
+func TestMissingOnlyLogAwaitsItsReturnOrAnElection(t *testing.T) {
+	withQueue(t, []string{"unclean.leader.election.enable=true"}, func(t *testing.T, c *Cluster, w *writer) {
+		n, lonely := c.nodes[1], model.Partition{Topic: "lonely"}
+		w.createOn(t, lonely.Topic, 2)
 		time.Sleep(time.Minute)
-		n := c.nodes[1]
-		must(t, n.stop(), n.disk.RemoveAll("/data/lonely-0"), c.startAll(0, n))
-		if h := c.awaitReport(t, "node 2 has 1 offline replica (lonely-0)"); h.Node(2).State(time.Now()) != "up, offline replicas" {
+		restartWith := func(from, to, report string) {
+			t.Helper()
+			must(t, n.stop(), n.disk.Rename(from, to), c.startAll(0, n))
+			time.Sleep(time.Minute)
+			c.awaitReport(t, report)
+		}
+		const missing, online = "node 2 has 1 offline replica (lonely-0)", "in sync, but at risk"
+		restartWith("/data/lonely-0", "/elsewhere", missing)
+		if h := c.awaitReport(t, missing); h.Node(2).State(time.Now()) != "up, offline replicas" {
 			t.Errorf("the node is %s", h.Node(2).State(time.Now()))
 		}
+		restartWith("/elsewhere", "/data/lonely-0", online)
+		restartWith("/data/lonely-0", "/elsewhere", missing)
+		before := n.current.broker.Image().Topic(lonely.Topic).Partitions[0]
+		time.Sleep(time.Minute)
+		if after := n.current.broker.Image().Topic(lonely.Topic).Partitions[0]; after.PartitionEpoch != before.PartitionEpoch || after.Leader != 2 {
+			t.Errorf("the reports have changed the partition from %+v to %+v", before, after)
+		}
+		must(t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.ElectUnclean(ctx, lonely) }))
+		c.awaitReport(t, online)
+		_, err := n.current.broker.Replicas().Partition(lonely)
+		must(t, err)
 	})
 }
 

@@ -164,11 +164,12 @@ func TestOnlyReplicaContinuesFromRemoteStorage(t *testing.T) {
 				earlier := n.disk.KillClone()
 				c.fill(w, 30)
 				keys := c.segmentKeys(w)
-				must(t, n.stop(), c.loseData(n, how, earlier))
+				must(t, n.stop(), c.loseData(n, how, earlier), c.startAll(0, n))
 				if how == deletePartitionDirectory { // The directory may only have been moved, so the operator must confirm its loss.
-					must(t, n.disk.MkdirAll("/data/"+w.topic+"-0"))
+					time.Sleep(5 * time.Second)
+					c.awaitReport(t, "1 offline replica")
+					w.electUnclean(t)
 				}
-				must(t, c.startAll(0, n))
 				c.fill(w, 10) // The producer checks the offsets.
 				if must(t, w.checkReplica(n.address(), 0)); c.countStored(keys) != len(keys) {
 					t.Errorf("%d of %d objects are left", c.countStored(keys), len(keys))

@@ -81,6 +81,7 @@ func TestAdvisedElectionRevivesOnlyReplicas(t *testing.T) {
 	must(t, os.Rename(n.Data, n.Data+".old"))
 	n.Again()
 	awaitExit(t, "cluster health"+brokers, 1, "To end the wait of restored-")
+	awaitExit(t, "cluster health"+brokers, 1, "its only log is missing; stop node 3")
 
 	n.Stop() // A log that comes back needs no election.
 	node.RunTool(t, "sh", "-c", `mv "$0".old/restored-* "$0"`, n.Data)
