@@ -51,6 +51,8 @@ type LogReports struct {
 	// startingUntil holds, for each broker that has returned, the time until which elections wait for it to open its
 	// logs and report them.
 	startingUntil map[model.NodeID]time.Time
+	// hasStarted holds the brokers that have been unfenced since they last registered.
+	hasStarted map[model.NodeID]bool
 }
 
 type brokerLogs struct {
@@ -67,7 +69,7 @@ type replicaLog struct {
 // NewLogReports returns an empty LogReports. wait is the maximum time that an election waits for replicas that are
 // down.
 func NewLogReports(wait time.Duration) *LogReports {
-	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, startingUntil: map[model.NodeID]time.Time{}}
+	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, startingUntil: map[model.NodeID]time.Time{}, hasStarted: map[model.NodeID]bool{}}
 }
 
 // SetTime sets the current time, against which elections measure how long they have waited. Heartbeats and
@@ -79,11 +81,12 @@ func (r *LogReports) SetTime(now time.Time) {
 }
 
 // Registered records that a broker has registered. The broker then opens its logs before it sends heartbeats, and
-// elections wait up to maxStartWait for that. A broker that keeps crashing and registering again does not prolong the
+// elections wait up to maxStartWait for that. A broker that keeps crashing before it is unfenced does not prolong the
 // wait.
 func (r *LogReports) Registered(id model.NodeID, at time.Time) {
-	if r != nil && at.Sub(r.startingUntil[id]) > r.wait {
+	if r != nil && (r.hasStarted[id] || at.Sub(r.startingUntil[id]) > r.wait) {
 		r.startingUntil[id] = at.Add(maxStartWait)
+		delete(r.hasStarted, id)
 	}
 }
 
@@ -98,8 +101,8 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, 
 	}
 	if r.now = now; b.Fenced { // A fenced broker may have outdated metadata, so its reports may be outdated too. Keep waiting for it.
 		r.startingUntil[b.ID] = now.Add(r.wait)
-	} else if !r.isStarting(b.ID) {
-		delete(r.startingUntil, b.ID)
+	} else {
+		r.hasStarted[b.ID] = true
 	}
 	before := r.brokers[b.ID].logs
 	if len(q.ReplicaLogs) == 0 {

@@ -138,6 +138,22 @@ func TestUncleanElectionWaitsForStartingBroker(t *testing.T) {
 	l.expect(2, "it has the best log")
 }
 
+func TestUncleanElectionWaitsForABrokerThatRestartsSoonAfterItsStart(t *testing.T) {
+	l := newReportingCluster(t, false, minISR, "2", "durability", "os")
+	l.start(3, true)
+	l.heartbeat(3)
+	l.heartbeat(3)
+	l.fence(3)
+	l.start(2, false)
+	l.report(2, 5)
+	l.pass(sessionTimeout + time.Second)
+	l.start(3, false)
+	l.pass(time.Minute)
+	l.expect(model.NoNode, "waiting for the start of node 3")
+	l.report(3, 9)
+	l.expect(3, "it has the best log")
+}
+
 // A broker that has returned with a new disk cannot have a better log.
 func TestBrokerWithNewDiskIsNotAwaited(t *testing.T) {
 	l := newReportingCluster(t, true, minISR, "2")
