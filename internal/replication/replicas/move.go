@@ -276,7 +276,7 @@ func (r *Replicas) runMove(ctx context.Context, m *move) {
 	m.abandoned.Store(err != nil)
 	log := r.opts.Log.With("topic", m.partition.Topic, "partition", m.partition.Index, "to", m.to.dir.Path())
 	switch {
-	case err == nil:
+	case err == nil, m.from != nil && errors.Is(err, partition.ErrNotLeader): // If the replica was removed, endMove has done the rest.
 		log.Info("partition moved to another log directory")
 	case ctx.Err() != nil:
 		return
