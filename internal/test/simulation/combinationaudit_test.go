@@ -192,7 +192,7 @@ func (f auditedFS) audit(verb, name string, operation func() error) error {
 		}
 	}
 	a.forgetSetAside(removed, disk, path.Dir(name))
-	if loss := a.checkDurableLocked(log.Partition, removed, f.node, name); loss != nil {
+	if loss := a.checkDurableLocked(log, removed, f.node, name); loss != nil {
 		a.t.Errorf("%s node %d %s %s, and a power failure would now lose %v", clockTime(time.Now()), f.node, verb, name, loss)
 	}
 	return err
@@ -233,9 +233,9 @@ func (a *auditor) forgetSetAside(removed recordSet, disk *vfs.Mem, dir string) {
 
 // checkDurableLocked checks the records that a node has removed at a path. A log that remains on a former replica does
 // not count, because no election would find it.
-func (a *auditor) checkDurableLocked(id model.Partition, removed recordSet, node model.NodeID, name string) error {
+func (a *auditor) checkDurableLocked(log datadir.LogDir, removed recordSet, node model.NodeID, name string) error {
 	a.refreshImageLocked()
-	topic, durable := a.topicLocked(), newRecordSet()
+	id, topic, durable := log.Partition, a.topicLocked(), newRecordSet()
 	if topic == nil {
 		return nil
 	}
@@ -244,7 +244,8 @@ func (a *auditor) checkDurableLocked(id model.Partition, removed recordSet, node
 	var lost []receipt
 	for _, holder := range append([]model.NodeID{node}, p.Replicas...) {
 		for _, dir := range a.ledger.dirs {
-			if holder != node && a.mu.image.TopicByID(a.topicID) == nil {
+			// The source of a future replica is on the same node, and may already be stray.
+			if (holder != node || log.Kind == datadir.Future) && a.mu.image.TopicByID(a.topicID) == nil {
 				a.addUnadoptedLocked(durable, holder, dir, id)
 			}
 			disk := a.durableLogLocked(holder, dir, id, holder == node)

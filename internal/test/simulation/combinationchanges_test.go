@@ -237,13 +237,25 @@ func (s *combinationRun) outageWithoutRoom() {
 	for i := range s.nodes {
 		s.leaveRoom(i, room)
 	}
+	before := s.partitions()
 	s.setNodes("cluster.drained", "")
 	i := int(oneOf(s.rng, s.partitions()...).Replicas[0]) - 1
 	s.crashNode(i, kill, 0)
-	time.Sleep(3 * s.rebuildDelay)
+	for end := time.Now().Add(3 * s.rebuildDelay); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if s.compacts() && !slices.EqualFunc(before, s.partitions(), hasNoNewLog) {
+			break // A small partition has fitted into the room for compaction.
+		}
+	}
 	for i := range s.nodes {
 		s.otherBytes[i].Clear()
 	}
 	s.startNodes(i)
 	s.awaitRest()
+}
+
+// hasNoNewLog reports whether all in-sync replicas are in directories that had the partition before.
+func hasNoNewLog(before, after *metadata.Partition) bool {
+	return !slices.ContainsFunc(after.ISR, func(n model.NodeID) bool {
+		return !slices.Contains(before.Directories, after.Directories[slices.Index(after.Replicas, n)])
+	})
 }

@@ -79,7 +79,10 @@ func (s *combinationRun) recreateAndUndelete(down []int) {
 	command.Go(func() {
 		err := s.tryAt(up, func(ctx context.Context, a *admin.Client) error {
 			r, err := undelete.Restore(ctx, a.Cluster(), undelete.Topic{ID: id.String(), Partitions: combinationPartitions}, combinationTopic)
-			if mayLose := s.faults && (s.unclean || s.durability == "os"); len(r.Offline) > 0 || len(r.Incomplete) > 0 && !mayLose {
+			// After a power failure, no second replica may return in time to confirm a log. The ledger still demands its records.
+			mayWarn := s.faults && (s.unclean || s.durability == "os")
+			s.ledger.locked(func() { mayWarn = mayWarn || s.replicas > 1 && !s.ledger.mu.powerCutUntil.IsZero() })
+			if len(r.Offline) > 0 || len(r.Incomplete) > 0 && !mayWarn {
 				return fmt.Errorf("%+v", r)
 			}
 			return err
