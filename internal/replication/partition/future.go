@@ -210,7 +210,7 @@ func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, renam
 	if err := rename(); err != nil {
 		return err
 	}
-	f.opts.Dir, f.opts.Log.RecoveryPoint = dir, recoveryPoint
+	f.opts.Dir, f.opts.Log.RecoveryPoint, f.opts.Log.ClosedAt = dir, recoveryPoint, f.log.End()
 	log, err := f.opts.openLog(f.snapshot)
 	if err != nil {
 		return err

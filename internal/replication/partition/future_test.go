@@ -176,3 +176,23 @@ func TestFutureKeepsAbortsAboveItsRecoveryPoint(t *testing.T) {
 		t.Errorf("aborted transactions after the move: %v, %v", aborted, err)
 	}
 }
+
+func TestGapAboveAFuturesRecoveryPointRaisesNoDoubt(t *testing.T) {
+	mem := vfs.NewMem()
+	p := open(t, mem, topicConfig(t, "durability", "os", "cleanup.policy", "compact"))
+	for _, r := range []string{"a=1", "b=1", "b=2"} {
+		if _, err := p.Append(keyedBatch(t, record.BuilderOptions{}, r), true, now); err != nil {
+			t.Fatal(err)
+		}
+	}
+	compactAll(t, p)
+	f := openTestFuture(t, mem, p)
+	defer f.Close()
+	_, firstErr := f.Copy(1)
+	recoveryPoint, err := f.Checkpoint()
+	_, secondErr := f.Copy(1000)
+	err = errors.Join(firstErr, err, secondErr, f.Reopen("/other/x-0", recoveryPoint, func() error { return nil }))
+	if err != nil || f.End() != 3 || f.log.Doubt() != "" {
+		t.Errorf("the log ends at %d, with the doubt %q: %v", f.End(), f.log.Doubt(), err)
+	}
+}

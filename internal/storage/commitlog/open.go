@@ -118,7 +118,7 @@ func (o *opener) openSegments(ls dirListing) (err error) {
 	if o.given.CommittedIsSynced && !o.given.WrittenByKafka {
 		t.durable = max(t.durable, o.given.HighWatermark)
 	}
-	return o.recover(ls, t.durable)
+	return o.recover(ls, max(t.durable, o.given.ClosedAt))
 }
 
 // checkWritable fails if this user may not write the active segment. A log that needs no recovery would otherwise look

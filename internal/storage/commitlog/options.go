@@ -81,6 +81,8 @@ type Options struct {
 	// set if records are committed only after they are synced. A hole below HighWatermark then cannot be a torn write.
 	HighWatermark     model.Offset
 	CommittedIsSynced bool
+	// ClosedAt is the log end offset at which this process has just closed the log, or 0. It confirms the offset gaps below it.
+	ClosedAt model.Offset
 	// Journal holds the log's journal entries, of any age, or is nil. Open restores the
 	// records that the log lacks. The caller must keep the entries until the next sync.
 	Journal Journal
