@@ -113,7 +113,7 @@ func (o *opener) handleLostFirstSegments(retired bool) error {
 func (ls *dirListing) hasDeletedSegments(stored *state) (deleted bool) {
 	// Compaction also renames segments to .deleted. If a segment record lies below the first segment, these files are
 	// from a compaction whose result is missing.
-	if len(ls.logs) == 0 || slices.ContainsFunc(stored.Segments, func(r segmentRecord) bool { return r.Base < ls.logs[0] }) {
+	if len(ls.logs) == 0 || stored.hasRecordBelow(ls.logs[0]) {
 		return false
 	}
 	for _, name := range ls.stale { // The names are sorted, so the result comes from the last segment that still has any file.

@@ -138,6 +138,19 @@ func TestDeletedSegmentsDoNotLookLost(t *testing.T) {
 	}
 }
 
+func TestDeletedCompactedSegmentDoesNotLookLost(t *testing.T) {
+	s := plainLog(t)
+	l := s.open(t)
+	mustClean(t, l)
+	if n, err := l.Retain(time.Now(), Retention{Oldest: 1, Limit: l.End()}); n != 1 || err != nil {
+		t.Fatal(n, err)
+	}
+	after := mustOpen(t, s.clone().fs, Options{RecoveryPoint: s.recoveryPoint, Replicated: true})
+	if damage := mustScrub(t, after); after.Start() != l.Start() || len(damage) > 0 {
+		t.Errorf("the log starts at %d, want %d; damage: %v", after.Start(), l.Start(), damage)
+	}
+}
+
 func TestMirroredGapDoesNotHideMissingSegment(t *testing.T) {
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{})

@@ -123,15 +123,6 @@ func (l *Log) isRemoteUnstored() bool {
 	return l.mu.remoteUnstored
 }
 
-// storeStartBeforeDeletion makes the start of the remote range durable, so that Open does not treat the deleted segments
-// below it as lost. It ignores a failure, because on a full disk the deletion is what frees space. The caller holds
-// removal.
-func (l *Log) storeStartBeforeDeletion() {
-	if l.isRemoteUnstored() {
-		l.storeRemote(l.Remote(), false)
-	}
-}
-
 // UpdateRemote durably changes the remote range, unless change returns false. No truncation or deletion happens during
 // the call. change must not alter Start or Epochs, which the log maintains.
 func (l *Log) UpdateRemote(change func(*Remote) bool) error {

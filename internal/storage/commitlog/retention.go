@@ -80,6 +80,21 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	return len(dropped), l.wrap("retain", l.dropDeletedEpochs())
 }
 
+// storeStartBeforeDeletion keeps Open from taking deleted segments for lost ones where their .deleted files prove nothing:
+// in a tiered log, and after a compaction, which leaves such files too. It ignores a failure, because on a full disk the
+// deletion is what frees space. The caller holds removal.
+func (l *Log) storeStartBeforeDeletion() {
+	if l.isRemoteUnstored() {
+		l.storeRemote(l.Remote(), false)
+	}
+	l.mu.Lock()
+	first := l.mu.segments[0].base
+	l.mu.Unlock()
+	if s := l.state.Load(); s.Remote == nil && s.hasRecordBelow(first) {
+		l.updateState(func(s *state) { s.Start = max(s.Start, first) })
+	}
+}
+
 // detachDeletable removes the deletable segments from the in-memory list and returns them. It decides without the append
 // lock, because that may read a whole segment. The caller holds removal, so the sealed segments do not change.
 func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {

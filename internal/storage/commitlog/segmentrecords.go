@@ -47,6 +47,10 @@ func (l *Log) segmentSizes() map[model.Offset]int64 {
 	return sizes
 }
 
+func (s *state) hasRecordBelow(base model.Offset) bool {
+	return slices.ContainsFunc(s.Segments, func(r segmentRecord) bool { return r.Base < base })
+}
+
 func (s *state) hasPendingRecords() bool {
 	return slices.ContainsFunc(s.Segments, func(r segmentRecord) bool { return r.Pending })
 }
