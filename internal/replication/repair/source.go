@@ -10,10 +10,13 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // repairBytes is how much one repair fetch asks for.
 const repairBytes = 1 << 20
+
+var errEndsEarlier = errors.New("that replica has no records from this offset on")
 
 // compaction is how far a replica has compacted its log.
 type compaction struct {
@@ -71,11 +74,13 @@ func (s *repairSource) own() compaction {
 func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commitlog.Replacement, error) {
 	own := s.own()
 	var errs []error
-	deletedBelow := to
+	deletedBelow, hasWitness := to, false
 	for i, node := range s.replicas {
 		got, theirs, err := s.fetchFrom(ctx, node, from)
-		deleted, _ := errors.AsType[DeletedError](err)
-		deletedBelow = min(deletedBelow, deleted.LogStart)
+		if !errors.Is(err, errEndsEarlier) { // Such a replica may be new, and waiting for this very repair.
+			deleted, _ := errors.AsType[DeletedError](err)
+			deletedBelow, hasWitness = min(deletedBelow, deleted.LogStart), true
+		}
 		incompatible := lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)
 		if err == nil && incompatible {
 			s.diverged = cmp.Or(s.diverged, &divergence{theirs, node, from, to})
@@ -89,9 +94,9 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
 	s.replica.Host.ScheduleRetention() // Retention evicts damaged records that are in remote storage.
-	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() && !s.replica.Config().Tiering.IsOn() {
-		// Retention has deleted these records on every other replica, so delete them here too. In a tiered topic the
-		// others may only have evicted them, and this replica evicts its own.
+	if log := s.replica.Log(); hasWitness && deletedBelow > from && from <= log.Start() && !s.replica.Config().Tiering.IsOn() {
+		// Retention has deleted these records on every other replica that had them, so delete them here too. In a tiered topic
+		// the others may only have evicted them, and this replica evicts its own.
 		s.replica.Host.MarkChanged()
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
@@ -148,6 +153,9 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 // they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
 	p, err := s.peers.Fetch(ctx, node, s.replica.Topic, s.replica.ID.Index, from, repairBytes)
+	if errors.Is(err, wire.OffsetOutOfRange) || err == nil && p.CleanedEndOffset >= 0 && len(p.Records) == 0 {
+		err = errEndsEarlier
+	}
 	if err != nil {
 		return got, theirs, err
 	}

@@ -305,3 +305,28 @@ func TestDamageWithoutOtherReplica(t *testing.T) {
 		must(t, sole.read(0, int(damaged.end)))
 	})
 }
+
+// One follower has deleted the batch that is damaged on the leader. The other is empty, and cannot fetch until the repair ends.
+func TestEmptyReplicaDoesNotBlockARepair(t *testing.T) {
+	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
+		w.fillSegments(t)
+		time.Sleep(10 * time.Second)
+		leader := c.leaderOf(t, w)
+		followers := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == leader })
+		segments := leader.segmentsOf(t, "t-0-0")
+		second := segments[1][0].from
+		must(t, followers[0].stop())
+		for _, s := range followers[0].segmentsOf(t, "t-0-0") {
+			if s[0].from < second {
+				must(t, followers[0].disk.Rename(s[0].path, s[0].path+".deleted"))
+			}
+		}
+		must(t, c.startAll(0, followers[0]), c.Settle())
+		must(t, followers[1].stop(), followers[1].disk.RemoveAll("/data/t-0-0"))
+		leader.flip(t, segments[0][0], 70)
+		time.Sleep(2 * time.Minute) // The leader trusts batches that it has verified within a minute.
+		must(t, c.startAll(0, followers[1]))
+		c.awaitStatus(t, "[] [1* 2* 3*] []")
+		must(t, w.deleteRecords(0, int(second)), c.Finish())
+	})
+}
