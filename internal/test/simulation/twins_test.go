@@ -101,6 +101,9 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		if f.kind == twinHungDisk && (f.length()-6*time.Second).Abs() < 1500*time.Millisecond {
 			a.pause += time.Second // Only the run with node health may notice a stall, which ends at the monitor's second tick.
 		}
+		if f.kind == twinHungDisk && s.replicas == 2 && slices.ContainsFunc(s.faults, f.precedesFencingBy) {
+			a.pause += f.length() // The leader cannot learn that its follower has left the ISR, so it cannot add it again.
+		}
 		if kind == acksOneProducer && len(s.faults) > 1 {
 			a.doubled += int(f.length() / (10 * time.Second)) // A held batch is sent again after each request timeout.
 		}

@@ -42,6 +42,12 @@ func (f twinFault) cutsLinks() bool {
 	return slices.Contains([]twinFaultKind{twinCut, twinUnevenCut, twinOneLink, twinClosedPort, twinPause}, f.kind)
 }
 
+// precedesFencingBy reports whether another node's lease may expire after this fault has begun, but before its own node is replaced.
+func (f twinFault) precedesFencingBy(other twinFault) bool {
+	const lease = 2250 * time.Millisecond
+	return other.cutsLinks() && other.node != f.node && (other.from-f.from).Abs() < lease
+}
+
 // The rhythm of a twinStallingDisk.
 const twinStall, twinStallGap = 1500 * time.Millisecond, 2 * time.Second
 
