@@ -49,12 +49,13 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 }
 
 // cleanScope returns the range that may be compacted. It ends at the last stable offset, so every transaction in it
-// is decided. If cleaned lies outside the log, the whole log is dirty.
+// is decided. If cleaned lies past the log end, the whole log is dirty. It may lie below the log start offset, because a
+// pass may end among deleted records that are still on disk.
 func (p *Partition) cleanScope(cleaned model.Offset, recoveryPoint commitlog.RecoveryPoint) (log *commitlog.Log, scope commitlog.CleanScope, committed model.Offset, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.stateLocked()
-	if cleaned < s.Start || cleaned > s.End {
+	if cleaned > s.End {
 		cleaned = model.NoOffset
 	}
 	scope = commitlog.CleanScope{From: cleaned, Limit: s.LastStable, RecoveryPoint: recoveryPoint}

@@ -217,3 +217,17 @@ func TestCompactionDelayCountsFromMaxLag(t *testing.T) {
 	f(time.Minute, 0)
 	f(time.Minute+5*time.Second, 5*time.Second)
 }
+
+func TestPassThatEndsBelowTheLogStartIsNotRepeated(t *testing.T) {
+	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact,delete"))
+	_, firstErr := p.Append(keyedBatch(t, record.BuilderOptions{}, "a=1"), true, now)
+	done := compactAll(t, p)
+	_, secondErr := p.Append(keyedBatch(t, record.BuilderOptions{}, "a=2"), true, now)
+	recoveryPoint, err := p.Log().Checkpoint(nil)
+	if err = errors.Join(firstErr, secondErr, err, p.Log().SetStart(2)); err != nil {
+		t.Fatal(err)
+	}
+	if d, _, err := p.Dirt(now, done.End, recoveryPoint); err != nil || d.Due() {
+		t.Errorf("%+v, %v", d, err)
+	}
+}
