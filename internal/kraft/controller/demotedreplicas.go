@@ -86,11 +86,15 @@ type fencingHistory struct {
 	isBack bool
 }
 
-// trackFencing records a broker's state, and returns the fields of its [condition].
-func (h *fencingHistory) trackFencing(b *metadata.Broker, sessionTimeout time.Duration, now time.Time) (isGone, isBack bool) {
+func (h *fencingHistory) noteIfFenced(b *metadata.Broker, now time.Time) {
 	if b.Fenced && h.fencedSince.IsZero() {
 		h.fencedSince = now
 	}
+}
+
+// trackFencing records a broker's state, and returns the fields of its [condition].
+func (h *fencingHistory) trackFencing(b *metadata.Broker, sessionTimeout time.Duration, now time.Time) (isGone, isBack bool) {
+	h.noteIfFenced(b, now)
 	isRecent := now.Sub(h.fencedSince) < sessionTimeout
 	if b.Fenced {
 		return !isRecent, false

@@ -68,6 +68,7 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	b := image.Broker(model.NodeID(q.BrokerID))
 	s := l.sessionOf(b)
 	s.metadataOffset = model.Offset(q.CurrentMetadataOffset) + 1
+	s.noteIfFenced(b, now) // This heartbeat may unfence the broker before ApplyHealth has seen it fenced.
 	l.rules.Logs.update(q, b, now)
 	resp.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
 

@@ -102,3 +102,13 @@ func TestStalledReplicaRejoinsUnderAThrottle(t *testing.T) {
 		t.Error(o.defects, o)
 	}
 }
+
+// The quorum can commit node 3's fencing only when that node returns, and unfences it at once.
+func TestBrieflyFencedReplicaRejoinsUnderAThrottle(t *testing.T) {
+	s := twinSchedule{racks: "abc", replicas: 2, minISR: 2, replicationMode: "isr", throttled: true, placesDescending: true, faults: []twinFault{
+		{twinCut, 2, 0, period{3010 * time.Millisecond, 6500 * time.Millisecond}}, {twinHungDisk, 1, 0, period{3030 * time.Millisecond, 7200 * time.Millisecond}},
+	}}
+	if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {
+		t.Error(o.defects, o)
+	}
+}
