@@ -63,7 +63,9 @@ func (r Reason) IsUnclean() bool { return r >= LastLeader && r < AwaitReports }
 func (r Reason) IsWait() bool { return r >= AwaitReports }
 
 // keepsLeaderReadOnly reports whether the leader of such a decision, if there is one, only serves reads.
-func (r Reason) keepsLeaderReadOnly() bool { return r.IsWait() && r != AwaitTruncation }
+func (r Reason) keepsLeaderReadOnly() bool {
+	return r.IsWait() && r != AwaitTruncation && r != AwaitOnlyLog
+}
 
 // String explains the decision to an operator.
 func (d Decision) String() string {
@@ -90,7 +92,7 @@ func (d Decision) String() string {
 		AwaitAnyReplica:   "no replica is live; waiting for " + nodes,
 		AwaitSource:       "the only live replica is the incomplete target of a reassignment; waiting for " + nodes,
 		AwaitLog:          "no live replica has a log; waiting for " + nodes,
-		AwaitOnlyLog:      "its only log is missing; stop " + nodes + ", and mount its disk or restore a backup",
+		AwaitOnlyLog:      "its only log is missing; stop " + nodes + ", and put the log back or restore a backup",
 	}[d.Reason]
 	if d.Leader != model.NoNode && d.Reason.keepsLeaderReadOnly() {
 		return "reads only: " + text

@@ -239,7 +239,11 @@ func (u *update) elect() Decision {
 	if u.ComparesLogs && (!u.wasWritable() || len(u.ISR) == 0) {
 		return u.electByLogs()
 	}
-	return u.electByISR()
+	d := u.electByISR()
+	if logs := u.event.Reports; d.Reason == StillLeader && len(u.Replicas) == 1 && len(logs) == 1 && logs[0].isMissing() {
+		d.Reason, d.Nodes = AwaitOnlyLog, u.Replicas
+	}
+	return d
 }
 
 // apply changes the partition as an election has decided.

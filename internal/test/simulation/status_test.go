@@ -96,7 +96,12 @@ func TestMissingOnlyLogAwaitsItsReturnOrAnElection(t *testing.T) {
 		if after := n.current.broker.Image().Topic(lonely.Topic).Partitions[0]; after.PartitionEpoch != before.PartitionEpoch || after.Leader != 2 {
 			t.Errorf("the reports have changed the partition from %+v to %+v", before, after)
 		}
-		must(t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.ElectUnclean(ctx, lonely) }))
+		must(t, c.administer(func(ctx context.Context, a *admin.Client) error {
+			if waiting, err := health.WaitingWithLeader(ctx, a.Cluster()); !waiting[lonely] {
+				t.Errorf("partition elect would find only %v: %v", waiting, err)
+			}
+			return a.ElectUnclean(ctx, lonely)
+		}))
 		c.awaitReport(t, online)
 		_, err := n.current.broker.Replicas().Partition(lonely)
 		must(t, err)
