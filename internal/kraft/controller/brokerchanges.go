@@ -68,8 +68,14 @@ func (r Rules) partitionChanges(image *metadata.Image, loss func(*metadata.Topic
 				if !v.canLead(b.ID) && !isStoppingLeader(b, p) { // The election removes a stopping leader once it has handed over.
 					v.ISR = without(v.ISR, []model.NodeID{b.ID})
 				}
+				if r.listsFenced {
+					v.listFenced(b.ID)
+				}
 				if loss != nil {
 					v.losses = map[model.NodeID]election.Loss{b.ID: loss(t, p)}
+				}
+				if loss != nil && !image.Broker(b.ID).IsDemoted() { // A restarted replica is throttled, as in Kafka.
+					v.Demoted = without(v.Demoted, []model.NodeID{b.ID})
 				}
 			}
 			records = append(records, v.build()...)

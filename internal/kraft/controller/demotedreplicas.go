@@ -59,15 +59,25 @@ func (v *partitionUpdate) avoidCut(demoted []model.NodeID, n model.NodeID, cutFr
 	return demoted
 }
 
-// isRejoining reports whether a replica is still out of the ISR after a demotion or a lost lease. It stays listed, so that no
-// replication throttle keeps it out. After a lost lease, that is worth a record only if the topic has a throttle.
+// isRejoining reports whether a replica is still out of the ISR after a demotion, an outage or a stall. It stays listed,
+// so that no replication throttle keeps it out.
 func (v *partitionUpdate) isRejoining(n model.NodeID, c condition) bool {
 	if slices.Contains(v.ISR, n) || slices.Contains(v.Adding, n) || v.image.Broker(n) == nil {
 		return false
 	}
+	return slices.Contains(v.original.Demoted, n) || c.hasStalled && v.isThrottled()
+}
+
+func (v *partitionUpdate) isThrottled() bool {
 	own := v.image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: v.topic.Name})
-	isThrottled := own["leader.replication.throttled.replicas"] != "" || own["follower.replication.throttled.replicas"] != ""
-	return slices.Contains(v.original.Demoted, n) || c.isBack && isThrottled
+	return own["leader.replication.throttled.replicas"] != "" || own["follower.replication.throttled.replicas"] != ""
+}
+
+// listFenced lists a replica in the update that takes it out of the ISR, so that the next controller knows that it is rejoining.
+func (v *partitionUpdate) listFenced(fenced model.NodeID) {
+	if len(v.Replicas) > 1 && slices.Contains(without(v.original.ISR, v.Adding), fenced) && v.isThrottled() {
+		v.Demoted = slices.DeleteFunc(slices.Clone(v.Replicas), func(n model.NodeID) bool { return n != fenced && !slices.Contains(v.Demoted, n) })
+	}
 }
 
 // unlistRejoined ends the demotion of a healthy broker's replica in the update that adds it to the ISR, so that it can be
@@ -78,27 +88,14 @@ func (v *partitionUpdate) unlistRejoined() {
 	})
 }
 
-// fencingHistory tells a broker's short absences from its long ones, within one incarnation and one controller term.
-type fencingHistory struct {
-	fencedSince time.Time
-	wasUnfenced bool
-	// isBack stays set until [Liveness.ApplyHealth] has visited all partitions.
-	isBack bool
-}
-
-func (h *fencingHistory) noteIfFenced(b *metadata.Broker, now time.Time) {
-	if b.Fenced && h.fencedSince.IsZero() {
-		h.fencedSince = now
+// trackFencing reports whether a broker has been fenced for a whole session timeout, in this incarnation and controller term.
+func (s *session) trackFencing(b *metadata.Broker, sessionTimeout time.Duration, now time.Time) (isGone bool) {
+	if !b.Fenced {
+		s.fencedSince = time.Time{}
+		return false
 	}
-}
-
-// trackFencing records a broker's state, and returns the fields of its [condition].
-func (h *fencingHistory) trackFencing(b *metadata.Broker, sessionTimeout time.Duration, now time.Time) (isGone, isBack bool) {
-	h.noteIfFenced(b, now)
-	isRecent := now.Sub(h.fencedSince) < sessionTimeout
-	if b.Fenced {
-		return !isRecent, false
+	if s.fencedSince.IsZero() {
+		s.fencedSince = now
 	}
-	*h = fencingHistory{wasUnfenced: true, isBack: h.isBack || h.wasUnfenced && isRecent}
-	return false, h.isBack
+	return now.Sub(s.fencedSince) >= sessionTimeout
 }

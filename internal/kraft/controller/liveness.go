@@ -28,7 +28,9 @@ type Liveness struct {
 type session struct {
 	// handoverDeadline is when a stopping broker loses the leaderships that it has not handed over yet.
 	handoverDeadline time.Time
-	fencingHistory
+	fencedSince      time.Time
+	// hasStalled stays set until [Liveness.ApplyHealth] has visited all partitions.
+	hasStalled bool
 	// steppingDownSince is since when a demoted broker has had leaderships to hand over.
 	steppingDownSince time.Time
 
@@ -68,7 +70,6 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	b := image.Broker(model.NodeID(q.BrokerID))
 	s := l.sessionOf(b)
 	s.metadataOffset = model.Offset(q.CurrentMetadataOffset) + 1
-	s.noteIfFenced(b, now) // This heartbeat may unfence the broker before ApplyHealth has seen it fenced.
 	l.rules.Logs.update(q, b, now)
 	resp.IsCaughtUp = q.CurrentMetadataOffset >= b.Epoch
 

@@ -55,6 +55,8 @@ type Rules struct {
 	ChargeQuota func(partitions int) error
 	// IsLogMissing, if not nil, reports whether this node has a replica of a partition whose log is in none of its directories.
 	IsLogMissing func(model.Partition) bool
+	// listsFenced is set while node health fences brokers. See [partitionUpdate.listFenced].
+	listsFenced bool
 }
 
 // chargeQuota applies the controller mutation quota.

@@ -31,6 +31,7 @@ func (r Rules) Fence(image *metadata.Image, outages []nodehealth.Outage) []metad
 		next.Fenced = true
 		fenced = append(fenced, &next)
 	}
+	r.listsFenced = r.HealthPolicy(image).Automatic
 	return r.changeBrokers(image, fenced...)
 }
 
@@ -49,9 +50,9 @@ type condition struct {
 	isDemoted, isImpaired, isLeaving bool
 	// isOverdue says that a demoted broker has had its time to hand over.
 	isOverdue bool
-	// isGone says that the broker has been fenced for a whole session timeout. isBack says that it has just returned
-	// sooner, or that its disk has stalled, so that its replicas may rejoin the ISRs without a throttle.
-	isGone, isBack bool
+	// isGone says that the broker has been fenced for a whole session timeout. hasStalled says that its disk has just
+	// stalled, so that its replicas may rejoin the ISRs without a throttle.
+	isGone, hasStalled bool
 	// cutFrom is [nodehealth.Judge.CutFrom].
 	cutFrom []model.NodeID
 	// farBehind are the followers that are [nodehealth.FarBehind], once the broker would be replaced without a handover.
@@ -80,7 +81,7 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 		of := policies(t)
 		for i, p := range t.Partitions {
 			isAffected := len(p.Demoted) > 0 || slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
-				return conditions[n].isDemoted || conditions[n].isImpaired || conditions[n].isBack
+				return conditions[n].isDemoted || conditions[n].isImpaired || conditions[n].hasStalled
 			})
 			isIdle = isIdle && !isAffected
 			steppingDown[p.Leader] = steppingDown[p.Leader] || p.SteppingDown
@@ -100,7 +101,7 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 	})
 	for _, b := range image.Brokers() {
 		s := l.sessionOf(b)
-		s.isBack = s.isBack && len(records) > 0
+		s.hasStalled = s.hasStalled && len(records) > 0
 		if !b.IsDemoted() || !steppingDown[b.ID] {
 			s.steppingDownSince = time.Time{}
 		} else if s.steppingDownSince.IsZero() {
@@ -126,9 +127,9 @@ func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.Node
 	for _, b := range image.Brokers() {
 		c := condition{isDemoted: b.IsDemoted()}
 		s := l.sessionOf(b)
-		s.isBack = s.isBack || l.rules.storage(b.ID).Stalled
-		c.isGone, c.isBack = s.trackFencing(b, sessionTimeout, now)
-		c.isBack = c.isBack && l.rules.HealthPolicy(image).Automatic
+		s.hasStalled = s.hasStalled || l.rules.storage(b.ID).Stalled
+		c.isGone = s.trackFencing(b, sessionTimeout, now)
+		c.hasStalled = s.hasStalled && !b.Fenced && l.rules.HealthPolicy(image).Automatic
 		if c.isDemoted && l.rules.CutFrom != nil {
 			c.cutFrom = l.rules.CutFrom(b.ID)
 		}

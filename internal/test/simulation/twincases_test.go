@@ -7,6 +7,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
+func during(fromMillis, toMillis int) period {
+	return period{time.Duration(fromMillis) * time.Millisecond, time.Duration(toMillis) * time.Millisecond}
+}
+
 // A leader acknowledges without its first successor, which is cut off, and then has a fault of its own. Node 1 is the
 // controller, so its successor knows the lags only from other nodes.
 func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
@@ -42,7 +46,6 @@ func TestShortCutElectsNoReplicaThatLacksRecords(t *testing.T) {
 			}
 		})
 	}
-	during := func(from, to time.Duration) period { return period{from * time.Millisecond, to * time.Millisecond} }
 	followerReturnsFirst := []twinFault{{twinOneLink, 2, 1, during(3000, 13000)}, {twinCut, 1, 0, during(7500, 13000)}}
 	for _, peer := range []int{0, 3, 4} {
 		followerReturnsFirst = append(followerReturnsFirst, twinFault{twinOneLink, 2, peer, during(3000, 10500)})
@@ -103,12 +106,15 @@ func TestStalledReplicaRejoinsUnderAThrottle(t *testing.T) {
 	}
 }
 
-// The quorum can commit node 3's fencing only when that node returns, and unfences it at once.
 func TestBrieflyFencedReplicaRejoinsUnderAThrottle(t *testing.T) {
-	s := twinSchedule{racks: "abc", replicas: 2, minISR: 2, replicationMode: "isr", throttled: true, placesDescending: true, faults: []twinFault{
-		{twinCut, 2, 0, period{3010 * time.Millisecond, 6500 * time.Millisecond}}, {twinHungDisk, 1, 0, period{3030 * time.Millisecond, 7200 * time.Millisecond}},
-	}}
-	if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {
-		t.Error(o.defects, o)
+	f := func(name string, s twinSchedule, faults ...twinFault) {
+		s.replicationMode, s.throttled, s.faults = "isr", true, faults
+		if o := s.run(t, seeds.One(t), true); len(o.defects) > 0 {
+			t.Error(name, o.defects, o)
+		}
 	}
+	f("the quorum commits the fencing only when the node returns", twinSchedule{racks: "abc", replicas: 2, minISR: 2, placesDescending: true},
+		twinFault{twinCut, 2, 0, during(3010, 6500)}, twinFault{twinHungDisk, 1, 0, during(3030, 7200)})
+	f("the controller changes", twinSchedule{racks: "abcd", replicas: 4, minISR: 3},
+		twinFault{twinCut, 3, 0, during(3100, 7000)}, twinFault{twinPause, 0, 0, during(6500, 10000)})
 }

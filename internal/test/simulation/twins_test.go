@@ -115,6 +115,9 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		} else if f.cutsLinks() {
 			a.lost += int(500*time.Millisecond/kind.interval()) + 1 // There may be a record at each end of that time.
 		}
+		if f.isCrash() && i > 0 && s.slowDNS && f.from < s.faults[0].from+reactionTime+twinLookupTime {
+			a.lost += int(twinLookupTime / kind.interval()) // The followers of a new leader may still be connecting.
+		}
 		if f.kind == twinBlackout && f.from < s.faults[i-1].seemsOverAt()+3*time.Second+s.reconnectTime(acksAllProducer) {
 			a.pause += f.length() // The replica of the first fault may still be out of its ISRs.
 		}
