@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -140,4 +141,23 @@ func TestWaitingTargetMakesRoomOnlyWithProof(t *testing.T) {
 	f("in a new epoch", 20, newEpoch, 20, true)
 	f("leader unreachable", 20, newEpoch, -1, false)
 	f("leader lacks records", 20, restart, 9, false)
+}
+
+// The partition is older than the replica, whose directory the killed process had not synced yet.
+func TestTargetOfAMoveIsSyncedAfterAKill(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.createOn("x", 2)
+	w.start()
+	w.kill()
+	w.startAdding("x")
+	d, err := datadir.OpenAsIs(mem, "/a")
+	w.ok(err)
+	w.ok(d.CreateLog(partitionX0(), w.id("x"), false))
+	w.ok(d.Close())
+	w.start()
+	label, err := vfs.ReadFile(mem.DurableClone(func(string) bool { return true }), "/a/x-0/"+datadir.PartitionMetaFile, 1<<10)
+	if len(label) == 0 {
+		t.Errorf("a power failure would lose the topic id: %v", err)
+	}
 }

@@ -96,7 +96,7 @@ func (d *logDir) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.Log
 	case d.owner.lookupOpen(l.Partition) != nil:
 		log.Error("partition found in two log directories, ignoring the second", "dir", d.dir.LogPath(l.Name))
 	default:
-		if isNew {
+		if isNew || !d.recovery.Clean && d.owner.isIncoming(t.Partitions[l.Partition.Index]) {
 			d.needsSync.Store(true) // The log exists, but perhaps only in the page cache.
 		}
 		if !known { // The topic ID was lost in a power failure, or the log predates Kafka's topic IDs.
