@@ -36,6 +36,7 @@ func TestPositionInGroup(t *testing.T) {
 	}
 	b.node.Kill()
 	b.node.Again()
+	admin = kadm.NewClient(b.client()) // franz-go does not retry FindCoordinator on a connection to the killed process.
 	c = b.consumer("letters", grouped)
 	b.expect(c, p, 60, 40)
 	if err := c.Close(testContext(t)); err != nil || committed() != 100 {

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
@@ -72,10 +70,8 @@ func run(t *testing.T, w workload, n int) cost {
 	defer cancel()
 	s := &fixture{T: t, ctx: ctx, node: node.Start(t, "durability=os", "log.initial.task.delay.ms=3600000",
 		"group.consumer.max.session.timeout.ms=3600000", "group.consumer.session.timeout.ms=3600000")}
-	s.kgo = s.client()
-	defer s.kgo.Close()
-	s.adm = kadm.NewClient(s.kgo)
-	s.adm.SetTimeoutMillis(600_000)
+	s.reconnect()
+	defer func() { s.kgo.Close() }()
 	c := cost{n: n}
 	began := time.Now()
 	w.do(s, n)
@@ -84,6 +80,7 @@ func run(t *testing.T, w workload, n int) cost {
 	began = time.Now()
 	s.node.Again()
 	c.start = time.Since(began)
+	s.reconnect()
 	w.check(s, n)
 	c.memory = max(c.memory, s.memory())
 	if n >= w.large/10 {

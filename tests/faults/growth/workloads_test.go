@@ -67,6 +67,17 @@ func (s *fixture) client(options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
+// reconnect replaces the fixture's clients. franz-go does not retry a FindCoordinator request that it has sent on a
+// connection to a process that has ended.
+func (s *fixture) reconnect() {
+	if s.kgo != nil {
+		s.kgo.Close()
+	}
+	s.kgo = s.client()
+	s.adm = kadm.NewClient(s.kgo)
+	s.adm.SetTimeoutMillis(600_000)
+}
+
 // each does something n times, a few at a time.
 func (s *fixture) each(n int, do func(i int) error) {
 	s.Helper()
