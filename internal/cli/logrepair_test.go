@@ -39,7 +39,7 @@ func TestLogRepair(t *testing.T) {
 	}
 
 	dir = damaged()
-	run("repaired, without the discarded records", "", "repair", "--discard", dir)
+	run("discarded the records at offsets 5 to 5\ntxn-0: repaired\n", "", "repair", "--discard", dir)
 	run("0 problems", "", "verify", dir)
 	run("baseOffset=5 lastOffset=5 count=0", "", "dump", dir)
 }

@@ -56,13 +56,14 @@ func (f *repairFlags) run(cmd *cobra.Command, dir string) error {
 		outcome = "repaired"
 		fmt.Fprintf(out, "%s: %s: %s%v\n", name, d.File(), phrase.If(d.From < d.To, damagedOffsets(d)+": "), d.Err)
 	}}
+	var discarded []commitlog.DamagedRange
 	if f.discard {
 		o.ConfirmDiscard = func(damaged []commitlog.DamagedRange) error {
 			var effects []string
 			for _, d := range damaged {
 				if d.From < d.To {
 					effects = append(effects, fmt.Sprintf("this discards the records at %s of %s", damagedOffsets(d), name))
-					outcome = "repaired, without the discarded records"
+					discarded = append(discarded, d)
 				}
 			}
 			return cmdline.ConfirmDestructive(cmd, f.yes, effects...)
@@ -70,6 +71,9 @@ func (f *repairFlags) run(cmd *cobra.Command, dir string) error {
 	}
 	if err := logtool.Repair(cmd.Context(), dir, o); err != nil {
 		return err
+	}
+	for _, d := range discarded {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: discarded the records at %s\n", name, damagedOffsets(d))
 	}
 	_, err = fmt.Fprintf(out, "%s: %s\n", name, outcome)
 	return err
