@@ -155,6 +155,7 @@ func TestTargetOfAMoveIsSyncedAfterAKill(t *testing.T) {
 	w.ok(err)
 	w.ok(d.CreateLog(partitionX0(), w.id("x"), false))
 	w.ok(d.Close())
+	w.fs = vfs.NewFaulty(mem, vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)) // A syncfs would wait for unrelated data.
 	w.start()
 	label, err := vfs.ReadFile(mem.DurableClone(func(string) bool { return true }), "/a/x-0/"+datadir.PartitionMetaFile, 1<<10)
 	if len(label) == 0 {

@@ -16,6 +16,7 @@ import (
 // load opens the partitions whose directories are here.
 func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
+	unsynced := d.possiblyUnsynced(assigned, logs)
 	parallel.For(d.recoveryWorkers(), len(logs), func(i int) {
 		if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
 			d.loadOne(image, t, logs[i])
@@ -30,6 +31,10 @@ func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metad
 	// and syncing them.
 	if d.needsSync.Load() {
 		if err := d.dir.SyncAll(); err != nil {
+			return err
+		}
+	} else if len(unsynced) > 0 {
+		if err := d.dir.SyncNewLogs(unsynced); err != nil {
 			return err
 		}
 	}
@@ -47,6 +52,20 @@ func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metad
 	logAtLevel("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
 		"took", d.owner.opts.Now().Sub(began))
 	return nil
+}
+
+// possiblyUnsynced returns the logs that may exist only in the page cache: those of new partitions, and the targets of moves.
+func (d *logDir) possiblyUnsynced(assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) (found []model.Partition) {
+	for _, l := range logs {
+		t := assigned[l.Partition]
+		if t == nil || l.Kind != datadir.Live {
+			continue
+		}
+		if p := t.Partitions[l.Partition.Index]; !d.shouldExist(p.Created) || !d.recovery.Clean && d.owner.isIncoming(p) {
+			found = append(found, l.Partition)
+		}
+	}
+	return found
 }
 
 // recoveryWorkers returns how many logs to open at a time. It is higher after a crash: each log then needs a series of
@@ -96,9 +115,6 @@ func (d *logDir) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.Log
 	case d.owner.lookupOpen(l.Partition) != nil:
 		log.Error("partition found in two log directories, ignoring the second", "dir", d.dir.LogPath(l.Name))
 	default:
-		if isNew || !d.recovery.Clean && d.owner.isIncoming(t.Partitions[l.Partition.Index]) {
-			d.needsSync.Store(true) // The log exists, but perhaps only in the page cache.
-		}
 		if !known { // The topic ID was lost in a power failure, or the log predates Kafka's topic IDs.
 			if err := d.dir.CreateLog(l.Partition, t.ID, true); err != nil {
 				log.Error("cannot write the topic id of a partition directory", "dir", d.dir.LogPath(l.Name), "err", err)

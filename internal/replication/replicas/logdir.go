@@ -32,7 +32,7 @@ type logDir struct {
 	device          *device.Device // The I/O scheduler, shared by all directories on one file system.
 	partitionCount  atomic.Int64   // Number of partitions here.
 	planned         int64          // Partitions assigned here but not created yet; guarded by the partition table's lock.
-	needsSync       atomic.Bool    // Startup found partition directories that may not be durable.
+	needsSync       atomic.Bool    // Startup kept logs of deleted topics that may not be durable.
 	reassignedLogs  atomic.Int64   // Logs that load renamed to -stray because their partitions were reassigned.
 	failureReported atomic.Bool    // The failure has been reported to the controller.
 	loggedFull      bool           // The maintenance loop has logged that the disk is full.

@@ -72,12 +72,12 @@ func (d *Dir) SyncNewLogs(logs []model.Partition) error {
 	})
 	errs = append(errs, d.SyncEntries())
 	for _, err := range errs {
-		if err != nil && vfs.Classify(err) != vfs.Transient {
+		if err != nil && vfs.Classify(err) != vfs.Transient && !errors.Is(err, fs.ErrPermission) {
 			return err
 		}
 	}
 	if errors.Join(errs...) != nil {
-		return d.SyncAll() // A syncfs needs no further file descriptor.
+		return d.SyncAll() // A syncfs needs no further file descriptor, and no access to the logs.
 	}
 	return nil
 }
