@@ -48,11 +48,13 @@ type LogReports struct {
 	wait    time.Duration
 	now     time.Time
 	brokers map[model.NodeID]brokerLogs
-	// startingUntil holds, for each broker that has returned, the time until which elections wait for it to open its
-	// logs and report them.
-	startingUntil map[model.NodeID]time.Time
-	// hasStarted holds the brokers that have been unfenced since they last registered.
-	hasStarted map[model.NodeID]bool
+	starts  map[model.NodeID]brokerStart
+}
+
+// brokerStart is the latest return of a broker.
+type brokerStart struct {
+	awaitedUntil time.Time // Elections wait until then for the broker to open its logs and report them.
+	isFinished   bool      // The broker has been unfenced since it registered.
 }
 
 type brokerLogs struct {
@@ -69,7 +71,7 @@ type replicaLog struct {
 // NewLogReports returns an empty LogReports. wait is the maximum time that an election waits for replicas that are
 // down.
 func NewLogReports(wait time.Duration) *LogReports {
-	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, startingUntil: map[model.NodeID]time.Time{}, hasStarted: map[model.NodeID]bool{}}
+	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}, starts: map[model.NodeID]brokerStart{}}
 }
 
 // SetTime sets the current time, against which elections measure how long they have waited. Heartbeats and
@@ -84,14 +86,13 @@ func (r *LogReports) SetTime(now time.Time) {
 // elections wait up to maxStartWait for that. A broker that keeps crashing before it is unfenced does not prolong the
 // wait.
 func (r *LogReports) Registered(id model.NodeID, at time.Time) {
-	if r != nil && (r.hasStarted[id] || at.Sub(r.startingUntil[id]) > r.wait) {
-		r.startingUntil[id] = at.Add(maxStartWait)
-		delete(r.hasStarted, id)
+	if r != nil && (r.starts[id].isFinished || at.Sub(r.starts[id].awaitedUntil) > r.wait) {
+		r.starts[id] = brokerStart{awaitedUntil: at.Add(maxStartWait)}
 	}
 }
 
 func (r *LogReports) isStarting(id model.NodeID) bool {
-	return r != nil && r.now.Before(r.startingUntil[id])
+	return r != nil && r.now.Before(r.starts[id].awaitedUntil)
 }
 
 // update replaces a broker's reports with those in its heartbeat.
@@ -99,11 +100,13 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, 
 	if r == nil {
 		return
 	}
+	start := r.starts[b.ID]
 	if r.now = now; b.Fenced { // A fenced broker may have outdated metadata, so its reports may be outdated too. Keep waiting for it.
-		r.startingUntil[b.ID] = now.Add(r.wait)
+		start.awaitedUntil = now.Add(r.wait)
 	} else {
-		r.hasStarted[b.ID] = true
+		start.isFinished = true
 	}
+	r.starts[b.ID] = start
 	before := r.brokers[b.ID].logs
 	if len(q.ReplicaLogs) == 0 {
 		delete(r.brokers, b.ID)
