@@ -30,8 +30,8 @@ type ImageSetup struct {
 // ScramUser is a SCRAM credential that a new cluster starts with.
 type ScramUser struct{ Mechanism, Name, Password string }
 
-// KafkaVariablesMarker is a file in the first log directory of a node that is configured by the variables of a Kafka
-// image. It distinguishes that directory from one that Barnabas has used while ignoring such variables.
+// KafkaVariablesMarker is a file in each data directory of a node that is configured by the variables of a Kafka
+// image. It distinguishes such a directory from one that Barnabas has used while ignoring those variables.
 const KafkaVariablesMarker = "barnabas-kafka-variables"
 
 // kafkaVariablesSwitch is the variable that forces Kafka's variables to be applied or ignored. Its value is "apply"
@@ -97,7 +97,12 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 		}
 		return nil, nil
 	}
-	if reason := ownConfiguration(static, s); mode == "" && reason != "" {
+	reason := ownConfiguration(static, s)
+	if used, marked := inspectDir(ownDataDir(static)); mode == "" && reason == "" && used && !marked {
+		reason = "Barnabas has already run in " + ownDataDir(static) + " without them"
+		from.ofNewNode = image.settingsOfNewNode(static, mounted)
+	}
+	if mode == "" && reason != "" {
 		// A node that has run with the variables would lose its authentication or its data directory without them.
 		if dir := image.markedDir(static); dir != "" {
 			return nil, fmt.Errorf("%w: the variables of a Kafka image have configured the node in %s so far, but now %s: set %s to apply or ignore",
@@ -118,6 +123,9 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 	}
 	image.rules = image.storedRules(static, file)
 	image.setup.Marker = string(image.rules)
+	if image.rules == legacyRules {
+		from.ofNewNode = image.settingsOfNewNode(static, mounted)
+	}
 	if err := image.translate(file); err != nil {
 		return nil, err
 	}
@@ -228,8 +236,8 @@ func (k *kafkaImage) firstExisting(paths ...string) string {
 	return ""
 }
 
-// ownConfiguration returns the reason why a node counts as a native Barnabas deployment, which ignores Kafka's
-// variables. It returns "" if there is no such reason.
+// ownConfiguration returns the part of a node's configuration that makes it a native Barnabas deployment, which ignores
+// Kafka's variables. It returns "" if there is none.
 func ownConfiguration(static map[string]string, s *Sources) string {
 	if s.File != "" || s.FileData != nil {
 		return "a configuration file is given"
@@ -244,9 +252,6 @@ func ownConfiguration(static map[string]string, s *Sources) string {
 		if _, ok := static[key]; ok {
 			return key + " is set by a flag or a BARNABAS_ variable"
 		}
-	}
-	if used, marked := inspectDir(ownDataDir(static)); used && !marked {
-		return "Barnabas has already run in " + ownDataDir(static) + " without them"
 	}
 	return ""
 }
@@ -297,7 +302,8 @@ func (k *kafkaImage) translate(file layer) error {
 	default:
 		k.takeSettings("KAFKA_")
 	}
-	k.settings = merge([]layer{{values: k.settings}, file})
+	k.origin.imageLayers = []layer{{"the KAFKA_ variables", k.settings}, file}
+	k.settings = merge(k.origin.imageLayers)
 	k.translateWurstmeister()
 	if advertised := k.settings["advertised.listeners"]; k.settings["listeners"] == "" && advertised != "" {
 		k.settings["listeners"] = listenerHost.ReplaceAllString(advertised, "://0.0.0.0:")

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -425,6 +426,63 @@ func TestLostMarkerChangesNoRetentionAndRunsNoScript(t *testing.T) {
 		if b.static["log.retention.hours"] != "1" || b.Image.RunsInitScripts || b.Image.Marker != string(unknownRules) {
 			t.Errorf("with only %s: settings %v, setup %+v", file, b.static, b.Image)
 		}
+	}
+}
+
+func TestNoStateOfTheMarkerShortensTheRetention(t *testing.T) {
+	const week = "604800000"
+	emptied, lost := map[string]string{"/data/" + KafkaVariablesMarker: ""}, map[string]string{"/data/barnabas-marks": ""}
+	withFile := func(files map[string]string, text string) map[string]string {
+		files = maps.Clone(files)
+		files["/mnt/shared/config/server.properties"] = text
+		return files
+	}
+	for _, c := range []struct {
+		files                    map[string]string
+		variables, setting, want string
+		warns                    bool
+	}{
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=1000", "log.retention.ms", "3600000000", true},
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=-1", "log.retention.ms", "-1", true},
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=1", "log.retention.ms", week, false},
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=long", "log.retention.ms", week, false},
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=1000\nKAFKA_CFG_LOG_RETENTION_MS=5", "log.retention.ms", "5", false},
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=1000\nBARNABAS_LOG_RETENTION_MINUTES=1", "log.retention.ms", "60000", false},
+		{emptied, "KAFKA_LOG_RETENTION_BYTES=9000", "log.retention.bytes", "-1", false},
+		{withFile(emptied, "log.retention.bytes=5000"), "KAFKA_LOG_RETENTION_BYTES=9000", "log.retention.bytes", "9000", true},
+		{lost, "KAFKA_CFG_LOG_RETENTION_MS=-1", "log.retention.ms", "-1", true},
+		{lost, "KAFKA_CFG_LOG_RETENTION_MS=5", "log.retention.ms", week, false},
+		{lost, "KAFKA_CFG_LOG_CLEANUP_POLICY=compact", "log.cleanup.policy", "", true},
+		{lost, "KAFKA_CFG_OFFSETS_RETENTION_MINUTES=99999", "offsets.retention.minutes", "99999", true},
+		{lost, "KAFKA_CFG_LOG_MESSAGE_TIMESTAMP_TYPE=LogAppendTime", "log.message.timestamp.type", "CreateTime", false},
+		{lost, "KAFKA_CFG_LOG_RETENTION_MS=-1\nBARNABAS_KAFKA_VARIABLES=ignore", "log.retention.ms", week, false},
+		{withFile(lost, "log.retention.hours=-1"), "", "log.retention.ms", "-1", true},
+	} {
+		b, warnings := loadImage(t, inContainer(t, "KAFKA_CFG_NODE_ID=1\n"+c.variables, c.files))
+		if got := b.RetentionDefaults()[c.setting]; got != c.want || strings.Contains(strings.Join(warnings, ""), "using "+c.setting) != c.warns {
+			t.Errorf("%q with %q: %s=%s, want %s; warnings %q", c.variables, c.files, c.setting, got, c.want, warnings)
+		}
+	}
+}
+
+func TestEmptiedMarkerHidesNoDirectory(t *testing.T) {
+	for variable, files := range map[string]map[string]string{
+		"KAFKA_LOG_DIRS=ROOT/a":           {"/a/" + KafkaVariablesMarker: ""},
+		"KAFKA_LOGS_DIRS=ROOT/a":          {"/a/" + KafkaVariablesMarker: ""},
+		"KAFKA_LOG_DIRS=ROOT/data,ROOT/a": {"/data/" + KafkaVariablesMarker: "", "/a/" + KafkaVariablesMarker: string(currentRules)},
+	} {
+		_, _, err := Load(inContainer(t, "KAFKA_CFG_NODE_ID=1\n"+variable, files))
+		if err == nil || !strings.Contains(err.Error(), "rename the variable to KAFKA_CFG_LOG_DIRS") {
+			t.Errorf("%s: %v", variable, err)
+		}
+	}
+}
+
+func TestInvalidValueOfAnImageNamesItsSource(t *testing.T) {
+	const file = "/mnt/shared/config/server.properties"
+	_, _, err := Load(inContainer(t, "KAFKA_NODE_ID=1\nKAFKA_NUM_PARTITIONS=many", map[string]string{file: "log.retention.ms=long"}))
+	if err == nil || !strings.Contains(err.Error(), "the KAFKA_ variables: Invalid value many") || !strings.Contains(err.Error(), file+": Invalid value long") {
+		t.Error(err)
 	}
 }
 

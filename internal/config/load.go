@@ -92,6 +92,7 @@ func Load(s Sources) (*Broker, []string, error) {
 	if err := resolve(static, s.Environ); err != nil {
 		return nil, nil, err
 	}
+	warnings = append(warnings, keepRetentionOfNewNode(static, from.ofNewNode, s.Environ)...)
 	from.readJVMOptions(s.Environ, static)
 	jaasErr := applyJAASFile(static, s.Environ, &from) // This error is fatal only if the settings are incomplete without the JAAS file.
 	_, nodeIDGiven := static["node.id"]
@@ -118,7 +119,7 @@ func Load(s Sources) (*Broker, []string, error) {
 		err = b.checkTopicDefaults()
 	}
 	if err != nil {
-		return nil, nil, errors.Join(jaasErr, withSources(err, layers, static))
+		return nil, nil, errors.Join(jaasErr, withSources(err, append(layers, from.imageLayers...), static))
 	}
 	if jaasErr != nil {
 		warnings = append(warnings, jaasErr.Error())

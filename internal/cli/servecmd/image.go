@@ -36,17 +36,38 @@ func prepareAsKafkaImage(cfg *config.Broker) error {
 			return fmt.Errorf("cannot apply the cluster id and users of the environment: %w", err)
 		}
 	}
-	if hasRunAsImage(cfg) { // A full disk must not keep the node from starting.
+	if hasImageMarker(dir) { // A full disk must not keep the node from starting.
 		return nil
 	}
 	err := datadir.MakeDir(fsys, dir)
 	if err == nil {
-		err = vfs.WriteFile(fsys, filepath.Join(dir, config.KafkaVariablesMarker), []byte(cfg.Image.Marker))
+		err = writeImageMarker(cfg, dir)
 	}
 	if err != nil {
 		return logdirs.ExplainError(dir, err)
 	}
 	return nil
+}
+
+// copyImageMarker marks the other directories of a node that has started, so that any one disk can be replaced.
+func copyImageMarker(cfg *config.Broker, log *slog.Logger) {
+	for _, dir := range append([]string{cfg.Disks.Metadata}, cfg.LogDirs...) {
+		if cfg.Image == nil || !isFormatted(dir) || hasImageMarker(dir) {
+			continue
+		}
+		if err := writeImageMarker(cfg, dir); err != nil {
+			log.Warn("cannot write "+config.KafkaVariablesMarker, "dir", dir, "err", err)
+		}
+	}
+}
+
+func writeImageMarker(cfg *config.Broker, dir string) error {
+	return vfs.WriteFile(vfs.OS{}, filepath.Join(dir, config.KafkaVariablesMarker), []byte(cfg.Image.Marker))
+}
+
+func hasImageMarker(dir string) bool {
+	_, err := vfs.OS{}.Stat(filepath.Join(dir, config.KafkaVariablesMarker))
+	return err == nil
 }
 
 // ImageUsers returns the SCRAM users that the variables of a Kafka image define.
@@ -72,10 +93,7 @@ func ServeAsKafka(ctx context.Context, file string, overrides []string) error {
 }
 
 // hasRunAsImage reports whether an earlier start has got as far as prepareAsKafkaImage.
-func hasRunAsImage(cfg *config.Broker) bool {
-	_, err := vfs.OS{}.Stat(filepath.Join(cfg.LogDirs[0], config.KafkaVariablesMarker))
-	return err == nil
-}
+func hasRunAsImage(cfg *config.Broker) bool { return hasImageMarker(cfg.LogDirs[0]) }
 
 // announceAsKafka prints the lines of Kafka's log that Testcontainers and scripts wait for.
 func announceAsKafka(w io.Writer, b *broker.Broker) {

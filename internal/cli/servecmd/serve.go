@@ -275,6 +275,7 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 	if !settings.ignoresLogDirs {
 		f.defaultDir.mark(cfg, log)
 	}
+	copyImageMarker(cfg, log)
 	warnUnreachable(log, cfg)
 	defer createImageTopics(cmd.Context(), b, cfg, log)()
 	stopInit, err := initialize(cmd.Context(), b, cfg, definitions, log)
@@ -286,6 +287,7 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 	service.Started("serving")
 	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
 	if f.compatibleImage {
+		log.Info("unlike Kafka's images, this one has no Java, dub or ub, generates no properties files, and does not open ports 29092 and 8082 by default")
 		announceAsKafka(cmd.OutOrStdout(), b)
 	}
 	process.ReleaseStartupPages()
