@@ -87,7 +87,7 @@ func (r Rules) electLeader(
 // isOnlyLogMissing asks this node's replicas too, because a single node sends no heartbeats.
 func (r Rules) isOnlyLogMissing(image *metadata.Image, t *metadata.Topic, id model.Partition) bool {
 	logs, _ := r.Logs.current(image, partitionKey{t.ID, id.Index}, t.Partitions[id.Index])
-	return len(logs) == 1 && logs[0].End == model.NoOffset || r.IsLogMissing != nil && r.IsLogMissing(id)
+	return len(logs) == 1 && logs[0].IsMissing() || r.IsLogMissing != nil && r.IsLogMissing(id)
 }
 
 // maxElections bounds the elections in one automatic leader rebalance.

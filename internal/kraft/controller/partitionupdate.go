@@ -161,9 +161,10 @@ func (v *partitionUpdate) elect() {
 	}
 	if d.Reason.IsUnclean() {
 		v.Recovery = recovering
-		if i := slices.Index(v.Replicas, v.Leader); i < len(v.Directories) && !v.canLead(v.Leader) {
+		lacksLog := slices.ContainsFunc(event.Reports, func(l election.Report) bool { return l.Node == v.Leader && l.IsMissing() })
+		if i := slices.Index(v.Replicas, v.Leader); i < len(v.Directories) && v.forced && lacksLog {
 			v.Directories = slices.Clone(v.Directories)
-			v.Directories[i] = model.UUID{} // The leader's log is missing, so it chooses a directory for an empty one.
+			v.Directories[i] = model.UUID{} // This allows the leader to start an empty log, in any directory.
 		}
 	}
 	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep

@@ -179,7 +179,7 @@ func (u *update) awaitedReplicas(base *Report, absent []model.NodeID) (Reason, [
 // emptyReplica returns a running replica whose log is missing, or NoNode. It starts an empty log if it is elected.
 func (u *update) emptyReplica() model.NodeID {
 	for i := range u.logs {
-		if l := &u.logs[i]; l.isMissing() && u.event.Node(l.Node).Unfenced {
+		if l := &u.logs[i]; l.IsMissing() && u.event.Node(l.Node).Unfenced {
 			return l.Node
 		}
 	}
@@ -192,7 +192,7 @@ func (u *update) emptyReplica() model.NodeID {
 func (u *update) isAbsent(n model.NodeID) bool {
 	l, node := u.reportOf(n), u.event.Node(n)
 	isAwaited := node.Registered && (node.Live || node.Starting || !u.IsBeingCopied(n))
-	return isAwaited && (l == nil || l.DirectoryGone || !node.Live && !l.isMissing())
+	return isAwaited && (l == nil || l.DirectoryGone || !node.Live && !l.IsMissing())
 }
 
 func (u *update) isInISROrELR(n model.NodeID) bool {
@@ -228,7 +228,7 @@ func (u *update) bestLiveLog(test func(*Report) bool) (best *Report) {
 	bestLacksCommitted := false
 	for i := range u.logs {
 		l := &u.logs[i]
-		if l.isMissing() || !u.isLive(l.Node) || !test(l) {
+		if l.IsMissing() || !u.isLive(l.Node) || !test(l) {
 			continue
 		}
 		lacksCommitted := u.lacksCommitted(l)

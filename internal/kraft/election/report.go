@@ -43,7 +43,8 @@ type EpochStart struct {
 	Start model.Offset
 }
 
-func (l *Report) isMissing() bool { return l.End < 0 }
+// IsMissing reports whether the replica has no log at all.
+func (l *Report) IsMissing() bool { return l.End < 0 }
 
 // isInDoubt reports whether the replica has found damage that may have cost it records.
 func (l *Report) isInDoubt() bool { return l.Doubt != "" || l.Repairing }

@@ -173,7 +173,7 @@ func (u *update) lossOf(n model.NodeID) Loss {
 	loss := u.event.Losses[n]
 	switch l := u.reportOf(n); {
 	case l == nil:
-	case l.isMissing():
+	case l.IsMissing():
 		loss = LogGone
 	case l.Lost && u.off.allows(ruleLossEndsEligibility),
 		!u.wasWritable() && u.lacksCommitted(l) && u.off.allows(ruleLackingEndsEligibility):
@@ -240,7 +240,7 @@ func (u *update) elect() Decision {
 		return u.electByLogs()
 	}
 	d := u.electByISR()
-	if logs := u.event.Reports; d.Reason == StillLeader && len(u.Replicas) == 1 && len(logs) == 1 && logs[0].isMissing() {
+	if logs := u.event.Reports; d.Reason == StillLeader && len(u.Replicas) == 1 && len(logs) == 1 && logs[0].IsMissing() {
 		d.Reason, d.Nodes = AwaitOnlyLog, u.Replicas
 	}
 	return d

@@ -35,7 +35,9 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 			// replica leads. The controller then removes it from the ELR, which allows it to start empty.
 			abandoned := slices.Contains(p.ELR, r.opts.Self) && !p.AwaitsElection() &&
 				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.broken.Get(name))
-			needsReport := p.AwaitsElection() || abandoned || x.err == nil && x.HasLossOrConflict()
+			// An only replica stays the leader without its log, and a move may have added others since.
+			leadsWithoutLog := p.Leader == r.opts.Self && errors.Is(x.err, ErrMissing)
+			needsReport := p.AwaitsElection() || abandoned || leadsWithoutLog || x.err == nil && x.HasLossOrConflict()
 			if !needsReport {
 				continue
 			}

@@ -288,10 +288,13 @@ func (r *Replicas) awaitsUnusableDir(p *metadata.Partition) bool {
 }
 
 // isElectedWithoutLog reports whether an administrator forced an unclean election of this replica although it reported
-// its log as missing. A controller that compares logs never elects such a replica by itself. It does elect an only
-// replica, but clears its directory only for an administrator.
+// its log as missing. The controller then clears the replica's directory. One before 0.8.0 may not, but it never elects
+// such a replica by itself if it compares logs. The targets of a move do not show that it did, because the move may have
+// begun after the election.
 func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
-	isForced := r.comparesLogs(p) || len(p.Directories) == 1 && p.Directories[0].IsZero()
+	beforeMove := slices.DeleteFunc(slices.Clone(p.Replicas), func(n model.NodeID) bool { return slices.Contains(p.Adding, n) })
+	isCleared := len(p.Directories) > 0 && r.assignedDir(p).IsZero()
+	isForced := r.comparesLogs(p) && (isCleared || controller.ComparesLogs(r.image.Load(), beforeMove)) || len(p.Replicas) == 1 && isCleared
 	return p.Leader == r.opts.Self && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0 && isForced
 }
 

@@ -179,6 +179,19 @@ func TestOnlyReplicaContinuesFromRemoteStorage(t *testing.T) {
 	}
 }
 
+// The runbook gives this procedure for controllers before 0.8.0.
+func TestEmptyDirectoryContinuesFromRemoteStorage(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, n := c.t, c.nodes[2]
+		w := c.addTopic(1, "min.insync.replicas=1", "remote.upload.interval.ms=5000")
+		c.keepOnly(w, n)
+		c.fill(w, 10)
+		must(t, n.stop(), c.loseData(n, deletePartitionDirectory, nil), n.disk.MkdirAll("/data/"+w.topic+"-0"), c.startAll(0, n))
+		c.fill(w, 10)
+		must(t, w.checkReplica(n.address(), 0))
+	})
+}
+
 // Without a sign of a loss, the only replica does not depend on the store.
 func TestOnlyReplicaStartsWhileTheStoreHangs(t *testing.T) {
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {

@@ -3,6 +3,7 @@
 package packages
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -12,6 +13,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
@@ -93,6 +97,55 @@ func TestAdvisedElectionRevivesOnlyReplicas(t *testing.T) {
 	awaitExit(t, "partition elect --unclean --yes"+brokers, 0, "")
 	awaitExit(t, "cluster health --json"+brokers, 0, `"address":"`+n.Addr+`","fenced":false,"votes":true,"lag":0,`) // The lag is that of the new disk.
 	useAllPartitions()
+}
+
+// An operator may first try to move the partition away from the node that has lost it. After a crash, the controller has
+// elected that node uncleanly, which must not pass for the operator's consent to an empty log.
+func TestAdviceForAMissingLogHoldsDuringAMove(t *testing.T) {
+	t.Parallel()
+	t.Run("stopped", func(t *testing.T) { moveMissingLogs(t, (*node.Node).Stop) })
+	t.Run("crashed", func(t *testing.T) {
+		moveMissingLogs(t, func(n *node.Node) {
+			n.Kill()
+			must(t, os.Remove(n.Data+"/barnabas-marks")) // Without it, the node must assume a power failure.
+		})
+	})
+}
+
+func moveMissingLogs(t *testing.T, stop func(*node.Node)) {
+	c := node.NewCluster(t, "durability=os")
+	c.Grow(3)
+	n, away, brokers := c.Node(3), t.TempDir(), " -b "+c.Node(1).Addr
+	awaitExit(t, "cluster health"+brokers, 0, "3 nodes")
+	moves := kadm.AlterPartitionAssignmentsReq{"lost": {0: {1}}, "lost-too": {0: {2}}, "restored": {0: {1}}}
+	for topic := range moves {
+		awaitExit(t, "topic create "+topic+" -p 1 -r 1"+brokers, 0, "")
+		awaitExit(t, "partition move "+topic+" -p 0 --to 3 --yes"+brokers, 0, "")
+		awaitExit(t, "produce "+topic+brokers, 0, "")
+	}
+	stop(n)
+	node.RunTool(t, "sh", "-c", `mv "$0"/lost-* "$0"/restored-* "$1"`, n.Data, away)
+	n.Again()
+	awaitExit(t, "cluster health"+brokers, 1, "its only log is missing")
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Node(1).Addr))
+	must(t, err)
+	defer client.Close()
+	started, err := kadm.NewClient(client).AlterPartitionAssignments(t.Context(), moves)
+	must(t, errors.Join(err, started.Error()))
+	awaitExit(t, "cluster health"+brokers, 1, "3 partitions without a leader")
+
+	c.Node(2).Stop() // One of the two elections cannot choose the target.
+	for _, topic := range []string{"lost", "lost-too"} {
+		awaitExit(t, "cluster health"+brokers, 1, "barnabas partition elect "+topic+" -p 0 --unclean")
+		awaitExit(t, "partition elect "+topic+" -p 0 --unclean --yes"+brokers, 0, "")
+		awaitExit(t, "produce "+topic+brokers, 0, "")
+	}
+	c.Node(2).Again()
+	n.Stop()
+	node.RunTool(t, "sh", "-c", `mv "$1"/restored-* "$0"`, n.Data, away)
+	n.Again()
+	awaitExit(t, "consume restored --from-beginning -n 1"+brokers, 0, "hello")
+	awaitExit(t, "cluster health"+brokers, 0, "0 moving")
 }
 
 // Kubernetes sends new clients only to pods that pass the probe.
