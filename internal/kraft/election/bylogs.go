@@ -33,8 +33,8 @@ func (u *update) chooseByLogs() Decision {
 	if !slices.ContainsFunc(u.Replicas, u.isLive) && u.emptyReplica() == model.NoNode {
 		return u.await(AwaitAnyReplica, filter(u.Replicas, u.isEligible))
 	}
-	if len(u.Replicas) == 1 && u.emptyReplica() != model.NoNode && !u.event.Forced {
-		return u.await(AwaitOnlyLog, u.Replicas)
+	if sources := filter(u.Replicas, u.countsAsReplica); len(sources) == 1 && u.emptyReplica() == sources[0] && !u.event.Forced {
+		return u.await(AwaitOnlyLog, sources)
 	}
 	if expected := filter(absent, u.isExpected); len(u.logs) == 0 || len(expected) > 0 && !waited {
 		return u.await(AwaitReports, expected)

@@ -130,9 +130,16 @@ func moveMissingLogs(t *testing.T, stop func(*node.Node)) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Node(1).Addr))
 	must(t, err)
 	defer client.Close()
-	started, err := kadm.NewClient(client).AlterPartitionAssignments(t.Context(), moves)
-	must(t, errors.Join(err, started.Error()))
-	awaitExit(t, "cluster health"+brokers, 1, "3 partitions without a leader")
+	startMoves := func() {
+		started, err := kadm.NewClient(client).AlterPartitionAssignments(t.Context(), moves)
+		must(t, errors.Join(err, started.Error()))
+		awaitExit(t, "cluster health"+brokers, 1, "3 partitions without a leader")
+		awaitExit(t, "cluster health"+brokers, 1, "its only log is missing; stop node 3")
+	}
+	startMoves()
+	awaitExit(t, "cluster rebalance --cancel"+brokers, 0, "")
+	awaitExit(t, "cluster health"+brokers, 1, "0 moving")
+	startMoves()
 
 	c.Node(2).Stop() // One of the two elections cannot choose the target.
 	for _, topic := range []string{"lost", "lost-too"} {
