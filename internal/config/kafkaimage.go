@@ -97,10 +97,12 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 		}
 		return nil, nil
 	}
+	var fileWarnings []string // They and the error count only if the node uses the file.
+	file, fileErr := readFile(Sources{File: mounted}, &fileWarnings)
 	reason := ownConfiguration(static, s)
-	if used, marked := inspectDir(ownDataDir(static)); mode == "" && reason == "" && used && !marked {
+	if mode == "" && reason == "" && image.hasRunWithoutVariables(static, file) {
 		reason = "Barnabas has already run in " + ownDataDir(static) + " without them"
-		from.ofNewNode = image.settingsOfNewNode(static, mounted)
+		from.ofNewNode = image.settingsOfNewNode(static, file)
 	}
 	if mode == "" && reason != "" {
 		// A node that has run with the variables would lose its authentication or its data directory without them.
@@ -117,14 +119,14 @@ func applyKafkaImage(static map[string]string, s *Sources, from *origin, warning
 	}
 
 	usedFiles = append(usedFiles, mounted)
-	file, err := readFile(Sources{File: mounted}, warnings)
-	if err != nil {
-		return nil, err
+	*warnings = append(*warnings, fileWarnings...)
+	if fileErr != nil {
+		return nil, fileErr
 	}
 	image.rules = image.storedRules(static, file)
 	image.setup.Marker = string(image.rules)
 	if image.rules == legacyRules {
-		from.ofNewNode = image.settingsOfNewNode(static, mounted)
+		from.ofNewNode = image.settingsOfNewNode(static, file)
 	}
 	if err := image.translate(file); err != nil {
 		return nil, err

@@ -48,7 +48,7 @@ func (k *kafkaImage) resolveBitnamiAliases() {
 		case k.rules == currentRules || slices.Contains(brokerVariables, alias):
 			k.env[name] = k.take(alias)
 		case k.rules == unknownRules && k.env[alias] != "":
-			k.fail("%s: the file %s was lost or damaged, so the node may have ignored this alias: if its value is the right one, rename the variable to %s",
+			k.fail("%s: the files %s do not show whether the node has ignored this alias: if its value is the right one, rename the variable to %s",
 				alias, KafkaVariablesMarker, name)
 		}
 	}

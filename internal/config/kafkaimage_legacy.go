@@ -1,8 +1,6 @@
 package config
 
 import (
-	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,33 +23,39 @@ const (
 
 // storedRules looks into each directory that may be the node's, because any of them may have been replaced.
 func (k *kafkaImage) storedRules(static map[string]string, mounted layer) imageRules {
-	lists, aliased := []string{ownDataDir(static), k.defaultDataDir()}, []string{k.env["KAFKA_LOGS_DIRS"]}
-	for _, name := range []string{"LOG_DIRS", "LOG_DIR", "METADATA_LOG_DIR"} {
-		key := settingOfVariable(name)
-		lists = append(lists, static[key], mounted.values[key], k.env[bitnamiPrefix+name])
-		if k.hasBitnamiVariables() {
-			aliased = append(aliased, k.env["KAFKA_"+name])
-		} else {
-			lists = append(lists, k.env["KAFKA_"+name])
-		}
-	}
-	// A node that ignores the aliases has not written to their directories, so an empty marker there is a damaged one.
-	found, foundByAlias := rulesIn(lists), rulesIn(aliased)
-	isLegacy, isCurrent := found[legacyRules], found[currentRules] || foundByAlias[currentRules]
+	dirs, aliased := k.possibleDirs(static, mounted)
+	found := rulesIn(slices.Concat(dirs, aliased))
 	switch {
-	case isLegacy && !isCurrent:
-		return legacyRules
-	case isCurrent && !isLegacy, len(found)+len(foundByAlias) == 0:
+	case len(found) == 0, found[currentRules] && !found[legacyRules]:
 		return currentRules
+	case found[legacyRules] && !found[currentRules] && len(rulesIn(aliased)) == 0:
+		return legacyRules // An empty marker is a damaged one if the node has followed an alias to a directory.
 	}
 	return unknownRules
 }
 
-// rulesIn returns what the markers say in those of the listed directories that Barnabas has used.
-func rulesIn(lists []string) map[imageRules]bool {
+// possibleDirs returns the directories that may be the node's. Those that only Bitnami's aliases name are in aliased.
+func (k *kafkaImage) possibleDirs(static map[string]string, mounted layer) (dirs, aliased []string) {
+	split := func(lists ...string) []string {
+		all := slices.Compact(slices.Sorted(slices.Values(splitList(strings.Join(lists, ",")))))
+		return slices.DeleteFunc(all, func(dir string) bool { return dir == "" })
+	}
+	dirs = []string{ownDataDir(static), k.defaultDataDir()}
+	for _, name := range []string{"LOG_DIRS", "LOG_DIR", "METADATA_LOG_DIR"} {
+		key := settingOfVariable(name)
+		if dirs = append(dirs, static[key], mounted.values[key], k.env[bitnamiPrefix+name]); !k.hasBitnamiVariables() {
+			dirs = append(dirs, k.env["KAFKA_"+name])
+		}
+	}
+	dirs = split(dirs...)
+	return dirs, slices.DeleteFunc(split(k.env["KAFKA_LOG_DIRS"], k.env["KAFKA_LOGS_DIRS"]), func(dir string) bool { return containsFile(dirs, dir) })
+}
+
+// rulesIn returns what the markers say in those directories that Barnabas has used.
+func rulesIn(dirs []string) map[imageRules]bool {
 	found := map[imageRules]bool{}
-	for _, dir := range slices.Compact(slices.Sorted(slices.Values(splitList(strings.Join(lists, ","))))) {
-		if text, err := os.ReadFile(filepath.Join(dir, KafkaVariablesMarker)); dir != "" && err == nil {
+	for _, dir := range dirs {
+		if text, err := os.ReadFile(filepath.Join(dir, KafkaVariablesMarker)); err == nil {
 			found[imageRules(text)] = true
 		} else if used, _ := inspectDir(dir); used {
 			found[unknownRules] = true
@@ -60,32 +64,22 @@ func rulesIn(lists []string) map[imageRules]bool {
 	return found
 }
 
-// settingsOfNewNode returns the settings that the node would have with empty directories. It must be called before
-// translate consumes the variables.
-func (k *kafkaImage) settingsOfNewNode(static map[string]string, mounted string) map[string]string {
-	trial := &kafkaImage{root: k.root, rules: currentRules, env: maps.Clone(k.env), settings: map[string]string{}, origin: new(origin)}
-	// A mistake in what the node ignores must not stop it.
-	file, _ := readFile(Sources{File: mounted}, new([]string))
-	_ = trial.translate(file)
-	return merge([]layer{{values: static}, {values: trial.settings}})
+// hasRunWithoutVariables reports whether a node has used its own data directory, and none of its directories has a marker.
+func (k *kafkaImage) hasRunWithoutVariables(static map[string]string, mounted layer) bool {
+	if used, marked := inspectDir(ownDataDir(static)); !used || marked {
+		return false
+	}
+	dirs, aliased := k.possibleDirs(static, mounted)
+	owner := ownerOf(ownDataDir(static))
+	return owner == "" || !slices.ContainsFunc(slices.Concat(dirs, aliased), func(dir string) bool {
+		_, marked := inspectDir(dir)
+		return marked && ownerOf(dir) == owner
+	})
 }
 
-// keepRetentionOfNewNode changes static so that it keeps every record that the settings of a new node keep. An empty or
-// missing marker makes a node ignore variables, but damage looks the same, so it is no reason to delete records.
-func keepRetentionOfNewNode(static, ofNewNode map[string]string, environ []string) (warnings []string) {
-	if ofNewNode == nil {
-		return nil
-	}
-	_ = resolve(ofNewNode, environ) // The node cannot have run with a value that is invalid.
-	actual, wanted := (&Broker{static: static}).RetentionDefaults(), (&Broker{static: ofNewNode}).RetentionDefaults()
-	delete(wanted, "log.message.timestamp.type") // It would overwrite the timestamps of new records.
-	kept := maps.Clone(actual)
-	for _, name := range sortedKeys(wanted) {
-		if wanted[name] != actual[name] && kept.KeepMore(map[string]string{name: wanted[name]}) == nil && kept[name] != actual[name] {
-			static[name] = kept[name]
-			warnings = append(warnings, fmt.Sprintf("using %s=%s instead of %s, because an ignored setting of a Kafka image keeps more records: "+
-				"remove that setting if it is wrong", name, kept[name], actual[name]))
-		}
-	}
-	return warnings
+// ownerOf returns the cluster id and the node id of a directory, or "" if they cannot be read.
+func ownerOf(dir string) string {
+	text, _ := os.ReadFile(filepath.Join(dir, "meta.properties"))
+	meta, _ := ParseProperties(text)
+	return meta["cluster.id"] + meta["node.id"]
 }

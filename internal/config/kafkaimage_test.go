@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -445,6 +446,7 @@ func TestNoStateOfTheMarkerShortensTheRetention(t *testing.T) {
 		{emptied, "KAFKA_LOG_RETENTION_HOURS=1000", "log.retention.ms", "3600000000", true},
 		{emptied, "KAFKA_LOG_RETENTION_HOURS=-1", "log.retention.ms", "-1", true},
 		{emptied, "KAFKA_LOG_RETENTION_HOURS=1", "log.retention.ms", week, false},
+		{emptied, "KAFKA_LOG_RETENTION_HOURS=1\nKAFKA_LOG_DIRS=ROOT/data/", "log.retention.ms", week, false},
 		{emptied, "KAFKA_LOG_RETENTION_HOURS=long", "log.retention.ms", week, false},
 		{emptied, "KAFKA_LOG_RETENTION_HOURS=1000\nKAFKA_CFG_LOG_RETENTION_MS=5", "log.retention.ms", "5", false},
 		{emptied, "KAFKA_LOG_RETENTION_HOURS=1000\nBARNABAS_LOG_RETENTION_MINUTES=1", "log.retention.ms", "60000", false},
@@ -454,12 +456,19 @@ func TestNoStateOfTheMarkerShortensTheRetention(t *testing.T) {
 		{lost, "KAFKA_CFG_LOG_RETENTION_MS=5", "log.retention.ms", week, false},
 		{lost, "KAFKA_CFG_LOG_CLEANUP_POLICY=compact", "log.cleanup.policy", "", true},
 		{lost, "KAFKA_CFG_OFFSETS_RETENTION_MINUTES=99999", "offsets.retention.minutes", "99999", true},
-		{lost, "KAFKA_CFG_LOG_MESSAGE_TIMESTAMP_TYPE=LogAppendTime", "log.message.timestamp.type", "CreateTime", false},
+		{lost, "KAFKA_CFG_LOG_MESSAGE_TIMESTAMP_TYPE=LogAppendTime", "log.message.timestamp.type", "LogAppendTime", true},
+		{lost, "KAFKA_CFG_LOG_CLEANUP_POLICY=none", "log.cleanup.policy", "delete", false},
+		{lost, "KAFKA_CFG_LOG_CLEANER_ENABLE=false", "log.cleaner.enable", "false", true},
+		{lost, "KAFKA_CFG_LOG_CLEANER_ENABLE=false", "log.cleaner.min.compaction.lag.ms", "0", false},
+		{lost, "KAFKA_CFG_LOG_CLEANER_ENABLE=no", "log.cleaner.enable", "true", false},
+		{lost, "KAFKA_CFG_LOG_CLEANER_MIN_COMPACTION_LAG_MS=9\nBARNABAS_LOG_CLEANER_MAX_COMPACTION_LAG_MS=5", "log.cleaner.min.compaction.lag.ms", "0", false},
 		{lost, "KAFKA_CFG_LOG_RETENTION_MS=-1\nBARNABAS_KAFKA_VARIABLES=ignore", "log.retention.ms", week, false},
 		{withFile(lost, "log.retention.hours=-1"), "", "log.retention.ms", "-1", true},
 	} {
 		b, warnings := loadImage(t, inContainer(t, "KAFKA_CFG_NODE_ID=1\n"+c.variables, c.files))
-		if got := b.RetentionDefaults()[c.setting]; got != c.want || strings.Contains(strings.Join(warnings, ""), "using "+c.setting) != c.warns {
+		values := b.configuredRetention()
+		values["log.cleaner.enable"] = strconv.FormatBool(b.runsCleaner())
+		if got := values[c.setting]; got != c.want || strings.Contains(strings.Join(warnings, ""), "using "+c.setting) != c.warns {
 			t.Errorf("%q with %q: %s=%s, want %s; warnings %q", c.variables, c.files, c.setting, got, c.want, warnings)
 		}
 	}
@@ -467,13 +476,26 @@ func TestNoStateOfTheMarkerShortensTheRetention(t *testing.T) {
 
 func TestEmptiedMarkerHidesNoDirectory(t *testing.T) {
 	for variable, files := range map[string]map[string]string{
-		"KAFKA_LOG_DIRS=ROOT/a":           {"/a/" + KafkaVariablesMarker: ""},
-		"KAFKA_LOGS_DIRS=ROOT/a":          {"/a/" + KafkaVariablesMarker: ""},
-		"KAFKA_LOG_DIRS=ROOT/data,ROOT/a": {"/data/" + KafkaVariablesMarker: "", "/a/" + KafkaVariablesMarker: string(currentRules)},
+		"KAFKA_LOG_DIRS=ROOT/a":                                    {"/a/" + KafkaVariablesMarker: ""},
+		"KAFKA_LOGS_DIRS=ROOT/a":                                   {"/a/" + KafkaVariablesMarker: ""},
+		"KAFKA_LOG_DIRS=ROOT/data,ROOT/a":                          {"/data/" + KafkaVariablesMarker: "", "/a/" + KafkaVariablesMarker: string(currentRules)},
+		"KAFKA_LOG_DIRS=ROOT/a\nKAFKA_CFG_METADATA_LOG_DIR=ROOT/m": {"/a/" + KafkaVariablesMarker: "", "/m/" + KafkaVariablesMarker: ""},
 	} {
 		_, _, err := Load(inContainer(t, "KAFKA_CFG_NODE_ID=1\n"+variable, files))
 		if err == nil || !strings.Contains(err.Error(), "rename the variable to KAFKA_CFG_LOG_DIRS") {
 			t.Errorf("%s: %v", variable, err)
+		}
+	}
+}
+
+func TestCopyOfTheMarkerCountsOnlyForItsNode(t *testing.T) {
+	for id, wantDirs := range map[string]int{"1": 2, "2": 1} {
+		b, _ := loadImage(t, inContainer(t, "KAFKA_NODE_ID=1\nKAFKA_LOG_DIRS=ROOT/data,ROOT/a", map[string]string{
+			"/data/barnabas-marks": "", "/data/meta.properties": "cluster.id=c\nnode.id=1",
+			"/a/" + KafkaVariablesMarker: string(currentRules), "/a/meta.properties": "cluster.id=c\nnode.id=" + id,
+		}))
+		if len(b.LogDirs) != wantDirs {
+			t.Errorf("with the marker of node %s, the directories are %v", id, b.LogDirs)
 		}
 	}
 }

@@ -15,11 +15,7 @@ func (k *kafkaImage) reportUnusedFiles(static map[string]string, used []string, 
 		apache, "/etc/kafka/docker/server.properties", "/opt/kafka/config/server.properties",
 		bitnami, "/opt/bitnami/kafka/config/server.properties", "/opt/bitnami/kafka/config/kraft/server.properties",
 	} {
-		info, err := os.Stat(k.root + path)
-		if err != nil || slices.ContainsFunc(used, func(file string) bool {
-			other, err := os.Stat(file)
-			return err == nil && os.SameFile(info, other)
-		}) {
+		if k.firstExisting(path) == "" || containsFile(used, k.root+path) {
 			continue
 		}
 		advice := "Barnabas does not read that path, so mount the file at " + apache
@@ -36,6 +32,15 @@ func (k *kafkaImage) reportUnusedFiles(static map[string]string, used []string, 
 			k.origin.reportLostProtection(path, file.values, static, advice)
 		}
 	}
+}
+
+// containsFile reports whether one of the paths leads to an existing file or directory, under whatever name.
+func containsFile(paths []string, file string) bool {
+	info, err := os.Stat(file)
+	return err == nil && slices.ContainsFunc(paths, func(path string) bool {
+		other, err := os.Stat(path)
+		return err == nil && os.SameFile(info, other)
+	})
 }
 
 // reportIgnoredVariables reports the security settings among variables that the node ignores for a reason.

@@ -92,7 +92,6 @@ func Load(s Sources) (*Broker, []string, error) {
 	if err := resolve(static, s.Environ); err != nil {
 		return nil, nil, err
 	}
-	warnings = append(warnings, keepRetentionOfNewNode(static, from.ofNewNode, s.Environ)...)
 	from.readJVMOptions(s.Environ, static)
 	jaasErr := applyJAASFile(static, s.Environ, &from) // This error is fatal only if the settings are incomplete without the JAAS file.
 	_, nodeIDGiven := static["node.id"]
@@ -114,6 +113,7 @@ func Load(s Sources) (*Broker, []string, error) {
 			memory = m
 		}
 	}
+	warnings = append(warnings, keepRetentionOfNewNode(static, from.ofNewNode, s.Environ, memory)...)
 	b, err := newBroker(static, nil, nil, memory)
 	if err == nil {
 		err = b.checkTopicDefaults()
