@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -118,8 +120,17 @@ func (r *release) awaitRollout() {
 	r.kubectl("rollout", "status", "statefulset/barnabas", "--timeout", stepTimeout.String())
 }
 
+// bootstrapAddress waits until the Service accepts connections, because kube-proxy learns of ready pods with a delay.
 func (r *release) bootstrapAddress() string {
-	return "barnabas." + r.namespace + ".svc.cluster.local:9092"
+	address := "barnabas." + r.namespace + ".svc.cluster.local:9092"
+	await(r.t, "a connection to the bootstrap Service", func() error {
+		c, err := net.DialTimeout("tcp", address, time.Second)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	})
+	return address
 }
 
 // setSecret creates or replaces a Secret.
