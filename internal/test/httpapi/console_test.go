@@ -324,11 +324,12 @@ func TestConsoleShowsDiskIOOfEachNode(t *testing.T) {
 	c := startCluster(t, 3, "durability=fsync")
 	incompressible := make([]byte, 500_000)
 	rand.Read(incompressible)
-	c.createConsoleTopic("letters", 1, 3, cluster.Record{Value: incompressible})
+	c.createConsoleTopic("letters", 1, 3)
 	for id := 1; id <= 3; id++ {
-		page := c.nodes[0].page("", fmt.Sprint("/cluster/nodes/", id))
-		if got := page.find(`>bulk</th><td class="n">([^<]*)<`); len(got) != 1 || strings.HasPrefix(got[0], "0") {
-			t.Errorf("node %d: bulk I/O %q", id, got)
-		}
+		eventually(t, fmt.Sprint("bulk I/O of node ", id), func() bool {
+			c.produceToPartitions("letters", cluster.Record{Value: incompressible}) // A follower's first sync may count as catching up.
+			got := c.nodes[0].page("", fmt.Sprint("/cluster/nodes/", id)).find(`>bulk</th><td class="n">([^<]*)<`)
+			return len(got) == 1 && !strings.HasPrefix(got[0], "0")
+		})
 	}
 }
