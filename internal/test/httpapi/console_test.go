@@ -327,7 +327,7 @@ func TestConsoleShowsDiskIOOfEachNode(t *testing.T) {
 	c.createConsoleTopic("letters", 1, 3)
 	for id := 1; id <= 3; id++ {
 		eventually(t, fmt.Sprint("bulk I/O of node ", id), func() bool {
-			c.produceToPartitions("letters", cluster.Record{Value: incompressible}) // A follower's first sync may count as catching up.
+			c.produceToPartitions("letters", cluster.Record{Value: incompressible}) // Another sync may come before that of the bulk lane.
 			got := c.nodes[0].page("", fmt.Sprint("/cluster/nodes/", id)).find(`>bulk</th><td class="n">([^<]*)<`)
 			return len(got) == 1 && !strings.HasPrefix(got[0], "0")
 		})

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 )
 
 // startSequence is how a Kafka module of Testcontainers starts a container: its command waits for a script, which the module
@@ -115,7 +116,8 @@ func TestTestcontainersForGo(t *testing.T) {
 	log, err := io.ReadAll(logs)
 	must(t, errors.Join(err, follower.Wait(), program.Wait()))
 	wantText(t, string(log), "msg=stopping")
-	if events := docker(t, "events", "--since", "1h", "--until", "0s", "-f", "container="+id); !strings.Contains(events, "signal=15") || strings.Contains(events, "signal=9") {
+	nextSecond := fmt.Sprint(time.Now().Unix() + 1) // Docker rounds a relative time down to a second.
+	if events := docker(t, "events", "--since", "1h", "--until", nextSecond, "-f", "container="+id); !strings.Contains(events, "signal=15") || strings.Contains(events, "signal=9") {
 		t.Error("the container has not stopped in order:", events)
 	}
 }
