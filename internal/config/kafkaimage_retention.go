@@ -8,9 +8,7 @@ import (
 // settingsOfNewNode returns the settings that the node would have with empty directories. It must be called before
 // translate consumes the variables.
 func (k *kafkaImage) settingsOfNewNode(static map[string]string, mounted layer) map[string]string {
-	trial := &kafkaImage{root: k.root, rules: currentRules, env: maps.Clone(k.env), settings: map[string]string{}, origin: new(origin)}
-	_ = trial.translate(mounted) // A mistake in what the node ignores must not stop it.
-	return merge([]layer{{values: static}, {values: trial.settings}})
+	return merge([]layer{{values: static}, {values: k.trialSettings(currentRules, mounted)}})
 }
 
 // keepRetentionOfNewNode changes static so that it keeps every record that the settings of a new node keep. An empty or

@@ -51,8 +51,11 @@ func prepareAsKafkaImage(cfg *config.Broker) error {
 
 // copyImageMarker marks the other directories of a node that has started, so that any one disk can be replaced.
 func copyImageMarker(cfg *config.Broker, log *slog.Logger) {
+	if cfg.Image == nil {
+		return
+	}
 	for _, dir := range append([]string{cfg.Disks.Metadata}, cfg.LogDirs...) {
-		if cfg.Image == nil || !isFormatted(dir) || hasImageMarker(dir) {
+		if !isFormatted(dir) || hasImageMarker(dir) {
 			continue
 		}
 		if err := writeImageMarker(cfg, dir); err != nil {
