@@ -615,9 +615,10 @@ func (m *BrokerHeartbeatRequestLinkObservation) readFrom(r *Reader, version int1
 
 // BrokerHeartbeatRequestFollowerLag is Kafka's FollowerLag, inside BrokerHeartbeatRequest.
 type BrokerHeartbeatRequestFollowerLag struct {
-	LeaderID   int32 // versions 0+
-	FollowerID int32 // versions 0+
-	LagMs      int32 // versions 0+
+	LeaderID      int32   // versions 0+
+	FollowerID    int32   // versions 0+
+	LagMs         int32   // versions 0+
+	PartitionKeys []int32 // versions 0+, tag 10000
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -625,13 +626,27 @@ func (m *BrokerHeartbeatRequestFollowerLag) Reset() {
 	m.LeaderID = 0
 	m.FollowerID = 0
 	m.LagMs = 0
+	m.PartitionKeys = m.PartitionKeys[:0]
 }
 
 func (m *BrokerHeartbeatRequestFollowerLag) appendTo(dst []byte, version int16) ([]byte, error) {
 	dst = AppendInt32(dst, m.LeaderID)
 	dst = AppendInt32(dst, m.FollowerID)
 	dst = AppendInt32(dst, m.LagMs)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if len(m.PartitionKeys) != 0 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if len(m.PartitionKeys) != 0 {
+		dst = openTag(dst, 10000)
+		start := len(dst)
+		dst = appendLen(dst, len(m.PartitionKeys), true)
+		for _, v := range m.PartitionKeys {
+			dst = AppendInt32(dst, v)
+		}
+		dst = closeTag(dst, start)
+	}
 	return dst, nil
 }
 
@@ -639,7 +654,21 @@ func (m *BrokerHeartbeatRequestFollowerLag) readFrom(r *Reader, version int16) {
 	m.LeaderID = r.Int32()
 	m.FollowerID = r.Int32()
 	m.LagMs = r.Int32()
-	r.SkipTags()
+	m.PartitionKeys = m.PartitionKeys[:0]
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10000:
+			end := r.enter(size)
+			m.PartitionKeys = sized(r, m.PartitionKeys, r.arrayLen(true, false, 4))
+			for i := range m.PartitionKeys {
+				m.PartitionKeys[i] = r.Int32()
+			}
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // BrokerHeartbeatResponse is Kafka's BrokerHeartbeat response, key 63: versions 0-2, flexible from 0.

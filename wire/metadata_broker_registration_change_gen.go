@@ -11,6 +11,7 @@ type BrokerRegistrationChangeRecord struct {
 	LogDirs              []UUID                                 // versions 2+, tag 2
 	CordonedLogDirs      []UUID                                 // versions 3+, nullable 3+, default null, tag 3
 	Demotion             BrokerRegistrationChangeRecordDemotion // versions 0+, tag 10000
+	FencedEarly          bool                                   // versions 0+, tag 10001
 }
 
 // NewBrokerRegistrationChangeRecord returns a BrokerRegistrationChangeRecord with Kafka's defaults.
@@ -51,6 +52,7 @@ func (m *BrokerRegistrationChangeRecord) Reset() {
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
 	m.Demotion.Reset()
+	m.FencedEarly = false
 }
 
 func (m *BrokerRegistrationChangeRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -80,6 +82,9 @@ func (m *BrokerRegistrationChangeRecord) appendTo(dst []byte, version int16) ([]
 		tags++
 	}
 	if !m.Demotion.isDefault() {
+		tags++
+	}
+	if m.FencedEarly {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
@@ -117,6 +122,10 @@ func (m *BrokerRegistrationChangeRecord) appendTo(dst []byte, version int16) ([]
 		}
 		dst = closeTag(dst, start)
 	}
+	if m.FencedEarly {
+		dst = AppendTag(dst, 10001, 1)
+		dst = AppendBool(dst, m.FencedEarly)
+	}
 	return dst, nil
 }
 
@@ -128,6 +137,7 @@ func (m *BrokerRegistrationChangeRecord) readFrom(r *Reader, version int16) {
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
 	m.Demotion.Reset()
+	m.FencedEarly = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -172,6 +182,10 @@ func (m *BrokerRegistrationChangeRecord) readFrom(r *Reader, version int16) {
 		case 10000:
 			end := r.enter(size)
 			m.Demotion.readFrom(r, version)
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.FencedEarly = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

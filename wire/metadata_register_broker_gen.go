@@ -16,6 +16,7 @@ type RegisterBrokerRecord struct {
 	LogDirs              []UUID                               // versions 3+, tag 0
 	CordonedLogDirs      []UUID                               // versions 4+, nullable 4+, default null, tag 1
 	Demotion             RegisterBrokerRecordDemotion         // versions 0+, tag 10000
+	FencedEarly          bool                                 // versions 0+, tag 10001
 }
 
 // NewRegisterBrokerRecord returns a RegisterBrokerRecord with Kafka's defaults.
@@ -59,6 +60,7 @@ func (m *RegisterBrokerRecord) Reset() {
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
 	m.Demotion.Reset()
+	m.FencedEarly = false
 }
 
 func (m *RegisterBrokerRecord) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -109,6 +111,9 @@ func (m *RegisterBrokerRecord) appendTo(dst []byte, version int16) ([]byte, erro
 	if !m.Demotion.isDefault() {
 		tags++
 	}
+	if m.FencedEarly {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if version >= 3 && len(m.LogDirs) != 0 {
 		dst = openTag(dst, 0)
@@ -135,6 +140,10 @@ func (m *RegisterBrokerRecord) appendTo(dst []byte, version int16) ([]byte, erro
 			return dst, err
 		}
 		dst = closeTag(dst, start)
+	}
+	if m.FencedEarly {
+		dst = AppendTag(dst, 10001, 1)
+		dst = AppendBool(dst, m.FencedEarly)
 	}
 	return dst, nil
 }
@@ -172,6 +181,7 @@ func (m *RegisterBrokerRecord) readFrom(r *Reader, version int16) {
 	m.LogDirs = m.LogDirs[:0]
 	m.CordonedLogDirs = nil
 	m.Demotion.Reset()
+	m.FencedEarly = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -204,6 +214,10 @@ func (m *RegisterBrokerRecord) readFrom(r *Reader, version int16) {
 		case 10000:
 			end := r.enter(size)
 			m.Demotion.readFrom(r, version)
+			r.leave(end)
+		case 10001:
+			end := r.enter(size)
+			m.FencedEarly = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)

@@ -58,7 +58,8 @@ const ours = `{
 		{"name": "Lags", "type": "[]FollowerLag", "versions": "0+", "taggedVersions": "0+", "tag": 10008, "fields": [
 			{"name": "LeaderId", "type": "int32", "versions": "0+"},
 			{"name": "FollowerId", "type": "int32", "versions": "0+"},
-			{"name": "LagMs", "type": "int32", "versions": "0+"}
+			{"name": "LagMs", "type": "int32", "versions": "0+"},
+			{"name": "PartitionKeys", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 		]}
 	],
 	"BrokerHeartbeatResponse": [
@@ -77,7 +78,8 @@ const ours = `{
 			{"name": "Evidence", "type": "string", "versions": "0+"},
 			{"name": "Count", "type": "int16", "versions": "0+"},
 			{"name": "SinceMs", "type": "int64", "versions": "0+"}
-		]}
+		]},
+		{"name": "FencedEarly", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
 	],
 	"BrokerRegistrationChangeRecord": [
 		{"name": "Demotion", "type": "Demotion", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
@@ -85,7 +87,8 @@ const ours = `{
 			{"name": "Evidence", "type": "string", "versions": "0+"},
 			{"name": "Count", "type": "int16", "versions": "0+"},
 			{"name": "SinceMs", "type": "int64", "versions": "0+"}
-		]}
+		]},
+		{"name": "FencedEarly", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10001}
 	],
 	"BrokerRegistrationRequest": [
 		{"name": "CopiedLogDir", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000},

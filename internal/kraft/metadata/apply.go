@@ -82,7 +82,7 @@ func (b *builder) apply(offset model.Offset, r Record, created model.Offset) err
 	case *wire.FenceBrokerRecord:
 		return b.editBroker(model.NodeID(m.ID), func(n *Broker) { n.Fenced = true })
 	case *wire.UnfenceBrokerRecord:
-		return b.editBroker(model.NodeID(m.ID), func(n *Broker) { n.Fenced = false })
+		return b.editBroker(model.NodeID(m.ID), func(n *Broker) { n.Fenced, n.FencedEarly = false, false })
 	case *wire.UnregisterBrokerRecord:
 		b.copyBrokers()
 		delete(b.brokers, model.NodeID(m.BrokerID))
@@ -348,8 +348,8 @@ func (b *builder) copyBrokers() {
 
 func (b *builder) register(m *wire.RegisterBrokerRecord) {
 	n := &Broker{
-		ID: model.NodeID(m.BrokerID), Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID,
-		Fenced: m.Fenced, Stopping: m.InControlledShutdown, Directories: slices.Clone(m.LogDirs), Demotion: demotionOf(m.Demotion),
+		ID: model.NodeID(m.BrokerID), Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID, Fenced: m.Fenced, FencedEarly: m.FencedEarly,
+		Stopping: m.InControlledShutdown, Directories: slices.Clone(m.LogDirs), Demotion: demotionOf(m.Demotion),
 	}
 	if m.Rack != nil {
 		rack := strings.Clone(*m.Rack)
@@ -369,9 +369,9 @@ func (b *builder) changeBroker(m *wire.BrokerRegistrationChangeRecord) error {
 	return b.editBroker(model.NodeID(m.BrokerID), func(n *Broker) {
 		switch m.Fenced {
 		case 1:
-			n.Fenced = true
+			n.Fenced, n.FencedEarly = true, m.FencedEarly
 		case -1:
-			n.Fenced = false
+			n.Fenced, n.FencedEarly = false, false
 		}
 		if m.InControlledShutdown == 1 {
 			n.Stopping = true

@@ -114,6 +114,7 @@ type Broker struct {
 	Endpoints   []Endpoint
 	Rack        *string
 	Fenced      bool
+	FencedEarly bool // Its lease has expired, but its session has not.
 	Stopping    bool // In controlled shutdown.
 	Directories []model.UUID
 	Features    []Feature // Supported features.

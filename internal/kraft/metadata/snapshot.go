@@ -107,7 +107,7 @@ func (n *Broker) record() (wire.MetadataRecord, int16) {
 	m := wire.NewRegisterBrokerRecord()
 	m.BrokerID, m.BrokerEpoch, m.IncarnationID = int32(n.ID), n.Epoch, n.Incarnation
 	m.Rack, m.Fenced, m.InControlledShutdown, m.LogDirs = n.Rack, n.Fenced, n.Stopping, n.Directories
-	m.Demotion = n.Demotion.Wire()
+	m.Demotion, m.FencedEarly = n.Demotion.Wire(), n.FencedEarly
 	for _, e := range n.Endpoints {
 		m.EndPoints = append(m.EndPoints, wire.RegisterBrokerRecordBrokerEndpoint{
 			Name: e.Listener, Host: e.Host, Port: e.Port, SecurityProtocol: e.Security,
