@@ -133,11 +133,11 @@ func (m *segmentSummary) add(b record.Batch) {
 // missingTail decides whether records are missing between the intact batches of a sealed segment and the next
 // segment, and returns the first missing offset.
 //
-// Only the cleaner leaves a gap there, and it stores a segment record for each gap. Kafka's cleaner and earlier
+// Only the cleaner and [Log.skipTo] leave a gap there, and they store a segment record for it. Kafka and earlier
 // Barnabas releases store none. An unrecorded gap is therefore accepted in a segment that was evidently compacted,
 // unless the segment's indexes still refer to the missing batches.
 func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleanedTo model.Offset) (from model.Offset, missing bool, err error) {
-	if m.end >= next || next <= l.Start() || next-s.base > maxRelative {
+	if m.end >= next || next <= l.Start() || size == 0 && l.beganAfterWideGap(s.base, next) {
 		return 0, false, nil
 	}
 	state := l.state.Load()
@@ -159,7 +159,7 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	// A mirrored log has the offset gaps of its source, so gaps do not prove that it was compacted here. If such a log
 	// can be repaired from a replica, only its segment records count as proof. Without a replica the gaps still count,
 	// because in a backup the segment records may be older than a compaction.
-	looksCleaned := m.compacted && !(l.mirrored && l.replicated)
+	looksCleaned := m.compacted && !(l.mirrored && l.replicated) || isTooWide(s.base, next)
 	neverCleaned := afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)
 	if !looksCleaned && size > 0 && neverCleaned {
 		return m.end, true, nil

@@ -78,7 +78,7 @@ func (o *opener) reportMissing(r *Report, ls dirListing, t trust) error {
 	o.storedStart, o.mu.start = t.start, max(t.start, o.state.Load().Start)
 	if p, lost, err := o.findLostPrefix(retired); err != nil {
 		return err
-	} else if lost {
+	} else if lost && !o.beganAfterWideGap(p.start, p.first) {
 		r.problem(FileName(p.first, logSuffix), 0, "offsets %d to %d are missing before the first segment", p.start, p.first-1)
 	}
 	// Records below held must exist. Those from held on were never acknowledged, so a power failure may have removed them.

@@ -340,21 +340,15 @@ func (l *Log) segmentFor(n int64, in appendInfo) (*segment, error) {
 	if in.end-1-in.first > maxRelative {
 		return nil, errInvalidHeader // The append spans more offsets than one segment can hold.
 	}
-	far := in.end-1-s.base > maxRelative
-	if !far && (s.size == 0 || !l.mustRoll(s, n, in.maxTime)) {
-		return s, nil
-	}
-	base := l.End()
-	if far {
-		// This is the only roll that may leave a gap between segments. Sync the earlier data first, so that
-		// recovery knows the gap is not data loss.
-		if err := l.Sync(); err != nil {
+	if s.size > 0 && (isTooWide(s.base, in.end-1) || l.mustRoll(s, n, in.maxTime)) {
+		if err := l.rollTo(l.End()); err != nil {
 			return nil, err
 		}
-		base = in.first
 	}
-	if err := l.rollTo(base); err != nil {
-		return nil, err
+	if isTooWide(l.active().base, in.end-1) {
+		if err := l.skipTo(in.first, in.maxTime); err != nil {
+			return nil, err
+		}
 	}
 	return l.active(), nil
 }
@@ -458,22 +452,10 @@ func (l *Log) rollTo(base model.Offset) error {
 	if err != nil {
 		return err
 	}
-	empty := old.size == 0 && old.base != base
-	// The old segment is about to be removed. Make the new one durable first, or a power failure could lose both.
-	if empty {
-		if err := l.syncDirEntries(); err != nil {
-			return err
-		}
-	}
 	if old.size > 0 && l.opts.Snapshot != nil {
 		l.queueSnapshot(l.opts.Snapshot())
 	}
 	l.mu.Lock()
-	if empty {
-		l.mu.segments = l.mu.segments[:len(l.mu.segments)-1]
-		old.closeLocked()
-		l.removeFiles(old.base, "") // Best effort: an empty segment does no harm.
-	}
 	l.mu.segments = append(slices.Clip(l.mu.segments), s)
 	l.mu.Unlock()
 	l.activeReady = true

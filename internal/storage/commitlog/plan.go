@@ -23,6 +23,8 @@ type finding struct {
 	holes []hole
 	// firstEpoch is the leader epoch of the first intact batch, if end is above base.
 	firstEpoch model.Epoch
+	// continuesPoint is set if an intact batch begins at the position and the offset of the recovery point.
+	continuesPoint bool
 	// gapExplained is set if the next segment need not begin at end, because compaction may have left a gap.
 	gapExplained bool
 	// unconfirmed is set if an offset gap precedes the last batch, and nothing shows that the gap is real and not a
@@ -155,7 +157,7 @@ func (p *plan) decide(e evidence, i int, h hole) (continues bool) {
 	switch {
 	case !h.torn:
 		p.doubt = fmt.Sprintf("%s was damaged at its end, from offset %d", h.File(), h.From)
-	case atEnd && !slices.ContainsFunc(e.segments[i+1:], func(f finding) bool { return f.size > 0 }):
+	case atEnd && !h.hidesBatch && !slices.ContainsFunc(e.segments[i+1:], func(f finding) bool { return f.size > 0 }):
 		p.cut.reason = ReasonTorn
 	}
 	return false

@@ -14,7 +14,7 @@ func TestPlanRecovery(t *testing.T) {
 	const damaged, torn, unknown = false, true, model.NoOffset
 	// Each offset takes 100 bytes, and the first segment begins at offset 0.
 	gap := func(from, to model.Offset, isTorn bool) []hole {
-		h := hole{DamagedRange{From: from, To: to, Position: 100 * int64(from), End: 100 * int64(to)}, isTorn, 0}
+		h := hole{DamagedRange{From: from, To: to, Position: 100 * int64(from), End: 100 * int64(to)}, isTorn, false, 0}
 		if to == unknown {
 			h.End = 1000
 		}

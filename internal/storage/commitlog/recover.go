@@ -128,8 +128,8 @@ func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 	if err := o.recordLostRecoveryPoint(); err != nil {
 		return err
 	}
-	if o.mu.start > o.mu.end { // All surviving records lie below the log start offset.
-		return o.restart(o.mu.start, ReasonBelowStart)
+	if o.mu.start > o.mu.end { // The log has lost its end, or the stored offset is that of another log.
+		return o.restart(o.mu.start, ReasonUnreachable)
 	}
 	if err := o.removeRecoveredSnapshots(v.listing); err != nil {
 		return err

@@ -112,10 +112,15 @@ func (x *segmentRewrite) fill(ctx context.Context, s *segment, damage []DamagedR
 			return 0, err
 		}
 		pos = d.End
+		fitsBelow := d.To
 		reached, err := x.fetch(ctx, d, func(b record.Batch, txn *AbortedTxn) (bool, error) {
+			if d.To == end && isTooWide(x.writer.base, b.LastOffset()) {
+				fitsBelow = b.BaseOffset()
+				return false, nil
+			}
 			return d.To < end || x.writer.segment.size < max(s.size, x.settings.SegmentBytes-int64(len(b))), x.addFetched(ctx, b, txn)
 		})
-		if err != nil || reached < d.To {
+		if reached = min(reached, fitsBelow); err != nil || reached < d.To {
 			return reached, err
 		}
 	}

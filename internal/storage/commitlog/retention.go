@@ -109,7 +109,7 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	defer l.append.Unlock()
 	l.lastNow = now
 	n := len(reasons)
-	if n == 0 || l.mu.segments[n] != segments[n] { // A roll may replace an empty segment with one past r.Limit.
+	if n == 0 {
 		return nil, err
 	}
 	for i, why := range reasons {

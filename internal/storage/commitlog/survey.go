@@ -24,14 +24,7 @@ func (o *opener) survey(ls dirListing, durable model.Offset, journal Journal) (*
 		v.epochs.unassigned = o.given.NextEpoch
 	}
 	for i := range o.mu.segments {
-		from := v.startOf(i)
-		f, err := v.segment(i, from)
-		startsInsideBatch := from > 0 && len(f.holes) > 0 && f.holes[0].Position == from && !f.holes[0].torn
-		if err == nil && startsInsideBatch {
-			from = 0 // No batch begins at the recovery point's position, which may be from before a truncation. Read the whole segment.
-			v.epochs = epochFinder{unassigned: v.epochs.unassigned}
-			f, err = v.segment(i, from)
-		}
+		f, from, err := v.segmentFromVerifiedBatch(i)
 		if err != nil {
 			return nil, err
 		}
@@ -40,6 +33,26 @@ func (o *opener) survey(ls dirListing, durable model.Offset, journal Journal) (*
 	var err error
 	v.evidence.journal, err = chainFrom(journal, v.evidence.firstGap())
 	return v, err
+}
+
+// segmentFromVerifiedBatch reads what is not trusted of the i-th segment, and returns the position at which it began.
+//
+// The recovery point is stored under the partition's name, so it may describe another log than this one. From a position
+// inside a batch, intact data can look like a torn write. The position therefore counts only if an intact batch begins or
+// ends there, at the recovery point's offset. Otherwise the whole segment is read.
+func (v *survey) segmentFromVerifiedBatch(i int) (f finding, from int64, err error) {
+	o := v.opener
+	from = v.startOf(i)
+	if f, err = v.segment(i, from); err != nil || from <= 0 || f.continuesPoint {
+		return f, from, err
+	}
+	position, end, err := o.intactEndBelow(o.mu.segments[i], o.recoveryPoint.Offset)
+	if err != nil || position == from && end == o.recoveryPoint.Offset {
+		return f, from, err
+	}
+	v.epochs = epochFinder{unassigned: v.epochs.unassigned}
+	f, err = v.segment(i, 0)
+	return f, 0, err
 }
 
 // startOf returns the position from which the i-th segment must be read, or -1 if it is trusted.
@@ -92,7 +105,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	if i+1 < len(o.mu.segments) {
 		nextBase = o.mu.segments[i+1].base
 		// A roll also leaves a gap if offsets are too far apart for one segment. The earlier segment is synced before such a roll.
-		f.gapExplained = f.gapExplained || nextBase-s.base > maxRelative
+		f.gapExplained = f.gapExplained || isTooWide(s.base, nextBase)
 	}
 	if from >= 0 {
 		s.setEmpty()
@@ -132,6 +145,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	err = w.run(func(b record.Batch, position, size int64) bool {
 		s.indexHeader(b, position, size, o.given.IndexInterval)
 		v.epochs.add(b)
+		f.continuesPoint = f.continuesPoint || position == point.Position && b.BaseOffset() == point.Offset
 		if f.end == s.base {
 			f.end, f.firstEpoch = b.End(), b.LeaderEpoch()
 		}

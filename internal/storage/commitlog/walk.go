@@ -18,6 +18,8 @@ type hole struct {
 	DamagedRange
 	// torn is set if a crash during the write can explain the hole: the file ends too early, or a sector is zero.
 	torn bool
+	// hidesBatch is set if the range contains a batch with the right checksum, although the log cannot use it.
+	hidesBatch bool
 	// nextEpoch is the leader epoch of the batch after the hole, unless the hole reaches the end of the file.
 	nextEpoch model.Epoch
 }
@@ -127,16 +129,16 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 // skip records a hole that begins at pos, and returns the position where the hole ends. size is the size of the batch at
 // pos if its checksum is right, and 0 otherwise.
 func (w *walk) skip(pos, size int64, bad error) (end int64, err error) {
-	end, cutOff := pos+size, false
+	end, cutOff, hidesBatch := pos+size, false, size > 0
 	if size == 0 {
 		if end, err = w.findBatch(pos, w.offset, w.base+maxRelative+1, w.batchAt, func(int64) error { return nil }); err != nil {
 			return 0, err
 		}
 		// If a batch claims to reach past the end of the file, a crash cut it off, and any batch that the search found
-		// is only data inside its records. The exception is a batch whose checksum matches up to the position found:
+		// is probably data inside its records. The exception is a batch whose checksum matches up to the position found:
 		// then only its length field is damaged.
 		if cutOff = errors.Is(bad, record.ErrShort) && !w.hasChecksum(pos, end); cutOff {
-			end = w.end
+			end, hidesBatch = w.end, end < w.end
 		}
 	}
 	zeroed, err := w.hasLostSector(pos, end)
@@ -146,6 +148,7 @@ func (w *walk) skip(pos, size int64, bad error) (end int64, err error) {
 		h = &w.holes[len(w.holes)-1]
 	}
 	h.End, h.torn = end, h.torn || cutOff || zeroed && !w.keptPageCache
+	h.hidesBatch = h.hidesBatch || hidesBatch
 	return end, err
 }
 

@@ -1,0 +1,90 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// wideLog returns a follower's copy of a compacted log that has one key at each of the offsets.
+func wideLog(t *testing.T, isCleaned bool, offsets ...model.Offset) storedLog {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	for _, at := range offsets {
+		b := record.Batch(keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprint(at, "=v")))
+		b.SetBaseOffset(at)
+		b.SetLeaderEpoch(1)
+		if _, err := l.AppendAt(b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if isCleaned {
+		mustClean(t, l)
+	}
+	return store(t, fs, l)
+}
+
+func (s storedLog) asReplica() Options {
+	return Options{RecoveryPoint: s.recoveryPoint, Replicated: true}
+}
+
+func (s storedLog) mustBeComplete(t *testing.T) {
+	t.Helper()
+	if r, err := VerifyComplete(s.fs, "/d", s.asReplica()); err != nil || len(r.Problems) > 0 {
+		t.Fatalf("VerifyComplete returns %v, %v", r, err)
+	}
+	l := mustOpen(t, s.fs, s.asReplica())
+	if mustBeUndamaged(t, l, false); l.Start() != 0 {
+		t.Errorf("the log starts at %d", l.Start())
+	}
+}
+
+func TestLostSegmentOfWideLogIsRepaired(t *testing.T) {
+	for _, isCleaned := range []bool{false, true} {
+		for _, lost := range [][]model.Offset{{0}, {3e9}, {0, 1, 3e9}, {3e9, 3e9 + 1, 6e9}} {
+			t.Run(fmt.Sprint(isCleaned, lost), func(t *testing.T) {
+				s := wideLog(t, isCleaned, 0, 3e9, 6e9, 9e9)
+				peer := s.clone().open(t)
+				want, _ := consume(peer, 1<<20)
+				for _, base := range lost {
+					s.remove(t, base)
+				}
+				if r, err := VerifyComplete(s.fs, "/d", s.asReplica()); err != nil || len(r.Problems) == 0 {
+					t.Errorf("VerifyComplete returns %v, %v", r, err)
+				}
+				l := mustOpen(t, s.fs, s.asReplica())
+				if _, err := consume(l, 1<<20); !errors.Is(err, ErrDamaged) {
+					t.Errorf("a consumer gets %v", err)
+				}
+				mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer), Compacted: true})
+				mustEqual(t, l, want)
+			})
+		}
+	}
+}
+
+func TestLogThatBeginsWithWideGapIsComplete(t *testing.T) {
+	s := wideLog(t, false, 3e9, 6e9)
+	s.mustBeComplete(t)
+	l := s.open(t)
+	if _, err := l.Retain(time.UnixMilli(1000).Add(2*time.Hour), Retention{Age: time.Hour, Limit: l.End()}); err != nil || l.Start() < 6e9 {
+		t.Errorf("after its records have expired, the log starts at %d: %v", l.Start(), err)
+	}
+}
+
+// Kafka and releases before 0.9.0 leave no trace of a wide gap.
+func TestUnrecordedWideGapsAreNoDamage(t *testing.T) {
+	s := wideLog(t, false, 3e9, 6e9)
+	s.remove(t, 0)
+	s.remove(t, 3e9+1)
+	s.edit(t, StateFile, func([]byte) []byte {
+		return (&state{Version: stateVersion, Revision: s.recoveryPoint.Revision}).format()
+	})
+	s.mustBeComplete(t)
+	s.mustBeComplete(t) // The first Open has added a placeholder.
+}
