@@ -120,6 +120,7 @@ func describeInterface(t *testing.T) []string {
 	i.cluster()
 	i.mirror()
 	i.definitions()
+	i.kept()
 	var lines []string
 	for l := range i.lines {
 		lines = append(lines, l)
@@ -245,6 +246,16 @@ func (s *inventory) definitions() {
 	dir, l := unpack(s.t, "testdata/b25bf15c/definitions.tar.gz"), openForDefinitions(s.t, s.t.TempDir())
 	s.json(l.node.Addr, []string{"apply", "-f", filepath.Join(dir, "written.yaml"), "--yes"})
 	s.json(l.node.Addr, []string{"export"})
+}
+
+// kept notes what the commands for the history and for deleted topics print.
+func (s *inventory) kept() {
+	l := openBroker(s.t, s.t.TempDir(), keptSettings()...)
+	for _, command := range []string{
+		"topic create a b", "topic alter a -c retention.ms=1000", "topic delete a b --yes", "topic list --deleted", "history", "topic undelete a", "topic purge b --yes",
+	} {
+		s.json(l.node.Addr, strings.Fields(command))
+	}
 }
 
 // mesh notes what the commands of a mesh print.

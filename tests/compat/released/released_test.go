@@ -51,6 +51,8 @@ func kinds() []kind {
 		{"demoted-cluster", fillDemoted, describeDemoted},
 		{"definitions", fillDefinitions, describeDefinitions},
 		{"mesh", fillMesh, describeMesh},
+		{"kept-cluster", fillKept, describeKept},
+		{"bridge", fillBridge, describeBridge},
 	}
 }
 
