@@ -46,7 +46,7 @@ func (b *Broker) warnOfExpiredRevocationLists() {
 	for name, k := range b.keystores() {
 		for _, list := range k.Revocations().Expired(b.opts.Now()) {
 			b.log("broker").Error("certificate revocation list has expired, and may lack recent revocations; renew it",
-				"listener", name, "issuer", list.Issuer.String(), "expiry", list.NextUpdate)
+				"listener", name, "issuer", list.Issuer(), "expiry", list.NextUpdate)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func CheckChange(was, will *config.TLS) error {
 		_, err = Roots(will)
 	}
 	if err == nil {
-		_, err = loadRevocations(will)
+		_, err = loadRevocations(will, nil)
 	}
 	if err == nil {
 		_, err = ParsePrincipalRules(will.PrincipalRules)

@@ -62,7 +62,7 @@ func (k *Reloader) Set(s *config.TLS) error {
 
 func (k *Reloader) loadLocked(s *config.TLS) error {
 	files := statAll(s) // Stat before reading, so that a concurrent write is noticed later.
-	revocations, err := loadRevocations(s)
+	revocations, err := loadRevocations(s, k.revocations.Load())
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (k *Reloader) loadLocked(s *config.TLS) error {
 
 // reloadLocked loads the stores and the revocation list independently, so that damage to one does not hold back the other.
 func (k *Reloader) reloadLocked() error {
-	revocations, err := loadRevocations(k.settings)
+	revocations, err := loadRevocations(k.settings, k.revocations.Load())
 	if err == nil {
 		k.revocations.Store(revocations)
 	} else {

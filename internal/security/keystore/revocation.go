@@ -1,18 +1,16 @@
 package keystore
 
 import (
-	"bytes"
+	"crypto/sha256"
 	"crypto/x509"
-	"encoding/asn1"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
+	"math/big"
 	"slices"
+	"sort"
 	"strings"
 	"time"
-
-	"github.com/barnabas-log/barnabas/internal/config"
+	"unique"
 )
 
 // ErrRevoked means that a revocation list names a certificate, or one of the CAs above it.
@@ -23,77 +21,71 @@ var ErrRevoked = errors.New("the certificate has been revoked")
 // A list only ever rejects certificates. It still applies after its next update was due, and a CA needs none, so that
 // a late download cannot stop a cluster.
 type Revocations struct {
-	lists []*x509.RevocationList
-	// issuers holds, by serial number, the names of the CAs that have revoked a certificate with that number.
-	issuers map[string][]string
+	lists []RevocationList
 	// unavailable is why a file that should apply has never been loaded. All certificates are then rejected.
 	unavailable error
 }
 
-// ParseRevocations reads one list in DER, or any number in PEM.
-func ParseRevocations(text []byte) (*Revocations, error) {
-	var encoded [][]byte
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "X509 CRL" {
-			encoded = append(encoded, block.Bytes)
-		}
-	}
-	// pem.Decode skips what it cannot read, which would drop a CA's revocations.
-	if len(encoded) != max(bytes.Count(text, []byte("BEGIN X509 CRL")), bytes.Count(text, []byte("END X509 CRL"))) {
-		return nil, errors.New("a revocation list is truncated or damaged")
-	}
-	if encoded == nil {
-		encoded = [][]byte{text}
-	}
-	r := &Revocations{issuers: map[string][]string{}}
-	for _, der := range encoded {
-		list, err := parseList(der)
-		if err != nil {
-			return nil, fmt.Errorf("want one revocation list in DER, or several in PEM: %w", err)
-		}
-		if err := r.add(list); err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
+// RevocationList is a CA's complete list, with its delta lists applied.
+type RevocationList struct {
+	NextUpdate time.Time // Zero if the CA has announced none.
+	listScope
+	number *big.Int
+	issued time.Time
+	// digests are the sorted results of serialDigest. Listeners that load the same list share them through the handle.
+	digests unique.Handle[string]
 }
 
-// parseList also reads version 1, which Go rejects, and which openssl ca writes unless it has a crlnumber file.
-func parseList(der []byte) (*x509.RevocationList, error) {
-	var signed struct{ Content, Algorithm, Signature asn1.RawValue }
-	if rest, err := asn1.Unmarshal(der, &signed); err != nil || len(rest) > 0 {
-		return nil, errors.New("the content is something else")
-	}
-	content := signed.Content
-	if bytes.HasPrefix(content.Bytes, []byte{asn1.TagInteger}) {
-		return x509.ParseRevocationList(der)
-	}
-	version2 := []byte{asn1.TagInteger, 1, 1}
-	signed.Content.Bytes, signed.Content.FullBytes = slices.Concat(version2, content.Bytes), nil
-	der, err := asn1.Marshal(signed)
-	if err != nil {
-		return nil, err
-	}
-	list, err := x509.ParseRevocationList(der)
-	if err == nil {
-		list.RawTBSRevocationList = content.FullBytes // The signature covers the original.
-	}
-	return list, err
+// listScope says which certificates a list covers. A CA may split them among several distribution points.
+type listScope struct {
+	issuer            authority
+	distributionPoint string
 }
 
-func (r *Revocations) add(list *x509.RevocationList) error {
-	issuer, certificateIssuer := list.Issuer.String(), asn1.ObjectIdentifier{2, 5, 29, 29}
-	for _, entry := range list.RevokedCertificateEntries {
-		for _, e := range entry.Extensions {
-			if e.Id.Equal(certificateIssuer) {
-				return fmt.Errorf("the list of %q is an indirect one, which is not supported: use each CA's own list", issuer)
-			}
-		}
-		serial := entry.SerialNumber.Text(16)
-		r.issuers[serial] = append(r.issuers[serial], issuer)
+// authority identifies a CA, whose successor may have the same name. keyID and publicKey are empty if they are unknown.
+type authority struct{ name, keyID, publicKey string }
+
+// mayBe compares the best evidence that both sides have. Names are compared as text, because a CA may encode its name
+// differently in lists and in certificates.
+func (a authority) mayBe(b authority) bool {
+	switch {
+	case !strings.EqualFold(a.name, b.name):
+		return false
+	case a.publicKey != "" && b.publicKey != "":
+		return a.publicKey == b.publicKey
 	}
-	r.lists = append(r.lists, list)
-	return nil
+	return a.keyID == "" || b.keyID == "" || a.keyID == b.keyID
+}
+
+// issuerOf returns the issuer of a chain's first certificate.
+func issuerOf(chain []*x509.Certificate) authority {
+	a := authority{name: chain[0].Issuer.String(), keyID: string(chain[0].AuthorityKeyId)}
+	if len(chain) > 1 {
+		a.publicKey = string(chain[1].RawSubjectPublicKeyInfo)
+	}
+	return a
+}
+
+const digestBytes = 16
+
+// serialDigest gives serial numbers one length, so that a list needs no index.
+func serialDigest(serial *big.Int) string {
+	sum := sha256.Sum256(serial.Append(nil, 16))
+	return string(sum[:digestBytes])
+}
+
+// Issuer returns the name of the CA.
+func (l RevocationList) Issuer() string { return l.issuer.name }
+
+func (l RevocationList) has(digest string) bool {
+	all := l.digests.Value()
+	_, found := sort.Find(len(all)/digestBytes, func(i int) int { return strings.Compare(digest, all[i*digestBytes:][:digestBytes]) })
+	return found
+}
+
+// precedes takes neither the number nor the time alone, because a CA may have lost its counter, or had a wrong clock.
+func (l RevocationList) precedes(other RevocationList) bool {
+	return l.issuer.mayBe(other.issuer) && l.distributionPoint == other.distributionPoint && l.number.Cmp(other.number)+l.issued.Compare(other.issued) < 0
 }
 
 // Check returns an error that wraps [ErrRevoked] if any certificate in a peer's verified chains is revoked.
@@ -101,59 +93,32 @@ func (r *Revocations) Check(chains [][]*x509.Certificate) error {
 	if r == nil || len(chains) == 0 {
 		return nil
 	}
-	for _, c := range slices.Concat(chains...) {
-		// Names are compared as text, because a CA may encode its name differently in lists and in certificates.
-		if slices.ContainsFunc(r.issuers[c.SerialNumber.Text(16)], func(issuer string) bool { return strings.EqualFold(issuer, c.Issuer.String()) }) {
-			return fmt.Errorf("%w: %q, serial number %X", ErrRevoked, c.Subject, c.SerialNumber)
+	for _, chain := range chains {
+		for i, c := range chain {
+			digest := serialDigest(c.SerialNumber)
+			if slices.ContainsFunc(r.lists, func(l RevocationList) bool { return l.has(digest) && l.issuer.mayBe(issuerOf(chain[i:])) }) {
+				return fmt.Errorf("%w: %q, serial number %X", ErrRevoked, c.Subject, c.SerialNumber)
+			}
 		}
 	}
 	return r.unavailable
 }
 
 // Expired returns the lists whose next update is overdue.
-func (r *Revocations) Expired(now time.Time) []*x509.RevocationList {
+func (r *Revocations) Expired(now time.Time) []RevocationList {
 	if r == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.lists), func(l *x509.RevocationList) bool { return l.NextUpdate.IsZero() || now.Before(l.NextUpdate) })
+	return slices.DeleteFunc(slices.Clone(r.lists), func(l RevocationList) bool { return l.NextUpdate.IsZero() || now.Before(l.NextUpdate) })
 }
 
-// checkSignatures detects damage in the lists of the given CAs. Other lists apply unverified: they may be those of
-// intermediate CAs that only peers present, and the file is as trusted as the truststore.
-func (r *Revocations) checkSignatures(authorities []*x509.Certificate) error {
+// checkNotOlder rejects lists that would admit the certificates which have been revoked since they were issued.
+func (r *Revocations) checkNotOlder(previous *Revocations) error {
 	for _, l := range r.lists {
-		var err error
-		for _, ca := range authorities {
-			if !bytes.Equal(ca.RawSubject, l.RawIssuer) || len(l.AuthorityKeyId) > 0 && !bytes.Equal(ca.SubjectKeyId, l.AuthorityKeyId) {
-				continue
-			}
-			if err = ca.CheckSignature(l.SignatureAlgorithm, l.RawTBSRevocationList, l.Signature); err == nil {
-				break
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("the list of %q is damaged, or that CA has not signed it: %w", l.Issuer, err)
+		// An outdated list does no harm beside its successor.
+		if slices.ContainsFunc(previous.lists, l.precedes) && !slices.ContainsFunc(r.lists, l.precedes) {
+			return fmt.Errorf("the list of %q from %s is older than the one in use", l.Issuer(), l.issued.Format(time.RFC3339))
 		}
 	}
 	return nil
-}
-
-// loadRevocations reads ssl.crl.location. The result is nil if that is not set.
-func loadRevocations(s *config.TLS) (*Revocations, error) {
-	if s.CRL == "" {
-		return nil, nil
-	}
-	text, err := os.ReadFile(s.CRL)
-	if err != nil {
-		return nil, fmt.Errorf("ssl.crl.location: %w", err)
-	}
-	r, err := ParseRevocations(text)
-	if err == nil {
-		authorities, _ := trustedCertificates(s) // A damaged truststore is reported elsewhere, and must not delay a revocation.
-		err = r.checkSignatures(authorities)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("ssl.crl.location %s: %w", s.CRL, err)
-	}
-	return r, nil
 }

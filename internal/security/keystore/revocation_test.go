@@ -3,8 +3,11 @@ package keystore
 import (
 	"bytes"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"fmt"
+	"math/big"
 	"slices"
 	"strings"
 	"testing"
@@ -45,7 +48,7 @@ func TestRevocationListFormats(t *testing.T) {
 // The list is the output of openssl ca -gencrl without a crlnumber file.
 func TestRevocationListOfVersion1(t *testing.T) {
 	s := &config.TLS{Truststore: "testdata/client.crt", CRL: "testdata/version1.crl"}
-	r, listErr := loadRevocations(s)
+	r, listErr := loadRevocations(s, nil)
 	chain, err := trustedCertificates(s)
 	if err := errors.Join(listErr, err); err != nil || !errors.Is(r.Check([][]*x509.Certificate{chain}), ErrRevoked) {
 		t.Errorf("the certificate is not revoked: %v", err)
@@ -69,6 +72,87 @@ func TestListThatWasNeverLoadedRejectsAllCertificates(t *testing.T) {
 			t.Errorf("after the repair: %v", err)
 		}
 	})
+}
+
+// numberedList returns a list with one entry. It is a delta list if base is not 0.
+func numberedList(ca *testca.Identity, number, base int64, of *testca.Identity, reason int) []byte {
+	list := &x509.RevocationList{
+		Number: big.NewInt(number), ThisUpdate: time.Unix(number, 0), NextUpdate: time.Now().Add(time.Hour),
+		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: of.Leaf.SerialNumber, RevocationTime: time.Now(), ReasonCode: reason}},
+	}
+	if base > 0 {
+		list.ExtraExtensions = []pkix.Extension{{Id: []int{2, 5, 29, 27}, Critical: true, Value: []byte{2, 1, byte(base)}}}
+	}
+	return ca.SignList(list)
+}
+
+func TestReplacedRevocationList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const compromised, onHold = 1, 6
+		ca := testca.New(t, "count")
+		olga, klamm := ca.Issue("olga"), ca.Issue("klamm")
+		complete := numberedList(ca, 5, 0, olga, onHold)
+		file := testca.File(t, complete)
+		var reloadErr error
+		k, err := Open(&config.TLS{Keystore: ca.Issue("castle").Keystore(), Trusted: string(ca.PEM()), ClientAuth: "required", CRL: file}, func(err error) { reloadErr = err })
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := func(wantErr, wantRevoked string, lists ...[]byte) {
+			t.Helper()
+			time.Sleep(checkInterval)
+			testca.Replace(t, file, lists...)
+			var revoked []string
+			for _, c := range []*x509.Certificate{olga.Leaf, klamm.Leaf} {
+				if errors.Is(k.VerifyClient([]*x509.Certificate{c, ca.Leaf}), ErrRevoked) {
+					revoked = append(revoked, c.Subject.CommonName)
+				}
+			}
+			if strings.Join(revoked, " ") != wantRevoked || !strings.Contains(fmt.Sprint(reloadErr), wantErr) {
+				t.Errorf("revoked %q after %v, want %q after %s", revoked, reloadErr, wantRevoked, wantErr)
+			}
+		}
+		f("is a delta list", "olga", numberedList(ca, 6, 5, klamm, compromised))
+		f("is a delta list", "olga", complete, numberedList(ca, 8, 7, klamm, compromised))
+		f("is older", "olga", numberedList(ca, 4, 0, klamm, compromised))
+		f("<nil>", "olga klamm", numberedList(ca, 6, 5, klamm, onHold), complete)
+		f("is older", "olga klamm", complete)
+		f("<nil>", "", numberedList(ca, 7, 5, olga, removeFromCRL), complete)
+		f("<nil>", "klamm", ca.Revoke(klamm)) // The CA has lost its counter.
+	})
+}
+
+func TestNewCAInheritsNoRevocations(t *testing.T) {
+	old, renewed := testca.New(t, "count"), testca.New(t, "count")
+	revoked, sameSerial := old.Issue("olga"), renewed.Issue("olga")
+	for _, trusted := range [][]*x509.Certificate{nil, {old.Leaf, renewed.Leaf}} {
+		r, err := ParseRevocations(old.Revoke(revoked), trusted...)
+		if err != nil || r.Check([][]*x509.Certificate{{revoked.Leaf, old.Leaf}}) == nil || r.Check([][]*x509.Certificate{{sameSerial.Leaf, renewed.Leaf}}) != nil {
+			t.Errorf("with %d trusted CAs, the list should revoke only the old CA's certificate: %v", len(trusted), err)
+		}
+	}
+}
+
+func TestLongListIsHeldOnce(t *testing.T) {
+	const entries = 10_000
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
+	for i := range int64(entries) {
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: big.NewInt(i), RevocationTime: time.Now()})
+	}
+	text := testca.New(t, "count").SignList(list)
+	first, firstErr := ParseRevocations(text)
+	second, secondErr := ParseRevocations(text)
+	if err := errors.Join(firstErr, secondErr); err != nil {
+		t.Fatal(err)
+	}
+	if held := first.lists[0].digests; held != second.lists[0].digests || len(held.Value()) > 16*entries {
+		t.Errorf("the lists are not shared, or take %d bytes", len(held.Value()))
+	}
+	for i := range int64(2 * entries) {
+		if first.lists[0].has(serialDigest(big.NewInt(i))) != (i < entries) {
+			t.Fatalf("wrong result for the serial number %d", i)
+		}
+	}
 }
 
 func FuzzParseRevocations(f *testing.F) {

@@ -59,6 +59,11 @@ func (ca *Identity) Revoke(revoked ...*Identity) []byte {
 	for _, r := range revoked {
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: r.Leaf.SerialNumber, RevocationTime: time.Now()})
 	}
+	return ca.SignList(list)
+}
+
+// SignList returns a revocation list in PEM.
+func (ca *Identity) SignList(list *x509.RevocationList) []byte {
 	der, err := x509.CreateRevocationList(rand.Reader, list, ca.Leaf, ca.PrivateKey.(ed25519.PrivateKey))
 	ca.must(err)
 	return pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: der})
