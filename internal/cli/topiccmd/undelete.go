@@ -91,6 +91,7 @@ func deletedTopicCommand(f *connect.Flags, cmd *cobra.Command, run func(*cobra.C
 
 func newTopicUndeleteCmd(f *connect.Flags) *cobra.Command {
 	var as string
+	var allowsNewReaders bool
 	cmd := deletedTopicCommand(f, &cobra.Command{
 		Use:   "undelete NAME",
 		Short: "Bring back a deleted topic with its records, settings and group offsets",
@@ -105,9 +106,13 @@ lack records. The topic exists nonetheless.`,
 		if cmd.Flags().Changed("as") {
 			name = as
 		}
+		var options []undelete.Option
+		if allowsNewReaders {
+			options = append(options, undelete.AllowNewReaders)
+		}
 		var r undelete.Result
 		err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) (err error) {
-			r, err = undelete.Restore(ctx, m, t, name)
+			r, err = undelete.Restore(ctx, m, t, name, options...)
 			return err
 		})
 		if errors.Is(err, wire.TopicAlreadyExists) {
@@ -121,6 +126,7 @@ lack records. The topic exists nonetheless.`,
 		return errors.Join(f.Printf(cmd, r, "undeleted %s%s\n", t.Name, phrase.If(name != t.Name, " as "+name)), shortfall(r))
 	})
 	cmd.Flags().StringVar(&as, "as", "", "give the topic another `NAME`")
+	cmd.Flags().BoolVar(&allowsNewReaders, "allow-new-readers", false, "undelete even if the ACLs now admit users who could not read the topic")
 	return cmd
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -30,7 +31,29 @@ func (r Rules) keepRecords(image *metadata.Image, t *metadata.Topic) ([]metadata
 		return nil, nil
 	}
 	now := r.Now()
-	return image.KeepRecords(t, now, now.Add(retention))
+	records, err := image.KeepRecords(t, now, now.Add(retention))
+	return append(records, metadata.ReadersRecords(t.ID, r.readers(image, t.Name))...), err
+}
+
+func (r Rules) readers(image *metadata.Image, topic string) acl.Readers {
+	if r.Config.Authorizer == nil {
+		return acl.Everyone()
+	}
+	return (&acl.Authorizer{ACLs: image.ACLs(), AllowIfNoACL: r.Config.Authorizer.Open}).Readers(topic)
+}
+
+// CheckUndeleteReaders rejects an undelete under a name whose ACLs would give the records to a client that could not read them.
+// If the former readers are unknown, the caller must require the right to change ACLs instead.
+func (r Rules) CheckUndeleteReaders(image *metadata.Image, from model.TopicID, name string) error {
+	k := image.KeptTopic(from)
+	if k == nil || r.Config.Authorizer == nil {
+		return nil
+	}
+	if before, isKnown := k.Readers(); isKnown && r.readers(image, name).Exceed(before) {
+		return reject(ErrPolicy, "The ACLs of '%s' admit readers who could not read the topic when it was deleted. "+
+			"Restore its ACLs, or have an administrator undelete it with --allow-new-readers.", name)
+	}
+	return nil
 }
 
 // hasKafkaVoter reports whether the quorum has a dedicated Kafka controller, which is not among the image's nodes.

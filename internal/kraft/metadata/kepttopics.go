@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -27,6 +28,7 @@ const UndeleteVersion = "barnabas.undelete.version"
 const (
 	keptKey      = "kept.v1"
 	recordsKey   = keptKey + ".records."
+	readersKey   = keptKey + ".readers."
 	lossKey      = keptKey + ".loss."
 	successorKey = "successor.v1"
 	originKey    = "origin.v1"
@@ -92,12 +94,38 @@ func (i *Image) KeepRecords(t *Topic, now, deadline time.Time) ([]Record, error)
 		encoded = append(encoded, base64.StdEncoding.EncodeToString(b))
 	}
 	of := deletedResource(t.ID)
-	var records []Record
-	for chunk := range slices.Chunk([]byte(strings.Join(encoded, " ")), chunkLength) {
-		records = append(records, valueRecord(of, recordsKey+strconv.Itoa(len(records)), new(string(chunk))))
-	}
+	records := chunkRecords(of, recordsKey, []byte(strings.Join(encoded, " ")))
 	k := KeptTopic{Name: t.Name, Partitions: len(t.Partitions), DeletedAt: now.UTC(), Deadline: deadline.UTC()}
 	return append(records, jsonRecord(of, keptKey, k)), nil
+}
+
+// chunkRecords stores a value of any length under numbered keys.
+func chunkRecords(of Resource, keyPrefix string, value []byte) (records []Record) {
+	for chunk := range slices.Chunk(value, chunkLength) {
+		records = append(records, valueRecord(of, keyPrefix+strconv.Itoa(len(records)), new(string(chunk))))
+	}
+	return records
+}
+
+func (k *KeptTopic) joinChunks(keyPrefix string) string {
+	var text strings.Builder
+	for n := 0; k.values[keyPrefix+strconv.Itoa(n)] != ""; n++ {
+		text.WriteString(k.values[keyPrefix+strconv.Itoa(n)])
+	}
+	return text.String()
+}
+
+// ReadersRecords returns the records that set [KeptTopic.Readers]. They use base64, so that no chunk ends within a character.
+func ReadersRecords(id model.TopicID, readers acl.Readers) []Record {
+	text, _ := json.Marshal(readers) // Strings always encode.
+	return chunkRecords(deletedResource(id), readersKey, base64.StdEncoding.AppendEncode(nil, text))
+}
+
+// Readers returns who could read the topic at its deletion. Release 0.8.0 and a restore from the bucket do not record that.
+func (k *KeptTopic) Readers() (readers acl.Readers, isKnown bool) {
+	text, err := base64.StdEncoding.DecodeString(k.joinChunks(readersKey))
+	isKnown = err == nil && json.Unmarshal(text, &readers) == nil
+	return readers, isKnown
 }
 
 // resourcesOf returns the config resources that are removed with a topic.
@@ -121,12 +149,8 @@ func (i *Image) recordsOf(t *Topic) (records []Record) {
 
 // RecordsAs returns the records that create the topic as it was at its deletion, but with the given name and id.
 func (k *KeptTopic) RecordsAs(name string, id model.TopicID) ([]Record, error) {
-	var text strings.Builder
-	for n := 0; k.values[recordsKey+strconv.Itoa(n)] != ""; n++ {
-		text.WriteString(k.values[recordsKey+strconv.Itoa(n)])
-	}
 	records := []Record{{Message: &wire.TopicRecord{Name: name, TopicID: id}}}
-	for encoded := range strings.SplitSeq(text.String(), " ") {
+	for encoded := range strings.SplitSeq(k.joinChunks(recordsKey), " ") {
 		var r Record
 		b, err := base64.StdEncoding.DecodeString(encoded)
 		if err == nil {

@@ -17,11 +17,17 @@ import (
 // Undeleting is a CreateTopics request, and purging a DeleteTopics request, so that both are forwarded, limited and recorded
 // like any change of topics. Kafka and earlier releases reject these forms, whereas they would ignore a tagged field.
 const (
-	// SourceSetting is the only config of a topic to undelete. Its value is the id of the kept topic.
+	// SourceSetting is the first config of a topic to undelete. Its value is the id of the kept topic.
 	SourceSetting = "barnabas.undelete.topic.id"
 	// PurgeName accompanies the id of a kept topic to purge. No topic can have this name.
 	PurgeName = "barnabas:purge"
 )
+
+// Option is a further config of a topic to undelete, with the value "true".
+type Option string
+
+// AllowNewReaders accepts that the topic's ACLs admit clients that could not read it at its deletion.
+const AllowNewReaders Option = "barnabas.undelete.allow.new.readers"
 
 // ResourceType is the tunnel in which a broker returns its [Report]. The request is empty, or the id of an undeleted topic.
 const ResourceType = 123

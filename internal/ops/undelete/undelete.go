@@ -85,12 +85,16 @@ const (
 )
 
 // Restore undeletes a topic under a name. It then waits until all partitions have leaders, or ctx ends.
-func Restore(ctx context.Context, m admin.Cluster, t Topic, name string) (Result, error) {
+func Restore(ctx context.Context, m admin.Cluster, t Topic, name string, options ...Option) (Result, error) {
 	q := wire.NewCreateTopicsRequest()
 	x := wire.Extend(&q.Topics)
 	q.TimeoutMs, x.Name, x.NumPartitions, x.ReplicationFactor = changeTimeoutMs, name, -1, -1
 	setting := wire.Extend(&x.Configs)
 	setting.Name, setting.Value = SourceSetting, &t.ID
+	for _, o := range options {
+		setting = wire.Extend(&x.Configs)
+		setting.Name, setting.Value = string(o), new("true")
+	}
 	result := Result{Name: name}
 	err := change(ctx, m, q, func(r *wire.CreateTopicsResponse) error {
 		if len(r.Topics) != 1 {

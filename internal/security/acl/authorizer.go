@@ -38,20 +38,7 @@ func (j *Authorizer) authorize(client Client, o Operation, t ResourceType, name 
 		return Decision{Allowed: true}
 	}
 	s := search{client: client, operation: o}
-	if l := j.ACLs; l != nil {
-		if withLiteral {
-			s.checkResource(l.find(t, Literal, name))
-		}
-		for r := l.prefixedACLs(t, name); r != nil; r = l.prefixedACLs(t, r.name[:len(r.name)-1]) {
-			s.checkResource(r)
-			if r.name == "" {
-				break
-			}
-		}
-		if name != Wildcard {
-			s.checkResource(l.find(t, Literal, Wildcard))
-		}
-	}
+	j.ACLs.visitMatching(t, name, withLiteral, s.checkResource)
 	switch {
 	case s.deny != nil:
 		return Decision{false, &s.deny.Binding}
@@ -59,6 +46,24 @@ func (j *Authorizer) authorize(client Client, o Operation, t ResourceType, name 
 		return Decision{true, &s.allow.Binding}
 	}
 	return Decision{Allowed: j.AllowIfNoACL && !s.hasACL}
+}
+
+// visitMatching visits the resource patterns that match a name.
+func (l *List) visitMatching(t ResourceType, name string, withLiteral bool, visit func(*resource)) {
+	if l == nil {
+		return
+	}
+	if r := l.find(t, Literal, name); r != nil && withLiteral {
+		visit(r)
+	}
+	for r := l.prefixedACLs(t, name); r != nil; r = l.prefixedACLs(t, r.name[:len(r.name)-1]) {
+		if visit(r); r.name == "" {
+			break
+		}
+	}
+	if r := l.find(t, Literal, Wildcard); r != nil && name != Wildcard {
+		visit(r)
+	}
 }
 
 func (j *Authorizer) isSuper(user string) bool {
@@ -135,9 +140,6 @@ type search struct {
 
 // checkResource checks a resource pattern's ACLs for the user and for the wildcard user.
 func (s *search) checkResource(r *resource) {
-	if r == nil {
-		return
-	}
 	s.hasACL = true
 	s.checkUser(r.entries, s.client.User)
 	if s.client.User != Wildcard {

@@ -23,7 +23,7 @@ type DeletedLogs interface {
 }
 
 func isUndelete(q *wire.CreateTopicsRequest) bool {
-	return len(q.Topics) == 1 && len(q.Topics[0].Configs) == 1 && q.Topics[0].Configs[0].Name == undelete.SourceSetting
+	return len(q.Topics) == 1 && len(q.Topics[0].Configs) > 0 && q.Topics[0].Configs[0].Name == undelete.SourceSetting
 }
 
 // undeleteTopic serves a request for which isUndelete is true.
@@ -33,10 +33,13 @@ func (h *topicHandler) undeleteTopic(c *call, q *wire.CreateTopicsRequest) wire.
 	changes := h.controller.mutations(c, strictCreate)
 	defer changes.end(c)
 	var id model.TopicID
-	from, err := h.checkUndelete(c, &q.Topics[0], q.TimeoutMs)
+	u, err := h.checkUndelete(c, &q.Topics[0], q.TimeoutMs)
 	if validateOnly := q.ValidateOnly; err == nil {
 		err = h.controller.propose(c, h.controller.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) (records []metadata.Record, err error) {
-			if records, id, err = changes.rules().UndeleteTopic(image, from, name); validateOnly {
+			if err := changes.rules().CheckUndeleteReaders(image, u.from, name); err != nil && !u.allowsNewReaders {
+				return nil, err
+			}
+			if records, id, err = changes.rules().UndeleteTopic(image, u.from, name); validateOnly {
 				records = nil
 			}
 			return records, err
@@ -50,30 +53,57 @@ func (h *topicHandler) undeleteTopic(c *call, q *wire.CreateTopicsRequest) wire.
 	return r
 }
 
-// checkUndelete returns the id of the topic to undelete, if the caller may reverse its deletion. Another name would put the
-// records under other ACLs, so that takes the right to change ACLs.
-func (h *topicHandler) checkUndelete(c *call, t *creatableTopic, timeoutMs int32) (from model.TopicID, err error) {
-	if !h.auth.authorizeCreate(c, t.Name) {
-		return from, deniedTopic()
-	}
-	from, err = model.ParseUUID(*cmp.Or(t.Configs[0].Value, new("")))
+// undeletion is what an undelete request asks for.
+type undeletion struct {
+	from             model.TopicID
+	allowsNewReaders bool
+}
+
+func parseUndelete(t *creatableTopic) (u undeletion, err error) {
+	u.from, err = model.ParseUUID(*cmp.Or(t.Configs[0].Value, new("")))
 	if err != nil || t.NumPartitions != -1 || t.ReplicationFactor != -1 || len(t.Assignments) > 0 {
-		return from, invalidRequest(undelete.SourceSetting + " takes a topic id, and excludes partitions and replicas.")
+		return u, invalidRequest(undelete.SourceSetting + " takes a topic id, and excludes partitions and replicas.")
+	}
+	for _, option := range t.Configs[1:] {
+		if undelete.Option(option.Name) != undelete.AllowNewReaders || option.Value == nil || *option.Value != "true" {
+			return u, invalidRequest(undelete.SourceSetting + " excludes other configs.")
+		}
+		u.allowsNewReaders = true
+	}
+	return u, nil
+}
+
+// checkUndelete returns the request, if the caller may reverse the topic's deletion.
+func (h *topicHandler) checkUndelete(c *call, t *creatableTopic, timeoutMs int32) (u undeletion, err error) {
+	if !h.auth.authorizeCreate(c, t.Name) {
+		return u, deniedTopic()
+	}
+	if u, err = parseUndelete(t); err != nil {
+		return u, err
 	}
 	image, err := h.controller.controllerImage(c, timeoutMs)
 	if err != nil {
-		return from, err
+		return u, err
 	}
-	switch k := image.KeptTopic(from); {
-	case image.TopicByID(from) != nil: // It could be deleted before the proposal, which would skip the checks below.
-		err = controller.NotKeptError(from)
+	switch k := image.KeptTopic(u.from); {
+	case image.TopicByID(u.from) != nil: // It could be deleted before the proposal, which would skip the checks below.
+		err = controller.NotKeptError(u.from)
 	case k == nil:
 	case !h.mayDelete(c, k.Name):
 		err = deniedTopic()
-	case k.Name != t.Name && !h.auth.authorizeCluster(c, acl.Alter):
-		err = &controller.Rejection{Cause: wire.ClusterAuthorizationFailed, Message: "Undeleting a topic under another name requires Alter on the cluster."}
+	case u.mayChangeAccess(k, t.Name) && !h.auth.authorizeCluster(c, acl.Alter):
+		err = &controller.Rejection{
+			Cause:   wire.ClusterAuthorizationFailed,
+			Message: "Undeleting a topic under another name, for new readers, or without a record of its readers requires Alter on the cluster.",
+		}
 	}
-	return from, err
+	return u, err
+}
+
+// mayChangeAccess reports whether the records could come under other ACLs, which takes the right to change ACLs.
+func (u undeletion) mayChangeAccess(k *metadata.KeptTopic, name string) bool {
+	_, knowsReaders := k.Readers()
+	return k.Name != name || u.allowsNewReaders || !knowsReaders
 }
 
 func (h *topicHandler) mayDelete(c *call, topic string) bool {

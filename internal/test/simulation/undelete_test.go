@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
@@ -229,5 +230,39 @@ func TestUndeleteNeedsRights(t *testing.T) {
 			return nil
 		})
 		o.wantUndeleted(w, undeletedWhole)
+	})
+}
+
+func TestUndeleteGivesRecordsToNoNewReader(t *testing.T) {
+	options := keepDeleted(keyOption(bytes.Repeat([]byte("K"), clustertls.KeyBytes)),
+		"authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true")
+	withNodes(t, options, func(c *Cluster, w *writer) {
+		o, other := &operator{Cluster: c, t: t}, c.addPlainWriter(t, 1, nil)
+		allow := func(kind acl.ResourceType, name string, operation acl.Operation) {
+			must(t, w.succeed(o.seeds[0], &wire.CreateAclsRequest{Creations: []wire.CreateAclsRequestAclCreation{{
+				ResourceType: int8(kind), ResourceName: name, ResourcePatternType: int8(acl.Literal),
+				Principal: "User:ANONYMOUS", Host: "*", Operation: int8(operation), PermissionType: int8(acl.Allow),
+			}}}))
+		}
+		for _, topic := range []string{w.topic, other.topic} {
+			allow(acl.Topic, topic, acl.Delete)
+			must(t, w.deleteTopic(topic))
+			allow(acl.Topic, topic, acl.All)
+		}
+		f := func(k undelete.Topic, name string, want error, options ...undelete.Option) {
+			o.do(func(ctx context.Context, a *admin.Client) error {
+				if _, err := undelete.Restore(ctx, a.Cluster(), k, name, options...); !errors.Is(err, want) {
+					t.Errorf("%s as %s with %v: %v, want %v", k.Name, name, options, err, want)
+				}
+				return nil
+			})
+		}
+		kept := o.deletedTopics()
+		f(kept[0], kept[0].Name, wire.PolicyViolation)
+		f(kept[0], "open-to-all", wire.PolicyViolation)
+		f(kept[0], kept[0].Name, nil, undelete.AllowNewReaders)
+		allow(acl.Cluster, acl.ClusterName, acl.Describe) // The caller is no longer an administrator.
+		f(kept[1], kept[1].Name, wire.PolicyViolation)
+		f(kept[1], kept[1].Name, wire.ClusterAuthorizationFailed, undelete.AllowNewReaders)
 	})
 }
