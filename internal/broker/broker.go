@@ -29,6 +29,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
@@ -132,6 +133,8 @@ type Broker struct {
 	fatal   chan error
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+
+	certificateFindings atomic.Pointer[[]health.NodeFinding]
 }
 
 // ErrAborted means that [Options.Abort] aborted the startup.

@@ -21,6 +21,7 @@ func (b *Broker) enforceRevocations(ctx context.Context) {
 	b.running.Go(func() {
 		for backoff.Sleep(ctx, revocationInterval); ctx.Err() == nil; backoff.Sleep(ctx, revocationInterval) {
 			b.closeRevoked()
+			b.certificateFindings.Store(new(b.checkCertificates()))
 		}
 	})
 }

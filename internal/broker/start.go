@@ -188,6 +188,7 @@ func (b *Broker) lifecycleOptions() lifecycle.Options {
 	return lifecycle.Options{
 		Config: b.config, FS: b.opts.FS, Log: b.log("broker"), Now: b.opts.Now, Listen: b.opts.Listen, Abort: b.opts.Abort, OnWait: b.opts.OnWait, CPU: b.opts.CPU,
 		LocalAddress: &b.localAddress, Discovery: b.discovery.Load(), ListedAddress: b.listeners.listedAddress, Dialer: b.dialer, Auth: b.auth,
+		Findings: b.findings,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 	"github.com/barnabas-log/barnabas/model"
@@ -15,7 +16,6 @@ const (
 	// The node looks for coming outages once it has run for firstOutageCheck, and then every outageCheckInterval.
 	firstOutageCheck    = 5 * time.Minute
 	outageCheckInterval = time.Hour
-	almostFullPercent   = 90
 	// lateTransactionPadding is the time that Kafka allows a coordinator for aborting a transaction.
 	lateTransactionPadding = 5 * time.Minute
 )
@@ -30,7 +30,7 @@ func (b *Broker) warnOfOutages(ctx context.Context) {
 		b.warnOfHangingTransaction()
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
-			if u, err := d.Usage(); err == nil && u.Percent() >= almostFullPercent {
+			if u, err := d.Usage(); err == nil && u.Percent() > health.AlmostFullPercent {
 				log.Warn("disk is almost full; shorten retention or add space", "dir", d.Path(), "percent", int(u.Percent()), "free", u.Free)
 			}
 		}

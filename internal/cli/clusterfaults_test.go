@@ -96,7 +96,7 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 	}
 	mustFail(t, at, "cluster health", "cluster is not healthy")
 	mustFail(t, at, "cluster health --without 2", "node 2 cannot be stopped now")
-	mustFail(t, at, "doctor", "the node at "+nodes[2].Address()+" is down")
+	mustFail(t, at, "doctor", "start the node at "+nodes[2].Address())
 	mustRun(t, at, "topic alter letters --replication-factor 2", "from 3 to 2")
 	awaitReplicas(`1 +\d+ +\[1 2\]`) // The replica outside the ISR was removed.
 	mustFail(t, at, "partition move letters -p 0 --to 1,3", "node 3 cannot take a replica")

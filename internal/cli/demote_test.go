@@ -16,7 +16,7 @@ func TestDemoteNode(t *testing.T) {
 	mustFail(t, at, "config set broker 1 cluster.demoted=2", "cannot be set for one broker")
 
 	mustRun(t, at, "cluster demote 2", "node 2 is demoted: it leads no partition, has left 6 of 6 ISRs")
-	status := mustRun(t, at, "cluster status", "up, demoted", "0 moving: node 2 is demoted by an operator\n", "'barnabas cluster demote 2 --end'")
+	status := mustRun(t, at, "cluster status", "up, demoted", "0 moving: 1 problem\nProblem: node 2 is demoted by an operator\n", "'barnabas cluster demote 2 --end'")
 	if strings.Contains(status, "under-replicated") {
 		t.Errorf("the status blames the replicas:\n%s", status)
 	}
@@ -40,7 +40,7 @@ func TestPausedBalancerIsAWarning(t *testing.T) {
 	t.Parallel()
 	at := barnabastest.Cluster(t, 3, outlastStalls, "node.health.enable=false")[0].Address()
 	mustRun(t, at, "cluster rebalance --pause")
-	mustRun(t, at, "cluster health --wait 40s", "Warning: lost replicas are not rebuilt while the balancer is paused")
+	mustRun(t, at, "cluster health --wait 40s", "Notice:  lost replicas are not rebuilt while the balancer is paused")
 	if out, _ := runAt(t, at, "doctor"); !strings.Contains(out, "barnabas cluster rebalance --resume") {
 		t.Errorf("doctor does not name the pause:\n%s", out)
 	}

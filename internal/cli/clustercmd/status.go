@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,8 +35,8 @@ func newClusterStatusCmd(f *connect.Flags) *cobra.Command {
 		Use:     "status",
 		Aliases: []string{"info"},
 		Short:   "Show the nodes, the metadata quorum and any problems",
-		Long: `Show the nodes, the metadata quorum, and offline or under-replicated partitions. The last lines say which loss of a node or rack
-the cluster would survive, which goals of the balancer are not met, and what is moving.
+		Long: `Show the nodes, the metadata quorum, and all findings, the worst first, each with its remedy and runbook. The last lines say
+which loss of a node or rack the cluster would survive, and what is moving.
 
 QUORUM is "leader" for the active controller, and otherwise "voter" or "observer". A majority of voters must be up. LAG is the
 number of metadata records that the node has not replicated yet. OUT OF SYNC is the number of the node's replicas that are not in
@@ -65,7 +66,7 @@ func newClusterHealthCmd(f *connect.Flags) *cobra.Command {
 		Use:   "health",
 		Short: "Show the cluster's status, and fail if it has problems",
 		Long: `Print the same report as "cluster status". Exit code 1 if a node is down or demoted, a partition is offline or under-replicated,
-a move is stalled, or a disk needs attention. Warnings, such as an uneven load, do not change the exit code.
+a move is stalled, or a disk has failed or is full. Other findings, such as an almost full disk, do not change the exit code.
 
 With --without, report only whether those nodes and racks can be stopped now. Exit code 1 if that would stop the metadata quorum,
 or writes with acks=all to any partition. If a rack's name is also a node's id, write rack:NAME or node:ID.`,
@@ -131,8 +132,8 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, decide 
 			if v, err = decide(h); err != nil {
 				return err
 			}
-			if len(h.Splits()) > 0 { // No verdict on one of the clusters answers the user's question.
-				v.failure, v.advice = "the nodes form separate clusters", "; "+health.SplitAdvice
+			if h.Texts(health.SplitCluster) != nil { // No verdict on one of the clusters answers the user's question.
+				v.failure, v.advice = "the nodes form separate clusters", ""
 			}
 		}
 		switch {
@@ -198,25 +199,28 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 	if err := printRemoteStorage(out, h.TieredNodes()); err != nil {
 		return err
 	}
-	if err := printElections(out, h); err != nil {
-		return err
-	}
 	fmt.Fprintf(out, "\n%s, %d moving: %s\n", phrase.Count(h.Partitions, "partition"), h.Moving, h.Verdict())
-	return printGoals(out, h)
+	printFindings(out, h.Findings)
+	return errors.Join(printGoals(out, h), printElections(out, h))
 }
 
-// printGoals prints what the cluster would survive, the goals that are not met, and the moves that pursue them.
-func printGoals(out io.Writer, h *health.Cluster) error {
-	lines := append(h.DescribeDemotions(time.Now()), h.DescribeSurvival(), h.MixedVersions())
-	for _, w := range h.Warnings {
-		lines = append(lines, "Warning: "+w+".")
+func printFindings(out io.Writer, findings []health.Finding) {
+	const indent = "         "
+	for _, f := range findings {
+		label := strings.ToUpper(string(f.Severity[:1])) + string(f.Severity[1:]) + ":"
+		fmt.Fprintf(out, "%-*s%s\n", len(indent), label, output.Wrap(f.Text, indent, output.TextWidth(out)))
+		output.PrintRemedy(out, indent, f.Remedy, f.Command, f.Runbook)
 	}
+}
+
+// printGoals prints what the cluster would survive, and the moves in progress.
+func printGoals(out io.Writer, h *health.Cluster) error {
 	b := cmp.Or(h.Balancer, new(health.Balancer))
-	for _, line := range append(lines, phrase.If(len(h.Nodes) > 1, b.Advice()), b.Activity()) {
+	for _, line := range []string{h.DescribeSurvival(), h.MixedVersions(), phrase.If(len(h.Nodes) > 1, b.Advice()), b.Activity()} {
 		if line == "" {
 			continue
 		}
-		if _, err := fmt.Fprintln(out, line); err != nil {
+		if _, err := fmt.Fprintln(out, output.Wrap(line, "", output.TextWidth(out))); err != nil {
 			return err
 		}
 	}

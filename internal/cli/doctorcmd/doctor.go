@@ -45,7 +45,8 @@ small writes and up to 64 MiB in an unnamed temporary file. Without a broker it 
 It tests the remote storage in --remote-storage, or else that of the broker if it runs on this machine, with one small object.
 ` + bucket.Help + `
 
-Exit code 1 if something must be fixed, which includes a node that is down outside maintenance mode.`,
+It also lists the findings of "cluster status". Exit code 1 if something must be fixed, which includes every problem and warning
+in that list, except for maintenance mode and manual demotions.`,
 		Example: `  barnabas doctor
   barnabas doctor --data-dir /var/lib/barnabas
   barnabas doctor -b broker.example.com:9092 --json`,
@@ -96,7 +97,7 @@ func findingsPrinter(findings []doctor.Finding, coloured bool) func(io.Writer) e
 		word = map[doctor.Level]string{doctor.OK: "\x1b[32mok\x1b[0m    ", doctor.Note: "\x1b[33mnote\x1b[0m  ", doctor.Change: "\x1b[31mCHANGE\x1b[0m"}
 	}
 	return func(out io.Writer) error {
-		longest, width := 0, output.Width(out)
+		longest, width := 0, output.TextWidth(out)
 		for _, x := range findings {
 			longest = max(longest, utf8.RuneCountInString(x.Title()))
 		}
@@ -107,16 +108,11 @@ func findingsPrinter(findings []doctor.Finding, coloured bool) func(io.Writer) e
 		}
 		for _, x := range findings {
 			fmt.Fprintf(out, "%s  %-*s%s%s\n", word[x.Level], longest, x.Title(), between, output.Wrap(x.Found, indent, width))
-			if x.Advice != "" {
-				fmt.Fprintf(out, "%s→ %s\n", indent, output.Wrap(x.Advice, indent+"  ", width))
-			}
-			if x.Command != "" {
-				fmt.Fprintf(out, "%s  %s\n", indent, x.Command)
-			}
+			output.PrintRemedy(out, indent, x.Advice, x.Command, x.Runbook)
 		}
 		return nil
 	}
 }
 
-// minFindingWidth is the minimum width for a result printed beside the name of its check.
-const minFindingWidth = 40
+// minFindingWidth is the minimum width for a result printed beside the name of its check. The longest runbook fits.
+const minFindingWidth = 80

@@ -179,6 +179,7 @@ func (m *Member) Report() []byte {
 	dirs := m.Disks.Report(m.Replicas())
 	if len(dirs) > 0 {
 		dirs[0].RouteWarning, dirs[0].ForeignSeed = m.RouteWarning(), m.foreignSeed.Load()
+		dirs[0].Findings = m.Findings()
 		if m.CPU != nil {
 			dirs[0].CPUThrottling = m.CPU.Throttling()
 		}

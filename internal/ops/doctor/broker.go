@@ -66,101 +66,40 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 	return seen
 }
 
-// checkCluster looks for what the live brokers' own status does not show: nodes that are down, and a missing controller.
+// checkCluster adds the findings that status shows.
 func (d *doctor) checkCluster(ctx context.Context, a *admin.Client) {
 	var h *health.Cluster
 	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
-		h, err = health.Examine(ctx, a.Cluster(), time.Now())
+		if h, err = health.Examine(ctx, a.Cluster(), time.Now()); !errors.Is(err, wire.ClusterAuthorizationFailed) {
+			d.lacksController = err == nil && h.Controller == model.NoNode
+			return err
+		}
+		d.note("cluster", "run doctor as a user who may describe the cluster", "cannot tell whether nodes are down: %v", err)
+		meta, err := health.AllMetadata(ctx, a.Cluster())
+		if err == nil {
+			h = health.FromMetadata(meta)
+		}
 		return err
 	})
 	if err != nil {
-		d.note("cluster", "run doctor as a user who may describe the cluster", "cannot tell whether nodes are down: %v", err)
+		d.change("cluster", "run barnabas cluster status, and read the nodes' logs", "cannot tell whether the cluster is healthy: %v", err)
 		return
 	}
 	h.CompareBootstrap(ctx, d.Brokers, d.Conn)
-	for _, split := range h.Splits() {
-		d.change("cluster", health.SplitAdvice, "%s", split)
-	}
-	d.checkHealth(h)
-}
-
-func (d *doctor) checkBalancer(b *health.Balancer) {
-	if b.Paused {
-		d.note("cluster", "unless a backup is running: barnabas cluster rebalance --resume", "the balancer is paused, and rebuilds no lost replicas")
-	}
-	for _, f := range b.Findings {
-		if remedy := f.Remedy(); remedy != "" {
-			d.change("cluster", remedy, "%s", f)
-		}
-	}
-	if i := slices.IndexFunc(b.Moves, health.IsStalled); i >= 0 {
-		m := b.Moves[i]
-		d.change("cluster", "check the throttle, and the log of the target node", "the move of %s-%d (%s) is stalled", m.Topic, m.Partition, health.DescribeMove(m))
+	for _, f := range h.Findings {
+		d.findings = append(d.findings, fromHealth(f))
 	}
 }
 
-func (d *doctor) checkHealth(h *health.Cluster) {
-	d.lagIsExplained = h.DemotionsExplainLag()
-	if d.lacksController = h.Controller == model.NoNode; d.lacksController {
-		d.change("cluster", "start the voters that are down: docs/operating/recovery.md", "there is no active controller")
+func fromHealth(f health.Finding) Finding {
+	x := Finding{Check: f.Subject, Level: Note, Found: f.Text, Advice: f.Remedy, Command: f.Command, Kind: f.Kind, Runbook: f.Runbook}
+	if f.MustFix() {
+		x.Level = Change
 	}
-	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
-		switch check := fmt.Sprintf("node %d", n.ID); {
-		case n.Fenced && n.Maintenance != nil:
-			d.note(check, "start it before its maintenance ends", "down for maintenance until %s", n.Maintenance.Format(time.RFC3339))
-		case n.Fenced && h.Controller == model.NoNode: // Removing a node needs a controller.
-			d.change(check, "start it", "the node at %s is down", n.Address)
-		case n.Fenced:
-			d.change(check, fmt.Sprintf("start it, or remove it permanently: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
-		case n.Demotion != nil && n.Demotion.IsManual():
-			d.note(check, "it "+n.DemotionEnd(time.Now()), "%s; it %s", n.DemotionReason(), n.DemotionEffect())
-		case n.Demotion != nil:
-			d.change(check, "check its disks and its network; it "+n.DemotionEnd(time.Now()), "%s; it %s", n.DemotionReason(), n.DemotionEffect())
-		}
-		if n.RouteWarning != "" {
-			d.change("cluster", "see docs/operating/nodes-tls.md", "%s", n.RouteWarning)
-		}
-		for _, problem := range n.RemoteStorageProblems() {
-			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)
-		}
+	if strings.HasPrefix(string(f.Kind), "remote-") { // Programs select these by the name of the bucket's own check.
+		x.Check = bucketCheck
 	}
-	if problem := h.DescribeUnderMinISR(); problem != "" {
-		d.change("cluster", "bring their replicas back, or lower the minimum: docs/operating/runbooks.md#replicas-are-out-of-sync", "%s", problem)
-	}
-	if t := h.Throttle(); t != nil && t.IsDelaying {
-		d.change("cluster", t.Remedy(), "%s", t)
-	} else if t != nil {
-		d.note("cluster", t.Remedy(), "%s", t)
-	}
-	if h.IsAtRisk() && len(h.Problems) == 0 {
-		d.note("cluster", "see barnabas cluster status", "%s", h.DescribeSurvival())
-	}
-	for _, warning := range h.CPULimitWarnings() {
-		d.change("cluster", health.CPULimitAdvice, "%s", warning)
-	}
-	for _, warning := range h.StrayWarnings() {
-		d.note("cluster", "see docs/operating/balancing.md", "%s", warning)
-	}
-	for _, warning := range h.SettingWarnings() {
-		d.note("cluster", "see docs/operating/guards.md", "%s", warning)
-	}
-	if h.Balancer != nil {
-		d.checkBalancer(h.Balancer)
-	}
-	if h.Leaderless > 0 {
-		advice := "start the nodes that have their replicas"
-		if !slices.ContainsFunc(h.Nodes, func(n *health.Node) bool { return n.Fenced }) {
-			advice = "restore their log directories, or accept the loss of their records: barnabas partition elect --unclean"
-		}
-		d.change("cluster", advice, "%s without a leader", phrase.Count(h.Leaderless, "partition"))
-	}
-	explained := map[string]bool{} // A failed node makes many partitions wait for the same reason, so one of them stands for all.
-	for _, e := range h.Elections {
-		if e.Remedy != "" && !explained[e.Reason] {
-			explained[e.Reason] = true
-			d.change(fmt.Sprintf("partition %s-%d", e.Topic, e.Partition), "bring back the replicas that it waits for, or run: "+e.Remedy, "%s", e.Reason)
-		}
-	}
+	return x
 }
 
 // withTimeout bounds one request by --timeout, capped at ten seconds, because a longer wait is a finding in itself.
@@ -179,15 +118,6 @@ func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) 
 	for _, e := range n.Errors {
 		d.note(check, "", "%s", e)
 	}
-	switch {
-	case n.Offline > 0:
-		d.change(check, "check its log for a failed disk or a missing directory", "%d of %s offline", n.Offline, phrase.Count(n.Partitions, "partition"))
-	case n.UnderReplicated > 0 && !d.lagIsExplained:
-		d.note(check, "check that the other brokers are up and keeping up", "%d partitions are under-replicated", n.UnderReplicated)
-	}
-	for _, x := range n.Directories {
-		d.checkNodeDir(check, x)
-	}
 	if d.checkAddress(ctx, n) {
 		d.checkAPIs(ctx, a, n.ID)
 	}
@@ -198,20 +128,6 @@ func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) 
 		d.checkAccess(check, settings, d.portsOf(int32(n.ID)), features[clustertls.Feature].Level == int16(clustertls.RejectPlain))
 		return nil
 	})
-}
-
-func (d *doctor) checkNodeDir(check string, x nodestatus.Directory) {
-	if x.Err != "" {
-		d.change(check, "replace the disk, or remove the directory from log.dirs", "directory %s: %s", x.Path, x.Err)
-	}
-	const advice = "delete topics or records, add space, or set log.retention.disk.percent"
-	used, known := x.Usage()
-	switch {
-	case x.Full: // The broker's reserved space may hide a full disk from the usage figure.
-		d.change(check, advice, "directory %s: the disk is full, and records are rejected", x.Path)
-	case known && used >= changePercent:
-		d.change(check, advice, "directory %s: the disk is %.0f%% full", x.Path, used)
-	}
 }
 
 // checkAddress tests a broker's advertised address, as a client on this machine would use it.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -127,12 +128,6 @@ func (d *doctor) checkIdentity(dir string) {
 	d.ok(check, "of node %d, cluster %s, %s", m.Node, m.Cluster, phrase.Count(countLogs(dir), "partition"))
 }
 
-// Thresholds for file system usage, in percent.
-const (
-	notePercent   = 85
-	changePercent = 95
-)
-
 func (d *doctor) checkDiskSpace(dir, at string) {
 	check := "disk space " + dir
 	u, err := vfs.OS{}.DiskUsage(at)
@@ -140,17 +135,16 @@ func (d *doctor) checkDiskSpace(dir, at string) {
 		d.note(check, "", "unknown: %v", err)
 		return
 	}
-	const advice = "delete topics or records, add space, or set log.retention.disk.percent; a full disk rejects writes"
 	found := fmt.Sprintf("%.0f%% used, %s free of %s", u.Percent(), units.FormatBytes(float64(u.Free)), units.FormatBytes(float64(u.Total)))
-	switch p := u.Percent(); {
-	case p >= changePercent:
-		d.change(check, advice, "%s", found)
-	case p >= notePercent:
-		d.note(check, advice, "%s", found)
-	default:
+	switch {
+	case u.Percent() <= health.AlmostFullPercent:
 		d.ok(check, "%s", found)
+	case len(d.DataDirs) == 0: // The directory is a running broker's, whose finding also considers its settings.
+		d.note(check, "", "%s", found)
+	default:
+		d.change(check, health.DiskSpaceRemedy, "%s", found)
 	}
-	if used, ok := inodesUsed(at); ok && used >= changePercent {
+	if used, ok := inodesUsed(at); ok && used > health.AlmostFullPercent {
 		d.change(check, "create a file system with more inodes: each segment needs three files", "%.0f%% of the inodes are used", used)
 	}
 }

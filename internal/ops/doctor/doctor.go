@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/security/exposure"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
@@ -33,6 +34,9 @@ type Finding struct {
 	Advice string `json:"advice,omitempty"` // what to change
 	// Command, if not empty, is what the advice leads up to. It must be printed on one line, to be pasted into a shell.
 	Command string `json:"command,omitempty"`
+	// Kind and Runbook are set for the findings that status shows too.
+	Kind    health.Kind `json:"kind,omitempty"`
+	Runbook string      `json:"runbook,omitempty"`
 }
 
 // fsyncCheck starts the name of the check that syncs reach a disk. Programs select findings by it.
@@ -90,8 +94,6 @@ type doctor struct {
 	Options
 	findings []Finding
 	ports    []exposure.Node
-	// lagIsExplained means that only demoted nodes are out of sync, so the leaders need no finding of their own.
-	lagIsExplained bool
 	// lacksController means that nodes stay listed as up after they have stopped.
 	lacksController bool
 }

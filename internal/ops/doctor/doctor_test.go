@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,10 +9,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -131,14 +128,6 @@ func TestSupportsNeedsOverlappingVersions(t *testing.T) {
 	}
 }
 
-func TestFullDirectoryMustBeFixed(t *testing.T) {
-	d := newTestDoctor()
-	d.checkNodeDir("node 1", nodestatus.Directory{Path: "/a", DiskBytes: 100, DiskFreeBytes: 13, Full: true})
-	if got := d.onlyFinding(t); got.Level != Change || !strings.Contains(got.Found, "records are rejected") {
-		t.Errorf("%+v", got)
-	}
-}
-
 // A directory without meta.properties is new, unless it has a metadata log.
 func TestDirectoryWithoutMetaPropertiesIsNew(t *testing.T) {
 	dir := t.TempDir()
@@ -188,21 +177,10 @@ func TestCapabilities(t *testing.T) {
 	f(diskInfo{}, vfs.Capabilities{FileSystem: "zfs"}, Note)
 }
 
-func TestNoCommandIsOfferedWithoutAController(t *testing.T) {
-	for controller, want := range map[model.NodeID]bool{model.NoNode: false, 1: true} {
-		d := newTestDoctor()
-		d.checkHealth(&health.Cluster{Controller: controller, Nodes: []*health.Node{{ID: 1}, {ID: 2, Fenced: true}}})
-		if strings.Contains(fmt.Sprint(d.findings), "barnabas ") != want {
-			t.Errorf("with the controller %d: %+v", controller, d.findings)
-		}
-	}
-}
-
 // Without a controller, the metadata still lists a node that has stopped.
 func TestStoppedNodeGetsNoAdviceOnItsAddress(t *testing.T) {
 	d := newTestDoctor()
-	d.checkHealth(&health.Cluster{Controller: model.NoNode})
-	d.findings = nil
+	d.lacksController = true
 	d.checkNode(t.Context(), nil, &brokerNode{Node: nodestatus.Node{ID: 2, Errors: []string{"connection refused"}, IsSilent: true}})
 	if got := d.onlyFinding(t); got.Level != Change || !strings.HasPrefix(got.Advice, "start it") {
 		t.Errorf("%+v", got)

@@ -61,8 +61,8 @@ func (b *Balancer) Activity() string {
 func (b *Balancer) Advice() string {
 	const enable = "barnabas config set broker --default cluster.balancer=balance"
 	switch {
-	case b.Paused:
-		return "The balancer is paused. To resume: barnabas cluster rebalance --resume"
+	case b.Paused: // That is a finding.
+		return ""
 	case b.Mode == planner.Replace:
 		return "The balancer only rebuilds lost replicas. To have it keep racks, disks and load even too: " + enable
 	}

@@ -3,6 +3,7 @@ package health
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
 	"github.com/barnabas-log/barnabas/wire"
@@ -12,7 +13,8 @@ func TestThrottledNodeIsNamed(t *testing.T) {
 	h := &Cluster{Nodes: []*Node{{ID: 1}, {ID: 2}}}
 	report := EncodeLogDirs([]LogDir{{CPUThrottling: &cgroup.Throttling{LimitCores: 0.05, Percent: 98}}})
 	h.attachLogDirs([]wire.DescribeQuorumResponseLogDirReport{{NodeID: 2, Report: report}})
-	if got := h.nodeWarnings(); !slices.Equal(got, []string{"node 2 is throttled by its CPU limit of 0.05, in 98% of recent scheduler periods"}) {
+	h.findProblems(time.Time{})
+	if got := h.Warnings; !slices.Equal(got, []string{"node 2 is throttled by its CPU limit of 0.05, in 98% of recent scheduler periods"}) {
 		t.Errorf("%q", got)
 	}
 }

@@ -59,25 +59,20 @@ func (h *Cluster) DemotedNodes() []*Node {
 	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *Node) bool { return n.Demotion == nil })
 }
 
-// DemotionsExplainLag reports whether replicas are out of sync, but only on demoted brokers.
-func (h *Cluster) DemotionsExplainLag() bool {
-	explained := 0
-	for _, n := range h.Nodes {
-		if n.Demotion == nil && n.Behind > 0 {
-			return false
-		}
-		explained += n.Behind
+func (h *Cluster) checkDemotion(n *Node, now time.Time) {
+	if d := n.Demotion; d != nil {
+		h.add(NodeDemoted, Finding{
+			Subject: n.subject(), Text: n.subject() + " is " + n.DemotionReason(), IsPlanned: d.IsManual(),
+			Remedy:         phrase.If(!d.IsManual(), "check its disks and its network; ") + "it " + n.DemotionEffect() + "; it " + n.DemotionEnd(now),
+			allowsRestarts: d.Cause != metadata.HungDisk.String() && d.Cause != metadata.Unreachable.String(),
+		})
 	}
-	return explained >= max(h.Behind, 1)
 }
 
 // IsHealthyButForDemotions reports whether the only problems are demoted brokers that can still replicate. Their replicas rejoin
 // the ISRs when another broker stops, so a rolling restart can go on.
 func (h *Cluster) IsHealthyButForDemotions() bool {
-	replicating := slices.DeleteFunc(h.DemotedNodes(), func(n *Node) bool {
-		return n.Demotion.Cause == metadata.HungDisk.String() || n.Demotion.Cause == metadata.Unreachable.String()
-	})
-	return len(h.Problems) == len(replicating) // Each demotion is one problem.
+	return !slices.ContainsFunc(h.Findings, func(f Finding) bool { return f.Severity == Problem && !f.allowsRestarts })
 }
 
 // DemotionReason completes the sentence "Node 2 is " for a demoted node.
@@ -115,14 +110,6 @@ func (n *Node) DemotionEnd(now time.Time) string {
 		return "returns within " + phrase.Duration(min(period, d.Since.Add(period).Sub(now))) + " if it stays healthy"
 	}
 	return "returns once it has been healthy for " + phrase.Duration(period)
-}
-
-// DescribeDemotions says for each demoted node what it has given up, and until when. The reasons are among the problems.
-func (h *Cluster) DescribeDemotions(now time.Time) (sentences []string) {
-	for _, n := range h.DemotedNodes() {
-		sentences = append(sentences, fmt.Sprintf("Node %d is demoted: it %s. It %s.", n.ID, n.DemotionEffect(), n.DemotionEnd(now)))
-	}
-	return sentences
 }
 
 // DemotionCaveat qualifies a statement on what the cluster would survive. It is "", or a sentence after a space.

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -38,6 +39,19 @@ func (h *Cluster) nameElections(meta *wire.MetadataResponse) {
 	}
 }
 
+// findWaits names the partitions whose wait only an operator can shorten. A failed node makes many of them wait for the
+// same reason, so one stands for all.
+func (h *Cluster) findWaits() {
+	named := map[string]bool{}
+	for _, e := range h.Elections {
+		if e.Remedy != "" && !named[e.Reason] {
+			named[e.Reason] = true
+			subject := fmt.Sprintf("partition %s-%d", e.Topic, e.Partition)
+			h.add(ElectionWaits, Finding{Subject: subject, Text: subject + ": " + e.Reason, Remedy: "bring back the replicas that it waits for, or run:", Command: e.Remedy})
+		}
+	}
+}
+
 // WaitingWithLeader returns the partitions that wait for an unclean election although they have a leader. Kafka has none.
 func WaitingWithLeader(ctx context.Context, b cluster.Broker) (map[model.Partition]bool, error) {
 	return waitingWithLeader(ctx, b, func(wire.DescribeQuorumResponseElection) bool { return true })
@@ -61,9 +75,7 @@ func waitingWithLeader(ctx context.Context, b cluster.Broker, matches func(wire.
 	if len(h.elections) == 0 {
 		return nil, nil
 	}
-	all := wire.NewMetadataRequest()
-	all.Topics, all.AllowAutoTopicCreation = nil, false
-	meta, err := cluster.Ask[*wire.MetadataResponse](ctx, b, all)
+	meta, err := AllMetadata(ctx, b)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -29,6 +28,7 @@ func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.Metad
 		}
 	}
 	h.findUnderMinISR(meta)
+	h.CheckDisks(ctx, b)
 	if h.Controller == model.NoNode { // The voters are unknown, and nothing can fail over anyway.
 		return nil
 	}
@@ -43,8 +43,11 @@ func (h *Cluster) Assess(ctx context.Context, b cluster.Broker, meta *wire.Metad
 		h.addPartitionsTo(a)
 		h.Survival = a.Report()
 	}
+	if h.IsAtRisk() && len(h.Problems) == 0 { // Beside a problem, the risk is only its effect.
+		h.report(AtRisk, wholeCluster, "add replicas or voters, or spread them over the racks", "the cluster would not survive every loss of one node or rack")
+	}
 	if s.Balancer == nil {
-		h.Warnings = append(summarizeFindings(planner.Findings(s.Cluster, s.Policy)), h.nodeWarnings()...)
+		h.reportGoals(planner.Findings(s.Cluster, s.Policy))
 		return nil
 	}
 	h.attachBalancer(h.awaitCurrentPlan(ctx, b, s.Balancer))
@@ -85,28 +88,31 @@ func (h *Cluster) awaitCurrentPlan(ctx context.Context, b cluster.Broker, s *pla
 }
 
 func (h *Cluster) attachBalancer(s *planner.Status) {
-	h.Balancer, h.Warnings = newBalancer(s), append(summarizeFindings(s.Findings), h.nodeWarnings()...)
+	h.Balancer = newBalancer(s)
+	h.reportGoals(s.Findings)
 	if s.PlannedOffset == 0 { // A single broker needs no plan, and reports the end of the log.
-		h.Warnings = append(h.Warnings, "the controller has not checked the placement of replicas yet")
+		h.report(GoalUnmet, wholeCluster, "ask again in a moment", "the controller has not checked the placement of replicas yet")
 	}
 	if s.Paused {
-		h.Warnings = append(h.Warnings, "lost replicas are not rebuilt while the balancer is paused")
+		h.report(BalancerPaused, wholeCluster, "unless a backup is running: barnabas cluster rebalance --resume", "lost replicas are not rebuilt while the balancer is paused")
 	}
+	const remedy = "check the throttle, and the log of the target node"
 	stalled := slices.DeleteFunc(slices.Clone(s.Moves), func(m planner.Progress) bool { return !IsStalled(m) })
 	if len(stalled) > 0 {
-		h.reportIf(true, "%s stalled, such as that of %s-%d", phrase.Plural(int64(len(stalled)), "move is", "moves are"), stalled[0].Topic, stalled[0].Partition)
+		m := stalled[0]
+		h.report(MoveStalled, wholeCluster, remedy, "%s stalled, such as that of %s-%d (%s)", phrase.Plural(int64(len(stalled)), "move is", "moves are"), m.Topic, m.Partition, DescribeMove(m))
 	} else if i := slices.IndexFunc(s.Moves, func(m planner.Progress) bool { return m.StalledSeconds > 0 }); i >= 0 {
 		m := s.Moves[i]
-		h.Warnings = append(h.Warnings, fmt.Sprintf("the move of %s-%d has made no progress for %s", m.Topic, m.Partition, phrase.Duration(time.Duration(m.StalledSeconds)*time.Second)))
+		h.report(GoalUnmet, wholeCluster, remedy, "the move of %s-%d has made no progress for %s", m.Topic, m.Partition, phrase.Duration(time.Duration(m.StalledSeconds)*time.Second))
 	}
 }
 
 // imbalance is the priority of the goals that concern only how even the load is.
 const imbalance = 4
 
-// summarizeFindings returns one sentence for each kind of finding and obstacle, because the planner has a finding for
-// each node or topic. All kinds of imbalance share a sentence.
-func summarizeFindings(findings []planner.Finding) (sentences []string) {
+// reportGoals adds one finding for each kind of goal and obstacle, because the planner has one for each node or topic.
+// All kinds of imbalance share a finding.
+func (h *Cluster) reportGoals(findings []planner.Finding) {
 	type class struct {
 		kind     planner.Reason
 		obstacle planner.Obstacle
@@ -130,9 +136,12 @@ func summarizeFindings(findings []planner.Finding) (sentences []string) {
 		if len(all) > 1 {
 			more = fmt.Sprintf("; %d more like it", len(all)-1)
 		}
-		sentences = append(sentences, first.String()+more+phrase.If(first.Remedy() != "", "; "+first.Remedy()))
+		if first.Remedy() != "" {
+			h.report(RepairBlocked, wholeCluster, first.Remedy(), "%s%s", first, more)
+		} else {
+			h.report(GoalUnmet, wholeCluster, "see the plan with: barnabas cluster rebalance --dry-run", "%s%s", first, more)
+		}
 	}
-	return sentences
 }
 
 // Verdict sums up the report. Problems make a cluster unhealthy. Warnings, and a loss that a cluster of three or more
@@ -140,7 +149,7 @@ func summarizeFindings(findings []planner.Finding) (sentences []string) {
 func (h *Cluster) Verdict() string {
 	switch {
 	case len(h.Problems) > 0:
-		return strings.Join(h.Problems, "; ")
+		return phrase.Count(len(h.Problems), "problem")
 	case h.IsAtRisk():
 		return "in sync, but at risk"
 	case len(h.Warnings) > 0:

@@ -37,9 +37,10 @@ type Cluster struct {
 	Leaderless  int     `json:"withoutLeader"`
 	Behind      int     `json:"withTooFewInSync"`
 	Moving      int     `json:"moving"`
-	// Problems make the cluster unhealthy. Warnings are the planner's goals that are not met, stray logs and risky settings, which do not.
-	Problems []string `json:"problems"`
-	Warnings []string `json:"warnings,omitempty"`
+	// Findings are sorted with the worst first. Problems has the texts of the problems, and Warnings those of the warnings and notices.
+	Findings []Finding `json:"findings,omitempty"`
+	Problems []string  `json:"problems"`
+	Warnings []string  `json:"warnings,omitempty"`
 	// Survival is nil without an active controller, and Balancer also with Kafka's or that of an earlier release.
 	Survival *survival.Report `json:"survival,omitempty"`
 	Balancer *Balancer        `json:"balancer,omitempty"`
@@ -52,15 +53,11 @@ type Cluster struct {
 	elections []wire.DescribeQuorumResponseElection
 	voters    int // Size of the quorum, including controller-only nodes.
 	// isCounted means that the counts come from the controller, and so cover all topics.
-	isCounted       bool
-	hasZooKeeper    bool
-	metadataEnd     int64            // The high watermark of the metadata log.
-	layout          *planner.Cluster // Set together with Survival.
-	topics          map[string]topicSettings
-	settingWarnings []string
-	splits          []string
-	underMinISR     []string // The topics that reject acks=all.
-	throttle        *Throttle
+	isCounted    bool
+	hasZooKeeper bool
+	metadataEnd  int64            // The high watermark of the metadata log.
+	layout       *planner.Cluster // Set together with Survival.
+	topics       map[string]topicSettings
 	// adding lists the replicas that reassignments are adding. They are not part of the replication factor.
 	adding map[model.Partition][]int32
 }
@@ -97,13 +94,14 @@ type Node struct {
 	Version string `json:"version,omitempty"`
 	// RemoteStorage is nil if the node has neither tiered partitions nor backups, or is fenced.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
-	// RouteWarning says why the node replicates over a weaker listener than its configuration asks for. It is not among the
-	// problems, because a rolling upgrade waits until there are none.
+	// RouteWarning says why the node replicates over a weaker listener than its configuration asks for.
 	RouteWarning string `json:"routeWarning,omitempty"`
 	// ForeignSeed is set if the addresses that the node is configured to join lead only to other clusters.
 	ForeignSeed *ForeignNode `json:"foreignSeed,omitempty"`
 	// CPUThrottling is set while the node's CPU limit slows it down.
 	CPUThrottling *cgroup.Throttling `json:"cpuThrottling,omitempty"`
+
+	findings []NodeFinding
 }
 
 // State describes a node's state in a few words, such as "up, drained".
@@ -165,9 +163,7 @@ const (
 
 // Examine queries a cluster and returns its health report.
 func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, error) {
-	q := wire.NewMetadataRequest()
-	q.Topics, q.AllowAutoTopicCreation = nil, false // Nil requests all topics.
-	meta, err := cluster.Ask[*wire.MetadataResponse](ctx, b, q)
+	meta, err := AllMetadata(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -179,6 +175,13 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 		return nil, err
 	}
 	return h, nil
+}
+
+// AllMetadata returns the metadata of all topics that the caller may describe.
+func AllMetadata(ctx context.Context, b cluster.Broker) (*wire.MetadataResponse, error) {
+	q := wire.NewMetadataRequest()
+	q.Topics, q.AllowAutoTopicCreation = nil, false // Nil requests all topics.
+	return cluster.Ask[*wire.MetadataResponse](ctx, b, q)
 }
 
 // Summarize is like [Examine] for a caller that has the metadata of all topics. It omits what
@@ -203,7 +206,7 @@ func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataRespons
 		}
 	}
 	h.nameElections(meta)
-	h.findProblems()
+	h.findProblems(now)
 	return h, nil
 }
 
@@ -527,41 +530,4 @@ func nodeIDs(all []int32) []model.NodeID {
 		ids[i] = model.NodeID(id)
 	}
 	return ids
-}
-
-// findProblems fills in h.Problems.
-func (h *Cluster) findProblems() {
-	h.findForeignSeeds()
-	report := h.reportIf
-	report(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
-	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
-		report(n.Fenced && n.Maintenance == nil, "node %d is down", n.ID)
-		report(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
-		if n.Demotion != nil {
-			report(true, "node %d is %s", n.ID, n.DemotionReason())
-		}
-		h.Problems = append(h.Problems, n.logDirProblems()...)
-		h.Problems = append(h.Problems, n.RemoteStorageProblems()...)
-	}
-	eligible := len(h.Controllers) // Potential voters. With dedicated controllers, brokers normally do not vote.
-	if eligible == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
-		eligible += len(h.Nodes)
-	}
-	// Kafka, whose controller reports no counts, adds no voters by itself.
-	report(h.Controller >= 0 && eligible >= 3 && h.isCounted && h.voters < 3,
-		"the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
-	report(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
-	report(h.KeyRotation != "", "the key rotation is unfinished at %q, so the old key may still work: run barnabas cluster secure --rotate", h.KeyRotation)
-	h.findPartitionProblems()
-}
-
-func (h *Cluster) findPartitionProblems() {
-	h.reportIf(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", phrase.Count(h.Leaderless, "partition"))
-	h.reportIf(h.Behind > 0 && !h.DemotionsExplainLag(), "%s under-replicated", phrase.Count(h.Behind, "partition"))
-}
-
-func (h *Cluster) reportIf(bad bool, format string, args ...any) {
-	if bad {
-		h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
-	}
 }

@@ -143,7 +143,9 @@ func TestReplicaThatIsBeingAddedIsNotMissing(t *testing.T) {
 
 func TestEmptyNodeBesideExplicitPlacementsIsAWarning(t *testing.T) {
 	f := planner.Finding{Kind: planner.ReplicaCount, Priority: imbalance, Subject: planner.Subject{Node: 4}, Obstacle: planner.IsExplicit}
-	if got := summarizeFindings([]planner.Finding{f}); len(got) != 1 {
+	h := new(Cluster)
+	h.reportGoals([]planner.Finding{f})
+	if got := h.Warnings; len(got) != 1 {
 		t.Errorf("warnings: %q", got)
 	}
 }

@@ -3,7 +3,6 @@ package health
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/lib/cgroup"
@@ -45,6 +44,7 @@ type LogDir struct {
 	ForeignSeed   *ForeignNode   `json:"foreignSeed,omitempty"`
 
 	CPUThrottling *cgroup.Throttling `json:"cpuThrottling,omitempty"`
+	Findings      []NodeFinding      `json:"findings,omitempty"`
 }
 
 // Stray is a log that its broker no longer uses as a replica, but cannot prove redundant.
@@ -112,59 +112,48 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 				n.RouteWarning, dirs[0].RouteWarning = dirs[0].RouteWarning, ""
 				n.ForeignSeed, dirs[0].ForeignSeed = dirs[0].ForeignSeed, nil
 				n.CPUThrottling, dirs[0].CPUThrottling = dirs[0].CPUThrottling, nil
+				n.findings, dirs[0].Findings = dirs[0].Findings, nil
 			}
 		}
 	}
 }
 
-// logDirProblems describes the directories of a broker that need attention.
-func (n *Node) logDirProblems() (problems []string) {
-	for _, d := range n.LogDirs {
-		if d.State != DirOnline {
-			problems = append(problems, fmt.Sprintf("log directory %s of node %d is %s", d.Path, n.ID, d.State))
-		}
-		if d.OfflinePartitions > 0 {
-			problems = append(problems, fmt.Sprintf("node %d has %s (%s); its log says why", n.ID, phrase.Count(d.OfflinePartitions, "offline replica"), strings.Join(d.Offline, ", ")))
-		}
-		if d.AwaitingRoom > 0 {
-			problems = append(problems, fmt.Sprintf("%s for room below log.retention.disk.percent in log directory %s of node %d; add space or raise the limit",
-				phrase.Plural(int64(d.AwaitingRoom), "move waits", "moves wait"), d.Path, n.ID))
-		}
-		if d.DamagedPartitions > 0 {
-			ranges := make([]string, len(d.Damage))
-			for i, damage := range d.Damage {
-				ranges[i] = damage.String()
-			}
-			problems = append(problems, fmt.Sprintf("log directory %s of node %d has %s (%s); if no other replica repairs it, see 'barnabas log repair --help'",
-				d.Path, n.ID, phrase.Count(d.DamagedPartitions, "damaged partition"), strings.Join(ranges, ", ")))
-		}
+func (h *Cluster) checkLogDir(n *Node, d LogDir) {
+	dir := n.nameDir(d.Path)
+	switch d.State {
+	case DirOnline:
+	case DirFull:
+		h.report(DiskFull, n.subject(), DiskSpaceRemedy, "%s is full", dir)
+	case DirStalled:
+		h.report(DiskStalled, n.subject(), "check the device and its mount", "%s is stalled", dir)
+	default:
+		h.report(DirectoryFailed, n.subject(), "replace the disk, or remove the directory from log.dirs", "%s is %s", dir, d.State)
 	}
-	return problems
+	if d.OfflinePartitions > 0 {
+		h.report(ReplicasOffline, n.subject(), "check its log for a failed disk or a missing directory",
+			"node %d has %s (%s)", n.ID, phrase.Count(d.OfflinePartitions, "offline replica"), strings.Join(d.Offline, ", "))
+	}
+	if d.AwaitingRoom > 0 {
+		h.report(MoveStalled, n.subject(), "add space or raise the limit",
+			"%s for room below log.retention.disk.percent in %s", phrase.Plural(int64(d.AwaitingRoom), "move waits", "moves wait"), dir)
+	}
+	if d.DamagedPartitions > 0 {
+		ranges := make([]string, len(d.Damage))
+		for i, damage := range d.Damage {
+			ranges[i] = damage.String()
+		}
+		h.report(LogDamaged, n.subject(), "if no other replica repairs it, see 'barnabas log repair --help'",
+			"%s has %s (%s)", dir, phrase.Count(d.DamagedPartitions, "damaged partition"), strings.Join(ranges, ", "))
+	}
+	if len(d.Strays) > 0 {
+		size, remedy := units.FormatBytes(float64(d.StrayBytes)), "remove those whose records you do not need"
+		if d.StraySizeUnknown {
+			size, remedy = "unknown size", "check that the files belong to the broker's user, and restart the node"
+		}
+		h.report(StrayLogs, n.subject(), remedy, "%s keeps %s of %s (%s: %s)", dir, phrase.Count(d.StrayLogs, "stray log"), size, d.Strays[0].Name, d.Strays[0].Reason)
+	}
 }
 
-// nodeWarnings returns the warnings in the brokers' own reports.
-func (h *Cluster) nodeWarnings() (warnings []string) {
-	for _, n := range h.Nodes {
-		if n.RouteWarning != "" {
-			warnings = append(warnings, n.RouteWarning)
-		}
-	}
-	return slices.Concat(warnings, h.CPULimitWarnings(), h.StrayWarnings(), h.settingWarnings, h.throttleWarnings())
-}
-
-// StrayWarnings describes the directories that keep stray logs.
-func (h *Cluster) StrayWarnings() (warnings []string) {
-	for _, n := range h.Nodes {
-		for _, d := range n.LogDirs {
-			size, advice := units.FormatBytes(float64(d.StrayBytes)), "remove those whose records you do not need"
-			if d.StraySizeUnknown {
-				size, advice = "unknown size", "check that the files belong to the broker's user, and restart the node"
-			}
-			if len(d.Strays) > 0 {
-				warnings = append(warnings, fmt.Sprintf("log directory %s of node %d keeps %s of %s (%s: %s); %s",
-					d.Path, n.ID, phrase.Count(d.StrayLogs, "stray log"), size, d.Strays[0].Name, d.Strays[0].Reason, advice))
-			}
-		}
-	}
-	return warnings
+func (n *Node) nameDir(path string) string {
+	return fmt.Sprintf("log directory %s of node %d", path, n.ID)
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -55,27 +56,23 @@ func (r *RemoteStorage) UploadLag() string {
 	return phrase.Duration(time.Duration(r.UploadLagSeconds) * time.Second)
 }
 
-// RemoteStorageProblems describes what needs attention in a broker's tiered storage.
-func (n *Node) RemoteStorageProblems() (problems []string) {
-	r := n.RemoteStorage
-	if r != nil && r.Failing > 0 {
-		problems = append(problems, fmt.Sprintf("node %d cannot use remote storage for %s: %q", n.ID, phrase.Count(r.Failing, "partition"), r.LastError))
+func (h *Cluster) checkRemoteStorage(n *Node) {
+	const remedy = "fix the store, its mount or the credentials"
+	r := cmp.Or(n.RemoteStorage, new(RemoteStorage))
+	if r.Failing > 0 {
+		h.report(RemoteStorageFails, n.subject(), remedy, "node %d cannot use remote storage for %s: %q", n.ID, phrase.Count(r.Failing, "partition"), r.LastError)
 	}
-	if r != nil && r.Unreadable > 0 {
-		problems = append(problems, fmt.Sprintf("consumers cannot read %s from remote storage on node %d: %q", phrase.Count(r.Unreadable, "partition"), n.ID, r.ReadError))
+	if r.Unreadable > 0 {
+		h.report(RemoteReadsFail, n.subject(), remedy, "consumers cannot read %s from remote storage on node %d: %q", phrase.Count(r.Unreadable, "partition"), n.ID, r.ReadError)
 	}
-	if r != nil && r.Incomplete > 0 {
-		problem := fmt.Sprintf("remote storage lacks records of %s of node %d; see 'barnabas log verify --help'", phrase.Count(r.Incomplete, "partition"), n.ID)
-		if r.Unreadable == 0 && r.ReadError != "" {
-			problem += fmt.Sprintf(": %q", r.ReadError)
-		}
-		problems = append(problems, problem)
+	if r.Incomplete > 0 {
+		h.report(RemoteRecordsMissing, n.subject(), "see 'barnabas log verify --help'", "remote storage lacks records of %s of node %d%s",
+			phrase.Count(r.Incomplete, "partition"), n.ID, phrase.If(r.Unreadable == 0 && r.ReadError != "", fmt.Sprintf(": %q", r.ReadError)))
 	}
-	if r != nil && r.BackupError != "" {
-		problems = append(problems, fmt.Sprintf("node %d cannot back up metadata, offsets or schemas, and is %s behind: %q", n.ID,
-			phrase.Duration(time.Duration(r.BackupLagSeconds)*time.Second), r.BackupError))
+	if r.BackupError != "" {
+		h.report(RemoteBackupsFail, n.subject(), remedy, "node %d cannot back up metadata, offsets or schemas, and is %s behind: %q", n.ID,
+			phrase.Duration(time.Duration(r.BackupLagSeconds)*time.Second), r.BackupError)
 	}
-	return problems
 }
 
 // TieredNodes returns the brokers that have tiered partitions.

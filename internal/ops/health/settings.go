@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -18,23 +16,19 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// SettingWarnings names damaged state topics, lifted guards, and the risky settings in which brokers differ. It is empty
-// before [Cluster.Assess].
-func (h *Cluster) SettingWarnings() []string { return h.settingWarnings }
-
+// checkSettings finds damaged state topics, lifted guards, throttles, and the risky settings in which brokers differ.
 func (h *Cluster) checkSettings(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse) {
-	h.settingWarnings = nil
-	var brokers []brokerSettings
-	if nodes, ok := b.(nodeDialer); ok {
-		brokers = h.readBrokerSettings(ctx, nodes)
-	}
+	keys := comparedKeys()
+	brokers := askBrokers(ctx, h, b, func(ctx context.Context, b cluster.Broker, n *Node) brokerSettings {
+		return brokerSettings{n.ID, describeBroker(ctx, b, n.ID, keys)}
+	})
 	for _, t := range meta.Topics {
 		if t.Name != nil {
-			h.settingWarnings = append(h.settingWarnings, stateTopicWarnings(*t.Name, len(t.Partitions), h.topics[*t.Name].needed)...)
-			h.settingWarnings = append(h.settingWarnings, growthWarnings(*t.Name, len(t.Partitions), brokers)...)
+			h.checkStateTopic(*t.Name, len(t.Partitions))
+			h.checkGrowth(*t.Name, len(t.Partitions), brokers)
 		}
 	}
-	h.settingWarnings = append(h.settingWarnings, brokerWarnings(brokers)...)
+	h.compareBrokers(brokers)
 	h.findThrottles(meta, brokers)
 }
 
@@ -46,11 +40,11 @@ func partitionCountKeys() map[string]string {
 	}
 }
 
-// growthWarnings names an internal topic that has more partitions than any broker's setting or its default would give it.
+// checkGrowth names an internal topic that has more partitions than any broker's setting or its default would give it.
 // The metadata does not record the original number.
-func growthWarnings(topic string, partitions int, brokers []brokerSettings) []string {
+func (h *Cluster) checkGrowth(topic string, partitions int, brokers []brokerSettings) {
 	if _, isState := metadata.LookupStateTopic(topic); !isState {
-		return nil
+		return
 	}
 	key, _ := config.LookupBrokerKey(partitionCountKeys()[topic])
 	configured := 0
@@ -58,30 +52,26 @@ func growthWarnings(topic string, partitions int, brokers []brokerSettings) []st
 		n, _ := strconv.Atoi(b.values[key.Name]) // A broker that has not responded does not count.
 		configured = max(configured, n)
 	}
-	if byDefault, _ := strconv.Atoi(key.Default); configured == 0 || partitions <= max(configured, byDefault) {
-		return nil
+	if byDefault, _ := strconv.Atoi(key.Default); configured > 0 && partitions > max(configured, byDefault) {
+		h.report(RiskySetting, wholeCluster, fmt.Sprintf("check the applications, then set %s=%d", key.Name, partitions),
+			"topic %s has %d partitions, but %s is %d: if partitions were added, most of its earlier state is lost", topic, partitions, key.Name, configured)
 	}
-	return []string{fmt.Sprintf("topic %[1]s has %[2]d partitions, but %[3]s is %[4]d: if partitions were added, most of its earlier state is lost; "+
-		"check the applications, then set %[3]s=%[2]d", topic, partitions, key.Name, configured)}
 }
 
-func stateTopicWarnings(topic string, partitions int, values map[string]string) (warnings []string) {
+func (h *Cluster) checkStateTopic(topic string, partitions int) {
 	s, _ := metadata.LookupStateTopic(topic)
+	values := h.topics[topic].needed
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if values[key] != s.Needs[key] {
-			warnings = append(warnings, fmt.Sprintf("topic %[1]s holds %[2]s, and can lose records with %[3]s=%[4]s; run: barnabas config set topic %[1]s %[3]s=%[5]s",
-				topic, s.Holds, key, phrase.Printable(values[key]), s.Needs[key]))
+			h.add(RiskySetting, Finding{
+				Subject: wholeCluster, Text: fmt.Sprintf("topic %s holds %s, and can lose records with %s=%s", topic, s.Holds, key, phrase.Printable(values[key])),
+				Remedy: "run:", Command: fmt.Sprintf("barnabas config set topic %s %s=%s", topic, key, s.Needs[key]),
+			})
 		}
 	}
 	if topic == "_schemas" && partitions > 1 {
-		warnings = append(warnings, fmt.Sprintf("topic %s has %d partitions, but a schema registry needs exactly one", topic, partitions))
+		h.report(RiskySetting, wholeCluster, "export the schemas before you replace the topic", "topic %s has %d partitions, but a schema registry needs exactly one", topic, partitions)
 	}
-	return warnings
-}
-
-// nodeDialer is a connection to a whole cluster. Only a broker itself describes its settings.
-type nodeDialer interface {
-	Node(context.Context, model.NodeID) (cluster.Broker, error)
 }
 
 // brokerSettings has the values of comparedKeys, partitionCountKeys and the throttles that a broker shows. It is empty if the broker did not respond.
@@ -97,28 +87,7 @@ func comparedKeys() []config.Key {
 	})
 }
 
-// settingsTimeout keeps a broker that has just failed from holding up the report.
-const settingsTimeout = time.Second
-
-func (h *Cluster) readBrokerSettings(ctx context.Context, nodes nodeDialer) []brokerSettings {
-	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
-	defer cancel()
-	all, keys := make([]brokerSettings, len(h.Nodes)), comparedKeys()
-	var wg sync.WaitGroup
-	for i, n := range h.Nodes {
-		if !n.Fenced {
-			wg.Go(func() { all[i] = brokerSettings{n.ID, describeBroker(ctx, nodes, n.ID, keys)} })
-		}
-	}
-	wg.Wait()
-	return all
-}
-
-func describeBroker(ctx context.Context, nodes nodeDialer, id model.NodeID, keys []config.Key) map[string]string {
-	b, err := nodes.Node(ctx, id)
-	if err != nil {
-		return nil
-	}
+func describeBroker(ctx context.Context, b cluster.Broker, id model.NodeID, keys []config.Key) map[string]string {
 	q, values := wire.NewDescribeConfigsRequest(), map[string]string{}
 	x := wire.Extend(&q.Resources)
 	x.ResourceType, x.ResourceName = int8(metadata.ResourceBroker), fmt.Sprint(id)
@@ -157,7 +126,7 @@ func unifyRetentionTime(values map[string]string) {
 	}
 }
 
-func brokerWarnings(brokers []brokerSettings) (warnings []string) {
+func (h *Cluster) compareBrokers(brokers []brokerSettings) {
 	for _, k := range comparedKeys() {
 		nodes := map[string][]string{} // By value.
 		for _, b := range brokers {
@@ -167,18 +136,17 @@ func brokerWarnings(brokers []brokerSettings) (warnings []string) {
 		}
 		switch {
 		case k.Name == config.StateTopicProtectionKey && nodes["false"] != nil:
-			warnings = append(warnings, k.Name+" is false, so clients can destroy group offsets and schemas; unset it after the repair")
+			h.report(RiskySetting, wholeCluster, "unset it after the repair", "%s is false, so clients can destroy group offsets and schemas", k.Name)
 		case k.Name == config.LockoutRecoveryKey && nodes["true"] != nil:
-			warnings = append(warnings, fmt.Sprintf("%s is set on %s, so quotas and stored access settings are ignored; remove it after the repair", k.Name, nameNodes(nodes["true"])))
+			h.report(RiskySetting, wholeCluster, "remove it after the repair", "%s is set on %s, so quotas and stored access settings are ignored", k.Name, nameNodes(nodes["true"]))
 		case len(nodes) > 1:
 			var parts []string
 			for _, value := range slices.Sorted(maps.Keys(nodes)) {
 				parts = append(parts, fmt.Sprintf("%q on %s", value, nameNodes(nodes[value])))
 			}
-			warnings = append(warnings, fmt.Sprintf("brokers differ in %s: %s", k.Name, strings.Join(parts, "; ")))
+			h.report(RiskySetting, wholeCluster, "give all brokers the same value", "brokers differ in %s: %s", k.Name, strings.Join(parts, "; "))
 		}
 	}
-	return warnings
 }
 
 func nameNodes(ids []string) string {

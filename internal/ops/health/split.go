@@ -12,8 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// SplitAdvice says what to do about [Cluster.Splits].
-const SplitAdvice = "correct the addresses, or see docs/operating/deploy.md#if-the-nodes-form-separate-clusters"
+const splitRemedy = "correct the addresses"
 
 // ForeignNode is a node of another cluster.
 type ForeignNode struct {
@@ -23,21 +22,6 @@ type ForeignNode struct {
 
 func (n ForeignNode) String() string {
 	return phrase.Printable(fmt.Sprintf("%s belongs to a separate cluster, %s", n.Address, n.Cluster))
-}
-
-// Splits returns the problems that show that nodes which are meant to be one cluster are not.
-func (h *Cluster) Splits() []string { return h.splits }
-
-func (h *Cluster) reportSplit(problem string) {
-	h.splits, h.Problems = append(h.splits, problem), append(h.Problems, problem)
-}
-
-func (h *Cluster) findForeignSeeds() {
-	for _, n := range h.Nodes {
-		if n.ForeignSeed != nil {
-			h.reportSplit(fmt.Sprintf("node %d has not joined its configured cluster: %s", n.ID, n.ForeignSeed))
-		}
-	}
 }
 
 // bootstrapTimeout keeps a machine that is down from holding up the report.
@@ -64,7 +48,7 @@ func (h *Cluster) CompareBootstrap(ctx context.Context, addresses []string, o co
 	wg.Wait()
 	for i, id := range ids {
 		if id != "" && id != h.ID {
-			h.reportSplit("the bootstrap address " + ForeignNode{addresses[i], id}.String())
+			h.report(SplitCluster, wholeCluster, splitRemedy, "the bootstrap address %s", ForeignNode{addresses[i], id})
 		}
 	}
 }

@@ -20,49 +20,30 @@ const (
 	throttledFollowersKey = "follower.replication.throttled.replicas"
 )
 
-// Throttle describes the replication throttles of partitions that are not moving.
-type Throttle struct {
-	// IsDelaying says that they apply to running replicas that are out of sync. The other fields then cover only those.
-	IsDelaying bool
+// throttle describes replication throttles of partitions that are not moving.
+type throttle struct {
 	topics     []string
 	lowestRate int64
 }
 
-// String names the topics and the rate.
-func (t *Throttle) String() string {
-	effect := "would delay replicas that fall out of sync"
-	if t.IsDelaying {
-		effect = "delays replicas that are out of sync"
-	}
-	return fmt.Sprintf("a replication throttle of %s/s %s (%s)", units.FormatBytes(float64(t.lowestRate)), effect, phrase.List(t.topics))
-}
-
-// Remedy says how to remove the throttle, wherever its rates are set.
-func (t *Throttle) Remedy() string {
-	return fmt.Sprintf("if it is left over from a move, run 'barnabas config unset topic %s %s %s'%s", t.topics[0], throttledLeadersKey, throttledFollowersKey,
-		phrase.If(len(t.topics) > 1, ", and likewise for the other topics"))
-}
-
-func (t *Throttle) add(topic string, rate int64) {
+func (t *throttle) add(topic string, rate int64) {
 	if n := len(t.topics); n == 0 || t.topics[n-1] != topic {
 		t.topics = append(t.topics, topic)
 	}
 	t.lowestRate = min(t.lowestRate, rate)
 }
 
-// Throttle returns nil if there is none, and before [Cluster.Assess].
-func (h *Cluster) Throttle() *Throttle { return h.throttle }
-
-// throttleWarnings leaves out a throttle that delays nothing, because an operator may want it for good.
-func (h *Cluster) throttleWarnings() []string {
-	if h.throttle == nil || !h.throttle.IsDelaying {
-		return nil
-	}
-	return []string{h.throttle.String() + "; " + h.throttle.Remedy()}
+// reportThrottle gives the command that removes a throttle, wherever its rates are set.
+func (h *Cluster) reportThrottle(kind Kind, t *throttle, effect string) {
+	h.add(kind, Finding{
+		Subject: wholeCluster, Text: fmt.Sprintf("a replication throttle of %s/s %s (%s)", units.FormatBytes(float64(t.lowestRate)), effect, phrase.List(t.topics)),
+		Remedy:  "if it is left over from a move, run" + phrase.If(len(t.topics) > 1, " this for each topic") + ":",
+		Command: fmt.Sprintf("barnabas config unset topic %s %s %s", t.topics[0], throttledLeadersKey, throttledFollowersKey),
+	})
 }
 
 func (h *Cluster) findThrottles(meta *wire.MetadataResponse, brokers []brokerSettings) {
-	idle, delaying := &Throttle{lowestRate: config.Unlimited}, &Throttle{IsDelaying: true, lowestRate: config.Unlimited}
+	idle, delaying := &throttle{lowestRate: config.Unlimited}, &throttle{lowestRate: config.Unlimited}
 	for _, t := range meta.Topics {
 		if t.Name == nil {
 			continue
@@ -84,10 +65,10 @@ func (h *Cluster) findThrottles(meta *wire.MetadataResponse, brokers []brokerSet
 			}
 		}
 	}
-	if h.throttle = nil; delaying.topics != nil {
-		h.throttle = delaying
+	if delaying.topics != nil {
+		h.reportThrottle(ThrottleDelays, delaying, "delays replicas that are out of sync")
 	} else if idle.topics != nil {
-		h.throttle = idle
+		h.reportThrottle(ThrottleIdle, idle, "would delay replicas that fall out of sync")
 	}
 }
 

@@ -46,7 +46,8 @@ func (c *Cluster) expectSettingWarnings(t *testing.T, want ...string) {
 		h, err = health.Examine(ctx, a.Cluster(), time.Now())
 		return err
 	}))
-	if !slices.EqualFunc(h.SettingWarnings(), want, strings.Contains) || len(h.Warnings) < len(want) {
+	found := slices.DeleteFunc(h.Findings, func(f health.Finding) bool { return f.Kind != health.RiskySetting })
+	if !slices.EqualFunc(found, want, func(f health.Finding, text string) bool { return strings.Contains(fmt.Sprint(f), text) }) || len(h.Warnings) < len(want) {
 		t.Errorf("status warns of %q, want %q", h.Warnings, want)
 	}
 }

@@ -22,7 +22,7 @@ func (c *Cluster) awaitReport(t *testing.T, want ...string) (h *health.Cluster) 
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(time.Second) {
 		h = c.clusterStatus(t, c.seeds[0])
-		got := fmt.Sprintln(h.Verdict(), h.DescribeSurvival(), h.Warnings)
+		got := fmt.Sprintln(h.Verdict(), h.DescribeSurvival(), h.Findings)
 		if !slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(got, w) }) {
 			return h
 		}
@@ -145,13 +145,13 @@ func TestStatusNamesWhatKeepsATopicFromTakingWrites(t *testing.T) {
 			}
 			return err
 		}
-		if must(t, c.administer(examine)); h.Throttle() == nil || strings.Contains(fmt.Sprint(h.Warnings), "throttle") {
-			t.Errorf("in sync, the throttle is %v, and the warnings are %q", h.Throttle(), h.Warnings)
+		if must(t, c.administer(examine)); h.Texts(health.ThrottleIdle) == nil || strings.Contains(fmt.Sprint(h.Warnings), "throttle") {
+			t.Errorf("in sync, the throttle is %v, and the warnings are %q", h.Texts(health.ThrottleIdle), h.Warnings)
 		}
 		n.options = append(n.options, "replica.fetch.max.bytes=1")
 		must(t, n.stop(), w.produceAll(30), c.changeSetting(topic, "min.insync.replicas=3"), c.startAll(0, n), c.administer(examine))
 		for _, want := range []string{"1 topic rejects acks=all", "throttle of 1 B/s delays", "config unset topic " + w.topic} {
-			if got := fmt.Sprint(h.Problems, h.Warnings); !strings.Contains(got, want) {
+			if got := fmt.Sprint(h.Findings); !strings.Contains(got, want) {
 				t.Errorf("the status is %s, want %q", got, want)
 			}
 		}

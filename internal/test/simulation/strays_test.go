@@ -142,8 +142,8 @@ func TestMoveWaitsAtTheRetentionLimit(t *testing.T) {
 			if n := h.Node(3); n.Behind > 0 || n.Copies != 1 || n.Adding != 1 || !strings.Contains(strings.Join(h.Warnings, ";"), "no progress") {
 				t.Errorf("%+v; %q", h.Node(3), h.Warnings)
 			}
-			if !strings.Contains(h.Verdict(), "1 move waits for room") {
-				t.Errorf("the status is %q", h.Verdict())
+			if !strings.Contains(fmt.Sprint(h.Problems), "1 move waits for room") {
+				t.Errorf("the status is %q", h.Problems)
 			}
 			topics, err := a.Topics(ctx, moving.Topic)
 			must(t, err)

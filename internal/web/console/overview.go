@@ -14,9 +14,6 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// diskWarningPercent is the disk usage from which a log directory needs attention.
-const diskWarningPercent = 85
-
 // maxAssessedTopics limits the topics whose settings are read at every refresh, to tell what the cluster would survive.
 const maxAssessedTopics = 5000
 
@@ -46,6 +43,7 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 	if err == nil && len(meta.Topics) <= maxAssessedTopics {
 		r.warn("What the cluster would survive is unknown", h.Assess(r.ctx, r.caller.Cluster(), meta, time.Now()))
 	} else if err == nil {
+		h.CheckDisks(r.ctx, r.caller.Cluster())
 		r.warn("The state of the balancer is unknown", h.ReadGoals(r.ctx, r.caller.Cluster()))
 	}
 	s := &clusterStatus{Cluster: h, IsComplete: err == nil}
@@ -73,17 +71,9 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 			row.Tone = "good"
 		}
 		s.Rows = append(s.Rows, row)
-		for _, d := range row.Disks {
-			if d.UsedPercent() >= diskWarningPercent {
-				s.Problems = append(s.Problems, fmt.Sprintf("the disk of %s on node %d is %d%% full", d.Path, n.ID, d.UsedPercent()))
-			}
-		}
 	}
 	return s, nil
 }
-
-// Demotions says what the demoted nodes have given up, and until when.
-func (s *clusterStatus) Demotions() []string { return s.DescribeDemotions(time.Now()) }
 
 // DemotionNotice is all there is to know about the node's demotion, or "".
 func (n nodeRow) DemotionNotice() string {
@@ -138,7 +128,7 @@ func (s *clusterStatus) sentence() (text, tone string) {
 		return are(len(demoted), "node") + " demoted, but every partition has a leader.", "warn"
 	case s.Behind > 0:
 		return are(s.Behind, "partition") + " under-replicated.", "warn"
-	case len(s.Problems) > 0:
+	case slices.ContainsFunc(s.Findings, health.Finding.MustFix):
 		return "Every partition is in sync, but the cluster needs attention.", "warn"
 	case !s.IsComplete:
 		return "Every partition that you can see is in sync.", "good"

@@ -109,7 +109,7 @@ func (o *operator) run(c command) {
 
 // findsOnlyAFullHostDisk reports whether out is from a doctor command that failed only because the host's disk is nearly full.
 func findsOnlyAFullHostDisk(out string) bool {
-	full := regexp.MustCompile(`(?m)^CHANGE +(disk space |.*the disk is \d+% full)`).FindAllString(out, -1)
+	full := regexp.MustCompile(`(?m)^CHANGE +(disk space |.*the disk of .* is \d+% full)`).FindAllString(out, -1)
 	return len(full) > 0 && len(full) == strings.Count(out, "CHANGE ")
 }
 

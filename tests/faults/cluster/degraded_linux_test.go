@@ -43,7 +43,7 @@ func TestClientsLeaveADegradedNode(t *testing.T) {
 		clients.await()
 		began := time.Now()
 		defer inject(1)()
-		c.awaitCommand(2, "cluster status", "Node 1 is demoted: it leads no partition")
+		c.awaitCommand(2, "cluster status", "its network; it leads no partition")
 		clients.await()
 		c.awaitCommand(1, "cluster status", "node 1 is degraded: "+evidence)
 		t.Logf("longest pauses: %s", clients.longestPauses(began))

@@ -1,0 +1,54 @@
+package health
+
+import (
+	"context"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	// AlmostFullPercent is the usage above which a disk needs attention. The alert BarnabasDiskAlmostFull has the same limit.
+	AlmostFullPercent = 90
+	// DiskSpaceRemedy is the remedy for [DiskFull] and [DiskAlmostFull].
+	DiskSpaceRemedy = "delete topics or records, add space, or set log.retention.disk.percent"
+)
+
+type describedDir = wire.DescribeLogDirsResponseDescribeLogDirsResult
+
+// CheckDisks asks each broker for its disks, which also works with Kafka and without a controller. [Cluster.Assess] calls it.
+func (h *Cluster) CheckDisks(ctx context.Context, b cluster.Broker) {
+	for i, dirs := range askBrokers(ctx, h, b, describeDirs) {
+		for _, d := range dirs {
+			h.checkDisk(h.Nodes[i], d)
+		}
+	}
+}
+
+func describeDirs(ctx context.Context, b cluster.Broker, _ *Node) []describedDir {
+	q := wire.NewDescribeLogDirsRequest()
+	q.Topics, q.IncludeReservedBytes = []wire.DescribeLogDirsRequestDescribableLogDirTopic{}, true // A nil list would select all partitions.
+	r, err := cluster.Request[*wire.DescribeLogDirsResponse](ctx, b, q)
+	if err != nil {
+		return nil
+	}
+	return r.Results
+}
+
+func (h *Cluster) checkDisk(n *Node, d describedDir) {
+	reported := LogDir{State: DirOnline}
+	if i := slices.IndexFunc(n.LogDirs, func(l LogDir) bool { return l.Path == d.LogDir }); i >= 0 {
+		reported = n.LogDirs[i]
+	}
+	used := vfs.Usage{Used: d.TotalBytes - d.UsableBytes - d.ReservedBytes, Free: d.UsableBytes}.Percent()
+	switch {
+	case reported.State != DirOnline: // It has a finding already.
+	case d.ErrorCode != 0:
+		h.checkLogDir(n, LogDir{Path: d.LogDir, State: DirOffline})
+	case reported.RetentionPercent > AlmostFullPercent: // The operator wants the disk that full.
+	case d.TotalBytes > 0 && d.UsableBytes >= 0 && used > AlmostFullPercent:
+		h.report(DiskAlmostFull, n.subject(), DiskSpaceRemedy, "the disk of %s is %.0f%% full", n.nameDir(d.LogDir), used)
+	}
+}

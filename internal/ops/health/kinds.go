@@ -1,0 +1,92 @@
+package health
+
+// Kind names a kind of [Finding]. Programs select findings by it.
+type Kind string
+
+// The kinds of findings.
+const (
+	SplitCluster          Kind = "split-cluster"
+	NoController          Kind = "no-controller"
+	Leaderless            Kind = "leaderless"
+	LogDamaged            Kind = "log-damaged"
+	RemoteRecordsMissing  Kind = "remote-records-missing"
+	NodeDown              Kind = "node-down"
+	DirectoryFailed       Kind = "directory-failed"
+	DiskStalled           Kind = "disk-stalled"
+	DiskFull              Kind = "disk-full"
+	ReplicasOffline       Kind = "replicas-offline"
+	UnderMinISR           Kind = "under-min-isr"
+	NodeDemoted           Kind = "node-demoted"
+	UnderReplicated       Kind = "under-replicated"
+	RemoteReadsFail       Kind = "remote-reads-fail"
+	RemoteStorageFails    Kind = "remote-storage-fails"
+	RemoteBackupsFail     Kind = "remote-backups-fail"
+	FewVoters             Kind = "few-voters"
+	SecureUnfinished      Kind = "secure-unfinished"
+	MoveStalled           Kind = "move-stalled"
+	ElectionWaits         Kind = "election-waits"
+	DiskAlmostFull        Kind = "disk-almost-full"
+	RepairBlocked         Kind = "repair-blocked"
+	WeakRoute             Kind = "weak-route"
+	RevocationListExpired Kind = "revocation-list-expired"
+	ThrottleDelays        Kind = "throttle-delays"
+	CPULimited            Kind = "cpu-limited"
+	CertificateExpires    Kind = "certificate-expires"
+	BalancerPaused        Kind = "balancer-paused"
+	GoalUnmet             Kind = "goal-unmet"
+	RiskySetting          Kind = "risky-setting"
+	StrayLogs             Kind = "stray-logs"
+	AtRisk                Kind = "at-risk"
+	ThrottleIdle          Kind = "throttle-idle"
+)
+
+// KindInfo is what all findings of a kind have in common.
+type KindInfo struct {
+	Kind     Kind     `json:"kind"`
+	Severity Severity `json:"severity"`
+	// Alert is the rule of deploy/alerts.yml that fires if the finding lasts, or "".
+	Alert string `json:"alert,omitempty"`
+	// Runbook is a path in the repository.
+	Runbook string `json:"runbook,omitempty"`
+}
+
+// Kinds returns all kinds, the worst first. Causes come before their effects.
+func Kinds() []KindInfo {
+	const manual = "docs/operating/"
+	const runbooks = manual + "runbooks.md"
+	return []KindInfo{
+		{SplitCluster, Problem, "", manual + "deploy.md#if-the-nodes-form-separate-clusters"},
+		{NoController, Problem, "BarnabasNoController", runbooks + "#there-is-no-controller"},
+		{Leaderless, Problem, "BarnabasPartitionsLeaderless", runbooks + "#partitions-have-no-leader"},
+		{LogDamaged, Problem, "BarnabasLogDamaged", runbooks + "#records-are-damaged"},
+		{RemoteRecordsMissing, Problem, "BarnabasRemoteRecordsMissing", runbooks + "#remote-storage-fails"},
+		{NodeDown, Problem, "BarnabasDown", runbooks + "#a-node-is-down-or-not-ready"},
+		{DirectoryFailed, Problem, "BarnabasDirectoryFailed", runbooks + "#a-disk-has-failed-or-hangs"},
+		{DiskStalled, Problem, "BarnabasDiskStalled", runbooks + "#a-disk-has-failed-or-hangs"},
+		{DiskFull, Problem, "BarnabasDiskFull", runbooks + "#a-disk-is-full"},
+		{ReplicasOffline, Problem, "BarnabasPartitionsOffline", runbooks + "#a-disk-has-failed-or-hangs"},
+		{UnderMinISR, Problem, "BarnabasUnderMinISR", runbooks + "#replicas-are-out-of-sync"},
+		{NodeDemoted, Problem, "BarnabasNodeDegraded", runbooks + "#a-node-is-degraded"},
+		{UnderReplicated, Problem, "BarnabasUnderReplicated", runbooks + "#replicas-are-out-of-sync"},
+		{RemoteReadsFail, Problem, "BarnabasRemoteReadsFail", runbooks + "#remote-storage-fails"},
+		{RemoteStorageFails, Problem, "BarnabasRemoteStorageFails", runbooks + "#remote-storage-fails"},
+		{RemoteBackupsFail, Problem, "BarnabasRemoteBackupsFail", runbooks + "#remote-storage-fails"},
+		{FewVoters, Problem, "", runbooks + "#there-is-no-controller"},
+		{SecureUnfinished, Problem, "", manual + "nodes-tls.md#the-cluster-key"},
+		{MoveStalled, Problem, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
+		{ElectionWaits, Warning, "", runbooks + "#partitions-have-no-leader"},
+		{DiskAlmostFull, Warning, "BarnabasDiskAlmostFull", runbooks + "#a-disk-is-full"},
+		{RepairBlocked, Warning, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
+		{WeakRoute, Warning, "BarnabasWeakReplicationRoute", runbooks + "#replication-uses-a-weaker-listener"},
+		{RevocationListExpired, Warning, "", manual + "tls.md#revoke-a-certificate"},
+		{ThrottleDelays, Warning, "", runbooks + "#replicas-are-out-of-sync"},
+		{CPULimited, Warning, "", runbooks + "#writes-are-slow"},
+		{CertificateExpires, Notice, "BarnabasCertificateExpires", runbooks + "#a-certificate-expires"},
+		{BalancerPaused, Notice, "BarnabasBalancerPaused", runbooks + "#the-balancer-is-blocked-or-paused"},
+		{GoalUnmet, Notice, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
+		{RiskySetting, Notice, "", manual + "guards.md"},
+		{StrayLogs, Notice, "", manual + "balancing.md#stray-logs"},
+		{AtRisk, Info, "BarnabasSinglePointOfFailure", runbooks + "#the-cluster-would-not-survive-a-failure"},
+		{ThrottleIdle, Info, "", manual + "balancing.md#throttle-a-move"},
+	}
+}

@@ -1,0 +1,103 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+)
+
+// findProblems adds the findings that follow from the controller's responses.
+func (h *Cluster) findProblems(now time.Time) {
+	h.findQuorumProblems()
+	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
+		h.checkLiveness(n)
+		h.checkDemotion(n, now)
+		h.checkNodeReport(n)
+	}
+	if h.Secure != "" && !h.IsSecured() {
+		h.report(SecureUnfinished, wholeCluster, "run it again", "cluster secure stopped at step %q", h.Secure)
+	}
+	if h.KeyRotation != "" {
+		h.report(SecureUnfinished, wholeCluster, "run barnabas cluster secure --rotate", "the key rotation is unfinished at %q, so the old key may still work", h.KeyRotation)
+	}
+	h.findPartitionProblems()
+	h.findWaits()
+}
+
+func (h *Cluster) findQuorumProblems() {
+	eligible := len(h.Controllers) // Potential voters. With dedicated controllers, brokers normally do not vote.
+	if eligible == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
+		eligible += len(h.Nodes)
+	}
+	switch {
+	case h.Controller < 0:
+		h.report(NoController, wholeCluster, "start the voters that are down", "no active controller: metadata cannot change until a majority of voters is up")
+	case eligible >= 3 && h.isCounted && h.voters < 3: // Kafka, whose controller reports no counts, adds no voters by itself.
+		h.report(FewVoters, wholeCluster, "wait: more voters are added within seconds", "the metadata quorum has only %s", phrase.Count(h.voters, "node"))
+	}
+}
+
+func (h *Cluster) checkLiveness(n *Node) {
+	f := Finding{Subject: n.subject(), Text: n.subject() + " is down", Remedy: "start the node at " + n.Address}
+	switch {
+	case !n.Fenced:
+		return
+	case n.Maintenance != nil:
+		f.Text, f.Remedy, f.IsPlanned = f.Text+" for maintenance", f.Remedy+" before "+n.Maintenance.Format(time.RFC3339), true
+	case h.Controller >= 0: // Removing a node needs a controller.
+		f.Remedy, f.Command = f.Remedy+", or remove it permanently:", fmt.Sprint("barnabas cluster remove ", n.ID)
+	}
+	h.add(NodeDown, f)
+}
+
+// checkNodeReport adds the findings from what a broker has sent with its heartbeat.
+func (h *Cluster) checkNodeReport(n *Node) {
+	for _, d := range n.LogDirs {
+		h.checkLogDir(n, d)
+	}
+	h.checkRemoteStorage(n)
+	if n.ForeignSeed != nil {
+		h.report(SplitCluster, n.subject(), splitRemedy, "node %d has not joined its configured cluster: %s", n.ID, n.ForeignSeed)
+	}
+	if n.RouteWarning != "" {
+		h.report(WeakRoute, n.subject(), "make the inter-broker listener work between all nodes", "%s", n.RouteWarning)
+	}
+	if t := n.CPUThrottling; t != nil {
+		h.report(CPULimited, n.subject(), cpuLimitRemedy, "node %d is throttled by its CPU limit of %.4g, in %d%% of recent scheduler periods", n.ID, t.LimitCores, t.Percent)
+	}
+	for _, f := range n.findings {
+		h.report(f.Kind, n.subject(), f.Remedy, "%s", f.Text)
+	}
+}
+
+const cpuLimitRemedy = "raise the limit (Docker's --cpus, a pod's resources.limits.cpu, systemd's CPUQuota), or lower the load"
+
+func (h *Cluster) findPartitionProblems() {
+	if h.Leaderless > 0 {
+		remedy := "start the nodes that have their replicas, or compare the others with: barnabas partition elect --unclean --dry-run"
+		if h.Controller >= 0 && !slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Fenced }) {
+			remedy = "restore their log directories, or accept the loss of their records: barnabas partition elect --unclean"
+		}
+		h.report(Leaderless, wholeCluster, remedy, "%s without a leader", phrase.Count(h.Leaderless, "partition"))
+	}
+	if h.Behind > 0 && !h.lagsOnly(func(n *Node) bool { return n.Demotion != nil }) {
+		h.add(UnderReplicated, Finding{
+			Subject: wholeCluster, Text: phrase.Count(h.Behind, "partition") + " under-replicated", Remedy: "check that all brokers are up and keeping up",
+			IsPlanned: h.lagsOnly(func(n *Node) bool { return n.Maintenance != nil || n.Demotion != nil }),
+		})
+	}
+}
+
+// lagsOnly reports whether all replicas that are out of sync are on the selected brokers.
+func (h *Cluster) lagsOnly(selects func(*Node) bool) bool {
+	explained := 0
+	for _, n := range h.Nodes {
+		if !selects(n) && n.Behind > 0 {
+			return false
+		}
+		explained += n.Behind
+	}
+	return explained >= h.Behind
+}
