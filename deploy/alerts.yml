@@ -294,6 +294,24 @@ groups:
           description: An address has reached max.connections.per.ip or its quota. Raise the limit, or find the client that leaks connections (barnabas top clients --sort conns).
           runbook_url: https://github.com/barnabas-log/barnabas/blob/main/docs/operating/runbooks.md#clients-cannot-connect
 
+      - alert: BarnabasClockWrong
+        expr: max by (job, broker) (abs(barnabas_clock_error_seconds)) >= 30
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The clock of node {{ $labels.broker }} is off by {{ $value | humanizeDuration }}."
+          description: Set the clock, and repair its time synchronization. The node needs no restart.
+          runbook_url: https://github.com/barnabas-log/barnabas/blob/main/docs/operating/runbooks.md#a-clock-is-wrong
+
+      - alert: BarnabasExpiryPostponed
+        expr: barnabas_clock_expiry_lag_seconds >= 900
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} doubts the time, and holds back retention by {{ $value | humanizeDuration }}."
+          description: Correct the wrong clock, or start the nodes that are down. A jump of all clocks takes effect after one hour.
+          runbook_url: https://github.com/barnabas-log/barnabas/blob/main/docs/operating/runbooks.md#a-clock-is-wrong
+
       - alert: BarnabasWeakReplicationRoute
         expr: barnabas_replication_weak_route == 1
         for: 30m

@@ -138,7 +138,7 @@ func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, err
 // rules returns this node's controller rules.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
-		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Now: b.opts.Now, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
+		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Now: b.opts.Now, Clock: b.time.Times, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
 		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove, CutFrom: b.nodeHealth.CutFrom,
 		Lags: b.nodeHealth.Lags,
 		IsLogMissing: func(p model.Partition) bool {

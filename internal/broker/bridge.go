@@ -22,7 +22,7 @@ func (b *Broker) startBridge() error {
 	id := b.dirs.Metadata.Meta().Directory
 	x, err := bridge.Start(bridge.Options{
 		Config: mesh, Self: b.NodeID(), Address: strings.ToUpper(hex.EncodeToString(id[:])), Partition: b.replicas.Load().PartitionOf,
-		Propose: b.quorum.Propose, Rules: b.rules(), MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Log: b.log("bridge"),
+		Propose: b.quorum.Propose, Rules: b.rules(), MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("bridge"),
 	}, b.quorum.Image())
 	if err != nil {
 		return fmt.Errorf("dafka: %w", err)

@@ -29,6 +29,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
+	"github.com/barnabas-log/barnabas/internal/node/timekeeper"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/security/exposure"
@@ -45,7 +46,10 @@ type Options struct {
 	Config *config.Broker
 	FS     vfs.FS
 	Log    *slog.Logger
-	Now    func() time.Time
+	// Now measures timeouts, so the differences of its results must be monotonic.
+	Now func() time.Time
+	// WallClock is the machine's clock, which may be wrong and may step; nil is Now. Only the cluster time reads it.
+	WallClock func() time.Time
 	// Listen opens a listener; nil is net.Listen. Any other network counts as simulated unless IsEmbedded is set, so no
 	// client waits for the CPU.
 	Listen func(network, address string) (net.Listener, error)
@@ -85,6 +89,7 @@ type Broker struct {
 	loggers        *loggers.Registry
 	disk           *vfs.Watched // Counts all disk I/O.
 	watchdog       *watchdog.Watchdog
+	time           *timekeeper.Keeper
 	localAddress   discovery.LocalAddress
 	listeners      listeners
 	backups        uploader.Counters

@@ -142,7 +142,7 @@ func TestClockJumpsLoseNoMetadata(t *testing.T) {
 				t.Fatal(err)
 			}
 			b, err := Start(Options{
-				Config: cfg, FS: mem, Log: slog.New(slog.DiscardHandler), Now: now,
+				Config: cfg, FS: mem, Log: slog.New(slog.DiscardHandler), Now: time.Now, WallClock: now,
 				Listen: func(string, string) (net.Listener, error) { return idleListener{make(chan struct{})}, nil },
 			})
 			if err != nil {

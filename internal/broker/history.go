@@ -23,7 +23,7 @@ const historyFlushTimeout = 2 * time.Second
 func (b *Broker) startHistory(ctx context.Context) {
 	b.history = history.NewRecorder(history.Options{
 		Limits: b.config.History, Image: b.quorum.Image, IsController: b.client.IsController, Propose: b.quorum.Propose,
-		SendToController: b.sendHistory, Now: b.opts.Now, Log: b.log("broker"),
+		SendToController: b.sendHistory, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("broker"),
 	})
 	b.running.Go(func() { b.history.Run(ctx) })
 }

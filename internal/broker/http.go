@@ -141,7 +141,7 @@ func (b nodeStatus) ExamineCluster(ctx context.Context) (*health.Cluster, error)
 		return client, nil
 	}})
 	defer c.Close()
-	return health.Examine(ctx, c, b.opts.Now())
+	return health.Examine(ctx, c, b.time.Now())
 }
 
 // clientListener returns the first listener that is not reserved for nodes, and its advertised address.

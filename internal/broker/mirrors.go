@@ -22,11 +22,11 @@ func (b *Broker) startMirrors(ctx context.Context, image *metadata.Image) {
 		Fetched: func() { b.mirrors.Leaders.KeyArrived() },
 	})
 	copies := leaders.New(leaders.Options{
-		Self: b.NodeID(), Replica: b.replicas.Load().PartitionOf, Keys: keys, Dial: b.opts.Dial, Now: b.opts.Now, Log: log,
+		Self: b.NodeID(), Replica: b.replicas.Load().PartitionOf, Keys: keys, Dial: b.opts.Dial, Now: b.time.Now, LocalNow: b.opts.Now, Log: log,
 	})
 	b.mirrors = control.New(ctx, control.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Quorum: b.quorum, Rules: b.rules(), Leaders: copies, Groups: b.coordinators.Groups,
-		AwaitPropagation: clusterAdapter{b}.Everywhere, Keys: keys, Dial: b.opts.Dial, Now: b.opts.Now, Log: log,
+		AwaitPropagation: clusterAdapter{b}.Everywhere, Keys: keys, Dial: b.opts.Dial, Now: b.time.Now, Log: log,
 		Controller: func() model.NodeID { return b.quorum.Status().Leader },
 		Send: func(ctx context.Context, role config.Roles, to model.NodeID, message []byte) ([]byte, error) {
 			return interbroker.EnvelopePayload(b.client.SendAlone(ctx, role, to, private.Mirror.Envelope(message)))

@@ -35,7 +35,7 @@ func (b *Broker) schemas() *schemaRegistry {
 			Nodes: b.client, Now: b.opts.Now, CheckUnclaimed: mirror.CheckUnclaimed,
 		})
 		s.registry = registry.New(registry.Options{
-			Topic: s.topic, Now: b.opts.Now, Log: b.log("api"),
+			Topic: s.topic, Now: b.time.Now, Log: b.log("api"),
 		})
 	})
 	return s

@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/node/nodeauth"
 	"github.com/barnabas-log/barnabas/internal/node/pinger"
+	"github.com/barnabas-log/barnabas/internal/node/timekeeper"
 	"github.com/barnabas-log/barnabas/internal/replication/checkpoints"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
@@ -42,6 +43,9 @@ func Start(o Options) (*Broker, error) {
 	if o.Dial == nil {
 		o.Dial = dialTCP
 	}
+	if o.WallClock == nil {
+		o.WallClock = o.Now
+	}
 	if o.Alive == nil {
 		o.Alive = func() {}
 	}
@@ -53,6 +57,7 @@ func Start(o Options) (*Broker, error) {
 	o.FS = commitlog.NewFiles(disk, 0)
 	b := &Broker{opts: o, config: o.Config, loggers: registry, disk: disk, fatal: make(chan error, 1), serving: make(chan struct{}), balancer: active.NewBalancer()}
 	b.watchdog = watchdog.New(disk, b.log("broker"), o.Alive)
+	b.time = timekeeper.New(o.WallClock, b.log("broker"))
 	b.localAddress.Log = b.log("broker")
 	b.listeners.init(b)
 	if err := b.clientWork.open(b.config, isSimulated, o.IsEmbedded); err != nil {
@@ -173,7 +178,7 @@ func (b *Broker) checkDirs(metadataDir string) error {
 func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err error) {
 	b.auth, err = nodeauth.Open(ctx, nodeauth.Options{
 		Config: b.config, FS: b.opts.FS, MetadataDir: metadataDir, Redial: func() { b.client.Redial() }, CloseIf: b.closeConnections,
-		Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker"),
+		Go: b.running.Go, Now: b.time.Now, Clock: b.time.Times, Log: b.log("broker"),
 	})
 	if err != nil {
 		return err
@@ -202,6 +207,7 @@ func (b *Broker) openQuorum() error {
 	b.client = interbroker.NewClient(b.NodeID(), b.config, b.dialer)
 	q, err := quorum.Open(quorum.Options{
 		Dir: b.dirs.Metadata, Self: b.NodeID(), Now: b.opts.Now, Log: b.log("quorum"), Publish: b.publish, AllLogsCreated: b.allLogsCreated,
+		Clock: b.time.Times, RestoreClock: func(stored time.Time) { b.time.Restore(b.NodeID(), stored) },
 		SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval, SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge,
 		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: checkpoints.IsCopiedDir(b.dirs.Metadata),
 		Peers: b.client.ControlPool(), InitialVoters: initialVoters, Join: cluster.Joins() || initialVoters != nil, Observer: cluster.Observer,
@@ -259,7 +265,7 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 	})
 	b.member = lifecycle.NewMember(b.lifecycleOptions(), lifecycle.Components{
 		Dirs: b.dirs, Disks: disks, Quorum: b.quorum, Controller: b.controller, Client: b.client, Pinger: pings, Listeners: &b.listeners,
-		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail, Gate: evidence,
+		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail, Gate: evidence, Time: b.time,
 	})
 	b.diskMonitor.Store(disks)
 	b.running.Go(func() { disks.Run(ctx) })
@@ -297,7 +303,7 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), DeletedTopics: b.quorum.TakeRemoved(),
 		SendToController: b.client.SendToController, SendToBroker: b.recordingResponses(b.client.SendFetch), SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
 		Config: b.configFor(image), RenameStrays: b.opts.RenameStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
-		HasVanished: b.quorum.HasVanished, RemoteStore: b.remoteStore, ClusterID: b.ClusterID(), Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,
+		HasVanished: b.quorum.HasVanished, RemoteStore: b.remoteStore, ClusterID: b.ClusterID(), Now: b.opts.Now, Clock: b.time.Times, Log: b.log("replicas"), Random: rand.Reader,
 	}, image)
 	if err != nil {
 		return err
@@ -313,7 +319,7 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 	b.running.Go(func() { r.Run(ctx) })
 	b.coordinators = shardhost.New(shardhost.Options{
 		Self: b.NodeID(), Config: b.config, Image: b.quorum.Image, ConfigFor: b.configFor, Replicas: r, SendToNode: b.client.SendToNode,
-		Go: b.running.Go, Now: b.opts.Now, Log: b.log("coordinator"),
+		Go: b.running.Go, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("coordinator"),
 	})
 	b.startMirrors(ctx, image)
 	b.serveClients(ctx, image)
@@ -334,7 +340,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		LeaderDecisions: b.elections.Decisions, BalancerReport: b.balancerReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Gate: b.member.Gate,
-		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
+		Now: b.opts.Now, Clock: b.time.Times, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), DescribeNodes: b.describeNodes, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
 		ExecuteMirrorCommand: b.mirrors.Execute, DeclaredTopics: b.opts.DeclaredTopics, History: b.history, SyncHistory: b.syncHistory,
 	})
@@ -362,7 +368,7 @@ func (b *Broker) acceptConnections(ctx context.Context) {
 }
 
 func (b *Broker) startBackgroundTasks(ctx context.Context) {
-	tasks := &housekeeping.Tasks{Config: b.config, Quorum: b.quorum, Rules: b.rules(), Go: b.running.Go, Now: b.opts.Now, Log: b.log("broker")}
+	tasks := &housekeeping.Tasks{Config: b.config, Quorum: b.quorum, Rules: b.rules(), Go: b.running.Go, Clock: b.time.Times, Log: b.log("broker")}
 	tasks.ReconcileMinISR(ctx)
 	b.running.Go(func() { tasks.RemoveExpiredTokens(ctx) })
 	b.running.Go(func() { tasks.EraseExpiredTopics(ctx) })
@@ -379,7 +385,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
 		API: b.api, Listeners: b.listeners.servers, Budget: b.clientWork.budget, Scheduler: b.clientWork.scheduler, Bridge: b.bridge, Backups: &b.backups,
 		Mirrors: b.mirrors, Partitions: &b.events.Counters, BalancerStatus: b.balancer.Status, Certificates: b.certificateChains,
-		RouteWarning: b.member.RouteWarning,
+		RouteWarning: b.member.RouteWarning, Clock: b.time.Times, Clocks: b.time.View,
 	})
 	b.recordCharts(ctx)
 	var steps []watchdog.Step

@@ -38,7 +38,7 @@ func (b *Broker) sessionFactory(ctx context.Context, by config.Listener, at kafk
 	if !b.isServing() {
 		nodes = kafkaapi.New(kafkaapi.Options{
 			Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: noReplicas{}, Rules: b.rules(),
-			Now: b.opts.Now, Log: b.log("api"), Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users,
+			Now: b.opts.Now, Clock: b.time.Times, Log: b.log("api"), Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users,
 			Private: b.privateHandlers(), Gate: gate.NewStarting(b.NodeID(), b.config), History: b.history,
 		}).SessionFactory(ctx, by, at)
 	}

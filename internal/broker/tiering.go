@@ -68,7 +68,7 @@ func (b *Broker) startBackups(ctx context.Context) {
 		o := uploader.Options{
 			Store: m.Store(), CheckOwner: m.OwnedGeneration, ClusterID: b.ClusterID(), Self: b.NodeID(), Config: &b.config.RemoteStorage,
 			Image: b.quorum.Image, Coverage: &b.backupCoverage, Ask: b.askNode,
-			ConfigFor: b.configFor, IsController: b.client.IsController, Partition: r.Partition, Counters: &b.backups, Now: b.opts.Now, Log: b.log("replicas"),
+			ConfigFor: b.configFor, IsController: b.client.IsController, Partition: r.Partition, Counters: &b.backups, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("replicas"),
 		}
 		b.running.Go(func() { uploader.Run(ctx, o) })
 	}

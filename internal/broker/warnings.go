@@ -39,7 +39,7 @@ func (b *Broker) warnOfOutages(ctx context.Context) {
 
 // warnOfHangingTransaction names the oldest transaction that its coordinator should have ended.
 func (b *Broker) warnOfHangingTransaction() {
-	oldest := b.opts.Now().Add(-b.config.Coordinators.Txn.MaxTimeout - lateTransactionPadding).UnixMilli()
+	oldest := b.time.Now().Add(-b.config.Coordinators.Txn.MaxTimeout - lateTransactionPadding).UnixMilli()
 	var in model.Partition
 	b.Replicas().PartitionStats(func(p model.Partition, s partition.Stats) {
 		if s.OldestTxn > 0 && s.OldestTxn < oldest {
@@ -64,7 +64,7 @@ func (b *Broker) certificateChains() map[string][]*x509.Certificate {
 func (b *Broker) warnOfExpiry(listener string, chains []*x509.Certificate) {
 	for _, c := range chains {
 		attrs := []any{"listener", listener, "subject", c.Subject.String(), "expiry", c.NotAfter}
-		if now := b.opts.Now(); now.After(c.NotAfter) {
+		if now := b.time.Now(); now.After(c.NotAfter) {
 			b.log("broker").Error("TLS certificate has expired; renew it", attrs...)
 		} else if keystore.IsExpiring(c, now) {
 			b.log("broker").Warn("TLS certificate expires soon; renew it", attrs...)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -21,9 +22,10 @@ type Options struct {
 	// Memory is the budget shared by all shards, including those of other runtimes. Nil means no limit.
 	Memory *Memory
 	// Send receives each of a machine's [Effects.Sends]. It is called on the shard's goroutine and must not block.
-	Send func(partition int32, epoch model.Epoch, send any)
-	Now  func() time.Time
-	Log  *slog.Logger
+	Send  func(partition int32, epoch model.Epoch, send any)
+	Now   func() time.Time
+	Clock clustertime.Clock
+	Log   *slog.Logger
 	// CommitTimeout is how long a reply waits for the log to be committed before it fails with ErrUnavailable. 0 means
 	// no timeout.
 	CommitTimeout time.Duration

@@ -360,7 +360,7 @@ func (s *shard) admit(batches []Batch) error {
 
 // applyBatch applies one batch and adds it to what will be appended.
 func (s *shard) applyBatch(b Batch) error {
-	now := s.runtime.opts.Now().UnixMilli()
+	now := s.runtime.opts.Clock.Or(s.runtime.opts.Now()).Now.UnixMilli()
 	o := Origin{Timestamp: now, Producer: b.Producer}
 	if b.Marker != nil {
 		return s.applyMarker(b, o)

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
-	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/wire"
@@ -42,6 +42,7 @@ type Options struct {
 	// SendToController makes one attempt to pass a message to [Recorder.Serve] on the active controller.
 	SendToController func(ctx context.Context, message []byte) error
 	Now              func() time.Time
+	Clock            clustertime.Clock
 	Log              *slog.Logger
 }
 
@@ -89,7 +90,7 @@ func (r *Recorder) items(entries []Entry) (items []*metadata.HistoryItem) {
 }
 
 func (r *Recorder) nextID() string {
-	now := r.opts.Now().UnixNano()
+	now := r.opts.Clock.Or(r.opts.Now()).Now.UnixNano()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// IDs rise although the clock is coarse or slews, but they follow a clock that is corrected.
@@ -159,8 +160,6 @@ func (r *Recorder) progress() (delivered, recorded int) {
 
 // Run delivers and expires entries until ctx ends.
 func (r *Recorder) Run(ctx context.Context) {
-	var clock clockjump.Clock
-	clock.Observe(r.opts.Now())
 	tick := time.NewTicker(expiryInterval)
 	defer tick.Stop()
 	for {
@@ -170,9 +169,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		case <-tick.C:
 		case <-r.wake:
 		}
-		now := r.opts.Now()
-		clock.Observe(now)
-		r.expire(ctx, clock.ExpiryTime(now))
+		r.expire(ctx, r.opts.Clock.Or(r.opts.Now()).Expiry)
 		switch hasBacklog, err := r.deliver(ctx); {
 		case err != nil:
 			r.wake.Wake()

@@ -142,13 +142,13 @@ func (l *logBackup) update(
 			l.auditAt = time.Now().Add(auditInterval)
 		}
 	}
-	if l.node.Now().UnixMilli() > l.stored.AsideUntil {
+	if l.node.times().Expiry.UnixMilli() > l.stored.AsideUntil {
 		l.stored.Aside, l.stored.AsideUntil = nil, 0
 	}
 	size := p.Log().Size()
 	if !l.isCurrent(offsets, size, c) {
 		next := l.stored
-		b := &backup.Backup{Time: l.node.Now().UnixMilli(), TopicID: l.id.Topic.String(), Log: &next}
+		b := &backup.Backup{Time: l.node.times().Now.UnixMilli(), TopicID: l.id.Topic.String(), Log: &next}
 		if next.TooLarge = size > c.BackupCompactedBytes; !next.TooLarge {
 			if err := l.extend(ctx, p, offsets, &next, l.needsCopy || l.isBloated(size)); err != nil {
 				return err
@@ -216,7 +216,7 @@ func (l *logBackup) setAsideIfLost(p *partition.Partition, keep time.Duration) e
 	l.node.Log.Warn("the backup of a compacted partition has committed records that the leader's log lacks, and is set aside",
 		"topic", l.name.Topic, "partition", l.name.Index, "from", s.Start, "to", s.End-1,
 		"prefix", l.node.chunks.Prefix(l.id.LogID), "keptFor", keep)
-	*s = backup.Log{Cluster: s.Cluster, Aside: slices.Concat(s.Aside, s.Chunks), AsideUntil: l.node.Now().Add(keep).UnixMilli()}
+	*s = backup.Log{Cluster: s.Cluster, Aside: slices.Concat(s.Aside, s.Chunks), AsideUntil: l.node.times().Latest.Add(keep).UnixMilli()}
 	l.needsCopy = true
 	return nil
 }

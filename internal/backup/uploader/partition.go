@@ -56,7 +56,7 @@ func (u *uploader) readPartition(ctx context.Context, s *series, image *metadata
 	if err != nil {
 		return errNotReady // An offline replica is reported elsewhere, and loses its leadership.
 	}
-	now, epoch, state := u.Now(), t.Partitions[id.Index].LeaderEpoch, s.state
+	now, epoch, state := u.times().Now, t.Partitions[id.Index].LeaderEpoch, s.state
 	// After a long pause, the cleaner may have removed tombstones and markers that this state has not seen.
 	if state == nil || state.topic != t.ID || state.epoch != epoch || state.next < p.Log().Start() ||
 		state.next < p.End() && time.Since(state.read) > p.Config().DeleteRetention/2 {

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/model"
@@ -55,6 +56,7 @@ type Options struct {
 	Coverage *Coverage
 	Counters *Counters
 	Now      func() time.Time
+	Clock    clustertime.Clock
 	Log      *slog.Logger
 }
 
@@ -173,6 +175,8 @@ func (u *uploader) oldestDue() (oldest time.Time) {
 	return oldest
 }
 
+func (o *Options) times() clustertime.Times { return o.Clock.Or(o.Now()) }
+
 // earlier returns the earlier of two times, of which zero ones do not count.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
@@ -190,7 +194,7 @@ func hasBackups(image *metadata.Image) bool {
 // step uploads the backups that are due, and returns the last error. A partition that cannot be read does not stop the
 // others.
 func (u *uploader) step(ctx context.Context) (failure error) {
-	now, isController := u.Now(), u.IsController()
+	now, isController := u.times().Now, u.IsController()
 	image, mine := u.Image(), map[backup.Series]bool{}
 	u.gate.forget()
 	run := func(name backup.Series, upload func(*series) error) {

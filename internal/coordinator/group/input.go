@@ -6,6 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -80,4 +81,6 @@ type Options struct {
 	MaxBatch int
 	// Memory tracks the machine's approximate memory and limits what clients can add. Nil means no limit.
 	Memory *coordinator.Share
+	// Clock stamps and expires offsets. Timeouts use the time of each input, which must be monotonic.
+	Clock clustertime.Clock
 }

@@ -138,14 +138,7 @@ func (m *Machine) Deadline() time.Time {
 	if !ok {
 		return time.Time{}
 	}
-	return earlier(m.clock.Add(at-m.now), m.wall.Due())
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
+	return m.clock.Add(at - m.now)
 }
 
 // Handle implements [coordinator.Machine]. The returned batches are valid until the next call.

@@ -8,7 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -29,10 +28,9 @@ type shard struct {
 	hashes     map[string]cachedHash // The hashes of topics, by name.
 	hashBuffer []byte
 
-	wall         clockjump.Clock
-	clock        time.Time     // The current wall-clock time; zero during replay.
+	clock        time.Time     // The time of the current input; zero during replay.
 	now          time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
-	millis       int64         // The clock's time in Unix milliseconds.
+	millis       int64         // The time to stamp with, in Unix milliseconds.
 	expiryMillis int64         // The time used for offset expiry, in milliseconds since 1970.
 	timers       timers
 
@@ -151,8 +149,11 @@ func applyDecoded[K, V any, PK interface {
 func (m *shard) metadataVersion() int64 { return int64(m.image.End()) - 1 }
 
 func (m *shard) setTime(now time.Time) {
-	m.wall.Observe(now)
-	m.clock, m.now, m.millis, m.expiryMillis = now, m.wall.Elapsed(), now.UnixMilli(), m.wall.ExpiryTime(now).UnixMilli()
+	if !m.clock.IsZero() {
+		m.now += max(0, now.Sub(m.clock))
+	}
+	t := m.opts.Clock.Or(now)
+	m.clock, m.millis, m.expiryMillis = now, t.Latest.UnixMilli(), t.Expiry.UnixMilli()
 }
 
 // startTimer starts a timer that fires after millis milliseconds.

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn/markers"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
@@ -48,9 +49,10 @@ type Options struct {
 	// SendToNode sends a request to another node.
 	SendToNode func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
 	// Go starts a goroutine that the node waits for when it stops.
-	Go  func(func())
-	Now func() time.Time
-	Log *slog.Logger
+	Go    func(func())
+	Now   func() time.Time
+	Clock clustertime.Clock
+	Log   *slog.Logger
 }
 
 // API is what the coordinators need from this node's request handlers.
@@ -93,11 +95,11 @@ func New(o Options) *Host {
 	h.markers = markers.NewSender(markers.Options{Write: h.writeMarker, Exists: h.partitionExists, Written: h.markersWritten, Log: o.Log})
 	h.mu.topics = map[string]*metadata.Topic{}
 	h.Groups = coordinator.NewRuntime(coordinator.Options{
-		Name: "group", New: h.newGroupMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
+		Name: "group", New: h.newGroupMachine, Now: o.Now, Clock: o.Clock, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
 		Codec: record.Codec(settings.Groups.OffsetsCodec), CommitTimeout: settings.Groups.CommitTimeout, Send: h.runGroupAction,
 	})
 	h.Transactions = coordinator.NewRuntime(coordinator.Options{
-		Name: "transaction", New: h.newTxnMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory, Send: h.runTxnAction,
+		Name: "transaction", New: h.newTxnMachine, Now: o.Now, Clock: o.Clock, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory, Send: h.runTxnAction,
 	})
 	h.shareStateCalls = make(chan shareStateCall, maxQueuedShareStateCalls)
 	h.Shares = h.newShareRuntime()
@@ -108,7 +110,7 @@ func (h *Host) newGroupMachine(shard int32, share *coordinator.Share) coordinato
 	image := h.opts.Image()
 	return group.New(group.Options{
 		Shard: shard, Settings: controller.BackedGroups(image, h.opts.Self, h.opts.ConfigFor(image)), Image: image, Rand: newRand(), MaxBatch: maxBatchBytes, Memory: share,
-		Observe: h.observeGroup,
+		Observe: h.observeGroup, Clock: h.opts.Clock,
 	})
 }
 
@@ -122,7 +124,7 @@ func (h *Host) newTxnMachine(_ int32, share *coordinator.Share) coordinator.Mach
 	image := h.opts.Image()
 	return txn.New(txn.Options{
 		Settings: h.opts.ConfigFor(image).Coordinators.Txn, TransactionVersion: image.Feature(controller.TransactionVersion), MaxBatch: maxBatchBytes,
-		Memory: share,
+		Memory: share, Clock: h.opts.Clock,
 	})
 }
 

@@ -13,7 +13,7 @@ func (h *Host) newShareRuntime() *coordinator.Runtime {
 	settings := h.opts.Config.ShareCoordinator()
 	h.pruneWanted, h.mu.prune = wake.NewSignal(), map[int32]model.Offset{}
 	return coordinator.NewRuntime(coordinator.Options{
-		Name: "share", Now: h.opts.Now, Log: h.opts.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
+		Name: "share", Now: h.opts.Now, Clock: h.opts.Clock, Log: h.opts.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
 		Codec: record.Codec(settings.Codec), CommitTimeout: settings.WriteTimeout, Send: h.queuePrune,
 		New: func(_ int32, memory *coordinator.Share) coordinator.Machine {
 			return share.New(share.Options{Settings: settings, Image: h.opts.Image(), MaxBatch: maxBatchBytes, Memory: memory})

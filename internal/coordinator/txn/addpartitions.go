@@ -135,9 +135,9 @@ func (m *Machine) add(now time.Time, a *addRequest) wire.ErrorCode {
 	}
 	t := e.transaction
 	if e.status != ongoing {
-		t.started = now.UnixMilli()
+		t.started = m.stamp(now)
 	}
-	t.status, t.topics, t.previous, t.updated, t.version = ongoing, merged, e.producer, now.UnixMilli(), a.version
+	t.status, t.topics, t.previous, t.updated, t.version = ongoing, merged, e.producer, m.stamp(now), a.version
 	m.write(e.id, &t)
 	return wire.None
 }

@@ -13,7 +13,7 @@ import (
 func (m *Machine) updateVolatile(e *entry, was status) {
 	if e.status == ongoing {
 		if was != ongoing {
-			e.begun = m.wall.Elapsed()
+			e.begun = m.now
 		}
 		m.open[e.id] = e
 	} else {
@@ -27,7 +27,7 @@ func (m *Machine) updateVolatile(e *entry, was status) {
 // Loaded implements [coordinator.Machine]. It schedules all prepared transactions for completion, because which
 // markers were written is not recorded.
 func (m *Machine) Loaded(now time.Time) {
-	m.wall.Observe(now)
+	m.now = now
 	for _, e := range m.ids {
 		if e.status.prepared() {
 			m.resend = append(m.resend, e.id)
@@ -35,8 +35,8 @@ func (m *Machine) Loaded(now time.Time) {
 	}
 	slices.Sort(m.resend)
 	for _, e := range m.open {
-		age := time.Duration(now.UnixMilli()-e.started) * time.Millisecond
-		e.begun = m.wall.Elapsed() - max(age, 0)
+		age := time.Duration(m.opts.Clock.Or(now).Expiry.UnixMilli()-e.started) * time.Millisecond
+		e.begun = now.Add(-max(age, 0))
 	}
 	// Attempt numbers must differ from those of any earlier load, in any process.
 	m.attempts = uint64(now.UnixNano())
@@ -50,7 +50,7 @@ func (m *Machine) Deadline() time.Time {
 		at = earlier(at, m.abortAt)
 	}
 	if len(m.ids) > 0 {
-		at = earlier(at, earlier(m.expireAt, m.wall.Due()))
+		at = earlier(at, m.expireAt)
 	}
 	return at
 }
@@ -122,12 +122,12 @@ func (m *Machine) abortTimedOut(now time.Time) {
 }
 
 // openFor is how long a transaction has been ongoing.
-func (m *Machine) openFor(e *entry) time.Duration { return m.wall.Elapsed() - e.begun }
+func (m *Machine) openFor(e *entry) time.Duration { return m.now.Sub(e.begun) }
 
 // expire removes transactional IDs that have been idle for longer than transactional.id.expiration.ms.
 func (m *Machine) expire(now time.Time) {
 	var old []string
-	limit := m.wall.ExpiryTime(now).Add(-m.opts.Settings.Expiration).UnixMilli()
+	limit := m.opts.Clock.Or(now).Expiry.Add(-m.opts.Settings.Expiration).UnixMilli()
 	for id, e := range m.ids {
 		if e.status.idle() && e.updated <= limit {
 			old = append(old, id)

@@ -46,7 +46,7 @@ func (e *entry) describe(x *wire.DescribeTransactionsResponseTransactionState) {
 // list handles ListTransactions.
 func (m *Machine) list(now time.Time, q *wire.ListTransactionsRequest) wire.Response {
 	r := wire.NewListTransactionsResponse()
-	f, err := newFilter(now, q)
+	f, err := newFilter(m.opts.Clock.Or(now).Latest, q)
 	if err != nil {
 		r.ErrorCode = int16(wire.InvalidRegularExpression)
 		return r

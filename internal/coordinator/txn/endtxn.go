@@ -60,7 +60,7 @@ func (s status) commits() bool { return s == prepareCommit || s == completeCommi
 func (m *Machine) endV2(now time.Time, e *entry, q *wire.EndTxnRequest) (producerIdentity, wire.ErrorCode) {
 	rotated := int64(e.previous) == q.ProducerID && q.ProducerEpoch == lastUsableEpoch && e.epoch == 0
 	repeat := e.status.completed() && e.version >= transactionV2 && (int(e.epoch) == int(q.ProducerEpoch)+1 || rotated)
-	started := now.UnixMilli()
+	started := m.stamp(now)
 	switch {
 	case e.status.prepared():
 		return noProducer, wire.ConcurrentTransactions
@@ -90,7 +90,7 @@ func (m *Machine) endV2(now time.Time, e *entry, q *wire.EndTxnRequest) (produce
 func (m *Machine) prepareEnd(now time.Time, e *entry, commit bool, version int16, started int64) (producerIdentity, bool) {
 	t := e.transaction
 	t.status, t.previous, t.next, t.version = prepareAbort, e.producer, model.NoProducer, version
-	t.started, t.updated = started, now.UnixMilli()
+	t.started, t.updated = started, m.stamp(now)
 	if commit {
 		t.status = prepareCommit
 	}
@@ -109,23 +109,23 @@ func (m *Machine) prepareEnd(now time.Time, e *entry, commit bool, version int16
 	}
 	m.write(e.id, &t)
 	m.writeMarkers(now, e, t)
-	done := completed(now, t)
+	done := m.completed(now, t)
 	return producerIdentity{done.producer, done.epoch}, true
 }
 
 // complete ends a transaction whose markers are written.
 func (m *Machine) complete(now time.Time, id string, t transaction) {
-	t = completed(now, t)
+	t = m.completed(now, t)
 	m.write(id, &t)
 }
 
 // completed returns the state of a prepared transaction after all its markers are written.
-func completed(now time.Time, t transaction) transaction {
+func (m *Machine) completed(now time.Time, t transaction) transaction {
 	t.previous = t.producer
 	if t.version >= transactionV2 && t.next != model.NoProducer {
 		t.producer, t.epoch = t.next, 0
 	}
 	t.status += completeCommit - prepareCommit
-	t.next, t.topics, t.updated = model.NoProducer, nil, now.UnixMilli()
+	t.next, t.topics, t.updated = model.NoProducer, nil, m.stamp(now)
 	return t
 }

@@ -82,7 +82,7 @@ func (m *Machine) create(now time.Time, id string, timeout int32) (producerIdent
 	if !ok {
 		return noProducer, wire.CoordinatorLoadInProgress
 	}
-	t := transaction{producer: producer, previous: producer, next: model.NoProducer, started: noTime, updated: now.UnixMilli(), timeout: timeout}
+	t := transaction{producer: producer, previous: producer, next: model.NoProducer, started: noTime, updated: m.stamp(now), timeout: timeout}
 	m.write(id, &t)
 	return producerIdentity{producer, 0}, wire.None
 }
@@ -97,7 +97,7 @@ func (e *entry) isOrWasOwner(p producerIdentity) bool {
 // that sends its current ID and epoch can safely retry (KIP-360).
 func (m *Machine) bumpEpoch(now time.Time, e *entry, timeout int32, was producerIdentity) (producerIdentity, wire.ErrorCode) {
 	t := e.transaction
-	t.status, t.topics, t.previous, t.started, t.updated, t.timeout = empty, nil, e.producer, noTime, now.UnixMilli(), timeout
+	t.status, t.topics, t.previous, t.started, t.updated, t.timeout = empty, nil, e.producer, noTime, m.stamp(now), timeout
 	last := int16(noEpoch)
 	if was != noProducer {
 		last = e.epoch
@@ -133,7 +133,7 @@ func (m *Machine) fence(now time.Time, e *entry) bool {
 	if t.epoch < math.MaxInt16 {
 		t.epoch++
 	}
-	t.status, t.previous, t.next, t.version, t.updated = prepareAbort, e.producer, model.NoProducer, 0, now.UnixMilli()
+	t.status, t.previous, t.next, t.version, t.updated = prepareAbort, e.producer, model.NoProducer, 0, m.stamp(now)
 	e.lastEpoch = noEpoch
 	m.write(e.id, &t)
 	m.writeMarkers(now, e, t)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -102,4 +103,6 @@ type Options struct {
 	// Memory tracks the machine's approximate memory. At the limit, new IDs and partitions are rejected. Nil means
 	// no limit.
 	Memory *coordinator.Share
+	// Clock stamps and expires transactional IDs. Timeouts use the time of each input, which must be monotonic.
+	Clock clustertime.Clock
 }

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
-	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,7 +19,7 @@ type Machine struct {
 	bytes int // The memory used by the ids map.
 
 	// Volatile state: see background.go.
-	wall           clockjump.Clock
+	now            time.Time         // The time of the current input.
 	open           map[string]*entry // The ongoing transactions.
 	resend         []string          // Transactional ids whose markers must be resent after a load.
 	attempts       uint64            // The number of the latest attempt to write markers.
@@ -49,9 +48,9 @@ type entry struct {
 	// peakBytes is the peak memory used by topics, and at least transactionAllowance. It stays charged, so that a
 	// producer that has run one transaction still has memory for the next.
 	peakBytes int
-	// begun is when the transaction became ongoing, in elapsed time, so that clock changes do not affect its
+	// begun is when the transaction became ongoing, by the monotonic clock, so that clock changes do not affect its
 	// timeout.
-	begun time.Duration
+	begun time.Time
 	// While the transaction is prepared, sent holds the sorted partitions of the current attempt. written contains a
 	// bit for each one reported as written, and missing counts the rest.
 	attempt uint64
@@ -70,9 +69,12 @@ func New(o Options) *Machine {
 	return &Machine{opts: o, version: o.TransactionVersion, ids: map[string]*entry{}, open: map[string]*entry{}}
 }
 
+// stamp returns the time to store with a change, in Unix milliseconds.
+func (m *Machine) stamp(now time.Time) int64 { return m.opts.Clock.Or(now).Latest.UnixMilli() }
+
 // Handle implements [coordinator.Machine]. The returned batches are valid until the next call.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinator.Effects {
-	m.wall.Observe(now)
+	m.now = now
 	m.out = coordinator.Effects{Batches: m.out.Batches[:0]}
 	m.records, m.buffer = m.records[:0], m.buffer[:0]
 	if cap(m.buffer) > maxReusedBuffer {

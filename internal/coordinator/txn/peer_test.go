@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -31,6 +32,7 @@ type machinePeer struct {
 	opts          Options
 	m             *Machine
 	now           time.Time
+	ahead         time.Duration // How far the wall clock has leapt.
 	log           []coordinator.Record
 	nextID        model.ProducerID
 	manualMarkers bool           // Markers are written when the script says so.
@@ -42,6 +44,8 @@ type machinePeer struct {
 func newMachinePeer(t *testing.T) *machinePeer {
 	p := &machinePeer{t: t, now: time.UnixMilli(1_700_000_000_000), nextID: 1000}
 	p.opts = Options{Settings: settings(), TransactionVersion: 2, MaxBatch: 1 << 20}
+	agreement, began := clustertime.NewAgreement(1, p.now), p.now
+	p.opts.Clock = func() clustertime.Times { return agreement.Update(p.now.Sub(began), p.now.Add(p.ahead), nil).Times }
 	p.load(p.log)
 	return p
 }
@@ -178,7 +182,8 @@ func (p *machinePeer) play(command string, a args) string {
 	case "write":
 		p.markers(a)
 	case "leap": // The wall clock jumps.
-		p.now = p.now.Add(must(time.ParseDuration(a.words[0])))
+		p.ahead += must(time.ParseDuration(a.words[0]))
+		p.opts.Clock()
 	case "restart":
 		p.load(p.log)
 	case "compact":

@@ -119,7 +119,7 @@ func batchLength(contents [][]byte) int {
 // batch builds a record batch, which is valid until the next call.
 func (k *appender) batch(base model.Offset, contents [][]byte) (record.Batch, error) {
 	k.builder.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
-	now := k.bridge.opts.Now().UnixMilli()
+	now := k.bridge.opts.Clock.Or(k.bridge.opts.Now()).Now.UnixMilli()
 	for _, c := range contents {
 		if c == nil {
 			c = []byte{} // A null value would be a tombstone.

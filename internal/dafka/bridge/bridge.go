@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -34,6 +35,7 @@ type Options struct {
 	Rules         controller.Rules
 	MaxPartitions int // Limit on partitions assigned to Dafka producers.
 	Now           func() time.Time
+	Clock         clustertime.Clock
 	Log           *slog.Logger
 }
 

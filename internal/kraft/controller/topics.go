@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -49,7 +50,8 @@ type Rules struct {
 	// Random is the source of topic IDs.
 	Random io.Reader
 	// Now dates the deletion of a topic that is kept.
-	Now func() time.Time
+	Now   func() time.Time
+	Clock clustertime.Clock
 	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
 	ChargeQuota func(partitions int) error

@@ -30,8 +30,8 @@ func (r Rules) keepRecords(image *metadata.Image, t *metadata.Topic) ([]metadata
 	if retention <= 0 || metadata.IsInternalTopic(t.Name) || image.MirrorState(t).IsReadOnly() || !allKeepTopics(image) || r.hasKafkaVoter(image) {
 		return nil, nil
 	}
-	now := r.Now()
-	records, err := image.KeepRecords(t, now, now.Add(retention))
+	now := r.Clock.Or(r.Now())
+	records, err := image.KeepRecords(t, now.Now, now.Latest.Add(retention))
 	return append(records, metadata.ReadersRecords(t.ID, r.readers(image, t.Name))...), err
 }
 

@@ -251,7 +251,7 @@ func (q *Quorum) beginEpoch(granting []model.NodeID) error {
 	for _, v := range q.raft.Voters() {
 		voters = append(voters, v.ID)
 	}
-	err := q.append(record.LeaderChangeBatch(0, q.stored.Epoch, q.opts.Now().UnixMilli(), q.opts.Self, voters, granting))
+	err := q.append(record.LeaderChangeBatch(0, q.stored.Epoch, q.timestamp(), q.opts.Self, voters, granting))
 	if err != nil {
 		return err
 	}
@@ -391,9 +391,12 @@ func wrapInTransaction(records []metadata.Record) []metadata.Record {
 	return append(append(out, records...), metadata.Record{Message: wire.NewEndTransactionRecord()})
 }
 
+// timestamp dates a batch by a time that has certainly come, because expiry resumes from it after a restart.
+func (q *Quorum) timestamp() int64 { return q.opts.Clock.Or(q.opts.Now()).Expiry.UnixMilli() }
+
 func (q *Quorum) encode(records []metadata.Record) (record.Batch, error) {
 	q.builder.Reset(record.BuilderOptions{})
-	now := q.opts.Now().UnixMilli()
+	now := q.timestamp()
 	for _, r := range records {
 		value, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
@@ -30,7 +31,11 @@ type Options struct {
 	Dir  *datadir.Dir // The data directory that holds the metadata log.
 	Self model.NodeID
 	Now  func() time.Time
-	Log  *slog.Logger
+	// Clock dates the batches. Before Open writes one, it passes the date of the last stored batch, or the zero time, to
+	// RestoreClock. Both may be nil.
+	Clock        clustertime.Clock
+	RestoreClock func(time.Time)
+	Log          *slog.Logger
 	// Publish applies a new image to the node before requests see it. One goroutine calls it, in order. It may be
 	// slow: proposals continue meanwhile.
 	Publish func(*metadata.Delta, *metadata.Image)
@@ -306,6 +311,7 @@ func (q *Quorum) startMachine(s snapshot) error {
 		voters, err := decodeVoters(b)
 		q.staticQuorum = q.staticQuorum && voters == nil
 		q.raft.Appended(b.LeaderEpoch(), b.End(), voters)
+		s.writtenAt = time.UnixMilli(b.MaxTimestamp())
 		return err
 	})
 	if err != nil {
@@ -320,6 +326,9 @@ func (q *Quorum) startMachine(s snapshot) error {
 	}
 	if err := q.checkVoters(state); err != nil {
 		return err
+	}
+	if q.opts.RestoreClock != nil {
+		q.opts.RestoreClock(s.writtenAt)
 	}
 	q.raft.Synced(now, q.log.End())
 	q.raft.Tick(now) // A sole voter becomes leader immediately.

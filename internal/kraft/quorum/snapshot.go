@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
@@ -88,6 +89,7 @@ type snapshot struct {
 	voters []raft.Voter // Nil if the snapshot has no voter set.
 	// bootstrapRecords are the records of a snapshot at offset 0, which only formatting writes.
 	bootstrapRecords []metadata.Record
+	writtenAt        time.Time
 }
 
 // continues reports whether the snapshot is known to follow from an image. A quorum that was restored from backups may have
@@ -142,7 +144,7 @@ func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 		if batch.CRC() != batch.ComputeCRC() {
 			return s, fmt.Errorf("%w: %w", errIncompleteSnapshot, record.ErrCorrupt)
 		}
-		b = rest
+		b, s.writtenAt = rest, time.UnixMilli(batch.MaxTimestamp())
 		if batch.IsControl() {
 			c, err := batch.Control()
 			if err != nil {
@@ -209,7 +211,7 @@ func (q *Quorum) maybeSnapshot() error {
 // writeSnapshot writes a snapshot of the latest published image.
 func (q *Quorum) writeSnapshot() error {
 	last := &q.lastPublished
-	b, err := encodeSnapshot(last.image.Snapshot(), last.voters, last.epoch, last.time, q.opts.Now().UnixMilli())
+	b, err := encodeSnapshot(last.image.Snapshot(), last.voters, last.epoch, last.time, q.timestamp())
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func votersRecords(voters []raft.Voter, now int64) ([]record.Record, error) {
 
 // changeVoters appends a new voter set to the log.
 func (q *Quorum) changeVoters(to []raft.Voter) error {
-	records, err := votersRecords(to, q.opts.Now().UnixMilli())
+	records, err := votersRecords(to, q.timestamp())
 	if err != nil {
 		return err
 	}

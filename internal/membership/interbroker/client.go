@@ -28,7 +28,7 @@ type Client struct {
 	// control carries everything except replica fetches, which long-poll and would delay the responses behind them.
 	control *peers.Peers
 	fetch   fetchPools
-	// monitoring carries lag queries, so that a slow one delays no other request.
+	// monitoring carries queries of lags and clocks, so that a slow one delays no other request.
 	monitoring *peers.Peers
 	// pings has connections of its own, so that they measure the link and not a queue of requests.
 	pings *pingPool
@@ -168,8 +168,11 @@ func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Reque
 	return c.send(ctx, c.control, config.InterBrokerRole, id, req)
 }
 
-// SendMonitoring sends a request that a metrics scrape needs.
+// SendMonitoring sends a request that only observes another node.
 func (c *Client) SendMonitoring(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	if c.quorum.Image().Broker(id) == nil {
+		return c.send(ctx, c.monitoring, config.ControllerRole, id, req)
+	}
 	return c.send(ctx, c.monitoring, config.InterBrokerRole, id, req)
 }
 
@@ -201,6 +204,20 @@ func (c *Client) CommittedOffset(ctx context.Context) (model.Offset, error) {
 		return 0, err
 	}
 	return model.Offset(described.HighWatermark), nil
+}
+
+// ControllerClock returns the wall clock of the active controller, which reports that as the time of its own last fetch.
+func (c *Client) ControllerClock(ctx context.Context, id model.NodeID) (time.Time, error) {
+	described, err := quorumPartition(c.quorum.Ask(ctx, describeQuorumRequest()))
+	if err != nil {
+		return time.Time{}, err
+	}
+	for _, v := range described.CurrentVoters {
+		if v.ReplicaID == int32(id) && v.ReplicaID == described.LeaderID && v.LastFetchTimestamp > 0 {
+			return time.UnixMilli(v.LastFetchTimestamp), nil
+		}
+	}
+	return time.Time{}, quorum.ErrNoLeader
 }
 
 func describeQuorumRequest() *wire.DescribeQuorumRequest {

@@ -159,7 +159,7 @@ func (l *link) append(ctx context.Context, t *task, r copystate.Response) (err e
 			return fmt.Errorf("cannot look for an open transaction on the source: %w", err)
 		}
 	}
-	if err := t.apply(r, rules, now); err != nil {
+	if err := t.apply(r, rules, now, l.LocalNow()); err != nil {
 		t.state.Skipped = before
 		return fmt.Errorf("local replica: %w", err)
 	}

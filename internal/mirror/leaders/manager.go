@@ -23,8 +23,9 @@ type Options struct {
 	Replica func(model.TopicID, model.Partition) (*partition.Partition, error)
 	Keys    *keyring.Ring
 	Dial    sourceclient.Dial
-	Now     func() time.Time
-	Log     *slog.Logger
+	// Now is the cluster time, which is compared with times in the metadata. Appends take the local time of their partition.
+	Now, LocalNow func() time.Time
+	Log           *slog.Logger
 }
 
 // Manager runs one link for each mirror.

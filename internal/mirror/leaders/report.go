@@ -64,7 +64,7 @@ func (l *link) report(t *task, seal bool) Report {
 	var progress partition.MirrorProgress
 	replica, err := l.Replica(topic.ID, t.id)
 	if err == nil && seal && topic.State == metadata.MirrorSealing {
-		err = replica.SealMirror(l.Now())
+		err = replica.SealMirror(l.LocalNow())
 	}
 	if err == nil {
 		progress, err = replica.MirrorProgress()

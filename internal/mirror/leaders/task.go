@@ -134,7 +134,7 @@ func (t *task) rules(now time.Time) (r copystate.Rules) {
 
 // apply passes a response to the task's state machine, and appends the batches that it accepts. It returns an error only
 // if the local replica fails.
-func (t *task) apply(r copystate.Response, rules copystate.Rules, now time.Time) (err error) {
+func (t *task) apply(r copystate.Response, rules copystate.Rules, now, localNow time.Time) (err error) {
 	var last record.Batch
 	if !t.state.Checked {
 		if last, err = t.lastBatch(); err != nil {
@@ -143,7 +143,7 @@ func (t *task) apply(r copystate.Response, rules copystate.Rules, now time.Time)
 	}
 	batches, end := t.state.Fetched(now, rules, r, last), t.state.End
 	if len(batches) > 0 {
-		if err := t.replica.AppendMirrored(t.epoch, end, batches, now); err != nil {
+		if err := t.replica.AppendMirrored(t.epoch, end, batches, localNow); err != nil {
 			return err
 		}
 		t.lastFetch = fetchPosition{end, r.SentAt}

@@ -179,7 +179,7 @@ func (m *Member) Report() []byte {
 	dirs := m.Disks.Report(m.Replicas())
 	if len(dirs) > 0 {
 		dirs[0].RouteWarning, dirs[0].ForeignSeed = m.RouteWarning(), m.foreignSeed.Load()
-		dirs[0].Findings = m.Findings()
+		dirs[0].Findings, dirs[0].Clocks = m.Findings(), health.ClocksOf(m.Time.View())
 		if m.CPU != nil {
 			dirs[0].CPUThrottling = m.CPU.Throttling()
 		}

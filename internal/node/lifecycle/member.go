@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/node/pinger"
+	"github.com/barnabas-log/barnabas/internal/node/timekeeper"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/model"
@@ -43,6 +44,7 @@ type Components struct {
 	Client     *interbroker.Client
 	Pinger     *pinger.Pinger
 	Gate       *gate.Gate
+	Time       *timekeeper.Keeper
 	Listeners  Listeners
 	// Replicas returns nil until the replicas are open.
 	Replicas func() *replicas.Replicas
@@ -96,6 +98,7 @@ func (m *Member) StartBackgroundTasks(ctx context.Context) {
 	}
 	m.Go(func() { m.Quorum.RequestToBecomeVoter(ctx) })
 	m.Go(func() { m.trackInSync(ctx) })
+	m.Go(func() { m.keepTimeStored(ctx) })
 	if !m.Config.Cluster.ControllerOnly {
 		m.Go(func() { m.Pinger.Run(ctx) })
 		m.Go(func() { m.keepRoutesDeclared(ctx) })
@@ -129,7 +132,10 @@ func (m *Member) ServeQuorum(ctx context.Context, req wire.Request) wire.Respons
 
 // ServeStatus responds to a status query from another node.
 func (m *Member) ServeStatus(query []byte) ([]byte, error) {
-	return statusResponse(query, func(bootstrap.Status) bootstrap.Status { return m.status() })
+	return statusResponse(query, func(sender bootstrap.Status) bootstrap.Status {
+		m.observeClock(sender)
+		return m.status()
+	})
 }
 
 // status returns this node's status as a cluster member.
@@ -137,7 +143,7 @@ func (m *Member) status() bootstrap.Status {
 	name, host, port := m.quorumEndpoint()
 	return bootstrap.Status{
 		Incarnation: m.Dirs.Metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
-		Node: m.self, Cluster: m.clusterID, NowMillis: m.Now().UnixMilli(),
+		Node: m.self, Cluster: m.clusterID, NowMillis: m.Time.Wall().UnixMilli(),
 		Joining: len(m.Quorum.Voters()) == 0 && m.Quorum.HintImage().End() == 0,
 	}
 }

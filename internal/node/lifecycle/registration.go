@@ -28,10 +28,12 @@ import (
 // Register registers this node with its cluster. Unless the node is alone, it first calls acceptNodes, because the
 // other nodes may need its vote to elect a controller.
 func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
+	lifetime := ctx
 	if m.isAlone() && !m.Config.Cluster.ControllerOnly {
 		if err := m.checkKafkaTiering(ctx); err != nil {
 			return err
 		}
+		m.Time.Start(lifetime, m.clockPeers, m.Go)
 		return m.registerAlone(ctx)
 	}
 	acceptNodes()
@@ -43,9 +45,7 @@ func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
 	if err := m.checkKafkaTiering(ctx); err != nil {
 		return err
 	}
-	if err := m.checkClock(ctx); err != nil {
-		return err
-	}
+	m.Time.Start(lifetime, m.clockPeers, m.Go)
 	if m.Config.Cluster.ControllerOnly {
 		return m.registerController(ctx)
 	}

@@ -12,18 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 )
 
-// Registration cannot detect three problems that make a node unfit for its cluster: a data directory copied from a
-// live node, a data directory of another cluster, and a clock that is far ahead. The node detects them by querying
+// Registration cannot detect two problems that make a node unfit for its cluster: a data directory copied from a
+// live node, and a data directory of another cluster. The node detects them by querying
 // the status of other nodes. Nodes that do not respond are ignored and do not block startup.
 
-const (
-	// statusTimeout is the timeout for a status query. It is short because startup waits for it and the machine
-	// may be gone.
-	statusTimeout = time.Second
-	// maxClockSkew is how far a clock may be ahead of the others. It exceeds any time zone error, and is small compared
-	// with the default retention of a week.
-	maxClockSkew = 24 * time.Hour
-)
+// statusTimeout is the timeout for a status query. It is short because startup waits for it and the machine may be gone.
+const statusTimeout = time.Second
 
 // CheckIdentity returns an error if the data directory was copied from a live node, or belongs to a different
 // cluster than the seeds. It must run before this node votes, and before this node could respond to its own status
@@ -119,27 +113,6 @@ func (m *Member) checkCluster(ctx context.Context, image *metadata.Image) error 
 	return fmt.Errorf("%w: its data directory belongs to cluster %s, and the node at %s to cluster %s: to join that one, start with an empty "+
 		"directory; to stay in this one, remove the other's addresses from cluster.join (--join), cluster.discover and "+
 		"controller.quorum.*", errRejected, m.clusterID, s.Address, s.Cluster)
-}
-
-// checkClock returns an error if this node's clock is far ahead of a majority of the other nodes, and no node agrees
-// with it. With such a clock, retention would delete all of this node's records. For the partitions that it leads,
-// the records would be deleted on every replica.
-func (m *Member) checkClock(ctx context.Context) error {
-	queriedAt := m.Now()
-	s := m.majorityObjection(ctx, m.otherBrokerAddresses(m.Quorum.Image()), func(s bootstrap.Status) verdict {
-		switch {
-		case s.Cluster != m.clusterID || s.Node == m.self || s.NowMillis == 0:
-			return abstain
-		case queriedAt.Sub(time.UnixMilli(s.NowMillis)) > maxClockSkew:
-			return object
-		}
-		return agree
-	})
-	if s == nil {
-		return nil
-	}
-	return fmt.Errorf("%w: its clock reads %s, but the other nodes' clocks read %s, so it would delete records too early: correct the wrong clock, and start again",
-		errRejected, queriedAt.UTC().Format(time.RFC3339), time.UnixMilli(s.NowMillis).UTC().Format(time.RFC3339))
 }
 
 // otherBrokerAddresses returns the addresses that an image has for the other nodes.

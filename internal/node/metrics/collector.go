@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/planner"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
@@ -61,6 +62,8 @@ type Sources struct {
 	BalancerStatus func() *planner.Status
 	// RouteWarning is empty unless the node replicates over a weaker listener than its configuration asks for.
 	RouteWarning func() string
+	Clock        clustertime.Clock
+	Clocks       func() clustertime.View
 }
 
 // Collector is the Prometheus collector of a node.
@@ -116,6 +119,7 @@ func (c *scrape) collect(s sink) {
 	c.collectCluster(s)
 	c.collectBalancer(s)
 	c.collectDemotions(s)
+	c.collectClocks(s)
 	c.collectActivity(s)
 }
 
@@ -124,7 +128,7 @@ func (c *scrape) age(since int64) float64 {
 	if since <= 0 {
 		return 0
 	}
-	return max(0, float64(c.now().UnixMilli()-since)/1000)
+	return max(0, float64(c.Clock.Or(c.now()).Now.UnixMilli()-since)/1000)
 }
 
 func nodeMetrics() []metric {

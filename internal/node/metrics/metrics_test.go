@@ -55,7 +55,7 @@ func TestReassignmentIsNotUnderReplication(t *testing.T) {
 }
 
 func TestAgeInSeconds(t *testing.T) {
-	c := scrape{now: func() time.Time { return time.UnixMilli(10_500) }}
+	c := scrape{Sources: new(Sources), now: func() time.Time { return time.UnixMilli(10_500) }}
 	f := func(since int64, want float64) {
 		t.Helper()
 		if got := c.age(since); got != want {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -32,9 +33,10 @@ type Options struct {
 	// CloseIf closes the incoming connections for which cause returns an error.
 	CloseIf func(cause func(*listener.Conn) error)
 	// Go starts a goroutine that the node waits for when it stops.
-	Go  func(func())
-	Now func() time.Time
-	Log *slog.Logger
+	Go    func(func())
+	Now   func() time.Time
+	Clock clustertime.Clock
+	Log   *slog.Logger
 }
 
 // Auth holds this node's credentials for inter-broker connections. Its fields do not change after Open.
@@ -57,7 +59,7 @@ func Open(ctx context.Context, o Options) (*Auth, error) {
 	a := &Auth{opts: o, Users: map[string]*authn.InterBrokerUser{}, mechanisms: map[string]sasl.Mechanism{}, certificateUsers: certificateUsers(o.Config)}
 	var err error
 	a.Trust, err = clustertls.Open(clustertls.Options{
-		FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now,
+		FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now, Clock: o.Clock,
 		StepChanged: a.stepChanged, KeyChanged: a.keyChanged, KeyDropped: a.keyDropped,
 	})
 	if err != nil {

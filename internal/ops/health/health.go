@@ -102,6 +102,7 @@ type Node struct {
 	CPUThrottling *cgroup.Throttling `json:"cpuThrottling,omitempty"`
 
 	findings []NodeFinding
+	clocks   Clocks
 }
 
 // State describes a node's state in a few words, such as "up, drained".

@@ -27,6 +27,8 @@ const (
 	ElectionWaits         Kind = "election-waits"
 	DiskAlmostFull        Kind = "disk-almost-full"
 	RepairBlocked         Kind = "repair-blocked"
+	ClockWrong            Kind = "clock-wrong"
+	ExpiryPostponed       Kind = "expiry-postponed"
 	WeakRoute             Kind = "weak-route"
 	RevocationListExpired Kind = "revocation-list-expired"
 	ThrottleDelays        Kind = "throttle-delays"
@@ -75,6 +77,8 @@ func Kinds() []KindInfo {
 		{SecureUnfinished, Problem, "", manual + "nodes-tls.md#the-cluster-key"},
 		{MoveStalled, Problem, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{ElectionWaits, Warning, "", runbooks + "#partitions-have-no-leader"},
+		{ClockWrong, Warning, "BarnabasClockWrong", runbooks + "#a-clock-is-wrong"},
+		{ExpiryPostponed, Warning, "BarnabasExpiryPostponed", runbooks + "#a-clock-is-wrong"},
 		{DiskAlmostFull, Warning, "BarnabasDiskAlmostFull", runbooks + "#a-disk-is-full"},
 		{RepairBlocked, Warning, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{WeakRoute, Warning, "BarnabasWeakReplicationRoute", runbooks + "#replication-uses-a-weaker-listener"},

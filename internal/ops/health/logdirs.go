@@ -45,6 +45,7 @@ type LogDir struct {
 
 	CPUThrottling *cgroup.Throttling `json:"cpuThrottling,omitempty"`
 	Findings      []NodeFinding      `json:"findings,omitempty"`
+	Clocks        Clocks             `json:"clocks,omitzero"`
 }
 
 // Stray is a log that its broker no longer uses as a replica, but cannot prove redundant.
@@ -113,6 +114,7 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 				n.ForeignSeed, dirs[0].ForeignSeed = dirs[0].ForeignSeed, nil
 				n.CPUThrottling, dirs[0].CPUThrottling = dirs[0].CPUThrottling, nil
 				n.findings, dirs[0].Findings = dirs[0].Findings, nil
+				n.clocks, dirs[0].Clocks = dirs[0].Clocks, Clocks{}
 			}
 		}
 	}

@@ -24,6 +24,7 @@ func (h *Cluster) findProblems(now time.Time) {
 	}
 	h.findPartitionProblems()
 	h.findWaits()
+	h.findWrongClocks()
 }
 
 func (h *Cluster) findQuorumProblems() {
@@ -58,6 +59,7 @@ func (h *Cluster) checkNodeReport(n *Node) {
 		h.checkLogDir(n, d)
 	}
 	h.checkRemoteStorage(n)
+	h.checkExpiry(n)
 	if n.ForeignSeed != nil {
 		h.report(SplitCluster, n.subject(), splitRemedy, "node %d has not joined its configured cluster: %s", n.ID, n.ForeignSeed)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/disk"
@@ -128,16 +129,27 @@ func (p *Partition) unlockAfterAppend(grew bool, w *wakeList) {
 
 // checkOptions returns the topic's validation settings for a client's batch.
 func (p *Partition) checkOptions(cfg *config.Topic, now time.Time) record.CheckOptions {
+	t := p.clock.Or(now)
 	o := record.CheckOptions{
-		Name: p.name, Now: now.UnixMilli(), LogAppendTime: cfg.LogAppendTime,
-		TimestampBefore: timestampLimit(cfg.TimestampBefore), TimestampAfter: timestampLimit(cfg.TimestampAfter),
-		KeysRequired: cfg.Compact, MaxBytes: max(1, int(cfg.MaxMessageBytes)), MaxDecompressed: int(cfg.MaxDecompressedBytes),
+		Name: p.name, Now: t.Now.UnixMilli(), LogAppendTime: cfg.LogAppendTime,
+		TimestampBefore: timestampLimit(widen(cfg.TimestampBefore, max(t.Now.Sub(t.Expiry), t.Now.Sub(now)))),
+		TimestampAfter:  timestampLimit(widen(cfg.TimestampAfter, max(t.Latest.Sub(t.Now), now.Sub(t.Now)))),
+		KeysRequired:    cfg.Compact, MaxBytes: max(1, int(cfg.MaxMessageBytes)), MaxDecompressed: int(cfg.MaxDecompressedBytes),
 	}
 	if cfg.ValidateHeader && !cfg.Compact {
 		// A compacted topic needs full validation, which rejects records without keys. Compaction would remove those.
 		o.Validation = record.HeaderOnly
 	}
 	return o
+}
+
+// widen adds the doubt about the time to a timestamp limit, so that no producer is rejected whose clock may be right. That
+// includes a producer that agrees with this node's own clock, which Kafka would accept.
+func widen(limit, doubt time.Duration) time.Duration {
+	if doubt <= clustertime.Tolerance {
+		return limit
+	}
+	return min(limit, math.MaxInt64-doubt) + doubt
 }
 
 // timestampLimit converts a timestamp limit to the milliseconds of [record.CheckOptions]. There, 0 means no limit (Kafka's

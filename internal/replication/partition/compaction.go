@@ -43,7 +43,7 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // If max.compaction.lag.ms reaches back before 1970, no record can be overdue.
 	d.CleanStats, err = commitlog.NewCleaner(log).Stats(scope, now, cfg.MinCompactionLag, lagging)
 	if lagging && d.Oldest >= 0 {
-		d.Delay = max(0, now.Add(-max(cfg.MaxCompactionLag, 0)).Sub(time.UnixMilli(d.Oldest)))
+		d.Delay = max(0, p.clock.Or(now).Now.Add(-max(cfg.MaxCompactionLag, 0)).Sub(time.UnixMilli(d.Oldest)))
 	}
 	return d, err == nil, err
 }

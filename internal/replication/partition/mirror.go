@@ -88,7 +88,7 @@ func (p *Partition) FollowSourceStart(epoch model.Epoch, start model.Offset) (do
 // appends a control record that clears the producer state. It does nothing if this leader has already done so. A new
 // leader does it again, which at worst appends a second control record.
 func (p *Partition) SealMirror(now time.Time) error {
-	reset, err := producerstate.ResetBatch(now.UnixMilli())
+	reset, err := producerstate.ResetBatch(p.clock.Or(now).Now.UnixMilli())
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (p *Partition) SealMirror(now time.Time) error {
 			batches, end = append(batches, b...), end+1
 		}
 		for _, x := range p.mu.producers.InTransactions() {
-			add(x.AbortMarker(now.UnixMilli()))
+			add(x.AbortMarker(p.clock.Or(now).Now.UnixMilli()))
 		}
 		add(reset)
 		p.mu.sealed = EpochEnd{p.mu.replica.Epoch(), end}

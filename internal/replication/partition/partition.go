@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -89,7 +90,8 @@ type Partition struct {
 	ID     model.Partition
 	name   string // ID as a string, for messages.
 	self   model.NodeID
-	expiry atomic.Int64  // Options.ProducerExpiry in nanoseconds.
+	expiry atomic.Int64 // Options.ProducerExpiry in nanoseconds.
+	clock  clustertime.Clock
 	maxLag time.Duration // A copy of Options.MaxLag.
 	// unverified is Options.Unverified.
 	unverified atomic.Bool
@@ -151,7 +153,7 @@ type Partition struct {
 
 // Open opens the log and rebuilds the producer state. The partition has no role until Assign is called.
 func Open(o Options) (*Partition, error) {
-	p := &Partition{ID: o.ID, name: o.ID.String(), self: o.Self, maxLag: o.MaxLag, producerBudget: o.ProducerBudget}
+	p := &Partition{ID: o.ID, name: o.ID.String(), self: o.Self, maxLag: o.MaxLag, clock: o.Log.Clock, producerBudget: o.ProducerBudget}
 	p.SetProducerExpiry(o.ProducerExpiry)
 	p.SetUnverified(o.Unverified)
 	p.config.Store(o.Config)
@@ -365,7 +367,7 @@ func (p *Partition) SetProducerExpiry(d time.Duration) { p.expiry.Store(int64(d)
 // ExpireProducers removes the state of producers that have been idle too long.
 func (p *Partition) ExpireProducers(now time.Time) {
 	p.mu.Lock()
-	p.mu.producers.Expire(now, time.Duration(p.expiry.Load()))
+	p.mu.producers.Expire(p.clock.Or(now).Expiry, time.Duration(p.expiry.Load()))
 	p.mu.Unlock()
 }
 

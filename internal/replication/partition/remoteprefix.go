@@ -112,7 +112,7 @@ func (p *Partition) AbortOrphanedTransactions(epoch model.Epoch, now time.Time) 
 		if !ok || p.Config().Mirror.IsReadOnly() { // A mirror topic gets the missing markers from its source.
 			return n, nil
 		}
-		if _, err := p.append(m.batch(now), appendConditions{epoch: epoch, check: m.check()}, now); err != nil {
+		if _, err := p.append(m.batch(p.clock.Or(now).Now), appendConditions{epoch: epoch, check: m.check()}, now); err != nil {
 			return n, err
 		}
 	}

@@ -208,7 +208,7 @@ func (p *Partition) dueForEviction(now time.Time) ([]commitlog.Extent, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, uploaded := commitlog.Expired(sealed, active.Bytes, now, t.LocalRetention, t.LocalRetentionBytes), log.Remote().End
+	n, uploaded := commitlog.Expired(sealed, active.Bytes, p.clock.Or(now).Expiry, t.LocalRetention, t.LocalRetentionBytes), log.Remote().End
 	for _, d := range log.Damaged() {
 		// Also evict damaged segments that are uploaded. Remote storage has their records intact, whereas the other
 		// replicas may have evicted them and cannot repair them.

@@ -33,7 +33,7 @@ func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now 
 	case !startAtZero && p.unverified.Load():
 		return producerstate.NoGuard, nil
 	}
-	return p.mu.producers.Verify(now, pr, startAtZero)
+	return p.mu.producers.Verify(p.clock.Or(now).Now, pr, startAtZero)
 }
 
 // ConfirmTransaction records a successful verification when the verifying caller does not append the batch itself.
@@ -84,7 +84,7 @@ func (p *Partition) AppendMarker(m Marker, now time.Time) (Appended, error) {
 	if m.Serial != 0 {
 		epoch = m.LeaderEpoch
 	}
-	return p.append(m.batch(now), appendConditions{acksAll: true, epoch: epoch, check: m.check()}, now)
+	return p.append(m.batch(p.clock.Or(now).Now), appendConditions{acksAll: true, epoch: epoch, check: m.check()}, now)
 }
 
 // CheckMarker validates a marker against the producer state without appending it.

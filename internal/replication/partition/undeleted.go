@@ -24,7 +24,7 @@ func (p *Partition) AbortTransactionsUpTo(last, current model.Epoch, now time.Ti
 		if len(open) == 0 || open[0].TxnFirst >= end {
 			return n, nil
 		}
-		if _, err := p.append(open[0].AbortMarker(now.UnixMilli()), appendConditions{epoch: current, check: new(Marker).check()}, now); err != nil {
+		if _, err := p.append(open[0].AbortMarker(p.clock.Or(now).Now.UnixMilli()), appendConditions{epoch: current, check: new(Marker).check()}, now); err != nil {
 			return n, err
 		}
 	}

@@ -135,7 +135,7 @@ func (d *logDir) all() []*replica {
 // partitionOptions returns the options for a partition on this disk.
 func (d *logDir) partitionOptions(p model.Partition, cfg *config.Topic, log commitlog.Options) partition.Options {
 	r := d.owner
-	log.Device = d.device
+	log.Device, log.Clock = d.device, r.opts.Clock
 	return partition.Options{
 		FS: d.dir.FS(), Dir: d.dir.LogPath(p.String()), ID: p, Self: r.opts.Self,
 		Log: log, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration, MaxLag: r.config.Load().Cluster.Lag,

@@ -95,7 +95,6 @@ func (d *logDir) runDue(jobs []*maintenanceJob) {
 		return
 	}
 	now := d.owner.opts.Now()
-	d.retention.WatchClock(now)
 	for _, j := range jobs {
 		if now.Before(j.due) || j.every <= 0 {
 			continue

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
@@ -79,6 +80,7 @@ type Options struct {
 	// Fatal is called with an error that must stop the node.
 	Fatal  func(error)
 	Now    func() time.Time
+	Clock  clustertime.Clock
 	Log    *slog.Logger
 	Random io.Reader
 }

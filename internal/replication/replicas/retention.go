@@ -10,7 +10,7 @@ import (
 func (d *logDir) initRetention() {
 	r := d.owner
 	d.retention = retention.New(retentionHost{d}, retention.Options{
-		Data: d.dir, RecoveryPoints: d.recoveryPoints, Config: r.config.Load, Now: r.opts.Now, Log: r.opts.Log,
+		Data: d.dir, RecoveryPoints: d.recoveryPoints, Config: r.config.Load, Now: r.opts.Now, Clock: r.opts.Clock, Log: r.opts.Log,
 	})
 	d.trimmer = retention.NewTrimmer(retentionHost{d}, d.retention)
 }

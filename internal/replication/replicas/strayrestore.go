@@ -160,7 +160,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	if ok {
 		log = withAssignment(log, image.Topic(c.partition.Topic).Partitions[c.partition.Index])
 	}
-	log.Events = c.disk.logEventHandler(c.partition)
+	log.Events, log.Clock = c.disk.logEventHandler(c.partition), r.opts.Clock
 	x, err := partition.Open(partition.Options{
 		FS: c.disk.dir.FS(), Dir: c.path(), ID: c.partition, Self: r.opts.Self, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration,
 		Log: log,

@@ -11,7 +11,7 @@ func (r *Replicas) newStrayTable() *strays.Table {
 	o := &r.opts
 	return strays.NewTable(strays.Options{
 		Self: o.Self, Image: r.image.Load, TopicConfig: r.topicConfig, Replica: r.PartitionOf, WasRemoved: r.wasRemoved, Peers: r.peers(),
-		Now: o.Now, Log: o.Log, Random: o.Random,
+		Now: o.Now, Clock: o.Clock, Log: o.Log, Random: o.Random,
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 func (r *Replicas) initTiering() {
 	if o := &r.opts; o.RemoteStore != nil {
 		r.tiering = tiering.NewManager(tiering.Options{
-			Store: o.RemoteStore, ClusterID: o.ClusterID, Image: r.image.Load, Config: r.config.Load, Now: o.Now, Log: o.Log,
+			Store: o.RemoteStore, ClusterID: o.ClusterID, Image: r.image.Load, Config: r.config.Load, Now: o.Now, Clock: o.Clock, Log: o.Log,
 		}, tieringHost{r})
 		r.tasks.start(r.tiering.Run)
 	}

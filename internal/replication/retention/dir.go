@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/disk"
@@ -22,6 +23,7 @@ type Options struct {
 	RecoveryPoints *disk.RecoveryPoints
 	Config         func() *config.Broker
 	Now            func() time.Time
+	Clock          clustertime.Clock
 	Log            *slog.Logger
 }
 

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/background"
@@ -20,9 +19,8 @@ import (
 // whatever caused the deletion. It checks only partitions that are due or were appended to, trimmed or reconfigured, so
 // all others cost nothing.
 type Retention struct {
-	dir   Dir
-	opts  Options
-	clock clockjump.Clock
+	dir  Dir
+	opts Options
 	// continueNow is set when a check should continue at once. deleted counts segments deleted for any reason.
 	continueNow atomic.Bool
 	deleted     Deletions
@@ -112,9 +110,9 @@ func (r *Retention) TakeDue(now time.Time, atMost int) (due []*partition.Partiti
 
 // Check deletes segments according to the topics' retention policies.
 func (r *Retention) Check() error {
-	now := r.clock.ExpiryTime(r.opts.Now())
+	now := r.opts.Now()
 	deleted, bytes := r.deleted.Segments.Load(), r.deleted.Bytes.Load()
-	due, more := r.TakeDue(now, retentionBatch)
+	due, more := r.TakeDue(r.opts.Clock.Or(now).Expiry, retentionBatch)
 	var errs []error
 	for _, p := range due {
 		if r.dir.Has(p) && p.Err() == nil {
@@ -145,10 +143,11 @@ func (r *Retention) checkPartition(x *partition.Partition, now time.Time) error 
 		at, ok = 0, true // The check is retried.
 	}
 	if ok {
-		r.warnOfFutureTimestamp(x, now)
+		t := r.opts.Clock.Or(now)
+		r.warnOfFutureTimestamp(x, t.Now)
 		// Segments that could not be deleted yet wait for the next check.
-		if at <= now.UnixMilli() {
-			at = now.Add(r.opts.Config().RetentionCheck).UnixMilli()
+		if at <= t.Expiry.UnixMilli() {
+			at = t.Expiry.Add(r.opts.Config().RetentionCheck).UnixMilli()
 		}
 		r.mu.Lock()
 		r.mu.due.set(x, at)
@@ -212,7 +211,7 @@ func (r *Retention) DeleteBelowLogStart() error {
 
 // ExpireAside removes the records that were set aside long enough ago.
 func (r *Retention) ExpireAside() error {
-	now := r.clock.ExpiryTime(r.opts.Now())
+	now := r.opts.Now()
 	var errs []error
 	for _, x := range r.dir.Opened() {
 		if x.Err() == nil {

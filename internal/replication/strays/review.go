@@ -150,7 +150,7 @@ func (t *Table) reasonToKeep(image *metadata.Image, s *stray) string {
 	}
 	c := v.proof
 	c.topic = topic.ID
-	hasAside := t.opts.Now().Before(c.asideUntil)
+	hasAside := t.opts.Clock.Or(t.opts.Now()).Expiry.Before(c.asideUntil)
 	switch fate := c.fate(p); {
 	case fate == election.AwaitsReplicas, hasAside && p.AwaitsElection():
 		return KeptForReplicas

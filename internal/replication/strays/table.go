@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -48,6 +49,7 @@ type Options struct {
 	WasRemoved func(model.TopicID) bool
 	Peers      repair.Peers
 	Now        func() time.Time
+	Clock      clustertime.Clock
 	Log        *slog.Logger
 	Random     io.Reader
 }

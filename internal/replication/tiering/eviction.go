@@ -13,7 +13,7 @@ import (
 // The upload may have been recorded long ago, and the objects may have been deleted or damaged since. It sends no request
 // unless a segment has become due. more is set if it has left segments for the next step.
 func (t *task) confirmEviction(ctx context.Context, state partition.TieringState) (more bool, err error) {
-	due, confirmed, err := t.partition.EvictionDue(t.expiryTime())
+	due, confirmed, err := t.partition.EvictionDue(t.opts.Now())
 	if err != nil {
 		return false, err
 	}

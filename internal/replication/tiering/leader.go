@@ -226,7 +226,7 @@ func (t *task) observeActive() (commitlog.Extent, time.Time, error) {
 	case active.Bytes == 0:
 		a.since = now
 	case !a.seen: // The records predate this process, so their timestamps are all that is known.
-		a.since = now.Add(-max(0, t.opts.Now().Sub(time.UnixMilli(log.FirstActiveTimestamp()))))
+		a.since = now.Add(-max(0, t.times().Now.Sub(time.UnixMilli(log.FirstActiveTimestamp()))))
 	case a.base != active.Base: // A roll wakes the task, so this segment has just begun.
 		a.since = now
 	}

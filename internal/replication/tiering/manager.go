@@ -18,7 +18,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/quota/ratelimit"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -66,6 +66,7 @@ type Options struct {
 	// Config returns the broker's current configuration.
 	Config func() *config.Broker
 	Now    func() time.Time
+	Clock  clustertime.Clock
 	Log    *slog.Logger
 }
 
@@ -92,7 +93,6 @@ type Manager struct {
 		sync.Mutex
 		tasks                        map[model.Partition]*task
 		regular, urgent              pool
-		clock                        clockjump.Clock
 		lastWarning, lastReadWarning time.Time
 	}
 }
@@ -272,7 +272,6 @@ func (m *Manager) Run(ctx context.Context) {
 func (m *Manager) enqueueDue(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.clock.Observe(m.opts.Now())
 	for _, t := range m.mu.tasks {
 		if t.forgetReadBefore(now.Add(-keepReader)); !t.busy && !t.due.After(now) {
 			m.enqueueLocked(t)
@@ -379,11 +378,4 @@ func (t *task) step(ctx context.Context, isUrgent bool) (wait time.Duration, err
 	return wait, cmp.Or(err, evictionErr)
 }
 
-// expiryTime returns the time to use for retention, which ignores a recent jump of the clock.
-func (m *Manager) expiryTime() time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now := m.opts.Now()
-	m.mu.clock.Observe(now)
-	return m.mu.clock.ExpiryTime(now)
-}
+func (m *Manager) times() clustertime.Times { return m.opts.Clock.Or(m.opts.Now()) }

@@ -73,7 +73,7 @@ func (t *task) rebuildManifest(ctx context.Context, s catalog.Segment, h catalog
 		return false, nil
 	}
 	log := t.logger().With("from", s.Base, "to", s.End-1, "cause", cause)
-	upload, err := t.objects.RebuildManifest(ctx, s, remote.Source{Topic: t.partition.ID.Topic, TopicID: t.topicID, History: h}, t.opts.Now())
+	upload, err := t.objects.RebuildManifest(ctx, s, remote.Source{Topic: t.partition.ID.Topic, TopicID: t.topicID, History: h}, t.times().Now)
 	if errors.As(err, new(*remote.DamageError)) {
 		log.Warn("cannot rebuild a missing or corrupt manifest in remote storage", "err", err)
 		return false, nil

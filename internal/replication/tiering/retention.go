@@ -50,7 +50,7 @@ func (t *task) retainedFrom(uploaded []commitlog.Extent, unlisted int64, uploade
 			all = append(all, above(e))
 		}
 	}
-	now, moreBytes := t.expiryTime(), unlisted+above(active).Bytes
+	now, moreBytes := t.times().Expiry, unlisted+above(active).Bytes
 	n := commitlog.Expired(all, moreBytes, now, cfg.Retention, cfg.RetentionBytes)
 	// A local segment that expires by age may lack its newest records, which other replicas still have.
 	for i := max(len(uploaded), commitlog.Expired(all, moreBytes, now, -1, cfg.RetentionBytes)); i < n; i++ {

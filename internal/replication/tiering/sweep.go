@@ -68,7 +68,7 @@ func (t *task) sweep(ctx context.Context, state partition.TieringState) error {
 func (t *task) asLeader(state partition.TieringState, h catalog.History) catalog.Leader {
 	return catalog.Leader{
 		Epoch: state.Epoch, History: h, FullISR: state.FullISR, UncleanEpoch: state.UncleanEpoch,
-		KeepSince: t.expiryTime().UnixMilli() - t.config().AsideRetention.Milliseconds(),
+		KeepSince: t.times().Expiry.UnixMilli() - t.config().AsideRetention.Milliseconds(),
 	}
 }
 
@@ -78,7 +78,7 @@ func (t *task) setAside(ctx context.Context, leader catalog.Leader, incomplete [
 	var markers []catalog.AsideMarker
 	from, end := leader.History.End, leader.History.Start
 	for _, s := range l.catalog.Diverged(leader, incomplete) {
-		markers = append(markers, catalog.AsideMarker{Segment: s, Writer: leader.Epoch, Time: t.opts.Now().UnixMilli()})
+		markers = append(markers, catalog.AsideMarker{Segment: s, Writer: leader.Epoch, Time: t.times().Latest.UnixMilli()})
 		from, end = min(from, s.Base), max(end, s.End)
 	}
 	if len(markers) == 0 {

@@ -38,7 +38,7 @@ func (t *task) nextUploadAbove(state partition.TieringState, from model.Offset) 
 	for _, e := range sealed[i+1:] {
 		newer += e.Bytes
 	}
-	age := t.opts.Now().Sub(time.UnixMilli(sealed[i].Time))
+	age := t.times().Now.Sub(time.UnixMilli(sealed[i].Time))
 	switch {
 	case cfg.CopyLag == 0, cfg.CopyLag > 0 && age >= cfg.CopyLag, cfg.CopyLagBytes >= 0 && newer >= cfg.CopyLagBytes:
 	case cfg.CopyLag > 0 || cfg.CopyLagBytes > 0:
@@ -224,7 +224,7 @@ func (t *task) prepare(epoch model.Epoch, view commitlog.View, from, end model.O
 	h.Start = min(h.Start, from)
 	src := remote.Source{
 		Topic: p.ID.Topic, TopicID: t.topicID, Writer: epoch, Base: from, History: h.Below(end), Batches: view, Size: int64(view.Size()),
-		Time: t.opts.Now().UnixMilli(),
+		Time: t.times().Latest.UnixMilli(),
 	}
 	if src.Aborted, err = p.Aborted(from, end); err != nil {
 		return nil, err
@@ -233,7 +233,7 @@ func (t *task) prepare(epoch model.Epoch, view commitlog.View, from, end model.O
 	if src.Producers, err = p.ProducersAt(end); err != nil {
 		return nil, err
 	}
-	upload, err := remote.Prepare(src, p.ID.Index, t.opts.Now())
+	upload, err := remote.Prepare(src, p.ID.Index, t.times().Now)
 	// Committed records are truncated only in a new leader epoch, so everything was read from one log if the epoch is still
 	// the same. Only a new log start offset can have deleted the segment, and with it its aborted transactions.
 	if now, changed := p.LocalState(epoch); changed != nil {

@@ -71,10 +71,15 @@ func (k *Manager) ServerConfig() *tls.Config {
 
 // WrapClient wraps a new connection to another node in TLS, from step DialTLS on. It closes the connection on error.
 func (k *Manager) WrapClient(ctx context.Context, c net.Conn) (net.Conn, error) {
-	if s := k.current.Load(); s.step >= DialTLS {
-		return s.handshake(ctx, c)
+	s := k.current.Load()
+	if s.step < DialTLS {
+		return c, nil
 	}
-	return c, nil
+	c, err := s.handshake(ctx, c)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
+		k.mayBeAhead.Store(invalid.Cert.NotAfter.Before(k.opts.Clock.Or(k.opts.Now()).Now))
+	}
+	return c, err
 }
 
 func (s *activeState) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -49,8 +50,9 @@ type Options struct {
 	FS  vfs.FS
 	Dir string // The metadata log's directory. It must exist before the first write.
 	// Key is the configured cluster.key, or nil. It pins the node to RejectPlain.
-	Key []byte
-	Now func() time.Time
+	Key   []byte
+	Now   func() time.Time
+	Clock clustertime.Clock
 	// StepChanged is called for each step change before the node confirms it.
 	StepChanged func(from, to Step)
 	// KeyChanged is called when the node begins to connect with a new key.
@@ -62,14 +64,25 @@ type Options struct {
 
 // Manager holds this node's cluster key and its progress in the migration to mTLS. It is safe for concurrent use.
 type Manager struct {
-	opts    Options
-	current atomic.Pointer[activeState]
-	mu      struct { // Held while the file is written.
+	opts       Options
+	current    atomic.Pointer[activeState]
+	mayBeAhead atomic.Bool // The last invalid certificate of a server seemed to have expired.
+	mu         struct {    // Held while the file is written.
 		sync.Mutex
 		stored Stored
 		end    model.Offset    // End offset of the newest image applied.
 		opener hpke.PrivateKey // Decrypts the next cluster key that the controller sends.
 	}
+}
+
+// now is the time by which certificates are issued and checked. A node that starts with its clock months ahead must connect
+// before it can learn that, so it falls back on the earliest time that is possible.
+func (k *Manager) now() time.Time {
+	t := k.opts.Clock.Or(k.opts.Now())
+	if k.mayBeAhead.Load() {
+		return t.Expiry
+	}
+	return t.Now
 }
 
 // Open reads the node's stored step and key. It writes nothing.
@@ -82,7 +95,7 @@ func Open(o Options) (*Manager, error) {
 	if s := k.mu.stored; o.Key != nil && s.Step >= DialTLS && !sameKey(o.Key, s.Key) && !sameKey(o.Key, s.NewKey) && !s.hasReplaced(o.Key) {
 		return nil, fmt.Errorf("cluster TLS: cluster.key is not the key of this node's cluster: remove the setting, or delete %s if you are changing the key on all nodes", filepath.Join(o.Dir, keyFile))
 	}
-	first, err := new(activeState).successor(k.effective(k.mu.stored), o.Now)
+	first, err := new(activeState).successor(k.effective(k.mu.stored), k.now)
 	if err != nil {
 		return nil, fmt.Errorf("cluster TLS: %w", err)
 	}
@@ -110,7 +123,7 @@ func (k *Manager) IsSettingOutdated() bool {
 
 func (k *Manager) activateLocked() error {
 	was := k.current.Load()
-	next, err := was.successor(k.effective(k.mu.stored), k.opts.Now)
+	next, err := was.successor(k.effective(k.mu.stored), k.now)
 	if err != nil {
 		return fmt.Errorf("cluster TLS: %w", err)
 	}

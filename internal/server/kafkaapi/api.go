@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/quota/accounts"
@@ -77,6 +78,7 @@ type Options struct {
 	// Groups, Transactions and Shares are this node's coordinators.
 	Groups, Transactions, Shares Coordinator
 	Now                          func() time.Time
+	Clock                        clustertime.Clock
 	Log                          *slog.Logger
 	Loggers                      Loggers // Nil if there are no loggers to describe or alter.
 	// DeclaredTopics are never auto-created.
@@ -139,7 +141,7 @@ func New(o Options) *API {
 	a := &API{opts: o}
 	a.view = nodeView{
 		self: o.Self, clusterID: o.ClusterID, config: o.Config, configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self)),
-		appliedImage: o.Metadata.Image, gate: o.Gate, awaitImage: o.Metadata.AwaitOffset, now: o.Now, log: o.Log, logLimit: newLogLimit(o.Now),
+		appliedImage: o.Metadata.Image, gate: o.Gate, awaitImage: o.Metadata.AwaitOffset, now: o.Now, clock: o.Clock, log: o.Log, logLimit: newLogLimit(o.Now),
 	}
 	a.opts.Rules.Effective = a.view.configs.In
 	a.view.image, a.operations = a.view.newestImage, newTable(&a.handlers)

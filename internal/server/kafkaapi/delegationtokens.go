@@ -68,7 +68,7 @@ func (h *securityHandler) createToken(c *call, q *wire.CreateDelegationTokenRequ
 	lifetime := period(q.MaxLifetimeMs)
 	var t *wire.DelegationTokenRecord
 	err := h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, lifetime, h.tokenLifetime(), h.now(), h.rules.Random)
+		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, lifetime, h.tokenLifetime(), h.clusterNow(), h.rules.Random)
 		return records, err
 	})
 	if err != nil {
@@ -116,7 +116,7 @@ func (h *securityHandler) changeToken(c *call, secret []byte, renew bool, d time
 	})
 	by := acl.Principal(strings.Clone(c.user))
 	err = h.controller.propose(c, configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, ends, err = controller.ChangeToken(image, id, by, renew, d, h.tokenLifetime(), h.now())
+		records, ends, err = controller.ChangeToken(image, id, by, renew, d, h.tokenLifetime(), h.clusterNow())
 		return records, err
 	})
 	if err != nil {
@@ -141,7 +141,7 @@ func (h *securityHandler) describeTokens(c *call, q *wire.DescribeDelegationToke
 		}
 		return q.Owners == nil
 	}
-	now := h.now().UnixMilli()
+	now := h.clusterNow().UnixMilli()
 	h.image().Tokens(func(t *wire.DelegationTokenRecord) bool {
 		isKnown := controller.OwnsToken(t, acl.Principal(c.user)) || h.auth.authorizer() != nil &&
 			(h.auth.evaluateACLs(c, acl.Describe, acl.DelegationToken, t.TokenID).Allowed || h.auth.evaluateACLs(c, acl.DescribeTokens, acl.User, t.Owner).Allowed)

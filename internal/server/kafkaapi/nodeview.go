@@ -8,6 +8,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/membership/serving/gate"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -21,6 +22,7 @@ type nodeView struct {
 	image     func() *metadata.Image // See newestImage.
 	gate      *gate.Gate
 	now       func() time.Time
+	clock     clustertime.Clock
 	log       *slog.Logger
 	logLimit  *logLimit
 	// appliedImage is [Metadata.Image], which the replicas know.
@@ -63,3 +65,6 @@ func localAddress(a net.Addr, port int32) Address {
 	}
 	return Address{a.String(), port}
 }
+
+// clusterNow is the time by which credentials are issued and checked.
+func (v *nodeView) clusterNow() time.Time { return v.clock.Or(v.now()).Now }

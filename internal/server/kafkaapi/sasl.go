@@ -90,7 +90,7 @@ func (h *authnHandler) scramKeysOf(mechanism, user string) (keys authn.Keys, fou
 // delegationToken returns the secret, owner and expiry time of a valid delegation token.
 func (h *authnHandler) delegationToken(id string) (secret []byte, owner string, until time.Time) {
 	t := h.image().Token(id)
-	if t == nil || h.config.TokenKey == "" || t.ExpirationTimestamp <= h.now().UnixMilli() {
+	if t == nil || h.config.TokenKey == "" || t.ExpirationTimestamp <= h.clusterNow().UnixMilli() {
 		return nil, "", until
 	}
 	return h.tokenSecret(id), strings.TrimPrefix(t.Owner, "User:"), time.UnixMilli(t.ExpirationTimestamp)
@@ -125,7 +125,7 @@ func (a *API) PrefetchIssuerKeys(ctx context.Context) {
 
 // validatorFor returns a listener's token validator, which keeps its cached keys.
 func (h *authnHandler) validatorFor(listener string, s *config.Tokens) *oauth.Validator {
-	fresh := &issuer{s, oauth.New(s, h.now, h.log)}
+	fresh := &issuer{s, oauth.New(s, h.clusterNow, h.log)}
 	known, _ := h.tokens.LoadOrStore(listener, fresh)
 	if !reflect.DeepEqual(known.(*issuer).settings, s) { // The settings changed, so the previous issuer's keys no longer apply.
 		h.tokens.CompareAndSwap(listener, known, fresh)
@@ -247,7 +247,7 @@ func (h *authnHandler) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest
 	c.conn.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
 	l.reauthenticateBy = time.Time{}
 	lifetime := l.settings.SessionLifetime[l.mechanism]
-	if left := ends.Sub(h.now()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
+	if left := ends.Sub(h.clusterNow()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
 		lifetime = max(left, time.Millisecond)
 	}
 	if lifetime > 0 {

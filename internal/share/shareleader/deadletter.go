@@ -127,7 +127,7 @@ func (j deadLetterJob) write(settings config.DeadLetters) (below model.Offset, e
 func (j deadLetterJob) build(b *record.Builder, copyRecords bool, limit int) (below model.Offset, err error) {
 	source := sourceReader{partition: j.partition, buffer: NewBuffer()}
 	defer source.buffer.Release()
-	now := j.partition.manager.opts.Now().UnixMilli()
+	now := j.partition.manager.clusterNow().UnixMilli()
 	for _, l := range j.letters {
 		for o := l.First; o <= l.Last; o++ {
 			r := record.Record{Timestamp: now, Headers: j.headers(l, o)}

@@ -135,7 +135,7 @@ func (p *Partition) resetOffset(settings *config.ShareDelivery) (model.Offset, e
 	}
 	var found commitlog.TimePoint
 	err = p.withRemote(func(w remote.Waker) (err error) {
-		found, err = p.manager.opts.Tiering.OffsetForTime(p.replica, max(0, p.manager.opts.Now().Add(-settings.ResetAge).UnixMilli()), w)
+		found, err = p.manager.opts.Tiering.OffsetForTime(p.replica, max(0, p.manager.clusterNow().Add(-settings.ResetAge).UnixMilli()), w)
 		return err
 	})
 	if found.Offset == model.NoOffset { // All records are older.

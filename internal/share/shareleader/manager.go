@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
@@ -36,6 +37,7 @@ type Options struct {
 	DeadLetters DeadLetterTopics
 	Tiering     *tiering.Manager // Nil without remote storage.
 	Now         func() time.Time
+	Clock       clustertime.Clock
 	Log         *slog.Logger
 	// MayWarn rate-limits warnings.
 	MayWarn func() bool
@@ -183,3 +185,5 @@ func (m *Manager) forget(p *Partition) {
 	}
 	m.leaveGroupLocked(p.group)
 }
+
+func (m *Manager) clusterNow() time.Time { return m.opts.Clock.Or(m.opts.Now()).Now }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/storage/iosched"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -162,6 +163,7 @@ type cleanPass struct {
 	filtered  []byte
 	txns      *cleanTxns
 	producers map[model.ProducerID]LastBatch
+	times     clustertime.Times // When the pass began.
 }
 
 func (c Cleaner) newPass(o CleanOptions) (*cleanPass, error) {
@@ -169,7 +171,7 @@ func (c Cleaner) newPass(o CleanOptions) (*cleanPass, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &cleanPass{rewriter: r, o: o, cleanedTo: o.From}
+	p := &cleanPass{times: c.log.opts.Clock.Or(o.Now), rewriter: r, o: o, cleanedTo: o.From}
 	p.o.From, p.o.Limit = max(o.From, r.segments[0].base), r.limit
 	p.result.End = p.o.From
 	return p, nil

@@ -18,7 +18,7 @@ func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch,
 		return nil, false, err
 	}
 	horizon, set := b.DeleteHorizon()
-	due := set && horizon <= p.o.Now.UnixMilli()
+	due := set && horizon <= p.times.Expiry.UnixMilli()
 	// A marker is kept until its delete horizon even if its transaction's records are gone, because consumers may still
 	// be reading those records.
 	discard := obsolete && (!b.IsControl() || due && (b.Count() == 0 || p.mayRemove(b.LastOffset())))
@@ -101,7 +101,7 @@ func (p *cleanPass) keepRecord(i record.Item, set, due bool) bool {
 
 // deleteHorizon returns the delete horizon that this pass sets, or record.NoTimestamp if it would overflow.
 func (p *cleanPass) deleteHorizon() int64 {
-	now, after := p.o.Now.UnixMilli(), p.o.DeleteRetention.Milliseconds()
+	now, after := p.times.Latest.UnixMilli(), p.o.DeleteRetention.Milliseconds()
 	if p.o.DeleteRetention == math.MaxInt64 || after > math.MaxInt64-now {
 		return record.NoTimestamp
 	}

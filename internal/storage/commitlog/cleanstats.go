@@ -52,7 +52,7 @@ func (c Cleaner) stats(scope CleanScope, now time.Time, minLag time.Duration, ol
 		if err != nil {
 			return d, err
 		}
-		if ts > now.Add(-minLag).UnixMilli() {
+		if ts > c.log.opts.Clock.Or(now).Expiry.Add(-minLag).UnixMilli() {
 			uncleanable = i
 		}
 	}

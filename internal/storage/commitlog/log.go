@@ -266,6 +266,7 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	} else if err != nil {
 		return l.undoWrite(h, s, n, err)
 	}
+	l.dateByClock(s, in)
 	// Publish only after the write, because readers read up to the published size without a lock.
 	l.publish(s, h, b, in)
 	if len(s.offsets.tail) >= indexBlock || len(s.times.tail) >= indexBlock {

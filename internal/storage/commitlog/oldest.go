@@ -58,6 +58,14 @@ func (l *Log) timeOf(s *segment) (int64, error) {
 	return info.ModTime, err
 }
 
+// dateByClock replaces the modification time that a write has given a segment, if retention may go by it. The operating
+// system's clock may be wrong.
+func (l *Log) dateByClock(s *segment, written appendInfo) {
+	if written.maxTime < 0 && l.opts.Clock != nil {
+		_ = l.fs.SetModTime(l.path(s.base, logSuffix), l.opts.Clock().Latest.UnixMilli()) // Only the file's owner may.
+	}
+}
+
 // PendingDeletions returns the number of deleted segments whose files DeleteExpired has not removed yet.
 func (l *Log) PendingDeletions() int {
 	l.mu.Lock()

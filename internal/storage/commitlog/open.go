@@ -39,7 +39,7 @@ type opener struct {
 func newOpener(fs vfs.FS, dir string, opts Options) *opener {
 	opts.setDefaults()
 	l := &Log{fs: fs, dir: dir, cleanedAtOpen: max(0, opts.CleanedTo), generationAtOpen: opts.RecoveryPoint.Generation}
-	l.opts = settings{opts.segmentSettings(), opts.Snapshot, opts.OpenTxns, opts.Events}
+	l.opts = settings{opts.segmentSettings(), opts.Snapshot, opts.OpenTxns, opts.Events, opts.Clock}
 	l.replicated, l.mirrored, l.device = opts.Replicated, opts.Mirrored, opts.Device
 	l.files, _ = fs.(*Files)
 	l.mu.unconfirmed = model.NoOffset

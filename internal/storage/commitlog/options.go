@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/storage/device"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -102,6 +103,8 @@ type Options struct {
 
 	// Device schedules the large reads and writes of the log. If it is nil, they are not scheduled.
 	Device *device.Device
+	// Clock decides the age of records, tombstones and set-aside files. If it is nil, the times that the methods get do.
+	Clock clustertime.Clock
 
 	// Snapshot freezes the producer state at the log end offset. The log calls it when it rolls a segment, before any of the
 	// append is written. The caller should call [Log.WriteSnapshots] once it has released its locks.
@@ -142,6 +145,7 @@ type settings struct {
 	Snapshot        func() Snapshot
 	OpenTxns        func([]byte) (map[model.ProducerID]model.Offset, error)
 	Events          func(Event)
+	Clock           clustertime.Clock
 }
 
 // segmentSettings are the Options that Reconfigure changes.

@@ -96,7 +96,7 @@ func (l *Log) setAside(p removal) (name string, err error) {
 		return "", err
 	}
 	defer source.Close()
-	at := time.Now()
+	at := l.opts.Clock.Or(time.Now()).Latest
 	l.mu.Lock()
 	if n := len(l.mu.aside); n > 0 && l.mu.aside[n-1].at.UnixMilli() >= at.UnixMilli() {
 		at = l.mu.aside[n-1].at.Add(time.Millisecond) // The name must be new.
@@ -139,6 +139,7 @@ func (l *Log) AsideUntil() time.Time {
 
 // ExpireAside removes the records that were set aside at least [AsideTime] ago.
 func (l *Log) ExpireAside(now time.Time) error {
+	now = l.opts.Clock.Or(now).Expiry
 	l.mu.Lock()
 	due := len(l.mu.aside) > 0 && now.Sub(l.mu.aside[0].at) >= AsideTime
 	l.mu.Unlock()

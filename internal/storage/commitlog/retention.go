@@ -45,7 +45,7 @@ func (l *Log) RollExpired(now time.Time, r Retention) error {
 	l.lastNow = now
 	old, err := r.All, error(nil)
 	if !old {
-		old, err = l.olderThan(s, now.Add(-r.Age))
+		old, err = l.olderThan(s, l.opts.Clock.Or(now).Expiry.Add(-r.Age))
 	}
 	if err == nil && old {
 		err = l.roll()
@@ -154,7 +154,7 @@ func (l *Log) findDeletable(segments []*segment, size int64, now time.Time, r Re
 		case r.Age <= 0:
 			return reasons, nil
 		default:
-			if expired, err := l.hasExpired(segments[i], next, now.Add(-r.Age)); err != nil || !expired {
+			if expired, err := l.hasExpired(segments[i], next, l.opts.Clock.Or(now).Expiry.Add(-r.Age)); err != nil || !expired {
 				return reasons, err
 			}
 		}

@@ -31,6 +31,9 @@ type auditor struct {
 		sync.Mutex
 		nodes map[model.NodeID]*incarnation // The latest one, which may have ended.
 		image *metadata.Image
+		// deleted is the audited topic before its latest deletion, which must keep it until the true time keepUntil.
+		deleted   *metadata.Topic
+		keepUntil time.Time
 	}
 }
 
@@ -55,16 +58,29 @@ func (a *auditor) follow(topic model.TopicID) {
 	a.topicID = topic
 }
 
-// topicLocked returns the audited topic, even while it is deleted. It returns nil from the topic's deadline on, because a node
-// can erase the logs before it shows the image that says so.
-func (a *auditor) topicLocked() *metadata.Topic {
-	image, id := a.mu.image, a.mu.image.LatestID(a.topicID)
-	if k := image.KeptTopic(id); k != nil && time.Now().Before(k.Deadline) {
-		var err error
-		image, err = k.Image()
-		must(a.t, err)
+// expectDeletion notes that a topic is about to be deleted, and must then be kept for some time.
+func (a *auditor) expectDeletion(id model.TopicID, keep time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.refreshImageLocked(); id == a.mu.image.LatestID(a.topicID) {
+		a.mu.deleted, a.mu.keepUntil = a.mu.image.TopicByID(id), time.Now().Add(keep)
 	}
-	return image.TopicByID(id)
+}
+
+// topicLocked returns the audited topic, or nil once it may be erased. The deadline in the metadata does not count, because
+// it comes from the nodes' clocks.
+func (a *auditor) topicLocked() *metadata.Topic {
+	id, mayErase := a.mu.image.LatestID(a.topicID), false
+	a.ledger.locked(func() { mayErase = a.ledger.hasComeLocked(a.mu.keepUntil) })
+	if live := a.mu.image.TopicByID(id); live != nil || mayErase {
+		return live
+	}
+	if k := a.mu.image.KeptTopic(id); k != nil {
+		image, err := k.Image()
+		must(a.t, err)
+		return image.TopicByID(id)
+	}
+	return a.mu.deleted
 }
 
 // image returns the newest metadata that any node has.
@@ -223,7 +239,7 @@ func (a *auditor) forgetSetAside(removed recordSet, disk *vfs.Mem, dir string) {
 		batches, _ := vfs.ReadFile(disk, path.Join(dir, file.Name), 1<<30) // Likewise.
 		a.ledger.locked(func() {
 			for r := range recordsIn(batches) {
-				if a.ledger.wasExposedLocked(a.ledger.mu.receipts[r]) {
+				if a.ledger.swapsLogs || a.ledger.wasExposedLocked(a.ledger.mu.receipts[r]) {
 					delete(removed.has, r)
 				}
 			}

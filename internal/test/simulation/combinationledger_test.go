@@ -93,6 +93,7 @@ type ledger struct {
 		logStarts       [combinationPartitions]model.Offset // As requested with DeleteRecords.
 		// Records that were sent before these times were on a disk that exceeded its limit, or lost power.
 		overLimitUntil, powerCutUntil time.Time
+		clockTolerance                time.Duration // How early something may expire.
 	}
 }
 
@@ -180,9 +181,14 @@ func (l *ledger) withFate(f fate, partition int32) recordSet {
 // mayCleanUpLocked reports whether DeleteRecords, retention or compaction may remove a record.
 func (l *ledger) mayCleanUpLocked(r receipt, remaining recordSet) bool {
 	return r.offset < l.mu.logStarts[r.partition] ||
-		l.retention > 0 && time.Now().UnixMilli()-r.sentAt.UnixMilli() >= l.retention.Milliseconds() ||
+		l.retention > 0 && l.hasComeLocked(r.sentAt.Add(l.retention)) ||
 		l.deletes() && !l.tiered && r.sentAt.Before(l.mu.overLimitUntil) ||
-		l.compacts() && (l.mu.deletedKeys[r.key] || remaining.newest[r.key] > r.offset)
+		l.compacts() && (l.mu.deletedKeys[r.key] && (r.value != "" || l.hasComeLocked(r.sentAt.Add(tombstoneRetention))) || remaining.newest[r.key] > r.offset)
+}
+
+// hasComeLocked reports whether the true time has reached a deadline.
+func (l *ledger) hasComeLocked(deadline time.Time) bool {
+	return time.Now().Add(l.mu.clockTolerance).UnixMilli() >= deadline.UnixMilli()
 }
 
 // wasExposedLocked reports whether a record may have been unsynced during a power failure.

@@ -24,7 +24,8 @@ import (
 )
 
 // Each seed draws a combination of features, and keeps the balancer moving replicas. No node may ever give up the last
-// durable copy of a committed record. In seeds with only planned changes, records with acks=1 must survive too.
+// durable copy of a committed record, unless a request or the policy allows that by the true time. Half of the seeds have a
+// wrong clock. In seeds with only planned changes, records with acks=1 must survive too.
 func TestCombinations(t *testing.T) {
 	//test:thorough,race
 	seeds.Run(t, 40, func(t *testing.T, seed uint64) {
@@ -38,17 +39,21 @@ func TestCombinations(t *testing.T) {
 			if s.diskPercent && s.faults {
 				s.outageWithoutRoom()
 			}
-			reader := s.newClient()
-			for i, p := range s.partitions() {
-				if err := reader.checkPartition(i, p); err != nil {
-					t.Errorf("partition %d: %v", i, err)
-				}
-			}
+			s.checkPartitions()
 			if s.undeletes {
 				s.deleteForGood()
 			}
 		})
 	})
+}
+
+func (s *combinationRun) checkPartitions() {
+	reader := s.newClient()
+	for i, p := range s.partitions() {
+		if err := reader.checkPartition(i, p); err != nil {
+			s.t.Errorf("partition %d: %v", i, err)
+		}
+	}
 }
 
 const (
@@ -57,6 +62,7 @@ const (
 	combinationNodes        = 4
 	combinationRounds       = 5
 	combinationSegmentBytes = 4000
+	tombstoneRetention      = 3 * time.Second
 )
 
 // combination is the set of features that one seed uses.
@@ -70,6 +76,8 @@ type combination struct {
 	dirs                                       []string
 	latency                                    time.Duration // The maximum for the network, and that of a journal's sync.
 	faults                                     bool          // Otherwise all changes are planned.
+	swapsLogs                                  bool          // An operator replaces logs, so it is enough that records are set aside.
+	settings                                   []string      // Further ones for the brokers.
 }
 
 func oneOf[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
@@ -114,7 +122,7 @@ func (c combination) brokerSettings() []string {
 	if c.diskPercent {
 		settings = append(settings, fmt.Sprint("log.retention.disk.percent=", volumeLimitPercent))
 	}
-	return settings
+	return append(settings, c.settings...)
 }
 
 func (c combination) topic() admin.NewTopic {
@@ -122,7 +130,7 @@ func (c combination) topic() admin.NewTopic {
 		"cleanup.policy": c.cleanupPolicy, "durability": c.durability, "replication.mode": c.replicationMode,
 		"min.insync.replicas": fmt.Sprint(c.minISR), "unclean.leader.election.enable": fmt.Sprint(c.unclean),
 		"retention.ms": fmt.Sprint(c.retention.Milliseconds()), "internal.segment.bytes": fmt.Sprint(combinationSegmentBytes),
-		"min.cleanable.dirty.ratio": "0.1", "delete.retention.ms": "3000",
+		"min.cleanable.dirty.ratio": "0.1", "delete.retention.ms": fmt.Sprint(tombstoneRetention.Milliseconds()),
 	}
 	if c.tiered {
 		configs["remote.storage.enable"], configs["local.retention.bytes"] = "true", "1"
@@ -134,16 +142,18 @@ func (c combination) topic() admin.NewTopic {
 type combinationRun struct {
 	operator
 	combination
-	ledger     *ledger
-	auditor    *auditor
-	stores     [combinationNodes]*attachedStore
-	otherBytes [combinationNodes]sync.Map // See volumes.
-	hasDemoted bool                       // Whether cluster.demoted lists a node.
+	ledger       *ledger
+	auditor      *auditor
+	clockFaults  clockFaults
+	keepsDeleted time.Duration // The current deleted.topic.retention.ms.
+	stores       [combinationNodes]*attachedStore
+	otherBytes   [combinationNodes]sync.Map // See volumes.
+	hasDemoted   bool                       // Whether cluster.demoted lists a node.
 }
 
 func newCombinationRun(t *testing.T, seed uint64) *combinationRun {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 31)), net: newNetwork(seed)}
-	s := &combinationRun{operator: operator{Cluster: c, t: t}, combination: drawCombination(c.rng)}
+	s := &combinationRun{operator: operator{Cluster: c, t: t}, combination: drawCombination(c.rng), clockFaults: drawClockFaults(seed), keepsDeleted: time.Hour}
 	s.ledger = newLedger(s.combination)
 	s.auditor = newAuditor(t, s.ledger, faultystore.New(seed))
 	return s
@@ -185,6 +195,9 @@ func (s *combinationRun) form() {
 			}
 			return nil
 		}))
+		if i == s.clockFaults.node && i > 0 { // The first node is a whole cluster at first.
+			s.disturbClock()
+		}
 		s.startNodes(i)
 	}
 	for i, n := range s.nodes {
@@ -250,6 +263,7 @@ func (s *combinationRun) changeUnderLoad() {
 	defer func() { stopClients() }()
 	time.Sleep(2 * time.Second)
 	for round := range combinationRounds {
+		s.disturbClock()
 		if s.writeBack(); s.undeletes && round == combinationRounds/2 {
 			down := s.deleteDuringMove()
 			s.perhapsCrash(down)

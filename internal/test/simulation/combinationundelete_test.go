@@ -34,6 +34,7 @@ func (s *combinationRun) deleteTopic() {
 	s.logf("deleting the topic")
 	c, q := s.newClient(), wire.NewDeleteTopicsRequest()
 	q.TimeoutMs, wire.Extend(&q.Topics).TopicID = 3000, c.id
+	s.auditor.expectDeletion(c.id, s.keepsDeleted)
 	s.eventually("deleting the topic", func() error {
 		if _, err := c.request(c.randomBroker(), q); !s.auditor.image().IsKept(c.id) {
 			return errors.Join(errors.New("it is not kept"), err)
@@ -107,7 +108,8 @@ func (s *combinationRun) recreateAndUndelete(down []int) {
 
 // deleteForGood checks that no file or object outlasts a topic's deadline, also on a node that is down then.
 func (s *combinationRun) deleteForGood() {
-	s.setNodes(keepDeletedKey, "5000")
+	s.keepsDeleted = 5 * time.Second
+	s.setNodes(keepDeletedKey, fmt.Sprint(s.keepsDeleted.Milliseconds()))
 	i := s.victims()[0]
 	s.deleteTopic()
 	s.crashNode(i, powerCut, s.rng.IntN(20))

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -30,8 +29,8 @@ type node struct {
 	environ     []string                // Environment variables, NAME=value.
 	wrapDial    func(dialFunc) dialFunc // If not nil, it adds faults to the connections that the node opens.
 	resolver    discovery.Resolver      // Nil uses the system resolver.
-	clockSkew   time.Duration           // Clock skew, applied from the next start.
-	remoteStore objstore.Store          // Stands in for remote.storage.url.
+	clock       wallClock
+	remoteStore objstore.Store // Stands in for remote.storage.url.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
 	// observe, if set, wraps the file system of each incarnation.
@@ -96,10 +95,8 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	if n.wrapDial != nil {
 		dial = n.wrapDial(dial)
 	}
-	ahead := n.clockSkew
-	now := func() time.Time { return time.Now().Add(ahead) }
 	return broker.Start(broker.Options{
-		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: dial, Resolver: n.resolver, Abort: l.cancelStart,
+		Config: cfg, FS: fs, Log: n.log, Now: n.clock.monotonic(), WallClock: n.clock.now, Listen: l.host.listen, Dial: dial, Resolver: n.resolver, Abort: l.cancelStart,
 		RemoteStore: n.remoteStore,
 	})
 }

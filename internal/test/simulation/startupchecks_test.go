@@ -133,37 +133,6 @@ func TestFirstNodeWithWipedDisk(t *testing.T) {
 	})
 }
 
-// A node does not start if its clock is years ahead. It does start with a wrong time zone. A node whose clock is
-// years behind does not keep other nodes from starting.
-func TestNodeWithClockYearsAheadDoesNotStart(t *testing.T) {
-	const years = 3 * 365 * 24 * time.Hour
-	withNodes(t, nil, func(c *Cluster, w *writer) {
-		restart := func(n *node, ahead time.Duration) {
-			t.Helper()
-			err := n.stop()
-			n.clockSkew = ahead
-			n.start(1)
-			if err := errors.Join(err, n.await()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		n := c.nodes[2]
-		if err := errors.Join(w.produce(0), n.stop()); err != nil {
-			t.Fatal(err)
-		}
-		n.clockSkew = years
-		expectStartFailure(t, n, "its clock reads")
-		restart(n, 14*time.Hour)
-		checkHealthy(t, c, w)
-
-		restart(n, -years)
-		if err := c.nodes[0].stop(); err != nil {
-			t.Fatal(err)
-		}
-		restart(c.nodes[1], 0)
-	})
-}
-
 // The first node is restored from a backup that was taken while it was standalone. It must not continue as a second
 // cluster with the same cluster id.
 func TestNodeRestoredFromStandaloneBackup(t *testing.T) {

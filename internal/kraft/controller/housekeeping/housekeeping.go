@@ -4,11 +4,11 @@ package housekeeping
 
 import (
 	"log/slog"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 )
 
 // Tasks holds the dependencies of the background tasks. Every node runs the tasks, but they act only while it is the
@@ -18,9 +18,9 @@ type Tasks struct {
 	Quorum *quorum.Quorum
 	Rules  controller.Rules
 	// Go starts a goroutine that the node waits for when it stops.
-	Go  func(func())
-	Now func() time.Time
-	Log *slog.Logger
+	Go    func(func())
+	Clock clustertime.Clock
+	Log   *slog.Logger
 }
 
 func (t *Tasks) isController() bool {

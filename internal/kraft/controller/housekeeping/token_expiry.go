@@ -17,7 +17,7 @@ func (t *Tasks) RemoveExpiredTokens(ctx context.Context) {
 		}
 		removed := 0
 		err := t.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-			records := controller.ExpiredTokens(image, t.Now())
+			records := controller.ExpiredTokens(image, t.Clock().Expiry)
 			removed = len(records)
 			return records, nil
 		})

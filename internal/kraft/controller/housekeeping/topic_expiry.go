@@ -7,7 +7,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
-	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 )
 
 // topicExpiryInterval is how long a deleted topic may be kept past its deadline.
@@ -15,11 +14,9 @@ const topicExpiryInterval = 5 * time.Second
 
 // EraseExpiredTopics erases the deleted topics whose deadlines have passed, whenever this node is the active controller.
 func (t *Tasks) EraseExpiredTopics(ctx context.Context) {
-	var clock clockjump.Clock
 	for backoff.Sleep(ctx, topicExpiryInterval) {
-		now := t.Now()
-		if clock.Observe(now); t.isController() {
-			t.eraseTopicsDueAt(ctx, clock.ExpiryTime(now))
+		if t.isController() {
+			t.eraseTopicsDueAt(ctx, t.Clock().Expiry)
 		}
 	}
 }
