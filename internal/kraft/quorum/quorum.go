@@ -371,7 +371,7 @@ func (q *Quorum) HasVanished(id model.TopicID) bool {
 func (q *Quorum) noteMissingTopics(s snapshot) {
 	// A starting node has not applied the end of its log again, but has the logs of the topics that were created there.
 	newest := q.orHints(q.lastQueued)
-	if s.continues(newest) {
+	if leader, _ := q.Leader(); s.continues(newest, leader) {
 		q.noteRemoved(pendingChange{image: s.image, delta: metadata.Difference(newest, s.image)})
 		return
 	}

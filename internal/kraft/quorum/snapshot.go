@@ -94,14 +94,18 @@ type snapshot struct {
 
 // continues reports whether the snapshot is known to follow from an image. A quorum that was restored from backups may have
 // reached a higher offset without ever having the image's topics, but most of its voters have then registered again.
-func (s snapshot) continues(earlier *metadata.Image) bool {
-	unchanged := 0
-	for _, v := range s.voters {
+func (s snapshot) continues(earlier *metadata.Image, leader model.NodeID) bool {
+	voters, unchanged := s.voters, 0
+	// Barnabas stores the voter set once there is a second voter. Kafka's static quorums have none, whatever their size.
+	if n := s.image.Node(leader); voters == nil && n != nil && n.Supports(metadata.ControllerVersion) {
+		voters = []raft.Voter{{Replica: raft.Replica{ID: leader}}}
+	}
+	for _, v := range voters {
 		if was, is := earlier.Node(v.ID), s.image.Node(v.ID); was != nil && is != nil && was.Epoch == is.Epoch && was.Incarnation == is.Incarnation {
 			unchanged++
 		}
 	}
-	return earlier.End() <= s.image.End() && 2*unchanged > len(s.voters)
+	return earlier.End() <= s.image.End() && 2*unchanged > len(voters)
 }
 
 // loadSnapshot returns the newest complete snapshot. An incomplete snapshot is skipped: it was being written when
