@@ -86,6 +86,11 @@ func (c *cluster) damage(rng *rand.Rand, f file, older []snapshot, unreadable bo
 	}
 	for {
 		switch way := rng.IntN(8); {
+		case way < 3 && f.isDir():
+			i := rng.IntN(len(older) + 1)
+			if source, ok := c.swapWithReplica(rng, f, append(slices.Clip(older), c.current())[i]); ok {
+				return fmt.Sprintf("swapped for %v from snapshot %d of %d", source, i+1, len(older)+1)
+			}
 		case way < 3 && used > 0:
 			at, bit := rng.IntN(used), rng.IntN(8)
 			if starts := batchPositions(content); len(starts) > 0 && rng.IntN(2) == 0 {
@@ -151,13 +156,7 @@ func (c *cluster) putBack(f file, from snapshot, content []byte, exists bool) bo
 		c.overwrite(f, old)
 		return true
 	}
-	c.remove(f)
-	for _, name := range walk(from.disks[f.node], f.path) {
-		if inside := (file{f.node, name}); !inside.isDir() {
-			old, _ := from.read(inside)
-			c.overwrite(inside, old)
-		}
-	}
+	c.replaceDir(f, from, f)
 	return true
 }
 

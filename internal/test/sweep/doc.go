@@ -3,7 +3,8 @@
 // in turn, and must serve every acknowledged record and no aborted or deleted one. The damaged node must either heal, or
 // name the damage and destroy nothing. In some cases the node starts from a copy of its directory that lacks files, and
 // "barnabas log verify" must have reported whatever the node then finds. In others the damage is a page whose
-// reads fail, or the file systems lack some capabilities.
+// reads fail, or the file systems lack some capabilities. A partition's whole directory may be swapped for an older one,
+// or for another replica's.
 //
 // "make test" runs a sample, and docs/fault-tests.md has the command for a long run. The test binary has these flags:
 //

@@ -50,17 +50,7 @@ func TestDamageAroundASupersededStray(t *testing.T) {
 // The standard workload keeps no deleted topic. Here each file of a kept log is damaged in turn, before an undelete.
 func TestDamageInAKeptDeletedTopic(t *testing.T) {
 	//test:slow
-	var kept *history
-	l := load(t, 1, func(c *cluster, _ *loaded) error {
-		return inOrder(
-			c.keepDeletedTopics,
-			func() error { return c.create(&topic{name: "plain", replicas: []int32{1, 2, 3}}) }, // The first topic has the groups' state.
-			func() error { return c.create(&topic{name: "events", replicas: []int32{1, 2, 3}}) },
-			func() error { return c.write(5) },
-			func() error { time.Sleep(6 * time.Second); kept = c.clone(); return c.deleteTopic("events") },
-			func() error { time.Sleep(6 * time.Second); return nil },
-		)
-	})
+	l, kept := loadKept(t, &topic{name: "events", replicas: []int32{1, 2, 3}})
 	files := slices.DeleteFunc(l.stopped.files(), func(f file) bool { return f.node != 0 || !strings.HasPrefix(f.logDir(), "events-0") })
 	if !slices.ContainsFunc(files, func(f file) bool { return path.Base(f.path) == "barnabas-topic-deleted" }) {
 		t.Fatalf("the kept log has only %v", files)
@@ -70,9 +60,7 @@ func TestDamageInAKeptDeletedTopic(t *testing.T) {
 			t.Run(kindOf(f.path)+" "+name, func(t *testing.T) {
 				example(t, l, stop, func(c *cluster) error {
 					damage(c, f)
-					c.start(allNodes...)
-					c.history = kept.clone()
-					return inOrder(func() error { return retry(c.checkHealthy) }, func() error { return c.undelete(c.topic("events")) }, c.mustHeal)
+					return c.startAndUndelete(kept)
 				})
 			})
 		}
@@ -80,6 +68,28 @@ func TestDamageInAKeptDeletedTopic(t *testing.T) {
 			run("overwritten", func(c *cluster, f file) { c.overwrite(f, []byte("garbage")) })
 		}
 	}
+}
+
+// loadKept loads a cluster that keeps the deleted topic "events". It also returns the history from before the deletion.
+func loadKept(t *testing.T, events *topic) (*loaded, *history) {
+	var kept *history
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		return inOrder(
+			c.keepDeletedTopics,
+			func() error { return c.create(&topic{name: "plain", replicas: []int32{1, 2, 3}}) }, // The first topic has the groups' state.
+			func() error { return c.create(events) },
+			func() error { return c.write(12) },
+			func() error { time.Sleep(6 * time.Second); kept = c.clone(); return c.deleteTopic("events") },
+			func() error { time.Sleep(6 * time.Second); return nil },
+		)
+	})
+	return l, kept
+}
+
+func (c *cluster) startAndUndelete(kept *history) error {
+	c.start(allNodes...)
+	c.history = kept.clone()
+	return inOrder(func() error { return retry(c.checkHealthy) }, func() error { return c.undelete(c.topic("events")) }, c.mustHeal)
 }
 
 func (c *cluster) keepDeletedTopics() error {
