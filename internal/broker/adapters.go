@@ -141,10 +141,6 @@ func (b *Broker) rules() controller.Rules {
 		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Now: b.opts.Now, Clock: b.time.Times, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
 		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove, CutFrom: b.nodeHealth.CutFrom,
 		Lags: b.nodeHealth.Lags,
-		IsLogMissing: func(p model.Partition) bool {
-			r := b.replicas.Load()
-			return r != nil && r.IsMissing(p)
-		},
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

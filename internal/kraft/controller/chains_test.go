@@ -45,3 +45,23 @@ func TestChainsSetting(t *testing.T) {
 		t.Errorf("a chain whose nodes are gone: %v, %v", err, created[0].Err)
 	}
 }
+
+func TestOtherBrokersStandInForTheRemovedNodesOfAChain(t *testing.T) {
+	l := newSessionCluster(t, 1, 2, 4)
+	l.setClusterConfig("cluster.chains", "letters:2-3-1-5:a:m")
+	l.create(TopicSpec{Name: "hello", Partitions: 2, Replication: 3})
+	more, errs, err := l.testCluster.rules.CreatePartitions(l.tracker.Image(), []PartitionIncrease{{Topic: "hello", Count: 4}})
+	if err := errors.Join(append(errs, err)...); err != nil {
+		t.Fatal(err)
+	}
+	l.apply(more)
+	for _, p := range l.tracker.Image().Topic("hello").Partitions {
+		if !slices.Equal(p.Replicas, []model.NodeID{2, 1, 4}) {
+			t.Errorf("replicas %v", p.Replicas)
+		}
+	}
+	_, created, err := l.testCluster.rules.CreateTopics(l.tracker.Image(), []TopicSpec{{Name: "four", Partitions: 1, Replication: 4}})
+	if err != nil || !errors.Is(created[0].Err, ErrInvalidReplication) {
+		t.Errorf("four replicas on three brokers: %v, %v", err, created[0].Err)
+	}
+}

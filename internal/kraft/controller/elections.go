@@ -60,9 +60,8 @@ func (r Rules) electLeader(
 	v.preferred, v.unclean, v.forced = e == Preferred, false, e == Unclean
 	canLead := v.canLead
 	v.canLead = func(n model.NodeID) bool {
-		return canLead(n) && !v.abandonsOnlyLog && (n != model.NodeID(r.Config.NodeID) || !broken(id))
+		return canLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))
 	}
-	v.abandonsOnlyLog = v.forced && len(v.Replicas) == 1 && r.isOnlyLogMissing(image, t, id)
 	hasLeader := !v.original.AwaitsElection() && v.canLead(v.Leader)
 	if hasLeader && e == Preferred && v.Leader == v.Replicas[0] {
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
@@ -82,12 +81,6 @@ func (r Rules) electLeader(
 		return nil, reject(reason, "%s", reason.Message())
 	}
 	return records, nil
-}
-
-// isOnlyLogMissing asks this node's replicas too, because a single node sends no heartbeats.
-func (r Rules) isOnlyLogMissing(image *metadata.Image, t *metadata.Topic, id model.Partition) bool {
-	logs, _ := r.Logs.current(image, partitionKey{t.ID, id.Index}, t.Partitions[id.Index])
-	return len(logs) == 1 && logs[0].IsMissing() || r.IsLogMissing != nil && r.IsLogMissing(id)
 }
 
 // maxElections bounds the elections in one automatic leader rebalance.
@@ -132,6 +125,14 @@ func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
 
 // recovering is the leader recovery state of a partition after an unclean election (KIP-704).
 const recovering = 1
+
+// StartsEmpty reports whether a partition's leader was elected with [election.Decision.StartsEmpty]. The controller records
+// that by clearing the leader's directory. An unclean election alone is no consent, because Kafka's rule holds one after
+// every power failure of an only replica.
+func StartsEmpty(p *metadata.Partition) bool {
+	i := slices.Index(p.Replicas, p.Leader)
+	return i >= 0 && i < len(p.Directories) && p.Directories[i].IsZero() && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0
+}
 
 func isLive(image *metadata.Image, n model.NodeID) bool {
 	b := image.Broker(n)

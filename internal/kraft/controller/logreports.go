@@ -96,7 +96,7 @@ func (r *LogReports) isStarting(id model.NodeID) bool {
 }
 
 // update replaces a broker's reports with those in its heartbeat.
-func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, now time.Time) {
+func (r *LogReports) update(image *metadata.Image, q *wire.BrokerHeartbeatRequest, b *metadata.Broker, now time.Time) {
 	if r == nil {
 		return
 	}
@@ -108,11 +108,7 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, 
 	}
 	r.starts[b.ID] = start
 	before := r.brokers[b.ID].logs
-	if len(q.ReplicaLogs) == 0 {
-		delete(r.brokers, b.ID)
-		return
-	}
-	logs := make(map[partitionKey]replicaLog, len(q.ReplicaLogs))
+	logs := r.brokers[b.ID].stillMissing(image, b)
 	for i := range q.ReplicaLogs {
 		reported := &q.ReplicaLogs[i]
 		key, log := partitionKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reportOf(b.ID, reported), model.Epoch(reported.LeaderEpoch), now}
@@ -124,7 +120,30 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, b *metadata.Broker, 
 		}
 		logs[key] = log
 	}
-	r.brokers[b.ID] = brokerLogs{q.BrokerEpoch, logs}
+	if r.brokers[b.ID] = (brokerLogs{q.BrokerEpoch, logs}); len(logs) == 0 {
+		delete(r.brokers, b.ID)
+	}
+}
+
+// stillMissing returns the reports that hold even if the broker does not repeat them. Release 0.8.0 reports the missing log
+// of an only replica just while it leads.
+func (of brokerLogs) stillMissing(image *metadata.Image, b *metadata.Broker) map[partitionKey]replicaLog {
+	logs := map[partitionKey]replicaLog{}
+	for key, log := range of.logs {
+		t := image.TopicByID(key.topic)
+		if of.epoch == b.Epoch && t != nil && key.index >= 0 && int(key.index) < len(t.Partitions) && log.tookOffline(t.Partitions[key.index]) {
+			logs[key] = log
+		}
+	}
+	return logs
+}
+
+// tookOffline reports whether an offline partition's last leader has reported that it had no log. That outlasts its leader
+// epoch, because the replica creates no log before the next election. Kafka's rule would otherwise elect it again.
+func (l *replicaLog) tookOffline(p *metadata.Partition) bool {
+	only := []model.NodeID{l.Node}
+	wasLastLeader := slices.Equal(p.LastKnownELR, only) || slices.Equal(p.ISR, only) // Without an ELR, the last ISR stays.
+	return l.IsMissing() && p.Leader == model.NoNode && p.LeaderEpoch == l.leaderEpoch+1 && wasLastLeader
 }
 
 func reportOf(broker model.NodeID, l *wire.BrokerHeartbeatRequestReplicaLog) election.Report {
@@ -147,7 +166,7 @@ func (r *LogReports) current(image *metadata.Image, key partitionKey, p *metadat
 	}
 	for _, id := range p.Replicas {
 		of, b := r.brokers[id], image.Broker(id)
-		if log, ok := of.logs[key]; ok && b != nil && b.Epoch == of.epoch && log.leaderEpoch == p.LeaderEpoch {
+		if log, ok := of.logs[key]; ok && b != nil && b.Epoch == of.epoch && (log.leaderEpoch == p.LeaderEpoch || log.tookOffline(p)) {
 			logs, waited = append(logs, log.Report), waited || r.now.Sub(log.firstReportedAt) >= r.wait
 		}
 	}

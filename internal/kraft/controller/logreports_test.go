@@ -21,7 +21,8 @@ type reportingCluster struct {
 	last     LeaderDecision
 }
 
-func newReportingCluster(t *testing.T, syncsByDefault bool, configs ...string) *reportingCluster {
+// newReportingBrokers returns the cluster before it has a topic.
+func newReportingBrokers(t *testing.T, syncsByDefault bool) *reportingCluster {
 	l := &reportingCluster{sessionCluster: newSessionCluster(t, 1, 2, 3), features: []string{LogReportsVersion, ElectionsVersion}}
 	if syncsByDefault {
 		l.features = append(l.features, SyncedVersion)
@@ -33,7 +34,11 @@ func newReportingCluster(t *testing.T, syncsByDefault bool, configs ...string) *
 		l.start(id, true)
 		l.heartbeat(model.NodeID(id))
 	}
-	spec := topicOn(2, 3, 1)
+	return l
+}
+
+func newReportingCluster(t *testing.T, syncsByDefault bool, configs ...string) *reportingCluster {
+	l, spec := newReportingBrokers(t, syncsByDefault), topicOn(2, 3, 1)
 	for i := 0; i < len(configs); i += 2 {
 		spec.Configs = append(spec.Configs, config.Override{Name: configs[i], Value: &configs[i+1]})
 	}
@@ -43,7 +48,7 @@ func newReportingCluster(t *testing.T, syncsByDefault bool, configs ...string) *
 	l.fence(1)
 	second, third := *l.tracker.Image().Broker(2), *l.tracker.Image().Broker(3)
 	second.Fenced, third.Fenced = true, true
-	l.apply(rules.changeBrokers(l.tracker.Image(), &second, &third))
+	l.apply(l.testCluster.rules.changeBrokers(l.tracker.Image(), &second, &third))
 	return l
 }
 
@@ -215,5 +220,28 @@ func TestCleanElectionAfterUncleanOne(t *testing.T) {
 	l.expect(2, "its log has every committed record")
 	if got := l.partition().UncleanEpoch; got != unclean {
 		t.Errorf("the unclean epoch is %d, want %d", got, unclean)
+	}
+}
+
+// Release 0.8.0 reports the missing log of an only replica just while it leads.
+func TestOnlyReplicaWithoutItsLogStaysOffline(t *testing.T) {
+	offline := func() *reportingCluster {
+		l := newReportingBrokers(t, true)
+		l.create(topicOn(2))
+		l.report(2, -1)
+		l.heartbeat(2)
+		l.apply(l.testCluster.rules.ElectOffline(l.tracker.Image()))
+		l.expect(model.NoNode, "its only log is missing")
+		return l
+	}
+	l := offline()
+	if l.forceElection(); !StartsEmpty(l.partition()) {
+		t.Errorf("after a forced election, the replica may not create a log: %+v", l.partition())
+	}
+	l = offline()
+	l.start(2, true)
+	l.heartbeat(2)
+	if l.expect(2, "last leader"); StartsEmpty(l.partition()) {
+		t.Error("a restart has given up the log")
 	}
 }

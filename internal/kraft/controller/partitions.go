@@ -88,12 +88,13 @@ func (r Rules) assignNewPartitions(image *metadata.Image, t *metadata.Topic, m P
 	if m.Assignment != nil {
 		return m.Assignment, nil
 	}
-	if nodes, err := r.chainAssignment(image, t.Name, more); nodes != nil || err != nil {
-		return nodes, err
-	}
 	added := planner.NewPartitions{Count: more, Factor: want, Siblings: make([][]model.NodeID, 0, len(t.Partitions))}
 	for _, p := range t.Partitions {
 		added.Siblings = append(added.Siblings, p.TargetReplicas())
 	}
-	return placement.place(added, image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}))
+	configs := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
+	if nodes, err := r.chainAssignment(image, t.Name, added, placement, configs); nodes != nil || err != nil {
+		return nodes, err
+	}
+	return placement.place(added, configs)
 }

@@ -28,8 +28,6 @@ type partitionUpdate struct {
 	losses map[model.NodeID]election.Loss
 	// forced is set if an administrator asked for an unclean election, which waits for nothing.
 	forced bool
-	// abandonsOnlyLog is set if that election is for a partition whose only log is missing.
-	abandonsOnlyLog bool
 	// preferred elects the preferred replica if it is in sync.
 	preferred bool
 	// handedOver lets a planned change replace a leader that is stepping down.
@@ -134,26 +132,25 @@ func (v *partitionUpdate) electionView() election.Partition {
 	}
 }
 
-// elect updates the ISR, the ELR, the leader and its epoch, and completes a reassignment.
-func (v *partitionUpdate) elect() {
-	was, before := v.original, v.electionView()
+// decide returns the outcome of the election, and changes nothing.
+func (v *partitionUpdate) decide() (election.Partition, election.Decision) {
 	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lags}
-	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, was)
-	if v.abandonsOnlyLog { // Its broker may still be listed as the leader.
-		before.Leader = model.NoNode
-		event.Reports = []election.Report{{Node: v.Replicas[0], End: model.NoOffset, DirectoryGone: true}}
-	}
-	// Kafka's rule never elects a replica whose directory is gone, not even if an administrator asks for it.
-	lostOnlyReplica := len(v.Replicas) == 1 && len(event.Reports) == 1 && event.Reports[0].DirectoryGone && !v.canLead(v.Replicas[0])
-	after, d := election.Update(before, event, election.Policy{
+	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original)
+	return election.Update(v.electionView(), event, election.Policy{
 		MinISR: v.minISR, Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
-		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas) || lostOnlyReplica,
+		ComparesLogs:    v.reports != nil && ComparesLogs(v.image, v.Replicas),
 		ReadOnlyLeaders: v.readOnlyLeaders, HandsOver: v.handsOver,
 	})
+}
+
+// elect updates the ISR, the ELR, the leader and its epoch, and completes a reassignment.
+func (v *partitionUpdate) elect() {
+	was, replicas := v.original, v.Replicas
+	after, d := v.decide()
 	v.Leader, v.LeaderEpoch, v.SteppingDown = after.Leader, after.Epoch, after.SteppingDown
 	v.KeepsDemotedOut = after.KeepsDemotedOut
 	v.Replicas, v.Adding, v.Removing = after.Replicas, after.Adding, after.Removing
-	v.realignDirectories(before.Replicas)
+	v.realignDirectories(replicas)
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
 	v.unlistRejoined()
 	if v.LeaderEpoch != was.LeaderEpoch && v.Leader != model.NoNode {
@@ -161,11 +158,12 @@ func (v *partitionUpdate) elect() {
 	}
 	if d.Reason.IsUnclean() {
 		v.Recovery = recovering
-		lacksLog := slices.ContainsFunc(event.Reports, func(l election.Report) bool { return l.Node == v.Leader && l.IsMissing() })
-		if i := slices.Index(v.Replicas, v.Leader); i < len(v.Directories) && v.forced && lacksLog {
-			v.Directories = slices.Clone(v.Directories)
-			v.Directories[i] = model.UUID{} // This allows the leader to start an empty log, in any directory.
-		}
+	}
+	if d.StartsEmpty { // See StartsEmpty.
+		directories := make([]model.UUID, len(v.Replicas))
+		copy(directories, v.Directories)
+		directories[slices.Index(v.Replicas, v.Leader)] = model.UUID{}
+		v.Directories = directories
 	}
 	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
 	// fetching from a failed follower back to the leader.

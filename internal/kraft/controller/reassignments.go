@@ -80,26 +80,17 @@ func (v *partitionUpdate) cancelReassignment(id model.Partition) ([]metadata.Rec
 		v.Replicas, v.Adding, v.Removing, v.ISR = p.Replicas, p.Adding, p.Removing, p.ISR
 		return v.build(), nil
 	}
+	_, current := v.decide()
 	v.Replicas, v.ISR = old, without(v.ISR, v.Adding)
 	switch {
 	case len(v.Replicas) == 0:
 		return nil, reject(ErrInvalidAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
-	case len(v.ISR) == 0 && !v.unclean && !v.hasNothingToMove():
+	case len(v.ISR) == 0 && !v.unclean && current.Reason != election.AwaitMissingLog: // Without any log, there is nothing to lose.
 		return nil, reject(ErrInvalidAssignment,
 			"Unable to revert partition assignment for %s:%d because it would require an unclean leader election.", id.Topic, id.Index)
 	}
 	v.Removing, v.Adding = nil, nil
 	return v.build(), nil
-}
-
-// hasNothingToMove reports whether the sources of a move have no log, and its targets no records. A cancellation then
-// loses nothing. Kafka has no such state, because it replaces a missing log with an empty one.
-func (v *partitionUpdate) hasNothingToMove() bool {
-	logs, _ := v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original)
-	return len(logs) == len(v.original.Replicas) && !slices.ContainsFunc(logs, func(l election.Report) bool {
-		isEmptyTarget := slices.Contains(v.Adding, l.Node) && l.End == l.Start
-		return !l.IsMissing() && !isEmptyTarget
-	})
 }
 
 // without returns a copy of list without the elements in excluded, preserving order.

@@ -55,8 +55,6 @@ type Rules struct {
 	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
 	ChargeQuota func(partitions int) error
-	// IsLogMissing, if not nil, reports whether this node has a replica of a partition whose log is in none of its directories.
-	IsLogMissing func(model.Partition) bool
 	// listsFenced is set while node health fences brokers. See [partitionUpdate.listFenced].
 	listsFenced bool
 }
@@ -255,7 +253,8 @@ func (r Rules) assignment(image *metadata.Image, s TopicSpec, placement *placeme
 	if partitions == -1 {
 		partitions = r.Config.NumPartitions
 	}
-	if nodes, err := r.chainAssignment(image, s.Name, int(partitions)); nodes != nil || err != nil {
+	requested := planner.NewPartitions{Count: int(partitions), Factor: int(replication)}
+	if nodes, err := r.chainAssignment(image, s.Name, requested, placement, configs); nodes != nil || err != nil {
 		return nodes, err
 	}
 	if replication == -1 {

@@ -29,10 +29,10 @@ func (u *update) electByISR() Decision {
 	}
 	last := u.LastKnownELR
 	lastLeaderIsLive := len(last) == 1 && slices.Contains(u.Replicas, last[0]) && u.isLive(last[0])
-	if len(complete) == 0 && lastLeaderIsLive {
+	if len(complete) == 0 && lastLeaderIsLive && !u.countsAsMissing(last[0]) {
 		return Decision{Leader: last[0], Reason: LastLeader}
 	}
-	if i := slices.IndexFunc(u.Replicas, func(n model.NodeID) bool { return u.isLive(n) && u.countsAsReplica(n) }); u.Unclean && i >= 0 {
+	if i := slices.IndexFunc(u.Replicas, u.mayLeadUncleanly); u.Unclean && i >= 0 {
 		return Decision{Leader: u.Replicas[i], Reason: UncleanAllowed}
 	}
 	awaited := complete
@@ -42,7 +42,12 @@ func (u *update) electByISR() Decision {
 	if !slices.ContainsFunc(u.Replicas, u.isLive) {
 		return u.await(AwaitAnyReplica, awaited)
 	}
-	return u.await(AwaitComplete, awaited)
+	return u.startEmptyOr(u.await(AwaitComplete, awaited))
+}
+
+// mayLeadUncleanly reports whether an unclean election may fall back on a replica that is not eligible.
+func (u *update) mayLeadUncleanly(n model.NodeID) bool {
+	return u.isLive(n) && u.countsAsReplica(n) && !u.countsAsMissing(n)
 }
 
 // leastLagging returns the given successor, unless another lacks fewer of the leader's acks=1 records. That may be a demoted

@@ -33,9 +33,6 @@ func (u *update) chooseByLogs() Decision {
 	if !slices.ContainsFunc(u.Replicas, u.isLive) && u.emptyReplica() == model.NoNode {
 		return u.await(AwaitAnyReplica, filter(u.Replicas, u.isEligible))
 	}
-	if sources := filter(u.Replicas, u.countsAsReplica); len(sources) == 1 && u.emptyReplica() == sources[0] && !u.event.Forced {
-		return u.await(AwaitOnlyLog, sources)
-	}
 	if expected := filter(absent, u.isExpected); len(u.logs) == 0 || len(expected) > 0 && !waited {
 		return u.await(AwaitReports, expected)
 	}
@@ -123,15 +120,13 @@ func (u *update) electUnconfirmed(base *Report, absent []model.NodeID) Decision 
 		return u.await(AwaitStart, starting)
 	}
 	if base == nil {
-		base = u.bestLiveLog(func(l *Report) bool { return u.countsAsReplica(l.Node) })
+		base = u.bestLiveLog(func(l *Report) bool { return u.mayLeadUncleanly(l.Node) })
 	}
-	if base == nil && u.bestLiveLog(func(*Report) bool { return true }) != nil {
+	if base == nil && u.bestLiveLog(func(l *Report) bool { return !u.countsAsMissing(l.Node) }) != nil {
 		return u.await(AwaitSource, filter(u.Replicas, u.countsAsReplica))
 	}
-	if n := u.emptyReplica(); base == nil && u.event.Forced && n != model.NoNode {
-		return Decision{Leader: n, Reason: UncleanAllowed}
-	} else if base == nil {
-		return u.await(AwaitLog, u.Replicas)
+	if base == nil {
+		return u.startEmptyOr(u.await(AwaitLog, u.Replicas))
 	}
 	switch leader := u.longestExtension(base, acceptsUncleanElection); {
 	case leader != model.NoNode && len(awaited) == 0:
@@ -174,16 +169,6 @@ func (u *update) awaitedReplicas(base *Report, absent []model.NodeID) (Reason, [
 		return AwaitConfirmation, complete
 	}
 	return AwaitComplete, complete
-}
-
-// emptyReplica returns a running replica whose log is missing, or NoNode. It starts an empty log if it is elected.
-func (u *update) emptyReplica() model.NodeID {
-	for i := range u.logs {
-		if l := &u.logs[i]; l.IsMissing() && u.event.Node(l.Node).Unfenced {
-			return l.Node
-		}
-	}
-	return model.NoNode
 }
 
 // isAbsent reports whether a replica may have a log that the election cannot use now: it has sent no report, its data

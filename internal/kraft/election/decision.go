@@ -16,6 +16,8 @@ type Decision struct {
 	Nodes []model.NodeID
 	// Doubt describes the damage that the best live replica has found. It is set only if Reason is AwaitIntact.
 	Doubt string
+	// StartsEmpty says that the leader has no log, and may create one.
+	StartsEmpty bool
 }
 
 // Reason says why a replica leads, or what the partition waits for.
@@ -51,7 +53,7 @@ const (
 	AwaitAnyReplica
 	AwaitSource
 	AwaitLog
-	AwaitOnlyLog
+	AwaitMissingLog
 
 	reasons
 )
@@ -64,12 +66,15 @@ func (r Reason) IsWait() bool { return r >= AwaitReports }
 
 // keepsLeaderReadOnly reports whether the leader of such a decision, if there is one, only serves reads.
 func (r Reason) keepsLeaderReadOnly() bool {
-	return r.IsWait() && r != AwaitTruncation && r != AwaitOnlyLog
+	return r.IsWait() && r != AwaitTruncation
 }
 
 // String explains the decision to an operator.
 func (d Decision) String() string {
-	nodes := nodeList(d.Nodes)
+	nodes, missing := nodeList(d.Nodes), "its only log is missing"
+	if len(d.Nodes) > 1 {
+		missing = "its log is missing or empty on every replica"
+	}
 	text := [reasons]string{
 		StillLeader:    "it is the leader",
 		FirstComplete:  "it is the first live replica that has every committed record",
@@ -92,7 +97,7 @@ func (d Decision) String() string {
 		AwaitAnyReplica:   "no replica is live; waiting for " + nodes,
 		AwaitSource:       "the only live replica is the incomplete target of a reassignment; waiting for " + nodes,
 		AwaitLog:          "no live replica has a log; waiting for " + nodes,
-		AwaitOnlyLog:      "its only log is missing; stop " + nodes + ", and put the log back or restore a backup",
+		AwaitMissingLog:   missing + "; stop " + nodes + ", and put the log back or restore a backup",
 	}[d.Reason]
 	if d.Leader != model.NoNode && d.Reason.keepsLeaderReadOnly() {
 		return "reads only: " + text

@@ -100,7 +100,7 @@ func (s *state) variants(c *setup, kind eventKind, i int) int8 {
 	n := &s.nodes[i]
 	isOpen := n.down == up && !n.missing && n.roles&isSpare == 0
 	canFail := n.down == up && !n.isolated && s.used.outages < c.outages
-	canBreak := n.down != up && s.used.faults < c.faults
+	canBreak := n.down != up && s.used.faults < c.faults && (!c.losesWholeLogs || kind >= deleteLog)
 	var possible bool
 	switch kind {
 	case heartbeat:
@@ -378,10 +378,10 @@ func (t *step) heartbeat(i int) {
 	awaitsElection := t.leader(false) < 0 || t.isReadOnly(false)
 	r := t.replica(n)
 	switch n.report = (report{}); {
-	case !t.comparesLogs() || n.roles&isSpare != 0:
-	case n.missing && (awaitsElection || n.roles&inELR != 0):
+	case n.roles&isSpare != 0:
+	case n.missing:
 		n.report = report{valid: true, missing: true, directoryGone: n.directoryGone, condition: condition{lost: true, conflict: -1}}
-	case !n.missing && (awaitsElection || r.NeedsReport()):
+	case t.comparesLogs() && (awaitsElection || r.NeedsReport()):
 		n.report = report{valid: true, crashed: n.crashed, log: n.log, start: n.start, unseen: n.unseen, condition: n.condition}
 		if n.report.repairing = n.repairing && !n.leads; t.fsync {
 			n.report.log = n.log.prefix(n.synced)
@@ -438,12 +438,13 @@ func (t *step) learn(i int, was epochs) {
 		n.leads, n.follows, n.epochStart, n.steppingDown, n.handoverEnd = false, false, 0, false, 0
 		return
 	}
-	mayStartEmpty := leader >= 0 && n.roles&(inISR|inELR) == 0 || leader == i && t.epochs.unclean == t.epochs.leader
-	if n.missing && !mayStartEmpty {
+	r := t.replica(n)
+	if n.missing && r.WithoutLog(new(t.partition()), Absence{Node: model.NodeID(i), IsGivenUp: t.decision.StartsEmpty}) == Wait {
 		return
 	}
+	n.isReplacement = (n.isReplacement || n.missing) && !(leader == i && t.decision.Reason.IsUnclean())
+	t.require(!n.missing || leader != i || t.kind == forceElection, missingDoesNotLead)
 	n.missing, n.directoryGone, n.aligned = false, false, n.aligned && was.unclean == t.epochs.unclean
-	r := t.replica(n)
 	a, hasLeader := r.Accept(Assignment{
 		Epoch: model.Epoch(t.epochs.leader), UncleanEpoch: model.Epoch(t.epochs.unclean), Elected: leader == i,
 		InSync: leader >= 0 && n.roles&inISR != 0, ReadOnly: t.isReadOnly(false), ComparesLogs: t.comparesLogs(), OnlyReplica: t.assigned() == 1,
@@ -572,6 +573,7 @@ func (t *step) fetch(i int) {
 	f.store(&r)
 	f.aligned, f.tampered, *t.ackOf(i, leader) = t.epochsOf(f).unclean > 0, false, f.log.end
 	f.copyNext(l)
+	f.isReplacement = false
 	f.highWatermark = max(f.highWatermark, min(highWatermark, f.log.end))
 	f.start = max(f.start, min(l.start, f.highWatermark))
 	f.synced = max(f.synced, f.start)

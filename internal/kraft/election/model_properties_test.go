@@ -8,19 +8,20 @@ import (
 
 // The properties are those of docs/elections.md, under the same names.
 const (
-	oneWriter        = "one writer: two records have the same offset and epoch"
-	leaderIsComplete = "complete leader: a leader may commit, and lacks a committed record"
-	noTruncation     = "no truncation: a follower truncates a committed record"
-	keepsRunning     = "running replicas count: an automatic election drops a record that a running replica has"
-	evidenceCounts   = "evidence counts: an automatic election drops a record although a replica has shown the loss"
-	asSafeAsKafka    = "as safe as Kafka: an automatic election drops a record that KIP-966 guarantees"
-	comparesFirst    = "comparison first: a crashed replica is elected before the wait ends, and an eligible one has more"
-	syncedSurvives   = "fsync survives: without a disk fault, an automatic election drops a synced record"
-	copyIsRedundant  = "redundant copy: a node deletes a committed record that no replica has synced"
-	targetIsComplete = "complete target: an automatic election falls back on the incomplete target of a move"
-	targetIsSynced   = "synced target: a move ends before its target has synced the committed records"
-	handoverKeeps    = "handover: a planned change of leader loses a record that was acknowledged with acks=1"
-	staysDeleted     = "deleted stays deleted: a clean election brings back deleted records"
+	oneWriter          = "one writer: two records have the same offset and epoch"
+	leaderIsComplete   = "complete leader: a leader may commit, and lacks a committed record"
+	noTruncation       = "no truncation: a follower truncates a committed record"
+	keepsRunning       = "running replicas count: an automatic election drops a record that a running replica has"
+	evidenceCounts     = "evidence counts: an automatic election drops a record although a replica has shown the loss"
+	asSafeAsKafka      = "as safe as Kafka: an automatic election drops a record that KIP-966 guarantees"
+	comparesFirst      = "comparison first: a crashed replica is elected before the wait ends, and an eligible one has more"
+	syncedSurvives     = "fsync survives: without a disk fault, an automatic election drops a synced record"
+	copyIsRedundant    = "redundant copy: a node deletes a committed record that no replica has synced"
+	targetIsComplete   = "complete target: an automatic election falls back on the incomplete target of a move"
+	targetIsSynced     = "synced target: a move ends before its target has synced the committed records"
+	handoverKeeps      = "handover: a planned change of leader loses a record that was acknowledged with acks=1"
+	staysDeleted       = "deleted stays deleted: a clean election brings back deleted records"
+	missingDoesNotLead = "missing is not empty: an automatic election makes a missing log or its replacement lead"
 
 	recovers           = "recovery: all nodes run, but some replica stays out of the ISR"
 	asAvailableAsKafka = "as available as Kafka: Kafka takes records, and the partition waits without evidence"
@@ -101,6 +102,7 @@ func (t *step) checkElection(d Decision) {
 	for i := range t.nodes {
 		t.nodes[i].failedTogether = t.nodes[i].failedTogether && d.Reason == FirstComplete
 	}
+	t.checkMissingLogs(d)
 	elected := t.nodes[d.Leader].log
 	if n := &t.nodes[d.Leader]; n.down != up && n.report.valid {
 		elected = n.report.log // The controller cannot know yet that the node has failed since. Its next start decides.
@@ -130,6 +132,20 @@ func (t *step) checkElection(d Decision) {
 	}
 	if d.Reason.IsUnclean() {
 		t.committed = t.committed.prefix(has)
+	}
+}
+
+// checkMissingLogs lets a replacement win an automatic election only in place of an original log that is empty too, or
+// that is down while unclean elections are enabled.
+func (t *step) checkMissingLogs(d Decision) {
+	if n := &t.nodes[d.Leader]; t.kind != forceElection {
+		hasOriginal := func(o *node) bool {
+			return o.report.valid && !o.report.missing && !o.isReplacement && o.report.log.end == 0
+		}
+		isReportedMissing := func(o *node) bool { return o.report.missing }
+		isAllowed := t.count(hasOriginal) > 0 || t.unclean && t.count(isReportedMissing) == 0
+		isKnownMissing := n.missing && n.report.missing && !n.report.outdated
+		t.require(!isKnownMissing && (!n.isReplacement || isAllowed), missingDoesNotLead)
 	}
 }
 
@@ -215,11 +231,12 @@ func (t *step) checkSettled() exception {
 	}
 	if keptOut := t.checkSettledDemotions(); running == t.replicas {
 		isStuck := len(t.having(inISR, false))+keptOut < t.assigned() || t.steppingDown || t.having(isAdding|isRemoving, false) != nil
-		// These need an administrator: records that no replica can repair, two histories that were both committed, and the
-		// disk of the only complete replica, which may only be unmounted.
+		// These need an administrator: records that no replica can repair, two histories that were both committed, the
+		// disk of the only complete replica, which may only be unmounted, and the loss of every log.
 		needsDecision := t.decision.Reason == AwaitRepair || t.decision.Reason == AwaitTruncation && t.undetected ||
 			t.decision.Reason == AwaitAllReplicas && t.nodes[t.decision.Nodes[0]].directoryGone ||
-			t.replicas-t.spares == 1 && t.count(func(n *node) bool { return n.missing }) > 0
+			t.decision.Reason == AwaitMissingLog && t.count(func(n *node) bool { return n.roles&isSpare == 0 && n.log.end > 0 }) == 0 ||
+			t.decision.Reason == AwaitSource && t.count(func(n *node) bool { return n.missing }) > 0
 		t.require(!isStuck || needsDecision, recovers)
 	}
 	hasKafkaRule := t.spares == 0 && t.stepDowns == 0 // Kafka's rule is modelled without planned changes.

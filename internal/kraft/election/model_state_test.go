@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The model is one partition: a controller, and two or three nodes with their disks. This package and isr.Replica
+// The model is one partition: a controller, and up to three nodes with their disks. This package and isr.Replica
 // make every decision. The model only stands in for their drivers, the network and the disks.
 
 const (
@@ -35,6 +35,8 @@ type setup struct {
 	unsyncedTargets bool
 	// kafkaController ignores all reports, which leaves only the replicas' own checks.
 	kafkaController bool
+	// losesWholeLogs leaves out all other disk faults, of which the protocol survives only one.
+	losesWholeLogs bool
 }
 
 // bound limits the events that are not the system's own work. Elections, starts and timeouts are not limited.
@@ -170,6 +172,8 @@ type node struct {
 	hasLostPower, damaged bool
 	// tampered is set if the log has lost records although only its process died, and it has neither led nor followed since.
 	tampered bool
+	// isReplacement is set if the log replaces a missing one, and has neither fetched from a leader nor won an unclean election.
+	isReplacement bool
 }
 
 // epochs are a partition's leader epoch and that of its last unclean election.

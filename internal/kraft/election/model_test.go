@@ -209,9 +209,32 @@ func compactedMove(skipsEpoch bool) setup {
 	return setup{replicas: 3, spares: 1, minISR: 1, fsync: true, prelude: prelude, bound: bound{outages: 1, compactions: 1}}
 }
 
+// lossOfEveryLog starts when all replicas have a committed record. Each of them can then go down and lose its log.
+func lossOfEveryLog(c setup) setup {
+	c.prelude = on(0, produce, syncLeader)
+	for i := int8(1); int(i) < c.replicas; i++ {
+		c.prelude = append(c.prelude, on(i, fetch, fetch)...)
+	}
+	c.losesWholeLogs, c.bound = true, bound{outages: int8(c.replicas), faults: int8(c.replicas)}
+	return c
+}
+
+func missingLogSetups() (all []setup) {
+	for _, c := range setups(bound{})[:4] {
+		all = append(all, lossOfEveryLog(c))
+	}
+	for _, unclean := range []bool{false, true} {
+		for _, fsync := range []bool{true, false} {
+			all = append(all, setup{replicas: 1, minISR: 1, fsync: fsync, unclean: unclean, bound: bound{records: 2, outages: 3, faults: 1, isolations: 1}})
+		}
+	}
+	return append(all, lossOfEveryLog(setup{replicas: 2, minISR: 1, fsync: true, unclean: true}))
+}
+
 func TestModel(t *testing.T) {
 	//test:slow,thorough
 	all := slices.Concat(
+		missingLogSetups(),
 		setups(bound{outages: 3})[4:],
 		setups(bound{records: 1, outages: 2})[4:],
 		setups(bound{records: 1, outages: 2, faults: 1})[:4],
@@ -235,7 +258,7 @@ func TestModel(t *testing.T) {
 			setups(bound{records: 1, demotions: 2, stepDowns: 1})[6:7],
 			setups(bound{records: 1, demotions: 2, moves: 1}),
 			setups(bound{records: 1, outages: 2, demotions: 1})[6:7],
-			[]setup{repairAfterOutage(), outageDuringDemotion()},
+			[]setup{repairAfterOutage(), outageDuringDemotion(), lossOfEveryLog(setup{replicas: 3, minISR: 2, fsync: true})},
 		)
 	}
 	if *boundFlag != "" {
@@ -263,9 +286,9 @@ func TestModel(t *testing.T) {
 	for why, n := range exceptions {
 		t.Logf("in %d settled states Kafka takes records and Barnabas waits: %s", n, why)
 	}
-	for r := range AwaitLog + 1 {
-		// These need replicas that send no reports, metadata from a backup, and the loss of every log. Other tests reach them.
-		if isOutside := r == LastLeader || r == AwaitEpoch || r == AwaitLog; !reasons[r] && !isOutside && *boundFlag == "" {
+	for r := range AwaitMissingLog + 1 {
+		// AwaitEpoch needs metadata from a backup. Another test reaches it.
+		if !reasons[r] && r != AwaitEpoch && *boundFlag == "" {
 			t.Errorf("no state has the outcome %q", Decision{Leader: -1, Reason: r})
 		}
 	}
@@ -329,6 +352,8 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		{"a replica that is being removed is awaited", ruleAwaitRemovedReplicas, repairAfterOutage(), asSafeAsKafka},
 		{"slow is better than unavailable", ruleSlowIsBetterThanUnavailable, two(2, true, bound{demotions: 1}), slowIsAvailable},
 		{"a leader hands over", ruleLeaderHandsOver, moving(three(1, true, bound{records: 1})), handoverKeeps},
+		{"a replacement counts as missing", ruleReplacementCountsAsMissing, lossOfEveryLog(two(1, true, bound{})), missingDoesNotLead},
+		{"an eligible log is not replaced", ruleEligibleLogIsNotReplaced, lossOfEveryLog(two(2, false, bound{})), missingDoesNotLead},
 		{"a stray log needs proof", ruleStrayNeedsProof, moving(two(1, true, bound{records: 1, outages: 1, faults: 1})), copyIsRedundant},
 	} {
 		covered |= tc.off

@@ -28,6 +28,8 @@ const (
 	ruleLeaderHandsOver
 	ruleStrayNeedsProof
 	ruleSlowIsBetterThanUnavailable
+	ruleReplacementCountsAsMissing
+	ruleEligibleLogIsNotReplaced
 
 	allRules rules = 1<<iota - 1
 )

@@ -164,7 +164,8 @@ func (u *update) selectReports() {
 	// A report is outdated if the follower has caught up since, and has joined the ISR or is joining it now.
 	u.logs = slices.DeleteFunc(slices.Clone(u.logs), func(l Report) bool {
 		isJoining := slices.Contains(u.event.ISR, l.Node) && !slices.Contains(u.before.ISR, l.Node)
-		return l.PartitionEpoch != u.before.PartitionEpoch || isJoining
+		leadsWithoutLog := l.Node == u.before.Leader && l.IsMissing()
+		return l.PartitionEpoch != u.before.PartitionEpoch && !leadsWithoutLog || isJoining
 	})
 }
 
@@ -236,14 +237,13 @@ func (u *update) updateEligible() {
 }
 
 func (u *update) elect() Decision {
-	if u.ComparesLogs && (!u.wasWritable() || len(u.ISR) == 0) {
+	switch {
+	case u.emptyReplica() != model.NoNode && !slices.ContainsFunc(u.Replicas, u.mayHaveLog):
+		return u.startEmptyOr(u.await(AwaitMissingLog, filter(filter(u.Replicas, u.countsAsMissing), u.countsAsReplica)))
+	case u.ComparesLogs && (!u.wasWritable() || len(u.ISR) == 0):
 		return u.electByLogs()
 	}
-	d := u.electByISR()
-	if logs := u.event.Reports; d.Reason == StillLeader && len(u.Replicas) == 1 && len(logs) == 1 && logs[0].IsMissing() {
-		d.Reason, d.Nodes = AwaitOnlyLog, u.Replicas
-	}
-	return d
+	return u.electByISR()
 }
 
 // apply changes the partition as an election has decided.

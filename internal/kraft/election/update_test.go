@@ -74,12 +74,12 @@ func TestUpdateOutsideTheModel(t *testing.T) {
 		"all logs are missing": {
 			before: Partition{ELR: ids(1)}, logs: []Report{missing(1), missing(2), missing(3)},
 			change: func(_ *Event, p *Policy) { p.Unclean = true },
-			want:   Decision{Leader: model.NoNode, Reason: AwaitLog, Nodes: ids(1, 2, 3)},
+			want:   Decision{Leader: model.NoNode, Reason: AwaitMissingLog, Nodes: ids(1, 2, 3)},
 		},
 		"and an administrator starts the partition empty": {
 			before: Partition{ELR: ids(1)}, logs: []Report{missing(1), missing(2), missing(3)},
 			change: func(e *Event, _ *Policy) { e.Forced = true },
-			want:   Decision{Leader: 1, Reason: UncleanAllowed},
+			want:   Decision{Leader: 1, Reason: UncleanAllowed, StartsEmpty: true},
 		},
 		"Kafka's rule elects the last leader": {
 			before: Partition{LastKnownELR: ids(2)}, logs: []Report{logOf(1, 0, 9), logOf(2, 0, 5)},

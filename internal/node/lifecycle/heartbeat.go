@@ -61,12 +61,7 @@ func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
 			continue
 		}
 		m.Gate.Update((*serving.State).EndSession)
-		onUnfenced()
-		select {
-		case <-m.otherNodes:
-			m.LocalAddress.Forget() // The cached address was never tested while the node was alone, so look it up again.
-		case <-ctx.Done():
-		}
+		m.runAlone(ctx, onUnfenced)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 // assign gives a replica the role that its partition's metadata describes.
 func (r *Replicas) assign(x *replica, p *metadata.Partition) {
-	if r.mayReportLog(p) && (p.AwaitsElection() || x.err != nil || x.HasLossOrConflict()) {
+	if len(p.Replicas) > 1 && (p.AwaitsElection() || x.err != nil || x.HasLossOrConflict()) {
 		defer r.requestLogReport()
 	}
 	if x.err != nil {

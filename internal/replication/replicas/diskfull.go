@@ -3,6 +3,7 @@ package replicas
 import (
 	"errors"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -42,7 +43,7 @@ func (d *logDir) retryPartitions() error {
 		switch {
 		case found:
 			r.open(image, d, p, t.ID, true)
-		case r.needsKeptLog(image, t, p.Index):
+		case r.withoutLog(image, t, p.Index, justAssigned) == election.Adopt:
 			d.uncreated.Delete(p)
 			r.adoptAll(image, []model.Partition{p})
 		default:

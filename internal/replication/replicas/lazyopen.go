@@ -83,9 +83,7 @@ func (d *logDir) openDeferred(l *deferredLog) {
 	x := r.lookupOpen(p)
 	switch {
 	case x == nil: // The directory belonged to another topic and was renamed.
-		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
-		r.put(p, &replica{id: l.topic.ID, err: ErrMissing})
-		r.hasReports.Store(true)
+		r.markMissing(p, l.topic.ID)
 	case x.err == nil:
 		d.FailUnlessTransient("recover", d.syncRecovered([]*replica{x}))
 		if err := d.failure(); err != nil { // The disk may have failed before the partition was in the table.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -12,12 +13,13 @@ import (
 )
 
 // LogReports describes, for a heartbeat, the logs that the controller needs to know about: those of offline and
-// read-only partitions, and those for which [partition.Partition.HasLossOrConflict] is true. It also reports broken replicas.
+// read-only partitions, and those for which [partition.Partition.HasLossOrConflict] is true. It also reports missing and broken logs.
 func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog) {
 	if !r.hasReports.Swap(false) {
 		return nil
 	}
-	r.image.Load().Topics("", func(t *metadata.Topic) bool {
+	image := r.image.Load()
+	image.Topics("", func(t *metadata.Topic) bool {
 		for i, p := range t.Partitions {
 			if !slices.Contains(p.Replicas, r.opts.Self) {
 				continue
@@ -27,17 +29,14 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 			if x == nil || x.id != t.ID {
 				continue
 			}
-			if !r.mayReportLog(p) {
-				reports = append(reports, r.reportMissingOnlyLog(x, p, name.Index)...)
-				continue
+			// A broken replica that is eligible reports its log as lost once another replica leads. The controller then
+			// ends its eligibility, which allows it to start empty.
+			abandoned := (slices.Contains(p.ELR, r.opts.Self) || slices.Contains(p.Unverified, r.opts.Self)) && !p.AwaitsElection() &&
+				x.disk != nil && x.disk.broken.Get(name)
+			needsReport := len(p.Replicas) > 1 && (p.AwaitsElection() || abandoned || x.err == nil && x.HasLossOrConflict())
+			if x.isMissing() { // A log that is about to be created is not reported, because that would undo a forced election.
+				needsReport = r.withoutLog(image, t, name.Index, stillMissing) == election.Wait
 			}
-			// A broken replica that is in the ELR (eligible leader replicas) reports its log as lost once another
-			// replica leads. The controller then removes it from the ELR, which allows it to start empty.
-			abandoned := slices.Contains(p.ELR, r.opts.Self) && !p.AwaitsElection() &&
-				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.broken.Get(name))
-			// An only replica stays the leader without its log, and a move may have added others since.
-			leadsWithoutLog := p.Leader == r.opts.Self && errors.Is(x.err, ErrMissing)
-			needsReport := p.AwaitsElection() || abandoned || leadsWithoutLog || x.err == nil && x.HasLossOrConflict()
 			if !needsReport {
 				continue
 			}
@@ -52,26 +51,6 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 	return reports
 }
 
-// mayReportLog reports whether an election can depend on the local log: there are others to compare it with, or its
-// log directory is gone.
-func (r *Replicas) mayReportLog(p *metadata.Partition) bool {
-	return len(p.Replicas) > 1 || !r.assignedDir(p).IsZero() && r.diskByID(r.assignedDir(p)) == nil
-}
-
-// reportMissingOnlyLog tells the controller that a leader without followers has no log. The report has no partition epoch,
-// so it changes nothing until an administrator forces an election. The metadata thus keeps the directory that had the log.
-func (r *Replicas) reportMissingOnlyLog(x *replica, p *metadata.Partition, index int32) []wire.BrokerHeartbeatRequestReplicaLog {
-	if !r.isMissingFrom(r.diskByID(r.assignedDir(p)), x) {
-		return nil
-	}
-	if r.hasReports.Store(true); p.Leader != r.opts.Self || p.AwaitsElection() {
-		return nil
-	}
-	report, _ := r.reportOf(x, p, false)
-	report.TopicID, report.PartitionIndex, report.PartitionEpoch = x.id, index, -1
-	return []wire.BrokerHeartbeatRequestReplicaLog{report}
-}
-
 // reportOf describes one log. It reports false if the records may exist but cannot be read now, as on a disk that
 // has failed: the controller then keeps waiting for this replica.
 func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (out wire.BrokerHeartbeatRequestReplicaLog, ok bool) {
@@ -79,7 +58,10 @@ func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (
 	if x.err != nil || abandoned {
 		d := r.diskByID(r.assignedDir(p))
 		out.LeaderEpoch, out.PartitionEpoch, out.LogEndOffset, out.LostRecords = int32(p.LeaderEpoch), p.PartitionEpoch, -1, true
-		missing := r.isMissingFrom(d, x)
+		if len(p.Replicas) == 1 {
+			out.PartitionEpoch = -1 // A controller of release 0.8.0 would otherwise depose and elect this replica without end.
+		}
+		missing := x.isMissing() && (d == nil || d.failure() == nil) && len(r.opts.Unusable) == 0
 		out.DirectoryGone = missing && d == nil
 		return out, missing || abandoned && x.disk != nil
 	}
@@ -92,17 +74,6 @@ func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (
 		out.Epochs = append(out.Epochs, wire.BrokerHeartbeatRequestEpochStart{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
 	}
 	return out, err == nil
-}
-
-// IsMissing reports whether a local replica's log is gone, and cannot be in a log directory that has failed.
-func (r *Replicas) IsMissing(p model.Partition) bool {
-	x := r.lookupOpen(p)
-	return x != nil && r.isMissingFrom(r.diskByID(r.assignedDirOf(p)), x)
-}
-
-// isMissingFrom is like IsMissing, given the replica's assigned directory or nil.
-func (r *Replicas) isMissingFrom(d *logDir, x *replica) bool {
-	return errors.Is(x.err, ErrMissing) && (d == nil || d.failure() == nil) && len(r.opts.Unusable) == 0
 }
 
 // requestLogReport asks for a heartbeat with log reports.

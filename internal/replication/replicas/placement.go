@@ -27,6 +27,7 @@ func (r *Replicas) Place(p model.Partition) model.UUID {
 func (r *Replicas) chooseDisk(p model.Partition) *logDir {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.unplanLocked(p) // An earlier choice for this partition must not change the result.
 	d := r.mu.preferred[p]
 	if d == nil || d.failure() != nil {
 		d = r.emptiestLocked()

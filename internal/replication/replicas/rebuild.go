@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -21,7 +22,7 @@ func (d *logDir) markBroken(p model.Partition, err error) {
 	d.owner.requestLogReport()
 }
 
-// rebuildFailed re-replicates the broken replicas for which mayStartEmpty is true.
+// rebuildFailed re-replicates the broken replicas that may start with an empty log.
 func (d *logDir) rebuildFailed() error {
 	var errs []error
 	for p, due := range d.broken.Snapshot() {
@@ -44,7 +45,7 @@ func (d *logDir) rebuild(p model.Partition) error {
 	}
 	// A log that was denied at startup is intact and needs only another owner. Its stray could never be deleted, and a
 	// rolling restart would go on to double the topic on every node.
-	if errors.Is(x.err, fs.ErrPermission) || !r.mayStartEmpty(t.Partitions[p.Index]) {
+	if errors.Is(x.err, fs.ErrPermission) || r.withoutLog(image, t, p.Index, logFailed) != election.Create {
 		return nil
 	}
 	d.broken.Set(p, false)

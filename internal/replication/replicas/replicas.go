@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
@@ -142,8 +142,6 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.config.Store(o.Config)
 	r.producers = partition.NewProducerBudget(o.Config.ProducerStateBytes)
 	r.image.Store(image)
-	// Check for reports at the first heartbeat, because a missing log gets no assignment that would trigger its report.
-	r.hasReports.Store(true)
 	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
 	r.mu.preferred, r.mu.plans = map[model.Partition]*logDir{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
@@ -213,12 +211,13 @@ func (r *Replicas) load(image *metadata.Image) error {
 	}
 	var toAdopt []model.Partition
 	for p, t := range assigned {
-		switch {
-		case r.has(p):
-		case r.needsKeptLog(image, t, p.Index):
+		if r.has(p) {
+			continue
+		}
+		if action := r.withoutLog(image, t, p.Index, notFound); action == election.Adopt {
 			toAdopt = append(toAdopt, p)
-		default:
-			r.createMissing(image, p, t)
+		} else {
+			r.createOrWait(image, p, t, action)
 		}
 	}
 	for _, d := range r.disks {
@@ -255,64 +254,6 @@ func (r *Replicas) assignedPartitions(image *metadata.Image) map[model.Partition
 		return true
 	})
 	return assigned
-}
-
-// createMissing handles an assigned partition that has no directory at startup or after an undelete. If the node has yet to
-// create it, createMissing does. If it had been created, it goes offline, unless it can be re-replicated.
-func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
-	assignment := t.Partitions[p.Index]
-	d := r.diskFor(p, assignment, false)
-	mayBeNew := !r.needsKeptLog(image, t, p.Index) || r.isOnlyReplica(assignment)
-	mayCreate := d != nil && d.failure() == nil &&
-		(mayBeNew && !d.shouldExist(assignment.Created) || r.mayStartEmpty(assignment) || r.continuesOnNewDisk(p, assignment))
-	if !mayCreate {
-		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
-		r.put(p, &replica{id: t.ID, err: ErrMissing})
-		return
-	}
-	r.create(image, d, p, t.ID, true)
-}
-
-// mayStartEmpty reports whether the local replica may start with an empty log. It may if another broker leads and
-// this broker is in neither the ISR nor the ELR (eligible leader replicas). The replica then fetches the records,
-// and cannot become a leader that makes others truncate. A replica in an unusable log directory waits for that
-// directory or for the balancer, because the other directories may lack the room.
-func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
-	return !r.awaitsUnusableDir(p) && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
-		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
-}
-
-// awaitsUnusableDir reports whether the local replica may be in a log directory that could not be opened, according to the
-// metadata. A replica that is still being copied has nothing there to wait for.
-func (r *Replicas) awaitsUnusableDir(p *metadata.Partition) bool {
-	id := r.assignedDir(p)
-	return len(r.opts.Unusable) > 0 && !id.IsZero() && id != controller.LostDirectory && r.diskByID(id) == nil && !r.isIncoming(p)
-}
-
-// isElectedWithoutLog reports whether an administrator forced an unclean election of this replica although it reported
-// its log as missing. The controller then clears the replica's directory. One before 0.8.0 may not, but it never elects
-// such a replica by itself if it compares logs. The targets of a move do not show that it did, because the move may have
-// begun after the election.
-func (r *Replicas) isElectedWithoutLog(p *metadata.Partition) bool {
-	beforeMove := slices.DeleteFunc(slices.Clone(p.Replicas), func(n model.NodeID) bool { return slices.Contains(p.Adding, n) })
-	isCleared := len(p.Directories) > 0 && r.assignedDir(p).IsZero()
-	isForced := r.comparesLogs(p) && (isCleared || controller.ComparesLogs(r.image.Load(), beforeMove)) || len(p.Replicas) == 1 && isCleared
-	return p.Leader == r.opts.Self && p.UncleanEpoch == p.LeaderEpoch && p.LeaderEpoch > 0 && isForced
-}
-
-// diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
-// disk is absent. It falls back to chooseDisk when no disk is assigned, or when the disk was replaced and the replica
-// may start empty. isNew means that the replica was assigned after startup, so no unusable directory can have it.
-func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition, isNew bool) *logDir {
-	switch id := r.assignedDir(p); {
-	case r.continuesOnNewDisk(name, p):
-		r.opts.Log.Warn("the disk of a partition's only replica is gone, continuing after its last record in remote storage", "topic", name.Topic, "partition", name.Index)
-	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayStartEmpty(p)):
-		return r.diskByID(id)
-	case len(r.opts.Unusable) > 0 && !isNew && !r.mayStartEmpty(p):
-		return nil
-	}
-	return r.chooseDisk(name)
 }
 
 // lookup returns the local replica, or nil. It opens a deferred log first.
@@ -473,17 +414,10 @@ func (r *Replicas) applyTopicChange(work *publishWork, from, to *metadata.Topic,
 			if x := r.removeReplica(name, to.ID); x != nil {
 				work.release = append(work.release, removedReplica{name, x})
 			}
-		case x == nil && r.needsKeptLog(image, to, name.Index):
-			work.adopt = append(work.adopt, name)
-		case x == nil || r.mayRecreate(x, p):
-			r.awaitRelease(name)
-			if d := r.diskFor(name, p, x == nil); d != nil {
-				work.create = append(work.create, newPartition{d, name, to.ID})
-			} else {
-				r.opts.Log.Error("partition offline: no log directory can take it", "topic", to.Name, "partition", i)
-				r.put(name, &replica{id: to.ID, err: ErrMissing})
-				r.wakeDirReporter()
-			}
+		case x == nil:
+			r.planLog(work, image, to, name.Index, justAssigned)
+		case x.isMissing():
+			r.planLog(work, image, to, name.Index, stillMissing)
 		default:
 			if r.assign(x, p); x.err == nil {
 				x.disk.incoming.track(x, p)
@@ -727,9 +661,4 @@ func (r *Replicas) brokerEpoch() int64 {
 		return -1
 	}
 	return r.opts.BrokerEpoch()
-}
-
-// mayRecreate reports whether a replica whose directory is missing may now start with an empty log.
-func (r *Replicas) mayRecreate(x *replica, p *metadata.Partition) bool {
-	return errors.Is(x.err, ErrMissing) && (r.mayStartEmpty(p) || r.isElectedWithoutLog(p))
 }

@@ -107,7 +107,7 @@ func (r *Replicas) finishAdoption(image *metadata.Image, a *adoption) {
 	p, c := a.partition, a.best
 	switch {
 	case c == nil:
-		r.createMissing(image, p, a.topic)
+		r.createOrWait(image, p, a.topic, r.withoutLog(image, a.topic, p.Index, notKept))
 	case c.err != nil:
 		if r.markOffline(c.disk, p, a.topic.ID, c.err); datadir.IsShortage(c.err) {
 			c.disk.retryable.Set(p, false)

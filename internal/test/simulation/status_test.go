@@ -91,17 +91,13 @@ func TestMissingOnlyLogAwaitsItsReturnOrAnElection(t *testing.T) {
 		}
 		restartWith("/elsewhere", "/data/lonely-0", online)
 		restartWith("/data/lonely-0", "/elsewhere", missing)
+		time.Sleep(time.Second)
 		before := n.current.broker.Image().Topic(lonely.Topic).Partitions[0]
 		time.Sleep(time.Minute)
-		if after := n.current.broker.Image().Topic(lonely.Topic).Partitions[0]; after.PartitionEpoch != before.PartitionEpoch || after.Leader != 2 {
+		if after := n.current.broker.Image().Topic(lonely.Topic).Partitions[0]; after.PartitionEpoch != before.PartitionEpoch || after.Leader != model.NoNode {
 			t.Errorf("the reports have changed the partition from %+v to %+v", before, after)
 		}
-		must(t, c.administer(func(ctx context.Context, a *admin.Client) error {
-			if waiting, err := health.WaitingWithLeader(ctx, a.Cluster()); !waiting[lonely] {
-				t.Errorf("partition elect would find only %v: %v", waiting, err)
-			}
-			return a.ElectUnclean(ctx, lonely)
-		}))
+		must(t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.ElectUnclean(ctx, lonely) }))
 		c.awaitReport(t, online)
 		_, err := n.current.broker.Replicas().Partition(lonely)
 		must(t, err)
@@ -121,7 +117,7 @@ func TestUncleanElectionRevivesALostLogOfASingleNode(t *testing.T) {
 				time.Sleep(time.Minute)
 				must(t, n.stop(), n.disk.RemoveAll(lost), c.startAll(0, n))
 				time.Sleep(time.Minute)
-				if !n.current.broker.Replicas().IsMissing(lonely) {
+				if _, err := n.current.broker.Replicas().Partition(lonely); err == nil {
 					t.Fatalf("without %s, the partition has a log before the election", lost)
 				}
 				must(t, c.administer(func(ctx context.Context, a *admin.Client) error { return a.ElectUnclean(ctx, lonely) }))

@@ -110,13 +110,13 @@ func (e *Elections) Decisions(image *metadata.Image, all bool) []controller.Lead
 }
 
 // isWaiting reports whether a decision to wait still applies to a partition, which may be nil. If the partition has a
-// writable leader, the wait is for its only log. Or it is for a follower to truncate, and is over once all replicas are in sync.
+// writable leader, the wait is for a follower to truncate, and is over once all replicas are in sync.
 func isWaiting(p *metadata.Partition, d controller.LeaderDecision) bool {
 	if p == nil {
 		return false
 	}
 	hasSameLeader := p.LeaderEpoch == d.Epoch && p.Leader == d.Leader
-	return p.AwaitsElection() || hasSameLeader && (len(p.Replicas) == 1 || len(p.ISR) < len(p.Replicas))
+	return p.AwaitsElection() || hasSameLeader && len(p.ISR) < len(p.Replicas)
 }
 
 // logElections logs the decisions that have taken effect, with one line for all that have the same outcome and reason.
