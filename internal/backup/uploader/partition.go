@@ -88,7 +88,7 @@ func (s *partitionState) catchUp(ctx context.Context, p *partition.Partition) er
 		if err != nil || offsets.NewLeader {
 			return errNotReady
 		}
-		_, active, err := p.Log().Extents()
+		active, err := p.Log().Active()
 		if err != nil || !first && s.next >= min(active.Base, offsets.HighWatermark) {
 			return err
 		}

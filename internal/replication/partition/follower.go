@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -203,29 +202,37 @@ func (p *Partition) applyProgressLocked(leader LeaderProgress, w *wakeList) erro
 //
 // It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
-	return p.truncate(at, func(log *commitlog.Log) error {
-		to, err := commonPrefixEnd(log, leader)
-		if err != nil || to >= log.End() {
+	replayed := p.replayBeforeTruncation(at, leader)
+	return p.truncateReplayed(at, replayed, func(log *commitlog.Log) error {
+		to, err := p.divergenceLocked(leader)
+		if err != nil {
 			return err
-		}
-		// Find the first offset at which the logs really differ. If the leader got its log from a compacted replica, it
-		// does not know the epochs whose records were all removed. It then reports a divergence although it has lost
-		// nothing, provided that its next epoch begins above the committed records.
-		differs := to
-		if p.Config().Compact {
-			differs = max(to, leader.End)
-		}
-		// Check before truncating. If the leader has lost committed records, this replica may have the last copy.
-		if err := p.checkTruncationLocked(differs); err != nil {
-			return err
-		}
-		if to < log.Start() {
-			// The logs diverge below the local segments, in remote storage. Empty the log in both tiers, so that the
-			// replica gets a new RemotePrefix.
-			to = log.LogStart()
 		}
 		return log.Truncate(to, commitlog.ReasonElection)
 	})
+}
+
+// divergenceLocked returns the offset to which TruncateDiverged truncates the log.
+func (p *Partition) divergenceLocked(leader EpochEnd) (model.Offset, error) {
+	log := p.Log()
+	to, err := commonPrefixEnd(log, leader)
+	if err != nil || to >= log.End() {
+		return to, err
+	}
+	// Find the first offset at which the logs really differ. If the leader got its log from a compacted replica, it
+	// does not know the epochs whose records were all removed. It then reports a divergence although it has lost
+	// nothing, provided that its next epoch begins above the committed records.
+	differs := to
+	if p.Config().Compact {
+		differs = max(to, leader.End)
+	}
+	if to < log.Start() {
+		// The logs diverge below the local segments, in remote storage. Empty the log in both tiers, so that the
+		// replica gets a new RemotePrefix.
+		to = log.LogStart()
+	}
+	// If the leader has lost committed records, this replica may have the last copy.
+	return to, p.checkTruncationLocked(differs)
 }
 
 // RestartAt empties the log and restarts it at start, because the leader has deleted the records that follow
@@ -249,6 +256,17 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 // truncate runs the given truncation and updates the partition's state, if the log still ends as it did at position at.
 // Otherwise it does nothing, because the leader's response is stale and the records appended since are valid.
 func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) error {
+	return p.truncateReplayed(at, replayedState{}, truncate)
+}
+
+// endsAt reports whether a log still ends as it did at a position, which implies that it has the same records.
+func endsAt(log *commitlog.Log, at Position) (bool, error) {
+	last, err := log.EpochAt(log.End() - 1)
+	return err == nil && at.End == log.End() && at.LastEpoch == last, err
+}
+
+// truncateReplayed is truncate for a caller that has rebuilt some of the producer state already.
+func (p *Partition) truncateReplayed(at Position, replayed replayedState, truncate func(*commitlog.Log) error) error {
 	var w wakeList
 	p.mu.Lock()
 	defer p.unlock(&w)
@@ -256,10 +274,10 @@ func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) e
 		return err
 	}
 	log := p.Log()
-	switch last, err := log.EpochAt(log.End() - 1); {
+	switch same, err := endsAt(log, at); {
 	case err != nil:
 		return p.appendFailedLocked(err, &w)
-	case at.End != log.End() || at.LastEpoch != last:
+	case !same:
 		return nil
 	}
 	if err := truncate(log); errors.Is(err, ErrLeaderLacksCommitted) || errors.Is(err, ErrInvalidPrefix) {
@@ -268,7 +286,7 @@ func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) e
 		return p.appendFailedLocked(err, &w)
 	}
 	// The lock is still held, so no append or election sees the shortened log with the old producer state.
-	if err := p.afterTruncationLocked(); err != nil {
+	if err := p.afterTruncationLocked(replayed); err != nil {
 		return p.failLocked(err, &w)
 	}
 	p.mu.waiters.wakeAll(&w)
@@ -290,18 +308,10 @@ func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 }
 
 // afterTruncationLocked updates the producer and replication state after a truncation.
-func (p *Partition) afterTruncationLocked() error {
+func (p *Partition) afterTruncationLocked(replayed replayedState) error {
 	log := p.Log()
-	// Rebuild the producer state. An empty state normally stays empty, but not in a mirror topic: the truncation may
-	// have removed the control record with which SealMirror cleared the state.
-	if p.mu.producers.Len() > 0 || p.mu.integrity.Repairing || p.Config().Mirror.Mode != config.NeverMirrored {
-		state, from, err := producersAtSnapshot(log, log.End())
-		if err == nil {
-			err = p.replayLocked(state, from)
-		}
-		if err != nil {
-			return err
-		}
+	if err := p.replayAfterTruncationLocked(replayed); err != nil {
+		return err
 	}
 	p.mu.replica.Handle(isr.Truncated{Start: log.Start(), End: log.End()})
 	p.mu.uncommitted = p.mu.uncommitted[:0]

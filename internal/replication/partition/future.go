@@ -62,7 +62,7 @@ func (f *Future) snapshot() commitlog.Snapshot {
 	if f.promoted {
 		return f.partition.rolledLocked()
 	}
-	if f.producers == nil || f.producers.Len() == 0 {
+	if f.producers == nil {
 		return nil
 	}
 	return f.producers.Freeze()

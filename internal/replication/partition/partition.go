@@ -287,7 +287,10 @@ func (p *Partition) Retire() {
 }
 
 // Close closes the log's files. Call Resign or Retire first.
-func (p *Partition) Close() error { return p.Log().Close() }
+func (p *Partition) Close() error {
+	p.snapshotAtClose()
+	return p.Log().Close()
+}
 
 // Epoch returns the leader epoch and the leader as known to this replica.
 func (p *Partition) Epoch() (model.Epoch, model.NodeID) {

@@ -78,22 +78,40 @@ func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) 
 	return log.AppendAborted(abortedTxn(done))
 }
 
-// snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs. A
-// tiered log has a snapshot for every segment, because otherwise an upload would have to replay the log to find it.
+// snapshotLocked returns the producer snapshot for a recovery point. If there are no producers, the recovery point says so
+// itself, which saves a file and its syncs.
 func (p *Partition) snapshotLocked() commitlog.Snapshot {
+	if p.mu.producers.Len() == 0 && !p.mu.integrity.Repairing && !p.Config().Tiering.IsOn() {
+		return nil
+	}
+	return p.freezeLocked()
+}
+
+func (p *Partition) freezeLocked() commitlog.Snapshot {
 	if p.mu.integrity.Repairing {
 		return commitlog.NoSnapshot
-	}
-	if p.mu.producers.Len() == 0 && !p.Config().Tiering.IsOn() {
-		return nil
 	}
 	return p.mu.producers.Freeze()
 }
 
-// rolledLocked implements [commitlog.Options.Snapshot].
+// rolledLocked implements [commitlog.Options.Snapshot]. As in Kafka, every segment gets a snapshot, even an empty one, so
+// that no replay reads more than one segment.
 func (p *Partition) rolledLocked() commitlog.Snapshot {
 	p.mu.rolled = true
-	return p.snapshotLocked()
+	return p.freezeLocked()
+}
+
+// maxReplayedCopy is the size up to which replaying a log costs no more than a snapshot file.
+const maxReplayedCopy = 64 << 10
+
+// snapshotAtClose writes the empty snapshot that the last recovery point left out. Neither Kafka nor a copy of the data
+// directory has that recovery point.
+func (p *Partition) snapshotAtClose() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.closed && p.mu.failed == nil && p.mu.producers.Len() == 0 && p.Log().Size() > maxReplayedCopy {
+		p.Log().SnapshotAtClose(p.freezeLocked())
+	}
 }
 
 // writeSnapshots runs after a roll, without the lock. The flusher needs the lock, and all partitions of the disk wait for

@@ -36,14 +36,11 @@ func (p *Partition) RemotePrefix(currentEpoch model.Epoch, lastTiered bool) (Rem
 	return prefix, err
 }
 
-func remotePrefixOf(log *commitlog.Log, lastTiered bool) (RemotePrefix, error) {
+func remotePrefixOf(log *commitlog.Log, lastTiered bool) (_ RemotePrefix, err error) {
 	end := log.Start()
 	r := log.Remote()
-	sealed, _, err := log.Extents()
-	for _, e := range sealed {
-		if lastTiered && e.End <= r.End {
-			end = e.End
-		}
+	if err = log.Err(); lastTiered {
+		end = max(end, log.BaseOf(r.End))
 	}
 	prefix := RemotePrefix{StorageID: r.StorageID, Start: r.Start, End: max(r.Start, end), Epochs: r.Epochs}
 	if err == nil && prefix.Start < prefix.End {

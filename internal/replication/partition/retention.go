@@ -57,7 +57,19 @@ func (p *Partition) DeleteSegmentsBelowStart(now time.Time) (int, error) {
 	return p.deleteSegments(now, commitlog.Retention{})
 }
 
-func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (int, error) {
+// deletionStep is how many segments are deleted at once. A truncation or a shutdown waits for at most one step.
+const deletionStep = 512
+
+func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (deleted int, _ error) {
+	for r.AtMost = deletionStep; ; {
+		n, err := p.deleteSomeSegments(now, r)
+		if deleted += n; n < deletionStep || err != nil {
+			return deleted, err
+		}
+	}
+}
+
+func (p *Partition) deleteSomeSegments(now time.Time, r commitlog.Retention) (int, error) {
 	p.mu.Lock()
 	r.Limit = p.mu.replica.HighWatermark()
 	usable := p.mu.failed == nil && !p.mu.closed

@@ -165,18 +165,16 @@ func (p *Partition) ConfirmEviction(end model.Offset) {
 // package tiering to verify enough uploaded segments to free the given number of bytes.
 func (p *Partition) RequestEviction(bytes int64) (isConfirmed bool, err error) {
 	log := p.Log()
-	sealed, _, err := log.Extents()
-	if err != nil || len(sealed) == 0 || p.mayEvict(sealed[0].End) {
+	oldest, ok, err := log.SealedAbove(0)
+	if !ok || p.mayEvict(oldest.End) {
 		return err == nil, err
 	}
-	r, remoteEnd := evictionRequest{sealed[0].End, sealed[0].End, time.Now()}, log.Remote().End
-	for _, e := range sealed {
-		if e.End > remoteEnd {
-			break
-		}
-		if r.uploadedEnd = e.End; bytes > 0 {
-			r.end, bytes = e.End, bytes-e.Bytes
-		}
+	r := evictionRequest{oldest.End, max(oldest.End, log.BaseOf(log.Remote().End)), time.Now()}
+	if err := log.EachSealed(0, func(e commitlog.Extent) bool {
+		r.end, bytes = min(e.End, r.uploadedEnd), bytes-e.Bytes
+		return bytes > 0 && r.end < r.uploadedEnd
+	}); err != nil {
+		return false, err
 	}
 	if p.HasEvictionRequest() {
 		r.uploadedEnd = max(r.uploadedEnd, p.eviction.request.Load().uploadedEnd)
@@ -202,24 +200,25 @@ func (p *Partition) mayEvict(end model.Offset) bool {
 }
 
 // dueForEviction returns the uploaded segments that exceed local retention.
-func (p *Partition) dueForEviction(now time.Time) ([]commitlog.Extent, error) {
+func (p *Partition) dueForEviction(now time.Time) (due []commitlog.Extent, _ error) {
 	t, log := &p.config.Load().Tiering, p.Log()
-	sealed, active, err := log.Extents()
-	if err != nil {
-		return nil, err
-	}
-	n, uploaded := commitlog.Expired(sealed, active.Bytes, p.clock.Or(now).Expiry, t.LocalRetention, t.LocalRetentionBytes), log.Remote().End
+	expiry, uploaded, damagedEnd := p.clock.Or(now).Expiry, log.Remote().End, model.NoOffset
+	// Also evict damaged segments that are uploaded. Remote storage has their records intact, whereas the other replicas may
+	// have evicted them and cannot repair them.
 	for _, d := range log.Damaged() {
-		// Also evict damaged segments that are uploaded. Remote storage has their records intact, whereas the other
-		// replicas may have evicted them and cannot repair them.
-		for n < len(sealed) && sealed[n].Base < d.To && d.To <= uploaded {
-			n++
+		if d.To <= uploaded {
+			damagedEnd = max(damagedEnd, d.To)
 		}
 	}
-	for n > 0 && sealed[n-1].End > uploaded {
-		n--
-	}
-	return sealed[:n], nil
+	err := log.EachSealed(0, func(e commitlog.Extent) bool {
+		isExpired := commitlog.Expired([]commitlog.Extent{e}, log.BytesFrom(e.End), expiry, t.LocalRetention, t.LocalRetentionBytes) > 0
+		if e.End > uploaded || !isExpired && e.Base >= damagedEnd {
+			return false
+		}
+		due = append(due, e)
+		return true
+	})
+	return due, err
 }
 
 // applyLocalRetention evicts the segments that are due and confirmed, and returns how many segments it deleted.
@@ -261,9 +260,9 @@ func (p *Partition) evictOldest(now time.Time) (int, error) {
 	if n, err := p.DeleteSegmentsBelowStart(now); n > 0 || err != nil {
 		return n, err
 	}
-	sealed, _, err := p.Log().Extents()
-	if err != nil || len(sealed) == 0 {
+	oldest, ok, err := p.Log().SealedAbove(0)
+	if !ok {
 		return 0, err
 	}
-	return p.evict(now, sealed[0].End)
+	return p.evict(now, oldest.End)
 }

@@ -3,7 +3,6 @@ package tiering
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -118,16 +117,15 @@ func (t *task) uploadBeforeRestart(ctx context.Context, epoch model.Epoch, chain
 		if err := t.partition.Roll(); err != nil {
 			return err
 		}
-		sealed, _, err := log.Extents()
-		i := slices.IndexFunc(sealed, func(e commitlog.Extent) bool { return e.End > at })
-		if err != nil || i < 0 || sealed[i].End > end { // An upload that ends in another lineage would become the most recent one.
+		next, ok, err := log.SealedAbove(at)
+		if !ok || next.End > end { // An upload that ends in another lineage would become the most recent one.
 			return err
 		}
 		// Damaged local records are no reason to stay offline.
-		if err := t.uploadAgain(ctx, epoch, at, sealed[i].End); err != nil && !errors.Is(err, commitlog.ErrDamaged) {
+		if err := t.uploadAgain(ctx, epoch, at, next.End); err != nil && !errors.Is(err, commitlog.ErrDamaged) {
 			return err
 		}
-		at = sealed[i].End
+		at = next.End
 	}
 	return nil
 }

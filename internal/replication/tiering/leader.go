@@ -220,7 +220,7 @@ type activeSegment struct {
 // observeActive returns the active segment, and a time at or before its first append.
 func (t *task) observeActive() (commitlog.Extent, time.Time, error) {
 	log, a, now := t.partition.Log(), &t.active, time.Now()
-	_, active, err := log.Extents()
+	active, err := log.Active()
 	switch {
 	case err != nil:
 	case active.Bytes == 0:

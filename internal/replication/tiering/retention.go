@@ -33,8 +33,8 @@ func summarize(chain catalog.Chain, end model.Offset) commitlog.RemoteSummary {
 // records below uploadedEnd, and unlisted is the size of those that it leaves out. A record that is in both tiers counts
 // once.
 func (t *task) retainedFrom(uploaded []commitlog.Extent, unlisted int64, uploadedEnd model.Offset) (model.Offset, error) {
-	cfg := t.partition.Config()
-	sealed, active, err := t.partition.Log().Extents()
+	cfg, log := t.partition.Config(), t.partition.Log()
+	active, err := log.Active()
 	if err != nil || !cfg.Delete {
 		return 0, err
 	}
@@ -44,13 +44,15 @@ func (t *task) retainedFrom(uploaded []commitlog.Extent, unlisted int64, uploade
 		}
 		return e
 	}
-	all := slices.Clone(uploaded)
-	for _, e := range sealed {
-		if e.End > uploadedEnd {
-			all = append(all, above(e))
-		}
+	now := t.times().Expiry
+	all, moreBytes := slices.Clone(uploaded), unlisted+above(active).Bytes
+	// The local segments after the first one that is retained matter only by their size.
+	if err := log.EachSealed(uploadedEnd, func(e commitlog.Extent) bool {
+		all, moreBytes = append(all, above(e)), unlisted+log.BytesFrom(e.End)
+		return commitlog.Expired(all[len(all)-1:], moreBytes, now, cfg.Retention, cfg.RetentionBytes) > 0
+	}); err != nil {
+		return 0, err
 	}
-	now, moreBytes := t.times().Expiry, unlisted+above(active).Bytes
 	n := commitlog.Expired(all, moreBytes, now, cfg.Retention, cfg.RetentionBytes)
 	// A local segment that expires by age may lack its newest records, which other replicas still have.
 	for i := max(len(uploaded), commitlog.Expired(all, moreBytes, now, -1, cfg.RetentionBytes)); i < n; i++ {

@@ -29,25 +29,21 @@ func (t *task) nextUpload(state partition.TieringState) (end model.Offset, retry
 // nextUploadAbove is nextUpload for the first sealed segment that ends above from.
 func (t *task) nextUploadAbove(state partition.TieringState, from model.Offset) (end model.Offset, retryIn time.Duration, err error) {
 	log, cfg := t.partition.Log(), &t.partition.Config().Tiering
-	sealed, active, err := log.Extents()
-	i := slices.IndexFunc(sealed, func(e commitlog.Extent) bool { return e.End > from })
-	if err != nil || i < 0 || t.isCopyDisabled() {
+	next, ok, err := log.SealedAbove(from)
+	if !ok || t.isCopyDisabled() {
 		return 0, math.MaxInt64, err
 	}
-	newer := active.Bytes
-	for _, e := range sealed[i+1:] {
-		newer += e.Bytes
-	}
-	age := t.times().Now.Sub(time.UnixMilli(sealed[i].Time))
+	newer := log.BytesFrom(next.End)
+	age := t.times().Now.Sub(time.UnixMilli(next.Time))
 	switch {
 	case cfg.CopyLag == 0, cfg.CopyLag > 0 && age >= cfg.CopyLag, cfg.CopyLagBytes >= 0 && newer >= cfg.CopyLagBytes:
 	case cfg.CopyLag > 0 || cfg.CopyLagBytes > 0:
 		return 0, math.MaxInt64, nil
 	}
-	if sealed[i].End > state.LastStable {
+	if next.End > state.LastStable {
 		return 0, tick, nil
 	}
-	return sealed[i].End, 0, nil
+	return next.End, 0, nil
 }
 
 // transfer is the upload of one segment, which runs in its own goroutine.

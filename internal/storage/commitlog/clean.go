@@ -211,12 +211,7 @@ func (p *cleanPass) fillMap(ctx context.Context) error {
 	// The range cannot hold more keys than offsets.
 	p.o.Map.Reset(int64(p.o.Limit - p.o.From))
 	p.latest = p.o.From - 1
-	aborted, err := p.l.Aborted(p.o.From, p.o.Limit)
-	if err != nil {
-		return err
-	}
 	txns := newCleanTxns()
-	txns.add(aborted)
 	for _, s := range p.segmentsBetween(p.o.From, p.o.Limit) {
 		full, err := p.fillFrom(ctx, s, txns)
 		if errors.Is(err, errGone) && len(p.surviving([]*segment{s})) == 0 {
@@ -277,7 +272,12 @@ func (p *cleanPass) forEachBatch(ctx context.Context, s *segment, from model.Off
 
 // fillFrom adds the keys of one segment to the map. full reports that not all of them fit.
 func (p *cleanPass) fillFrom(ctx context.Context, s *segment, txns *cleanTxns) (full bool, err error) {
+	defer p.l.uncacheAborted(s)
+	end := p.endOf(s)
 	err = p.forEachBatch(ctx, s, p.o.From, func(b record.Batch, pos int64) (bool, error) {
+		if err := txns.lookAhead(p.l, b, end); err != nil {
+			return true, err
+		}
 		p.result.BytesIndexed += p.reader.pos - pos
 		if full, err = p.fillBatch(b, txns); err != nil {
 			return true, &Damage{FileName(s.base, logSuffix), pos, err}
@@ -292,6 +292,7 @@ func (p *cleanPass) fillBatch(b record.Batch, txns *cleanTxns) (full bool, err e
 		if _, err := txns.control(b); err != nil {
 			return false, err
 		}
+		txns.retained = txns.retained[:0] // Filling the map writes no index.
 	} else if !txns.data(b) {
 		keyless := false
 		err := p.sieve.Each(b, func(i record.Item) bool {
@@ -322,30 +323,35 @@ func (p *cleanPass) fillBatch(b record.Batch, txns *cleanTxns) (full bool, err e
 func (p *cleanPass) groups() [][]*segment {
 	var groups [][]*segment
 	var size int64
-	var index, times int
+	var index, times, txns int
 	for _, s := range p.segmentsBetween(0, p.latest+1) {
-		offsetsBytes, timesBytes := p.indexSizes(s)
+		offsetsBytes, timesBytes, txnBytes := p.indexSizes(s)
 		last := len(groups) - 1
 		bytesFit := size+s.size <= p.settings.SegmentBytes
-		indexesFit := max(index+offsetsBytes, times+timesBytes) <= p.settings.MaxIndexBytes
+		indexesFit := max(index+offsetsBytes, times+timesBytes) <= p.settings.MaxIndexBytes &&
+			txns+txnBytes <= max(p.settings.MaxIndexBytes, minTxnIndexLimit)
 		offsetsFit := last >= 0 && (s.size == 0 || p.endOf(s)-1-groups[last][0].base <= maxRelative)
 		if bytesFit && indexesFit && offsetsFit {
 			groups[last] = append(groups[last], s)
 		} else {
 			groups = append(groups, []*segment{s})
-			size, index, times = 0, 0, 0
+			size, index, times, txns = 0, 0, 0, 0
 		}
-		size, index, times = size+s.size, index+offsetsBytes, times+timesBytes
+		size, index, times, txns = size+s.size, index+offsetsBytes, times+timesBytes, txns+txnBytes
 	}
 	return groups
 }
 
-// indexSizes returns the sizes of both indexes, as far as they are known. The index size limit matters only to
-// Kafka.
-func (p *cleanPass) indexSizes(s *segment) (offsets, times int) {
+// indexSizes returns the sizes of a segment's indexes, as far as they are known.
+func (p *cleanPass) indexSizes(s *segment) (offsets, times, txns int) {
 	p.l.mu.Lock()
-	defer p.l.mu.Unlock()
-	return s.offsets.bytes(), s.times.bytes()
+	offsets, times, hasTxns := s.offsets.bytes(), s.times.bytes(), s.hasTxns
+	p.l.mu.Unlock()
+	if hasTxns {
+		info, _ := p.l.fs.Stat(p.l.path(s.base, txnSuffix)) // Reading the file reports any error.
+		txns = int(info.Size)
+	}
+	return offsets, times, txns
 }
 
 // clean replaces a group of segments with one segment. If retention deletes part of the group, and hence everything
@@ -389,6 +395,7 @@ func (p *cleanPass) cleanGroup(ctx context.Context, group []*segment) error {
 	if err != nil || !changed {
 		return errors.Join(err, w.discard())
 	}
+	p.l.uncacheAborted(w.segment)
 	p.result.Replaced += len(group)
 	p.result.Freed += sizeOf(group) - w.segment.size
 	return nil
@@ -417,23 +424,22 @@ func (p *cleanPass) cleanInto(ctx context.Context, w *cleanWriter, group []*segm
 }
 
 func (p *cleanPass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment) error {
-	aborted, err := p.l.Aborted(s.base, p.endOf(s))
+	defer p.l.uncacheAborted(s)
+	index, err := p.l.abortedIn(s)
 	if err != nil {
 		return err
 	}
-	p.txns.add(aborted)
-	for _, t := range aborted {
-		if t.Last >= s.base && t.Last < p.endOf(s) {
-			w.sourceAborted++
-			if p.o.Remove != nil {
-				// A pass with Remove set skips segments, so it cannot tell whether a transaction has records left. It
-				// keeps every entry.
-				p.txns.retained = append(p.txns.retained, t)
-			}
-		}
+	summary, end := segmentSummary{end: s.base}, p.endOf(s)
+	index = abortedBelow(index, end)
+	w.sourceAborted += len(index)
+	if p.txns.beginSegment(index); p.o.Remove != nil {
+		// A pass with Remove set skips segments, so it cannot tell whether a transaction has records left. It keeps every entry.
+		p.txns.retained = index
 	}
-	summary := segmentSummary{end: s.base}
 	err = p.forEachBatch(ctx, s, s.base, func(b record.Batch, pos int64) (bool, error) {
+		if err := p.txns.lookAhead(p.l, b, end); err != nil {
+			return true, err
+		}
 		summary.add(b)
 		size := p.reader.pos - pos
 		p.result.BytesRead += size

@@ -9,17 +9,24 @@ import (
 )
 
 // cleanTxns tracks transactions during a sequential read of the log: which batches were aborted, and which markers
-// still have batches. Its size is bounded by the number of producers in the segments being read.
+// still have batches. It looks ahead by txnWindow offsets.
 type cleanTxns struct {
-	// aborted holds the upcoming aborted transactions, sorted by first offset. It may contain duplicates.
-	aborted []AbortedTxn
+	// aborted holds the upcoming aborted transactions, sorted by first offset, as far as they begin below windowEnd.
+	aborted   []AbortedTxn
+	windowEnd model.Offset
 	// aborting holds the ongoing transactions that will abort. committing holds the producers of all other ongoing
 	// transactions.
 	aborting   map[model.ProducerID]*abortingTxn
 	committing map[model.ProducerID]bool
 	// retained holds the aborted transactions whose marker has been read and that still have a batch in the log.
 	retained []AbortedTxn
+	// index is the transaction index of the segment being read, for as long as retained is a prefix of it. A first pass
+	// retains every entry, and so needs no copy.
+	index []AbortedTxn
 }
+
+// txnWindow limits the upcoming aborted transactions to about 512 KiB.
+const txnWindow = 1 << 15
 
 // abortingTxn is an ongoing aborted transaction. seen is set once one of its batches was read.
 type abortingTxn struct {
@@ -31,10 +38,36 @@ func newCleanTxns() *cleanTxns {
 	return &cleanTxns{aborting: map[model.ProducerID]*abortingTxn{}, committing: map[model.ProducerID]bool{}}
 }
 
-// add registers the aborted transactions of a segment that is about to be read.
-func (t *cleanTxns) add(list []AbortedTxn) {
-	t.aborted = append(t.aborted, list...)
+// lookAhead is called before each batch. end is the end offset of the batch's segment.
+func (t *cleanTxns) lookAhead(l *Log, b record.Batch, end model.Offset) error {
+	if b.End() <= t.windowEnd {
+		return nil
+	}
+	t.windowEnd = min(b.End()+txnWindow, end)
+	list, err := l.Aborted(b.BaseOffset(), t.windowEnd)
+	t.expect(list)
+	return err
+}
+
+// expect sets the aborted transactions that overlap the batches that are about to be read.
+func (t *cleanTxns) expect(list []AbortedTxn) {
+	t.aborted = slices.Clone(list)
 	slices.SortStableFunc(t.aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.First, b.First) })
+}
+
+// beginSegment is called with the transaction index of a segment that is about to be rewritten.
+func (t *cleanTxns) beginSegment(index []AbortedTxn) {
+	if t.index = nil; len(t.retained) == 0 {
+		t.index = index
+	}
+}
+
+func (t *cleanTxns) retain(txn AbortedTxn) {
+	if n := len(t.retained); n < len(t.index) && t.index[n] == txn {
+		t.retained = t.index[: n+1 : n+1]
+	} else {
+		t.retained, t.index = append(t.retained, txn), nil
+	}
 }
 
 // upTo marks the aborted transactions that begin at or before last as ongoing.
@@ -82,7 +115,7 @@ func (t *cleanTxns) control(b record.Batch) (obsolete bool, err error) {
 		if txn == nil || !txn.seen {
 			return true, nil
 		}
-		t.retained = append(t.retained, txn.AbortedTxn)
+		t.retain(txn.AbortedTxn)
 		return false, nil
 	case record.Commit:
 		had := t.committing[id]
@@ -96,6 +129,6 @@ func (t *cleanTxns) control(b record.Batch) (obsolete bool, err error) {
 // since the last call.
 func (t *cleanTxns) takeRetained() []AbortedTxn {
 	list := t.retained
-	t.retained = nil
+	t.retained, t.index = nil, nil
 	return list
 }

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"slices"
 
@@ -199,13 +200,23 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 }
 
 func (w *cleanWriter) writeIndexes() error {
-	contents := [...][]byte{w.segment.offsets.tail, w.segment.times.tail, FormatAborted(w.aborted)}
-	for i, suffix := range w.suffixes()[1:] {
-		if err := createFile(w.owner.l.fs, w.path(suffix), contents[i], true); err != nil {
+	fsys := w.owner.l.fs
+	for i, b := range [...][]byte{w.segment.offsets.tail, w.segment.times.tail} {
+		if err := createFile(fsys, w.path(indexSuffixes[i]), b, true); err != nil {
 			return err
 		}
 	}
-	return nil
+	if len(w.aborted) == 0 {
+		return nil
+	}
+	f, err := fsys.Create(w.path(txnSuffix))
+	if err != nil {
+		return err
+	}
+	if err = encodeAborted(io.NewOffsetWriter(f, 0), w.aborted); err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // createFile creates or overwrites a file in place.

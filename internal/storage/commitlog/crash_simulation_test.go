@@ -445,7 +445,7 @@ func (w *crashSim) retain() {
 
 // reopen opens the disk as it is, without a crash.
 func (w *crashSim) reopen() {
-	w.start = max(w.storedStart, w.l.mu.segments[0].base)
+	w.start = max(w.storedStart, w.l.mu.segments[0].base, w.l.state.Load().Start)
 	if w.open(); w.clone != nil {
 		return
 	}

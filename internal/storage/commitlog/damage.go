@@ -68,6 +68,9 @@ type segmentHealth struct {
 func (l *Log) Damaged() []DamagedRange {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.mu.hadDamage {
+		return nil
+	}
 	var all []DamagedRange
 	for _, s := range l.mu.segments {
 		all = append(all, s.health.damage...)

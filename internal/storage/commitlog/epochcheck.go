@@ -21,6 +21,22 @@ func epochSum(list []EpochStart, start, end model.Offset) uint32 {
 	return max(1, crc32.Checksum(FormatEpochs(covered), castagnoli))
 }
 
+// cachedEpochSum saves a recovery point from formatting all epochs, unless they have changed.
+type cachedEpochSum struct {
+	epochs epochRange
+	sum    uint32
+}
+
+func (c *cachedEpochSum) of(list []EpochStart, start, end model.Offset) uint32 {
+	if start >= end {
+		list = nil
+	}
+	if r := epochRangeOf(list, start, end-1); c.sum == 0 || r != c.epochs {
+		c.epochs, c.sum = r, epochSum(list, start, end)
+	}
+	return c.sum
+}
+
 // epochFinder derives a leader epoch history from consecutive batches. It leaves out an epoch that contradicts its
 // neighbours. A read then reports that batch as damaged.
 type epochFinder struct {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -33,7 +34,9 @@ type epochs struct {
 	// required is set if a missing file counts as damage even without a checksum in the recovery point. That is the case
 	// if Open has trusted records without reading their epochs.
 	required bool
-	mu       struct {
+	// lastSum is guarded by the log's append.
+	lastSum cachedEpochSum
+	mu      struct {
 		lockorder.Mutex[lockorder.Epochs]
 		loaded bool
 		list   []EpochStart
@@ -45,7 +48,27 @@ type epochs struct {
 		stale bool
 		// stored counts how often the file was written.
 		stored int
+		// readable is the last result of Epochs, which every fetch of a follower and every verified read needs. It was
+		// derived from readableOf and remote.
+		readable   []EpochStart
+		readableOf epochRange
+		remote     *Remote
 	}
+}
+
+// epochRange identifies a result of epochsBetween, because the entries of a list never change.
+type epochRange struct {
+	first *EpochStart
+	n     int
+	start model.Offset
+}
+
+func epochRangeOf(list []EpochStart, start, end model.Offset) epochRange {
+	r := epochRange{n: sort.Search(len(list), func(i int) bool { return list[i].Start > end }), start: start}
+	if r.n > 0 {
+		r.first = &list[0]
+	}
+	return r
 }
 
 func (l *Log) epochFile() string { return filepath.Join(l.dir, EpochFile) }
@@ -78,7 +101,8 @@ func ParseEpochs(b []byte) ([]EpochStart, error) {
 func FormatEpochs(list []EpochStart) []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(list))
 	for _, e := range list {
-		b = fmt.Appendf(b, "%d %d\n", e.Epoch, e.Start)
+		b = append(strconv.AppendInt(b, int64(e.Epoch), 10), ' ')
+		b = append(strconv.AppendInt(b, int64(e.Start), 10), '\n')
 	}
 	return b
 }
@@ -135,22 +159,28 @@ func (l *Log) localEpochs() ([]EpochStart, error) {
 }
 
 // Epochs returns the epochs of the readable records. Epochs before the log start offset stay in the cache as
-// long as their segments exist, because a crash may lower the log start offset.
+// long as their segments exist, because a crash may lower the log start offset. The caller must not change the result.
 func (l *Log) Epochs() ([]EpochStart, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if err := l.loadEpochsLocked(); err != nil {
 		return nil, l.wrap("epochs", err)
 	}
-	start := l.Start()
-	return l.withRemoteEpochs(epochsBetween(l.epochs.mu.list, start, l.End()), start), nil
+	l.mu.Lock()
+	start, end, remote := l.mu.start, l.mu.end, l.mu.remote
+	l.mu.Unlock()
+	e := &l.epochs.mu
+	if of := epochRangeOf(e.list, start, end); e.readable == nil || of != e.readableOf || remote != e.remote {
+		e.readable, e.readableOf, e.remote = slices.Clip(l.withRemoteEpochs(epochsBetween(e.list, start, end), start)), of, remote
+	}
+	return e.readable, nil
 }
 
 // assignEpoch adds an epoch to list. It first drops the entries with the same or a later epoch or start offset,
 // because those epochs never had a record.
 func assignEpoch(list []EpochStart, e EpochStart) []EpochStart {
-	keep := slices.IndexFunc(list, func(x EpochStart) bool { return x.Epoch >= e.Epoch || x.Start >= e.Start })
-	if keep >= 0 {
+	keep := sort.Search(len(list), func(i int) bool { return list[i].Epoch >= e.Epoch || list[i].Start >= e.Start })
+	if keep < len(list) {
 		list = list[:keep:keep]
 	}
 	return append(list, e)
@@ -197,7 +227,7 @@ func (l *Log) EpochEnd(e model.Epoch) (model.Epoch, model.Offset, error) {
 	if e == lastEpoch(list) {
 		return e, l.End(), nil
 	}
-	next := slices.IndexFunc(list, func(x EpochStart) bool { return x.Epoch > e })
+	next := sort.Search(len(list), func(i int) bool { return list[i].Epoch > e })
 	if next == 0 {
 		// As in Kafka, an epoch older than all known ones ends where the first known one starts.
 		return e, list[0].Start, nil

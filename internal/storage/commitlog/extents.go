@@ -18,24 +18,50 @@ type Extent struct {
 	Time int64
 }
 
-// Extents describes the sealed segments that end above the local log start offset, and the active segment. It leaves
-// active.Time unset.
-func (l *Log) Extents() (sealed []Extent, active Extent, err error) {
-	sealed, err = retryIfReplaced(l, func() (list []Extent, err error) {
+// SealedAbove describes the first sealed segment that ends above both an offset and the local log start offset. ok is false
+// if there is none, and after an error.
+func (l *Log) SealedAbove(o model.Offset) (e Extent, ok bool, err error) {
+	ok, err = retryIfReplaced(l, func() (bool, error) {
 		l.mu.Lock()
-		segments := l.mu.segments[l.segmentIndexLocked(l.mu.start):]
-		last := len(segments) - 1
-		for i, s := range segments[:last] {
-			list = append(list, Extent{Base: s.base, End: segments[i+1].base, Bytes: s.size})
-		}
-		active, err = Extent{Base: segments[last].base, End: l.mu.end, Bytes: segments[last].size}, l.mu.err
+		segments, err := l.mu.segments[l.segmentIndexLocked(max(o, l.mu.start)):], l.mu.err
+		size := segments[0].size
 		l.mu.Unlock()
-		for i := 0; i < last && err == nil; i++ {
-			list[i].Time, err = l.timeOf(segments[i])
+		if err != nil || len(segments) == 1 {
+			return false, err
 		}
-		return list, err
+		e = Extent{Base: segments[0].base, End: segments[1].base, Bytes: size}
+		e.Time, err = l.timeOf(segments[0])
+		return err == nil, err
 	})
-	return sealed, active, l.wrap("list segments", err)
+	return e, ok, l.wrap("describe segment", err)
+}
+
+// EachSealed calls visit with the results of SealedAbove from an offset on, until it returns false.
+func (l *Log) EachSealed(above model.Offset, visit func(Extent) bool) error {
+	for {
+		e, ok, err := l.SealedAbove(above)
+		if !ok || !visit(e) {
+			return err
+		}
+		above = e.End
+	}
+}
+
+// Active describes the active segment, but leaves Time unset.
+func (l *Log) Active() (Extent, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return Extent{Base: l.active().base, End: l.mu.end, Bytes: l.active().size}, l.wrap("describe segment", l.mu.err)
+}
+
+// BaseOf returns the base offset of the segment whose range contains an offset, or else that of the first one.
+func (l *Log) BaseOf(o model.Offset) model.Offset { return l.segmentsFrom(o)[0].base }
+
+// BytesFrom returns the size of the segment whose range contains an offset, and of all later ones.
+func (l *Log) BytesFrom(o model.Offset) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bytesFromLocked(l.segmentIndexLocked(o))
 }
 
 // FirstActiveTimestamp returns the greatest timestamp in the first batch of the active segment, or 0 if that cannot be
@@ -54,7 +80,7 @@ func (l *Log) FirstActiveTimestamp() int64 {
 func (l *Log) SealedBytesAbove(o model.Offset) (n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return sizeOf(l.mu.segments[l.segmentIndexLocked(o) : len(l.mu.segments)-1])
+	return l.bytesFromLocked(l.segmentIndexLocked(o)) - l.active().size
 }
 
 // Expired returns how many of the oldest extents exceed a retention time or size, by the rules of [Log.Retain].

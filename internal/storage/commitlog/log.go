@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,7 +45,8 @@ type Log struct {
 		lockorder.Mutex[lockorder.Log]
 		// err is ErrClosed, or ErrOffline with its cause. It is never cleared.
 		err error
-		// segments is sorted by base offset and is never empty. The last one is active.
+		// segments is sorted by base offset and is never empty. The last one is active. Readers keep slices of it, so an
+		// element is never overwritten.
 		segments   []*segment
 		start, end model.Offset
 		// synced is the offset up to which the log's own files are durable. journaled is the offset up to which the records
@@ -67,6 +67,13 @@ type Log struct {
 		// unwritten are the snapshots that wait for WriteSnapshots, oldest first. unsynced are the paths that it has written.
 		unwritten []rolledSnapshot
 		unsynced  []string
+		// snapshots are the offsets of the snapshot files, in order. unpruned are those that may not be at the base offset
+		// of a segment. Both save listing the directory.
+		snapshots, unpruned []model.Offset
+		// unstoredTimes wait for the next recovery point.
+		unstoredTimes []timeRecord
+		// hadDamage is set once any segment has had a damaged range.
+		hadDamage bool
 		// unconfirmed is returned by UnconfirmedFrom. gapEnd is the end of the last append that had an offset gap.
 		unconfirmed, gapEnd model.Offset
 		// remote is nil unless the log is tiered. It is replaced, never modified. remoteUnstored is set if the state has an
@@ -80,7 +87,7 @@ type Log struct {
 	stateWrite lockorder.Mutex[lockorder.LogState]
 	// appendedFrom is the offset from which all records were appended by this process and have no known damage.
 	appendedFrom atomic.Int64
-	// rebuilt is set if a damaged file was rebuilt in memory since the last recovery point.
+	// rebuilt is set if the next recovery point has a rebuilt file or a timeRecord to write.
 	rebuilt atomic.Bool
 	// cleanedAtOpen is Options.CleanedTo, and generationAtOpen is the generation of Options.RecoveryPoint.
 	cleanedAtOpen model.Offset
@@ -93,6 +100,11 @@ type Log struct {
 	// log without recovering it. Both are guarded by append.
 	recoveryPoint RecoveryPoint
 	trustedEnd    model.Offset
+	// storedPoint is the part of the last stored recovery point that deletions need. Guarded by removal.
+	storedPoint struct {
+		Segment    model.Offset
+		Generation int64
+	}
 	// activeReady is set once the state that appends need has been loaded for the active segment. lastNow is the
 	// time passed to the last Append. Guarded by append.
 	activeReady bool
@@ -142,7 +154,20 @@ func (l *Log) Dir() string { return l.dir }
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return sizeOf(l.mu.segments)
+	return l.bytesFromLocked(0)
+}
+
+// bytesFromLocked returns the size of the i-th segment and all later ones.
+func (l *Log) bytesFromLocked(i int) int64 {
+	return l.active().bytesBefore + l.active().size - l.mu.segments[i].bytesBefore
+}
+
+// sumSizesLocked sets bytesBefore, after segments were loaded, replaced or inserted.
+func (l *Log) sumSizesLocked() {
+	var sum int64
+	for _, s := range l.mu.segments {
+		s.bytesBefore, sum = sum, sum+s.size
+	}
 }
 
 // Segments returns the number of segments.
@@ -355,7 +380,8 @@ func (l *Log) segmentFor(n int64, in appendInfo) (*segment, error) {
 }
 
 func (l *Log) mustRoll(s *segment, n, maxTime int64) bool {
-	return s.size+n > l.opts.RollBytes ||
+	return s.size+n > l.opts.RollBytes || s.lacksSnapshot ||
+		s.txnIndexBytes >= max(l.opts.MaxIndexBytes, minTxnIndexLimit) ||
 		s.offsets.bytes()+offsetWidth > l.opts.MaxIndexBytes ||
 		s.times.bytes()+2*timeWidth > l.opts.MaxIndexBytes || // One entry is reserved for the roll.
 		l.age(s, maxTime) > (l.opts.SegmentAge-l.jitter(s.base)).Milliseconds()
@@ -402,7 +428,7 @@ func (l *Log) loadActive(s *segment) error {
 	if _, err := l.firstTime(s); unlessDamage(err) != nil {
 		return err
 	}
-	l.activeReady = true
+	s.lacksSnapshot, l.activeReady = l.lacksSnapshot(s), true
 	return nil
 }
 
@@ -457,7 +483,9 @@ func (l *Log) rollTo(base model.Offset) error {
 		l.queueSnapshot(l.opts.Snapshot())
 	}
 	l.mu.Lock()
-	l.mu.segments = append(slices.Clip(l.mu.segments), s)
+	l.noteTimesLocked(old, old.maxTime, old.entriesAfterMaxTime)
+	s.bytesBefore = old.bytesBefore + old.size
+	l.mu.segments = append(l.mu.segments, s)
 	l.mu.Unlock()
 	l.activeReady = true
 	l.event(Event{Kind: EventRolled, Segment: base, Offset: base})

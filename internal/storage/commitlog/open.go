@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -22,6 +23,8 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 		}
 		return nil, l.wrap("open", err)
 	}
+	l.sumSizesLocked()
+	l.mu.hadDamage = slices.ContainsFunc(l.mu.segments, func(s *segment) bool { return len(s.health.damage) > 0 })
 	l.appendedFrom.Store(int64(l.mu.end))
 	l.mu.gapEnd = l.mu.end // The recovered range may have gaps.
 	return l, nil
@@ -41,6 +44,7 @@ func newOpener(fs vfs.FS, dir string, opts Options) *opener {
 	l := &Log{fs: fs, dir: dir, cleanedAtOpen: max(0, opts.CleanedTo), generationAtOpen: opts.RecoveryPoint.Generation}
 	l.opts = settings{opts.segmentSettings(), opts.Snapshot, opts.OpenTxns, opts.Events, opts.Clock}
 	l.replicated, l.mirrored, l.device = opts.Replicated, opts.Mirrored, opts.Device
+	l.storedPoint.Segment, l.storedPoint.Generation = opts.RecoveryPoint.Segment, opts.RecoveryPoint.Generation
 	l.files, _ = fs.(*Files)
 	l.mu.unconfirmed = model.NoOffset
 	return &opener{Log: l, given: opts}
@@ -139,7 +143,7 @@ func (o *opener) checkWritable() error {
 
 // adoptListing builds the log's list of segments from a directory listing.
 func (o *opener) adoptListing(ls dirListing) error {
-	o.mu.aside = ls.aside
+	o.mu.aside, o.mu.snapshots, o.mu.unpruned = ls.aside, slices.Clone(ls.snapshots), slices.Clone(ls.snapshots)
 	for _, base := range ls.logs {
 		info, err := o.fs.Stat(o.path(base, logSuffix))
 		if err != nil {

@@ -157,5 +157,6 @@ func (p Repairer) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	s.firstKnown, s.firstTime = fresh.firstKnown, fresh.firstTime
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = aborted, len(aborted) > 0, true, false
 	s.txnsUnwritten, s.txnsUnsummed = false, s.hasTxns || s.base < l.state.Load().TxnsEnd
+	s.txnChanges++
 	return nil
 }

@@ -231,6 +231,7 @@ func (l *Log) finishRestartAbove(r Remote, producers []byte, why Reason) error {
 	err := l.storeEpochsLocked(local)
 	l.epochs.mu.Unlock()
 	if err == nil && producers != nil {
+		l.noteSnapshot(r.End)
 		err = vfs.WriteFile(l.fs, l.path(r.End, snapshotSuffix), producers)
 	}
 	if err != nil {
@@ -280,7 +281,7 @@ func (l *Log) trimRemote() error {
 // remoteEpochAt returns the leader epoch of a record below the local segments, or model.NoEpoch.
 func (l *Log) remoteEpochAt(o model.Offset) model.Epoch {
 	if r := l.Remote(); o >= r.Start {
-		return lastEpoch(epochsBetween(r.Epochs, o, o))
+		return epochHistory(r.Epochs).at(o)
 	}
 	return model.NoEpoch
 }

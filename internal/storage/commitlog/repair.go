@@ -296,7 +296,7 @@ func (r *repair) fetch(ctx context.Context, d DamagedRange, take func(record.Bat
 			return 0, fmt.Errorf("the other replica has no records from offset %d", from)
 		}
 		txns := newCleanTxns()
-		txns.add(got.Aborted)
+		txns.expect(got.Aborted)
 		for rest := got.Batches; len(rest) > 0; {
 			var b record.Batch
 			if b, rest, err = record.Next(rest); err != nil {

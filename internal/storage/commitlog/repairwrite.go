@@ -197,6 +197,7 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	i := slices.Index(l.mu.segments, s) + 1
 	l.mu.segments = slices.Concat(l.mu.segments[:i], []*segment{added}, l.mu.segments[i:])
 	l.mu.positions.reset()
+	l.sumSizesLocked()
 	s.health.repairs++
 	s.health.damage, s.health.suspect = nil, true // The indexes of s may refer to the lost batches.
 	l.mu.Unlock()

@@ -26,6 +26,8 @@ type Retention struct {
 	Limit model.Offset
 	// UploadedBelow, if positive, deletes the segments below both it and the end of the [Remote] range, and no others.
 	UploadedBelow model.Offset
+	// AtMost, if positive, limits the number of segments that one call deletes.
+	AtMost int
 }
 
 // RollExpired rolls the active segment if r.Age or r.All expires it, so that Retain can delete it. A roll takes a
@@ -72,7 +74,7 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	if err != nil || len(dropped) == 0 {
 		return 0, cmp.Or(l.wrap("retain", err), snapshotErr)
 	}
-	l.storeStartBeforeDeletion()
+	l.storeStartBeforeDeletion(len(dropped))
 	// Rename only after the segments have left the in-memory list, so that no new reader opens their files by name.
 	if err := l.renameToDeleted(dropped); err != nil {
 		return 0, l.wrap("retain", l.fail(err))
@@ -81,16 +83,16 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 }
 
 // storeStartBeforeDeletion keeps Open from taking deleted segments for lost ones where their .deleted files prove nothing:
-// in a tiered log, and after a compaction, which leaves such files too. It ignores a failure, because on a full disk the
-// deletion is what frees space. The caller holds removal.
-func (l *Log) storeStartBeforeDeletion() {
+// in a tiered log, and after a compaction, which leaves such files too. It also lets many segments share a sync. It ignores a
+// failure, because on a full disk the deletion is what frees space. The caller holds removal.
+func (l *Log) storeStartBeforeDeletion(segments int) {
 	if l.isRemoteUnstored() {
 		l.storeRemote(l.Remote(), false)
 	}
 	l.mu.Lock()
 	first := l.mu.segments[0].base
 	l.mu.Unlock()
-	if s := l.state.Load(); s.Remote == nil && s.hasRecordBelow(first) {
+	if s := l.state.Load(); s.Remote == nil && (segments > maxSingleDeletions || s.hasRecordBelow(first)) {
 		l.updateState(func(s *state) { s.Start = max(s.Start, first) })
 	}
 }
@@ -99,7 +101,7 @@ func (l *Log) storeStartBeforeDeletion() {
 // lock, because that may read a whole segment. The caller holds removal, so the sealed segments do not change.
 func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	l.mu.Lock()
-	segments, size, err := l.mu.segments, sizeOf(l.mu.segments), l.mu.err
+	segments, size, err := l.mu.segments, l.bytesFromLocked(0), l.mu.err
 	l.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -120,11 +122,14 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	dropped := l.mu.segments[:n]
-	l.mu.segments = slices.Clone(l.mu.segments[n:])
+	if l.mu.segments = l.mu.segments[n:]; n >= len(l.mu.segments) {
+		l.mu.segments = slices.Clone(l.mu.segments) // Otherwise a later roll frees the dropped segments.
+	}
 	l.mu.start = max(l.mu.start, l.mu.segments[0].base)
 	for _, s := range dropped {
 		l.mu.deleted = append(l.mu.deleted, deletedSegment{s.base, now, s.file, s.size})
-		s.gone = true
+		l.mu.unpruned = append(l.mu.unpruned, s.base)
+		s.gone, s.aborted, s.txnsKnown, s.offsets.cached = true, nil, false, nil
 		s.closeLocked()
 	}
 	return dropped, nil // An error about a later segment recurs at the next call.
@@ -142,6 +147,8 @@ func (l *Log) findDeletable(segments []*segment, size int64, now time.Time, r Re
 		size -= segments[i].size
 		why := ReasonRetention
 		switch {
+		case r.AtMost > 0 && i == r.AtMost:
+			return reasons, nil
 		case next.base > r.Limit || l.DependsOnJournal(next.base): // The segment may have been sealed since Retain checked.
 			return reasons, nil
 		case next.base <= l.Start():
@@ -226,20 +233,50 @@ func (l *Log) olderThan(s *segment, t time.Time) (bool, error) {
 	return ts < t.UnixMilli(), err
 }
 
+// maxSingleDeletions is the number of segments up to which a sync for each costs about as much as storing the state.
+const maxSingleDeletions = 4
+
 // renameToDeleted renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment.
 // That rename is made durable before the indexes and the next segment are renamed, so a crash leaves neither a gap
-// nor a segment without its transaction index.
+// that matters nor a segment without its transaction index.
 func (l *Log) renameToDeleted(dropped []*segment) error {
 	if err := l.syncDirEntries(); err != nil {
 		return err
 	}
-	for _, s := range dropped {
+	for n := max(1, l.countForgotten(dropped)); len(dropped) > 0; dropped, n = dropped[n:], 1 {
+		if err := l.renameTogether(dropped[:n]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countForgotten returns how many of the dropped segments may be deleted in any order. They lie below both the stored log start
+// offset and the stored recovery point, so neither recovery nor a reader minds a gap among them. The caller holds removal.
+func (l *Log) countForgotten(dropped []*segment) int {
+	stored := l.state.Load()
+	start := stored.Start
+	if stored.Remote != nil {
+		start = stored.Remote.Start
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(dropped) <= maxSingleDeletions || l.storedPoint.Generation != l.mu.generation {
+		return 0
+	}
+	return segmentIndex(dropped, min(start, l.storedPoint.Segment))
+}
+
+func (l *Log) renameTogether(segments []*segment) error {
+	for _, s := range segments {
 		if err := l.renameFilesToDeleted(s, logSuffix); err != nil {
 			return err
 		}
-		if err := l.fs.SyncDir(l.dir); err != nil {
-			return err
-		}
+	}
+	if err := l.fs.SyncDir(l.dir); err != nil {
+		return err
+	}
+	for _, s := range segments {
 		if err := l.renameFilesToDeleted(s, indexSuffixes[:]...); err != nil {
 			return err
 		}

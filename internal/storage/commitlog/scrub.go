@@ -156,9 +156,13 @@ func (x *segmentScrub) publish(err error) (current bool) {
 		h.scrubbedTo = x.end
 	}
 	if len(x.damage) > 0 {
+		l.mu.hadDamage = true
 		l.appendedFrom.Store(max(l.appendedFrom.Load(), int64(x.end)))
 	} else {
 		h.rewrites = 0
+	}
+	if x.sealed && len(x.damage) == 0 {
+		l.noteTimesLocked(x.segment, x.indexes.maxTime, x.indexes.entriesAfterMaxTime)
 	}
 	return true
 }

@@ -1,12 +1,12 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
+	"math"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -25,6 +25,8 @@ type indexScrub struct {
 	lastTime, maxTime int64
 	// maxTimeBeforeLast is the greatest timestamp before the batch that last points to.
 	maxTimeBeforeLast int64
+	// entriesAfterMaxTime counts the offset index entries since maxTime last rose.
+	entriesAfterMaxTime int
 	// wrong is the file name suffix of an index that has a wrong entry, or "".
 	wrong string
 }
@@ -43,9 +45,12 @@ func (i *indexScrub) batch(pos int64, b record.Batch) {
 			i.wrong = indexSuffix
 		}
 		i.last, i.maxTimeBeforeLast = e, i.maxTime
+		i.entriesAfterMaxTime++
 	}
 	before := i.maxTime
-	i.maxTime = max(i.maxTime, b.MaxTimestamp())
+	if b.MaxTimestamp() > before {
+		i.maxTime, i.entriesAfterMaxTime = b.MaxTimestamp(), 0
+	}
 	for ; len(i.times) > 0 && i.times[0].Offset <= b.LastOffset(); i.times = i.times[1:] {
 		e := i.times[0]
 		tooLow := e.Timestamp < before || e.Offset == b.LastOffset() && e.Timestamp < i.maxTime
@@ -83,6 +88,10 @@ type txnScrub struct {
 	*txnTracker
 	// segments are the segments read so far.
 	segments []*segment
+	// matched counts the leading entries of the current segment's index that are right, and whose markers were dropped.
+	// lacksStart is set if the tracker did not know where one of their transactions began.
+	matched    int
+	lacksStart bool
 }
 
 func newTxnScrub(l *Log) *txnScrub {
@@ -98,7 +107,29 @@ func (t *txnScrub) batch(x *segmentScrub, pos, size int64) error {
 	if t == nil {
 		return nil
 	}
-	return t.add(&x.checker, pos, size)
+	before := len(t.markers)
+	err := t.add(&x.checker, pos, size)
+	if before < txnChunk && len(t.markers) == txnChunk {
+		t.dropMatched(x)
+	}
+	return err
+}
+
+// dropMatched drops the leading markers that agree with the index, so that an intact segment needs little memory. It leaves
+// errors and differences to finish.
+func (t *txnScrub) dropMatched(x *segmentScrub) {
+	stored, _, _ := x.log.readAbortedEntries(x.segment, t.matched, len(t.markers))
+	n := 0
+	for _, m := range t.markers {
+		if len(stored) > 0 && stored[0].Last == m.Last && m.allows(stored[0]) {
+			stored, t.matched = stored[1:], t.matched+1
+		} else if m.entry.First != model.NoOffset {
+			break
+		}
+		n++
+	}
+	t.lacksStart = t.lacksStart || !t.knowsStartOf(t.markers[:n])
+	t.markers = slices.Delete(t.markers, 0, n)
 }
 
 // finish returns the correct entries if the segment's transaction index is wrong. In that case the result is never
@@ -107,20 +138,21 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 	if t == nil {
 		return nil, nil
 	}
-	l, markers := x.log, t.markers
-	t.markers, t.segments = nil, append(t.segments, x.segment)
-	b, err := vfs.ReadFile(l.fs, l.path(x.segment.base, txnSuffix), maxTxnIndex)
-	unreadable := vfs.IsUnreadable(err)
-	if err != nil && !unreadable && !errors.Is(err, fs.ErrNotExist) {
+	l, markers, matched, lacksStart := x.log, t.markers, t.matched, t.lacksStart
+	t.markers, t.matched, t.lacksStart, t.segments = nil, 0, false, append(t.segments, x.segment)
+	stored, _, err := l.readAbortedEntries(x.segment, matched, math.MaxInt)
+	if unlessDamage(err) != nil && !errors.Is(err, errTxnVersion) {
 		return nil, err
 	}
-	stored, err := ParseAborted(b)
-	wrong, correct := err != nil || unreadable, []AbortedTxn{}
+	byMarker := map[model.Offset]AbortedTxn{}
+	for _, e := range slices.Backward(stored) {
+		byMarker[e.Last] = e
+	}
+	wrong, correct := err != nil, []AbortedTxn{}
 	for _, m := range markers {
-		i := slices.IndexFunc(stored, func(e AbortedTxn) bool { return e.Last == m.Last })
-		switch {
-		case i >= 0 && m.allows(stored[i]):
-			correct = append(correct, stored[i])
+		switch e, found := byMarker[m.Last]; {
+		case found && m.allows(e):
+			correct = append(correct, e)
 		case m.First != model.NoOffset:
 			// The entry of a marker that was just appended may not be written yet.
 			wrong = wrong || x.sealed || m.Last < l.state.Load().TxnsEnd
@@ -130,15 +162,23 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 		}
 	}
 	for _, e := range stored {
-		wrong = wrong || (x.sealed || e.Last < x.end) && !slices.Contains(correct, e)
+		i, found := findMarker(correct, e.Last)
+		wrong = wrong || (x.sealed || e.Last < x.end) && (!found || correct[i] != e)
 	}
 	if !wrong || !t.isCurrent(x) {
 		return nil, nil
 	}
-	if !t.knowsStartOf(markers) {
+	if lacksStart || !t.knowsStartOf(markers) {
 		return nil, l.markSuspect(x.segment, l.fail(errTxnStart))
 	}
-	return correct, nil
+	if matched == 0 {
+		return correct, nil
+	}
+	leading, _, err := l.readAbortedEntries(x.segment, 0, matched)
+	if err != nil || len(leading) < matched {
+		return nil, cmp.Or(err, ErrChanged)
+	}
+	return append(leading, correct...), nil
 }
 
 // allows reports whether e is a correct index entry for the marker: it makes consumers skip exactly the aborted records.

@@ -19,6 +19,8 @@ type segment struct {
 	base model.Offset
 	// size is the published length of the log file in bytes.
 	size int64
+	// bytesBefore is the total size of the earlier segments, including some that have been deleted.
+	bytesBefore int64
 	// synced is how much of size is known to be durable.
 	synced int64
 	// writtenOut is how much of size has been handed to the disk ahead of a sync. Guarded by mu.
@@ -32,6 +34,8 @@ type segment struct {
 	gone, replaced, swapping bool
 	// reserved is set if disk space is preallocated beyond size. Guarded by append.
 	reserved bool
+	// lacksSnapshot is the result of [Log.lacksSnapshot] when the segment became active again. Guarded by append.
+	lacksSnapshot bool
 	// modTime is the modification time that a compacted segment inherited from its originals, in Unix milliseconds.
 	// It is negative if unknown.
 	modTime int64
@@ -48,9 +52,11 @@ type segment struct {
 	timesKnown    bool
 	maxTime       int64
 	maxTimeOffset model.Offset
+	// entriesAfterMaxTime counts the offset index entries that this process has added since maxTime last rose.
+	entriesAfterMaxTime int
 	// timesGuessed is set if maxTime is an estimate, because some batches were damaged. Guarded by mu.
 	timesGuessed bool
-	// timesFromHeaders are the batches of which loadTimes has read only the headers. Guarded by mu.
+	// timesFromHeaders are the batches of which loadTimes has read at most the headers. Guarded by mu.
 	timesFromHeaders extent
 	// firstTime is the max timestamp of the first batch. It is valid once firstKnown is set.
 	firstKnown bool
@@ -64,6 +70,10 @@ type segment struct {
 	// txnsDirty is set if the file is not synced, txnsUnwritten if aborted was rebuilt and is not in the file, and
 	// txnsUnsummed if the state lacks its checksum. Guarded by mu.
 	txnsDirty, txnsUnwritten, txnsUnsummed bool
+	// txnChanges counts the writes and rebuilds of the transaction index. Guarded by mu.
+	txnChanges int
+	// txnIndexBytes is the size of the transaction index when this process last wrote it. Guarded by append.
+	txnIndexBytes int
 
 	health segmentHealth
 }
@@ -184,12 +194,13 @@ func (s *segment) indexHeader(b record.Batch, pos, size int64, interval int) {
 		s.firstKnown, s.firstTime = true, b.MaxTimestamp()
 	}
 	if ts := b.MaxTimestamp(); ts > s.maxTime {
-		s.maxTime, s.maxTimeOffset = ts, last
+		s.maxTime, s.maxTimeOffset, s.entriesAfterMaxTime = ts, last, 0
 	}
 	if s.sinceIndex > int64(interval) {
 		s.offsets.pushOffset(uint32(last-s.base), uint32(pos))
 		s.indexMaxTime()
 		s.sinceIndex = 0
+		s.entriesAfterMaxTime++
 	}
 	s.sinceIndex += size
 	s.size = pos + size

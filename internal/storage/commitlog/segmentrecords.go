@@ -47,6 +47,16 @@ func (l *Log) segmentSizes() map[model.Offset]int64 {
 	return sizes
 }
 
+// segmentSize returns the size of the segment with a base offset, or -1 if there is none.
+func (l *Log) segmentSize(base model.Offset) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.mu.segments[l.segmentIndexLocked(base)]; s.base == base {
+		return s.size
+	}
+	return -1
+}
+
 func (s *state) hasRecordBelow(base model.Offset) bool {
 	return slices.ContainsFunc(s.Segments, func(r segmentRecord) bool { return r.Base < base })
 }

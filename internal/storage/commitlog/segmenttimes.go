@@ -81,7 +81,11 @@ func (l *Log) findTimes(found *segment, r readState, times sparseIndex) (damage,
 	}
 	// Both indexes get their entries together, so the time index covers all batches up to the last one in the offset index.
 	covered := max(pos, l.lastBefore(&r, math.MaxInt64, r.size))
-	sc := newScanner(r.file, pos, r.size)
+	from := pos
+	if l.state.Load().hasTimeRecord(timeRecord{r.base, r.size, indexed}) {
+		from = covered
+	}
+	sc := newScanner(r.file, from, r.size)
 	defer sc.close()
 	for agrees && (hasEntry || covered > 0) && sc.next() && sc.pos <= covered {
 		agrees = sc.header.MaxTimestamp() <= indexed
@@ -96,7 +100,7 @@ func (l *Log) findTimes(found *segment, r readState, times sparseIndex) (damage,
 	return damage, err
 }
 
-// verifyOlderThan reports whether the batches of which loadTimes has read only the headers are intact and older than t. A time
+// verifyOlderThan reports whether the batches of which loadTimes has read at most the headers are intact and older than t. A time
 // index that has lost its last entry would agree with a corrupt header.
 func (l *Log) verifyOlderThan(s *segment, t time.Time) (bool, error) {
 	l.mu.Lock()

@@ -41,8 +41,8 @@ func timedLog(t *testing.T, newest int, sealed bool) storedLog {
 func expectNotDue(t *testing.T, l *Log) {
 	t.Helper()
 	now := time.UnixMilli(newestTime)
-	sealed, _, err := l.Extents()
-	if err != nil || Expired(sealed, 0, now, time.Second, -1) > 0 {
+	sealed, ok, err := l.SealedAbove(0)
+	if !ok || Expired([]Extent{sealed}, 0, now, time.Second, -1) > 0 {
 		t.Errorf("extents: %+v, %v", sealed, err)
 	}
 	if n, err := l.Retain(now, Retention{Age: time.Second, Limit: l.End()}); n > 0 || err != nil {
@@ -74,7 +74,7 @@ func TestCorruptHeaderDoesNotChangeWhenASegmentExpires(t *testing.T) {
 					}
 					l := s.open(t)
 					if how == "truncated" {
-						first, _ := mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=1"), 1)
+						first, _ := mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 4*newestTime, "a=1"), 1)
 						err = l.Truncate(first, ReasonElection)
 					}
 					if err = errors.Join(err, l.Roll()); err != nil {
@@ -118,7 +118,7 @@ func TestRepairReplacesTheEstimatedTimestamp(t *testing.T) {
 		s.fs.SetTime(modTime)
 		s.flip(t, FileName(0, logSuffix), 8*(4*batchBytes+maxTimestampAt))
 		l := s.open(t)
-		first, _ := mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=1"), 1)
+		first, _ := mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 4*newestTime, "a=1"), 1)
 		err := l.Truncate(first, ReasonElection)
 		for round := 0; round < 4 && err == nil && len(mustScrub(t, l)) > 0; round++ {
 			point, _ := l.Checkpoint(nil)

@@ -162,6 +162,7 @@ func (m *PendingRecoveryPoint) renameSnapshot() error {
 	if cut {
 		return l.fs.Remove(m.snapshotFile() + ".tmp")
 	}
+	l.noteSnapshot(m.recoveryPoint.Offset)
 	return vfs.PlaceTemporary(l.fs, m.snapshotFile())
 }
 
@@ -186,6 +187,7 @@ func (m *PendingRecoveryPoint) finishSynced(syncErr, stageErr error) (RecoveryPo
 	if err := m.storeTxnSums(); err != nil {
 		return RecoveryPoint{}, l.wrap("recovery point", err)
 	}
+	l.storeTimes()
 	m.recoveryPoint.Revision = l.state.Load().Revision
 	return m.recoveryPoint, nil
 }

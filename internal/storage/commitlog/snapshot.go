@@ -3,7 +3,9 @@ package commitlog
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -17,7 +19,7 @@ const maxSnapshot = 1 << 30
 const maxUnwrittenSnapshots = 4
 
 // Snapshot encodes a frozen producer state. That can take long, so appends and syncs do not wait for it. A nil Snapshot
-// stands for an empty state, which needs no file.
+// stands for an empty state, and gets no file. A recovery point records that, but a roll does not.
 type Snapshot func() []byte
 
 // NoSnapshot is the Snapshot of an unknown producer state. After a recovery point with NoSnapshot, the next startup replays
@@ -36,6 +38,41 @@ func (l *Log) queueSnapshot(s Snapshot) {
 	if s != nil {
 		l.mu.unwritten = append(l.mu.unwritten, rolledSnapshot{l.mu.end, sync.OnceValue(s)})
 	}
+}
+
+// SnapshotAtClose has Close write the producer state at the log end offset, which must not move anymore.
+func (l *Log) SnapshotAtClose(s Snapshot) { l.queueSnapshot(s) }
+
+// noteSnapshot is called before a snapshot file is created.
+func (l *Log) noteSnapshot(at model.Offset) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i, found := slices.BinarySearch(l.mu.snapshots, at); !found {
+		l.mu.snapshots, l.mu.unpruned = slices.Insert(l.mu.snapshots, i, at), append(l.mu.unpruned, at)
+	}
+}
+
+// snapshotUpTo returns the offset of the latest snapshot at or below an offset, written or not, or model.NoOffset.
+func (l *Log) snapshotUpTo(notAfter model.Offset) model.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := model.NoOffset
+	if i := sort.Search(len(l.mu.snapshots), func(i int) bool { return l.mu.snapshots[i] > notAfter }); i > 0 {
+		at = l.mu.snapshots[i-1]
+	}
+	for _, s := range l.mu.unwritten {
+		if s.at <= notAfter {
+			at = max(at, s.at)
+		}
+	}
+	return at
+}
+
+// lacksSnapshot reports whether a replay up to an offset in s would have to begin in an earlier segment. Releases before
+// 0.9.0 wrote no snapshot of an empty state. The next append rolls such a segment, which bounds the later replays without
+// reading anything. The caller holds append.
+func (l *Log) lacksSnapshot(s *segment) bool {
+	return l.opts.Snapshot != nil && s != l.mu.segments[0] && l.snapshotUpTo(s.base) < s.base
 }
 
 func (l *Log) unwrittenSnapshots() []rolledSnapshot {
@@ -73,6 +110,7 @@ func (l *Log) writeSnapshot(at model.Offset, b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
+	l.noteSnapshot(at)
 	err := createFile(l.fs, l.path(at, snapshotSuffix), b, false)
 	if err != nil {
 		l.fs.Remove(l.path(at, snapshotSuffix)) // A retry would keep the partial file.
@@ -89,24 +127,7 @@ func (l *Log) LatestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, 
 
 // latestSnapshot is LatestSnapshot, but also returns the error of a snapshot that is not entirely readable.
 func (l *Log) latestSnapshot(notAfter model.Offset) (at model.Offset, b []byte, ok bool, err error) {
-	// Startup asks for the snapshot at the recovery point, which normally exists, so try that before listing the
-	// directory.
-	if b, err := l.readSnapshot(notAfter); !errors.Is(err, fs.ErrNotExist) {
-		return notAfter, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
-	}
-	unwritten := l.unwrittenSnapshots() // Ask before listing, or a concurrent write would hide a snapshot from both.
-	ls, err := l.list()
-	if err != nil {
-		return 0, nil, false, l.wrap("snapshot", err)
-	}
-	for _, s := range unwritten {
-		ls.snapshots = append(ls.snapshots, s.at)
-	}
-	slices.Sort(ls.snapshots)
-	for _, at := range slices.Backward(ls.snapshots) {
-		if at > notAfter {
-			continue
-		}
+	for at := notAfter; at >= 0; at = l.snapshotUpTo(at - 1) {
 		if b, err := l.readSnapshot(at); !errors.Is(err, fs.ErrNotExist) {
 			return at, b, unlessDamage(err) == nil, l.wrap("snapshot", err)
 		}
@@ -191,16 +212,24 @@ func (l *Log) removeSnapshots(above model.Offset) error {
 	l.mu.Lock()
 	l.mu.unwritten = slices.DeleteFunc(l.mu.unwritten, func(s rolledSnapshot) bool { return s.at > above })
 	l.mu.Unlock()
-	ls, err := l.list()
-	if err != nil {
+	for at := l.snapshotUpTo(math.MaxInt64); at > above; at = l.snapshotUpTo(at - 1) {
+		if err := l.removeSnapshot(at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Log) removeSnapshot(at model.Offset) error {
+	if err := l.fs.Remove(l.path(at, snapshotSuffix)); unlessMissing(err) != nil {
 		return err
 	}
-	for _, at := range ls.snapshots {
-		if at > above {
-			if err := l.fs.Remove(l.path(at, snapshotSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i, found := slices.BinarySearch(l.mu.snapshots, at); found && i == 0 {
+		l.mu.snapshots = l.mu.snapshots[1:] // Retention removes the oldest, which must not move all the others.
+	} else if found {
+		l.mu.snapshots = slices.Delete(l.mu.snapshots, i, i+1)
 	}
 	return nil
 }
@@ -214,15 +243,25 @@ func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	if l.Err() != nil {
 		return // Another log may now own the directory.
 	}
+	l.storedPoint.Segment, l.storedPoint.Generation = m.Segment, m.Generation
 	l.forgetGaps(m)
-	ls, err := l.list()
-	if err != nil {
-		return // Deleting old snapshots is optional, so the error is ignored.
+	for _, at := range l.takeObsoleteSnapshots(m.Offset) {
+		l.removeSnapshot(at) // After an error, the file stays until the log is opened again.
 	}
-	segments := l.segmentSizes()
-	for _, at := range ls.snapshots {
-		if _, isBase := segments[at]; at < m.Offset && !isBase {
-			l.fs.Remove(l.path(at, snapshotSuffix))
+}
+
+// takeObsoleteSnapshots returns, once, the snapshots below an offset that are not at the base offset of a segment.
+func (l *Log) takeObsoleteSnapshots(below model.Offset) (obsolete []model.Offset) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var later []model.Offset
+	for _, at := range l.mu.unpruned {
+		if _, exists := slices.BinarySearch(l.mu.snapshots, at); at >= below {
+			later = append(later, at)
+		} else if exists && l.mu.segments[l.segmentIndexLocked(at)].base != at {
+			obsolete = append(obsolete, at)
 		}
 	}
+	l.mu.unpruned = later
+	return obsolete
 }

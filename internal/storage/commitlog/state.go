@@ -17,8 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// StateFile holds all that Barnabas stores about a log beyond Kafka's files. A log that has only been appended to
-// has none. docs/formats/log-directory.md specifies it.
+// StateFile holds all that Barnabas stores about a log beyond Kafka's files. A log that has only been appended to,
+// with ordered timestamps, has none. docs/formats/log-directory.md specifies it.
 const StateFile = "barnabas-state"
 
 const (
@@ -57,6 +57,8 @@ type state struct {
 	// TxnSums cover the entries of all transaction indexes whose abort marker is below TxnsEnd.
 	TxnsEnd model.Offset `json:",omitzero"`
 	TxnSums []txnSum     `json:",omitempty"`
+	// MaxTimes are sorted by base offset. The slice is replaced, never modified.
+	MaxTimes []timeRecord `json:",omitempty"`
 	// Remote is nil unless the log is tiered.
 	Remote *remoteRecord `json:",omitempty"`
 }

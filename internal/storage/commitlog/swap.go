@@ -140,7 +140,11 @@ func (r *rewriter) replace(old []*segment, s *segment) {
 	first := slices.Index(l.mu.segments, old[0])
 	l.mu.segments = slices.Concat(l.mu.segments[:first], []*segment{s}, l.mu.segments[first+len(old):])
 	l.mu.positions.reset()
+	l.sumSizesLocked()
+	l.noteTimesLocked(s, s.maxTime, s.entriesAfterMaxTime)
 	for _, o := range old {
+		o.aborted, o.txnsKnown = nil, false // The pass keeps the segment until it ends.
+		l.mu.unpruned = append(l.mu.unpruned, o.base)
 		o.gone, o.replaced = true, true
 		l.mu.deleted = append(l.mu.deleted, deletedSegment{o.base, r.now, o.file, o.size})
 		o.closeLocked()
@@ -201,7 +205,7 @@ func (r *rewriter) recordSwapped(added *segment, aborted []AbortedTxn) error {
 	sizes := r.l.segmentSizes()
 	return r.l.updateState(func(s *state) {
 		s.settleRecords(sizes, false)
-		s.dropTxnSums(sizes)
+		s.dropTxnSums(r.l)
 		s.setTxnSum(added.base, aborted)
 	})
 }

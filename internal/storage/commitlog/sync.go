@@ -172,7 +172,7 @@ type PendingRecoveryPoint struct {
 	snapshot      Snapshot
 	sync          PendingSync
 	indexes       []string
-	txns          unsummedTxns
+	txns          []unsummedTxns
 	staged        staged
 }
 
@@ -212,7 +212,7 @@ func (l *Log) BeginRecoveryPoint(snapshot Snapshot) (*PendingRecoveryPoint, erro
 		Offset: l.mu.end, Segment: active.base, Position: active.size, Start: l.mu.start,
 		MaxTimestamp: active.maxTime, MaxTimestampOffset: active.maxTimeOffset,
 		IndexEntries: int32(active.offsets.count()), TimeEntries: int32(active.times.count()),
-		Producers: snapshot != nil, Generation: l.mu.generation, EpochSum: epochSum(epochs, l.mu.start, l.mu.end),
+		Producers: snapshot != nil, Generation: l.mu.generation, EpochSum: l.epochs.lastSum.of(epochs, l.mu.start, l.mu.end),
 	}
 	m.collectIndexesLocked()
 	return m, nil

@@ -90,7 +90,8 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	removed := l.mu.segments[firstRemoved:]
 	// Change what readers see before the files. The new generation invalidates the reads, syncs and compactions in progress.
 	l.mu.Lock()
-	l.mu.segments = slices.Clone(l.mu.segments[:firstRemoved])
+	l.mu.segments = slices.Clip(l.mu.segments[:firstRemoved])
+	l.mu.unpruned = append(l.mu.unpruned, end) // A removed segment may have begun there.
 	l.mu.generation++
 	l.mu.positions.reset()
 	l.mu.end = end
@@ -176,7 +177,9 @@ func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 	l.mu.Lock()
 	s.offsets.truncate(entries)
 	s.times.truncate(times)
-	s.timesKnown, s.maxTime, s.maxTimeOffset = false, record.NoTimestamp, s.base
+	if s.maxTimeOffset >= end || s.timesGuessed { // Finding the greatest timestamp again may take all batch headers.
+		s.timesKnown, s.maxTime, s.maxTimeOffset = false, record.NoTimestamp, s.base
+	}
 	s.sinceIndex = 0
 	s.firstKnown = s.firstKnown && pos > 0
 	s.synced, s.writtenOut = min(s.synced, pos), min(s.writtenOut, pos)

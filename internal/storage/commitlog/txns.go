@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"slices"
 	"sort"
 
@@ -28,14 +30,24 @@ const (
 	// maxTxnIndex limits how many bytes of a transaction index are read. It allows for all markers that fit into a
 	// segment.
 	maxTxnIndex = 1 << 30
+	// A transaction index is held in memory whole, so segment.index.bytes limits it like the other indexes. Kafka does not do
+	// that. minTxnIndexLimit keeps a small setting from causing more segments than there.
+	minTxnIndexLimit = 1 << 20
+	// txnChunk is how many entries are encoded or decoded at once.
+	txnChunk = 1024
 )
+
+var errTxnVersion = errors.New("commitlog: transaction index: unsupported version")
 
 // ParseAborted reads a .txnindex. A torn entry at the end is left out.
 func ParseAborted(b []byte) ([]AbortedTxn, error) {
-	list := make([]AbortedTxn, 0, len(b)/txnWidth)
+	return appendParsed(make([]AbortedTxn, 0, len(b)/txnWidth), b)
+}
+
+func appendParsed(list []AbortedTxn, b []byte) ([]AbortedTxn, error) {
 	for ; len(b) >= txnWidth; b = b[txnWidth:] {
 		if v := binary.BigEndian.Uint16(b); v != 0 {
-			return list, fmt.Errorf("commitlog: transaction index: unsupported version %d", v)
+			return list, fmt.Errorf("%w %d", errTxnVersion, v)
 		}
 		list = append(list, AbortedTxn{
 			ProducerID: model.ProducerID(binary.BigEndian.Uint64(b[2:])),
@@ -53,6 +65,26 @@ func FormatAborted(list []AbortedTxn) (b []byte) {
 		b = appendAborted(b, t)
 	}
 	return b
+}
+
+// encodeAborted writes what FormatAborted returns, without a second copy of the list in memory.
+func encodeAborted(w io.Writer, list []AbortedTxn) error {
+	b := make([]byte, 0, min(len(list), txnChunk)*txnWidth)
+	for some := range slices.Chunk(list, txnChunk) {
+		b = b[:0]
+		for _, t := range some {
+			b = appendAborted(b, t)
+		}
+		if _, err := w.Write(b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findMarker is a binary search for the entry of an abort marker.
+func findMarker(list []AbortedTxn, marker model.Offset) (i int, found bool) {
+	return slices.BinarySearchFunc(list, marker, func(e AbortedTxn, o model.Offset) int { return cmp.Compare(e.Last, o) })
 }
 
 func appendAborted(b []byte, t AbortedTxn) []byte {
@@ -76,7 +108,7 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 	if err != nil {
 		return l.wrap("aborted", err)
 	}
-	i, found := slices.BinarySearchFunc(list, t.Last, func(e AbortedTxn, o model.Offset) int { return cmp.Compare(e.Last, o) })
+	i, found := findMarker(list, t.Last)
 	switch {
 	case i == len(list):
 		// Appending in place is safe: readers see only the length they captured, and truncated entries are never
@@ -102,7 +134,7 @@ func (l *Log) ForgetAborted(marker model.Offset) error {
 	s := l.segmentsFrom(marker)[0]
 	list, err := l.abortedIn(s)
 	// Keep an entry that begins below the log start offset, because a replay cannot see that transaction's records.
-	if i := slices.IndexFunc(list, func(t AbortedTxn) bool { return t.Last == marker && t.First >= l.Start() }); i >= 0 {
+	if i, found := findMarker(list, marker); found && list[i].First >= l.Start() {
 		err = l.writeAborted(s, slices.Delete(slices.Clone(list), i, i+1), 0)
 	}
 	return l.wrap("aborted", err)
@@ -138,7 +170,7 @@ func (l *Log) writeAbortedFile(s *segment, list []AbortedTxn, at int, isDamaged 
 		return err
 	}
 	defer f.Close()
-	if _, err := f.WriteAt(FormatAborted(list[at:]), int64(at*txnWidth)); err != nil {
+	if err := encodeAborted(io.NewOffsetWriter(f, int64(at*txnWidth)), list[at:]); err != nil {
 		return err
 	}
 	if at == 0 && !created {
@@ -152,7 +184,8 @@ func (l *Log) writeAbortedFile(s *segment, list []AbortedTxn, at int, isDamaged 
 		l.mu.dirChanges++
 	}
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = list, true, true, true
-	s.txnsUnsummed, s.txnsUnwritten = true, false
+	s.txnsUnsummed, s.txnsUnwritten, s.txnIndexBytes = true, false, len(list)*txnWidth
+	s.txnChanges++
 	return nil
 }
 
@@ -189,6 +222,9 @@ func (l *Log) abortedIn(s *segment) ([]AbortedTxn, error) {
 	if first {
 		s.aborted, s.txnsKnown, s.txnsUnwritten, s.txnsUnsummed = list, true, !intact, !intact || len(abortedBelow(list, l.state.Load().TxnsEnd)) < len(list)
 	}
+	if first && !intact {
+		s.txnChanges++
+	}
 	l.mu.Unlock()
 	if !first {
 		return l.abortedIn(s)
@@ -200,16 +236,50 @@ func (l *Log) abortedIn(s *segment) ([]AbortedTxn, error) {
 	return list, nil
 }
 
+// uncacheAborted frees the memory of a segment's transaction index, if the file can be read and verified again.
+func (l *Log) uncacheAborted(s *segment) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !s.txnsUnsummed && !s.swapping {
+		s.aborted, s.txnsKnown = nil, false
+	}
+}
+
+// readAborted reads and verifies a segment's transaction index. The list is nil if its checksum cannot be confirmed.
 func (l *Log) readAborted(s *segment) (list []AbortedTxn, intact bool, err error) {
-	b, err := vfs.ReadFile(l.fs, l.path(s.base, txnSuffix), maxTxnIndex)
+	list, torn, err := l.readAbortedEntries(s, 0, math.MaxInt)
 	if l.isGone(s) {
 		return nil, false, errGone // The file that was read may belong to a replacement segment.
 	}
-	if unlessMissing(err) != nil {
+	if err != nil && !errors.Is(err, errTxnVersion) {
 		return nil, false, unlessDamage(err)
 	}
-	list, intact = l.state.Load().checkedAborted(s.base, b)
-	return list, intact, nil
+	list, intact = l.state.Load().checkedAborted(s.base, list)
+	return list, intact && !torn && err == nil, nil
+}
+
+// readAbortedEntries skips some entries of a segment's transaction index, and reads at most n. After an error it returns
+// those before it. torn is set if the file ends inside an entry. A missing file is empty.
+func (l *Log) readAbortedEntries(s *segment, skip, n int) (list []AbortedTxn, torn bool, err error) {
+	f, err := l.fs.Open(l.path(s.base, txnSuffix))
+	if err != nil {
+		return []AbortedTxn{}, false, unlessMissing(err)
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil || size > maxTxnIndex {
+		return nil, false, cmp.Or(err, fmt.Errorf("%s has more than %d bytes", FileName(s.base, txnSuffix), maxTxnIndex))
+	}
+	n = max(0, min(n, int(size/txnWidth)-skip))
+	list = make([]AbortedTxn, 0, n)
+	for buf := make([]byte, min(n, txnChunk)*txnWidth); len(list) < n && err == nil; {
+		b := buf[:min(n-len(list), txnChunk)*txnWidth]
+		got, readErr := f.ReadAt(b, int64(skip+len(list))*txnWidth)
+		if list, err = appendParsed(list, b[:got]); got < len(b) {
+			err = noEOF(readErr)
+		}
+	}
+	return list, size%txnWidth != 0, err
 }
 
 // Aborted returns the aborted transactions that overlap [from, upper), for read_committed consumers.

@@ -22,82 +22,116 @@ type txnSum struct {
 
 // abortedBelow returns the leading entries whose marker lies below an offset.
 func abortedBelow(list []AbortedTxn, end model.Offset) []AbortedTxn {
-	if n := slices.IndexFunc(list, func(t AbortedTxn) bool { return t.Last >= end }); n >= 0 {
+	if n, _ := findMarker(list, end); n < len(list) {
 		return list[:n:n]
 	}
 	return list
 }
 
+// sumOfAborted returns the checksum of the entries whose marker lies below an offset, and whether there are any.
+func sumOfAborted(list []AbortedTxn, end model.Offset) (sum uint32, hasEntries bool) {
+	h, list := crc32.New(castagnoli), abortedBelow(list, end)
+	encodeAborted(h, list) // A hash returns no error.
+	return h.Sum32(), len(list) > 0
+}
+
+func (s *state) findTxnSum(base model.Offset) (i int, found bool) {
+	return slices.BinarySearchFunc(s.TxnSums, base, func(x txnSum, o model.Offset) int { return cmp.Compare(x.Base, o) })
+}
+
 func (s *state) txnSum(base model.Offset) (sum uint32, ok bool) {
-	if i := slices.IndexFunc(s.TxnSums, func(x txnSum) bool { return x.Base == base }); i >= 0 {
+	if i, found := s.findTxnSum(base); found {
 		return s.TxnSums[i].Sum, true
 	}
 	return 0, false
 }
 
 func (s *state) setTxnSum(base model.Offset, list []AbortedTxn) {
-	s.TxnSums = slices.DeleteFunc(s.TxnSums, func(x txnSum) bool { return x.Base == base })
-	if list = abortedBelow(list, s.TxnsEnd); len(list) > 0 {
-		s.TxnSums = append(s.TxnSums, txnSum{base, crc32.Checksum(FormatAborted(list), castagnoli)})
+	sum, hasEntries := sumOfAborted(list, s.TxnsEnd)
+	s.putTxnSum(txnSum{base, sum}, hasEntries)
+}
+
+func (s *state) putTxnSum(x txnSum, hasEntries bool) {
+	i, found := s.findTxnSum(x.Base)
+	if found {
+		s.TxnSums = slices.Delete(s.TxnSums, i, i+1)
 	}
-	slices.SortFunc(s.TxnSums, func(a, b txnSum) int { return cmp.Compare(a.Base, b.Base) })
+	if hasEntries {
+		s.TxnSums = slices.Insert(s.TxnSums, i, x)
+	}
 }
 
-// dropTxnSums drops the checksums of the segments that no longer exist.
-func (s *state) dropTxnSums(sizes map[model.Offset]int64) {
-	s.TxnSums = slices.DeleteFunc(s.TxnSums, func(x txnSum) bool {
-		_, exists := sizes[x.Base]
-		return !exists
-	})
+// dropTxnSums drops the checksums of the segments that no longer exist in l.
+func (s *state) dropTxnSums(l *Log) {
+	s.TxnSums = slices.DeleteFunc(s.TxnSums, func(x txnSum) bool { return l.segmentSize(x.Base) < 0 })
 }
 
-// checkedAborted parses a segment's transaction index, and reports whether it is intact.
-func (s *state) checkedAborted(base model.Offset, b []byte) (list []AbortedTxn, intact bool) {
-	list, err := ParseAborted(b)
+// checkedAborted returns the valid entries of a segment's transaction index, and whether those are all.
+func (s *state) checkedAborted(base model.Offset, list []AbortedTxn) (_ []AbortedTxn, intact bool) {
+	intact = true
 	// The zeros of a lost page parse as entries. In valid entries, offsets increase and the marker follows the
 	// transaction's first record.
 	for i, t := range list {
 		outOfOrder := i > 0 && t.Last <= list[i-1].Last
 		if t.Last < base || t.First >= t.Last || outOfOrder {
-			list, err = list[:i:i], errIndex
+			list, intact = list[:i:i], false
 			break
 		}
 	}
-	sum, _ := s.txnSum(base)
-	if base < s.TxnsEnd && sum != crc32.Checksum(FormatAborted(abortedBelow(list, s.TxnsEnd)), castagnoli) {
+	stored, _ := s.txnSum(base)
+	if sum, _ := sumOfAborted(list, s.TxnsEnd); base < s.TxnsEnd && sum != stored {
 		return nil, false
 	}
-	return list, err == nil && len(b)%txnWidth == 0
+	return list, intact
 }
 
-// unsummedTxns holds, by segment, the transaction indexes whose checksums the next recovery point must store.
-type unsummedTxns map[*segment][]AbortedTxn
+// unsummedTxns is a transaction index whose checksum the next recovery point must store.
+type unsummedTxns struct {
+	segment *segment
+	changes int // The segment's txnChanges.
+	sum     func() (sum uint32, hasEntries bool)
+}
 
 // collectUnsummedTxns writes the transaction indexes that were rebuilt in memory, and returns those whose checksum is
 // out of date. The caller holds append.
-func (l *Log) collectUnsummedTxns() (unsummedTxns, error) {
-	var all unsummedTxns
-	state := l.state.Load()
+func (l *Log) collectUnsummedTxns() (all []unsummedTxns, err error) {
+	summedEnd := l.state.Load().TxnsEnd
+	l.mu.Lock()
 	for _, s := range l.mu.segments {
-		l.mu.Lock()
-		due := s.txnsUnsummed || s.hasTxns && s.base >= state.TxnsEnd && !s.swapping
-		l.mu.Unlock()
-		if !due {
-			continue
+		if s.txnsUnsummed || s.hasTxns && s.base >= summedEnd && !s.swapping {
+			all = append(all, unsummedTxns{segment: s})
 		}
-		list, err := l.abortedIn(s)
-		if err == nil {
-			err = l.flushAborted(s)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if all == nil {
-			all = unsummedTxns{}
-		}
-		all[s] = list
 	}
-	return all, nil
+	l.mu.Unlock()
+	for i := 0; i < len(all) && err == nil; i++ {
+		err = all[i].capture(l)
+	}
+	return all, err
+}
+
+func (u *unsummedTxns) capture(l *Log) error {
+	s, end := u.segment, l.End()
+	list, err := l.abortedIn(s)
+	if err == nil {
+		err = l.flushAborted(s)
+	}
+	if err != nil {
+		return err
+	}
+	u.sum = func() (uint32, bool) { return sumOfAborted(list, end) }
+	l.mu.Lock()
+	u.changes = s.txnChanges
+	// In a log that Kafka wrote, no index has a checksum yet. They must not be in memory all at once.
+	isInherited := s.txnChanges == 0 && s != l.active() && !s.swapping
+	if isInherited {
+		s.aborted, s.txnsKnown = nil, false
+	}
+	l.mu.Unlock()
+	if isInherited {
+		sum, hasEntries := u.sum()
+		u.sum = func() (uint32, bool) { return sum, hasEntries }
+	}
+	return nil
 }
 
 // storeTxnSums records the checksums once the indexes are durable.
@@ -106,7 +140,7 @@ func (m *PendingRecoveryPoint) storeTxnSums() error {
 	if len(m.txns) == 0 {
 		return nil
 	}
-	sizes, current := l.segmentSizes(), false
+	current := false
 	err := l.updateState(func(state *state) {
 		// Store nothing if the log was truncated since BeginRecoveryPoint. Check the state, because a truncation is
 		// recorded there before l.mu.generation changes.
@@ -114,10 +148,11 @@ func (m *PendingRecoveryPoint) storeTxnSums() error {
 			return
 		}
 		state.TxnsEnd, current = m.recoveryPoint.Offset, true
-		state.dropTxnSums(sizes)
-		for s, list := range m.txns {
-			if !l.isGone(s) {
-				state.setTxnSum(s.base, list)
+		state.dropTxnSums(l)
+		for _, u := range m.txns {
+			if !l.isGone(u.segment) {
+				sum, hasEntries := u.sum()
+				state.putTxnSum(txnSum{u.segment.base, sum}, hasEntries)
 			}
 		}
 	})
@@ -126,8 +161,8 @@ func (m *PendingRecoveryPoint) storeTxnSums() error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for s, list := range m.txns {
-		s.txnsUnsummed = !slices.Equal(list, s.aborted)
+	for _, u := range m.txns {
+		u.segment.txnsUnsummed = u.segment.txnChanges != u.changes
 	}
 	return nil
 }
