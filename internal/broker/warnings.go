@@ -31,7 +31,7 @@ func (b *Broker) warnOfOutages(ctx context.Context) {
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
 			if u, err := d.Usage(); err == nil && u.Percent() > health.AlmostFullPercent {
-				log.Warn("disk is almost full; shorten retention or add space", "dir", d.Path(), "percent", int(u.Percent()), "free", u.Free)
+				log.Warn("disk is almost full; shorten retention or add space", "dir", d.Path(), "percent", int(u.Fullness()), "free", u.Free, "freeInodes", u.FreeInodes)
 			}
 		}
 	}

@@ -28,6 +28,8 @@ type Mem struct {
 		// used and capacity are in bytes of file content; capacity 0 means no
 		// limit.
 		used, capacity int64
+		// inodes limits the files and directories, unless it is 0.
+		inodes int64
 		// now is the clock of modification times, in milliseconds since 1970.
 		now func() int64
 		// capabilities has a PageCache of 0 or 1. cannotAllocate is set by SetLimitedFeatures.
@@ -93,6 +95,30 @@ func (m *Mem) SetCapacity(bytes int64) {
 	defer m.mu.Unlock()
 	m.mu.capacity = bytes
 	m.mu.used = m.mu.root.size()
+}
+
+// SetInodes limits the number of files and directories. Creating another one fails with ENOSPC. Zero means no limit.
+func (m *Mem) SetInodes(n int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.inodes = n
+}
+
+func (m *Mem) freeInodesLocked() int64 {
+	if m.mu.inodes == 0 {
+		return 0
+	}
+	return max(0, m.mu.inodes-m.mu.root.count())
+}
+
+func (m *Mem) lacksInodesLocked() bool { return m.mu.inodes > 0 && m.freeInodesLocked() == 0 }
+
+func (n *node) count() int64 {
+	total := int64(1)
+	for _, c := range n.names {
+		total += c.count()
+	}
+	return total
 }
 
 // SetLimitedFeatures simulates the many network and container file systems that cannot preallocate space, and whose
@@ -207,6 +233,8 @@ func (m *Mem) Create(name string) (File, error) {
 	}
 	n := dir.names[base(name)]
 	switch {
+	case n == nil && m.lacksInodesLocked():
+		return nil, pathError("create", name, syscall.ENOSPC)
 	case n == nil:
 		n = newFile()
 		n.modTime = m.mu.now()
@@ -296,6 +324,9 @@ func (m *Mem) MkdirAll(name string) error {
 			return pathError("mkdir", name, syscall.ENOTDIR)
 		}
 		if n.names[part] == nil {
+			if m.lacksInodesLocked() {
+				return pathError("mkdir", name, syscall.ENOSPC)
+			}
 			n.apply(change(part, newDir()))
 		}
 		n = n.names[part]
@@ -424,7 +455,7 @@ func (m *Mem) DiskUsage(string) (Usage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	size := cmp.Or(m.mu.capacity, 1<<40)
-	return Usage{Free: max(0, size-m.mu.used), Used: m.mu.used, Total: size}, nil
+	return Usage{Free: max(0, size-m.mu.used), Used: m.mu.used, Total: size, Inodes: m.mu.inodes, FreeInodes: m.freeInodesLocked()}, nil
 }
 
 // Birth implements FS. Only MarkAsCopy changes the result, because a crash clone is the same disk and not a copy.
@@ -477,7 +508,7 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 // withRootLocked returns a file system with the settings of m, the given files and no locks.
 func (m *Mem) withRootLocked(root *node) *Mem {
 	c := NewMem()
-	c.mu.now, c.mu.capacity, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.remounts
+	c.mu.now, c.mu.capacity, c.mu.inodes, c.mu.remounts = m.mu.now, m.mu.capacity, m.mu.inodes, m.mu.remounts
 	c.mu.copies, c.mu.capabilities, c.mu.cannotAllocate = m.mu.copies, m.mu.capabilities, m.mu.cannotAllocate
 	c.mu.root, c.mu.used = root, root.size()
 	return c

@@ -81,9 +81,13 @@ func (OS) DiskUsage(name string) (Usage, error) {
 		return Usage{}, err
 	}
 	block := blockSize(&st)
-	return Usage{
+	u := Usage{
 		Free: int64(st.Bavail) * block, Used: (int64(st.Blocks) - int64(st.Bfree)) * block, Total: int64(st.Blocks) * block,
-	}, nil
+	}
+	if all, free := int64(st.Files), int64(st.Ffree); free >= 0 && free <= all { // Some file systems report placeholders.
+		u.Inodes, u.FreeInodes = all, free
+	}
+	return u, nil
 }
 
 func inode(name string) (uint64, error) {

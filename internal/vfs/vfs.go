@@ -87,6 +87,14 @@ type Usage struct {
 	Free, Used int64
 	// Total is the size of the file system.
 	Total int64
+	// Inodes is the number of files and directories that it can hold, of which FreeInodes are left. Both are 0 if it has no
+	// such limit.
+	Inodes, FreeInodes int64
+}
+
+// Fullness returns Percent, or the percentage of inodes in use if that is higher.
+func (u Usage) Fullness() float64 {
+	return max(u.Percent(), 100*float64(u.Inodes-u.FreeInodes)/float64(max(u.Inodes, 1)))
 }
 
 // Above returns the number of bytes by which usage exceeds the given percentage, which is negative if usage is

@@ -122,7 +122,7 @@ func (m *Machine) ApplyMarker(o coordinator.Origin, commit bool) error {
 func (m *Machine) Loaded(now time.Time) {
 	m.setTime(now)
 	firstSweep := m.now + m.settings.OffsetsCheck
-	if m.offsets.awaitsMoves = len(m.offsets.dueMoves(nil)) > 0; m.offsets.awaitsMoves {
+	if m.offsets.awaitsMoves = len(m.offsets.dueMoves(nil, nil)) > 0; m.offsets.awaitsMoves {
 		firstSweep = m.now
 	}
 	m.timers.start(&m.sweepTimer, firstSweep)

@@ -44,9 +44,7 @@ func (m *Machine) updateMetadata(in MetadataUpdate) {
 		m.share.topicsChanged(changed, gone)
 		m.streams.topicsChanged(changed)
 	}
-	if len(gone) > 0 || changesKeptTopics(old, in) {
-		m.offsets.followTopics(gone)
-	}
+	m.offsets.followUpdate(old, in, gone)
 }
 
 // compareDelta calls visit with the old and new metadata of the topics listed in a delta.

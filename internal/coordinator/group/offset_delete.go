@@ -109,9 +109,8 @@ func (m *offsetManager) deleteAllOffsets(g *group) {
 }
 
 // deleteOffsetsOfTopics deletes the offsets of deleted topics. A topic recreated under the same name has a different ID.
-func (m *offsetManager) deleteOffsetsOfTopics(gone []*metadata.Topic) {
-	for _, id := range sortedKeys(m.groups) {
-		g := m.groups[id]
+func (m *offsetManager) deleteOffsetsOfTopics(gone []*metadata.Topic, only topicFilter) {
+	for _, g := range m.groupsWith(only) {
 		for _, t := range gone {
 			m.deleteOffsetsOfTopic(g, t)
 		}

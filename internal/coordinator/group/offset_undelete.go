@@ -28,14 +28,14 @@ type offsetMove struct {
 
 // followTopics deletes the offsets of the topics that are gone, and moves those of kept and undeleted topics. The order
 // lets one topic take another's name, and loses no offset if only the first records are committed.
-func (m *offsetManager) followTopics(gone []*metadata.Topic) {
-	moves := m.dueMoves(gone)
+func (m *offsetManager) followTopics(gone []*metadata.Topic, only topicFilter) {
+	moves := m.dueMoves(gone, only)
 	for _, x := range moves {
 		if isKeptName(x.to) {
 			m.writer.offset(x.group, x.to, &x.committedOffset)
 		}
 	}
-	m.deleteOffsetsOfTopics(gone)
+	m.deleteOffsetsOfTopics(gone, only)
 	for _, x := range moves {
 		if !isKeptName(x.from) {
 			m.writer.deleteOffset(x.group, x.from, x.partition)
@@ -54,19 +54,17 @@ func (m *offsetManager) followTopics(gone []*metadata.Topic) {
 
 // dueMoves compares the offsets with the image, because a shard may have had no leader while a topic was deleted or
 // undeleted. gone only identifies the offsets that have no topic id.
-func (m *offsetManager) dueMoves(gone []*metadata.Topic) (moves []offsetMove) {
+func (m *offsetManager) dueMoves(gone []*metadata.Topic, only topicFilter) (moves []offsetMove) {
 	ids := map[string]model.TopicID{}
 	for _, t := range gone {
 		ids[t.Name] = t.ID
 	}
-	keepsNothing := len(slices.Collect(m.image.DeletedTopicIDs)) == 0
-	for _, id := range sortedKeys(m.groups) {
-		g := m.groups[id]
-		for _, name := range g.offsets.topics() {
+	for _, g := range m.groupsWith(only) {
+		for _, name := range only.namesIn(g.offsets) {
 			current, unlabeled := m.image.Topic(name), ids[name]
 			if text, ok := strings.CutPrefix(name, keptPrefix); ok {
 				unlabeled, _ = model.ParseUUID(text) // No topic has the zero id.
-			} else if keepsNothing {
+			} else if !m.image.HasDeletedTopics() {
 				continue
 			}
 			for _, c := range g.offsets[name].list {
@@ -98,10 +96,55 @@ func (m *offsetManager) destination(g *group, from string, c *committedOffset) (
 	return "", isKeptName(from)
 }
 
-// changesKeptTopics reports whether an update may have undeleted or erased a kept topic.
-func changesKeptTopics(old *metadata.Image, in MetadataUpdate) bool {
-	if d := in.Delta; d != nil && d.From == old {
-		return slices.ContainsFunc(d.Configs, func(r metadata.Resource) bool { return r.Type == metadata.ResourceDeletedTopic })
+// topicFilter holds the names under which offsets may have to move or go, in order. Nil stands for all names.
+type topicFilter []string
+
+func (f topicFilter) namesIn(o offsets) (names []string) {
+	if f == nil {
+		return o.topics()
 	}
-	return !slices.Equal(slices.Collect(old.DeletedTopicIDs), slices.Collect(in.Image.DeletedTopicIDs))
+	for _, name := range f {
+		if o[name] != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// maxTopicFilter is the number of names above which looking each up in every group saves nothing.
+const maxTopicFilter = 32
+
+// groupsWith returns the groups that have committed or pending offsets under any of the names, sorted by id.
+func (m *offsetManager) groupsWith(only topicFilter) (groups []*group) {
+	for _, g := range m.groups {
+		if only == nil || slices.ContainsFunc(only, func(name string) bool { return g.offsets[name] != nil || len(g.pendingOffsets[name]) > 0 }) {
+			groups = append(groups, g)
+		}
+	}
+	slices.SortFunc(groups, func(a, b *group) int { return strings.Compare(a.id, b.id) })
+	return groups
+}
+
+// followUpdate calls followTopics if an update has deleted a topic, or may have undeleted or erased a kept one.
+func (m *offsetManager) followUpdate(old *metadata.Image, in MetadataUpdate, gone []*metadata.Topic) {
+	if in.Delta == nil || in.Delta.From != old {
+		if len(gone) > 0 || !slices.Equal(slices.Collect(old.DeletedTopicIDs), slices.Collect(in.Image.DeletedTopicIDs)) {
+			m.followTopics(gone, nil)
+		}
+		return
+	}
+	var only topicFilter
+	for _, t := range gone {
+		only = append(only, t.Name)
+	}
+	for _, id := range in.Delta.DeletedTopicIDs() {
+		only = append(only, KeptName(id))
+	}
+	switch slices.Sort(only); {
+	case len(only) == 0:
+	case m.awaitsMoves || len(only) > maxTopicFilter:
+		m.followTopics(gone, nil)
+	default:
+		m.followTopics(gone, slices.Compact(only))
+	}
 }

@@ -7,7 +7,7 @@ const maxSweepOffsets = 50_000
 // offsets.retention.check.interval.ms.
 func (m *Machine) sweep() {
 	if m.offsets.awaitsMoves {
-		m.offsets.followTopics(nil)
+		m.offsets.followTopics(nil, nil)
 		m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
 		return
 	}

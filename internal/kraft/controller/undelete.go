@@ -236,6 +236,8 @@ func ExpiredTopics(image *metadata.Image, now time.Time) (records []metadata.Rec
 	for id := range image.DeletedTopicIDs {
 		if k := image.KeptTopic(id); k != nil && (!canKeep || !now.Before(k.Deadline)) {
 			expired = append(expired, k)
+		} else if k != nil {
+			break // The remaining deadlines are later.
 		} else if image.Survives(id) {
 			continue
 		}

@@ -262,6 +262,9 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 func (b *builder) setConfig(m *wire.ConfigRecord) {
 	r := Resource{ResourceType(m.ResourceType), strings.Clone(m.ResourceName)}
 	values := b.Config(r)
+	if r.Type == ResourceDeletedTopic {
+		defer b.reindexDeadline(r, values[keptKey])
+	}
 	if !b.configured[r] {
 		values = maps.Clone(values)
 	}

@@ -148,6 +148,7 @@ type Image struct {
 	byName         tree[*Topic]
 	byID           tree[*Topic]
 	configs        tree[*configs]
+	deadlines      tree[deadline] // Indexes the resources of deleted topics.
 	quotas         tree[*Quota]
 	limits         [quota.Kinds]quota.Limits // The same quotas by kind.
 	hostQuotas     int                       // The connection quotas that are not in limits; see AddressLimits.
@@ -181,6 +182,7 @@ func Empty() *Image {
 		brokers:  map[model.NodeID]*Broker{},
 		features: map[string]int16{},
 
+		deadlines:   newTree(lessDeadline),
 		history:     newTree(newerItem),
 		assignments: newTree(lessAssignment),
 		controllers: map[model.NodeID]*Broker{},
@@ -266,6 +268,6 @@ func (i *Image) NextProducerID() model.ProducerID { return i.nextPID }
 func (i *Image) clone() *Image {
 	c := *i
 	c.byName, c.byID, c.configs, c.quotas = cloneTree(i.byName), cloneTree(i.byID), cloneTree(i.configs), cloneTree(i.quotas)
-	c.retained, c.history = i.retained.clone(), cloneTree(i.history)
+	c.retained, c.history, c.deadlines = i.retained.clone(), cloneTree(i.history), cloneTree(i.deadlines)
 	return &c
 }

@@ -75,14 +75,6 @@ func (i *Image) KeptTopics() (all []*KeptTopic) {
 	return all
 }
 
-// DeletedTopicIDs iterates over the ids that have a [ResourceDeletedTopic].
-func (i *Image) DeletedTopicIDs(yield func(model.TopicID) bool) {
-	i.Configs(ResourceDeletedTopic, func(name string, _ map[string]string) bool {
-		id, err := model.ParseUUID(name)
-		return err != nil || yield(id)
-	})
-}
-
 // KeepRecords returns the records that keep a topic which the same batch removes.
 func (i *Image) KeepRecords(t *Topic, now, deadline time.Time) ([]Record, error) {
 	var encoded []string

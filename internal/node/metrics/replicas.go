@@ -25,7 +25,7 @@ func replicaMetrics() []metric {
 		{"datadir_online", gauge, "1 while a data directory is usable. If it is 0, replace the disk or fix its mount, and restart the node.", dir},
 		{"datadir_free_bytes", gauge, "Free space on a data directory's file system. Near 0, produce requests are rejected: delete data or add space.", dir},
 		{"datadir_size_bytes", gauge, "Size of a data directory's file system. If it is smaller than the disk, the path is wrong or the disk is not mounted.", dir},
-		{"datadir_used_ratio", gauge, "Used share of a data directory's file system, from 0 to 1. Above 0.9, shorten retention, set log.retention.disk.percent or add space.", dir},
+		{"datadir_used_ratio", gauge, "Used share of a data directory's file system, from 0 to 1: of its bytes, or of its inodes if that is higher. Above 0.9, shorten retention, set log.retention.disk.percent or add space.", dir},
 		{"datadir_full", gauge, "1 while a data directory rejects records because its disk is full. Free some space immediately.", dir},
 		{"datadir_stalled", gauge, "1 while the disk of a data directory does not complete writes. Most other metrics are absent while it hangs: check the device and its mount.", dir},
 		{"datadir_partitions", gauge, "Replicas in a data directory, including future replicas. If directories are uneven, move replicas with kafka-reassign-partitions.", dir},
@@ -108,7 +108,7 @@ func (c *scrape) collectDisks(s sink) {
 		}
 		s.gauge("datadir_free_bytes", u.Free, dir)
 		s.gauge("datadir_size_bytes", u.Total, dir)
-		s.send("datadir_used_ratio", u.Percent()/100, dir)
+		s.send("datadir_used_ratio", u.Fullness()/100, dir)
 		s.gauge("datadir_full", boolToInt(d.RejectsAppends()), dir)
 	}
 }

@@ -21,6 +21,7 @@ func (d *logDir) recoverFromFullDisk() error {
 		d.owner.opts.Log.Error("disk full, writes are rejected until space is freed", "dir", d.dir.Path())
 		d.loggedFull = true
 	}
+	d.giveWayIfOverQuota()
 	if d.retryable.Len() == 0 || d.dir.ReserveSpent() || d.dir.LowOnSpace() {
 		return nil
 	}

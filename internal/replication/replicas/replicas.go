@@ -355,7 +355,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		r.announceShutdown(image)
 	}
 	r.releaseReplicas(work.release)
-	r.strays.Wake()
+	r.strays.Publish(delta)
 	r.createAll(image, work.create)
 	r.adoptAll(image, work.adopt)
 	r.notePublished(image)
@@ -439,6 +439,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		byDisk[m.disk] = append(byDisk[m.disk], m)
 	}
 	for d, some := range byDisk {
+		d.giveWayTo(len(some))
 		each := len(some) <= maxSyncedSingly || !d.dir.HasSyncFS()
 		var logs []model.Partition
 		for _, m := range some {

@@ -1,6 +1,7 @@
 package strays
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -20,6 +21,33 @@ func (s *stray) markDeleted() {
 		s.dir.CheckError(err)
 		s.review.isMarked = err == nil
 	}
+}
+
+// setKept takes a log out of the review if its topic is still kept. It reads the image under the lock, so that Publish cannot
+// miss the log.
+func (t *Table) setKept(s *stray) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	image := t.opts.Image()
+	if !t.mu.unsettled[s] || !s.isKept(image) {
+		return
+	}
+	if s.keptAs = image.LatestID(s.topic); t.mu.kept[s.keptAs] == nil {
+		t.mu.kept[s.keptAs] = map[*stray]bool{}
+	}
+	t.mu.kept[s.keptAs][s] = true
+	delete(t.mu.unsettled, s)
+}
+
+// Publish asks for a review after a change of the metadata, which Options.Image must return already.
+func (t *Table) Publish(delta *metadata.Delta) {
+	t.mu.Lock()
+	for _, id := range delta.DeletedTopicIDs() {
+		maps.Copy(t.mu.unsettled, t.mu.kept[id])
+		delete(t.mu.kept, id)
+	}
+	t.mu.Unlock()
+	t.Wake()
 }
 
 // awaitsAdoption reports whether a log may yet become this node's replica of an undeleted topic.
@@ -74,7 +102,7 @@ func (t *Table) Held(topic model.TopicID, index int32) (bytes int64, ok bool) {
 // UnexplainedBytes is [Table.Bytes] without the logs of kept topics.
 func (t *Table) UnexplainedBytes(d Dir) (bytes int64) {
 	image := t.opts.Image()
-	for _, s := range t.all() {
+	for _, s := range t.unsettled() {
 		if s.dir == d && !s.isKept(image) {
 			bytes += s.bytes
 		}
@@ -82,26 +110,32 @@ func (t *Table) UnexplainedBytes(d Dir) (bytes int64) {
 	return bytes
 }
 
-// GiveWay deletes logs of kept topics in a directory, the earliest deletion first, until their size reaches bytes. It
-// returns that size.
-func (t *Table) GiveWay(d Dir, bytes int64) (freed int64) {
+// Space is an amount of a file system's capacity.
+type Space struct{ Bytes, Inodes int64 }
+
+// IsPositive reports whether there is any of either.
+func (s Space) IsPositive() bool { return s.Bytes > 0 || s.Inodes > 0 }
+
+// GiveWay deletes logs of kept topics in a directory, the earliest deletion first, until they cover the lacking space. It
+// returns what still lacks.
+func (t *Table) GiveWay(d Dir, lacking Space) Space {
 	if t.Bytes(d) == 0 {
-		return 0
+		return lacking
 	}
 	for _, k := range t.opts.Image().KeptTopics() {
 		var logs []*stray
-		lacking := bytes - freed
-		for i := range int32(k.Partitions) {
+		rest := lacking
+		for i := int32(0); int(i) < k.Partitions && rest.IsPositive(); i++ {
 			for _, s := range t.of(k.ID, i) {
-				if s.dir == d && lacking > 0 {
-					logs, lacking = append(logs, s), lacking-s.bytes
+				if s.dir == d && rest.IsPositive() {
+					logs, rest = append(logs, s), Space{rest.Bytes - s.bytes, rest.Inodes - s.inodes}
 				}
 			}
 		}
 		if n, size := t.deleteStrays(d, logs); n > 0 {
-			freed += size
+			lacking = Space{lacking.Bytes - size, rest.Inodes}
 			t.opts.Log.Warn("erasing logs of a deleted topic early, because the disk needs the space", "topic", k.Name, "dir", d.Data().Path(), "logs", n, "bytes", size)
 		}
 	}
-	return freed
+	return lacking
 }

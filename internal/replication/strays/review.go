@@ -37,10 +37,10 @@ const (
 
 // strayReview is what the review knows of a stray log. Only the review uses it.
 type strayReview struct {
-	since    time.Time
-	proof    *Proof // Nil until the log has been read.
-	err      error  // Why the log could not be read or renamed.
-	isMarked bool   // The log has stored that its topic was deleted.
+	since    time.Time // Zero while its topic is kept.
+	proof    *Proof    // Nil until the log has been read.
+	err      error     // Why the log could not be read or renamed.
+	isMarked bool      // The log has stored that its topic was deleted.
 }
 
 // Run reviews the stray logs until ctx ends. Each review begins with reviewOthers, which reports whether it had any logs.
@@ -54,7 +54,7 @@ func (t *Table) Run(ctx context.Context, reviewOthers func(context.Context) bool
 			wait = strayPause
 		case <-again:
 		}
-		if again = nil; reviewOthers(ctx) || len(t.all()) > 0 {
+		if again = nil; reviewOthers(ctx) || len(t.unsettled()) > 0 {
 			t.Review(ctx)
 			again = time.After(wait)
 			backoff.Sleep(ctx, strayPause)
@@ -65,7 +65,7 @@ func (t *Table) Run(ctx context.Context, reviewOthers func(context.Context) bool
 // Review deletes the stray logs that are redundant, and reports the others.
 func (t *Table) Review(ctx context.Context) {
 	// Take the logs before the image, so that the image is not older than the change that made one of them stray.
-	all := t.all()
+	all := t.unsettled()
 	image := t.opts.Image()
 	unconfirmed := t.settleStrays(ctx, image, all)
 	proofs := make([]*Proof, len(unconfirmed))
@@ -103,9 +103,12 @@ func (t *Table) settle(image *metadata.Image, s *stray) (why string) {
 	isKept := s.isKept(image)
 	if isKept {
 		s.keptBecause.Store(nil)
+		s.review.since = time.Time{}
+	} else if s.review.since.IsZero() {
 		s.review.since = t.opts.Now()
 	}
-	if isKept && s.review.isMarked { // There may be thousands of these, so they cost no I/O.
+	if isKept && s.review.isMarked {
+		t.setKept(s)
 		return keptForUndelete
 	}
 	if !t.acquire(s) {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -66,9 +67,11 @@ type stray struct {
 	dir          Dir
 	name         string
 	bytes        int64
+	inodes       int64
 	hasSize      bool
 	topicDeleted atomic.Bool
 	keptBecause  atomic.Pointer[string] // Nil until the log is reported.
+	keptAs       model.TopicID          // Its key in the table's kept logs. Guarded by the table's lock.
 	review       strayReview
 	turn         chan struct{} // A lock that is held while the log is reviewed, renamed or claimed.
 }
@@ -100,6 +103,10 @@ type Table struct {
 		lockorder.Mutex[lockorder.Strays]
 		logs  map[strayKey][]*stray
 		bytes map[Dir]int64
+		// Each log is either in unsettled or, by its topic's latest id, in kept. There may be thousands of the latter, and
+		// nothing looks at them until their topic is undeleted or erased.
+		unsettled map[*stray]bool
+		kept      map[model.TopicID]map[*stray]bool
 	}
 }
 
@@ -107,6 +114,7 @@ type Table struct {
 func NewTable(o Options) *Table {
 	t := &Table{opts: o, wake: wake.NewSignal()}
 	t.mu.logs, t.mu.bytes = map[strayKey][]*stray{}, map[Dir]int64{}
+	t.mu.unsettled, t.mu.kept = map[*stray]bool{}, map[model.TopicID]map[*stray]bool{}
 	return t
 }
 
@@ -124,7 +132,7 @@ func (t *Table) Bytes(d Dir) int64 {
 func (t *Table) Add(d Dir, name string, contents *Contents) {
 	l, _ := datadir.ParseLogDir(name)
 	s := &stray{strayKey: strayKey{index: l.Partition.Index}, dir: d, name: name, turn: make(chan struct{}, 1)}
-	s.bytes, s.hasSize = d.Data().LogBytes(name)
+	s.bytes, s.inodes, s.hasSize = d.Data().LogSize(name)
 	if id, known, err := d.Data().TopicID(name); err != nil {
 		s.review.err = err
 	} else if known {
@@ -137,6 +145,7 @@ func (t *Table) Add(d Dir, name string, contents *Contents) {
 	}
 	t.mu.Lock()
 	t.mu.bytes[d] += s.bytes
+	t.mu.unsettled[s] = true
 	t.mu.logs[s.strayKey] = append(t.mu.logs[s.strayKey], s)
 	t.mu.Unlock()
 	t.wake.Wake()
@@ -148,6 +157,8 @@ func (t *Table) remove(s *stray) {
 	if slices.Contains(t.mu.logs[s.strayKey], s) {
 		t.mu.bytes[s.dir] -= s.bytes
 	}
+	delete(t.mu.unsettled, s)
+	delete(t.mu.kept[s.keptAs], s)
 	rest := slices.DeleteFunc(t.mu.logs[s.strayKey], func(o *stray) bool { return o == s })
 	if t.mu.logs[s.strayKey] = rest; len(rest) == 0 {
 		delete(t.mu.logs, s.strayKey)
@@ -165,13 +176,11 @@ func (t *Table) of(topic model.TopicID, index int32) (logs []*stray) {
 	return logs
 }
 
-// all returns the stray logs of the disks that have not failed.
-func (t *Table) all() (all []*stray) {
+// unsettled returns the stray logs that need a review, on the disks that have not failed.
+func (t *Table) unsettled() []*stray {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, logs := range t.mu.logs {
-		all = append(all, logs...)
-	}
+	all := slices.Collect(maps.Keys(t.mu.unsettled))
 	return slices.DeleteFunc(all, func(s *stray) bool { return s.dir.Failure() != nil })
 }
 
@@ -185,7 +194,7 @@ type Report struct {
 
 // Reports returns the stray logs that are kept, the largest first. It does not wait for a disk.
 func (t *Table) Reports() (kept []Report) {
-	for _, s := range t.all() {
+	for _, s := range t.unsettled() {
 		if why := s.keptBecause.Load(); why != nil {
 			kept = append(kept, Report{s.dir.Data().Path(), s.name, s.bytes, *why, !s.hasSize})
 		}

@@ -177,7 +177,18 @@ func (d *Dir) Check() error {
 }
 
 // Usage returns the usage of the file system that holds the directory.
-func (d *Dir) Usage() (vfs.Usage, error) { return d.fs.DiskUsage(d.path) }
+func (d *Dir) Usage() (vfs.Usage, error) { return d.usageOn(d.fs) }
+
+// usageOn ignores inodes until it has seen a free one, because a file system without a limit may always report none.
+func (d *Dir) usageOn(fsys vfs.FS) (vfs.Usage, error) {
+	u, err := fsys.DiskUsage(d.path)
+	if u.FreeInodes > 0 {
+		d.space.countsInodes.Store(true)
+	} else if !d.space.countsInodes.Load() {
+		u.Inodes = 0
+	}
+	return u, err
+}
 
 // cleanShutdown is the content of Kafka's clean shutdown file.
 type cleanShutdown struct {

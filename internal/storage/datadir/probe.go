@@ -19,6 +19,8 @@ type space struct {
 	rejected  atomic.Bool // An append has failed for lack of space since the last round.
 	exhausted atomic.Bool
 	overQuota atomic.Bool // The last round could not allocate space.
+
+	countsInodes atomic.Bool // The file system has reported a free inode.
 }
 
 // NoteNoSpace records that an append failed for lack of space. Free space alone does not show
@@ -61,11 +63,11 @@ func (p *Probe) path(name string) string { return filepath.Join(p.dir.path, name
 // checkSpace updates OutOfSpace and reports whether free space is low.
 func (p *Probe) checkSpace() (low bool) {
 	s := &p.dir.space
-	u, err := p.fs.DiskUsage(p.dir.path)
+	u, err := p.dir.usageOn(p.fs)
 	known := err == nil
 	rejected := s.rejected.Swap(false)
 	// A test allocation must not take the last free space from the writers.
-	ample := !known || u.Free >= min(2*reserveBytes, u.Total/10)
+	ample := !known || u.Free >= min(2*reserveBytes, u.Total/10) && !isLowOnInodes(u)
 	s.overQuota.Store((rejected || s.exhausted.Load()) && ample && !p.canAllocate())
 	switch {
 	case rejected || p.dir.ReserveSpent() || known && u.Free < minFreeBytes:

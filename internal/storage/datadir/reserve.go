@@ -71,12 +71,17 @@ func (d *Dir) RejectsAppends() bool {
 	return err == nil && u.Free < minFreeBytes
 }
 
-// LowOnSpace reports whether there is less free space than RestoreReserve requires, in which case deletions should not be
-// delayed.
+// LowOnSpace reports whether there is less free space than RestoreReserve requires, or hardly an inode. Deletions
+// should then not be delayed.
 func (d *Dir) LowOnSpace() bool {
 	u, err := d.Usage()
-	return err == nil && u.Free < 2*reserveBytes
+	return err == nil && (u.Free < 2*reserveBytes || isLowOnInodes(u))
 }
+
+// minFreeInodes is enough for a few new logs and the temporary files of checkpoints.
+const minFreeInodes = 32
+
+func isLowOnInodes(u vfs.Usage) bool { return u.Inodes > 0 && u.FreeInodes < minFreeInodes }
 
 // RestoreReserve recreates a spent reserve if twice its size is free, and reports whether the reserve is in place. Call it
 // every few seconds and after every deletion.

@@ -130,13 +130,13 @@ func (d *Dir) RenameStrayForDeletion(stray string, random io.Reader) (name strin
 	return name, d.WithReserve(func() error { return d.rename(stray, name, random) })
 }
 
-// LogBytes returns the size of the files in a log's directory, and whether it could include all of them.
-func (d *Dir) LogBytes(name string) (bytes int64, isComplete bool) {
+// LogSize returns the bytes and inodes that a log's directory takes, and whether it could include all files.
+func (d *Dir) LogSize(name string) (bytes, inodes int64, isComplete bool) {
 	files, err := d.fs.ReadDir(d.LogPath(name))
 	isComplete = err == nil
 	for _, f := range files {
 		info, err := d.fs.Stat(filepath.Join(d.LogPath(name), f.Name))
 		bytes, isComplete = bytes+info.Size, isComplete && (err == nil || errors.Is(err, fs.ErrNotExist))
 	}
-	return bytes, isComplete
+	return bytes, int64(len(files)) + 1, isComplete
 }
