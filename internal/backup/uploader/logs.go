@@ -35,6 +35,10 @@ type logUploader struct {
 	// topics are those that have backups, as far as the active controller knows, and when each was first seen to be deleted.
 	// It is nil on other nodes.
 	topics map[model.TopicID]time.Time
+	// A leader may back up a topic that lives between two of the controller's steps. The topics are therefore listed again
+	// if any was deleted since the last listing, which costs an idle cluster nothing.
+	listed     time.Time
+	hasDeleted bool
 
 	verifier struct {
 		sync.Mutex
@@ -164,28 +168,41 @@ func (u *logUploader) deleteTopics(ctx context.Context, compacted []*metadata.To
 		u.topics = nil
 		return nil
 	}
-	if u.topics == nil {
-		ids, err := u.chunks.Topics(ctx)
-		if err != nil {
-			return storeError(err)
-		}
-		u.topics = map[model.TopicID]time.Time{}
-		for _, id := range ids {
-			u.topics[id] = time.Time{}
+	if u.topics == nil || u.hasDeleted && time.Since(u.listed) >= deletedGrace {
+		if err := u.listTopics(ctx); err != nil {
+			return err
 		}
 	}
 	for _, t := range compacted {
 		u.topics[t.ID] = time.Time{}
 	}
+	began := time.Now()
 	for id, since := range u.topics {
 		switch {
 		case u.Image().TopicByID(id) != nil, u.Image().IsKept(id):
 		case since.IsZero():
 			u.topics[id] = time.Now()
+		case time.Since(began) >= tick: // The backups of other topics are due.
 		case time.Since(since)-deletedGrace >= u.Config.BackupInterval: // By now the metadata backup lacks the topic too.
-			return u.deleteTopic(ctx, id)
+			if err := u.deleteTopic(ctx, id); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
+}
+
+func (u *logUploader) listTopics(ctx context.Context) error {
+	ids, err := u.chunks.Topics(ctx)
+	if err != nil {
+		return storeError(err)
+	}
+	topics := map[model.TopicID]time.Time{}
+	for _, id := range ids {
+		topics[id] = time.Time{}
+	}
+	maps.Copy(topics, u.topics)
+	u.topics, u.listed, u.hasDeleted = topics, time.Now(), false
 	return nil
 }
 
@@ -205,6 +222,7 @@ func (u *logUploader) deleteTopic(ctx context.Context, id model.TopicID) error {
 		}
 	}
 	delete(u.topics, id)
+	u.hasDeleted = true
 	return nil
 }
 
