@@ -34,8 +34,9 @@ type Budget struct {
 	// request built from it waits for memory.
 	bodies pool
 
-	responses  responseMemory
-	allowances allowances
+	responses       responseMemory
+	allowances      allowances
+	throttledInputs throttledInputs
 
 	// Waits records how often and how long frames waited for memory. ResponseWaits does so for the memory of responses.
 	Waits, ResponseWaits histogram.Durations
@@ -55,7 +56,7 @@ func NewNodeBudget(total, memory int64) *Budget {
 	b.unauthenticated.init(maxUnauthenticatedBytes)
 	b.nodes.init(maxNodeBytes)
 	b.responses.limit, b.responses.shared = memory/8, map[*byte]int{}
-	b.allowances.limit = memory / 16
+	b.allowances.limit, b.throttledInputs.limit = memory/16, memory/16
 	return b
 }
 

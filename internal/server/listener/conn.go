@@ -61,6 +61,7 @@ type Conn struct {
 	hasResponded   atomic.Bool  // Something has been sent to the client, if only a part of the TLS handshake.
 	chargedBytes   atomic.Int64 // What the unsent responses count against the budget.
 	output         output
+	input          input
 	activeLane     atomic.Int32 // The Lane of the requests that are being handled or are parked.
 	fetchesLittle  atomic.Bool  // The latest response in the lane Records was small.
 	// ticket is set while the connection is on trial. Only the reader uses it.
@@ -129,6 +130,7 @@ func (c *Conn) serve() {
 	c.releaseUnsent()
 	c.frames.slot.release()
 	c.output.close()
+	c.releaseInput(true)
 	c.session.Close()
 	c.meter.Close(time.Now())
 	c.frames.close()

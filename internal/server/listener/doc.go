@@ -29,5 +29,6 @@
 // budget: see [Conn.LimitUnauthenticated]. So do nodes.
 //
 // The Budget also counts the responses that clients have not read (responsememory.go), and the socket and TLS buffers
-// that carry them (output.go). The [Gate] limits the connections themselves.
+// that carry them (output.go), and limits the receive buffers of throttled clients (input.go).
+// The [Gate] limits the connections themselves.
 package listener

@@ -47,6 +47,7 @@ func (c *Conn) Mute(d time.Duration) {
 		c.server.stats.Mutes.Add(1)
 		c.meter.Add(&accounts.Counts{Throttled: d})
 		c.muted.set(d)
+		c.limitInput(d)
 	}
 }
 

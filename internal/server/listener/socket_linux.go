@@ -71,3 +71,23 @@ func hasPeerClosed(c net.Conn) (closed bool) {
 	})
 	return closed
 }
+
+// receiveBuffer returns the memory that the socket may use for received bytes, or 0 if that is unknown.
+func receiveBuffer(c net.Conn) (n int) {
+	control(c, func(fd int) { n, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF) })
+	return n
+}
+
+// limitReceiveBuffer fixes what receiveBuffer returns. The kernel doubles the value that it is given.
+func limitReceiveBuffer(c net.Conn, n int) {
+	control(c, func(fd int) { _ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, n/2) })
+}
+
+// autotuneReceiveBuffer lets the kernel size the buffer again, which takes Linux 5.15.
+func autotuneReceiveBuffer(c net.Conn) {
+	control(c, func(fd int) {
+		if locks, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK); err == nil {
+			_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, locks&^unix.SOCK_RCVBUF_LOCK)
+		}
+	})
+}

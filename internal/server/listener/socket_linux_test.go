@@ -68,3 +68,34 @@ func TestClosedPeerIsSeenBehindUnreadData(t *testing.T) {
 		}
 	}
 }
+
+func TestThrottledConnectionsShareALimitForReceiveBuffers(t *testing.T) {
+	const clients, memory = 8, 16 * 8 * minReceiveBuffer
+	s := &Server{opts: Options{Budget: NewNodeBudget(1<<20, memory)}}
+	var conns []*Conn
+	for range clients {
+		_, socket := tcpPair(t)
+		limitReceiveBuffer(socket, 4<<20) // As after a fast transfer.
+		conns = append(conns, &Conn{server: s, socket: socket})
+	}
+	total := func() (bytes int) {
+		for _, c := range conns {
+			bytes += receiveBuffer(c.socket)
+		}
+		return bytes
+	}
+	before := total()
+	for i := range 2 * clients {
+		conns[i%clients].limitInput(time.Hour)
+	}
+	if after := total(); before <= memory/16 || after > memory/16 {
+		t.Errorf("the buffers had %d bytes, and now have %d", before, after)
+	}
+	for _, c := range conns {
+		c.releaseInput(true)
+		c.limitInput(time.Hour)
+	}
+	if n := s.opts.Budget.throttledInputs.holders.Load(); n != 0 {
+		t.Errorf("%d closed connections still count", n)
+	}
+}
