@@ -9,9 +9,14 @@ import "sync/atomic"
 // continues: known members, commits to known partitions, leaving, deleting and ending transactions. A fifth is
 // reserved for the growth of existing entries, so that a client that keeps creating groups cannot stop other
 // groups' members from rejoining. Loading a log ignores the limit, because its contents were already accepted.
+//
+// The limit hits its cause first. While transactional ids hold most of the memory, groups get half of the reserve for new
+// entries too. Nor do they pay for the excess that a failover has loaded.
 type Memory struct {
 	limit      int64
 	held       atomic.Int64
+	heldByIDs  atomic.Int64
+	inherited  atomic.Int64 // How far loading has taken held past the limit for new entries.
 	rejections atomic.Uint64
 	queued     atomic.Int64 // The memory of inputs that are queued for shards.
 }
@@ -47,19 +52,49 @@ func (m *Memory) Rejections() uint64 { return m.rejections.Load() }
 // Share returns a share for one shard.
 func (m *Memory) Share() *Share { return &Share{budget: m} }
 
+// NewEntryLimit returns the usage from which new entries are rejected.
+func (m *Memory) NewEntryLimit() int64 { return m.limit - m.limit/5 }
+
+func (m *Memory) excess() int64 { return max(0, m.held.Load()-m.NewEntryLimit()) }
+
 // Share tracks one shard's use of the memory budget. Only the shard's goroutine may use it. A nil Share counts
 // nothing and has no limit.
 type Share struct {
 	budget *Memory
 	held   int64
+	forIDs bool
+}
+
+// ForTransactionalIDs marks an empty share as that of a transaction coordinator's shard, and returns it.
+func (s *Share) ForTransactionalIDs() *Share {
+	s.forIDs = true
+	return s
+}
+
+// loaded is called when the shard has loaded its log.
+func (s *Share) loaded() {
+	m := s.budget
+	m.inherited.Add(s.held)
+	m.trimInherited()
+}
+
+func (m *Memory) trimInherited() {
+	for was := m.inherited.Load(); was > m.excess() && !m.inherited.CompareAndSwap(was, m.excess()); {
+		was = m.inherited.Load()
+	}
 }
 
 // Add charges bytes, or releases them if negative.
 func (s *Share) Add(bytes int) {
-	if s != nil && bytes != 0 {
-		s.held += int64(bytes)
-		s.budget.held.Add(int64(bytes))
+	if s == nil || bytes == 0 {
+		return
 	}
+	s.held += int64(bytes)
+	s.budget.held.Add(int64(bytes))
+	if s.forIDs {
+		s.budget.heldByIDs.Add(int64(bytes))
+	}
+	s.budget.trimInherited()
 }
 
 // Fits reports whether the budget has room for another bytes bytes. known is true if an existing entry grows, and
@@ -68,11 +103,15 @@ func (s *Share) Fits(bytes int, known bool) bool {
 	if s == nil || bytes <= 0 || s.budget.limit <= 0 {
 		return true
 	}
-	limit := s.budget.limit
-	if !known {
-		limit -= limit / 5
+	m := s.budget
+	held, limit := m.held.Load(), m.NewEntryLimit()
+	if !s.forIDs && m.heldByIDs.Load() > held/2 {
+		held, limit = held-m.inherited.Load(), m.limit-m.limit/10
 	}
-	if s.budget.held.Load()+int64(bytes) <= limit {
+	if known {
+		limit = m.limit
+	}
+	if held+int64(bytes) <= limit {
 		return true
 	}
 	s.budget.rejections.Add(1)

@@ -44,6 +44,35 @@ func TestMemoryBudgetIsSharedByShards(t *testing.T) {
 	f(NewMemory(0).Share(), 1<<40, false, true)
 }
 
+func TestTransactionalIDsDoNotLockOutGroups(t *testing.T) {
+	m := NewMemory(1000)
+	ids, groups := m.Share().ForTransactionalIDs(), m.Share()
+	fill := func(s *Share, want int) {
+		t.Helper()
+		n := 0
+		for ; s.Fits(10, false); n += 10 {
+			s.Add(10)
+		}
+		if n != want {
+			t.Fatalf("%d bytes were admitted, want %d", n, want)
+		}
+	}
+	groups.Add(200)
+	fill(ids, 600)
+	fill(groups, 100)
+	groups.Add(-100)
+
+	adopted := m.Share().ForTransactionalIDs() // Another node has failed.
+	adopted.Add(400)
+	adopted.loaded()
+	fill(ids, 0)
+	fill(groups, 100)
+
+	adopted.Release()
+	groups.Add(-100)
+	fill(groups, 100)
+}
+
 // largeInput is an input that takes memory while it is queued. The machine ignores it.
 type largeInput struct{ bytes int }
 

@@ -178,6 +178,7 @@ func (s *shard) load() error {
 	if err != nil {
 		return err
 	}
+	s.share.loaded()
 	s.end = end
 	for {
 		if ok, err := s.log.Acknowledged(end, s.epoch); ok || err != nil {

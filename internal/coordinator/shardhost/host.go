@@ -124,7 +124,7 @@ func (h *Host) newTxnMachine(_ int32, share *coordinator.Share) coordinator.Mach
 	image := h.opts.Image()
 	return txn.New(txn.Options{
 		Settings: h.opts.ConfigFor(image).Coordinators.Txn, TransactionVersion: image.Feature(controller.TransactionVersion), MaxBatch: maxBatchBytes,
-		Memory: share, Clock: h.opts.Clock,
+		Memory: share.ForTransactionalIDs(), Clock: h.opts.Clock,
 	})
 }
 
