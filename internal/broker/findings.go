@@ -15,7 +15,34 @@ func (b *Broker) findings() (all []health.NodeFinding) {
 	if found := b.certificateFindings.Load(); found != nil {
 		all = append(all, *found...)
 	}
+	if b.ready.Load() { // Heartbeats begin before the coordinators exist.
+		all = append(all, b.checkCapacity()...)
+	}
 	return all
+}
+
+// checkCapacity finds the resources that are running out, and that no request describes.
+func (b *Broker) checkCapacity() (found []health.NodeFinding) {
+	for _, d := range b.dirs.All() {
+		if used := d.InodePercent(); used > health.AlmostFullPercent {
+			found = append(found, health.NodeFinding{
+				Kind: health.DiskAlmostFull, Remedy: "delete topics, raise segment.bytes, or grow the file system",
+				Text: fmt.Sprintf("the disk of log directory %s of node %d has used %d%% of its inodes", d.Path(), b.NodeID(), used),
+			})
+		}
+	}
+	if b.coordinators == nil {
+		return found
+	}
+	// The margin covers the error of the estimate, and a limit that is reached to within one entry.
+	if m, after := b.coordinators.Memory, b.coordinators.MemoryAfterFailure(); m.Limit() > 0 && after > m.NewEntryLimit()-m.Limit()/20 {
+		found = append(found, health.NodeFinding{
+			Kind: health.CoordinatorsFull, Remedy: "raise coordinator.memory.max.bytes, lower transactional.id.expiration.ms, or delete unused groups",
+			Text: fmt.Sprintf("the coordinators of node %d use %d%% of their memory, and about %d%% if another node fails; new transactional ids or groups are rejected from 80%%",
+				b.NodeID(), 100*m.Held()/m.Limit(), 100*after/m.Limit()),
+		})
+	}
+	return found
 }
 
 // checkCertificates may read files, so heartbeats use its last result.

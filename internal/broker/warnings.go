@@ -30,7 +30,7 @@ func (b *Broker) warnOfOutages(ctx context.Context) {
 		b.warnOfHangingTransaction()
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
-			if u, err := d.Usage(); err == nil && u.Percent() > health.AlmostFullPercent {
+			if u, err := d.Usage(); err == nil && u.Fullness() > health.AlmostFullPercent {
 				log.Warn("disk is almost full; shorten retention or add space", "dir", d.Path(), "percent", int(u.Fullness()), "free", u.Free, "freeInodes", u.FreeInodes)
 			}
 		}

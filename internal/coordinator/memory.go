@@ -46,6 +46,9 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Held is how many bytes are held, roughly.
 func (m *Memory) Held() int64 { return m.held.Load() }
 
+// HeldByIDs is the part of Held that transactional ids take.
+func (m *Memory) HeldByIDs() int64 { return m.heldByIDs.Load() }
+
 // Rejections returns how often the limit has caused a rejection.
 func (m *Memory) Rejections() uint64 { return m.rejections.Load() }
 

@@ -26,6 +26,7 @@ const (
 	MoveStalled           Kind = "move-stalled"
 	ElectionWaits         Kind = "election-waits"
 	DiskAlmostFull        Kind = "disk-almost-full"
+	CoordinatorsFull      Kind = "coordinators-full"
 	RepairBlocked         Kind = "repair-blocked"
 	ClockWrong            Kind = "clock-wrong"
 	ExpiryPostponed       Kind = "expiry-postponed"
@@ -80,6 +81,7 @@ func Kinds() []KindInfo {
 		{ClockWrong, Warning, "BarnabasClockWrong", runbooks + "#a-clock-is-wrong"},
 		{ExpiryPostponed, Warning, "BarnabasExpiryPostponed", runbooks + "#a-clock-is-wrong"},
 		{DiskAlmostFull, Warning, "BarnabasDiskAlmostFull", runbooks + "#a-disk-is-full"},
+		{CoordinatorsFull, Warning, "BarnabasCoordinatorsFull", runbooks + "#coordinators-are-running-out-of-memory"},
 		{RepairBlocked, Warning, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{WeakRoute, Warning, "BarnabasWeakReplicationRoute", runbooks + "#replication-uses-a-weaker-listener"},
 		{RevocationListExpired, Warning, "", manual + "tls.md#revoke-a-certificate"},

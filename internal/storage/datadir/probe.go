@@ -21,11 +21,15 @@ type space struct {
 	overQuota atomic.Bool // The last round could not allocate space.
 
 	countsInodes atomic.Bool // The file system has reported a free inode.
+	inodePercent atomic.Int32
 }
 
 // NoteNoSpace records that an append failed for lack of space. Free space alone does not show
 // this: a quota may be exhausted, or the batch may be larger than what is left.
 func (d *Dir) NoteNoSpace() { d.space.rejected.Store(true) }
+
+// InodePercent returns the share of inodes that the Probe last found in use. It does no I/O.
+func (d *Dir) InodePercent() int { return int(d.space.inodePercent.Load()) }
 
 // OutOfSpace reports whether the Probe considers the directory full. Unlike RejectsAppends it does no I/O, and it
 // keeps returning true for a few probe rounds after space was freed.
@@ -65,6 +69,7 @@ func (p *Probe) checkSpace() (low bool) {
 	s := &p.dir.space
 	u, err := p.dir.usageOn(p.fs)
 	known := err == nil
+	s.inodePercent.Store(int32(100 * float64(u.Inodes-u.FreeInodes) / float64(max(u.Inodes, 1))))
 	rejected := s.rejected.Swap(false)
 	// A test allocation must not take the last free space from the writers.
 	ample := !known || u.Free >= min(2*reserveBytes, u.Total/10) && !isLowOnInodes(u)
