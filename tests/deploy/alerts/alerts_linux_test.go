@@ -110,6 +110,8 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	faults.stop()
 	p.expectFiring(c.Node(2).Kill, "NoController")
 	p.expectFiring(func() { startWithWeakRoute(t, metricsAddress(3)) }, at(3, "WeakReplicationRoute"))
+	shifted := node.BuildWithShiftedClock(t)
+	p.expectFiring(func() { startWithWrongClock(t, shifted, metricsAddress(2)) }, `ClockWrong broker="2"`, at(2, "ExpiryPostponed"))
 	p.expectAllFired()
 }
 
@@ -124,6 +126,14 @@ func startWithWeakRoute(t *testing.T, metricsOfFirst string) {
 	controller := node.FreeAddr(t)
 	c.Join(1, listeners(controller), "http.listen="+metricsOfFirst)
 	c.Join(2, listeners(node.FreeAddr(t)), "cluster.join="+controller)
+}
+
+// startWithWrongClock starts another cluster. It has two nodes, so the one that is behind holds back expiry.
+func startWithWrongClock(t *testing.T, program, metricsOfFirst string) {
+	c := node.NewCluster(t)
+	first := c.Join(1, "http.listen="+metricsOfFirst)
+	node.NewClock(t, c.Add(2, "cluster.join="+first.Addr), program).Set(-9 * time.Hour)
+	c.Launch(2)
 }
 
 // electUncleanly gives the partitions whose only replica is down an empty replica, and elects that. It spreads the elections
