@@ -11,8 +11,10 @@ const (
 	Tolerance = time.Second
 	// MaxError is the difference from which a clock counts as wrong. It is far above the error of a reading.
 	MaxError = 30 * time.Second
+	// MaxRoundTrip is how long a reading may take. The next one should begin by then.
+	MaxRoundTrip = 5 * time.Second
 	// ReadingLifetime is how long the clock of a node that no longer responds still counts.
-	ReadingLifetime = 20 * time.Second
+	ReadingLifetime = 4 * MaxRoundTrip
 	// MinJump is the smallest forward step of the cluster time that expiry distrusts. Most pauses of a machine are shorter.
 	MinJump = time.Hour
 	// DistrustPeriod is how long expiry ignores such a step, which gives an operator time to notice it.
@@ -52,9 +54,10 @@ type View struct {
 
 // Agreement is one node's state. It is not safe for concurrent use.
 type Agreement struct {
-	self     int32
-	readings map[int32]Reading
-	updated  Instant
+	self        int32
+	readings    map[int32]Reading
+	overheardAt map[int32]Instant
+	updated     Instant
 	// reached is a time that had come at the last update. It advances with the monotonic clock, and stands in for the nodes
 	// that do not respond. Until isConfirmed, it lacks the time for which this node was down.
 	reached     time.Time
@@ -66,13 +69,24 @@ type Agreement struct {
 
 // NewAgreement returns the state of a node at instant 0. reached is the last [Times.Expiry] that the node has stored.
 func NewAgreement(self int32, reached time.Time) *Agreement {
-	return &Agreement{self: self, readings: map[int32]Reading{}, reached: reached.Round(0)}
+	return &Agreement{self: self, readings: map[int32]Reading{}, overheardAt: map[int32]Instant{}, reached: reached.Round(0)}
 }
 
-// Observe records another node's clock for the next updates.
+// Observe records another node's clock for the next updates. It ignores a reading that a pause has made too vague, because
+// that would confirm a wrong clock.
 func (a *Agreement) Observe(node int32, r Reading) {
-	r.Clock = r.Clock.Round(0)
-	a.readings[node] = r
+	if r.Clock = r.Clock.Round(0); r.Received-r.Sent <= MaxRoundTrip {
+		a.readings[node] = r
+	}
+}
+
+// Overhear records a clock that another node has sent unasked. It ignores the first one after a silence, which may have
+// been on its way for all that time.
+func (a *Agreement) Overhear(node int32, clock time.Time, now Instant) {
+	if last, ok := a.overheardAt[node]; !ok || now-last <= 2*MaxRoundTrip {
+		a.Observe(node, Reading{clock, now, now})
+	}
+	a.overheardAt[node] = now
 }
 
 // Update returns the view at now. own is this node's wall clock. peers are the other nodes whose clocks can be read, even if

@@ -86,6 +86,26 @@ func TestSlowResponseIsNoError(t *testing.T) {
 	}
 }
 
+func TestReadingsFromBeforeAPauseDoNotCount(t *testing.T) {
+	o := newObserver(0)
+	f := func(clocks int) {
+		t.Helper()
+		if v := o.after(0, 0, down); len(v.Errors) != clocks || v.Errors[1] != 0 {
+			t.Errorf("got %v, want %d right clocks", v.Errors, clocks)
+		}
+	}
+	before := o.trueTime()
+	o.Overhear(1, before, o.now)
+	f(2)
+	o.now += day
+	o.Observe(1, Reading{before, 0, o.now})
+	o.Overhear(1, before, o.now)
+	f(1)
+	o.now += MaxRoundTrip
+	o.Overhear(1, o.trueTime(), o.now)
+	f(2)
+}
+
 func TestJumpOfAllClocksIsIgnoredForAnHour(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		o := newObserver(0)

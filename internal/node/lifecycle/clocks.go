@@ -75,7 +75,7 @@ func (m *Member) hasClock(s bootstrap.Status) bool {
 // observeClock takes the clock from the status query of a node that this one does not ask.
 func (m *Member) observeClock(sender bootstrap.Status) {
 	if m.hasClock(sender) && !m.asksForClock(sender.Node) {
-		m.Time.Observe(sender.Node, time.UnixMilli(sender.NowMillis))
+		m.Time.Overhear(sender.Node, time.UnixMilli(sender.NowMillis))
 	}
 }
 

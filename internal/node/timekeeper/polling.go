@@ -13,8 +13,8 @@ import (
 const (
 	// updateInterval is how often the node looks at its own clock and at the list of nodes.
 	updateInterval = time.Second
-	// pollInterval is how often it reads the other clocks, and the timeout for that. A few failures in a row lose no reading.
-	pollInterval = clustertime.ReadingLifetime / 4
+	// pollInterval is how often it reads the other clocks, and the timeout for that.
+	pollInterval = clustertime.MaxRoundTrip
 	// startTimeout is how long a start waits for a node that hangs, if the others do not settle the time.
 	startTimeout = time.Second
 )

@@ -40,7 +40,7 @@ func New(wall func() time.Time, log *slog.Logger) *Keeper {
 }
 
 // Restore holds expiry at the last time that the node has stored, until its clock is confirmed. stored is zero on a new
-// node. Restore must precede Observe and Start.
+// node. Restore must precede Overhear and Start.
 func (k *Keeper) Restore(self model.NodeID, stored time.Time) {
 	if stored.IsZero() {
 		stored = k.Wall()
@@ -75,8 +75,13 @@ func (k *Keeper) Now() time.Time { return k.Times().Now }
 // View returns the result of the latest update. The caller must not change it.
 func (k *Keeper) View() clustertime.View { return k.latest.Load().View }
 
-// Observe records a clock that another node has just sent unasked.
-func (k *Keeper) Observe(node model.NodeID, clock time.Time) { k.observe(node, clock, k.instant()) }
+// Overhear records a clock that another node has just sent unasked.
+func (k *Keeper) Overhear(node model.NodeID, clock time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.mu.agreement.Overhear(int32(node), clock, k.instant())
+	k.updateLocked()
+}
 
 func (k *Keeper) observe(node model.NodeID, clock time.Time, sent clustertime.Instant) {
 	k.mu.Lock()
