@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 )
 
@@ -44,6 +46,28 @@ func Fetch(ctx context.Context, m admin.Cluster, q Query, connection []string) (
 			return all, nil
 		}
 	}
+}
+
+// ErrNoEntry does not tell a hidden entry from one that does not exist.
+var ErrNoEntry = errors.New("the history has no entry with this ID that you may see")
+
+// IsID reports whether a text has the form of an entry's ID.
+func IsID(text string) bool {
+	const timeDigits = 16
+	return len(text) > timeDigits && strings.Trim(text[:timeDigits], "0123456789abcdef") == ""
+}
+
+// FetchEntry returns the entry with an ID.
+func FetchEntry(ctx context.Context, m admin.Cluster, id string) (Entry, error) {
+	// Only a query for the first page makes the node catch up with the entries that other nodes have shown.
+	page, err := Fetch(ctx, m, Query{Limit: 1}, nil)
+	if err == nil {
+		page, err = Fetch(ctx, m, Query{Before: id + "0", Limit: 1}, nil)
+	}
+	if err != nil || len(page.Entries) == 0 || page.Entries[0].ID != id {
+		return Entry{}, cmp.Or(err, fmt.Errorf("%s: %w", phrase.Printable(id), ErrNoEntry))
+	}
+	return page.Entries[0], nil
 }
 
 // findBroker returns a broker that serves the history. During an upgrade or a migration, not every broker does.

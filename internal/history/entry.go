@@ -102,8 +102,12 @@ type Entry struct {
 	// IsInexact means that a name or an old value is shortened, missing or was not UTF-8.
 	IsInexact bool `json:"inexact,omitempty"`
 
-	// TopicState says what has become of the topic with TopicID. Like Undo, it is not stored.
+	// TopicState says what has become of the topic with TopicID. It and the fields after it are not stored.
 	TopicState TopicState `json:"topic_state,omitempty"`
+	// LatestTopicID is the id that the topic has after all its undeletes.
+	LatestTopicID string `json:"latest_topic_id,omitempty"`
+	// IsUndoDenied means that the caller lacks a permission that the undo needs.
+	IsUndoDenied bool `json:"undo_denied,omitempty"`
 	// Undo is the shell command that reverses the change, if there is one.
 	Undo string `json:"undo,omitempty"`
 }
@@ -127,6 +131,17 @@ type Change struct {
 
 // Value formats a value for a [Change].
 func Value(v any) *string { return new(fmt.Sprint(v)) }
+
+// SchemaSetting formats a decoded JSON value of the registry's settings for a [Change].
+func SchemaSetting(v any) *string {
+	switch v.(type) {
+	case nil:
+		return nil
+	case string, bool:
+		return Value(v)
+	}
+	return new(Hidden) // Metadata and rules can hold the credentials of a key service.
+}
 
 // ACL is an ACL without its principal, in Kafka's words.
 type ACL struct {

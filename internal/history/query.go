@@ -56,7 +56,8 @@ func Read(image *metadata.Image, q Query, permits Permits) (page Page) {
 			return false
 		}
 		if isWanted {
-			e.TopicState = topicState(image, &e)
+			e.TopicState, e.LatestTopicID = topicState(image, &e)
+			e.IsUndoDenied = !e.mayUndo(permits)
 			page.Entries = append(page.Entries, e)
 		}
 		scanned, previous = scanned+item.Bytes(), item.ID
@@ -77,17 +78,19 @@ func (q *Query) matches(e *Entry) bool {
 	return strings.Contains(strings.ToLower(text), strings.ToLower(q.Search))
 }
 
-func topicState(image *metadata.Image, e *Entry) TopicState {
+func topicState(image *metadata.Image, e *Entry) (_ TopicState, latestID string) {
 	id, err := model.ParseUUID(e.TopicID)
-	switch t := image.Topic(cmp.Or(e.Topic, e.Name)); {
-	case err != nil:
-		return ""
-	case image.IsKept(id):
-		return TopicKept
-	case t != nil && t.ID == image.LatestID(id):
-		return TopicExists
+	if err != nil {
+		return "", ""
 	}
-	return TopicGone
+	id = image.LatestID(id)
+	switch t := image.Topic(cmp.Or(e.Topic, e.Name)); {
+	case image.IsKept(id):
+		return TopicKept, id.String()
+	case t != nil && t.ID == id:
+		return TopicExists, id.String()
+	}
+	return TopicGone, id.String()
 }
 
 // redact removes what Kafka's protocol would not reveal to the caller, and reports whether anything is left.

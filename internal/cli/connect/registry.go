@@ -40,6 +40,11 @@ func (f *Flags) OpenRegistry(ctx context.Context, m *cluster.Map) (*serde.Regist
 		}
 		return r, err
 	}
+	return f.BuiltInRegistry(ctx, m)
+}
+
+// BuiltInRegistry returns the cluster's own registry, or [ErrNoRegistry].
+func (f *Flags) BuiltInRegistry(ctx context.Context, m *cluster.Map) (*serde.Registry, error) {
 	ctx, cancel := f.WithTimeout(ctx)
 	defer cancel()
 	if _, err := m.Nodes(ctx); err != nil { // Connect first, so that a connection or authentication failure is not reported as a missing registry.

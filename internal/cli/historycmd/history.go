@@ -54,13 +54,17 @@ TYPE is one of ` + strings.Join(history.Types(), ", ") + ".",
 		},
 	}
 	f.Add(cmd)
-	flags := cmd.Flags()
+	f.addFilters(cmd.Flags())
+	cmd.Flags().IntVarP(&f.query.Limit, "limit", "n", 50, "the most entries to show; 0 shows all")
+	cmd.AddCommand(newUndoCmd(f))
+	return cmd
+}
+
+func (f *historyFlags) addFilters(flags *pflag.FlagSet) {
 	flags.StringVar(&f.query.User, "by", "", "only the changes of this `user`")
 	flags.StringVar(&f.since, "since", "", "only from this `time` on: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
 	flags.StringVar(&f.until, "until", "", "only up to this `time`")
 	flags.StringVar(&f.query.Search, "search", "", "only entries with this `text`, such as a setting, an address or a client id")
-	flags.IntVarP(&f.query.Limit, "limit", "n", 50, "the most entries to show; 0 shows all")
-	return cmd
 }
 
 func (f *historyFlags) run(cmd *cobra.Command, args []string) error {
@@ -133,9 +137,7 @@ func (f *historyFlags) connectionFlags() (words []string) {
 	f.FlagSet.VisitAll(func(flag *pflag.Flag) {
 		switch {
 		case !flag.Changed:
-		case flag.Name == "user": // The quota commands have a --user of their own.
-			words = append(words, "--sasl-user="+flag.Value.String())
-		case slices.Contains([]string{"cluster", "command-config", "tls", "ca", "cert", "key", "sasl"}, flag.Name):
+		case slices.Contains([]string{"cluster", "command-config", "tls", "ca", "cert", "key", "sasl", "user"}, flag.Name):
 			words = append(words, "--"+flag.Name+"="+flag.Value.String())
 		}
 	})

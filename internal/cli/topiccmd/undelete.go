@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,20 +42,10 @@ func printDeleted(out io.Writer, topics []undelete.Topic) error {
 	w := output.NewTable(out)
 	fmt.Fprintln(w, "TOPIC\tID\tPARTITIONS\tSIZE\tDELETED\tKEPT UNTIL\tSTATE")
 	for _, t := range topics {
-		state := "complete"
-		if len(t.Incomplete) > 0 {
-			state = "incomplete: " + partitionList(t.Incomplete)
-		} else if len(t.Unavailable) > 0 {
-			state = "on nodes that are down: " + partitionList(t.Unavailable)
-		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", phrase.Printable(t.Name), phrase.Printable(t.ID), t.Partitions, units.FormatBytes(float64(t.Bytes)),
-			t.DeletedAt.Format(time.RFC3339), t.Deadline.Format(time.RFC3339), state)
+			t.DeletedAt.Format(time.RFC3339), t.Deadline.Format(time.RFC3339), t.State())
 	}
 	return w.Flush()
-}
-
-func partitionList(indexes []int32) string {
-	return "partition" + phrase.If(len(indexes) > 1, "s") + " " + strings.ReplaceAll(strings.Trim(fmt.Sprint(indexes), "[]"), " ", ", ")
 }
 
 // deletedTopicCommand completes a command whose argument, with --id if that is ambiguous, names one deleted topic.
@@ -91,7 +80,7 @@ func deletedTopicCommand(f *connect.Flags, cmd *cobra.Command, run func(*cobra.C
 
 func newTopicUndeleteCmd(f *connect.Flags) *cobra.Command {
 	var as string
-	var allowsNewReaders bool
+	var allowsNewReaders, replaces bool
 	cmd := deletedTopicCommand(f, &cobra.Command{
 		Use:   "undelete NAME",
 		Short: "Bring back a deleted topic with its records, settings and group offsets",
@@ -110,36 +99,28 @@ lack records. The topic exists nonetheless.`,
 		if allowsNewReaders {
 			options = append(options, undelete.AllowNewReaders)
 		}
+		if replaces {
+			options = append(options, undelete.Replace)
+		}
 		var r undelete.Result
 		err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) (err error) {
 			r, err = undelete.Restore(ctx, m, t, name, options...)
 			return err
 		})
 		if errors.Is(err, wire.TopicAlreadyExists) {
-			return fmt.Errorf("topic %s exists: delete it first, or choose another name with --as", name)
+			return fmt.Errorf("topic %s exists: take its place with --replace, or choose another name with --as", name)
 		} else if err != nil {
 			return fmt.Errorf("undelete %s: %w", t.Name, err)
 		}
 		if len(r.Aborted) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: aborted the transactions that were open in %s; they may have committed elsewhere\n", partitionList(r.Aborted))
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: aborted the transactions that were open in %s; they may have committed elsewhere\n", undelete.PartitionList(r.Aborted))
 		}
-		return errors.Join(f.Printf(cmd, r, "undeleted %s%s\n", t.Name, phrase.If(name != t.Name, " as "+name)), shortfall(r))
+		return errors.Join(f.Printf(cmd, r, "undeleted %s%s\n", t.Name, phrase.If(name != t.Name, " as "+name)), r.Shortfall())
 	})
 	cmd.Flags().StringVar(&as, "as", "", "give the topic another `NAME`")
+	cmd.Flags().BoolVar(&replaces, "replace", false, "if a topic has the name, delete it in the same step; it can be undeleted in turn")
 	cmd.Flags().BoolVar(&allowsNewReaders, "allow-new-readers", false, "undelete even if the ACLs now admit users who could not read the topic")
 	return cmd
-}
-
-// shortfall returns an error that names the partitions that are not back with all their records, or nil.
-func shortfall(r undelete.Result) error {
-	var errs []error
-	if len(r.Incomplete) > 0 {
-		errs = append(errs, fmt.Errorf("%s may lack records, because no replica is known to be complete", partitionList(r.Incomplete)))
-	}
-	if len(r.Offline) > 0 {
-		errs = append(errs, fmt.Errorf("no leader yet for %s: 'barnabas cluster status' shows what the election waits for", partitionList(r.Offline)))
-	}
-	return errors.Join(errs...)
 }
 
 func newTopicPurgeCmd(f *connect.Flags) *cobra.Command {

@@ -136,6 +136,34 @@ func (r Rules) UndeleteTopic(image *metadata.Image, from model.TopicID, name str
 	return records, id, err
 }
 
+// ReplaceWithKept is like [Rules.UndeleteTopic], but first deletes the topic that has the name. Both happen in one batch, so
+// that no client can create the topic again in between.
+func (r Rules) ReplaceWithKept(image *metadata.Image, from model.TopicID, name string) (_ []metadata.Record, id model.TopicID, _ error) {
+	t := image.Topic(name)
+	if t == nil || !image.IsKept(from) {
+		return r.UndeleteTopic(image, from, name)
+	}
+	if !r.Config.DeleteTopics {
+		return nil, id, reject(ErrPolicy, "Topic '%s' cannot be replaced, because delete.topic.enable is false.", name)
+	}
+	deletion, errs := r.DeleteTopics(image, []model.TopicID{t.ID})
+	if errs[0] != nil {
+		return nil, id, errs[0]
+	}
+	next := metadata.NewTracker(image)
+	if _, err := next.Apply(image.End(), deletion); err != nil {
+		return nil, id, err
+	}
+	if !next.Image().IsKept(t.ID) {
+		return nil, id, reject(ErrPolicy, "Topic '%s' cannot be replaced, because it would not be kept: see %s.", name, deletedRetentionKey)
+	}
+	records, id, err := r.UndeleteTopic(next.Image(), from, name)
+	if err != nil {
+		return nil, id, err
+	}
+	return append(deletion, records...), id, nil
+}
+
 // successorRecords returns the records of a topic that takes over all that a kept one had.
 func successorRecords(image *metadata.Image, k *metadata.KeptTopic, name string, id model.TopicID) ([]metadata.Record, error) {
 	records, err := k.RecordsAs(name, id)

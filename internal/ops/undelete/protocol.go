@@ -26,8 +26,12 @@ const (
 // Option is a further config of a topic to undelete, with the value "true".
 type Option string
 
-// AllowNewReaders accepts that the topic's ACLs admit clients that could not read it at its deletion.
-const AllowNewReaders Option = "barnabas.undelete.allow.new.readers"
+const (
+	// AllowNewReaders accepts that the topic's ACLs admit clients that could not read it at its deletion.
+	AllowNewReaders Option = "barnabas.undelete.allow.new.readers"
+	// Replace deletes the topic that has the name in the same step, and keeps it.
+	Replace Option = "barnabas.undelete.replace"
+)
 
 // ResourceType is the tunnel in which a broker returns its [Report]. The request is empty, or the id of an undeleted topic.
 const ResourceType = 123

@@ -86,23 +86,8 @@ const (
 
 // Restore undeletes a topic under a name. It then waits until all partitions have leaders, or ctx ends.
 func Restore(ctx context.Context, m admin.Cluster, t Topic, name string, options ...Option) (Result, error) {
-	q := wire.NewCreateTopicsRequest()
-	x := wire.Extend(&q.Topics)
-	q.TimeoutMs, x.Name, x.NumPartitions, x.ReplicationFactor = changeTimeoutMs, name, -1, -1
-	setting := wire.Extend(&x.Configs)
-	setting.Name, setting.Value = SourceSetting, &t.ID
-	for _, o := range options {
-		setting = wire.Extend(&x.Configs)
-		setting.Name, setting.Value = string(o), new("true")
-	}
-	result := Result{Name: name}
-	err := change(ctx, m, q, func(r *wire.CreateTopicsResponse) error {
-		if len(r.Topics) != 1 {
-			return wire.InvalidRequest
-		}
-		result.ID = r.Topics[0].TopicID.String()
-		return cluster.ResponseError(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
-	})
+	id, err := request(ctx, m, t, name, options, false)
+	result := Result{Name: name, ID: id}
 	if err != nil {
 		return result, err
 	}
@@ -118,6 +103,33 @@ func Restore(ctx context.Context, m admin.Cluster, t Topic, name string, options
 		}
 	}
 	return result, nil
+}
+
+// Check returns the error with which the controller would reject [Restore].
+func Check(ctx context.Context, m admin.Cluster, t Topic, name string, options ...Option) error {
+	_, err := request(ctx, m, t, name, options, true)
+	return err
+}
+
+func request(ctx context.Context, m admin.Cluster, t Topic, name string, options []Option, isDryRun bool) (id string, err error) {
+	q := wire.NewCreateTopicsRequest()
+	x := wire.Extend(&q.Topics)
+	q.TimeoutMs, x.Name, x.NumPartitions, x.ReplicationFactor = changeTimeoutMs, name, -1, -1
+	setting := wire.Extend(&x.Configs)
+	setting.Name, setting.Value = SourceSetting, &t.ID
+	for _, o := range options {
+		setting = wire.Extend(&x.Configs)
+		setting.Name, setting.Value = string(o), new("true")
+	}
+	q.ValidateOnly = isDryRun
+	err = change(ctx, m, q, func(r *wire.CreateTopicsResponse) error {
+		if len(r.Topics) != 1 {
+			return wire.InvalidRequest
+		}
+		id = r.Topics[0].TopicID.String()
+		return cluster.ResponseError(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+	})
+	return id, err
 }
 
 // awaitLeaders merges the brokers' reports on an undeleted topic until each partition has had a leader, or ctx ends.
@@ -139,16 +151,28 @@ func awaitLeaders(ctx context.Context, m admin.Cluster, id string, partitions in
 
 // Purge erases a kept topic.
 func Purge(ctx context.Context, m admin.Cluster, t Topic) error {
-	id, err := model.ParseUUID(t.ID)
+	return deleteTopic(ctx, m, t.ID, new(PurgeName))
+}
+
+// DeleteByID deletes a topic, but never a later one of its name. It succeeds if the topic is deleted already.
+func DeleteByID(ctx context.Context, m admin.Cluster, id string) error {
+	return deleteTopic(ctx, m, id, nil)
+}
+
+func deleteTopic(ctx context.Context, m admin.Cluster, topicID string, name *string) error {
+	id, err := model.ParseUUID(topicID)
 	if err != nil {
 		return err
 	}
 	q := wire.NewDeleteTopicsRequest()
 	x := wire.Extend(&q.Topics)
-	q.TimeoutMs, x.Name, x.TopicID = changeTimeoutMs, new(PurgeName), id
+	q.TimeoutMs, x.Name, x.TopicID = changeTimeoutMs, name, id
 	return change(ctx, m, q, func(r *wire.DeleteTopicsResponse) error {
 		if len(r.Responses) != 1 {
 			return wire.InvalidRequest
+		}
+		if r.Responses[0].ErrorCode == int16(wire.UnknownTopicID) {
+			return nil
 		}
 		return cluster.ResponseError(r.Responses[0].ErrorCode, r.Responses[0].ErrorMessage)
 	})

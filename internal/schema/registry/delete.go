@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/record"
@@ -28,6 +29,22 @@ func (s *State) DeleteVersion(subject string, number int32, permanent bool) (Cha
 		records = append(records, s.removeSettings(subject)...)
 	}
 	return Change{records, v.Version}, nil
+}
+
+// RestoreVersion reverses the soft deletion of a version. Unlike a new registration, it keeps the number, which other
+// schemas may reference, and it checks no compatibility.
+func (s *State) RestoreVersion(subject string, number int32) (Change, error) {
+	v, err := s.Find(subject, number, true)
+	if err != nil {
+		return Change{}, err
+	}
+	if !v.Deleted {
+		return Change{Response: v.Version}, nil
+	}
+	restored := *v
+	restored.Deleted = false
+	records := []record.Record{put(newKey(schemaKey, subject, v.Version), &restored)}
+	return Change{records, v.Version}, cmp.Or(s.checkWritable(subject), s.checkReferencesLive(subject, v.References))
 }
 
 // DeleteSubject soft-deletes all versions of a subject, or permanently deletes a soft-deleted subject.

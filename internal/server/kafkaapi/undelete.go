@@ -39,7 +39,11 @@ func (h *topicHandler) undeleteTopic(c *call, q *wire.CreateTopicsRequest) wire.
 			if err := changes.rules().CheckUndeleteReaders(image, u.from, name); err != nil && !u.allowsNewReaders {
 				return nil, err
 			}
-			if records, id, err = changes.rules().UndeleteTopic(image, u.from, name); validateOnly {
+			restore := changes.rules().UndeleteTopic
+			if u.replaces {
+				restore = changes.rules().ReplaceWithKept
+			}
+			if records, id, err = restore(image, u.from, name); validateOnly {
 				records = nil
 			}
 			return records, err
@@ -55,8 +59,8 @@ func (h *topicHandler) undeleteTopic(c *call, q *wire.CreateTopicsRequest) wire.
 
 // undeletion is what an undelete request asks for.
 type undeletion struct {
-	from             model.TopicID
-	allowsNewReaders bool
+	from                       model.TopicID
+	allowsNewReaders, replaces bool
 }
 
 func parseUndelete(t *creatableTopic) (u undeletion, err error) {
@@ -65,10 +69,11 @@ func parseUndelete(t *creatableTopic) (u undeletion, err error) {
 		return u, invalidRequest(undelete.SourceSetting + " takes a topic id, and excludes partitions and replicas.")
 	}
 	for _, option := range t.Configs[1:] {
-		if undelete.Option(option.Name) != undelete.AllowNewReaders || option.Value == nil || *option.Value != "true" {
+		flag := map[undelete.Option]*bool{undelete.AllowNewReaders: &u.allowsNewReaders, undelete.Replace: &u.replaces}[undelete.Option(option.Name)]
+		if flag == nil || option.Value == nil || *option.Value != "true" {
 			return u, invalidRequest(undelete.SourceSetting + " excludes other configs.")
 		}
-		u.allowsNewReaders = true
+		*flag = true
 	}
 	return u, nil
 }
@@ -89,7 +94,7 @@ func (h *topicHandler) checkUndelete(c *call, t *creatableTopic, timeoutMs int32
 	case image.TopicByID(u.from) != nil: // It could be deleted before the proposal, which would skip the checks below.
 		err = controller.NotKeptError(u.from)
 	case k == nil:
-	case !h.mayDelete(c, k.Name):
+	case !h.mayDelete(c, k.Name), u.replaces && !h.mayDelete(c, t.Name):
 		err = deniedTopic()
 	case u.mayChangeAccess(k, t.Name) && !h.auth.authorizeCluster(c, acl.Alter):
 		err = &controller.Rejection{

@@ -48,7 +48,7 @@ func TestConsoleDemandsTheProtocolsRights(t *testing.T) {
 		{"write topics", [][2]int8{{topic, admin.ACLOperationWrite}}, nil, "", "/topics/{topic}/produce /topics/{topic}/records/{partition}/{offset} /schemas"},
 		{"create topics", [][2]int8{{topic, admin.ACLOperationCreate}, {whole, admin.ACLOperationCreate}}, nil, "", "/topics"},
 		{"alter topics", [][2]int8{{topic, admin.ACLOperationAlter}}, nil, "", "/topics/{topic}/partitions"},
-		{"delete topics", [][2]int8{{topic, admin.ACLOperationDelete}, {whole, admin.ACLOperationDelete}}, nil, "", "/topics/{topic}/delete /topics/{topic}/trim /schema/delete"},
+		{"delete topics", [][2]int8{{topic, admin.ACLOperationDelete}, {whole, admin.ACLOperationDelete}}, nil, "", "/topics/{topic}/delete /topics/{topic}/trim /schema/delete /deleted-topics/undelete /deleted-topics/purge /cluster/history/undo"},
 		{"describe topic settings", [][2]int8{{topic, admin.ACLOperationDescribeConfigs}}, []string{"1234567890"}, events + "/topics/{topic}/settings", ""},
 		{"alter topic settings", [][2]int8{{topic, admin.ACLOperationAlterConfigs}}, nil, "", "/topics/{topic}/settings /schema/compatibility"},
 		{"describe groups", [][2]int8{{group, admin.ACLOperationDescribe}}, nil, events + "/group /group/lag /group/lag/history /group/lag/history/node /group/reset", ""},

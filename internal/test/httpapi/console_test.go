@@ -106,7 +106,7 @@ func TestConsoleGivesNothingToUsersWithoutRights(t *testing.T) {
 	n.submit("admin", "/schemas", "subject", "classified", "schema", `"string"`).expectDone(t)
 
 	// These pages list only what the user may describe, or are empty forms.
-	open := strings.Fields(`/console /console/offsets /console/topics /console/new-topic /console/groups /console/transactions
+	open := strings.Fields(`/console /console/offsets /console/topics /console/new-topic /console/deleted-topics /console/groups /console/transactions
 		/console/cluster /console/cluster/history /console/cluster/nodes/{node} /console/schemas`)
 	for _, pattern := range console.Patterns() {
 		request, form := consoleRequest(pattern)

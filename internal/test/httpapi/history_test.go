@@ -2,8 +2,6 @@ package httpapi_test
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -51,7 +49,7 @@ func TestHistoryNamesTheUserBehindEveryNode(t *testing.T) {
 	var page string
 	eventually(t, "the console shows the way back", func() bool {
 		page = c.nodes[1].page("olga", "/cluster/history").body
-		return strings.Contains(page, "letters,0,7 | barnabas group reset-offsets &#39;&lt;script&gt;")
+		return strings.Contains(page, "letters-0: 7 -&gt; (none)") && strings.Contains(page, "group &lt;script&gt;") && strings.Contains(page, "barnabas history undo")
 	})
 	if strings.Contains(page, group) || strings.Contains(page, "salaries") || strings.Contains(page, "ACL added") {
 		t.Error(page)
@@ -72,10 +70,8 @@ func TestSchemaSettingsCanBeUndone(t *testing.T) {
 		"PUT /mode/it's": `{"mode":"READONLY"}`, "PUT /config": `{"compatibility":"NONE"}`,
 	} {
 		n.do("", request, body).expect(t, 200, "")
-		undo := exec.Command("sh", "-c", c.awaitHistory(history.Query{Limit: 1})[0].Undo)
-		undo.Env = append(os.Environ(), "no_proxy=*", "REGISTRY_URL=http://"+n.HTTPAddr().String())
-		if out, err := undo.CombinedOutput(); err != nil || state() != want {
-			t.Errorf("%s, then %s: %s, %v; got %s, want %s", request, undo, out, err, state(), want)
+		if plan := c.undo(c.awaitHistory(history.Query{Limit: 1})...); state() != want {
+			t.Errorf("%s, then %+v: got %s, want %s", request, plan.Steps, state(), want)
 		}
 	}
 	if all, _ := json.Marshal(c.awaitHistory(history.Query{})); strings.Contains(string(all)+n.log.String(), "hunter2") {

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/ops/undo"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -122,25 +124,31 @@ func TestHistoryHasOldShareOffsetsAndReplicas(t *testing.T) {
 		ctx, jobs := context.Background(), model.Partition{Topic: "jobs"}
 		h, disconnect := newHistoryClient(t, c, c.nodes...)
 		defer disconnect()
-		expectUndo := func(err error, want string) {
+		// expectUndo undoes the latest change, and then that undo.
+		expectUndo := func(err error, from, to string) {
 			t.Helper()
 			must(t, err)
-			if e := h.read("").Entries[0]; e.Undo != want {
-				t.Errorf("%s %q: got %q, want %q", e.Action, e.Details(), e.Undo, want)
+			for range 2 {
+				time.Sleep(5 * time.Second)
+				plan, err := undo.NewPlan(ctx, undo.Target{Admin: h.Client}, h.read("").Entries[:1])
+				if must(t, err); len(plan.Steps) != 1 || plan.Steps[0].Details()[0] != "0: "+from+" -> "+to {
+					text, _ := json.Marshal(plan)
+					t.Fatalf("got %s, want from %s to %s", text, from, to)
+				}
+				must(t, plan.Apply(ctx, time.Minute))
+				from, to = to, from
 			}
 		}
 		start := func(at model.Offset) error {
 			return h.SetShareOffsets(ctx, "workers", map[model.Partition]model.Offset{jobs: at})
 		}
-		const forget = "barnabas group delete-offsets workers --topic=jobs"
-		const restore = `printf '%%s\n' jobs,0,%d | barnabas group reset-offsets workers --from-file=- --share`
 		must(t, h.CreateTopics(ctx, admin.NewTopic{Name: "jobs", Placed: [][]model.NodeID{{2, 1}}}))
 		time.Sleep(5 * time.Second)
-		expectUndo(start(5), forget)
-		expectUndo(start(9), fmt.Sprintf(restore, 5))
-		expectUndo(h.DeleteShareOffsets(ctx, "workers", "jobs"), fmt.Sprintf(restore, 9))
-		expectUndo(start(7), forget)
-		expectUndo(h.DeleteGroups(ctx, "workers"), fmt.Sprintf(restore, 7))
-		expectUndo(h.Reassign(ctx, map[model.Partition][]model.NodeID{jobs: {3}}), "barnabas partition move jobs --partition=0:2,1")
+		expectUndo(start(5), "5", "(none)")
+		expectUndo(start(9), "9", "5")
+		expectUndo(h.DeleteShareOffsets(ctx, "workers", "jobs"), "(none)", "9")
+		expectUndo(start(7), "7", "(none)")
+		expectUndo(h.DeleteGroups(ctx, "workers"), "(none)", "7")
+		expectUndo(h.Reassign(ctx, map[model.Partition][]model.NodeID{jobs: {3}}), "3", "2,1")
 	})
 }

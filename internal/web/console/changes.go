@@ -2,8 +2,12 @@ package console
 
 import (
 	"errors"
+	"strings"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/ops/undo"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // showChanges shows the history of changes. The broker leaves out what the user may not describe.
@@ -17,4 +21,42 @@ func (r *request) showChanges() error {
 	}
 	r.warnings = append(r.warnings, page.Warnings...)
 	return r.show("changes", "History", page)
+}
+
+// undoStepTimeout leaves an undeleted topic time to elect its leaders.
+const undoStepTimeout = 30 * time.Second
+
+func (r *request) undoChange() error {
+	e, err := history.FetchEntry(r.ctx, r.caller.Cluster(), r.field("id"))
+	if errors.Is(err, history.ErrNoEntry) || e.IsUndoDenied {
+		return gateway.Errorf(40301, "the entry has expired, or you lack a permission to undo it")
+	} else if err != nil {
+		return err
+	}
+	target := undo.Target{Admin: r.writer()}
+	if r.opts.Registry != nil {
+		target.Registry = r.opts.Registry(r.caller)
+	}
+	plan, err := undo.NewPlan(r.ctx, target, []history.Entry{e})
+	switch {
+	case err != nil:
+		return badInput("nothing was changed: %v", err)
+	case len(plan.Irreversible) > 0:
+		return badInput("cannot undo %s", plan.Irreversible[0])
+	case len(plan.Steps) == 0:
+		return badInput("this change is undone already")
+	}
+	c := confirmation{Title: "Undo this change?", Button: "Undo change", Effects: plan.Warnings}
+	if e.Action == history.TopicCreated || e.Action == history.TopicUndeleted {
+		c.Phrase = e.Name // The undo deletes the topic.
+	}
+	for _, s := range plan.Steps {
+		c.Effects = append(c.Effects, s.Resource+": "+strings.Join(s.Details(), ", "))
+	}
+	return r.confirm(c, func() error {
+		if err := plan.Apply(r.ctx, undoStepTimeout); err != nil {
+			return err
+		}
+		return r.done("/console/cluster/history", "undone")
+	})
 }

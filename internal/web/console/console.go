@@ -121,8 +121,13 @@ func routes() map[string]func(*request) error {
 		"GET /console/group/lag/history":      (*request).sendLagHistory,
 		"GET /console/group/lag/history/node": (*request).sendNodeLagHistory,
 
-		"GET /console/topics":                     (*request).showTopics,
-		"GET /console/new-topic":                  (*request).showNewTopic,
+		"GET /console/topics":                   (*request).showTopics,
+		"GET /console/new-topic":                (*request).showNewTopic,
+		"GET /console/deleted-topics":           (*request).showDeletedTopics,
+		"POST /console/deleted-topics/undelete": (*request).undeleteTopic,
+		"POST /console/deleted-topics/purge":    (*request).purgeTopic,
+		"POST /console/cluster/history/undo":    (*request).undoChange,
+
 		"POST /console/topics":                    (*request).createTopic,
 		"POST /console/topics/{topic}/delete":     (*request).deleteTopic,
 		"GET /console/topics/{topic}/partitions":  (*request).showPartitions,

@@ -163,6 +163,7 @@ func (r *request) done(to, key string) error {
 // doneMessages are the success messages by key. A URL carries only the key, so a crafted link cannot make the
 // console show arbitrary text.
 var doneMessages = map[string]string{
+	"undeleted": "Undeleted.", "purged": "Erased.", "undone": "Undone.",
 	"created": "Created.", "deleted": "Deleted.", "saved": "Saved.", "sent": "The record was sent.", "reset": "The offsets were reset.",
 	"aborted": "The transaction was aborted.", "started": "Started.", "canceled": "The reassignments were canceled.",
 }

@@ -18,7 +18,7 @@ func (q *request) audit(effects registry.Effects) {
 			Action: action, Type: history.TypeSubject, Name: scope, Topic: registry.TopicOf(scope), Schema: schema, Changes: changes,
 		})
 	}
-	// Changes are undone from the newest to the oldest, which must register a subject's first version first.
+	// Changes are undone from the newest to the oldest, which must restore a subject's first version first.
 	for _, v := range slices.Backward(effects.Deleted) {
 		record(history.SchemaDeleted, v.Subject, schemaOf(v), nil)
 	}
@@ -44,19 +44,10 @@ func schemaOf(v *registry.Version) *history.Schema {
 }
 
 func settingChanges(s registry.SettingsChange) (changes []history.Change) {
-	shown := func(value any) *string {
-		switch value.(type) {
-		case nil:
-			return nil
-		case string, bool:
-			return history.Value(value)
-		}
-		return new(history.Hidden) // Metadata and rules can hold the credentials of a key service.
-	}
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(s.Before)), maps.Keys(s.After))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		changes = append(changes, history.Change{Key: key, Before: shown(s.Before[key]), After: shown(s.After[key])})
+		changes = append(changes, history.Change{Key: key, Before: history.SchemaSetting(s.Before[key]), After: history.SchemaSetting(s.After[key])})
 	}
 	return changes
 }

@@ -43,6 +43,7 @@ func (a *API) Register(g *gateway.Gateway) {
 		{"POST /subjects/{subject}/versions/{$}", (*request).registerSchema},
 		{"GET /subjects/{subject}/versions/{version}", (*request).getVersion},
 		{"DELETE /subjects/{subject}/versions/{version}", (*request).deleteVersion},
+		{"POST /subjects/{subject}/versions/{version}/restore", (*request).restoreVersion},
 		{"GET /subjects/{subject}/versions/{version}/schema", textOnly((*request).getVersion)},
 		{"GET /subjects/{subject}/versions/{version}/referencedby", (*request).listReferrers},
 		{"POST /compatibility/subjects/{subject}/versions", (*request).checkCompatibility},

@@ -231,3 +231,11 @@ func (q *request) deleteVersion() (any, error) {
 		return s.DeleteVersion(q.subject, number, q.flag("permanent"))
 	})
 }
+
+func (q *request) restoreVersion() (any, error) {
+	number, err := q.versionNumber()
+	if err := cmp.Or(q.authorize(acl.Write, q.subject), q.authorize(acl.Delete, q.subject), err); err != nil {
+		return nil, err
+	}
+	return q.write(func(s *registry.State) (registry.Change, error) { return s.RestoreVersion(q.subject, number) })
+}

@@ -63,7 +63,7 @@ func startCluster(t *testing.T, httpAddress string) string {
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=M required username=admin password=secret user_admin=secret;",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"durability=os", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
-		"controlled.shutdown.enable=false", "share.coordinator.state.topic.num.partitions=1",
+		"controlled.shutdown.enable=false", "deleted.topic.retention.ms=3600000", "share.coordinator.state.topic.num.partitions=1",
 	}
 	return node.Cluster{Size: 3, Options: common, OptionsOf: func(id int) []string {
 		rack := fmt.Sprint("broker.rack=europe-central-availability-zone-", id)

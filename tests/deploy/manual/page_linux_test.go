@@ -69,6 +69,7 @@ func expectedOutput(shown string) (patterns []*regexp.Regexp) {
 	for line := range strings.Lines(shown) {
 		pattern := strings.Join(strings.Fields(regexp.QuoteMeta(line)), `\s+`)
 		pattern = regexp.MustCompile(`[\w-]{22},`).ReplaceAllLiteralString(pattern, `\S+,`)
+		pattern = regexp.MustCompile(`[\da-f]{16}\w{6}$`).ReplaceAllLiteralString(pattern, `\w+`) // The ID of an entry of the history.
 		patterns = append(patterns, regexp.MustCompile(regexp.MustCompile(`\d+`).ReplaceAllLiteralString(pattern, `\d+`)))
 		if pattern != "" && line == strings.ToUpper(line) {
 			break

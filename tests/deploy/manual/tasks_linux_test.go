@@ -151,9 +151,12 @@ func TestMistakesCanBeUndone(t *testing.T) {
 	o.nodes[3].Stop()
 
 	o.follow("undo.md", "Find the change", nil)
-	o.follow("undo.md", "Restore a setting, a quota or an ACL", nil)
+	o.follow("undo.md", "Undo many changes", nil)
 	o.await("barnabas quota list --json", "[]")
-	o.follow("undo.md", "Restore a group's offsets", nil)
+	o.follow("undo.md", "Restore a group's offsets", map[string]func(command){"history undo": func(c command) {
+		c.line = "barnabas history group billing --limit 1 | sed -n 's/^  undo: //p' | sh" // The entry has another ID than on the page.
+		o.run(c)
+	}})
 	o.sh("barnabas topic delete orders")
 	o.follow("undo.md", "Restore a deleted topic", nil)
 	o.await("barnabas consume orders --from-beginning | wc -l", "2000")

@@ -90,6 +90,25 @@ const tasks = (page, problems) => {
       await confirm();
       await see("Deleted.");
     },
+    async "undelete a topic, undo that, and erase it"() {
+      await open("/topics");
+      await follow("Deleted topics");
+      await check("deleted-topics");
+      await press("Undelete letters");
+      await confirm();
+      await see("Undeleted.");
+      await open("/cluster/history?q=topic+undeleted");
+      await press("Undo");
+      await see("deletes topic letters");
+      await fill("confirm", "letters");
+      await confirm();
+      await see("Undone.");
+      await open("/deleted-topics");
+      await press("Erase letters");
+      await fill("confirm", "letters");
+      await confirm();
+      await see("Erased.");
+    },
     async "browse, search, tail and export"() {
       await open("/topics/orders?from=oldest");
       await rows.nth(49).waitFor();

@@ -1,0 +1,157 @@
+package undo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// topic is the existence of one topic, as opposed to others of its name.
+type topic struct {
+	*planner
+	entry *history.Entry
+}
+
+func (t *topic) read(context.Context) (values, error) {
+	return existence(t.entry.TopicState == history.TopicExists), nil
+}
+
+func (t *topic) write(ctx context.Context, to values, isDryRun bool) error {
+	switch {
+	case to.exists() && isDryRun:
+		return t.checkUndelete(ctx)
+	case to.exists():
+		return t.undelete(ctx)
+	case isDryRun:
+		return t.checkDelete(ctx)
+	}
+	return undelete.DeleteByID(ctx, t.Admin.Cluster(), topicID(t.entry))
+}
+
+func (t *topic) checkDelete(ctx context.Context) error {
+	r := admin.Resource{Kind: admin.TopicResource, Name: t.entry.Name}
+	described, _ := t.Admin.Once().Settings(ctx, []admin.Resource{r}, protectionKey) // The caller may delete without seeing settings.
+	if slices.ContainsFunc(described[r], func(s admin.Setting) bool { return equal(s.Value, new("true")) }) {
+		return fmt.Errorf("it has %s=true", protectionKey)
+	}
+	t.Warnings = append(t.Warnings, consequences.DeleteTopics{t.entry.Name}.Risk())
+	return nil
+}
+
+const protectionKey = "deletion.protection"
+
+func (t *topic) findKept(ctx context.Context) (_ undelete.Topic, err error) {
+	if t.kept == nil {
+		if t.kept, err = undelete.List(ctx, t.Admin.Cluster()); err != nil {
+			t.kept = nil
+			return undelete.Topic{}, err
+		}
+	}
+	if i := slices.IndexFunc(t.kept, func(k undelete.Topic) bool { return k.ID == topicID(t.entry) }); i >= 0 {
+		return t.kept[i], nil
+	}
+	return undelete.Topic{}, irreversibleError("it was erased, or undeleted under another name")
+}
+
+func (t *topic) checkUndelete(ctx context.Context) error {
+	k, err := t.findKept(ctx)
+	if err != nil {
+		return err
+	}
+	err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name)
+	if errors.Is(err, wire.TopicAlreadyExists) && !t.hasStep(func(r resource) bool { o, ok := r.(*topic); return ok && o.entry.Name == t.entry.Name }) {
+		t.warn("another topic %s has been created since; it will be deleted, and can be undeleted", t.entry.Name)
+		err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name, undelete.Replace)
+	}
+	changesACLs := t.hasStep(func(r resource) bool { _, ok := r.(*binding); return ok })
+	if errors.Is(err, wire.TopicAlreadyExists) || errors.Is(err, wire.PolicyViolation) && changesACLs { // Earlier steps remove the obstacle.
+		return nil
+	}
+	return err
+}
+
+func (p *planner) hasStep(matches func(resource) bool) bool {
+	return slices.ContainsFunc(p.Steps, func(s *Step) bool { return matches(s.resource) })
+}
+
+func (t *topic) undelete(ctx context.Context) error {
+	k, err := t.findKept(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := undelete.Restore(ctx, t.Admin.Cluster(), k, t.entry.Name)
+	if errors.Is(err, wire.TopicAlreadyExists) { // A client can create it at any moment.
+		r, err = undelete.Restore(ctx, t.Admin.Cluster(), k, t.entry.Name, undelete.Replace)
+	}
+	return errors.Join(err, r.Shortfall())
+}
+
+// replicas are the nodes that a topic's partitions are on, or are moving to.
+type replicas struct {
+	admin *admin.Client
+	topic string
+}
+
+func (r *replicas) read(ctx context.Context) (values, error) {
+	moving, movingErr := r.admin.Reassignments(ctx)
+	topics, err := r.admin.Topics(ctx, r.topic)
+	now := values{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			var ids []string
+			for _, id := range p.Replicas {
+				if !slices.Contains(moving[model.Partition{Topic: r.topic, Index: p.Index}].Removing, id) {
+					ids = append(ids, fmt.Sprint(id))
+				}
+			}
+			now[fmt.Sprint(p.Index)] = new(strings.Join(ids, ","))
+		}
+	}
+	return now, errors.Join(movingErr, err)
+}
+
+func (r *replicas) write(ctx context.Context, to values, isDryRun bool) error {
+	overview, err := r.admin.Overview(ctx)
+	if err != nil {
+		return err
+	}
+	nodes := map[string]model.NodeID{}
+	for _, n := range slices.Concat(overview.Nodes, overview.Fenced) {
+		nodes[fmt.Sprint(n.ID)] = n.ID
+	}
+	targets := map[model.Partition][]model.NodeID{}
+	for key, list := range to {
+		p, err := partitionOf(r.topic, key)
+		if err != nil {
+			return err
+		}
+		for name := range strings.SplitSeq(*cmp.Or(list, new("")), ",") {
+			id, ok := nodes[name]
+			if !ok {
+				return irreversibleError(fmt.Sprintf("node %s has left the cluster", phrase.Printable(name)))
+			}
+			targets[p] = append(targets[p], id)
+		}
+	}
+	if isDryRun {
+		return nil
+	}
+	return r.admin.Reassign(ctx, targets)
+}
+
+func partitionOf(topic, key string) (model.Partition, error) {
+	index, err := strconv.ParseInt(key, 10, 32)
+	return model.Partition{Topic: topic, Index: int32(index)}, err
+}

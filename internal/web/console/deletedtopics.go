@@ -1,0 +1,73 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func (r *request) showDeletedTopics() error {
+	topics, err := undelete.List(r.ctx, r.caller.Cluster())
+	if errors.Is(err, undelete.ErrNotSupported) {
+		r.warnings = append(r.warnings, err.Error())
+	} else if err != nil {
+		return err
+	}
+	return r.show("deleted-topics", "Deleted topics", paginate(r, filter(r, topics, func(t undelete.Topic) string { return t.Name })))
+}
+
+// deletedTopic returns the kept topic whose id the form has.
+func (r *request) deletedTopic() (undelete.Topic, error) {
+	topics, err := undelete.List(r.ctx, r.caller.Cluster())
+	if i := slices.IndexFunc(topics, func(t undelete.Topic) bool { return t.ID == r.field("id") }); i >= 0 {
+		return topics[i], nil
+	}
+	return undelete.Topic{}, cmp.Or(err, gateway.Errorf(40301, "this topic is no longer kept, or you may not describe it"))
+}
+
+func (r *request) undeleteTopic() error {
+	t, err := r.deletedTopic()
+	if err != nil {
+		return err
+	}
+	c := confirmation{
+		Title: "Undelete topic " + t.Name + "?", Button: "Undelete topic",
+		Effects: []string{"It returns with its records, its settings and its groups' offsets."},
+	}
+	var options []undelete.Option
+	if err := undelete.Check(r.ctx, r.caller.Cluster(), t, t.Name); errors.Is(err, wire.TopicAlreadyExists) {
+		c.Effects, c.Phrase = append(c.Effects, "The topic that now has this name is deleted, and can be undeleted in turn."), t.Name
+		options = append(options, undelete.Replace)
+	} else if err != nil {
+		return err
+	}
+	return r.confirm(c, func() error {
+		result, err := undelete.Restore(r.ctx, r.caller.Cluster(), t, t.Name, options...)
+		if err != nil {
+			return err
+		}
+		if err := result.Shortfall(); err != nil {
+			return badInput("the topic is back, but %v", err)
+		}
+		return r.done("/console/topics", "undeleted")
+	})
+}
+
+func (r *request) purgeTopic() error {
+	t, err := r.deletedTopic()
+	if err != nil {
+		return err
+	}
+	c := confirmation{Title: "Erase deleted topic " + t.Name + "?", Button: "Erase topic", Phrase: t.Name, Effects: []string{"Its records are lost for good."}}
+	return r.confirm(c, func() error {
+		if err := undelete.Purge(r.ctx, r.caller.Cluster(), t); err != nil {
+			return err
+		}
+		r.awaitMetadata(func() bool { _, err := r.deletedTopic(); return err != nil })
+		return r.done("/console/deleted-topics", "purged")
+	})
+}
