@@ -251,3 +251,15 @@ func TestLongClientIDsHaveTheirOwnQuotas(t *testing.T) {
 		t.Error("the wrong client ids share a quota")
 	}
 }
+
+func TestLongThrottleCountsAsItPasses(t *testing.T) {
+	n := newNode()
+	m := n.connect("u", "c")
+	m.SetThrottled(n.now, 30*time.Second)
+	for range 2 {
+		n.now = n.now.Add(14 * time.Second)
+		if r := n.Report(Query{}, n.now); r.Clients[0].Recent.Throttled != r.RecentPeriod {
+			t.Errorf("throttled for %v of %v", r.Clients[0].Recent.Throttled, r.RecentPeriod)
+		}
+	}
+}

@@ -26,6 +26,8 @@ type Meter struct {
 		// firstTopic backs topics while there is only one, which saves most requests a cache miss.
 		firstTopic [1]pendingTopic
 		details    details
+		// The time between these two has yet to be counted as throttled.
+		throttledFrom, throttledUntil time.Time
 		// payer gets the counts. It is the client's account, or else that of all unauthenticated connections. It is nil for
 		// a node, and after Close.
 		payer       *Account
@@ -144,10 +146,38 @@ func (m *Meter) Advance(now time.Time) {
 func (m *Meter) advance(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.countThrottledLocked(now)
+	m.beginSecondLocked(now)
+}
+
+func (m *Meter) beginSecondLocked(now time.Time) {
 	if !m.mu.isNew { // The counts of a handshake wait for the client's name.
 		m.flushLocked()
 	}
 	m.second.Store(now.Unix())
+}
+
+// SetThrottled says for how much longer a quota holds the connection back.
+func (m *Meter) SetThrottled(now time.Time, left time.Duration) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.countThrottledLocked(now)
+	m.mu.throttledFrom, m.mu.throttledUntil = now, now.Add(left)
+}
+
+// countThrottledLocked counts throttle time in the seconds in which it has passed. Counted at once, a long wait would show
+// as a peak and then as no throttle at all.
+func (m *Meter) countThrottledLocked(now time.Time) {
+	for from := &m.mu.throttledFrom; from.Before(m.mu.throttledUntil) && from.Before(now); {
+		if from.Unix() != m.second.Load() {
+			m.beginSecondLocked(*from)
+		}
+		passed := min(time.Second-time.Duration(from.Nanosecond()), m.mu.throttledUntil.Sub(*from), now.Sub(*from))
+		m.mu.pending.Throttled, *from = m.mu.pending.Throttled+passed, from.Add(passed)
+	}
 }
 
 // Add adds counts.
@@ -219,9 +249,10 @@ func (m *Meter) updateDetails(d *details) {
 }
 
 // flush passes on what the meter has counted so far.
-func (m *Meter) flush() {
+func (m *Meter) flush(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.countThrottledLocked(now)
 	m.flushLocked()
 }
 

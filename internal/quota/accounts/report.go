@@ -17,7 +17,7 @@ type Counts struct {
 	Connects int64 `json:"connects,omitempty"`
 	// CPU is the time that the node spent on the client's handshakes, requests and responses.
 	CPU time.Duration `json:"cpuNanos,omitempty"`
-	// Throttled is the throttle time that quotas have imposed.
+	// Throttled is the time for which quotas have held connections back.
 	Throttled time.Duration `json:"throttledNanos,omitempty"`
 	// Queued is the time that the client's connections have waited because the node was short of CPU or memory.
 	Queued time.Duration `json:"queuedNanos,omitempty"`

@@ -30,7 +30,7 @@ func (t *Table) Report(q Query, now time.Time) *Report {
 	t.mu.Unlock()
 	connections := map[*Account][]*Meter{}
 	for _, m := range meters {
-		m.flush()
+		m.flush(now)
 		a := m.Account()
 		connections[a] = append(connections[a], m)
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
-	"github.com/barnabas-log/barnabas/internal/quota/accounts"
 )
 
 // mute is the time until which a connection is not read. It throttles a client that exceeds its quota (KIP-219).
@@ -45,15 +44,16 @@ func (m *mute) remaining() time.Duration {
 func (c *Conn) Mute(d time.Duration) {
 	if d > 0 {
 		c.server.stats.Mutes.Add(1)
-		c.meter.Add(&accounts.Counts{Throttled: d})
 		c.muted.set(d)
 		c.limitInput(d)
+		c.meter.SetThrottled(time.Now(), c.muted.remaining())
 	}
 }
 
 // Unmute ends the effect of Mute. Any goroutine may call it.
 func (c *Conn) Unmute() {
 	c.muted.until.Store(0)
+	c.meter.SetThrottled(time.Now(), 0)
 	c.muted.lifted.Wake()
 }
 
