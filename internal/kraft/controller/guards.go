@@ -75,6 +75,9 @@ func (r Rules) guarded(image *metadata.Image, topic string) (metadata.StateTopic
 // schemasMarkerKey is the config of markerResource that holds the id of the _schemas that the built-in registry uses.
 const schemasMarkerKey = "barnabas.schemas.topic.id"
 
+// foreignMark precedes that id if a client has created the topic, and the registry has not claimed it.
+const foreignMark = "not "
+
 // OwnsSchemas reports whether the built-in registry has created _schemas or written to it. Otherwise the topic belongs
 // to another registry or to a mirror.
 func OwnsSchemas(image *metadata.Image) bool {
@@ -82,10 +85,15 @@ func OwnsSchemas(image *metadata.Image) bool {
 	if t == nil || image.MirrorState(t).IsReadOnly() {
 		return false
 	}
+	switch image.Config(markerResource)[schemasMarkerKey] {
+	case t.ID.String():
+		return true
+	case foreignMark + t.ID.String():
+		return false
+	}
 	// Earlier releases wrote no marker, so the settings of stateTopic identify a topic that the registry has created.
 	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: metadata.SchemasTopic})
-	return image.Config(markerResource)[schemasMarkerKey] == t.ID.String() ||
-		set["compression.type"] == "producer" && set["segment.bytes"] != "" && set["unclean.leader.election.enable"] == "false"
+	return set["compression.type"] == "producer" && set["segment.bytes"] != "" && set["unclean.leader.election.enable"] == "false"
 }
 
 // ClaimSchemas returns the record that marks the existing _schemas as the built-in registry's, unless it is marked.
@@ -94,7 +102,15 @@ func ClaimSchemas(image *metadata.Image) []metadata.Record {
 	if image.Config(markerResource)[schemasMarkerKey] == t.ID.String() || image.MirrorState(t).IsReadOnly() {
 		return nil
 	}
-	return []metadata.Record{{Message: metadata.ConfigRecord(markerResource, schemasMarkerKey, new(t.ID.String()))}}
+	return markSchemas(t.Name, t.ID.String())
+}
+
+// markSchemas returns the record that sets schemasMarkerKey, if topic is _schemas.
+func markSchemas(topic, mark string) []metadata.Record {
+	if topic != metadata.SchemasTopic {
+		return nil
+	}
+	return []metadata.Record{{Message: metadata.ConfigRecord(markerResource, schemasMarkerKey, &mark)}}
 }
 
 const deletionProtection = "deletion.protection"

@@ -21,7 +21,10 @@ func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record
 	if err != nil {
 		return nil, err
 	}
-	return records, created[0].Err
+	if created[0].Err != nil {
+		return nil, created[0].Err
+	}
+	return append(records, markSchemas(name, created[0].ID.String())...), nil
 }
 
 // StateTopicSpec returns the spec for creating a coordinator's topic, based on this node's configuration and the

@@ -204,7 +204,7 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, placement *placement, 
 	}
 	c.Partitions, c.Replication, c.Configs = int32(len(assignment)), int16(len(assignment[0])), configs
 	records := append(r.topicRecords(image, s.Name, c.ID, assignment, configs), tiering...)
-	return append(records, markAssigned(image, c.ID, 0, len(s.Assignment))...), nil
+	return slices.Concat(records, markAssigned(image, c.ID, 0, len(s.Assignment)), markSchemas(s.Name, foreignMark+c.ID.String())), nil
 }
 
 func (r Rules) topicRecords(image *metadata.Image, name string, id model.TopicID, assignment [][]model.NodeID, configs map[string]string) []metadata.Record {
