@@ -24,6 +24,8 @@ type Event struct {
 	Level   string
 	Message string
 	Details string // The attributes, as key=value.
+	// Sentence has the message and the attributes, for people.
+	Sentence string
 }
 
 type recentEvents struct {
@@ -66,14 +68,15 @@ type recordingHandler struct {
 func (h *recordingHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level >= slog.LevelInfo {
 		var details []string
-		for _, a := range slices.AppendSeq(slices.Clone(h.attrs), r.Attrs) {
+		attrs := slices.AppendSeq(slices.Clone(h.attrs), r.Attrs)
+		for _, a := range attrs {
 			value := a.Value.Resolve().String()
 			if strings.ContainsAny(value, " =\"") {
 				value = fmt.Sprintf("%.*q", maxDetailsRunes, value)
 			}
 			details = append(details, a.Key+"="+value)
 		}
-		h.recent.add(Event{r.Time, levelName(r.Level), r.Message, fmt.Sprintf("%.*s", maxDetailsRunes, strings.Join(details, " "))})
+		h.recent.add(Event{r.Time, levelName(r.Level), r.Message, fmt.Sprintf("%.*s", maxDetailsRunes, strings.Join(details, " ")), sentence(r.Message, attrs)})
 	}
 	return h.Handler.Handle(ctx, r)
 }

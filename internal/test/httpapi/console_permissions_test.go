@@ -104,7 +104,7 @@ func TestConsoleShowsEventsOfOtherNodes(t *testing.T) {
 	c.nodes[2].submit("admin", "/topics/letters/delete", "confirm", "letters").expectDone(t)
 	for _, n := range c.nodes {
 		eventually(t, "the deletion and its user are shown", func() bool {
-			return len(n.page("admin", "/cluster/events?q=letters").find(`topic deleted</th>\s*(.*admin)`)) == 1
+			return len(n.page("admin", "/cluster/events?q=letters").find(`topic letters: topic deleted, for user (admin)`)) == 1
 		})
 	}
 }

@@ -20,6 +20,8 @@ type Event struct {
 	Level   string    `json:"level"`
 	Message string    `json:"message"`
 	Details string    `json:"details"`
+	// Sentence is empty if the node runs a release before 0.9.0.
+	Sentence string `json:"sentence,omitempty"`
 }
 
 type eventRow struct {
@@ -63,6 +65,6 @@ func (r *request) showEvents() error {
 	if err := r.requireEvents(); err != nil {
 		return err
 	}
-	rows := filter(r, r.events(math.MaxInt32), func(e eventRow) string { return e.Level + " " + e.Message + " " + e.Details })
+	rows := filter(r, r.events(math.MaxInt32), func(e eventRow) string { return e.Level + " " + e.Sentence + " " + e.Message + " " + e.Details })
 	return r.show("events", "Events", paginate(r, rows))
 }
