@@ -29,7 +29,7 @@ type Target struct {
 // Plan is what an undo will do.
 type Plan struct {
 	Steps []*Step `json:"steps"`
-	// Warnings name what has changed since, which the steps overwrite, and the topics that they delete.
+	// Warnings name what has changed since, which the steps overwrite, and the records that they delete.
 	Warnings []string `json:"warnings,omitempty"`
 	// Irreversible names the selected changes that stay.
 	Irreversible []string `json:"irreversible,omitempty"`

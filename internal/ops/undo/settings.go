@@ -8,18 +8,19 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/ops/consequences"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
 // settings are the dynamic settings of a resource. They change together, because one can be invalid without another.
 type settings struct {
-	admin  *admin.Client
+	*planner
 	of     dynconfig.Resource
 	change *netChange
 }
 
 func newSettings(p *planner, c *netChange) *settings {
-	s := &settings{admin: p.Admin, of: dynconfig.Resource{Name: c.newest.Name}, change: c}
+	s := &settings{planner: p, of: dynconfig.Resource{Name: c.newest.Name}, change: c}
 	for _, kind := range dynconfig.Kinds() {
 		if kind.Word == c.newest.Type {
 			s.of.Kind = kind
@@ -43,7 +44,7 @@ func (s *settings) asInHistory(name, value string) *string {
 }
 
 func (s *settings) read(ctx context.Context) (values, error) {
-	all, err := dynconfig.Describe(ctx, s.admin, s.of, dynconfig.DescribeOptions{})
+	all, err := dynconfig.Describe(ctx, s.Admin, s.of, dynconfig.DescribeOptions{})
 	now := values{}
 	for _, x := range all {
 		if s.of.Overrides(x) {
@@ -62,7 +63,11 @@ func (s *settings) write(ctx context.Context, to values, isDryRun bool) error {
 			a.Set = append(a.Set, dynconfig.Pair{Key: key, Value: *value})
 		}
 	}
-	return dynconfig.Alter(ctx, s.admin, s.of, a)
+	if isDryRun { // The old value can be the dangerous one, such as a shorter retention.
+		live := consequences.Cluster{Admin: s.Admin}
+		s.Warnings = append(s.Warnings, live.Assess(ctx, consequences.Settings{Resource: s.of, Alteration: a}).All()...)
+	}
+	return dynconfig.Alter(ctx, s.Admin, s.of, a)
 }
 
 // quota is the limits of one entity.
