@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/routes"
@@ -23,6 +24,7 @@ const historyFlushTimeout = 2 * time.Second
 func (b *Broker) startHistory(ctx context.Context) {
 	b.history = history.NewRecorder(history.Options{
 		Limits: b.config.History, Image: b.quorum.Image, IsController: b.client.IsController, Propose: b.quorum.Propose,
+		BackedLimits:     func() config.History { return controller.BackedState(b.Image(), b.config).History },
 		SendToController: b.sendHistory, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("broker"),
 	})
 	b.running.Go(func() { b.history.Run(ctx) })

@@ -77,11 +77,11 @@ func quorumRows() []row {
 		},
 		{
 			"history.retention.bytes", Long, "8388608", between(0, 268435456), readOnly | ours, works,
-			"Size of the history of changes, which every node holds in memory; 0 turns it off and erases it. The active controller's value applies.",
+			"Size of the history of changes, which every node holds in memory; 0 turns it off and erases it. The active controller applies its value if another broker's is as low.",
 		},
 		{
 			"history.retention.ms", Long, "7776000000", atLeast(60000), readOnly | ours, works,
-			"How long the history of changes keeps an entry. The active controller's value applies.",
+			"How long the history of changes keeps an entry. The active controller applies its value if another broker's is as low.",
 		},
 		{
 			"metadata.log.max.record.bytes.between.snapshots", Long, "20971520", atLeast(1), readOnly, works,

@@ -10,6 +10,11 @@ import (
 const (
 	diskPercentKey      = "log.retention.disk.percent"
 	offsetsRetentionKey = "offsets.retention.minutes"
+	transactionalIDKey  = "transactional.id.expiration.ms"
+	deletedTopicKey     = "deleted.topic.retention.ms"
+	asideRetentionKey   = "remote.storage.aside.retention.ms"
+	historyTimeKey      = "history.retention.ms"
+	historyBytesKey     = "history.retention.bytes"
 )
 
 // peerRetentionKeys lists the topic settings whose defaults brokers compare with each other.
@@ -25,7 +30,7 @@ func (b *Broker) StaticRetention() map[string]string {
 		v, _ := local.topicDefault(&key)
 		values[key.Synonyms[0].Name] = v.String()
 	}
-	for _, name := range []string{diskPercentKey, offsetsRetentionKey} {
+	for _, name := range []string{diskPercentKey, offsetsRetentionKey, transactionalIDKey, deletedTopicKey, asideRetentionKey, historyTimeKey, historyBytesKey} {
 		values[name] = strconv.FormatInt(local.int(name), 10)
 	}
 	return values
@@ -73,19 +78,38 @@ func DiskPercentBackedBy(peers []PeerSettings) int64 {
 	return cmp.Or(lowestLimit(peers, diskPercentKey), unreachablePercent)
 }
 
-// OffsetsRetentionBackedBy returns the shortest offsets.retention.minutes among the peers. It is 0 without peers.
-func OffsetsRetentionBackedBy(peers []PeerSettings) time.Duration {
-	return Millis(lowestLimit(peers, offsetsRetentionKey) * time.Minute.Milliseconds())
+// StateRetention says how much the cluster keeps of what one node expires for all.
+type StateRetention struct {
+	Offsets, TransactionalIDs, DeletedTopics, AsideObjects time.Duration
+	History                                                History
 }
 
-// lowestLimit returns the lowest positive value of a setting, or 0.
-func lowestLimit(peers []PeerSettings, name string) (lowest int64) {
-	peer := new(Broker)
+// StateRetentionBackedBy returns this node's limits, each raised to the lowest among its peers.
+func (b *Broker) StateRetentionBackedBy(peers []PeerSettings) StateRetention {
+	return StateRetention{
+		Offsets:          max(b.Coordinators.Groups.OffsetsRetention, Millis(lowestLimit(peers, offsetsRetentionKey)*time.Minute.Milliseconds())),
+		TransactionalIDs: max(b.Coordinators.Txn.Expiration, Millis(lowestLimit(peers, transactionalIDKey))),
+		DeletedTopics:    max(b.DeletedTopicRetention, LowestDeletedTopicRetention(peers)),
+		AsideObjects:     max(b.RemoteStorage.AsideRetention, Millis(lowestLimit(peers, asideRetentionKey))),
+		History: History{
+			Retention: max(b.History.Retention, Millis(lowestLimit(peers, historyTimeKey))), Bytes: max(b.History.Bytes, lowestLimit(peers, historyBytesKey)),
+		},
+	}
+}
+
+// LowestDeletedTopicRetention returns the shortest deleted.topic.retention.ms among some brokers, or 0.
+func LowestDeletedTopicRetention(brokers []PeerSettings) time.Duration {
+	return Millis(lowestLimit(brokers, deletedTopicKey))
+}
+
+// lowestLimit returns the lowest value of a setting that is not negative, or 0. Earlier releases register fewer settings.
+func lowestLimit(peers []PeerSettings, name string) int64 {
+	peer, lowest := new(Broker), int64(noLimit)
 	for _, p := range peers {
 		peer.static, peer.clusterDefaults, peer.dynamic = p.Static, p.ClusterDefaults, p.Dynamic
-		if v, _ := peer.value(name); v.int > 0 && (lowest == 0 || v.int < lowest) {
+		if v, _ := peer.value(name); p.Static[name] != "" && v.int >= 0 && (lowest < 0 || v.int < lowest) {
 			lowest = v.int
 		}
 	}
-	return lowest
+	return max(lowest, 0)
 }

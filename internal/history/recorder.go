@@ -35,7 +35,9 @@ const (
 
 // Options configure a [Recorder].
 type Options struct {
+	// Limits are this node's own. Entries are removed only beyond BackedLimits, which another broker agrees with.
 	Limits       config.History
+	BackedLimits func() config.History
 	Image        func() *metadata.Image
 	IsController func() bool
 	Propose      func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
@@ -185,7 +187,7 @@ func (r *Recorder) Run(ctx context.Context) {
 // expire leaves a failure to the next round.
 func (r *Recorder) expire(ctx context.Context, now time.Time) {
 	for r.opts.IsController() {
-		if removals := expired(r.opts.Image(), r.opts.Limits, now); len(removals) == 0 || r.commit(ctx, removals) != nil {
+		if removals := expired(r.opts.Image(), r.opts.BackedLimits(), now); len(removals) == 0 || r.commit(ctx, removals) != nil {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/model"
@@ -134,7 +135,8 @@ func (l *logBackup) update(
 	}
 	isAudit := time.Now().After(l.auditAt)
 	if l.objects == nil || l.listing.Last() != l.key || isAudit { // A late write of this or an earlier leader may have landed.
-		if err := l.load(ctx, p, isAudit && c.ReadBack, c.AsideRetention); err != nil {
+		image := l.node.Image()
+		if err := l.load(ctx, p, isAudit && c.ReadBack, controller.BackedState(image, l.node.ConfigFor(image)).AsideObjects); err != nil {
 			l.objects = nil
 			return err
 		}

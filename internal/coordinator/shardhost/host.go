@@ -109,7 +109,7 @@ func New(o Options) *Host {
 func (h *Host) newGroupMachine(shard int32, share *coordinator.Share) coordinator.Machine {
 	image := h.opts.Image()
 	return group.New(group.Options{
-		Shard: shard, Settings: controller.BackedGroups(image, h.opts.Self, h.opts.ConfigFor(image)), Image: image, Rand: newRand(), MaxBatch: maxBatchBytes, Memory: share,
+		Shard: shard, Settings: controller.BackedCoordinators(image, h.opts.ConfigFor(image)).Groups, Image: image, Rand: newRand(), MaxBatch: maxBatchBytes, Memory: share,
 		Observe: h.observeGroup, Clock: h.opts.Clock,
 	})
 }
@@ -123,7 +123,7 @@ func newRand() *rand.Rand {
 func (h *Host) newTxnMachine(_ int32, share *coordinator.Share) coordinator.Machine {
 	image := h.opts.Image()
 	return txn.New(txn.Options{
-		Settings: h.opts.ConfigFor(image).Coordinators.Txn, TransactionVersion: image.Feature(controller.TransactionVersion), MaxBatch: maxBatchBytes,
+		Settings: controller.BackedCoordinators(image, h.opts.ConfigFor(image)).Txn, TransactionVersion: image.Feature(controller.TransactionVersion), MaxBatch: maxBatchBytes,
 		Memory: share.ForTransactionalIDs(), Clock: h.opts.Clock,
 	})
 }
@@ -176,9 +176,9 @@ func (h *Host) Publish(d *metadata.Delta, i *metadata.Image) {
 	h.assignShards(h.Transactions, metadata.TransactionsTopic, i)
 	h.assignShards(h.Shares, metadata.ShareStateTopic, i)
 	h.Shares.Broadcast(share.MetadataUpdate{Image: i, Removed: d == nil || d.Removed})
-	settings := h.opts.ConfigFor(i)
-	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: new(controller.BackedGroups(i, h.opts.Self, settings))})
-	h.Transactions.Broadcast(txn.ConfigUpdate{Settings: settings.Coordinators.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
+	settings := controller.BackedCoordinators(i, h.opts.ConfigFor(i))
+	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: &settings.Groups})
+	h.Transactions.Broadcast(txn.ConfigUpdate{Settings: settings.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
 }
 
 func (h *Host) assignShards(r *coordinator.Runtime, name string, i *metadata.Image) {

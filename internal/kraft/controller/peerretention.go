@@ -34,11 +34,16 @@ func BackedDiskPercent(image *metadata.Image, self model.NodeID) int64 {
 	return config.DiskPercentBackedBy(peerSettings(image, self))
 }
 
-// BackedGroups returns a broker's group settings, with an offsets retention that is not shorter than that of all other brokers.
-func BackedGroups(image *metadata.Image, self model.NodeID, effective *config.Broker) config.Groups {
-	groups := effective.Coordinators.Groups
-	groups.OffsetsRetention = max(groups.OffsetsRetention, config.OffsetsRetentionBackedBy(peerSettings(image, self)))
-	return groups
+// BackedState is like BackedRetention, for what a coordinator, a leader or the controller expires for the whole cluster.
+func BackedState(image *metadata.Image, effective *config.Broker) config.StateRetention {
+	return effective.StateRetentionBackedBy(peerSettings(image, model.NodeID(effective.NodeID)))
+}
+
+// BackedCoordinators returns a broker's settings for its coordinators, with the limits of BackedState.
+func BackedCoordinators(image *metadata.Image, effective *config.Broker) config.Coordinators {
+	c, backed := effective.Coordinators, BackedState(image, effective)
+	c.Groups.OffsetsRetention, c.Txn.Expiration = backed.Offsets, backed.TransactionalIDs
+	return c
 }
 
 func peerSettings(image *metadata.Image, self model.NodeID) (peers []config.PeerSettings) {

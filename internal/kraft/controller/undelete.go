@@ -23,16 +23,29 @@ func allKeepTopics(image *metadata.Image) bool {
 	return !slices.ContainsFunc(image.Nodes(), func(n *metadata.Broker) bool { return !n.Supports(metadata.UndeleteVersion) })
 }
 
-// keepRecords returns the records that keep a topic that is being deleted, or nil if it is erased. Coordinators could not
-// return to an earlier state, and the source of a running mirror still has the records.
+// keepRecords returns the records that keep a topic that is being deleted, or nil if it is erased.
 func (r Rules) keepRecords(image *metadata.Image, t *metadata.Topic) ([]metadata.Record, error) {
-	retention := r.effective(image).DeletedTopicRetention
-	if retention <= 0 || metadata.IsInternalTopic(t.Name) || image.MirrorState(t).IsReadOnly() || !allKeepTopics(image) || r.hasKafkaVoter(image) {
+	retention := BackedState(image, r.effective(image)).DeletedTopics
+	if retention <= 0 || !r.canKeep(image, t) {
 		return nil, nil
 	}
 	now := r.Clock.Or(r.Now())
 	records, err := image.KeepRecords(t, now.Now, now.Latest.Add(retention))
 	return append(records, metadata.ReadersRecords(t.ID, r.readers(image, t.Name))...), err
+}
+
+// canKeep excludes internal topics, because coordinators could not return to an earlier state, and running mirrors, whose
+// source still has the records.
+func (r Rules) canKeep(image *metadata.Image, t *metadata.Topic) bool {
+	return !metadata.IsInternalTopic(t.Name) && !image.MirrorState(t).IsReadOnly() && allKeepTopics(image) && !r.hasKafkaVoter(image)
+}
+
+// KeptAtLeast returns for how long a topic would be kept after its deletion, whichever node is the controller.
+func (r Rules) KeptAtLeast(image *metadata.Image, t *metadata.Topic) time.Duration {
+	if !r.canKeep(image, t) {
+		return 0
+	}
+	return config.LowestDeletedTopicRetention(peerSettings(image, model.NoNode))
 }
 
 func (r Rules) readers(image *metadata.Image, topic string) acl.Readers {

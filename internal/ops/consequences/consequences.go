@@ -35,7 +35,6 @@ type Cluster struct {
 
 	sizes     map[model.Partition]int64
 	positions map[string][]groups.Offset // By group.
-	undelete  []string                   // The result of describeUndelete.
 	// lacksGroups is set if some groups could not be read, and isSlow once a measurement has timed out.
 	lacksGroups, isSlow bool
 }

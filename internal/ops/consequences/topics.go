@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
-	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -34,36 +33,20 @@ func (d DeleteTopics) assess(ctx context.Context, c *Cluster) Report {
 		for _, l := range logs {
 			l.cutAt(l.end)
 		}
-		notes := c.describeLoss(ctx, "deletes", logs)
-		if slices.ContainsFunc(d, metadata.IsInternalTopic) {
-			return append(notes, irreversible)
-		}
-		if c.undelete == nil {
-			c.undelete = describeUndelete(ctx, c.Admin)
-		}
-		return append(notes, c.undelete...)
+		return append(c.describeLoss(ctx, "deletes", logs), describePromise(undelete.AskPromise(ctx, c.Admin.Cluster(), d))...)
 	})}
 }
 
-// describeUndelete asks every broker, because one that runs Kafka or an earlier release keeps the cluster from keeping
-// topics. It makes no promise, since a dedicated controller's setting and a full disk are out of its sight.
-func describeUndelete(ctx context.Context, a *admin.Client) []string {
-	nodes, _ := a.Cluster().Nodes(ctx)
-	var millis []int64
-	for _, n := range nodes {
-		// Every broker has the second setting, so an empty result means that the request failed.
-		if values := dynconfig.BrokerValues(ctx, a.Once(), n.ID, keptKey, "delete.topic.enable"); len(values) > 0 {
-			ms, _ := parseLimit(values[keptKey])
-			millis = append(millis, ms)
-		}
-	}
+func describePromise(p *undelete.Promise) []string {
 	switch {
-	case millis == nil:
+	case p == nil:
 		return nil
-	case slices.Min(millis) <= 0:
+	case p.For <= 0:
 		return []string{irreversible}
+	case p.LacksRoom:
+		return []string{"a disk is too full to keep deleted topics, so do not count on an undelete"}
 	}
-	return []string{"the brokers are set to keep deleted topics for up to " + formatMillis(slices.Min(millis)) + ": see barnabas topic undelete"}
+	return []string{"the cluster keeps deleted topics for " + formatMillis(p.For.Milliseconds()) + ", while its disks have room: see barnabas topic undelete"}
 }
 
 // Trim deletes the records before an offset, by partition. A negative offset stands for all records.

@@ -33,13 +33,15 @@ const (
 	Replace Option = "barnabas.undelete.replace"
 )
 
-// ResourceType is the tunnel in which a broker returns its [Report]. The request is empty, or the id of an undeleted topic.
+// ResourceType is the tunnel in which a broker returns its [Report]. The request is empty, or the id of an undeleted topic,
+// or PromisePrefix and the names of topics.
 const ResourceType = 123
 
 // Report is one broker's view of the kept topics, or of the partitions of one undeleted topic.
 type Report struct {
 	Kept      []KeptReport      `json:"kept,omitempty"`
 	Undeleted []PartitionReport `json:"undeleted,omitempty"`
+	Promise   *Promise          `json:"promise,omitempty"`
 }
 
 // KeptReport describes a kept topic, and the broker's logs of it.

@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"slices"
+
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -18,13 +20,26 @@ const inodesPerLog = 8
 
 func inodesBesideKept(u vfs.Usage) int64 { return min(u.Inodes/10, maxFreeInodesBesideKept) }
 
+func bytesBesideKept(u vfs.Usage) int64 {
+	return min(max(u.Total/10, minFreeBesideKept), maxFreeBesideKept)
+}
+
+// HasRoomToKeep reports whether the logs of a topic that is deleted now would stay, instead of giving way at once.
+func (r *Replicas) HasRoomToKeep() bool {
+	return !slices.ContainsFunc(r.disks, func(d *logDir) bool {
+		u, err := d.dir.Usage()
+		percent := d.trimmer.Percent()
+		return err == nil && (u.Free < bytesBesideKept(u) || u.FreeInodes < inodesBesideKept(u) || percent > 0 && u.Above(percent) > 0 || d.dir.RejectsAppends())
+	})
+}
+
 // giveWayIfFilling erases logs of kept topics before the disk is full.
 func (d *logDir) giveWayIfFilling() {
 	if d.failure() != nil || d.owner.strays.Bytes(d) == 0 {
 		return
 	}
 	if u, err := d.dir.Usage(); err == nil {
-		d.GiveWay(min(max(u.Total/10, minFreeBesideKept), maxFreeBesideKept) - u.Free)
+		d.GiveWay(bytesBesideKept(u) - u.Free)
 		d.freeInodes(u, inodesBesideKept(u))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 )
@@ -68,7 +69,7 @@ func (t *task) sweep(ctx context.Context, state partition.TieringState) error {
 func (t *task) asLeader(state partition.TieringState, h catalog.History) catalog.Leader {
 	return catalog.Leader{
 		Epoch: state.Epoch, History: h, FullISR: state.FullISR, UncleanEpoch: state.UncleanEpoch,
-		KeepSince: t.times().Expiry.UnixMilli() - t.config().AsideRetention.Milliseconds(),
+		KeepSince: t.times().Expiry.UnixMilli() - t.asideRetention().Milliseconds(),
 	}
 }
 
@@ -93,8 +94,12 @@ func (t *task) setAside(ctx context.Context, leader catalog.Leader, incomplete [
 	t.logger().Warn("remote segments have committed records that the leader's log lacks, and are set aside; "+
 		"to save the records, run 'barnabas log dump --records' on remote.storage.url",
 		"from", from, "to", end-1, "segments", len(markers),
-		"uncleanEpoch", leader.UncleanEpoch, "keptFor", t.config().AsideRetention)
+		"uncleanEpoch", leader.UncleanEpoch, "keptFor", t.asideRetention())
 	l.catalog = l.catalog.With(catalog.Catalog{Aside: markers})
 	l.sweepSoon()
 	return nil
+}
+
+func (t *task) asideRetention() time.Duration {
+	return controller.BackedState(t.opts.Image(), t.opts.Config()).AsideObjects
 }

@@ -2,9 +2,11 @@ package kafkaapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/ops/clientreport"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
@@ -21,6 +23,7 @@ type tunnelHandler struct {
 	auditor                *auditor
 	auth                   *accessControl
 	deletedLogs            DeletedLogs
+	keptAtLeast            func(*metadata.Image, *metadata.Topic) time.Duration
 	executeMirrorCommand   func(context.Context, *mirror.Command) *mirror.Result
 	describeNodes          func(context.Context) []exposure.Node
 	serveRegistry          func(ctx context.Context, client acl.Client, request []byte) []byte

@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"cmp"
 	"encoding/json"
+	"math"
 	"slices"
 	"strings"
 
@@ -18,6 +19,7 @@ import (
 
 // DeletedLogs is what this node's replicas know about kept and undeleted topics. [replicas.Replicas] documents the methods.
 type DeletedLogs interface {
+	HasRoomToKeep() bool
 	KeptLog(model.TopicID, model.Partition) (bytes int64, ok bool)
 	Undeleted(model.TopicID, model.Partition) (_ replicas.Undeleted, leads bool)
 }
@@ -143,6 +145,9 @@ func (h *tunnelHandler) serveDeletedTopics(c *call, q *wire.DescribeConfigsReque
 	}
 	var id model.TopicID
 	request, err := tunnel.Join(q.Resources[0].ConfigurationKeys)
+	if names, ok := strings.CutPrefix(string(request), undelete.PromisePrefix); ok {
+		return h.servePromise(c, strings.Fields(names))
+	}
 	if err == nil && len(request) > 0 {
 		id, err = model.ParseUUID(string(request))
 	}
@@ -160,6 +165,22 @@ func (h *tunnelHandler) serveDeletedTopics(c *call, q *wire.DescribeConfigsReque
 		}
 	}
 	text, _ := json.Marshal(report) // Its times were decoded from JSON.
+	return tunnel.Reply(undelete.ResourceType, text)
+}
+
+// servePromise says what a deletion of the topics would keep. It leaves out those that the caller may not describe.
+func (h *tunnelHandler) servePromise(c *call, names []string) wire.Response {
+	var report undelete.Report
+	image := h.image()
+	for _, name := range names {
+		if t := image.Topic(name); t != nil && h.auth.isVisible(c, acl.Topic, name) {
+			if report.Promise == nil {
+				report.Promise = &undelete.Promise{For: math.MaxInt64, LacksRoom: !h.deletedLogs.HasRoomToKeep()}
+			}
+			report.Promise.For = min(report.Promise.For, h.keptAtLeast(image, t))
+		}
+	}
+	text, _ := json.Marshal(report) // Numbers always encode.
 	return tunnel.Reply(undelete.ResourceType, text)
 }
 
