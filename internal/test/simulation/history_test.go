@@ -138,6 +138,7 @@ func TestHistoryHasOldShareOffsetsAndReplicas(t *testing.T) {
 				must(t, plan.Apply(ctx, time.Minute))
 				from, to = to, from
 			}
+			time.Sleep(time.Second) // Entries of different nodes from the same instant have no order.
 		}
 		start := func(at model.Offset) error {
 			return h.SetShareOffsets(ctx, "workers", map[model.Partition]model.Offset{jobs: at})
