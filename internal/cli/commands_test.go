@@ -142,7 +142,7 @@ func TestDocumentedCommandsParse(t *testing.T) {
 	}
 	command := regexp.MustCompile(`(?m)^    (?:.*[|&] |sudo )?(?:\./)?(barnabas \S.*)$`)
 	tried := 0
-	for _, page := range append(pages, "../../README.md", "../../docs/dafka.md", "../../docs/performance.md") {
+	for _, page := range append(pages, "../../README.md", "../../docs/tour.md", "../../docs/dafka.md", "../../docs/performance.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Every link in the docs resolves, and README.md links to every page.
+// Every link in the docs resolves, and docs/README.md links to every page.
 func TestDocLinksResolve(t *testing.T) {
 	const top = "../../../"
 	pages := []string{top + "README.md", top + "CONTRIBUTING.md"}
@@ -22,7 +22,7 @@ func TestDocLinksResolve(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	linked := map[string]bool{}
+	linked := map[string]bool{top + "docs/README.md": true}
 	for _, page := range pages {
 		for _, m := range regexp.MustCompile(`\]\(([^)\s#]*)#?([^)\s]*)\)`).FindAllStringSubmatch(read(t, page), -1) {
 			if strings.Contains(m[1], "://") {
@@ -32,7 +32,7 @@ func TestDocLinksResolve(t *testing.T) {
 			if m[1] != "" {
 				target = filepath.Join(filepath.Dir(page), m[1])
 			}
-			if page == top+"README.md" {
+			if page == top+"docs/README.md" {
 				linked[target] = true
 			}
 			if _, err := os.Stat(target); err != nil {
@@ -44,7 +44,7 @@ func TestDocLinksResolve(t *testing.T) {
 	}
 	for _, page := range pages {
 		if filepath.Dir(page) == top+"docs" && !linked[page] {
-			t.Errorf("README.md does not name %s", page)
+			t.Errorf("docs/README.md does not name %s", page)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // taskPages are the pages whose commands must all be run by a test of this package.
 var taskPages = []string{
 	"README.md", "deploy.md", "secure.md", "observability.md", "upgrade.md", "decommission.md", "replace-disk.md", "recovery.md", "migrate.md",
-	"undo.md",
+	"undo.md", "../tour.md",
 }
 
 // section is the text under one heading.

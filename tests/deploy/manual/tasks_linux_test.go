@@ -26,8 +26,8 @@ func TestReadmeCommandsWork(t *testing.T) {
 		"make run":  func(command) { _, stop = o.start("./barnabas serve --data-dir barnabas-data", "is ready") },
 		"make test": func(command) {}, // CI runs it before this package.
 	})
-	o.follow("README.md", "Produce and consume with curl", nil)
-	o.follow("README.md", "Everyday commands", nil)
+	o.follow("../tour.md", "Produce and consume with curl", nil)
+	o.follow("../tour.md", "Everyday commands", nil)
 	o.follow("../schema-registry.md", "Register a schema and use it", nil)
 	o.follow("../share-groups.md", "Share groups", nil)
 	o.follow("../http-api.md", "HTTP API", steps{
