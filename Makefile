@@ -38,7 +38,7 @@ except     = $$($(GO) list $(PKG) | grep -v -x $(addprefix -e $(MODULE)/,$(1:./%
 # lets all targets share one build cache. For a debugger, use "go build".
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=$(MODULE)/...=-dwarf=false -ldflags=-w
 
-.PHONY: help barnabas run cluster build static release test test-all test-long test-stress test-platforms fuzz lint check \
+.PHONY: help barnabas run cluster build static release test test-all test-long repeat test-stress test-platforms fuzz lint check \
 	bench bench-compare bench-degraded bench-overload golden record-kafka generate clean
 
 help:
@@ -50,6 +50,7 @@ help:
 	@echo 'make test            the quick tests; they need only Go'
 	@echo 'make test-all        every test; needs root and the packages that .ci/run installs'
 	@echo 'make test-long       more seeds and rounds, larger models, and all simulations under the race detector; needs only Go'
+	@echo 'make repeat          run simulations so that a seed repeats its run (RUN=TestTwins SEED=1-20); compiles everything again'
 	@echo 'make test-stress     the tests that need only Go and start goroutines, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
 	@echo 'make test-platforms  install Docker, systemd and a kubelet, and run the release files on them; needs root on Debian 12'
 	@echo 'make fuzz            every fuzz target for $(FUZZTIME) (FUZZTIME=1m PKG=./wire)'
@@ -108,6 +109,13 @@ test-all:
 
 test-long:
 	@$(STAGES) -k -j 1 long-combinations long-twins long-model long-worlds long-rounds race-simulated RACE_SAMPLE=.
+
+RUN  ?= TestTwins
+SEED ?= 1
+repeat:
+	@cd tools && $(GO) run ./repeatable ../bin/overlay
+	@BARNABAS_SEED=$(SEED) BARNABAS_WITHOUT=$(WITHOUT) BARNABAS_TWICE=$(TWICE) $(GO) test -overlay bin/overlay/overlay.json -tags ranked \
+		-vet off -timeout 0 -count 1 -v -run '^$(RUN)$$' ./internal/test/simulation $(ARGS)
 
 # State machines are left out, because a seed decides their results. In a simulated cluster, the order of goroutines
 # matters too. Each run is a new process with a new order, so a test that panics or hangs costs only that run. A failed

@@ -37,9 +37,8 @@ long-combinations: SEEDED = TestCombinations
 long-combinations: SEEDS = $(call newSeeds,2000)
 long-twins: SEEDED = TestTwins
 long-twins: SEEDS = $(call newSeeds,1000)
-long-combinations long-twins: $(REPORT)
-	@seeds=$(SEEDS); echo "seeds $$seeds"; \
-	{ BARNABAS_SEED=$$seeds $(TEST) -count 1 -run '^$(SEEDED)$$' ./internal/test/simulation $(FAILED); } 2>&1 | $(REPORT) BARNABAS_SEED=$$seeds
+long-combinations long-twins:
+	@$(STAGES) repeat RUN=$(SEEDED) SEED=$(SEEDS) TWICE=100
 
 long-model: $(REPORT)
 	@{ $(TEST) -timeout 0 ./internal/kraft/election -run '^TestModel$$' -bound 1,3,1,0 $(FAILED); } 2>&1 | $(REPORT)

@@ -11,6 +11,9 @@ import (
 // Main runs tests on one processor, which saves a third of their CPU time: simulated nodes mostly wait for each other, and a
 // second processor spins. A full run, with BARNABAS_WORLDS, keeps all processors for their interleavings.
 func Main(m *testing.M) {
+	if os.Getenv("BARNABAS_RUNTIME_SEED") != "" { // A garbage collection would keep the seed from repeating its run.
+		os.Exit(m.Run())
+	}
 	if os.Getenv("BARNABAS_WORLDS") == "" {
 		runtime.GOMAXPROCS(1)
 	}

@@ -1,8 +1,13 @@
 // Package seeds chooses the seeds of randomized tests, so that every machine runs the same ones and a failure
-// can be repeated. Two environment variables control it:
+// can be repeated. These environment variables control it:
 //
 //	BARNABAS_SEED=N    run only seed N, or with N-M the seeds from N to M
 //	BARNABAS_WORLDS=N  run N times a test's full number of seeds, instead of a tenth of it
+//
+// With the runtime of tools/repeatable, there are two more:
+//
+//	BARNABAS_WITHOUT=A,B  leave out these parts of the schedule; see [Includes]
+//	BARNABAS_TWICE=N      run the first N seeds twice, and fail if their logs differ
 package seeds
 
 import (
@@ -13,6 +18,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/cryptotest"
 )
 
 // Single reports whether BARNABAS_SEED selects one seed. A test may then print a trace, and skips checks that need many seeds.
@@ -67,14 +73,24 @@ func Each(t testing.TB, n int) iter.Seq[uint64] {
 	}
 }
 
-// Run runs a subtest for each seed that [Each] would yield, and continues after a failure.
-func Run(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
+// Run runs a subtest for each seed that [Each] would yield, and continues after a failure. In a binary that "make repeat"
+// has built, each seed gets a process of its own, in which [IsRepeatable] holds. Run then returns what those have logged.
+func Run(t *testing.T, n int, test func(t *testing.T, seed uint64)) (logs []string) {
+	if IsRepeatable() {
+		cryptotest.SetGlobalRandom(t, first(t))
+		test(t, first(t))
+		return nil
+	}
+	if hasOverlay() {
+		return runProcesses(t, first(t), Count(n))
+	}
 	for i := range uint64(Count(n)) {
 		seed := first(t) + i
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) }) {
 			t.Log(repeat(t, seed))
 		}
 	}
+	return nil
 }
 
 // One returns the seed of a test that has only one. If the test fails, it logs the command that repeats it.

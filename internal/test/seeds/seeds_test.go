@@ -1,6 +1,7 @@
 package seeds
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,5 +48,24 @@ func TestEachNamesTheFailingSeed(t *testing.T) {
 	}
 	if last != 4 || !strings.Contains(f.logged, "BARNABAS_SEED=4 go test") || !strings.Contains(f.logged, "^TestEachNamesTheFailingSeed$") {
 		t.Errorf("stopped at seed %d and logged %q", last, f.logged)
+	}
+}
+
+func TestReductionKeepsOnlyThePartsThatAFailureNeeds(t *testing.T) {
+	run := func(without []string) outcome {
+		t.Setenv("BARNABAS_WITHOUT", strings.Join(without, ","))
+		o := outcome{without: without}
+		for _, part := range []string{"a", "b", "c", "d"} {
+			if Includes(t, part) {
+				o.log += fmt.Sprintln("the schedule includes", part)
+			}
+		}
+		if Includes(t, "b") && Includes(t, "d") {
+			o.err = errors.New("failed")
+		}
+		return o
+	}
+	if got := reduce(run(nil), run); got.err == nil || !slices.Equal(got.parts(), []string{"b", "d"}) {
+		t.Errorf("got %+v", got)
 	}
 }

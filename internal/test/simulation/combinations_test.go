@@ -32,6 +32,7 @@ func TestCombinations(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newCombinationRun(t, seed)
 			t.Logf("%+v", s.combination)
+			logTrafficHash(t, s.net)
 			defer s.close()
 			s.form()
 			s.changeUnderLoad()
@@ -164,8 +165,8 @@ func (s *combinationRun) close() {
 	time.Sleep(time.Second) // The closes of the connections cross the network.
 }
 
-// logOnFailure returns a handler whose lines are shown if the test fails. A seed does not fix the order of goroutines, so
-// the failure may not come back with -logs.
+// logOnFailure returns a handler whose lines are shown if the test fails. Only "make repeat" fixes the order of goroutines,
+// so the failure may not come back with -logs.
 func logOnFailure(t *testing.T) slog.Handler {
 	if *logs {
 		return clusterLog(t)
@@ -275,7 +276,9 @@ func (s *combinationRun) changeUnderLoad() {
 		}
 		s.drainNext()
 		s.awaitMoment()
-		oneOf(s.rng, s.changes()...)()
+		if change := oneOf(s.rng, s.changes()...); seeds.Includes(s.t, fmt.Sprint("change-", round+1)) {
+			change()
+		}
 		s.sleepRandom(4 * time.Second)
 	}
 	s.promote()
