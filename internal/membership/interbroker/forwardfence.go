@@ -61,13 +61,16 @@ func (s *slot) nextAttempt(req wire.Request, epoch model.Epoch) wire.Request {
 // AdmitForwarded reports whether the active controller may execute a forwarded request. Those of Kafka and of earlier
 // releases have no serial number, and always pass.
 func (c *Client) AdmitForwarded(q *wire.EnvelopeRequest) bool {
+	return c.forwards.admit(q, c.quorum.Leads)
+}
+
+func (f *forwardFence) admit(q *wire.EnvelopeRequest, leads func() (model.Epoch, bool)) bool {
 	if q.Serial == 0 {
 		return true
 	}
-	f := &c.forwards
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if epoch, _ := c.quorum.Leads(); f.serials == nil || f.epoch != epoch || len(f.serials) >= maxSlots {
+	if epoch, _ := leads(); f.serials == nil || f.epoch != epoch || len(f.serials) >= maxSlots {
 		f.serials, f.epoch = map[int64]int64{}, epoch
 	}
 	if model.Epoch(q.ControllerEpoch) != f.epoch || q.Serial <= f.serials[q.Slot] {
