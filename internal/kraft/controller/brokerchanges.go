@@ -18,8 +18,8 @@ func (r Rules) changeBrokers(image *metadata.Image, next ...*metadata.Broker) []
 		m := wire.NewBrokerRegistrationChangeRecord()
 		m.BrokerID, m.BrokerEpoch = int32(b.ID), b.Epoch
 		switch {
-		case n.Fenced && !b.Fenced:
-			m.Fenced = 1
+		case n.Fenced && (!b.Fenced || n.FencedEarly != b.FencedEarly):
+			m.Fenced, m.FencedEarly = 1, n.FencedEarly
 		case b.Fenced && !n.Fenced:
 			m.Fenced = -1
 		}
@@ -55,27 +55,13 @@ func (r Rules) partitionChanges(image *metadata.Image, loss func(*metadata.Topic
 				of = new(policies(t))
 			}
 			v := newPartitionUpdate(image, *of, t, int32(i))
-			v.canLead = func(n model.NodeID) bool {
-				if i := slices.IndexFunc(next, func(b *metadata.Broker) bool { return b.ID == n }); i >= 0 {
-					return hasOnlineReplica(next[i], &v.Partition)
-				}
-				return hasOnlineReplica(image.Broker(n), &v.Partition)
-			}
+			v.changed = next
 			for _, b := range next {
-				if b.ID == p.Leader {
-					v.leader = b
-				}
 				if !v.canLead(b.ID) && !isStoppingLeader(b, p) { // The election removes a stopping leader once it has handed over.
 					v.ISR = without(v.ISR, []model.NodeID{b.ID})
 				}
-				if r.listsFenced {
-					v.listFenced(b.ID)
-				}
 				if loss != nil {
 					v.losses = map[model.NodeID]election.Loss{b.ID: loss(t, p)}
-				}
-				if loss != nil && !image.Broker(b.ID).IsDemoted() { // A restarted replica is throttled, as in Kafka.
-					v.Demoted = without(v.Demoted, []model.NodeID{b.ID})
 				}
 			}
 			records = append(records, v.build()...)

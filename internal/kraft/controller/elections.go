@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
@@ -29,6 +30,10 @@ type LeaderDecision struct {
 	Unclean, Waiting bool
 	// ReadOnly says that the leader only serves reads during the wait.
 	ReadOnly bool
+	// AwaitsLeader says that the wait lasts only while [HasUnfitLeader].
+	AwaitsLeader bool
+	// Lag is the time span of the previous leader's acks=1 records that the election gives up.
+	Lag time.Duration
 	// Remedy is the command that ends a wait, or "".
 	Reason, Remedy string
 }
@@ -58,6 +63,7 @@ func (r Rules) electLeader(
 	}
 	v := newPartitionUpdate(image, policies(t), t, id.Index)
 	v.preferred, v.unclean, v.forced = e == Preferred, false, e == Unclean
+	v.handedOver = v.forced && v.SteppingDown && HasUnfitLeader(image, v.original)
 	canLead := v.canLead
 	v.canLead = func(n model.NodeID) bool {
 		return canLead(n) && (n != model.NodeID(r.Config.NodeID) || !broken(id))

@@ -28,9 +28,6 @@ type Liveness struct {
 type session struct {
 	// handoverDeadline is when a stopping broker loses the leaderships that it has not handed over yet.
 	handoverDeadline time.Time
-	fencedSince      time.Time
-	// hasStalled stays set until [Liveness.ApplyHealth] has visited all partitions.
-	hasStalled bool
 	// steppingDownSince is since when a demoted broker has had leaderships to hand over.
 	steppingDownSince time.Time
 
@@ -90,7 +87,7 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	default:
 		next.Fenced = b.Fenced && !resp.IsCaughtUp
 	}
-	resp.IsFenced = next.Fenced
+	resp.IsFenced, next.FencedEarly = next.Fenced, next.Fenced && b.FencedEarly
 	records := l.rules.changeBrokers(image, &next)
 	if len(records) == 0 && b.Stopping {
 		records = l.endOverdueHandovers(image, b, s, now)

@@ -32,8 +32,8 @@ type partitionUpdate struct {
 	preferred bool
 	// handedOver lets a planned change replace a leader that is stepping down.
 	handedOver bool
-	// leader is the broker that leads before the update, in its state after the update, or nil.
-	leader *metadata.Broker
+	// changed are the brokers whose state changes together with the partition, in their new state.
+	changed []*metadata.Broker
 }
 
 // electionPolicy holds the topic settings that affect leader election.
@@ -47,7 +47,8 @@ type electionPolicy struct {
 	handsOver        bool // Every node supports leaders that are stepping down.
 	reports          *LogReports
 	silent, leaving  func(model.NodeID) bool
-	lags             func(leader model.NodeID) nodehealth.Lags
+	lags             func(leader model.NodeID, key int32) nodehealth.Lags
+	handicap         func(model.NodeID) nodehealth.Handicap
 	onDecision       func(LeaderDecision)
 }
 
@@ -63,7 +64,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
-		of.readOnlyLeaders, of.handsOver, of.leaving, of.lags = readOnlyLeaders, handsOver, r.isLeaving, r.Lags
+		of.readOnlyLeaders, of.handsOver, of.leaving, of.lags, of.handicap = readOnlyLeaders, handsOver, r.isLeaving, r.Lags, r.Handicap
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -89,9 +90,30 @@ func electsUnclean(topicConfig map[string]string, byDefault bool) bool {
 // newPartitionUpdate starts a change to a partition.
 func newPartitionUpdate(image *metadata.Image, of electionPolicy, t *metadata.Topic, index int32) *partitionUpdate {
 	p := t.Partitions[index]
-	v := &partitionUpdate{Partition: *p, original: p, topic: t, index: index, image: image, electionPolicy: of, leader: image.Broker(p.Leader)}
-	v.canLead = func(n model.NodeID) bool { return hasOnlineReplica(image.Broker(n), &v.Partition) }
+	v := &partitionUpdate{Partition: *p, original: p, topic: t, index: index, image: image, electionPolicy: of}
+	v.canLead = func(n model.NodeID) bool { return hasOnlineReplica(v.broker(n), &v.Partition) && !v.isGivenUp(n) }
 	return v
+}
+
+// broker returns a broker in its state after the update, or nil.
+func (v *partitionUpdate) broker(id model.NodeID) *metadata.Broker {
+	if i := slices.IndexFunc(v.changed, func(b *metadata.Broker) bool { return b.ID == id }); i >= 0 {
+		return v.changed[i]
+	}
+	return v.image.Broker(id)
+}
+
+// isGivenUp reports whether an offline partition treats a replica as down, because a hung disk has kept it from reporting
+// its log for a session timeout.
+func (v *partitionUpdate) isGivenUp(n model.NodeID) bool {
+	return v.original.Leader == model.NoNode && len(v.Replicas) > 1 && v.handicap != nil && v.handicap(n).IsHung && v.handicap(n).HasLasted
+}
+
+func (v *partitionUpdate) lagsOf(leader model.NodeID) nodehealth.Lags {
+	if v.lags == nil {
+		return nil
+	}
+	return v.lags(leader, nodehealth.PartitionKey(v.topic.ID, v.index))
 }
 
 // hasOnlineReplica reports whether a broker is live and has its replica of a partition online. A replica whose directory
@@ -134,7 +156,7 @@ func (v *partitionUpdate) electionView() election.Partition {
 
 // decide returns the outcome of the election, and changes nothing.
 func (v *partitionUpdate) decide() (election.Partition, election.Decision) {
-	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lags}
+	event := election.Event{ISR: v.ISR, Losses: v.losses, Node: v.node, Forced: v.forced, Preferred: v.preferred, HandedOver: v.handedOver, Lags: v.lagsOf}
 	event.Reports, event.Waited = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original)
 	return election.Update(v.electionView(), event, election.Policy{
 		MinISR: v.minISR, Unclean: v.unclean, Synced: v.synced, HasELR: v.elr,
@@ -152,7 +174,6 @@ func (v *partitionUpdate) elect() {
 	v.Replicas, v.Adding, v.Removing = after.Replicas, after.Adding, after.Removing
 	v.realignDirectories(replicas)
 	v.ISR, v.ELR, v.LastKnownELR, v.Unverified = after.ISR, after.ELR, after.LastKnownELR, after.Unverified
-	v.unlistRejoined()
 	if v.LeaderEpoch != was.LeaderEpoch && v.Leader != model.NoNode {
 		v.Recovery = 0 // Clear the recovery state of an earlier unclean election, or this election would count as unclean too.
 	}
@@ -172,10 +193,15 @@ func (v *partitionUpdate) elect() {
 	if removesReplica || mayStrandClients {
 		v.LeaderEpoch = was.LeaderEpoch + 1
 	}
+	v.report(d)
+}
+
+func (v *partitionUpdate) report(d election.Decision) {
 	if v.onDecision != nil && d.Reason != election.StillLeader {
 		v.onDecision(LeaderDecision{
 			Topic: v.topic.ID, Partition: v.index, Epoch: v.LeaderEpoch, Leader: v.Leader, Unclean: d.Reason.IsUnclean(), ReadOnly: v.IsReadOnly(),
 			Waiting: d.Reason.IsWait(), Reason: d.String(), Remedy: d.Remedy(model.Partition{Topic: v.topic.Name, Index: v.index}),
+			AwaitsLeader: d.Reason.IsForLeader(), Lag: d.Lag,
 		})
 	}
 }
@@ -187,8 +213,8 @@ func (v *partitionUpdate) node(n model.NodeID) election.Node {
 	isStarting := v.reports.isStarting(n) && b != nil && isOnline(&v.Partition, n, b.Directories)
 	return election.Node{
 		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live, Leaving: len(v.Demoted) > 0 && v.leaving != nil && v.leaving(n),
-		KeepsUp: !b.IsDemoted() || b.Demotion.Cause == metadata.Recovering,
-		Silent:  v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.leader, v.original),
+		KeepsUp: !b.IsDemoted() || b.Demotion.Cause == metadata.Recovering, FencedEarly: b != nil && v.broker(n).FencedEarly,
+		Silent: v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.broker(n), v.original),
 	}
 }
 

@@ -36,10 +36,10 @@ type Rules struct {
 	Storage func(model.NodeID) nodehealth.Storage
 	// Leaving, if not nil, reports whether a broker has asked to shut down.
 	Leaving func(model.NodeID) bool
-	// CutFrom, if not nil, is [nodehealth.Judge.CutFrom].
-	CutFrom func(model.NodeID) []model.NodeID
+	// Handicap, if not nil, is [nodehealth.Judge.Handicap].
+	Handicap func(model.NodeID) nodehealth.Handicap
 	// Lags, if not nil, is [nodehealth.Judge.Lags].
-	Lags func(leader model.NodeID) nodehealth.Lags
+	Lags func(leader model.NodeID, key int32) nodehealth.Lags
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
 	// OnLeaderDecision, if not nil, is called for each decision about a leader. The decision's records are not committed
@@ -55,8 +55,6 @@ type Rules struct {
 	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
 	ChargeQuota func(partitions int) error
-	// listsFenced is set while node health fences brokers. See [partitionUpdate.listFenced].
-	listsFenced bool
 }
 
 // chargeQuota applies the controller mutation quota.

@@ -258,7 +258,7 @@ func (r Rules) withElections(image *metadata.Image, records []metadata.Record, k
 		for i, p := range t.Partitions {
 			v := newPartitionUpdate(next.Image(), policy, t, int32(i))
 			if allDown {
-				v.ISR, v.leader, v.onDecision, v.losses = nil, nil, nil, map[model.NodeID]election.Loss{}
+				v.ISR, v.onDecision, v.losses = nil, nil, map[model.NodeID]election.Loss{}
 				v.canLead = func(model.NodeID) bool { return false }
 				for _, n := range p.Replicas {
 					v.losses[n] = election.Loss(k.Loss(n))

@@ -17,10 +17,7 @@ func (r Rules) HealthPolicy(image *metadata.Image) nodehealth.Policy {
 		return nodehealth.Policy{}
 	}
 	c := r.effective(image)
-	unclean := func(t *metadata.Topic) bool {
-		return electsUnclean(image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}), c.Topic.UncleanElection)
-	}
-	return nodehealth.Policy{Automatic: c.Cluster.NodeHealth, Manual: c.Cluster.Demoted, ElectsUnclean: unclean}
+	return nodehealth.Policy{Automatic: c.Cluster.NodeHealth, Manual: c.Cluster.Demoted}
 }
 
 // Fence fences brokers in one batch, so that none of them is elected leader.
@@ -28,10 +25,9 @@ func (r Rules) Fence(image *metadata.Image, outages []nodehealth.Outage) []metad
 	var fenced []*metadata.Broker
 	for _, o := range outages {
 		next := *image.Broker(o.Node)
-		next.Fenced = true
+		next.Fenced, next.FencedEarly = true, o.IsEarly
 		fenced = append(fenced, &next)
 	}
-	r.listsFenced = r.HealthPolicy(image).Automatic
 	return r.changeBrokers(image, fenced...)
 }
 
@@ -47,16 +43,10 @@ func Demote(image *metadata.Image, verdicts []nodehealth.Verdict) (records []met
 
 // condition is what ApplyHealth knows of a broker besides the partitions. The zero value is healthy.
 type condition struct {
-	isDemoted, isImpaired, isLeaving bool
-	// isOverdue says that a demoted broker has had its time to hand over.
-	isOverdue bool
-	// isGone says that the broker has been fenced for a whole session timeout. hasStalled says that its disk has just
-	// stalled, so that its replicas may rejoin the ISRs without a throttle.
-	isGone, hasStalled bool
-	// cutFrom is [nodehealth.Judge.CutFrom].
-	cutFrom []model.NodeID
-	// farBehind are the followers that are [nodehealth.FarBehind], once the broker would be replaced without a handover.
-	farBehind []model.NodeID
+	nodehealth.Handicap
+	isDemoted, isUnreachable, isImpaired, isLeaving bool
+	// hadItsTime says that the time for a handover has passed. isOverdue says that the broker also knows of its replacement.
+	hadItsTime, isOverdue bool
 }
 
 // settledHealth is the input for which ApplyHealth last found nothing to do. It saves most scans of the partitions.
@@ -77,11 +67,13 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 	}
 	policies, steppingDown := l.rules.policies(image), map[model.NodeID]bool{}
 	isIdle := !slices.ContainsFunc(image.Brokers(), (*metadata.Broker).IsDemoted)
+	// A further directory can fill up without a change of the conditions.
+	isFinal := !slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return conditions[b.ID].isImpaired })
 	image.Topics("", func(t *metadata.Topic) bool {
 		of := policies(t)
 		for i, p := range t.Partitions {
 			isAffected := len(p.Demoted) > 0 || slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
-				return conditions[n].isDemoted || conditions[n].isImpaired || conditions[n].hasStalled
+				return conditions[n].isDemoted || conditions[n].isImpaired
 			})
 			isIdle = isIdle && !isAffected
 			steppingDown[p.Leader] = steppingDown[p.Leader] || p.SteppingDown
@@ -89,28 +81,20 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 				continue
 			}
 			v := newPartitionUpdate(image, of, t, int32(i))
-			v.listDemoted(conditions)
-			v.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(n model.NodeID) bool {
-				isKept := n == p.Leader && nodehealth.KeepsLeader(p, conditions[n].farBehind) && l.rules.storage(n).Stalled
-				return conditions[n].isImpaired && !isKept && l.rules.hasHealthierISRMember(image, p, n)
-			})
-			v.handedOver = conditions[p.Leader].isOverdue && slices.Contains(v.Demoted, p.Leader)
+			isFinal = failover{v, &l.rules, conditions}.plan() && isFinal
 			records = append(records, v.build()...)
 		}
 		return true
 	})
 	for _, b := range image.Brokers() {
 		s := l.sessionOf(b)
-		s.hasStalled = s.hasStalled && len(records) > 0
 		if !b.IsDemoted() || !steppingDown[b.ID] {
 			s.steppingDownSince = time.Time{}
 		} else if s.steppingDownSince.IsZero() {
 			s.steppingDownSince = now
 		}
 	}
-	// A further directory can fill up without a change of the conditions.
-	hasImpaired := slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return conditions[b.ID].isImpaired })
-	if l.settled = (settledHealth{}); len(records) == 0 && !hasImpaired {
+	if l.settled = (settledHealth{}); len(records) == 0 && isFinal {
 		l.settled = settledHealth{image.End(), conditions, isIdle}
 	}
 	return records
@@ -121,29 +105,26 @@ func (r Rules) isLeaving(id model.NodeID) bool {
 	return r.storage(id).Impaired() || r.Leaving != nil && r.Leaving(id)
 }
 
+func (r Rules) handicap(id model.NodeID) nodehealth.Handicap {
+	if r.Handicap == nil {
+		return nodehealth.Handicap{}
+	}
+	return r.Handicap(id)
+}
+
 // conditions returns the conditions of all brokers.
 func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) map[model.NodeID]condition {
-	all, sessionTimeout := map[model.NodeID]condition{}, l.rules.effective(image).Cluster.SessionTimeout
+	all := map[model.NodeID]condition{}
 	for _, b := range image.Brokers() {
-		c := condition{isDemoted: b.IsDemoted()}
-		s := l.sessionOf(b)
-		s.hasStalled = s.hasStalled || l.rules.storage(b.ID).Stalled
-		c.isGone = s.trackFencing(b, sessionTimeout, now)
-		c.hasStalled = s.hasStalled && !b.Fenced && l.rules.HealthPolicy(image).Automatic
-		if c.isDemoted && l.rules.CutFrom != nil {
-			c.cutFrom = l.rules.CutFrom(b.ID)
-		}
+		c := condition{Handicap: l.rules.handicap(b.ID), isDemoted: b.IsDemoted(), isUnreachable: b.Demotion.Cause == metadata.Unreachable}
 		if !b.Fenced {
 			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.isLeaving(b.ID)
 		}
-		since, limit := s.steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause)
+		since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause)
 		if c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit
 		}
-		hadItsTime := c.isDemoted && (c.isOverdue || now.Sub(time.UnixMilli(b.Demotion.SinceMillis)) >= limit)
-		if l.rules.Lags != nil && (hadItsTime || c.isImpaired) {
-			c.farBehind = nodehealth.FarBehind(l.rules.Lags(b.ID))
-		}
+		c.hadItsTime = c.isImpaired || c.isOverdue || c.isDemoted && now.Sub(time.UnixMilli(b.Demotion.SinceMillis)) >= limit
 		all[b.ID] = c
 	}
 	return all

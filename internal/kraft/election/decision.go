@@ -3,6 +3,7 @@ package election
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -18,6 +19,8 @@ type Decision struct {
 	Doubt string
 	// StartsEmpty says that the leader has no log, and may create one.
 	StartsEmpty bool
+	// Lag is the time span of the previous leader's acks=1 records that a new leader lacks.
+	Lag time.Duration
 }
 
 // Reason says why a replica leads, or what the partition waits for.
@@ -41,9 +44,12 @@ const (
 	AwaitReports
 	AwaitStart
 	AwaitEpoch
+	AwaitSession
+	AwaitHandover
 
 	// These waits last until a replica returns or an administrator acts.
 
+	AwaitDisk
 	AwaitConfirmation
 	AwaitComplete
 	AwaitIntact
@@ -64,9 +70,12 @@ func (r Reason) IsUnclean() bool { return r >= LastLeader && r < AwaitReports }
 // IsWait reports whether the partition is waiting for something.
 func (r Reason) IsWait() bool { return r >= AwaitReports }
 
+// IsForLeader reports whether the partition waits because its leader is hung or unreachable.
+func (r Reason) IsForLeader() bool { return r == AwaitHandover || r == AwaitDisk }
+
 // keepsLeaderReadOnly reports whether the leader of such a decision, if there is one, only serves reads.
 func (r Reason) keepsLeaderReadOnly() bool {
-	return r.IsWait() && r != AwaitTruncation
+	return r.IsWait() && r != AwaitTruncation && !r.IsForLeader()
 }
 
 // String explains the decision to an operator.
@@ -88,6 +97,10 @@ func (d Decision) String() string {
 		AwaitStart:   "no live replica is known to be complete; waiting for the start of " + nodes,
 		AwaitEpoch:   "a replica has records of a later leader epoch than the metadata, which is catching up",
 
+		AwaitSession:  "the live replicas may lack acknowledged records; waiting up to a session timeout for " + nodes,
+		AwaitHandover: "the leader cannot commit, but only it has some acks=1 records; waiting up to a session timeout for " + nodes,
+
+		AwaitDisk:         "the disk of the only in-sync replica hangs; waiting for " + nodes + ", or for another replica to catch up",
 		AwaitConfirmation: "the best live replica lost power; waiting for " + nodes + " to confirm that its log is complete",
 		AwaitComplete:     "no live replica is known to be complete; waiting for " + nodes,
 		AwaitIntact:       "the best live replica is damaged" + parenthesized(d.Doubt) + "; waiting for " + nodes,
@@ -111,6 +124,8 @@ func (d Decision) Remedy(p model.Partition) string {
 	switch {
 	case !d.Reason.IsWait() || d.Reason == AwaitReports || d.Reason == AwaitEpoch:
 		return ""
+	case d.Reason == AwaitDisk:
+		return fmt.Sprintf("barnabas partition elect %s -p %d --unclean # after killing node %d", p.Topic, p.Index, d.Nodes[0])
 	case d.Reason == AwaitAnyReplica:
 		return fmt.Sprintf("barnabas serve # on node %d, with its data directory", d.Nodes[0])
 	}

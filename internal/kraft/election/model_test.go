@@ -287,8 +287,8 @@ func TestModel(t *testing.T) {
 		t.Logf("in %d settled states Kafka takes records and Barnabas waits: %s", n, why)
 	}
 	for r := range AwaitMissingLog + 1 {
-		// AwaitEpoch needs metadata from a backup. Another test reaches it.
-		if !reasons[r] && r != AwaitEpoch && *boundFlag == "" {
+		// AwaitEpoch needs metadata from a backup, and the waits of node health need a clock. Other tests reach them.
+		if !reasons[r] && r != AwaitEpoch && r != AwaitSession && !r.IsForLeader() && *boundFlag == "" {
 			t.Errorf("no state has the outcome %q", Decision{Leader: -1, Reason: r})
 		}
 	}

@@ -22,8 +22,8 @@ type Partition struct {
 	Unverified []model.NodeID
 	// SteppingDown says that a planned change of leader waits for [Event.HandedOver].
 	SteppingDown bool
-	// Demoted are the replicas on demoted brokers, and those that have yet to rejoin the ISR after a demotion.
-	// Update does not change the list, but derives KeepsDemotedOut from it.
+	// Demoted are the replicas that lead only if no other can. Update does not change the list, but derives
+	// KeepsDemotedOut from it.
 	Demoted         []model.NodeID
 	KeepsDemotedOut bool
 }
@@ -76,6 +76,8 @@ type Node struct {
 	KeepsUp bool
 	// Silent says that the broker is probably down, although its session has not expired.
 	Silent bool
+	// FencedEarly says that the broker is fenced, although its session has not expired.
+	FencedEarly bool
 	// Starting says that the broker has returned recently, and may still be opening its logs.
 	Starting bool
 }
@@ -147,6 +149,7 @@ func decide(before Partition, e Event, policy Policy, postpones bool) (Partition
 	if !postpones {
 		d = u.completeReassignment(d)
 	}
+	d.Lag = u.lagOf(d.Leader)
 	invariant.Must(u.Leader == model.NoNode || slices.Contains(u.ISR, u.Leader), "election: the leader is not in the ISR")
 	invariant.Must(!slices.ContainsFunc(u.ELR, in(u.ISR)), "election: the ISR and the ELR overlap")
 	invariant.Must(u.Epoch > before.Epoch || u.Leader == before.Leader, "election: two leaders in one epoch")
@@ -201,7 +204,7 @@ func (u *update) shrinkISR() {
 	// A replica reports the epoch in which it first noticed a conflict, so each conflict repeats the election only once.
 	hasNewConflict := u.wasWritable() && slices.ContainsFunc(u.logs, func(l Report) bool { return l.Conflict == u.Epoch })
 	needsComparison := u.HasELR && u.ComparesLogs && (restIsSilent || hasNewConflict)
-	if u.before.IsReadOnly() || needsComparison {
+	if u.before.IsReadOnly() || needsComparison || u.lacksEarlySuccessor() {
 		u.ISR = nil
 	}
 }
@@ -240,8 +243,8 @@ func (u *update) elect() Decision {
 	switch {
 	case u.emptyReplica() != model.NoNode && !slices.ContainsFunc(u.Replicas, u.mayHaveLog):
 		return u.startEmptyOr(u.await(AwaitMissingLog, filter(filter(u.Replicas, u.countsAsMissing), u.countsAsReplica)))
-	case u.ComparesLogs && (!u.wasWritable() || len(u.ISR) == 0):
-		return u.electByLogs()
+	case u.ComparesLogs && (!u.wasWritable() || len(u.ISR) == 0 || u.lacksEarlySuccessor()):
+		return u.awaitingSessions(u.electByLogs())
 	}
 	return u.electByISR()
 }

@@ -67,8 +67,8 @@ type Partition struct {
 	// SteppingDown says that a planned change of leader waits until the successor has caught up. Like Unverified, it is
 	// replaced by every change record.
 	SteppingDown bool
-	// Demoted are the replicas that lead only if no other can: those on demoted brokers or beyond a cut link, and those that
-	// have yet to rejoin the ISR after a demotion. KeepsDemotedOut says that they may not join the ISR.
+	// Demoted are the replicas that lead only if no other can: those on demoted brokers or beyond a cut link.
+	// KeepsDemotedOut says that they may not join the ISR.
 	KeepsDemotedOut bool
 	Demoted         []model.NodeID
 	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a

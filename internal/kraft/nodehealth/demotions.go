@@ -49,8 +49,6 @@ type Policy struct {
 	// Automatic is node.health.enable, and Manual is cluster.demoted.
 	Automatic bool
 	Manual    []int32
-	// ElectsUnclean is a topic's unclean.leader.election.enable.
-	ElectsUnclean func(*metadata.Topic) bool
 }
 
 // Verdict is the demotion that a broker should have.

@@ -11,6 +11,8 @@ import (
 // session is a broker's heartbeat session.
 type session struct {
 	expiresAt time.Time // When the session ends, unless a heartbeat renews it.
+	// awaitedUntil is when a broker stops counting as fenced early. No heartbeat puts that off.
+	awaitedUntil time.Time
 	// recheckAt is when a broker is judged again, after it was given more time or was found to be down.
 	recheckAt    time.Time
 	isExtended   bool // See [Judge.grace].
@@ -38,28 +40,30 @@ func (s *session) dueAt() time.Time {
 type Outage struct {
 	Node     model.NodeID
 	Evidence string
+	// IsEarly says that only its lease has expired. Another Outage follows when its session does.
+	IsEarly bool
 }
 
-// Down returns the unfenced brokers that must be fenced now, which never include the controller.
+// Down returns the brokers that must be fenced now, which never include the controller.
 func (j *Judge) Down(image *metadata.Image, policy Policy, now time.Time) (outages []Outage) {
 	j.Track(image, now)
 	for _, b := range image.Brokers() {
-		if b.Fenced || b.ID == j.Self {
-			continue
-		}
-		n, evidence := j.nodes[b.ID], ""
+		n, evidence, isEarly := j.nodes[b.ID], "", false
 		switch {
-		case n.isDown && now.Before(n.recheckAt):
+		case b.ID == j.Self:
+		case b.FencedEarly && !now.Before(n.awaitedUntil):
+			evidence = "its session has expired"
+		case b.Fenced, n.isDown && now.Before(n.recheckAt):
 		case n.hasCrashed:
 			evidence = "its process has crashed"
-		case policy.Automatic && j.hasLostLease(image, n, now) && !j.fencingRisksRecords(image, b.ID, policy, now):
-			evidence = "it has been silent for " + describe(now.Sub(n.heardAt))
+		case policy.Automatic && j.hasLostLease(image, n, now):
+			evidence, isEarly, n.awaitedUntil = "it has been silent for "+describe(now.Sub(n.heardAt)), true, n.expiresAt
 		case j.hasLostSession(n, now):
 			evidence = "its session has expired"
 		}
 		if evidence != "" {
 			n.isDown, n.recheckAt = true, now.Add(j.SessionTimeout/8) // The fencing records may not be committed.
-			outages = append(outages, Outage{b.ID, evidence})
+			outages = append(outages, Outage{b.ID, evidence, isEarly})
 		}
 	}
 	return outages
@@ -117,15 +121,11 @@ func (j *Judge) hasLostLease(image *metadata.Image, n *node, now time.Time) bool
 	return lease > 0 && silence >= lease && 2*punctual > unfenced && (hearing == 0 || sharesISR(image, n.broker.ID, cutFrom))
 }
 
-func sharesISR(image *metadata.Image, id model.NodeID, others []model.NodeID) bool {
-	return anyPartition(image, func(_ *metadata.Topic, p *metadata.Partition) bool {
-		return slices.Contains(p.ISR, id) && slices.ContainsFunc(others, func(other model.NodeID) bool { return slices.Contains(p.ISR, other) })
-	})
-}
-
-func anyPartition(image *metadata.Image, matches func(*metadata.Topic, *metadata.Partition) bool) (found bool) {
+func sharesISR(image *metadata.Image, id model.NodeID, others []model.NodeID) (found bool) {
 	image.Topics("", func(t *metadata.Topic) bool {
-		found = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return matches(t, p) })
+		found = slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool {
+			return slices.Contains(p.ISR, id) && slices.ContainsFunc(others, func(other model.NodeID) bool { return slices.Contains(p.ISR, other) })
+		})
 		return !found
 	})
 	return found
@@ -134,10 +134,12 @@ func anyPartition(image *metadata.Image, matches func(*metadata.Topic, *metadata
 // Deadline returns when Down must next be called, or the zero time if never.
 func (j *Judge) Deadline(now time.Time) (first time.Time) {
 	for id, n := range j.nodes {
-		if id == j.Self || n.broker.Fenced && (n.isDown || !now.Before(n.expiresAt)) {
+		due := n.dueAt()
+		if n.broker.FencedEarly && now.Before(n.awaitedUntil) {
+			due = n.awaitedUntil
+		} else if id == j.Self || n.broker.Fenced && (n.isDown || !now.Before(n.expiresAt)) {
 			continue
 		}
-		due := n.dueAt()
 		if n.broker.Supports(metadata.NodeHealthVersion) {
 			for _, leases := range []time.Duration{1, 2} {
 				if end := n.heardAt.Add(leases * Lease(j.SessionTimeout)); end.After(now) && end.Before(due) {
@@ -165,6 +167,11 @@ func (j *Judge) IsFailing(id model.NodeID, now time.Time) bool {
 	}
 	missesPings := n.lease() > 0 && now.Sub(n.heardAt) > max(maxPingGap, n.lease()/2)
 	return n.hasHeartbeat && n.disconnected || n.expiresAt.Sub(now) < j.SessionTimeout/2 || missesPings
+}
+
+// IsSilent is IsFailing for a cluster that uses leases, in which even a broker that has yet to ping this controller is due to.
+func (j *Judge) IsSilent(id model.NodeID, now time.Time) bool {
+	return j.nodes[id] == nil || j.IsFailing(id, now) || now.Sub(j.nodes[id].heardAt) > maxPingGap
 }
 
 // IsUnheard reports whether a broker has sent no heartbeat in this term. Right after a controller failover, that is also

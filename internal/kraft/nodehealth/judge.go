@@ -42,11 +42,13 @@ type node struct {
 	lateness lateness
 	pings
 	storage Storage
-	cutFrom []model.NodeID // See [Judge.CutFrom].
+	cutFrom []model.NodeID // See [Handicap.CutFrom].
 	// areCutsAssumed says that no report has confirmed cutFrom yet.
 	areCutsAssumed bool
 	// downAt is when it was last seen fenced or stopping, and faultyAt when it was last not known to be free of faults.
 	downAt, faultyAt time.Time
+	handicap         Handicap
+	handicappedAt    time.Time
 }
 
 // Storage is the state of a broker's directories that keeps them from taking any records. The zero value is healthy.
@@ -86,6 +88,7 @@ func (j *Judge) trackBroker(image *metadata.Image, b *metadata.Broker, now time.
 	if n == nil {
 		n = &node{broker: b, crashEvidence: crashEvidence{disconnected: true}, faultyAt: now}
 		n.stopping, n.heardAt, n.mustApply, n.leaseUntil = b.Stopping, now, image.End(), now.Add(Lease(j.SessionTimeout))
+		n.awaitedUntil, n.handicappedAt = now.Add(j.SessionTimeout), now
 		j.nodes[b.ID] = n
 	}
 	if n.isDown || n.broker.IsDemoted() {
@@ -97,7 +100,35 @@ func (j *Judge) trackBroker(image *metadata.Image, b *metadata.Broker, now time.
 	if !b.Fenced && n.expiresAt.IsZero() {
 		n.renew(now.Add(j.SessionTimeout))
 	}
+	j.trackHandicap(n, now)
 	return n
+}
+
+// Handicap is what keeps a running broker from committing records as a leader. The zero value is none.
+type Handicap struct {
+	IsHung bool
+	// CutFrom are the brokers at the other ends of the links for which it was demoted as unreachable. They stay listed
+	// while it recovers, because pings resume before the replicas have caught up.
+	CutFrom []model.NodeID
+	// HasLasted says that it has been hung or unreachable for a session timeout.
+	HasLasted bool
+}
+
+func (j *Judge) trackHandicap(n *node, now time.Time) {
+	isHung := n.storage.Stalled || n.lease() > 0 && n.worstDisk().Hung
+	if isHung != n.handicap.IsHung || !isHung && n.broker.Demotion.Cause != metadata.Unreachable {
+		n.handicappedAt = now
+	}
+	noticedFor := now.Sub(n.handicappedAt) // It takes about a lease to notice either fault.
+	n.handicap = Handicap{isHung, slices.Clone(n.cutFrom), noticedFor > max(0, j.SessionTimeout-Lease(j.SessionTimeout))}
+}
+
+// Handicap returns a broker's handicap as of the last call of [Judge.Track].
+func (j *Judge) Handicap(id model.NodeID) Handicap {
+	if n := j.nodes[id]; n != nil {
+		return n.handicap
+	}
+	return Handicap{}
 }
 
 // find returns an incarnation of a broker, or nil if it is not the known one.
@@ -120,6 +151,7 @@ func (j *Judge) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest,
 	// A heartbeat without a report comes from Kafka or an earlier release, or only announces an offline directory.
 	if len(q.LogDirReport) > 0 {
 		n.storage = Storage{Full: slices.Clone(q.FullLogDirs), Stalled: q.DiskStalled}
+		j.trackHandicap(n, now)
 	}
 }
 

@@ -1,41 +1,75 @@
 package nodehealth
 
 import (
+	"encoding/binary"
+	"math/bits"
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxFailoverLag is the longest lag that a leader's own fault explains. It stops acknowledging within a PingInterval.
-const maxFailoverLag = 3 * PingInterval / 2
+// maxNamedPartitions limits a leader's lags to 64 KiB of each ping. A lag whose partitions do not fit applies to all.
+const maxNamedPartitions = 16 << 10
 
-// Lags holds, for the followers of one leader, the time span of the acks=1 records that each lacks in its worst partition.
-// A leader does not wait for a follower that is slow or cut off, so it tells the controller instead.
+// Lags holds the time span of the acks=1 records that each follower of a partition lacks. A leader does not wait for a
+// follower that is slow or cut off, so it tells the controller instead.
 type Lags = map[model.NodeID]time.Duration
 
-// FarBehind returns the followers that node health does not replace the leader with, in order.
-func FarBehind(l Lags) (ids []model.NodeID) {
-	for id, lag := range l {
-		if lag > maxFailoverLag {
-			ids = append(ids, id)
-		}
+// FollowerLag is a follower's lag in some partitions, as a ping carries it.
+type FollowerLag = wire.BrokerHeartbeatRequestFollowerLag
+
+// PartitionKey names a partition in a ping. Topic IDs are random, and partitions with the same key only share their lags.
+func PartitionKey(topic model.TopicID, index int32) int32 {
+	return int32(binary.BigEndian.Uint32(topic[:])) + index
+}
+
+// AppliesTo reports whether a lag is for the partition with the given key.
+func AppliesTo(l FollowerLag, key int32) bool {
+	_, isNamed := slices.BinarySearch(l.PartitionKeys, key)
+	return isNamed || len(l.PartitionKeys) == 0
+}
+
+// LagReport collects the lags of one leader. A follower's partitions share an entry if their lags are within a factor of two.
+type LagReport struct {
+	Leader  model.NodeID
+	entries []FollowerLag
+}
+
+// magnitude has a step at 750 ms, so that sharing an entry takes no partition past the lag for which a failover waits.
+func magnitude(lagMillis int32) int { return bits.Len32(uint32(lagMillis-1) / 375) }
+
+// Add includes a follower's lag in the partition with the given key.
+func (r *LagReport) Add(key int32, follower model.NodeID, lag time.Duration) {
+	added := FollowerLag{LeaderID: int32(r.Leader), FollowerID: int32(follower), LagMs: int32(min(lag, 24*time.Hour).Milliseconds())}
+	i := slices.IndexFunc(r.entries, func(l FollowerLag) bool {
+		return l.FollowerID == added.FollowerID && magnitude(l.LagMs) == magnitude(added.LagMs)
+	})
+	if i < 0 {
+		i, r.entries = len(r.entries), append(r.entries, added)
 	}
-	slices.Sort(ids)
-	return ids
+	l := &r.entries[i]
+	l.LagMs, l.PartitionKeys = max(l.LagMs, added.LagMs), append(l.PartitionKeys, key)
 }
 
-// KeepsLeader reports whether a partition has successors, but all of them are far behind. Node health then leaves the
-// leader in place, as Kafka would, because its fault may pass.
-func KeepsLeader(p *metadata.Partition, farBehind []model.NodeID) bool {
-	isClose := func(id model.NodeID) bool { return id != p.Leader && !slices.Contains(farBehind, id) }
-	return len(p.ISR) > 1 && !slices.ContainsFunc(p.ISR, isClose)
+// Entries returns the report for a ping. The longest lags come first, because it matters most where they apply.
+func (r *LagReport) Entries() []FollowerLag {
+	slices.SortFunc(r.entries, func(a, b FollowerLag) int { return int(b.LagMs - a.LagMs) })
+	room := maxNamedPartitions
+	for i := range r.entries {
+		l := &r.entries[i]
+		if slices.Sort(l.PartitionKeys); len(l.PartitionKeys) > room {
+			l.PartitionKeys = nil
+		}
+		room -= len(l.PartitionKeys)
+	}
+	return r.entries
 }
 
-// Lags returns the lags that a leader has last reported. If it has sent no ping in this term, as when it was the previous
-// controller, they come from the brokers that it has pinged.
-func (j *Judge) Lags(leader model.NodeID) Lags {
+// Lags returns the lags that a leader has last reported for the partition with the given key. If it has sent no ping in
+// this term, as when it was the previous controller, they come from the brokers that it has pinged.
+func (j *Judge) Lags(leader model.NodeID, key int32) Lags {
 	sources, lags := j.nodes, Lags{}
 	if n := j.nodes[leader]; n != nil && n.lease() > 0 {
 		sources = map[model.NodeID]*node{leader: n}
@@ -45,34 +79,10 @@ func (j *Judge) Lags(leader model.NodeID) Lags {
 			continue
 		}
 		for _, l := range n.report.Lags {
-			if id := model.NodeID(l.FollowerID); model.NodeID(l.LeaderID) == leader {
+			if id := model.NodeID(l.FollowerID); model.NodeID(l.LeaderID) == leader && AppliesTo(l, key) {
 				lags[id] = max(lags[id], millis(l.LagMs))
 			}
 		}
 	}
 	return lags
-}
-
-// fencingRisksRecords reports whether fencing a silent broker could elect a replica that lacks acknowledged records. The
-// broker then gets its whole session, as in Kafka, because its fault may pass.
-func (j *Judge) fencingRisksRecords(image *metadata.Image, id model.NodeID, policy Policy, now time.Time) bool {
-	farBehind := FarBehind(j.Lags(id))
-	responds := func(n model.NodeID) bool { return n != id && !j.isSilent(n, now) }
-	canSucceed := func(n model.NodeID) bool { return responds(n) && !slices.Contains(farBehind, n) }
-	return anyPartition(image, func(t *metadata.Topic, p *metadata.Partition) bool {
-		if !slices.Contains(p.ISR, id) {
-			return false
-		}
-		if slices.ContainsFunc(p.ISR, responds) {
-			return p.Leader == id && !slices.ContainsFunc(p.ISR, canSucceed)
-		}
-		// A silent ISR is emptied as a whole. The first electable replica to return would lead, even one that is fenced now.
-		isOutOfSync := func(n model.NodeID) bool { return !slices.Contains(p.ISR, n) && !slices.Contains(p.Adding, n) }
-		lags := func(n model.NodeID) bool { return j.Lags(p.Leader)[n] > maxFailoverLag }
-		return len(p.ELR) > 0 || slices.ContainsFunc(p.ISR, lags) || slices.ContainsFunc(p.Replicas, isOutOfSync) && policy.ElectsUnclean(t)
-	})
-}
-
-func (j *Judge) isSilent(id model.NodeID, now time.Time) bool {
-	return j.nodes[id] == nil || j.IsFailing(id, now) || now.Sub(j.nodes[id].heardAt) > maxPingGap
 }

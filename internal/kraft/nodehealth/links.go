@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/model"
 )
 
 // link is one broker's pings to another.
@@ -108,15 +107,6 @@ func (n *node) rememberCuts(cut, healthy []link) {
 			n.cutFrom = append(n.cutFrom, peer)
 		}
 	}
-}
-
-// CutFrom returns the brokers at the other ends of the links for which a broker was demoted as unreachable. They stay
-// listed while it recovers, because pings resume before the replicas have caught up.
-func (j *Judge) CutFrom(id model.NodeID) []model.NodeID {
-	if n := j.nodes[id]; n != nil {
-		return slices.Clone(n.cutFrom)
-	}
-	return nil
 }
 
 // connectedFor returns for how long the broker has been live, and in contact with some other node.

@@ -28,7 +28,8 @@ const (
 )
 
 // Borrower keeps another node's metadata image in memory while a disk or a cut link keeps this node from following
-// the metadata log. The image only informs responses to clients: replicas, coordinators and the quorum never see it.
+// the metadata log. The image informs responses to clients, and the leaders that are alone in their ISR. Coordinators and
+// the quorum never see it.
 //
 // Its methods that share a name with those of [Client] do the same, but rely on the borrowed metadata if there is any.
 type Borrower struct {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/election"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
@@ -84,8 +85,9 @@ type Question struct {
 	Partition, Applied *metadata.Partition
 	// ForCoordinator says that a coordinator handles the request, which needs its disk even if it has no successor.
 	ForCoordinator bool
-	// MinISR is min.insync.replicas, for a LeaderWrite.
+	// MinISR is min.insync.replicas, and Key is the [nodehealth.PartitionKey]. Both are for a LeaderWrite.
 	MinISR int
+	Key    int32
 	// Age is for how long a LatestRead has waited. Its result must have been current at some time since.
 	Age time.Duration
 }
@@ -101,7 +103,7 @@ type View struct {
 func (v View) Decide(q Question) Answer {
 	p := q.Partition
 	switch {
-	case !v.TrustsReplicas() && (q.ForCoordinator || !v.isOnlyInSync(p) || !v.isOnlyInSync(q.Applied)):
+	case !v.TrustsReplicas() && !v.servesWhileOutdated(q):
 		return Redirect
 	case p == nil:
 		return Serve
@@ -120,7 +122,7 @@ func (v View) Decide(q Question) Answer {
 		if v.isDeserted(p) {
 			return Redirect
 		}
-		if q.Kind == LeaderWrite && v.mayLoseUncommitted(p, q.MinISR) {
+		if q.Kind == LeaderWrite && v.mayLoseUncommitted(p, q.MinISR, q.Key) {
 			return Wait
 		}
 	}
@@ -132,6 +134,12 @@ func redirectIf(condition bool) Answer {
 		return Redirect
 	}
 	return Serve
+}
+
+// servesWhileOutdated is true only if no other replica could serve. If that has come about since the node's own metadata,
+// it serves only reads, with which a successor can catch up.
+func (v View) servesWhileOutdated(q Question) bool {
+	return !q.ForCoordinator && v.isOnlyInSync(q.Partition) && (v.isOnlyInSync(q.Applied) || q.Applied != nil && q.Kind == CommittedRead)
 }
 
 func (v View) isOnlyInSync(p *metadata.Partition) bool {
@@ -150,7 +158,7 @@ func (v View) readLatest(p *metadata.Partition, age time.Duration) Answer {
 	case v.lacksFollower(p, v.followerTimeout()):
 		return Redirect
 	case v.lacksFollower(p, age) && v.follows(readsAwaitFollowers),
-		v.Now < v.lease.doubtsUntil && len(p.ISR) > 1 && v.follows(readsAwaitDemotion):
+		v.Now < v.lease.doubtsUntil && len(p.ISR)+len(p.ELR) > 1 && v.follows(readsAwaitDemotion):
 		return Wait
 	}
 	return Serve
@@ -173,7 +181,7 @@ func (v View) hasLostLeader(p *metadata.Partition) bool {
 
 // mayLoseUncommitted reports whether a successor might be elected without a record that is appended now. The lease and the
 // disk are judged a ContactWindow ahead, which the followers have for fetching the last records that were acknowledged.
-func (v View) mayLoseUncommitted(p *metadata.Partition, minISR int) bool {
+func (v View) mayLoseUncommitted(p *metadata.Partition, minISR int, key int32) bool {
 	switch {
 	case v.Stopping && len(p.ISR) >= max(2, min(minISR, p.ReplicationFactor())): // A smaller ISR commits nothing.
 		return true
@@ -187,7 +195,7 @@ func (v View) mayLoseUncommitted(p *metadata.Partition, minISR int) bool {
 	return (v.isIsolated(v.Now) || v.HasLostLease(v.Now+ContactWindow)) && v.follows(acksNeedLease) ||
 		v.lease.Disk != DiskResponds && v.follows(acksNeedDisk) ||
 		v.yieldsToFollower(p) && v.follows(acksNeedNoDemotion) ||
-		!v.isInContact(p)
+		!v.isInContact(p, key)
 }
 
 func (v View) yieldsToFollower(p *metadata.Partition) bool {
@@ -196,8 +204,8 @@ func (v View) yieldsToFollower(p *metadata.Partition) bool {
 
 // isInContact reports whether every possible successor fetches, or else the silent ones are to blame. They are if the
 // quorum hears this node and another follower fetches. If there is no other follower, any broker can be the witness. A leader
-// that the controller keeps anyway needs no witness.
-func (v View) isInContact(p *metadata.Partition) bool {
+// for which the controller would wait needs no witness, so a producer may outrun replication as it does on Kafka.
+func (v View) isInContact(p *metadata.Partition, key int32) bool {
 	followers, fetching := len(p.ISR)-1, 0
 	for _, id := range p.ISR {
 		if id != v.Self && v.isRecent(v.Peers.Contact(id).FetchedAt) {
@@ -209,12 +217,18 @@ func (v View) isInContact(p *metadata.Partition) bool {
 		return true
 	case !v.isRecent(min(v.lease.grantedAt, v.lease.majorityAt)) && v.follows(acksNeedGrant):
 		return false
-	case nodehealth.KeepsLeader(p, v.lease.FarBehind):
+	case !slices.ContainsFunc(p.ISR, func(id model.NodeID) bool { return id != v.Self && !v.isFarBehind(id, key) }):
 		return true
 	case followers > 1:
 		return fetching > 0 || !v.follows(acksNeedFollower)
 	}
 	return !v.lease.NeedsWitness || v.isRecent(v.Peers.ReachedAt()) || !v.follows(acksNeedWitness)
+}
+
+func (v View) isFarBehind(id model.NodeID, key int32) bool {
+	return slices.ContainsFunc(v.lease.Lags, func(l nodehealth.FollowerLag) bool {
+		return l.FollowerID == int32(id) && int64(l.LagMs) > election.MaxFailoverLag.Milliseconds() && nodehealth.AppliesTo(l, key)
+	})
 }
 
 func (v View) isRecent(at Instant) bool { return v.Now-at <= ContactWindow }

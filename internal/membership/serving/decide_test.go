@@ -2,8 +2,10 @@ package serving
 
 import (
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -21,4 +23,23 @@ func TestStoppingLeaderAwaitsPossibleCommits(t *testing.T) {
 	f(2, 2, Wait)
 	f(2, 3, Serve)
 	f(3, 4, Wait)
+}
+
+// No follower has fetched recently, because each response takes long to cross the link.
+func TestOutrunFollowersDelayOnlyOtherPartitions(t *testing.T) {
+	f := func(key int32, secondLag time.Duration, want Answer) {
+		t.Helper()
+		var report nodehealth.LagReport
+		report.Add(7, 1, time.Minute)
+		report.Add(7, 2, secondLag)
+		v := View{State: &State{}, Peers: &world{}, Now: start}
+		v.StartLeases(start)
+		v.BeginRound(Round{Lags: report.Entries()}, start)
+		if got := v.Decide(Question{Kind: LeaderWrite, Key: key, Partition: &metadata.Partition{ISR: []model.NodeID{0, 1, 2}}}); got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+	f(7, time.Second, Serve)
+	f(7, time.Second/2, Wait)
+	f(8, time.Second, Wait)
 }

@@ -10,15 +10,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The model runs a leader's State against the controller's nodehealth.Judge, through every schedule of one or two faults
-// from the lists below. After each message it checks that a replaced leader serves no LatestRead and no LeaderWrite. At the
-// election it checks how many acknowledged records the successor lacks.
+// The model runs a leader's State against packages nodehealth, controller and election, through every schedule of one or two
+// faults from the lists below, and some of three. After each message it checks that a replaced leader serves no LatestRead
+// and no LeaderWrite. It also checks which records the successor lacks, and how long each partition waits for one.
 //
 // The intended exceptions are:
 //   - A CommittedRead, such as ListOffsets, may be behind the successor's.
+//   - A leader that believes itself alone in its ISR does not know of a successor, as in Kafka. An ELR makes it check, unless
+//     its disk is full. It then relies on borrowed metadata, which the model lacks.
 //   - Without leases, acks=1 loses records as it does on Kafka.
-//   - A leader does not wait for a follower that alone is cut off. If there is no other, and the leader then loses its session
-//     or its disk, that follower is elected as on Kafka.
+//   - A leader does not wait for a follower that lags. If there is no other, and the leader then fails for a session
+//     timeout or fills its disk, that follower is elected.
 
 type faultKind string
 
@@ -28,12 +30,17 @@ const (
 	cutFromFollower   faultKind = "cut from a follower"
 	receivesNothing   faultKind = "receives nothing"
 	acceptsNothing    faultKind = "accepts no connections"
+	refusesFollower   faultKind = "accepts no connections from a follower"
 	paused            faultKind = "paused"
 	hungDisk          faultKind = "hung disk"
 	fullDisk          faultKind = "full disk"
 	lateMetadata      faultKind = "late metadata"
 	demotedByHand     faultKind = "demoted by hand"
 	noController      faultKind = "controller election"
+
+	followerCutFromAll faultKind = "a follower is cut from all"
+	firstOutrun        faultKind = "the producer outruns the first follower"
+	allOutrun          faultKind = "the producer outruns all followers"
 )
 
 type fault struct {
@@ -42,9 +49,11 @@ type fault struct {
 }
 
 type schedule struct {
-	ISR        []model.NodeID
-	UsesLeases bool
-	Faults     []fault
+	ISR                           []model.NodeID
+	Bystanders                    model.NodeID // How many brokers there are besides the first three.
+	MinISR                        int
+	UsesLeases, Unclean, LacksELR bool
+	Faults                        []fault
 }
 
 func (s schedule) includes(kinds ...faultKind) bool {
@@ -52,8 +61,24 @@ func (s schedule) includes(kinds ...faultKind) bool {
 }
 
 func faultLists() (all [][]fault) {
+	all = [][]fault{
+		{{refusesFollower, time.Second, 14 * time.Second}},
+		{{acceptsNothing, time.Second, 3 * time.Second}, {cutFromAll, time.Second + tick, 4 * time.Second}},
+	}
 	kinds := []faultKind{
 		cutFromAll, cutFromController, cutFromFollower, receivesNothing, acceptsNothing, paused, hungDisk, fullDisk, lateMetadata, demotedByHand, noController,
+		followerCutFromAll, firstOutrun, allOutrun,
+	}
+	for _, kind := range []faultKind{cutFromAll, hungDisk} {
+		for _, lasts := range []time.Duration{6 * time.Second, 20 * time.Second} {
+			own, outrun := fault{kind, 4 * time.Second, lasts}, fault{allOutrun, time.Second, time.Minute}
+			all = append(all,
+				[]fault{outrun, own},
+				[]fault{outrun, {noController, 7 * time.Second, time.Second}, own},
+				[]fault{{followerCutFromAll, time.Second, 4 * time.Second}, own},
+				[]fault{{firstOutrun, time.Second, time.Minute}, {followerCutFromAll, 4500 * time.Millisecond, lasts}, own},
+			)
+		}
 	}
 	for _, kind := range kinds {
 		for _, ticks := range []time.Duration{2, 7, 8, 9, 10, 11, 12, 17, 18, 19, 20, 36, 48} { // Most are near one or two leases.
@@ -75,9 +100,16 @@ func faultLists() (all [][]fault) {
 // counterexamples yields the violations of a model that mutate has changed.
 func counterexamples(t *testing.T, mutate func(*world)) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		three, two := []model.NodeID{leader, controller, other}, []model.NodeID{leader, other}
+		three, two := []model.NodeID{leader, active, other}, []model.NodeID{leader, other}
 		for _, faults := range faultLists() {
-			for _, s := range []schedule{{three, true, faults}, {two, true, faults}, {two, false, faults}} {
+			for _, s := range []schedule{
+				{ISR: three, MinISR: 2, UsesLeases: true},
+				{ISR: two, MinISR: 2, UsesLeases: true},
+				{ISR: two, MinISR: 1, UsesLeases: true, Unclean: true},
+				{ISR: three, MinISR: 1, UsesLeases: true, LacksELR: true, Bystanders: 2},
+				{ISR: two, MinISR: 1},
+			} {
+				s.Faults = faults
 				w := newWorld(t, s)
 				mutate(w)
 				if w.run(); w.violation != "" && !yield(fmt.Sprintf("%v: %s", s, w.violation)) {
@@ -89,12 +121,14 @@ func counterexamples(t *testing.T, mutate func(*world)) iter.Seq[string] {
 }
 
 func TestReplacedLeaderAnswersNothingStale(t *testing.T) {
+	//test:slow
 	for violation := range counterexamples(t, func(*world) {}) {
 		t.Error(violation)
 	}
 }
 
 func TestEveryServingRuleIsNeeded(t *testing.T) {
+	//test:slow
 	f := func(name string, mutate func(*world)) {
 		for violation := range counterexamples(t, mutate) {
 			t.Logf("without %s: %s", name, violation)
@@ -105,13 +139,18 @@ func TestEveryServingRuleIsNeeded(t *testing.T) {
 	for r := leaseExpires; r <= acksNeedWitness; r++ {
 		f(fmt.Sprint("rule ", r), func(w *world) { w.state.disabled = r })
 	}
+	for _, r := range []failoverRule{
+		lagsCount, lagsNamePartitions, sessionIsAwaited, sessionWaitEnds, handoverIsAwaited, handoverWaitEnds, hangsCount, cutsCount, silenceCounts,
+	} {
+		f(string(r), func(w *world) { w.without = r })
+	}
 	f("the whole depth of reports", func(w *world) { w.reportDepth = ReportDepth - 1 })
 }
 
 func TestFaultsOfOthersDelayNoAcknowledgement(t *testing.T) {
-	for _, isr := range [][]model.NodeID{{leader, controller, other}, {leader, other}} {
+	for _, isr := range [][]model.NodeID{{leader, active, other}, {leader, other}} {
 		for _, f := range []fault{{cutFromFollower, time.Second, 2 * time.Second}, {noController, time.Second, time.Second}} {
-			w := newWorld(t, schedule{isr, true, []fault{f}})
+			w := newWorld(t, schedule{ISR: isr, MinISR: 2, UsesLeases: true, Faults: []fault{f}})
 			if w.run(); len(w.acknowledged) != w.logEnd {
 				t.Errorf("%v: %d of %d records are acknowledged at once", w.schedule, len(w.acknowledged), w.logEnd)
 			}

@@ -75,8 +75,8 @@ type Round struct {
 	// NeedsWitness says that a grant alone does not show that the node is connected, because there are enough brokers to
 	// demote it as unreachable.
 	NeedsWitness bool
-	// FarBehind is [nodehealth.FarBehind] of the lags that the pings report.
-	FarBehind []model.NodeID
+	// Lags are those of its own followers that the pings report.
+	Lags []nodehealth.FollowerLag
 }
 
 // StartLeases records that the cluster has begun to use leases. The controller allows a full one for the first ping.

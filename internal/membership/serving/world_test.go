@@ -2,7 +2,6 @@ package serving
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -14,10 +13,11 @@ import (
 )
 
 const (
-	controller model.NodeID = iota
+	active model.NodeID = iota
 	leader
 	other
-	brokers
+
+	maxBrokers = 5
 )
 
 const (
@@ -25,24 +25,20 @@ const (
 	start             = Instant(time.Hour)
 	sessionTimeout    = 9 * time.Second
 	heartbeatInterval = 2 * time.Second
+	stallTime         = 5 * time.Second
 	hangTime          = 2 * time.Second
 )
 
-// world stands in for the network and the drivers. All faults are the leader's, and the others learn of changes at once.
+// world stands in for the network and the drivers. Nodes other than the leader learn of changes at once.
 type world struct {
 	schedule
 	t         *testing.T
 	now       Instant
 	inTransit []message
-	nodes     [brokers]machine
-	violation string
+	nodes     [maxBrokers]machine
 
-	// The controller.
-	judge                      *nodehealth.Judge // Nil during an election.
-	tracker                    *metadata.Tracker
-	partition                  metadata.Partition
-	steppingDownAt, replacedAt Instant
-	wasFenced                  bool // Until then, the followers fetch other partitions from a replaced leader.
+	controllerSide
+	observations
 
 	// The leader.
 	state               State
@@ -51,12 +47,14 @@ type world struct {
 	reachedAt           Instant
 	blocked             time.Duration
 	logEnd, handoverEnd int
-	acknowledged        []int // The log end offsets of the records that did not wait for their commit.
+	committed           int
+	joining             []model.NodeID // The followers that it has proposed to add in this partition epoch.
+	acknowledged        []int          // The log end offsets of the records that did not wait for their commit.
 	reportDepth         int
 }
 
 type machine struct {
-	pingSent                   [brokers]Instant // Of the unanswered pings.
+	pingSent                   [maxBrokers]Instant // Of the unanswered pings.
 	isHeartbeating, isFetching bool
 	logEnd, reportsInFlight    int
 	relayed                    []wire.BrokerHeartbeatRequestFollowerLag
@@ -73,17 +71,8 @@ type message struct {
 }
 
 func newWorld(t *testing.T, s schedule) *world {
-	w := &world{schedule: s, t: t, now: start, tracker: metadata.NewTracker(metadata.Empty()), reportDepth: ReportDepth}
-	for id := range brokers {
-		w.commit(&wire.RegisterBrokerRecord{BrokerID: int32(id)})
-	}
-	w.partition = metadata.Partition{Leader: leader, ISR: s.ISR}
-	created := &wire.PartitionRecord{TopicID: model.UUID{1}, Leader: int32(leader)}
-	for _, id := range s.ISR {
-		created.Replicas, created.Isr = append(created.Replicas, int32(id)), append(created.Isr, int32(id))
-	}
-	w.commit(&wire.TopicRecord{Name: "t", TopicID: created.TopicID})
-	w.commit(created)
+	w := &world{schedule: s, t: t, now: start, reportDepth: ReportDepth}
+	w.formCluster()
 	w.state.Options = Options{Self: leader, SessionTimeout: sessionTimeout, FetchWait: 2 * tick}
 	if w.applyMetadata(); s.UsesLeases {
 		w.state.StartLeases(w.now)
@@ -91,6 +80,7 @@ func newWorld(t *testing.T, s schedule) *world {
 	return w
 }
 
+func (w *world) brokers() model.NodeID           { return other + 1 + w.Bystanders }
 func (w *world) Contact(id model.NodeID) Contact { return w.nodes[id].contact }
 func (w *world) ReachedAt() Instant              { return w.reachedAt }
 func (w *world) clock() time.Time                { return time.Unix(1e9, 0).Add(w.now) }
@@ -103,28 +93,49 @@ func (w *world) has(kinds ...faultKind) bool {
 
 func (w *world) run() {
 	last := w.Faults[len(w.Faults)-1]
-	for at := start; at < start+last.From+last.Lasts+2*time.Second && w.known.Leader == leader && w.violation == ""; at += tick {
+	for at := start; at < start+last.From+last.Lasts+2*time.Second && (w.known.Leader == leader || w.replacedAt == 0) && w.violation == ""; at += tick {
 		if w.now = at; w.has(noController) {
 			w.judge = nil
 		} else if w.judge == nil {
-			w.judge = nodehealth.NewJudge(nodehealth.Options{SessionTimeout: sessionTimeout, HeartbeatInterval: heartbeatInterval}, w.tracker.Image(), w.clock())
+			w.beginTerm()
 		}
 		w.deliver()
-		for id := range brokers {
+		for id := range w.brokers() {
 			if id != leader || !w.has(paused) {
 				w.report(id, at)
 			}
 		}
 		w.deliver()
 		w.applyMetadata()
-		w.applyVerdicts()
+		w.runControllerTasks()
 		w.replicate()
-		w.handOver()
+		w.proposeISR()
 		w.deliver()
-		if w.logEnd++; w.serves(Question{Kind: LeaderWrite}) {
-			w.acknowledged = append(w.acknowledged, w.logEnd)
+		w.produce()
+		w.checkWaits()
+	}
+}
+
+func (w *world) produce() {
+	if w.known.Leader != leader {
+		return
+	}
+	if len(w.known.ISR) >= w.MinISR && !w.has(hungDisk, paused) {
+		w.committed = max(w.committed, w.leastEnd(slices.Concat(w.known.ISR, w.joining)))
+	}
+	if w.logEnd++; w.serves(Question{Kind: LeaderWrite, MinISR: w.MinISR}) {
+		w.acknowledged = append(w.acknowledged, w.logEnd)
+	}
+}
+
+func (w *world) leastEnd(replicas []model.NodeID) int {
+	end := w.logEnd
+	for _, id := range replicas {
+		if id != leader {
+			end = min(end, w.nodes[id].logEnd)
 		}
 	}
+	return end
 }
 
 // call sends a request. serve returns what the sender does with the response.
@@ -136,9 +147,9 @@ func (w *world) call(from, to model.NodeID, serve func() (receive func())) {
 
 func (w *world) passes(m message) bool {
 	joins := func(id model.NodeID) bool { return m.from == id || m.to == id }
-	isCut := w.has(cutFromAll) || joins(controller) && w.has(cutFromController) || joins(other) && w.has(cutFromFollower) ||
-		m.to == leader && (w.has(paused, receivesNothing) || !m.isResponse && w.has(acceptsNothing))
-	return !joins(leader) || !isCut
+	isCut := w.has(cutFromAll) || joins(active) && w.has(cutFromController) || joins(other) && w.has(cutFromFollower) ||
+		m.to == leader && (w.has(paused, receivesNothing) || !m.isResponse && (w.has(acceptsNothing) || m.from == other && w.has(refusesFollower)))
+	return !(joins(leader) && isCut) && !(joins(other) && w.has(followerCutFromAll))
 }
 
 func (w *world) deliver() {
@@ -155,22 +166,8 @@ func (w *world) deliver() {
 }
 
 func (w *world) serves(q Question) bool {
-	q.Partition, q.Applied = &w.known, &w.known
+	q.Partition, q.Applied, q.Key = &w.known, &w.known, nodehealth.PartitionKey(w.topic().ID, busy)
 	return !w.has(paused) && w.known.Leader == leader && View{&w.state, w, w.now}.Decide(q) == Serve
-}
-
-func (w *world) check() {
-	switch {
-	case w.replacedAt == 0:
-	case w.serves(Question{Kind: LatestRead, Age: w.now - w.replacedAt}):
-		w.fail("a stale read")
-	case w.UsesLeases && w.serves(Question{Kind: LeaderWrite}):
-		w.fail("an acknowledgement of a replaced leader")
-	}
-}
-
-func (w *world) fail(what string) {
-	w.violation = cmp.Or(w.violation, fmt.Sprint(what, " at ", (w.now-start).Truncate(tick)))
 }
 
 // report sends the heartbeat and the pings that are due.
@@ -179,35 +176,32 @@ func (w *world) report(id model.NodeID, at Instant) {
 		if w.blocked += tick; !w.has(hungDisk) {
 			w.blocked = 0
 		}
-		w.state.Outdated = w.state.Outdated || w.has(fullDisk)
+		w.state.Outdated = w.state.Outdated || w.has(fullDisk) || w.blocked > stallTime
 	}
-	if at%heartbeatInterval == 0 && !w.nodes[id].isHeartbeating {
+	if (at%heartbeatInterval == 0 || id == leader && w.state.Outdated || len(w.logReports(id)) > 0) && !w.nodes[id].isHeartbeating {
 		w.heartbeat(id)
 	}
 	if !w.UsesLeases || at%nodehealth.PingInterval != 0 && w.blocked == 0 {
 		return
 	}
 	q := w.buildPing(id)
-	for to := range brokers {
-		if (to != id || id == controller) && w.nodes[id].pingSent[to] == 0 {
+	for to := range w.brokers() {
+		if (to != id || id == active) && w.nodes[id].pingSent[to] == 0 {
 			w.ping(id, to, q)
 		}
 	}
 }
 
 func (w *world) heartbeat(id model.NodeID) {
-	sent := w.now
+	sent, q := w.now, &wire.BrokerHeartbeatRequest{BrokerID: int32(id), LogDirReport: []byte{0}, ReplicaLogs: w.logReports(id)}
+	if q.DiskStalled = id == leader && w.blocked > stallTime; id == leader && w.has(fullDisk) {
+		q.FullLogDirs = []model.UUID{{1}}
+	}
 	w.nodes[id].isHeartbeating = true
-	w.call(id, controller, func() func() {
+	w.call(id, active, func() func() {
 		isAccepted := w.judge != nil
 		if isAccepted {
-			w.judge.Heartbeat(w.tracker.Image(), &wire.BrokerHeartbeatRequest{BrokerID: int32(id)}, w.clock())
-			if w.tracker.Image().Broker(id).Fenced {
-				w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(id), Fenced: -1})
-			}
-			if id == leader && w.has(fullDisk) {
-				w.elect(w.leastLaggingEnd())
-			}
+			w.receiveHeartbeat(q)
 		}
 		return func() {
 			if w.nodes[id].isHeartbeating = false; isAccepted && id == leader {
@@ -223,10 +217,13 @@ func (w *world) buildPing(id model.NodeID) *wire.BrokerHeartbeatRequest {
 	q.Lags = w.nodes[id].relayed
 	q.Ping.LeaseMs, q.Ping.ConnectedMs = millis(nodehealth.Lease(sessionTimeout)), millis(time.Hour)
 	if id == leader {
-		round := Round{NeedsWitness: true, FarBehind: nodehealth.FarBehind(w.lags())}
+		round := Round{NeedsWitness: true}
+		report := nodehealth.LagReport{Leader: leader}
 		for follower, lag := range w.lags() {
-			q.Lags = append(q.Lags, wire.BrokerHeartbeatRequestFollowerLag{LeaderID: int32(leader), FollowerID: int32(follower), LagMs: millis(lag)})
+			report.Add(nodehealth.PartitionKey(w.topic().ID, busy), follower, lag)
 		}
+		q.Lags = report.Entries()
+		round.Lags = q.Lags
 		if w.blocked > hangTime {
 			round.Disk = DiskHung
 		} else if w.blocked > hangTime-ContactWindow {
@@ -235,9 +232,9 @@ func (w *world) buildPing(id model.NodeID) *wire.BrokerHeartbeatRequest {
 		w.state.BeginRound(round, w.now)
 		q.Ping.HoldsLease, q.Disks[0].BlockedMs, q.Disks[0].Hung = !w.state.HasLostLease(w.now), millis(w.blocked), round.Disk == DiskHung
 	}
-	for to, sent := range w.nodes[id].pingSent {
+	for to, sent := range w.nodes[id].pingSent[:w.brokers()] {
 		if to != int(id) {
-			q.Links = append(q.Links, wire.BrokerHeartbeatRequestLinkObservation{NodeID: int32(to), LeaseMs: q.Ping.LeaseMs, UnansweredMs: millis(w.now - cmp.Or(sent, w.now))})
+			q.Links = append(q.Links, wire.BrokerHeartbeatRequestLinkObservation{NodeID: int32(to), LeaseMs: q.Ping.LeaseMs, LatencyMicros: 1000, UnansweredMs: millis(w.now - cmp.Or(sent, w.now))})
 		}
 	}
 	return q
@@ -252,7 +249,7 @@ func (w *world) ping(from, to model.NodeID, q *wire.BrokerHeartbeatRequest) {
 		}
 		if to == leader {
 			w.reachedAt = w.now
-		} else if to == controller && w.judge != nil {
+		} else if to == active && w.judge != nil {
 			mustApply, r.GrantsLease = w.judge.Ping(q, w.clock())
 			r.Demoted = w.tracker.Image().Broker(from).IsDemoted()
 		}
@@ -279,7 +276,11 @@ func (w *world) replicate() {
 			w.call(id, leader, func() func() {
 				record(&m.fetches, FetchDepth)
 				end := w.logEnd
-				return func() { m.isFetching, m.logEnd = false, end }
+				return func() {
+					if m.isFetching = false; w.partition(busy).Leader == leader && !w.isOutrun(id) {
+						m.logEnd = end
+					}
+				}
 			})
 		}
 		if !w.wasFenced && m.reportsInFlight < ReportDepth {
@@ -292,17 +293,14 @@ func (w *world) replicate() {
 	}
 }
 
-func (w *world) followerEnds() (ends []int) {
-	for _, id := range w.ISR[1:] {
-		ends = append(ends, w.nodes[id].logEnd)
-	}
-	return ends
+func (w *world) isOutrun(id model.NodeID) bool {
+	return w.has(allOutrun) || id == active && w.has(firstOutrun)
 }
 
 func (w *world) lags() nodehealth.Lags {
 	lags := nodehealth.Lags{}
 	for _, id := range w.ISR[1:] {
-		if lacking := w.acknowledgedAfter(w.nodes[id].logEnd); len(lacking) > 0 {
+		if lacking := w.acknowledgedAfter(w.nodes[id].logEnd); len(lacking) > 1 && w.known.Leader == leader {
 			lags[id] = time.Duration(lacking[len(lacking)-1]-lacking[0]) * tick
 		}
 	}
@@ -314,94 +312,57 @@ func (w *world) acknowledgedAfter(end int) []int {
 	return w.acknowledged[kept:]
 }
 
-// leastLaggingEnd returns the log end offset of the worst follower that the controller may choose.
-func (w *world) leastLaggingEnd() int {
-	lags := w.judge.Lags(leader)
-	return w.nodes[slices.MinFunc(w.ISR[1:], func(a, b model.NodeID) int {
-		return cmp.Or(cmp.Compare(lags[a], lags[b]), cmp.Compare(w.nodes[a].logEnd, w.nodes[b].logEnd))
-	})].logEnd
-}
-
 func (w *world) applyMetadata() {
-	if w.has(hungDisk, fullDisk, lateMetadata, noController) || !w.passes(message{from: controller, to: leader, isResponse: true}) {
+	if w.has(hungDisk, fullDisk, lateMetadata, noController) || !w.passes(message{from: active, to: leader, isResponse: true}) {
 		return
+	}
+	if w.known.PartitionEpoch != w.partition(busy).PartitionEpoch {
+		w.joining = nil
 	}
 	if !w.known.SteppingDown {
 		w.handoverEnd = w.logEnd
 	}
-	w.known, w.applied, w.state.Outdated = w.partition, w.tracker.Image().End(), false
+	w.known, w.applied, w.state.Outdated = *w.partition(busy), w.tracker.Image().End(), false
 	w.state.CaughtUp(w.now)
 }
 
-// handOver tells the controller that a follower has the records from before the handover.
-func (w *world) handOver() {
-	if end, epoch := slices.Max(w.followerEnds()), w.known.PartitionEpoch; w.known.SteppingDown && end >= w.handoverEnd && !w.has(paused) {
-		w.call(leader, controller, func() func() {
-			if w.judge != nil && w.partition.PartitionEpoch == epoch {
-				w.elect(end)
+// proposeISR tells the controller that the successor has the records from before the handover, or else adds a follower that
+// has caught up. A hung disk does neither here, as if it held the partition's lock.
+func (w *world) proposeISR() {
+	p := w.known
+	if p.Leader != leader || w.has(paused, hungDisk) {
+		return
+	}
+	for _, id := range p.Replicas[1:] {
+		switch end, isInSync := w.nodes[id].logEnd, slices.Contains(p.ISR, id); {
+		case p.SteppingDown && isInSync && !slices.Contains(p.Demoted, id):
+			if end >= w.handoverEnd {
+				w.alterPartition(p, p.ISR)
 			}
-			return func() {}
-		})
-	}
-}
-
-func (w *world) commit(m wire.MetadataRecord) {
-	if _, err := w.tracker.Apply(w.tracker.Image().End(), []metadata.Record{{Message: m}}); err != nil {
-		w.t.Fatal(err)
-	}
-	if w.judge != nil {
-		w.judge.Track(w.tracker.Image(), w.clock())
-	}
-}
-
-func (w *world) applyVerdicts() {
-	if w.judge == nil {
-		return
-	}
-	for _, o := range w.judge.Down(w.tracker.Image(), nodehealth.Policy{Automatic: w.UsesLeases, ElectsUnclean: func(*metadata.Topic) bool { return false }}, w.clock()) {
-		if w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(o.Node), Fenced: 1}); o.Node == leader {
-			w.wasFenced = true
-			w.elect(w.leastLaggingEnd())
+			return
+		case !isInSync && !p.KeepsDemotedOut && end >= w.committed-1:
+			if w.joining = append(w.joining, id); end >= w.committed {
+				w.alterPartition(p, append(slices.Clone(p.ISR), id))
+			}
 		}
 	}
-	policy := nodehealth.Policy{Automatic: w.UsesLeases}
-	if w.has(demotedByHand) && w.UsesLeases {
-		policy.Manual = []int32{int32(leader)}
-	}
-	for _, v := range w.judge.Demotions(policy, w.clock()) {
-		w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(v.Node), Demotion: wire.BrokerRegistrationChangeRecordDemotion(v.Wire())})
-	}
-	b, p := w.tracker.Image().Broker(leader), &w.partition
-	yields := b.IsDemoted() && !nodehealth.KeepsLeader(p, nodehealth.FarBehind(w.judge.Lags(leader)))
-	if p.Leader == leader && p.SteppingDown != yields {
-		if p.SteppingDown, p.Demoted, w.steppingDownAt = yields, nil, w.now; p.SteppingDown {
-			p.Demoted = []model.NodeID{leader}
-		}
-		p.PartitionEpoch++
-	}
-	if p.SteppingDown && w.judge.RevokeLease(leader, w.clock()) && w.now-w.steppingDownAt >= nodehealth.HandoverTime(b.Demotion.Cause) {
-		w.elect(w.leastLaggingEnd())
-	}
 }
 
-// elect replaces the leader by a follower with the given log end offset.
-func (w *world) elect(end int) {
-	if w.replacedAt != 0 {
-		return
+// logReports returns what a node says of its logs while it knows that they have no leader.
+func (w *world) logReports(id model.NodeID) (logs []wire.BrokerHeartbeatRequestReplicaLog) {
+	if id == leader && (w.applied < w.tracker.Image().End() || w.has(hungDisk)) {
+		return nil
 	}
-	w.now++
-	w.partition, w.replacedAt = metadata.Partition{Leader: other}, w.now
-	w.commit(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(other)}) // It stands for the change of the partition.
-	lost, limit := len(w.acknowledgedAfter(end)), 0
-	if w.includes(cutFromAll, cutFromController, receivesNothing, acceptsNothing, paused) {
-		limit = 1 + int(ContactWindow/tick) // One record is on its way when the fault begins.
+	for index, p := range w.topic().Partitions {
+		if p.Leader != model.NoNode {
+			continue
+		}
+		l := wire.Extend(&logs)
+		l.TopicID, l.PartitionIndex, l.LeaderEpoch, l.PartitionEpoch = w.topic().ID, int32(index), int32(p.LeaderEpoch), p.PartitionEpoch
+		l.Verified, l.ConflictEpoch, l.LogStartOffset, l.HighWatermark, l.LogEndOffset = true, int32(model.NoEpoch), 0, 0, 1
+		if wire.Extend(&l.Epochs); index == busy {
+			l.LogEndOffset += int64(w.leastEnd([]model.NodeID{id}))
+		}
 	}
-	if len(w.Faults) > 1 && w.includes(cutFromFollower) {
-		limit += 4 // The follower may lag by this much before it is far behind.
-	}
-	isLasting := !w.judge.HasSession(leader, w.clock()) || w.has(fullDisk)
-	hasNoOtherCopy := w.includes(cutFromFollower) && end == slices.Max(w.followerEnds())
-	if lost > limit && w.UsesLeases && !(isLasting && hasNoOtherCopy) {
-		w.fail(fmt.Sprint(lost, " lost records"))
-	}
+	return logs
 }

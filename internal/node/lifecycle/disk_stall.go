@@ -61,12 +61,24 @@ func (m *Member) waitOutStall(ctx context.Context) {
 	m.Gate.Update(func(s *serving.State) { s.Outdated = true })
 	defer m.Gate.Update(func(s *serving.State) { s.Outdated = false })
 	m.Go(func() { m.failWaitingRequests(ctx) })
+	stall, endStall := context.WithCancel(ctx)
+	defer endStall()
+	m.Go(func() { m.leadAloneWhileHung(stall) })
 	for ; ctx.Err() == nil && (m.isDiskHung() || m.Quorum.OutOfSpace() || m.Borrower.HasUnknownFencing()); backoff.Sleep(ctx, stalledHeartbeatInterval) {
 		m.heartbeatVoters(ctx)
 	}
 	shortCtx, cancel := context.WithTimeout(ctx, m.Config.Cluster.SessionTimeout)
 	defer cancel()
 	_ = m.Client.CatchUp(shortCtx) // Without a controller, the rules for an isolated node apply.
+}
+
+// leadAloneWhileHung has its own goroutine, because the heartbeats must not wait for a lock that the disk holds.
+func (m *Member) leadAloneWhileHung(ctx context.Context) {
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, stalledHeartbeatInterval) {
+		if r, image := m.Replicas(), m.Borrower.Image(); r != nil && image != nil && m.isDiskHung() {
+			r.LeadAlone(image)
+		}
+	}
 }
 
 // failWaitingRequests keeps clients from waiting for their request timeout before they look for a new leader. It first waits

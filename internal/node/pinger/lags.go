@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-type followerLag = wire.BrokerHeartbeatRequestFollowerLag
+type followerLag = nodehealth.FollowerLag
 
 // relayedLags holds what other leaders have said of their followers in their latest pings. A new controller needs it for
 // the leaders that it cannot hear from.
@@ -27,11 +27,8 @@ func (r relayedLags) record(q *wire.BrokerHeartbeatRequest, now time.Time) {
 	r[model.NodeID(q.BrokerID)] = heardLags{own, now}
 }
 
-// report returns this broker's lags, and those that it has heard of since the given time.
-func (r relayedLags) report(self model.NodeID, own nodehealth.Lags, since time.Time) (out []followerLag) {
-	for id, lag := range own {
-		out = append(out, followerLag{LeaderID: int32(self), FollowerID: int32(id), LagMs: millis(lag)})
-	}
+// appendTo adds the lags that this broker has heard of since the given time.
+func (r relayedLags) appendTo(out []followerLag, since time.Time) []followerLag {
 	maps.DeleteFunc(r, func(_ model.NodeID, h heardLags) bool { return h.at.Before(since) })
 	for _, h := range r {
 		out = append(out, h.lags...)

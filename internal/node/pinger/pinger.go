@@ -169,8 +169,8 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 	voters, _ := p.Quorum.VoterIDs()
 	p.mu.Lock()
 	p.learnControllerLocked(p.Quorum.Leader())
-	q.Lags = p.mu.relayed.report(p.Self, lags, now.Add(-3*p.SessionTimeout)) // Each new controller gives a silent leader a new session.
-	round := serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: len(image.Live()) > 2, FarBehind: nodehealth.FarBehind(lags)}
+	q.Lags = p.mu.relayed.appendTo(lags, now.Add(-3*p.SessionTimeout)) // Each new controller gives a silent leader a new session.
+	round := serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: len(image.Live()) > 2, Lags: lags}
 	p.Gate.Update(func(s *serving.State) { s.BeginRound(round, p.Gate.At(now)) })
 	if p.mu.isHung = round.Disk == serving.DiskHung; !p.mu.isHung {
 		p.isReplaced.Store(false)

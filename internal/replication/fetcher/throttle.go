@@ -6,10 +6,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/quota"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
 )
 
-// throttle limits catch-up replication to follower.replication.throttled.rate across all fetchers (KIP-73). In-sync
-// and demoted replicas are never throttled.
+// throttle limits catch-up replication to follower.replication.throttled.rate across all fetchers (KIP-73).
 type throttle struct {
 	manager *Manager
 	mu      struct {
@@ -26,7 +26,7 @@ func (t *throttle) appliesTo(x *partitionState) (rate int64, throttled bool) {
 // wait returns how long to delay fetching a partition.
 func (t *throttle) wait(x *partitionState, now time.Time) time.Duration {
 	rate, throttled := t.appliesTo(x)
-	if !throttled || x.caughtUp || x.IsExemptFromThrottle() {
+	if !throttled || x.caughtUp || x.IsExemptFromThrottle(isr.Follower{ID: t.manager.opts.Self, Epoch: t.manager.opts.BrokerEpoch()}) {
 		return 0
 	}
 	t.mu.Lock()

@@ -57,6 +57,7 @@ const joinTimeout = time.Second
 func (r *Replica) assign(in Assigned) {
 	was, end := r.assigned, r.end
 	r.assigned, r.end, r.synced = in.Assignment, in.End, in.Synced
+	r.rememberISR(was)
 	if !was.SteppingDown || was.Leader != in.Leader || r.handover.isPostponed && !r.mayPostponeHandover() {
 		r.beginHandover(in.ReceivedAt)
 	}

@@ -28,6 +28,8 @@ type Assignment struct {
 	// Demoted are the replicas on demoted brokers. KeepsDemotedOut says that they may not join the ISR.
 	Demoted         []model.NodeID
 	KeepsDemotedOut bool
+	// MetadataEnd is the end offset of the metadata that has this assignment. Broker epochs are offsets of the same log.
+	MetadataEnd model.Offset
 	// ReceivedAt is when this replica learned of the assignment.
 	ReceivedAt time.Time
 	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none.
@@ -111,6 +113,9 @@ type Replica struct {
 	highWatermark model.Offset
 
 	inISR bool // This replica is in the ISR.
+	// lastInISR has, for each replica that has left the ISR, the MetadataEnd of its last assignment as a member. Followers
+	// keep it too, so that a new leader knows it.
+	lastInISR map[model.NodeID]model.Offset
 
 	// The remaining fields are used by the leader only.
 
@@ -216,9 +221,26 @@ func (r *Replica) IsReadOnly() bool { return r.assigned.ReadOnly }
 // InSync reports whether this replica is in the ISR.
 func (r *Replica) InSync() bool { return r.inISR }
 
-// IsExemptFromThrottle reports whether this replica is in the ISR, or would be but for a demotion.
-func (r *Replica) IsExemptFromThrottle() bool {
-	return r.inISR || slices.Contains(r.assigned.Demoted, r.self) && !r.assigned.BeingAdded
+// IsExemptFromThrottle reports whether a replica is demoted, or has been in the ISR in its present broker epoch. Node health
+// removes replicas for faults that Kafka would sit out, and a throttle must not keep those from returning.
+func (r *Replica) IsExemptFromThrottle(f Follower) bool {
+	isDemoted := slices.Contains(r.assigned.Demoted, f.ID) && !(f.ID == r.self && r.assigned.BeingAdded)
+	return isDemoted || slices.Contains(r.assigned.ISR, f.ID) || f.Epoch >= 0 && model.Offset(f.Epoch) < r.lastInISR[f.ID]
+}
+
+func (r *Replica) rememberISR(was Assignment) {
+	for _, id := range was.ISR {
+		if slices.Contains(r.assigned.ISR, id) {
+			continue
+		}
+		if r.lastInISR == nil {
+			r.lastInISR = map[model.NodeID]model.Offset{}
+		}
+		r.lastInISR[id] = was.MetadataEnd
+	}
+	if len(r.assigned.ISR) == len(r.assigned.Replicas) {
+		r.lastInISR = nil
+	}
 }
 
 // Epoch returns the leader epoch of the assignment.

@@ -69,11 +69,11 @@ func (p *Partition) IsInSync() bool {
 	return p.mu.replica.InSync()
 }
 
-// IsExemptFromThrottle reports whether this replica is in the ISR, or would be but for a demotion.
-func (p *Partition) IsExemptFromThrottle() bool {
+// IsExemptFromThrottle is [isr.Replica.IsExemptFromThrottle].
+func (p *Partition) IsExemptFromThrottle(f isr.Follower) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.replica.IsExemptFromThrottle()
+	return p.mu.replica.IsExemptFromThrottle(f)
 }
 
 // checkFollowerLocked returns nil if this replica is a follower in the given leader epoch.

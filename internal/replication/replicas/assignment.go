@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -12,6 +13,9 @@ import (
 
 // assign gives a replica the role that its partition's metadata describes.
 func (r *Replicas) assign(x *replica, p *metadata.Partition) {
+	if x.borrowed != nil && p.PartitionEpoch < x.borrowed.PartitionEpoch {
+		p = x.borrowed
+	}
 	if len(p.Replicas) > 1 && (p.AwaitsElection() || x.err != nil || x.HasLossOrConflict()) {
 		defer r.requestLogReport()
 	}
@@ -25,7 +29,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
 		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), ReadOnly: p.IsReadOnly(), ComparesLogs: r.comparesLogs(p),
 		BeingAdded: slices.Contains(p.Adding, r.opts.Self), SteppingDown: p.SteppingDown, ReceivedAt: r.opts.Now(),
-		Demoted: p.Demoted, KeepsDemotedOut: p.KeepsDemotedOut,
+		Demoted: p.Demoted, KeepsDemotedOut: p.KeepsDemotedOut, MetadataEnd: r.image.Load().End(),
 		Replaced: election.IsReplaced(controller.ElectionView(p), r.opts.Self, x.Config().FsyncAcks),
 		Stopping: r.isStopping(r.image.Load()),
 	})
@@ -33,6 +37,28 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
 	r.trackTiering(x)
+}
+
+// LeadAlone is for a node whose disk hangs, so that it cannot store metadata. It applies the partitions of another node's
+// image whose ISR has only this node, because they get a successor only if this leader adds one. It may wait for the disk.
+func (r *Replicas) LeadAlone(borrowed *metadata.Image) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	defer r.fetchers.Apply()
+	for _, x := range r.opened() {
+		own, t := r.image.Load().TopicByID(x.id), borrowed.TopicByID(x.id)
+		if own == nil || t == nil || borrowed.End() <= r.image.Load().End() {
+			continue
+		}
+		was, p := own.Partitions[x.ID.Index], t.Partitions[x.ID.Index]
+		isNew := p.PartitionEpoch > max(was.PartitionEpoch, cmp.Or(x.borrowed, was).PartitionEpoch)
+		// A replica that has missed a rise of min.insync.replicas would commit records that the ELR lacks.
+		knowsMinISR := len(p.ELR) == 0 || x.Config().MinISR > len(p.ISR)
+		if isNew && knowsMinISR && p.Leader == r.opts.Self && len(p.ISR) == 1 && slices.Equal(p.Replicas, was.Replicas) {
+			x.borrowed = p
+			r.assign(x, p)
+		}
+	}
 }
 
 // replicaOf returns the replica for p, or nil if it has been removed.

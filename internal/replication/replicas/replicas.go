@@ -132,6 +132,9 @@ type replica struct {
 	disk *logDir // Nil if it is not known where the directory is.
 	err  error   // If set, Partition is nil.
 
+	// borrowed is the state that [Replicas.LeadAlone] has assigned, or nil. It is guarded by Replicas.changing.
+	borrowed *metadata.Partition
+
 	ioState       disk.LogState
 	offlineLogged bool // The replica has been logged as offline. Owned by the maintenance loop.
 }

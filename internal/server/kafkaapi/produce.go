@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -311,7 +312,7 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, w *req
 	if at.AwaitsCommit {
 		kind = serving.Write
 	} else if o.AcksEarly {
-		h.gate.WatchLags(replica)
+		h.gate.WatchLags(replica, nodehealth.PartitionKey(t.ID, replica.ID.Index))
 	}
 	// The append may have waited for a disk for longer than a failover takes, so the first answer is not enough.
 	if acks == 0 || kind == serving.LeaderWrite && answer == serving.Serve && h.askToWrite(kind, replica, t) == serving.Serve {

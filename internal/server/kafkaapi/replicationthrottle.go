@@ -12,8 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// replicationThrottle limits all out-of-sync followers together to leader.replication.throttled.rate (KIP-73). In-sync
-// and demoted followers are never throttled.
+// replicationThrottle limits all out-of-sync followers together to leader.replication.throttled.rate (KIP-73).
 type replicationThrottle struct {
 	mu struct {
 		sync.Mutex
@@ -42,7 +41,7 @@ func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 	return c.mu.pace.Wait(f.throttleRate, f.handler.now())
 }
 
-// isExemptFromThrottle reports whether the follower is out of the ISR because of a demotion, or is an old replica of a
+// isExemptFromThrottle reports whether the follower is exempt for its history in the ISR, or is an old replica of a
 // partition that is throttled for a reassignment. The list of throttled leaders cannot say which followers it is meant for.
 func (f *fetchOp) isExemptFromThrottle(p *fetchPart) bool {
 	t := f.handler.image().Topic(p.partition.ID.Topic)
@@ -51,7 +50,7 @@ func (f *fetchOp) isExemptFromThrottle(p *fetchPart) bool {
 	}
 	state := t.Partitions[p.index]
 	isForMove := len(state.Adding) > 0 && p.partition.Config().ThrottledLeaders != "*"
-	return (isForMove || slices.Contains(state.Demoted, f.follower.ID)) && !slices.Contains(state.Adding, f.follower.ID)
+	return (isForMove || p.partition.IsExemptFromThrottle(f.follower)) && !slices.Contains(state.Adding, f.follower.ID)
 }
 
 // yieldTime returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/internal/membership/serving"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -43,6 +44,9 @@ func (v *nodeView) ask(k serving.Kind, t *metadata.Topic, index int32) serving.A
 func (v *nodeView) askIn(view serving.View, q serving.Question, t *metadata.Topic, index int32) serving.Answer {
 	if q.Partition = partitionAt(t, index); t != nil && !view.TrustsReplicas() {
 		q.Applied = partitionAt(v.appliedImage().TopicByID(t.ID), index)
+	}
+	if t != nil {
+		q.Key = nodehealth.PartitionKey(t.ID, index)
 	}
 	return view.Decide(q)
 }

@@ -21,6 +21,7 @@ type network struct {
 		cuts      map[link]chan struct{}   // Closed when the link heals.
 		blocks    map[link]chan struct{}   // Like cuts, for both directions of the connections that were opened over a link.
 		delays    map[string]time.Duration // Added to each round trip of a host.
+		rates     map[string]int           // The bytes that a host can send in a second on each connection; 0 is unlimited.
 		slow      time.Duration            // Maximum latency.
 	}
 	// tap sees all bytes. It must be set before the first host is created.
@@ -43,6 +44,7 @@ func newNetwork(seed uint64) *network {
 	n.mu.rng = rand.New(rand.NewPCG(seed, 9))
 	n.mu.listeners, n.mu.cuts = map[string]*listener{}, map[link]chan struct{}{}
 	n.mu.blocks, n.mu.delays = map[link]chan struct{}{}, map[string]time.Duration{}
+	n.mu.rates = map[string]int{}
 	return n
 }
 
@@ -84,6 +86,21 @@ func (n *network) setDelay(host string, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.delays[host] = delay
+}
+
+func (n *network) setRate(host string, bytesPerSecond int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.rates[host] = bytesPerSecond
+}
+
+func (n *network) sendingTime(host string, bytes int) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if rate := n.mu.rates[host]; rate > 0 {
+		return time.Duration(bytes) * time.Second / time.Duration(rate)
+	}
+	return 0
 }
 
 // setMaxLatency sets the maximum latency of all links.
@@ -251,6 +268,7 @@ func (h *host) forward(w, opened link, from, to net.Conn, requests *requestSplit
 	b := buffer[:]
 	for {
 		n, err := from.Read(b)
+		time.Sleep(h.net.sendingTime(h.name, n))
 		h.net.traverse(w, opened, nil)
 		if err != nil || h.isSilent() {
 			return

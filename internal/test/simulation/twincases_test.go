@@ -33,7 +33,7 @@ func TestLaggingFollowerDoesNotReplaceItsLeader(t *testing.T) {
 	f(3, 2, twinKill, 3*time.Second, 1)
 	f(3, 2, twinHungDisk, 3500*time.Millisecond, 0)
 	f(2, 2, twinHungDisk, 3500*time.Millisecond, 0)
-	f(2, 2, twinHungDisk, 12*time.Second, 0)
+	f(2, 2, twinHungDisk, 8*time.Second, 0)
 }
 
 // Node 2 leads, and is cut off for less than a session. The only replica that could take over is on node 3, and lacks records.

@@ -60,6 +60,7 @@ func (s twinSchedule) run(t *testing.T, seed uint64, enabled bool) twinOutcome {
 	synctest.Test(t, func(t *testing.T) {
 		r.t, r.stopLoad = t, func() {}
 		r.Cluster = &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
+		logTrafficHash(t, r.net)
 		defer func() {
 			r.stopLoad()
 			if t.Failed() {
@@ -86,7 +87,10 @@ func (r *twinRun) now() time.Duration { return time.Since(r.outcome.began) }
 func (r *twinRun) form() {
 	s := r.schedule
 	options := []string{fmt.Sprint("node.health.enable=", r.enabled), "transaction.state.log.num.partitions=1"}
-	options = append(options, "cluster.balancer=off") // It would move other replicas off a full disk in each run.
+	options = append(options, map[bool]string{false: "cluster.balancer=off", true: "cluster.balancer.delay.ms=0"}[s.balances])
+	if s.throttled || s.hasBulkTopic {
+		options = append(options, "replica.fetch.max.bytes=500") // Otherwise a replica catches up with its first fetch.
+	}
 	configs := map[string]string{"min.insync.replicas": fmt.Sprint(s.minISR), "replication.mode": s.replicationMode}
 	if s.electsPreferred {
 		options = append(options, "leader.imbalance.check.interval.seconds=5")
@@ -95,7 +99,6 @@ func (r *twinRun) form() {
 		configs["unclean.leader.election.enable"] = "true"
 	}
 	if s.throttled {
-		options = append(options, "replica.fetch.max.bytes=500") // Otherwise a replica catches up with its first fetch.
 		configs["leader.replication.throttled.replicas"], configs["follower.replication.throttled.replicas"] = "*", "*"
 	}
 	r.startNodes(healthSetup{racks: s.racks, options: options, adjust: func(_ *healthRun, n *node) { n.wrapDial = r.withLookups }})
@@ -173,6 +176,13 @@ func (r *twinRun) startProducers() {
 		r.leaders.outdated[i] = make(chan struct{}, 1)
 		r.leaders.refresh(w, i)
 		refreshing.Go(func() { r.leaders.keepRefreshing(refreshes, w, i) })
+	}
+	if s := r.schedule; s.hasBulkTopic {
+		const rate = 200 << 10
+		first := s.faults[0]
+		bulk := r.addTopic("bulk", r.replicasFrom(first.node, s.replicas))
+		r.net.setRate(r.nodes[first.node].name, rate)
+		producing.Go(func() { r.flood(bulk, r.nodes[first.node], 2*rate, min(first.from, 4*time.Second)) })
 	}
 	r.outcome.began = time.Now()
 	for _, p := range r.producers {

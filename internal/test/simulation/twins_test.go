@@ -3,18 +3,19 @@ package simulation
 import (
 	"flag"
 	"fmt"
+	"maps"
+	"math"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-var (
-	twinAttempts = flag.Uint64("twin-attempts", 8, "how often a seed of TestTwins must be worse with node health to fail")
-	twinPattern  = flag.String("twin-pattern", "", "run only the seeds of TestTwins whose schedules match this regular expression")
-)
+var twinPattern = flag.String("twin-pattern", "", "run only the seeds of TestTwins whose schedules match this regular expression")
 
 // Each seed runs one schedule of faults with node health and without it. The first run must not be worse than the second,
 // beyond the trade-offs of docs/node-health.md.
@@ -22,40 +23,52 @@ func TestTwins(t *testing.T) {
 	//test:thorough
 	pattern, err := regexp.Compile(*twinPattern)
 	must(t, err)
-	seeds.Run(t, 20, func(t *testing.T, seed uint64) {
-		if s := drawTwinSchedule(seed); pattern.MatchString(s.String()) {
+	logs := seeds.Run(t, 20, func(t *testing.T, seed uint64) {
+		if s := drawTwinSchedule(seed).reduced(t); len(s.faults) > 0 && pattern.MatchString(s.String()) {
 			t.Log(s)
 			s.runTwins(t, seed)
 		}
 	})
+	logTwinDifferences(t, logs)
 }
 
-// runTwins repeats a pair that differs, because the seed does not fix the order of goroutines, and an unlucky election can
-// cost one run seconds. It fails if each run with node health is worse than each run without. In eight attempts, chance
-// sorts a measure that way less than once in 12,000 times. A broken guarantee fails at once.
+// runTwins compares the pair only if the seed repeats it, because an unlucky election can cost one run seconds. Otherwise it
+// checks what must hold for every run.
 func (s twinSchedule) runTwins(t *testing.T, seed uint64) {
-	var with, without []twinOutcome
-	for attempt := range *twinAttempts {
-		a, b := s.run(t, seed+attempt<<48, true), s.run(t, seed+attempt<<48, false)
-		t.Logf("lost/doubled/seconds without writes: %v against %v", a.producers, b.producers)
-		if lost := a.producers[acksOneProducer].lost; len(s.faults) == 1 && !s.faults[0].isCrash() && lost > s.tradeOffs(acksOneProducer).lost {
-			t.Fatalf("a single fault loses %d acks=1 records: %v", lost, a)
-		}
-		if with, without = append(with, a), append(without, b); !s.isAlwaysWorse(with, without) {
-			return
-		}
-		t.Logf("attempt %d is worse: %q", attempt+1, s.compare(a, b))
+	with := s.run(t, seed, true)
+	if lost := with.producers[acksOneProducer].lost; len(s.faults) == 1 && !s.faults[0].isCrash() && lost > s.tradeOffs(acksOneProducer).lost {
+		t.Fatalf("a single fault loses %d acks=1 records: %v", lost, with)
 	}
-	t.Errorf("with node health, %v\nwithout it, %v", with[0], without[0])
+	if !seeds.IsRepeatable() {
+		return
+	}
+	without := s.run(t, seed, false)
+	for kind := range producerKinds {
+		a, b := with.producers[kind], without.producers[kind]
+		t.Logf("difference in lost records (%v): %d", kind, a.lost-b.lost)
+		t.Logf("difference in duplicates (%v): %d", kind, a.doubled-b.doubled)
+		t.Logf("difference in seconds without writes (%v): %.1f", kind, (a.timeWithoutWrites() - b.timeWithoutWrites()).Seconds())
+	}
+	if worse := s.compare(with, without); len(worse) > 0 {
+		t.Errorf("%q\nwith node health, %v\nwithout it, %v", worse, with, without)
+	}
 }
 
-func (s twinSchedule) isAlwaysWorse(with, without []twinOutcome) bool {
-	for _, a := range with {
-		if slices.ContainsFunc(without, func(b twinOutcome) bool { return len(s.compare(a, b)) == 0 }) {
-			return false
+// logTwinDifferences reports how often and by how much each side is worse, from the logs of runTwins.
+func logTwinDifferences(t *testing.T, logs []string) {
+	all := map[string][]float64{}
+	for _, match := range regexp.MustCompile(`difference in (.+): (\S+)`).FindAllStringSubmatch(strings.Join(logs, ""), -1) {
+		difference, err := strconv.ParseFloat(match[2], 64)
+		must(t, err)
+		if math.Abs(difference) >= 0.5 {
+			key := match[1] + map[bool]string{true: ", worse with node health", false: ", worse without it"}[difference > 0]
+			all[key] = append(all[key], math.Abs(difference))
 		}
 	}
-	return true
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		by := slices.Sorted(slices.Values(all[key]))
+		t.Logf("%s: %d of %d seeds, by a median of %g and at most %g", key, len(by), len(logs), by[len(by)/2], slices.Max(by))
+	}
 }
 
 // compare returns what is worse with node health than the trade-offs allow.
@@ -65,7 +78,7 @@ func (s twinSchedule) compare(with, without twinOutcome) (worse []string) {
 		a, b, allowed := with.producers[kind], without.producers[kind], s.tradeOffs(kind)
 		for _, f := range s.faults {
 			if savesRecords && f.kind == twinHungDisk { // The leader stays, because only it has those records.
-				allowed.pause += f.length()
+				allowed.pause += min(f.length(), 9*time.Second)
 			}
 		}
 		if a.lost > b.lost+allowed.lost {
@@ -101,9 +114,6 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		if f.kind == twinHungDisk && (f.length()-6*time.Second).Abs() < 1500*time.Millisecond {
 			a.pause += time.Second // Only the run with node health may notice a stall, which ends at the monitor's second tick.
 		}
-		if f.kind == twinHungDisk && s.replicas == 2 && slices.ContainsFunc(s.faults, f.precedesFencingBy) {
-			a.pause += f.length() // The leader cannot learn that its follower has left the ISR, so it cannot add it again.
-		}
 		if kind == acksOneProducer && len(s.faults) > 1 {
 			a.doubled += int(f.length() / (10 * time.Second)) // A held batch is sent again after each request timeout.
 		}
@@ -118,7 +128,7 @@ func (s twinSchedule) tradeOffs(kind producerKind) (a allowance) {
 		if f.isCrash() && i > 0 && s.slowDNS && f.from < s.faults[0].from+reactionTime+twinLookupTime {
 			a.lost += int(twinLookupTime / kind.interval()) // The followers of a new leader may still be connecting.
 		}
-		if f.kind == twinBlackout && f.from < s.faults[i-1].seemsOverAt()+3*time.Second+s.reconnectTime(acksAllProducer) {
+		if f.kind == twinBlackout && i > 0 && f.from < s.faults[i-1].seemsOverAt()+3*time.Second+s.reconnectTime(acksAllProducer) {
 			a.pause += f.length() // The replica of the first fault may still be out of its ISRs.
 		}
 	}

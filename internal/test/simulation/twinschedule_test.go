@@ -5,7 +5,10 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 type twinFaultKind string
@@ -42,12 +45,6 @@ func (f twinFault) cutsLinks() bool {
 	return slices.Contains([]twinFaultKind{twinCut, twinUnevenCut, twinOneLink, twinClosedPort, twinPause}, f.kind)
 }
 
-// precedesFencingBy reports whether another node's lease may expire after this fault has begun, but before its own node is replaced.
-func (f twinFault) precedesFencingBy(other twinFault) bool {
-	const lease = 2250 * time.Millisecond
-	return other.cutsLinks() && other.node != f.node && (other.from-f.from).Abs() < lease
-}
-
 // The rhythm of a twinStallingDisk.
 const twinStall, twinStallGap = 1500 * time.Millisecond, 2 * time.Second
 
@@ -75,8 +72,10 @@ type twinSchedule struct {
 	placesDescending                    bool // Of two nodes with the same bad link, the id decides which is demoted.
 	replicationMode                     string
 	throttled, slowDNS, electsPreferred bool
-	electsUnclean                       bool
-	faults                              []twinFault
+	electsUnclean, balances             bool
+	// hasBulkTopic adds a topic whose producer outruns replication until the first fault, on the node of that fault.
+	hasBulkTopic bool
+	faults       []twinFault
 }
 
 func (s twinSchedule) nodes() int { return max(len(s.racks), 3) }
@@ -89,8 +88,8 @@ func (s twinSchedule) isEventful(at time.Duration) bool {
 }
 
 func (s twinSchedule) String() string {
-	text := fmt.Sprintf("racks %q, %d replicas (%s), min ISR %d, throttled %t, slow DNS %t, preferred elections %t",
-		s.racks, s.replicas, s.replicationMode, s.minISR, s.throttled, s.slowDNS, s.electsPreferred)
+	text := fmt.Sprintf("racks %q, %d replicas (%s), min ISR %d, throttled %t, slow DNS %t, preferred elections %t, unclean %t, balancer %t, bulk topic %t",
+		s.racks, s.replicas, s.replicationMode, s.minISR, s.throttled, s.slowDNS, s.electsPreferred, s.electsUnclean, s.balances, s.hasBulkTopic)
 	for _, f := range s.faults {
 		text += fmt.Sprintf("; %v: %s, node %d (peer %d)", f.period, f.kind, f.node+1, f.peer+1)
 	}
@@ -100,7 +99,7 @@ func (s twinSchedule) String() string {
 func drawTwinSchedule(seed uint64) twinSchedule {
 	rng := rand.New(rand.NewPCG(seed, 70))
 	s := twinSchedule{
-		racks: oneOf(rng, "", "", "", "", "abc", "abca"), replicas: oneOf(rng, 1, 2, 2, 3, 3, 3, 3, 4),
+		racks: oneOf(rng, "", "", "", "", "abc", "abca", "abcde"), replicas: oneOf(rng, 1, 2, 2, 3, 3, 3, 3, 4),
 		replicationMode: oneOf(rng, "isr", "isr", "isr", "chain"),
 		throttled:       rng.IntN(4) == 0, slowDNS: rng.IntN(6) == 0, electsPreferred: rng.IntN(4) == 0,
 	}
@@ -110,6 +109,27 @@ func drawTwinSchedule(seed uint64) twinSchedule {
 	s.faults, s.placesDescending = s.drawFaults(rng), rng.IntN(2) == 0
 	// A restarted replica is throttled in both runs, as in Kafka, and only chance decides whether it returns to its ISR.
 	s.throttled = s.throttled && !slices.ContainsFunc(s.faults, twinFault.isCrash)
+	s.electsUnclean, s.hasBulkTopic = rng.IntN(5) == 0, rng.IntN(5) == 0
+	// The balancer would move other replicas off a full disk in each run.
+	s.balances = rng.IntN(4) == 0 && !slices.ContainsFunc(s.faults, func(f twinFault) bool { return f.kind == twinFullDisk })
+	return s
+}
+
+// reduced leaves out the parts that a failure has turned out not to need.
+func (s twinSchedule) reduced(t *testing.T) twinSchedule {
+	drawn := s.faults
+	s.faults = nil
+	for i, f := range drawn {
+		if seeds.Includes(t, fmt.Sprint("fault-", i+1)) {
+			s.faults = append(s.faults, f)
+		}
+	}
+	s.throttled = s.throttled && seeds.Includes(t, "throttle")
+	s.slowDNS = s.slowDNS && seeds.Includes(t, "slow-dns")
+	s.electsPreferred = s.electsPreferred && seeds.Includes(t, "preferred-elections")
+	s.electsUnclean = s.electsUnclean && seeds.Includes(t, "unclean-elections")
+	s.balances = s.balances && seeds.Includes(t, "balancer")
+	s.hasBulkTopic = s.hasBulkTopic && seeds.Includes(t, "bulk-topic")
 	return s
 }
 

@@ -101,7 +101,7 @@ func compareDecisions(a, b controller.LeaderDecision) int {
 func (e *Elections) Decisions(image *metadata.Image, all bool) []controller.LeaderDecision {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	maps.DeleteFunc(e.mu.waiting, func(_ partitionID, d controller.LeaderDecision) bool { return !isWaiting(partitionOf(image, d), d) })
+	maps.DeleteFunc(e.mu.waiting, func(_ partitionID, d controller.LeaderDecision) bool { return !isWaiting(image, d) })
 	waiting := slices.SortedFunc(maps.Values(e.mu.waiting), compareDecisions)
 	if !all {
 		waiting = waiting[:min(len(waiting), maxRecentElections)]
@@ -109,13 +109,17 @@ func (e *Elections) Decisions(image *metadata.Image, all bool) []controller.Lead
 	return slices.Concat(waiting, e.mu.recent)
 }
 
-// isWaiting reports whether a decision to wait still applies to a partition, which may be nil. If the partition has a
-// writable leader, the wait is for a follower to truncate, and is over once all replicas are in sync.
-func isWaiting(p *metadata.Partition, d controller.LeaderDecision) bool {
+// isWaiting reports whether a decision to wait still applies to its partition. If the partition has a
+// writable leader that is fit, the wait is for a follower to truncate, and is over once all replicas are in sync.
+func isWaiting(image *metadata.Image, d controller.LeaderDecision) bool {
+	p := partitionOf(image, d)
 	if p == nil {
 		return false
 	}
 	hasSameLeader := p.LeaderEpoch == d.Epoch && p.Leader == d.Leader
+	if d.AwaitsLeader {
+		return hasSameLeader && controller.HasUnfitLeader(image, p)
+	}
 	return p.AwaitsElection() || hasSameLeader && len(p.ISR) < len(p.Replicas)
 }
 
@@ -128,7 +132,7 @@ func (c *Controller) logElections() {
 	var outcomes []controller.LeaderDecision
 	partitions, isBrief := map[controller.LeaderDecision][]string{}, map[controller.LeaderDecision]bool{}
 	for _, d := range c.opts.Elections.commit(image) {
-		outcome := controller.LeaderDecision{Leader: d.Leader, Unclean: d.Unclean, Waiting: d.Waiting, Reason: d.Reason}
+		outcome := controller.LeaderDecision{Leader: d.Leader, Unclean: d.Unclean, Waiting: d.Waiting, Reason: d.Reason, Lag: d.Lag}
 		isBrief[outcome] = d.Waiting && d.Remedy == ""
 		if partitions[outcome] == nil {
 			outcomes = append(outcomes, outcome)
@@ -146,6 +150,8 @@ func (c *Controller) logElections() {
 			log.Warn("partitions are waiting for replicas; barnabas cluster status shows how to continue without them", "leader", d.Leader)
 		case d.Unclean:
 			log.Warn("unclean leader election, committed records may be lost", "leader", d.Leader)
+		case d.Lag > 0:
+			log.Warn("leader elected without the last acks=1 records of its predecessor", "leader", d.Leader, "span", d.Lag)
 		default:
 			log.Info("leader elected", "leader", d.Leader)
 		}

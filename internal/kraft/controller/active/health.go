@@ -57,15 +57,15 @@ func (h *Health) Storage(id model.NodeID) (s nodehealth.Storage) {
 	return s
 }
 
-// CutFrom implements [controller.Rules.CutFrom].
-func (h *Health) CutFrom(id model.NodeID) (peers []model.NodeID) {
-	h.with(func(j *nodehealth.Judge) { peers = j.CutFrom(id) })
-	return peers
+// Handicap implements [controller.Rules.Handicap].
+func (h *Health) Handicap(id model.NodeID) (handicap nodehealth.Handicap) {
+	h.with(func(j *nodehealth.Judge) { handicap = j.Handicap(id) })
+	return handicap
 }
 
 // Lags implements [controller.Rules.Lags].
-func (h *Health) Lags(leader model.NodeID) (lags nodehealth.Lags) {
-	h.with(func(j *nodehealth.Judge) { lags = j.Lags(leader) })
+func (h *Health) Lags(leader model.NodeID, key int32) (lags nodehealth.Lags) {
+	h.with(func(j *nodehealth.Judge) { lags = j.Lags(leader, key) })
 	return lags
 }
 
@@ -127,10 +127,15 @@ func (c *Controller) recordVerdicts(image *metadata.Image) []metadata.Record {
 	if len(outages) == 0 {
 		return controller.Demote(image, verdicts)
 	}
-	for _, o := range outages {
-		c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", o.Node, "reason", o.Evidence)
-	}
 	rules.Silent = c.opts.Health.at(now, (*nodehealth.Judge).IsFailing)
+	for _, o := range outages {
+		if !image.Broker(o.Node).Fenced {
+			c.opts.Log.Warn("broker fenced: moving leadership to other replicas", "node", o.Node, "reason", o.Evidence)
+		}
+		if o.IsEarly {
+			rules.Silent = c.opts.Health.at(now, (*nodehealth.Judge).IsSilent)
+		}
+	}
 	return rules.Fence(image, outages)
 }
 

@@ -22,7 +22,7 @@ type Gate struct {
 	state     atomic.Pointer[serving.State]
 	contacts  atomic.Pointer[map[model.NodeID]*contact] // Copied when a broker is added.
 	reachedAt latest
-	lagging   sync.Map // A set of LedPartition.
+	lagging   sync.Map // Maps a LedPartition to its [nodehealth.PartitionKey].
 }
 
 type contact struct{ fetchedAt, followedAt, respondedAt latest }

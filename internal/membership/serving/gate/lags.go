@@ -9,26 +9,26 @@ type LedPartition interface {
 }
 
 // WatchLags includes a partition in [Gate.Lags] until its followers have caught up. Call it for each acknowledgement of an
-// uncommitted record.
-func (g *Gate) WatchLags(p LedPartition) {
+// uncommitted record. key is its [nodehealth.PartitionKey].
+func (g *Gate) WatchLags(p LedPartition, key int32) {
 	if p.FollowerLags() != nil && g.State().UsesLeases() {
-		g.lagging.LoadOrStore(p, nil)
+		g.lagging.LoadOrStore(p, key)
 	}
 }
 
 // Lags returns the lags of this node's followers.
-func (g *Gate) Lags() nodehealth.Lags {
-	all := nodehealth.Lags{}
-	for key := range g.lagging.Range {
-		p := key.(LedPartition)
+func (g *Gate) Lags() []nodehealth.FollowerLag {
+	report := nodehealth.LagReport{Leader: g.State().Self}
+	for watched, key := range g.lagging.Range {
+		p := watched.(LedPartition)
 		lags := p.FollowerLags()
 		for id, lag := range lags {
-			all[id] = max(all[id], lag)
+			report.Add(key.(int32), id, lag)
 		}
 		if lags == nil {
 			g.lagging.Delete(p)
-			g.WatchLags(p) // A follower may have fallen behind meanwhile.
+			g.WatchLags(p, key.(int32)) // A follower may have fallen behind meanwhile.
 		}
 	}
-	return all
+	return report.Entries()
 }

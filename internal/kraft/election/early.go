@@ -1,0 +1,50 @@
+package election
+
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// MaxFailoverLag is the longest lag that a leader's own fault explains, because it stops acknowledging within half a
+// second. A successor that lags by more lacks acks=1 records that are worth a wait.
+const MaxFailoverLag = 750 * time.Millisecond
+
+// lagOf returns the time span of the last leader's acks=1 records that a replica lacks.
+func (u *update) lagOf(n model.NodeID) time.Duration {
+	last := u.lastLeader()
+	if u.event.Lags == nil || n == last || n == model.NoNode {
+		return 0
+	}
+	return u.event.Lags(last)[n]
+}
+
+// lastLeader returns NoNode if the metadata does not tell.
+func (u *update) lastLeader() model.NodeID {
+	if u.before.Leader == model.NoNode && len(u.before.LastKnownELR) == 1 {
+		return u.before.LastKnownELR[0]
+	}
+	return u.before.Leader
+}
+
+// lacksEarlySuccessor reports whether the leader is fenced early, and no follower that responds has its acks=1 records. The
+// partition then goes offline to wait for it, which holds back none of the broker's other partitions.
+func (u *update) lacksEarlySuccessor() bool {
+	canSucceed := func(n model.NodeID) bool { return !u.event.Node(n).Silent && u.lagOf(n) <= MaxFailoverLag }
+	return u.ComparesLogs && u.wasWritable() && u.event.Node(u.before.Leader).FencedEarly && !slices.ContainsFunc(u.event.ISR, canSucceed)
+}
+
+// awaitingSessions turns an election by logs into a wait, if a replica that is fenced early may have more records than the
+// winner. Kafka would not have given up on that replica yet.
+func (u *update) awaitingSessions(d Decision) Decision {
+	last := u.lastLeader()
+	awaited := filter(u.Replicas, func(n model.NodeID) bool {
+		mayHaveMore := n == last || last == model.NoNode || d.Reason.IsUnclean()
+		return mayHaveMore && u.isEligible(n) && u.event.Node(n).FencedEarly
+	})
+	if d.Reason.IsWait() || len(awaited) == 0 || u.event.Forced {
+		return d
+	}
+	return u.await(AwaitSession, awaited)
+}
