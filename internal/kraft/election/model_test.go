@@ -219,6 +219,13 @@ func lossOfEveryLog(c setup) setup {
 	return c
 }
 
+// lossOfThreeLogs starts when a follower is already down without its log, which saves most of over a million states.
+func lossOfThreeLogs() setup {
+	c := lossOfEveryLog(setup{replicas: 3, minISR: 2, fsync: true})
+	c.prelude, c.bound = append(c.prelude, on(2, stop, deleteLog, fence)...), bound{outages: 2, faults: 2}
+	return c
+}
+
 func missingLogSetups() (all []setup) {
 	for _, c := range setups(bound{})[:4] {
 		all = append(all, lossOfEveryLog(c))
@@ -258,7 +265,7 @@ func TestModel(t *testing.T) {
 			setups(bound{records: 1, demotions: 2, stepDowns: 1})[6:7],
 			setups(bound{records: 1, demotions: 2, moves: 1}),
 			setups(bound{records: 1, outages: 2, demotions: 1})[6:7],
-			[]setup{repairAfterOutage(), outageDuringDemotion(), lossOfEveryLog(setup{replicas: 3, minISR: 2, fsync: true})},
+			[]setup{repairAfterOutage(), outageDuringDemotion(), lossOfThreeLogs()},
 		)
 	}
 	if *boundFlag != "" {

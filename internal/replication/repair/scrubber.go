@@ -39,6 +39,8 @@ type Scrubber struct {
 	stats   ScrubStats
 	limiter ratelimit.Limiter
 	wake    wake.Signal
+	// isPassDue is set by ScrubSoon.
+	isPassDue atomic.Bool
 	// pending are the partitions to verify or repair.
 	pending locked.Map[lockorder.Scrubber, model.Partition, repairAttempt]
 	// damaged is the damage that has been logged and is not yet repaired. Only RepairPending changes it.
@@ -102,11 +104,17 @@ func (s *Scrubber) Schedule(p model.Partition) {
 	s.wake.Wake()
 }
 
+// ScrubSoon starts the next pass without waiting for its interval, because there are logs that earlier passes left out.
+func (s *Scrubber) ScrubSoon() { s.isPassDue.Store(true) }
+
 // ScrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. If the
 // shutdown interrupted a pass, that pass is completed first. It then starts a pass every log.scrub.interval.ms.
 func (s *Scrubber) ScrubPeriodically(ctx context.Context) {
 	var began time.Time
 	for backoff.Sleep(ctx, min(scrubPoll, s.opts.Config().FirstTask)); ctx.Err() == nil; {
+		if s.isPassDue.Swap(false) {
+			began = time.Time{}
+		}
 		cfg := s.opts.Config().Scrub
 		if wait := cfg.Interval - time.Since(began); cfg.BytesPerSecond == 0 {
 			backoff.Sleep(ctx, scrubPoll)

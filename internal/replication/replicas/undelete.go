@@ -117,6 +117,7 @@ func (r *Replicas) finishAdoption(image *metadata.Image, a *adoption) {
 		d.FailUnlessTransient("restore", d.dir.ClearStrayCheckpoint(p))
 		d.adopted.Set(p, c)
 		r.open(image, d, p, a.topic.ID, true)
+		r.scrubber.ScrubSoon()
 		if x := r.lookupOpen(p); x.err == nil && cleanedTo > 0 {
 			d.FailUnlessTransient("checkpoint", d.checkpoints.SetCleanedOffset(x.Partition, cleanedTo))
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -92,13 +93,17 @@ func TestSweepOfKeptTopic(t *testing.T) {
 		isWanted := func(kind string) bool {
 			return strings.HasPrefix(kind, "events-0.") && strings.HasSuffix(kind, "/") == (seed%3 == 0)
 		}
-		example(t, l, s.ending, func(c *cluster) error {
+		synctest.Test(t, func(t *testing.T) {
+			c := l.resume(seed, s.ending)
+			defer c.close()
 			f, ok := chooseFile(s.rng, isWanted, nil, c.current(), nil)
 			if !ok {
-				return fmt.Errorf("case %d: no log is kept", seed)
+				t.Fatal("no log is kept")
 			}
-			c.note("case %d: %v %s", seed, f, c.damage(s.rng, f, []snapshot{l.stopped}, false))
-			return c.startAndUndelete(kept)
+			damage := c.damage(s.rng, f, []snapshot{l.stopped}, false)
+			if err := c.startAndUndelete(kept); err != nil {
+				t.Errorf("%v %s after %s: %v\n%s", f, damage, s.ending, err, c.log.String())
+			}
 		})
 	}
 }
