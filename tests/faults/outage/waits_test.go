@@ -151,7 +151,7 @@ func TestEveryWaitHasAWayOut(t *testing.T) {
 			}
 			node.StartAll(l.leader, l.lagging)
 		}, "?"},
-		{"log", two, "no live replica has a log", func(l *letters) {
+		{"log", two, "its log is missing or empty on every replica", func(l *letters) {
 			l.second.Stop()
 			l.leader.Stop()
 			for _, n := range []*node.Node{l.leader, l.second, l.lagging} {
