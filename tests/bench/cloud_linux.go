@@ -88,6 +88,9 @@ func printCloudRatio(results map[string]cloudResult, name, otherName string) {
 
 // compareCloud measures the systems on emulated cloud volumes and links, each on a new cluster.
 func compareCloud() error {
+	if *restarts {
+		return compareRestarts()
+	}
 	selected, err := regexp.Compile(*only)
 	if err != nil {
 		return err

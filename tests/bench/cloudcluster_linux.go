@@ -51,7 +51,7 @@ func (c *cloudBench) start() error {
 
 func (c *cloudBench) awaitHealthy() error {
 	for _, addr := range c.Seeds() {
-		if err := barnabas("cluster", "status", "--wait", "5m", "-b", addr); err != nil {
+		if err := barnabas("cluster", "status", "--wait", stretched(10*time.Minute).String(), "-b", addr); err != nil {
 			return err
 		}
 	}

@@ -29,9 +29,16 @@ func volumeLimits() (iops, bytesPerSecond int64) {
 	return 3000, 125e6
 }
 
+// volumeBytes returns the size of a volume.
+func volumeBytes() int64 {
+	if *restarts {
+		return 8<<30 + int64(storedBytes**scale)
+	}
+	return 8 << 30
+}
+
 // What all volumes have in common, in real time.
 const (
-	volumeBytes         = 8 << 30
 	volumeLatency       = time.Millisecond
 	volumeMaxRequestKiB = 256
 	volumeBurst         = 10 * time.Millisecond // How much of the limits an idle volume saves up.
@@ -45,9 +52,10 @@ const slowVolumeLatency = 200 * time.Millisecond
 type volume struct {
 	fs.Inode
 	dir, device     string
-	blocks          *os.File // In memory.
+	blocks          *os.File
 	server          *fuse.Server
 	iops, bandwidth rateLimit
+	readBytes       atomic.Int64
 	throttled       atomic.Bool
 	poweredOff      atomic.Bool // Writes are lost.
 	slow            atomic.Bool // Each operation takes slowVolumeLatency.
@@ -85,7 +93,7 @@ func (v *volume) serve(bytes int) {
 }
 
 func (*volume) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	out.Mode, out.Size = syscall.S_IFREG|0o600, volumeBytes
+	out.Mode, out.Size = syscall.S_IFREG|0o600, uint64(volumeBytes())
 	return 0
 }
 
@@ -95,6 +103,7 @@ func (*volume) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Err
 
 func (v *volume) Read(_ context.Context, _ fs.FileHandle, to []byte, off int64) (fuse.ReadResult, syscall.Errno) {
 	v.serve(len(to))
+	v.readBytes.Add(int64(len(to)))
 	return fuse.ReadResultFd(v.blocks.Fd(), off, len(to)), 0
 }
 
@@ -149,14 +158,21 @@ func (v *volume) setQueue(setting string, value int64) error {
 	return os.WriteFile(filepath.Join("/sys/block", filepath.Base(v.device), "queue", setting), fmt.Append(nil, value), 0)
 }
 
-func (v *volume) serveFile() (path string, err error) {
+// newBlocks returns a file without a name. It is in memory, unless the volume is too large for that.
+func newBlocks() (*os.File, error) {
+	if *restarts {
+		return os.OpenFile(*dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	}
 	fd, err := unix.MemfdCreate("volume", unix.MFD_CLOEXEC)
-	if err != nil {
+	return os.NewFile(uintptr(fd), "volume"), err
+}
+
+func (v *volume) serveFile() (path string, err error) {
+	if v.blocks, err = newBlocks(); err != nil {
 		return "", err
 	}
-	v.blocks = os.NewFile(uintptr(fd), "volume")
 	dir, root := v.dir+".fuse", &fs.Inode{}
-	if err := errors.Join(v.blocks.Truncate(volumeBytes), os.MkdirAll(dir, 0o700), os.MkdirAll(v.dir, 0o700)); err != nil {
+	if err := errors.Join(v.blocks.Truncate(volumeBytes()), os.MkdirAll(dir, 0o700), os.MkdirAll(v.dir, 0o700)); err != nil {
 		return "", err
 	}
 	files := fs.NewNodeFS(root, &fs.Options{OnAdd: func(ctx context.Context) {
