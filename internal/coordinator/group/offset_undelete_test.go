@@ -66,3 +66,33 @@ func TestOffsetsFollowUndeletedTopics(t *testing.T) {
 		}
 	}
 }
+
+// Each test of a suite has its own topic and group.
+func TestDeletingATopicCostsTheSameWithManyKept(t *testing.T) {
+	s, n := newFixture(Options{}), 0
+	useAndDelete := func() {
+		n++
+		name := fmt.Sprint("t", n)
+		s.publishMetadata(s.cluster.grow(name, 1))
+		q := wire.NewOffsetCommitRequest()
+		x := wire.Extend(&q.Topics)
+		q.GroupID, x.Name, wire.Extend(&x.Partitions).CommittedOffset = name, name, 1
+		s.call(8, q)
+		topic := s.cluster.image().Topic(name)
+		records, err := s.cluster.image().KeepRecords(topic, s.now, s.now)
+		all := []wire.MetadataRecord{&wire.RemoveTopicRecord{TopicID: topic.ID}}
+		for _, r := range records {
+			all = append(all, r.Message)
+		}
+		if s.publishMetadata(s.cluster.apply(all...)); err != nil || s.groups[name].offsets[KeptName(topic.ID)] == nil {
+			t.Fatalf("the offset of %s is not kept: %v", name, err)
+		}
+	}
+	few := testing.AllocsPerRun(5, useAndDelete)
+	for n < 200 {
+		useAndDelete()
+	}
+	if many := testing.AllocsPerRun(5, useAndDelete); many > 2*few {
+		t.Errorf("%v allocations, but %v at first", many, few)
+	}
+}

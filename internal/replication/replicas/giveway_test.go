@@ -61,3 +61,19 @@ func TestLackOfInodesErasesOnlyWhatIsNeeded(t *testing.T) {
 		t.Errorf("the newest log is kept: %t; appends are rejected: %t", ok, d.dir.RejectsAppends())
 	}
 }
+
+func TestReviewSkipsKeptTopicsUntilTheyAreErased(t *testing.T) {
+	w := newFixture(t, vfs.NewMem())
+	w.start()
+	const logs = 200
+	w.create("x", logs)
+	id, review := w.keep("x"), func() { w.strays.Review(t.Context()) }
+	review()
+	if n := testing.AllocsPerRun(10, review); n >= logs {
+		t.Errorf("%v allocations", n)
+	}
+	w.apply(w.tracker.Image().PurgeRecords(id)...)
+	if review(); w.strays.Bytes(w.disks[0]) > 0 {
+		t.Error("the logs outlast their topic")
+	}
+}

@@ -100,7 +100,7 @@ func (c *ledgerClient) produceTransaction(index int) error {
 func (c *ledgerClient) deleteOldRecords(index int) error {
 	var to model.Offset
 	for r := range c.ledger.withFate(fateCommitted, int32(index)).has {
-		to = max(to, r.offset/3)
+		to = max(to, c.ledger.firstOffset+(r.offset-c.ledger.firstOffset)/3)
 	}
 	c.ledger.locked(func() { c.ledger.mu.logStarts[index] = to })
 	at, err := c.leader(index)

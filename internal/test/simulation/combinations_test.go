@@ -73,6 +73,7 @@ type combination struct {
 	unclean, transactions, tiered              bool
 	diskPercent, deleteRecords, undeletes      bool
 	retention                                  time.Duration // Negative if it is unlimited.
+	firstOffset                                model.Offset  // 0 unless the cluster begins old.
 	rebuildDelay                               time.Duration
 	dirs                                       []string
 	latency                                    time.Duration // The maximum for the network, and that of a journal's sync.
@@ -155,6 +156,7 @@ type combinationRun struct {
 func newCombinationRun(t *testing.T, seed uint64) *combinationRun {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 31)), net: newNetwork(seed)}
 	s := &combinationRun{operator: operator{Cluster: c, t: t}, combination: drawCombination(c.rng), clockFaults: drawClockFaults(seed), keepsDeleted: time.Hour}
+	s.firstOffset = firstOffsetOf(seed)
 	s.ledger = newLedger(s.combination)
 	s.auditor = newAuditor(t, s.ledger, faultystore.New(seed))
 	return s
@@ -205,6 +207,7 @@ func (s *combinationRun) form() {
 		n.join = strings.Join(slices.Delete(slices.Clone(s.seeds), i, i+1), ",")
 	}
 	s.create(s.topic())
+	s.age()
 	s.auditor.follow(s.auditor.image().Topic(combinationTopic).ID)
 	s.net.setMaxLatency(s.latency)
 }
