@@ -159,8 +159,12 @@ func (h *tunnelHandler) serveDeletedTopics(c *call, q *wire.DescribeConfigsReque
 	if t := image.TopicByID(id); t != nil && h.auth.isVisible(c, acl.Topic, t.Name) {
 		report.Undeleted = h.describeUndeleted(t, image.Origin(id))
 	}
-	for _, k := range image.KeptTopics() {
-		if len(request) == 0 && h.auth.isVisible(c, acl.Topic, k.Name) {
+	var kept []*metadata.KeptTopic
+	if len(request) == 0 {
+		kept = image.KeptTopics()
+	}
+	for _, k := range kept {
+		if h.auth.isVisible(c, acl.Topic, k.Name) {
 			report.Kept = append(report.Kept, h.describeKept(image, k))
 		}
 	}

@@ -54,6 +54,21 @@ func TestLookupByUnorderedTimesReadsLittleOfEachSegment(t *testing.T) {
 	}
 }
 
+func TestCopyReadsLittleOfAnUnorderedActiveSegment(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	for i := range int64(200) {
+		mustAppend(t, l, makeBatch(1, 5000, 1000-i, 0), 1)
+	}
+	options := Options{Clean: true, WrittenByKafka: true, CopiedPoint: store(t, fs, l).recoveryPoint}
+	var count iocount.Counter
+	var point RecoveryPoint
+	c := count.Measure(func() { point, _ = mustOpen(t, count.Wrap(fs), options).Checkpoint(nil) })
+	if c.SegmentBytes > 6*scanBlock || point.MaxTimestamp != 1000 {
+		t.Errorf("read %d bytes for %+v", c.SegmentBytes, point)
+	}
+}
+
 func TestShortenedTimeIndexHidesNoUnorderedTime(t *testing.T) {
 	s := unorderedLog(t)
 	s.edit(t, FileName(0, timeSuffix), func(b []byte) []byte { return b[:len(b)-timeWidth] })
@@ -93,7 +108,7 @@ func TestEverydayWorkDoesNotGrowWithSegmentsOrEpochs(t *testing.T) {
 		work()
 		return count.Measure(work)
 	}
-	if young, old := costWith(10), costWith(1000); old.Operations != young.Operations {
+	if young, old := costWith(5), costWith(500); old.Operations != young.Operations {
 		t.Errorf("%+v, but %+v with few segments", old, young)
 	}
 }

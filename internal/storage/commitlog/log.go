@@ -95,6 +95,9 @@ type Log struct {
 	replicated, mirrored bool
 	generationAtOpen     int64
 
+	// copiedTime is from Options.CopiedPoint.
+	copiedTime timeRecord
+
 	epochs epochs
 	// recoveryPoint is the recovery point that Open started from. trustedEnd is the offset below which Open trusted the
 	// log without recovering it. Both are guarded by append.

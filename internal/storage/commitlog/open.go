@@ -45,6 +45,7 @@ func newOpener(fs vfs.FS, dir string, opts Options) *opener {
 	l.opts = settings{opts.segmentSettings(), opts.Snapshot, opts.OpenTxns, opts.Events, opts.Clock}
 	l.replicated, l.mirrored, l.device = opts.Replicated, opts.Mirrored, opts.Device
 	l.storedPoint.Segment, l.storedPoint.Generation = opts.RecoveryPoint.Segment, opts.RecoveryPoint.Generation
+	l.copiedTime = timeRecord{opts.CopiedPoint.Segment, opts.CopiedPoint.Position, opts.CopiedPoint.MaxTimestamp}
 	l.files, _ = fs.(*Files)
 	l.mu.unconfirmed = model.NoOffset
 	return &opener{Log: l, given: opts}

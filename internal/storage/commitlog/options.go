@@ -75,6 +75,9 @@ type Options struct {
 	// because the original may have changed during the copy. The file must exist, however: without it, a missing segment
 	// would look like a gap that Kafka's compaction left.
 	HadState bool
+	// CopiedPoint is the recovery point of the log that this one is a copy of. It vouches for no records, but may confirm the
+	// time index of its segment.
+	CopiedPoint RecoveryPoint
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
 	CleanedTo model.Offset

@@ -82,7 +82,7 @@ func (l *Log) findTimes(found *segment, r readState, times sparseIndex) (damage,
 	// Both indexes get their entries together, so the time index covers all batches up to the last one in the offset index.
 	covered := max(pos, l.lastBefore(&r, math.MaxInt64, r.size))
 	from := pos
-	if l.state.Load().hasTimeRecord(timeRecord{r.base, r.size, indexed}) {
+	if claim := (timeRecord{r.base, r.size, indexed}); claim == l.copiedTime || l.state.Load().hasTimeRecord(claim) {
 		from = covered
 	}
 	sc := newScanner(r.file, from, r.size)
