@@ -69,6 +69,7 @@ func (r Rules) BrokerRegistration(
 	m := registrationRecord(q)
 	if old != nil && old.Incarnation == q.IncarnationID {
 		m.BrokerEpoch, m.Fenced, m.InControlledShutdown = old.Epoch, old.Fenced, old.Stopping
+		m.FencedEarly = old.FencedEarly
 		resp.BrokerEpoch = old.Epoch
 		return []metadata.Record{{Message: m, Version: metadata.RegisterBrokerVersion}}, resp
 	}

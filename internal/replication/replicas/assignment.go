@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -42,22 +41,37 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 // LeadAlone is for a node whose disk hangs, so that it cannot store metadata. It applies the partitions of another node's
 // image whose ISR has only this node, because they get a successor only if this leader adds one. It may wait for the disk.
 func (r *Replicas) LeadAlone(borrowed *metadata.Image) {
+	for _, x := range r.opened() {
+		if r.newSoleLeadership(x, borrowed) != nil {
+			r.assignBorrowed(x, borrowed)
+		}
+	}
+}
+
+// newSoleLeadership returns the borrowed state of a replica's partition if LeadAlone applies it, or else nil.
+func (r *Replicas) newSoleLeadership(x *replica, borrowed *metadata.Image) *metadata.Partition {
+	image := r.image.Load()
+	own, t := image.TopicByID(x.id), borrowed.TopicByID(x.id)
+	if own == nil || t == nil || borrowed.End() <= image.End() {
+		return nil
+	}
+	was, p := own.Partitions[x.ID.Index], t.Partitions[x.ID.Index]
+	// A replica that has missed a rise of min.insync.replicas would commit records that the ELR lacks.
+	knowsMinISR := len(p.ELR) == 0 || x.Config().MinISR > len(p.ISR)
+	if p.PartitionEpoch > was.PartitionEpoch && knowsMinISR && p.Leader == r.opts.Self && len(p.ISR) == 1 && slices.Equal(p.Replicas, was.Replicas) {
+		return p
+	}
+	return nil
+}
+
+func (r *Replicas) assignBorrowed(x *replica, borrowed *metadata.Image) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	defer r.fetchers.Apply()
-	for _, x := range r.opened() {
-		own, t := r.image.Load().TopicByID(x.id), borrowed.TopicByID(x.id)
-		if own == nil || t == nil || borrowed.End() <= r.image.Load().End() {
-			continue
-		}
-		was, p := own.Partitions[x.ID.Index], t.Partitions[x.ID.Index]
-		isNew := p.PartitionEpoch > max(was.PartitionEpoch, cmp.Or(x.borrowed, was).PartitionEpoch)
-		// A replica that has missed a rise of min.insync.replicas would commit records that the ELR lacks.
-		knowsMinISR := len(p.ELR) == 0 || x.Config().MinISR > len(p.ISR)
-		if isNew && knowsMinISR && p.Leader == r.opts.Self && len(p.ISR) == 1 && slices.Equal(p.Replicas, was.Replicas) {
-			x.borrowed = p
-			r.assign(x, p)
-		}
+	p := r.newSoleLeadership(x, borrowed) // The node's own metadata may have caught up meanwhile.
+	if p != nil && r.lookupOpen(x.ID) == x && (x.borrowed == nil || p.PartitionEpoch > x.borrowed.PartitionEpoch) {
+		x.borrowed = p
+		r.assign(x, p)
 	}
 }
 
