@@ -49,7 +49,7 @@ help:
 	@echo 'make release         build archives, packages, images and checksums in $(DIST)'
 	@echo 'make test            the quick tests; they need only Go'
 	@echo 'make test-all        every test; needs root and the packages that .ci/run installs'
-	@echo 'make test-long       more seeds and rounds, larger models, and all simulations under the race detector; needs only Go'
+	@echo 'make test-long       more seeds and rounds, larger models, mutants, and all simulations under the race detector; needs only Go'
 	@echo 'make repeat          run simulations so that a seed repeats its run (RUN=TestTwins SEED=1-20); compiles everything again'
 	@echo 'make test-stress     the tests that need only Go and start goroutines, RUNS=$(RUNS) times in random order beside BUSY=$(BUSY) busy loops'
 	@echo 'make test-platforms  install Docker, systemd and a kubelet, and run the release files on them; needs root on Debian 12'
@@ -108,13 +108,14 @@ test-all:
 	@$(STAGES) -k -j 1 test-rest test-simulated test-alone test-overlapping
 
 test-long:
-	@$(STAGES) -k -j 1 long-combinations long-twins long-model long-worlds long-rounds race-simulated RACE_SAMPLE=.
+	@$(STAGES) -k -j 1 long-combinations long-twins long-model long-mutants long-worlds long-rounds race-simulated RACE_SAMPLE=.
 
 RUN  ?= TestTwins
 SEED ?= 1
+repeat: TAGS = ranked
 repeat:
 	@cd tools && $(GO) run ./repeatable ../bin/overlay
-	@BARNABAS_SEED=$(SEED) BARNABAS_WITHOUT=$(WITHOUT) BARNABAS_TWICE=$(TWICE) $(GO) test -overlay bin/overlay/overlay.json -tags ranked \
+	@BARNABAS_SEED=$(SEED) BARNABAS_WITHOUT=$(WITHOUT) BARNABAS_TWICE=$(TWICE) $(GO) test -overlay bin/overlay/overlay.json -tags '$(TAGS)' \
 		-vet off -timeout 0 -count 1 -v -run '^$(RUN)$$' ./internal/test/simulation $(ARGS)
 
 # State machines are left out, because a seed decides their results. In a simulated cluster, the order of goroutines

@@ -12,7 +12,7 @@ LONGEST = compat/released compat/access deploy/manual clients/thirdparty compat/
 # A range of seeds that no earlier run has used.
 newSeeds = $(shell now=$$(date +%s); echo $${now}0001-$${now}$(1))
 
-.PHONY: test-rest test-simulated test-alone test-overlapping long-combinations long-twins long-model long-worlds long-rounds \
+.PHONY: test-rest test-simulated test-alone test-overlapping long-combinations long-twins long-model long-mutants long-worlds long-rounds \
 	race-build race-simulated race-rest vet cross staticcheck fmt tidy actionlint govulncheck
 
 # The two halves of test, with the slow tests. The second runs in virtual time, so CI can run it beside other tests.
@@ -42,6 +42,14 @@ long-combinations long-twins:
 
 long-model: $(REPORT)
 	@{ $(TEST) -timeout 0 ./internal/kraft/election -run '^TestModel$$' -bound 1,3,1,0 $(FAILED); } 2>&1 | $(REPORT)
+
+# The state machines that decide about records, leaders and rights, each with the percentage of its mutants that its own tests
+# must catch. The skipped tests turn off rules themselves, or are too long to run for each mutant.
+MUTATED = security/acl:93 replication/isr:89 storage/producerstate:81 kraft/nodehealth:39 \
+	kraft/election:0 kraft/controller:0 kraft/raft:0 membership/serving:0 coordinator/txn:0
+long-mutants:
+	@cd tools && $(GO) build -o ../bin/ ./mutate
+	@status=0; for p in $(MUTATED); do bin/mutate -skip 'IsNeeded|Week|Month' -min $${p#*:} internal/$${p%:*} || status=1; done; exit $$status
 
 long-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=3 $(TEST) -count 1 $(SIMULATED) ./... $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=3

@@ -125,6 +125,9 @@ func TestFailoverIsNoWorseThanStaying(t *testing.T) {
 	f("a spare follower is cut off", "1 [1 3] [2]", three, well, cut(metadata.Unreachable, 1))
 	f("a follower was cut off", "1 [1 2 3] [2]", three, well, cut(metadata.Recovering, 1))
 	f("a needed follower is cut off", "1 [1 2 3] [1 2] steps down", failoverCase{"123", "123", "", 3, 11}, well, cut(metadata.Unreachable, 1))
+	f("the leader is cut off, and needed", "3 [1 2 3] [1 2]", failoverCase{"123", "123", "", 3, 11}, cut(metadata.Unreachable, 2))
+	f("the only follower is cut off", "1 [1 2] [2]", two, cut(metadata.Manual), cut(metadata.Unreachable, 1))
+	f("the second follower is slow", "4 [2 4] [1 3]", failoverCase{"1234", "1234", "", 2, 11}, cut(metadata.Unreachable, 2), well, slow)
 
 	alone := failoverCase{"12", "1", "2", 2, 1}
 	f("alone and slow", "1 [1] []", alone, slow)
@@ -132,6 +135,7 @@ func TestFailoverIsNoWorseThanStaying(t *testing.T) {
 	f("alone and hung", "1 [1] [] waits", alone, hung)
 	f("alone and hung for a session", "-1 [] [1]", alone, lasting(hung))
 	f("alone and stalled, but it may have a lease", "1 [1] []", alone, lasting(stalled))
+	f("alone and hung, but not demoted", "1 [1] []", alone, broker{Handicap: lasting(hung).Handicap})
 	f("the ELR member is down", "1 [1] [] waits", alone, lasting(hung), broker{fenced: true})
 	f("the ELR member may yet catch up", "1 [1] [] waits", alone, lasting(hung), broker{hasReturned: true})
 	f("the ELR member is full", "1 [1] [] waits", alone, lasting(hung), full)

@@ -106,7 +106,7 @@ func (w *world) run(d time.Duration) {
 		if isAnySilent {
 			for _, o := range w.Down(w.tracker.Image(), w.policy, w.now) {
 				w.verdicts++
-				w.setFenced(int(o.Node), 1)
+				w.apply(&wire.BrokerRegistrationChangeRecord{BrokerID: int32(o.Node), Fenced: 1, FencedEarly: o.IsEarly})
 			}
 		}
 		for _, v := range w.Demotions(w.policy, w.now) {

@@ -2,6 +2,7 @@ package seeds
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -86,8 +87,12 @@ func (p process) check(t *testing.T, twice bool) (log string) {
 func (p process) run(without []string) outcome {
 	ctx, cancel := context.WithTimeout(context.Background(), processTimeout)
 	defer cancel()
-	ownFlags := slices.DeleteFunc(slices.Clone(os.Args[1:]), func(arg string) bool { return strings.HasPrefix(arg, "-test.") })
-	cmd := exec.CommandContext(ctx, os.Args[0], append([]string{"-test.v", "-test.run=^" + p.test + "$"}, ownFlags...)...)
+	cmd := exec.CommandContext(ctx, os.Args[0], "-test.v", "-test.run=^"+p.test+"$")
+	flag.Visit(func(f *flag.Flag) {
+		if !strings.HasPrefix(f.Name, "test.") {
+			cmd.Args = append(cmd.Args, fmt.Sprintf("-%s=%s", f.Name, f.Value))
+		}
+	})
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=off",
 		fmt.Sprint("BARNABAS_SEED=", p.seed), fmt.Sprint("BARNABAS_RUNTIME_SEED=", p.seed), "BARNABAS_WITHOUT="+strings.Join(without, ","))
 	out, err := cmd.CombinedOutput()

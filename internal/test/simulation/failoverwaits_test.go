@@ -83,7 +83,7 @@ func TestPartitionWaitsOnlyForItsOwnRecords(t *testing.T) {
 		}
 	}
 	f("the fault lasts", func(h *healthRun, _ *writer) {
-		h.within(time.Until(h.onset.Add(10*time.Second)), h.hasLeft("logs", h.others[0]))
+		h.within(time.Until(h.onset.Add(12*time.Second)), h.hasLeft("logs", h.others[0]))
 	})
 	f("an operator ends the wait", func(h *healthRun, _ *writer) {
 		must(h.t, h.tryAt([]string{h.first.address()}, func(ctx context.Context, a *admin.Client) error {

@@ -1,0 +1,93 @@
+package acl
+
+import (
+	"testing"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// A filter also decides which ACLs DeleteAcls removes.
+func TestFilterComparesEveryFieldOfTheEntry(t *testing.T) {
+	b := newACL(Allow, "olga", Read, Topic, "t")
+	exact := Filter{Topic, Literal, &b.Name, &b.Principal, &b.Host, Read, Allow}
+	if !exact.Matches(&b) {
+		t.Error("the exact filter does not match")
+	}
+	for field, change := range map[string]func(*Filter){
+		"principal":  func(f *Filter) { f.Principal = new("User:other") },
+		"host":       func(f *Filter) { f.Host = new("10.0.0.1") },
+		"operation":  func(f *Filter) { f.Operation = Write },
+		"permission": func(f *Filter) { f.Permission = Deny },
+	} {
+		f := exact
+		if change(&f); f.Matches(&b) {
+			t.Errorf("a filter for another %s matches", field)
+		}
+	}
+}
+
+func TestWhichOperationsImplyDescribe(t *testing.T) {
+	for o, want := range map[Operation]bool{Read: true, Write: true, Delete: true, Alter: true, Create: false, AlterConfigs: false} {
+		j := Authorizer{ACLs: listWith(newACL(Allow, "olga", o, Topic, "t"))}
+		if j.Authorize(Client{User: "olga"}, Describe, Topic, "t").Allowed != want {
+			t.Errorf("%v: want %t", o, want)
+		}
+	}
+}
+
+func TestPrincipalOfAnotherTypeIsNoUser(t *testing.T) {
+	b := newACL(Allow, "olga", Read, Topic, "t")
+	b.Principal = "Team:olga"
+	j := Authorizer{ACLs: listWith(b), SuperUsers: []string{b.Principal}}
+	if j.Authorize(Client{User: "olga"}, Read, Topic, "t").Allowed {
+		t.Error("the user has the team's rights")
+	}
+}
+
+func TestMostSpecificACLIsNamed(t *testing.T) {
+	for _, p := range []Permission{Allow, Deny} {
+		j := Authorizer{ACLs: listWith(newACL(p, "olga", Read, Topic, "t"), newACL(p, "olga", Read, Topic, Wildcard))}
+		if d := j.Authorize(Client{User: "olga"}, Read, Topic, "t"); d.ACL.Name != "t" {
+			t.Errorf("got %+v", d.ACL)
+		}
+	}
+}
+
+func TestResourceIsOpenAgainWithoutItsLastACL(t *testing.T) {
+	b := newACL(Allow, "other", Read, Topic, "t")
+	j := Authorizer{AllowIfNoACL: true, ACLs: listWith(b)}
+	if !j.AuthorizeAny(Client{User: "olga"}, Read, Topic) {
+		t.Error("the other topics are closed")
+	}
+	for added := range j.ACLs.All() {
+		j.ACLs = j.ACLs.Without(map[model.UUID]bool{added.ID: true})
+	}
+	if !j.Authorize(Client{User: "olga"}, Read, Topic, "t").Allowed {
+		t.Error("the topic stays closed")
+	}
+}
+
+func TestHostsOfReaders(t *testing.T) {
+	from := func(host string) Readers { return Readers{Allowed: []Clients{{"User:olga", host}}} }
+	if !from("10.1.0.0/16").Exceed(from("10.2.0.0/16")) || from("no address").Exceed(from("no address")) {
+		t.Error("want new readers for another network, and none for the same host")
+	}
+}
+
+func TestInvalidInput(t *testing.T) {
+	if _, err := ParseHost("no address"); err == nil {
+		t.Error("a name parses as a host")
+	}
+	if got := Operation(-1).String() + Operation(99).String(); got != "UNKNOWN(-1)UNKNOWN(99)" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestEmptyListAndEarlyBreak(t *testing.T) {
+	for b := range listWith(newACL(Allow, "a", Read, Topic, "t"), newACL(Allow, "b", Read, Topic, "t")).All() {
+		if !listWith().Has(b) {
+			return
+		}
+	}
+	t.Error("the empty list has every ACL")
+}
