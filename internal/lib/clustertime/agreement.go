@@ -62,6 +62,9 @@ type Agreement struct {
 	// that do not respond. Until isConfirmed, it lacks the time for which this node was down.
 	reached     time.Time
 	isConfirmed bool
+	// isWitnessed says that another node has agreed on reached. Until then reached may come from this node's own clock, as on
+	// a new or a formerly single node, so it cannot stand in for others. Their last readings continue to count instead.
+	isWitnessed bool
 	jump        time.Duration
 	jumpedAt    Instant
 	punctualAt  Instant // When expiry was last not held back.
@@ -96,7 +99,7 @@ func (a *Agreement) Update(now Instant, own time.Time, peers []int32) View {
 	a.reached, a.updated = a.reached.Add(now-a.updated), now
 	clocks := map[int32]time.Time{a.self: own}
 	for _, id := range peers {
-		if r, ok := a.readings[id]; ok && now-r.Received <= ReadingLifetime {
+		if r, ok := a.readings[id]; ok && (now-r.Received <= ReadingLifetime || !a.isWitnessed) {
 			clocks[id] = r.at(now, own)
 		}
 	}
@@ -106,7 +109,7 @@ func (a *Agreement) Update(now Instant, own time.Time, peers []int32) View {
 		v.Expiry = a.reached
 	case len(clocks) == 1 && len(peers) > 0: // A clock cannot confirm itself.
 	case v.Latest.Sub(v.Expiry) < MaxError:
-		a.reached, a.isConfirmed = v.Expiry, true
+		a.reached, a.isConfirmed, a.isWitnessed = v.Expiry, true, len(clocks) > 1
 	case v.Expiry.After(a.reached):
 		a.reached = v.Expiry
 	}

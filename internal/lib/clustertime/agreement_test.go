@@ -174,3 +174,19 @@ func TestOneWrongClockExpiresNothingEarly(t *testing.T) {
 		}
 	})
 }
+
+// A new node has no stored time, and one that was single has stored that of its own clock.
+func TestDisputeOutlastsTheOnlyOtherNode(t *testing.T) {
+	for _, wasSingle := range []bool{false, true} {
+		for _, ahead := range []time.Duration{year, -year} {
+			o := newObserver(-ahead)
+			if wasSingle {
+				o.after(time.Minute, ahead)
+			}
+			o.after(time.Minute, ahead, 0)
+			if got := o.errorsOf(o.after(day, ahead, down)); got[0] > 0 || got[2] < 0 {
+				t.Errorf("single before: %v: Expiry, Now and Latest are ahead by %v", wasSingle, got)
+			}
+		}
+	}
+}

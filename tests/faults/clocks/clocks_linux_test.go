@@ -70,6 +70,31 @@ func TestOneWrongClock(t *testing.T) {
 		c.awaitErasureOfAnotherTopic()
 		c.Run("topic undelete kept")
 	})
+	t.Run("a new node of two that is left alone", func(t *testing.T) {
+		t.Parallel()
+		leaveWrongClockAlone(t, program)
+	})
+}
+
+// leaveWrongClockAlone tests a node that has never agreed with another on the time.
+func leaveWrongClockAlone(t *testing.T, program string) {
+	c := &cluster{t: t, Cluster: node.NewCluster(t, "log.retention.check.interval.ms=200", "log.initial.task.delay.ms=0", "cluster.balancer=off")}
+	c.Join(1)
+	clock := node.NewClock(t, c.Add(2, "cluster.join="+c.Node(1).Addr), program)
+	clock.Set(year)
+	c.Launch(2)
+	c.Run("topic create letters -p 1 -r 2")
+	c.Run("partition move letters -p 0 --to 2,1 --yes")
+	c.WithInput(strings.Repeat("letter\n", records)).Run("produce letters")
+	c.Kill(1)
+	clock.Skip(time.Minute)
+	time.Sleep(5 * time.Second) // Retention runs many times.
+	c.Launch(1)
+	c.AwaitHealthy(timeout)
+	c.await("partition elect letters", func(string) bool { return true })
+	if n := strings.Count(c.Run("consume letters --from-beginning"), "letter\n"); n != records {
+		t.Errorf("%d of %d records remain", n, records)
+	}
 }
 
 type cluster struct {
