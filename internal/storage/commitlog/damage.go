@@ -154,6 +154,9 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	} else if recordedSize >= 0 {
 		return m.end, true, nil
 	}
+	if slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return !r.Pending && r.Base >= m.end && r.Base < next }) {
+		return m.end, true, nil // The record has outlived its segment.
+	}
 	// A compaction pass stores a segment record for every segment that it covers. If no later segment has a record, the
 	// cleaner checkpoint is therefore not accepted as the reason for a gap: the log's directory may be older than that
 	// checkpoint. This applies only to a replicated log, where another replica can show whether anything is missing.

@@ -12,7 +12,7 @@ import (
 )
 
 // Open opens an existing directory and recovers the data written since the recovery point. If the recovery point
-// matches the file sizes, only the directory listing and the state are read. Damage does not make Open fail: see
+// matches the file sizes, no segment is read. Damage does not make Open fail: see
 // [Log.Damaged], [Log.Lost] and [Log.Doubt].
 func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 	o := newOpener(fs, dir, opts)
@@ -37,6 +37,9 @@ type opener struct {
 	given Options
 	// storedStart is the log start offset that the caller stored.
 	storedStart model.Offset
+	// isOtherLog is set if the batches contradict the recovery point. isStartSetAside is set if the records below storedStart
+	// have been set aside.
+	isOtherLog, isStartSetAside bool
 }
 
 func newOpener(fs vfs.FS, dir string, opts Options) *opener {
@@ -115,6 +118,9 @@ func (o *opener) openSegments(ls dirListing) (err error) {
 		return err
 	}
 	if err := o.dropMergedSegments(); err != nil {
+		return err
+	}
+	if err := o.checkStoredByName(); err != nil {
 		return err
 	}
 	if err := o.handleLostFirstSegments(retired); err != nil {

@@ -59,6 +59,8 @@ type Options struct {
 	// whichever is later. Start applies only if RecoveryPoint is zero, because a RecoveryPoint holds the log start
 	// offset and accounts for truncations.
 	Start model.Offset
+	// StoredByName is set if RecoveryPoint and Start were kept outside the log's directory, and so may be another log's.
+	StoredByName bool
 	// Clean is set if the previous owner shut down cleanly. It applies only if RecoveryPoint is zero.
 	Clean bool
 	// Killed is set if the previous owner's process died, but the page cache survived. A zeroed sector then cannot be a
@@ -226,7 +228,7 @@ const (
 	EventRestored EventKind = "records restored"
 	// EventTornTail: Open shortened a segment, for Reason.
 	EventTornTail EventKind = "torn tail cut"
-	// EventDropped: Open dropped a segment that did not continue its predecessor, for Reason.
+	// EventDropped: Open dropped records of a segment, for Reason.
 	EventDropped EventKind = "segment dropped"
 	// EventSyncedDataLost: the log ends below its recovery point, so synced data was lost.
 	EventSyncedDataLost EventKind = "synced data missing"

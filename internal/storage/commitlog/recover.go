@@ -129,7 +129,7 @@ func (o *opener) adoptSurvey(v *survey, holes []DamagedRange) error {
 		return err
 	}
 	if o.mu.start > o.mu.end { // The log has lost its end, or the stored offset is that of another log.
-		return o.restart(o.mu.start, ReasonUnreachable)
+		return o.restartAtStoredStart()
 	}
 	if err := o.removeRecoveredSnapshots(v.listing); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 )
 
 // Records leave a log in one of two ways. The cleaner replaces segments with compacted ones. Every other removal goes
-// through [Log.release], which requires a Reason.
+// through [Log.release] or [opener.setAsideBelow], and has a Reason.
 
 // Reason is why records are removed from a log.
 type Reason string
@@ -45,6 +45,8 @@ const (
 	ReasonUnreachable Reason = "damage or lost records"
 	// ReasonOverlap: an earlier segment claims the same offsets. No checksum covers that claim, so the records are set aside.
 	ReasonOverlap Reason = "overlaps an earlier segment"
+	// ReasonUnconfirmedStart: the stored log start offset has passed the records, but may be another log's. They are set aside.
+	ReasonUnconfirmedStart Reason = "below a log start offset that may be another log's"
 )
 
 // setsAside reports whether records that are removed for this reason are first copied to an .aside file. That applies if
@@ -96,14 +98,8 @@ func (l *Log) setAside(p removal) (name string, err error) {
 		return "", err
 	}
 	defer source.Close()
-	at := l.opts.Clock.Or(time.Now()).Latest
-	l.mu.Lock()
-	if n := len(l.mu.aside); n > 0 && l.mu.aside[n-1].at.UnixMilli() >= at.UnixMilli() {
-		at = l.mu.aside[n-1].at.Add(time.Millisecond) // The name must be new.
-	}
-	l.mu.Unlock()
-	name = FileName(p.from, fmt.Sprintf(".%d%s", at.UnixMilli(), asideSuffix))
-	path := filepath.Join(l.dir, name)
+	file := l.newAsideFile(p.from)
+	path := filepath.Join(l.dir, file.name)
 	f, err := l.fs.Create(path)
 	if err != nil {
 		return "", err
@@ -116,9 +112,20 @@ func (l *Log) setAside(p removal) (name string, err error) {
 		return "", err
 	}
 	l.mu.Lock()
-	l.mu.aside = append(l.mu.aside, asideFile{name, at})
+	l.mu.aside = append(l.mu.aside, file)
 	l.mu.Unlock()
-	return name, l.fs.SyncDir(l.dir)
+	return file.name, l.fs.SyncDir(l.dir)
+}
+
+// newAsideFile names the file for records that begin at an offset.
+func (l *Log) newAsideFile(from model.Offset) asideFile {
+	at := l.opts.Clock.Or(time.Now()).Latest
+	l.mu.Lock()
+	if n := len(l.mu.aside); n > 0 && l.mu.aside[n-1].at.UnixMilli() >= at.UnixMilli() {
+		at = l.mu.aside[n-1].at.Add(time.Millisecond) // The name must be new.
+	}
+	l.mu.Unlock()
+	return asideFile{FileName(from, fmt.Sprintf(".%d%s", at.UnixMilli(), asideSuffix)), at}
 }
 
 // parseAsideSuffix returns the time in a suffix like .1700000000000.aside.

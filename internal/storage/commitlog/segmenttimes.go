@@ -105,7 +105,11 @@ func (l *Log) findTimes(found *segment, r readState, times sparseIndex) (damage,
 func (l *Log) verifyOlderThan(s *segment, t time.Time) (bool, error) {
 	l.mu.Lock()
 	from, to := s.timesFromHeaders.position, min(s.timesFromHeaders.end, s.size)
+	size := s.size
 	l.mu.Unlock()
+	if p := l.epochs.checked; s.base == p.Segment && p.Position > 0 && !l.hasTimestampOf(s, p) {
+		from, to = 0, size // Open may have taken the timestamp from the recovery point of another file.
+	}
 	if from >= to {
 		return true, nil
 	}
@@ -127,7 +131,10 @@ func (l *Log) verifyOlderThan(s *segment, t time.Time) (bool, error) {
 // has the entry's timestamp, and 0 otherwise.
 func (l *Log) confirmTimeEntry(r readState, entry []byte) (pos int64, confirmed bool) {
 	ts, rel := entryTime(entry)
-	offset := r.base + model.Offset(rel)
+	return l.confirmTime(r, ts, r.base+model.Offset(rel))
+}
+
+func (l *Log) confirmTime(r readState, ts int64, offset model.Offset) (pos int64, confirmed bool) {
 	r.generation = -1 // The caller did not capture a generation. -1 keeps the lookup from caching its index block.
 	sc := newScanner(r.file, l.positionBefore(&r, offset), r.size)
 	defer sc.close()

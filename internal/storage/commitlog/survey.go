@@ -68,7 +68,7 @@ func (v *survey) startOf(i int) int64 {
 		return 0
 	case s.base < point.Segment:
 		return -1
-	case s.base > point.Segment, s.size < point.Position, !v.hasIndexesOf(s, point):
+	case s.base > point.Segment, s.size < point.Position, o.isOtherLog, !v.hasIndexesOf(s, point):
 		return 0
 	case v.isRecorded(s):
 		return 0 // The segment was compacted after a later recovery point was taken, so the position in this point no longer applies.

@@ -46,7 +46,7 @@ func (s storedLog) mustBeComplete(t *testing.T) {
 
 func TestLostSegmentOfWideLogIsRepaired(t *testing.T) {
 	for _, isCleaned := range []bool{false, true} {
-		for _, lost := range [][]model.Offset{{0}, {3e9}, {0, 1, 3e9}, {3e9, 3e9 + 1, 6e9}} {
+		for _, lost := range [][]model.Offset{{0}, {3e9}, {1, 3e9}, {1, 3e9, 3e9 + 1}, {0, 1, 3e9}, {3e9, 3e9 + 1, 6e9}} {
 			t.Run(fmt.Sprint(isCleaned, lost), func(t *testing.T) {
 				s := wideLog(t, isCleaned, 0, 3e9, 6e9, 9e9)
 				peer := s.clone().open(t)

@@ -85,7 +85,7 @@ func (d *Dir) readRecovery(dispensable func(r *Recovery, file string) bool) (r R
 // Options fills in the recovery options for commitlog.Open of one log.
 func (r *Recovery) Options(p model.Partition, o commitlog.Options) commitlog.Options {
 	o.CopiedPoint = r.Copied[p]
-	o.HighWatermark = r.HighWatermarks[p]
+	o.HighWatermark, o.StoredByName = r.HighWatermarks[p], true
 	if r.HasPoints {
 		// A log without a recovery point was created after the marks file was written.
 		o.RecoveryPoint, o.Killed = r.Points[p], r.Killed
