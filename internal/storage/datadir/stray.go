@@ -69,7 +69,7 @@ func (d *Dir) StrayCheckpoint(name string) (c StrayCheckpoint, ok bool, err erro
 	if badFields != nil || badPoint != nil {
 		return StrayCheckpoint{}, false, nil
 	}
-	c.Log.RecoveryPoint = point
+	c.Log.RecoveryPoint, c.Log.StoredByName = point, true
 	return c, true, nil
 }
 

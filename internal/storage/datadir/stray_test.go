@@ -32,7 +32,7 @@ func TestStrayCheckpoint(t *testing.T) {
 	must(err)
 	must(d.CreateLog(p, model.TopicID{7}, true))
 	want := StrayCheckpoint{HighWatermark: 1, Log: commitlog.Options{
-		Start: 2, CleanedTo: 3, KafkaRecoveryPoint: 4, Clean: true, WrittenByKafka: true,
+		Start: 2, CleanedTo: 3, KafkaRecoveryPoint: 4, Clean: true, WrittenByKafka: true, StoredByName: true,
 		RecoveryPoint: commitlog.RecoveryPoint{Offset: 5, Start: 6, MaxTimestamp: -1, Generation: 7},
 	}}
 	name, notStored, err := d.RenameToStray(p, want, random)
