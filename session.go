@@ -69,7 +69,7 @@ func (s *TransactSession) Transact(ctx context.Context, transform func(input []R
 		switch committed, abortErr := s.abort(ctx); {
 		case committed: // Only the response to the commit was lost.
 			return nil
-		case abortErr != nil || !rebalanced:
+		case abortErr != nil || !rebalanced && !errors.Is(err, wire.InvalidProducerIDMapping): // The abort renews an expired id.
 			return errors.Join(err, abortErr)
 		}
 		select { // The member may learn of the rebalance only with its next heartbeat.

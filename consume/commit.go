@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -73,7 +74,7 @@ func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record)
 
 // commitProcessed commits the processed records of some partitions, or of all if list is nil.
 func (c *Consumer) commitProcessed(ctx context.Context, list []model.Partition) error {
-	return c.commit(ctx, func(p *partition) Committed { return Committed{p.processed, p.processedEpoch} }, c.assignedPartitions(list))
+	return c.commit(ctx, (*partition).committable, c.assignedPartitions(list))
 }
 
 // assignedPartitions returns the current state of these partitions, or of all, in order. A commit applies to that state only,
@@ -147,7 +148,7 @@ func (c *Consumer) buildCommitRequest(to func(*partition) Committed, list []*par
 	q.GroupID, q.GenerationIDOrMemberEpoch = c.opts.Group, -1
 	for _, p := range list {
 		at := to(p)
-		if at.Offset < 0 || at.Offset == p.committed {
+		if at.Offset < 0 || at.Offset == p.committed && !c.mustRenewCommit(p) {
 			continue
 		}
 		if c.mu.partitions[p.Partition] != p {
@@ -179,6 +180,15 @@ func (c *Consumer) buildCommitRequest(to func(*partition) Committed, list []*par
 		}
 	}
 	return q, left
+}
+
+// commitRenewal is half of the shortest offsets.retention.minutes.
+const commitRenewal = 30 * time.Second
+
+// mustRenewCommit reports whether an unchanged offset must be committed again. The offsets of a group without members
+// expire by the time of their last commit (KIP-211).
+func (c *Consumer) mustRenewCommit(p *partition) bool {
+	return !c.isMember() && !c.mu.closed && time.Since(p.committedAt) >= commitRenewal
 }
 
 // commitOnce sends one OffsetCommit request and reports whether to retry.
@@ -233,7 +243,8 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 			case wire.RebalanceInProgress, wire.StaleMemberEpoch: // The retry uses the member's new epoch.
 				again = true
 				wake(c.wakeMembership)
-			case wire.NotCoordinator, wire.CoordinatorNotAvailable:
+			}
+			if remedy.For(code) == remedy.FindCoordinator {
 				c.forgetCoordinator()
 			}
 			again, err = again || code.Retriable(), fmt.Errorf("consume: commit of %s: %w", at, code)
@@ -304,7 +315,7 @@ func (c *Consumer) fetchCommitted(ctx context.Context, list []model.Partition) (
 		}
 	}
 	if e := wire.ErrorCode(code); e != wire.None {
-		if e == wire.NotCoordinator || e == wire.CoordinatorNotAvailable {
+		if remedy.For(e) == remedy.FindCoordinator {
 			c.forgetCoordinator()
 		}
 		return nil, e

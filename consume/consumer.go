@@ -27,6 +27,7 @@ type Consumer struct {
 	pattern *regexp.Regexp
 	// hasSubscription is set, under mu, once the consumer has had topics or a pattern. It is never cleared.
 	hasSubscription atomic.Bool
+	workers         atomic.Pointer[workers] // Set by Handle.
 
 	pollLock      chan struct{} // Held by Poll and Close.
 	closing       chan struct{} // Closed by Close, to end a waiting Poll.
@@ -46,13 +47,14 @@ type Consumer struct {
 		order             []*partition // The partitions in sorted order; nil after a change.
 		ids               map[model.TopicID]string
 		sources           map[cluster.Broker]*source
-		queue             []*chunk
+		turns             []*partition                     // The partitions that have chunks, in the order in which Poll reads them.
 		advanced          []*partition                     // Partitions whose position moved since the last Poll.
 		consumedBuffers   []*buffer                        // Buffers of the chunks that were consumed since the last Poll.
 		list              []cluster.Record                 // The slice that Poll returned, with Options.Reuse.
 		ends              map[model.Partition]model.Offset // Set by StopAt, or nil.
 		queuedErrors      []error                          // Errors for Poll to return; at most maxQueuedErrors.
 		member            *group.Member
+		starvingCheckAt   time.Time          // When a Poll that has records next looks for starving partitions.
 		subscribed        bool               // The subscribed topics have been looked up at least once.
 		retries           backoff.Schedule   // The retry times of failed partitions.
 		lookupFailures    int                // Consecutive failures to look up the subscribed topics.
@@ -65,10 +67,11 @@ type Consumer struct {
 		released          bool               // Close has given up all partitions, so only the request that leaves the group matters.
 		polling           bool               // The application is in Poll.
 
-		topics              []string         // The topics that are subscribed to by name.
-		subscriptionChanged bool             // The background goroutines have yet to apply a change of topics.
-		addedTopics         map[string]int32 // The partition counts of topics when Subscribe added them, or notCounted.
-		missingTopics       map[string]bool  // Subscribed topics that did not exist at the last lookup.
+		topics              []string                 // The topics that are subscribed to by name.
+		subscriptionChanged bool                     // The background goroutines have yet to apply a change of topics.
+		addedTopics         map[string]int32         // The partition counts of topics when Subscribe added them, or notCounted.
+		firstIDs            map[string]model.TopicID // The id that each topic had when it was subscribed to.
+		missingTopics       map[string]bool          // Subscribed topics that did not exist at the last lookup.
 	}
 }
 
@@ -86,6 +89,7 @@ func New(c cluster.Cluster, o Options) *Consumer {
 	k.ctx, k.stop = context.WithCancel(context.Background())
 	k.mu.partitions = make(map[model.Partition]*partition)
 	k.mu.ids = make(map[model.TopicID]string)
+	k.mu.firstIDs = make(map[string]model.TopicID)
 	k.mu.sources = make(map[cluster.Broker]*source)
 	k.mu.topics, k.mu.addedTopics, k.mu.missingTopics = slices.Clone(o.Topics), map[string]int32{}, map[string]bool{}
 	k.hasSubscription.Store(len(o.Topics) > 0 || o.Pattern != "")
@@ -148,8 +152,9 @@ func (c *Consumer) start() error {
 }
 
 // Poll returns the next records, in order within each partition, and waits for them until ctx ends. Calling Poll
-// again marks the previous records as processed. The caller owns the records: keys and values stay valid, and keep
-// their fetch response in memory, unless [Options.Reuse] is set.
+// again marks the previous records as processed, unless ctx has already ended: the caller may then have stopped
+// halfway through them. The caller owns the records: keys and values stay valid, and keep their
+// fetch response in memory, unless [Options.Reuse] is set.
 //
 // Poll returns at least one record or an error. When ctx ends, the error wraps its cause and any failure that
 // prevented fetching, such as [wire.UnknownTopicOrPartition] for a subscribed topic that does not exist.
@@ -166,7 +171,9 @@ func (c *Consumer) poll(ctx context.Context, limit int, dst []cluster.Record) ([
 	if err := c.start(); err != nil {
 		return nil, err
 	}
-	c.markProcessed()
+	if ctx.Err() == nil {
+		c.markProcessed()
+	}
 	c.setPolling(true)
 	defer c.setPolling(false)
 	for {
@@ -214,6 +221,8 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[cluster.Record, error]
 				}
 			case !yield(records[0], nil):
 				return
+			default: // The loop has seen its one record, even if ctx ends before the next poll.
+				c.markProcessed()
 			}
 		}
 	}
@@ -276,30 +285,9 @@ func (c *Consumer) takeRecords(limit int, out []cluster.Record) ([]cluster.Recor
 		out = c.mu.list[:0]
 		defer func() { c.mu.list = out }()
 	}
-	budget := c.opts.BufferBytes // A small response may decompress to many thousand times its size.
-	for len(c.mu.queue) > 0 && len(out) < limit {
-		k := c.mu.queue[0]
-		empty, err := k.generation != k.partition.bufferGeneration, error(nil)
-		if !empty {
-			if out == nil {
-				out = make([]cluster.Record, 0, c.bufferedCount(limit))
-			}
-			out, empty, err = k.read(out, limit, &budget)
-			c.markAdvanced(k.partition)
-		}
-		if err != nil {
-			k.discardBuffered()
-			c.retryWithNewLeader(k.partition, err)
-		}
-		if !empty && err == nil {
-			break
-		}
-		k.source.bufferedBytes -= k.size
-		if k.buffer != nil {
-			c.mu.consumedBuffers = append(c.mu.consumedBuffers, k.buffer)
-		}
-		c.mu.queue[0] = nil
-		c.mu.queue = c.mu.queue[1:]
+	out = c.readBuffered(out, limit)
+	if len(out) == 0 || !time.Now().Before(c.mu.starvingCheckAt) {
+		c.fetchForStarving()
 	}
 	c.fetch()
 	if len(out) > 0 {
@@ -310,16 +298,6 @@ func (c *Consumer) takeRecords(limit int, out []cluster.Record) ([]cluster.Recor
 		return nil, io.EOF
 	}
 	return nil, nil
-}
-
-// bufferedCount returns an upper bound on the records that the next Poll can return.
-func (c *Consumer) bufferedCount(limit int) (n int) {
-	for _, k := range c.mu.queue {
-		if n += k.count; n >= limit {
-			return limit
-		}
-	}
-	return n
 }
 
 // markAdvanced notes that a partition's position has changed since the last Poll.
@@ -444,6 +422,7 @@ func (c *Consumer) addPartition(p *partition) {
 }
 
 func (c *Consumer) removePartition(p *partition) {
+	p.abandonWindow()
 	p.bufferGeneration++
 	p.revoking = true
 	c.detachFromSource(p)
@@ -483,7 +462,10 @@ func (c *Consumer) Close(ctx context.Context) error {
 // shutDown stops the background goroutines.
 func (c *Consumer) shutDown() {
 	c.mu.Lock()
-	c.mu.closed, c.mu.queue, c.mu.consumedBuffers, c.mu.list = true, nil, nil, nil
+	for _, p := range c.mu.turns {
+		p.chunks = nil
+	}
+	c.mu.closed, c.mu.turns, c.mu.consumedBuffers, c.mu.list = true, nil, nil, nil
 	c.stop()
 	c.mu.Unlock()
 	c.closeSources()

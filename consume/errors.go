@@ -4,7 +4,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Errors of a [Consumer]. Poll can be called again after any error except ErrClosed and a fatal group error.
@@ -48,4 +52,19 @@ type TruncatedError struct {
 
 func (e *TruncatedError) Error() string {
 	return fmt.Sprintf("consume: %s was truncated to offset %d, records up to %d were read", e.Partition, e.End, e.Offset)
+}
+
+// remedyFor extends the table of error codes to the errors of connections.
+func remedyFor(err error) remedy.Action {
+	switch code, hasCode := errors.AsType[wire.ErrorCode](err); {
+	case hasCode:
+		return remedy.For(code)
+	case cluster.Retriable(err):
+		return remedy.Retry
+	case errors.Is(err, conn.ErrAuthentication), errors.Is(err, conn.ErrTLS): // A token callback may recover, and a certificate may be renewed.
+		return remedy.Report
+	case errors.Is(err, conn.ErrUnsupported), errors.Is(err, conn.ErrClosed):
+		return remedy.End
+	}
+	return remedy.Retry
 }

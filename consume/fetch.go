@@ -23,7 +23,7 @@ type source struct {
 
 	partitions         []*partition
 	forgotten          []*partition // Partitions to remove from the session.
-	bufferedBytes      int          // Fetched bytes that Poll has not returned yet.
+	bufferedBytes      int          // The size of the responses that Poll has not finished.
 	busy               bool         // A request is in flight.
 	session            int32
 	epoch              int32 // The epoch of the next request; 0 starts a session.
@@ -41,28 +41,40 @@ func (c *Consumer) fetch() {
 	}
 	for _, s := range c.mu.sources {
 		if !s.busy && len(s.partitions) > 0 {
-			c.fetchFrom(s)
+			c.fetchFrom(s, c.fetchSpace(s), (*partition).fetchable)
 		}
 	}
 }
 
-func (c *Consumer) fetchFrom(s *source) {
-	share := c.opts.BufferBytes / len(c.mu.sources)
-	space := share - s.bufferedBytes
-	if s.bufferedBytes > 0 && space < share/2 { // One large response later is cheaper than many small ones.
+// bufferShare returns each broker's part of BufferBytes.
+func (c *Consumer) bufferShare() int { return c.opts.BufferBytes / len(c.mu.sources) }
+
+// fetchSpace returns how many bytes may be fetched from a broker now. A third of its share is fetched while Poll reads
+// another third. The rest is the reserve of fetchForStarving.
+func (c *Consumer) fetchSpace(s *source) int {
+	third := c.bufferShare() / 3
+	if s.bufferedBytes > third {
+		return 0
+	}
+	return max(third, 1)
+}
+
+func (c *Consumer) fetchFrom(s *source, space int, wanted func(*partition) bool) {
+	if space <= 0 {
 		return
 	}
-	q := c.buildFetchRequest(s)
+	q := c.buildFetchRequest(s, wanted)
 	if q == nil {
 		return
 	}
-	q.MaxBytes = int32(min(c.opts.MaxBytes, max(space, 1)))
+	q.MaxBytes = int32(min(c.opts.MaxBytes, space))
+	q.MinBytes = min(q.MinBytes, q.MaxBytes) // A full response must not wait for more.
 	s.busy = true
 	c.running.Go(func() { c.sendFetch(s, q) })
 }
 
 // buildFetchRequest builds the next incremental fetch, or returns nil if there is nothing to fetch.
-func (c *Consumer) buildFetchRequest(s *source) *wire.FetchRequest {
+func (c *Consumer) buildFetchRequest(s *source, wanted func(*partition) bool) *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.MaxWaitMs, q.MinBytes, q.IsolationLevel = int32(c.opts.MaxWait.Milliseconds()), int32(c.opts.MinBytes), int8(c.opts.Isolation)
 	q.SessionID, q.SessionEpoch, q.RackID = s.session, s.epoch, c.opts.Rack
@@ -73,7 +85,7 @@ func (c *Consumer) buildFetchRequest(s *source) *wire.FetchRequest {
 	}
 	for i := range s.partitions {
 		p := s.partitions[(i+turn)%len(s.partitions)]
-		if !p.fetchable() {
+		if !wanted(p) {
 			if p.inSession.source == s && !fullFetch {
 				s.forgotten = append(s.forgotten, p)
 			}
@@ -260,6 +272,7 @@ func (c *Consumer) handleFetchResponse(s *source, r *wire.FetchResponse, in *buf
 	} else if s.epoch++; s.epoch <= 0 {
 		s.epoch = 1
 	}
+	memory := &fetched{source: s, buffer: in}
 	for i := range r.Responses {
 		t := &r.Responses[i]
 		name := t.Topic
@@ -269,16 +282,19 @@ func (c *Consumer) handleFetchResponse(s *source, r *wire.FetchResponse, in *buf
 		for j := range t.Partitions {
 			a := &t.Partitions[j]
 			p := c.mu.partitions[model.Partition{Topic: name, Index: a.PartitionIndex}]
-			if p != nil && p.inSession.source == s && p.inSession.fetchOffset == p.fetchOffset && p.fetchable() { // Otherwise the position has changed since the request.
-				c.handlePartitionData(p, a, in)
+			if p != nil && p.inSession.source == s && p.inSession.fetchOffset == p.fetchOffset && p.active() { // Otherwise the position has changed since the request.
+				c.handlePartitionData(p, a, memory)
 			}
 		}
 	}
 	c.fetch()
+	if !s.busy { // A waiting Poll decides whether to fetch for starving partitions.
+		wake(c.wakePoll)
+	}
 }
 
 // handlePartitionData handles one partition of a fetch response.
-func (c *Consumer) handlePartitionData(p *partition, a *wire.FetchResponsePartitionData, in *buffer) {
+func (c *Consumer) handlePartitionData(p *partition, a *wire.FetchResponsePartitionData, in *fetched) {
 	switch code := wire.ErrorCode(a.ErrorCode); code {
 	case wire.None:
 	case wire.OffsetOutOfRange:
@@ -289,7 +305,6 @@ func (c *Consumer) handlePartitionData(p *partition, a *wire.FetchResponsePartit
 		c.retryWithNewLeader(p, fmt.Errorf("consume: fetch %s at %d: %w", p, p.fetchOffset, code))
 		return
 	}
-	s := p.source
 	p.failingSince, p.lastErr, p.fetchOutOfRange, p.failures = time.Time{}, nil, false, 0
 	p.highWatermark, p.lastStable = model.Offset(a.HighWatermark), model.Offset(a.LastStableOffset)
 	if a.DivergingEpoch.EndOffset >= 0 { // The leader's log has diverged from what was consumed.
@@ -301,7 +316,7 @@ func (c *Consumer) handlePartitionData(p *partition, a *wire.FetchResponsePartit
 		c.detachFromSource(p)
 		wake(c.wakeResolver)
 	}
-	k := &chunk{partition: p, generation: p.bufferGeneration, source: s, buffer: in, rest: a.Records, aborted: newAbortedTxns(a.AbortedTransactions)}
+	k := &chunk{partition: p, generation: p.bufferGeneration, in: in, rest: a.Records, aborted: newAbortedTxns(a.AbortedTransactions)}
 	for rest := a.Records; ; {
 		b, after, err := record.Next(rest)
 		if errors.Is(err, record.ErrShort) { // The broker may truncate the last batch.
@@ -316,13 +331,7 @@ func (c *Consumer) handlePartitionData(p *partition, a *wire.FetchResponsePartit
 		p.fetchOffset, p.fetchEpoch = max(p.fetchOffset, b.End()), b.LeaderEpoch()
 	}
 	if len(a.Records) > 0 {
-		k.size = len(a.Records)
-		s.bufferedBytes += k.size
-		if in != nil {
-			in.refs++
-		}
-		c.mu.queue = append(c.mu.queue, k)
-		wake(c.wakePoll)
+		c.bufferChunk(k)
 	}
 }
 

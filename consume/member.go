@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/group"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -50,6 +51,9 @@ func (c *Consumer) membershipLoop(ctx context.Context) {
 			resp, err := c.sendToCoordinator(ctx, &coordinator, step)
 			c.mu.Lock()
 			c.mu.member.Answer(time.Now(), resp, err)
+			if trouble := c.mu.member.Trouble(); trouble != nil && remedyFor(trouble) == remedy.Report {
+				c.reportError(trouble)
+			}
 			c.mu.Unlock()
 		default:
 			until := refreshAt
@@ -188,7 +192,7 @@ func (c *Consumer) sendToCoordinator(ctx context.Context, l *coordinatorConn, st
 	if l.conn != nil {
 		b = l.conn
 	}
-	resp, err := b.Do(ctx, step.Request)
+	resp, err := c.sendKeepingProtocol(ctx, b, step.Request)
 	switch {
 	case errors.Is(err, conn.ErrUnsupported):
 		return nil, wire.UnsupportedVersion
@@ -197,12 +201,35 @@ func (c *Consumer) sendToCoordinator(ctx context.Context, l *coordinatorConn, st
 		c.forgetCoordinator()
 	default:
 		resp.EachError(func(code wire.ErrorCode) {
-			if code == wire.NotCoordinator || code == wire.CoordinatorNotAvailable {
+			if remedy.For(code) == remedy.FindCoordinator {
 				c.forgetCoordinator()
 			}
 		})
 	}
 	return resp, err
+}
+
+// sendKeepingProtocol sends a member's request, unless that would convert a running classic group, and so replace its
+// assignor, without the application having asked for it. The member then falls back as it does with an old broker.
+func (c *Consumer) sendKeepingProtocol(ctx context.Context, b cluster.Broker, request wire.Request) (wire.Response, error) {
+	if q, ok := request.(*wire.ConsumerGroupHeartbeatRequest); !ok || q.MemberEpoch != 0 || c.opts.Protocol != group.Automatic {
+		return b.Do(ctx, request)
+	}
+	q := wire.NewDescribeGroupsRequest()
+	q.Groups = []string{c.opts.Group}
+	described, err := cluster.Request[*wire.DescribeGroupsResponse](ctx, b, q)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range described.Groups {
+		if code := wire.ErrorCode(g.ErrorCode); code.Retriable() {
+			return nil, code
+		}
+		if len(g.Members) > 0 { // DescribeGroups describes only classic groups.
+			return nil, conn.ErrUnsupported
+		}
+	}
+	return b.Do(ctx, request)
 }
 
 // leavesGroup reports whether a request removes the member from its group.
@@ -271,6 +298,12 @@ func (c *Consumer) rebalance(ctx context.Context) error {
 // releasePartitions runs the callbacks and the final commit for revoked and lost partitions.
 func (c *Consumer) releasePartitions(ctx context.Context, change group.Change) error {
 	revoked, lost := toModelPartitions(change.Revoked), toModelPartitions(change.Lost)
+	if w := c.workers.Load(); w != nil {
+		w.eachWindow(c.assignedPartitions(lost), (*partition).abandonWindow)
+		if err := w.drain(c.assignedPartitions(revoked)); err != nil {
+			w.opts.OnError(err)
+		}
+	}
 	runCallback(ctx, c.opts.OnRevoked, c.markRevoked(revoked))
 	if len(revoked) > 0 && c.autoCommits() {
 		err := c.commitProcessed(ctx, revoked)
@@ -327,7 +360,7 @@ func (c *Consumer) addAssigned(assigned []group.Partition) []model.Partition {
 	for _, a := range assigned {
 		start := c.startLocked(a.Topic, a.Index, a.Index < c.mu.initialCounts[a.Topic])
 		p := newPartition(model.Partition{Topic: a.Topic, Index: a.Index}, a.ID, start)
-		p.awaitsOnAssigned = c.opts.OnAssigned != nil
+		p.awaitsOnAssigned, p.startID = c.opts.OnAssigned != nil, c.mu.firstIDs[a.Topic]
 		c.addPartition(p)
 	}
 	return toModelPartitions(assigned)

@@ -29,10 +29,12 @@ type Options struct {
 	// InstanceID makes the consumer a static member (KIP-345), which keeps its partitions across a restart within
 	// the session timeout.
 	InstanceID string
-	// Protocol selects the group protocol. By default the consumer detects what the broker supports.
+	// Protocol selects the group protocol. By default the consumer uses the classic protocol if Strategies are set,
+	// if the group's members use it, or if the broker has no other.
 	Protocol group.Protocol
 	// Strategies are the assignors of the classic protocol, in order of preference. Nil means the Java client's
-	// defaults. Only [group.CooperativeSticky] keeps consuming during a rebalance.
+	// defaults. Only [group.CooperativeSticky] keeps consuming during a rebalance. With [group.Consumer], the first
+	// selects the broker's assignor: range for Range, and uniform for the sticky ones.
 	Strategies []group.Strategy
 	// SessionTimeout is session.timeout.ms; 0 means 45 s. With the consumer protocol, the broker sets it.
 	SessionTimeout time.Duration

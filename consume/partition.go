@@ -21,17 +21,20 @@ type partition struct {
 	processed      model.Offset // Records before this offset are processed.
 	processedEpoch model.Epoch
 	committed      model.Offset // The last known committed offset.
+	committedAt    time.Time    // When this consumer last committed it.
+	window         *window      // The records that Handle is working on, or nil.
 	advanced       bool         // The position has moved since the last Poll.
 	startOffset    model.Offset // The starting offset. This consumer returned no record before it.
 
 	// The state of the position lookup.
 	resetTo           Start
-	noCommittedOffset bool         // The group has no committed offset.
-	endBeforeLookup   model.Offset // The log end offset before a lookup by timestamp, or NoOffset.
-	outOfRangeOffset  model.Offset // The offset that was out of range, or NoOffset.
-	needsValidation   bool         // The log must be checked for truncation.
-	outOfRange        bool         // The offset is out of range.
-	awaitsSeek        bool         // The partition waits for Seek.
+	startID           model.TopicID // The topic for which Options.Start was meant; zero after a seek.
+	noCommittedOffset bool          // The group has no committed offset.
+	endBeforeLookup   model.Offset  // The log end offset before a lookup by timestamp, or NoOffset.
+	outOfRangeOffset  model.Offset  // The offset that was out of range, or NoOffset.
+	needsValidation   bool          // The log must be checked for truncation.
+	outOfRange        bool          // The offset is out of range.
+	awaitsSeek        bool          // The partition waits for Seek.
 
 	// The state of fetching.
 	fetchOffset      model.Offset // The fetch offset, which is ahead of position by the buffered records.
@@ -39,6 +42,8 @@ type partition struct {
 	bufferGeneration int          // Incremented when the buffered records become invalid.
 	stopOffset       model.Offset // The offset set by StopAt, or NoOffset.
 	fetchOutOfRange  bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
+	chunks           []*chunk     // The buffered records, oldest first.
+	turnUsed         int          // The bytes that were read in the partition's current turn.
 	paused           bool
 	awaitsOnAssigned bool // OnAssigned has not returned.
 	revoking         bool // The partition is being revoked.
@@ -80,7 +85,7 @@ func newPartition(p model.Partition, id model.TopicID, start Start) *partition {
 
 // seek sets the position. The epoch is that of the record before it.
 func (p *partition) seek(to model.Offset, epoch model.Epoch) {
-	p.position, p.epoch = to, epoch
+	p.position, p.epoch, p.startID = to, epoch, model.TopicID{}
 	p.processed, p.processedEpoch, p.startOffset = to, epoch, to
 	p.awaitsSeek, p.outOfRange, p.needsValidation = false, false, false
 	p.discardBuffered()
@@ -101,7 +106,7 @@ func (p *partition) needsEndOffset() bool {
 // setCommitted records a committed offset. Committed records count as processed, unless the application has since moved
 // back.
 func (p *partition) setCommitted(to Committed) {
-	p.committed = to.Offset
+	p.committed, p.committedAt = to.Offset, time.Now()
 	if to.Offset > p.processed && to.Offset <= p.position {
 		p.processed, p.processedEpoch = to.Offset, to.Epoch
 	}
@@ -118,8 +123,14 @@ func (p *partition) reachedStop() bool {
 	return p.stopOffset != model.NoOffset && p.position >= p.stopOffset
 }
 
-func (p *partition) fetchable() bool {
-	return !p.reachedStop() && p.position != model.NoOffset && !p.paused && !p.unsubscribed && !p.revoking && !p.awaitsOnAssigned && !p.needsValidation && !p.awaitsSeek && p.source != nil &&
+// withheld reports whether the application wants no records of the partition for now. Its buffered records stay.
+func (p *partition) withheld() bool { return p.paused || p.window != nil && p.window.full }
+
+func (p *partition) fetchable() bool { return p.active() && !p.withheld() }
+
+// active reports whether the partition accepts fetched records.
+func (p *partition) active() bool {
+	return !p.reachedStop() && p.position != model.NoOffset && !p.unsubscribed && !p.revoking && !p.awaitsOnAssigned && !p.needsValidation && !p.awaitsSeek && p.source != nil &&
 		(!p.fetchOutOfRange || p.fetchOffset == p.position)
 }
 
@@ -135,9 +146,7 @@ func (p *partition) end(i Isolation) model.Offset {
 type chunk struct {
 	*partition
 	generation int
-	source     *source
-	buffer     *buffer // Nil if the application owns the memory.
-	size       int
+	in         *fetched
 	count      int    // An upper bound on the number of records.
 	rest       []byte // The unopened batches.
 	aborted    abortedTxns
@@ -148,13 +157,14 @@ type chunk struct {
 }
 
 // read appends records until out reaches the limit, and reports whether the chunk is empty. The position also advances over
-// skipped records. Decompressed records are taken from budget, and once that is spent, read opens no further batch.
+// skipped records. Decompressed records are taken from budget, and once that or the partition's turn is spent,
+// read opens no further batch.
 func (k *chunk) read(out []cluster.Record, limit int, budget *int) (_ []cluster.Record, empty bool, err error) {
 	p := k.partition
 	for {
 		if k.end == 0 {
-			if *budget <= 0 && len(out) > 0 {
-				return out, false, nil
+			if *budget <= 0 && len(out) > 0 || p.turnUsed >= turnBytes {
+				return out, len(k.rest) == 0, nil
 			}
 			if empty, err = k.openNextBatch(); empty || err != nil {
 				return out, empty, err
@@ -197,8 +207,9 @@ func (k *chunk) openNextBatch() (empty bool, err error) {
 		if err != nil { // Only the last batch can be incomplete, because handlePartitionData checked the others.
 			return true, nil
 		}
-		k.rest = rest
 		p := k.partition
+		p.turnUsed += len(k.rest) - len(rest)
+		k.rest = rest
 		if b.CRC() != b.ComputeCRC() {
 			return false, fmt.Errorf("consume: %s: batch at %d: %w: checksum", p, b.BaseOffset(), record.ErrCorrupt)
 		}

@@ -65,6 +65,7 @@ func (c *Consumer) forEachAssigned(partitions []model.Partition, f func(*partiti
 		f(p)
 	}
 	wake(c.wakeResolver)
+	wake(c.wakePoll)
 	c.fetch()
 	return nil
 }
@@ -92,12 +93,10 @@ func (c *Consumer) SeekTo(start Start, partitions ...model.Partition) error {
 	})
 }
 
-// Pause stops Poll from returning records of these partitions, or of all, until Resume.
+// Pause stops Poll from returning records of these partitions, or of all, until Resume. Records that are already
+// fetched stay buffered, unless other partitions need the space.
 func (c *Consumer) Pause(partitions ...model.Partition) error {
-	return c.forEachAssigned(partitions, func(p *partition) {
-		p.paused = true
-		p.discardBuffered()
-	})
+	return c.forEachAssigned(partitions, func(p *partition) { p.paused = true })
 }
 
 // Resume undoes Pause.
@@ -155,12 +154,12 @@ func (c *Consumer) Position(partition model.Partition) (at model.Offset, ok bool
 }
 
 // Lag returns the number of offsets after the position, as of the last fetch response. ok is false before the first
-// response.
+// response, and while the partition is paused, because it is not fetched then.
 func (c *Consumer) Lag(partition model.Partition) (n int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.mu.partitions[partition]
-	if p == nil || p.position == model.NoOffset || p.highWatermark == model.NoOffset {
+	if p == nil || p.paused || p.position == model.NoOffset || p.highWatermark == model.NoOffset {
 		return 0, false
 	}
 	return int64(max(0, p.end(c.opts.Isolation)-p.position)), true

@@ -72,7 +72,7 @@ func (c *Consumer) releaseUnused() time.Duration {
 		}
 	}
 	c.fetch()
-	if c.mu.ends != nil { // There may be no record before the end offsets.
+	if c.mu.ends != nil || len(c.mu.turns) > 0 { // There may be no record before the end offsets, or a new partition may starve.
 		wake(c.wakePoll)
 	}
 	return again
@@ -113,10 +113,10 @@ func (c *Consumer) routePartitions(ctx context.Context) {
 		if at.err = unknown[p.Topic]; at.err != nil {
 			continue
 		}
-		if at.topic, at.err = c.cluster.Topic(ctx, p.Topic); at.err == nil {
-			at.broker, at.err = c.brokerOf(ctx, p)
-		} else {
+		if at.topic, at.err = c.cluster.Topic(ctx, p.Topic); at.err != nil {
 			unknown[p.Topic] = at.err
+		} else if !c.outlivedTopic(p, at.topic) {
+			at.broker, at.err = c.brokerOf(ctx, p)
 		}
 	}
 	if ctx.Err() != nil {
@@ -137,6 +137,12 @@ func (c *Consumer) routePartitions(ctx context.Context) {
 	}
 }
 
+// outlivedTopic reports whether a subscriber without a group must drop a partition, because its topic was created again
+// with fewer. A group revokes such a partition.
+func (c *Consumer) outlivedTopic(p *partition, t cluster.Topic) bool {
+	return c.subscribes() && !c.isMember() && t.ID != p.id && int(p.Index) >= len(t.Partitions)
+}
+
 // brokerOf returns the preferred read replica, or else the leader.
 func (c *Consumer) brokerOf(ctx context.Context, p *partition) (cluster.Broker, error) {
 	c.mu.Lock()
@@ -153,12 +159,19 @@ func (c *Consumer) brokerOf(ctx context.Context, p *partition) (cluster.Broker, 
 // attachToSource attaches a partition to a broker, after checking for a changed topic id or leader epoch.
 func (c *Consumer) attachToSource(p *partition, at *route) error {
 	i, ok := slices.BinarySearchFunc(at.topic.Partitions, p.Index, func(q cluster.Partition, i int32) int { return cmp.Compare(q.Index, i) })
+	if at.broker == nil { // See outlivedTopic.
+		c.removePartition(p)
+		return nil
+	}
 	if !ok {
 		return wire.UnknownTopicOrPartition
 	}
 	if id := at.topic.ID; !id.IsZero() {
 		if id != p.id && !p.id.IsZero() {
 			c.handleRecreatedTopic(p)
+		}
+		if id != p.startID && !p.startID.IsZero() { // All records of the topic are newer than the subscription.
+			p.resetTo = Earliest
 		}
 		p.id, c.mu.ids[id] = id, p.Topic
 	}
@@ -199,6 +212,9 @@ func (c *Consumer) handleRecreatedTopic(p *partition) {
 	p.resetPosition(Earliest)
 	p.leaderEpoch, p.committed, p.readReplica = model.NoEpoch, model.NoOffset, model.NoNode
 	c.reportError(fmt.Errorf("%w: %s", ErrRecreated, p.Topic))
+	c.mu.subscriptionChanged = true // The partition count may differ.
+	wake(c.wakeMembership)
+	wake(c.wakeResolver)
 }
 
 // resolvePositions looks up starting offsets.
@@ -479,6 +495,7 @@ func (c *Consumer) lookUpTopics(ctx context.Context, names []string) (found []cl
 		case err != nil:
 			return nil, err
 		default:
+			c.noteFound(t)
 			found = append(found, t)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -67,7 +68,7 @@ func (c *ShareConsumer) runMembership() {
 					pause = min(pause, backoff.Delay(unassigned))
 					unassigned++
 				}
-			case epoch != shareJoinEpoch && (code == wire.UnknownMemberID || code == wire.FencedMemberEpoch || code == wire.GroupIDNotFound):
+			case epoch != shareJoinEpoch && (remedy.For(code) == remedy.Rejoin || code == wire.GroupIDNotFound):
 				epoch, unassigned = shareJoinEpoch, 0
 				c.assign(nil)
 			case !c.noteGroupFailure(err):
@@ -111,10 +112,8 @@ func (c *ShareConsumer) heartbeat(ctx context.Context, epoch int32) (*wire.Share
 
 // mayRecover reports whether a request may succeed later without a change by the user.
 func mayRecover(err error) bool {
-	if code, ok := errors.AsType[wire.ErrorCode](err); ok {
-		return cluster.Retriable(err) || code == wire.UnknownServerError || code == wire.FencedStateEpoch
-	}
-	return cluster.Retriable(err) || !errors.Is(err, conn.ErrUnsupported) && !errors.Is(err, conn.ErrAuthentication) && !errors.Is(err, conn.ErrTLS) && !errors.Is(err, conn.ErrClosed)
+	action := remedyFor(err)
+	return action == remedy.Retry || action == remedy.FindCoordinator
 }
 
 // noteGroupFailure records why a heartbeat failed, and reports whether to try again.
@@ -126,13 +125,16 @@ func (c *ShareConsumer) noteGroupFailure(err error) (retry bool) {
 	} else {
 		err = fmt.Errorf("consume: share group %s: %w", c.opts.Group, err)
 	}
-	if retry = mayRecover(err); retry {
-		c.mu.groupFailure = err
-	} else {
+	action := remedyFor(err)
+	if action == remedy.End {
 		c.mu.fatal = err
 		wake(c.wakePoll)
+		return false
 	}
-	return retry
+	if c.mu.groupFailure = err; action == remedy.Report && len(c.mu.unreported) == 0 {
+		c.reportLocked(err)
+	}
+	return true
 }
 
 // applyHeartbeat handles a successful heartbeat, and reports whether the member has partitions.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -34,6 +35,7 @@ func (c *Consumer) Subscribe(topics ...string) error {
 	for _, topic := range topics {
 		if c.mu.started && !c.selectsLocked(topic) {
 			c.mu.addedTopics[topic] = notCounted
+			delete(c.mu.firstIDs, topic)
 		}
 		if !slices.Contains(c.mu.topics, topic) {
 			c.mu.topics = append(c.mu.topics, topic)
@@ -67,6 +69,7 @@ func (c *Consumer) Unsubscribe(topics ...string) error {
 		delete(c.mu.topicErrors, topic)
 		if !c.selectsLocked(topic) {
 			delete(c.mu.addedTopics, topic)
+			delete(c.mu.firstIDs, topic)
 		}
 	}
 	c.subscriptionChangedLocked()
@@ -156,6 +159,15 @@ func (c *Consumer) startLocked(topic string, index int32, existedAtStart bool) S
 		return c.opts.Start
 	}
 	return Earliest
+}
+
+// noteFound remembers the first id of a topic.
+func (c *Consumer) noteFound(t cluster.Topic) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.firstIDs[t.Name].IsZero() {
+		c.mu.firstIDs[t.Name] = t.ID
+	}
 }
 
 // noteMissing records whether a subscribed topic is missing from the cluster.

@@ -38,6 +38,15 @@ func (s Strategy) Known() bool {
 	return slices.Contains([]Strategy{Range, RoundRobin, Sticky, CooperativeSticky}, s)
 }
 
+// serverAssignor returns the name of the broker's assignor with the same guarantees (KIP-848). A broker that lacks it
+// rejects the member with UNSUPPORTED_ASSIGNOR.
+func (s Strategy) serverAssignor() string {
+	if s == Sticky || s == CooperativeSticky {
+		return "uniform"
+	}
+	return string(s)
+}
+
 // subscriber is a member as the group leader sees it.
 type subscriber struct {
 	id, instance string

@@ -11,6 +11,8 @@ import (
 
 // consumerMember is the state that only the consumer protocol needs.
 type consumerMember struct {
+	// serverAssignor is the assignor that the member asks for, or nil for the broker's default.
+	serverAssignor *string
 	// assignedByID is the last assignment, by topic id; nil before the first.
 	assignedByID []wire.ConsumerGroupHeartbeatResponseTopicPartitions
 	// ownedSent and subscriptionSent mean that the coordinator knows the owned partitions and the subscription, respectively.
@@ -62,6 +64,7 @@ func (m *Member) heartbeatRequest() wire.Request {
 	q.GroupID, q.MemberID, q.MemberEpoch, q.InstanceID = m.o.Group, m.id, m.epoch, m.instance()
 	if m.epoch == epochJoin || !m.subscriptionSent {
 		q.SubscribedTopicNames = append([]string{}, m.topics...)
+		q.ServerAssignor = m.serverAssignor
 		q.RebalanceTimeoutMs = int32(m.o.RebalanceTimeout.Milliseconds())
 		if m.o.Rack != "" {
 			q.RackID = &m.o.Rack

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -15,7 +16,8 @@ import (
 type Protocol int8
 
 const (
-	// Automatic uses Consumer if the cluster and the group support it, and otherwise Classic.
+	// Automatic uses Consumer if the cluster and the group support it, and otherwise Classic. With
+	// [Options.Strategies] it is Classic, the only protocol in which all of them apply.
 	Automatic Protocol = iota
 	// Consumer lets the broker assign partitions (KIP-848, since Kafka 4.0).
 	Consumer
@@ -36,6 +38,7 @@ type Options struct {
 	Rack     string
 	Protocol Protocol
 	// Strategies are the assignors of the classic protocol, in order of preference; nil means [DefaultStrategies].
+	// With [Consumer], the first selects the broker's assignor: range for Range, and uniform for the sticky ones.
 	Strategies []Strategy
 	// SessionTimeout is the session timeout of a classic member; 0 means 45 s. In the consumer protocol, the broker
 	// sets it.
@@ -126,12 +129,13 @@ type Member struct {
 	lost      bool // The owned partitions may already belong to others.
 
 	// Requests, of which one at a time is in flight.
-	busy        bool
-	retryAt     time.Time
-	failures    int
-	lastErr     error // The error of the last request.
-	heartbeatAt time.Time
-	interval    time.Duration
+	busy         bool
+	retryAt      time.Time
+	failures     int
+	failingSince time.Time
+	lastErr      error // The error of the last request.
+	heartbeatAt  time.Time
+	interval     time.Duration
 
 	// What the application is doing.
 	polling       bool
@@ -157,10 +161,18 @@ func New(o Options, now time.Time) *Member {
 	if o.Heartbeat <= 0 {
 		o.Heartbeat = 3 * time.Second
 	}
-	if len(o.Strategies) == 0 {
+	m := &Member{polledAt: now, epoch: -1}
+	switch {
+	case len(o.Strategies) == 0 && o.Protocol == Automatic: // The member adapts to whichever assignor a running group uses.
+		o.Strategies = append(DefaultStrategies(), RoundRobin, Sticky)
+	case len(o.Strategies) == 0:
 		o.Strategies = DefaultStrategies()
+	case o.Protocol == Consumer:
+		m.serverAssignor = new(o.Strategies[0].serverAssignor())
+	default:
+		o.Protocol = Classic
 	}
-	m := &Member{o: o, polledAt: now, epoch: -1}
+	m.o = o
 	m.cooperative = !slices.ContainsFunc(o.Strategies, func(s Strategy) bool { return s != CooperativeSticky })
 	if o.Protocol != Classic {
 		m.consumer, m.id, m.epoch = true, o.ID, 0
@@ -441,33 +453,38 @@ func (m *Member) handleRequestFailure(now time.Time, err error) {
 
 // backOff delays the next request with exponential backoff.
 func (m *Member) backOff(now time.Time, cause error) {
-	m.lastErr = cause
+	if m.lastErr = cause; m.failures == 0 {
+		m.failingSince = now
+	}
 	m.retryAt = now.Add(100 * time.Millisecond << min(m.failures, 4))
 	m.failures++
 }
 
 // handleErrorCode handles the error codes that both protocols share.
 func (m *Member) handleErrorCode(now time.Time, code wire.ErrorCode, message *string) {
-	switch code {
-	case wire.UnknownMemberID, wire.IllegalGeneration, wire.FencedMemberEpoch, wire.StaleMemberEpoch:
+	err := fmt.Errorf("group %s: %w", m.o.Group, code)
+	if message != nil && *message != "" {
+		err = fmt.Errorf("%w: %s", err, *message)
+	}
+	switch action := remedy.For(code); {
+	case code == wire.FencedInstanceID:
+		m.fail(ErrFenced)
+	case code == wire.InconsistentGroupProtocol:
+		m.fail(ErrStrategy)
+	case action == remedy.End:
+		m.fail(err)
+	case action == remedy.Rejoin:
 		m.resetMembership()
 		if code == wire.UnknownMemberID && !m.consumer {
 			m.id = ""
 		}
-	case wire.FencedInstanceID:
-		m.fail(ErrFenced)
-	case wire.InconsistentGroupProtocol:
-		m.fail(ErrStrategy)
+	case action == remedy.Report:
+		m.backOff(now, err)
+		if now.Sub(m.failingSince) > m.o.SessionTimeout { // The coordinator has given the partitions to others by now.
+			m.resetMembership()
+		}
 	default:
-		if code.Retriable() || code == wire.RebootstrapRequired {
-			m.backOff(now, code)
-			return
-		}
-		if message != nil && *message != "" {
-			m.fail(fmt.Errorf("group %s: %w: %s", m.o.Group, code, *message))
-			return
-		}
-		m.fail(fmt.Errorf("group %s: %w", m.o.Group, code))
+		m.backOff(now, code)
 	}
 }
 

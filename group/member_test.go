@@ -159,3 +159,26 @@ func TestRepeatedEmptySubscriptionIsNoChange(t *testing.T) {
 		t.Errorf("the member sends %T", step.Request)
 	}
 }
+
+func TestDeniedMemberKeepsItsPartitionsForOneSession(t *testing.T) {
+	began := time.Unix(1_700_000_000, 0)
+	m := New(Options{Group: "g", ID: "a", Protocol: Consumer}, began)
+	m.Subscribe([]string{"t"})
+	m.Know(began, []Topic{{Name: "t", ID: [16]byte{1}, Partitions: 1}})
+	m.Next(began)
+	r := wire.NewConsumerGroupHeartbeatResponse()
+	r.MemberEpoch = 1
+	r.Assignment = &wire.ConsumerGroupHeartbeatResponseAssignment{TopicPartitions: []wire.ConsumerGroupHeartbeatResponseTopicPartitions{{TopicID: wire.UUID{1}, Partitions: []int32{0}}}}
+	m.Answer(began, r, nil)
+	m.Take()
+	for _, denied := range []time.Duration{0, 7 * time.Second, time.Minute} {
+		now := began.Add(denied)
+		if m.Next(now).Request == nil {
+			t.Fatalf("no heartbeat after %s", denied)
+		}
+		m.Answer(now, nil, wire.GroupAuthorizationFailed)
+		if lost := len(m.Change().Lost) > 0; lost != (denied == time.Minute) || m.Err() != nil {
+			t.Errorf("after %s: lost: %t; %v", denied, lost, m.Err())
+		}
+	}
+}

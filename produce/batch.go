@@ -103,6 +103,13 @@ func (b *batch) add(ctx context.Context, r *cluster.Record, size int, done func(
 
 // redistribute copies each record, with its context and callback, to the batch that the function chooses.
 func (b *batch) redistribute(to func(i int, ctx context.Context) *batch) error {
+	return b.eachRecord(func(ctx context.Context, i int, r *cluster.Record) error {
+		return to(i, ctx).add(ctx, r, sizeOf(r), b.callbacks[i], b.createdAt)
+	})
+}
+
+// eachRecord visits each record with its context and its index in the batch.
+func (b *batch) eachRecord(visit func(context.Context, int, *cluster.Record) error) error {
 	_, all, err := b.builder.Build(nil)
 	if err != nil {
 		return err
@@ -116,7 +123,8 @@ func (b *batch) redistribute(to func(i int, ctx context.Context) *batch) error {
 			ctx, contexts = contexts[0].ctx, contexts[1:]
 		}
 		placed := cluster.Record{Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
-		if err := to(i, ctx).add(ctx, &placed, sizeOf(&placed), b.callbacks[i], b.createdAt); err != nil {
+		placed.Topic, placed.Partition = b.partition.topic.name, b.partition.index
+		if err := visit(ctx, i, &placed); err != nil {
 			return err
 		}
 		i++
@@ -185,6 +193,9 @@ func (b *batch) finishLocked(err error) {
 	p := b.partition.topic.p
 	p.mu.completed = append(p.mu.completed, b)
 	p.mu.finished++
+	if err != nil && p.mu.closing {
+		p.mu.failedInClose += len(b.callbacks)
+	}
 }
 
 // runCallbacks runs the pending callbacks one at a time, without the lock, unless another goroutine is already doing so.

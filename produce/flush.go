@@ -165,6 +165,9 @@ func (p *Producer) contextErrorLocked(ctx context.Context) error {
 // Close flushes the producer until ctx ends. Records without a result then fail with [ErrClosed], although they may
 // have been stored. An open transaction is aborted, which may take up to five seconds even if ctx has ended. Close
 // releases all goroutines and buffers.
+//
+// If ctx ends first, the error counts the dropped records. To lose none when a signal cancels ctx, pass
+// context.WithoutCancel(ctx) to Send and Close.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	first := !p.mu.closing
@@ -184,6 +187,9 @@ func (p *Producer) Close(ctx context.Context) error {
 		for _, l := range t.partitions {
 			l.failAllLocked(ErrClosed)
 		}
+	}
+	if err != nil && p.mu.failedInClose > 0 {
+		err = fmt.Errorf("%w; %d unacknowledged records were dropped", err, p.mu.failedInClose)
 	}
 	p.mu.spare, p.mu.record = nil, cluster.Record{}
 	p.mu.Unlock()

@@ -34,22 +34,22 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 		return err
 	}
 	overLocked := func() bool { return !p.mu.txn.open || p.mu.txnCount != number }
-	send := func(kind cluster.CoordinatorKind, key string, once func(cluster.Broker) error) error {
-		return p.sendToCoordinator(ctx, kind, key, func(b cluster.Broker) error {
+	send := func(kind cluster.CoordinatorKind, key string, once func(context.Context, cluster.Broker) error) error {
+		return p.sendToCoordinator(ctx, kind, key, func(ctx context.Context, b cluster.Broker) error {
 			p.mu.Lock()
 			over := overLocked()
 			p.mu.Unlock()
 			if over { // Another goroutine ended the transaction. The offsets must not join the next one.
 				return wire.InvalidTxnState
 			}
-			return once(b)
+			return once(ctx, b)
 		})
 	}
 	if version != txnV2 {
-		err = send(cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error { return p.addOffsets(ctx, b, id, o.Group) })
+		err = send(cluster.OfTransaction, p.opts.TransactionalID, func(ctx context.Context, b cluster.Broker) error { return p.addOffsets(ctx, b, id, o.Group) })
 	}
 	if err == nil {
-		err = send(cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
+		err = send(cluster.OfGroup, o.Group, func(ctx context.Context, b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
 	}
 	if err == nil {
 		return nil

@@ -3,6 +3,7 @@ package produce
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"hash/fnv"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -28,6 +29,17 @@ func LibrdkafkaPartitioner(r *cluster.Record, partitions int) int {
 		return AnyPartition
 	}
 	return int(crc32.ChecksumIEEE(r.Key) % uint32(partitions))
+}
+
+// SaramaPartitioner hashes keys as Sarama's default partitioner and kafka-go's Hash balancer do (FNV-1a).
+func SaramaPartitioner(r *cluster.Record, partitions int) int {
+	if r.Key == nil {
+		return AnyPartition
+	}
+	h := fnv.New32a()
+	h.Write(r.Key)
+	signed := int(int32(h.Sum32())) % partitions
+	return max(signed, -signed)
 }
 
 // ManualPartitioner uses the record's Partition field.

@@ -62,6 +62,9 @@ type Options struct {
 	OnTrouble func(model.Partition, error)
 	// Observers see every record.
 	Observers []Observer
+	// DisableIdempotence is enable.idempotence=false, for acks=all where the producer may not get a producer id. A retry
+	// can then duplicate records, but does not reorder them. It excludes transactions.
+	DisableIdempotence bool
 }
 
 // Observer observes records, for metrics and traces.
@@ -92,7 +95,7 @@ func (o Options) withDefaults() Options {
 }
 
 // idempotent reports whether brokers deduplicate this producer's batches.
-func (o *Options) idempotent() bool { return o.Acks == AllAcks }
+func (o *Options) idempotent() bool { return o.Acks == AllAcks && !o.DisableIdempotence }
 
 // retryNotice is a pending call of OnTrouble.
 type retryNotice struct {
@@ -125,6 +128,7 @@ type Producer struct {
 	mu      struct {
 		sync.Mutex
 		closing       bool
+		failedInClose int // Records that have failed since Close was called.
 		topics        map[string]*topic
 		nodes         map[cluster.Broker]*node
 		record        cluster.Record // The record in the current Send call.

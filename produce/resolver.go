@@ -86,6 +86,7 @@ func (p *Producer) refreshTopic(t *topic) {
 	p.cluster.Forget(t.name)
 	if found, err := p.cluster.Topic(ctx, t.name); err == nil { // After an error, the next periodic check retries.
 		p.mu.Lock()
+		t.followRecreationLocked(found)
 		t.addNewPartitions(found)
 		for _, l := range t.partitions {
 			l.refreshed = true
@@ -122,26 +123,29 @@ func (p *Producer) prepareQueues(queues []*partitionQueue) {
 		of[l.topic] = append(of[l.topic], l)
 	}
 	for _, t := range topics {
-		p.route(ctx, t.name, of[t])
+		p.route(ctx, t, of[t])
 	}
 }
 
 // route assigns the queues of one topic to their leaders. It looks the topic up first, because otherwise each of
 // thousands of partitions would repeat a failing lookup.
-func (p *Producer) route(ctx context.Context, name string, queues []*partitionQueue) {
-	t, err := p.cluster.Topic(ctx, name)
+func (p *Producer) route(ctx context.Context, t *topic, queues []*partitionQueue) {
+	found, err := p.cluster.Topic(ctx, t.name)
 	if err != nil {
 		p.retryOrFail(queues, err)
 		return
 	}
+	p.mu.Lock()
+	t.followRecreationLocked(found)
+	p.mu.Unlock()
 	for _, l := range queues {
-		b, err := p.cluster.Leader(ctx, name, l.index)
+		b, err := p.cluster.Leader(ctx, t.name, l.index)
 		if err != nil {
 			p.retryOrFail([]*partitionQueue{l}, err)
 			continue
 		}
 		p.mu.Lock()
-		p.attachToLeaderLocked(l, b, t.ID)
+		p.attachToLeaderLocked(l, b, found.ID)
 		p.mu.Unlock()
 	}
 }

@@ -28,6 +28,7 @@ type topic struct {
 	id   model.TopicID
 	// partitions are the partitions, by their index.
 	partitions []*partitionQueue
+	countedID  model.TopicID // The id of the topic whose partitions they are.
 	checked    time.Time
 	// sticky is the current partition for AnyPartition, or nil if one has to be picked.
 	sticky *partitionQueue
@@ -60,7 +61,7 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 		return nil, fmt.Errorf("produce: %w", err)
 	}
 	if p.mu.topics[name] == nil { // Another goroutine may have added it meanwhile.
-		t := &topic{p: p, name: name, id: found.ID}
+		t := &topic{p: p, name: name, id: found.ID, countedID: found.ID}
 		t.addNewPartitions(found)
 		p.mu.topics[name] = t
 	}

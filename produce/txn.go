@@ -47,6 +47,9 @@ func (p *Producer) Begin(ctx context.Context) error {
 	if p.opts.TransactionalID == "" {
 		return errors.New("produce: a transaction needs Options.TransactionalID")
 	}
+	if p.opts.DisableIdempotence {
+		return errors.New("produce: a transaction needs idempotence: leave DisableIdempotence unset")
+	}
 	p.mu.Lock()
 	id, txn, err := p.mu.id, p.mu.txn, p.mu.fatalErr
 	if p.mu.closing {
@@ -160,6 +163,13 @@ func (p *Producer) endTransaction(ctx context.Context, commit bool) error {
 			p.requireAbortLocked(err)
 			return fmt.Errorf("%w: %w", ErrAbortRequired, err)
 		}
+		// The transactional id expired while it was idle, so there is nothing to abort. The request for the next epoch
+		// names the old producer id, and so is fenced if another producer has taken over since.
+		if !commit && !txn.commitSent && version != txnOldest && errors.Is(err, wire.InvalidProducerIDMapping) {
+			p.mu.Lock()
+			p.mu.txn.needsEpochBump, err = true, nil
+			p.mu.Unlock()
+		}
 		if !commit && errors.Is(err, wire.InvalidTxnState) { // The transaction has ended, or never began.
 			if err = nil; txn.commitSent {
 				lateResult = ErrCommitted
@@ -198,7 +208,7 @@ func (p *Producer) endTxn(ctx context.Context, commit bool) error {
 	p.mu.Unlock()
 	req := wire.NewEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Committed = p.opts.TransactionalID, int64(id.id), id.epoch, commit
-	return p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+	return p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(ctx context.Context, b cluster.Broker) error {
 		resp, err := cluster.Request[*wire.EndTxnResponse](ctx, b, version.capRequest(req))
 		if err != nil {
 			return err
@@ -221,7 +231,7 @@ func (p *Producer) renewEpoch(ctx context.Context) error {
 	p.mu.Unlock()
 	var id producerIdentity
 	var version txnVersion
-	err := p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) (err error) {
+	err := p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(ctx context.Context, b cluster.Broker) (err error) {
 		if version, err = txnVersionOf(ctx, b); err == nil {
 			id, err = initProducer(ctx, b, req)
 		}
@@ -248,7 +258,7 @@ func (p *Producer) setIdentityLocked(id producerIdentity) {
 }
 
 // sendToCoordinator sends a request to the coordinator of a group or transactional id, with retries.
-func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.CoordinatorKind, key string, send func(cluster.Broker) error) error {
+func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.CoordinatorKind, key string, send func(context.Context, cluster.Broker) error) error {
 	c, ok := p.cluster.(cluster.Coordinators)
 	if !ok {
 		return errors.New("transactions need a cluster that finds coordinators, as a cluster.Map does")
@@ -258,7 +268,9 @@ func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.Coordinat
 		if err != nil {
 			return err
 		}
-		err = send(b)
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout) // A frozen coordinator gives no error.
+		defer cancel()
+		err = send(ctx, b)
 		// The previous transaction is still completing. That takes only a write or two, so the backoff starts
 		// short.
 		for wait := time.Millisecond; wait < cluster.RetryPause && errors.Is(err, wire.ConcurrentTransactions); wait *= 2 {
@@ -266,7 +278,7 @@ func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.Coordinat
 			case <-ctx.Done():
 				return err
 			case <-time.After(wait):
-				err = send(b)
+				err = send(ctx, b)
 			}
 		}
 		if err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
@@ -332,7 +344,7 @@ func (p *Producer) addPartitions(ctx context.Context, id producerIdentity, queue
 		t := &req.V3AndBelowTopics[i]
 		t.Partitions = append(t.Partitions, l.index)
 	}
-	return p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+	return p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(ctx context.Context, b cluster.Broker) error {
 		resp, err := cluster.Request[*wire.AddPartitionsToTxnResponse](ctx, b, wire.UpTo{Request: req, Version: newestAddPartitions})
 		if err != nil {
 			return err

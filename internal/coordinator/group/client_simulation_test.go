@@ -37,6 +37,9 @@ func runClientSimulation(seed uint64) error {
 	strategies := [][]clients.Strategy{nil, {clients.Range}, {clients.RoundRobin}, {clients.Sticky}, {clients.CooperativeSticky}, {clients.CooperativeSticky}}[w.IntN(6)]
 	protocol := clients.Protocol(w.IntN(3))
 	mixed := protocol == clients.Automatic && w.IntN(2) == 0 && strategies == nil
+	if protocol == clients.Consumer && len(strategies) > 0 && strategies[0] == clients.RoundRobin { // Brokers have no such assignor.
+		strategies = nil
+	}
 	for i := range 1 + w.IntN(5) {
 		m := &memberActor{clientName: fmt.Sprint("m", i), topics: []string{"t"}}
 		m.o = clients.Options{

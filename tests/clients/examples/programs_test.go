@@ -4,10 +4,12 @@ package examples
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,6 +37,7 @@ func TestPrograms(t *testing.T) {
 		{"producer", []string{brokers}, false, "stored order 0 in partition 0 at offset 0\nstored 1000 more orders"},
 		{"consumer", []string{brokers}, true, "partition 0, offset 1000: order 1000"},
 		{"worker", []string{brokers}, true, "attempt 1: order 1000"},
+		{"service", []string{brokers, "-metrics=127.0.0.1:0"}, true, "shipped order 1000"},
 		{"exactlyonce", []string{brokers}, true, "committed 1001 invoices so far"},
 		{"sarama", []string{brokers}, false, "offset 0: hello from Sarama"},
 		{"embedded", []string{data}, false, "0: program started"},
@@ -53,6 +56,12 @@ func TestPrograms(t *testing.T) {
 				interruptAt = step.want
 			}
 			lines := runProgram(t, filepath.Join(bin, step.program), step.args, interruptAt)
+			if step.program == "service" { // Its handlers finish in any order, but a stop leaves no gap before the last order.
+				slices.SortFunc(lines, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+				if len(lines) != 1001 {
+					t.Errorf("%d orders were shipped, want 1001", len(lines))
+				}
+			}
 			if step.interrupt {
 				lines = lines[max(0, len(lines)-1):]
 			}

@@ -1,0 +1,113 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+)
+
+// HandleOptions configure [Consumer.Handle]. The zero value is usable.
+type HandleOptions struct {
+	// Workers is how many handlers run at a time; 0 means 16. It may exceed the number of partitions.
+	Workers int
+	// Attempts is how often the handler is called for a record that fails; 0 means 10, and a negative value sets no
+	// limit. The backoff doubles from 100 ms to 1 s.
+	Attempts int
+	// DeadLetter gets a record whose last attempt has failed, with the handler's error. If it returns nil, the record
+	// counts as handled. If it fails or is nil, Handle ends and the record stays uncommitted.
+	DeadLetter func(ctx context.Context, r cluster.Record, cause error) error
+	// DrainTimeout is how long a rebalance or a stop waits for handlers before it cancels their context; 0 means 20 s,
+	// or half of [Options.RebalanceTimeout] if that is less.
+	DrainTimeout time.Duration
+	// OnError is called, possibly concurrently, with each failed attempt and each error after which the consumer
+	// continues. Nil logs a warning with the default logger of log/slog.
+	OnError func(error)
+}
+
+func (o HandleOptions) withDefaults(rebalanceTimeout time.Duration) HandleOptions {
+	o.Workers, o.Attempts = cmp.Or(o.Workers, 16), cmp.Or(o.Attempts, 10)
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, min(20*time.Second, rebalanceTimeout/2))
+	if o.OnError == nil {
+		o.OnError = func(err error) { slog.Warn("cannot consume or handle a record", "error", err) }
+	}
+	return o
+}
+
+// Handle calls handler for each record until ctx ends or the offsets of [Consumer.StopAt] are reached, and then closes
+// the consumer. It returns nil after an orderly stop. The consumer needs a Group and auto-commit, and the application
+// must not poll or commit meanwhile.
+//
+// Handlers run concurrently. Records of a partition that have the same key are handled one at a time and in order;
+// records with a null key have no order. A partition is committed only below its first unfinished record, so a crash
+// repeats records but loses none.
+//
+// Before a partition is revoked or Handle returns, the handlers finish every record up to the last one that has
+// started, so that none is repeated. A handler's context has the values of ctx. It is canceled only after
+// DrainTimeout, or when the member has lost the partition. Handle waits until all handlers have returned.
+func (c *Consumer) Handle(ctx context.Context, o HandleOptions, handler func(context.Context, cluster.Record) error) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	w := &workers{
+		consumer: c, opts: o.withDefaults(c.opts.RebalanceTimeout), handler: handler,
+		ctx: context.WithoutCancel(ctx), stop: stop,
+	}
+	if err := c.attachWorkers(w); err != nil {
+		return err
+	}
+	pollErr := w.feed(ctx)
+	drainErr := w.drain(c.assignedPartitions(nil))
+	closeCtx, cancel := context.WithTimeout(w.ctx, requestTimeout)
+	defer cancel()
+	commitErr := c.commitProcessed(closeCtx, nil) // Close would leave a rejected commit for a Poll to report.
+	closeErr := c.Close(closeCtx)
+	w.goroutines.Wait()
+	return errors.Join(w.failure, pollErr, drainErr, cmp.Or(commitErr, closeErr))
+}
+
+func (c *Consumer) attachWorkers(w *workers) error {
+	switch {
+	case c.opts.Group == "":
+		return ErrNoGroup
+	case !c.autoCommits():
+		return errors.New("consume: Handle needs auto-commit: CommitEvery must not be negative")
+	case w.opts.Workers < 0:
+		return errors.New("consume: Workers is negative")
+	case w.opts.DrainTimeout < 0 || w.opts.DrainTimeout >= c.opts.RebalanceTimeout:
+		return errors.New("consume: DrainTimeout must be positive and less than RebalanceTimeout")
+	case !c.workers.CompareAndSwap(nil, w):
+		return errors.New("consume: Handle was already called on this consumer")
+	}
+	return nil
+}
+
+// feed passes records to the workers. It keeps polling while they are busy, so that the member takes part in
+// rebalances. It takes one record at a time, so that no window grows past its limit.
+func (w *workers) feed(ctx context.Context) error {
+	c := w.consumer
+	for {
+		records, err := c.poll(ctx, 1, nil)
+		switch {
+		case err == nil:
+			w.admit(records[0])
+		case err == io.EOF:
+			w.awaitIdle(ctx, c.assignedPartitions(nil))
+			return nil
+		case ctx.Err() != nil:
+			return nil
+		case errors.Is(err, ErrClosed), c.isTerminated(), c.needsSeek(err):
+			return err
+		default:
+			w.opts.OnError(err)
+		}
+	}
+}
+
+// needsSeek reports whether an error of Poll has stopped a partition until the application seeks.
+func (c *Consumer) needsSeek(err error) bool {
+	return errors.As(err, new(*OffsetError)) || c.opts.Start == Fail && errors.As(err, new(*TruncatedError))
+}

@@ -1,0 +1,115 @@
+package consume
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// task is a record that Handle has polled.
+type task struct {
+	window   *window
+	record   cluster.Record
+	key      string // A copy, because the handler may change the record's key.
+	size     int
+	number   int64 // The position in the window's order. Offsets do not serve, because a truncation or a seek repeats them.
+	attempts int
+	done     bool
+	next     *task // The next task with the same key.
+}
+
+// window holds a partition's tasks, from the first unfinished one on. The consumer's lock guards it.
+type window struct {
+	ctx    context.Context // The handlers' context, which ends when the window is abandoned.
+	cancel context.CancelFunc
+
+	tasks     []*task
+	lastOfKey map[string]*task
+	bytes     int
+	full      bool // Poll withholds the partition's records.
+	running   int
+
+	added      int64 // The number of the next task.
+	startedEnd int64 // One past the highest number that has started.
+	end        int64 // Tasks from this number on must not start.
+}
+
+func newWindow(ctx context.Context) *window {
+	w := &window{lastOfKey: map[string]*task{}, end: math.MaxInt64}
+	w.ctx, w.cancel = context.WithCancel(ctx)
+	return w
+}
+
+// add appends a record, and reports whether it is the only unfinished one with its key.
+func (w *window) add(r cluster.Record) (t *task, ready bool) {
+	t = &task{window: w, record: r, key: string(r.Key), number: w.added}
+	t.size = decodedSize(&record.Record{Key: r.Key, Value: r.Value, Headers: r.Headers})
+	w.tasks = append(w.tasks, t)
+	w.added++
+	w.bytes += t.size
+	if r.Key == nil {
+		return t, true
+	}
+	previous := w.lastOfKey[t.key]
+	if w.lastOfKey[t.key] = t; previous != nil {
+		previous.next = t
+	}
+	return t, previous == nil
+}
+
+func (w *window) finish(t *task) {
+	t.done = true
+	if w.lastOfKey[t.key] == t {
+		delete(w.lastOfKey, t.key)
+	}
+	for len(w.tasks) > 0 && w.tasks[0].done {
+		w.bytes -= w.tasks[0].size
+		w.tasks[0], w.tasks = nil, w.tasks[1:]
+	}
+}
+
+// idle reports whether no task is running or will start.
+func (w *window) idle() bool {
+	return w.running == 0 && (len(w.tasks) == 0 || w.tasks[0].number >= w.end)
+}
+
+// committable returns the offset below which all records are processed.
+func (p *partition) committable() Committed {
+	at := Committed{p.processed, p.processedEpoch}
+	if p.window == nil {
+		return at
+	}
+	for _, t := range p.window.tasks {
+		if !t.done && t.record.Offset < at.Offset {
+			at = Committed{t.record.Offset, model.NoEpoch}
+		}
+	}
+	return at
+}
+
+// abandonWindow cancels the partition's handlers, and moves back to the first unfinished record. The partition
+// continues there if the group withdraws its revocation.
+func (p *partition) abandonWindow() {
+	if p.window == nil {
+		return
+	}
+	if at := p.committable(); at.Offset != p.processed {
+		p.seek(at.Offset, at.Epoch)
+	}
+	p.window.cancel()
+	p.window = nil
+}
+
+// cloneRecord copies a record, so that a slow handler does not keep a whole fetch response in memory.
+func cloneRecord(r cluster.Record) cluster.Record {
+	r.Key, r.Value, r.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), slices.Clone(r.Headers)
+	for i, h := range r.Headers {
+		r.Headers[i] = record.Header{Key: string([]byte(h.Key)), Value: bytes.Clone(h.Value)}
+	}
+	return r
+}

@@ -1,0 +1,186 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// A window holds enough records for one partition to keep all workers busy, and few enough for a rebalance to finish them.
+const (
+	windowPerWorker = 4
+	minWindow       = 256
+)
+
+// workers runs the handlers of [Consumer.Handle].
+type workers struct {
+	consumer   *Consumer
+	opts       HandleOptions
+	handler    func(context.Context, cluster.Record) error
+	ctx        context.Context    // Has the values of Handle's context, but never ends.
+	stop       context.CancelFunc // Makes Handle stop.
+	goroutines sync.WaitGroup
+
+	// The consumer's lock guards these fields, so that a commit sees tasks and positions at one instant.
+	ready    []*task // Tasks that wait only for a worker.
+	running  int
+	progress chan struct{} // Closed when an attempt ends; nil if there is no waiter.
+	failure  error         // The error of the first record that could not be handled.
+}
+
+// admit adds a polled record to its partition's window, which holds back the commit from then on.
+func (w *workers) admit(r cluster.Record) {
+	c := w.consumer
+	r = cloneRecord(r)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.mu.partitions[model.Partition{Topic: r.Topic, Index: r.Partition}]
+	if p == nil { // Assign or Close has removed it since the poll.
+		return
+	}
+	if p.window == nil {
+		p.window = newWindow(w.ctx)
+	}
+	if t, ready := p.window.add(r); ready {
+		w.ready = append(w.ready, t)
+	}
+	p.window.full = w.fillLocked(p.window) >= 1
+	c.markProcessedLocked()
+	w.dispatchLocked()
+}
+
+// fillLocked returns the share of its limit that a window uses, in records or in bytes.
+func (w *workers) fillLocked(of *window) float64 {
+	c := w.consumer
+	records := float64(len(of.tasks)) / max(minWindow, windowPerWorker*float64(w.opts.Workers))
+	return max(records, float64(of.bytes)*float64(len(c.mu.partitions))/float64(c.opts.BufferBytes))
+}
+
+// dispatchLocked starts ready tasks while there are free workers.
+func (w *workers) dispatchLocked() {
+	for w.running < w.opts.Workers && len(w.ready) > 0 {
+		t := w.ready[0]
+		w.ready[0], w.ready = nil, w.ready[1:]
+		if t.number >= t.window.end || t.window.ctx.Err() != nil {
+			continue
+		}
+		w.running++
+		t.window.running++
+		t.window.startedEnd = max(t.window.startedEnd, t.number+1)
+		w.goroutines.Go(func() { w.run(t) })
+	}
+}
+
+// run makes one attempt at a task. The backoff after a failure occupies no worker.
+func (w *workers) run(t *task) {
+	retry, err := w.attempt(t)
+	w.settle(t, retry, err)
+	if retry {
+		sleep(t.window.ctx, backoff.Delay(t.attempts-1), nil)
+		w.consumer.mu.Lock()
+		defer w.consumer.mu.Unlock()
+		w.ready = append(w.ready, t)
+		w.dispatchLocked()
+	}
+}
+
+// attempt calls the handler, and DeadLetter after the last failure.
+func (w *workers) attempt(t *task) (retry bool, err error) {
+	ctx, r := t.window.ctx, t.record
+	t.attempts++
+	cause := w.handler(ctx, r)
+	if cause == nil || ctx.Err() != nil {
+		return false, cause
+	}
+	err = fmt.Errorf("consume: %s-%d: offset %d: attempt %d: %w", r.Topic, r.Partition, r.Offset, t.attempts, cause)
+	w.opts.OnError(err)
+	if retry = t.attempts != w.opts.Attempts; retry || w.opts.DeadLetter == nil {
+		return retry, err
+	}
+	if failed := w.opts.DeadLetter(ctx, r, cause); failed != nil {
+		return false, fmt.Errorf("%w; dead letter: %w", err, failed)
+	}
+	return false, nil
+}
+
+// settle records the result of an attempt, and frees its worker.
+func (w *workers) settle(t *task, retry bool, err error) {
+	w.consumer.mu.Lock()
+	defer w.consumer.mu.Unlock()
+	w.running--
+	t.window.running--
+	switch {
+	case retry, t.window.ctx.Err() != nil:
+	case err != nil: // Later records could not be committed, so handling them would only repeat them.
+		t.window.end, w.failure = min(t.window.end, t.number), cmp.Or(w.failure, err)
+		w.stop()
+	default:
+		w.finishLocked(t)
+	}
+	w.dispatchLocked()
+	if w.progress != nil {
+		close(w.progress)
+		w.progress = nil
+	}
+}
+
+func (w *workers) finishLocked(t *task) {
+	t.window.finish(t)
+	if t.next != nil {
+		w.ready = append(w.ready, t.next)
+	}
+	if t.window.full && w.fillLocked(t.window) <= 0.5 { // Refilling in bulk spares the fetch session a change for each record.
+		t.window.full = false
+		wake(w.consumer.wakePoll)
+	}
+}
+
+// drain stops the handling of some partitions. Waiting for the running handlers is not enough: a committed offset
+// cannot express gaps, so the records before the last started one must be handled too.
+func (w *workers) drain(list []*partition) error {
+	w.eachWindow(list, func(p *partition) { p.window.end = min(p.window.end, p.window.startedEnd) })
+	defer w.eachWindow(list, (*partition).abandonWindow)
+	ctx, cancel := context.WithTimeout(w.ctx, w.opts.DrainTimeout)
+	defer cancel()
+	if !w.awaitIdle(ctx, list) {
+		return fmt.Errorf("consume: handlers did not finish within %s, so records will be redelivered: %w", w.opts.DrainTimeout, ctx.Err())
+	}
+	return nil
+}
+
+func (w *workers) eachWindow(list []*partition, f func(*partition)) {
+	w.consumer.mu.Lock()
+	defer w.consumer.mu.Unlock()
+	for _, p := range list {
+		if p.window != nil {
+			f(p)
+		}
+	}
+}
+
+// awaitIdle reports whether the partitions' windows became idle before ctx ended.
+func (w *workers) awaitIdle(ctx context.Context, list []*partition) bool {
+	for {
+		w.consumer.mu.Lock()
+		busy := slices.ContainsFunc(list, func(p *partition) bool { return p.window != nil && !p.window.idle() })
+		if w.progress == nil {
+			w.progress = make(chan struct{})
+		}
+		progress := w.progress
+		w.consumer.mu.Unlock()
+		if !busy {
+			return true
+		}
+		select {
+		case <-progress:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}

@@ -1,0 +1,29 @@
+//go:build integration
+
+package goclient
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/IBM/sarama"
+	kafkago "github.com/segmentio/kafka-go"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/produce"
+)
+
+func TestSaramaPartitionerKeepsKeysInPlace(t *testing.T) {
+	for i := range 1000 {
+		key, partitions := fmt.Append(nil, i*7919), 1+i%37
+		if i == 10 {
+			key = []byte{}
+		}
+		got := produce.SaramaPartitioner(&barnabas.Record{Key: key}, partitions)
+		bySarama, err := sarama.NewHashPartitioner("").Partition(&sarama.ProducerMessage{Key: sarama.ByteEncoder(key)}, int32(partitions))
+		byKafkaGo := new(kafkago.Hash).Balance(kafkago.Message{Key: key}, make([]int, partitions)...)
+		if err != nil || got != int(bySarama) || got != byKafkaGo {
+			t.Fatalf("key %q: partition %d of %d; Sarama: %d, %v; kafka-go: %d", key, got, partitions, bySarama, err, byKafkaGo)
+		}
+	}
+}
