@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -20,7 +21,8 @@ import (
 // Identity is a private key with its certificate chain.
 type Identity struct {
 	tls.Certificate
-	t testing.TB
+	t     testing.TB
+	lists atomic.Int64 // The number of the last revocation list.
 }
 
 // CAUsage is the key usage that makes a certificate that of a CA.
@@ -50,12 +52,12 @@ func (ca *Identity) IssueFor(name string, usage x509.KeyUsage) *Identity {
 	ca.must(err)
 	leaf, err := x509.ParseCertificate(der)
 	ca.must(err)
-	return &Identity{tls.Certificate{Certificate: append([][]byte{der}, signer.Certificate...), PrivateKey: key, Leaf: leaf}, ca.t}
+	return &Identity{Certificate: tls.Certificate{Certificate: append([][]byte{der}, signer.Certificate...), PrivateKey: key, Leaf: leaf}, t: ca.t}
 }
 
 // Revoke returns a revocation list in PEM, which expires after an hour.
 func (ca *Identity) Revoke(revoked ...*Identity) []byte {
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
+	list := &x509.RevocationList{Number: big.NewInt(ca.lists.Add(1)), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
 	for _, r := range revoked {
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: r.Leaf.SerialNumber, RevocationTime: time.Now()})
 	}
