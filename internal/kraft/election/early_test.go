@@ -59,7 +59,7 @@ func TestEarlyFencing(t *testing.T) {
 	f("the close one is silent", model.NoNode, AwaitSession, func(x x) { x.lags[3], x.nodes[3] = 0, silent }, same)
 	f("a lagging member of a silent ISR returns first", model.NoNode, AwaitSession, func(x x) { x.nodes[2], x.nodes[3] = early, early }, func(x x) { x.nodes[2] = live })
 	f("the leader returns first", 1, CompleteLog, func(x x) { x.nodes[2] = early }, func(x x) { x.nodes[1] = live })
-	f("nobody returns", model.NoNode, AwaitAnyReplica, func(x x) { x.nodes[2], x.nodes[3] = early, early })
+	f("no replica returns", model.NoNode, AwaitAnyReplica, func(x x) { x.nodes[2], x.nodes[3] = early, early })
 	f("forced", 2, CompleteLog, same, func(x x) { x.Forced = true })
 	if d := f("the session expires", 2, CompleteLog, same, expires); d.Lag != time.Second {
 		t.Errorf("the election gives up %v", d.Lag)

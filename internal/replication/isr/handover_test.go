@@ -36,7 +36,7 @@ func assigns(change func(*Assignment)) step {
 
 func members(ids ...model.NodeID) step { return assigns(func(a *Assignment) { a.ISR = ids }) }
 func demotes(ids ...model.NodeID) step { return assigns(func(a *Assignment) { a.Demoted = ids }) }
-func appends(end model.Offset) step { return func(r *threeReplicas) { r.Handle(Appended{end, r.now}) } }
+func appends(end model.Offset) step    { return func(r *threeReplicas) { r.Handle(Appended{end, r.now}) } }
 
 func waits(d time.Duration) step { return func(r *threeReplicas) { r.Handle(Tick{r.now.Add(d)}) } }
 
@@ -178,7 +178,7 @@ func TestWhatAReplicaKnowsOfItsRecords(t *testing.T) {
 		"a leader that continues knows the high watermark": after(elects(1, 1)).KnowsHighWatermark(),
 		"one that has missed an epoch does not":            !after(elects(1, 2)).KnowsHighWatermark(),
 		"nor does a new one":                               !after(elects(2, 1), elects(1, 2)).KnowsHighWatermark(),
-		"a leader takes it from nobody":                    !after().Handle(LeaderHighWatermark{5}),
+		"a leader does not adopt one":                      !after().Handle(LeaderHighWatermark{5}),
 		"a read-only leader commits nothing":               after(assigns(func(a *Assignment) { a.ReadOnly = true }), fetches(2, 10), fetches(3, 10)).HighWatermark() == 0,
 		"a follower's log can shrink":                      after(fetches(2, 10), fetches(2, 4), fetches(3, 10)).HighWatermark() == 4,
 		"a follower need not send its epoch":               after(members(1, 2), fetches(2, 4)).Handle(FollowerFetched{Follower: Follower{2, -1}, End: 10}),
