@@ -128,9 +128,14 @@ type segmentSummary struct {
 }
 
 func (m *segmentSummary) add(b record.Batch) {
-	m.compacted = m.compacted || b.BaseOffset() > m.end || b.Count() <= b.LastOffsetDelta() || b.HasDeleteHorizon()
+	m.compacted = m.compacted || showsCompaction(b, m.end)
 	m.offsetSum = crc32.Update(m.offsetSum, castagnoli, b[:8]) // A batch starts with its base offset.
 	m.end = b.End()
+}
+
+// showsCompaction reports whether a cleaner has worked on a batch, or on the offsets since its predecessor's end.
+func showsCompaction(b record.Batch, previousEnd model.Offset) bool {
+	return b.BaseOffset() > previousEnd || b.Count() <= b.LastOffsetDelta() || b.HasDeleteHorizon()
 }
 
 // missingTail decides whether records are missing between the intact batches of a sealed segment and the next
@@ -138,7 +143,7 @@ func (m *segmentSummary) add(b record.Batch) {
 //
 // Only the cleaner and [Log.skipTo] leave a gap there, and they store a segment record for it. Kafka and earlier
 // Barnabas releases store none. An unrecorded gap is therefore accepted in a segment that was evidently compacted,
-// unless the segment's indexes still refer to the missing batches.
+// unless this log has itself fetched the segment, or its indexes still refer to the missing batches.
 func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleanedTo model.Offset) (from model.Offset, missing bool, err error) {
 	if m.end >= next || next <= l.Start() || size == 0 && l.beganAfterWideGap(s.base, next) {
 		return 0, false, nil
@@ -156,6 +161,9 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	}
 	if slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return !r.Pending && r.Base >= m.end && r.Base < next }) {
 		return m.end, true, nil // The record has outlived its segment.
+	}
+	if state.isContiguousAt(s.base) && size > 0 {
+		return m.end, true, nil
 	}
 	// A compaction pass stores a segment record for every segment that it covers. If no later segment has a record, the
 	// cleaner checkpoint is therefore not accepted as the reason for a gap: the log's directory may be older than that

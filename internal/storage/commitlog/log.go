@@ -233,6 +233,7 @@ type appendInfo struct {
 	maxTime    int64
 	epoch      model.Epoch // The highest leader epoch.
 	gap        bool        // A batch begins above the end of its predecessor.
+	compacted  bool        // See showsCompaction.
 }
 
 // summarize checks that the batches lie at or above end. It first calls prepare with each batch and the end of its
@@ -249,6 +250,7 @@ func summarize(b []byte, end model.Offset, prepare func(record.Batch, model.Offs
 		if in.end == end {
 			in.first = batch.BaseOffset()
 		}
+		in.compacted = in.compacted || showsCompaction(batch, in.end)
 		in.end, in.gap = batch.End(), in.gap || batch.BaseOffset() > in.end
 		in.maxTime = max(in.maxTime, batch.MaxTimestamp())
 		in.epoch = max(in.epoch, batch.LeaderEpoch())
@@ -269,8 +271,8 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	if err != nil {
 		return err
 	}
-	if in.gap {
-		if err := l.recordGap(in.end); err != nil {
+	if in.compacted {
+		if err := l.recordCompacted(s, in); err != nil {
 			return err
 		}
 	}

@@ -67,8 +67,11 @@ func (s *state) hasPendingRecords() bool {
 
 // settleRecords resolves the pending segment records, given the sizes of the existing segments. A pending record is
 // kept, and is no longer pending, if its size matches the file. Each existing segment keeps at most one record. If all
-// is set, every record is treated as pending.
+// is set, Kafka may have compacted the log: every record is treated as pending, and any segment may end in a gap.
 func (s *state) settleRecords(sizes map[model.Offset]int64, all bool) {
+	if all {
+		s.ContiguousFrom = nil
+	}
 	settled := map[model.Offset]bool{}
 	var kept []segmentRecord
 	for _, r := range slices.Backward(s.Segments) {
@@ -83,19 +86,29 @@ func (s *state) settleRecords(sizes map[model.Offset]int64, all bool) {
 	s.Segments = kept
 }
 
-// recordGap must precede an append that has an offset gap and ends at end. Recovery would otherwise take the gap for a
-// damaged base offset.
-func (l *Log) recordGap(end model.Offset) error {
-	l.mu.Lock()
-	l.mu.gapEnd = end
-	l.mu.Unlock()
-	if l.state.Load().Sparse {
-		return nil
-	}
-	return l.updateState(func(s *state) { s.Sparse = true })
+func (s *state) isContiguousAt(base model.Offset) bool {
+	return s.ContiguousFrom != nil && base >= *s.ContiguousFrom
 }
 
-// forgetGaps undoes recordGap once a stored recovery point covers all gaps. The caller holds removal.
+// recordCompacted must precede an append of compacted batches. Recovery would otherwise take a gap between them for a
+// damaged base offset, and a lost segment after them would pass for a gap.
+func (l *Log) recordCompacted(active *segment, in appendInfo) error {
+	if in.gap {
+		l.mu.Lock()
+		l.mu.gapEnd = in.end
+		l.mu.Unlock()
+	}
+	if s := l.state.Load(); (s.Sparse || !in.gap) && s.isContiguousAt(active.base) {
+		return nil
+	}
+	return l.updateState(func(s *state) {
+		if s.Sparse = s.Sparse || in.gap; !s.isContiguousAt(active.base) {
+			s.ContiguousFrom = new(active.base)
+		}
+	})
+}
+
+// forgetGaps clears state.Sparse once a stored recovery point covers all gaps. The caller holds removal.
 func (l *Log) forgetGaps(stored RecoveryPoint) {
 	if !l.state.Load().Sparse {
 		return

@@ -51,6 +51,9 @@ type state struct {
 	Unverifiable bool `json:",omitzero"`
 	// Sparse is set if batches above the recovery point may follow a gap that another replica's cleaner left.
 	Sparse bool `json:",omitzero"`
+	// ContiguousFrom is the base offset from which each segment without a segment record ends where the next one begins. It
+	// is nil until the log has fetched compacted batches, which would otherwise make a gap after them look like compaction.
+	ContiguousFrom *model.Offset `json:",omitempty"`
 	// RemovedEnd is returned by [Log.RemovedEnd].
 	RemovedEnd model.Offset    `json:",omitzero"`
 	Segments   []segmentRecord `json:",omitempty"`
@@ -145,7 +148,7 @@ func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 		// Assume that all tombstones below the cleaner checkpoint were removed. At worst a lagging replica is rebuilt.
 		current.Doubt, current.RemovedEnd = problem, max(current.RemovedEnd, o.cleanedAtOpen)
 		current.Revision, current.Sparse, current.Segments = max(current.Revision, point.Revision), true, nil
-		current.Unverifiable = true
+		current.Unverifiable, current.ContiguousFrom = true, nil
 	}
 	return stored, current, err
 }

@@ -88,3 +88,33 @@ func TestUnrecordedWideGapsAreNoDamage(t *testing.T) {
 	s.mustBeComplete(t)
 	s.mustBeComplete(t) // The first Open has added a placeholder.
 }
+
+// A new replica of a compacted log has no segment records until its own cleaner has run.
+func TestLostSegmentOfFetchedLogIsRepaired(t *testing.T) {
+	for _, step := range []model.Offset{1000, 15e8} {
+		fs := vfs.NewMem()
+		l := mustOpen(t, fs, Options{})
+		for i := range model.Offset(4) {
+			b := record.Batch(keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprint(i, "=v")))
+			b.SetBaseOffset((i + 1) * step)
+			b.SetLeaderEpoch(1)
+			if _, err := l.AppendAt(b); errors.Join(err, l.Roll()) != nil {
+				t.Fatal("cannot append and roll:", err)
+			}
+		}
+		s := store(t, fs, l)
+		s.clone().mustBeComplete(t)
+		peer := s.clone().open(t)
+		want, _ := consume(peer, 1<<20)
+		s.remove(t, step+1)
+		if r, err := VerifyComplete(s.fs, "/d", s.asReplica()); err != nil || len(r.Problems) == 0 {
+			t.Fatalf("with gaps of %d offsets, VerifyComplete returns %v, %v", step, r, err)
+		}
+		l = mustOpen(t, s.fs, s.asReplica())
+		if _, err := consume(l, 1<<20); !errors.Is(err, ErrDamaged) {
+			t.Errorf("with gaps of %d offsets, a consumer gets %v", step, err)
+		}
+		mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer), Compacted: true})
+		mustEqual(t, l, want)
+	}
+}
