@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // PromisePrefix begins the request for a [Promise].
@@ -37,4 +41,15 @@ func AskPromise(ctx context.Context, m admin.Cluster, topics []string) (least *P
 		least.For, least.LacksRoom = min(least.For, p.For), least.LacksRoom || p.LacksRoom
 	}
 	return least
+}
+
+// checkRoom fails if a broker would erase a topic's logs at once after its deletion. The controller cannot know that.
+func checkRoom(ctx context.Context, m admin.Cluster, topic string) error {
+	all, err := reports(ctx, m, PromisePrefix+topic)
+	for _, node := range slices.Sorted(maps.Keys(all)) {
+		if p := all[node].Promise; p != nil && p.LacksRoom {
+			return fmt.Errorf("%w: a disk of node %d is too full to keep the topic that now has this name", wire.PolicyViolation, node)
+		}
+	}
+	return err
 }

@@ -112,6 +112,11 @@ func Check(ctx context.Context, m admin.Cluster, t Topic, name string, options .
 }
 
 func request(ctx context.Context, m admin.Cluster, t Topic, name string, options []Option, isDryRun bool) (id string, err error) {
+	if slices.Contains(options, Replace) {
+		if err := checkRoom(ctx, m, name); err != nil {
+			return "", err
+		}
+	}
 	q := wire.NewCreateTopicsRequest()
 	x := wire.Extend(&q.Topics)
 	q.TimeoutMs, x.Name, x.NumPartitions, x.ReplicationFactor = changeTimeoutMs, name, -1, -1

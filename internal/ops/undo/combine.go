@@ -42,8 +42,20 @@ func (p *planner) combine(entries []history.Entry) (all []*netChange) {
 			c.addEarlier(change)
 		}
 	}
+	all = slices.DeleteFunc(all, p.leaveDeleted)
 	slices.SortStableFunc(all, func(a, b *netChange) int { return registryOrder(a) - registryOrder(b) })
 	return all
+}
+
+// leaveDeleted gives a name only to the first topic that lost it. A repeated undo selects the deletion of the topic that it
+// has replaced, and would otherwise swap the two again.
+func (p *planner) leaveDeleted(c *netChange) bool {
+	t, ok := c.resource.(*topic)
+	if !ok || !c.before.exists() || t.predecessor() == nil {
+		return false
+	}
+	p.topicExists[topicID(t.entry)] = false
+	return true
 }
 
 func (c *netChange) addEarlier(x history.Change) {
@@ -64,6 +76,7 @@ func (p *planner) interpret(c *netChange) []history.Change {
 	switch e.Action {
 	case history.TopicCreated, history.TopicDeleted, history.TopicUndeleted:
 		c.resource, p.topicExists[topicID(e)] = &topic{p, e}, e.Action == history.TopicDeleted
+		p.firstOfName[e.Name] = e
 		return existenceChange(e.Action == history.TopicDeleted)
 	case history.ACLAdded, history.ACLRemoved:
 		c.resource, c.name = &binding{p, aclOf(e)}, c.name+", "+e.Details()[0]

@@ -69,13 +69,15 @@ type planner struct {
 	Plan
 	// topicExists says, by their latest ids, whether the topics that the entries create or delete existed before.
 	topicExists map[string]bool
+	// firstOfName has the oldest entry that creates or deletes a topic of each name.
+	firstOfName map[string]*history.Entry
 	acls        map[acl.Binding]bool // Nil until they are read.
 	kept        []undelete.Topic     // Nil until they are read.
 }
 
 // NewPlan plans the undo of entries. It changes nothing, and fails if a step would be rejected.
 func NewPlan(ctx context.Context, t Target, entries []history.Entry) (*Plan, error) {
-	p := &planner{Target: t, Plan: Plan{Steps: []*Step{}}, topicExists: map[string]bool{}}
+	p := &planner{Target: t, Plan: Plan{Steps: []*Step{}}, topicExists: map[string]bool{}, firstOfName: map[string]*history.Entry{}}
 	var errs []error
 	for _, c := range p.combine(entries) {
 		err := p.addStep(ctx, c)

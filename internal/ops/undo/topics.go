@@ -40,13 +40,41 @@ func (t *topic) write(ctx context.Context, to values, isDryRun bool) error {
 	return undelete.DeleteByID(ctx, t.Admin.Cluster(), topicID(t.entry))
 }
 
+// predecessor returns the other topic that had the name before the selected entries, or nil.
+func (t *topic) predecessor() *topic {
+	if first := t.firstOfName[t.entry.Name]; first.Action == history.TopicDeleted && topicID(first) != topicID(t.entry) {
+		return &topic{t.planner, first}
+	}
+	return nil
+}
+
+// checkDispensable keeps a topic that stands for one which cannot return, because no topic at all is not the old state either.
+func (t *topic) checkDispensable(ctx context.Context) error {
+	if t.topicExists[topicID(t.entry)] {
+		return irreversibleError("it stays, because it is an earlier topic under another name")
+	}
+	earlier := t.predecessor()
+	if earlier == nil {
+		return nil
+	}
+	k, err := earlier.findKept(ctx)
+	if errors.As(err, new(irreversibleError)) || len(k.Incomplete) > 0 {
+		return irreversibleError("it stays, because the earlier topic of this name cannot return with all its records")
+	}
+	return err
+}
+
 func (t *topic) checkDelete(ctx context.Context) error {
+	if err := t.checkDispensable(ctx); err != nil {
+		return err
+	}
 	r := admin.Resource{Kind: admin.TopicResource, Name: t.entry.Name}
 	described, _ := t.Admin.Once().Settings(ctx, []admin.Resource{r}, protectionKey) // The caller may delete without seeing settings.
 	if slices.ContainsFunc(described[r], func(s admin.Setting) bool { return equal(s.Value, new("true")) }) {
 		return fmt.Errorf("it has %s=true", protectionKey)
 	}
-	t.Warnings = append(t.Warnings, consequences.DeleteTopics{t.entry.Name}.Risk())
+	live := consequences.Cluster{Admin: t.Admin}
+	t.Warnings = append(t.Warnings, live.Assess(ctx, consequences.DeleteTopics{t.entry.Name}).All()...)
 	return nil
 }
 
@@ -70,13 +98,20 @@ func (t *topic) checkUndelete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name)
-	if errors.Is(err, wire.TopicAlreadyExists) && !t.hasStep(func(r resource) bool { o, ok := r.(*topic); return ok && o.entry.Name == t.entry.Name }) {
+	_, err = t.Admin.Once().Topics(ctx, t.entry.Name)
+	switch isFreed := t.hasStep(func(r resource) bool { o, ok := r.(*topic); return ok && o.entry.Name == t.entry.Name }); {
+	case isFreed || errors.Is(err, wire.UnknownTopicOrPartition):
+	case err != nil:
+		return err
+	case len(k.Incomplete) > 0:
+		return irreversibleError("it lacks records, and another topic has its name")
+	default: // No rejection may wait for earlier steps, because the ACLs that they restore would apply to the other topic.
 		t.warn("another topic %s has been created since; it will be deleted, and can be undeleted", t.entry.Name)
-		err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name, undelete.Replace)
+		return undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name, undelete.Replace)
 	}
+	err = undelete.Check(ctx, t.Admin.Cluster(), k, t.entry.Name)
 	changesACLs := t.hasStep(func(r resource) bool { _, ok := r.(*binding); return ok })
-	if errors.Is(err, wire.TopicAlreadyExists) || errors.Is(err, wire.PolicyViolation) && changesACLs { // Earlier steps remove the obstacle.
+	if errors.Is(err, wire.TopicAlreadyExists) || errors.Is(err, wire.PolicyViolation) && changesACLs { // Earlier steps may remove the obstacle.
 		return nil
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +16,9 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/history"
 	"github.com/barnabas-log/barnabas/internal/ops/apply"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/internal/ops/undo"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -129,5 +132,43 @@ func TestRandomChangesAreUndone(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+func TestUndoSparesATopicThatWasCreatedAgain(t *testing.T) {
+	withNodes(t, keepDeleted(), func(c *Cluster, _ *writer) {
+		ctx, o := context.Background(), &operator{Cluster: c, t: t}
+		h, disconnect := newHistoryClient(t, c, c.nodes...)
+		defer disconnect()
+		recreate := func(name string) (since time.Time) {
+			must(t, h.CreateTopics(ctx, admin.NewTopic{Name: name, Partitions: 1}))
+			time.Sleep(5 * time.Second)
+			since = time.Now()
+			must(t, h.DeleteTopics(ctx, name), h.CreateTopics(ctx, admin.NewTopic{Name: name, Partitions: 2}))
+			return since
+		}
+		f := func(q history.Query, want string) {
+			t.Helper()
+			time.Sleep(5 * time.Second)
+			page, err := history.Fetch(ctx, h.Cluster(), q, nil)
+			must(t, err)
+			plan, err := undo.NewPlan(ctx, undo.Target{Admin: h.Client}, page.Entries)
+			if got := fmt.Sprintln(len(plan.Steps), "steps", plan.Warnings, plan.Irreversible, err); !strings.Contains(got, want) {
+				t.Fatalf("got %s, want %q", got, want)
+			}
+			must(t, plan.Apply(ctx, time.Minute))
+		}
+		deletions := history.Query{Since: recreate("replaced"), Search: "deleted"}
+		f(deletions, "1 steps [another topic replaced has been created since")
+		f(deletions, "0 steps [] [] <nil>")
+
+		deletions.Since = recreate("crowded")
+		usage, err := c.nodes[2].disk.DiskUsage("/data")
+		must(t, err)
+		c.nodes[2].disk.SetCapacity(usage.Used + 60<<20)
+		f(deletions, "too full to keep")
+
+		o.set(dynconfig.BrokerDefaults(), "deleted.topic.retention.ms", "0")
+		f(history.Query{Since: recreate("erased")}, "0 steps [] [topic erased: it stays")
 	})
 }
