@@ -52,8 +52,13 @@ func (b *Broker) checkCertificates() (found []health.NodeFinding) {
 		where := fmt.Sprintf("listener %s of node %d", listener, b.NodeID())
 		for _, list := range keystores[listener].Revocations().Expired(now) {
 			found = append(found, health.NodeFinding{
-				Kind: health.RevocationListExpired, Remedy: "replace the file in ssl.crl.location with the CA's current list",
+				Kind: health.RevocationListStale, Remedy: "replace the file in ssl.crl.location with the CA's current list",
 				Text: fmt.Sprintf("the revocation list of %q on %s expired at %s", list.Issuer(), where, list.NextUpdate.Format(time.RFC3339)),
+			})
+		}
+		if err := keystores[listener].RevocationFileError(); err != nil {
+			found = append(found, health.NodeFinding{
+				Kind: health.RevocationListStale, Remedy: "correct the file before the node restarts", Text: fmt.Sprintf("%s has rejected %v", where, err),
 			})
 		}
 		for _, c := range keystores[listener].Chains() {

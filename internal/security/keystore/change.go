@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -19,7 +20,8 @@ func CheckChange(was, will *config.TLS) error {
 		_, err = Roots(will)
 	}
 	if err == nil {
-		_, err = loadRevocations(will, nil)
+		previous, _ := loadRevocations(cmp.Or(was, new(config.TLS)), nil) // The change may be the repair of a damaged file.
+		_, err = loadRevocations(will, previous)
 	}
 	if err == nil {
 		_, err = ParsePrincipalRules(will.PrincipalRules)

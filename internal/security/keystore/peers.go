@@ -87,6 +87,13 @@ func (k *Reloader) Revocations() *Revocations {
 	return k.revocations.Load()
 }
 
+// RevocationFileError returns why the lists in effect are not those of the file, or nil.
+func (k *Reloader) RevocationFileError() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.listErr
+}
+
 // Track subjects an open connection to [Reloader.CloseRevoked], until [Reloader.Forget] is called.
 func (k *Reloader) Track(c net.Conn, chains [][]*x509.Certificate) { k.tracked.Store(c, chains) }
 

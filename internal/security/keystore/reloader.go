@@ -35,6 +35,7 @@ type Reloader struct {
 	lastCheck time.Time
 	files     [3]fileState // State of the keystore, the truststore and the revocation list when they were last read.
 	failed    bool         // The last reload failed.
+	listErr   error        // Why the last reload has rejected the revocation file.
 	// outgoing means that the node also dials peers, which are verified against roots. If roots is nil, the system's CAs
 	// are used.
 	outgoing bool
@@ -70,14 +71,14 @@ func (k *Reloader) loadLocked(s *config.TLS) error {
 		return err
 	}
 	k.revocations.Store(revocations)
-	k.settings, k.files, k.failed, k.lastCheck = s, files, false, time.Now()
+	k.settings, k.files, k.failed, k.listErr, k.lastCheck = s, files, false, nil, time.Now()
 	return nil
 }
 
 // reloadLocked loads the stores and the revocation list independently, so that damage to one does not hold back the other.
 func (k *Reloader) reloadLocked() error {
 	revocations, err := loadRevocations(k.settings, k.revocations.Load())
-	if err == nil {
+	if k.listErr = err; err == nil {
 		k.revocations.Store(revocations)
 	} else {
 		k.revocations.CompareAndSwap(nil, &Revocations{unavailable: err})

@@ -108,7 +108,7 @@ func TestReplacedRevocationList(t *testing.T) {
 					revoked = append(revoked, c.Subject.CommonName)
 				}
 			}
-			if strings.Join(revoked, " ") != wantRevoked || !strings.Contains(fmt.Sprint(reloadErr), wantErr) {
+			if strings.Join(revoked, " ") != wantRevoked || !strings.Contains(fmt.Sprint(reloadErr), wantErr) || !errors.Is(reloadErr, k.RevocationFileError()) {
 				t.Errorf("revoked %q after %v, want %q after %s", revoked, reloadErr, wantRevoked, wantErr)
 			}
 		}
@@ -119,6 +119,11 @@ func TestReplacedRevocationList(t *testing.T) {
 		f("is older", "olga klamm", complete)
 		f("<nil>", "", numberedList(ca, 7, 5, olga, removeFromCRL), complete)
 		f("<nil>", "klamm", ca.Revoke(klamm)) // The CA has lost its counter.
+		older := *k.settings
+		older.CRL = testca.File(t, numberedList(ca, 1, 0, olga, onHold))
+		if err := CheckChange(k.settings, &older); !strings.Contains(fmt.Sprint(err), "is older") {
+			t.Errorf("a setting that names an older list: %v", err)
+		}
 	})
 }
 
