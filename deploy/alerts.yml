@@ -165,7 +165,7 @@ groups:
 
       - alert: BarnabasDiskAlmostFull
         # If log.retention.disk.percent is above 90, the disk is meant to be that full.
-        expr: barnabas_datadir_used_ratio > 0.9 unless on (job, instance, dir) barnabas_datadir_percent_limit > 90
+        expr: barnabas_datadir_used_ratio > 0.9 unless on (job, instance, dir) barnabas_datadir_used_ratio * 100 <= barnabas_datadir_percent_limit + 1
         for: 10m
         labels: {severity: ticket}
         annotations:

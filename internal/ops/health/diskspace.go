@@ -47,7 +47,7 @@ func (h *Cluster) checkDisk(n *Node, d describedDir) {
 	case reported.State != DirOnline: // It has a finding already.
 	case d.ErrorCode != 0:
 		h.checkLogDir(n, LogDir{Path: d.LogDir, State: DirOffline})
-	case reported.RetentionPercent > AlmostFullPercent: // The operator wants the disk that full.
+	case used <= float64(reported.RetentionPercent+1): // The operator wants the disk that full, and retention begins just above it.
 	case d.TotalBytes > 0 && d.UsableBytes >= 0 && used > AlmostFullPercent:
 		h.report(DiskAlmostFull, n.subject(), DiskSpaceRemedy, "the disk of %s is %.0f%% full", n.nameDir(d.LogDir), used)
 	}

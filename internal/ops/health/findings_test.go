@@ -82,6 +82,7 @@ func TestFindingsOfDisks(t *testing.T) {
 	f("", describedDir{TotalBytes: -1, UsableBytes: -1})
 	f("disk-almost-full!", describedDir{TotalBytes: 100, UsableBytes: 4})
 	f("", describedDir{TotalBytes: 100, UsableBytes: 4}, LogDir{State: DirOnline, RetentionPercent: 97})
+	f("disk-almost-full!", describedDir{TotalBytes: 100, UsableBytes: 1}, LogDir{State: DirOnline, RetentionPercent: 95})
 	f("directory-failed!", describedDir{ErrorCode: 56})
 	f("", describedDir{ErrorCode: 56}, LogDir{State: DirOffline})
 }
