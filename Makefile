@@ -132,6 +132,8 @@ test-stress: $(REPORT) bin/go.work
 	done 2>&1 | $(REPORT)
 
 PLATFORMS ?= ./deploy/docker ./deploy/kubernetes
+# The upgrade tests start from the chart and the unit of 0.7.0.
+test-platforms: AGAINST = 300095ce
 test-platforms: bin/go.work
 	@AGAINST=$(AGAINST) tests/deploy/platforms.sh env $(SHARED) $(GO) test -tags ranked,platforms -vet off -count 1 -p 1 -timeout 1h $(PLATFORMS) $(ARGS)
 
