@@ -615,10 +615,10 @@ func (m *BrokerHeartbeatRequestLinkObservation) readFrom(r *Reader, version int1
 
 // BrokerHeartbeatRequestFollowerLag is Kafka's FollowerLag, inside BrokerHeartbeatRequest.
 type BrokerHeartbeatRequestFollowerLag struct {
-	LeaderID      int32   // versions 0+
-	FollowerID    int32   // versions 0+
-	LagMs         int32   // versions 0+
-	PartitionKeys []int32 // versions 0+, tag 10000
+	LeaderID   int32                                // versions 0+
+	FollowerID int32                                // versions 0+
+	LagMs      int32                                // versions 0+
+	Partitions *BrokerHeartbeatRequestLagPartitions // versions 0+, nullable 0+, default null, tag 10000
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -626,24 +626,29 @@ func (m *BrokerHeartbeatRequestFollowerLag) Reset() {
 	m.LeaderID = 0
 	m.FollowerID = 0
 	m.LagMs = 0
-	m.PartitionKeys = m.PartitionKeys[:0]
+	m.Partitions = nil
 }
 
 func (m *BrokerHeartbeatRequestFollowerLag) appendTo(dst []byte, version int16) ([]byte, error) {
+	var err error
 	dst = AppendInt32(dst, m.LeaderID)
 	dst = AppendInt32(dst, m.FollowerID)
 	dst = AppendInt32(dst, m.LagMs)
 	tags := uint32(0)
-	if len(m.PartitionKeys) != 0 {
+	if m.Partitions != nil {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
-	if len(m.PartitionKeys) != 0 {
+	if m.Partitions != nil {
 		dst = openTag(dst, 10000)
 		start := len(dst)
-		dst = appendLen(dst, len(m.PartitionKeys), true)
-		for _, v := range m.PartitionKeys {
-			dst = AppendInt32(dst, v)
+		if m.Partitions == nil {
+			dst = append(dst, 0)
+		} else {
+			dst = append(dst, 1)
+			if dst, err = m.Partitions.appendTo(dst, version); err != nil {
+				return dst, err
+			}
 		}
 		dst = closeTag(dst, start)
 	}
@@ -654,21 +659,54 @@ func (m *BrokerHeartbeatRequestFollowerLag) readFrom(r *Reader, version int16) {
 	m.LeaderID = r.Int32()
 	m.FollowerID = r.Int32()
 	m.LagMs = r.Int32()
-	m.PartitionKeys = m.PartitionKeys[:0]
+	m.Partitions = nil
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
 		case 10000:
 			end := r.enter(size)
-			m.PartitionKeys = sized(r, m.PartitionKeys, r.arrayLen(true, false, 4))
-			for i := range m.PartitionKeys {
-				m.PartitionKeys[i] = r.Int32()
+			if r.Uvarint() == 0 {
+				m.Partitions = nil
+			} else {
+				m.Partitions = allocate[BrokerHeartbeatRequestLagPartitions](r)
+				m.Partitions.readFrom(r, version)
 			}
 			r.leave(end)
 		default:
 			r.skip(size)
 		}
 	}
+}
+
+// BrokerHeartbeatRequestLagPartitions is Kafka's LagPartitions, inside BrokerHeartbeatRequest.
+type BrokerHeartbeatRequestLagPartitions struct {
+	Keys []int32 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *BrokerHeartbeatRequestLagPartitions) Reset() {
+	m.Keys = m.Keys[:0]
+}
+
+func (m *BrokerHeartbeatRequestLagPartitions) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = appendLen(dst, len(m.Keys), true)
+	for _, v := range m.Keys {
+		dst = AppendInt32(dst, v)
+	}
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *BrokerHeartbeatRequestLagPartitions) readFrom(r *Reader, version int16) {
+	m.Keys = sized(r, m.Keys, r.arrayLen(true, false, 4))
+	for i := range m.Keys {
+		m.Keys[i] = r.Int32()
+	}
+	r.SkipTags()
+}
+
+func (m *BrokerHeartbeatRequestLagPartitions) isDefault() bool {
+	return !(len(m.Keys) != 0)
 }
 
 // BrokerHeartbeatResponse is Kafka's BrokerHeartbeat response, key 63: versions 0-2, flexible from 0.

@@ -59,7 +59,9 @@ const ours = `{
 			{"name": "LeaderId", "type": "int32", "versions": "0+"},
 			{"name": "FollowerId", "type": "int32", "versions": "0+"},
 			{"name": "LagMs", "type": "int32", "versions": "0+"},
-			{"name": "PartitionKeys", "type": "[]int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+			{"name": "Partitions", "type": "LagPartitions", "versions": "0+", "nullableVersions": "0+", "default": "null", "taggedVersions": "0+", "tag": 10000, "fields": [
+				{"name": "Keys", "type": "[]int32", "versions": "0+"}
+			]}
 		]}
 	],
 	"BrokerHeartbeatResponse": [

@@ -27,8 +27,11 @@ func PartitionKey(topic model.TopicID, index int32) int32 {
 
 // AppliesTo reports whether a lag is for the partition with the given key.
 func AppliesTo(l FollowerLag, key int32) bool {
-	_, isNamed := slices.BinarySearch(l.PartitionKeys, key)
-	return isNamed || len(l.PartitionKeys) == 0
+	if l.Partitions == nil {
+		return true
+	}
+	_, isNamed := slices.BinarySearch(l.Partitions.Keys, key)
+	return isNamed
 }
 
 // LagReport collects the lags of one leader. A follower's partitions share an entry if their lags are within a factor of two.
@@ -47,24 +50,26 @@ func (r *LagReport) Add(key int32, follower model.NodeID, lag time.Duration) {
 		return l.FollowerID == added.FollowerID && magnitude(l.LagMs) == magnitude(added.LagMs)
 	})
 	if i < 0 {
+		added.Partitions = new(wire.BrokerHeartbeatRequestLagPartitions)
 		i, r.entries = len(r.entries), append(r.entries, added)
 	}
 	l := &r.entries[i]
-	l.LagMs, l.PartitionKeys = max(l.LagMs, added.LagMs), append(l.PartitionKeys, key)
+	l.LagMs, l.Partitions.Keys = max(l.LagMs, added.LagMs), append(l.Partitions.Keys, key)
 }
 
 // Entries returns the report for a ping. The longest lags come first, because it matters most where they apply.
 func (r *LagReport) Entries() []FollowerLag {
-	slices.SortFunc(r.entries, func(a, b FollowerLag) int { return int(b.LagMs - a.LagMs) })
-	room := maxNamedPartitions
-	for i := range r.entries {
-		l := &r.entries[i]
-		if slices.Sort(l.PartitionKeys); len(l.PartitionKeys) > room {
-			l.PartitionKeys = nil
+	entries, room := slices.Clone(r.entries), maxNamedPartitions
+	slices.SortFunc(entries, func(a, b FollowerLag) int { return int(b.LagMs - a.LagMs) })
+	for i, l := range entries {
+		if keys := l.Partitions.Keys; len(keys) <= room {
+			slices.Sort(keys)
+			room -= len(keys)
+		} else {
+			entries[i].Partitions = nil
 		}
-		room -= len(l.PartitionKeys)
 	}
-	return r.entries
+	return entries
 }
 
 // Lags returns the lags that a leader has last reported for the partition with the given key. If it has sent no ping in

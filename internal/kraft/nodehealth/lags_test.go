@@ -21,7 +21,10 @@ func TestLagReportIsBoundedAndUnderstatesNothing(t *testing.T) {
 	for key, want := range map[int32]time.Duration{1: limit, 2: time.Second, 3: time.Second, 4: 300 * time.Millisecond, 100: 300 * time.Millisecond} {
 		got, named := time.Duration(0), 0
 		for _, l := range entries {
-			if named += len(l.PartitionKeys); l.FollowerID == 2 && AppliesTo(l, key) {
+			if l.Partitions != nil {
+				named += len(l.Partitions.Keys)
+			}
+			if l.FollowerID == 2 && AppliesTo(l, key) {
 				got = max(got, millis(l.LagMs))
 			}
 		}

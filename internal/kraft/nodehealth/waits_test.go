@@ -55,7 +55,7 @@ func TestEachHandicapGetsItsOwnSessionTimeout(t *testing.T) {
 
 func TestNewControllerUsesRelayedLags(t *testing.T) {
 	w := newWorld(t, "abc")
-	w.machines[2].report.Lags = []wire.BrokerHeartbeatRequestFollowerLag{{LeaderID: 1, FollowerID: 0, LagMs: 1000, PartitionKeys: []int32{7}}, {LeaderID: 2, LagMs: 5000}}
+	w.machines[2].report.Lags = []wire.BrokerHeartbeatRequestFollowerLag{{LeaderID: 1, FollowerID: 0, LagMs: 1000, Partitions: &wire.BrokerHeartbeatRequestLagPartitions{Keys: []int32{7}}}, {LeaderID: 2, LagMs: 5000}}
 	if w.run(time.Second); len(w.Lags(1, 7)) > 0 {
 		t.Error("the leader's own report does not take precedence")
 	}
