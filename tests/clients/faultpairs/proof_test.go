@@ -29,6 +29,8 @@ const (
 	order = "order-1"
 	// longSession keeps an isolated leader in office until it is killed, however slow the machine is.
 	longSession = "broker.session.timeout.ms=60000"
+	// noLeases lets it acknowledge acks=1 records for as long. With node health, it stops half a second after the cut.
+	noLeases = "node.health.enable=false"
 )
 
 // trial is one run of an application. Its topic is PAIR-VARIANT-RUN, which tells the programs in other languages what to run.
@@ -65,7 +67,7 @@ func TestPairsInGo(t *testing.T) {
 	for _, x := range slices.Concat(rounds()...) {
 		t.Run(x.topic, func(t *testing.T) {
 			t.Parallel()
-			c := barnabastest.StartCluster(t, 3, longSession)
+			c := barnabastest.StartCluster(t, 3, longSession, noLeases)
 			x.inGo(t, c, x.topic, x.buggy)
 			x.check(t, c.Brokers())
 		})
@@ -100,7 +102,7 @@ func runPairs(t *testing.T, program string, args ...string) {
 			t.Parallel()
 			args, brokers := slices.Clone(args), map[string][]string{}
 			for _, round := range batch {
-				c := startDevCluster(t, "--faults", "-o", longSession)
+				c := startDevCluster(t, "--faults", "-o", longSession, "-o", noLeases)
 				for _, x := range round {
 					args, brokers[x.topic] = append(args, c.control, strings.Join(c.brokers, ","), x.topic), c.brokers
 				}
