@@ -1,6 +1,7 @@
 package node
 
 import (
+	"debug/buildinfo"
 	byteorder "encoding/binary"
 	"encoding/json"
 	"os"
@@ -24,9 +25,13 @@ func BuildWithShiftedClock(t *testing.T) (program string) {
 	must(t, err)
 	program = filepath.Join(t.TempDir(), "barnabas")
 	must(t, os.WriteFile(program+".json", overlay, 0o600))
-	tags := "ranked" // The same tags as the binary under test leave only package main to compile.
-	if os.Getenv("BARNABAS_TEST_BINARY") != "" {
-		tags = ""
+	tested, err := buildinfo.ReadFile(Binary(t))
+	must(t, err)
+	var tags string // The same tags as the binary under test leave only package main to compile.
+	for _, setting := range tested.Settings {
+		if setting.Key == "-tags" {
+			tags = setting.Value
+		}
 	}
 	RunTool(t, "go", "build", "-C", root, "-tags", tags, "-overlay", program+".json", "-ldflags=-w -checklinkname=0", "-o", program, "./cmd/barnabas")
 	return program
