@@ -145,9 +145,18 @@ var errScrubOff = errors.New("repair: scrubbing is turned off")
 func (s *Scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finished bool) {
 	all := s.opts.All()
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	// Compacted logs go first, because a segment that one loses before its first scrub can pass for a gap.
+	var compacted, others []*Replica
+	for _, x := range all {
+		if x.Config().Compact {
+			compacted = append(compacted, x)
+		} else {
+			others = append(others, x)
+		}
+	}
 	pass := &background.Pass{Limiter: &s.limiter, Pause: s.opts.Pause}
 	pass.Begin()
-	for _, x := range all {
+	for _, x := range append(compacted, others...) {
 		log, from := x.Log(), progress.offsets[x.Dir][x.ID]
 		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() || from == log.End() {
 			continue
@@ -156,7 +165,7 @@ func (s *Scrubber) scrubAll(ctx context.Context, progress *scrubProgress) (finis
 		// after a restart.
 		damaged := false
 		err := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{
-			From: from,
+			From: from, RecordGaps: true,
 			Found: func() {
 				damaged = true
 				s.Schedule(x.ID)

@@ -142,8 +142,8 @@ func showsCompaction(b record.Batch, previousEnd model.Offset) bool {
 // segment, and returns the first missing offset.
 //
 // Only the cleaner and [Log.skipTo] leave a gap there, and they store a segment record for it. Kafka and earlier
-// Barnabas releases store none. An unrecorded gap is therefore accepted in a segment that was evidently compacted,
-// unless this log has itself fetched the segment, or its indexes still refer to the missing batches.
+// Barnabas releases store none. Until [scrubRecords] has made up for that, an unrecorded gap is accepted in a segment that
+// was evidently compacted, unless this log has itself fetched the segment, or its indexes still refer to the missing batches.
 func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleanedTo model.Offset) (from model.Offset, missing bool, err error) {
 	if m.end >= next || next <= l.Start() || size == 0 && l.beganAfterWideGap(s.base, next) {
 		return 0, false, nil

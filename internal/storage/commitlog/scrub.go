@@ -38,6 +38,8 @@ type ScrubOptions struct {
 	From model.Offset
 	// Verified, if not nil, is called with the end offset of each segment in which no damage was found.
 	Verified func(end model.Offset)
+	// RecordGaps stores the gaps between the segments of an intact log, so that any further gap counts as a loss.
+	RecordGaps bool
 }
 
 // Scrub reads the log and verifies the length, checksum, offsets and leader epoch of every
@@ -56,14 +58,21 @@ func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 		txns = newTxnScrub(c.log)
 	}
 	buf, retries := make([]byte, scrubBlock), 0
+	records, mayRecord := scrubRecords{log: c.log}, o.RecordGaps && !o.SuspectOnly
 	for end := c.log.End(); at <= end; {
 		x, err := c.nextScrub(at, o.SuspectOnly)
-		if x == nil {
+		if err != nil {
 			return c.log.wrap("scrub", err)
+		} else if x == nil {
+			break
 		}
 		x.ctx, x.class, x.pace, x.txns, x.checker.buf = ctx, class, o.Pace, txns, buf
 		err = x.run()
-		switch current := x.publish(err); {
+		current := x.publish(err)
+		if mayRecord = mayRecord && current && len(x.damage) == 0; mayRecord {
+			records.add(x)
+		}
+		switch {
 		case !current:
 			// Compaction, retention, a repair or a truncation changed the segment.
 			if txns, retries = nil, retries+1; retries <= maxScrubRetries {
@@ -80,6 +89,9 @@ func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 			txns = nil
 		}
 		at, retries = x.segment.base+1, 0
+	}
+	if mayRecord {
+		return c.log.wrap("store segment records", records.store())
 	}
 	return nil
 }

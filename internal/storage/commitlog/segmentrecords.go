@@ -6,9 +6,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// segmentRecord describes a segment that the cleaner or a repair has verified or written. Offset gaps are normal in
-// such a segment. Only this record can distinguish a normal gap from a lost segment or from a flipped bit in a base
-// offset.
+// segmentRecord describes a segment that the cleaner, a repair or a scrub has verified or written. Offset gaps are
+// normal in such a segment. Only this record can distinguish a normal gap from a lost segment or from a flipped bit
+// in a base offset.
 type segmentRecord struct {
 	Base model.Offset
 	Size int64

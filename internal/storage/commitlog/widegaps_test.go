@@ -118,3 +118,50 @@ func TestLostSegmentOfFetchedLogIsRepaired(t *testing.T) {
 		mustEqual(t, l, want)
 	}
 }
+
+// inheritedLog returns a compacted log as Kafka leaves it: each segment is followed by a gap, which nothing records.
+func inheritedLog(t *testing.T, step model.Offset) *vfs.Mem {
+	fs := vfs.NewMem()
+	mustOpen(t, fs, Options{}).Close()
+	for i := range model.Offset(4) {
+		b := record.Batch(keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprint(i, "=v")))
+		b.SetBaseOffset(i*step + 1)
+		b.SetLeaderEpoch(1)
+		if err := vfs.WriteFile(fs, "/d/"+FileName(i*step, logSuffix), b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return fs
+}
+
+func TestLostSegmentOfInheritedLogIsRepaired(t *testing.T) {
+	for _, step := range []model.Offset{1000, 3e9} {
+		for _, isCopied := range []bool{false, true} {
+			t.Run(fmt.Sprint(step, isCopied), func(t *testing.T) {
+				fs := inheritedLog(t, step)
+				l := mustOpen(t, fs, Options{WrittenByKafka: true, Replicated: true, CleanedTo: 3 * step})
+				if err := NewScrubber(l).Scrub(t.Context(), ScrubOptions{RecordGaps: true}); err != nil {
+					t.Fatal(err)
+				}
+				s := store(t, fs, l)
+				s.clone().mustBeComplete(t)
+				peer := s.clone().open(t)
+				want, _ := consume(peer, 1<<20)
+				s.remove(t, step)
+				opts := s.asReplica()
+				if isCopied {
+					opts = Options{WrittenByKafka: true, Replicated: true, CleanedTo: 3 * step}
+				}
+				if r, err := VerifyComplete(s.fs, "/d", opts); err != nil || len(r.Problems) == 0 {
+					t.Errorf("VerifyComplete returns %v, %v", r, err)
+				}
+				l = mustOpen(t, s.fs, opts)
+				if _, err := consume(l, 1<<20); !errors.Is(err, ErrDamaged) {
+					t.Errorf("a consumer gets %v", err)
+				}
+				mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer), Compacted: true})
+				mustEqual(t, l, want)
+			})
+		}
+	}
+}

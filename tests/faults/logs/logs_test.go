@@ -33,6 +33,15 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
+func await(t *testing.T, what string, hasHappened func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(timeout); !hasHappened(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("timed out waiting for", what)
+		}
+	}
+}
+
 // awaitOutput repeats a command until it prints one of the texts, and returns its output.
 func awaitOutput(t *testing.T, cli node.CLI, line string, texts ...string) string {
 	t.Helper()
@@ -115,7 +124,7 @@ func writeSegment(t *testing.T, n *node.Node, base model.Offset) {
 func TestLostSegmentOfALogWithBillionsOfOffsetsIsRepaired(t *testing.T) {
 	t.Parallel()
 	const all = "3000000000\n6000000000\n9000000000\n"
-	c := startWithOneController(t, 1)
+	c := startWithOneController(t, 1, "log.cleaner.enable=false")
 	c.Run("topic create keys -p 1 -r 1 -c cleanup.policy=compact")
 	c.Stop()
 	for _, base := range []model.Offset{3e9, 6e9, 9e9} {
@@ -138,6 +147,19 @@ func TestLostSegmentOfALogWithBillionsOfOffsetsIsRepaired(t *testing.T) {
 	c.Run("partition move keys -p 0 --to 2,1 --yes")
 	if got := awaitOutput(t, c.CLI, "consume keys --from-beginning", "9000000000\n"); !strings.Contains(got, all) {
 		t.Errorf("a consumer gets %q", got)
+	}
+
+	// The first node has its segments from elsewhere, as after Kafka, and its cleaner has not seen them.
+	first := c.Node(1)
+	await(t, "the first scrub", func() bool { return strings.Contains(readFiles(first, "keys", "barnabas-state"), `"Base":6000000000`) })
+	first.Stop()
+	for _, suffix := range []string{".log", ".index", ".timeindex"} {
+		must(t, os.RemoveAll(segmentPath(first, 6e9, suffix)))
+	}
+	first.Again()
+	c.Run("partition move keys -p 0 --to 1,2 --yes")
+	if got := awaitOutput(t, c.CLI, "consume keys --from-beginning", "9000000000\n"); !strings.Contains(got, all) {
+		t.Errorf("a consumer of the first node gets %q", got)
 	}
 }
 
