@@ -156,6 +156,7 @@ func (d *logDir) logOptions(p model.Partition, found bool) commitlog.Options {
 		cfg, err := d.owner.topicConfig(image, p.Topic)
 		o.CommittedIsSynced = err == nil && cfg.FsyncAcks
 		o.Mirrored = err == nil && cfg.Mirror.Mode != config.NeverMirrored
+		o.Tiered = err == nil && cfg.Tiering.IsOn()
 		o = withAssignment(o, t.Partitions[p.Index])
 	}
 	return d.withCheckpoints(p, o)

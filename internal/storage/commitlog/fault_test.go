@@ -301,3 +301,24 @@ func TestReadersSeeWholeBatchesDuringAppends(t *testing.T) {
 	}
 	wg.Wait()
 }
+
+func TestInterruptedRestartAboveRemoteKeepsTheRecords(t *testing.T) {
+	mem, batch := vfs.NewMem(), makeBatch(2, 150, 1000, 1)
+	var moments []*vfs.Mem
+	l := mustOpen(t, vfs.NewFaulty(mem, func(vfs.Op) error {
+		moments = append(moments, mem.KillClone())
+		return nil
+	}), Options{})
+	if _, _, err := l.Append(batch, 0, testNow); err != nil {
+		t.Fatal(err)
+	}
+	moments = nil
+	if err := l.RestartAboveRemote(Remote{StorageID: model.UUID{1}, End: 10}, nil, ReasonElection); err != nil {
+		t.Fatal(err)
+	}
+	for i, fs := range moments {
+		if reopened := mustOpen(t, fs, Options{}); reopened.End() != 2 && reopened.AsideUntil().IsZero() {
+			t.Fatalf("after a kill at operation %d, the log ends at %d and nothing is set aside", i, reopened.End())
+		}
+	}
+}

@@ -192,7 +192,7 @@ func (o *opener) openRemote() error {
 	r := stored.Remote
 	if stored.Restarting {
 		o.recoveryPoint, o.trustedEnd = RecoveryPoint{Producers: true}, r.End
-		return o.finishRestartAbove(r, stored.Producers, ReasonUploaded)
+		return o.finishRestartAbove(r, stored.Producers)
 	}
 	// The state may have a later log start offset than the recovery point.
 	o.mu.remote, o.mu.start = &r, max(o.mu.start, min(r.Start, o.mu.end))

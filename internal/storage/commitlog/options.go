@@ -103,6 +103,8 @@ type Options struct {
 	// Mirrored is set if the log's records come from another cluster, with that cluster's offset gaps. A gap inside a
 	// segment then does not prove that the segment was compacted here, so it does not explain a gap after the segment.
 	Mirrored bool
+	// Tiered is set if remote storage continues the log, and records its deletions.
+	Tiered bool
 	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
 	NextEpoch model.Epoch
 

@@ -51,7 +51,12 @@ func (o *opener) checkStoredStart() error {
 		// leader has it too.
 		o.storedStart = start
 		return nil
-	case !o.isDescribedBy(point):
+	case o.isDescribedBy(point):
+	case o.given.Tiered:
+		// The other log may only have evicted its records below the offset. They would be no substitute for this one's.
+		o.storedStart = start
+		return nil
+	default:
 		// The records cannot be served, because this may be an old copy of the log from which they were deleted.
 		if err := o.setAsideBelow(o.storedStart); err != nil {
 			return err

@@ -209,18 +209,21 @@ func (l *Log) RestartAboveRemote(r Remote, producers []byte, why Reason) error {
 // restartAbove empties the log and continues it at r.End. It records the restart first, so that Open can complete it
 // after a crash. A log that was emptied but lacked its remote range would claim that all earlier records are deleted.
 func (l *Log) restartAbove(r Remote, producers []byte, why Reason) error {
+	if err := l.release(EventTruncated, why, l.removalsFrom(0, 0, 0)...); err != nil { // Open would not set them aside.
+		return err
+	}
 	restarting := &remoteRecord{Remote: r, Restarting: true, Producers: producers}
 	if err := l.updateState(func(s *state) { s.Remote = restarting }); err != nil {
 		return err
 	}
-	if err := l.finishRestartAbove(r, producers, why); err != nil {
+	if err := l.finishRestartAbove(r, producers); err != nil {
 		return l.fail(err)
 	}
 	return nil
 }
 
-func (l *Log) finishRestartAbove(r Remote, producers []byte, why Reason) error {
-	if err := l.restart(r.End, why); err != nil {
+func (l *Log) finishRestartAbove(r Remote, producers []byte) error {
+	if err := l.restartReleased(r.End); err != nil {
 		return err
 	}
 	var local []EpochStart

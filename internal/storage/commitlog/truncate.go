@@ -207,6 +207,11 @@ func (l *Log) restart(o model.Offset, why Reason) error {
 	if err := l.release(EventTruncated, why, l.removalsFrom(0, 0, 0)...); err != nil {
 		return err
 	}
+	return l.restartReleased(o)
+}
+
+// restartReleased empties a log whose records have been released.
+func (l *Log) restartReleased(o model.Offset) error {
 	// Record the restart as pending before any file is removed, so that Open completes it after a crash.
 	if err := l.recordTruncation(truncation{Offset: o, Segment: o, Restart: true, Pending: true}, nil); err != nil {
 		return err
