@@ -168,7 +168,7 @@ func (k *kafkaImage) applyCompatibleDefaults(static map[string]string, s *Source
 		k.setup.AddressWithoutID = static["advertised.listeners"]
 	}
 	bitnami := k.setup.Prefix == bitnamiPrefix || variables(s.Environ)["ALLOW_PLAINTEXT_LISTENER"] != ""
-	k.setup.RunsInitScripts = bitnami && k.rules == currentRules
+	k.setup.RunsInitScripts = bitnami && k.rules.followsBitnami()
 	k.applyConfluentLocalDefaults(static)
 	if static["listeners"] != "" || s.Listen != "" {
 		return
@@ -302,6 +302,10 @@ func (k *kafkaImage) translate(file layer) error {
 		k.resolveBitnamiAliases()
 		k.takeSettings(bitnamiPrefix)
 	default:
+		// A listener that gets its protocol from Bitnami's variable needs that image's users and certificates too.
+		const protocols = "LISTENER_SECURITY_PROTOCOL_MAP"
+		bitnami = k.rules == currentRules && k.env["KAFKA_"+protocols] == "" && k.env[bitnamiPrefix+protocols] != ""
+		k.resolveMixedForms()
 		k.takeSettings("KAFKA_")
 	}
 	k.origin.imageLayers = []layer{{"the KAFKA_ variables", k.settings}, file}

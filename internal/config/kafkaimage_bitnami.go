@@ -45,11 +45,10 @@ func (k *kafkaImage) resolveBitnamiAliases() {
 		_, isSet := k.env[alias]
 		switch {
 		case !isSet || k.env[name] != "":
-		case k.rules == currentRules || slices.Contains(brokerVariables, alias):
+		case k.rules.followsBitnami() || slices.Contains(brokerVariables, alias):
 			k.env[name] = k.take(alias)
 		case k.rules == unknownRules && k.env[alias] != "":
-			k.fail("%s: the files %s do not show whether the node has ignored this alias: if its value is the right one, rename the variable to %s",
-				alias, KafkaVariablesMarker, name)
+			k.rejectAlias(alias, name)
 		}
 	}
 	for _, name := range sortedKeys(k.env) {
@@ -62,6 +61,25 @@ func (k *kafkaImage) resolveBitnamiAliases() {
 	rename("KAFKA_MAX_MESSAGE_BYTES", "KAFKA_CFG_MESSAGE_MAX_BYTES")
 	rename("KAFKA_BROKER_USER", "KAFKA_CLIENT_USERS")
 	rename("KAFKA_BROKER_PASSWORD", "KAFKA_CLIENT_PASSWORDS")
+}
+
+// resolveMixedForms renames KAFKA_CFG_ variables to the KAFKA_ form that the listeners have, unless that is set too.
+func (k *kafkaImage) resolveMixedForms() {
+	for _, name := range sortedKeys(k.env) {
+		suffix, ok := strings.CutPrefix(name, bitnamiPrefix)
+		switch {
+		case !ok || k.env[name] == "" || k.env["KAFKA_"+suffix] != "" || !known(settingOfVariable(suffix)):
+		case k.rules == currentRules:
+			k.env["KAFKA_"+suffix] = k.take(name)
+		case k.rules == unknownRules:
+			k.rejectAlias(name, "KAFKA_"+suffix)
+		}
+	}
+}
+
+func (k *kafkaImage) rejectAlias(alias, name string) {
+	k.fail("%s: the files %s do not show whether the node has ignored this alias: if its value is the right one, rename the variable to %s",
+		alias, KafkaVariablesMarker, name)
 }
 
 // translateBitnami derives the TLS and SASL settings that Bitnami's image generates from its own variables.

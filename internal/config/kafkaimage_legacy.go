@@ -14,41 +14,59 @@ type imageRules string
 
 // These are the contents of the [KafkaVariablesMarker].
 const (
-	currentRules imageRules = "1\n"
+	currentRules imageRules = "2\n"
+	// unmixedRules ignore KAFKA_CFG_ variables if KAFKA_ variables set the listeners, as 0.8.0 and Apache's and Confluent's images do.
+	unmixedRules imageRules = "1\n"
 	legacyRules  imageRules = ""
 	// unknownRules is for a node that had run, but whose markers were missing or damaged. It runs no scripts, and rejects
 	// the aliases.
 	unknownRules imageRules = "unknown\n"
 )
 
+// followsBitnami reports whether Bitnami's aliases and scripts apply.
+func (r imageRules) followsBitnami() bool { return r == currentRules || r == unmixedRules }
+
 // storedRules looks into each directory that may be the node's, because any of them may have been replaced.
 func (k *kafkaImage) storedRules(static map[string]string, mounted layer) imageRules {
 	dirs, aliased := k.possibleDirs(static, mounted)
 	found := rulesIn(slices.Concat(dirs, aliased))
 	switch {
+	case len(found) == 0 && slices.ContainsFunc(dirs, k.hasDataOfOtherImage):
+		return unmixedRules
 	case len(found) == 0, found[currentRules] && !found[legacyRules]:
 		return currentRules
-	case found[legacyRules] && !found[currentRules] && len(rulesIn(aliased)) == 0:
+	case found[unmixedRules] && !found[legacyRules]:
+		return unmixedRules
+	case found[legacyRules] && !found[currentRules] && !found[unmixedRules] && len(rulesIn(aliased)) == 0:
 		return legacyRules // An empty marker is a damaged one if the node has followed an alias to a directory.
 	}
 	return unknownRules
 }
 
-// possibleDirs returns the directories that may be the node's. Those that only Bitnami's aliases name are in aliased.
+// hasDataOfOtherImage reports whether Kafka has used a directory in an image that ignores KAFKA_CFG_ variables.
+func (k *kafkaImage) hasDataOfOtherImage(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "meta.properties"))
+	return err == nil && !strings.HasPrefix(dir, k.root+bitnamiVolume)
+}
+
+// possibleDirs returns the directories that may be the node's. Those that only the other form of a variable names are in aliased.
 func (k *kafkaImage) possibleDirs(static map[string]string, mounted layer) (dirs, aliased []string) {
 	split := func(lists ...string) []string {
 		all := slices.Compact(slices.Sorted(slices.Values(splitList(strings.Join(lists, ",")))))
 		return slices.DeleteFunc(all, func(dir string) bool { return dir == "" })
 	}
 	dirs = []string{ownDataDir(static), k.defaultDataDir()}
+	aliased = []string{k.env["KAFKA_LOG_DIRS"], k.env["KAFKA_LOGS_DIRS"]}
 	for _, name := range []string{"LOG_DIRS", "LOG_DIR", "METADATA_LOG_DIR"} {
 		key := settingOfVariable(name)
-		if dirs = append(dirs, static[key], mounted.values[key], k.env[bitnamiPrefix+name]); !k.hasBitnamiVariables() {
-			dirs = append(dirs, k.env["KAFKA_"+name])
+		if dirs = append(dirs, static[key], mounted.values[key]); k.hasBitnamiVariables() {
+			dirs = append(dirs, k.env[bitnamiPrefix+name])
+		} else {
+			dirs, aliased = append(dirs, k.env["KAFKA_"+name]), append(aliased, k.env[bitnamiPrefix+name])
 		}
 	}
 	dirs = split(dirs...)
-	return dirs, slices.DeleteFunc(split(k.env["KAFKA_LOG_DIRS"], k.env["KAFKA_LOGS_DIRS"]), func(dir string) bool { return containsFile(dirs, dir) })
+	return dirs, slices.DeleteFunc(split(aliased...), func(dir string) bool { return containsFile(dirs, dir) })
 }
 
 // rulesIn returns what the markers say in those directories that Barnabas has used.

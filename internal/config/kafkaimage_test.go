@@ -142,8 +142,13 @@ func TestMixedKafkaVariablePrefixes(t *testing.T) {
 	if len(b.Cluster.Join) != 2 || b.SASL("OUT").Plain["olga"] != "castle" {
 		t.Errorf("a leftover Bitnami variable hid the others: %+v", b.Cluster)
 	}
-	if diff := cmp.Diff([]string{"these environment variables have no effect: KAFKA_CFG_NUM_PARTITIONS"}, warnings); diff != "" {
-		t.Error(diff)
+	if got := b.static["num.partitions"]; got != "3" || len(warnings) > 0 {
+		t.Errorf("num.partitions=%s, with the warnings %q", got, warnings)
+	}
+	b, _ = loadImage(t, inContainer(t, "KAFKA_LISTENERS=IN://:19092,OUT://:9092\nKAFKA_INTER_BROKER_LISTENER_NAME=IN\n"+
+		"KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT,OUT:SASL_PLAINTEXT\nKAFKA_CLIENT_USERS=olga\nKAFKA_CLIENT_PASSWORDS=castle", nil))
+	if b.SASL("OUT").Plain["olga"] != "castle" {
+		t.Errorf("Bitnami's users are missing from %v", b.static)
 	}
 	if b, _ = load(t, inContainer(t, "KAFKA_CFG_LISTENERS=PLAINTEXT://:9092\nKAFKA_BROKER_ID=7", nil)); b.NodeID != 7 {
 		t.Errorf("node id %d, want 7", b.NodeID)
@@ -514,4 +519,23 @@ func TestDefaultsOfConfluentLocal(t *testing.T) {
 	if b, _ := load(t, s); len(b.Listeners) != 2 || len(b.ControllerListeners) != 1 || b.static["group.initial.rebalance.delay.ms"] != "0" {
 		t.Error(b.static)
 	}
+}
+
+func TestMixedFormsChangeNoNodeThatHasData(t *testing.T) {
+	const environment = "KAFKA_LISTENERS=PLAINTEXT://:9092\nKAFKA_CFG_LOG_RETENTION_HOURS=1"
+	f := func(file, content, want string) {
+		t.Helper()
+		b, warnings := loadImage(t, inContainer(t, environment, map[string]string{file: content}))
+		isNamed := strings.Contains(strings.Join(warnings, "\n"), "no effect: KAFKA_CFG_LOG_RETENTION_HOURS")
+		if got := b.static["log.retention.hours"]; got != want || isNamed != (want == "") {
+			t.Errorf("log.retention.hours=%s, want %q; the warnings are %q", got, want, warnings)
+		}
+	}
+	f("/data/"+KafkaVariablesMarker, string(currentRules), "1")
+	f("/data/"+KafkaVariablesMarker, string(unmixedRules), "")
+	f("/data/"+KafkaVariablesMarker, string(legacyRules), "")
+	f("/var/lib/kafka/data/meta.properties", "", "")
+	f("/bitnami/kafka/data/meta.properties", "", "1")
+	wantLoadError(t, inContainer(t, environment, map[string]string{"/data/" + KafkaVariablesMarker: "damaged"}), "rename the variable to KAFKA_LOG_RETENTION_HOURS")
+	wantLoadError(t, inContainer(t, environment+"\nKAFKA_CFG_LOG_DIRS=ROOT/a", map[string]string{"/a/" + KafkaVariablesMarker: ""}), "rename the variable to KAFKA_LOG_DIRS")
 }
