@@ -146,6 +146,9 @@ func (r Rules) UndeleteTopic(image *metadata.Image, from model.TopicID, name str
 	if err == nil {
 		records, err = r.withElections(image, records, k, id)
 	}
+	if err == nil {
+		records, err = r.withMissedDrains(image, records, id)
+	}
 	return records, id, err
 }
 
@@ -215,15 +218,6 @@ func successorRecords(image *metadata.Image, k *metadata.KeptTopic, name string,
 		}
 	}
 	return append(records, image.SuccessionRecords(origin, id)...), nil
-}
-
-// dropIrreplaceable drops a partition's replicas on removed nodes if too few brokers are left to replace them, as a forced
-// removal or a recovery has done for the other topics. The partition might never reach min.insync.replicas otherwise.
-func dropIrreplaceable(image *metadata.Image, m *wire.PartitionRecord) {
-	isRemoved := func(n int32) bool { return image.Broker(model.NodeID(n)) == nil }
-	if complete := slices.DeleteFunc(slices.Concat(m.Isr, m.EligibleLeaderReplicas), isRemoved); len(complete) > 0 && len(m.Replicas) > image.BrokerCount() {
-		metadata.RemoveLostReplicas(m, isRemoved)
-	}
 }
 
 // withMirrorState adds what a promoted mirror topic needs. It leaves its mirror if that is gone, or knows it by another name.

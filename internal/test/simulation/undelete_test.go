@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/undelete"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -155,6 +156,31 @@ func TestUndeleteAfterARecovery(t *testing.T) {
 		c.recoverOn(n, 2, 3)
 		w.seeds = c.seeds[:1]
 		(&operator{Cluster: c.Cluster, t: t}).wantUndeleted(w, undeletedWhole)
+		must(t, w.produceAll(1), w.readAll(0), w.readAll(1), w.readAll(2))
+	})
+}
+
+// Two of the topic's three nodes are replaced while it is deleted, and no balancer makes up for that.
+func TestUndeleteAfterNodesWereReplaced(t *testing.T) {
+	//test:slow
+	withRacks(t, "a b c", keepDeleted("cluster.balancer=off"), func(o *operator) {
+		t := o.t
+		w := o.addPlainWriter(t, 3, map[string]string{"min.insync.replicas": "2"})
+		must(t, w.produceAll(3), w.deleteTopic(w.topic))
+		for _, rack := range []string{"a", "b", "c"} {
+			o.addNode(rack)
+		}
+		o.set(dynconfig.BrokerDefaults(), health.Drained, "2")
+		must(t, o.nodes[2].stop())
+		time.Sleep(10 * time.Second)
+		must(t, w.succeed(o.seeds[0], &wire.UnregisterBrokerRequest{BrokerID: 3}))
+		o.wantUndeleted(w, undeletedWhole)
+		time.Sleep(10 * time.Second)
+		for i, p := range o.nodes[0].current.broker.Image().Topic(w.topic).Partitions {
+			if !slices.Equal(slices.Sorted(slices.Values(p.ISR)), []model.NodeID{1, 5, 6}) || len(p.Replicas) != 3 {
+				t.Errorf("partition %d: %+v", i, p)
+			}
+		}
 		must(t, w.produceAll(1), w.readAll(0), w.readAll(1), w.readAll(2))
 	})
 }
