@@ -105,6 +105,9 @@ func (a *metadataAudit) add(record wire.MetadataRecord) {
 		a.passwordChanged(history.PasswordRemoved, m.Name, m.Mechanism, nil)
 	case *wire.FeatureLevelRecord:
 		from := a.before.Feature(m.Name)
+		if from == m.FeatureLevel {
+			return
+		}
 		a.of(newChange(history.FeatureChanged, history.TypeFeature, m.Name)).
 			value("level", history.Value(from), history.Value(m.FeatureLevel)).line("feature", m.Name, "from", from, "to", m.FeatureLevel)
 	case *wire.UnregisterBrokerRecord:
