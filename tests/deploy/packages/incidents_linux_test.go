@@ -4,8 +4,10 @@ package packages
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/tests/harness/node"
@@ -33,6 +35,27 @@ func TestOfflineCommandsOfRootKeepTheOwner(t *testing.T) {
 	awaitExit(t, "format --cluster-id m4OsqrLNQPipuftE7E4UOA --standalone --data-dir "+filepath.Join(parent, "a", "b"), 0, "")
 	if others := node.RunTool(t, "find", n.Data, parent, "!", "-uid", "900", "-o", "!", "-gid", "901"); others != "" {
 		t.Errorf("these files have another owner:\n%s", others)
+	}
+}
+
+func TestOwnerOfTheFilesIsNamedOnAVolumeOfRoot(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		node.Missing(t, "root")
+	}
+	n := node.Start(t)
+	n.Stop()
+	node.RunTool(t, "chown", "-R", "65532", n.Data)
+	must(t, os.Chown(n.Data, 0, 0))
+	parent := t.TempDir() // The other user must reach the program and the volume.
+	program, volume := filepath.Join(parent, "barnabas"), filepath.Join(parent, "data")
+	node.RunTool(t, "cp", node.Binary(t), program)
+	must(t, os.Rename(n.Data, volume))
+	node.RunTool(t, "chmod", "755", filepath.Dir(parent), parent, program, volume)
+	cmd := exec.CommandContext(t.Context(), program, "serve", "--data-dir", volume, "--listen", "127.0.0.1:0")
+	cmd.Dir, cmd.SysProcAttr = parent, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 1000, Gid: 1000}}
+	if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), `set user: "65532"`) {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 
