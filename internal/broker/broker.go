@@ -139,7 +139,7 @@ type Broker struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	certificateFindings atomic.Pointer[[]health.NodeFinding]
+	certificateFindings, stuckWork atomic.Pointer[[]health.NodeFinding]
 }
 
 // ErrAborted means that [Options.Abort] aborted the startup.

@@ -12,8 +12,10 @@ import (
 
 // findings is [lifecycle.Options.Findings].
 func (b *Broker) findings() (all []health.NodeFinding) {
-	if found := b.certificateFindings.Load(); found != nil {
-		all = append(all, *found...)
+	for _, found := range []*[]health.NodeFinding{b.certificateFindings.Load(), b.stuckWork.Load()} {
+		if found != nil {
+			all = append(all, *found...)
+		}
 	}
 	if b.ready.Load() { // Heartbeats begin before the coordinators exist.
 		all = append(all, b.checkCapacity()...)

@@ -379,6 +379,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	b.enforceRevocations(ctx)
 	b.warnOfOtherPorts()
 	b.running.Go(func() { b.warnOfOutages(ctx) })
+	b.running.Go(func() { b.findStuckWork(ctx) })
 	b.running.Go(func() { b.clientWork.warnOfOverload(ctx, b.log("broker")) })
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{

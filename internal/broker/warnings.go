@@ -7,17 +7,13 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
-	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
-	"github.com/barnabas-log/barnabas/model"
 )
 
 const (
 	// The node looks for coming outages once it has run for firstOutageCheck, and then every outageCheckInterval.
 	firstOutageCheck    = 5 * time.Minute
 	outageCheckInterval = time.Hour
-	// lateTransactionPadding is the time that Kafka allows a coordinator for aborting a transaction.
-	lateTransactionPadding = 5 * time.Minute
 )
 
 // warnOfOutages logs what will stop the node's clients unless an operator acts, until ctx ends.
@@ -27,28 +23,12 @@ func (b *Broker) warnOfOutages(ctx context.Context) {
 			b.warnOfExpiry(listener, chains)
 		}
 		b.warnOfExpiredRevocationLists()
-		b.warnOfHangingTransaction()
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
 			if u, err := d.Usage(); err == nil && u.Fullness() > health.AlmostFullPercent {
 				log.Warn("disk is almost full; shorten retention or add space", "dir", d.Path(), "percent", int(u.Fullness()), "free", u.Free, "freeInodes", u.FreeInodes)
 			}
 		}
-	}
-}
-
-// warnOfHangingTransaction names the oldest transaction that its coordinator should have ended.
-func (b *Broker) warnOfHangingTransaction() {
-	oldest := b.time.Now().Add(-b.config.Coordinators.Txn.MaxTimeout - lateTransactionPadding).UnixMilli()
-	var in model.Partition
-	b.Replicas().PartitionStats(func(p model.Partition, s partition.Stats) {
-		if s.OldestTxn > 0 && s.OldestTxn < oldest {
-			oldest, in = s.OldestTxn, p
-		}
-	})
-	if in.Topic != "" {
-		b.log("broker").Warn("an open transaction is older than transaction.max.timeout.ms, and blocks read_committed consumers",
-			"topic", in.Topic, "partition", in.Index, "since", time.UnixMilli(oldest))
 	}
 }
 

@@ -21,6 +21,9 @@ type describedDir = wire.DescribeLogDirsResponseDescribeLogDirsResult
 // CheckDisks asks each broker for its disks, which also works with Kafka and without a controller. [Cluster.Assess] calls it.
 func (h *Cluster) CheckDisks(ctx context.Context, b cluster.Broker) {
 	for i, dirs := range askBrokers(ctx, h, b, describeDirs) {
+		if n := h.Nodes[i]; len(dirs) == 0 && !n.Fenced {
+			h.report(DisksUnchecked, n.subject(), "check that "+n.Address+" is reachable from here", "node %d did not say how full its disks are", n.ID)
+		}
 		for _, d := range dirs {
 			h.checkDisk(h.Nodes[i], d)
 		}

@@ -27,6 +27,10 @@ const (
 	ElectionWaits        Kind = "election-waits"
 	DiskAlmostFull       Kind = "disk-almost-full"
 	CoordinatorsFull     Kind = "coordinators-full"
+	DiskLimitUnmet       Kind = "disk-limit-unmet"
+	TransactionHangs     Kind = "transaction-hangs"
+	CompactionFails      Kind = "compaction-fails"
+	MirrorFailed         Kind = "mirror-failed"
 	RepairBlocked        Kind = "repair-blocked"
 	ClockWrong           Kind = "clock-wrong"
 	ExpiryPostponed      Kind = "expiry-postponed"
@@ -35,11 +39,14 @@ const (
 	ThrottleDelays       Kind = "throttle-delays"
 	CPULimited           Kind = "cpu-limited"
 	CertificateExpires   Kind = "certificate-expires"
+	CompactionLate       Kind = "compaction-late"
+	MirrorErrors         Kind = "mirror-errors"
 	BalancerPaused       Kind = "balancer-paused"
 	GoalUnmet            Kind = "goal-unmet"
 	RiskySetting         Kind = "risky-setting"
 	StrayLogs            Kind = "stray-logs"
 	AtRisk               Kind = "at-risk"
+	DisksUnchecked       Kind = "disks-unchecked"
 	ThrottleIdle         Kind = "throttle-idle"
 )
 
@@ -82,17 +89,24 @@ func Kinds() []KindInfo {
 		{ExpiryPostponed, Warning, "BarnabasExpiryPostponed", runbooks + "#a-clock-is-wrong"},
 		{DiskAlmostFull, Warning, "BarnabasDiskAlmostFull", runbooks + "#a-disk-is-full"},
 		{CoordinatorsFull, Warning, "BarnabasCoordinatorsFull", runbooks + "#coordinators-are-running-out-of-memory"},
+		{DiskLimitUnmet, Warning, "BarnabasDiskPercentStuck", runbooks + "#a-disk-is-full"},
+		{TransactionHangs, Warning, "BarnabasTransactionHangs", runbooks + "#a-transaction-hangs"},
+		{CompactionFails, Warning, "BarnabasCompactionFails", runbooks + "#compaction-does-not-keep-up"},
+		{MirrorFailed, Warning, "BarnabasMirrorFailed", runbooks + "#a-mirror-fails-or-falls-behind"},
 		{RepairBlocked, Warning, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{WeakRoute, Warning, "BarnabasWeakReplicationRoute", runbooks + "#replication-uses-a-weaker-listener"},
 		{RevocationListStale, Warning, "", manual + "tls.md#revoke-a-certificate"},
 		{ThrottleDelays, Warning, "", runbooks + "#replicas-are-out-of-sync"},
 		{CPULimited, Warning, "", runbooks + "#writes-are-slow"},
 		{CertificateExpires, Notice, "BarnabasCertificateExpires", runbooks + "#a-certificate-expires"},
+		{CompactionLate, Notice, "BarnabasCompactionLate", runbooks + "#compaction-does-not-keep-up"},
+		{MirrorErrors, Notice, "BarnabasMirrorErrors", runbooks + "#a-mirror-fails-or-falls-behind"},
 		{BalancerPaused, Notice, "BarnabasBalancerPaused", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{GoalUnmet, Notice, "BarnabasBalancerBlocked", runbooks + "#the-balancer-is-blocked-or-paused"},
 		{RiskySetting, Notice, "", manual + "guards.md"},
 		{StrayLogs, Notice, "", manual + "balancing.md#stray-logs"},
 		{AtRisk, Info, "BarnabasSinglePointOfFailure", runbooks + "#the-cluster-would-not-survive-a-failure"},
+		{DisksUnchecked, Info, "", runbooks + "#a-node-is-down-or-not-ready"},
 		{ThrottleIdle, Info, "", manual + "balancing.md#throttle-a-move"},
 	}
 }

@@ -106,6 +106,30 @@ func (r *Replicas) DirStats() []DirStats {
 	return all
 }
 
+// DirsStuckAboveLimit returns the paths of the directories for which [DirStats.PercentStuck] is set.
+func (r *Replicas) DirsStuckAboveLimit() (paths []string) {
+	for _, d := range r.disks {
+		if d.trimmer.IsStuck() {
+			paths = append(paths, d.dir.Path())
+		}
+	}
+	return paths
+}
+
+// OldestTransactions returns where the oldest open transaction begins, in each partition that this node leads and that has one.
+func (r *Replicas) OldestTransactions() map[model.Partition]model.Offset {
+	firstOffsets := map[model.Partition]model.Offset{}
+	for _, x := range r.opened() {
+		if _, leader := x.Epoch(); leader != r.opts.Self {
+			continue
+		}
+		if n := x.Stats(); n.LastStable < n.HighWatermark {
+			firstOffsets[x.ID] = n.LastStable
+		}
+	}
+	return firstOffsets
+}
+
 // Online reports whether the data directory at a path is one of this node's,
 // and has not failed.
 func (r *Replicas) Online(path string) bool {

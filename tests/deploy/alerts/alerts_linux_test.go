@@ -85,7 +85,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		at(2, "RemoteReadsFail"), at(3, "CertificateExpires"), "RemoteBackupsFail", "MirrorFailed", "MirrorLag", "MirrorErrors")
 	c.faulty.slow.Store(false)
 	c.expectFindings(p, health.LogDamaged, health.RemoteStorageFails, health.RemoteRecordsMissing, health.RemoteReadsFail, health.RemoteBackupsFail,
-		health.CertificateExpires)
+		health.CertificateExpires, health.CompactionFails, health.CompactionLate, health.MirrorFailed, health.MirrorErrors)
 	faults.stop()
 
 	faults = newLoad(t)
@@ -106,7 +106,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		c.fillDisk(faults, 2, 2)
 		c.write(faults, "only-on-2", 1)
 	}, at(2, "DiskPercentStuck"), at(2, "DiskFull"), "StorageErrors", at(3, "DirectoryFailed"), at(3, "PartitionsOffline"), at(3, "NotReady"))
-	c.expectFindings(p, health.DiskFull, health.DirectoryFailed)
+	c.expectFindings(p, health.DiskFull, health.DiskLimitUnmet, health.DirectoryFailed)
 	faults.stop()
 	must(t, os.Truncate(c.dirs[2]+"/filler", 0))
 
