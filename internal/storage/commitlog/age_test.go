@@ -240,3 +240,42 @@ func TestCompactionFollowsATransactionAcrossWindows(t *testing.T) {
 		t.Errorf("%s; aborted: %v", got, kept)
 	}
 }
+
+func TestHangingTransactionMakesNoLookupHoldLaterIndexes(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	begin := func(id model.ProducerID) AbortedTxn {
+		first, _ := mustAppend(t, l, keyedBatch(t, record.BuilderOptions{Producer: &record.Producer{ID: id}, Transactional: true}, 1000, "a=1"), 0)
+		return AbortedTxn{ProducerID: id, First: first}
+	}
+	abort := func(txn AbortedTxn) {
+		txn.Last, _ = mustAppend(t, l, record.EndTxnMarker(txn.ProducerID, 0, 0, record.Abort, 1000), 0)
+		if err := l.AppendAborted(txn); err != nil {
+			t.Fatal(err)
+		}
+		seal(t, l)
+	}
+	hanging := begin(1)
+	for range 20 {
+		abort(begin(2))
+	}
+	abort(hanging)
+	var count iocount.Counter
+	s := store(t, fs, l)
+	l = mustOpen(t, count.Wrap(s.fs), Options{RecoveryPoint: s.recoveryPoint})
+	expect := func(upper model.Offset, want int) {
+		if list, err := l.Aborted(0, upper); len(list) != want {
+			t.Errorf("below %d: %v, %v", upper, list, err)
+		}
+	}
+	expect(3, 2)
+	if c := count.Measure(func() { expect(3, 2) }); c.ReadBytes > 0 || l.mu.segments[10].txnsKnown {
+		t.Errorf("read %d bytes again, and holds %v", c.ReadBytes, l.mu.segments[10].aborted)
+	}
+	expect(4, 3)
+	// A replay after a repair may find that a transaction began earlier.
+	if err := l.AppendAborted(AbortedTxn{ProducerID: 2, First: 1, Last: 20}); err != nil {
+		t.Fatal(err)
+	}
+	expect(3, 3)
+}

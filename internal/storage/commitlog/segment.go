@@ -72,6 +72,8 @@ type segment struct {
 	txnsDirty, txnsUnwritten, txnsUnsummed bool
 	// txnChanges counts the writes and rebuilds of the transaction index. Guarded by mu.
 	txnChanges int
+	// txnBounds is nil until a lookup has passed the segment. Guarded by mu.
+	txnBounds *txnBounds
 	// txnIndexBytes is the size of the transaction index when this process last wrote it. Guarded by append.
 	txnIndexBytes int
 

@@ -296,7 +296,7 @@ func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
 		if s == nil {
 			return out, nil
 		}
-		list, err := l.abortedIn(s)
+		list, err := l.abortedBefore(s, upper)
 		if err != nil {
 			return nil, err
 		}
