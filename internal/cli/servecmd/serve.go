@@ -252,14 +252,15 @@ func (f *Flags) runBroker(cmd *cobra.Command, settings loaded, definitions *appl
 	})()
 	var initialized atomic.Bool
 	var service sdnotify.Service
-	b, err := broker.Start(broker.Options{
+	options := broker.Options{
 		DeclaredTopics: append(definitions.TopicNames(), f.declaredTopics...),
 		IsInitializing: func() bool { return definitions != nil && !initialized.Load() },
 		Config:         cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.renameStrayLogs, Alive: service.Alive, Abort: stopping,
 		// A script may start the other nodes only after "systemctl start" has returned for this one.
 		OnWait: func(what string) { service.Started("waiting for " + what) },
 		CPU:    &cpu,
-	})
+	}
+	b, err := startUnlessStopped(stopping, log, func() (*broker.Broker, error) { return broker.Start(options) })
 	if errors.Is(err, broker.ErrAborted) {
 		return nil
 	}

@@ -73,17 +73,17 @@ func TestTruncationReadsOneSegmentOutsideTheLock(t *testing.T) {
 		for _, sequences := range []int32{0, 100} {
 			t.Run(fmt.Sprint("0.8.0=", byRelease08, "/sequences=", sequences), func(t *testing.T) {
 				var all iocount.Counter
-				fs := &probingFS{FS: all.Wrap(vfs.NewMem())}
+				fs, probes := &probingFS{FS: all.Wrap(vfs.NewMem())}, 0
 				p := formerMirror(t, fs, byRelease08)
 				for i := range sequences {
 					appendSequence(t, p, i)
 				}
 				appendValues(t, p, "unreplicated")
 				appendValues(t, p, "unreplicated")
-				fs.partition = p
+				fs.probe = func() { p.Epoch(); probes++ }
 				// A scan reads each batch twice: to verify it, and to copy it.
-				if c := all.Measure(func() { dropLastRecord(t, p) }); c.SegmentBytes > 2*oldSegmentBytes || sequences > 0 && fs.probes == 0 {
-					t.Errorf("read %d bytes, with %d large reads", c.SegmentBytes, fs.probes)
+				if c := all.Measure(func() { dropLastRecord(t, p) }); c.SegmentBytes > 2*oldSegmentBytes || sequences > 0 && probes == 0 {
+					t.Errorf("read %d bytes, with %d large reads", c.SegmentBytes, probes)
 				}
 				if got, _ := p.Producers(); sequences > 0 && (len(got) != 1 || got[0].LastOffset != p.End()-2) {
 					t.Errorf("producers at %d: %+v", p.End(), got)
@@ -93,11 +93,10 @@ func TestTruncationReadsOneSegmentOutsideTheLock(t *testing.T) {
 	}
 }
 
-// probingFS takes a partition's lock during each large read of a new segment.
+// probingFS calls probe, if it is not nil, during each large read of a new segment.
 type probingFS struct {
 	vfs.FS
-	partition *Partition
-	probes    int
+	probe func()
 }
 
 func (p *probingFS) Create(name string) (vfs.File, error) {
@@ -111,9 +110,8 @@ type probingFile struct {
 }
 
 func (f probingFile) ReadAt(b []byte, off int64) (int, error) {
-	if p := f.fs.partition; p != nil && len(b) > 32<<10 {
-		p.Epoch()
-		f.fs.probes++
+	if f.fs.probe != nil && len(b) > 32<<10 {
+		f.fs.probe()
 	}
 	return f.File.ReadAt(b, off)
 }

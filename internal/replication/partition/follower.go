@@ -198,11 +198,15 @@ func (p *Partition) applyProgressLocked(leader LeaderProgress, w *wakeList) erro
 
 // TruncateDiverged truncates the log after the leader reported divergence for a fetch at position at. The argument
 // leader is the diverging epoch from the response: the leader's highest epoch that is not above this log's last
-// epoch, and its end offset. The follower then fetches again and may have to truncate further.
+// epoch, and its end offset. The follower then fetches again and may have to truncate further. If the producer state takes a
+// long replay, each call does one step of it, and only the last one truncates.
 //
 // It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
-	replayed := p.replayBeforeTruncation(at, leader)
+	replayed, isPaused := p.replayBeforeTruncation(at, leader)
+	if isPaused {
+		return nil
+	}
 	return p.truncateReplayed(at, replayed, func(log *commitlog.Log) error {
 		to, err := p.divergenceLocked(leader)
 		if err != nil {
@@ -256,7 +260,7 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 // truncate runs the given truncation and updates the partition's state, if the log still ends as it did at position at.
 // Otherwise it does nothing, because the leader's response is stale and the records appended since are valid.
 func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) error {
-	return p.truncateReplayed(at, replayedState{}, truncate)
+	return p.truncateReplayed(at, nil, truncate)
 }
 
 // endsAt reports whether a log still ends as it did at a position, which implies that it has the same records.
@@ -266,7 +270,7 @@ func endsAt(log *commitlog.Log, at Position) (bool, error) {
 }
 
 // truncateReplayed is truncate for a caller that has rebuilt some of the producer state already.
-func (p *Partition) truncateReplayed(at Position, replayed replayedState, truncate func(*commitlog.Log) error) error {
+func (p *Partition) truncateReplayed(at Position, replayed *replay, truncate func(*commitlog.Log) error) error {
 	var w wakeList
 	p.mu.Lock()
 	defer p.unlock(&w)
@@ -308,7 +312,7 @@ func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 }
 
 // afterTruncationLocked updates the producer and replication state after a truncation.
-func (p *Partition) afterTruncationLocked(replayed replayedState) error {
+func (p *Partition) afterTruncationLocked(replayed *replay) error {
 	log := p.Log()
 	if err := p.replayAfterTruncationLocked(replayed); err != nil {
 		return err

@@ -74,7 +74,7 @@ func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error
 	if err := log.TruncateFullyAndStartAt(first.BaseOffset(), commitlog.ReasonSuperseded); err != nil {
 		return false, err
 	}
-	return true, p.afterTruncationLocked(replayedState{})
+	return true, p.afterTruncationLocked(nil)
 }
 
 // restoreStartLocked raises the log start offset again after rewindToBatchLocked. That hides the deleted records at the

@@ -148,6 +148,9 @@ type Partition struct {
 		catchUps map[model.NodeID]catchUp
 		// sealed is the leader epoch and log end offset that the latest SealMirror leaves if its append succeeds.
 		sealed EpochEnd
+		// truncations is part of the logVersion. paused is the replay that the next TruncateDiverged continues, or nil.
+		truncations int
+		paused      *replay
 	}
 }
 
@@ -163,7 +166,11 @@ func Open(o Options) (*Partition, error) {
 	}
 	p.location.Store(newLocation(&o, log))
 	p.mu.integrity.Replica = election.Opened(log.Lost(), log.Doubt(), o.Crashed)
-	if err := p.replayRecoveredLocked(); err != nil {
+	r, err := replayFromRecovery(p.logVersionLocked())
+	if err == nil {
+		err = p.finishReplayLocked(r)
+	}
+	if err != nil {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
 	}
@@ -196,6 +203,7 @@ func (p *Partition) Assign(a isr.Assignment) {
 	p.refreshCommittedLocked()
 	if was != a.Epoch {
 		p.mu.replica.RequireLogStart(p.Start())
+		p.mu.paused = nil
 	}
 	if led && !p.mu.replica.IsLeader() {
 		p.mu.ended = endedLeadership{p.mu.since, was, p.mu.replica.HighWatermark()}
@@ -277,13 +285,14 @@ func (p *Partition) Resign() {
 	p.unlock(&w)
 }
 
-// Retire stops the partition because its topic is deleted.
-func (p *Partition) Retire() {
+// Retire stops the partition because its topic is deleted, and reports whether it was online.
+func (p *Partition) Retire() (wasOnline bool) {
 	var w wakeList
 	p.mu.Lock()
-	p.mu.closed, p.mu.failed = true, ErrNotLeader
+	wasOnline, p.mu.closed, p.mu.failed = p.mu.failed == nil, true, ErrNotLeader
 	p.mu.waiters.wakeAll(&w)
 	p.unlock(&w)
+	return wasOnline
 }
 
 // Close closes the log's files. Call Resign or Retire first.

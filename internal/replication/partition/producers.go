@@ -19,55 +19,6 @@ func (p *Partition) Producers() ([]producerstate.Producer, error) {
 	return p.mu.producers.Active(), nil
 }
 
-// replayRecoveredLocked rebuilds the producer state from the newest snapshot that recovery trusts.
-func (p *Partition) replayRecoveredLocked() error {
-	state := producerstate.New(producerstate.Options{})
-	from, err := p.Log().ReplayFrom(state.Load)
-	if err != nil {
-		return err
-	}
-	return p.replayLocked(state, from)
-}
-
-// replayLocked applies the batches from an offset on to state, and makes it the producer state. Damaged batches may hold
-// transaction markers and sequence numbers. If the replay has to skip any damaged batch, the replica does not lead until
-// it is repaired.
-func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) error {
-	log := p.Log()
-	complete, err := log.Replay(from, func(b record.Batch) error { return replayBatch(log, state, b) })
-	if err == nil {
-		p.mu.producers = state
-		p.mu.integrity.Repairing = !complete
-		p.mu.integrity.publish()
-	}
-	return err
-}
-
-// Repaired is called after a repair. If the last replay skipped damaged batches, it rebuilds the producer state. It
-// reports true if that state is now complete, in which case the caller must call Assign again.
-func (p *Partition) Repaired() (bool, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.mu.integrity.Repairing || p.checkOpenLocked() != nil {
-		return false, nil
-	}
-	err := p.replayRecoveredLocked()
-	p.refreshCommittedLocked()
-	return !p.mu.integrity.Repairing, err
-}
-
-// replayBatch is like applyBatch, for a batch that an earlier replay may have applied to an incomplete producer state.
-// It corrects the transaction index entries that such a replay wrote.
-func replayBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {
-	switch done, endsTxn := state.Apply(b); {
-	case endsTxn && done.Aborted:
-		return log.AppendAborted(abortedTxn(done))
-	case !endsTxn && b.IsControl() && len(log.Damaged()) == 0:
-		return log.ForgetAborted(b.BaseOffset())
-	}
-	return nil
-}
-
 // applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry
 // to the transaction index.
 func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {

@@ -134,7 +134,7 @@ func (p *Partition) restartAsLeaderLocked(epoch model.Epoch, prefix RemotePrefix
 		return p.appendFailedLocked(err, w)
 	}
 	p.mu.producers = state
-	if err := p.afterTruncationLocked(replayedState{}); err != nil {
+	if err := p.afterTruncationLocked(nil); err != nil {
 		return p.failLocked(err, w)
 	}
 	p.mu.replica.RequireLogStart(prefix.Start)

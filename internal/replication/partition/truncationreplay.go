@@ -1,6 +1,9 @@
 package partition
 
 import (
+	"context"
+	"errors"
+
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
@@ -8,14 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// A truncation rebuilds the producer state from the last snapshot, which may be a whole segment away. Metadata changes, probes
-// and the flusher of the disk need the partition's lock, so that replay runs before the truncation and without the lock.
-
-// replayedState is the producer state at offset end. The zero value means that nothing was replayed.
-type replayedState struct {
-	state *producerstate.State
-	end   model.Offset
-}
+// replayStepBytes is how much a truncation replays at once. The other partitions of its fetcher wait meanwhile, on a cold cloud
+// volume for about 30 ms.
+const replayStepBytes = 4 << 20
 
 // truncationNeedsReplayLocked reports whether a truncation can change the producer state. An empty state stays empty, except
 // in a mirror topic: the truncation may remove the control record with which SealMirror cleared the state.
@@ -23,44 +21,63 @@ func (p *Partition) truncationNeedsReplayLocked() bool {
 	return p.mu.producers.Len() > 0 || p.mu.integrity.Repairing || p.Config().Mirror.Mode != config.NeverMirrored
 }
 
-// replayBeforeTruncation replays the log up to where TruncateDiverged is going to end it. After an error it returns what it
-// has, and the truncation meets that error again.
-func (p *Partition) replayBeforeTruncation(at Position, leader EpochEnd) replayedState {
-	log := p.Log()
-	to, isEmpty, ok := p.planReplay(at, leader)
+// replayBeforeTruncation replays a step of the log, at most up to where TruncateDiverged is going to end it. After an error it
+// returns what it has, which may be nil, and the truncation meets that error again.
+func (p *Partition) replayBeforeTruncation(at Position, leader EpochEnd) (_ *replay, isPaused bool) {
+	plan, ok := p.planReplay(at, leader)
 	if !ok {
-		return replayedState{}
+		return nil, false
 	}
-	if isEmpty && !mayHaveControlBatch(log, to) {
-		return replayedState{producerstate.New(producerstate.Options{}), to}
-	}
-	state, end, err := producersAtSnapshot(log, to)
+	r, err := plan.begin()
 	if err != nil {
-		return replayedState{}
+		return nil, false
 	}
-	log.ScanBelow(end, to, func(b record.Batch) error {
-		state.Apply(b)
-		end = b.End()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return p.checkFollowerLocked(at.Epoch) // An election or a shutdown ends the replay.
-	})
-	return replayedState{state, end}
-}
-
-// planReplay returns where the log is going to end, and whether it has no producers now. A replica that awaits a repair replays
-// under the lock, because that also corrects its transaction index.
-func (p *Partition) planReplay(at Position, leader EpochEnd) (to model.Offset, isEmpty, ok bool) {
+	err = p.advanceReplay(context.Background(), r, plan.to, replayStepBytes)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.checkFollowerLocked(at.Epoch) != nil || !p.truncationNeedsReplayLocked() || p.mu.integrity.Repairing {
-		return 0, false, false
+	if p.checkFollowerLocked(at.Epoch) != nil || p.isCurrentLocked(r) && !errors.Is(err, errReplayPaused) {
+		return r, false
+	}
+	p.mu.paused = r
+	return nil, true
+}
+
+// replayPlan is what a truncation to an offset has to replay.
+type replayPlan struct {
+	logVersion
+	to model.Offset
+	// hasNoProducers describes the log before the truncation.
+	hasNoProducers bool
+	paused         *replay
+}
+
+func (p replayPlan) begin() (*replay, error) {
+	switch {
+	case p.paused != nil && p.paused.end <= p.to:
+		return p.paused, nil
+	case p.hasNoProducers && !mayHaveControlBatch(p.log, p.to):
+		return &replay{logVersion: p.logVersion, state: producerstate.New(producerstate.Options{}), end: p.to}, nil
+	}
+	return replayFromSnapshot(p.logVersion, p.to)
+}
+
+// planReplay takes over the paused replay, so that only one caller continues it.
+func (p *Partition) planReplay(at Position, leader EpochEnd) (plan replayPlan, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.checkFollowerLocked(at.Epoch) != nil || !p.truncationNeedsReplayLocked() {
+		return plan, false
 	}
 	if same, _ := endsAt(p.Log(), at); !same {
-		return 0, false, false
+		return plan, false
 	}
 	to, err := p.divergenceLocked(leader)
-	return to, p.mu.producers.Len() == 0, err == nil && to > p.Log().Start()
+	plan = replayPlan{logVersion: p.logVersionLocked(), to: to, hasNoProducers: p.mu.producers.Len() == 0 && !p.mu.integrity.Repairing}
+	if p.isCurrentLocked(p.mu.paused) {
+		plan.paused = p.mu.paused
+	}
+	p.mu.paused = nil
+	return plan, err == nil && to > p.Log().Start()
 }
 
 func mayHaveControlBatch(log *commitlog.Log, from model.Offset) (found bool) {
@@ -71,15 +88,17 @@ func mayHaveControlBatch(log *commitlog.Log, from model.Offset) (found bool) {
 	return found || err != nil
 }
 
-// replayAfterTruncationLocked completes the producer state of the shortened log.
-func (p *Partition) replayAfterTruncationLocked(r replayedState) (err error) {
+// replayAfterTruncationLocked completes the producer state of the shortened log. r may be nil.
+func (p *Partition) replayAfterTruncationLocked(r *replay) (err error) {
+	isUsable := p.isCurrentLocked(r) && r.end <= r.log.End()
+	p.mu.truncations, p.mu.paused = p.mu.truncations+1, nil
 	if !p.truncationNeedsReplayLocked() {
 		return nil
 	}
-	if log := p.Log(); r.state == nil || r.end < log.Start() || r.end > log.End() {
-		if r.state, r.end, err = producersAtSnapshot(log, log.End()); err != nil {
+	if !isUsable {
+		if r, err = replayFromSnapshot(p.logVersionLocked(), p.Log().End()); err != nil {
 			return err
 		}
 	}
-	return p.replayLocked(r.state, r.end)
+	return p.finishReplayLocked(r)
 }

@@ -113,8 +113,10 @@ func (p *Partition) AppendInEpoch(epoch model.Epoch, b record.Batch, now time.Ti
 func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) {
 	log := p.Log()
 	end := log.End()
+	var progress progress
 	err := log.ScanScheduled(context.Background(), iosched.CatchUp, log.Start(), end, func(b record.Batch) error {
 		end = max(end, b.End())
+		progress.report(log, b.End(), end)
 		return each(b)
 	})
 	return end, err

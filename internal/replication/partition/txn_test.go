@@ -83,7 +83,7 @@ func TestReplayAfterRepairForgetsGuessedAbort(t *testing.T) {
 	if _, _, _, mayCompact := p.cleanScope(0, commitlog.RecoveryPoint{}); mayCompact {
 		t.Error("the cleaner may act on the guess")
 	}
-	repaired, err := p.Repaired()
+	repaired, err := p.Repaired(t.Context())
 	if list, listErr := p.Aborted(0, 3); !repaired || len(list) > 0 || errors.Join(err, listErr) != nil {
 		t.Errorf("repaired: %v, %v; aborted transactions: %v, %v", repaired, err, list, listErr)
 	}

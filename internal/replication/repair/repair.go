@@ -44,7 +44,7 @@ func (s *Scrubber) VerifyAndRepair(ctx context.Context, p model.Partition, failu
 		}
 		damage := log.Damaged()
 		if s.report(x, damage); len(damage) == 0 {
-			return s.resume(x)
+			return s.resume(ctx, x)
 		}
 		if err != nil || round == maxRepairRounds {
 			break
@@ -65,8 +65,10 @@ func (s *Scrubber) VerifyAndRepair(ctx context.Context, p model.Partition, failu
 
 // resume is called when a replica has no known damage left. If the replica was waiting for the repair, it may now lead.
 // resume reports false if rebuilding the producer state found more damage.
-func (s *Scrubber) resume(x *Replica) bool {
-	switch repaired, err := x.Repaired(); {
+func (s *Scrubber) resume(ctx context.Context, x *Replica) bool {
+	switch repaired, err := x.Repaired(ctx); {
+	case err != nil && ctx.Err() != nil:
+		return false
 	case err != nil:
 		x.Fail(err)
 	case repaired:

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/parallel"
@@ -17,11 +19,7 @@ import (
 func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
 	unsynced := d.possiblyUnsynced(assigned, logs)
-	parallel.For(d.recoveryWorkers(), len(logs), func(i int) {
-		if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
-			d.loadOne(image, t, logs[i])
-		}
-	})
+	d.openLogs(image, assigned, logs)
 	d.dropUnassignedRecoveryPoints(assigned)
 	if n := d.reassignedLogs.Load(); n > 0 {
 		d.owner.opts.Log.Info("partitions were reassigned while this broker was removed or down: their old logs are kept as *-stray until they are proven redundant",
@@ -52,6 +50,31 @@ func (d *logDir) load(image *metadata.Image, assigned map[model.Partition]*metad
 	logAtLevel("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
 		"took", d.owner.opts.Now().Sub(began))
 	return nil
+}
+
+// openProgressInterval is how often a long start logs its progress.
+const openProgressInterval = 10 * time.Second
+
+func (d *logDir) openLogs(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) {
+	var opened atomic.Int64
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		parallel.For(d.recoveryWorkers(), len(logs), func(i int) {
+			if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
+				d.loadOne(image, t, logs[i])
+			}
+			opened.Add(1)
+		})
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(openProgressInterval):
+			d.owner.opts.Log.Info("still opening logs", "dir", d.dir.Path(), "opened", opened.Load(), "logs", len(logs))
+		}
+	}
 }
 
 // possiblyUnsynced returns the logs that may exist only in the page cache: those of new partitions, and the targets of moves.

@@ -34,7 +34,7 @@ func levelOf(e commitlog.Event) slog.Level {
 		return slog.LevelError
 	case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventIndexRebuilt, commitlog.EventFileRebuilt, commitlog.EventStartRaised:
 		return slog.LevelWarn
-	case commitlog.EventTruncated, commitlog.EventDeleted, commitlog.EventAsideExpired:
+	case commitlog.EventTruncated, commitlog.EventDeleted, commitlog.EventAsideExpired, commitlog.EventReplaying:
 		if e.Err != nil {
 			return slog.LevelWarn
 		}

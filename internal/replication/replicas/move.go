@@ -527,7 +527,7 @@ func (r *Replicas) retireOldLog(m *move, kind datadir.DirKind) {
 	}
 	var err error
 	if kind == datadir.Stray {
-		_, err = m.from.closeAsStray(m.partition, m.oldLog, m.oldLog.End())
+		_, err = m.from.closeAsStray(m.partition, m.oldLog, m.oldLog.End(), commitlog.RecoveryPoint{})
 	} else {
 		err = errors.Join(m.oldLog.Close(), m.from.renameForDeletion(m.partition))
 	}

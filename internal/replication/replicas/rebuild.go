@@ -5,6 +5,7 @@ import (
 	"io/fs"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/election"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -55,7 +56,7 @@ func (d *logDir) rebuild(p model.Partition) error {
 		r.put(p, &replica{id: x.id, disk: d, err: cause})
 		r.stopReplication(p, x)
 	}
-	name, err := d.makeStray(p, x)
+	name, err := d.makeStray(p, x, commitlog.RecoveryPoint{})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

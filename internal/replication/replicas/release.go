@@ -8,6 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/locked"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -70,16 +71,33 @@ func (d *logDir) finishRelease(pending *release) {
 	defer d.releases.byName.Delete(p)
 	defer d.releases.byID.Delete(releaseID{x.id, p.Index})
 	isDeleted := d.owner.image.Load().TopicByID(x.id) == nil
+	var last commitlog.RecoveryPoint
 	if isDeleted && x.Partition != nil && x.Log().Err() == nil { // A clean shutdown vouches for this log too, but will not sync it.
 		d.checkDiskError(x.Log().Sync())
+		last = d.lastRecoveryPoint(x)
 	}
-	if _, err := d.makeStray(p, x); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := d.makeStray(p, x, last); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.owner.opts.Log.Error("cannot rename the directory of a removed replica", "topic", p.Topic, "partition", p.Index, "err", err)
 		d.checkDiskError(err)
 	}
 	if isDeleted { // The topic may be purged before a review sees that it is kept.
 		d.owner.noteTopicDeleted(x.id, p.Index)
 	}
+}
+
+// maxRecoveredAtUndelete is the size up to which recovering a log costs about as much as a recovery point.
+const maxRecoveredAtUndelete = 256 << 10
+
+// lastRecoveryPoint spares an undelete, for which metadata waits, from recovering up to a minute of writes. It returns zero if
+// the stored recovery point has to do.
+func (d *logDir) lastRecoveryPoint(x *replica) (last commitlog.RecoveryPoint) {
+	stored := d.recoveryPoints.Written(x.ID)
+	if !x.retiredOnline || d.failure() != nil || x.Log().BytesFrom(stored.Segment)-stored.Position <= maxRecoveredAtUndelete {
+		return last
+	}
+	last, err := d.recoveryPoints.TakeLast(x.Partition)
+	d.checkDiskError(err)
+	return last
 }
 
 // awaitRelease waits until a partition's former replica, if any, is a stray log. The caller holds changing.

@@ -137,6 +137,7 @@ type replica struct {
 
 	ioState       disk.LogState
 	offlineLogged bool // The replica has been logged as offline. Owned by the maintenance loop.
+	retiredOnline bool // The replica was removed without a failure, so its producer state matches its log.
 }
 
 // Open opens the replicas that the image assigns to this node.
@@ -595,7 +596,7 @@ func (r *Replicas) stopReplication(p model.Partition, x *replica) {
 	if r.tiering != nil {
 		r.tiering.Untrack(x.Partition)
 	}
-	x.Retire()
+	x.retiredOnline = x.Retire()
 }
 
 // Run does the periodic work until ctx ends.

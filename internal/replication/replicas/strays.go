@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"cmp"
+
 	"github.com/barnabas-log/barnabas/internal/replication/strays"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -35,17 +37,18 @@ func (d *logDir) Data() *datadir.Dir { return d.dir }
 // RemoveLater implements [strays.Dir].
 func (d *logDir) RemoveLater(name string) { d.retention.RemoveLater(name) }
 
-// makeStray closes a replica on which all work has stopped, and renames its directory to -stray.
-func (d *logDir) makeStray(p model.Partition, x *replica) (name string, err error) {
+// makeStray closes a replica on which all work has stopped, and renames its directory to -stray. Unless last is zero, it
+// replaces the stored recovery point.
+func (d *logDir) makeStray(p model.Partition, x *replica, last commitlog.RecoveryPoint) (name string, err error) {
 	if x.Partition == nil {
 		defer d.forgetCheckpoints(p)
 		return d.renameLog(p, datadir.Stray)
 	}
 	defer d.closeRetired(x)
-	return d.closeAsStray(p, x.Log(), x.HighWatermark())
+	return d.closeAsStray(p, x.Log(), x.HighWatermark(), last)
 }
 
-func (d *logDir) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark model.Offset) (name string, err error) {
+func (d *logDir) closeAsStray(p model.Partition, log *commitlog.Log, highWatermark model.Offset, last commitlog.RecoveryPoint) (name string, err error) {
 	defer d.incoming.forget(p)
 	defer d.forgetCheckpoints(p)
 	var contents *strays.Contents
@@ -58,7 +61,7 @@ func (d *logDir) closeAsStray(p model.Partition, log *commitlog.Log, highWaterma
 		contents, _ = strays.ContentsOf(log, highWatermark) // After an error, the review reads the log again.
 	}
 	log.Close() // If a full disk has no space for the indexes, recovery rebuilds them.
-	options := commitlog.Options{RecoveryPoint: d.recoveryPoints.Written(p), CleanedTo: max(0, d.checkpoints.CleanedOffset(p))}
+	options := commitlog.Options{RecoveryPoint: cmp.Or(last, d.recoveryPoints.Written(p)), CleanedTo: max(0, d.checkpoints.CleanedOffset(p))}
 	return d.renameToStray(p, datadir.StrayCheckpoint{Log: options, HighWatermark: highWatermark}, contents)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/iocount"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -133,5 +134,21 @@ func TestAdoptionIsRetriedAfterAShortage(t *testing.T) {
 	isShort.Store(false)
 	if w.ok(w.disks[0].recoverFromFullDisk()); w.highWatermark("x", 0) != 10 {
 		t.Errorf("%d records are left", w.highWatermark("x", 0))
+	}
+}
+
+func TestUndeleteDoesNotRecoverTheLatestWrites(t *testing.T) {
+	var count iocount.Counter
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1, "durability=os")
+	w.mustAppend("x", 0, 5000, 200)
+	id := w.keep("x")
+	w.stop()
+	w.fs = count.Wrap(mem.DurableClone(func(string) bool { return true }))
+	w.start()
+	if c := count.Measure(func() { w.undelete(id) }); c.SegmentBytes > 100_000 || w.highWatermark("x", 0) != 200 {
+		t.Errorf("read %d bytes, and has %d records", c.SegmentBytes, w.highWatermark("x", 0))
 	}
 }

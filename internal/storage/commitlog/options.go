@@ -226,6 +226,8 @@ type EventKind string
 const (
 	// EventRecovered: Open verified Bytes above the recovery point, up to Offset.
 	EventRecovered EventKind = "log recovered"
+	// EventReplaying: a long replay has reached Offset, and has at most Bytes to read up to End.
+	EventReplaying EventKind = "still replaying log"
 	// EventRestored: Open restored records from the journal. They begin at Offset, and their size is Bytes.
 	EventRestored EventKind = "records restored"
 	// EventTornTail: Open shortened a segment, for Reason.

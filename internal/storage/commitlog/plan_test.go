@@ -89,7 +89,7 @@ func TestRecoveryOfAnyFlippedBit(t *testing.T) {
 			l := s.open(t)
 			hit := base + model.Offset(bit/8/batchBytes*2)
 			var others []model.Offset
-			_, err := l.Replay(0, func(b record.Batch) error {
+			err := l.Replay(t.Context(), 0, l.End(), func() {}, func(b record.Batch) error {
 				if b.BaseOffset() != hit {
 					others = append(others, b.BaseOffset())
 				}

@@ -30,25 +30,31 @@ func (l *Log) readBlock(from, end model.Offset) (View, error) {
 	return l.ReadVerified(from, end, copyBlock, true)
 }
 
-// Replay is like [Log.Scan], but skips damaged records. complete is false if it skipped any.
-func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete bool, err error) {
-	complete = true
+// Replay is like [Log.ScanBelow], but calls skipped in place of each range of damaged records.
+func (l *Log) Replay(ctx context.Context, from, to model.Offset, skipped func(), each func(record.Batch) error) error {
 	for scrubbedAt := model.NoOffset; ; {
-		if err = l.scan(&from, l.End(), l.readBlock, each); !errors.Is(err, ErrDamaged) {
-			return complete, err
+		err := l.scan(&from, to, l.readBlock, each)
+		if !errors.Is(err, ErrDamaged) {
+			return err
 		}
 		if end, ok := l.damagedEnd(from); ok {
-			from, complete = end, false
+			from = end
+			skipped()
 			continue
 		}
 		if scrubbedAt == from {
-			return false, err
+			return err
 		}
 		// Find out how far the damage reaches.
-		if scrubbedAt, err = from, NewScrubber(l).Scrub(context.Background(), ScrubOptions{SuspectOnly: true}); err != nil {
-			return false, err
+		if scrubbedAt, err = from, NewScrubber(l).Scrub(ctx, ScrubOptions{SuspectOnly: true}); err != nil {
+			return err
 		}
 	}
+}
+
+// ReportReplay raises [EventReplaying].
+func (l *Log) ReportReplay(at, end model.Offset) {
+	l.event(Event{Kind: EventReplaying, Offset: at, End: end, Bytes: l.BytesFrom(at)})
 }
 
 // scan is ScanBelow, but also advances *from past the batches that it has passed to the callback.

@@ -104,6 +104,17 @@ func (r *RecoveryPoints) Take(batch ...Partition) []error {
 	return r.take(batch, &device.Pacer{}, r.disk.syncFS)
 }
 
+// TakeLast returns a recovery point of a partition that has been removed, for the caller to store.
+func (r *RecoveryPoints) TakeLast(p Partition) (commitlog.RecoveryPoint, error) {
+	r.taking.Lock()
+	defer r.taking.Unlock()
+	pending, err := r.disk.owner.BeginRecoveryPoint(p)
+	if err != nil {
+		return commitlog.RecoveryPoint{}, err
+	}
+	return pending.Finish()
+}
+
 // take is Take with the arguments of [commitlog.FinishAll].
 func (r *RecoveryPoints) take(batch []Partition, pacer *device.Pacer, syncFS func() error) []error {
 	r.taking.Lock()
