@@ -26,6 +26,18 @@ type metadataContent struct {
 const epochMask = 1<<16 - 1
 
 func (u *uploader) uploadMetadata(ctx context.Context, s *series, image *metadata.Image, now time.Time) error {
+	if s.imageEnd == image.End() {
+		return nil
+	}
+	s.imageEnd = 0
+	err := u.uploadImage(ctx, s, image, now)
+	if err == nil {
+		s.imageEnd = image.End()
+	}
+	return err
+}
+
+func (u *uploader) uploadImage(ctx context.Context, s *series, image *metadata.Image, now time.Time) error {
 	c, err := contentOf(image)
 	if err != nil {
 		return err

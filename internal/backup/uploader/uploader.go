@@ -120,6 +120,8 @@ type series struct {
 	digest  [sha256.Size]byte
 	// due is when the next backup became due, or zero.
 	due time.Time
+	// imageEnd identifies the image that the store's newest backup of the metadata is known to match, or is 0.
+	imageEnd model.Offset
 	// state is nil for the metadata, and before a partition has been read.
 	state *partitionState
 	// held is a backup that waits at the gate, or nil.

@@ -72,10 +72,15 @@ var (
 	// A start lists each log's directory, and reads the metadata snapshot and the leader epochs. The controller notes what
 	// the node may have lost of each kept topic.
 	starts = iocount.Cost{ReadBytes: 1500, Operations: 32, Allocations: 300}
+	// The job is to read every record of a node, or of the mirrored topics.
+	readsRecords = iocount.Cost{ReadBytes: 9000, Operations: 40, Allocations: 1300}
+	// Both write new metadata, with the kept topics, and start a node. A restore also copies the compacted topic.
+	recoversOrRestores = iocount.Cost{ReadBytes: 5000, Operations: 32, Allocations: 900}
 )
 
 func everydayEvents() []everydayEvent {
-	return slices.Concat(clientEvents(), operatorEvents(), consoleEvents(), nodeEvents())
+	return slices.Concat(clientEvents(), operatorEvents(), administrationEvents(), consoleEvents(), nodeEvents(),
+		replacementEvents(), mirrorEvents(), securityEvents(), disasterEvents())
 }
 
 func asAdmin(f func(context.Context, *admin.Client) error) func(*agedCluster) {
@@ -137,9 +142,14 @@ func consoleEvents() (events []everydayEvent) {
 	const pages = `/console /console/topics /console/topics/plain /console/topics/plain/partitions /console/topics/plain/consumers
 		/console/topics/plain/clients /console/topics/plain/settings /console/topics/tiered/partitions /console/groups /console/clients
 		/console/transactions /console/transactions/hanging /console/cluster /console/cluster/history /console/cluster/events
-		/console/cluster/nodes/1 /console/cluster/nodes/1/drain /console/cluster/rebalance /console/cluster/reassignments /console/quotas`
+		/console/cluster/nodes/1 /console/cluster/nodes/1/drain /console/cluster/rebalance /console/cluster/reassignments /console/quotas
+		/console/traffic /console/traffic/history /console/offsets /console/new-topic /console/deleted-topics /console/topics/plain/produce
+		/console/topics/plain/records/0/4294967296 /console/topics/tiered /console/topics/compacted /console/group?id=readers /console/group/lag?id=readers
+		/console/group/reset?id=readers /console/cluster/mirrors /console/cluster/chains /console/schemas
+		/console/new-schema /console/users /console/acls /console/acls/check`
+	perAge := map[string]iocount.Cost{"/console/deleted-topics": listsKeptTopics}
 	for page := range strings.FieldsSeq(pages) {
-		events = append(events, everydayEvent{name: page, run: func(c *agedCluster) {
+		events = append(events, everydayEvent{name: page, perAge: perAge[page], run: func(c *agedCluster) {
 			g, err := c.nodes[0].current.broker.Gateway()
 			must(c.t, err)
 			r := httptest.NewRecorder()
@@ -151,8 +161,10 @@ func consoleEvents() (events []everydayEvent) {
 	return events
 }
 
+// settles is long enough for the work that follows a change of leaders or nodes.
+const settles = 20 * time.Second
+
 func nodeEvents() []everydayEvent {
-	const settles = 20 * time.Second
 	start := func(c *agedCluster) { must(c.t, c.startAll(0, c.nodes[1])) }
 	stop := func(c *agedCluster) { must(c.t, c.nodes[1].stop()) }
 	return []everydayEvent{
@@ -177,18 +189,21 @@ const (
 	agedSegmentBytes = 4000
 )
 
-func agedTopics() []string { return []string{"plain", "idempotent", "tiered"} }
+func agedTopics() []string { return []string{"plain", "idempotent", "tiered", "compacted"} }
 
 // agedCluster has three nodes. The first is the controller, and the second leads the agedTopics.
 type agedCluster struct {
 	*operator
 	count   iocount.Counter
 	clients map[string]*writer
+	bucket  *faultystore.Store
+	// standby is a cluster of its own, which mirrors this one.
+	standby *node
 }
 
 func costsAt(t *testing.T, age int, events []everydayEvent) (costs []iocount.Cost) {
 	withNetwork(t, func(t *testing.T, cluster *Cluster) {
-		c := &agedCluster{operator: &operator{Cluster: cluster, t: t}, clients: map[string]*writer{}}
+		c := &agedCluster{operator: &operator{Cluster: cluster, t: t}, clients: map[string]*writer{}, bucket: faultystore.New(1)}
 		c.form()
 		c.age(age)
 		for _, e := range events {
@@ -200,26 +215,39 @@ func costsAt(t *testing.T, age int, events []everydayEvent) (costs []iocount.Cos
 				time.Sleep(e.lasts)
 			}))
 		}
+		must(t, c.Stop())
+		time.Sleep(time.Second) // The last node stops at once, while packets are still in flight.
 	})
 	return costs
 }
 
+func (c *agedCluster) prepareCounted(options ...string) *node {
+	n := c.prepare(c.t, append(options,
+		fmt.Sprint("node.id=", len(c.nodes)+1), keepDeletedKey+"=86400000", "http.api.enable=true",
+		"log.retention.check.interval.ms=5000", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=1000", "cluster.balancer=repair",
+		"log.scrub.bytes.per.second=0", // Its job is to read everything.
+	))
+	n.observe = func(_ *incarnation, fs vfs.FS) vfs.FS { return c.count.Wrap(fs) }
+	return n
+}
+
+func (c *agedCluster) startNode(options ...string) {
+	join := strings.Join(c.seeds, ",")
+	n := c.prepareCounted(append(options, "remote.storage.url=s3://bucket/prefix", noBackups)...)
+	n.join, n.remoteStore = join, c.bucket
+	must(c.t, c.startAll(0, n))
+}
+
 func (c *agedCluster) form() {
-	bucket := faultystore.New(1)
-	for i := range 3 {
-		n := c.prepare(c.t, []string{
-			fmt.Sprint("node.id=", i+1), keepDeletedKey + "=86400000", "remote.storage.url=s3://bucket/prefix", noBackups, "http.api.enable=true",
-			"log.retention.check.interval.ms=5000", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=1000", "cluster.balancer=repair",
-			"log.scrub.bytes.per.second=0", // Its job is to read everything.
-		})
-		n.join, n.remoteStore = strings.Join(c.seeds[:i], ","), bucket
-		n.observe = func(_ *incarnation, fs vfs.FS) vfs.FS { return c.count.Wrap(fs) }
-		must(c.t, c.startAll(0, n))
+	for range 3 {
+		c.startNode()
 	}
 	for _, name := range agedTopics() {
 		settings := map[string]string{"retention.ms": "99999999999", "internal.segment.bytes": fmt.Sprint(agedSegmentBytes)}
 		if name == "tiered" {
 			settings["remote.storage.enable"], settings["local.retention.bytes"] = "true", "1"
+		} else if name == "compacted" {
+			settings["cleanup.policy"] = "compact"
 		}
 		c.create(admin.NewTopic{Name: name, Partitions: 1, Replicas: 3, Config: settings})
 		c.do(moveTo(model.Partition{Topic: name}, 0, 2, 3, 1))
@@ -245,7 +273,7 @@ func (c *agedCluster) age(age int) {
 	plain := aged.Log{Start: agedStart, Segments: age, Batches: 8, Epochs: age, Age: time.Duration(age) * 24 * time.Hour}
 	idempotent := plain
 	idempotent.Idempotent = true
-	c.stopAndAge(c.t, aged.History{Topics: map[string]aged.Log{"plain": plain, "idempotent": idempotent, "tiered": idempotent}, KeptTopics: age, ExpiredGroups: age}, "/data")
+	c.stopAndAge(c.t, aged.History{Topics: map[string]aged.Log{"plain": plain, "idempotent": idempotent, "tiered": idempotent, "compacted": plain}, KeptTopics: age, ExpiredGroups: age}, "/data")
 	must(c.t, c.startAll(0, c.nodes...))
 	time.Sleep(20 * time.Second)
 	c.electPreferred()
@@ -271,7 +299,7 @@ func (c *agedCluster) commit() {
 
 func (c *agedCluster) batch(valueBytes int) record.Batch {
 	b := record.NewBuilder(record.BuilderOptions{})
-	must(c.t, b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Value: make([]byte, valueBytes)}))
+	must(c.t, b.Add(record.Record{Timestamp: time.Now().UnixMilli(), Key: []byte("k"), Value: make([]byte, valueBytes)}))
 	_, batch, err := b.Build(nil)
 	must(c.t, err)
 	return batch

@@ -1,0 +1,218 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/backup/restore"
+	"github.com/barnabas-log/barnabas/internal/history"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/ops/apply"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
+	"github.com/barnabas-log/barnabas/internal/ops/mirrors"
+	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/internal/ops/undo"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// This file has the manual's procedures as events of TestCostsDoNotGrowWithAge. Each leaves the cluster as the next one needs it.
+
+func administrationEvents() []everydayEvent {
+	return []everydayEvent{
+		{name: "node status", run: asAdmin(func(ctx context.Context, a *admin.Client) error { return errorOnly(nodestatus.Collect(ctx, a, nil)) })},
+		{name: "export", run: asAdmin(func(ctx context.Context, a *admin.Client) error {
+			_, _, err := apply.Export(ctx, apply.Target{Admin: a}, []string{"topics", "groups", "users", "quotas"})
+			return err
+		})},
+		{name: "apply", lasts: 5 * time.Second, run: func(c *agedCluster) {
+			file, err := apply.Parse([]byte("topics: {plain: {partitions: 2}, applied: {partitions: 1}}"), "")
+			must(c.t, err)
+			c.do(func(ctx context.Context, a *admin.Client) error {
+				plan, err := apply.NewPlan(ctx, apply.Target{Admin: a}, file, apply.Options{})
+				must(c.t, err)
+				return errorOnly(plan.Run(ctx, apply.Target{Admin: a}))
+			})
+		}},
+		{name: "reset offsets", run: func(c *agedCluster) {
+			c.do(func(ctx context.Context, a *admin.Client) error {
+				offsets, err := groups.PlanReset(ctx, a, "readers", groups.Selection{"plain": nil}, groups.ToTime(time.Now().Add(-time.Hour).UnixMilli()))
+				return errors.Join(err, groups.Commit(ctx, a, "readers", offsets))
+			})
+		}},
+		{name: "undo a change", run: (*agedCluster).changeAndUndo},
+		{name: "maintenance mode", run: asAdmin(func(ctx context.Context, a *admin.Client) error {
+			return errors.Join(errorOnly(reassign.SetMaintenance(ctx, a, 2, time.Hour)), errorOnly(reassign.SetMaintenance(ctx, a, 2, 0)))
+		})},
+	}
+}
+
+func (c *agedCluster) changeAndUndo() {
+	since := time.Now()
+	c.set(dynconfig.OfTopic("plain"), "max.message.bytes", "500000")
+	time.Sleep(5 * time.Second)
+	c.do(func(ctx context.Context, a *admin.Client) error {
+		page, err := history.Fetch(ctx, a.Cluster(), history.Query{Since: since, Search: "max.message.bytes"}, nil)
+		must(c.t, err)
+		plan, err := undo.NewPlan(ctx, undo.Target{Admin: a}, page.Entries)
+		if must(c.t, err); len(plan.Steps) != 1 {
+			c.t.Errorf("the plan is %+v", plan)
+		}
+		return plan.Apply(ctx, time.Minute)
+	})
+}
+
+func replacementEvents() []everydayEvent {
+	return []everydayEvent{
+		{name: "replace a disk", perAge: readsRecords, run: func(c *agedCluster) { c.startAndAwaitCopy(c.nodes[2]) }, prepare: func(c *agedCluster) {
+			must(c.t, c.nodes[2].stop())
+			c.nodes[2].disk = vfs.NewMem()
+		}},
+		{name: "add a node", perAge: starts, lasts: settles, run: func(c *agedCluster) { c.startNode("log.dirs=/data,/more") }},
+		{name: "drain", perAge: readsRecords, lasts: settles, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
+			return errorOnly(reassign.Drain(ctx, a, 3, false, reassign.Options{}))
+		})},
+		{name: "remove a node", lasts: settles, prepare: func(c *agedCluster) {
+			must(c.t, c.nodes[2].stop())
+			time.Sleep(settles)
+		}, run: asAdmin(func(ctx context.Context, a *admin.Client) error {
+			removal, err := reassign.PlanRemoval(ctx, a, 3, false)
+			if err != nil {
+				return err
+			}
+			return errorOnly(reassign.Remove(ctx, a, removal, reassign.Options{}))
+		})},
+		{name: "move a tiered replica to another disk", perAge: storesRemoteRange, run: func(c *agedCluster) {
+			for _, dir := range []string{"/more", "/data"} {
+				c.do(func(ctx context.Context, a *admin.Client) error {
+					return a.MoveToDir(ctx, 4, dir, model.Partition{Topic: "tiered"})
+				})
+				time.Sleep(settles / 2)
+				must(c.t, errorOnly(c.nodes[3].disk.Stat(dir+"/tiered-0")))
+			}
+		}},
+	}
+}
+
+func (c *agedCluster) startAndAwaitCopy(n *node) {
+	must(c.t, c.startAll(0, n))
+	time.Sleep(settles)
+	for name, w := range c.clients {
+		if got, want := n.logOf(c.t, w, 0).End(), c.nodes[0].logOf(c.t, w, 0).End(); got != want {
+			c.t.Errorf("%s ends at %d instead of %d", name, got, want)
+		}
+	}
+}
+
+// mirrorEvents count the work of both clusters.
+func mirrorEvents() []everydayEvent {
+	send := func(op mirror.Op, topics ...string) func(*agedCluster) {
+		return func(c *agedCluster) { c.toStandby(mirror.Command{Op: op, Topics: topics}) }
+	}
+	return []everydayEvent{
+		{name: "create a mirror", perAge: readsRecords, lasts: settles, prepare: (*agedCluster).startStandby, run: func(c *agedCluster) {
+			c.toStandby(mirror.Command{Op: mirror.Create, Definition: &metadata.Mirror{Source: c.seeds[:2], Topics: "plain|idempotent", Groups: ".*"}})
+		}},
+		{name: "mirror new records", lasts: settles, run: func(c *agedCluster) { c.produce(10, "plain", "idempotent") }},
+		{name: "mirror status", run: send(mirror.Describe)},
+		{name: "pause a mirror", lasts: 5 * time.Second, run: send(mirror.Pause)},
+		{name: "resume a mirror", lasts: settles, run: send(mirror.Resume)},
+		{name: "verify a mirror", perAge: readsRecords, run: (*agedCluster).verifyMirror},
+		{name: "promote", lasts: 5 * time.Second, run: send(mirror.Promote, "plain")},
+		{name: "fail over to a mirror", lasts: 5 * time.Second, run: send(mirror.Failover)},
+		{name: "delete a mirror", lasts: 5 * time.Second, run: send(mirror.Delete)},
+	}
+}
+
+func (c *agedCluster) startStandby() {
+	c.standby = c.prepareCounted()
+	c.seeds = c.seeds[:len(c.seeds)-1]
+	must(c.t, c.startAll(0, c.standby))
+}
+
+func (c *agedCluster) toStandby(command mirror.Command) (r *mirror.Result) {
+	command.Name = "old"
+	must(c.t, c.tryAt([]string{c.standby.address()}, func(ctx context.Context, a *admin.Client) (err error) {
+		r, err = mirror.Send(ctx, a.Cluster(), command)
+		return err
+	}))
+	if len(r.Problems) > 0 {
+		c.t.Fatalf("%s: %v", command.Op, r.Problems)
+	}
+	return r
+}
+
+func (c *agedCluster) verifyMirror() {
+	status := c.toStandby(mirror.Command{Op: mirror.Describe}).Mirrors[0]
+	must(c.t, c.tryAt([]string{c.standby.address()}, func(ctx context.Context, a *admin.Client) error {
+		for _, v := range mirrors.Verify(ctx, a, &status, time.Minute) {
+			if v.Problem != "" || v.Partition == 0 && v.Equal == 0 {
+				c.t.Errorf("%+v", v)
+			}
+		}
+		return nil
+	}))
+}
+
+func securityEvents() []everydayEvent {
+	return []everydayEvent{
+		{name: "secure the cluster", run: func(c *agedCluster) { must(c.t, c.secure(c.seeds[0], clustertls.RejectPlain)) }},
+		{name: "rotate the cluster key", run: func(c *agedCluster) { must(c.t, c.rotateKey(c.seeds[0])) }},
+	}
+}
+
+func disasterEvents() []everydayEvent {
+	return []everydayEvent{
+		{name: "back up new records and offsets", lasts: time.Minute, prepare: (*agedCluster).restartWithBackups, run: func(c *agedCluster) {
+			c.produce(10, "compacted")
+			c.commit()
+		}},
+		{name: "recover from quorum loss", perAge: recoversOrRestores, lasts: settles, prepare: (*agedCluster).stopNodes, run: (*agedCluster).recoverQuorum},
+		{name: "restore from the bucket", perAge: recoversOrRestores, lasts: settles, prepare: (*agedCluster).stopNodes, run: (*agedCluster).restoreFromBucket},
+	}
+}
+
+func (c *agedCluster) stopNodes() {
+	for _, n := range slices.Backward(c.nodes) {
+		must(c.t, n.stop())
+	}
+}
+
+// restartWithBackups comes late, because each change of the metadata causes a backup of all of it.
+func (c *agedCluster) restartWithBackups() {
+	c.stopNodes()
+	members := []*node{c.nodes[0], c.nodes[1], c.nodes[3]}
+	for _, n := range members {
+		n.options[slices.Index(n.options, noBackups)] = backupOften
+	}
+	must(c.t, c.startAll(0, members...))
+	time.Sleep(time.Minute)
+}
+
+func (c *agedCluster) recoverQuorum() {
+	dir, err := datadir.OpenAsIs(c.count.Wrap(c.nodes[0].disk), "/data")
+	must(c.t, err)
+	must(c.t, errorOnly(quorum.Recover(dir, []model.NodeID{2, 4}, time.Now())), dir.Close())
+	must(c.t, c.startAll(0, c.nodes[0]))
+}
+
+func (c *agedCluster) restoreFromBucket() {
+	n := c.nodes[0]
+	n.disk = vfs.NewMem()
+	plan, err := restore.Prepare(c.t.Context(), restore.Options{Store: n.remoteStore, Node: 1, Now: time.Now()})
+	must(c.t, err)
+	must(c.t, plan.Write(c.t.Context(), c.count.Wrap(n.disk), "/data"), c.startAll(0, n))
+	time.Sleep(settles)
+	if log := n.logOf(c.t, c.clients["tiered"], 0); log.LogStart() > agedStart+10 || log.End() <= agedStart+10 {
+		c.t.Errorf("the tiered topic has the offsets from %d to %d", log.LogStart(), log.End())
+	}
+}
