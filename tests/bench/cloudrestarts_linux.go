@@ -1,16 +1,21 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
-	// storedBytes is what each node holds, in segments of the default size.
+	// storedBytes is what the restartedNode holds, in segments of the default size.
 	storedBytes = 20e9
 	// recentBytes are written just before the kill.
 	recentBytes = 2e8
@@ -18,6 +23,9 @@ const (
 	// restartedNode is not the node from which clients bootstrap.
 	restartedNode = clusterSize
 )
+
+// storedReplicas gives each other node half of what the restartedNode holds, so that all volumes fit on a small disk.
+var storedReplicas = [][]int32{{restartedNode, 1}, {restartedNode, 2}, {1, restartedNode}, {2, restartedNode}}
 
 // outage takes the restartedNode down.
 type outage struct {
@@ -54,7 +62,7 @@ func measureRestarts(system, binary string) error {
 		return err
 	}
 	c.throttle(false)
-	if err := c.createBacklog(storedTopic, "", clusterSize, storedBytes); err != nil {
+	if err := c.fillStoredTopic(); err != nil {
 		return err
 	}
 	c.throttle(true)
@@ -66,6 +74,40 @@ func measureRestarts(system, binary string) error {
 		fmt.Printf("%-24s in sync %v after the start; %.1f MB read from its volume\n", system+"."+o.name, took.Round(100*time.Millisecond), float64(read)/1e6)
 	}
 	return nil
+}
+
+func (c *cloudBench) createStoredTopic() error {
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.addr()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	topic := kmsg.CreateTopicsRequestTopic{Topic: storedTopic, NumPartitions: -1, ReplicationFactor: -1}
+	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kmsg.StringPtr("1")}}
+	for p, replicas := range storedReplicas {
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: replicas})
+	}
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.Topics = append(request.Topics, topic)
+	response, err := request.RequestWith(context.Background(), client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
+}
+
+func (c *cloudBench) fillStoredTopic() error {
+	if err := errors.Join(c.createStoredTopic(), c.awaitHealthy()); err != nil {
+		return err
+	}
+	return errors.Join(c.store(storedBytes), c.evict(storedTopic))
+}
+
+func (c *cloudBench) store(bytes float64) error {
+	load := backlogLoad(bytes)
+	load.partitions, load.connections = len(storedReplicas), len(storedReplicas)
+	_, err := load.run(c.addr(), storedTopic)
+	return err
 }
 
 func (c *cloudBench) measureOutage(o outage) (took time.Duration, readBytes int64, _ error) {
@@ -84,7 +126,7 @@ func (c *cloudBench) measureOutage(o outage) (took time.Duration, readBytes int6
 const noticeOutage = 20 * time.Second
 
 func (c *cloudBench) killAfterWrites() error {
-	_, err := backlogLoad(recentBytes).run(c.addr(), storedTopic)
+	err := c.store(recentBytes)
 	c.Kill(restartedNode)
 	return err
 }

@@ -32,7 +32,7 @@ func volumeLimits() (iops, bytesPerSecond int64) {
 // volumeBytes returns the size of a volume.
 func volumeBytes() int64 {
 	if *restarts {
-		return 8<<30 + int64(storedBytes**scale)
+		return 6<<30 + int64(storedBytes**scale)
 	}
 	return 8 << 30
 }

@@ -29,7 +29,7 @@ var (
 	fleetRate      = flag.Int("fleet", 0, "measure three nodes with TLS, to which 60 small producers send this many records a second, instead")
 	against        = flag.String("against", "", "another Barnabas binary to measure, with the loads of one node, -fleet, -production, -end-to-end, -cloud, -degraded or -overload")
 	cloud          = flag.String("cloud", "", "measure three nodes on emulated cloud volumes with this file system (ext4 or xfs) instead; needs root")
-	restarts       = flag.Bool("restarts", false, "with -cloud: restart, kill and replace a node that holds 20 GB instead; needs 80 GB in -dir")
+	restarts       = flag.Bool("restarts", false, "with -cloud: restart, kill and replace a node that holds 20 GB instead; needs 50 GB in -dir")
 	fastVolume     = flag.Bool("fast", false, "with -cloud: volumes of 2 GB/s and 80,000 operations a second; use with -stretch 80")
 	stretch        = flag.Int("stretch", 5, "with -cloud: the factor by which volumes, links and loads are slowed down")
 	degraded       = flag.Int("degraded", 0, "measure slow and half-reachable nodes with this many partitions instead; needs root")
