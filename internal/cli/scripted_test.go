@@ -5,10 +5,13 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -55,4 +58,53 @@ func TestUnusualBrokerResponses(t *testing.T) {
 		resp.ErrorCode = int16(wire.LeaderNotAvailable)
 		return resp
 	})
+}
+
+// Records are deleted, and another is written, between a command's ListOffsets and its first fetch.
+func TestReaderIsOvertakenByRetention(t *testing.T) {
+	t.Parallel()
+	f := func(line string, start model.Offset, want, wantNote string) {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			var client atomic.Pointer[barnabas.Client]
+			write := func(values string) {
+				for _, v := range []byte(values) {
+					if err := client.Load().Produce(t.Context(), barnabas.Record{Topic: "letters", Value: []byte{v}}); err != nil {
+						t.Error(err)
+					}
+				}
+			}
+			overtake := sync.OnceFunc(func() {
+				write("d")
+				if _, err := client.Load().Admin().DeleteRecords(t.Context(), map[model.Partition]model.Offset{{Topic: "letters"}: start}); err != nil {
+					t.Error(err)
+				}
+			})
+			address := barnabastest.Scripted(t, func(q wire.Request) (wire.Response, error) {
+				if q.Key() == wire.FetchKey {
+					overtake()
+				}
+				return nil, nil
+			})
+			cl, err := barnabas.Dial(t.Context(), address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cl.Close()
+			client.Store(cl)
+			write("abc")
+			var notes strings.Builder
+			cmd := exec.CommandContext(t.Context(), "barnabas", append(strings.Fields(line), "-b", address, "--timeout", "1m")...)
+			cmd.Stderr = &notes
+			out, err := cmd.Output()
+			if string(out) != want || !strings.Contains(notes.String(), wantNote) || (err != nil) != (wantNote == "OFFSET_OUT_OF_RANGE") {
+				t.Errorf("%q, %q, %v; want %q, %q", out, &notes, err, want, wantNote)
+			}
+		})
+	}
+	f("consume letters --from-beginning", 2, "c\n", "offsets 0 to 1 were deleted")
+	f("consume letters -o :end", 4, "", "offsets 0 to 3 were deleted")
+	f("consume letters --from-beginning --group readers", 2, "c\nd\n", "offsets 0 to 1 were deleted")
+	f("tail letters", 2, "c\n", "offsets 0 to 1 were deleted")
+	f("consume letters --offset 0", 2, "", "OFFSET_OUT_OF_RANGE")
 }

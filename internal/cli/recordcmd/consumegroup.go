@@ -33,7 +33,7 @@ type groupMember struct {
 func (f *consumeFlags) runGroup(d *session) error {
 	end := process.DelaySIGPIPE() // A member that dies without leaving the group blocks its partitions.
 	o := consume.Options{Group: f.group, Topics: d.topics, Isolation: consume.Isolation(f.level), Start: consume.Fail, CommitEvery: -1}
-	g := &groupMember{session: d, group: f.group, reader: &stream.Reader{Consumer: consume.New(d.m, o)}}
+	g := &groupMember{session: d, group: f.group, reader: &stream.Reader{Consumer: consume.New(d.m, o), Skip: d.skipDeleted}}
 	err := g.read()
 	// Leave the group even after an interrupt.
 	ctx, cancel := f.WithTimeout(context.WithoutCancel(d.ctx))

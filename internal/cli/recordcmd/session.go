@@ -127,7 +127,23 @@ func (d *session) read(next, ends lookup.Offsets, each func(cluster.Record) erro
 	if err != nil {
 		return err
 	}
+	r.Skip = d.skipDeleted
 	return r.Run(d.ctx, each, pause)
+}
+
+// skipDeleted returns where to continue if retention has overtaken the command. A user who has named an offset wants
+// exactly those records, so nothing is skipped then.
+func (d *session) skipDeleted(p model.Partition, missing model.Offset) (model.Offset, error) {
+	if _, err := strconv.ParseUint(d.flags.offset, 10, 64); err == nil {
+		return missing, nil
+	}
+	ctx, cancel := d.flags.WithTimeout(d.ctx)
+	defer cancel()
+	starts, err := lookup.OffsetsAt(ctx, admin.New(d.m), []model.Partition{p}, lookup.Earliest, consume.ReadUncommitted)
+	if starts[p] > missing {
+		d.note("%s: offsets %d to %d were deleted before they were read", p, missing, starts[p]-1)
+	}
+	return starts[p], err
 }
 
 // resolveTopics fills in the topics and their partitions.

@@ -31,6 +31,8 @@ var errTopicDeleted = errors.New("deleted while it was read")
 // Reader reads partitions from their start offsets up to optional end offsets.
 type Reader struct {
 	*consume.Consumer
+	// Skip, if not nil, says where to continue after an offset that is out of range. Unless that is later, the read fails.
+	Skip         func(model.Partition, model.Offset) (model.Offset, error)
 	unknownSince time.Time // when a topic became unknown; zero if all are known
 }
 
@@ -87,7 +89,7 @@ func (r *Reader) Next(ctx context.Context) ([]cluster.Record, error) {
 	case errors.Is(err, consume.ErrRecreated):
 		return nil, fmt.Errorf("%w, and recreated with the same name: %w", errTopicDeleted, err)
 	case errors.As(err, &out) && out.Offset != model.NoOffset:
-		return nil, fmt.Errorf("fetch %s at %d: %w: the record was deleted by retention, or the topic was trimmed", out.Partition, out.Offset, wire.OffsetOutOfRange)
+		return nil, r.skipDeleted(out.Partition, out.Offset)
 	case unknown && r.unknownSince.IsZero():
 		r.unknownSince = time.Now()
 	case unknown && time.Since(r.unknownSince) > unknownTopicTimeout:
@@ -99,4 +101,20 @@ func (r *Reader) Next(ctx context.Context) ([]cluster.Record, error) {
 		return nil, nil
 	}
 	return nil, err
+}
+
+func (r *Reader) skipDeleted(p model.Partition, missing model.Offset) (err error) {
+	next := missing
+	if r.Skip != nil {
+		if next, err = r.Skip(p, missing); err != nil {
+			return err
+		}
+	}
+	if next <= missing {
+		return fmt.Errorf("fetch %s at %d: %w: the record was deleted by retention, or the topic was trimmed", p, missing, wire.OffsetOutOfRange)
+	}
+	if err := r.Seek(p, next); !errors.Is(err, consume.ErrNotAssigned) { // Another member may have the partition by now.
+		return err
+	}
+	return nil
 }
