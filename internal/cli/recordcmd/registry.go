@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -84,7 +85,7 @@ func (s *schemas) decode(r cluster.Record, isKey, strict bool) ([]byte, error) {
 	case err == nil:
 		return text, nil
 	case strict:
-	case errors.Is(err, serde.ErrUnknown), isBuiltIn && isNotForCaller(err), !lacksSchema && (isBuiltIn || isKey):
+	case errors.Is(err, registryclient.ErrUnknown), isBuiltIn && isNotForCaller(err), !lacksSchema && (isBuiltIn || isKey):
 		return nil, nil
 	}
 	return nil, fmt.Errorf("%s-%d at %d: %w", r.Topic, r.Partition, r.Offset, err)

@@ -5,6 +5,12 @@ import "strings"
 // metaFile is the only bundled file that declares options.
 const metaFile = "confluent/meta.proto"
 
+// IsBundled reports whether schemas import a file without a reference.
+func IsBundled(path string) bool {
+	_, ok := bundledFile(path)
+	return ok || strings.HasPrefix(path, "google/protobuf/")
+}
+
 // bundledFile returns the source of a file that schemas import without a reference, because every client bundles it.
 // These are wire-compatible definitions of the Google API and Confluent serializer types.
 func bundledFile(path string) (text string, ok bool) {

@@ -1,6 +1,7 @@
 package protoschema
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,6 +78,25 @@ func (s *Schema) shifts(counted entrySet) string {
 	})
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
+}
+
+// maxIndexes is above the depth to which messages can be declared.
+const maxIndexes = 10_000
+
+// CutIndexes returns [Schema.MessagesAt] for the indexes at the start of data, and the rest. It finds none if they are malformed.
+func (s *Schema) CutIndexes(data []byte) (found []protoreflect.MessageDescriptor, rest []byte) {
+	count, n := binary.Varint(data)
+	if n <= 0 || count < 0 || count > int64(min(len(data), maxIndexes)) {
+		return nil, nil
+	}
+	indexes := make([]int64, max(count, 1)) // An empty list means the first message.
+	for i := range count {
+		data = data[n:]
+		if indexes[i], n = binary.Varint(data); n <= 0 {
+			return nil, nil
+		}
+	}
+	return s.MessagesAt(indexes), data[n:]
 }
 
 // MessagesAt returns the messages that a serializer can mean by a record's indexes, starting with the one in the

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 // guid returns the schema's GUID, which is the same in every context. Records may carry the GUID that Confluent's registry
@@ -38,7 +38,7 @@ func (c *Content) guid() string {
 		parts = append(parts, flatten(c.RuleSet["enableAt"]))
 	}
 	sum := md5.Sum([]byte(strings.Join(parts, "")))
-	return serde.FormatGUID(sum[:])
+	return registryclient.FormatGUID(sum[:])
 }
 
 // flatten concatenates the names and scalars in a JSON value.

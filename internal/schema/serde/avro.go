@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 // avroCodec uses the JSON encoding of the Avro specification, in which a union value names its type. Fields are
@@ -36,59 +37,18 @@ func newAvro(text string, references []string) (codec, error) {
 	for _, source := range references {
 		a.schemaBytes += len(source)
 	}
-	if a.defaultsBytes, err = shape.DefaultsSize(maxGrowthBytes); err == nil {
-		a.schema, err = compileAvro(text, references, true)
+	if a.defaultsBytes, err = shape.DefaultsSize(registryclient.MaxGrowthBytes); err == nil {
+		a.schema, err = avroschema.ForLibrary(text, references, "logicalType") // The JSON encoding shows the underlying value.
 	}
 	if err != nil { // Some serializers register invalid defaults, and decoding does not need defaults.
 		a.defaultsBytes = 0
-		a.schema, err = compileAvro(text, references, false)
+		a.schema, err = avroschema.ForLibrary(text, references, "logicalType", "default")
 	}
 	if err != nil {
 		return nil, err
 	}
 	a.isRaw = string(a.schema.Canonical()) == `"bytes"`
 	return a, nil
-}
-
-func compileAvro(text string, references []string, keepDefaults bool) (schema *avro.Schema, err error) {
-	var named avro.SchemaCache
-	for _, source := range append(references[:len(references):len(references)], text) {
-		tree, err := parseJSON([]byte(avroschema.StripComments(source)))
-		if err != nil {
-			return nil, err
-		}
-		stripLogicalTypes(tree, keepDefaults)
-		plain, err := json.Marshal(tree)
-		if err != nil {
-			return nil, err
-		}
-		// Connectors derive names from tables and columns, which need not be valid Avro names.
-		if schema, err = named.Parse(string(plain), avro.WithLaxNames(nil)); err != nil {
-			return nil, err
-		}
-	}
-	return schema, nil
-}
-
-// stripLogicalTypes removes the logical types from a schema, because the specification's JSON encoding shows the
-// underlying value. It also removes the defaults unless keepDefaults is set.
-func stripLogicalTypes(schema any, keepDefaults bool) {
-	switch s := schema.(type) {
-	case []any:
-		for _, inner := range s {
-			stripLogicalTypes(inner, keepDefaults)
-		}
-	case map[string]any:
-		delete(s, "logicalType")
-		if !keepDefaults {
-			delete(s, "default")
-		}
-		for name, inner := range s {
-			if name != "default" {
-				stripLogicalTypes(inner, keepDefaults)
-			}
-		}
-	}
 }
 
 func (a avroCodec) decode(data []byte) (value any, err error) {
@@ -107,7 +67,7 @@ func (a avroCodec) decode(data []byte) (value any, err error) {
 
 // withinLimit runs a pass over data with the limit on its decoded size.
 func (a avroCodec) withinLimit(pass func(data []byte, limit int64) error, data []byte) error {
-	limit := decodedLimit(len(data), a.schemaBytes)
+	limit := registryclient.DecodedLimit(len(data), a.schemaBytes)
 	err := pass(data, limit)
 	if errors.Is(err, avroschema.ErrTooLarge) {
 		return errTooLarge(len(data), limit)
@@ -118,7 +78,7 @@ func (a avroCodec) withinLimit(pass func(data []byte, limit int64) error, data [
 // checkDefaults fails if the defaults of a JSON value's missing fields make it too large.
 func (a avroCodec) checkDefaults(text []byte) error {
 	counts, err := countJSON(text)
-	limit := decodedLimit(len(text), a.schemaBytes)
+	limit := registryclient.DecodedLimit(len(text), a.schemaBytes)
 	if err != nil || counts.objects*a.defaultsBytes <= limit {
 		return err
 	}

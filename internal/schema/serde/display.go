@@ -55,11 +55,11 @@ func (r *Registry) EncodeLike(ctx context.Context, original Payload, text []byte
 	if !ok {
 		return nil, errNoSchema
 	}
-	s, err := r.fetch(ctx, cacheKey{id, original.Subject()})
+	s, err := r.Fetch(ctx, id, original.Subject())
 	if err != nil {
 		return nil, &SchemaError{id, err}
 	}
-	if err := s.checkNoEncryption(); err != nil {
+	if err := s.CheckNoEncryption(); err != nil {
 		return nil, err
 	}
 	c, err := r.compile(ctx, s)

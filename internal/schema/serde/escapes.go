@@ -19,7 +19,7 @@ func (r *Registry) proxyRespellsStrings(ctx context.Context) (bool, error) {
 	var proxy struct{ Dialect string }
 	err := r.Do(ctx, http.MethodGet, "v1/metadata/dialect", nil, &proxy)
 	response, responded := errors.AsType[*ResponseError](err)
-	if _, failed := errors.AsType[*url.Error](err); failed || responded && slices.Contains(transientStatuses, response.Status) {
+	if _, failed := errors.AsType[*url.Error](err); failed || responded && response.Transient() {
 		return false, err
 	}
 	return proxy.Dialect == "confluent", nil

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/barnabas-log/barnabas/internal/schema/jsonschema"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 // jsonSchema is the codec for JSON Schema. Values are already JSON and are validated before they are written.
@@ -39,7 +40,7 @@ func (s jsonSchema) fromJSON(text []byte) ([]byte, error) {
 		return nil, err
 	}
 	if s.fillsDefaults { // A default need not be valid, and must not make a valid value fail.
-		if filled, ok := s.schema.WithDefaults(data, decodedLimit(len(data), s.schemaBytes)); ok && s.validate(filled) == nil {
+		if filled, ok := s.schema.WithDefaults(data, registryclient.DecodedLimit(len(data), s.schemaBytes)); ok && s.validate(filled) == nil {
 			return s.respell(filled), nil
 		}
 	}

@@ -4,26 +4,11 @@ import (
 	"fmt"
 
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
-// A decoded value may take memory in proportion to its encoding and its schema, up to a fixed amount. The limits
-// apply to estimates, which are made before anything is allocated.
-const (
-	// decodedBytesPerByte allows a few nested records with long field names around each byte of data.
-	decodedBytesPerByte = 2048
-	// decodedBytesPerSchemaByte and minDecodedBytes allow even an empty value to have every field of its schema.
-	decodedBytesPerSchemaByte = 16
-	minDecodedBytes           = 256 << 10
-	// maxGrowthBytes is the most that decoding may add. A conversion holds about three copies at its peak.
-	maxGrowthBytes = 64 << 20
-	// jsonValueBytes estimates what a decoded JSON value takes in addition to its text.
-	jsonValueBytes = 64
-)
-
-func decodedLimit(dataBytes, schemaBytes int) int64 {
-	growth := minDecodedBytes + decodedBytesPerByte*int64(dataBytes) + decodedBytesPerSchemaByte*int64(schemaBytes)
-	return int64(dataBytes) + min(growth, maxGrowthBytes)
-}
+// jsonValueBytes estimates what a decoded JSON value takes in addition to its text.
+const jsonValueBytes = 64
 
 // totalBytes returns the size of a schema with its references.
 func totalBytes(text string, references map[string]string) int {
@@ -59,8 +44,8 @@ func countJSON(text []byte) (n jsonCounts, err error) {
 			n.members++
 		}
 	}
-	if n.values*jsonValueBytes > maxGrowthBytes {
-		return n, fmt.Errorf("it has more than %d JSON values", maxGrowthBytes/jsonValueBytes)
+	if n.values*jsonValueBytes > registryclient.MaxGrowthBytes {
+		return n, fmt.Errorf("it has more than %d JSON values", registryclient.MaxGrowthBytes/jsonValueBytes)
 	}
 	return n, nil
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 // doubling returns a record with two fields of the next record, and so on, around an empty one.
@@ -142,7 +144,7 @@ func FuzzDecodedSize(f *testing.F) {
 			_, _ = c.toJSON(data)
 			_, _ = c.fromJSON(data)
 		})
-		if size > 32*uint64(decodedLimit(len(data), 20_000)) {
+		if size > 32*uint64(registryclient.DecodedLimit(len(data), 20_000)) {
 			t.Errorf("%d bytes allocate %d", len(data), size)
 		}
 	})

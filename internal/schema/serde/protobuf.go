@@ -99,7 +99,7 @@ func (p protobuf) appendMessage(dst []byte, kind protoreflect.MessageDescriptor,
 	if err != nil {
 		return nil, err
 	}
-	return p.appendCanonical(slices.Grow(dst, len(data)), kind, data), nil
+	return p.schema.AppendCanonical(slices.Grow(dst, len(data)), kind, data), nil
 }
 
 // eachMessage visits a message and the messages in its fields.

@@ -1,7 +1,6 @@
 package serde
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,28 +8,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// maxIndexes is above the depth to which messages can be declared.
-const maxIndexes = 10_000
-
 var errNoMessage = errors.New("it names a message that is not there")
 
 // message returns the type that a value's message indexes select, and the data after them.
 func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
-	count, n := binary.Varint(data)
-	if n <= 0 || count < 0 || count > int64(min(len(data), maxIndexes)) {
-		return nil, nil, errNoMessage
-	}
-	if data = data[n:]; count == 0 { // An empty list means the first message.
-		return p.schema.File.Messages().Get(0), data, nil
-	}
-	indexes := make([]int64, count)
-	for i := range indexes {
-		if indexes[i], n = binary.Varint(data); n <= 0 {
-			return nil, nil, errNoMessage
-		}
-		data = data[n:]
-	}
-	kinds := p.schema.MessagesAt(indexes)
+	kinds, data := p.schema.CutIndexes(data)
 	if len(kinds) == 0 {
 		return nil, nil, errNoMessage
 	}

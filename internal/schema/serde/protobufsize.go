@@ -7,6 +7,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 // Estimates of the memory that decoded Protobuf takes in addition to its text.
@@ -29,7 +32,7 @@ type protoMeter struct {
 
 // checkSize fails if a message would take too much memory once it is decoded. It leaves malformed data to the decoder.
 func (p protobuf) checkSize(kind protoreflect.MessageDescriptor, data []byte, forJSON bool) error {
-	limit := decodedLimit(len(data), p.schemaBytes)
+	limit := registryclient.DecodedLimit(len(data), p.schemaBytes)
 	m := protoMeter{types: p.schema.Types, withDefaults: p.confluentJSON, forJSON: forJSON, left: limit, emptyBytes: map[protoreflect.MessageDescriptor]int{}}
 	switch m.message(kind, data, 0); {
 	case m.tooDeep:
@@ -66,23 +69,13 @@ func (m *protoMeter) message(kind protoreflect.MessageDescriptor, data []byte, d
 		case protowire.StartGroupType:
 			m.charge(len(value)) // Each level of groups is scanned again.
 		}
-		m.field(findField(m.types, kind, number), wireType, value, depth)
+		m.field(protoschema.FindField(m.types, kind, number), wireType, value, depth)
 	}
 	if m.forJSON && kind.FullName() == "google.protobuf.Any" {
 		if inner, err := m.types.FindMessageByURL(string(typeURL)); err == nil {
 			m.message(inner.Descriptor(), packed, depth+1)
 		}
 	}
-}
-
-func findField(types *dynamicpb.Types, kind protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
-	if f := kind.Fields().ByNumber(number); f != nil || !kind.ExtensionRanges().Has(number) {
-		return f
-	}
-	if extension, err := types.FindExtensionByNumber(kind.FullName(), number); err == nil {
-		return extension.TypeDescriptor()
-	}
-	return nil
 }
 
 // field measures one occurrence of a field, which is nil if it is unknown.

@@ -4,20 +4,18 @@ package serde
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 const (
-	// maxReferences limits the number of schemas that one schema may reference.
-	maxReferences = 1000
 	// maxCached bounds the cache. Without a bound, values that merely look like they start with a schema ID would make
 	// it grow forever.
 	maxCached = 10_000
@@ -25,6 +23,7 @@ const (
 
 // Registry is a client of a schema registry that speaks Confluent's REST interface. It is safe for concurrent use.
 type Registry struct {
+	*registryclient.Client
 	// ConfluentJSON converts as Confluent's REST Proxy does: Protobuf fields get their JSON names and proto2 defaults,
 	// fields that an Avro schema lacks are dropped, and JSON strings get Jackson's escapes. It must be set before the
 	// first use.
@@ -33,10 +32,6 @@ type Registry struct {
 	FillJSONDefaults bool
 	// Warn, if set, is told of the first record of each schema that may have been read as the wrong Protobuf message.
 	Warn func(warning string)
-
-	bases     []*url.URL
-	preferred atomic.Int32 // An index into bases.
-	http      *http.Client
 
 	mu     sync.Mutex
 	codecs map[cacheKey]codec // Schemas are immutable. A nil entry caches an unknown ID.
@@ -63,19 +58,18 @@ func New(address string, timeout time.Duration) (*Registry, error) {
 
 // NewAt is like [New] with a given HTTP client.
 func NewAt(address string, client *http.Client) (*Registry, error) {
-	bases, err := parseAddresses(address)
+	c, err := registryclient.New(address, client)
 	if err != nil {
 		return nil, err
 	}
-	r := NewWithClient(client)
-	r.bases = bases
-	return r, nil
+	return &Registry{Client: c, codecs: map[cacheKey]codec{}}, nil
 }
 
 // NewWithClient returns a Registry for an HTTP client that ignores the host in URLs, such as the in-process client
 // of the built-in registry.
 func NewWithClient(client *http.Client) *Registry {
-	return &Registry{bases: []*url.URL{{Scheme: "http", Host: "localhost", Path: "/"}}, http: client, codecs: map[cacheKey]codec{}}
+	r, _ := NewAt("http://localhost", client) // The address is valid.
+	return r
 }
 
 // SchemaError says that a value could not be read because its schema is missing, not because of the value.
@@ -125,7 +119,7 @@ func (r *Registry) Encoder(ctx context.Context, subject string) (encode func(tex
 
 // EncoderByID is like [Registry.Encoder] for the schema that has an ID in the default context.
 func (r *Registry) EncoderByID(ctx context.Context, id uint32) (encode func(text []byte) ([]byte, error), err error) {
-	s, err := r.fetch(ctx, cacheKey{id: SchemaID{Number: id}})
+	s, err := r.Fetch(ctx, SchemaID{Number: id}, "")
 	if err == nil {
 		encode, err = r.encoder(ctx, s, false)
 	}
@@ -136,7 +130,7 @@ func (r *Registry) EncoderByID(ctx context.Context, id uint32) (encode func(text
 }
 
 func (r *Registry) encoder(ctx context.Context, s *Schema, likeProxy bool) (func(text []byte) ([]byte, error), error) {
-	if err := s.checkNoEncryption(); err != nil {
+	if err := s.CheckNoEncryption(); err != nil {
 		return nil, err
 	}
 	c, err := r.compile(ctx, s)
@@ -149,13 +143,13 @@ func (r *Registry) encoder(ctx context.Context, s *Schema, likeProxy bool) (func
 		}
 		c = j
 	}
-	begin := binary.BigEndian.AppendUint32([]byte{0}, s.ID)
+	begin := registryclient.Prefix(s.ID)
 	return func(text []byte) ([]byte, error) {
 		data, err := c.fromJSON(text)
 		if err != nil {
 			return nil, fmt.Errorf("it does not fit schema %d: %w", s.ID, err)
 		}
-		return append(begin[:frame:frame], data...), nil
+		return append(begin, data...), nil
 	}, nil
 }
 
@@ -164,12 +158,12 @@ func (r *Registry) codec(ctx context.Context, key cacheKey) (codec, error) {
 	defer r.mu.Unlock()
 	if c, ok := r.codecs[key]; ok {
 		if c == nil {
-			return nil, ErrUnknown
+			return nil, registryclient.ErrUnknown
 		}
 		return c, nil
 	}
 	var c codec
-	s, err := r.fetch(ctx, key)
+	s, err := r.Fetch(ctx, key.id, key.subject)
 	switch {
 	case err != nil:
 	case s.Type == "JSON": // Decoding needs no schema.
@@ -177,7 +171,7 @@ func (r *Registry) codec(ctx context.Context, key cacheKey) (codec, error) {
 	default:
 		c, err = r.compile(ctx, s)
 	}
-	if err == nil || s == nil && errors.Is(err, ErrUnknown) {
+	if err == nil || s == nil && errors.Is(err, registryclient.ErrUnknown) {
 		if len(r.codecs) >= maxCached {
 			clear(r.codecs)
 		}
@@ -186,39 +180,12 @@ func (r *Registry) codec(ctx context.Context, key cacheKey) (codec, error) {
 	return c, err
 }
 
-func (r *Registry) fetch(ctx context.Context, key cacheKey) (*Schema, error) {
-	s, path := &Schema{ID: key.id.Number}, Path("schemas", "ids", key.id.String())
-	if key.id.GUID != "" {
-		path, key.subject = Path("schemas", "guids", key.id.GUID), ""
-	}
-	if key.subject != "" {
-		hint := "?subject=" + url.QueryEscape(key.subject)
-		err := r.Do(ctx, http.MethodGet, path+hint, nil, s)
-		if err == nil {
-			// References are relative to the schema's context. Older registries reveal the context only in the list of subjects.
-			var subjects []string
-			if s.Subject == "" && len(s.References) > 0 && r.Do(ctx, http.MethodGet, path+"/subjects"+hint, nil, &subjects) == nil && len(subjects) > 0 {
-				s.Subject = subjects[0]
-			}
-			return s, nil
-		}
-		// With another subject name strategy, the schema is not registered under that subject.
-		if failure, ok := errors.AsType[*ResponseError](err); !ok || failure.Status != http.StatusNotFound && failure.Status != http.StatusForbidden {
-			return nil, err
-		}
-	}
-	if err := r.Do(ctx, http.MethodGet, path, nil, s); err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
 func (r *Registry) compile(ctx context.Context, s *Schema) (codec, error) {
-	source := &Source{Type: s.Type, Text: s.Text, ByName: map[string]string{}}
-	if err := r.collect(ctx, s, source); err != nil {
+	source, err := r.Resolve(ctx, s)
+	if err != nil {
 		return nil, err
 	}
-	compiled, err := source.compile()
+	compiled, err := (*Source)(source).compile()
 	switch c := compiled.(type) {
 	case avroCodec:
 		c.dropsUnknown = r.ConfluentJSON
@@ -231,27 +198,4 @@ func (r *Registry) compile(ctx context.Context, s *Schema) (codec, error) {
 		return c, err
 	}
 	return compiled, err
-}
-
-// collect fetches the schemas that s references, directly or not.
-func (r *Registry) collect(ctx context.Context, s *Schema, into *Source) error {
-	for _, ref := range s.References {
-		if _, ok := into.ByName[ref.Name]; ok {
-			continue
-		}
-		if len(into.ByName) == maxReferences {
-			return fmt.Errorf("it needs more than %d others", maxReferences)
-		}
-		other := &Schema{Subject: s.SubjectOf(ref)}
-		// Records may still use a schema after it or its references have been soft-deleted.
-		if err := r.Do(ctx, http.MethodGet, Path("subjects", other.Subject, "versions", fmt.Sprint(ref.Version))+"?deleted=true", nil, other); err != nil {
-			return fmt.Errorf("%s, to which it refers: %w", ref.Name, err)
-		}
-		into.ByName[ref.Name] = other.Text
-		if err := r.collect(ctx, other, into); err != nil {
-			return err
-		}
-		into.Ordered = append(into.Ordered, other.Text)
-	}
-	return nil
 }

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 )
 
 const (
@@ -44,7 +46,12 @@ var fromPython = []struct{ value, text string }{
 var missing int
 
 // registry starts a fake registry. It serves the schemas of fromPython first, and then further schemas by subject.
-func registry(t testing.TB) *Registry {
+func registry(t testing.TB) *Registry { return registryAs(t, "K.:land%20surveyor@") }
+
+// frame is the length of a schema ID with its magic byte.
+const frame = 5
+
+func registryAs(t testing.TB, user string) *Registry {
 	type reference struct {
 		Name    string `json:"name"`
 		Subject string `json:"subject"`
@@ -111,7 +118,7 @@ func registry(t testing.TB) *Registry {
 		fmt.Fprint(w, `{"error_code":40401,"message":"Subject not found"}`)
 	}))
 	t.Cleanup(s.Close)
-	r, err := New(strings.Replace(s.URL, "http://", "http://K.:land%20surveyor@", 1)+"/api/", time.Minute)
+	r, err := New(strings.Replace(s.URL, "http://", "http://"+user, 1)+"/api/", time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,21 +226,21 @@ func TestKeysOfMaps(t *testing.T) {
 	}
 }
 
-// An unknown schema ID is requested only once. Other failures, such as missing credentials, do not match ErrUnknown.
+// An unknown schema ID is requested only once. Other failures, such as missing credentials, do not match registryclient.ErrUnknown.
 func TestNoSchema(t *testing.T) {
 	r := registry(t)
 	missing = 0
 	for range 3 {
-		if _, err := r.Decode(t.Context(), []byte{0, 0, 1, 0, 0, 0, 0, 0}); !errors.Is(err, ErrUnknown) {
+		if _, err := r.Decode(t.Context(), []byte{0, 0, 1, 0, 0, 0, 0, 0}); !errors.Is(err, registryclient.ErrUnknown) {
 			t.Error(err)
 		}
 	}
 	if missing != 1 {
 		t.Errorf("asked %d times", missing)
 	}
-	r.bases[0].User = nil
+	r = registryAs(t, "")
 	_, err := r.Decode(t.Context(), []byte{0, 0, 0, 0, 1, 0})
-	if without := new(SchemaError); !errors.As(err, &without) || errors.Is(err, ErrUnknown) {
+	if without := new(SchemaError); !errors.As(err, &without) || errors.Is(err, registryclient.ErrUnknown) {
 		t.Error(err)
 	}
 }
@@ -272,8 +279,7 @@ func TestAddresses(t *testing.T) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
-	r := registry(t)
-	r.bases[0].User = nil
+	r := registryAs(t, "")
 	if _, err := r.Decode(t.Context(), []byte{0, 0, 0, 0, 1, 0}); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Error(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/schema/registryclient"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
@@ -107,7 +108,7 @@ func (d *partDecoder) bySchema(stored serde.Payload, decode func(context.Context
 		}
 		err, d.lookups[id], d.failures = decodeErr, decodeErr, d.failures+1
 	}
-	p.err, p.mayHaveSchema = err, !errors.Is(err, serde.ErrUnknown)
+	p.err, p.mayHaveSchema = err, !errors.Is(err, registryclient.ErrUnknown)
 	return p
 }
 
@@ -133,7 +134,7 @@ func decodeFixed(name string, b []byte) (string, error) {
 	case name == "float" && n == 8:
 		return strconv.FormatFloat(math.Float64frombits(binary.BigEndian.Uint64(b)), 'f', -1, 64), nil
 	case name == "uuid" && n == 16:
-		return serde.FormatGUID(b), nil
+		return registryclient.FormatGUID(b), nil
 	}
 	return "", fmt.Errorf("no %s has %s", name, phrase.Count(len(b), "byte"))
 }

@@ -43,3 +43,15 @@ func TestCommitLogLinksFewModules(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestCodecsLinkOnlyTheirFormat(t *testing.T) {
+	marks := map[string]string{"avro": "twmb/avro", "protobuf": "google.golang.org/protobuf", "jsonschema": "internal/schema/jsonschema"}
+	for format := range marks {
+		linked := goCommand(t, top(t), "list", "-deps", ".", "./schema/"+format)
+		for other, mark := range marks {
+			if got := strings.Contains(linked, mark); got != (other == format) {
+				t.Errorf("schema/%s links %s: %t", format, mark, got)
+			}
+		}
+	}
+}

@@ -25,13 +25,13 @@ import (
 // crossCase is a key that cross.py and cross.js write. For Protobuf, Schema and Import are descriptors.
 type crossCase struct {
 	Topic, Type, Schema, Import, Message, JSON string
-	// Ours is the key as Barnabas has written it, in hexadecimal. It is empty for a nested message.
+	// Ours is the key as Barnabas has written it, in hexadecimal.
 	Ours string
 
 	sample *schematest.Sample // Nil for a nested message.
 }
 
-// crossing compares a client's serializers with the REST proxy and the command line.
+// crossing compares a client's serializers with the REST proxy, the command line and the Go client's codecs.
 type crossing struct {
 	*testing.T
 	urls     []string
@@ -62,6 +62,7 @@ func crossWithClient(t *testing.T, urls []string, broker string, script func(url
 		if got := x.decode(theirs[i]); got != want {
 			t.Errorf("%s: the client's %s is read as %s, want %s", c.Topic, theirs[i], got, want)
 		}
+		cases = append(cases, x.writeTyped(cases[i], theirs[i]))
 	}
 	runClient()
 }

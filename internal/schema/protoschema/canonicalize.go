@@ -1,4 +1,4 @@
-package serde
+package protoschema
 
 import (
 	"cmp"
@@ -8,9 +8,11 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
-
-	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
+	"google.golang.org/protobuf/types/dynamicpb"
 )
+
+// canonicalNaN is the double that Java writes for NaN.
+const canonicalNaN = 0x7ff8 << 48
 
 // wireField is one occurrence of a field. head is its tag and length, and tail is the end tag of a group.
 type wireField struct {
@@ -18,38 +20,42 @@ type wireField struct {
 	head, value, tail []byte
 }
 
-// splitFields splits a well-formed message.
+// splitFields splits a message. A malformed rest, which an Any or an unknown field can hold, stays in one piece.
 func splitFields(data []byte) (fields []wireField) {
 	for len(data) > 0 {
 		number, wireType, size := protowire.ConsumeField(data)
-		start, end := protowire.SizeTag(number), size
+		if size < 0 {
+			return append(fields, wireField{number: math.MaxInt32, value: data})
+		}
+		_, _, start := protowire.ConsumeTag(data)
+		end := size
 		switch wireType {
 		case protowire.BytesType:
 			_, n := protowire.ConsumeVarint(data[start:])
 			start += n
 		case protowire.StartGroupType:
-			end -= start
+			end -= protowire.SizeTag(number)
 		}
 		fields, data = append(fields, wireField{number, data[:start], data[start:end], data[end:size]}), data[size:]
 	}
 	return fields
 }
 
-// appendCanonical appends a message that the library has encoded, with the bytes that Java writes: fields are ordered
+// AppendCanonical appends a message that the library has encoded, with the bytes that Java writes: fields are ordered
 // by number, and NaN has no payload. Even in its deterministic mode, the library writes extensions first and oneofs last.
-func (p protobuf) appendCanonical(dst []byte, kind protoreflect.MessageDescriptor, data []byte) []byte {
+func (s *Schema) AppendCanonical(dst []byte, kind protoreflect.MessageDescriptor, data []byte) []byte {
 	fields := splitFields(data)
 	slices.SortStableFunc(fields, func(a, b wireField) int { return cmp.Compare(a.number, b.number) })
 	for _, field := range fields {
 		dst = append(dst, field.head...)
-		switch f := findField(p.schema.Types, kind, field.number); {
+		switch f := FindField(s.Types, kind, field.number); {
 		case f == nil:
 			dst = append(dst, field.value...)
 		case f.Message() != nil:
-			dst = p.appendCanonical(dst, f.Message(), field.value)
+			dst = s.AppendCanonical(dst, f.Message(), field.value)
 		case f.FullName() == "google.protobuf.Any.value":
-			dst = p.appendPacked(dst, string(fields[0].value), field.value)
-		case f.Kind() == protoreflect.DoubleKind:
+			dst = s.appendPacked(dst, string(fields[0].value), field.value)
+		case f.Kind() == protoreflect.DoubleKind && len(field.value)%8 == 0:
 			dst = appendDoubles(dst, field.value)
 		default:
 			dst = append(dst, field.value...)
@@ -60,21 +66,32 @@ func (p protobuf) appendCanonical(dst []byte, kind protoreflect.MessageDescripto
 }
 
 // appendPacked appends the message inside a google.protobuf.Any.
-func (p protobuf) appendPacked(dst []byte, typeURL string, data []byte) []byte {
-	kind, err := p.schema.Types.FindMessageByURL(typeURL)
+func (s *Schema) appendPacked(dst []byte, typeURL string, data []byte) []byte {
+	kind, err := s.Types.FindMessageByURL(typeURL)
 	if err != nil {
 		return append(dst, data...)
 	}
-	return p.appendCanonical(dst, kind.Descriptor(), data)
+	return s.AppendCanonical(dst, kind.Descriptor(), data)
 }
 
 func appendDoubles(dst, doubles []byte) []byte {
 	for double := range slices.Chunk(doubles, 8) {
 		bits := binary.LittleEndian.Uint64(double)
 		if math.IsNaN(math.Float64frombits(bits)) {
-			bits = avroschema.CanonicalNaN
+			bits = canonicalNaN
 		}
 		dst = binary.LittleEndian.AppendUint64(dst, bits)
 	}
 	return dst
+}
+
+// FindField returns the field or extension with a number, or nil.
+func FindField(types *dynamicpb.Types, kind protoreflect.MessageDescriptor, number protowire.Number) protoreflect.FieldDescriptor {
+	if f := kind.Fields().ByNumber(number); f != nil || !kind.ExtensionRanges().Has(number) {
+		return f
+	}
+	if extension, err := types.FindExtensionByNumber(kind.FullName(), number); err == nil {
+		return extension.TypeDescriptor()
+	}
+	return nil
 }

@@ -1,4 +1,6 @@
-package serde
+// Package registryclient talks to a schema registry with Confluent's REST interface, and finds the schema ID of a record.
+// It knows no schema format, so that a program links only the formats that it uses.
+package registryclient
 
 import (
 	"bytes"
@@ -12,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
@@ -29,7 +32,7 @@ const (
 	codeNoSchema = 40403
 )
 
-// ErrUnknown is wrapped by errors of [Registry.Decode] if the registry has no schema with that ID. The value may
+// ErrUnknown is wrapped by errors of [Client.Fetch] if the registry has no schema with that ID. The value may
 // then be other data that starts with a zero byte, such as a number.
 var ErrUnknown = errors.New("it has no such schema")
 
@@ -53,8 +56,27 @@ func (e *ResponseError) Error() string {
 	return strings.TrimSuffix(fmt.Sprintf("the registry returned %d %s: %s", e.Status, http.StatusText(e.Status), message), ": ")
 }
 
+// Transient reports whether the registry is overloaded or restarting.
+func (e *ResponseError) Transient() bool { return slices.Contains(transientStatuses, e.Status) }
+
 // Is matches [ErrUnknown].
 func (e *ResponseError) Is(target error) bool { return target == ErrUnknown && e.Code == codeNoSchema }
+
+// Client is a client of one registry. It is safe for concurrent use.
+type Client struct {
+	bases     []*url.URL
+	preferred atomic.Int32 // An index into bases.
+	http      *http.Client
+}
+
+// New returns a client for a URL, which may include a user and password, or for several that are separated by commas.
+func New(address string, client *http.Client) (*Client, error) {
+	bases, err := parseAddresses(address)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{bases: bases, http: client}, nil
+}
 
 // parseAddresses parses a comma-separated list of URLs. A comma in a password is not a separator.
 func parseAddresses(list string) (bases []*url.URL, err error) {
@@ -68,7 +90,7 @@ func parseAddresses(list string) (bases []*url.URL, err error) {
 	return bases, nil
 }
 
-// Path joins and escapes the segments of a path for [Registry.Do].
+// Path joins and escapes the segments of a path for [Client.Do].
 func Path(segments ...string) string {
 	escaped := make([]string, len(segments))
 	for i, segment := range segments {
@@ -82,7 +104,7 @@ func Path(segments ...string) string {
 // Do sends a request, with body as JSON unless body is nil, and decodes the response into result. path is relative
 // to the registry's URL and may have a query. Do retries while the registry is overloaded. If one URL is
 // unreachable, it tries the others.
-func (r *Registry) Do(ctx context.Context, method, path string, body, result any) (err error) {
+func (r *Client) Do(ctx context.Context, method, path string, body, result any) (err error) {
 	var encoded []byte
 	if body != nil {
 		if encoded, err = json.Marshal(body); err != nil {
@@ -98,7 +120,7 @@ func (r *Registry) Do(ctx context.Context, method, path string, body, result any
 			return err
 		case failed && unreachable+1 < len(r.bases):
 			unreachable++
-		case responded && slices.Contains(transientStatuses, response.Status) && attempt+1 < maxAttempts:
+		case responded && response.Transient() && attempt+1 < maxAttempts:
 			delay := firstRetryDelay << attempt
 			if seconds, err := strconv.ParseUint(response.retryAfter, 10, 16); err == nil {
 				delay = time.Duration(seconds) * time.Second
@@ -112,7 +134,7 @@ func (r *Registry) Do(ctx context.Context, method, path string, body, result any
 	}
 }
 
-func (r *Registry) send(ctx context.Context, base *url.URL, method, path string, body []byte, result any) error {
+func (r *Client) send(ctx context.Context, base *url.URL, method, path string, body []byte, result any) error {
 	q, err := http.NewRequestWithContext(ctx, method, base.String()+path, bytes.NewReader(body))
 	if err != nil {
 		return err

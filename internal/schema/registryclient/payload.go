@@ -1,4 +1,4 @@
-package serde
+package registryclient
 
 import (
 	"encoding/binary"
@@ -14,6 +14,9 @@ const (
 	// guidFrame is the length of the magic byte 1 and a GUID.
 	guidFrame = 17
 )
+
+// Prefix returns the bytes with which a value names its schema.
+func Prefix(id uint32) []byte { return slices.Clip(binary.BigEndian.AppendUint32([]byte{0}, id)) }
 
 // Framed reports whether a value starts with a schema ID.
 func Framed(value []byte) bool { return len(value) >= frame && value[0] == 0 }

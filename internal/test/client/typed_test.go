@@ -1,0 +1,152 @@
+package client_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/schema"
+	"github.com/barnabas-log/barnabas/schema/avro"
+	"github.com/barnabas-log/barnabas/schema/jsonschema"
+	"github.com/barnabas-log/barnabas/schema/protobuf"
+)
+
+type typedOrder struct {
+	Cents    int64     `avro:"cents" json:"cents"`
+	At       time.Time `avro:"at" json:"-"`
+	Currency string    `avro:"currency" json:"currency"`
+}
+
+const (
+	orderFields = `{"type":"record","name":"Order","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},`
+	oldOrder    = orderFields + `{"name":"cents","type":"int"}]}`
+	newOrder    = orderFields + `{"name":"currency","type":"string","default":"EUR"},{"name":"cents","type":"long"}]}`
+)
+
+// cutTransport fails requests while it is true.
+type cutTransport bool
+
+func (o *cutTransport) RoundTrip(q *http.Request) (*http.Response, error) {
+	if *o {
+		return nil, errOutOfStock
+	}
+	return (&http.Transport{DisableKeepAlives: true}).RoundTrip(q)
+}
+
+func startRegistry(t testing.TB) (schema.Options, *cutTransport) {
+	down := new(cutTransport)
+	address := barnabastest.StartCluster(t, 1, "http.listen=127.0.0.1:0").HTTPAddresses()[0]
+	return schema.Options{URL: "http://" + address, HTTP: &http.Client{Transport: down}}, down
+}
+
+func encoded[T any](t testing.TB, c schema.Codec[T], topic string, value T) barnabas.Record {
+	t.Helper()
+	data, err := c.Encode(t.Context(), topic, value)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return barnabas.Record{Topic: topic, Value: data}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestTypedRecords(t *testing.T) {
+	t.Parallel()
+	ctx, order := t.Context(), typedOrder{Cents: 5, At: time.UnixMilli(1234).UTC(), Currency: "<>"}
+	o, down := startRegistry(t)
+	writer, err := avro.New[typedOrder](ctx, o, oldOrder)
+	must(t, err)
+	reader, err := avro.New[typedOrder](ctx, schema.Options{URL: o.URL, HTTP: o.HTTP, MustExist: true, Subject: func(string) string { return "all" }}, newOrder)
+	must(t, err)
+	raw, err := avro.New[[]byte](ctx, o, `"bytes"`)
+	must(t, err)
+	json, err := jsonschema.New[typedOrder](ctx, o, `{"properties":{"cents":{"minimum":1}}}`)
+	must(t, err)
+	texts, err := protobuf.New(o, new(wrapperspb.StringValue))
+	must(t, err)
+	numbers, err := protobuf.New(o, new(wrapperspb.DoubleValue))
+	must(t, err)
+
+	a, j, p := encoded(t, writer, "a", order), encoded(t, json, "j", order), encoded(t, texts, "p", wrapperspb.String("K."))
+	if got, err := json.Decode(ctx, j); err != nil || got.Cents != 5 || string(j.Value[5:]) != `{"cents":5,"currency":"<>"}` {
+		t.Errorf("JSON: %q is read as %v, %v", j.Value, got, err)
+	}
+	if got, err := texts.Decode(ctx, p); err != nil || got.Value != "K." {
+		t.Errorf("Protobuf: %v, %v", got, err)
+	}
+	r := encoded(t, raw, "r", []byte("K."))
+	if got, err := raw.Decode(ctx, r); err != nil || string(got) != "K." || !bytes.Equal(got, r.Value[5:]) {
+		t.Errorf("Avro bytes: %q is read as %q, %v", r.Value, got, err)
+	}
+	if _, err := reader.Encode(ctx, "a", order); !strings.Contains(fmt.Sprint(err), "subject all: the registry returned 404") {
+		t.Errorf("with MustExist: %v", err)
+	}
+	if _, err := raw.Encode(ctx, "a", nil); !strings.Contains(fmt.Sprint(err), "409") {
+		t.Errorf("an incompatible schema: %v", err)
+	}
+	if _, err := reader.Decode(ctx, barnabas.Record{}); !errors.Is(err, schema.ErrNull) {
+		t.Errorf("a tombstone: %v", err)
+	}
+	for name, err := range map[string]error{
+		"below the minimum": errorOf(json.Encode(ctx, "j", typedOrder{})),
+		"too large":         errorOf(writer.Encode(ctx, "a", typedOrder{Cents: 1 << 40})),
+		"another format":    errorOf(json.Decode(ctx, a)),
+		"another type":      errorOf(raw.Decode(ctx, a)),
+		"another message":   errorOf(numbers.Decode(ctx, p)),
+		"no ID":             errorOf(json.Decode(ctx, barnabas.Record{Value: j.Value[5:]})),
+		"extra bytes":       errorOf(writer.Decode(ctx, barnabas.Record{Value: append(a.Value, 0)})),
+	} {
+		if !errors.Is(err, schema.ErrInvalid) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+
+	*down = true
+	if _, err := reader.Decode(ctx, a); !errors.Is(err, errOutOfStock) || errors.Is(err, schema.ErrInvalid) {
+		t.Errorf("during an outage: %v", err)
+	}
+	for _, *down = range []cutTransport{false, true} { // The second round needs only the caches.
+		if got, err := reader.Decode(ctx, encoded(t, writer, "a", order)); err != nil || got != (typedOrder{5, order.At, "EUR"}) {
+			t.Errorf("an older version is read as %v, %v", got, err)
+		}
+	}
+}
+
+// Whatever follows a schema ID is decoded or rejected as invalid.
+func FuzzTypedRecords(f *testing.F) {
+	o, _ := startRegistry(quietTB{f})
+	avros, err := avro.New[typedOrder](f.Context(), o, newOrder)
+	o.Key = true
+	packed, otherErr := protobuf.New(o, new(anypb.Any))
+	if err != nil || otherErr != nil {
+		f.Fatal(err, otherErr)
+	}
+	a, p := encoded(f, avros, "a", typedOrder{}).Value, encoded(f, packed, "p", new(anypb.Any)).Value
+	for _, seed := range []string{string(a[5:]), string(p[5:]), "\x04\x00", "\x08\x01", "\x0a\x7f"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r := barnabas.Record{Key: append(p[:5:5], data...), Value: append(a[:5:5], data...)}
+		for _, err := range []error{errorOf(avros.Decode(t.Context(), r)), errorOf(packed.Decode(t.Context(), r))} {
+			if err != nil && !errors.Is(err, schema.ErrInvalid) {
+				t.Error(err)
+			}
+		}
+		encoded(t, packed, "p", &anypb.Any{TypeUrl: "type.googleapis.com/google.protobuf.DoubleValue", Value: data})
+	})
+}
+
+// quietTB drops a broker's log, which must not be written while a fuzz target runs.
+type quietTB struct{ testing.TB }
+
+func (quietTB) Output() io.Writer { return io.Discard }
