@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
@@ -124,8 +124,7 @@ func (s *TransactSession) attempt(ctx context.Context, transform func([]Record) 
 
 // isRebalance reports whether the group coordinator rejected a member's id or epoch.
 func isRebalance(err error) bool {
-	codes := []error{wire.IllegalGeneration, wire.UnknownMemberID, wire.RebalanceInProgress, wire.StaleMemberEpoch, wire.FencedMemberEpoch}
-	return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(err, code) })
+	return remedy.Of(err) == remedy.Rejoin || errors.Is(err, wire.RebalanceInProgress)
 }
 
 // abort ends the open transaction, if there is one, and rewinds the consumer unless the transaction turns out to be

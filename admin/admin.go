@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -56,7 +57,13 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 	if c.once {
 		return f()
 	}
-	return cluster.Retry(ctx, f)
+	return cluster.Retry(ctx, func() error {
+		err := f()
+		if cluster.Retriable(err) {
+			remedy.Distrust(c.c)
+		}
+		return err
+	})
 }
 
 // Error is a failure for one resource.
@@ -155,23 +162,17 @@ func sendWithRetry[R wire.Response](ctx context.Context, c *Client, of string, f
 		}
 		resp, answered = r, true
 		r.EachError(func(code wire.ErrorCode) {
-			if isRoutingError(code) {
+			if remedy.For(code).Reroutes() {
 				err = code
 				forget()
 			}
 		})
 		return err
 	})
-	if err != nil && !(answered && isRoutingError(codeOf(err))) {
+	if err != nil && !(answered && remedy.Of(err).Reroutes()) {
 		return resp, &Error{model.NoNode, of, err}
 	}
 	return resp, nil
-}
-
-// isRoutingError reports whether the request should be retried, possibly on another broker.
-func isRoutingError(code wire.ErrorCode) bool {
-	return code == wire.NotController || code == wire.NotCoordinator || code == wire.CoordinatorNotAvailable || code == wire.CoordinatorLoadInProgress ||
-		code == wire.UnstableOffsetCommit
 }
 
 func codeOf(err error) wire.ErrorCode {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -54,7 +55,7 @@ func (c *Client) lookUpTopic(ctx context.Context, name string) (topic cluster.To
 	return topic, verdict
 }
 
-// send makes one attempt at a request. The request may take all of the remaining time, because a broker can be slow,
+// send makes one attempt at a request. A change may take all of the remaining time, because a broker can be slow,
 // and a repeated change could report its own effect as an error, such as TOPIC_ALREADY_EXISTS. A probe finds a dead connection first.
 func send[R wire.Response](ctx context.Context, c *Client, find func(context.Context) (cluster.Broker, error), req wire.Request) (none R, _ error) {
 	attempt, cancel := c.attempt(ctx)
@@ -69,7 +70,19 @@ func send[R wire.Response](ctx context.Context, c *Client, find func(context.Con
 	if _, err := b.Do(untraced{attempt}, wire.UpTo{Request: wire.NewApiVersionsRequest()}); cluster.Retriable(err) {
 		return none, err
 	}
+	if end, ok := ctx.Deadline(); ok && onlyReads(req.Key()) {
+		ctx, cancel = context.WithTimeout(ctx, max(time.Until(end)/2, minReadTimeout))
+		defer cancel()
+	}
 	return cluster.Ask[R](ctx, b, req)
+}
+
+// minReadTimeout is the default of request.timeout.ms in Kafka's clients.
+const minReadTimeout = 30 * time.Second
+
+// onlyReads reports whether a request is safe to abandon and repeat.
+func onlyReads(k wire.Key) bool {
+	return k == wire.MetadataKey || k == wire.OffsetFetchKey || strings.HasPrefix(k.String(), "List") || strings.Contains(k.String(), "Describe")
 }
 
 // untraced hides a context's values, so that a probe does not appear in the caller's trace.

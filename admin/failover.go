@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -39,7 +40,7 @@ func sendAcrossFailover[R wire.Response](ctx context.Context, c *Client, of stri
 		if err == nil {
 			resp, hasResponse = r, true
 			r.EachError(func(code wire.ErrorCode) {
-				if code == wire.NotController || code == wire.RequestTimedOut && !expectsTimeout {
+				if remedy.For(code) == remedy.FindController || code == wire.RequestTimedOut && !expectsTimeout {
 					err = code
 				}
 			})

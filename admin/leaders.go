@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -67,6 +68,7 @@ func sendToLeaders[R wire.Response](ctx context.Context, c *Client, wanted []mod
 			return failed.orNil()
 		}
 		wanted = retry
+		remedy.Distrust(c.c)
 		select {
 		case <-ctx.Done(): // Another attempt would only hide the real error.
 			for _, p := range retry {

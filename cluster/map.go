@@ -36,7 +36,9 @@ type Map struct {
 		closed        bool
 		clusterID     string // from the first metadata response
 		conns         map[string]Conn
-		lastResponder string              // address of the broker that responded last
+		lastResponder string   // address of the broker that responded last, or that Distrust has chosen
+		timedOut      []string // addresses that have missed a deadline since the last response, oldest first
+		distrust      distrust
 		formerBrokers []string            // addresses of the brokers before a rebootstrap, until metadata arrives
 		srvTargets    map[string][]string // the last addresses of each srv: seed
 		brokers       map[model.NodeID]Node
@@ -120,7 +122,15 @@ func (m *Map) addresses() []string {
 	if i := slices.Index(out, m.mu.lastResponder); i > 0 {
 		out = slices.Insert(slices.Delete(out, i, i+1), 0, m.mu.lastResponder)
 	}
+	slices.SortStableFunc(out, func(a, b string) int { return slices.Index(m.mu.timedOut, a) - slices.Index(m.mu.timedOut, b) })
 	return out
+}
+
+// tryLast moves an address behind the others. A silent broker would otherwise use up the time of every attempt.
+func (m *Map) tryLast(address string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.timedOut = append(slices.DeleteFunc(m.mu.timedOut, func(a string) bool { return a == address }), address)
 }
 
 // Do tries one broker after another until one responds, starting with the last one that did.
@@ -172,9 +182,12 @@ func (m *Map) tryBrokers(ctx context.Context, req wire.Request, limit time.Durat
 		}
 		if failed == nil {
 			m.mu.Lock()
-			m.mu.lastResponder = address
+			m.mu.lastResponder, m.mu.timedOut = address, nil
 			m.mu.Unlock()
 			return resp, nil
+		}
+		if errors.Is(failed, context.DeadlineExceeded) {
+			m.tryLast(address)
 		}
 		err = fmt.Errorf("%w: %w", err, failed)
 		if h := handshakeFailure(nil); rejected == nil && errors.As(failed, &h) && h.HandshakeFailed() {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -55,7 +56,7 @@ func ResponseError(code int16, message *string) error {
 func Retriable(err error) bool {
 	var code wire.ErrorCode
 	if errors.As(err, &code) {
-		return code.Retriable() || code == wire.RebootstrapRequired
+		return remedy.For(code).Retries()
 	}
 	return errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe)

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"strings"
+	"unsafe"
 
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -80,7 +82,7 @@ func (f *frameReader) size() (int, error) {
 
 // readIntoNew reads into a new buffer that grows as the bytes arrive.
 func (f *frameReader) readIntoNew(size int) ([]byte, error) {
-	frame := make([]byte, min(size, f.trustedSize))
+	frame := uncleared(min(size, f.trustedSize))
 	for n := 0; ; {
 		m, err := io.ReadFull(f.r, frame[n:])
 		if n += m; err != nil {
@@ -89,8 +91,17 @@ func (f *frameReader) readIntoNew(size int) ([]byte, error) {
 		if n == size {
 			return frame, nil
 		}
-		grown := make([]byte, min(size, 4*n))
+		grown := uncleared(min(size, 4*n))
 		copy(grown, frame)
 		frame = grown
 	}
+}
+
+// uncleared allocates at least one byte, all of which the caller must overwrite. Clearing them, as make does, takes a fifth
+// of a consumer's CPU time, and only strings.Builder offers memory without that.
+func uncleared(size int) []byte {
+	var b strings.Builder
+	b.Grow(size)
+	b.WriteByte(0) // An empty string need not point into the memory.
+	return unsafe.Slice(unsafe.StringData(b.String()), size)
 }

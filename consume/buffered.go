@@ -25,8 +25,10 @@ func (c *Consumer) bufferChunk(k *chunk) {
 	if in.chunks++; in.chunks == 1 && in.buffer != nil {
 		in.buffer.refs++
 	}
-	in.bytes += len(k.rest)
-	in.source.bufferedBytes += len(k.rest)
+	k.size, p.bufferedAt = len(k.rest), time.Now()
+	p.bufferedBytes += k.size
+	in.bytes += k.size
+	in.source.bufferedBytes += k.size
 	if len(p.chunks) == 0 {
 		c.queueTurn(p)
 	}
@@ -42,6 +44,7 @@ func (c *Consumer) queueTurn(p *partition) {
 // releaseChunk removes a partition's oldest chunk.
 func (c *Consumer) releaseChunk(p *partition) {
 	in := p.chunks[0].in
+	p.bufferedBytes -= p.chunks[0].size
 	p.chunks[0], p.chunks = nil, p.chunks[1:]
 	if in.chunks--; in.chunks > 0 {
 		return
@@ -104,6 +107,24 @@ func (c *Consumer) bufferedCount(limit int) (n int) {
 		}
 	}
 	return n
+}
+
+// hasRoom reports whether a partition may be fetched. One chunk is fetched while Poll reads another. Beyond that, a
+// partition gets only its part of the buffer, so that its backlog leaves space for the new records of others.
+func (c *Consumer) hasRoom(p *partition) bool {
+	return p.fetchable() && (len(p.chunks) < 2 || p.bufferedBytes < c.bufferShare()/12/len(p.source.partitions))
+}
+
+// fetchWait returns how long a broker may hold a fetch. A partition that is left out for its backlog needs the next fetch
+// before its buffer is empty. How long the buffer has lasted so far estimates how long it will last.
+func (c *Consumer) fetchWait(s *source) time.Duration {
+	wait := c.opts.MaxWait
+	for _, p := range s.partitions {
+		if p.inSession.source != s && len(p.chunks) > 0 {
+			wait = min(wait, time.Millisecond+time.Since(p.bufferedAt))
+		}
+	}
+	return wait
 }
 
 // fetchForStarving keeps the records of paused partitions from blocking other partitions. Those are fetched into the

@@ -247,7 +247,7 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 			if remedy.For(code) == remedy.FindCoordinator {
 				c.forgetCoordinator()
 			}
-			again, err = again || code.Retriable(), fmt.Errorf("consume: commit of %s: %w", at, code)
+			again, err = again || remedy.For(code).Retries(), fmt.Errorf("consume: commit of %s: %w", at, code)
 		}
 	}
 	return again, err

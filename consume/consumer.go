@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/group"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -319,6 +320,7 @@ const maxElectionBackoffSteps = 2
 func (c *Consumer) retryWithNewLeader(p *partition, err error) {
 	c.detachFromSource(p)
 	c.cluster.Forget(p.Topic)
+	remedy.Distrust(c.cluster)
 	c.backOff(p, err)
 }
 
@@ -334,10 +336,11 @@ func (c *Consumer) backOff(p *partition, err error) {
 	}
 	p.lastErr, p.retryAt = err, c.mu.retries.Next(now, failures)
 	p.failures++
-	if !isTransient(err) {
+	transient := isTransient(err) || remedy.Of(err) == remedy.RetryIfHarmless
+	if !transient {
 		p.retryAt = now.Add(time.Second)
 	}
-	if !isTransient(err) || now.Sub(p.failingSince) > transientErrorTimeout {
+	if !transient || now.Sub(p.failingSince) > transientErrorTimeout {
 		p.failingSince = time.Time{}
 		c.reportError(err)
 	}

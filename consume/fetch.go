@@ -41,7 +41,7 @@ func (c *Consumer) fetch() {
 	}
 	for _, s := range c.mu.sources {
 		if !s.busy && len(s.partitions) > 0 {
-			c.fetchFrom(s, c.fetchSpace(s), (*partition).fetchable)
+			c.fetchFrom(s, c.fetchSpace(s), c.hasRoom)
 		}
 	}
 }
@@ -60,25 +60,22 @@ func (c *Consumer) fetchSpace(s *source) int {
 }
 
 func (c *Consumer) fetchFrom(s *source, space int, wanted func(*partition) bool) {
-	if space <= 0 {
+	if space <= 0 || !slices.ContainsFunc(s.partitions, wanted) {
 		return
 	}
 	q := c.buildFetchRequest(s, wanted)
-	if q == nil {
-		return
-	}
-	q.MaxBytes = int32(min(c.opts.MaxBytes, space))
+	q.MaxBytes, q.MaxWaitMs = int32(min(c.opts.MaxBytes, space)), int32(c.fetchWait(s).Milliseconds())
 	q.MinBytes = min(q.MinBytes, q.MaxBytes) // A full response must not wait for more.
 	s.busy = true
 	c.running.Go(func() { c.sendFetch(s, q) })
 }
 
-// buildFetchRequest builds the next incremental fetch, or returns nil if there is nothing to fetch.
+// buildFetchRequest builds the next incremental fetch.
 func (c *Consumer) buildFetchRequest(s *source, wanted func(*partition) bool) *wire.FetchRequest {
 	q := wire.NewFetchRequest()
-	q.MaxWaitMs, q.MinBytes, q.IsolationLevel = int32(c.opts.MaxWait.Milliseconds()), int32(c.opts.MinBytes), int8(c.opts.Isolation)
+	q.MinBytes, q.IsolationLevel = int32(c.opts.MinBytes), int8(c.opts.Isolation)
 	q.SessionID, q.SessionEpoch, q.RackID = s.session, s.epoch, c.opts.Rack
-	fullFetch, hasFetchable, turn := s.epoch == 0, false, s.rotation
+	fullFetch, turn := s.epoch == 0, s.rotation
 	if fullFetch {
 		s.forgotten = nil
 		s.rotation++
@@ -92,7 +89,6 @@ func (c *Consumer) buildFetchRequest(s *source, wanted func(*partition) bool) *w
 			p.inSession = sessionEntry{}
 			continue
 		}
-		hasFetchable = true
 		now := sessionEntry{s, p.fetchOffset, p.fetchEpoch, p.leaderEpoch}
 		if s.noLastFetchedEpoch {
 			now.fetchEpoch = model.NoEpoch
@@ -108,9 +104,6 @@ func (c *Consumer) buildFetchRequest(s *source, wanted func(*partition) bool) *w
 		x := wire.Extend(&q.Topics[len(q.Topics)-1].Partitions)
 		x.Partition, x.FetchOffset, x.PartitionMaxBytes = p.Index, int64(now.fetchOffset), c.opts.partitionBytes(len(s.partitions))
 		x.CurrentLeaderEpoch, x.LastFetchedEpoch = int32(now.leaderEpoch), int32(now.fetchEpoch)
-	}
-	if !hasFetchable {
-		return nil // Forgotten partitions are sent with the next request.
 	}
 	for _, p := range s.forgotten {
 		if now := c.mu.partitions[p.Partition]; now != nil && now.inSession.source == s && now.id == p.id { // The partition was added again.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 )
 
-// HandleOptions configure [Consumer.Handle]. The zero value is usable.
+// HandleOptions configure [Consumer.Handle] and [ShareConsumer.Handle]. The zero value is usable.
 type HandleOptions struct {
 	// Workers is how many handlers run at a time; 0 means 16. It may exceed the number of partitions.
 	Workers int
@@ -22,7 +23,7 @@ type HandleOptions struct {
 	// counts as handled. If it fails or is nil, Handle ends and the record stays uncommitted.
 	DeadLetter func(ctx context.Context, r cluster.Record, cause error) error
 	// DrainTimeout is how long a rebalance or a stop waits for handlers before it cancels their context; 0 means 20 s,
-	// or half of [Options.RebalanceTimeout] if that is less.
+	// or half of [Options.RebalanceTimeout] or [ShareOptions.MaxPollInterval] if that is less.
 	DrainTimeout time.Duration
 	// OnError is called, possibly concurrently, with each failed attempt and each error after which the consumer
 	// continues. Nil logs a warning with the default logger of log/slog.
@@ -36,6 +37,26 @@ func (o HandleOptions) withDefaults(rebalanceTimeout time.Duration) HandleOption
 		o.OnError = func(err error) { slog.Warn("cannot consume or handle a record", "error", err) }
 	}
 	return o
+}
+
+// afterAttempt decides what follows a call of the handler, and calls DeadLetter after the last failure.
+func (o *HandleOptions) afterAttempt(ctx context.Context, r cluster.Record, attempt int, cause error) (retry bool, err error) {
+	if cause == nil || ctx.Err() != nil {
+		return false, cause
+	}
+	err = fmt.Errorf("consume: %s-%d: offset %d: attempt %d: %w", r.Topic, r.Partition, r.Offset, attempt, cause)
+	o.OnError(err)
+	if retry = attempt != o.Attempts; retry || o.DeadLetter == nil {
+		return retry, err
+	}
+	if failed := o.DeadLetter(ctx, r, cause); failed != nil {
+		return false, fmt.Errorf("%w; dead letter: %w", err, failed)
+	}
+	return false, nil
+}
+
+func (o *HandleOptions) drainTimeoutError() error {
+	return fmt.Errorf("consume: handlers did not finish within %s, so records will be redelivered: %w", o.DrainTimeout, context.DeadlineExceeded)
 }
 
 // Handle calls handler for each record until ctx ends or the offsets of [Consumer.StopAt] are reached, and then closes

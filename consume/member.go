@@ -20,7 +20,7 @@ func (c *Consumer) join() {
 	o := &c.opts
 	c.mu.member = group.New(group.Options{
 		Group: o.Group, ID: rand.Text(), InstanceID: o.InstanceID, Rack: o.Rack, Protocol: o.Protocol, Strategies: o.Strategies,
-		SessionTimeout: o.SessionTimeout, Heartbeat: o.Heartbeat, RebalanceTimeout: o.RebalanceTimeout,
+		SessionTimeout: o.SessionTimeout, Heartbeat: o.Heartbeat, RebalanceTimeout: o.RebalanceTimeout, CustomAssignors: o.CustomAssignors,
 	}, time.Now())
 	c.mu.member.Poll(time.Now(), c.mu.polling) // Subscribe may be called while Poll waits.
 	c.running.Go(func() { c.membershipLoop(c.ctx) })
@@ -74,7 +74,10 @@ func (c *Consumer) nextMemberStep() (step group.Step, gone bool) {
 		wake(c.wakePoll)
 		return step, true
 	}
-	step = m.Next(time.Now())
+	untroubled := m.Trouble() == nil
+	if step = m.Next(time.Now()); untroubled && m.Trouble() != nil { // A custom assignor has failed.
+		c.reportError(m.Trouble())
+	}
 	c.mu.assignmentChanged = true
 	change := m.Change()
 	if id, epoch, ok := m.Identity(); ok && len(change.Lost) == 0 {
@@ -222,7 +225,7 @@ func (c *Consumer) sendKeepingProtocol(ctx context.Context, b cluster.Broker, re
 		return nil, err
 	}
 	for _, g := range described.Groups {
-		if code := wire.ErrorCode(g.ErrorCode); code.Retriable() {
+		if code := wire.ErrorCode(g.ErrorCode); remedy.For(code).Retries() {
 			return nil, code
 		}
 		if len(g.Members) > 0 { // DescribeGroups describes only classic groups.
@@ -241,11 +244,16 @@ func leavesGroup(request wire.Request) bool {
 // coordinator returns the group coordinator. The caller has checked that the cluster implements
 // [cluster.Coordinators].
 func (c *Consumer) coordinator(ctx context.Context) (cluster.Broker, error) {
-	return c.cluster.(cluster.Coordinators).Coordinator(ctx, cluster.OfGroup, c.opts.Group)
+	b, err := c.cluster.(cluster.Coordinators).Coordinator(ctx, cluster.OfGroup, c.opts.Group)
+	if err != nil {
+		remedy.Distrust(c.cluster)
+	}
+	return b, err
 }
 
 func (c *Consumer) forgetCoordinator() {
 	c.cluster.(cluster.Coordinators).ForgetCoordinator(cluster.OfGroup, c.opts.Group)
+	remedy.Distrust(c.cluster)
 }
 
 // setPolling tells the member whether the application is in Poll.
@@ -278,9 +286,10 @@ func (c *Consumer) rebalance(ctx context.Context) error {
 		}
 		c.mu.assignmentChanged = len(assigned) > 0 || !change.Empty()
 		c.mu.Unlock()
-		switch {
+		switch began := time.Now(); {
 		case len(assigned) > 0:
 			c.notifyAssigned(ctx, assigned)
+			c.observeRebalance(began, Rebalance{Assigned: assigned})
 		case change.Empty():
 			return nil
 		default:
@@ -290,8 +299,18 @@ func (c *Consumer) rebalance(ctx context.Context) error {
 				c.mu.Unlock()
 				return err
 			}
+			c.observeRebalance(began, Rebalance{Revoked: toModelPartitions(change.Revoked), Lost: toModelPartitions(change.Lost)})
 		}
 		wake(c.wakeMembership)
+	}
+}
+
+func (c *Consumer) observeRebalance(began time.Time, r Rebalance) {
+	r.Group, r.Took = c.opts.Group, time.Since(began)
+	for _, o := range c.opts.Observers {
+		if o, ok := o.(RebalanceObserver); ok {
+			o.Rebalanced(r)
+		}
 	}
 }
 

@@ -34,7 +34,7 @@ type Options struct {
 	Protocol group.Protocol
 	// Strategies are the assignors of the classic protocol, in order of preference. Nil means the Java client's
 	// defaults. Only [group.CooperativeSticky] keeps consuming during a rebalance. With [group.Consumer], the first
-	// selects the broker's assignor: range for Range, and uniform for the sticky ones.
+	// selects the broker's assignor: range for Range, and uniform for the others.
 	Strategies []group.Strategy
 	// SessionTimeout is session.timeout.ms; 0 means 45 s. With the consumer protocol, the broker sets it.
 	SessionTimeout time.Duration
@@ -78,14 +78,31 @@ type Options struct {
 	// before another member gets the partitions, so it can still commit. OnLost cannot.
 	OnAssigned, OnRevoked, OnLost func(ctx context.Context, partitions []model.Partition)
 
-	// Observers are notified of consumed records.
+	// Observers are notified of consumed records. See also [RebalanceObserver].
 	Observers []Observer
+	// CustomAssignors implement further assignors of the classic protocol. Strategies must list their names.
+	CustomAssignors map[group.Strategy]group.AssignFunc
 }
 
 // Observer is notified of consumed records, for metrics and traces.
 type Observer interface {
 	// Given is called with the records of each Poll before it returns.
 	Given(records []cluster.Record)
+}
+
+// RebalanceObserver is an [Observer] that is also notified when a consumer group changes a member's partitions.
+type RebalanceObserver interface {
+	Observer
+	// Rebalanced is called inside Poll and Close, after the rebalance callbacks.
+	Rebalanced(Rebalance)
+}
+
+// Rebalance is one change of a member's partitions. Giving up partitions and getting others are separate changes.
+type Rebalance struct {
+	Group                   string
+	Assigned, Revoked, Lost []model.Partition
+	// Took is how long the member spent on running handlers, callbacks and the commit.
+	Took time.Duration
 }
 
 // Start is a starting position: [Earliest], [Latest], [Fail], or the result of [Since] or [AtOffset]. A
@@ -169,10 +186,8 @@ func (o *Options) validate() (pattern *regexp.Regexp, err error) {
 			return nil, fmt.Errorf("consume: Pattern: %w", err)
 		}
 	}
-	for _, s := range o.Strategies {
-		if !s.Known() {
-			return nil, fmt.Errorf("consume: unknown assignment strategy %q", string(s))
-		}
+	if err := o.validateAssignors(); err != nil {
+		return nil, err
 	}
 	if slices.Min([]int{o.MaxRecords, o.MinBytes, o.MaxBytes, o.PartitionBytes, o.BufferBytes}) < 0 || o.MaxWait < 0 || o.Refresh < 0 ||
 		o.SessionTimeout < 0 || o.Heartbeat < 0 || o.RebalanceTimeout < 0 {
@@ -182,4 +197,21 @@ func (o *Options) validate() (pattern *regexp.Regexp, err error) {
 		return nil, fmt.Errorf("consume: Start %d: want Earliest, Latest, Fail, Since, or AtOffset with an offset from 0", o.Start)
 	}
 	return pattern, nil
+}
+
+func (o *Options) validateAssignors() error {
+	for _, s := range o.Strategies {
+		if !s.Known() && o.CustomAssignors[s] == nil {
+			return fmt.Errorf("consume: unknown assignment strategy %q", string(s))
+		}
+	}
+	for s := range o.CustomAssignors {
+		switch {
+		case s.Known() || !slices.Contains(o.Strategies, s):
+			return fmt.Errorf("consume: custom assignor %q: want a new name that Strategies lists", string(s))
+		case o.Protocol == group.Consumer:
+			return fmt.Errorf("consume: custom assignor %q needs the classic protocol", string(s))
+		}
+	}
+	return nil
 }

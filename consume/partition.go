@@ -43,6 +43,8 @@ type partition struct {
 	stopOffset       model.Offset // The offset set by StopAt, or NoOffset.
 	fetchOutOfRange  bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
 	chunks           []*chunk     // The buffered records, oldest first.
+	bufferedBytes    int          // The size of chunks.
+	bufferedAt       time.Time    // When the last chunk arrived.
 	turnUsed         int          // The bytes that were read in the partition's current turn.
 	paused           bool
 	awaitsOnAssigned bool // OnAssigned has not returned.
@@ -147,6 +149,7 @@ type chunk struct {
 	*partition
 	generation int
 	in         *fetched
+	size       int    // The bytes that were fetched.
 	count      int    // An upper bound on the number of records.
 	rest       []byte // The unopened batches.
 	aborted    abortedTxns

@@ -97,7 +97,7 @@ func (d Delivery) Deadline() time.Time {
 // needs Kafka 4.2 or later.
 //
 // It is safe for concurrent use; concurrent calls of Poll run one at a time. To process records in several
-// goroutines, set [ShareOptions.Explicit].
+// goroutines, use [ShareConsumer.Handle] or set [ShareOptions.Explicit].
 type ShareConsumer struct {
 	cluster  ShareCluster
 	opts     ShareOptions
@@ -132,7 +132,7 @@ type ShareConsumer struct {
 		lastPoll     time.Time
 		unread       []*unreadRecords
 		buffered     []Delivery
-		returned     []*acquisitionLock // Without Explicit, the records of the last Poll.
+		returned     []*acquisitionLock // The records that the next Poll accepts.
 	}
 }
 
@@ -234,6 +234,10 @@ func (c *ShareConsumer) beginPoll(ctx context.Context) {
 	}
 	c.mu.lastPoll, c.mu.emptyFetches = now, 0
 	c.mu.pollDeadline, _ = ctx.Deadline()
+	c.acceptReturnedLocked(now)
+}
+
+func (c *ShareConsumer) acceptReturnedLocked(now time.Time) {
 	for _, l := range c.mu.returned {
 		if !l.settled {
 			c.queueAckLocked(l, Accept, nil, now)

@@ -113,11 +113,12 @@ func (c *ShareConsumer) heartbeat(ctx context.Context, epoch int32) (*wire.Share
 // mayRecover reports whether a request may succeed later without a change by the user.
 func mayRecover(err error) bool {
 	action := remedyFor(err)
-	return action == remedy.Retry || action == remedy.FindCoordinator
+	return action.Retries() || action == remedy.RetryIfHarmless
 }
 
 // noteGroupFailure records why a heartbeat failed, and reports whether to try again.
 func (c *ShareConsumer) noteGroupFailure(err error) (retry bool) {
+	remedy.Distrust(c.cluster)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if errors.Is(err, conn.ErrUnsupported) || errors.Is(err, wire.UnsupportedVersion) {
@@ -208,6 +209,7 @@ func (c *ShareConsumer) resolveLeaders() (partitions int, complete bool) {
 	for _, name := range c.opts.Topics {
 		if stale[name] {
 			c.cluster.Forget(name)
+			remedy.Distrust(c.cluster)
 		}
 		if t, err := c.cluster.Topic(ctx, name); err != nil {
 			failure = err

@@ -3,7 +3,6 @@ package consume
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -79,7 +78,8 @@ func (w *workers) dispatchLocked() {
 
 // run makes one attempt at a task. The backoff after a failure occupies no worker.
 func (w *workers) run(t *task) {
-	retry, err := w.attempt(t)
+	t.attempts++
+	retry, err := w.opts.afterAttempt(t.window.ctx, t.record, t.attempts, w.handler(t.window.ctx, t.record))
 	w.settle(t, retry, err)
 	if retry {
 		sleep(t.window.ctx, backoff.Delay(t.attempts-1), nil)
@@ -88,25 +88,6 @@ func (w *workers) run(t *task) {
 		w.ready = append(w.ready, t)
 		w.dispatchLocked()
 	}
-}
-
-// attempt calls the handler, and DeadLetter after the last failure.
-func (w *workers) attempt(t *task) (retry bool, err error) {
-	ctx, r := t.window.ctx, t.record
-	t.attempts++
-	cause := w.handler(ctx, r)
-	if cause == nil || ctx.Err() != nil {
-		return false, cause
-	}
-	err = fmt.Errorf("consume: %s-%d: offset %d: attempt %d: %w", r.Topic, r.Partition, r.Offset, t.attempts, cause)
-	w.opts.OnError(err)
-	if retry = t.attempts != w.opts.Attempts; retry || w.opts.DeadLetter == nil {
-		return retry, err
-	}
-	if failed := w.opts.DeadLetter(ctx, r, cause); failed != nil {
-		return false, fmt.Errorf("%w; dead letter: %w", err, failed)
-	}
-	return false, nil
 }
 
 // settle records the result of an attempt, and frees its worker.
@@ -149,7 +130,7 @@ func (w *workers) drain(list []*partition) error {
 	ctx, cancel := context.WithTimeout(w.ctx, w.opts.DrainTimeout)
 	defer cancel()
 	if !w.awaitIdle(ctx, list) {
-		return fmt.Errorf("consume: handlers did not finish within %s, so records will be redelivered: %w", w.opts.DrainTimeout, ctx.Err())
+		return w.opts.drainTimeoutError()
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (s Strategy) Known() bool {
 // serverAssignor returns the name of the broker's assignor with the same guarantees (KIP-848). A broker that lacks it
 // rejects the member with UNSUPPORTED_ASSIGNOR.
 func (s Strategy) serverAssignor() string {
-	if s == Sticky || s == CooperativeSticky {
+	if s == RoundRobin || s == Sticky || s == CooperativeSticky {
 		return "uniform"
 	}
 	return string(s)
@@ -50,6 +50,7 @@ func (s Strategy) serverAssignor() string {
 // subscriber is a member as the group leader sees it.
 type subscriber struct {
 	id, instance string
+	rack         string
 	topics       []string // Sorted.
 	// The member's current or previous partitions, and their generation.
 	owned      []topicPartition
@@ -79,13 +80,19 @@ func (s *subscriber) compare(other *subscriber) int {
 	return cmp.Compare(s.id, other.id)
 }
 
-// assign returns each member's assignment, and whether a partition is withheld until its owner revokes it.
-func assign(s Strategy, members []subscriber, topics []Topic) (assignments [][]topicPartition, withheld bool) {
+// orderOf returns the members' indexes in the order of compare.
+func orderOf(members []subscriber) []int {
 	order := make([]int, len(members))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortFunc(order, func(a, b int) int { return members[a].compare(&members[b]) })
+	return order
+}
+
+// assign returns each member's assignment, and whether a partition is withheld until its owner revokes it.
+func assign(s Strategy, members []subscriber, topics []Topic) (assignments [][]topicPartition, withheld bool) {
+	order := orderOf(members)
 	switch s {
 	case RoundRobin:
 		return assignRoundRobin(members, order, topics), false
@@ -160,6 +167,9 @@ func decodeSubscriptions(members []wire.JoinGroupResponseMember) ([]subscriber, 
 		r := subscriber{id: strings.Clone(m.MemberID), generation: s.GenerationID}
 		if m.GroupInstanceID != nil {
 			r.instance = strings.Clone(*m.GroupInstanceID)
+		}
+		if s.RackID != nil {
+			r.rack = strings.Clone(*s.RackID)
 		}
 		for _, t := range s.Topics {
 			r.topics = append(r.topics, strings.Clone(t))

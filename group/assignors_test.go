@@ -126,7 +126,7 @@ func checkAssignments(members []subscriber, topics []Topic, assignments [][]topi
 // Subscriptions are encoded as in the Java client and survive a round trip. Malformed bytes cause an error or are
 // ignored.
 func TestSubscriptionSurvivesRoundTrip(t *testing.T) {
-	m := New(Options{Group: "g", InstanceID: "i", Strategies: []Strategy{Sticky}}, time.Time{})
+	m := New(Options{Group: "g", InstanceID: "i", Rack: "east", Strategies: []Strategy{Sticky}}, time.Time{})
 	m.topics, m.epoch, m.previousGeneration = []string{"t", "u"}, 5, 5
 	m.previous = []Partition{{Topic: "t", Index: 1}, {Topic: "t", Index: 2}, {Topic: "u"}}
 	data := m.subscription(Sticky)
@@ -134,7 +134,7 @@ func TestSubscriptionSurvivesRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(subscribers[0]); got != "{a  [t u] [{t 1} {t 2} {u 0}] 5}" {
+	if got := fmt.Sprint(subscribers[0]); got != "{a  east [t u] [{t 1} {t 2} {u 0}] 5}" {
 		t.Error(got)
 	}
 	for n := range data {

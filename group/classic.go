@@ -33,7 +33,7 @@ func (m *Member) nextClassic(now time.Time) Step {
 	case m.state == stateAssigning:
 		return Step{Know: true}
 	case m.state == stateSyncing:
-		return m.send(m.syncRequest())
+		return m.sendSync(now)
 	case m.state == stateUnjoined && m.mustRelease():
 		return Step{}
 	case m.state == stateUnjoined, (m.rejoin || m.withheld && now.After(m.rejoinAt)) && !m.mustRelease():
@@ -130,17 +130,32 @@ func (m *Member) handleJoinResponse(now time.Time, r *wire.JoinGroupResponse) {
 	m.state, m.members = stateAssigning, subscribers
 }
 
-// syncRequest builds the SyncGroup request. The leader's contains every member's assignment.
-func (m *Member) syncRequest() wire.Request {
+// sendSync sends the SyncGroup request. The leader's contains every member's assignment.
+func (m *Member) sendSync(now time.Time) Step {
 	q := wire.NewSyncGroupRequest()
 	name, kind := string(m.strategy), protocolType
 	q.GroupID, q.GenerationID, q.MemberID, q.GroupInstanceID, q.ProtocolType, q.ProtocolName = m.o.Group, m.epoch, m.id, m.instance(), &kind, &name
 	if m.withheld = false; m.members != nil && !m.skipAssignment {
-		var assignments [][]topicPartition
-		assignments, m.withheld = assign(m.strategy, m.members, m.metadata)
+		assignments, err := m.runAssignor()
+		if err != nil { // The next attempt joins again, because the members or topics may change meanwhile.
+			m.state, m.retryAt = stateUnjoined, now.Add(assignorRetryInterval)
+			m.lastErr = fmt.Errorf("group %s: assignor %s: %w", m.o.Group, m.strategy, err)
+			return Step{At: m.retryAt}
+		}
 		q.Assignments = appendAssignments(nil, m.members, assignments)
 	}
-	return q
+	return m.send(q)
+}
+
+// assignorRetryInterval is well below the shortest session timeout that brokers allow by default, 6 s.
+const assignorRetryInterval = time.Second
+
+func (m *Member) runAssignor() (assignments [][]topicPartition, err error) {
+	if custom := m.o.CustomAssignors[m.strategy]; custom != nil {
+		return custom.assign(m.members, m.metadata)
+	}
+	assignments, m.withheld = assign(m.strategy, m.members, m.metadata)
+	return assignments, nil
 }
 
 // describeRequest requests every member's assignment. A returning static leader does not receive them and must not reassign,

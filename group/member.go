@@ -38,7 +38,7 @@ type Options struct {
 	Rack     string
 	Protocol Protocol
 	// Strategies are the assignors of the classic protocol, in order of preference; nil means [DefaultStrategies].
-	// With [Consumer], the first selects the broker's assignor: range for Range, and uniform for the sticky ones.
+	// With [Consumer], the first selects the broker's assignor: range for Range, and uniform for the others.
 	Strategies []Strategy
 	// SessionTimeout is the session timeout of a classic member; 0 means 45 s. In the consumer protocol, the broker
 	// sets it.
@@ -47,6 +47,8 @@ type Options struct {
 	Heartbeat time.Duration
 	// RebalanceTimeout is the maximum time between polls, and so the time to give up a partition; 0 means 5 min.
 	RebalanceTimeout time.Duration
+	// CustomAssignors implement those of Strategies that this package lacks.
+	CustomAssignors map[Strategy]AssignFunc
 }
 
 // Partition is an assigned partition. ID is the topic id if the protocol has one, which distinguishes a recreated
@@ -193,7 +195,7 @@ func (m *Member) Joining() bool { return m.state == stateJoining }
 // Err returns the fatal error that ended the membership, or nil.
 func (m *Member) Err() error { return m.err }
 
-// Trouble returns the retriable error of the last request, or nil.
+// Trouble returns the retriable error of the last request or custom assignor, or nil.
 func (m *Member) Trouble() error { return m.lastErr }
 
 // Gone reports whether the member has left.

@@ -48,22 +48,8 @@ type contextRange struct {
 	ctx  context.Context
 }
 
-const (
-	// maxSpareBuilders and maxSpareBuilderBytes limit the batch buffers kept for reuse. Faulting in new memory costs more than
-	// filling it.
-	maxSpareBuilders     = 16
-	maxSpareBuilderBytes = 2 << 20
-)
-
 func newBatch(l *partitionQueue, now time.Time) *batch {
-	spare := &l.topic.p.mu.spare
-	b := &batch{partition: l, createdAt: now}
-	if n := len(*spare); n > 0 {
-		b.builder, *spare = (*spare)[n-1], (*spare)[:n-1]
-	} else {
-		b.builder = record.NewBuilder(record.BuilderOptions{})
-	}
-	return b
+	return &batch{partition: l, createdAt: now, builder: l.topic.p.mu.spare.take()}
 }
 
 // build returns the encoded batch. The result aliases the batch or the buffer.
@@ -220,9 +206,8 @@ func (p *Producer) runCallbacks() {
 		p.mu.notified += len(batches)
 		for _, b := range batches {
 			// After Close, a connection may still be reading an abandoned batch.
-			if p.ctx.Err() == nil && len(p.mu.spare) < maxSpareBuilders && b.builder.Size() <= maxSpareBuilderBytes {
-				b.builder.Reset(record.BuilderOptions{})
-				p.mu.spare = append(p.mu.spare, b.builder)
+			if p.ctx.Err() == nil {
+				p.mu.spare.keep(b.builder)
 			}
 		}
 		if p.mu.progress != nil {

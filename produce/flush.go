@@ -191,7 +191,7 @@ func (p *Producer) Close(ctx context.Context) error {
 	if err != nil && p.mu.failedInClose > 0 {
 		err = fmt.Errorf("%w; %d unacknowledged records were dropped", err, p.mu.failedInClose)
 	}
-	p.mu.spare, p.mu.record = nil, cluster.Record{}
+	p.mu.spare.recent, p.mu.record = nil, cluster.Record{}
 	p.mu.Unlock()
 	p.runCallbacks()
 	return errors.Join(err, p.Flush(context.WithoutCancel(ctx))) // Another goroutine may still be running callbacks.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -84,7 +85,7 @@ func (l *partitionQueue) add(ctx context.Context, r *cluster.Record, size int, d
 		l.sealOpenBatch()
 	}
 	if l.open == nil {
-		l.open = newBatch(l, now)
+		l.open = l.newOpenBatch(now)
 		l.open.order, l.open.span = l.nextOrder, maxSpan
 		l.nextOrder += maxSpan
 	}
@@ -96,6 +97,15 @@ func (l *partitionQueue) add(ctx context.Context, r *cluster.Record, size int, d
 	}
 	l.wakeSender()
 	return nil
+}
+
+// newOpenBatch expects a batch that queues behind another to become as large as that.
+func (l *partitionQueue) newOpenBatch(now time.Time) *batch {
+	p, n := l.topic.p, len(l.sealed)
+	if n == 0 || l.sealed[n-1].bytes < p.opts.BatchBytes/2 {
+		return newBatch(l, now)
+	}
+	return &batch{partition: l, createdAt: now, builder: p.mu.spare.takeFor(p.opts.BatchBytes), callbacks: make([]func(Result), 0, len(l.sealed[n-1].callbacks))}
 }
 
 // sealOpenBatch closes the open batch. The sticky partitioner then picks another partition.
@@ -261,6 +271,7 @@ func (l *partitionQueue) handleOutcomeLocked(b *batch, o outcome) {
 func (l *partitionQueue) backOff(cause error) {
 	l.lastErr, l.needsLeader, l.retryAt = cause, true, l.topic.retries.Next(time.Now(), l.failures)
 	l.failures++
+	remedy.Distrust(l.topic.p.cluster)
 	if p := l.topic.p; p.opts.OnTrouble != nil {
 		p.mu.retryNotices = append(p.mu.retryNotices, retryNotice{model.Partition{Topic: l.topic.name, Index: l.index}, cause})
 	}

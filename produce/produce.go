@@ -141,7 +141,7 @@ type Producer struct {
 		retryNotices       []retryNotice
 		inCallbacks        bool
 		finished, notified int
-		spare              []*record.Builder
+		spare              spareBuilders
 		progress           chan struct{} // Closed after callbacks have run; nil if there is no waiter.
 		id                 producerIdentity
 		txn                transaction

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/remedy"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -157,7 +158,8 @@ func (p *Producer) endTransaction(ctx context.Context, commit bool) error {
 	var lateResult error
 	if txn.started {
 		err := p.endTxn(ctx, commit)
-		if commit && version == txnV2 && errors.Is(err, wire.InvalidTxnState) { // The coordinator has aborted the transaction.
+		wasAborted := version == txnV2 && errors.Is(err, wire.InvalidTxnState)
+		if commit && (wasAborted || remedy.Of(err) == remedy.Abort) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.requireAbortLocked(err)
@@ -266,6 +268,7 @@ func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.Coordinat
 	return cluster.Retry(ctx, func() error {
 		b, err := c.Coordinator(ctx, kind, key)
 		if err != nil {
+			remedy.Distrust(c)
 			return err
 		}
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout) // A frozen coordinator gives no error.
@@ -281,8 +284,9 @@ func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.Coordinat
 				err = send(ctx, b)
 			}
 		}
-		if err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
+		if err != nil && remedy.Of(err) != remedy.AwaitCoordinator {
 			c.ForgetCoordinator(kind, key)
+			remedy.Distrust(c)
 		}
 		if err != nil && !errors.As(err, new(wire.ErrorCode)) { // The request may still arrive, and must not affect the next transaction.
 			p.mu.Lock()
@@ -295,7 +299,7 @@ func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.Coordinat
 
 // checkFenced stores the error as fatal if another producer has taken over the transactional id.
 func (p *Producer) checkFenced(err error) error {
-	if errors.Is(err, wire.ProducerFenced) || errors.Is(err, wire.InvalidProducerEpoch) {
+	if remedy.Of(err) == remedy.Fenced {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.mu.fatalErr = fmt.Errorf("produce: another producer has taken over %s: %w", p.opts.TransactionalID, err)

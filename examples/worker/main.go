@@ -36,17 +36,14 @@ func main() {
 	}
 
 	worker := client.ShareConsumer(consume.ShareOptions{Group: "packers", Topics: []string{"orders"}})
-	defer worker.Close(ctx)
 
-	// A job is accepted when the next iteration starts, unless it was released or rejected.
-	for job, err := range worker.Records(ctx) {
-		if err == nil && len(job.Value) == 0 {
-			err = worker.Acknowledge(ctx, consume.Reject, job)
-		} else if err == nil {
-			fmt.Printf("attempt %d: %s\n", job.Count, job.Value)
-		}
-		if err != nil && ctx.Err() == nil {
-			log.Print(err)
-		}
+	// A job is accepted when its handler returns nil. After Ctrl-C, running jobs finish and the others are released.
+	options := consume.HandleOptions{Workers: 20, DeadLetter: client.DeadLetterTopic("orders-failed")}
+	err = worker.Handle(ctx, options, func(_ context.Context, job consume.Delivery) error {
+		_, err := fmt.Printf("attempt %d: %s\n", job.Count, job.Value)
+		return err
+	})
+	if err != nil {
+		log.Fatal(err)
 	}
 }

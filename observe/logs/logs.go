@@ -1,4 +1,4 @@
-// Package logs logs a client's connections and requests with log/slog. It never logs the contents of records.
+// Package logs logs a client's connections, requests and rebalances with log/slog. It never logs the contents of records.
 package logs
 
 import (
@@ -7,7 +7,10 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // Observer logs each connection and request: successes at debug level and failures as warnings. Pass it to
@@ -41,6 +44,21 @@ func (o *Observer) Exchanged(ctx context.Context, e conn.Exchange) {
 		return
 	}
 	o.log.LogAttrs(ctx, level, "request", what...)
+}
+
+// Given implements [consume.Observer]. Records are not logged.
+func (*Observer) Given([]cluster.Record) {}
+
+// Rebalanced implements [consume.RebalanceObserver]. It logs lost partitions as a warning, and other changes at info level.
+func (o *Observer) Rebalanced(r consume.Rebalance) {
+	log := func(level slog.Level, message string, partitions []model.Partition) {
+		if len(partitions) > 0 {
+			o.log.Log(context.Background(), level, message, "group", r.Group, "partitions", partitions, "took", r.Took)
+		}
+	}
+	log(slog.LevelWarn, "partitions lost", r.Lost)
+	log(slog.LevelInfo, "partitions revoked", r.Revoked)
+	log(slog.LevelInfo, "partitions assigned", r.Assigned)
 }
 
 // failed logs a warning, unless the application canceled the operation.

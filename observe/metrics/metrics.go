@@ -15,13 +15,15 @@ import (
 	"github.com/barnabas-log/barnabas/produce"
 )
 
-// Observer counts connections, requests and records. Pass it to barnabas.Observer and register it with a
+// Observer counts connections, requests, records and rebalances. Pass it to barnabas.Observer and register it with a
 // [prometheus.Registerer].
 type Observer struct {
 	connects, connectFailures, failures, sent, received *prometheus.CounterVec
 	took                                                *prometheus.HistogramVec
 	stored                                              *prometheus.HistogramVec
 	lost, given, givenBytes                             *prometheus.CounterVec
+	assigned, revoked, lostPartitions                   *prometheus.CounterVec
+	rebalances                                          *prometheus.HistogramVec
 }
 
 // New returns an observer.
@@ -43,11 +45,18 @@ func New() *Observer {
 		lost:            counter("produce_failures_total", "Records that failed to be produced. The application receives the error.", "topic"),
 		given:           counter("consume_records_total", "Records delivered to the application.", "topic"),
 		givenBytes:      counter("consume_bytes_total", "Key and value bytes delivered to the application.", "topic"),
+		assigned:        counter("consume_partitions_assigned_total", "Partitions that the group assigned to this client. A steady rate means that members keep joining and leaving.", "group"),
+		revoked:         counter("consume_partitions_revoked_total", "Partitions that this client handed over in a rebalance or when it left.", "group"),
+		lostPartitions:  counter("consume_partitions_lost_total", "Partitions lost without a commit, so that records are repeated. Check for slow processing or an unreachable coordinator.", "group"),
+		rebalances:      histogram("consume_rebalance_seconds", "Time that a change of the assignment spent on handlers, callbacks and the commit.", "group"),
 	}
 }
 
 func (o *Observer) all() []prometheus.Collector {
-	return []prometheus.Collector{o.connects, o.connectFailures, o.failures, o.sent, o.received, o.took, o.stored, o.lost, o.given, o.givenBytes}
+	return []prometheus.Collector{
+		o.connects, o.connectFailures, o.failures, o.sent, o.received, o.took, o.stored, o.lost, o.given, o.givenBytes,
+		o.assigned, o.revoked, o.lostPartitions, o.rebalances,
+	}
 }
 
 // Describe implements [prometheus.Collector].
@@ -108,6 +117,15 @@ func (o *Observer) Given(records []cluster.Record) {
 		o.givenBytes.WithLabelValues(label(topic)).Add(float64(bytes))
 		records = records[n:]
 	}
+}
+
+// Rebalanced implements [consume.RebalanceObserver].
+func (o *Observer) Rebalanced(r consume.Rebalance) {
+	group := label(r.Group)
+	o.assigned.WithLabelValues(group).Add(float64(len(r.Assigned)))
+	o.revoked.WithLabelValues(group).Add(float64(len(r.Revoked)))
+	o.lostPartitions.WithLabelValues(group).Add(float64(len(r.Lost)))
+	o.rebalances.WithLabelValues(group).Observe(r.Took.Seconds())
 }
 
 // lag collects a consumer's lag.

@@ -11,6 +11,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/observe/metrics"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/wire"
@@ -38,6 +40,26 @@ func TestFailuresAreCountedButNotTimed(t *testing.T) {
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+func TestRebalancesAreCounted(t *testing.T) {
+	o, some := metrics.New(), make([]model.Partition, 3)
+	consume.RebalanceObserver(o).Rebalanced(consume.Rebalance{Group: "castle", Assigned: some, Revoked: some[:2], Lost: some[:1], Took: 4 * time.Second})
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(o)
+	families, err := registry.Gather()
+	got := map[string]float64{}
+	for _, f := range families {
+		m := f.GetMetric()[0]
+		got[f.GetName()] = m.GetCounter().GetValue() + m.GetHistogram().GetSampleSum()
+	}
+	want := map[string]float64{
+		"barnabas_consume_partitions_assigned_total": 3, "barnabas_consume_partitions_revoked_total": 2,
+		"barnabas_consume_partitions_lost_total": 1, "barnabas_consume_rebalance_seconds": 4,
+	}
+	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("%v, %v; want %v", got, err, want)
 	}
 }
 

@@ -29,6 +29,8 @@ type Options struct {
 	// DeclaredTopics are never auto-created.
 	DeclaredTopics []string
 	Log            *slog.Logger
+	// Private opens no socket, so that the cluster can run in virtual time. Clients connect with [Cluster.Dial].
+	Private bool
 }
 
 // Cluster is a running cluster, whose nodes have the ids 1 to Options.Nodes. It is safe for concurrent use. Methods return when
@@ -37,6 +39,7 @@ type Cluster struct {
 	nodes       []*node
 	racks       []string
 	declared    []string // Options.DeclaredTopics.
+	private     bool
 	rules       rules.Set
 	encrypted   bool           // Clients use TLS.
 	credentials sasl.Mechanism // For the admin client; nil in a cluster without security.
@@ -56,7 +59,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if o.Nodes < 1 || o.Nodes > MaxNodes {
 		return nil, fmt.Errorf("%d nodes: want 1 to %d", o.Nodes, MaxNodes)
 	}
-	c := &Cluster{racks: o.Racks, declared: o.DeclaredTopics}
+	c := &Cluster{racks: o.Racks, declared: o.DeclaredTopics, private: o.Private}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.changed.Store(new(make(chan struct{})))
 	defer func() {

@@ -1,8 +1,10 @@
 package faultcluster
 
 import (
+	"context"
 	"errors"
 	"net"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/faults/proxy"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
@@ -20,8 +22,29 @@ type port struct {
 	release func()
 }
 
+// privatePorts plus a node's id is its port in a private cluster, where a port is only a name.
+const privatePorts = 9091
+
+// Dial connects a client to a node of a private cluster.
+func (c *Cluster) Dial(ctx context.Context, address string) (net.Conn, error) {
+	n, err := c.node(1 + slices.Index(c.Brokers(), address))
+	if err != nil {
+		return nil, err
+	}
+	near, far := net.Pipe()
+	port := privatePorts + n.id
+	err = link{side: Clients, target: n}.connect(ctx, addressedConn{far, loopback(port), loopback(0)}, port, c.rules.Handler(n.id, c.topicName))
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: loopback(port), Err: err}
+	}
+	return near, nil
+}
+
 // addPort returns the number of the port that it has reserved.
 func (n *node) addPort(address string, hasRules bool) (number int, err error) {
+	if n.cluster.private {
+		return privatePorts + n.id, nil
+	}
 	p := &port{node: n, hasRules: hasRules}
 	if p.address, err = net.ResolveTCPAddr("tcp", address); err != nil {
 		return 0, err

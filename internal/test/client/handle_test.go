@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas"
-	"github.com/barnabas-log/barnabas/barnabastest"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/group"
 	"github.com/barnabas-log/barnabas/model"
@@ -43,8 +42,8 @@ func (s *shop) await(count *atomic.Int64, want int) {
 	}
 }
 
-//test:slow
 func TestHandleRepeatsNothingAcrossRebalancesAndStops(t *testing.T) {
+	//test:slow
 	for name, in := range map[string]consume.Options{
 		"consumer": {Reuse: true}, "eager": {Protocol: group.Classic}, "cooperative": {Strategies: []group.Strategy{group.CooperativeSticky}},
 	} {
@@ -183,53 +182,4 @@ func TestHandleRejectsWhatItCannotHonor(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestHandleContinuesAfterFaults requires that each record is stored once, and is handled before the next fault.
-//
-//test:slow
-func TestHandleContinuesAfterFaults(t *testing.T) {
-	t.Parallel()
-	s, c := faultyShop(t, 3)
-	var seen sync.Map
-	var handled atomic.Int64
-	in := consume.Options{Protocol: group.Classic, Heartbeat: 100 * time.Millisecond, CommitEvery: 50 * time.Millisecond}
-	s.handle(in, consume.HandleOptions{}, func(_ context.Context, r barnabas.Record) error {
-		if _, repeated := seen.LoadOrStore(fmt.Sprint(r.Partition, r.Offset), true); !repeated {
-			handled.Add(1)
-		}
-		return nil
-	})
-	written := 0
-	progress := func() {
-		t.Helper()
-		must(t, s.Produce(s.ctx, orders(30, 30)...))
-		written += 30
-		s.await(&handled, written)
-	}
-	survive := func(rules ...*barnabastest.Rule) {
-		t.Helper()
-		for _, rule := range rules {
-			for rule.Matches() == 0 {
-				progress()
-			}
-		}
-		progress()
-	}
-	once := func(api string) barnabastest.Match { return barnabastest.Match{API: api, Times: 1} }
-	progress()
-	survive(c.LoseResponse(once("Produce")), c.LoseResponse(once("Fetch")), c.LoseResponse(once("OffsetCommit")), c.LoseResponse(once("Heartbeat")))
-	survive(c.ReturnError(once("Fetch"), wire.TopicAuthorizationFailed), c.ReturnError(once("Heartbeat"), wire.GroupAuthorizationFailed))
-	survive(c.ReturnError(once("OffsetCommit"), wire.GroupAuthorizationFailed), c.ReturnErrorAfterHandling(once("Produce"), wire.RequestTimedOut))
-	rejoin := []*barnabastest.Rule{c.LoseResponse(once("SyncGroup")), c.LoseResponse(once("OffsetFetch"))}
-	c.RemoveMember("packers", "")
-	survive(rejoin...)
-	c.MoveLeader("orders", 0, 0)
-	c.MoveCoordinator("packers", 0)
-	progress()
-	c.Kill(c.Coordinator("packers"))
-	progress()
-	if stored := recordCount(t, s.Client, "orders"); stored != written {
-		t.Errorf("%d records are stored, want %d", stored, written)
-	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/group"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/sasl"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -159,16 +160,6 @@ func TestRangeAssignorKeepsEqualPartitionsTogether(t *testing.T) {
 	}
 }
 
-func TestAssignorThatTheBrokerLacksIsRejected(t *testing.T) {
-	inShop(t, 1, func(t *testing.T, s *shop) {
-		s.fill(0, 1)
-		_, err := s.member(consume.Options{Protocol: group.Consumer, Strategies: []group.Strategy{group.RoundRobin}}).Poll(s.ctx)
-		if !errors.Is(err, wire.UnsupportedAssignor) {
-			t.Errorf("Poll: %v", err)
-		}
-	})
-}
-
 func TestTopicIsCreatedAgainWithAnotherSize(t *testing.T) {
 	for name, o := range map[string]consume.Options{"classic": {Group: "g", Protocol: group.Classic}, "consumer": {Group: "g"}, "no group": {}} {
 		for _, size := range []int32{2, 9} {
@@ -288,6 +279,23 @@ func TestPartitionsTakeTurns(t *testing.T) {
 	})
 }
 
+// A backlog that exceeds the buffer neither keeps another partition from being fetched, nor waits for its long polls.
+func TestBacklogLeavesRoomForOtherPartitions(t *testing.T) {
+	inShop(t, 2, func(t *testing.T, s *shop) {
+		s.fill(0, 3000)
+		c := s.member(consume.Options{MaxRecords: 1, BufferBytes: 3 << 20, PartitionBytes: 400 << 10, MaxWait: time.Hour})
+		s.poll(c)
+		time.Sleep(time.Second)
+		s.fill(1, 1)
+		time.Sleep(time.Second)
+		for n := range 3000 {
+			if s.poll(c)[0].Partition == 1 && n > 100 {
+				t.Errorf("the record waited for %d others", n)
+			}
+		}
+	})
+}
+
 func TestPollWithEndedContextCommitsNothing(t *testing.T) {
 	inShop(t, 1, func(t *testing.T, s *shop) {
 		s.fill(0, 500)
@@ -338,6 +346,40 @@ func faultyShop(t *testing.T, nodes int) (*shop, *barnabastest.FaultCluster) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return &shop{Client: dial(t, strings.Join(c.Brokers(), ",")), t: t, ctx: ctx}, c
+}
+
+func TestClientsOutlastFailingTokenCallback(t *testing.T) {
+	t.Parallel()
+	c := barnabastest.StartCluster(t, 1, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN",
+		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="secret";`)
+	c.CreateTopic("orders", 1)
+	credentials := &flakyMechanism{Mechanism: sasl.Plain("olga", "secret")}
+	s := &shop{Client: dial(t, c.Brokers()[0], barnabas.SASL(credentials)), t: t, ctx: t.Context()}
+	credentials.fails.Store(true)
+	member := s.member(consume.Options{})
+	if _, err := member.Poll(s.ctx); !errors.Is(err, errOutOfStock) {
+		t.Errorf("Poll: %v", err)
+	}
+	credentials.fails.Store(false)
+	s.fill(0, 1)
+	for _, err := member.Poll(s.ctx); err != nil; _, err = member.Poll(s.ctx) {
+		if !errors.Is(err, errOutOfStock) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// flakyMechanism fails as a mechanism does whose token callback fails.
+type flakyMechanism struct {
+	sasl.Mechanism
+	fails atomic.Bool
+}
+
+func (m *flakyMechanism) Begin(ctx context.Context) (sasl.Exchange, error) {
+	if m.fails.Load() {
+		return nil, errOutOfStock
+	}
+	return m.Mechanism.Begin(ctx)
 }
 
 func TestDeniedMemberReturns(t *testing.T) {

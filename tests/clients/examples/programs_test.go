@@ -51,12 +51,12 @@ func TestPrograms(t *testing.T) {
 		}
 		tested[step.program] = true
 		t.Run(step.program, func(t *testing.T) {
-			interruptAt := ""
-			if step.interrupt {
-				interruptAt = step.want
+			interruptAt := func(lines []string) bool { return step.interrupt && lines[len(lines)-1] == step.want }
+			if step.program == "worker" { // A share group has no order.
+				interruptAt = func(lines []string) bool { return len(lines) == 1001 }
 			}
 			lines := runProgram(t, filepath.Join(bin, step.program), step.args, interruptAt)
-			if step.program == "service" { // Its handlers finish in any order, but a stop leaves no gap before the last order.
+			if step.program == "service" || step.program == "worker" { // Handlers finish in any order, but a stop leaves no gap before the last order.
 				slices.SortFunc(lines, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
 				if len(lines) != 1001 {
 					t.Errorf("%d orders were shipped, want 1001", len(lines))
@@ -79,9 +79,9 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// runProgram returns the lines that a program prints, and requires it to succeed. It sends Ctrl-C after the line
-// interruptAt, unless that is empty.
-func runProgram(t *testing.T, program string, args []string, interruptAt string) (lines []string) {
+// runProgram returns the lines that a program prints, and requires it to succeed. It sends Ctrl-C when the lines
+// so far satisfy interruptAt.
+func runProgram(t *testing.T, program string, args []string, interruptAt func([]string) bool) (lines []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -91,7 +91,7 @@ func runProgram(t *testing.T, program string, args []string, interruptAt string)
 	must(t, err)
 	must(t, cmd.Start())
 	for s := bufio.NewScanner(stdout); s.Scan(); {
-		if lines = append(lines, s.Text()); interruptAt != "" && s.Text() == interruptAt {
+		if lines = append(lines, s.Text()); interruptAt(lines) {
 			must(t, cmd.Process.Signal(os.Interrupt))
 		}
 	}

@@ -61,6 +61,10 @@ type groupTracker struct {
 	more  chan struct{}
 }
 
+func newGroupTracker() *groupTracker {
+	return &groupTracker{owned: map[string]map[int32]bool{}, read: map[string]int{}, more: make(chan struct{}, 1)}
+}
+
 func (l *groupTracker) change(do func()) {
 	l.mu.Lock()
 	do()
@@ -119,7 +123,7 @@ func (l *groupTracker) await(t *testing.T, n int, members ...string) {
 }
 
 func runMixedGroup(t *testing.T, s *testCluster, name string, ours consume.Options, franz kgo.Opt, j *java, settings string) {
-	l := &groupTracker{owned: map[string]map[int32]bool{}, read: map[string]int{}, more: make(chan struct{}, 1)}
+	l := newGroupTracker()
 	m := dial(t, s.addr)
 	s.create(t, admin.NewTopic{Name: name, Partitions: partitions})
 	ctx, stop := context.WithCancel(t.Context())

@@ -27,3 +27,18 @@ func TestSaramaPartitionerKeepsKeysInPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestKafkaGoBalancersHaveAPartitioner(t *testing.T) {
+	var partitions []int
+	for i := range 300 {
+		partitions = append(partitions, i)
+		r := &barnabas.Record{Key: fmt.Append(nil, i*7919)}
+		for balancer, ours := range map[kafkago.Balancer]produce.Partitioner{
+			new(kafkago.CRC32Balancer): produce.LibrdkafkaPartitioner, new(kafkago.Murmur2Balancer): produce.JavaPartitioner,
+		} {
+			if got, want := ours(r, len(partitions)), balancer.Balance(kafkago.Message{Key: r.Key}, partitions...); got != want {
+				t.Fatalf("%T, key %q: partition %d, want %d", balancer, r.Key, got, want)
+			}
+		}
+	}
+}

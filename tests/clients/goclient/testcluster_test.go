@@ -76,6 +76,7 @@ func TestClientSuitePasses(t *testing.T) {
 		runSuite(t, s, with)
 	})
 	if os.Getenv("BARNABAS_SLOW") != "" {
+		t.Run("examples", func(t *testing.T) { examplesBesideOthers(t, threeKafkaNodes(t), with.java) })
 		for _, old := range []kafka.ClassPath{kafka.Server21, kafka.Server28, kafka.Server39} {
 			t.Run(string(old), func(t *testing.T) { runSuite(t, oldKafka(t, old), with) })
 		}
