@@ -1,10 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,6 +21,7 @@ import (
 	routing "github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // producer wraps a client library's producer with its default configuration.
@@ -30,7 +35,7 @@ type producer struct {
 // library is a Kafka client library for Go.
 type library struct {
 	name    string
-	produce func(addr, topic string) (producer, error)
+	produce func(addr, topic string, codec record.Codec) (producer, error)
 }
 
 func libraries() []library {
@@ -42,18 +47,9 @@ func libraries() []library {
 func compareClients() error {
 	b := startBarnabas()
 	defer b.close()
-	for _, size := range []int{100, 1024} {
-		n := int(2e9 * *scale / float64(size+100))
-		for range 2 { // The first round warms up.
-			for _, l := range libraries() {
-				name := fmt.Sprintf("produce, %d B, %s", size, l.name)
-				if !strings.Contains(name, *only) {
-					continue
-				}
-				if err := measureProduce(b.addr, name, l, size, n); err != nil {
-					return fmt.Errorf("%s: %w", name, err)
-				}
-			}
+	for _, load := range clientLoads(4) {
+		if err := compareProducers(b.addr, load); err != nil {
+			return err
 		}
 	}
 	for _, l := range libraries() {
@@ -65,41 +61,106 @@ func compareClients() error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return compareReaders(b.addr)
+	return errors.Join(compareReaders(b.addr), measureHandlers(b.addr))
 }
 
-func measureProduce(addr, name string, l library, size, n int) error {
-	topic := fmt.Sprintf("clients-%d", size)
-	if err := barnabas("topic", "create", topic, "-b", addr, "-p", "4", "--if-not-exists", "-c", "durability=os", "-c", "segment.bytes=67108864", "-c", "retention.bytes=67108864", "-c", "file.delete.delay.ms=0"); err != nil {
+// clientLoad is what the clients produce or consume.
+type clientLoad struct {
+	size, partitions int
+	codec            record.Codec
+}
+
+func clientLoads(partitions int) []clientLoad {
+	return []clientLoad{{100, 4, record.None}, {1024, partitions, record.None}, {1024, partitions, record.LZ4}, {1024, partitions, record.Zstd}}
+}
+
+func (l clientLoad) String() string {
+	return fmt.Sprintf("%d B, %d partitions, %s", l.size, l.partitions, l.codec)
+}
+
+func (l clientLoad) topic(prefix string) string {
+	return fmt.Sprintf("%s-%d-%d-%s", prefix, l.size, l.partitions, l.codec)
+}
+
+// records returns a number of records that takes about as long for each load.
+func (l clientLoad) records() int {
+	bytes := map[record.Codec]float64{record.None: 1e9, record.LZ4: 4e8, record.Zstd: 2e8}[l.codec]
+	return int(bytes * *scale / float64(l.size+100))
+}
+
+// orderText returns JSON that compresses as real events do, and does not repeat within a batch.
+func orderText() (text []byte) {
+	for random := rand.New(rand.NewPCG(1, 1)); len(text) < 2<<20; {
+		text = fmt.Appendf(text, `{"order":%d,"customer":"customer-%d","status":%q,"currency":"EUR","cents":%d}`,
+			random.Uint32(), random.IntN(1000), []string{"placed", "paid", "shipped"}[random.IntN(3)], random.IntN(10000))
+	}
+	return text
+}
+
+// clientRounds is the number of interleaved rounds. The median is reported, because rounds vary by 20%.
+const clientRounds = 7
+
+// compareCosts prints the CPU cost of the runs that -only selects, each of which handles n records.
+func compareCosts(n int, prepare func() error, runs map[string]func() error) error {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(runs)), func(name string) bool { return !strings.Contains(name, *only) })
+	if len(names) == 0 {
+		return nil
+	}
+	if err := prepare(); err != nil {
 		return err
 	}
-	p, err := l.produce(addr, topic)
+	rounds := map[string][]usage{}
+	for _, name := range slices.Repeat(names, clientRounds) {
+		debug.FreeOSMemory() // Do not charge this run for releasing the previous one's memory.
+		used := currentUsage()
+		if err := runs[name](); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		rounds[name] = append(rounds[name], currentUsage().since(used))
+	}
+	for _, name := range names {
+		slices.SortFunc(rounds[name], func(a, b usage) int { return cmp.Compare(a.cpu, b.cpu) })
+		rounds[name][clientRounds/2].print(name, n)
+	}
+	return nil
+}
+
+func compareProducers(addr string, load clientLoad) error {
+	topic, text, runs := load.topic("write"), orderText(), map[string]func() error{}
+	for _, l := range libraries() {
+		runs[fmt.Sprintf("produce, %s, %s", load, l.name)] = func() error { return l.write(addr, topic, load, text) }
+	}
+	return compareCosts(load.records(), func() error {
+		return barnabas("topic", "create", topic, "-b", addr, "-p", fmt.Sprint(load.partitions), "-c", "durability=os",
+			"-c", "segment.bytes=67108864", "-c", "retention.bytes=67108864", "-c", "file.delete.delay.ms=0")
+	}, runs)
+}
+
+// write produces a load, whose values are consecutive parts of text.
+func (l library) write(addr, topic string, load clientLoad, text []byte) error {
+	p, err := l.produce(addr, topic, load.codec)
 	if err != nil {
 		return err
 	}
 	var failed atomic.Pointer[error]
-	stored := func(err error) {
+	send := p.sender(func(err error) {
 		if err != nil {
 			failed.Store(new(err)) // Taking the address of err itself would allocate it for every record.
 		}
-	}
-	value := make([]byte, size)
-	send := p.sender(stored)
-	used := currentUsage()
-	for range n {
-		send(value)
+	})
+	for i := range load.records() {
+		send(text[i*load.size%(len(text)-load.size):][:load.size])
 	}
 	err = p.close()
 	if f := failed.Load(); f != nil {
 		err = errors.Join(err, *f)
 	}
-	currentUsage().since(used).print(name, n)
 	return err
 }
 
 // print prints the cost per record for n records.
 func (u usage) print(name string, n int) {
-	fmt.Printf("%-47s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
+	fmt.Printf("%-54s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
 		float64(n)/u.wall.Seconds(), float64(n)/u.cpu.Seconds(), float64(u.mallocs)/float64(n))
 }
 
@@ -109,7 +170,7 @@ func measureLatency(addr, name string, l library) error {
 	if err := barnabas("topic", "create", topic, "-b", addr, "-p", "4", "--if-not-exists", "-c", "durability=os"); err != nil {
 		return err
 	}
-	p, err := l.produce(addr, topic)
+	p, err := l.produce(addr, topic, record.None)
 	if err != nil {
 		return err
 	}
@@ -152,9 +213,9 @@ func (u usage) since(before usage) usage {
 	return usage{u.wall - before.wall, u.cpu - before.cpu, u.mallocs - before.mallocs}
 }
 
-func ourProducer(addr, topic string) (producer, error) {
+func ourProducer(addr, topic string, codec record.Codec) (producer, error) {
 	m := routing.New([]string{addr}, func(a string) routing.Conn { return conn.New(a, conn.Options{}) })
-	p := produce.New(m, produce.Options{})
+	p := produce.New(m, produce.Options{Codec: codec})
 	return producer{
 		sender: func(stored func(error)) func([]byte) {
 			done := func(r produce.Result) { stored(r.Err) }
@@ -168,8 +229,9 @@ func ourProducer(addr, topic string) (producer, error) {
 	}, nil
 }
 
-func franzProducer(addr, topic string) (producer, error) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ProducerBatchCompression(kgo.NoCompression()))
+func franzProducer(addr, topic string, codec record.Codec) (producer, error) {
+	codecs := map[record.Codec]kgo.CompressionCodec{record.None: kgo.NoCompression(), record.LZ4: kgo.Lz4Compression(), record.Zstd: kgo.ZstdCompression()}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ProducerBatchCompression(codecs[codec]))
 	if err != nil {
 		return producer{}, err
 	}
@@ -187,8 +249,9 @@ func franzProducer(addr, topic string) (producer, error) {
 	}, nil
 }
 
-func saramaProducer(addr, topic string) (producer, error) {
+func saramaProducer(addr, topic string, codec record.Codec) (producer, error) {
 	c := sarama.NewConfig()
+	c.Producer.Compression = sarama.CompressionCodec(codec)
 	c.Producer.Return.Successes = true
 	c.Producer.RequiredAcks = sarama.WaitForAll
 	p, err := sarama.NewAsyncProducer([]string{addr}, c)

@@ -1,13 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,67 +23,25 @@ func readers() []reader {
 	return []reader{{"barnabas", ourReader(false)}, {"barnabas, Reuse", ourReader(true)}, {"franz-go", franzReader}, {"sarama", saramaReader}}
 }
 
-// readRounds is the number of interleaved rounds. The median is reported, because rounds vary by 20%.
-const readRounds = 11
-
 // compareReaders consumes the same records with each client library, and measures the client's cost per record.
 func compareReaders(addr string) error {
-	for _, load := range []struct{ size, partitions int }{{100, 4}, {1024, 4}, {1024, 64}} {
-		size, topic := load.size, fmt.Sprintf("read-%d-%d", load.size, load.partitions)
-		n := int(1e9 * *scale / float64(size+100))
-		name := func(r reader) string {
-			return fmt.Sprintf("consume, %d B, %d partitions, %s", size, load.partitions, r.name)
-		}
-		wanted := false
+	for _, load := range append(clientLoads(64), clientLoad{size: 1024, partitions: 4}) {
+		topic, runs := load.topic("read"), map[string]func() error{}
 		for _, r := range readers() {
-			wanted = wanted || strings.Contains(name(r), *only)
+			runs[fmt.Sprintf("consume, %s, %s", load, r.name)] = func() error { return r.read(addr, topic, load.records()) }
 		}
-		if !wanted {
-			continue
-		}
-		if err := fillTopic(addr, topic, load.partitions, n, size); err != nil {
+		if err := compareCosts(load.records(), func() error { return fillTopic(addr, topic, load) }, runs); err != nil {
 			return err
-		}
-		rounds := map[string][]usage{}
-		for range readRounds {
-			for _, r := range readers() {
-				if !strings.Contains(name(r), *only) {
-					continue
-				}
-				debug.FreeOSMemory() // Do not charge this reader for releasing the previous one's memory.
-				used := currentUsage()
-				if err := r.read(addr, topic, n); err != nil {
-					return fmt.Errorf("%s: %w", name(r), err)
-				}
-				rounds[r.name] = append(rounds[r.name], currentUsage().since(used))
-			}
-		}
-		for _, r := range readers() {
-			if all := rounds[r.name]; all != nil {
-				slices.SortFunc(all, func(a, b usage) int { return cmp.Compare(a.cpu, b.cpu) })
-				all[readRounds/2].print(name(r), n)
-			}
 		}
 	}
 	return nil
 }
 
-func fillTopic(addr, topic string, partitions, n, size int) error {
-	if err := barnabas("topic", "create", topic, "-b", addr, "-p", fmt.Sprint(partitions), "-c", "durability=os"); err != nil {
+func fillTopic(addr, topic string, load clientLoad) error {
+	if err := barnabas("topic", "create", topic, "-b", addr, "-p", fmt.Sprint(load.partitions), "-c", "durability=os"); err != nil {
 		return err
 	}
-	p, err := ourProducer(addr, topic)
-	if err != nil {
-		return err
-	}
-	var failed error
-	send := p.sender(func(err error) { failed = cmp.Or(failed, err) })
-	value := make([]byte, size)
-	for range n {
-		send(value)
-	}
-	err = p.close()
-	return cmp.Or(failed, err)
+	return library{produce: ourProducer}.write(addr, topic, load, orderText())
 }
 
 func ourReader(reuse bool) func(addr, topic string, n int) error {
