@@ -8,9 +8,9 @@ import (
 
 func TestUntestedConditionsSurvive(t *testing.T) {
 	var out strings.Builder
-	err := measure(options{"testdata/leap", 100, regexp.MustCompile(""), regexp.MustCompile("^$")}, &out)
-	const want = `survives: leap.go:4: year < 0 is false
-survives: leap.go:7: year%400 == 0 is false
+	err := measure(options{[]string{"testdata/leap"}, 100, regexp.MustCompile(""), regexp.MustCompile("^$")}, &out)
+	const want = `survives: leap.go isLeap: year < 0 is false
+survives: leap.go isLeap: year%400 == 0 is false
 testdata/leap: the tests catch 2 of 4 mutants
 `
 	if err == nil || out.String() != want {

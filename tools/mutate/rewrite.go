@@ -7,27 +7,36 @@ import (
 	"go/token"
 	"go/types"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// switchSource is added to the package. Without MUTANT, it prints each mutant that would have changed a value.
+// switchSource is added to the package. Without MUTANTS, it prints each mutant that would have changed a value.
 const switchSource = `package %s
 
 import (
 	"os"
 	"strconv"
+	"strings"
 )
 
 var (
-	activeMutant, _ = strconv.Atoi(os.Getenv("MUTANT"))
-	reachedMutants  [%d + 1]bool
+	isSurvey       = os.Getenv("MUTANTS") == ""
+	reachedMutants [%d + 1]bool
+	activeMutants  = func() (active [len(reachedMutants)]bool) {
+		for _, text := range strings.Fields(os.Getenv("MUTANTS")) {
+			id, _ := strconv.Atoi(text)
+			active[id] = true
+		}
+		return active
+	}()
 )
 
 func mutated(id int, forced, value bool) bool {
-	if id == activeMutant {
+	if activeMutants[id] {
 		return forced
 	}
-	if activeMutant == 0 && value != forced && !reachedMutants[id] {
+	if isSurvey && value != forced && !reachedMutants[id] {
 		reachedMutants[id] = true
 		println("reached mutant", id)
 	}
@@ -50,7 +59,11 @@ func rewrite(name, source string, mutants *[]string) (string, error) {
 		if isLogical(e) || isRuleSwitch(e) {
 			return
 		}
-		*mutants = append(*mutants, fmt.Sprintf("%s:%d: %s is %t", name, from.Line, text, forced))
+		description := fmt.Sprintf("%s %s: %s is %t", name, functionAt(file, e.Pos()), text, forced)
+		for slices.Contains(*mutants, description) {
+			description += " again"
+		}
+		*mutants = append(*mutants, description)
 		inserted[from.Offset] += fmt.Sprintf("mutated(%d, %t, ", len(*mutants), forced)
 		inserted[to.Offset] += ")"
 	})
@@ -60,6 +73,16 @@ func rewrite(name, source string, mutants *[]string) (string, error) {
 		out.WriteByte(source[i])
 	}
 	return out.String(), nil
+}
+
+// functionAt names a place in a way that outlasts edits, unlike a line number.
+func functionAt(file *ast.File, at token.Pos) string {
+	for _, d := range file.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Pos() <= at && at < f.End() {
+			return f.Name.Name
+		}
+	}
+	return "var"
 }
 
 func eachCondition(file *ast.File, visit func(e ast.Expr, forced bool)) {
@@ -92,8 +115,8 @@ func isLogical(e ast.Expr) bool {
 	return ok && (b.Op == token.LAND || b.Op == token.LOR)
 }
 
-// isRuleSwitch recognizes the calls with which a model checker turns off a rule. They are constant in the product.
+// isRuleSwitch recognizes the conditions with which a model checker turns off a rule. They are constant in the product.
 func isRuleSwitch(e ast.Expr) bool {
 	text := strings.TrimPrefix(types.ExprString(e), "!")
-	return regexp.MustCompile(`^[\w.]+\.(off\.allows|follows)\(\w+\)$`).MatchString(text)
+	return regexp.MustCompile(`^[\w.]+\.((off\.allows|follows)\(\w+\)|disabledRule [!=]= \w+)$`).MatchString(text)
 }

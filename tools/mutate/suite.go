@@ -11,49 +11,85 @@ import (
 	"time"
 )
 
-// suite is a test binary with mutants.
-type suite struct {
-	dir, binary string
-	tests       []test // The quickest is first.
+const (
+	// A test that takes at least slowTest tries groupSize mutants in one run. Most mutants that get this far survive it.
+	slowTest  = 100 * time.Millisecond
+	groupSize = 8
+	// surveyLimit is the CPU time that a test may take without a mutant.
+	surveyLimit = 10 * time.Minute
+)
+
+// binary is a package's test binary with mutants.
+type binary struct{ dir, path string }
+
+// run limits the CPU time, because on a busy machine a timeout would pass for a caught mutant.
+func (b binary) run(mutants []int, limit time.Duration, args ...string) (output string, took time.Duration, err error) {
+	limited := fmt.Sprintf(`ulimit -t %.0f && exec "$0" "$@"`, limit.Seconds())
+	cmd := exec.Command("sh", append([]string{"-c", limited, b.path}, args...)...)
+	cmd.Dir = b.dir
+	cmd.Env = append(os.Environ(), "MUTANTS="+strings.Trim(fmt.Sprint(mutants), "[]"), "GOMAXPROCS=1", "GOGC=400", "RAPID_NOFAILFILE=true")
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		took = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
+	return string(out), took, err
 }
 
+// test is a test function, and its run without a mutant.
 type test struct {
+	binary
 	name, output string
 	took         time.Duration
 }
 
-func (s *suite) run(mutant int, args ...string) (string, error) {
-	cmd := exec.Command(s.binary, args...)
-	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), fmt.Sprint("MUTANT=", mutant), "RAPID_NOFAILFILE=true")
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
 // survey runs each test without a mutant, to learn which ones it reaches.
-func (s *suite) survey(skip *regexp.Regexp) error {
-	list, err := s.run(-1, "-test.list", "^(Test|Fuzz)")
+func (b binary) survey(skip *regexp.Regexp) (tests []test, err error) {
+	list, _, err := b.run([]int{0}, surveyLimit, "-test.list", "^(Test|Fuzz)")
 	if err != nil {
-		return fmt.Errorf("%w: %s", err, list)
+		return nil, fmt.Errorf("%w: %s", err, list)
 	}
 	for _, name := range slices.DeleteFunc(strings.Fields(list), skip.MatchString) {
-		began := time.Now()
-		output, err := s.run(0, "-test.run", "^"+name+"$")
+		output, took, err := b.run(nil, surveyLimit, "-test.run", "^"+name+"$")
 		if err != nil {
-			return fmt.Errorf("%s fails without a mutant: %s", name, output)
+			return nil, fmt.Errorf("%s fails without a mutant: %s", name, output)
 		}
-		s.tests = append(s.tests, test{name, output, time.Since(began)})
+		tests = append(tests, test{b, name, output, took})
 	}
-	slices.SortFunc(s.tests, func(a, b test) int { return cmp.Compare(a.took, b.took) })
-	return nil
+	return tests, nil
 }
 
-// catches reports whether a test fails for a mutant, or no longer ends.
-func (s *suite) catches(mutant int) bool {
-	return slices.ContainsFunc(s.tests, func(t test) bool {
-		if !strings.Contains(t.output, fmt.Sprintln("reached mutant", mutant)) {
-			return false
+// survivors returns the mutants that no test catches.
+func survivors(tests []test, mutants []int) []int {
+	slices.SortFunc(tests, func(a, b test) int { return cmp.Compare(a.took, b.took) })
+	for _, t := range tests {
+		for _, group := range t.groups(mutants) {
+			caught := t.catch(group)
+			mutants = slices.DeleteFunc(mutants, func(m int) bool { return slices.Contains(caught, m) })
 		}
-		_, err := s.run(mutant, "-test.run", "^"+t.name+"$", "-test.failfast", "-test.timeout", fmt.Sprint(5*time.Second+10*t.took))
-		return err != nil
-	})
+	}
+	return mutants
+}
+
+// groups divides the mutants that the test reaches. Neighbours get different groups, because one could hide the other.
+func (t test) groups(mutants []int) [][]int {
+	reached := slices.DeleteFunc(slices.Clone(mutants), func(m int) bool { return !strings.Contains(t.output, fmt.Sprintln("reached mutant", m)) })
+	groups := make([][]int, len(reached))
+	if t.took >= slowTest {
+		groups = groups[:(len(reached)+groupSize-1)/groupSize]
+	}
+	for i, m := range reached {
+		groups[i%len(groups)] = append(groups[i%len(groups)], m)
+	}
+	return groups
+}
+
+// catch returns the mutants that make the test fail or spin. Each has done so alone, so a group cannot raise the score.
+func (t test) catch(group []int) []int {
+	switch _, _, err := t.run(group, 2*time.Second+5*t.took, "-test.run", "^"+t.name+"$", "-test.failfast"); {
+	case err == nil:
+		return nil
+	case len(group) == 1:
+		return group
+	}
+	return slices.Concat(t.catch(group[:len(group)/2]), t.catch(group[len(group)/2:]))
 }

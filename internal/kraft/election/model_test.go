@@ -280,7 +280,7 @@ func TestModel(t *testing.T) {
 	for _, c := range all {
 		x := newExplorer(c)
 		if found := x.explore(); found != nil {
-			t.Error(found.trace(c))
+			t.Fatal(found.trace(c))
 		}
 		t.Logf("%v, %+v: %d states", c, c.bound, len(x.origins))
 		total += len(x.origins)
