@@ -138,9 +138,9 @@ func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, err
 // rules returns this node's controller rules.
 func (b *Broker) rules() controller.Rules {
 	return controller.Rules{
-		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Now: b.opts.Now, Clock: b.time.Times, Storage: b.nodeHealth.Storage, Leaving: b.nodeHealth.IsLeaving,
-		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove, Handicap: b.nodeHealth.Handicap,
-		Lags: b.nodeHealth.Lags,
+		Config: b.config, Effective: b.configs.In, Logs: b.logReports, Random: rand.Reader, Now: b.opts.Now, Clock: b.time.Times,
+		OnLeaderDecision: b.elections.Propose, Rooms: b.balancer.Rooms, IsBalancerMove: b.balancer.IsBalancerMove,
+		Condition: b.nodeHealth.Condition, Lags: b.nodeHealth.Lags,
 		Place: func(p model.Partition) model.UUID {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)

@@ -168,7 +168,7 @@ func TestCanceledMoveHandsOver(t *testing.T) {
 		m.Replicas = slices.Concat(m.AddingReplicas, m.RemovingReplicas)
 		c.apply([]metadata.Record{{Message: m, Version: partitionChangeVersion}})
 		update := func() *partitionUpdate {
-			return newPartitionUpdate(c.tracker.Image(), electionPolicy{minISR: minISR, elr: true, handsOver: true}, c.tracker.Image().Topic("t"), 0)
+			return newPartitionUpdate(c.tracker.Image(), electionPolicy{minISR: minISR, elr: true, handsOver: true, condition: c.rules.condition}, c.tracker.Image().Topic("t"), 0)
 		}
 		records, err := update().cancelReassignment(model.Partition{Topic: "t"})
 		c.apply(records)

@@ -37,7 +37,9 @@ func (f failover) plan() (isFinal bool) {
 	}
 	after, d := f.preview()
 	present, next := f.abilityOf(leader, f.original.ISR), f.abilityOf(after.Leader, after.ISR)
-	losesRecords := d.Lag > election.MaxFailoverLag && c.hadItsTime
+	// A cut explains a short lag, but a hang does not: a stuck write keeps the followers from fetching the records before it.
+	hasHung := c.IsHung || f.image.Broker(leader).Demotion.Cause == metadata.HungDisk
+	losesRecords := c.hadItsTime && (d.Lag > election.MaxFailoverLag || d.Lag > 0 && hasHung)
 	switch {
 	case present == reads: // A full disk does not pass by itself.
 	case len(f.original.ISR) == 1:

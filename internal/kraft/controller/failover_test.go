@@ -15,8 +15,7 @@ import (
 
 // faultyBroker is what the controller knows of a broker.
 type faultyBroker struct {
-	nodehealth.Handicap
-	nodehealth.Storage
+	nodehealth.Condition
 	cause               metadata.DemotionCause
 	lag                 time.Duration
 	fenced, hasReturned bool
@@ -44,8 +43,7 @@ func (c failoverCase) outcome(t *testing.T, given ...faultyBroker) string {
 	settings.Topic.MinISR = c.minISR
 	rules := Rules{
 		Effective: func(*metadata.Image) *config.Broker { return settings }, Logs: NewLogReports(sessionTimeout),
-		Storage:  func(n model.NodeID) nodehealth.Storage { return brokers[n].Storage },
-		Handicap: func(n model.NodeID) nodehealth.Handicap { return brokers[n].Handicap },
+		Condition: func(n model.NodeID) nodehealth.Condition { return brokers[n].Condition },
 		Lags: func(model.NodeID, int32) nodehealth.Lags {
 			return nodehealth.Lags{2: brokers[2].lag, 3: brokers[3].lag}
 		},
@@ -93,18 +91,22 @@ func TestFailoverIsNoWorseThanStaying(t *testing.T) {
 	type broker = faultyBroker
 	lasting := func(b broker) broker { b.HasLasted = true; return b }
 	cut := func(cause metadata.DemotionCause, from ...model.NodeID) broker {
-		return broker{cause: cause, Handicap: nodehealth.Handicap{CutFrom: from}}
+		return broker{cause: cause, Condition: nodehealth.Condition{CutFrom: from}}
 	}
 	well, lagging, slow := broker{}, broker{lag: time.Second}, broker{cause: metadata.SlowDisk}
-	hung := broker{cause: metadata.HungDisk, Handicap: nodehealth.Handicap{IsHung: true}}
-	stalled := broker{Handicap: hung.Handicap, Storage: nodehealth.Storage{Stalled: true}}
-	full := broker{Storage: nodehealth.Storage{Full: []model.UUID{{1}}}}
+	hung := broker{cause: metadata.HungDisk, Condition: nodehealth.Condition{IsHung: true}}
+	stalled := broker{Condition: nodehealth.Condition{IsHung: true, Stalled: true}}
+	full := broker{Condition: nodehealth.Condition{Full: []model.UUID{{1}}}}
 	three, two := failoverCase{"123", "123", "", 2, 11}, failoverCase{"12", "12", "", 2, 11}
 
 	f("hung", "3 [2 3] [1]", three, hung, lagging)
 	f("hung, and all lag", "1 [1 2 3] [1] steps down waits", three, hung, lagging, lagging)
+	f("hung, and one batch is stuck", "1 [1 2] [1] steps down waits", two, hung, broker{lag: time.Millisecond})
+	f("no longer hung, but it is not fetched yet", "1 [1 2] []", two, broker{cause: metadata.HungDisk}, broker{lag: time.Millisecond})
+	f("stalled, and one batch is stuck", "1 [1 2] []", two, stalled, broker{lag: time.Millisecond})
+	f("a closed port explains a short lag", "2 [1 2] [1] loses", two, cut(metadata.Unreachable), broker{lag: time.Second / 2})
 	f("hung for a session", "2 [2 3] [1] loses", three, lasting(hung), lagging, lagging)
-	f("hung, as its follower is", "1 [1 2] []", two, hung, broker{Handicap: hung.Handicap})
+	f("hung, as its follower is", "1 [1 2] []", two, hung, broker{Condition: hung.Condition})
 	f("stalled", "2 [2] []", two, stalled)
 	f("stalled, with a full follower", "2 [2] []", two, stalled, full)
 	f("stalled, with a full follower and a lagging one", "1 [1 2] []", three, stalled, lagging, full)
@@ -135,7 +137,7 @@ func TestFailoverIsNoWorseThanStaying(t *testing.T) {
 	f("alone and hung", "1 [1] [] waits", alone, hung)
 	f("alone and hung for a session", "-1 [] [1]", alone, lasting(hung))
 	f("alone and stalled, but it may have a lease", "1 [1] []", alone, lasting(stalled))
-	f("alone and hung, but not demoted", "1 [1] []", alone, broker{Handicap: lasting(hung).Handicap})
+	f("alone and hung, but not demoted", "1 [1] []", alone, broker{Condition: lasting(hung).Condition})
 	f("the ELR member is down", "1 [1] [] waits", alone, lasting(hung), broker{fenced: true})
 	f("the ELR member may yet catch up", "1 [1] [] waits", alone, lasting(hung), broker{hasReturned: true})
 	f("the ELR member is full", "1 [1] [] waits", alone, lasting(hung), full)

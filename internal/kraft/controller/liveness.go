@@ -128,7 +128,7 @@ func (l *Liveness) mayStop(image *metadata.Image, b *metadata.Broker, s *session
 		s.handoffOffset = image.End()
 	}
 	return !slices.ContainsFunc(l.BrokersBehind(image, s.handoffOffset), func(other *metadata.Broker) bool {
-		return other.ID != b.ID && !l.rules.storage(other.ID).Stalled
+		return other.ID != b.ID && !l.rules.condition(other.ID).Stalled
 	})
 }
 

@@ -239,10 +239,8 @@ func (l *sessionCluster) restartDirect(id model.NodeID) {
 // A broker is declared dead before its session expires only if the evidence is complete.
 func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 	type event func(l *sessionCluster)
-	hangup := func(l *sessionCluster) { l.Disconnected(2, l.tracker.Image().Broker(2).Epoch, l.now) }
-	refusedBy := func(by model.NodeID) event {
-		return func(l *sessionCluster) { l.ProbeRefused(2, l.tracker.Image().Broker(2).Epoch, by, l.now) }
-	}
+	hangup := func(l *sessionCluster) { l.Disconnected(2, l.tracker.Image().Broker(2).Epoch) }
+	refused := func(l *sessionCluster) { l.Probed(2, l.tracker.Image().Broker(2).Epoch, true, l.now) }
 	f := func(what string, dead bool, events ...event) {
 		t.Helper()
 		l := newSessionCluster(t, 1, 2, 3, 4)
@@ -260,33 +258,30 @@ func TestCrashDetectionNeedsCompleteEvidence(t *testing.T) {
 			t.Errorf("%s: fenced %v", what, got)
 		}
 	}
-	f("crashed", true, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
+	f("crashed", true, hangup, refused, refused)
 	f("there may be a proxy", false, func(l *sessionCluster) {
 		l.register(registrationRequest(2), noSession)
 		l.heartbeat(2)
-	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
-	f("it accepted a connection in between", false, hangup, refusedBy(1), refusedBy(3), func(l *sessionCluster) {
-		l.ProbeSucceeded(2, l.tracker.Image().Broker(2).Epoch, l.now)
-	}, refusedBy(1), refusedBy(3))
-	f("still connected", false, refusedBy(1), refusedBy(3), refusedBy(1))
-	f("refused once", false, hangup, refusedBy(1), refusedBy(3))
-	f("no other node was refused", false, hangup, refusedBy(1), refusedBy(1), refusedBy(1))
-	f("a probe by the broker itself does not count", false, hangup, refusedBy(1), refusedBy(2), refusedBy(1))
-	f("only other nodes were refused", false, hangup, refusedBy(3), refusedBy(4), refusedBy(3))
-	f("a heartbeat came since", false, hangup, refusedBy(1), refusedBy(3), func(l *sessionCluster) { l.heartbeat(2) }, refusedBy(1))
+	}, hangup, refused, refused)
+	f("it accepted a connection in between", false, hangup, refused, func(l *sessionCluster) {
+		l.Probed(2, l.tracker.Image().Broker(2).Epoch, false, l.now)
+	}, refused)
+	f("still connected", false, refused, refused)
+	f("refused once", false, hangup, refused)
+	f("a heartbeat came since", false, hangup, refused, func(l *sessionCluster) { l.heartbeat(2) }, refused)
 	f("it is shutting down", false, func(l *sessionCluster) {
 		l.create(topicOn(2, 3, 1))
 		l.heartbeat(2, wantShutDown)
-	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
-	f("an old incarnation", false, hangup, refusedBy(1), refusedBy(3), func(l *sessionCluster) { l.ProbeRefused(2, 0, 1, l.now) })
+	}, hangup, refused, refused)
+	f("an old incarnation", false, hangup, refused, func(l *sessionCluster) { l.Probed(2, 0, true, l.now) })
 	f("the second crash within a session timeout", false, func(l *sessionCluster) {
 		epoch := l.tracker.Image().Broker(4).Epoch
-		l.Disconnected(4, epoch, l.now)
-		for _, by := range ids(1, 1, 3) {
-			l.ProbeRefused(4, epoch, by, l.now)
+		l.Disconnected(4, epoch)
+		for range 2 {
+			l.Probed(4, epoch, true, l.now)
 		}
 		l.advance(0)
-	}, hangup, refusedBy(1), refusedBy(3), refusedBy(1))
+	}, hangup, refused, refused)
 }
 
 // A silent broker gets more time only while most of the brokers that are heard are late.
@@ -330,12 +325,12 @@ func TestCrashIsDetectedWhileHeartbeatsAreLate(t *testing.T) {
 		t.Fatalf("extended %v; live brokers: %v", got, l.liveBrokers())
 	}
 	epoch := l.tracker.Image().Broker(2).Epoch
-	l.Disconnected(2, epoch, l.now)
+	l.Disconnected(2, epoch)
 	if len(l.Suspects(l.tracker.Image(), l.now)) != 1 {
 		t.Error("the broker is not probed")
 	}
-	for _, by := range ids(1, 1, 3) {
-		l.ProbeRefused(2, epoch, by, l.now)
+	for range 2 {
+		l.Probed(2, epoch, true, l.now)
 	}
 	if l.advance(0); !l.tracker.Image().Broker(2).Fenced {
 		t.Error("the crashed broker is not fenced")

@@ -46,9 +46,9 @@ type electionPolicy struct {
 	readOnlyLeaders  bool // Every node supports read-only leaders. All must, because any of them may become the controller.
 	handsOver        bool // Every node supports leaders that are stepping down.
 	reports          *LogReports
-	silent, leaving  func(model.NodeID) bool
+	silent           func(model.NodeID) bool
 	lags             func(leader model.NodeID, key int32) nodehealth.Lags
-	handicap         func(model.NodeID) nodehealth.Handicap
+	condition        func(model.NodeID) nodehealth.Condition
 	onDecision       func(LeaderDecision)
 }
 
@@ -64,7 +64,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
 		of := electionPolicy{minISR: base.MinISR, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, silent: r.Silent, onDecision: r.OnLeaderDecision}
-		of.readOnlyLeaders, of.handsOver, of.leaving, of.lags, of.handicap = readOnlyLeaders, handsOver, r.isLeaving, r.Lags, r.Handicap
+		of.readOnlyLeaders, of.handsOver, of.lags, of.condition = readOnlyLeaders, handsOver, r.Lags, r.condition
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -106,7 +106,16 @@ func (v *partitionUpdate) broker(id model.NodeID) *metadata.Broker {
 // isGivenUp reports whether an offline partition treats a replica as down, because a hung disk has kept it from reporting
 // its log for a session timeout.
 func (v *partitionUpdate) isGivenUp(n model.NodeID) bool {
-	return v.original.Leader == model.NoNode && len(v.Replicas) > 1 && v.handicap != nil && v.handicap(n).IsHung && v.handicap(n).HasLasted
+	return v.original.Leader == model.NoNode && len(v.Replicas) > 1 && v.isHung(n) && v.condition(n).HasLasted
+}
+
+func (v *partitionUpdate) isHung(n model.NodeID) bool { return v.condition(n).IsHung }
+
+// isSilent reports whether a replica must not be left alone in the ISR. With min.insync.replicas=1, that would leave no ELR,
+// and so no successor if a write is stuck. An early fencing therefore does not rely on a broker whose disk is blocked.
+func (v *partitionUpdate) isSilent(n model.NodeID) bool {
+	isEarly := slices.ContainsFunc(v.changed, func(b *metadata.Broker) bool { return b.FencedEarly })
+	return v.silent != nil && v.silent(n) || isEarly && v.minISR <= 1 && v.condition(n).IsBlocked
 }
 
 func (v *partitionUpdate) lagsOf(leader model.NodeID) nodehealth.Lags {
@@ -197,6 +206,9 @@ func (v *partitionUpdate) elect() {
 }
 
 func (v *partitionUpdate) report(d election.Decision) {
+	if d.Reason == election.AwaitReports && slices.ContainsFunc(d.Nodes, v.isHung) { // This wait is not brief; see isGivenUp.
+		d.Reason = election.AwaitSession
+	}
 	if v.onDecision != nil && d.Reason != election.StillLeader {
 		v.onDecision(LeaderDecision{
 			Topic: v.topic.ID, Partition: v.index, Epoch: v.LeaderEpoch, Leader: v.Leader, Unclean: d.Reason.IsUnclean(), ReadOnly: v.IsReadOnly(),
@@ -212,9 +224,9 @@ func (v *partitionUpdate) node(n model.NodeID) election.Node {
 	// A broker that has returned without the replica's directory has no log to wait for.
 	isStarting := v.reports.isStarting(n) && b != nil && isOnline(&v.Partition, n, b.Directories)
 	return election.Node{
-		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live, Leaving: len(v.Demoted) > 0 && v.leaving != nil && v.leaving(n),
+		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live, Leaving: len(v.Demoted) > 0 && (v.condition(n).Impaired() || v.condition(n).IsStopping),
 		KeepsUp: !b.IsDemoted() || b.Demotion.Cause == metadata.Recovering, FencedEarly: b != nil && v.broker(n).FencedEarly,
-		Silent: v.silent != nil && v.silent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.broker(n), v.original),
+		Silent: v.isSilent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.broker(n), v.original),
 	}
 }
 

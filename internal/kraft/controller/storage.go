@@ -17,11 +17,11 @@ const (
 	stalled
 )
 
-func (r Rules) storage(id model.NodeID) nodehealth.Storage {
-	if r.Storage == nil {
-		return nodehealth.Storage{}
+func (r Rules) condition(id model.NodeID) nodehealth.Condition {
+	if r.Condition == nil {
+		return nodehealth.Condition{}
 	}
-	return r.Storage(id)
+	return r.Condition(id)
 }
 
 // impairmentIn returns the impairment of a replica in one of a broker's directories. A zero dir means that the
@@ -30,7 +30,7 @@ func (r Rules) impairmentIn(b *metadata.Broker, dir model.UUID) impairment {
 	if b == nil {
 		return writable
 	}
-	s := r.storage(b.ID)
+	s := r.condition(b.ID)
 	hasSpace := func(d model.UUID) bool { return !slices.Contains(s.Full, d) }
 	switch {
 	case s.Stalled:

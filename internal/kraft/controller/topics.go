@@ -32,12 +32,8 @@ type Rules struct {
 	Rooms func() map[model.NodeID]planner.Room
 	// IsBalancerMove, if not nil, reports whether the balancer has asked a broker to move a replica between its directories.
 	IsBalancerMove func(model.NodeID, model.Partition) bool
-	// Storage returns the state of a broker's disks; nil means that all are healthy.
-	Storage func(model.NodeID) nodehealth.Storage
-	// Leaving, if not nil, reports whether a broker has asked to shut down.
-	Leaving func(model.NodeID) bool
-	// Handicap, if not nil, is [nodehealth.Judge.Handicap].
-	Handicap func(model.NodeID) nodehealth.Handicap
+	// Condition is [nodehealth.Judge.Condition]; nil means that all brokers are healthy.
+	Condition func(model.NodeID) nodehealth.Condition
 	// Lags, if not nil, is [nodehealth.Judge.Lags].
 	Lags func(leader model.NodeID, key int32) nodehealth.Lags
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.

@@ -43,8 +43,8 @@ func Demote(image *metadata.Image, verdicts []nodehealth.Verdict) (records []met
 
 // condition is what ApplyHealth knows of a broker besides the partitions. The zero value is healthy.
 type condition struct {
-	nodehealth.Handicap
-	isDemoted, isUnreachable, isImpaired, isLeaving bool
+	nodehealth.Condition
+	isDemoted, isUnreachable, isImpaired bool
 	// hadItsTime says that the time for a handover has passed. isOverdue says that the broker also knows of its replacement.
 	hadItsTime, isOverdue bool
 }
@@ -66,9 +66,7 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 		return nil
 	}
 	policies, steppingDown := l.rules.policies(image), map[model.NodeID]bool{}
-	isIdle := !slices.ContainsFunc(image.Brokers(), (*metadata.Broker).IsDemoted)
-	// A further directory can fill up without a change of the conditions.
-	isFinal := !slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return conditions[b.ID].isImpaired })
+	isIdle, isFinal := !slices.ContainsFunc(image.Brokers(), (*metadata.Broker).IsDemoted), true
 	image.Topics("", func(t *metadata.Topic) bool {
 		of := policies(t)
 		for i, p := range t.Partitions {
@@ -100,26 +98,12 @@ func (l *Liveness) ApplyHealth(image *metadata.Image, revokeLease func(model.Nod
 	return records
 }
 
-// isLeaving reports whether a broker should leave its ISRs as soon as other replicas can take its place.
-func (r Rules) isLeaving(id model.NodeID) bool {
-	return r.storage(id).Impaired() || r.Leaving != nil && r.Leaving(id)
-}
-
-func (r Rules) handicap(id model.NodeID) nodehealth.Handicap {
-	if r.Handicap == nil {
-		return nodehealth.Handicap{}
-	}
-	return r.Handicap(id)
-}
-
 // conditions returns the conditions of all brokers.
 func (l *Liveness) conditions(image *metadata.Image, revokeLease func(model.NodeID) bool, now time.Time) map[model.NodeID]condition {
 	all := map[model.NodeID]condition{}
 	for _, b := range image.Brokers() {
-		c := condition{Handicap: l.rules.handicap(b.ID), isDemoted: b.IsDemoted(), isUnreachable: b.Demotion.Cause == metadata.Unreachable}
-		if !b.Fenced {
-			c.isImpaired, c.isLeaving = l.rules.storage(b.ID).Impaired(), l.rules.isLeaving(b.ID)
-		}
+		c := condition{Condition: l.rules.condition(b.ID), isDemoted: b.IsDemoted(), isUnreachable: b.Demotion.Cause == metadata.Unreachable}
+		c.isImpaired, c.IsBlocked = c.Impaired() && !b.Fenced, false // A busy disk is often blocked, which is not worth a scan.
 		since, limit := l.sessionOf(b).steppingDownSince, nodehealth.HandoverTime(b.Demotion.Cause)
 		if c.isDemoted && (limit == 0 || !since.IsZero()) {
 			c.isOverdue = revokeLease(b.ID) && now.Sub(since) >= limit

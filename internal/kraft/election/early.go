@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// MaxFailoverLag is the longest lag that a leader's own fault explains, because it stops acknowledging within half a
+// MaxFailoverLag is the longest lag that a cut explains, because the leader stops acknowledging within half a
 // second. A successor that lags by more lacks acks=1 records that are worth a wait.
 const MaxFailoverLag = 750 * time.Millisecond
 

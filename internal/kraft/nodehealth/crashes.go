@@ -18,36 +18,36 @@ const DirectVersion = "barnabas.direct.version"
 //
 //   - it has no connection to the controller, and was not shutting down
 //   - other nodes reach it directly, not through a proxy
-//   - it refused the controller twice, and another node once
+//   - it twice refused both the controller and another node
 //   - no broker of another rack was found to have crashed within the session timeout
 //
 // Otherwise its lease or its session must expire.
 type crashEvidence struct {
-	disconnected   bool // The broker has no heartbeat connection.
-	hasCrashed     bool // The evidence is complete.
-	localRefusals  int  // How often the broker refused connections from this node.
-	remoteRefusals int  // How often the broker refused connections from other nodes.
+	disconnected bool // The broker has no heartbeat connection.
+	hasCrashed   bool // The evidence is complete.
+	refusals     int  // How many probes in a row it has refused.
 }
 
 // Disconnected records that a broker's heartbeat connection has closed.
-func (j *Judge) Disconnected(id model.NodeID, epoch int64, now time.Time) {
-	j.recordEvidence(id, epoch, now, func(d *crashEvidence) { d.disconnected = true })
+func (j *Judge) Disconnected(id model.NodeID, epoch int64) {
+	if n := j.find(id, epoch); n != nil {
+		n.disconnected = true
+	}
 }
 
-// ProbeRefused records that a broker's direct, unproxied address refused a connection from a node.
-func (j *Judge) ProbeRefused(id model.NodeID, epoch int64, by model.NodeID, now time.Time) {
-	j.recordEvidence(id, epoch, now, func(d *crashEvidence) {
-		if by == j.Self {
-			d.localRefusals++
-		} else if by != id {
-			d.remoteRefusals++
-		}
-	})
-}
-
-// ProbeSucceeded records that a broker accepted a connection, which voids earlier refusals.
-func (j *Judge) ProbeSucceeded(id model.NodeID, epoch int64, now time.Time) {
-	j.recordEvidence(id, epoch, now, func(d *crashEvidence) { d.localRefusals, d.remoteRefusals = 0, 0 })
+// Probed records that a broker has accepted a connection, or has refused both this node and another one. It ends the session
+// if the broker is certainly dead.
+func (j *Judge) Probed(id model.NodeID, epoch int64, isRefused bool, now time.Time) {
+	n := j.find(id, epoch)
+	if n == nil {
+		return
+	}
+	if n.refusals++; !isRefused {
+		n.refusals = 0
+	}
+	if n.refusals >= 2 && j.mayHaveCrashed(n, now) {
+		n.expiresAt, n.recheckAt, n.hasCrashed, j.lastCrash, j.lastCrashAt = now, time.Time{}, true, n.broker, now
+	}
 }
 
 // Suspects returns the brokers that may have crashed and should be probed.
@@ -62,17 +62,5 @@ func (j *Judge) Suspects(image *metadata.Image, now time.Time) (suspects []*meta
 
 func (j *Judge) mayHaveCrashed(n *node, now time.Time) bool {
 	isPlausible := now.Sub(j.lastCrashAt) >= j.SessionTimeout || j.lastCrash.ID != n.broker.ID && shareRack(j.lastCrash, n.broker)
-	return isPlausible && n.broker.ID != j.Self && n.broker.Supports(DirectVersion) && n.disconnected && !n.stopping && !n.hasCrashed
-}
-
-// recordEvidence records evidence, and ends the session if the broker is certainly dead.
-func (j *Judge) recordEvidence(id model.NodeID, epoch int64, now time.Time, note func(*crashEvidence)) {
-	n := j.find(id, epoch)
-	if n == nil {
-		return
-	}
-	note(&n.crashEvidence)
-	if n.localRefusals >= 2 && n.remoteRefusals >= 1 && j.mayHaveCrashed(n, now) {
-		n.expiresAt, n.recheckAt, n.hasCrashed, j.lastCrash, j.lastCrashAt = now, time.Time{}, true, n.broker, now
-	}
+	return isPlausible && n.broker.ID != j.Self && n.broker.Supports(DirectVersion) && n.disconnected && !n.IsStopping && !n.hasCrashed
 }

@@ -2,6 +2,7 @@ package nodehealth
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -59,11 +60,7 @@ type Verdict struct {
 
 // Demotions returns the verdicts whose causes differ from those in the latest image that the Judge has seen.
 func (j *Judge) Demotions(policy Policy, now time.Time) (changes []Verdict) {
-	all := make([]*node, 0, len(j.nodes))
-	for _, n := range j.nodes {
-		all = append(all, n)
-	}
-	slices.SortFunc(all, func(a, b *node) int { return cmp.Compare(a.broker.ID, b.broker.ID) })
+	all := slices.SortedFunc(maps.Values(j.nodes), func(a, b *node) int { return cmp.Compare(a.broker.ID, b.broker.ID) })
 	var found faults
 	if policy.Automatic {
 		found = j.degraded(all, now)
@@ -74,7 +71,7 @@ func (j *Judge) Demotions(policy Policy, now time.Time) (changes []Verdict) {
 			f = fault{cause: metadata.Manual}
 		}
 		if f.cause != metadata.Unreachable && f.cause != metadata.Recovering {
-			n.cutFrom = nil
+			n.CutFrom = nil
 		}
 		if f.cause == was.Cause {
 			continue
@@ -93,7 +90,7 @@ func (j *Judge) Demotions(policy Policy, now time.Time) (changes []Verdict) {
 
 // degraded returns the brokers that are to be demoted for a present or past fault.
 func (j *Judge) degraded(all []*node, now time.Time) faults {
-	live := slices.DeleteFunc(slices.Clone(all), func(n *node) bool { return n.broker.Fenced || n.isDown || n.stopping })
+	live := slices.DeleteFunc(slices.Clone(all), func(n *node) bool { return n.broker.Fenced || n.isDown || n.IsStopping })
 	heard := slices.DeleteFunc(slices.Clone(live), func(n *node) bool { return now.Sub(n.reportedAt) >= Lease(j.SessionTimeout) })
 	if 2*len(heard) <= len(live) { // The controller is new, or has been paused.
 		heard = nil
@@ -110,20 +107,14 @@ func (j *Judge) degraded(all []*node, now time.Time) faults {
 		if isPointless && found[n].cause < metadata.Unreachable {
 			delete(found, n)
 		}
-		if worst == nil || cmp.Or(
+		if _, isFaulty := found[n]; isFaulty && (worst == nil || cmp.Or(
 			compareBools(slices.Contains(live, n), slices.Contains(live, worst)),
 			cmp.Compare(found[n].cause, found[worst].cause), compareBools(n.isDegraded(), worst.isDegraded()),
-		) > 0 {
-			if _, isFaulty := found[n]; isFaulty {
-				worst = n
-			}
+		) > 0) {
+			worst = n
 		}
 	}
-	for n := range found {
-		if !shareRack(n.broker, worst.broker) {
-			delete(found, n)
-		}
-	}
+	maps.DeleteFunc(found, func(n *node, _ fault) bool { return !shareRack(n.broker, worst.broker) })
 	return found
 }
 
@@ -132,7 +123,7 @@ func (n *node) remember(found faults, isHeard bool, now time.Time) {
 	was := n.broker.Demotion
 	_, isFaulty := found[n]
 	// A sync that has yet to return may be the next hang, so it keeps the broker out of the ISRs.
-	if isFaulty || !isHeard || n.worstDisk().Hung || was.Cause > metadata.Recovering && millis(n.worstDisk().BlockedMs) >= PingInterval {
+	if isFaulty || !isHeard || n.worstDisk().Hung || was.Cause > metadata.Recovering && n.isBlocked() {
 		n.faultyAt = now
 	}
 	switch healthyFor := now.Sub(n.faultyAt); {

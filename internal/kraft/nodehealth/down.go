@@ -1,6 +1,7 @@
 package nodehealth
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,26 +16,19 @@ type session struct {
 	awaitedUntil time.Time
 	// recheckAt is when a broker is judged again, after it was given more time or was found to be down.
 	recheckAt    time.Time
-	isExtended   bool // See [Judge.grace].
 	hasHeartbeat bool // A heartbeat has arrived in this term.
-	stopping     bool // The broker has asked to shut down.
 	isDown       bool // The broker was found to be down, and no heartbeat has been answered since.
 }
 
 // renew makes a session last at least until the given time.
 func (s *session) renew(until time.Time) {
-	if s.recheckAt, s.isExtended = (time.Time{}), false; until.After(s.expiresAt) {
+	if s.recheckAt = (time.Time{}); until.After(s.expiresAt) {
 		s.expiresAt = until
 	}
 }
 
 // dueAt returns when the session is next checked.
-func (s *session) dueAt() time.Time {
-	if s.recheckAt.IsZero() {
-		return s.expiresAt
-	}
-	return s.recheckAt
-}
+func (s *session) dueAt() time.Time { return cmp.Or(s.recheckAt, s.expiresAt) }
 
 // Outage is the verdict that a broker is down.
 type Outage struct {
@@ -83,10 +77,10 @@ func (j *Judge) hasLostSession(n *node, now time.Time) bool {
 	if !now.Before(n.expiresAt.Add(grace)) {
 		return true
 	}
-	if !n.isExtended && grace > 0 {
+	if n.recheckAt.IsZero() {
 		j.extensions = append(j.extensions, Extension{n.broker.ID, grace})
 	}
-	n.isExtended, n.recheckAt = true, now.Add(j.SessionTimeout/8)
+	n.recheckAt = now.Add(j.SessionTimeout / 8)
 	return false
 }
 

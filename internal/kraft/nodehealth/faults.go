@@ -93,6 +93,8 @@ func (n *node) worstDisk() (worst disk) {
 	return worst
 }
 
+func (n *node) isBlocked() bool { return millis(n.worstDisk().BlockedMs) >= PingInterval }
+
 // typicalDisk returns the values that most of its peers do not exceed. Its latency is 0 if none has measured one.
 func (n *node) typicalDisk(all []*node) disk {
 	var latencies []int64
@@ -123,7 +125,7 @@ func (f faults) addDiskFaults(n *node, all []*node) {
 		latency, usual := micros(d.LatencyMicros), micros(others.LatencyMicros)
 		switch {
 		case usual == 0 || others.BlockedMs > 0 && !n.isDegraded():
-		case d.Hung && (n.storage.Stalled || !n.isBusy() && millis(d.BlockedMs) > n.cpuExcuse()):
+		case d.Hung && (n.Stalled || !n.isBusy() && millis(d.BlockedMs) > n.cpuExcuse()):
 			f.add(n, metadata.HungDisk, "its syncs%s do not return, while those of the others take %s", where, describe(usual))
 		case d.Stalls >= minStalls && others.Stalls == 0 && !n.isShortOfCPU():
 			f.add(n, metadata.StallingDisk, "its syncs%s have stalled %d times in %s, unlike those of the others", where, d.Stalls, describe(StallMemory))

@@ -6,6 +6,7 @@
 package nodehealth
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -41,27 +42,32 @@ type node struct {
 	crashEvidence
 	lateness lateness
 	pings
-	storage Storage
-	cutFrom []model.NodeID // See [Handicap.CutFrom].
-	// areCutsAssumed says that no report has confirmed cutFrom yet.
+	Condition
+	// areCutsAssumed says that no report has confirmed CutFrom yet.
 	areCutsAssumed bool
-	// downAt is when it was last seen fenced or stopping, and faultyAt when it was last not known to be free of faults.
-	downAt, faultyAt time.Time
-	handicap         Handicap
-	handicappedAt    time.Time
+	// downAt is when it was last seen fenced or stopping, faultyAt when it was last not known to be free of faults, and
+	// unfitAt when it became hung or unreachable.
+	downAt, faultyAt, unfitAt time.Time
 }
 
-// Storage is the state of a broker's directories that keeps them from taking any records. The zero value is healthy.
-type Storage struct {
+// Condition is what keeps a running broker from its work. The zero value is healthy.
+type Condition struct {
 	// Full are the log directories that have no space for records.
 	Full []model.UUID
-	// Stalled is set if a disk hangs. This impairs the replicas on all of the broker's disks, because they share the
-	// broker's replica fetchers and the goroutine that applies metadata.
-	Stalled bool
+	// A disk that does not respond is blocked after a ping interval, then hung, and Stalled after log.dir.stall.timeout.ms. This
+	// affects the replicas on all of the broker's disks, because they share its fetchers and the goroutine that applies metadata.
+	IsBlocked, IsHung, Stalled bool
+	// IsStopping says that it has asked to shut down.
+	IsStopping bool
+	// CutFrom are the brokers at the other ends of the links for which it was demoted as unreachable. They stay listed
+	// while it recovers, because pings resume before the replicas have caught up.
+	CutFrom []model.NodeID
+	// HasLasted says that it has been hung or unreachable for a session timeout.
+	HasLasted bool
 }
 
 // Impaired reports whether any replica of the broker may be unable to append.
-func (s Storage) Impaired() bool { return s.Stalled || len(s.Full) > 0 }
+func (c Condition) Impaired() bool { return c.Stalled || len(c.Full) > 0 }
 
 // NewJudge starts a controller term. Nothing has been heard yet, so every unfenced broker gets a full session and lease.
 func NewJudge(o Options, image *metadata.Image, now time.Time) *Judge {
@@ -73,11 +79,7 @@ func NewJudge(o Options, image *metadata.Image, now time.Time) *Judge {
 
 // Track brings the set of brokers up to date.
 func (j *Judge) Track(image *metadata.Image, now time.Time) {
-	for id := range j.nodes {
-		if image.Broker(id) == nil {
-			delete(j.nodes, id)
-		}
-	}
+	maps.DeleteFunc(j.nodes, func(id model.NodeID, _ *node) bool { return image.Broker(id) == nil })
 	for _, b := range image.Brokers() {
 		j.trackBroker(image, b, now)
 	}
@@ -87,8 +89,8 @@ func (j *Judge) trackBroker(image *metadata.Image, b *metadata.Broker, now time.
 	n := j.find(b.ID, b.Epoch)
 	if n == nil {
 		n = &node{broker: b, crashEvidence: crashEvidence{disconnected: true}, faultyAt: now}
-		n.stopping, n.heardAt, n.mustApply, n.leaseUntil = b.Stopping, now, image.End(), now.Add(Lease(j.SessionTimeout))
-		n.awaitedUntil, n.handicappedAt = now.Add(j.SessionTimeout), now
+		n.IsStopping, n.heardAt, n.mustApply, n.leaseUntil = b.Stopping, now, image.End(), now.Add(Lease(j.SessionTimeout))
+		n.awaitedUntil, n.unfitAt = now.Add(j.SessionTimeout), now
 		j.nodes[b.ID] = n
 	}
 	if n.isDown || n.broker.IsDemoted() {
@@ -100,35 +102,25 @@ func (j *Judge) trackBroker(image *metadata.Image, b *metadata.Broker, now time.
 	if !b.Fenced && n.expiresAt.IsZero() {
 		n.renew(now.Add(j.SessionTimeout))
 	}
-	j.trackHandicap(n, now)
+	j.trackCondition(n, now)
 	return n
 }
 
-// Handicap is what keeps a running broker from committing records as a leader. The zero value is none.
-type Handicap struct {
-	IsHung bool
-	// CutFrom are the brokers at the other ends of the links for which it was demoted as unreachable. They stay listed
-	// while it recovers, because pings resume before the replicas have caught up.
-	CutFrom []model.NodeID
-	// HasLasted says that it has been hung or unreachable for a session timeout.
-	HasLasted bool
-}
-
-func (j *Judge) trackHandicap(n *node, now time.Time) {
-	isHung := n.storage.Stalled || n.lease() > 0 && n.worstDisk().Hung
-	if isHung != n.handicap.IsHung || !isHung && n.broker.Demotion.Cause != metadata.Unreachable {
-		n.handicappedAt = now
+func (j *Judge) trackCondition(n *node, now time.Time) {
+	isHung := n.Stalled || n.lease() > 0 && n.worstDisk().Hung
+	if isHung != n.IsHung || !isHung && n.broker.Demotion.Cause != metadata.Unreachable {
+		n.unfitAt = now
 	}
-	noticedFor := now.Sub(n.handicappedAt) // It takes about a lease to notice either fault.
-	n.handicap = Handicap{isHung, slices.Clone(n.cutFrom), noticedFor > max(0, j.SessionTimeout-Lease(j.SessionTimeout))}
+	n.IsHung, n.IsBlocked = isHung, n.lease() > 0 && n.isBlocked()
+	n.HasLasted = now.Sub(n.unfitAt) > max(0, j.SessionTimeout-Lease(j.SessionTimeout)) // It takes about a lease to notice either fault.
 }
 
-// Handicap returns a broker's handicap as of the last call of [Judge.Track].
-func (j *Judge) Handicap(id model.NodeID) Handicap {
+// Condition returns a broker's condition as of the last call of [Judge.Track].
+func (j *Judge) Condition(id model.NodeID) Condition {
 	if n := j.nodes[id]; n != nil {
-		return n.handicap
+		return n.Condition
 	}
-	return Handicap{}
+	return Condition{}
 }
 
 // find returns an incarnation of a broker, or nil if it is not the known one.
@@ -147,24 +139,13 @@ func (j *Judge) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest,
 	}
 	n := j.trackBroker(image, b, now)
 	n.renew(now.Add(j.SessionTimeout))
-	n.hasHeartbeat, n.isDown, n.stopping, n.heardAt, n.crashEvidence = true, false, q.WantShutDown, now, crashEvidence{}
+	n.hasHeartbeat, n.isDown, n.IsStopping, n.heardAt, n.crashEvidence = true, false, q.WantShutDown, now, crashEvidence{}
 	// A heartbeat without a report comes from Kafka or an earlier release, or only announces an offline directory.
 	if len(q.LogDirReport) > 0 {
-		n.storage = Storage{Full: slices.Clone(q.FullLogDirs), Stalled: q.DiskStalled}
-		j.trackHandicap(n, now)
+		n.Full, n.Stalled = slices.Clone(q.FullLogDirs), q.DiskStalled
+		j.trackCondition(n, now)
 	}
 }
-
-// Storage returns the state of a broker's directories.
-func (j *Judge) Storage(id model.NodeID) Storage {
-	if n := j.nodes[id]; n != nil {
-		return n.storage
-	}
-	return Storage{}
-}
-
-// IsLeaving reports whether a broker has asked to shut down.
-func (j *Judge) IsLeaving(id model.NodeID) bool { return j.nodes[id] != nil && j.nodes[id].stopping }
 
 // shareRack reports whether two brokers are in one rack. A broker without a rack is alone in its own.
 func shareRack(a, b *metadata.Broker) bool {

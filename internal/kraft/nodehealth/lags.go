@@ -13,6 +13,9 @@ import (
 // maxNamedPartitions limits a leader's lags to 64 KiB of each ping. A lag whose partitions do not fit applies to all.
 const maxNamedPartitions = 16 << 10
 
+// negligibleLag is the lag that a healthy follower stays below, even in a distant rack.
+const negligibleLag = 250 * time.Millisecond
+
 // Lags holds the time span of the acks=1 records that each follower of a partition lacks. A leader does not wait for a
 // follower that is slow or cut off, so it tells the controller instead.
 type Lags = map[model.NodeID]time.Duration
@@ -36,8 +39,10 @@ func AppliesTo(l FollowerLag, key int32) bool {
 
 // LagReport collects the lags of one leader. A follower's partitions share an entry if their lags are within a factor of two.
 type LagReport struct {
-	Leader  model.NodeID
-	entries []FollowerLag
+	Leader model.NodeID
+	// HoldsLease leaves out negligible lags. Without a lease the leader acknowledges nothing early, so even one missing batch counts.
+	HoldsLease bool
+	entries    []FollowerLag
 }
 
 // magnitude has a step at 750 ms, so that sharing an entry takes no partition past the lag for which a failover waits.
@@ -45,7 +50,10 @@ func magnitude(lagMillis int32) int { return bits.Len32(uint32(lagMillis-1) / 37
 
 // Add includes a follower's lag in the partition with the given key.
 func (r *LagReport) Add(key int32, follower model.NodeID, lag time.Duration) {
-	added := FollowerLag{LeaderID: int32(r.Leader), FollowerID: int32(follower), LagMs: int32(min(lag, 24*time.Hour).Milliseconds())}
+	if r.HoldsLease && lag < negligibleLag {
+		return
+	}
+	added := FollowerLag{LeaderID: int32(r.Leader), FollowerID: int32(follower), LagMs: max(1, Milliseconds(lag))}
 	i := slices.IndexFunc(r.entries, func(l FollowerLag) bool {
 		return l.FollowerID == added.FollowerID && magnitude(l.LagMs) == magnitude(added.LagMs)
 	})

@@ -85,26 +85,26 @@ func (j *Judge) assumeCuts(image *metadata.Image) {
 		}
 		for _, peer := range image.Brokers() {
 			if peer.ID != id {
-				n.cutFrom = append(n.cutFrom, peer.ID)
+				n.CutFrom = append(n.CutFrom, peer.ID)
 			}
 		}
 	}
 }
 
-// rememberCuts adds the other ends of a broker's cut links to cutFrom. If the broker accepts no connections at all, the
+// rememberCuts adds the other ends of a broker's cut links to CutFrom. If the broker accepts no connections at all, the
 // fault is its own, and any other broker is a better leader.
 func (n *node) rememberCuts(cut, healthy []link) {
 	if n.areCutsAssumed {
-		n.cutFrom, n.areCutsAssumed = nil, false
+		n.CutFrom, n.areCutsAssumed = nil, false
 	}
 	isReached := slices.ContainsFunc(healthy, func(l link) bool { return l.to == n })
 	if !isReached && len(incomingLinks(n, cut)) > 1 {
-		n.cutFrom = nil
+		n.CutFrom = nil
 		return
 	}
 	for _, l := range cut {
-		if peer := l.otherEnd(n).broker.ID; (l.from == n || isReached) && !slices.Contains(n.cutFrom, peer) {
-			n.cutFrom = append(n.cutFrom, peer)
+		if peer := l.otherEnd(n).broker.ID; (l.from == n || isReached) && !slices.Contains(n.CutFrom, peer) {
+			n.CutFrom = append(n.CutFrom, peer)
 		}
 	}
 }

@@ -1,9 +1,6 @@
 package nodehealth
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 const (
 	// SlowSync is the latency from which a sync is slow. A hard disk stays below it.
@@ -64,9 +61,7 @@ func (m *Meter) Latency() time.Duration {
 		return 0
 	}
 	all := m.recent
-	recent := all[:min(m.count, len(all))]
-	slices.Sort(recent)
-	return max(recent[len(recent)/2], time.Microsecond)
+	return max(median(all[:min(m.count, len(all))]), time.Microsecond)
 }
 
 // SlowFor returns for how long most measurements have been slow.

@@ -1,7 +1,6 @@
 package nodehealth
 
 import (
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -53,7 +52,7 @@ func (j *Judge) Ping(q *wire.BrokerHeartbeatRequest, now time.Time) (mustApply m
 		n.gapEndedAt = now
 	}
 	n.report, n.reportedAt, n.heardAt = q, now, now
-	switch renewed = !n.isDown && now.After(n.revokedUntil) && !slices.ContainsFunc(q.Disks, func(d disk) bool { return d.Hung }); {
+	switch renewed = !n.isDown && now.After(n.revokedUntil) && !n.worstDisk().Hung; {
 	case renewed:
 		n.leaseUntil = now.Add(n.lease())
 	case !q.Ping.HoldsLease:
@@ -96,3 +95,6 @@ func (p *pings) linkTo(to *node) *wire.BrokerHeartbeatRequestLinkObservation {
 
 func millis(n int32) time.Duration { return time.Duration(n) * time.Millisecond }
 func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
+
+// Milliseconds converts a duration for a ping. The limit keeps it from overflowing.
+func Milliseconds(d time.Duration) int32 { return int32(min(d, 20*24*time.Hour).Milliseconds()) }

@@ -30,7 +30,7 @@ func TestFencingIsEarlyUntilTheSessionExpires(t *testing.T) {
 	}
 }
 
-func TestEachHandicapGetsItsOwnSessionTimeout(t *testing.T) {
+func TestEachFaultGetsItsOwnSessionTimeout(t *testing.T) {
 	w := newWorld(t, "abc")
 	f := func(name string, after time.Duration, isHung, hasLasted bool, cutFrom ...model.NodeID) {
 		t.Helper()
@@ -38,7 +38,7 @@ func TestEachHandicapGetsItsOwnSessionTimeout(t *testing.T) {
 			w.run(PingInterval)
 			w.Track(w.tracker.Image(), w.now)
 		}
-		if h := w.Handicap(2); h.IsHung != isHung || h.HasLasted != hasLasted || !slices.Equal(h.CutFrom, cutFrom) {
+		if h := w.Condition(2); h.IsHung != isHung || h.HasLasted != hasLasted || !slices.Equal(h.CutFrom, cutFrom) {
 			t.Errorf("%s: %+v", name, h)
 		}
 	}

@@ -16,8 +16,7 @@ import (
 //
 // The intended exceptions are:
 //   - A CommittedRead, such as ListOffsets, may be behind the successor's.
-//   - A leader that believes itself alone in its ISR does not know of a successor, as in Kafka. An ELR makes it check, unless
-//     its disk is full. It then relies on borrowed metadata, which the model lacks.
+//   - The only eligible replica does not know that an unclean election has replaced it after its session, as in Kafka.
 //   - Without leases, acks=1 loses records as it does on Kafka.
 //   - A leader does not wait for a follower that lags. If there is no other, and the leader then fails for a session
 //     timeout or fills its disk, that follower is elected.
@@ -33,6 +32,7 @@ const (
 	refusesFollower   faultKind = "accepts no connections from a follower"
 	paused            faultKind = "paused"
 	hungDisk          faultKind = "hung disk"
+	stuckWrite        faultKind = "a stuck write holds the partition's lock"
 	fullDisk          faultKind = "full disk"
 	lateMetadata      faultKind = "late metadata"
 	demotedByHand     faultKind = "demoted by hand"
@@ -65,6 +65,9 @@ func faultLists() (all [][]fault) {
 		{{refusesFollower, time.Second, 14 * time.Second}},
 		{{acceptsNothing, time.Second, 3 * time.Second}, {cutFromAll, time.Second + tick, 4 * time.Second}},
 	}
+	for _, lasts := range []time.Duration{3500 * time.Millisecond, 20 * time.Second} {
+		all = append(all, []fault{{stuckWrite, time.Second, lasts}, {hungDisk, time.Second, lasts}})
+	}
 	kinds := []faultKind{
 		cutFromAll, cutFromController, cutFromFollower, receivesNothing, acceptsNothing, paused, hungDisk, fullDisk, lateMetadata, demotedByHand, noController,
 		followerCutFromAll, firstOutrun, allOutrun,
@@ -74,6 +77,7 @@ func faultLists() (all [][]fault) {
 			own, outrun := fault{kind, 4 * time.Second, lasts}, fault{allOutrun, time.Second, time.Minute}
 			all = append(all,
 				[]fault{outrun, own},
+				[]fault{{followerCutFromAll, 3 * time.Second, 5 * time.Second}, own},
 				[]fault{outrun, {noController, 7 * time.Second, time.Second}, own},
 				[]fault{{followerCutFromAll, time.Second, 4 * time.Second}, own},
 				[]fault{{firstOutrun, time.Second, time.Minute}, {followerCutFromAll, 4500 * time.Millisecond, lasts}, own},
@@ -123,7 +127,7 @@ func counterexamples(t *testing.T, mutate func(*world)) iter.Seq[string] {
 func TestReplacedLeaderAnswersNothingStale(t *testing.T) {
 	//test:slow
 	for violation := range counterexamples(t, func(*world) {}) {
-		t.Error(violation)
+		t.Fatal(violation)
 	}
 }
 
@@ -141,6 +145,7 @@ func TestEveryServingRuleIsNeeded(t *testing.T) {
 	}
 	for _, r := range []failoverRule{
 		lagsCount, lagsNamePartitions, sessionIsAwaited, sessionWaitEnds, handoverIsAwaited, handoverWaitEnds, hangsCount, cutsCount, silenceCounts,
+		blocksCount, shortLagsCount,
 	} {
 		f(string(r), func(w *world) { w.without = r })
 	}

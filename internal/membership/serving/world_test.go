@@ -117,7 +117,7 @@ func (w *world) run() {
 }
 
 func (w *world) produce() {
-	if w.known.Leader != leader {
+	if w.known.Leader != leader || w.has(stuckWrite) {
 		return
 	}
 	if len(w.known.ISR) >= w.MinISR && !w.has(hungDisk, paused) {
@@ -167,6 +167,9 @@ func (w *world) deliver() {
 
 func (w *world) serves(q Question) bool {
 	q.Partition, q.Applied, q.Key = &w.known, &w.known, nodehealth.PartitionKey(w.topic().ID, busy)
+	if w.state.Outdated && w.passes(message{from: active, to: leader, isResponse: true}) {
+		q.Partition = w.partition(busy) // It borrows the controller's metadata.
+	}
 	return !w.has(paused) && w.known.Leader == leader && View{&w.state, w, w.now}.Decide(q) == Serve
 }
 
@@ -218,19 +221,15 @@ func (w *world) buildPing(id model.NodeID) *wire.BrokerHeartbeatRequest {
 	q.Ping.LeaseMs, q.Ping.ConnectedMs = millis(nodehealth.Lease(sessionTimeout)), millis(time.Hour)
 	if id == leader {
 		round := Round{NeedsWitness: true}
-		report := nodehealth.LagReport{Leader: leader}
-		for follower, lag := range w.lags() {
-			report.Add(nodehealth.PartitionKey(w.topic().ID, busy), follower, lag)
-		}
-		q.Lags = report.Entries()
-		round.Lags = q.Lags
 		if w.blocked > hangTime {
 			round.Disk = DiskHung
 		} else if w.blocked > hangTime-ContactWindow {
 			round.Disk = DiskBlocked
 		}
+		q.Ping.HoldsLease = round.Disk != DiskHung && !w.state.HasLostLease(w.now)
+		round.Lags = w.lags(q.Ping.HoldsLease)
 		w.state.BeginRound(round, w.now)
-		q.Ping.HoldsLease, q.Disks[0].BlockedMs, q.Disks[0].Hung = !w.state.HasLostLease(w.now), millis(w.blocked), round.Disk == DiskHung
+		q.Lags, q.Disks[0].BlockedMs, q.Disks[0].Hung = round.Lags, millis(w.blocked), round.Disk == DiskHung
 	}
 	for to, sent := range w.nodes[id].pingSent[:w.brokers()] {
 		if to != int(id) {
@@ -294,17 +293,17 @@ func (w *world) replicate() {
 }
 
 func (w *world) isOutrun(id model.NodeID) bool {
-	return w.has(allOutrun) || id == active && w.has(firstOutrun)
+	return w.has(allOutrun, stuckWrite) || id == active && w.has(firstOutrun)
 }
 
-func (w *world) lags() nodehealth.Lags {
-	lags := nodehealth.Lags{}
+func (w *world) lags(holdsLease bool) []nodehealth.FollowerLag {
+	report := nodehealth.LagReport{Leader: leader, HoldsLease: holdsLease || w.without == shortLagsCount}
 	for _, id := range w.ISR[1:] {
-		if lacking := w.acknowledgedAfter(w.nodes[id].logEnd); len(lacking) > 1 && w.known.Leader == leader {
-			lags[id] = time.Duration(lacking[len(lacking)-1]-lacking[0]) * tick
+		if lacking := w.acknowledgedAfter(w.nodes[id].logEnd); len(lacking) > 0 && w.known.Leader == leader {
+			report.Add(nodehealth.PartitionKey(w.topic().ID, busy), id, time.Duration(lacking[len(lacking)-1]-lacking[0])*tick)
 		}
 	}
-	return lags
+	return report.Entries()
 }
 
 func (w *world) acknowledgedAfter(end int) []int {

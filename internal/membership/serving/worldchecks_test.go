@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -13,7 +15,11 @@ import (
 type observations struct {
 	violation  string
 	replacedAt Instant
-	wasFenced  bool // Until then, the followers fetch other partitions from a replaced leader.
+	// isReplacedAsInKafka says that an unclean election has replaced the only eligible replica after its session.
+	isReplacedAsInKafka bool
+	wasFenced           bool // Until then, the followers fetch other partitions from a replaced leader.
+	// inSyncAtHang is the ISR at the time when the controller could first know that the leader's disk is blocked.
+	inSyncAtHang []model.NodeID
 	// waited is for how long each partition has had a failed leader, although a successor and a controller were available.
 	waited [idle + 1]time.Duration
 }
@@ -25,7 +31,7 @@ func (w *world) fail(what ...any) {
 func (w *world) check() {
 	switch {
 	case w.replacedAt == 0:
-	case len(w.known.ISR) == 1 && (len(w.known.ELR) == 0 || w.includes(fullDisk)):
+	case w.isReplacedAsInKafka:
 	case w.serves(Question{Kind: LatestRead, Age: w.now - w.replacedAt}):
 		w.fail("a stale read")
 	case w.UsesLeases && w.serves(Question{Kind: LeaderWrite}):
@@ -45,6 +51,7 @@ func (w *world) checkElection() {
 	}
 	w.now++
 	w.replacedAt = w.now
+	w.isReplacedAsInKafka = w.Unclean && len(w.known.ISR)+len(w.known.ELR) == 1 && !w.judge.HasSession(leader, w.clock())
 	end := w.nodes[next].logEnd
 	if end < w.committed && !(w.Unclean && w.hasLastingFault()) {
 		w.fail("lost committed records")
@@ -76,11 +83,19 @@ func (w *world) hasLastingFault() bool {
 	})
 }
 
+// hasSuccessor reports whether a follower is available that is known to have the committed records, or should be.
+func (w *world) hasSuccessor(p *metadata.Partition) bool {
+	return slices.ContainsFunc(slices.Concat(p.ISR, p.ELR, w.inSyncAtHang), w.isAvailable)
+}
+
 // checkWaits checks that a partition waits only for its own records, and not for long.
 func (w *world) checkWaits() {
+	if w.blocked == nodehealth.PingInterval {
+		w.inSyncAtHang = w.partition(idle).ISR
+	}
 	for index, p := range w.topic().Partitions {
 		isStuck := (p.Leader == leader || p.Leader == model.NoNode) && w.has(hungDisk, cutFromAll, paused)
-		if w.waited[index] += tick; !isStuck || !w.UsesLeases || w.judge == nil || !slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), w.isAvailable) {
+		if w.waited[index] += tick; !isStuck || !w.UsesLeases || w.judge == nil || !w.hasSuccessor(p) {
 			w.waited[index] = 0
 		}
 		limit := 12 * time.Second
@@ -91,6 +106,9 @@ func (w *world) checkWaits() {
 		if w.waited[index] > limit {
 			w.fail("a long wait of partition ", index)
 		}
+	}
+	if len(w.Faults) == 1 && w.has(hungDisk) && w.waited[busy] > w.waited[idle] {
+		w.fail("a wait for records that were acknowledged as the disk was about to count as hung")
 	}
 	if len(w.Faults) == 1 && len(w.ISR) == 2 && w.has(cutFromFollower, refusesFollower, cutFromController) && w.partition(busy).LeaderEpoch > 0 && !w.hasLastingFault() {
 		w.fail("an election that gains nothing")

@@ -38,6 +38,8 @@ const (
 	handoverWaitEnds   failoverRule = "the end of the wait for a hung leader"
 	hangsCount         failoverRule = "the ability to write"
 	cutsCount          failoverRule = "the ability to commit"
+	blocksCount        failoverRule = "the blocked disk of the last ISR member"
+	shortLagsCount     failoverRule = "the short lags of a leader without a lease"
 	silenceCounts      failoverRule = "the silence of successors"
 )
 
@@ -79,7 +81,7 @@ func (w *world) beginTerm() {
 	w.judge = nodehealth.NewJudge(nodehealth.Options{SessionTimeout: sessionTimeout, HeartbeatInterval: heartbeatInterval}, w.tracker.Image(), w.clock())
 	w.rules = controller.Rules{
 		Config: c, Effective: func(*metadata.Image) *config.Broker { return c }, Logs: controller.NewLogReports(sessionTimeout),
-		Storage: w.judge.Storage, Lags: w.reportedLags, Handicap: w.handicap,
+		Lags: w.reportedLags, Condition: w.condition,
 	}
 	w.liveness = controller.NewLiveness(w.rules)
 }
@@ -94,13 +96,15 @@ func (w *world) reportedLags(of model.NodeID, key int32) nodehealth.Lags {
 	return w.judge.Lags(of, key)
 }
 
-func (w *world) handicap(id model.NodeID) nodehealth.Handicap {
-	h := w.judge.Handicap(id)
+func (w *world) condition(id model.NodeID) nodehealth.Condition {
+	h := w.judge.Condition(id)
 	switch w.without {
 	case handoverIsAwaited, handoverWaitEnds:
 		h.HasLasted = w.without == handoverIsAwaited
 	case hangsCount:
 		h.IsHung = false
+	case blocksCount:
+		h.IsBlocked = false
 	case cutsCount:
 		h.CutFrom = nil
 	}
@@ -124,7 +128,7 @@ func (w *world) receiveHeartbeat(q *wire.BrokerHeartbeatRequest) {
 	w.judge.Heartbeat(w.tracker.Image(), q, w.clock())
 	records, _ := w.liveness.Heartbeat(w.tracker.Image(), q, w.clock())
 	w.commit(records)
-	if w.judge.Storage(model.NodeID(q.BrokerID)).Impaired() {
+	if w.judge.Condition(model.NodeID(q.BrokerID)).Impaired() {
 		w.applyHealth()
 	}
 }

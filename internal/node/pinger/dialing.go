@@ -6,11 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/nodehealth"
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // dialing is the state of a link whose last ping failed, which closed its connection. The node's other connections may
@@ -56,9 +54,9 @@ func (d *dialing) resolved(now time.Time) {
 	d.resolvingSince = time.Time{}
 }
 
-// send sends a ping, and follows its DNS lookups. Package net reports those of any dial to an HTTP trace.
-func (p *Pinger) send(ctx context.Context, role config.Roles, l *link, q *wire.BrokerHeartbeatRequest) (*wire.BrokerHeartbeatResponse, error) {
-	resp, err := p.Client.Ping(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+// tracingLookups follows the DNS lookups of a ping. Package net reports those of any dial to an HTTP trace.
+func (p *Pinger) tracingLookups(ctx context.Context, l *link) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		DNSStart: func(httptrace.DNSStartInfo) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -71,11 +69,5 @@ func (p *Pinger) send(ctx context.Context, role config.Roles, l *link, q *wire.B
 				l.dialing.resolved(time.Now())
 			}
 		},
-	}), role, l.node, q)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err == nil {
-		l.dialing = dialing{}
-	}
-	return resp, err
+	})
 }

@@ -85,7 +85,7 @@ func (all *links) linkTo(n *metadata.Broker) *link {
 func (all *links) answered(l *link, sent time.Time, peerLeaseMs int32, lease time.Duration) {
 	now := time.Now()
 	l.meter.AddPing(now.Sub(sent), now)
-	l.unansweredSince, l.answeredAt, l.leaseMs = time.Time{}, now, peerLeaseMs
+	l.unansweredSince, l.answeredAt, l.leaseMs, l.dialing = time.Time{}, now, peerLeaseMs, dialing{}
 	if now.Sub(all.answeredAt) > lease {
 		all.connectedAt = now
 	}
@@ -120,10 +120,10 @@ func (all *links) report(image *metadata.Image, self model.NodeID, now time.Time
 		}
 		o := wire.BrokerHeartbeatRequestLinkObservation{
 			NodeID: int32(l.node), BrokerEpoch: l.epoch, LeaseMs: l.leaseMs,
-			LatencyMicros: l.meter.Latency().Microseconds(), SlowForMs: millis(l.meter.SlowFor()),
+			LatencyMicros: l.meter.Latency().Microseconds(), SlowForMs: nodehealth.Milliseconds(l.meter.SlowFor()),
 		}
 		if !l.unansweredSince.IsZero() {
-			o.UnansweredMs = millis(now.Sub(l.unansweredSince))
+			o.UnansweredMs = nodehealth.Milliseconds(now.Sub(l.unansweredSince))
 		}
 		out = append(out, o)
 	}

@@ -89,7 +89,7 @@ func (p *Pinger) Serve(q *wire.BrokerHeartbeatRequest) *wire.BrokerHeartbeatResp
 		p.mu.Unlock()
 	}
 	if p.Gate.State().UsesLeases() {
-		resp.Ping.LeaseMs = millis(p.lease)
+		resp.Ping.LeaseMs = nodehealth.Milliseconds(p.lease)
 	}
 	p.Controller.Ping(q, &resp.Ping)
 	return resp
@@ -101,14 +101,10 @@ func isSuspect(d disk) bool { return d.SlowForMs > 0 || d.BlockedMs > 0 || d.Sta
 
 // Run sends pings whenever the cluster uses them, until ctx ends.
 func (p *Pinger) Run(ctx context.Context) {
-	for {
-		image := p.Quorum.Image()
-		if p.IsUsedIn(image) {
+	for ctx.Err() == nil {
+		if image := p.Quorum.Image(); p.IsUsedIn(image) {
 			p.pingWhileUsed(ctx)
 		} else if p.Quorum.AwaitOffset(ctx, image.End()+1) != nil {
-			return
-		}
-		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -158,24 +154,26 @@ func (p *Pinger) pingWhileUsed(ctx context.Context) {
 		}
 		q := wire.NewBrokerHeartbeatRequest()
 		q.BrokerID, q.BrokerEpoch, q.Disks = int32(p.Self), p.Client.BrokerEpoch(), disks
-		q.Ping = wire.BrokerHeartbeatRequestPing{LeaseMs: millis(p.lease), CpuDelayMs: millis(cpuDelay), DiskLoad: load}
+		q.Ping = wire.BrokerHeartbeatRequestPing{LeaseMs: nodehealth.Milliseconds(p.lease), CpuDelayMs: nodehealth.Milliseconds(cpuDelay), DiskLoad: load}
 		p.pingAll(ctx, image, q)
 	}
 }
 
 // pingAll completes the report q, and sends it to the voters and to the brokers whose turn it is.
 func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.BrokerHeartbeatRequest) {
-	now, lags := time.Now(), p.Gate.Lags()
+	now, round := time.Now(), serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: len(image.Live()) > 2}
+	hadLease := round.Disk != serving.DiskHung && !p.Gate.State().HasLostLease(p.Gate.At(now))
+	round.Lags = p.Gate.Lags(hadLease)
 	voters, _ := p.Quorum.VoterIDs()
 	p.mu.Lock()
 	p.learnControllerLocked(p.Quorum.Leader())
-	q.Lags = p.mu.relayed.appendTo(lags, now.Add(-3*p.SessionTimeout)) // Each new controller gives a silent leader a new session.
-	round := serving.Round{Disk: p.worstCondition(q.Disks), NeedsWitness: len(image.Live()) > 2, Lags: lags}
+	q.Lags = p.mu.relayed.appendTo(round.Lags, now.Add(-3*p.SessionTimeout)) // Each new controller gives a silent leader a new session.
 	p.Gate.Update(func(s *serving.State) { s.BeginRound(round, p.Gate.At(now)) })
 	if p.mu.isHung = round.Disk == serving.DiskHung; !p.mu.isHung {
 		p.isReplaced.Store(false)
 	}
-	q.Ping.HoldsLease, q.Ping.ConnectedMs, q.Links = !p.Gate.State().HasLostLease(p.Gate.Now()), millis(p.mu.connectedFor()), p.mu.report(image, p.Self, now)
+	q.Ping.HoldsLease = hadLease || !p.Gate.State().HasLostLease(p.Gate.Now()) // A ping that gives it up must have all lags.
+	q.Ping.ConnectedMs, q.Links = nodehealth.Milliseconds(p.mu.connectedFor()), p.mu.report(image, p.Self, now)
 	if !q.Ping.HoldsLease && !p.mu.isHung {
 		p.leaseLost.Wake()
 	}
@@ -195,7 +193,7 @@ func (p *Pinger) pingAll(ctx context.Context, image *metadata.Image, q *wire.Bro
 
 func (p *Pinger) ping(ctx context.Context, role config.Roles, l *link, q *wire.BrokerHeartbeatRequest) {
 	sent := time.Now()
-	resp, err := p.send(ctx, role, l, q)
+	resp, err := p.Client.Ping(p.tracingLookups(ctx, l), role, l.node, q)
 	p.mu.Lock()
 	if l.isInFlight = false; err == nil {
 		p.mu.answered(l, sent, resp.Ping.LeaseMs, p.lease)
@@ -234,7 +232,7 @@ func (p *Pinger) worstCondition(disks []disk) (worst serving.Disk) {
 		if d.Hung {
 			return serving.DiskHung
 		}
-		if d.BlockedMs > 0 && d.BlockedMs > millis(p.Disks.HangTime()-serving.ContactWindow) {
+		if d.BlockedMs > 0 && d.BlockedMs > nodehealth.Milliseconds(p.Disks.HangTime()-serving.ContactWindow) {
 			worst = serving.DiskBlocked
 		}
 	}
@@ -246,6 +244,3 @@ func (p *Pinger) learnControllerLocked(id model.NodeID, epoch model.Epoch) {
 		p.mu.controller, p.mu.controllerEpoch = id, epoch
 	}
 }
-
-// millis converts a duration for a ping. The limit keeps it from overflowing.
-func millis(d time.Duration) int32 { return int32(min(d, 20*24*time.Hour).Milliseconds()) }

@@ -182,7 +182,7 @@ func TestWhatAReplicaKnowsOfItsRecords(t *testing.T) {
 		"a read-only leader commits nothing":               after(assigns(func(a *Assignment) { a.ReadOnly = true }), fetches(2, 10), fetches(3, 10)).HighWatermark() == 0,
 		"a follower's log can shrink":                      after(fetches(2, 10), fetches(2, 4), fetches(3, 10)).HighWatermark() == 4,
 		"a follower need not send its epoch":               after(members(1, 2), fetches(2, 4)).Handle(FollowerFetched{Follower: Follower{2, -1}, End: 10}),
-		"a steady lag does not grow":                       after(acks(11), acks(12), fetches(2, 11), acks(13), acks(14), fetches(2, 13), acks(15)).Lags()[2] == 2*time.Second,
+		"a steady lag does not grow":                       after(acks(11), acks(12), fetches(2, 11), acks(13), acks(14), fetches(2, 13), acks(15)).AppendLags(nil)[0] == Lag{2, 2 * time.Second},
 		"a target has only synced records":                 !after(added, appends(11)).HasRecordsBefore(11),
 		"it syncs once it could join":                      after(added).CountsSyncedOnly(10) && !after(added).CountsSyncedOnly(11) && !after().CountsSyncedOnly(10),
 		"only a leader vouches for a full ISR":             after().HasFullISR() && !after(elects(2, 1)).HasFullISR() && !after(members(1)).HasFullISR(),

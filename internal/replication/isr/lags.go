@@ -6,9 +6,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// negligibleLag is the lag that a healthy follower stays below, even in a distant rack.
-const negligibleLag = 250 * time.Millisecond
-
 // earlyAck is a batch that the leader acknowledged before it was committed, as it does for acks=1.
 type earlyAck struct {
 	end model.Offset
@@ -40,19 +37,17 @@ func (r *Replica) hasFetched(p *followerState, ack earlyAck) bool {
 	return max(p.end, r.highWatermark) >= ack.end
 }
 
-// Lags returns the time span of the acknowledged records that each follower lacks, and that its election would lose. It
-// leaves out negligible lags, and followers that can be in neither the ISR nor the ELR.
-func (r *Replica) Lags() (lags map[model.NodeID]time.Duration) {
+// Lag is the time span of the acknowledged records that a follower lacks, and that its election would lose. It is 0 for one batch.
+type Lag struct {
+	Follower model.NodeID
+	Span     time.Duration
+}
+
+// AppendLags adds the followers that lack acknowledged records, unless they can be in neither the ISR nor the ELR.
+func (r *Replica) AppendLags(lags []Lag) []Lag {
 	for i := range r.followers {
-		p := &r.followers[i]
-		if !p.inISR && !r.UnderMinISR() || r.hasFetched(p, r.lastEarlyAck) || p.acks.lacksSince.IsZero() {
-			continue
-		}
-		if lag := r.lastEarlyAck.at.Sub(p.acks.lacksSince); lag >= negligibleLag {
-			if lags == nil {
-				lags = map[model.NodeID]time.Duration{}
-			}
-			lags[p.ID] = lag
+		if p := &r.followers[i]; (p.inISR || r.UnderMinISR()) && !r.hasFetched(p, r.lastEarlyAck) && !p.acks.lacksSince.IsZero() {
+			lags = append(lags, Lag{p.ID, r.lastEarlyAck.at.Sub(p.acks.lacksSince)})
 		}
 	}
 	return lags

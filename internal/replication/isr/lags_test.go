@@ -1,7 +1,7 @@
 package isr
 
 import (
-	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -24,20 +24,23 @@ func TestLagsCountOnlyAcknowledgedRecords(t *testing.T) {
 			fetch(3)
 		}
 	}
-	expect := func(when string, want map[model.NodeID]time.Duration) {
+	expect := func(when string, want []Lag) {
 		t.Helper()
-		if got := r.Lags(); !maps.Equal(got, want) {
+		if got := r.AppendLags(nil); !slices.Equal(got, want) {
 			t.Errorf("%s: the lags are %v, want %v", when, got, want)
 		}
 	}
-	behind := map[model.NodeID]time.Duration{2: 3 * time.Second}
+	behind := []Lag{{2, 3 * time.Second}}
 	assign(1, 1, 1, 2, 3)
 	write(5, false)
 	expect("with acks=all", nil)
-	write(4, true)
+	write(1, true)
+	expect("after one batch", []Lag{{2, 0}})
+	write(3, true)
 	write(5, false)
 	expect("with acks=1", behind)
 	assign(2, 1, 1, 2, 3)
+	fetch(3)
 	expect("in the leader's next epoch", behind)
 	assign(2, 1, 1, 3)
 	expect("outside the ISR", nil)

@@ -3,29 +3,40 @@ package partition
 import (
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// FollowerLags returns the result of isr.Replica.Lags, which the caller must not change. It takes no lock, because a hung
-// disk may hold it.
+// publishedLags is a copy of [isr.Replica.AppendLags]. It has its own lock, because a write that is stuck in the kernel holds
+// the partition's. A change needs both.
+type publishedLags struct {
+	lockorder.Mutex[lockorder.Observations]
+	list []isr.Lag
+}
+
+// FollowerLags returns the followers that lack acks=1 records. It waits for no disk.
 func (p *Partition) FollowerLags() map[model.NodeID]time.Duration {
-	if lags := p.lags.Load(); lags != nil {
-		return *lags
+	p.lags.Lock()
+	defer p.lags.Unlock()
+	lags := map[model.NodeID]time.Duration{}
+	for _, lag := range p.lags.list {
+		lags[lag.Follower] = lag.Span
 	}
-	return nil
+	return lags
 }
 
 func (p *Partition) publishLagsLocked() {
-	if lags := p.mu.replica.Lags(); lags != nil && !p.mu.closed && p.mu.failed == nil {
-		p.lags.Store(new(lags))
-	} else if p.lags.Load() != nil {
-		p.lags.Store(nil)
+	p.lags.Lock()
+	defer p.lags.Unlock()
+	if p.lags.list = p.lags.list[:0]; !p.mu.closed && p.mu.failed == nil {
+		p.lags.list = p.mu.replica.AppendLags(p.lags.list)
 	}
 }
 
 // reviewLagsLocked is for the events that can only end a lag, which are all but appends.
 func (p *Partition) reviewLagsLocked() {
-	if p.lags.Load() != nil {
+	if len(p.lags.list) > 0 {
 		p.publishLagsLocked()
 	}
 }

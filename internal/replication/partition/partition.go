@@ -104,8 +104,7 @@ type Partition struct {
 
 	// syncsForMove is a copy of [isr.Replica.CountsSyncedOnly], which is read without the lock.
 	syncsForMove atomic.Bool
-	// lags is a copy of [isr.Replica.Lags], or nil if there are none.
-	lags atomic.Pointer[map[model.NodeID]time.Duration]
+	lags         publishedLags
 
 	producerBudget *ProducerBudget
 

@@ -32,15 +32,23 @@ func TestTwins(t *testing.T) {
 	logTwinDifferences(t, logs)
 }
 
-// runTwins compares the pair only if the seed repeats it, because an unlucky election can cost one run seconds. Otherwise it
-// checks what must hold for every run.
+// runTwins compares one pair if the seed repeats it. Otherwise an unlucky election can cost one run seconds, so a difference
+// counts only if it is there in every pair.
 func (s twinSchedule) runTwins(t *testing.T, seed uint64) {
+	const maxPairs = 12
+	err := s.runPair(t, seed)
+	for pairs := 1; err != nil && pairs < maxPairs && !seeds.IsRepeatable(); pairs++ {
+		t.Log(err)
+		err = s.runPair(t, seed)
+	}
+	must(t, err)
+}
+
+// runPair returns what is worse with node health. It fails the test for what must hold in every run.
+func (s twinSchedule) runPair(t *testing.T, seed uint64) error {
 	with := s.run(t, seed, true)
 	if lost := with.producers[acksOneProducer].lost; len(s.faults) == 1 && !s.faults[0].isCrash() && lost > s.tradeOffs(acksOneProducer).lost {
 		t.Fatalf("a single fault loses %d acks=1 records: %v", lost, with)
-	}
-	if !seeds.IsRepeatable() {
-		return
 	}
 	without := s.run(t, seed, false)
 	for kind := range producerKinds {
@@ -50,8 +58,9 @@ func (s twinSchedule) runTwins(t *testing.T, seed uint64) {
 		t.Logf("difference in seconds without writes (%v): %.1f", kind, (a.timeWithoutWrites() - b.timeWithoutWrites()).Seconds())
 	}
 	if worse := s.compare(with, without); len(worse) > 0 {
-		t.Errorf("%q\nwith node health, %v\nwithout it, %v", worse, with, without)
+		return fmt.Errorf("%q\nwith node health, %v\nwithout it, %v", worse, with, without)
 	}
+	return nil
 }
 
 // logTwinDifferences reports how often and by how much each side is worse, from the logs of runTwins.

@@ -35,13 +35,18 @@ type ledPartition struct {
 
 // startLedPartition places the replicas on the leader, the follower and, if there are three, the controller.
 func startLedPartition(t *testing.T, replicas int, options ...string) *ledPartition {
+	return startLedPartitionWithDisk(t, "metadata.log.dir", replicas, options...)
+}
+
+// startLedPartitionWithDisk puts the directory of a setting on a disk that can be frozen.
+func startLedPartitionWithDisk(t *testing.T, setting string, replicas int, options ...string) *ledPartition {
 	p := &ledPartition{Cluster: node.NewCluster(t, options...), t: t, net: node.NewNetwork(t), disks: map[int]*node.Disk{}}
 	forNodes := func(id int) string { return p.net.Address(id).String() + ":9093" }
 	for id := 1; id <= 3; id++ {
 		p.disks[id] = node.MountMemoryDisk(t, t.TempDir(), "ext4", "512M")
 		n := p.Add(id, "listeners=CLIENTS://"+p.address(id)+",NODES://"+forNodes(id), "inter.broker.listener.name=NODES",
 			"listener.security.protocol.map=CLIENTS:PLAINTEXT,NODES:PLAINTEXT", "cluster.join="+forNodes(1)+","+forNodes(2)+","+forNodes(3),
-			"cluster.bootstrap.expect=3", "cluster.balancer=off", fmt.Sprint("broker.rack=", id), "metadata.log.dir="+p.disks[id].Data())
+			"cluster.bootstrap.expect=3", "cluster.balancer=off", fmt.Sprint("broker.rack=", id), setting+"="+p.disks[id].Data())
 		n.Namespace = p.net.Add(id)
 	}
 	p.Launch()
@@ -213,6 +218,29 @@ func TestStalledLeaderLosesNoRecord(t *testing.T) {
 		p.disks[p.leader].Thaw()
 		time.Sleep(time.Second)
 	}), 0)
+}
+
+// A stuck append holds the partition's lock, so the follower cannot fetch the records before it. A brief cut makes sure that
+// there are some.
+func TestStuckWriteLosesNoRecord(t *testing.T) {
+	t.Parallel()
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startLedPartitionWithDisk(t, "log.dirs", 2, "broker.session.timeout.ms=60000") // No stall of the test outlasts the wait.
+	p.bothWays(p.net.Drop, p.leader, p.follower)
+	var before []string
+	for to := p.dial(p.leader); len(before) < 5 && p.write(t.Context(), to, 1); {
+		before = append(before, strconv.Itoa(p.sent))
+	}
+	p.disks[p.leader].Freeze()
+	during := p.writeDuring(func() {
+		defer p.disks[p.leader].Thaw()
+		time.Sleep(100 * time.Millisecond)
+		p.bothWays(p.net.Restore, p.leader, p.follower)
+		time.Sleep(3500 * time.Millisecond)
+	})
+	p.expectLoss(append(before, during...), 0)
 }
 
 func TestCutBetweenTwoReplicasLosesNoRecord(t *testing.T) {

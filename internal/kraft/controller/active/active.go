@@ -32,7 +32,7 @@ type Quorum interface {
 type Options struct {
 	Quorum Quorum
 	Rules  controller.Rules
-	// Health receives the brokers' reports; Rules.Storage and Rules.Leaving should read from it. It may be nil.
+	// Health receives the brokers' reports; Rules.Condition and Rules.Lags should read from it. It may be nil.
 	Health *Health
 	// IsUndisputed and Resign are those of [quorum.Quorum]. Only clusters that support node health need them.
 	IsUndisputed func() bool

@@ -15,7 +15,7 @@ import (
 )
 
 // When a process crashes, its connections close and its port refuses new ones. The judge selects the brokers to
-// probe and evaluates the results: see [nodehealth.Judge.ProbeRefused].
+// probe and evaluates the results: see [nodehealth.Judge.Probed].
 
 const (
 	// minProbeInterval is the minimum interval between probes. It is longer than a live broker takes to reopen its
@@ -84,7 +84,7 @@ func (c *Controller) suspects(ctx context.Context) (suspects []*metadata.Broker)
 		now := c.opts.Now()
 		for id, l := range c.heartbeatConns {
 			if l.ctx.Err() != nil {
-				c.opts.Health.with(func(j *nodehealth.Judge) { j.Disconnected(id, l.epoch, now) })
+				c.opts.Health.with(func(j *nodehealth.Judge) { j.Disconnected(id, l.epoch) })
 				delete(c.heartbeatConns, id)
 			}
 		}
@@ -95,42 +95,31 @@ func (c *Controller) suspects(ctx context.Context) (suspects []*metadata.Broker)
 }
 
 // probeBroker probes a broker from this node and from one other node. It fences the broker if the results show that
-// it has crashed; see [nodehealth.Judge.ProbeRefused].
+// it has crashed; see [nodehealth.Judge.Probed].
 func (c *Controller) probeBroker(ctx context.Context, b *metadata.Broker) {
-	witnesses := []model.NodeID{c.opts.Self}
 	err := c.probe(ctx, c.opts.Self, b.ID)
 	if isConnectionRefused(err) {
-		var other model.NodeID
-		if other, err = c.probeFromOtherNodes(ctx, b.ID); isConnectionRefused(err) {
-			witnesses = append(witnesses, other)
-		}
+		err = c.probeFromOtherNodes(ctx, b.ID)
 	}
 	c.runTask(ctx, func(image *metadata.Image) []metadata.Record {
-		now := c.opts.Now()
-		if err == nil {
-			c.opts.Health.with(func(j *nodehealth.Judge) { j.ProbeSucceeded(b.ID, b.Epoch, now) })
-		}
-		if isConnectionRefused(err) {
-			for _, by := range witnesses {
-				c.opts.Health.with(func(j *nodehealth.Judge) { j.ProbeRefused(b.ID, b.Epoch, by, now) })
-			}
+		if err == nil || isConnectionRefused(err) {
+			c.opts.Health.with(func(j *nodehealth.Judge) { j.Probed(b.ID, b.Epoch, err != nil, c.opts.Now()) })
 		}
 		return c.recordVerdicts(image)
 	})
 }
 
 // probeFromOtherNodes asks other brokers to probe a node, until one gets a conclusive result.
-func (c *Controller) probeFromOtherNodes(ctx context.Context, at model.NodeID) (by model.NodeID, err error) {
-	err = errNoWitness
+func (c *Controller) probeFromOtherNodes(ctx context.Context, at model.NodeID) error {
 	for _, b := range c.opts.Quorum.Image().Live() {
 		if b.ID == c.opts.Self || b.ID == at {
 			continue
 		}
-		if err = c.probe(ctx, b.ID, at); err == nil || isConnectionRefused(err) {
-			return b.ID, err
+		if err := c.probe(ctx, b.ID, at); err == nil || isConnectionRefused(err) {
+			return err
 		}
 	}
-	return model.NoNode, err
+	return errNoWitness
 }
 
 var errNoWitness = errors.New("active: no other node could probe the broker")

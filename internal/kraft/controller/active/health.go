@@ -51,28 +51,16 @@ func (h *Health) at(now time.Time, ask func(*nodehealth.Judge, model.NodeID, tim
 	}
 }
 
-// Storage implements [controller.Rules.Storage].
-func (h *Health) Storage(id model.NodeID) (s nodehealth.Storage) {
-	h.with(func(j *nodehealth.Judge) { s = j.Storage(id) })
-	return s
-}
-
-// Handicap implements [controller.Rules.Handicap].
-func (h *Health) Handicap(id model.NodeID) (handicap nodehealth.Handicap) {
-	h.with(func(j *nodehealth.Judge) { handicap = j.Handicap(id) })
-	return handicap
+// Condition implements [controller.Rules.Condition].
+func (h *Health) Condition(id model.NodeID) (c nodehealth.Condition) {
+	h.with(func(j *nodehealth.Judge) { c = j.Condition(id) })
+	return c
 }
 
 // Lags implements [controller.Rules.Lags].
 func (h *Health) Lags(leader model.NodeID, key int32) (lags nodehealth.Lags) {
 	h.with(func(j *nodehealth.Judge) { lags = j.Lags(leader, key) })
 	return lags
-}
-
-// IsLeaving implements [controller.Rules.Leaving].
-func (h *Health) IsLeaving(id model.NodeID) (yes bool) {
-	h.with(func(j *nodehealth.Judge) { yes = j.IsLeaving(id) })
-	return yes
 }
 
 // LogDirReport returns a broker's latest report on its log directories, or nil.
@@ -86,7 +74,7 @@ func (h *Health) LogDirReport(id model.NodeID) []byte {
 // the next one if it has records of its own, because a partition must not be changed twice from the same image.
 func (c *Controller) heartbeat(ctx context.Context, image *metadata.Image, q *wire.BrokerHeartbeatRequest, now time.Time) ([]metadata.Record, wire.Response) {
 	id, health := model.NodeID(q.BrokerID), c.opts.Health
-	was := health.Storage(id)
+	was := health.Condition(id)
 	health.with(func(j *nodehealth.Judge) { j.Heartbeat(image, q, now) })
 	records, resp := c.liveness.Heartbeat(image, q, now)
 	if resp.ErrorCode != 0 {
@@ -96,7 +84,7 @@ func (c *Controller) heartbeat(ctx context.Context, image *metadata.Image, q *wi
 	if len(q.LogDirReport) > 0 {
 		health.logDirs.Store(id, bytes.Clone(q.LogDirReport))
 	}
-	is := health.Storage(id)
+	is := health.Condition(id)
 	switch {
 	case is.Impaired() && !was.Impaired():
 		c.opts.Log.Warn("broker cannot write to a log directory, moving its replicas out of the ISR", "node", id, "full", len(is.Full) > 0, "stalled", is.Stalled)
