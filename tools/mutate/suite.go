@@ -35,11 +35,15 @@ func (b binary) run(mutants []int, limit time.Duration, args ...string) (output 
 	return string(out), took, err
 }
 
-// test is a test function, and its run without a mutant.
+// test is a test or a subtest, and its run without a mutant.
 type test struct {
 	binary
 	name, output string
 	took         time.Duration
+}
+
+func (t test) pattern() string {
+	return "^" + strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^") + "$"
 }
 
 // survey runs each test without a mutant, to learn which ones it reaches.
@@ -48,12 +52,19 @@ func (b binary) survey(skip *regexp.Regexp) (tests []test, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, list)
 	}
-	for _, name := range slices.DeleteFunc(strings.Fields(list), skip.MatchString) {
-		output, took, err := b.run(nil, surveyLimit, "-test.run", "^"+name+"$")
-		if err != nil {
-			return nil, fmt.Errorf("%s fails without a mutant: %s", name, output)
+	for names := strings.Fields(list); len(names) > 0; names = names[1:] {
+		t := test{binary: b, name: names[0]}
+		if skip.MatchString(t.name) {
+			continue
 		}
-		tests = append(tests, test{b, name, output, took})
+		if t.output, t.took, err = b.run(nil, surveyLimit, "-test.run", t.pattern(), "-test.v"); err != nil {
+			return nil, fmt.Errorf("%s fails without a mutant: %s", t.name, t.output)
+		}
+		if tests = append(tests, t); t.took >= slowTest { // A quick subtest may catch most of its mutants.
+			for _, sub := range regexp.MustCompile(`=== RUN +(`+regexp.QuoteMeta(t.name)+`/\S+)`).FindAllStringSubmatch(t.output, -1) {
+				names = append(names, sub[1])
+			}
+		}
 	}
 	return tests, nil
 }
@@ -85,7 +96,7 @@ func (t test) groups(mutants []int) [][]int {
 
 // catch returns the mutants that make the test fail or spin. Each has done so alone, so a group cannot raise the score.
 func (t test) catch(group []int) []int {
-	switch _, _, err := t.run(group, 2*time.Second+5*t.took, "-test.run", "^"+t.name+"$", "-test.failfast"); {
+	switch _, _, err := t.run(group, 2*time.Second+5*t.took, "-test.run", t.pattern(), "-test.failfast"); {
 	case err == nil:
 		return nil
 	case len(group) == 1:

@@ -110,6 +110,7 @@ func TestEvidenceOfDisks(t *testing.T) {
 	wasSlow, wasHung, isDue := demoted(1, metadata.SlowDisk, time.Minute), demoted(1, metadata.HungDisk, 0), healthyFor(1, lasting)
 	f("it has recovered", "abc", "1:recovering#1", wasSlow, isDue)
 	f("it is still a little slow", "abc", "", wasSlow, isDue, disks(1, disk{LatencyMicros: 60_000, SlowForMs: 1000}))
+	f("it was slow just now", "abc", "", wasSlow, isDue, disks(1, slowDisk), func(w *world) { w.Demotions(w.policy, w.now) }, disks(1, fast))
 	f("a sync has yet to return", "abc", "", wasSlow, isDue, disks(1, blocked))
 	f("it has not reported", "abc", "", wasSlow, isDue, silentFor(1, time.Minute))
 	f("it is down, and keeps its demotion", "abc", "", wasSlow, fenced(1))
@@ -133,6 +134,7 @@ func TestEvidenceOfLinks(t *testing.T) {
 	f("none reaches it", "abc", "1:unreachable#1[]", knowsCut, cut(0, 1, long), cut(2, 1, long))
 	f("maybe none reaches it", "abc", "1:unreachable#1[]", cut(0, 1, 500), cut(2, 1, long))
 	f("both ways", "abc", "2:unreachable#1[1]", cut(0, 2, 500), cut(2, 1, long), cut(1, 2, long))
+	f("the controller is spared", "abc", "1:unreachable", cut(2, 1, long), cut(1, 2, long), func(w *world) { w.Self = 2 })
 	f("of two brokers, neither is to blame", "ab", "", cut(0, 1, long))
 	f("an earlier incarnation", "abc", "", sees(2, 1, func(o *observation) { o.UnansweredMs, o.BrokerEpoch = long, 99 }))
 	f("it has just returned", "abc", "", cut(2, 1, long), fenced(1), func(w *world) { w.setFenced(1, -1) })
@@ -235,6 +237,9 @@ func TestWhatTheJudgeKnowsOfABroker(t *testing.T) {
 		"a heartbeat reports a stall":          after(stalls(1, epoch)).Condition(1).IsHung,
 		"that of another incarnation does not": !after(stalls(1, 99), stalls(9, 0)).Condition(1).IsHung,
 		"one without a report does not end it": after(stalls(1, epoch), heartbeat(wire.BrokerHeartbeatRequest{BrokerID: 1, BrokerEpoch: epoch})).Condition(1).Impaired(),
+		"a full disk takes no records":         Condition{Full: make([]model.UUID, 1)}.Impaired(),
+		"a registration begins no session":     !after(func(w *world) { w.register(1, nil) }).HasSession(1, now),
+		"a broker without a rack has its own":  shareRack(&metadata.Broker{}, &metadata.Broker{}),
 		"a hung disk gets no lease":            renews(after()) && !renews(after(hung)),
 		"nor does an earlier incarnation":      !renews(after(func(w *world) { w.register(1, nil) })),
 		"a demoted broker must catch up":       mustApplyAll(after(demoted(1, metadata.Manual, 0))) && !mustApplyAll(after()),
@@ -267,9 +272,33 @@ func TestDeadlineIsTheNextEndOfALease(t *testing.T) {
 	f("nor has a fenced broker", sessionTimeout, fenced(1), expires(1, 0))
 	f("nor one that is down", sessionTimeout, fenced(1), expires(1, time.Second), state(1, func(n *node) { n.isDown = true }))
 	f("one that is starting has", time.Second, fenced(1), expires(1, time.Second))
+	for id := range model.NodeID(2) {
+		f("an expired session", 0, (*world).newTerm, expires(1+id, 0))
+	}
 	f("a past wait is not due again", sessionTimeout, expires(1, 0), func(w *world) {
 		w.apply(&wire.BrokerRegistrationChangeRecord{BrokerID: 1, Fenced: 1, FencedEarly: true})
 	})
+}
+
+func TestGraceFollowsTheLatenessOfTheOthers(t *testing.T) {
+	f := func(name string, want int, facts ...fact) {
+		t.Helper()
+		w := given(t, "abc", facts...)
+		w.nodes[1].expiresAt = w.now
+		for _, after := range []time.Duration{0, 1500 * ms} {
+			w.Down(w.tracker.Image(), Policy{}, w.now.Add(after))
+		}
+		if got := w.TakeExtensions(); len(got) != want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+	late := func(id model.NodeID, by, ago time.Duration) fact {
+		return func(w *world) { w.nodes[id].lateness = lateness{w.now.Add(-ago), by} }
+	}
+	f("its own counts for nothing", 0, late(1, 5*time.Second, 0))
+	f("nor does jitter", 0, late(2, 500*ms, 0))
+	f("another is late", 1, late(2, 5*time.Second, 5*time.Second))
+	f("and one is punctual", 0, late(2, 5*time.Second, 0), late(0, 0, 0))
 }
 
 func TestCrashesAreBelievedInOneRack(t *testing.T) {

@@ -174,20 +174,28 @@ func TestDeletionWaitsForEveryElectableFollower(t *testing.T) {
 
 func TestWhatAReplicaKnowsOfItsRecords(t *testing.T) {
 	added := assigns(func(a *Assignment) { a.BeingAdded = true })
+	replaces := assigns(func(a *Assignment) { a.Replicas, a.ISR = []model.NodeID{1, 2, 4}, []model.NodeID{1, 2, 4} })
 	for name, holds := range map[string]bool{
-		"a leader that continues knows the high watermark": after(elects(1, 1)).KnowsHighWatermark(),
-		"one that has missed an epoch does not":            !after(elects(1, 2)).KnowsHighWatermark(),
-		"nor does a new one":                               !after(elects(2, 1), elects(1, 2)).KnowsHighWatermark(),
-		"a leader does not adopt one":                      !after().Handle(LeaderHighWatermark{5}),
-		"a read-only leader commits nothing":               after(assigns(func(a *Assignment) { a.ReadOnly = true }), fetches(2, 10), fetches(3, 10)).HighWatermark() == 0,
-		"a follower's log can shrink":                      after(fetches(2, 10), fetches(2, 4), fetches(3, 10)).HighWatermark() == 4,
-		"a follower need not send its epoch":               after(members(1, 2), fetches(2, 4)).Handle(FollowerFetched{Follower: Follower{2, -1}, End: 10}),
-		"a steady lag does not grow":                       after(acks(11), acks(12), fetches(2, 11), acks(13), acks(14), fetches(2, 13), acks(15)).AppendLags(nil)[0] == Lag{2, 2 * time.Second},
-		"a target has only synced records":                 !after(added, appends(11)).HasRecordsBefore(11),
-		"it syncs once it could join":                      after(added).CountsSyncedOnly(10) && !after(added).CountsSyncedOnly(11) && !after().CountsSyncedOnly(10),
-		"only a leader vouches for a full ISR":             after().HasFullISR() && !after(elects(2, 1)).HasFullISR() && !after(members(1)).HasFullISR(),
-		"a demoted replica is not throttled":               after(demotes(1), members(2)).IsExemptFromThrottle(Follower{1, 5}),
-		"unless it is a target":                            !after(added, demotes(1), members(2)).IsExemptFromThrottle(Follower{1, 5}),
+		"a leader that continues knows the high watermark":    after(elects(1, 1)).KnowsHighWatermark(),
+		"one that has missed an epoch does not":               !after(elects(1, 2)).KnowsHighWatermark(),
+		"nor does a new one":                                  !after(elects(2, 1), elects(1, 2)).KnowsHighWatermark(),
+		"a leader does not adopt one":                         !after().Handle(LeaderHighWatermark{5}),
+		"a read-only leader commits nothing":                  after(assigns(func(a *Assignment) { a.ReadOnly = true }), fetches(2, 10), fetches(3, 10)).HighWatermark() == 0,
+		"a follower's log can shrink":                         after(fetches(2, 10), fetches(2, 4), fetches(3, 10)).HighWatermark() == 4,
+		"a follower need not send its epoch":                  after(members(1, 2), fetches(2, 4)).Handle(FollowerFetched{Follower: Follower{2, -1}, End: 10}),
+		"a steady lag does not grow":                          after(acks(11), acks(12), fetches(2, 11), acks(13), acks(14), fetches(2, 13), acks(15)).AppendLags(nil)[0] == Lag{2, 2 * time.Second},
+		"nor does a lag include a pause":                      after(acks(11), fetches(2, 11), acks(12)).AppendLags(nil)[0] == Lag{2, 0},
+		"a new follower's lag begins with its first record":   len(after(acks(11), replaces).AppendLags(nil)) == 1 && after(acks(11), replaces, acks(12)).AppendLags(nil)[1] == Lag{4, 0},
+		"a follower tracks no others":                         after(elects(2, 1)).followers == nil && !New(0, Settings{}, 0).IsLeader(),
+		"a leader outside the ISR commits nothing":            after(members(2, 3), fetches(2, 10), fetches(3, 10)).HighWatermark() == 0,
+		"and proposes nothing":                                !after(members(2), fetches(3, 10)).CanExpandISR() && after(members(2), fetches(3, 10)).proposal() == "",
+		"a replica that leads late in an epoch starts afresh": !after(elects(model.NoNode, 1), appends(11), elects(1, 1), fetches(2, 10), fetches(3, 10)).KnowsHighWatermark(),
+		"a target does not throttle the demoted":              after(added, demotes(3), members(1)).IsExemptFromThrottle(Follower{3, 5}),
+		"a target has only synced records":                    !after(added, appends(11)).HasRecordsBefore(11),
+		"it syncs once it could join":                         after(added).CountsSyncedOnly(10) && !after(added).CountsSyncedOnly(11) && !after().CountsSyncedOnly(10),
+		"only a leader vouches for a full ISR":                after().HasFullISR() && !after(elects(2, 1)).HasFullISR() && !after(members(1)).HasFullISR(),
+		"a demoted replica is not throttled":                  after(demotes(1), members(2)).IsExemptFromThrottle(Follower{1, 5}),
+		"unless it is a target":                               !after(added, demotes(1), members(2)).IsExemptFromThrottle(Follower{1, 5}),
 	} {
 		if !holds {
 			t.Errorf("want: %s", name)

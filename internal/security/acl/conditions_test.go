@@ -74,6 +74,12 @@ func TestHostsOfReaders(t *testing.T) {
 	}
 }
 
+func TestWiderNetworkHasNewReaders(t *testing.T) {
+	if hostCovers("10.1.0.0/16", "10.0.0.0/8") {
+		t.Fail()
+	}
+}
+
 func TestInvalidInput(t *testing.T) {
 	if _, err := ParseHost("no address"); err == nil {
 		t.Error("a name parses as a host")
