@@ -93,3 +93,22 @@ func TestReplayAfterRepairLetsThePartitionWork(t *testing.T) {
 		})
 	}
 }
+
+// A truncation also removes the damaged batches that would end the log.
+func TestTruncationAwaitsARepairOnlyOfDamageThatRemains(t *testing.T) {
+	for beforeEnd, remains := range map[int64]bool{10_000: false, 500_000: true} {
+		fs := vfs.NewMem()
+		p := open(t, fs, topicConfig(t))
+		appendAroundFiller(t, p, 1<<20)
+		f, err := fs.OpenWrite("/data/x-0/" + commitlog.FileName(0, ".log"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.WriteAt([]byte("x"), p.Log().Size()-beforeEnd)
+		at := follow(t, p)
+		err = errors.Join(err, f.Close(), p.TruncateDiverged(at, EpochEnd{Epoch: 1, End: at.End - 1}))
+		if expectProducerAt(t, p, 0); err != nil || p.mu.integrity.Repairing != remains {
+			t.Errorf("%d bytes before the end: repairing is %t: %v", beforeEnd, p.mu.integrity.Repairing, err)
+		}
+	}
+}
