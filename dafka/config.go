@@ -26,10 +26,10 @@ type Reset string
 
 // The values of consumer/offset/reset. The C implementation treats any value but latest as earliest.
 const (
-	// Latest starts with new records. As in C, it includes the last published record if the consumer hears of that
-	// first.
+	// Latest starts with the records that were published after the first subscription. If no node knows when a record was
+	// published, the consumer starts at the first record that it hears of, as in C.
 	Latest Reset = "latest"
-	// AfterLatest starts with new records only.
+	// AfterLatest is like Latest, but in that case leaves out a record that it hears of through a HEAD.
 	AfterLatest Reset = "after-latest"
 	// Earliest starts with the first record.
 	Earliest Reset = "earliest"
@@ -83,13 +83,16 @@ type Config struct {
 	// Public and Secret are the mesh's CURVE keys, each 40 characters of Z85 (curve/public_key and curve/secret_key).
 	// Without them, traffic is unencrypted, as in the C implementation, which lacks these settings.
 	Public, Secret string
+	// GapTimeout is an extension (consumer/gap_timeout): how long a consumer or a bridge waits for records that the reachable
+	// stores have missed or lost, before it skips them. 0 means forever.
+	GapTimeout time.Duration
 
 	unknown []string
 }
 
 // DefaultConfig returns the defaults of the C implementation, and safe values for the extensions.
 func DefaultConfig() *Config {
-	c := &Config{}
+	c := &Config{GapTimeout: 30 * time.Second}
 	c.Tower.Sub, c.Tower.Pub = "tcp://*:5556", "tcp://*:5557"
 	c.Beacon.Sub, c.Beacon.Pub = []string{"tcp://127.0.0.1:5556"}, []string{"tcp://127.0.0.1:5557"}
 	c.Beacon.Bind = "tcp://*:*"
@@ -196,6 +199,7 @@ func (c *Config) keys() []key {
 		{"consumer/verbose", boolSetter(&c.Consumer.Verbose)},
 		{"consumer/high_watermark", numberSetter(&c.Consumer.HighWatermark)},
 		{"consumer/offset/reset", c.setReset},
+		{"consumer/gap_timeout", durationSetter(&c.GapTimeout)},
 		{"consumer/siblings", boolSetter(&c.Consumer.Siblings)},
 		{"consumer/positions", stringSetter(&c.Consumer.Positions)},
 		{"consumer/group", stringSetter(&c.Consumer.Group)},

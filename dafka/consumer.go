@@ -1,6 +1,7 @@
 package dafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,8 +31,8 @@ type Partition struct {
 	Producer string `json:"producer"`
 }
 
-// Skipped reports that retention has deleted a partition's records from From up to, but not including, To on all
-// stores.
+// Skipped reports that no reachable store has a partition's records from From up to, but not including, To. Retention has
+// deleted them, or they have been missing for consumer/gap_timeout.
 type Skipped struct {
 	Partition
 	From, To uint64
@@ -49,6 +50,9 @@ type ConsumerOptions struct {
 	// (consumer/positions, consumer/group) take precedence.
 	Positions map[Partition]uint64
 	Log       *slog.Logger // Nil disables logging.
+	// Since, if set, is when the earlier consumer first subscribed. In a partition without a position, the latest
+	// policies start with the records that were published after that.
+	Since time.Time
 }
 
 // Consumer consumes topics. It is safe for concurrent use.
@@ -62,9 +66,12 @@ type Consumer struct {
 	machine       *rfc46.Consumer
 	delivered     map[rfc46.Partition]uint64 // The positions after the records that Next, Receive and Sink delivered.
 	held          map[rfc46.Partition]uint64 // The start of the records that the last Next or Receive returned.
+	since         map[string]time.Time       // When each topic was first subscribed to. The state machine shares it.
 	saved         bool                       // The stored positions are up to date.
 	ended         bool                       // Set by Close, after which no record is returned.
 	positionStore positionStore              // Nil if positions are not stored.
+
+	saving sync.Mutex // Serializes the use of positionStore. It is taken before mu.
 
 	records chan []Record
 	pending struct { // Records that Next has not returned yet.
@@ -85,7 +92,7 @@ const recordsInlet = 0
 func NewConsumer(o ConsumerOptions) (*Consumer, error) {
 	c := &Consumer{
 		config: orDefault(o.Config), o: o, log: orDiscard(o.Log),
-		delivered: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, saved: true,
+		delivered: map[rfc46.Partition]uint64{}, held: map[rfc46.Partition]uint64{}, since: map[string]time.Time{}, saved: true,
 		records: make(chan []Record, 16), wake: wake.NewSignal(),
 	}
 	if err := c.config.Check(); err != nil {
@@ -114,7 +121,10 @@ func (c *Consumer) join() error {
 	x := &c.config.Consumer
 	address := mesh.NewAddress()
 	resets := map[Reset]rfc46.Reset{Latest: rfc46.Latest, AfterLatest: rfc46.AfterLatest, Earliest: rfc46.Earliest}
-	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.delivered)})
+	c.machine = rfc46.NewConsumer(rfc46.ConsumerOptions{
+		Address: address, Reset: resets[x.Reset], Siblings: x.Siblings, Positions: maps.Clone(c.delivered),
+		Since: c.since, GapTimeout: cmp.Or(c.config.GapTimeout, rfc46.Forever), DiscoveryTime: c.config.Beacon.Timeout,
+	})
 	c.closing, c.close = context.WithCancel(context.Background())
 	mo, err := c.config.meshOptions(c.log)
 	if err != nil {
@@ -135,11 +145,21 @@ func (c *Consumer) Address() string { return c.node.Address() }
 // Stats returns the counters of the consumer's node.
 func (c *Consumer) Stats() Stats { return Stats(c.node.Stats()) }
 
-// Subscribe starts consuming a topic. The empty topic matches all.
+// Subscribe starts consuming a topic. The empty topic matches all. If positions are stored, so is the time of
+// the first subscription.
 func (c *Consumer) Subscribe(topic string) error {
 	if rfc46.CheckName(topic) != nil {
 		return fmt.Errorf("%w: %q", ErrTopic, topic)
 	}
+	if err := c.subscribe(topic); err != nil {
+		return err
+	}
+	c.wake.Wake() // The deadline has changed.
+	c.saveOrLog()
+	return nil
+}
+
+func (c *Consumer) subscribe(topic string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if slices.Contains(c.machine.Subscription(), topic) {
@@ -149,6 +169,9 @@ func (c *Consumer) Subscribe(topic string) error {
 		if err := c.node.Subscribe(recordsInlet, prefix); err != nil {
 			return errors.Join(ErrClosed, err)
 		}
+	}
+	if c.since[topic].IsZero() {
+		c.since[topic], c.saved = cmp.Or(c.o.Since, time.Now()), false
 	}
 	c.machine.Subscribe(time.Now(), topic)
 	c.applyEffectsLocked()
@@ -385,6 +408,10 @@ func (c *Consumer) run() {
 func (c *Consumer) applyEffectsLocked() (records []Record, skips []rfc46.Skip) {
 	e := c.machine.Drain()
 	c.node.Publish(e.Sends)
+	for _, p := range e.Forgotten {
+		delete(c.delivered, p)
+		c.saved = false
+	}
 	if len(e.Deliveries) > 0 {
 		records = make([]Record, len(e.Deliveries))
 	}

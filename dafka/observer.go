@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -43,11 +42,20 @@ type PartitionInfo struct {
 	Live      bool   `json:"live"`
 	// Stored is one past the last record of each store, by the address of its reader.
 	Stored map[string]uint64 `json:"stored"`
+	// Missing is the number of records before that end which each store has missed or lost, by the same address.
+	Missing map[string]uint64 `json:"missing"`
+	// Copies is the number of stores that have the record with the fewest copies. Lost counts the records that no reachable
+	// store has. Both are about the records that were stored or acknowledged when the observer first heard of them,
+	// except those that some store's retention has deleted.
+	Copies int    `json:"copies"`
+	Lost   uint64 `json:"lost"`
+	// Records is the number of those records.
+	Records uint64 `json:"records"`
 }
 
 // Lag returns the number of published records that a store lacks.
 func (p *PartitionInfo) Lag(store string) uint64 {
-	return p.Published - min(p.Published, p.Stored[store])
+	return p.Published - min(p.Published, p.Stored[store]) + p.Missing[store]
 }
 
 // Observer is a node that only inspects the mesh.
@@ -58,7 +66,8 @@ type Observer struct {
 	subscribers map[*zmtp.Peer]*subscriber
 	topics      int // The number of topics over all subscribers.
 	pruneAt     int // The size of heard at which closed connections are removed.
-	partitions  map[Partition]*PartitionInfo
+	partitions  map[Partition]*observedPartition
+	stores      map[string]*observedStore // By the address of the reader.
 }
 
 // subscriber holds the subscriptions of one connection.
@@ -70,21 +79,21 @@ type subscriber struct {
 
 // Limits on the memory that untrusted peers can make an observer use.
 const (
-	maxObserved       = 100_000
+	maxObserved       = 1 << 19
 	maxObservedTopics = 1000    // Limit for each connection.
 	maxAllTopics      = 100_000 // Limit for all connections together.
-	maxObservedStores = 256     // Limit for each partition.
+	maxObservedStores = 256
 )
 
 // Observe joins a mesh to inspect it. Its view is complete after one or two beacon intervals.
 func Observe(c *Config, log *slog.Logger) (*Observer, error) {
-	o := &Observer{subscribers: map[*zmtp.Peer]*subscriber{}, partitions: map[Partition]*PartitionInfo{}}
+	o := &Observer{subscribers: map[*zmtp.Peer]*subscriber{}, partitions: map[Partition]*observedPartition{}, stores: map[string]*observedStore{}}
 	mo, err := orDefault(c).meshOptions(orDiscard(log))
 	if err != nil {
 		return nil, err
 	}
 	mo.Address, mo.Publisher, mo.HighWater = mesh.NewAddress(), zmtp.XPub, 1000
-	prefixes := [][]byte{rfc46.Head.Prefix(""), rfc46.DirectHead.Prefix(mo.Address), rfc46.StoreHello.Prefix(mo.Address)}
+	prefixes := [][]byte{rfc46.Head.Prefix(""), rfc46.DirectHead.Prefix(mo.Address), rfc46.HeadsEnd.Prefix(mo.Address), rfc46.StoreHello.Prefix(mo.Address)}
 	mo.Inlets = []mesh.Inlet{{Prefixes: prefixes, HighWater: 1 << 16, Receive: o.receive}}
 	mo.SubscribedBy = o.subscribed
 	o.mu.Lock() // The first message must wait until node is set.
@@ -152,6 +161,13 @@ func (o *Observer) pruneLocked() {
 	o.pruneAt = 2*len(o.subscribers) + 64
 }
 
+// Refresh asks the stores again what they have.
+func (o *Observer) Refresh() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.requestHeadsLocked()
+}
+
 func (o *Observer) requestHeadsLocked() {
 	o.node.Publish([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.GetHeads, Address: []byte(o.node.Address())}}})
 }
@@ -169,6 +185,11 @@ func (o *Observer) receive(b *zmtp.Batch, from string) {
 		switch m.Kind {
 		case rfc46.Head, rfc46.DirectHead:
 			o.headLocked(&m, from)
+		case rfc46.HeadsEnd:
+			if s := o.storeLocked(string(m.Address)); s != nil && m.Detail != nil {
+				s.id, s.verified = m.Detail.Store, !m.Detail.Unverified
+				s.complete, s.heads = s.complete || s.heads >= m.Count, 0
+			}
 		case rfc46.StoreHello:
 			o.requestHeadsLocked()
 		}
@@ -182,14 +203,41 @@ func (o *Observer) headLocked(m *rfc46.Message, from string) {
 		if len(o.partitions) >= maxObserved {
 			return
 		}
-		p = &PartitionInfo{Partition: at, Stored: map[string]uint64{}}
+		p = &observedPartition{holdings: map[string]rfc46.Holding{}}
 		o.partitions[at] = p
 	}
-	end := m.Sequence + 1
-	p.Published = max(p.Published, end)
-	if known, ok := p.Stored[from]; m.Kind == rfc46.DirectHead && from != "" && (ok || len(p.Stored) < maxObservedStores) {
-		p.Stored[from] = max(known, end)
+	h := m.Holding()
+	p.published = max(p.published, h.End)
+	if m.Kind == rfc46.Head {
+		if !p.isAnnounced && m.Detail != nil && !m.Detail.Unstored {
+			p.isAnnounced, p.settled = true, max(p.settled, h.Start)
+		}
+	} else if s := o.storeLocked(from); s != nil {
+		s.heads++
+		if _, ok := p.holdings[from]; !ok {
+			p.settled = max(p.settled, h.End)
+		}
+		if p.holdings[from] = h; m.Detail != nil {
+			p.expired = max(p.expired, h.Start)
+		}
 	}
+}
+
+// storeLocked returns the store with the given reader, or nil if that is unknown or there are too many.
+func (o *Observer) storeLocked(reader string) *observedStore {
+	if o.stores[reader] == nil && reader != "" && len(o.stores) < maxObservedStores {
+		o.stores[reader] = &observedStore{id: reader}
+	}
+	return o.stores[reader]
+}
+
+// live returns the addresses of the connected nodes.
+func (o *Observer) live() map[string]bool {
+	live := map[string]bool{}
+	for _, p := range o.node.Peers() {
+		live[p.Address] = true
+	}
+	return live
 }
 
 // Nodes returns the other nodes, sorted by role and address.
@@ -232,15 +280,10 @@ func (o *Observer) rolesLocked() map[string]NodeInfo {
 func (o *Observer) Partitions() []PartitionInfo {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	live := map[string]bool{}
-	for _, p := range o.node.Peers() {
-		live[p.Address] = true
-	}
+	live := o.live()
 	var all []PartitionInfo
-	for _, p := range o.partitions {
-		x := *p
-		x.Live, x.Stored = live[p.Producer], maps.Clone(p.Stored)
-		all = append(all, x)
+	for at, p := range o.partitions {
+		all = append(all, o.describeLocked(at, p, live))
 	}
 	slices.SortFunc(all, func(a, b PartitionInfo) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), strings.Compare(a.Producer, b.Producer))

@@ -39,8 +39,8 @@ func TestObserverIsBounded(t *testing.T) {
 		o.headLocked(&m, strconv.Itoa(i))
 	}
 	p := o.partitions[Partition{"a", "b"}]
-	if _, ok := p.Stored[""]; ok || len(p.Stored) > maxObservedStores || p.Published != 7 {
-		t.Errorf("published %d, %d stores", p.Published, len(p.Stored))
+	if _, ok := p.holdings[""]; ok || len(p.holdings) > maxObservedStores || p.published != 7 {
+		t.Errorf("published %d, %d stores", p.published, len(p.holdings))
 	}
 }
 

@@ -20,10 +20,16 @@ import (
 // positions holds the next sequence of each partition.
 type positions map[rfc46.Partition]uint64
 
+// progress is what a consumer stores.
+type progress struct {
+	next  positions
+	since map[string]time.Time // When each topic was first subscribed to.
+}
+
 // positionStore stores positions across restarts of a consumer.
 type positionStore interface {
-	load(context.Context) (positions, error)
-	save(context.Context, positions) error
+	load(context.Context) (progress, error)
+	save(context.Context, progress) error
 	close() error
 }
 
@@ -41,12 +47,12 @@ func newPositionStore(c *Config) positionStore {
 	case x.Positions != "":
 		return positionsFile(x.Positions)
 	case x.Group != "":
-		return newPositionsGroup(x.Group, x.Brokers)
+		return newPositionsGroup(x.Group, x.Brokers, x.Reset)
 	}
 	return nil
 }
 
-// loadPositions fills c.done. Stored positions take precedence over the options.
+// loadPositions fills c.delivered and c.since. Stored positions take precedence over the options.
 func (c *Consumer) loadPositions() error {
 	for p, next := range c.o.Positions {
 		c.delivered[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = next
@@ -60,7 +66,8 @@ func (c *Consumer) loadPositions() error {
 	if err != nil {
 		return errors.Join(err, c.positionStore.close())
 	}
-	maps.Copy(c.delivered, kept)
+	maps.Copy(c.delivered, kept.next)
+	maps.Copy(c.since, kept.since)
 	return nil
 }
 
@@ -73,22 +80,29 @@ func (c *Consumer) savePeriodically() {
 		case <-c.closing.Done():
 			return
 		case <-tick.C:
-			if err := c.savePositions(c.closing); err != nil && c.closing.Err() == nil {
-				c.log.Error("cannot save the consumer position", "err", err)
-			}
+			c.saveOrLog()
 		}
+	}
+}
+
+// saveOrLog stores the positions, or leaves that to the next attempt.
+func (c *Consumer) saveOrLog() {
+	if err := c.savePositions(c.closing); err != nil && c.closing.Err() == nil {
+		c.log.Error("cannot save the consumer position", "err", err)
 	}
 }
 
 // savePositions stores the positions if they have changed.
 func (c *Consumer) savePositions(ctx context.Context) error {
+	c.saving.Lock()
+	defer c.saving.Unlock()
 	c.mu.Lock()
 	if c.positionStore == nil || c.saved {
 		c.mu.Unlock()
 		return nil
 	}
-	done := maps.Clone(c.delivered)
-	maps.Copy(done, c.held)
+	done := progress{maps.Clone(c.delivered), maps.Clone(c.since)}
+	maps.Copy(done.next, c.held)
 	c.saved = true
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, positionStoreTimeout)
@@ -109,13 +123,16 @@ type positionsFile string
 type position struct {
 	Partition
 	Next uint64 `json:"next"`
+	// Since is the time of the first subscription to the topic. A topic without positions has an element without a producer.
+	Since time.Time `json:"since,omitzero"`
 }
 
-func (name positionsFile) load(context.Context) (positions, error) {
+func (name positionsFile) load(context.Context) (progress, error) {
+	kept := progress{positions{}, map[string]time.Time{}}
 	text, err := os.ReadFile(string(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err = os.Stat(filepath.Dir(string(name))); err == nil {
-			return nil, nil
+			return kept, nil
 		}
 	}
 	var list []position
@@ -123,22 +140,36 @@ func (name positionsFile) load(context.Context) (positions, error) {
 		err = json.Unmarshal(text, &list)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: consumer/positions: %s: %w", ErrConfig, name, err)
+		return kept, fmt.Errorf("%w: consumer/positions: %s: %w", ErrConfig, name, err)
 	}
-	kept := positions{}
 	for _, p := range list {
 		if rfc46.CheckName(p.Topic) != nil || rfc46.CheckName(p.Producer) != nil || p.Next > rfc46.MaxSequence+1 {
-			return nil, fmt.Errorf("%w: consumer/positions: %s: no position: %+v", ErrConfig, name, p)
+			return kept, fmt.Errorf("%w: consumer/positions: %s: no position: %+v", ErrConfig, name, p)
 		}
-		kept[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = p.Next
+		if p.Producer != "" {
+			kept.next[rfc46.Partition{Subject: p.Topic, Address: p.Producer}] = p.Next
+		}
+		if !p.Since.IsZero() {
+			kept.since[p.Topic] = p.Since
+		}
+	}
+	if info, err := os.Stat(string(name)); err == nil && len(kept.since) == 0 { // An earlier release wrote the file.
+		for p := range kept.next {
+			kept.since[p.Subject] = info.ModTime()
+		}
 	}
 	return kept, nil
 }
 
-func (name positionsFile) save(_ context.Context, done positions) error {
-	list := make([]position, 0, len(done))
-	for p, next := range done {
-		list = append(list, position{Partition{p.Subject, p.Address}, next})
+func (name positionsFile) save(_ context.Context, done progress) error {
+	list := make([]position, 0, len(done.next))
+	unplaced := maps.Clone(done.since)
+	for p, next := range done.next {
+		list = append(list, position{Partition{p.Subject, p.Address}, next, done.since[p.Subject].UTC()})
+		delete(unplaced, p.Subject)
+	}
+	for topic, since := range unplaced {
+		list = append(list, position{Partition: Partition{Topic: topic}, Since: since.UTC()})
 	}
 	slices.SortFunc(list, func(a, b position) int {
 		return strings.Compare(a.Topic+"\x00"+a.Producer, b.Topic+"\x00"+b.Producer)

@@ -1,11 +1,13 @@
 package dafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
@@ -17,11 +19,16 @@ import (
 
 // positionsGroup stores positions as the offsets of a Kafka group, on a broker that is a store of the mesh. The
 // broker maps producers to partitions. Positions of producers that it does not know yet are stored later.
+//
+// A group cannot store the time of its first subscription. Instead it commits where each partition stood at that time.
+// Partitions are numbered in order of arrival, so those after the last committed one are new.
 type positionsGroup struct {
 	group   string
 	cluster *cluster.Map
 	admin   *admin.Client
 	saved   positions
+	reset   Reset
+	begun   map[string]int // For each topic, one past the last partition with a committed offset.
 	// producers lists each topic's producers, indexed by partition.
 	producers map[string][]string
 }
@@ -29,10 +36,10 @@ type positionsGroup struct {
 // producersKey is the topic's setting that lists its producers.
 const producersKey = "dafka.producers"
 
-func newPositionsGroup(group string, brokers []string) *positionsGroup {
+func newPositionsGroup(group string, brokers []string, reset Reset) *positionsGroup {
 	o := conn.Options{ClientID: "barnabas-dafka"}
 	m := cluster.New(brokers, func(address string) cluster.Conn { return conn.New(address, o) })
-	return &positionsGroup{group: group, cluster: m, admin: admin.New(m)}
+	return &positionsGroup{group: group, cluster: m, admin: admin.New(m), reset: reset, begun: map[string]int{}}
 }
 
 func (g *positionsGroup) close() error { return g.cluster.Close() }
@@ -65,21 +72,59 @@ func (g *positionsGroup) refreshProducers(ctx context.Context) error {
 	return nil
 }
 
-func (g *positionsGroup) load(ctx context.Context) (positions, error) {
+func (g *positionsGroup) load(ctx context.Context) (progress, error) {
 	next, err := g.admin.Committed(ctx, g.group, false)
 	if err == nil {
 		err = g.refreshProducers(ctx)
 	}
 	if err != nil {
-		return nil, err
+		return progress{}, err
 	}
 	g.saved = positions{}
 	for p, at := range next {
 		if producers := g.producers[p.Topic]; p.Index >= 0 && int(p.Index) < len(producers) {
 			g.saved[rfc46.Partition{Subject: p.Topic, Address: producers[p.Index]}] = uint64(at)
+			g.begun[p.Topic] = max(g.begun[p.Topic], int(p.Index)+1)
 		}
 	}
-	return maps.Clone(g.saved), nil
+	kept := maps.Clone(g.saved)
+	for topic, first := range g.begun {
+		for _, address := range g.producers[topic][first:] {
+			kept[rfc46.Partition{Subject: topic, Address: address}] = 0
+		}
+	}
+	return progress{next: kept}, nil
+}
+
+// offsetsAt returns where a topic's partitions ended at a time.
+func (g *positionsGroup) offsetsAt(ctx context.Context, at time.Time, topic string) (map[model.Partition]model.Offset, error) {
+	ends, err := g.admin.EndOffsets(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	later, err := g.admin.OffsetsSince(ctx, at, topic)
+	maps.DeleteFunc(later, func(_ model.Partition, first model.Offset) bool { return first == model.NoOffset })
+	maps.Copy(ends, later)
+	return ends, err
+}
+
+// begin commits the start of the subscribed topics that are new to the group.
+func (g *positionsGroup) begin(ctx context.Context, since map[string]time.Time) error {
+	for topic := range g.producers {
+		at := cmp.Or(since[topic], since[""])
+		if at.IsZero() || g.begun[topic] > 0 || g.reset == Earliest {
+			continue
+		}
+		start, err := g.offsetsAt(ctx, at, topic)
+		if err == nil {
+			err = g.admin.Commit(ctx, g.group, start)
+		}
+		if err != nil && !errors.Is(err, wire.UnknownTopicOrPartition) {
+			return err
+		}
+		g.begun[topic] = max(1, len(start))
+	}
+	return nil
 }
 
 // partition returns the Kafka partition of a producer, if the broker has one.
@@ -88,8 +133,8 @@ func (g *positionsGroup) partition(of rfc46.Partition) (p model.Partition, ok bo
 	return model.Partition{Topic: of.Subject, Index: int32(i)}, i >= 0
 }
 
-func (g *positionsGroup) save(ctx context.Context, done positions) error {
-	changed := maps.Clone(done)
+func (g *positionsGroup) save(ctx context.Context, done progress) error {
+	changed := maps.Clone(done.next)
 	maps.DeleteFunc(changed, func(of rfc46.Partition, next uint64) bool {
 		saved, ok := g.saved[of]
 		return ok && saved == next
@@ -102,6 +147,9 @@ func (g *positionsGroup) save(ctx context.Context, done positions) error {
 			break
 		}
 	}
+	if err := g.begin(ctx, done.since); err != nil {
+		return err
+	}
 	next := map[model.Partition]model.Offset{}
 	for of, at := range changed {
 		if p, ok := g.partition(of); ok {
@@ -110,6 +158,7 @@ func (g *positionsGroup) save(ctx context.Context, done positions) error {
 			delete(changed, of)
 		}
 	}
+	g.addNewPartitions(next)
 	if len(next) == 0 {
 		return nil
 	}
@@ -117,5 +166,19 @@ func (g *positionsGroup) save(ctx context.Context, done positions) error {
 		return err
 	}
 	maps.Copy(g.saved, changed)
+	for p := range next {
+		g.begun[p.Topic] = max(g.begun[p.Topic], int(p.Index)+1)
+	}
 	return nil
+}
+
+// addNewPartitions adds the offset 0 for the new partitions before those in next, which would otherwise stop counting as new.
+func (g *positionsGroup) addNewPartitions(next map[model.Partition]model.Offset) {
+	for p := range maps.Clone(next) {
+		for p.Index--; int(p.Index) >= g.begun[p.Topic]; p.Index-- {
+			if _, ok := next[p]; !ok {
+				next[p] = 0
+			}
+		}
+	}
 }

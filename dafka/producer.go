@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/outbox"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 	"github.com/barnabas-log/barnabas/internal/lib/wake"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 // Errors of producers and consumers.
@@ -24,9 +26,14 @@ var (
 	ErrTooLarge = errors.New("dafka: record is too large")
 	// ErrUnacked means that a producer was closed before enough stores acknowledged its records.
 	ErrUnacked = errors.New("dafka: records are not acknowledged")
+	// ErrDir means that the directory of a durable producer cannot be used.
+	ErrDir = errors.New("dafka: bad producer directory")
 	// ErrTopic means that a topic is longer than 255 bytes, contains a zero byte or, for a producer, is empty.
 	ErrTopic = errors.New("dafka: illegal topic")
 )
+
+var errRolledBack = errors.New("is older than the records that a store has from it: " +
+	"start the producer again to publish its unacknowledged records in a new partition")
 
 // ProducerOptions configure a producer.
 type ProducerOptions struct {
@@ -41,7 +48,7 @@ type Producer struct {
 	node   *mesh.Node
 	log    *slog.Logger
 
-	outbox *outbox // Nil unless the producer is durable. Owned by run.
+	outbox *outbox.Outbox // Nil unless the producer is durable. Owned by run.
 
 	mu           sync.Mutex
 	machine      *rfc46.Producer
@@ -64,7 +71,7 @@ type Producer struct {
 
 // NewProducer joins a mesh. No other node has to be running yet. The producer gets a new address, and therefore a
 // new partition whose records start at 0. With producer/dir it is durable: it resumes its previous identity and
-// publishes unacknowledged records again.
+// publishes unacknowledged records again. A copy of that directory gets a new address.
 func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if topic == "" || rfc46.CheckName(topic) != nil {
 		return nil, fmt.Errorf("%w: %q", ErrTopic, topic)
@@ -74,7 +81,7 @@ func NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	p.closing, p.close = context.WithCancel(context.Background())
 	if err := p.join(); err != nil {
 		if p.outbox != nil {
-			err = errors.Join(err, p.outbox.close())
+			err = errors.Join(err, p.outbox.Close(p.machine))
 		}
 		return nil, err
 	}
@@ -88,10 +95,13 @@ func (p *Producer) join() error {
 	var resume *rfc46.ProducerState
 	var err error
 	if x.Dir != "" {
-		if p.outbox, address, resume, err = openOutbox(x.Dir, p.topic, x.Sync); err != nil {
-			return err
+		p.outbox, resume, err = outbox.Open(outbox.Options{
+			FS: vfs.OS{}, Dir: x.Dir, Topic: p.topic, Sync: x.Sync, NewAddress: mesh.NewAddress, Now: time.Now, Log: p.log,
+		})
+		if err != nil {
+			return fmt.Errorf("%w: %s: %w", ErrDir, x.Dir, err)
 		}
-		p.persistedEnd = resume.First + uint64(len(resume.Contents))
+		address, p.persistedEnd = p.outbox.Address(), p.outbox.End()
 	}
 	p.machine = rfc46.NewProducer(time.Now(), rfc46.ProducerOptions{
 		Address: address, Topic: p.topic, HeadInterval: x.HeadInterval, MinAcks: x.MinAcks, TerminateUnacked: x.TerminateUnacked,
@@ -293,8 +303,7 @@ func (p *Producer) shutDown(ctx context.Context) error {
 	}
 	err := errors.Join(p.failed, left)
 	if p.outbox != nil {
-		p.outbox.deleteAcked(p.machine.First(), p.log)
-		err = errors.Join(err, p.outbox.close())
+		err = errors.Join(err, p.outbox.Close(p.machine))
 	}
 	if unacked > 0 && p.config.Producer.MinAcks >= 0 {
 		err = errors.Join(fmt.Errorf("%w: %d", ErrUnacked, unacked), err)
@@ -361,7 +370,11 @@ func (p *Producer) receive(b *zmtp.Batch, from string) {
 			p.node.Malformed()
 			continue
 		}
-		p.machine.Handle(&m, from)
+		p.machine.Handle(time.Now(), &m, from)
+	}
+	if p.machine.RolledBack() && p.failed == nil {
+		p.failed = fmt.Errorf("%w: %s %w", ErrDir, p.config.Producer.Dir, errRolledBack)
+		p.notifyWaitersLocked()
 	}
 	p.notifyIfAckedLocked(first)
 	p.mu.Unlock()
@@ -505,19 +518,19 @@ func (p *Producer) sendResponses(sends []rfc46.Send) (unsent []rfc46.Send) {
 // persistLocked writes new records to the outbox and reports whether they may be published. It releases the lock, so
 // records published in the meantime form the next batch.
 func (p *Producer) persistLocked(sends []rfc46.Send) bool {
-	if p.failed != nil {
+	if p.failed != nil && !errors.Is(p.failed, errRolledBack) {
 		return false
 	}
 	first := p.machine.First()
 	p.mu.Unlock()
-	p.outbox.deleteAcked(first, p.log)
-	err := p.outbox.persist(sends)
+	p.outbox.DeleteAcked(first)
+	err := p.outbox.Persist(sends)
 	p.mu.Lock()
-	p.persistedEnd = uint64(p.outbox.log.End())
+	p.persistedEnd = p.outbox.End()
 	if err != nil {
 		p.failed = fmt.Errorf("%w: %w", ErrDir, err)
 		p.log.Error("cannot persist records, not publishing them", "err", err)
 	}
 	p.notifyWaitersLocked()
-	return err == nil
+	return p.failed == nil
 }

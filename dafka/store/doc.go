@@ -10,5 +10,5 @@
 // slows the producers down.
 //
 // The writer keeps its address across restarts, so that a producer that needs several acknowledgements does not
-// count it twice. The address is derived from the directory, so a copy of the directory is the same store.
+// count it twice. A copy of the directory is another store.
 package store

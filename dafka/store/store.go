@@ -2,16 +2,15 @@ package store
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -68,10 +67,11 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 		Interval: c.Beacon.Interval, Timeout: c.Beacon.Timeout, HighWater: c.Store.HighWatermark,
 		HighWaterBytes: peerQueueBytes, Linger: linger, Security: security, Listen: fdreserve.ListenForClients(log), Log: log,
 	}
-	id := s.logs.Directory()
-	writes, reads := strings.ToUpper(hex.EncodeToString(id[:])), mesh.NewAddress()
-	s.reader = newReader(s.logs, reads, writes, log)
-	s.writer = newWriter(s.logs, writes, reads, log)
+	reads := mesh.NewAddress()
+	s.reader = newReader(s.logs, reads, log)
+	s.writer = newWriter(s.logs, rfc46.WriterOptions{
+		Address: s.logs.Address(), Reader: reads, Retention: c.Store.RetentionTime, HeadRequestInterval: mesh.HeadRequestBeacons * c.Beacon.Interval,
+	}, log)
 	if err := s.reader.Join(reads, o); err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (s *Store) join(c *dafka.Config, log *slog.Logger) error {
 	}
 	var ctx context.Context
 	ctx, s.stop = context.WithCancel(context.Background())
-	s.running.Go(func() { s.reader.run(ctx) })
+	s.running.Go(func() { s.reader.Run(ctx, s.reader) })
 	s.running.Go(func() { s.writer.run(ctx) })
 	s.running.Go(func() { s.logs.Maintain(ctx) })
 	return nil
@@ -119,7 +119,7 @@ func ignoreIfCancelled(ctx context.Context, err error) error {
 // Partition describes the stored part of a producer's partition.
 type Partition struct {
 	dafka.Partition
-	Number     int    // The partition's permanent number in this store.
+	Number     int    // The number of the partition's first log in this store.
 	Start, End uint64 // The range of stored records. Start is above 0 if earlier ones are gone.
 	Bytes      int64
 }
@@ -147,13 +147,17 @@ type Stats struct {
 	Deleted        uint64 // Segments that retention deleted.
 	Strangers      uint64 // Messages of partitions beyond the store's limit.
 	Full           bool   // The disk is full: nothing is stored until there is space.
+	Damaged        uint64 // Records that were found damaged.
+	Lag            uint64 // Known records after the ends of the store's partitions.
+	Missing        uint64 // Records in gaps, which the store has missed or lost, and not yet fetched from another store.
 }
 
 // Stats returns the counters.
 func (s *Store) Stats() Stats {
 	l := s.logs.Stats()
+	overLimit, lacks := s.writer.stats()
 	return Stats{
 		dafka.Stats(s.writer.node.Stats()), dafka.Stats(s.reader.Node.Stats()), l.Records, l.Bytes, l.Syncs, l.Rejected,
-		s.reader.Served.Load(), l.Dropped, s.writer.overLimitCount(), l.Full,
+		s.reader.Served.Load(), l.Dropped, overLimit, l.Full, l.Damaged, lacks.Lag, lacks.Missing,
 	}
 }

@@ -86,9 +86,8 @@ func TestStoreLogsPartitionLimitSparingly(t *testing.T) {
 	}
 	defer logs.Close()
 	var logged bytes.Buffer
-	w := newWriter(logs, "WRITER", "READER", slog.New(slog.NewTextHandler(&logged, nil)))
+	w := newWriter(logs, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, slog.New(slog.NewTextHandler(&logged, nil)))
 	now := time.Now()
-	w.machine = rfc46.NewWriter(now, rfc46.WriterOptions{Address: "WRITER", MaxPartitions: 1}, nil, nil)
 	logCount := func() int {
 		w.drainEffects()
 		return strings.Count(logged.String(), "partition limit reached")

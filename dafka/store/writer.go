@@ -31,23 +31,18 @@ type writer struct {
 	wake wake.Signal
 
 	// Only the run goroutine uses the fields below.
-	work     rfc46.Work
-	storing  []*zmtp.Batch
-	outcomes []storelog.Outcome
+	work    rfc46.Work
+	storing []*zmtp.Batch
 	// rejectedLogged is the number of rejected messages when that was last logged, at rejectedLoggedAt.
 	rejectedLogged   uint64
 	rejectedLoggedAt time.Time
 }
 
-func newWriter(logs *storelog.Logs, address, reader string, log *slog.Logger) *writer {
-	w := &writer{logs: logs, log: log, wake: wake.NewSignal(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
+func newWriter(logs *storelog.Logs, o rfc46.WriterOptions, log *slog.Logger) *writer {
+	w := &writer{logs: logs, log: log, wake: wake.NewSignal(), o: o, machine: rfc46.NewWriter(time.Now(), o)}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
-	var has []rfc46.Partition
-	var ends []uint64
-	for _, p := range logs.Partitions() {
-		has, ends = append(has, p.Partition), append(ends, p.End())
-	}
-	w.machine = rfc46.NewWriter(time.Now(), w.o, has, ends)
+	logs.Report(time.Now(), w.machine)
+	logs.Watch(func(rfc46.Partition) { w.wake.Wake() })
 	return w
 }
 
@@ -103,10 +98,10 @@ func (w *writer) close() {
 	w.backlog.Close()
 }
 
-func (w *writer) overLimitCount() uint64 {
+func (w *writer) stats() (overLimit uint64, _ rfc46.Shortfall) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.machine.OverLimit()
+	return w.machine.OverLimit(), w.machine.Shortfall()
 }
 
 // run stores records until ctx ends, and then stores the backlog.
@@ -136,13 +131,13 @@ func (w *writer) run(ctx context.Context) {
 func (w *writer) turn() bool {
 	w.drainEffects()
 	w.node.Publish(w.work.Sends)
-	w.outcomes = nil
+	w.logs.Forget(w.work.Forgotten)
 	if len(w.work.Runs) > 0 {
-		w.outcomes = w.logs.Append(w.work.Runs)
+		w.logs.Append(w.work.Runs)
 	}
 	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
-	return len(w.outcomes) > 0
+	return len(w.work.Runs) > 0
 }
 
 // drainEffects is the part of a turn that holds the lock. It copies the effects, because the state machine keeps
@@ -151,14 +146,12 @@ func (w *writer) drainEffects() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	for i := range w.outcomes {
-		w.reportOutcomeLocked(now, &w.outcomes[i])
-	}
+	w.logs.Report(now, w.machine)
 	w.machine.Tick(now)
 	e := w.machine.Drain()
 	w.work.CopyFrom(e)
 	for _, s := range e.Skips {
-		w.log.Warn("skipping records that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
+		w.log.Warn("no reachable node has these records, continuing after them", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
 	w.logPartitionLimitLocked(now)
@@ -171,13 +164,6 @@ func (w *writer) logPartitionLimitLocked(now time.Time) {
 		return
 	}
 	w.rejectedLogged, w.rejectedLoggedAt = n, now
-	w.log.Error("partition limit reached, not storing records of new producers: every producer and topic ever seen takes one partition; use a new store directory (store/db)",
+	w.log.Error("partition limit reached, not storing records of new producers: set store/retention_ms, or give recurring producers a producer/dir",
 		"partitions", w.machine.Partitions(), "messages", n)
-}
-
-func (w *writer) reportOutcomeLocked(now time.Time, o *storelog.Outcome) {
-	if o.Err != nil {
-		w.machine.AppendFailed(now, o.Number, o.End)
-	}
-	w.machine.Stored(o.Number, o.Stored)
 }

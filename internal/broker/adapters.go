@@ -109,6 +109,7 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 			return b.member.LendImage(private.Placement, body)
 		},
 		Ports: func(context.Context, []byte) ([]byte, error) { return json.Marshal(b.describeSelf()) },
+		Dafka: b.assignDafkaPartitions,
 		HTTP:  b.serveForwardedHTTP,
 
 		History: func(ctx context.Context, body []byte) ([]byte, error) { return nil, b.history.Serve(ctx, body) },

@@ -1,13 +1,26 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/private"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // startBridge joins the Dafka mesh if dafka.enable is set.
@@ -22,7 +35,8 @@ func (b *Broker) startBridge() error {
 	id := b.dirs.Metadata.Meta().Directory
 	x, err := bridge.Start(bridge.Options{
 		Config: mesh, Self: b.NodeID(), Address: strings.ToUpper(hex.EncodeToString(id[:])), Partition: b.replicas.Load().PartitionOf,
-		Propose: b.quorum.Propose, Rules: b.rules(), MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("bridge"),
+		ClusterID: b.ClusterID(), ToController: b.requestDafkaPartitions, Allows: b.allowsMesh, IsUnwritten: b.isUnwritten,
+		MaxPartitions: b.config.Dafka.MaxPartitions, Now: b.opts.Now, Clock: b.time.Times, Log: b.log("bridge"),
 	}, b.quorum.Image())
 	if err != nil {
 		return fmt.Errorf("dafka: %w", err)
@@ -34,6 +48,51 @@ func (b *Broker) startBridge() error {
 	b.publishing.Unlock()
 	x.Publish(nil, b.quorum.Image()) // The image may have changed since Start.
 	return nil
+}
+
+// assignDafkaPartitions serves a bridge's request on the active controller.
+func (b *Broker) assignDafkaPartitions(ctx context.Context, request []byte) ([]byte, error) {
+	return bridge.Assigner{Rules: b.rules(), Propose: b.quorum.Propose, Image: b.quorum.Image}.Serve(ctx, request)
+}
+
+func (b *Broker) requestDafkaPartitions(ctx context.Context, request []byte) ([]byte, error) {
+	switch to := b.quorum.Status().Leader; to {
+	case model.NoNode:
+		return nil, wire.NotController
+	case b.NodeID():
+		return b.assignDafkaPartitions(ctx, request)
+	default:
+		return interbroker.EnvelopePayload(b.client.SendAlone(ctx, config.ControllerRole, to, private.Dafka.Envelope(request)))
+	}
+}
+
+// allowsMesh authorizes dafka.principal as a client on this machine.
+func (b *Broker) allowsMesh(image *metadata.Image, o acl.Operation, topic string) bool {
+	a, client := b.config.Authorizer, acl.Client{User: b.config.Dafka.User, Host: netip.AddrFrom4([4]byte{127, 0, 0, 1})}
+	if a == nil || client.User == "" {
+		return true
+	}
+	j := acl.Authorizer{ACLs: image.ACLs(), SuperUsers: a.Super, AllowIfNoACL: a.Open}
+	return j.Authorize(client, o, acl.Topic, topic).Allowed || o == acl.Create && j.Authorize(client, o, acl.Cluster, acl.ClusterName).Allowed
+}
+
+// isUnwritten asks the leaders of a topic's partitions, as the mesh's principal.
+func (b *Broker) isUnwritten(ctx context.Context, topic string) (unwritten bool, err error) {
+	if !b.ready.Load() {
+		return false, wire.BrokerNotAvailable
+	}
+	err = b.withClientOf(ctx, cmp.Or(b.config.Dafka.User, gateway.Anonymous), func(m *cluster.Map) error {
+		ends, err := admin.New(m).EndOffsets(ctx, topic)
+		unwritten = err == nil
+		for _, end := range ends {
+			unwritten = unwritten && end == 0
+		}
+		return err
+	})
+	if errors.Is(err, wire.TopicAuthorizationFailed) {
+		return false, nil
+	}
+	return unwritten, err
 }
 
 // meshConfig loads the dafka.config file, or returns Dafka's defaults.

@@ -13,6 +13,14 @@ import (
 // WithLocalClient calls do with a client for the process that runs this node, which has no credentials to authenticate
 // with. It acts as the first of super.users, or as ANONYMOUS if there is none, and the ACLs and the audit log apply.
 func (b *Broker) WithLocalClient(ctx context.Context, do func(*cluster.Map) error) error {
+	user := gateway.Anonymous
+	if a := b.config.Authorizer; a != nil && len(a.Super) > 0 {
+		user = strings.TrimPrefix(a.Super[0], "User:")
+	}
+	return b.withClientOf(ctx, user, do)
+}
+
+func (b *Broker) withClientOf(ctx context.Context, user string, do func(*cluster.Map) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	clientListener, _ := b.clientListener()
@@ -20,10 +28,7 @@ func (b *Broker) WithLocalClient(ctx context.Context, do func(*cluster.Map) erro
 		Self: b.NodeID(), Config: b.config, Listener: clientListener, API: b.api, Image: b.quorum.Image, Nodes: b.client, Budget: b.clientWork.budget,
 	})
 	defer backend.Stop(ctx)
-	id := gateway.Identity{User: gateway.Anonymous, Host: netip.AddrFrom4([4]byte{127, 0, 0, 1})}
-	if a := b.config.Authorizer; a != nil && len(a.Super) > 0 {
-		id.User = strings.TrimPrefix(a.Super[0], "User:")
-	}
+	id := gateway.Identity{User: user, Host: netip.AddrFrom4([4]byte{127, 0, 0, 1})}
 	m := backend.Connect(id)
 	defer m.Close()
 	return do(m)

@@ -1,17 +1,23 @@
 package config
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Dafka configures the broker's participation in a Dafka mesh.
 type Dafka struct {
 	Enable        bool
 	File          string // dafka.config; empty for Dafka's defaults.
 	MaxPartitions int    // dafka.max.partitions
+	User          string // The name in dafka.principal, or empty.
 }
 
 func (b *Broker) fillDafka() {
 	file, _ := b.value("dafka.config")
 	b.Dafka = Dafka{Enable: b.bool("dafka.enable"), File: file.text, MaxPartitions: int(b.int("dafka.max.partitions"))}
+	principal, _ := b.value("dafka.principal")
+	b.Dafka.User = strings.TrimPrefix(principal.text, "User:")
 }
 
 // DafkaProducers is the topic key that names the producer of each partition.

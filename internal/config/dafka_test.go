@@ -1,6 +1,9 @@
 package config
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // Stored values may have surrounding white space, as in Kafka, which does not change their meaning.
 func TestStoredValuesMayHaveWhiteSpace(t *testing.T) {
@@ -17,5 +20,15 @@ func TestStoredValuesMayHaveWhiteSpace(t *testing.T) {
 	}
 	if _, err := ParseInt("2147483648"); err == nil {
 		t.Error("too large for an INT")
+	}
+}
+
+func TestClusterWithACLsNeedsDafkaPrincipal(t *testing.T) {
+	options := []string{"dafka.enable=true", "node.id=2", "cluster.join=127.0.0.1:9092", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
+	if _, _, err := Load(Sources{Options: options}); err == nil || !strings.Contains(err.Error(), "set dafka.principal") {
+		t.Errorf("without a principal: %v", err)
+	}
+	if b, _ := load(t, Sources{Options: append(options, "dafka.principal=User:mesh")}); b.Dafka.User != "mesh" {
+		t.Errorf("%+v", b.Dafka)
 	}
 }

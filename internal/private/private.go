@@ -28,6 +28,7 @@ const (
 	Ports        Message = "\xffbarnabas ports 1\n"
 	History      Message = "\xffbarnabas history 1\n"
 	HistoryFlush Message = "\xffbarnabas history flush 1\n"
+	Dafka        Message = "\xffbarnabas dafka 1\n"
 )
 
 // Envelope returns the request that carries the message with the given body.

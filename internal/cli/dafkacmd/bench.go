@@ -23,7 +23,7 @@ type dafkaBenchFlags struct {
 	dafkaFlags
 	count, size int
 	alone       bool
-	dir         string
+	dir, topic  string
 	json        bool
 }
 
@@ -51,6 +51,7 @@ CPU time is that of this process, which with --alone includes all nodes.`,
 	cmdline.SizeVar(flags, &f.size, "size", 100, "size of each record in bytes")
 	flags.BoolVar(&f.alone, "alone", false, "run a temporary tower and store in this process")
 	flags.StringVar(&f.dir, "dir", "", "with --alone: the store's directory, on the disk to be measured (default: a temporary directory)")
+	flags.StringVar(&f.topic, "topic", "$BENCH", "topic to publish on; a bridge needs a name that is valid in Kafka")
 	flags.BoolVar(&f.json, "json", false, "print JSON")
 	return cmd
 }
@@ -112,8 +113,6 @@ func (f *dafkaBenchFlags) startAlone(cmd *cobra.Command, c *dafka.Config) (end f
 	}, nil
 }
 
-const benchTopic = "$BENCH"
-
 // publish publishes all records once the producer's peers are connected.
 func (f *dafkaBenchFlags) publish(ctx context.Context, p *dafka.Producer) error {
 	content := make([]byte, f.size) // Shared and never modified.
@@ -141,7 +140,7 @@ func (f *dafkaBenchFlags) awaitPeers(ctx context.Context, peers func() dafka.Sta
 }
 
 func (f *dafkaBenchFlags) benchStore(ctx context.Context, c *dafka.Config) (took time.Duration, err error) {
-	p, err := dafka.NewProducer(benchTopic, dafka.ProducerOptions{Config: c})
+	p, err := dafka.NewProducer(f.topic, dafka.ProducerOptions{Config: c})
 	if err != nil {
 		return 0, err
 	}
@@ -158,7 +157,7 @@ func (f *dafkaBenchFlags) benchStore(ctx context.Context, c *dafka.Config) (took
 }
 
 func (f *dafkaBenchFlags) benchCatchUp(ctx context.Context, c *dafka.Config) (took time.Duration, err error) {
-	p, err := dafka.NewProducer(benchTopic, dafka.ProducerOptions{Config: c})
+	p, err := dafka.NewProducer(f.topic, dafka.ProducerOptions{Config: c})
 	if err != nil {
 		return 0, err
 	}
@@ -171,7 +170,7 @@ func (f *dafkaBenchFlags) benchCatchUp(ctx context.Context, c *dafka.Config) (to
 }
 
 func (f *dafkaBenchFlags) benchLive(ctx context.Context, c *dafka.Config) (took time.Duration, err error) {
-	p, err := dafka.NewProducer(benchTopic, dafka.ProducerOptions{Config: c})
+	p, err := dafka.NewProducer(f.topic, dafka.ProducerOptions{Config: c})
 	if err != nil {
 		return 0, err
 	}
@@ -196,7 +195,7 @@ func (f *dafkaBenchFlags) consume(
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, consumer.Close(ctx)) }()
-	if err := consumer.Subscribe(benchTopic); err != nil {
+	if err := consumer.Subscribe(f.topic); err != nil {
 		return 0, err
 	}
 	done := make(chan error, 1)

@@ -33,8 +33,8 @@ func newDafkaConsumeCmd() *cobra.Command {
 		Use:   "consume TOPIC...",
 		Short: "Print records from topics as they arrive",
 		Long: `Print records from topics as they arrive: the topic, the partition (the producer's address) and the content. The topic "" matches
-all topics. By default the command starts at the latest existing record, as the C implementation does; --from-beginning starts at
-the first.`,
+all topics. By default the command prints what is published after it starts or, with --positions, after it first started.
+--from-beginning starts at the first record.`,
 		Example: `  barnabas dafka consume letters --from-beginning
   barnabas dafka consume letters --positions letters.pos   # resumes where it stopped
   barnabas dafka consume "" --json -n 10`,

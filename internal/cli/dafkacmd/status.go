@@ -17,28 +17,39 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
 type dafkaStatusFlags struct {
 	dafkaFlags
-	wait time.Duration
-	json bool
+	wait         time.Duration
+	json         bool
+	minCopies    int
+	hasMinCopies bool // The flag was given.
+	replace      string
 }
 
 func newDafkaStatusCmd() *cobra.Command {
 	f := new(dafkaStatusFlags)
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the nodes of the mesh and the lag of its stores",
-		Long: `Show the nodes of the mesh and their roles, and for each partition the number of published records and the lag of each store. The
-command joins the mesh and listens briefly. Roles are inferred from the nodes' subscriptions.`,
+		Short: "Show the nodes of the mesh and the copies of its records",
+		Long: `Show the nodes of the mesh and their roles, how many copies each partition has, and whether each store may be replaced. The
+command joins the mesh and listens briefly. Roles are inferred from the nodes' subscriptions.
+
+The exit code is 1 if a stored record has fewer copies than --min-copies or, with --replace, if that store may not be replaced.`,
 		Example: `  barnabas dafka status
-  barnabas dafka status --wait 5s --json | jq .partitions`,
+  barnabas dafka status --wait 5s --json | jq .partitions
+  barnabas dafka status --min-copies 2
+  barnabas dafka status --replace 5F0C1E8B7A2D4C39B1E6D0A4F7C38E21`,
 		Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.addNode(cmd)
 	cmdline.DurationVar(cmd.Flags(), &f.wait, "wait", 2500*time.Millisecond, "how long to listen")
+	cmd.Flags().IntVar(&f.minCopies, "min-copies", 1, "fail if a stored record is in fewer stores than this")
+	cmd.Flags().StringVar(&f.replace, "replace", "", "fail unless other stores have all records of the store with this ID")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	return cmd
 }
@@ -48,27 +59,83 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if f.replace == "" && cmd.Flags().Changed("replace") {
+		return usage.Errorf("--replace needs the ID of a store")
+	}
 	o, err := dafka.Observe(c, f.log(cmd, false))
 	if err != nil {
 		return err
 	}
-	backoff.Sleep(cmd.Context(), f.wait)
-	nodes, partitions, towers := o.Nodes(), o.Partitions(), o.Stats().Towers
+	backoff.Sleep(cmd.Context(), f.wait*2/3)
+	o.Refresh() // By now, healthy stores have all that any of them had at first.
+	backoff.Sleep(cmd.Context(), f.wait/3)
+	nodes, partitions, stores, towers := o.Nodes(), o.Partitions(), o.Stores(), o.Stats().Towers
 	if err := errors.Join(cmd.Context().Err(), o.Close(context.Background())); err != nil {
 		return err
 	}
 	if len(nodes) == 0 && towers == 0 {
 		return fmt.Errorf("no nodes found through %s: is a tower running there?", strings.Join(c.Beacon.Pub, ", "))
 	}
-	if f.json {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"nodes": emptyIfNil(nodes), "partitions": emptyIfNil(partitions)})
-	}
-	if len(nodes) == 0 {
+	f.hasMinCopies = cmd.Flags().Changed("min-copies")
+	problems := f.problems(partitions, stores)
+	switch out := cmd.OutOrStdout(); {
+	case f.json:
+		err = json.NewEncoder(out).Encode(map[string]any{
+			"nodes": emptyIfNil(nodes), "partitions": emptyIfNil(partitions), "stores": emptyIfNil(stores), "problems": emptyIfNil(problems),
+		})
+	case len(nodes) == 0:
 		fmt.Fprintln(cmd.ErrOrStderr(), "found a tower but no other node")
+	default:
+		err = errors.Join(showMesh(out, nodes, partitions), showStores(out, stores))
+	}
+	if err == nil && len(problems) > 0 {
+		return errors.New(strings.Join(problems, "; "))
+	}
+	return err
+}
+
+// problems returns the reasons for the exit code 1.
+func (f *dafkaStatusFlags) problems(partitions []dafka.PartitionInfo, stores []dafka.StoreInfo) (all []string) {
+	short, lost := 0, 0
+	for i := range partitions {
+		if p := &partitions[i]; p.Records > 0 && p.Copies < f.minCopies {
+			short, lost = short+1, lost+int(p.Lost)
+		}
+	}
+	if lost > 0 {
+		all = append(all, "no reachable store has "+phrase.Count(lost, "record")+": start the stores that are down")
+	}
+	if short > 0 {
+		all = append(all, fmt.Sprintf("%s below --min-copies %d", phrase.Count(short, "partition"), f.minCopies))
+	} else if f.hasMinCopies && len(stores) < f.minCopies {
+		all = append(all, fmt.Sprintf("found %s, below --min-copies %d", phrase.Count(len(stores), "store"), f.minCopies))
+	}
+	switch at := slices.IndexFunc(stores, func(s dafka.StoreInfo) bool { return s.ID == f.replace }); {
+	case f.replace == "":
+	case at < 0:
+		all = append(all, "store "+f.replace+" does not respond, so its records are unknown")
+	case stores[at].Only > 0:
+		all = append(all, fmt.Sprintf("store %s has %s that no other verified store has", f.replace, phrase.Count(int(stores[at].Only), "record")))
+	case !stores[at].Replaceable:
+		all = append(all, "store "+f.replace+" has not listed all its records: raise --wait, or upgrade the store")
+	}
+	return all
+}
+
+func showStores(to io.Writer, stores []dafka.StoreInfo) error {
+	if len(stores) == 0 {
 		return nil
 	}
-	return showMesh(cmd.OutOrStdout(), nodes, partitions)
+	fmt.Fprintln(to)
+	w := output.NewTable(to)
+	fmt.Fprintln(w, "STORE ID\tRECORDS\tMISSING\tONLY HERE\tVERIFIED\tREPLACEABLE\tREADERS")
+	for _, s := range stores {
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\t%s\n", s.ID, s.Records, s.Missing, s.Only, yesOrNo(s.Verified), yesOrNo(s.Replaceable), strings.Join(s.Readers, " "))
+	}
+	return w.Flush()
 }
+
+func yesOrNo(b bool) string { return map[bool]string{true: "yes", false: "no"}[b] }
 
 // emptyIfNil replaces a nil list with an empty one, so that JSON shows [] instead of null.
 func emptyIfNil[T any](list []T) []T {
@@ -89,7 +156,7 @@ func showMesh(to io.Writer, nodes []dafka.NodeInfo, partitions []dafka.Partition
 	}
 	fmt.Fprintln(to)
 	w = output.NewTable(to)
-	fmt.Fprintln(w, "TOPIC\tPRODUCER\tLIVE\tPUBLISHED\tSTORE\tSTORED\tLAG")
+	fmt.Fprintln(w, "TOPIC\tPRODUCER\tLIVE\tPUBLISHED\tSTORE\tSTORED\tLAG\tCOPIES")
 	for i := range partitions {
 		showPartition(w, &partitions[i])
 	}
@@ -98,12 +165,12 @@ func showMesh(to io.Writer, nodes []dafka.NodeInfo, partitions []dafka.Partition
 
 // showPartition writes a line for each store that has the partition.
 func showPartition(w io.Writer, p *dafka.PartitionInfo) {
-	live := map[bool]string{true: "yes", false: "no"}[p.Live]
+	live := yesOrNo(p.Live)
 	if len(p.Stored) == 0 {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t-\t-\t-\n", p.Topic, p.Producer, live, p.Published)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t-\t-\t-\t0\n", p.Topic, p.Producer, live, p.Published)
 	}
 	for _, store := range slices.Sorted(maps.Keys(p.Stored)) {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%d\n", p.Topic, p.Producer, live, p.Published, store, p.Stored[store], p.Lag(store))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%d\t%d\n", p.Topic, p.Producer, live, p.Published, store, p.Stored[store]-p.Missing[store], p.Lag(store), p.Copies)
 	}
 }
 

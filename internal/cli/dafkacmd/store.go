@@ -58,8 +58,8 @@ func (f *dafkaStoreFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer h.close()
-	fmt.Fprintf(cmd.OutOrStdout(), "store is ready: %s in %s\n", phrase.Count(len(s.Partitions()), "partition"), c.Store.DB)
-	if isExternal(c.Beacon.Bind) {
+	fmt.Fprintf(cmd.OutOrStdout(), "store is ready: %s in %s, ID %s\n", phrase.Count(len(s.Partitions()), "partition"), c.Store.DB, s.Address())
+	if c.Secret == "" && isExternal(c.Beacon.Bind) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "barnabas: other machines can reach this store and read all its records. To allow only this machine: -o "+
 			"'beacon/bind=tcp://127.0.0.1:*'; to require a key: barnabas dafka keys --help")
 	}
@@ -92,9 +92,12 @@ func storeMetrics(s store.Stats, partitions int) []metric {
 		{"refused_records_total", "counter", "Records that could not be stored. If it rises, the disk is full or failing; see the log.", float64(s.Refused)},
 		{"served_records_total", "counter", "Records sent in response to fetch requests.", float64(s.Served)},
 		{"deleted_segments_total", "counter", "Segments that retention deleted.", float64(s.Deleted)},
-		{"strangers_total", "counter", "Messages dropped because of the partition limit. If it rises, store/db has seen more than 262,144 combinations of producer and topic; use a new directory.", float64(s.Strangers)},
+		{"strangers_total", "counter", "Messages dropped because of the partition limit. If it rises, the store has 262,144 partitions: set store/retention_ms.", float64(s.Strangers)},
 		{"dropped_messages_total", "counter", "Messages dropped because a peer was too slow. The peer requests them again.", float64(s.Writer.Dropped + s.Reader.Dropped)},
 		{"malformed_total", "counter", "Malformed messages.", float64(s.Writer.Malformed + s.Reader.Malformed)},
+		{"lag_records", "gauge", "Published records that the store has yet to fetch. If it stays high, the store is too slow or its disk is full.", float64(s.Lag)},
+		{"missing_records", "gauge", "Records that the store has missed or lost. If it stays above 0, no reachable store has them.", float64(s.Missing)},
+		{"damaged_records_total", "counter", "Records that failed verification. The store fetches them from other stores; check the disk.", float64(s.Damaged)},
 		{"disk_full", "gauge", "1 while the disk is full: nothing is stored or acknowledged until there is space.", full},
 	}
 }

@@ -54,7 +54,7 @@ func (f *dafkaFlags) tower(cmd *cobra.Command) error {
 	}
 	defer h.close()
 	fmt.Fprintf(cmd.OutOrStdout(), "tower is ready: nodes need --pub %s --sub %s\n", connectEndpoint(t.Pub()), connectEndpoint(t.Sub()))
-	if isExternal(t.Pub()) || isExternal(t.Sub()) {
+	if c.Secret == "" && (isExternal(t.Pub()) || isExternal(t.Sub())) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "barnabas: other machines can reach this tower and join the mesh. To allow only this machine: --pub tcp://127.0.0.1:5557 "+
 			"--sub tcp://127.0.0.1:5556; to require a key: barnabas dafka keys --help\n")
 	}

@@ -12,11 +12,13 @@ import (
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
-	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/lib/clustertime"
 	"github.com/barnabas-log/barnabas/internal/lib/fdreserve"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -29,10 +31,14 @@ type Options struct {
 	Address string
 	// Partition returns this node's replica, as of the node's current metadata image.
 	Partition func(model.TopicID, model.Partition) (*partition.Partition, error)
-	// Propose commits a metadata change; see [quorum.Quorum.Propose]. By the time Propose returns, [Bridge.Publish] has
-	// been called with the change.
-	Propose       func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
-	Rules         controller.Rules
+	// ClusterID identifies the store that the cluster's bridges form together.
+	ClusterID string
+	// ToController has the active controller's [Assigner] serve a request.
+	ToController func(ctx context.Context, request []byte) ([]byte, error)
+	// Allows reports whether an image's ACLs allow the mesh an operation on a topic.
+	Allows func(image *metadata.Image, o acl.Operation, topic string) bool
+	// IsUnwritten reports whether all partitions of a topic end at offset 0.
+	IsUnwritten   func(ctx context.Context, topic string) (bool, error)
 	MaxPartitions int // Limit on partitions assigned to Dafka producers.
 	Now           func() time.Time
 	Clock         clustertime.Clock
@@ -49,9 +55,11 @@ type Bridge struct {
 
 	mu struct {
 		sync.Mutex
-		image *metadata.Image // The latest image that affects the mesh.
-		table *table
+		applied model.Offset // The end of the latest image.
+		table   *table
 	}
+
+	imageApplied wake.Signal
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -67,8 +75,8 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bridge{opts: o}
-	b.mu.table, b.mu.image = &table{}, metadata.Empty()
+	b := &Bridge{opts: o, imageApplied: wake.NewSignal()}
+	b.mu.table = &table{}
 	at := &o.Config.Beacon
 	mo := mesh.Options{
 		Bind: at.Bind, Host: at.Address, ToTowers: at.Sub, FromTowers: at.Pub, Interval: at.Interval, Timeout: at.Timeout,
@@ -91,13 +99,15 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	var ctx context.Context
 	ctx, b.stop = context.WithCancel(context.Background())
 	b.running.Go(func() { b.writer.run(ctx) })
-	b.running.Go(func() { b.reader.run(ctx) })
+	b.running.Go(func() { b.reader.Run(ctx, b.reader) })
+	b.running.Go(func() { b.refresh(ctx) })
 	b.running.Go(func() { b.publisher.run(ctx) })
 	b.running.Go(func() { b.admission.run(ctx) })
 	return b, nil
 }
 
 const (
+	refreshInterval = 2 * time.Second
 	// linger is how long queued messages may take to be sent when the broker stops.
 	linger = time.Second
 	// peerQueueBytes limits each peer's send queue in bytes, in addition to the store/high_watermark message limit,
@@ -107,40 +117,74 @@ const (
 
 // Publish applies a metadata image. The caller must apply the image to this node's replicas first.
 func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
-	if d != nil && !affectsMesh(d) {
-		return
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if image.End() >= b.mu.image.End() {
-		b.mu.image = image
-	}
-	b.rebuildTableLocked()
-}
-
-// retryUnavailable retries partitions whose replicas were unavailable.
-func (b *Bridge) retryUnavailable() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if slices.ContainsFunc(b.mu.table.parts, func(p *meshPartition) bool { return p.replica == nil }) {
-		b.rebuildTableLocked()
-	}
-}
-
-func (b *Bridge) rebuildTableLocked() {
-	t := newTable(b.mu.table, b.mu.image, b.opts.Self, b.opts.Partition)
-	if !t.rebuilt && len(t.parts) == len(b.mu.table.parts) {
+	if image.End() < b.mu.applied {
 		return
 	}
-	b.mu.table = t
-	b.reader.applyTable(t)
-	b.writer.applyTable(t)
-	b.publisher.applyTable(t)
+	if d == nil || affectsMesh(d) {
+		b.rebuildTableLocked(image)
+	}
+	if d != nil && d.ACLs {
+		b.admission.reconsider()
+	}
+	b.mu.applied = image.End()
+	b.imageApplied.Wake()
+}
+
+// awaitImage waits until an image that ends at an offset or later has been applied. Only admission calls it.
+func (b *Bridge) awaitImage(ctx context.Context, end model.Offset) error {
+	for {
+		b.mu.Lock()
+		applied := b.mu.applied
+		b.mu.Unlock()
+		if applied >= end {
+			return nil
+		}
+		if !b.imageApplied.Wait(ctx) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (b *Bridge) currentTable() *table {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.table
+}
+
+// refresh notices what happens to replicas without a new image, such as retention, until ctx ends.
+func (b *Bridge) refresh(ctx context.Context) {
+	for backoff.Sleep(ctx, refreshInterval); ctx.Err() == nil; backoff.Sleep(ctx, refreshInterval) {
+		b.mu.Lock()
+		if slices.ContainsFunc(b.mu.table.parts, (*meshPartition).isOutdated) {
+			b.rebuildTableLocked(b.mu.table.image)
+		}
+		b.mu.Unlock()
+		for _, p := range b.currentTable().parts {
+			if p.replica != nil {
+				commitWaker{b.writer, p}.Wake()
+			}
+		}
+	}
+}
+
+func (b *Bridge) rebuildTableLocked(image *metadata.Image) {
+	b.mu.table = b.mu.table.next(image, &b.opts)
+	b.reader.applyTable(b.mu.table)
+	b.writer.applyTable(b.mu.table)
+	b.publisher.applyTable(b.mu.table)
+}
+
+// clockOffset returns how far the cluster's time, which timestamps use, is ahead of this machine's.
+func (b *Bridge) clockOffset() time.Duration {
+	now := b.opts.Now()
+	return b.opts.Clock.Or(now).Now.Round(0).Sub(now)
 }
 
 // affectsMesh reports whether a metadata delta can affect the mesh's partitions.
 func affectsMesh(d *metadata.Delta) bool {
-	if len(d.Topics) > 0 {
+	if len(d.Topics) > 0 || d.ACLs {
 		return true
 	}
 	for _, c := range d.Configs {
@@ -165,11 +209,12 @@ func (b *Bridge) Close(ctx context.Context) {
 // Stats holds a bridge's counters since it started.
 type Stats struct {
 	Writer, Reader mesh.Stats
-	Partitions     int    // Partitions stored or published.
+	Partitions     int    // Partitions that the cluster stores or publishes.
 	Records, Bytes uint64 // Stored records of Dafka producers, and their content bytes.
 	Refused        uint64 // Messages from producers without a partition, plus records that could not be stored.
 	Served         uint64 // Records sent in response to fetches.
 	Published      uint64 // Records of Kafka producers that were published.
+	Lag            uint64 // Known records of Dafka producers that this node has yet to fetch.
 }
 
 // Peers returns the connected Dafka nodes, sorted by endpoint.
@@ -182,11 +227,8 @@ func (b *Bridge) Endpoints() []string {
 
 // Stats returns the counters.
 func (b *Bridge) Stats() Stats {
-	b.mu.Lock()
-	parts := len(b.mu.table.parts)
-	b.mu.Unlock()
 	return Stats{
-		b.writer.node.Stats(), b.reader.Node.Stats(), parts, b.records.Load(), b.bytes.Load(),
-		b.rejected.Load(), b.reader.Served.Load(), b.published.Load(),
+		b.writer.node.Stats(), b.reader.Node.Stats(), len(b.currentTable().parts), b.records.Load(), b.bytes.Load(),
+		b.rejected.Load(), b.reader.Served.Load(), b.published.Load(), b.writer.lag(),
 	}
 }

@@ -27,8 +27,9 @@
 // gapless sequences, so offsets that a Kafka consumer would not see (transaction markers, aborted records and
 // compacted records) are sent as empty records. Only records below the last stable offset are published.
 //
-// # Metadata changes
+// # Clusters
 //
-// Each metadata image yields a new partition table. If the table only grows, the state machines continue. If a
-// partition is removed or replaced, they are rebuilt from the table and fetch what they lack from the mesh.
+// Every broker joins the mesh, and stores, serves and publishes the partitions that it leads. A single node is the case
+// in which it leads all. Offsets are sequence numbers, so a new leader needs nothing but its log: it continues at the
+// high watermark and fetches the rest from the mesh. Partitions are assigned by the active controller ([Assigner]).
 package bridge

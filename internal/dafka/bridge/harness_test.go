@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -148,15 +149,17 @@ func (c *testCluster) open(dir string, p model.Partition, overrides map[string]s
 // bridge returns a bridge that is not connected to a mesh.
 func (c *testCluster) bridge() *Bridge {
 	b := &Bridge{opts: Options{
-		Config: dafka.DefaultConfig(), Self: 1, Partition: c.find, Rules: c.rules, MaxPartitions: 1000,
+		Config: dafka.DefaultConfig(), Self: 1, ClusterID: "cluster", Partition: c.find, MaxPartitions: 1000,
 		Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler),
-		Propose: func(_ context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-			records, err := decide(c.image())
-			c.apply(records, err)
-			return nil
-		},
+		Allows:      func(*metadata.Image, acl.Operation, string) bool { return true },
+		IsUnwritten: func(context.Context, string) (bool, error) { return false, nil },
 	}}
-	b.mu.table, b.mu.image = &table{}, metadata.Empty()
+	b.opts.ToController = Assigner{Rules: c.rules, Image: c.image, Propose: func(_ context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
+		c.apply(decide(c.image()))
+		b.Publish(nil, c.image())
+		return nil
+	}}.Serve
+	b.mu.table = &table{}
 	b.admission, b.writer, b.reader, b.publisher = newAdmission(b), newWriter(b, "W", "R"), newReader(b, "R", "W"), newPublisher(b)
 	return b
 }

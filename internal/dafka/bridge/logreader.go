@@ -14,10 +14,14 @@ import (
 const readBytes = 512 << 10
 
 // logReader reads partitions in the form that is sent to the mesh. It is not safe for concurrent use.
-type logReader struct{ buf []byte }
+type logReader struct {
+	buf       []byte
+	timestamp int64 // The greatest timestamp of the batch that was read last.
+}
 
 // logRead is the state of one log read.
 type logRead struct {
+	reader    *logReader
 	partition *meshPartition
 	next, end model.Offset
 	aborted   []commitlog.AbortedTxn
@@ -33,7 +37,7 @@ type logRead struct {
 //
 // It returns [partition.ErrOutOfRange] if first is below the log start offset.
 func (s *logReader) read(p *meshPartition, first, end uint64, each func(uint64, []byte) bool) (gapEnd uint64, err error) {
-	g := logRead{partition: p, next: model.Offset(first), end: model.Offset(end), onRecord: each}
+	g := logRead{reader: s, partition: p, next: model.Offset(first), end: model.Offset(end), onRecord: each}
 	r, err := p.replica.Read(partition.ReadRequest{
 		From: g.next, MaxBytes: readBytes, Isolation: p.isolation(), CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch, MinOneBatch: true,
 	})
@@ -79,6 +83,7 @@ func (g *logRead) batches(rest []byte) (err error) {
 		if err != nil {
 			return err
 		}
+		g.reader.timestamp = b.MaxTimestamp()
 		if more = !g.visible(b); !more {
 			more, err = g.records(b)
 		}

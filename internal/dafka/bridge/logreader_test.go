@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/lib/wake"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -24,7 +26,7 @@ type published struct {
 func newPublished(t *testing.T) *published {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "segment.bytes": "1048576"})
-	return &published{c, &meshPartition{replica: x, published: true}, nil}
+	return &published{c, &meshPartition{mapping: mapping{replica: x, epoch: 1, published: true}}, nil}
 }
 
 func (p *published) plain(codec record.Codec, values ...string) {
@@ -110,7 +112,7 @@ func TestPublishedPartitionIsReadWithoutGaps(t *testing.T) {
 				wrote[id] += int32(len(values))
 			}
 		}
-		_, stable := p.part.offsetRange()
+		stable := p.part.holding().End
 		var s logReader
 		for range 50 {
 			from := r.IntN(len(p.want))
@@ -138,10 +140,8 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 		}
 		return r
 	}
-	for _, o := range k.appendRuns(t.Context(), b.mu.table, []rfc46.Run{run(5, "f", "g"), run(9, "j")}) {
-		if o.err != nil {
-			t.Fatal(o.err)
-		}
+	if err := commit(t, &k, run(5, "f", "g"), run(9, "j")); err != nil {
+		t.Fatal(err)
 	}
 	f := func(first, end uint64, want string, wantHole uint64, wantErr error) {
 		t.Helper()
@@ -170,15 +170,16 @@ func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 func TestCompactedRecordsAreSentEmpty(t *testing.T) {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "dafka.producers": "A"}) // This partition accepts records with offset gaps.
-	p := &published{c, &meshPartition{replica: x, published: true}, nil}
+	p := &published{c, &meshPartition{mapping: mapping{replica: x, epoch: 1, published: true}}, nil}
 	for _, first := range []model.Offset{2, 4, 7, 20} {
 		p.want = append(p.want, make([]string, int(first)-len(p.want))...)
 		p.want = append(p.want, fmt.Sprint(first), fmt.Sprint(first+1))
-		if _, err := x.AppendNumbered(batch(t, record.BuilderOptions{BaseOffset: first}, p.want[first:]...), now); err != nil {
+		if _, err := x.AppendNumbered(model.NoEpoch, batch(t, record.BuilderOptions{BaseOffset: first}, p.want[first:]...), now); err != nil {
 			t.Fatal(err)
 		}
 	}
-	start, end := p.part.offsetRange()
+	h := p.part.holding()
+	start, end := h.Start, h.End
 	var s logReader
 	for from := start; from < end; from++ {
 		for to := from; to <= end; to++ {
@@ -200,20 +201,19 @@ func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 	k := newAppender(b)
 	f := func(p rfc46.Partition, first uint64, n int, end uint64, rejected bool) {
 		t.Helper()
-		r := rfc46.Run{Partition: p, Number: 3, First: first}
+		r := rfc46.Run{Partition: p, First: first}
 		for i := range n {
 			r.Contents = append(r.Contents, fmt.Appendf(nil, "%s %d", p.Address, first+uint64(i)))
 		}
-		o := k.appendRuns(t.Context(), b.mu.table, []rfc46.Run{r})[0]
-		if o.number != 3 || o.end != end || !rejected && o.committed != end || rejected != (o.err != nil) {
-			t.Errorf("%d from %d: %+v; want end %d, rejected %v", n, first, o, end, rejected)
+		err := commit(t, &k, r)
+		if got := b.mu.table.byPartition[p].replica.End(); uint64(got) != end || rejected != (err != nil) {
+			t.Errorf("%d from %d: end %d, %v; want end %d, rejected %v", n, first, got, err, end, rejected)
 		}
 	}
 	f(a, 0, 10, 10, false)
 	f(a, 0, 5, 10, false) // After a crash, the records are already in the log.
 	f(a, 8, 40_000, 40_008, false)
 	f(other, 0, 1, 1, false)
-	f(rfc46.Partition{Subject: "letters", Address: "?"}, 0, 1, 0, true)
 	c.fs.SetCapacity(1)
 	f(other, 1, 5000, 1, true)
 	c.fs.SetCapacity(0)
@@ -236,4 +236,17 @@ func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 	b.mu.table.parts[0].replica.Fail(errors.New("disk"))
 	f(a, 40_008, 1, 40_008, true)
 	f(other, 5001, 1, 5002, false)
+	b.mu.table.byPartition[other].replica.Assign(isr.Assignment{Epoch: 3, Leader: 1, ISR: []model.NodeID{1}, Replicas: []model.NodeID{1}})
+	f(other, 5010, 1, 5002, true) // The log may have been truncated since the run was formed.
+}
+
+// commit appends runs of one partition, and waits until they are committed.
+func commit(t *testing.T, k *appender, runs ...rfc46.Run) error {
+	at, committed := k.bridge.currentTable(), wake.NewSignal()
+	p := at.byPartition[runs[0].Partition]
+	err := k.appendRuns(at, runs)[p]
+	if err == nil && p.replica.AwaitCommitted(p.replica.End(), p.epoch, committed) {
+		committed.Wait(t.Context())
+	}
+	return err
 }

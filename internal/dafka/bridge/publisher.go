@@ -17,6 +17,7 @@ import (
 type publisher struct {
 	bridge    *Bridge
 	wake      wake.Signal
+	origin    *rfc46.Detail // It keeps the cluster's other nodes from taking a published partition for a new producer.
 	logReader logReader
 	sends     []rfc46.Send
 
@@ -30,13 +31,14 @@ type feed struct {
 	publisher *publisher
 	part      *meshPartition
 	next      uint64               // Next sequence to publish; owned by run.
+	noted     uint64               // The last end in the partition's timeline; owned by run.
 	wait      *partition.FetchWait // The registered wait for data, or nil; used by run and stopAll.
 	due       bool                 // The feed is in publisher.dueFeeds.
 	ended     bool                 // No longer published.
 }
 
 func newPublisher(b *Bridge) *publisher {
-	return &publisher{bridge: b, wake: wake.NewSignal(), feeds: map[*meshPartition]*feed{}}
+	return &publisher{bridge: b, origin: &rfc46.Detail{Store: b.opts.ClusterID}, wake: wake.NewSignal(), feeds: map[*meshPartition]*feed{}}
 }
 
 // applyTable applies a new table. Publishing of a new partition starts at its current end. Consumers learn of the
@@ -46,13 +48,14 @@ func (l *publisher) applyTable(t *table) {
 	defer l.mu.Unlock()
 	here := map[*meshPartition]bool{}
 	for _, p := range t.parts {
-		if !p.published || p.replica == nil {
+		if !p.published || p.replica == nil || !p.mayRead {
 			continue
 		}
 		here[p] = true
 		if l.feeds[p] == nil {
-			_, end := p.offsetRange()
-			l.feeds[p] = &feed{publisher: l, part: p, next: end}
+			end := p.holding().End
+			p.noteEnd(end)
+			l.feeds[p] = &feed{publisher: l, part: p, next: end, noted: end}
 			l.markDueLocked(l.feeds[p])
 		}
 	}
@@ -134,13 +137,17 @@ func (l *publisher) publish(f *feed) {
 		return // publishHeads retries the feed unless it has ended.
 	}
 	end := uint64(seen.LastStable)
+	if end > f.noted {
+		f.noted = end
+		f.part.noteEnd(end)
+		l.bridge.reader.updateHolding(f.part)
+	}
 	f.next = max(f.next, uint64(seen.Start))
 	if l.bridge.reader.Node.Stats().Peers == 0 {
 		f.next = end // There are no peers. Peers that join later learn of these records from HEAD messages.
 	}
 	if f.next < end {
 		l.publishRecords(f, end)
-		l.bridge.reader.updateRange(f.part)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,7 +181,7 @@ func (l *publisher) publishRecords(f *feed, end uint64) {
 	l.sends = l.sends[:0]
 	_, err := l.logReader.read(p, f.next, end, func(sequence uint64, content []byte) bool {
 		l.sends = append(l.sends, rfc46.Send{
-			Message: rfc46.Message{Kind: rfc46.Record, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: sequence},
+			Message: rfc46.Message{Kind: rfc46.Record, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: sequence, Age: rfc46.JustNow, Detail: l.origin},
 			Content: content,
 		})
 		return true
@@ -208,6 +215,7 @@ func (l *publisher) publishHeads() {
 		if p := f.part; f.next > 0 {
 			l.sends = append(l.sends, rfc46.Send{Message: rfc46.Message{
 				Kind: rfc46.Head, Topic: p.subject, Address: p.address, Subject: p.subject, Sequence: f.next - 1,
+				Age: rfc46.AgeOf(p.timeOf(f.next-1), time.Now()), Detail: l.origin,
 			}})
 		}
 		if len(l.sends) == headsAtATime {

@@ -1,115 +1,107 @@
 package bridge
 
 import (
-	"context"
 	"errors"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
 )
 
-// rangeRefreshInterval is the interval between refreshes of log start offsets, which retention advances.
-const rangeRefreshInterval = 5 * time.Second
-
-// reader is the node that serves fetches and publishes topics; see [mesh.FetchServer].
+// reader is the node that serves fetches and publishes topics. It is the [mesh.Source] of its FetchServer.
 type reader struct {
 	*mesh.FetchServer
-	b    *Bridge
-	opts rfc46.ReaderOptions
-
-	// Guarded by the FetchServer's lock.
-	table   *table
-	indexes map[*meshPartition]int // Index in table, which is the state machine's partition number.
-
-	logReader logReader // Used only by the run goroutine.
+	bridge    *Bridge
+	table     *table    // Guarded by the FetchServer's lock.
+	logReader logReader // Used only by the Run goroutine.
 }
 
 func newReader(b *Bridge, address, writer string) *reader {
-	o := rfc46.ReaderOptions{Address: address, Writer: writer}
-	return &reader{FetchServer: mesh.NewFetchServer(rfc46.NewReader(o)), b: b, opts: o, table: &table{}, indexes: map[*meshPartition]int{}}
+	machine := rfc46.NewReader(rfc46.ReaderOptions{Address: address, Writer: writer, Store: b.opts.ClusterID})
+	return &reader{FetchServer: mesh.NewFetchServer(machine), bridge: b, table: &table{}}
 }
 
-// applyTable applies a new table. If partitions were removed or replaced, the state machine is rebuilt, and pending
-// requesters retry.
 func (r *reader) applyTable(t *table) {
 	r.Lock()
-	defer r.Unlock()
-	from := len(r.table.parts)
-	if t.rebuilt {
-		r.Machine, r.indexes, from = rfc46.NewReader(r.opts), map[*meshPartition]int{}, 0
+	was := r.table
+	for _, p := range was.ledButNotIn(t) {
+		r.Machine.SetHolding(p.Partition, rfc46.Holding{})
 	}
 	r.table = t
-	for i, p := range t.parts[from:] {
-		r.indexes[p] = from + i
-		r.updateRangeLocked(p)
+	r.Unlock()
+	for _, p := range t.ledButNotIn(was) {
+		r.updateHolding(p)
 	}
 }
 
-// updateRange refreshes a partition's offset range.
-func (r *reader) updateRange(p *meshPartition) {
+func (r *reader) updateHolding(p *meshPartition) {
 	r.Lock()
 	defer r.Unlock()
-	r.updateRangeLocked(p)
+	if p.replica != nil && r.table.has(p) && (p.mayRead || p.isStored()) {
+		if r.Machine.SetHolding(p.Partition, p.holding()); !p.mayRead {
+			r.Machine.Hide(p.Partition)
+		}
+	}
 }
 
-// updateRangeLocked passes a partition's offset range to the state machine. If a log starts above 0, its first
-// records were deleted here, or were already gone from all other stores. Peers that fetch those records are told
-// that they are gone.
-func (r *reader) updateRangeLocked(p *meshPartition) {
-	place, known := r.indexes[p]
-	if !known || p.replica == nil {
+// led returns a partition if this node leads it, and otherwise nil.
+func (r *reader) led(of rfc46.Partition) *meshPartition {
+	r.Lock()
+	defer r.Unlock()
+	if p := r.table.byPartition[of]; p != nil && p.replica != nil {
+		return p
+	}
+	return nil
+}
+
+// Respond implements [mesh.Source].
+func (r *reader) Respond(a *mesh.Response) {
+	p, first, now := r.led(a.Read.Partition), a.Read.First, time.Now()
+	if p == nil || !p.mayRead {
 		return
 	}
-	if start, end := p.offsetRange(); end > 0 {
-		r.Machine.SetRange(place, p.Partition, 0, start, end)
-	}
-}
-
-// updateAllRanges refreshes the offset ranges of all partitions.
-func (r *reader) updateAllRanges() {
-	r.Lock()
-	parts := r.table.parts
-	r.Unlock()
-	for _, p := range parts {
-		r.updateRange(p)
-	}
-}
-
-// run serves requests until ctx ends.
-func (r *reader) run(ctx context.Context) {
-	ticker := time.NewTicker(rangeRefreshInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			r.b.retryUnavailable()
-			r.updateAllRanges()
-		case <-r.Wakeup:
+	clusterNow := now.Add(r.bridge.clockOffset())
+	gap, err := r.logReader.read(p, first, first+uint64(a.Read.Count), func(sequence uint64, content []byte) bool {
+		if p.published {
+			return a.Add(content, rfc46.AgeOf(p.timeOf(sequence), now))
 		}
-		for r.Turn(ctx, r.source) && ctx.Err() == nil {
-		}
-	}
-}
-
-// source returns the function that serves the partition with the given state machine number.
-func (r *reader) source(number int) func(*mesh.Response) {
-	p := r.table.parts[number]
-	return func(a *mesh.Response) { r.respond(p, a) }
-}
-
-// respond reads records and sends them.
-func (r *reader) respond(p *meshPartition, a *mesh.Response) {
-	first := a.Read.First
-	gap, err := r.logReader.read(p, first, first+uint64(a.Read.Count), func(_ uint64, content []byte) bool { return a.Add(content) })
+		return a.Add(content, a.AgeOf(r.logReader.timestamp, clusterNow))
+	})
 	a.Flush()
 	if a.IsEmpty() {
 		a.Gap = gap
 	}
 	if a.StartAdvanced = errors.Is(err, partition.ErrOutOfRange); a.StartAdvanced {
-		r.updateRange(p)
+		r.updateHolding(p)
 	}
 }
+
+// Locate implements [mesh.Source].
+func (r *reader) Locate(of rfc46.Partition, before time.Time) (rfc46.Mark, bool) {
+	p := r.led(of)
+	if p == nil {
+		return rfc46.Mark{}, false
+	}
+	if found := p.markBefore(before); !found.Time.IsZero() {
+		return found, true
+	}
+	h, offset := p.holding(), r.bridge.clockOffset()
+	at, err := p.replica.OffsetForTime(before.Add(offset).UnixMilli() - 1)
+	found := rfc46.Mark{Sequence: h.End, Time: before}
+	if at.Offset != model.NoOffset {
+		found.Sequence = min(h.End, uint64(at.Offset))
+	}
+	if err != nil || found.Sequence <= h.Start {
+		return rfc46.Mark{}, err == nil && h.End > 0
+	}
+	_, err = r.logReader.read(p, found.Sequence-1, found.Sequence, func(uint64, []byte) bool { return false })
+	if exact := rfc46.Timestamp(r.logReader.timestamp).Add(-offset); err == nil && exact.Before(before) {
+		found.Time = exact
+	}
+	return found, true
+}
+
+// Unverified implements [mesh.Source]. A topic may have gaps where the bridge has skipped records, and only a read finds them.
+func (r *reader) Unverified() bool { return true }

@@ -3,31 +3,73 @@ package bridge
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// meshPartition maps a mesh partition to a local topic partition.
-type meshPartition struct {
+// mapping is what a metadata image says of a mesh partition.
+type mapping struct {
 	rfc46.Partition
-	replica *partition.Partition // Nil while the replica is unavailable.
-	topic   model.TopicID
-	index   int32
+	topic model.TopicID
+	index int32
 	// published is set if Kafka producers write the partition and the bridge publishes it. Otherwise a Dafka
 	// producer writes it.
-	published bool
+	published         bool
+	mayRead, mayWrite bool // What the ACLs allow the mesh.
 
-	subject, address []byte // The partition's topic and producer address as bytes, for use in messages.
+	isLed   bool                 // This node is the leader.
+	replica *partition.Partition // Nil unless this node is the leader and its replica is available.
+	epoch   model.Epoch          // The replica's leader epoch.
 }
 
-// same reports whether p and q are the same mapping.
-func (p *meshPartition) same(q *meshPartition) bool {
-	return p.Partition == q.Partition && p.replica == q.replica && p.topic == q.topic && p.index == q.index && p.published == q.published
+// meshPartition is a mesh partition for as long as its mapping stays the same.
+type meshPartition struct {
+	mapping
+	subject, address []byte // The partition's topic and producer address as bytes, for use in messages.
+
+	mu       sync.Mutex
+	timeline rfc46.Timeline // When this leader published the records. Kafka producers may set any timestamp.
+}
+
+// isStored reports whether this node stores the partition's records.
+func (p *meshPartition) isStored() bool { return p.replica != nil && !p.published && p.mayWrite }
+
+// isOutdated reports whether the replica may have changed without a new image.
+func (p *meshPartition) isOutdated() bool {
+	if p.replica == nil {
+		return p.isLed
+	}
+	epoch, _ := p.replica.Epoch()
+	return epoch != p.epoch
+}
+
+// noteEnd takes note that the records before end exist by now.
+func (p *meshPartition) noteEnd(end uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.timeline.Add(end, time.Now())
+}
+
+// timeOf returns a time by which a published record existed, or the zero time.
+func (p *meshPartition) timeOf(sequence uint64) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.timeline.TimeOf(sequence)
+}
+
+func (p *meshPartition) markBefore(at time.Time) rfc46.Mark {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.timeline.Before(at)
 }
 
 // isolation returns the isolation level for mesh reads, which never see open transactions.
@@ -38,70 +80,68 @@ func (p *meshPartition) isolation() partition.Isolation {
 	return partition.ReadUncommitted
 }
 
-// offsetRange returns the offset range that the mesh can read.
-func (p *meshPartition) offsetRange() (start, end uint64) {
-	s, err := p.replica.State(model.NoEpoch)
+// holding returns the records that the mesh can read, which are none unless this node leads.
+func (p *meshPartition) holding() rfc46.Holding {
+	s, err := p.replica.State(p.epoch)
 	if err != nil {
-		return 0, 0
+		return rfc46.Holding{}
 	}
-	return uint64(s.Start), uint64(s.Readable(p.isolation()))
+	end := uint64(s.Readable(p.isolation()))
+	return rfc46.Holding{Start: min(uint64(s.Start), end), End: end, Time: p.timeOf(end - 1)}
 }
 
-// table is the immutable set of mesh partitions in a metadata image.
+// table is the immutable set of the cluster's mesh partitions.
 type table struct {
-	parts       []*meshPartition // Indexes are stable across tables unless rebuilt is set.
+	image       *metadata.Image
+	parts       []*meshPartition
 	byPartition map[rfc46.Partition]*meshPartition
-	// rebuilt is set if parts of the previous table were removed or replaced.
-	rebuilt bool
 }
 
-// newTable builds the table for an image. find returns this node's replicas.
-func newTable(was *table, image *metadata.Image, self model.NodeID, find func(model.TopicID, model.Partition) (*partition.Partition, error)) *table {
-	wanted := map[rfc46.Partition]*meshPartition{}
-	var order []*meshPartition
-	controller.DafkaTopics(image, func(t *metadata.Topic, producers []string) {
-		for i, p := range t.Partitions {
-			if p.Leader != self || len(producers) > 0 && i >= len(producers) {
+// next builds the table for an image. Partitions whose mappings have not changed are shared with t.
+func (t *table) next(image *metadata.Image, o *Options) *table {
+	n := &table{image: image, byPartition: map[rfc46.Partition]*meshPartition{}}
+	controller.DafkaTopics(image, func(topic *metadata.Topic, producers []string) {
+		m := mapping{topic: topic.ID, published: len(producers) == 0}
+		m.Subject, m.mayRead, m.mayWrite = topic.Name, o.Allows(image, acl.Read, topic.Name), o.Allows(image, acl.Write, topic.Name)
+		for i, p := range topic.Partitions {
+			switch m.index, m.isLed = int32(i), p.Leader == o.Self; {
+			case m.published:
+				m.Address = Address(topic.ID, m.index)
+			case i < len(producers) && controller.IsDafkaProducer(producers[i]):
+				m.Address = producers[i]
+			default:
 				continue
 			}
-			x := &meshPartition{topic: t.ID, index: int32(i), published: len(producers) == 0}
-			x.Subject, x.Address = t.Name, Address(t.ID, int32(i))
-			if !x.published {
-				x.Address = producers[i]
-			}
-			x.subject, x.address = []byte(x.Subject), []byte(x.Address)
-			x.replica, _ = find(t.ID, model.Partition{Topic: t.Name, Index: int32(i)}) // Offline replicas are not served.
-			wanted[x.Partition] = x
-			order = append(order, x)
+			n.add(m.withReplica(o), t)
 		}
 	})
-	return was.next(wanted, order)
+	return n
 }
 
-// next returns the table that replaces t and contains the partitions in wanted.
-func (t *table) next(wanted map[rfc46.Partition]*meshPartition, order []*meshPartition) *table {
-	n := &table{byPartition: wanted}
-	for _, p := range t.parts {
-		x := wanted[p.Partition]
-		if x == nil || !x.same(p) {
-			n.rebuilt = true
-			break
-		}
+func (m mapping) withReplica(o *Options) mapping {
+	if !m.isLed {
+		return m
 	}
-	if n.rebuilt {
-		n.parts = order
-		return n
+	if replica, err := o.Partition(m.topic, model.Partition{Topic: m.Subject, Index: m.index}); err == nil {
+		m.replica = replica
+		m.epoch, _ = replica.Epoch()
 	}
-	n.parts = append(n.parts, t.parts...)
-	for _, p := range t.parts {
-		wanted[p.Partition] = p
+	return m
+}
+
+func (t *table) add(m mapping, was *table) {
+	p := was.byPartition[m.Partition]
+	if p == nil || p.mapping != m {
+		p = &meshPartition{mapping: m, subject: []byte(m.Subject), address: []byte(m.Address)}
 	}
-	for _, p := range order {
-		if wanted[p.Partition] == p {
-			n.parts = append(n.parts, p)
-		}
-	}
-	return n
+	t.parts, t.byPartition[m.Partition] = append(t.parts, p), p
+}
+
+func (t *table) has(p *meshPartition) bool { return t.byPartition[p.Partition] == p }
+
+// ledButNotIn returns the partitions with a local replica that are in t, and gone or changed in other.
+func (t *table) ledButNotIn(other *table) []*meshPartition {
+	return slices.DeleteFunc(slices.Clone(t.parts), func(p *meshPartition) bool { return p.replica == nil || other.has(p) })
 }
 
 // Address returns the producer address under which a topic partition is published: the topic ID with the partition

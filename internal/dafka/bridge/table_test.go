@@ -12,13 +12,15 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The table has the partitions of the image, and their indexes are stable unless one is removed.
+// The table has the partitions of the image, and keeps those that have not changed.
 func TestPartitionTableFollowsMetadata(t *testing.T) {
 	c := newCluster(t)
 	at := &table{}
 	f := func(rebuilt bool, want ...string) {
 		t.Helper()
-		at = newTable(at, c.image(), 1, c.find)
+		was := at
+		at = at.next(c.image(), &c.bridge().opts)
+		replaced := slices.ContainsFunc(was.parts, func(p *meshPartition) bool { return !at.has(p) })
 		var got []string
 		for _, p := range at.parts {
 			kind := "from "
@@ -34,8 +36,8 @@ func TestPartitionTableFollowsMetadata(t *testing.T) {
 			address := strings.Replace(p.Address, id(c, p.Subject), "ID", 1)
 			got = append(got, fmt.Sprintf("%s-%d %s%s", p.Subject, p.index, kind, address))
 		}
-		if !slices.Equal(got, want) || at.rebuilt != rebuilt {
-			t.Errorf("%q, rebuilt %v; want %q, %v", got, at.rebuilt, want, rebuilt)
+		if !slices.Equal(got, want) || replaced != rebuilt {
+			t.Errorf("%q, rebuilt %v; want %q, %v", got, replaced, want, rebuilt)
 		}
 	}
 	f(false)
@@ -44,7 +46,7 @@ func TestPartitionTableFollowsMetadata(t *testing.T) {
 	f(false, "letters-0 from A", "letters-1 from B")
 	c.createTopic("a", 2, "dafka.publish", "true")
 	c.addProducers("letters", "C")
-	f(false, "letters-0 from A", "letters-1 from B", "a-0 as "+Address(topicID(c, "a"), 0), "a-1 as "+Address(topicID(c, "a"), 1), "letters-2 from C")
+	f(false, "a-0 as "+Address(topicID(c, "a"), 0), "a-1 as "+Address(topicID(c, "a"), 1), "letters-0 from A", "letters-1 from B", "letters-2 from C")
 	c.alter("a", "dafka.publish", "false")
 	f(true, "letters-0 from A", "letters-1 from B", "letters-2 from C")
 	c.delete("letters")
@@ -80,6 +82,7 @@ func TestNewProducerGetsPartitionOrIsRejected(t *testing.T) {
 	c := newCluster(t)
 	b := c.bridge()
 	c.createTopic("kafkas", 1)
+	b.Publish(nil, c.image())
 	hear := func(topic, address string) bool {
 		return b.writer.admittedLocked(&rfc46.Message{Kind: rfc46.Head, Subject: []byte(topic), Address: []byte(address)})
 	}
@@ -90,22 +93,21 @@ func TestNewProducerGetsPartitionOrIsRejected(t *testing.T) {
 			batch.Messages = append(batch.Messages, zmtp.Message{rfc46.Append(nil, &m)})
 		}
 	}
-	newProducers := b.writer.newProducers(batch)
+	newProducers := b.writer.newProducersLocked(batch)
 	if len(newProducers) != 6 || hear("letters", "A") {
 		t.Errorf("new producers: %v", newProducers)
 	}
 	b.admission.admit(t.Context(), newProducers)
-	b.Publish(nil, c.image())
 	for _, p := range newProducers {
 		if want := p.Subject == "letters" && p.Address != "C,"; hear(p.Subject, p.Address) != want {
 			t.Errorf("%v is admitted: %v", p, !want)
 		}
 	}
-	if newProducers := b.writer.newProducers(batch); len(newProducers) != 0 {
+	if newProducers := b.writer.newProducersLocked(batch); len(newProducers) != 0 {
 		t.Errorf("a rejected producer is proposed again: %v", newProducers)
 	}
 	for i := range 2 * maxRejected {
-		b.admission.reject(rfc46.Partition{Subject: "many", Address: fmt.Sprint(i)}, errPartitionGone)
+		b.admission.reject(rfc46.Partition{Subject: "many", Address: fmt.Sprint(i)}, errMayNotWrite)
 	}
 	if n := len(b.admission.mu.rejected); n > maxRejected {
 		t.Errorf("%d rejected", n)
@@ -119,4 +121,19 @@ func TestAdmissionWaitEndsOnStop(t *testing.T) {
 	cancel()
 	b.admission.run(ctx)
 	b.admission.wait([]rfc46.Partition{{Subject: "letters", Address: "A"}})
+}
+
+// A message of another node that is ahead or behind in the metadata must not create a topic.
+func TestOwnClusterIsNoNewProducer(t *testing.T) {
+	b := newCluster(t).bridge()
+	for store, want := range map[string]bool{"cluster": false, "other": true} {
+		if got := b.writer.offersRecords(&rfc46.Message{Kind: rfc46.DirectHead, Detail: &rfc46.Detail{Store: store}}); got != want {
+			t.Errorf("%s: %v", store, got)
+		}
+	}
+}
+
+func FuzzAssignmentRequest(f *testing.F) {
+	f.Add([]byte(`{"Topics":[{"Name":"a","Producers":["A","B,"],"Ends":{"7":1}},{"Name":"a","Producers":["C"]},{"Name":"b"}],"MaxPartitions":9}`))
+	f.Fuzz(func(t *testing.T, body []byte) { _, _ = newCluster(t).bridge().opts.ToController(t.Context(), body) })
 }

@@ -2,7 +2,9 @@ package bridge
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +19,10 @@ import (
 // the append that is in progress.
 const maxBacklogBytes = 32 << 20
 
+// skipTimeout is how long to wait for another source of expired records. A topic's gaps cannot be filled later, so it is
+// longer than a store's restart.
+const skipTimeout = 30 * time.Second
+
 // writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
 // the state machine's messages.
 type writer struct {
@@ -24,29 +30,49 @@ type writer struct {
 	node   *mesh.Node
 	opts   rfc46.WriterOptions
 
-	mu         sync.Mutex
-	table      *table
-	generation int // Number of times the state machine was rebuilt.
-	machine    *rfc46.Writer
-	last       *meshPartition // Partition of the last message.
-	backlog    *mesh.Backlog
+	mu      sync.Mutex
+	table   *table
+	machine *rfc46.Writer
+	last    *meshPartition // Partition of the last message.
+	backlog *mesh.Backlog
 
 	wake wake.Signal
 
 	// Only the run goroutine uses the fields below.
-	work           rfc46.Work
-	storing        []*zmtp.Batch
-	workTable      *table // The table that work.Runs belong to.
-	workGeneration int    // The value of generation when work.Runs were drained.
-	appender       appender
+	work     rfc46.Work
+	storing  []*zmtp.Batch
+	appender appender
+	outcomes map[*meshPartition]error // Those of the last appends.
+
+	due struct {
+		sync.Mutex
+		parts map[*meshPartition]bool // Partitions whose high watermarks may have risen.
+	}
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{bridge: b, table: &table{}, wake: wake.NewSignal(), opts: rfc46.WriterOptions{Address: address, Reader: reader}}
+	w := &writer{bridge: b, table: &table{}, wake: wake.NewSignal(), appender: newAppender(b)}
+	w.opts = rfc46.WriterOptions{
+		Address: address, Reader: reader, Store: b.opts.ClusterID, SkipTimeout: skipTimeout, GapTimeout: cmp.Or(b.opts.Config.GapTimeout, rfc46.Forever),
+	}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
-	w.machine = rfc46.NewWriter(time.Now(), w.opts, nil, nil)
-	w.appender = newAppender(b)
+	w.machine = rfc46.NewWriter(time.Now(), w.opts)
+	w.due.parts = map[*meshPartition]bool{}
 	return w
+}
+
+// commitWaker is the [partition.Waker] with which the writer waits for a partition's high watermark.
+type commitWaker struct {
+	writer *writer
+	part   *meshPartition
+}
+
+// Wake implements [partition.Waker].
+func (c commitWaker) Wake() {
+	c.writer.due.Lock()
+	defer c.writer.due.Unlock()
+	c.writer.due.parts[c.part] = true
+	c.writer.wake.Wake()
 }
 
 func (w *writer) join(o mesh.Options) (err error) {
@@ -61,42 +87,53 @@ func (w *writer) join(o mesh.Options) (err error) {
 	return err
 }
 
-// applyTable applies a new table. If partitions were removed or replaced, the state machine is rebuilt from the logs,
-// and the records it had buffered are fetched again.
+// applyTable applies a new table. A partition whose mapping has changed continues from its high watermark.
 func (w *writer) applyTable(t *table) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	begins := len(w.table.parts) == 0 // The first table's partitions may already have records.
+	was := w.table
 	w.table, w.last = t, nil
-	if !t.rebuilt && !begins {
-		return
+	for _, p := range was.ledButNotIn(t) {
+		w.machine.Forget(p.Partition)
+		p.replica.CancelAwaitCommitted(commitWaker{w, p})
 	}
-	var has []rfc46.Partition
-	var ends []uint64
-	for _, p := range t.parts {
-		if p.published || p.replica == nil {
-			continue
+	for _, p := range t.ledButNotIn(was) {
+		if p.isStored() {
+			w.reportCommittedLocked(p)
+			w.machine.RequestHeads(time.Now()) // A store may have records that the last leader did not get.
 		}
-		_, end := p.offsetRange()
-		has, ends = append(has, p.Partition), append(ends, end)
 	}
-	w.generation++
-	w.machine = rfc46.NewWriter(time.Now(), w.opts, has, ends)
-	w.backlog.Drop()
 	w.wake.Wake()
 }
 
-// stores reports whether the writer stores the records of p.
-func (w *writer) stores(p *meshPartition) bool { return !p.published && p.replica != nil }
+// reportCommittedLocked lets the state machine acknowledge what is committed, and waits for the rest.
+func (w *writer) reportCommittedLocked(p *meshPartition) {
+	s, err := p.replica.State(p.epoch)
+	if err != nil {
+		return
+	}
+	w.machine.Stored(time.Now(), p.Partition, rfc46.Holding{End: uint64(s.HighWatermark)})
+	waker := commitWaker{w, p}
+	p.replica.CancelAwaitCommitted(waker)
+	if s.HighWatermark < s.End && !p.replica.AwaitCommitted(s.HighWatermark+1, p.epoch, waker) && p.holding().End > uint64(s.HighWatermark) {
+		waker.Wake()
+	}
+}
 
 // receive handles records, heads and messages from other stores. It blocks while the backlog is full and until the
 // admission of new producers is decided.
 func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
-	if newProducers := w.newProducers(b); len(newProducers) > 0 {
-		w.bridge.admission.wait(newProducers)
-	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.isForOtherNodeLocked(b, from) {
+		b.Release()
+		return
+	}
+	if newProducers := w.newProducersLocked(b); len(newProducers) > 0 {
+		w.mu.Unlock()
+		w.bridge.admission.wait(newProducers)
+		w.mu.Lock()
+	}
 	if !w.backlog.Await(urgent) {
 		return
 	}
@@ -121,41 +158,49 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	w.wake.Wake()
 }
 
-// newProducers returns the producers in a batch that are neither admitted nor rejected. Adjacent messages usually
-// differ only in their sequence numbers, and are then examined once.
-func (w *writer) newProducers(b *zmtp.Batch) (all []rfc46.Partition) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	const sequence = 8 // The sequence number takes the last eight bytes.
+// isForOtherNodeLocked reports whether a batch comes from a producer whose partition another node leads. A producer sends
+// nothing about other partitions.
+func (w *writer) isForOtherNodeLocked(b *zmtp.Batch, from string) bool {
 	var m rfc46.Message
-	var last []byte
+	if len(b.Messages) == 0 || m.Parse(b.Messages[0][0]) != nil || m.Kind != rfc46.Record || string(m.Address) != from {
+		return false
+	}
+	p := w.knownLocked(&m)
+	return p != nil && !p.isLed
+}
+
+// newProducersLocked returns the producers in a batch that are neither admitted nor rejected.
+func (w *writer) newProducersLocked(b *zmtp.Batch) (all []rfc46.Partition) {
+	var m rfc46.Message
+	var names []byte // The start of the last record that was examined, up to its sequence number.
 	for _, frames := range b.Messages {
-		first := frames[0]
-		if len(first) == len(last) && len(first) > sequence && bytes.Equal(first[:len(first)-sequence], last[:len(last)-sequence]) {
+		if names != nil && bytes.HasPrefix(frames[0], names) {
 			continue
 		}
-		if _, err := m.ParseFrames(frames); err != nil || !refersToPartition(m.Kind) {
+		if _, err := m.ParseFrames(frames); err != nil || !w.offersRecords(&m) {
 			continue
 		}
-		last = first
+		if m.Kind.HasContent() {
+			names = frames[0][:m.NamesLength()]
+		}
 		if w.knownLocked(&m) != nil {
 			continue
 		}
 		p := rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}
-		if !slices.Contains(all, p) && !w.bridge.admission.isRejected(p) {
+		if !slices.Contains(all, p) && !w.bridge.admission.isIgnored(p) {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-// refersToPartition reports whether messages of kind k refer to a partition.
-func refersToPartition(k rfc46.Kind) bool {
-	switch k {
-	case rfc46.Record, rfc46.Head, rfc46.DirectRecord, rfc46.DirectHead:
-		return true
+// offersRecords reports whether a message is a reason to give its producer a partition. One from another node of the
+// cluster is not: the topic has just been created or deleted.
+func (w *writer) offersRecords(m *rfc46.Message) bool {
+	if d := m.Detail; d != nil && d.Store != "" && (d.Store == w.opts.Store || d.Start > m.Sequence) {
+		return false
 	}
-	return false
+	return m.Kind.HasContent() || m.Kind == rfc46.Head || m.Kind == rfc46.DirectHead
 }
 
 // knownLocked returns the partition that a message refers to, or nil if it is unknown.
@@ -173,15 +218,18 @@ func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 // admittedLocked reports whether the state machine should see m. It filters out producers that have no partition
 // here.
 func (w *writer) admittedLocked(m *rfc46.Message) bool {
-	if !refersToPartition(m.Kind) {
+	if m.Kind == rfc46.StoreHello {
 		return true
 	}
 	p := w.knownLocked(m)
-	if p == nil {
+	if p == nil && w.bridge.admission.isRejected(rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}) {
 		w.bridge.rejected.Add(1)
-		return false
 	}
-	return w.stores(p)
+	if p != nil && p.isLed && !p.published && !p.mayWrite {
+		w.bridge.rejected.Add(1)
+		w.bridge.admission.logRejection(p.Partition, errMayNotWrite)
+	}
+	return p != nil && p.isStored()
 }
 
 func (w *writer) subscribed(prefix []byte) {
@@ -203,7 +251,7 @@ func (w *writer) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for w.wake.WaitOr(ctx, timer.C) {
-		for w.turn(ctx) && ctx.Err() == nil {
+		for w.turn() && ctx.Err() == nil {
 		}
 		w.mu.Lock()
 		at := w.machine.Deadline()
@@ -212,23 +260,37 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// turn sends the state machine's messages, stores its runs, and reports the outcomes back to the state machine. It
-// returns true if there were any runs, because storing them produces more messages to send.
-func (w *writer) turn(ctx context.Context) bool {
-	w.drainEffects()
+// turn sends the state machine's messages and appends its runs. It returns true if there were any, because their outcomes
+// need another turn.
+func (w *writer) turn() bool {
+	w.due.Lock()
+	due := slices.AppendSeq(slices.Collect(maps.Keys(w.outcomes)), maps.Keys(w.due.parts))
+	clear(w.due.parts)
+	w.due.Unlock()
+	t := w.drainEffects(due)
+	for _, p := range due {
+		w.bridge.reader.updateHolding(p)
+	}
 	w.node.Publish(w.work.Sends)
-	outcomes := w.appender.appendRuns(ctx, w.workTable, w.work.Runs)
-	w.reportOutcomes(outcomes)
+	w.outcomes = w.appender.appendRuns(t, w.work.Runs)
 	w.work.Clear()
 	w.storing = mesh.Release(w.storing)
-	return len(outcomes) > 0
+	return len(w.outcomes) > 0
 }
 
-// drainEffects copies the state machine's effects into w.work. The copy lets the state machine keep running while
-// the effects are carried out.
-func (w *writer) drainEffects() {
+// drainEffects reports the state of the due partitions, and copies the state machine's effects into w.work, so that it can
+// keep running while they are carried out. It returns the table that they belong to.
+func (w *writer) drainEffects(due []*meshPartition) *table {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for _, p := range due {
+		if !w.table.has(p) || !p.isStored() {
+			continue
+		}
+		if w.reportCommittedLocked(p); w.outcomes[p] != nil {
+			w.machine.AppendFailed(time.Now(), p.Partition)
+		}
+	}
 	w.machine.Tick(time.Now())
 	e := w.machine.Drain()
 	w.work.CopyFrom(e)
@@ -236,25 +298,11 @@ func (w *writer) drainEffects() {
 		w.bridge.opts.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
-	w.workTable, w.workGeneration = w.table, w.generation
+	return w.table
 }
 
-// reportOutcomes reports outcomes to the reader, and to the state machine unless it has been rebuilt since.
-func (w *writer) reportOutcomes(outcomes []outcome) {
+func (w *writer) lag() uint64 {
 	w.mu.Lock()
-	if w.generation == w.workGeneration {
-		now := time.Now()
-		for _, o := range outcomes {
-			if o.err != nil {
-				w.machine.AppendFailed(now, o.number, o.end)
-			}
-			w.machine.Stored(o.number, o.committed)
-		}
-	}
-	w.mu.Unlock()
-	for _, o := range outcomes {
-		if o.part != nil {
-			w.bridge.reader.updateRange(o.part)
-		}
-	}
+	defer w.mu.Unlock()
+	return w.machine.Shortfall().Lag
 }

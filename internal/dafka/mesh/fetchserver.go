@@ -23,22 +23,22 @@ const (
 )
 
 // FetchServer drives a [rfc46.Reader], the store node that serves requests. Its inlet feeds requests to the state
-// machine. When Wakeup fires, the owner of the records calls Turn until no work remains.
+// machine. The owner of the records calls Run.
 type FetchServer struct {
-	sync.Mutex // Guards Machine and the owner's related state.
+	sync.Mutex // Guards Machine.
 	Machine    *rfc46.Reader
 	Node       *Node
-	Wakeup     wake.Signal
+	wakeup     wake.Signal
 	Served     atomic.Uint64 // Records sent.
 
-	// State used only by Turn.
+	// State used only by Run.
 	sends   []rfc46.Send
 	stalled int // Consecutive turns in which the requester accepted nothing.
 }
 
 // NewFetchServer returns the fetch server of a node that has not joined yet.
 func NewFetchServer(m *rfc46.Reader) *FetchServer {
-	return &FetchServer{Machine: m, Wakeup: wake.NewSignal()}
+	return &FetchServer{Machine: m, wakeup: wake.NewSignal()}
 }
 
 // Join joins a mesh.
@@ -54,6 +54,7 @@ func (d *FetchServer) Join(address string, o Options) (err error) {
 // receive handles a batch of requests.
 func (d *FetchServer) receive(b *zmtp.Batch, _ string) {
 	d.Lock()
+	d.Machine.SetTime(time.Now())
 	var m rfc46.Message
 	for _, frames := range b.Messages {
 		if _, err := m.ParseFrames(frames); err != nil {
@@ -64,7 +65,7 @@ func (d *FetchServer) receive(b *zmtp.Batch, _ string) {
 	}
 	b.Release()
 	d.publishUnlock()
-	d.Wakeup.Wake()
+	d.wakeup.Wake()
 }
 
 func (d *FetchServer) subscribed(prefix []byte) {
@@ -90,9 +91,11 @@ type Response struct {
 	StartAdvanced bool   // The log start offset has advanced past the value that the state machine has.
 	Gap           uint64 // If nonzero, the log has a gap at Read.First and resumes here.
 
-	server *FetchServer
-	ctx    context.Context
-	wait   time.Duration // How long to wait for a slow requester.
+	timestamp int64 // The last argument of AgeOf, and its result.
+	age       rfc46.Age
+	server    *FetchServer
+	ctx       context.Context
+	wait      time.Duration // How long to wait for a slow requester.
 }
 
 // IsEmpty reports whether no record was sent.
@@ -102,14 +105,22 @@ func (a *Response) IsEmpty() bool { return a.Next == a.Read.First }
 func (a *Response) Expected() uint64 { return a.Next + uint64(len(a.server.sends)) }
 
 // Add queues a record and reports whether the requester accepts more. content must stay valid until the response is
-// flushed.
-func (a *Response) Add(content []byte) bool {
+// flushed. age is 0 if it is unknown.
+func (a *Response) Add(content []byte, age rfc46.Age) bool {
 	d := a.server
-	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected()), Content: content})
+	d.sends = append(d.sends, rfc46.Send{Message: a.Read.Message(a.Expected(), age), Content: content})
 	if len(d.sends) == sendChunk {
 		a.Flush()
 	}
 	return !a.Blocked
+}
+
+// AgeOf returns the age of a record's timestamp. Consecutive records mostly have the same one.
+func (a *Response) AgeOf(timestamp int64, now time.Time) rfc46.Age {
+	if a.age == 0 || timestamp != a.timestamp {
+		a.timestamp, a.age = timestamp, rfc46.AgeOf(rfc46.Timestamp(timestamp), now)
+	}
+	return a.age
 }
 
 // Flush sends the queued records.
@@ -125,19 +136,49 @@ func (a *Response) Flush() {
 	d.sends = d.sends[:0]
 }
 
-// Turn serves some pending requests and reports whether more remain. It calls source with the lock held, passing
-// the state machine's partition number, and then calls the returned function without the lock to fill the response.
-func (d *FetchServer) Turn(ctx context.Context, source func(number int) func(*Response)) bool {
+// Source has the records that a FetchServer serves.
+type Source interface {
+	// Respond adds some of the records that a.Read asks for, or says in a why it cannot.
+	Respond(a *Response)
+	// Locate returns the last record that is known to have arrived before a time, or the zero Mark. It reports false
+	// if it cannot look now.
+	Locate(p rfc46.Partition, before time.Time) (rfc46.Mark, bool)
+	// Unverified returns the value of [rfc46.Detail.Unverified]. It must not block.
+	Unverified() bool
+}
+
+// Run serves requests until ctx ends.
+func (d *FetchServer) Run(ctx context.Context, source Source) {
+	for d.wakeup.Wait(ctx) {
+		for d.turn(ctx, source) && ctx.Err() == nil {
+		}
+	}
+}
+
+func (d *FetchServer) serveLookups(source Source) {
+	d.Lock()
+	lookups := d.Machine.TakeLookups()
+	d.Unlock()
+	for i := range lookups {
+		if found, ok := source.Locate(lookups[i].Partition, lookups[i].Before); ok {
+			d.Lock()
+			d.Machine.Found(&lookups[i], found)
+			d.publishUnlock()
+		}
+	}
+}
+
+// turn serves some pending requests and reports whether more remain.
+func (d *FetchServer) turn(ctx context.Context, source Source) bool {
+	d.serveLookups(source)
 	d.Lock()
 	machine := d.Machine
+	machine.SetTime(time.Now())
+	machine.SetUnverified(source.Unverified())
 	more := machine.ServeHeads(headsPerTurn)
 	read, ok := machine.Next(recordsPerTurn)
 	requesters := machine.PendingFetches()
 	d.sends = append(d.sends[:0], machine.Drain()...)
-	var fill func(*Response)
-	if ok {
-		fill = source(read.Number)
-	}
 	d.Unlock()
 	d.Node.publishFor(ctx, slowRequesterWait, d.sends)
 	d.sends = d.sends[:0]
@@ -148,7 +189,7 @@ func (d *FetchServer) Turn(ctx context.Context, source func(number int) func(*Re
 	if d.stalled >= requesters {
 		a.wait = slowRequesterWait
 	}
-	fill(&a)
+	source.Respond(&a)
 	a.Flush()
 	d.sends = d.sends[:0]
 	if d.stalled++; !a.Blocked || !a.IsEmpty() {
@@ -157,7 +198,6 @@ func (d *FetchServer) Turn(ctx context.Context, source func(number int) func(*Re
 	d.Lock()
 	defer d.Unlock()
 	switch {
-	case d.Machine != machine: // The state machine was replaced; the requester will retry.
 	case a.Gap > 0:
 		machine.Gap(read, a.Gap)
 	case a.IsEmpty() && (a.Blocked || a.StartAdvanced):

@@ -61,6 +61,9 @@ type Options struct {
 	Log *slog.Logger
 }
 
+// HeadRequestBeacons is the number of beacon intervals after which a store compares its heads with the other stores'.
+const HeadRequestBeacons = 60
+
 // NewAddress returns a random address in the C implementation's format: 32 upper-case hexadecimal digits.
 func NewAddress() string {
 	var b [16]byte

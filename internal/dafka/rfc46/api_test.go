@@ -24,7 +24,7 @@ func TestStoreAcknowledgesAndServesEarlierRecords(t *testing.T) {
 	}
 	p.ending = false
 
-	w := NewWriter(startTime, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
+	w := NewWriter(startTime, WriterOptions{Address: "W", Reader: "R"})
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
 	log := map[uint64][]byte{}
 	if _, err := p.Publish(startTime, []byte("3")); err != nil {
@@ -39,11 +39,11 @@ func TestStoreAcknowledgesAndServesEarlierRecords(t *testing.T) {
 			for i, content := range run.Contents {
 				log[run.First+uint64(i)] = content
 			}
-			w.Stored(run.Number, run.End())
-			r.SetRange(run.Number, run.Partition, 0, 0, run.End())
+			w.Stored(startTime, run.Partition, Holding{End: run.End()})
+			r.SetHolding(run.Partition, Holding{End: run.End()})
 		}
 		for _, s := range append(out.Sends, w.Drain().Sends...) {
-			p.Handle(&s.Message, "W")
+			p.Handle(startTime, &s.Message, "W")
 		}
 		p.Serve(100)
 	}
@@ -67,7 +67,7 @@ func TestStoreAcknowledgesAndServesEarlierRecords(t *testing.T) {
 		r.ServeHeads(100)
 		for read, ok := r.Next(100); ok; read, ok = r.Next(100) {
 			for i := range uint64(read.Count) {
-				m := read.Message(read.First + i)
+				m := read.Message(read.First+i, 0)
 				c.Handle(startTime, &m, log[m.Sequence], "R")
 			}
 			r.Served(read, read.First+uint64(read.Count))

@@ -47,7 +47,7 @@ func BenchmarkProducer(b *testing.B) {
 			frame = Append(frame[:0], &sends[i].Message)
 		}
 		acked.Sequence = sequence
-		p.Handle(acked, "S")
+		p.Handle(startTime, acked, "S")
 	}
 }
 
@@ -90,7 +90,7 @@ func BenchmarkConsumerCatchUp(b *testing.B) {
 
 // Each iteration receives one record. Records are stored and acknowledged a thousand at a time.
 func BenchmarkWriter(b *testing.B) {
-	w := NewWriter(startTime, WriterOptions{Address: "W", Reader: "R"}, nil, nil)
+	w := NewWriter(startTime, WriterOptions{Address: "W", Reader: "R"})
 	benchRecords(b, Record, "letters", func(m *Message, content []byte, last bool) {
 		w.Handle(startTime, m, content, "")
 		if !last {
@@ -98,10 +98,10 @@ func BenchmarkWriter(b *testing.B) {
 		}
 		out := w.Drain()
 		for i := range out.Runs {
-			w.Stored(out.Runs[i].Number, out.Runs[i].End())
+			w.Stored(startTime, out.Runs[i].Partition, Holding{End: out.Runs[i].End()})
 		}
 	})
-	if w.parts[0].stored == 0 && b.N > batch {
+	if w.last.held.End == 0 && b.N > batch {
 		b.Fatal("nothing is stored")
 	}
 }
@@ -109,14 +109,14 @@ func BenchmarkWriter(b *testing.B) {
 // Each iteration encodes the first frame of one record in a fetch response.
 func BenchmarkReader(b *testing.B) {
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
-	r.SetRange(0, Partition{"letters", producerID}, 0, 0, 1<<60)
+	r.SetHolding(Partition{"letters", producerID}, Holding{Start: 0, End: 1 << 60})
 	r.Handle(fetch(producerID, consumerID, "letters", 0, 1<<32-1))
 	var frame []byte
 	read, _ := r.Next(batch)
 	next := read.First
 	b.ReportAllocs()
 	for b.Loop() {
-		m := read.Message(next)
+		m := read.Message(next, 0)
 		frame = Append(frame[:0], &m)
 		if next++; next == read.First+uint64(read.Count) {
 			r.Served(read, next)

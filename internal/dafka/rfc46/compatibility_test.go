@@ -45,7 +45,7 @@ func (c *cConsumer) handle(now time.Time, m *Message) *Message {
 func TestCConsumerCatchesUp(t *testing.T) {
 	const all = 250_000
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})
-	r.SetRange(0, Partition{"t", "P"}, 0, 0, all)
+	r.SetHolding(Partition{"t", "P"}, Holding{Start: 0, End: all})
 	c := &cConsumer{last: math.MaxUint64, asked: map[[2]uint64]bool{}}
 	r.Handle(&Message{Kind: GetHeads, Topic: []byte("t"), Address: []byte("C")})
 	give := func(sends []Send) {
@@ -59,7 +59,7 @@ func TestCConsumerCatchesUp(t *testing.T) {
 	give(r.Drain())
 	for read, ok := r.Next(1000); ok; read, ok = r.Next(1000) {
 		for i := range uint64(read.Count) {
-			m := read.Message(read.First + i)
+			m := read.Message(read.First+i, 0)
 			if q := c.handle(startTime, &m); q != nil {
 				r.Handle(q)
 			}
@@ -105,10 +105,10 @@ func TestQuirksOfCStoreAreTolerated(t *testing.T) {
 
 // If an ACK to a C producer is lost, the store repeats it on the next HEAD, so that the producer can exit.
 func TestLostAckToCProducerIsRepeated(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{}, nil, nil)
+	w := newWriterTest(t, WriterOptions{})
 	w.receive(0, record(Record, "t", "P", "t", 0), "P")
-	w.expectEffects(`append to 0 t/P 0 [0]`)
-	w.Stored(0, 1)
+	w.expectEffects(`append to t/P 0 [0]`)
+	w.stored("P", 1)
 	w.expectEffects(`K P t 0`) // This ACK is lost.
 	w.receive(time.Second, record(Head, "t", "P", "t", 0), "P")
 	w.expectEffects(`K P t 0`)

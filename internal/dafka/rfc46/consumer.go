@@ -11,12 +11,12 @@ import (
 type Reset uint8
 
 const (
-	// Latest starts at the first message received. If that is a HEAD, the consumer fetches the record it names,
-	// which is the last one already published. This matches the C implementation.
+	// Latest starts at the first record that was published after the subscription. If no node knows which that is, it
+	// starts at the record that the first RECORD or HEAD names, as the C implementation does.
 	Latest Reset = iota
 	// Earliest starts at the first record, and asks stores for partitions whose producers have stopped.
 	Earliest
-	// AfterLatest is like Latest but starts after the record that a HEAD names. This matches jdafka.
+	// AfterLatest is like Latest, but in that case starts after the record that a HEAD names. This matches jdafka.
 	AfterLatest
 )
 
@@ -30,18 +30,24 @@ type ConsumerOptions struct {
 	// Positions holds the next sequence number per partition, saved by an earlier incarnation. Each is at most
 	// MaxSequence+1.
 	Positions map[Partition]uint64
+	// Since holds the time of each topic's first subscription, if an earlier incarnation made it.
+	Since map[string]time.Time
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
 	Retry, MaxRetry time.Duration
 	// SkipTimeout is how long to wait for another source of a record that a store reports as deleted by retention
 	// (default 5 s). The record is then skipped and the application is notified.
 	SkipTimeout time.Duration
+	// GapTimeout is the same for a record that a store has missed or lost (default: SkipTimeout).
+	GapTimeout time.Duration
+	// DiscoveryTime is how long the stores may take to connect to a new consumer.
+	DiscoveryTime time.Duration
 	// HeadRequestInterval is the interval between head requests to stores, in case a response was lost (default 60 s).
 	HeadRequestInterval time.Duration
-	// MaxPartitions limits the tracked partitions (default 131,072). Messages for further partitions are dropped
-	// and counted.
+	// MaxPartitions limits the tracked partitions in addition to Positions (default 262,144). Messages for further
+	// partitions are dropped and counted.
 	MaxPartitions int
 
-	chunk int // For tests; 0 means chunkSize.
+	Chunk int // For tests; 0 means chunkSize.
 }
 
 // Delivery is a record for the application.
@@ -52,7 +58,7 @@ type Delivery struct {
 	Content []byte
 }
 
-// Skip reports that the records in [From, To) were skipped because the stores have deleted them.
+// Skip reports that the records in [From, To) were skipped because no store has them.
 type Skip struct {
 	Partition
 	From, To uint64
@@ -63,6 +69,7 @@ type ConsumerEffects struct {
 	Sends      []Send
 	Deliveries []Delivery
 	Skips      []Skip
+	Forgotten  []Partition // Their positions need no longer be stored.
 }
 
 // Consumer delivers the records of its topics, each once and in order within a partition.
@@ -75,8 +82,14 @@ type ConsumerEffects struct {
 //
 // Effects accumulate until [Consumer.Drain].
 type Consumer struct {
-	opts   ConsumerOptions
-	topics []string // Sorted.
+	opts         ConsumerOptions
+	topics       []string // Sorted.
+	subscribedAt map[string]time.Time
+	startedAt    time.Time // This incarnation's first subscription.
+	storesSeek   bool      // A store has subscribed to SEEK messages.
+	// rounds counts the head requests to which a store responded. hasResponse is set if one has to the current request.
+	rounds      int
+	hasResponse bool
 	fetcher
 	all           []*trackedPartition // All partitions, in order of discovery.
 	known         map[Partition]*trackedPartition
@@ -92,24 +105,22 @@ type trackedPartition struct {
 	cursor
 	// wanted reports whether the application currently subscribes to the partition's topic.
 	wanted bool
+	// since is the time before which records are old. It is zero once the start is known.
+	since time.Time
+	seen  int // Consumer.rounds at the last message.
 }
 
 // NewConsumer returns a consumer without topics.
 func NewConsumer(o ConsumerOptions) *Consumer {
 	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
-	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<17)
-	c := &Consumer{opts: o, known: map[Partition]*trackedPartition{}}
-	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.chunk)
-	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.compare) {
+	o.MaxPartitions = orDefault(o.MaxPartitions, maxPartitions) + len(o.Positions)
+	c := &Consumer{opts: o, known: map[Partition]*trackedPartition{}, subscribedAt: map[string]time.Time{}}
+	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.GapTimeout, o.Chunk)
+	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.Compare) {
 		c.track(p, o.Positions[p])
 	}
 	return c
 }
-
-// needsHeads reports whether the consumer needs the stores' heads, either to start from the earliest record or to
-// continue from a position. The C implementation asks only in the first case. With the latest policy, a C consumer
-// therefore misses the last records of a partition if the producer fails before they are fetched.
-func (c *Consumer) needsHeads() bool { return c.opts.Reset == Earliest || len(c.all) > 0 }
 
 // Subscribe adds a topic, which must pass [CheckName]. The empty topic matches all topics. The caller must
 // subscribe to [TopicPrefixes] before it publishes the resulting messages.
@@ -121,9 +132,11 @@ func (c *Consumer) Subscribe(now time.Time, topic string) {
 	c.topics = slices.Insert(c.topics, at, topic)
 	c.updateWanted()
 	c.headRequestAt = now.Add(c.opts.HeadRequestInterval)
-	if c.needsHeads() {
-		c.getHeads(topic)
+	if c.subscribedAt[topic].IsZero() {
+		c.subscribedAt[topic] = earlier(now, c.opts.Since[topic])
 	}
+	c.startedAt = earlier(c.startedAt, now)
+	c.getHeads(topic)
 }
 
 // Unsubscribe removes a topic. Its positions are kept in case the topic is subscribed to again.
@@ -166,6 +179,9 @@ func (c *Consumer) getHeads(topic string) {
 // consumer sends it a CONSUMER-HELLO.
 func (c *Consumer) Subscribed(prefix []byte) {
 	c.resendForSubscriber(prefix)
+	if !c.storesSeek && string(prefix) == string(Seek) {
+		c.noteSeekingStore()
+	}
 	if len(prefix) > 1 && len(prefix) <= 1+maxName && Kind(prefix[0]) == ConsumerHello {
 		c.sendHello(prefix[1:])
 	}
@@ -173,10 +189,7 @@ func (c *Consumer) Subscribed(prefix []byte) {
 
 // sendHello sends a CONSUMER-HELLO, which asks a store's reader for the heads of the subscribed topics.
 func (c *Consumer) sendHello(reader []byte) {
-	hello := Message{Kind: ConsumerHello, Topic: slices.Clone(reader), Address: c.self}
-	if c.needsHeads() {
-		hello.Topics = MakeTopics(c.topics...)
-	}
+	hello := Message{Kind: ConsumerHello, Topic: slices.Clone(reader), Address: c.self, Topics: MakeTopics(c.topics...)}
 	c.sends = append(c.sends, Send{Message: hello})
 }
 
@@ -186,7 +199,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 	switch m.Kind {
 	case Record:
 		c.record(now, m, content)
-	case DirectRecord, DirectHead, StoreHello:
+	case DirectRecord, DirectHead, Position, StoreHello:
 		if string(m.Topic) != c.opts.Address {
 			return
 		}
@@ -195,6 +208,8 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 			c.record(now, m, content)
 		case DirectHead:
 			c.directHead(now, m, from)
+		case Position:
+			c.position(now, m)
 		default:
 			c.sendHello(m.Address)
 		}
@@ -204,12 +219,13 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 }
 
 func (c *Consumer) record(now time.Time, m *Message, content []byte) {
-	f := c.find(m)
+	f := c.find(now, m)
 	switch {
 	case f == nil || m.Sequence < f.next:
 	case m.Sequence == f.next:
 		c.out.Deliveries = append(c.out.Deliveries, Delivery{Partition: f.Partition, Sequence: m.Sequence, Content: content})
 		c.advance(now, &f.cursor)
+		c.begin(now, f)
 	default:
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
@@ -217,7 +233,7 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 }
 
 func (c *Consumer) head(now time.Time, m *Message) {
-	if f := c.find(m); f != nil {
+	if f := c.find(now, m); f != nil {
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)
 	}
@@ -227,58 +243,50 @@ func (c *Consumer) head(now time.Time, m *Message) {
 // stop fetching. If a producer reports records as gone, they are not lost: it released them because stores have
 // them.
 func (c *Consumer) directHead(now time.Time, m *Message, from string) {
-	f := c.find(m)
+	f := c.find(now, m)
 	if f == nil {
 		return
 	}
 	f.markPublished(m.Sequence)
 	c.fetchIfMissing(now, &f.cursor)
-	switch {
-	case m.First <= f.next:
-		c.resetBackoff(&f.cursor)
-	case from != f.Address:
-		c.recordDeleted(now, &f.cursor, m.First)
+	isStore := !m.isFromProducer(from)
+	c.hasResponse = c.hasResponse || isStore
+	if h := m.Holding(); isStore || h.Start <= f.next || m.Detail != nil && m.Detail.Unstored {
+		c.noteHolding(now, &f.cursor, &h, h.Start)
 	}
 }
 
 // find returns the message's partition and starts tracking it if it is new. It returns nil if the partition is not
 // wanted or cannot be tracked.
-func (c *Consumer) find(m *Message) *trackedPartition {
-	if c.last != nil && c.last.is(m.Subject, m.Address) {
+func (c *Consumer) find(now time.Time, m *Message) *trackedPartition {
+	if c.last != nil && c.last.since.IsZero() && c.last.is(m.Subject, m.Address) {
 		return c.last
 	}
 	f := c.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
 	if f == nil {
-		f = c.discover(m)
+		f = c.discover(now, m)
 	}
 	if f == nil || !f.wanted {
 		return nil
 	}
-	c.last = f
+	c.last, f.seen = f, c.rounds
+	c.passOld(now, f, m)
 	return f
 }
 
-func (c *Consumer) discover(m *Message) *trackedPartition {
+func (c *Consumer) discover(now time.Time, m *Message) *trackedPartition {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Address)}
-	if !c.wants(p.Subject) || m.Kind == DirectHead && c.opts.Reset != Earliest {
-		return nil // The topic is not subscribed, or the reset policy excludes these old records.
+	if !c.wants(p.Subject) {
+		return nil
 	}
 	if len(c.known) >= c.opts.MaxPartitions {
 		c.overLimit++
 		return nil
 	}
-	return c.track(p, c.start(m))
-}
-
-// start returns the initial position, given the first message of a partition.
-func (c *Consumer) start(m *Message) uint64 {
-	switch {
-	case c.opts.Reset == Earliest:
-		return 0
-	case m.Kind == Head && c.opts.Reset == AfterLatest:
-		return m.Sequence + 1
+	if c.opts.Reset == Earliest {
+		return c.track(p, 0)
 	}
-	return m.Sequence
+	return c.trackLatest(now, p, m)
 }
 
 func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
@@ -293,18 +301,38 @@ func (c *Consumer) track(p Partition, next uint64) *trackedPartition {
 func (c *Consumer) Tick(now time.Time) {
 	c.tick(now, func(cur *cursor, to uint64) {
 		c.out.Skips = append(c.out.Skips, Skip{Partition: cur.Partition, From: cur.next, To: to})
-		cur.next = to
 	})
 	if c.headRequestAt.IsZero() || now.Before(c.headRequestAt) {
 		return
 	}
 	c.headRequestAt = now.Add(c.opts.HeadRequestInterval)
-	if !c.needsHeads() {
-		return
+	if c.hasResponse {
+		c.rounds, c.hasResponse = c.rounds+1, false
+		c.forgetExpired()
 	}
 	for _, topic := range c.topics {
 		c.getHeads(topic)
 	}
+}
+
+// positionRounds is for how many head requests a position is kept after all nodes have stopped naming its partition. That
+// is a week by default. If a store brings the records back later, they are delivered again.
+const positionRounds = 7 * 24 * 60
+
+func (c *Consumer) forgetExpired() {
+	c.last = nil
+	c.all = slices.DeleteFunc(c.all, func(f *trackedPartition) bool {
+		if !f.wanted {
+			f.seen = c.rounds // The stores were not asked about it.
+		}
+		if c.rounds-f.seen <= positionRounds {
+			return false
+		}
+		c.stopFetch(&f.cursor)
+		delete(c.known, f.Partition)
+		c.out.Forgotten = append(c.out.Forgotten, f.Partition)
+		return true
+	})
 }
 
 // Deadline returns when Tick must next be called, or zero.
@@ -332,7 +360,7 @@ func (c *Consumer) Positions() map[Partition]uint64 {
 func (c *Consumer) Lag() map[Partition]uint64 {
 	lag := map[Partition]uint64{}
 	for p, f := range c.known {
-		if f.end > f.next {
+		if f.end > f.next && f.seek == nil {
 			lag[p] = f.end - f.next
 		}
 	}

@@ -25,7 +25,7 @@ func TestConsumerDeliversOldAndLiveRecordsInOrder(t *testing.T) {
 	c = newConsumerTest(t, ConsumerOptions{})
 	c.Subscribe(startTime, "hello")
 	c.receive(0, record(Record, "hello", "P", "hello", 1))
-	c.expectEffects(`deliver hello/P 1 "1"`)
+	c.expectEffects(`G hello from C`, `deliver hello/P 1 "1"`)
 	c.receive(0, record(Record, "hello", "P", "hello", 0))
 	c.expectEffects()
 }
@@ -71,8 +71,7 @@ func TestResetPolicyChoosesFirstFetch(t *testing.T) {
 func TestLatestPolicyFetchesTailFromStores(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{HeadRequestInterval: time.Minute})
 	c.Subscribe(startTime, "t")
-	c.Tick(after(time.Minute))
-	c.expectEffects() // The consumer tracks no partition yet.
+	c.Drain()
 	c.receive(0, record(Record, "t", "P", "t", 2))
 	c.expectEffects(`deliver t/P 2 "2"`)
 	c.Tick(after(2 * time.Minute))
@@ -88,6 +87,7 @@ func TestSubscriptionMatchesTopicPrefix(t *testing.T) {
 		t.Helper()
 		c := newConsumerTest(t, o)
 		c.Subscribe(startTime, topic)
+		c.Drain()
 		for _, subject := range []string{"id", "idle", "other"} {
 			c.receive(0, record(Record, subject, "P", subject, 0))
 		}

@@ -34,4 +34,6 @@
 //   - Stores fetch everything from each other, so a partition is replicated even after its producer has stopped. If
 //     both a store and the producer have a record, the store's is preferred, because C producers respond with wrong
 //     contents.
+//   - Heads and ACKs say which records a store lacks ([Holding]), and stores fill these gaps from each other.
+//   - Records and heads have an [Age], from which a consumer knows what was published after it subscribed.
 package rfc46

@@ -34,12 +34,17 @@ func (c *choices) sequence() uint64 {
 // message returns an arbitrary well-formed message.
 func (c *choices) message() *Message {
 	m := &Message{
-		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello}[c.of(9)],
+		Kind:  []Kind{Record, DirectRecord, Fetch, Ack, Head, DirectHead, GetHeads, ConsumerHello, StoreHello, Seek, Position}[c.of(11)],
 		Topic: c.name(), Address: c.name(), Subject: c.name(), Sequence: c.sequence(),
 		Count: []uint32{0, 1, 5, 1<<32 - 1}[c.of(4)],
 	}
 	if c.of(3) == 0 {
 		m.First = c.sequence() + 1
+	}
+	if c.of(2) == 0 {
+		m.Age = []Age{JustNow, 5000, maxAge}[c.of(3)]
+		m.Detail = &Detail{Store: []string{"", "S"}[c.of(2)], Start: min(c.sequence(), m.Sequence+1)}
+		m.Detail.Gaps = Span(c.sequence(), c.sequence()).Within(Span(m.Detail.Start, m.Sequence+1))
 	}
 	m.Topics = MakeTopics([]string{"", "t", "u"}[:c.of(4)]...)
 	return m
@@ -60,17 +65,17 @@ func FuzzMachines(f *testing.F) {
 		c := choices(data)
 		now := startTime
 		p := NewProducer(now, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 5, MaxBytes: 20, MaxRequesters: 3, MinAcks: c.of(4) - 1})
-		cons := NewConsumer(ConsumerOptions{Address: "C", Reset: Reset(c.of(3)), Siblings: c.of(2) == 0, MaxPartitions: 3, chunk: 3})
-		w := NewWriter(now, WriterOptions{Address: "W", Reader: "R", MaxPartitions: 3, chunk: 3}, nil, nil)
+		cons := NewConsumer(ConsumerOptions{Address: "C", Reset: Reset(c.of(3)), Siblings: c.of(2) == 0, MaxPartitions: 3, Chunk: 3})
+		w := NewWriter(now, WriterOptions{Address: "W", Reader: "R", MaxPartitions: 3, Chunk: 3})
 		r := NewReader(ReaderOptions{Address: "R", Writer: "W", MaxRequesters: 3})
 		for len(c) > 0 {
 			m, from := c.message(), string(c.name())
-			p.Handle(m, from)
+			p.Handle(now, m, from)
 			cons.Handle(now, m, nil, from)
 			w.Handle(now, m, nil, from)
 			r.Handle(m)
 			act(t, &c, &now, p, cons, w, r)
-			if len(cons.known) > 3 || len(cons.heap) > 3 || len(w.parts) > 3 || len(w.heap) > 3 || len(r.fetches.ring) > 3 || len(r.heads) > 3 ||
+			if len(cons.known) > 3 || len(cons.heap) > 3 || len(w.known) > 3 || len(w.heap) > 2*3 || len(r.fetches.ring) > 3 || len(r.heads) > 3 ||
 				len(p.fetches.ring) > 3 || len(p.fetches.known) != len(p.fetches.ring) || len(r.fetches.known) != len(r.fetches.ring) {
 				t.Fatal("a limit was exceeded")
 			}
@@ -103,8 +108,8 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 	case 7:
 		if n := len(r.parts); n > 0 {
 			h := r.parts[c.of(n)]
-			if h.end > h.start {
-				r.SetRange(r.known[h.Partition], h.Partition, h.begin, h.start+1, h.end)
+			if h.End > h.Start {
+				r.SetHolding(h.Partition, Holding{Start: h.Start + 1, End: h.End * uint64(c.of(2))})
 			}
 		}
 	case 8:
@@ -127,15 +132,14 @@ func act(t *testing.T, c *choices, now *time.Time, p *Producer, cons *Consumer, 
 func applyEffects(c *choices, now time.Time, w *Writer, r *Reader) {
 	for _, run := range w.Drain().Runs {
 		if c.of(5) == 0 {
-			w.AppendFailed(now, run.Number, run.First)
+			w.AppendFailed(now, run.Partition)
 			continue
 		}
-		w.Stored(run.Number, run.End())
-		start := run.First
-		if run.Number < len(r.parts) && r.parts[run.Number].end > 0 {
-			start = r.parts[run.Number].start
+		h := Holding{End: run.End(), Gaps: Span(uint64(c.of(4)), run.First)}
+		w.Stored(now, run.Partition, h)
+		if len(r.known) < 3 {
+			r.SetHolding(run.Partition, h)
 		}
-		r.SetRange(run.Number, run.Partition, 0, start, run.End())
 	}
 }
 

@@ -26,6 +26,13 @@ const (
 	StoreHello    Kind = 'L' // From a store's reader to a consumer.
 )
 
+// The messages that Barnabas adds. Other nodes do not subscribe to them, and so never receive them.
+const (
+	Seek     Kind = 'S' // C or P → P and all R: which records have at least this age?
+	Position Kind = 'P' // The response to a Seek.
+	HeadsEnd Kind = 'T' // From a store's reader, after the last response to a request for heads.
+)
+
 // HasContent reports whether a second frame with a record's content follows.
 func (k Kind) HasContent() bool { return k == Record || k == DirectRecord }
 
@@ -61,20 +68,26 @@ var (
 //	GetHeads       start of subject  requester
 //	ConsumerHello  store's reader    consumer                           Topics
 //	StoreHello     consumer          reader
+//	Seek           producer          requester  subject  any number
+//	Position       requester         producer   subject  end of the old First: the Seek's number
+//	HeadsEnd       requester         reader                             Count of heads
 //
 // The slices of a message that was parsed are parts of its frame.
 type Message struct {
-	Kind     Kind
+	Kind Kind
+	// Count is how many records are wanted.
+	Count    uint32
 	Topic    []byte
 	Address  []byte
 	Subject  []byte
 	Sequence uint64
-	// Count is how many records are wanted.
-	Count uint32
 	// First, if nonzero, reports that the requested records before it are no longer available. It is a Barnabas
 	// extension: eight bytes after the last field, which the C implementation ignores.
 	First  uint64
 	Topics Topics
+	// Age and Detail are extensions too. Age is that of the record at Sequence or, in a Position, before it.
+	Age    Age
+	Detail *Detail
 }
 
 // shape lists the fields that a message kind has in addition to its topic.
@@ -82,9 +95,11 @@ type shape struct{ known, address, subject, sequence, count, first, topics bool 
 
 func (k Kind) shape() shape {
 	switch k {
-	case Record, DirectRecord, Head:
+	case Record, DirectRecord, Head, Seek:
 		return shape{known: true, address: true, subject: true, sequence: true}
-	case DirectHead:
+	case HeadsEnd:
+		return shape{known: true, address: true, count: true}
+	case DirectHead, Position:
 		return shape{known: true, address: true, subject: true, sequence: true, first: true}
 	case Fetch:
 		return shape{known: true, address: true, subject: true, sequence: true, count: true}
@@ -117,13 +132,21 @@ func Append(dst []byte, m *Message) []byte {
 	if s.count {
 		dst = binary.BigEndian.AppendUint32(dst, m.Count)
 	}
-	if s.first && m.First > 0 {
+	if s.first && (m.First > 0 || m.isExtended()) {
 		dst = binary.BigEndian.AppendUint64(dst, m.First)
 	}
 	if s.topics {
 		dst = m.Topics.appendTo(dst)
+	} else if m.isExtended() {
+		dst = m.appendExtension(dst)
 	}
 	return dst
+}
+
+// NamesLength returns the number of bytes before the sequence number in the frame of a record.
+func (m *Message) NamesLength() int {
+	const framing = 5 // The kind, the topic's zero byte, the version and two lengths.
+	return framing + len(m.Topic) + len(m.Address) + len(m.Subject)
 }
 
 // CheckName returns [ErrName] if name is not valid as a topic or address in a message.
@@ -139,8 +162,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Parse decodes a first frame into m, whose slices then alias frame. Like the C implementation, it ignores trailing
-// bytes.
+// Parse decodes a first frame into m, whose slices then alias frame. Like the C implementation, it ignores unknown
+// trailing bytes.
 func (m *Message) Parse(frame []byte) error {
 	if len(frame) == 0 {
 		return ErrTruncated
@@ -192,15 +215,18 @@ func (m *Message) parseFields(rest []byte, s shape) (err error) {
 		if len(rest) < 4 {
 			return ErrTruncated
 		}
-		m.Count = binary.BigEndian.Uint32(rest)
+		m.Count, rest = binary.BigEndian.Uint32(rest), rest[4:]
 	}
 	if s.first && len(rest) >= 8 {
 		if m.First = binary.BigEndian.Uint64(rest); m.First > MaxSequence+1 {
 			return ErrSequence
 		}
+		rest = rest[8:]
 	}
 	if s.topics {
 		m.Topics, err = cutTopics(rest)
+	} else if len(rest) > 0 && rest[0] == extensionTag {
+		err = m.parseExtension(rest[1:])
 	}
 	return err
 }

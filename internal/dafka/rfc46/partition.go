@@ -14,7 +14,8 @@ type Partition struct {
 	Address string // The producer.
 }
 
-func (p Partition) compare(q Partition) int {
+// Compare orders partitions by topic and producer.
+func (p Partition) Compare(q Partition) int {
 	return cmp.Or(strings.Compare(p.Subject, q.Subject), strings.Compare(p.Address, q.Address))
 }
 
@@ -51,6 +52,12 @@ type cursor struct {
 	// and goneAt are the times of the first and the latest report.
 	gone              uint64
 	goneSince, goneAt time.Time
+	// goneTimeout is how long to wait for another source, from goneSince.
+	goneTimeout time.Duration
+
+	seek    *seek // Not nil while a consumer searches for its start.
+	bounded bool  // The records from end on are not wanted.
+	probing bool  // The last append failed, so one record is fetched at a time.
 }
 
 func newCursor(p Partition) cursor {
@@ -71,7 +78,10 @@ type fetcher struct {
 	maxRetry time.Duration
 	// skipTimeout is how long to wait for a record that was reported as deleted before skipping it.
 	skipTimeout time.Duration
-	chunk       uint64
+	// gapTimeout is the same for a record that was reported as missing, which a store that is down may have.
+	gapTimeout time.Duration
+	chunk      uint64
+	paused     bool // No requests are sent.
 
 	heap  []*cursor // The cursors with a fetch in flight, as a min-heap by nextCheck.
 	sends []Send
@@ -81,13 +91,17 @@ type fetcher struct {
 // chunkSize.
 const chunkSize = 100_000
 
+// Forever is a timeout that does not end.
+const Forever = 100 * 365 * 24 * time.Hour
+
 // maxTries is the number of unanswered attempts after which a fetch is abandoned. That takes over a minute with the
 // default backoff. A new head or record restarts the fetch. The limit is needed because records are lost if a
 // producer fails before any store has them.
 const maxTries = 12
 
-func newFetcher(self string, retry, maxRetry, skipTimeout time.Duration, chunk int) fetcher {
+func newFetcher(self string, retry, maxRetry, skipTimeout, gapTimeout time.Duration, chunk int) fetcher {
 	f := fetcher{self: []byte(self), retry: orDuration(retry, time.Second), skipTimeout: skipTimeout, chunk: uint64(orDefault(chunk, chunkSize))}
+	f.gapTimeout = orDuration(gapTimeout, skipTimeout)
 	f.maxRetry = max(orDuration(maxRetry, 8*time.Second), f.retry)
 	return f
 }
@@ -113,15 +127,32 @@ func (f *fetcher) fetchIfMissing(now time.Time, c *cursor) {
 	}
 }
 
+// request returns the message that asks for c's next records, and their number.
+func (f *fetcher) request(now time.Time, c *cursor) (m Message, count uint64) {
+	m = Message{Kind: Fetch, Topic: c.address, Address: f.self, Subject: c.subject, Sequence: c.next}
+	switch count = f.chunk - c.next%f.chunk; {
+	case c.seek != nil:
+		m.Kind, m.Sequence, m.Age = Seek, uint64(c.seek.margin), ageFrom(elapsed(c.seek.since, now)+c.seek.margin)
+	case c.probing:
+		count = 1
+	case c.bounded:
+		count = min(count, c.end-c.next)
+	}
+	m.Count = uint32(count)
+	return m, count
+}
+
 func (f *fetcher) fetch(now time.Time, c *cursor) {
-	count := f.chunk - c.next%f.chunk
-	f.sends = append(f.sends, Send{Message: Message{
-		Kind: Fetch, Topic: c.address, Address: f.self, Subject: c.subject, Sequence: c.next, Count: uint32(count),
-	}})
+	if f.paused {
+		f.scheduleFetch(now, c)
+		return
+	}
+	m, count := f.request(now, c)
+	f.sends = append(f.sends, Send{Message: m})
 	wait := min(f.retry<<min(c.tries, 16), f.maxRetry)
 	fresh := c.fetchEnd == 0
 	c.fetchFrom, c.fetchEnd, c.tries, c.sent, c.nextCheck = c.next, c.next+count, c.tries+1, now, now.Add(wait)
-	if until := c.goneSince.Add(f.skipTimeout); c.gone > c.next && until.After(now) && until.Before(c.nextCheck) {
+	if until := c.goneSince.Add(c.goneTimeout); c.gone > c.next && until.After(now) && until.Before(c.nextCheck) {
 		c.nextCheck = until
 	}
 	if fresh {
@@ -154,10 +185,17 @@ func (f *fetcher) proceed(now time.Time, c *cursor) {
 	switch {
 	case c.next >= c.end:
 		f.stopFetch(c)
-	case c.next >= c.fetchEnd:
+	case c.next >= c.fetchEnd && !c.probing:
 		c.tries = 0
 		f.fetch(now, c)
 	}
+}
+
+// moveTo advances c, unless it is further already, and fetches anew from there.
+func (f *fetcher) moveTo(now time.Time, c *cursor, to uint64) {
+	f.stopFetch(c)
+	c.next, c.end = max(c.next, to), max(c.end, to)
+	f.fetchIfMissing(now, c)
 }
 
 // stopFetch ends c's fetch.
@@ -187,11 +225,12 @@ func (f *fetcher) resetBackoff(c *cursor) {
 // resendForSubscriber handles a subscription to prefix on the publisher. A node that has just subscribed to FETCH
 // messages has missed those in flight, so they are resent once.
 func (f *fetcher) resendForSubscriber(prefix []byte) {
-	if len(prefix) == 0 || Kind(prefix[0]) != Fetch || len(f.heap) > maxResentFetches {
+	if len(prefix) == 0 || Kind(prefix[0]) != Fetch && Kind(prefix[0]) != Seek || len(f.heap) > maxResentFetches {
 		return
 	}
 	for _, c := range slices.Clone(f.heap) {
-		if c.tries == 1 && bytes.HasPrefix(c.address, prefix[1:]) {
+		// A seek that has only one try would give up instead of being resent.
+		if c.tries == 1 && (c.seek == nil || c.seek.tries > 1) && bytes.HasPrefix(c.address, prefix[1:]) {
 			f.rescheduleEarlier(c, c.sent.Add(resendDelay))
 		}
 	}
@@ -204,16 +243,24 @@ const resendDelay = 10 * time.Millisecond
 // suffice.
 const maxResentFetches = 1024
 
-// recordDeleted records that a peer no longer has any record before first.
-func (f *fetcher) recordDeleted(now time.Time, c *cursor, first uint64) {
-	if c.fetchEnd == 0 {
-		return // No fetch is in flight, so the response is stale.
+// noteHolding takes note of whether a peer has c's next record. The records before expired are known to be deleted on
+// purpose.
+func (f *fetcher) noteHolding(now time.Time, c *cursor, h *Holding, expired uint64) {
+	first, timeout := h.next(c.next), f.gapTimeout
+	if expired > c.next {
+		first, timeout = min(first, expired), f.skipTimeout
 	}
-	if c.gone == 0 {
-		c.gone, c.goneSince = first, now
+	switch {
+	case c.fetchEnd == 0 || c.seek != nil: // No fetch is in flight, so this is no response.
+	case first == c.next:
+		f.resetBackoff(c)
+	default:
+		if c.gone == 0 {
+			c.gone, c.goneSince, c.goneTimeout = first, now, timeout
+		}
+		c.gone, c.goneAt, c.goneTimeout = min(c.gone, first), now, min(c.goneTimeout, timeout)
+		f.rescheduleEarlier(c, c.goneSince.Add(c.goneTimeout))
 	}
-	c.gone, c.goneAt = min(c.gone, first), now
-	f.rescheduleEarlier(c, c.goneSince.Add(f.skipTimeout))
 }
 
 func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
@@ -223,8 +270,8 @@ func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
 	}
 }
 
-// tick retries the fetches that are due. If a cursor's next record is permanently lost, tick calls skip, which must
-// advance the cursor.
+// tick retries the fetches that are due. If a cursor's next record is permanently lost, tick calls skip and
+// advances the cursor.
 func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 	for len(f.heap) > 0 && !f.heap[0].nextCheck.After(now) {
 		c := f.heap[0]
@@ -234,13 +281,12 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 			f.fix(0)
 		case f.shouldSkip(now, c):
 			skip(c, c.gone)
-			c.end, c.tries = max(c.end, c.next), 0
-			if c.gone = 0; c.next >= c.end {
-				f.stopFetch(c)
-			} else {
-				f.fetch(now, c)
-			}
-		case c.tries >= maxTries:
+			f.moveTo(now, c, c.gone)
+		case c.seek != nil && c.tries >= c.seek.tries:
+			to := c.seek.fallback
+			c.seek = nil
+			f.moveTo(now, c, to)
+		case c.tries >= maxTries && c.goneAt.Before(c.sent):
 			c.end = c.next
 			f.stopFetch(c)
 		default:
@@ -253,7 +299,7 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 // and the latest fetch must also have been answered with a report of its deletion. One early report is not enough,
 // because its sender may have been misidentified or may have left.
 func (f *fetcher) shouldSkip(now time.Time, c *cursor) bool {
-	return c.gone > c.next && !now.Before(c.goneSince.Add(f.skipTimeout)) && !c.goneAt.Before(c.sent)
+	return c.gone > c.next && !now.Before(c.goneSince.Add(c.goneTimeout)) && !c.goneAt.Before(c.sent)
 }
 
 // deadline returns when tick must next be called, or zero.

@@ -2,7 +2,6 @@ package rfc46
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -48,6 +47,10 @@ type ProducerOptions struct {
 type ProducerState struct {
 	First    uint64   // Sequence of Contents[0], or the next sequence if Contents is empty.
 	Contents [][]byte // Unacknowledged records, in order.
+	// Time is when the last record was published, or zero if that is unknown.
+	Time time.Time
+	// Restarts are the starts of the incarnations since record First, including this one.
+	Restarts []Mark
 }
 
 // Producer publishes records on one topic, buffers them until stores acknowledge them, and serves fetches.
@@ -64,7 +67,11 @@ type Producer struct {
 	topic      []byte
 	address    []byte
 	unacked    ring
-	acks       []storeAck
+	acks       []*storeAck
+	restarts   []Mark // The restarts that acknowledgements have not passed yet.
+	rolledBack bool
+	timeline   Timeline
+	now        time.Time // The time of the last Tick or Handle.
 	headAt     time.Time
 	lastHeadAt time.Time // Time of the last HEAD, or of the first record.
 	// headPending is set if a new subscriber is waiting for the HEAD at headAt.
@@ -73,15 +80,6 @@ type Producer struct {
 	fetches     fetchQueue
 	sends       []Send
 }
-
-// storeAck is what a store has acknowledged.
-type storeAck struct {
-	store string
-	end   uint64 // One past the last acknowledged sequence number.
-}
-
-// maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
-const maxStores = 256
 
 // NewProducer returns a new producer, or one that continues from o.Resume.
 func NewProducer(now time.Time, o ProducerOptions) *Producer {
@@ -103,6 +101,8 @@ func (p *Producer) resume(now time.Time) {
 	for _, content := range p.opts.Resume.Contents {
 		p.unacked.push(content)
 	}
+	p.restarts = slices.Clone(p.opts.Resume.Restarts)
+	p.timeline.Add(p.Next(), earlier(now, p.opts.Resume.Time))
 	p.opts.Resume = nil
 	if p.unacked.end() > 0 {
 		p.lastHeadAt, p.headAt = now, now
@@ -126,7 +126,8 @@ func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 	}
 	sequence := p.unacked.end()
 	p.unacked.push(content)
-	p.sends = append(p.sends, p.record(Record, p.topic, sequence))
+	p.timeline.Add(sequence+1, now)
+	p.sends = append(p.sends, p.record(Record, p.topic, sequence, JustNow))
 	if sequence == 0 {
 		p.lastHeadAt, p.headAt = now, now.Add(p.opts.HeadInterval)
 	}
@@ -137,57 +138,27 @@ func (p *Producer) full(more int) bool {
 	return p.unacked.len() >= p.opts.MaxRecords || p.unacked.bytes+more > p.opts.MaxBytes && p.unacked.len() > 0
 }
 
-func (p *Producer) record(kind Kind, topic []byte, sequence uint64) Send {
+func (p *Producer) record(kind Kind, topic []byte, sequence uint64, age Age) Send {
 	return Send{
-		Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: sequence},
+		Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: sequence, Age: age},
 		Content: p.unacked.at(sequence),
 	}
 }
 
 // Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
 // that connection's endpoint, or "" if unknown.
-func (p *Producer) Handle(m *Message, from string) {
-	switch {
-	case string(m.Topic) != p.opts.Address:
-	case m.Kind == Ack && string(m.Subject) == p.opts.Topic:
-		p.ack(from, min(m.Sequence+1, p.unacked.end()))
-	case m.Kind == Fetch && string(m.Subject) == p.opts.Topic:
+func (p *Producer) Handle(now time.Time, m *Message, from string) {
+	switch p.now = now; {
+	case string(m.Topic) != p.opts.Address || string(m.Subject) != p.opts.Topic || p.rolledBack:
+	case m.Kind == Ack:
+		p.ack(m, from)
+	case m.Kind == Fetch:
 		p.fetch(m)
+	case m.Kind == Seek:
+		p.sends = append(p.sends, position(now, new(cloneSeek(m)), p.timeline.Before(now.Add(-m.Age.duration())), ""))
+	case m.Kind == Position && m.Detail != nil:
+		p.checkRestart(m)
 	}
-}
-
-// ack records that a store has everything before end. If one acknowledgement is enough, the store's identity is
-// ignored.
-func (p *Producer) ack(from string, end uint64) {
-	if p.opts.MinAcks <= 1 {
-		p.release(end)
-		return
-	}
-	at := slices.IndexFunc(p.acks, func(a storeAck) bool { return a.store == from })
-	if at < 0 {
-		if len(p.acks) == maxStores {
-			return
-		}
-		at = len(p.acks)
-		p.acks = append(p.acks, storeAck{store: from})
-	}
-	p.acks[at].end = max(p.acks[at].end, end)
-	slices.SortStableFunc(p.acks, func(a, b storeAck) int { return cmp.Compare(b.end, a.end) })
-	if len(p.acks) >= p.opts.MinAcks {
-		p.release(p.acks[p.opts.MinAcks-1].end)
-	}
-}
-
-func (p *Producer) release(end uint64) {
-	if end > p.unacked.first {
-		p.unacked.drop(int(end - p.unacked.first))
-	}
-}
-
-// StoreLeft discards the acknowledgements of a store that left, so that it does not count twice if it returns under
-// another address.
-func (p *Producer) StoreLeft(store string) {
-	p.acks = slices.DeleteFunc(p.acks, func(a storeAck) bool { return a.store == store })
 }
 
 // fetch queues a fetch request. If the requested records were acknowledged and released, stores serve them, and the
@@ -219,7 +190,7 @@ func (p *Producer) Serve(limit int) bool {
 		}
 		end := min(q.end, p.unacked.end(), q.next+uint64(min(limit, turn)))
 		for ; q.next < end; q.next++ {
-			p.sends = append(p.sends, p.record(DirectRecord, q.requester, q.next))
+			p.sends = append(p.sends, p.record(DirectRecord, q.requester, q.next, p.ageOf(q.next)))
 			limit--
 		}
 		p.fetches.advance()
@@ -260,11 +231,19 @@ func (p *Producer) finishIfServed(q *fetchRequest) {
 }
 
 func (p *Producer) head(kind Kind, topic []byte) Send {
-	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: p.unacked.end() - 1}}
+	last := p.Next() - 1
+	d := &Detail{Start: p.First(), Unstored: p.opts.MinAcks == NoAcks}
+	if d.Start > 0 {
+		d.ReleasedAge = p.ageOf(d.Start - 1)
+	}
+	return Send{Message: Message{Kind: kind, Topic: topic, Address: p.address, Subject: p.topic, Sequence: last, Age: p.ageOf(last), Detail: d}}
 }
+
+func (p *Producer) ageOf(sequence uint64) Age { return AgeOf(p.timeline.TimeOf(sequence), p.now) }
 
 // Tick sends a HEAD if one is due.
 func (p *Producer) Tick(now time.Time) {
+	p.now = now
 	if p.headAt.IsZero() || now.Before(p.headAt) {
 		return
 	}

@@ -2,7 +2,9 @@ package rfc46
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
+	"time"
 )
 
 // ReaderOptions configures a [Reader]. Zero values select the defaults.
@@ -10,6 +12,8 @@ type ReaderOptions struct {
 	Address string // The reader's address.
 	// Writer is the address of the same store's writer, whose requests the reader ignores.
 	Writer string
+	// Store is the value of [Detail.Store] (default: Writer).
+	Store string
 	// MaxRequesters limits pending fetches and, separately, pending head requests (default 4096). Further requests are
 	// dropped, and the requester retries.
 	MaxRequesters int
@@ -19,19 +23,19 @@ type ReaderOptions struct {
 // [Read.Message].
 type Read struct {
 	Partition
-	Number int
 	// First is the first sequence number, and Count the maximum number of records.
 	First uint64
 	Count int
 
+	slot      int
 	requester []byte
 	subject   []byte
 	address   []byte
 }
 
 // Message returns the first frame for one record of the response.
-func (r *Read) Message(sequence uint64) Message {
-	return Message{Kind: DirectRecord, Topic: r.requester, Address: r.address, Subject: r.subject, Sequence: sequence}
+func (r *Read) Message(sequence uint64, age Age) Message {
+	return Message{Kind: DirectRecord, Topic: r.requester, Address: r.address, Subject: r.subject, Sequence: sequence, Age: age}
 }
 
 // Reader is the half of a store that serves head requests and fetches.
@@ -41,39 +45,36 @@ func (r *Read) Message(sequence uint64) Message {
 //
 // Outgoing messages accumulate until [Reader.Drain].
 type Reader struct {
-	opts    ReaderOptions
-	self    []byte
-	parts   []storedRange // Indexed by the writer's partition number.
-	known   map[Partition]int
-	fetches fetchQueue
-	heads   []headRequest
+	opts       ReaderOptions
+	self       []byte
+	parts      []readerPartition
+	free       []int // Unused indexes of parts.
+	now        time.Time
+	unverified bool
+	lookups    []Lookup
+	known      map[Partition]int
+	fetches    fetchQueue
+	heads      []headRequest
 	// headBytes is the total size of the topics in heads.
 	headBytes int
 	sends     []Send
 }
 
-// storedRange describes a log that holds [start, end). It originally started at begin; retention has deleted [begin,
-// start).
-type storedRange struct {
+// readerPartition is a partition that a reader serves, or a free slot.
+type readerPartition struct {
 	Partition
-	subject, address  []byte
-	begin, start, end uint64
-}
-
-// gone returns the log start offset to report to peers that fetch earlier records. It returns 0 if retention has
-// deleted nothing: this store never had the earlier records, and other stores may have them.
-func (h *storedRange) gone() uint64 {
-	if h.start > h.begin {
-		return h.start
-	}
-	return 0
+	Holding
+	hidden           bool
+	subject, address []byte
 }
 
 // headRequest is a request for the heads of all partitions whose subjects start with one of topics.
 type headRequest struct {
-	requester []byte
-	topics    Topics
-	next      int // Number of the next partition to scan.
+	requester  []byte
+	topics     Topics
+	next       int  // Number of the next partition to scan.
+	unverified bool // The store was unverified when the scan began.
+	sent       uint32
 }
 
 // maxHeadBytes limits the total size of the topics in pending head requests.
@@ -82,21 +83,73 @@ const maxHeadBytes = 16 << 20
 // NewReader returns the reader of an empty store.
 func NewReader(o ReaderOptions) *Reader {
 	o.MaxRequesters = orDefault(o.MaxRequesters, 4096)
+	o.Store = cmp.Or(o.Store, o.Writer)
 	return &Reader{opts: o, self: []byte(o.Address), known: map[Partition]int{}, fetches: newFetchQueue(o.MaxRequesters)}
 }
 
-// SetRange records that a partition's log holds [start, end). number is the writer's partition number. The log
-// originally started at begin; retention has deleted [begin, start).
-func (r *Reader) SetRange(number int, p Partition, begin, start, end uint64) {
-	for len(r.parts) <= number {
-		r.parts = append(r.parts, storedRange{})
+// SetHolding records what the store has of a partition. With the zero Holding, the reader forgets the partition.
+func (r *Reader) SetHolding(p Partition, h Holding) {
+	slot, known := r.known[p]
+	switch {
+	case known && h.End == 0:
+		r.forget(slot)
+	case known:
+		r.parts[slot].Holding = h
+	case h.End > 0:
+		if len(r.free) == 0 {
+			r.free, r.parts = append(r.free, len(r.parts)), append(r.parts, readerPartition{})
+		}
+		slot, r.free = r.free[0], r.free[1:]
+		r.known[p], r.parts[slot] = slot, readerPartition{p, h, false, []byte(p.Subject), []byte(p.Address)}
 	}
-	h := &r.parts[number]
-	if h.Partition != p {
-		*h = storedRange{Partition: p, subject: []byte(p.Subject), address: []byte(p.Address)}
-		r.known[p] = number
+}
+
+// Hide makes the reader respond only to SEEKs for a partition, which its producer needs, until it forgets the partition.
+func (r *Reader) Hide(p Partition) {
+	if slot, known := r.known[p]; known {
+		r.parts[slot].hidden = true
 	}
-	h.begin, h.start, h.end = begin, start, end
+}
+
+func (r *Reader) forget(slot int) {
+	for _, q := range slices.Clone(r.fetches.ring) {
+		if q.partition == slot {
+			r.fetches.drop(q)
+		}
+	}
+	delete(r.known, r.parts[slot].Partition)
+	r.parts[slot], r.free = readerPartition{}, append(r.free, slot)
+}
+
+// SetTime sets the time from which the ages in later messages count.
+func (r *Reader) SetTime(now time.Time) { r.now = now }
+
+// SetUnverified sets [Detail.Unverified] for later messages.
+func (r *Reader) SetUnverified(unverified bool) { r.unverified = unverified }
+
+// Lookup is a SEEK. The driver finds the last record that it knows to have arrived before a time.
+type Lookup struct {
+	Partition
+	Before  time.Time
+	request Message
+}
+
+func (r *Reader) queueLookup(m *Message) {
+	p := Partition{Subject: string(m.Subject), Address: string(m.Topic)}
+	if _, known := r.known[p]; known && len(r.lookups) < r.opts.MaxRequesters {
+		r.lookups = append(r.lookups, Lookup{p, r.now.Add(-m.Age.duration()), cloneSeek(m)})
+	}
+}
+
+// TakeLookups returns the pending lookups.
+func (r *Reader) TakeLookups() (all []Lookup) {
+	all, r.lookups = r.lookups, nil
+	return all
+}
+
+// Found responds to a lookup. found is the zero Mark if there is no such record.
+func (r *Reader) Found(l *Lookup, found Mark) {
+	r.sends = append(r.sends, position(r.now, &l.request, found, r.opts.Store))
 }
 
 // Subscribed handles a subscription to prefix on the reader's publisher. Consumers and other stores' writers are
@@ -116,6 +169,8 @@ func (r *Reader) Handle(m *Message) {
 	switch m.Kind {
 	case Fetch:
 		r.fetch(m)
+	case Seek:
+		r.queueLookup(m)
 	case GetHeads:
 		r.queueHeadRequest(m.Address, MakeTopics(string(m.Topic)))
 	case ConsumerHello:
@@ -128,7 +183,7 @@ func (r *Reader) Handle(m *Message) {
 func (r *Reader) queueHeadRequest(requester []byte, topics Topics) {
 	for i := range r.heads {
 		if q := &r.heads[i]; bytes.Equal(q.requester, requester) && bytes.Equal(q.topics, topics) {
-			q.next = 0
+			q.next, q.sent = 0, 0
 			return
 		}
 	}
@@ -143,23 +198,27 @@ func (r *Reader) queueHeadRequest(requester []byte, topics Topics) {
 // requested.
 func (r *Reader) fetch(m *Message) {
 	number, found := r.known[Partition{Subject: string(m.Subject), Address: string(m.Topic)}]
-	if !found {
+	if !found || r.parts[number].hidden {
 		return
 	}
 	switch h := &r.parts[number]; {
-	case m.Sequence < h.start:
-		if h.gone() > 0 {
-			r.head(slices.Clone(m.Address), h)
-		}
-	case m.Sequence < h.end && m.Count > 0:
+	case h.next(m.Sequence) > m.Sequence:
+		r.head(slices.Clone(m.Address), h, m.Sequence)
+	case m.Sequence < h.End && m.Count > 0:
 		r.fetches.add(m.Address, number, m.Sequence, m.Sequence+uint64(m.Count))
 	}
 }
 
-func (r *Reader) head(requester []byte, h *storedRange) {
-	r.sends = append(r.sends, Send{Message: Message{
-		Kind: DirectHead, Topic: requester, Address: h.address, Subject: h.subject, Sequence: h.end - 1, First: h.gone(),
-	}})
+// head describes a partition to a requester that wants the records from a sequence number on.
+func (r *Reader) head(requester []byte, h *readerPartition, from uint64) {
+	m := Message{
+		Kind: DirectHead, Topic: requester, Address: h.address, Subject: h.subject, Sequence: h.End - 1,
+		Age: AgeOf(h.Time, r.now), Detail: h.detail(r.opts.Store),
+	}
+	if m.First = h.Start; h.next(from) > from {
+		m.First = h.next(from)
+	}
+	r.sends = append(r.sends, Send{Message: m})
 }
 
 // Next returns the next read, of at most limit records, or false if no fetch is pending. Fetches are served
@@ -171,15 +230,15 @@ func (r *Reader) Next(limit int) (Read, bool) {
 			return Read{}, false
 		}
 		h := &r.parts[q.partition]
-		if q.next >= h.start && q.next < h.end {
+		if h.next(q.next) == q.next && q.next < h.End {
 			return Read{
-				Partition: h.Partition, Number: q.partition, First: q.next, Count: int(min(uint64(limit), q.end-q.next, h.end-q.next)),
+				Partition: h.Partition, slot: q.partition, First: q.next, Count: int(min(uint64(limit), q.end-q.next, h.End-q.next)),
 				requester: q.requester, subject: h.subject, address: h.address,
 			}, true
 		}
 		r.fetches.drop(q)
-		if q.next < h.start {
-			r.head(q.requester, h)
+		if q.next < h.End {
+			r.head(q.requester, h, q.next)
 		}
 	}
 }
@@ -187,19 +246,19 @@ func (r *Reader) Next(limit int) (Read, bool) {
 // Served reports the progress of a response. next is one past the last record published. If next equals read.First,
 // nothing was published because the log has a gap or is unreadable, and the request is dropped.
 func (r *Reader) Served(read Read, next uint64) {
-	q := r.fetches.known[requestKey{string(read.requester), read.Number}]
+	q := r.fetches.known[requestKey{string(read.requester), read.slot}]
 	if q == nil || q.next != read.First {
 		return // The requester has since sent a new fetch.
 	}
 	r.fetches.advance()
 	q.next = next
 	h := &r.parts[q.partition]
-	if next > read.First && next < q.end && next < h.end {
+	if next > read.First && next < q.end && next < h.End {
 		return
 	}
 	r.fetches.drop(q)
-	if next == q.end && next < h.end {
-		r.head(q.requester, h) // C consumers fetch more only after a head.
+	if next == q.end && next < h.End {
+		r.head(q.requester, h, next) // C consumers fetch more only after a head.
 	}
 }
 
@@ -208,24 +267,23 @@ func (r *Reader) PendingFetches() int { return len(r.fetches.ring) }
 
 // Postpone reports that nothing could be published yet because the requester is slow. The request stays queued.
 func (r *Reader) Postpone(read Read) {
-	if q := r.fetches.known[requestKey{string(read.requester), read.Number}]; q != nil && q.next == read.First {
+	if q := r.fetches.known[requestKey{string(read.requester), read.slot}]; q != nil && q.next == read.First {
 		r.fetches.advance()
 	}
 }
 
-// Gap reports that the log permanently lacks [read.First, to). The requester is notified and may find the records
+// Gap reports that the log lacks [read.First, to). The requester is notified and may find the records
 // elsewhere.
 func (r *Reader) Gap(read Read, to uint64) {
-	q := r.fetches.known[requestKey{string(read.requester), read.Number}]
+	q := r.fetches.known[requestKey{string(read.requester), read.slot}]
 	if q == nil || q.next != read.First {
 		return
 	}
 	r.fetches.advance()
 	r.fetches.drop(q)
-	h := &r.parts[q.partition]
-	r.sends = append(r.sends, Send{Message: Message{
-		Kind: DirectHead, Topic: q.requester, Address: h.address, Subject: h.subject, Sequence: h.end - 1, First: to,
-	}})
+	h := r.parts[q.partition]
+	h.Gaps = h.Gaps.Union(Span(max(read.First, h.Start), min(to, h.End)))
+	r.head(q.requester, &h, read.First)
 }
 
 // ServeHeads serves pending head requests and reports whether any remain. limit is roughly the number of heads to
@@ -233,14 +291,21 @@ func (r *Reader) Gap(read Read, to uint64) {
 func (r *Reader) ServeHeads(limit int) bool {
 	for limit > 0 && len(r.heads) > 0 {
 		q := &r.heads[0]
+		if q.next == 0 {
+			q.unverified = r.unverified
+		}
 		cost := 1 + len(q.topics)/64
 		for ; limit > 0 && q.next < len(r.parts); q.next++ {
-			if h := &r.parts[q.next]; h.end > 0 && q.wants(h.subject) {
-				r.head(q.requester, h)
+			if h := &r.parts[q.next]; h.End > 0 && !h.hidden && q.wants(h.subject) {
+				r.head(q.requester, h, 0)
+				q.sent++
 			}
 			limit -= cost
 		}
 		if q.next >= len(r.parts) {
+			r.sends = append(r.sends, Send{Message: Message{
+				Kind: HeadsEnd, Topic: q.requester, Address: r.self, Count: q.sent, Detail: &Detail{Store: r.opts.Store, Unverified: q.unverified},
+			}})
 			r.headBytes -= len(q.topics)
 			r.heads = slices.Delete(r.heads, 0, 1)
 		}

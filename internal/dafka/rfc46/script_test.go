@@ -128,9 +128,7 @@ func TestConsumerPassesCFeatureScenarios(t *testing.T) {
 
 	c = newConsumerTest(t, ConsumerOptions{})
 	c.Subscribe(startTime, "hello")
-	c.expectEffects()
-	c.receive(0, storeHello("C", "S"))
-	c.expectEffects(`W S from C []`)
+	c.expectEffects(`G hello from C`)
 	c.receive(0, record(Record, "hello", "P", "hello", 2))
 	c.expectEffects(`deliver hello/P 2 "2"`)
 	c.receive(0, storeHello("C", "S"))
@@ -148,7 +146,7 @@ func TestProducerPassesCFeatureScenarios(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, showAll(p.Drain()), `M hello from P hello 0 "one"`)
-	p.Handle(fetch("P", "C", "hello", 0, 1), "C")
+	p.Handle(startTime, fetch("P", "C", "hello", 0, 1), "C")
 	if p.Serve(10) {
 		t.Error("there is more to do")
 	}
@@ -190,7 +188,7 @@ func TestProducerKeepsUnacknowledgedRecords(t *testing.T) {
 	}
 	fetched := func(first uint64, count uint32, want uint64) {
 		t.Helper()
-		p.Handle(fetch("P", "C", "t", first, count), "C")
+		p.Handle(startTime, fetch("P", "C", "t", first, count), "C")
 		next := first
 		for more := true; more; {
 			more = p.Serve(1000)
@@ -210,7 +208,7 @@ func TestProducerKeepsUnacknowledgedRecords(t *testing.T) {
 	}
 	acked := func(sequence uint64, left int) {
 		t.Helper()
-		p.Handle(ack("P", "t", sequence), "S")
+		p.Handle(startTime, ack("P", "t", sequence), "S")
 		if n, bytes := p.Unacked(); n != left || left == 0 && bytes != 0 {
 			t.Errorf("after the ACK of %d: %d records of %d bytes, want %d", sequence, n, bytes, left)
 		}
@@ -247,7 +245,7 @@ func TestProducerFetch(t *testing.T) {
 	p.Drain()
 	f := func(m *Message, want ...string) {
 		t.Helper()
-		p.Handle(m, "")
+		p.Handle(startTime, m, "")
 		p.Serve(1000)
 		expect(t, showAll(p.Drain()), want...)
 	}
@@ -265,13 +263,13 @@ func TestProducerFetch(t *testing.T) {
 		p.Serve(1000)
 		expect(t, showAll(p.Drain()), want...)
 	}
-	p.Handle(fetch("P", "C", "t", 998, 5), "")
+	p.Handle(startTime, fetch("P", "C", "t", 998, 5), "")
 	p.Serve(1000)
 	again(0, `D C from P t 998 "998"`, `D C from P t 999 "999"`)
-	p.Handle(fetch("P", "C", "t", 10, 3), "")
+	p.Handle(startTime, fetch("P", "C", "t", 10, 3), "")
 	p.Serve(2)
 	again(1, `D C from P t 11 "11"`, `D C from P t 12 "12"`, `E C from P t 999`)
-	p.Handle(fetch("P", "C", "t", 10, 3), "")
+	p.Handle(startTime, fetch("P", "C", "t", 10, 3), "")
 	p.Serve(1000)
 	again(1, `D C from P t 11 "11"`, `D C from P t 12 "12"`, `E C from P t 999`)
 	f(ack("P", "other", 5))
@@ -279,9 +277,9 @@ func TestProducerFetch(t *testing.T) {
 	f(fetch("P", "C", "t", 5, 1), `E C from P t 999 none before 6`)
 
 	// Three peers fetch. Two requests fit, and they are served in turn.
-	p.Handle(fetch("P", "C1", "t", 6, 600), "")
-	p.Handle(fetch("P", "C2", "t", 100, 2), "")
-	p.Handle(fetch("P", "C3", "t", 6, 1), "")
+	p.Handle(startTime, fetch("P", "C1", "t", 6, 600), "")
+	p.Handle(startTime, fetch("P", "C2", "t", 100, 2), "")
+	p.Handle(startTime, fetch("P", "C3", "t", 6, 1), "")
 	var turns []string
 	for p.Serve(100) {
 		sends := p.Drain()
@@ -291,10 +289,10 @@ func TestProducerFetch(t *testing.T) {
 	expect(t, turns, "C1 100", "C2 101", "C1 100", "C1 100", "C1 100", "C1 100")
 
 	// Records that are acknowledged during a fetch are left to the stores.
-	p.Handle(fetch("P", "C1", "t", 6, 600), "")
+	p.Handle(startTime, fetch("P", "C1", "t", 6, 600), "")
 	p.Serve(10)
 	p.Drain()
-	p.Handle(ack("P", "t", 500), "S")
+	p.Handle(startTime, ack("P", "t", 500), "S")
 	if p.Serve(10) {
 		t.Error("it continues to serve records that it no longer has")
 	}
@@ -315,7 +313,7 @@ func TestPublishFailsWhenBufferIsFull(t *testing.T) {
 	f("1", ErrFull)
 	f("", nil)
 	f("", ErrFull)
-	p.Handle(ack("P", "t", 0), "S")
+	p.Handle(startTime, ack("P", "t", 0), "S")
 	f("1234567890", nil)
 	f("", ErrFull)
 	if p.Next() != 4 || p.First() != 1 {
@@ -345,7 +343,7 @@ func TestRecordsAreKeptUntilMinAcks(t *testing.T) {
 	}
 	f := func(store string, sequence, first uint64) {
 		t.Helper()
-		p.Handle(ack("P", "t", sequence), store)
+		p.Handle(startTime, ack("P", "t", sequence), store)
 		if p.First() != first {
 			t.Errorf("after %s's ACK of %d it keeps from %d, want %d", store, sequence, p.First(), first)
 		}
@@ -380,7 +378,7 @@ func TestProducerResumesFromSavedState(t *testing.T) {
 	if n, err := p.Publish(startTime, []byte("9")); n != 9 || err != nil {
 		t.Errorf("published as %d, %v", n, err)
 	}
-	p.Handle(fetch("P", "S", "t", 7, 100), "S")
+	p.Handle(startTime, fetch("P", "S", "t", 7, 100), "S")
 	p.Serve(100)
 	expect(t, showAll(p.Drain()), `M t from P t 9 "9"`, `D S from P t 7 "7"`, `D S from P t 8 "8"`, `D S from P t 9 "9"`)
 

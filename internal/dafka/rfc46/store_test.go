@@ -14,9 +14,9 @@ type writerTest struct {
 	*Writer
 }
 
-func newWriterTest(t *testing.T, o WriterOptions, has []Partition, ends []uint64) writerTest {
+func newWriterTest(t *testing.T, o WriterOptions) writerTest {
 	o.Address, o.Reader = "W", "R"
-	w := writerTest{t, NewWriter(startTime, o, has, ends)}
+	w := writerTest{t, NewWriter(startTime, o)}
 	w.Tick(startTime)
 	w.expectEffects(`G  from W`)
 	return w
@@ -27,12 +27,16 @@ func (w writerTest) expectEffects(want ...string) {
 	out := w.Drain()
 	got := showAll(out.Sends)
 	for _, r := range out.Runs {
-		got = append(got, fmt.Sprintf("append to %d %s/%s %d %s", r.Number, r.Subject, r.Address, r.First, r.Contents))
+		got = append(got, fmt.Sprintf("append to %s/%s %d %s", r.Subject, r.Address, r.First, r.Contents))
 	}
 	for _, s := range out.Skips {
 		got = append(got, fmt.Sprintf("skip %s/%s %d to %d", s.Subject, s.Address, s.From, s.To))
 	}
 	expect(w.t, got, want...)
+}
+
+func (w writerTest) stored(producer string, end uint64, gaps ...Range) {
+	w.Stored(startTime, Partition{"t", producer}, Holding{End: end, Gaps: gaps})
 }
 
 func (w writerTest) receive(at time.Duration, m *Message, from string) {
@@ -42,7 +46,7 @@ func (w writerTest) receive(at time.Duration, m *Message, from string) {
 // Two records were published before the store started, and a third after. The writer fetches them, appends them in
 // one run, and acknowledges what is stored.
 func TestStoreFetchesAndAcknowledgesMissedRecords(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{}, nil, nil)
+	w := newWriterTest(t, WriterOptions{})
 	w.receive(0, record(Record, "t", "P", "t", 2), "P")
 	w.receive(0, record(Head, "t", "P", "t", 2), "P")
 	w.expectEffects(`F P from W t 0 +100000`)
@@ -54,17 +58,17 @@ func TestStoreFetchesAndAcknowledgesMissedRecords(t *testing.T) {
 	if n, bytes := w.Pending(); n != 5 || bytes != 5 {
 		t.Errorf("%d records of %d bytes are pending", n, bytes)
 	}
-	w.expectEffects(`append to 0 t/P 0 [0 1 2 3]`, `append to 1 t/Q 0 [0]`)
+	w.expectEffects(`append to t/P 0 [0 1 2 3]`, `append to t/Q 0 [0]`)
 	if n, bytes := w.Pending(); n != 0 || bytes != 0 {
 		t.Errorf("%d records of %d bytes are pending", n, bytes)
 	}
 	w.receive(0, record(Record, "t", "P", "t", 2), "P")
 	w.receive(0, record(Head, "t", "P", "t", 3), "P")
 	w.expectEffects() // The record is in a run, but not stored yet.
-	w.Stored(0, 4)
-	w.Stored(1, 1)
+	w.stored("P", 4)
+	w.stored("Q", 1)
 	w.expectEffects(`K P t 3`, `K Q t 0`)
-	w.Stored(0, 4)
+	w.stored("P", 4)
 	w.expectEffects()
 
 	// A producer that missed the ACK gets it again, once for all records.
@@ -78,44 +82,52 @@ func TestStoreFetchesAndAcknowledgesMissedRecords(t *testing.T) {
 
 // A restarted store continues at the end of its logs.
 func TestRestartedStoreResumesAtLogEnd(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{}, []Partition{{"t", "P"}, {"t", "Q"}}, []uint64{4, 0})
+	w := newWriterTest(t, WriterOptions{})
+	w.stored("P", 4)
+	w.stored("Q", 0)
 	w.receive(0, record(Head, "t", "P", "t", 3), "P")
 	w.receive(0, record(Head, "t", "Q", "t", 0), "Q")
 	w.expectEffects(`F Q from W t 0 +100000`, `K P t 3`)
 	w.receive(0, record(Record, "t", "P", "t", 4), "P")
-	w.expectEffects(`append to 0 t/P 4 [4]`)
+	w.expectEffects(`append to t/P 4 [4]`)
 	if w.Partitions() != 2 {
 		t.Errorf("%d partitions", w.Partitions())
 	}
 }
 
-// Records that could not be stored are fetched again after a delay. A record for the log end that arrives meanwhile
-// is accepted.
+// Records that could not be stored are fetched again after a delay: one at first, and none while the disk is full.
 func TestFailedAppendIsRefetched(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{}, nil, nil)
+	w := newWriterTest(t, WriterOptions{})
 	for i := range uint64(3) {
 		w.receive(0, record(Record, "t", "P", "t", i), "P")
 	}
-	w.expectEffects(`append to 0 t/P 0 [0 1 2]`)
+	w.expectEffects(`append to t/P 0 [0 1 2]`)
 	w.receive(0, record(Record, "t", "P", "t", 3), "P")
-	w.AppendFailed(startTime, 0, 1)
-	w.expectEffects()
+	w.stored("P", 1)
+	w.AppendFailed(startTime, Partition{"t", "P"})
+	w.expectEffects(`K P t 0`)
 	if n, bytes := w.Pending(); n != 0 || bytes != 0 {
 		t.Errorf("%d records of %d bytes are pending", n, bytes)
 	}
-	w.Stored(0, 1)
-	w.expectEffects(`K P t 0`)
 	w.receive(0, record(Record, "t", "P", "t", 4), "P")
 	w.expectEffects()
 	w.Tick(after(time.Second))
-	w.expectEffects(`F P from W t 1 +99999`)
+	w.expectEffects(`F P from W t 1 +1`)
 	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.expectEffects(`append to 0 t/P 1 [1]`)
+	w.expectEffects(`append to t/P 1 [1]`)
+	w.stored("P", 2)
+	w.expectEffects(`F P from W t 2 +99998`, `K P t 1`)
+	w.SetFull(true)
+	w.Tick(after(10 * time.Second))
+	w.expectEffects()
+	w.SetFull(false)
+	w.Tick(after(11 * time.Second))
+	w.expectEffects(`F P from W t 2 +99998`)
 }
 
 // Stores greet each other and request each other's heads, but not their own.
 func TestStoresExchangeHeads(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Minute}, nil, nil)
+	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Minute})
 	w.receive(0, storeHello("W", "R"), "R")
 	w.Subscribed([]byte("WR"))
 	w.expectEffects()
@@ -139,13 +151,13 @@ func TestStoresExchangeHeads(t *testing.T) {
 // A producer's responses are ignored while another store may have the record, because C producers respond with wrong
 // contents.
 func TestStoresArePreferred(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Hour}, nil, nil)
+	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Hour})
 	w.receive(0, record(DirectHead, "W", "P", "t", 1), "R2")
 	w.expectEffects(`F P from W t 0 +100000`)
 	w.receive(0, record(DirectRecord, "W", "P", "t", 0), "P")
 	w.expectEffects()
 	w.receive(0, record(DirectRecord, "W", "P", "t", 0), "R2")
-	w.expectEffects(`append to 0 t/P 0 [0]`)
+	w.expectEffects(`append to t/P 0 [0]`)
 	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
 	w.expectEffects()
 	w.Tick(after(time.Second))
@@ -153,20 +165,20 @@ func TestStoresArePreferred(t *testing.T) {
 	w.Tick(after(2 * time.Second))
 	w.expectEffects(`F P from W t 1 +99999`)
 	w.receive(0, record(DirectRecord, "W", "P", "t", 1), "P")
-	w.expectEffects(`append to 0 t/P 1 [1]`) // No store responded.
+	w.expectEffects(`append to t/P 1 [1]`) // No store responded.
 	// No store has the next one.
 	w.receive(0, record(Head, "t", "P", "t", 2), "P")
 	w.receive(0, record(DirectRecord, "W", "P", "t", 2), "P")
-	w.expectEffects(`F P from W t 2 +99998`, `append to 0 t/P 2 [2]`)
+	w.expectEffects(`F P from W t 2 +99998`, `append to t/P 2 [2]`)
 	// Live records have the right contents.
 	w.receive(0, record(DirectHead, "W", "P", "t", 3), "R2")
 	w.receive(0, record(Record, "t", "P", "t", 3), "P")
-	w.expectEffects(`F P from W t 3 +99997`, `append to 0 t/P 3 [3]`)
+	w.expectEffects(`F P from W t 3 +99997`, `append to t/P 3 [3]`)
 }
 
 // If a store has missed records that no node has any more, it continues after them.
 func TestWriterSkipsLostRecords(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Hour}, nil, nil)
+	w := newWriterTest(t, WriterOptions{SkipTimeout: 30 * time.Second, HeadRequestInterval: time.Hour})
 	w.receive(0, record(Head, "t", "P", "t", 20), "P")
 	w.expectEffects(`F P from W t 0 +100000`)
 	m := record(DirectHead, "W", "P", "t", 20)
@@ -197,12 +209,12 @@ func TestWriterSkipsLostRecords(t *testing.T) {
 		got = append(got, fmt.Sprint(out.Runs[i].First, " to ", out.Runs[i].End()))
 	}
 	expect(t, got, "10 to 11", "15 to 16")
-	w.Stored(0, 11)
+	w.stored("P", 11)
 	w.expectEffects(`K P t 10`)
 }
 
 func TestWriterLimitsFetchesAndPartitions(t *testing.T) {
-	w := newWriterTest(t, WriterOptions{MaxPartitions: 1, HeadRequestInterval: time.Hour}, nil, nil)
+	w := newWriterTest(t, WriterOptions{MaxPartitions: 1, HeadRequestInterval: time.Hour})
 	w.receive(0, record(Head, "t", "P", "t", MaxSequence), "")
 	w.receive(0, record(Record, "t", "Q", "t", 0), "")
 	w.expectEffects(`F P from W t 0 +100000`)
@@ -235,7 +247,7 @@ func (r readerTest) expectEffects(limit int, want ...string) {
 		}
 		next := read.First
 		for ; next < read.First+uint64(read.Count); next++ {
-			got = append(got, show(&Send{Message: read.Message(next), Content: fmt.Append(nil, next)}))
+			got = append(got, show(&Send{Message: read.Message(next, 0), Content: fmt.Append(nil, next)}))
 		}
 		r.Served(read, next)
 		got = append(got, showAll(r.Drain())...)
@@ -246,9 +258,9 @@ func (r readerTest) expectEffects(limit int, want ...string) {
 func TestReaderServesRequestedRecords(t *testing.T) {
 	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W", MaxRequesters: 3})}
 	r.Handle(fetch("P", "C", "id", 0, 1))
-	r.SetRange(0, Partition{"id", "P"}, 0, 0, 5)
-	r.SetRange(2, Partition{"idle", "P"}, 0, 3, 5)
-	r.SetRange(3, Partition{"x", "Q"}, 3, 3, 5)
+	r.SetHolding(Partition{"id", "P"}, Holding{Start: 0, End: 5})
+	r.SetHolding(Partition{"idle", "P"}, Holding{Start: 3, End: 5})
+	r.SetHolding(Partition{"x", "Q"}, Holding{End: 5, Gaps: Span(0, 3)})
 	r.expectEffects(1)
 
 	// Exactly the requested records, and a head if there are more.
@@ -264,11 +276,11 @@ func TestReaderServesRequestedRecords(t *testing.T) {
 	r.Handle(fetch("Q", "C", "id", 4, 1))
 	r.expectEffects(100)
 
-	// Records that retention deleted are reported. Those that this store never had are left to other stores.
+	// Records that retention deleted are reported, and so are those that this store has missed.
 	r.Handle(fetch("P", "C", "idle", 0, 1))
 	r.expectEffects(100, `E C from P idle 4 none before 3`)
 	r.Handle(fetch("Q", "C", "x", 0, 1))
-	r.expectEffects(100)
+	r.expectEffects(100, `E C from Q x 4 none before 3`)
 
 	// The reader serves requesters round-robin. MaxRequesters is 3, so the request from C4 is dropped.
 	r.Handle(fetch("P", "C1", "id", 0, 100))
@@ -282,33 +294,33 @@ func TestReaderServesRequestedRecords(t *testing.T) {
 		r.Handle(&Message{Kind: ConsumerHello, Topic: []byte("R"), Address: []byte(requester), Topics: MakeTopics(topics...)})
 	}
 	head("C", "id")
-	r.expectEffects(1, `E C from P id 4`, `E C from P idle 4 none before 3`)
+	r.expectEffects(1, `E C from P id 4`, `E C from P idle 4 none before 3`, `T C from R +2`)
 	head("C", "x", "idl")
-	r.expectEffects(1, `E C from P idle 4 none before 3`, `E C from Q x 4`)
+	r.expectEffects(1, `E C from P idle 4 none before 3`, `E C from Q x 4 none before 3`, `T C from R +2`)
 	head("C")
 	head("W", "")
 	r.Handle(&Message{Kind: ConsumerHello, Topic: []byte("R2"), Address: []byte("C"), Topics: MakeTopics("")})
 	r.expectEffects(1)
 	r.Handle(&Message{Kind: GetHeads, Address: []byte("C")})
-	r.expectEffects(1, `E C from P id 4`, `E C from P idle 4 none before 3`, `E C from Q x 4`)
+	r.expectEffects(1, `E C from P id 4`, `E C from P idle 4 none before 3`, `E C from Q x 4 none before 3`, `T C from R +3`)
 	for i := range 4 {
 		head(fmt.Sprint("C", i), "x")
 		head(fmt.Sprint("C", i), "x")
 	}
-	r.expectEffects(1, `E C0 from Q x 4`, `E C1 from Q x 4`, `E C2 from Q x 4`)
+	r.expectEffects(1, `E C0 from Q x 4 none before 3`, `T C0 from R +1`, `E C1 from Q x 4 none before 3`, `T C1 from R +1`, `E C2 from Q x 4 none before 3`, `T C2 from R +1`)
 }
 
 // The log changes while a response is in progress.
 func TestLogChangesDuringResponse(t *testing.T) {
 	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W"})}
-	r.SetRange(0, Partition{"t", "P"}, 0, 0, 5)
+	r.SetHolding(Partition{"t", "P"}, Holding{Start: 0, End: 5})
 	r.Handle(fetch("P", "C", "t", 0, 10))
 	read, _ := r.Next(2)
 	if read.First != 0 || read.Count != 2 {
 		t.Fatalf("read %+v", read)
 	}
 	r.Served(read, 2)
-	r.SetRange(0, Partition{"t", "P"}, 0, 4, 6) // Retention deletes old records, and a new record arrives.
+	r.SetHolding(Partition{"t", "P"}, Holding{Start: 4, End: 6}) // Retention deletes old records, and a new record arrives.
 	r.expectEffects(1, `E C from P t 5 none before 4`)
 	r.Handle(fetch("P", "C", "t", 4, 10))
 	r.expectEffects(1, `D C from P t 4 "4"`, `D C from P t 5 "5"`)
@@ -375,4 +387,31 @@ func TestPeers(t *testing.T) {
 	}
 	p.Handle(after(10*time.Second), a)
 	does(PeersEffects{Beacon: true, Connect: []Peer{a}})
+}
+
+// A store remembers that it has deleted a partition for as long as another store offers the records.
+func TestDeletedRecordsStayDeleted(t *testing.T) {
+	w := newWriterTest(t, WriterOptions{Retention: time.Hour})
+	w.Stored(startTime, Partition{"t", "P"}, Holding{Start: 10, End: 10})
+	offer := record(DirectHead, "W", "P", "t", 9)
+	for _, left := range []int{1, 0} {
+		for range 2 * emptyRounds {
+			w.receive(0, offer, "R2")
+			w.Tick(w.Deadline())
+			w.expectEffects(`G  from W`)
+		}
+		if w.Partitions() != left {
+			t.Errorf("%d partitions while the offer has the age %v", w.Partitions(), offer.Age.duration())
+		}
+		aged(offer, 2*time.Hour) // Its age alone now keeps the store from copying the partition.
+	}
+}
+
+func TestAckDoesNotCoverGap(t *testing.T) {
+	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{First: 3, Contents: make([][]byte, 7)}})
+	m := ack("P", "t", 9)
+	m.Detail = &Detail{Store: "S", Gaps: Ranges{{0, 3}, {5, 6}}}
+	if p.Handle(startTime, m, "S"); p.First() != 5 {
+		t.Errorf("the records before %d are released", p.First())
+	}
 }

@@ -1,6 +1,7 @@
 package rfc46
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -12,28 +13,37 @@ type WriterOptions struct {
 	Address string
 	// Reader is the address of the same store's reader.
 	Reader string
+	// Store is the value of [Detail.Store] (default: Address).
+	Store string
+	// Retention is the store's retention time, or 0. The writer does not copy partitions that are older.
+	Retention time.Duration
 	// Retry is the initial fetch retry backoff (default 1 s). It doubles up to MaxRetry (default 8 s).
 	Retry, MaxRetry time.Duration
-	// SkipTimeout is how long to wait for another source of records reported as deleted before skipping them. The
-	// default of 30 s is longer than a store restart.
-	SkipTimeout time.Duration
+	// SkipTimeout is how long to wait for another source of records reported as deleted before skipping them.
+	// GapTimeout is the same for records reported as missing. Both are 2 s by default, which suits a store that can
+	// fill its gaps later.
+	SkipTimeout, GapTimeout time.Duration
 	// HeadRequestInterval is the interval between head requests to other stores (default 60 s).
 	HeadRequestInterval time.Duration
 	// MaxPartitions limits the partitions (default 262,144). Messages for further partitions are dropped and
 	// counted.
 	MaxPartitions int
 
-	chunk int // For tests; 0 means chunkSize.
+	Chunk int // For tests; 0 means chunkSize.
 }
+
+// maxPartitions is the default limit on the partitions of a store or a consumer.
+const maxPartitions = 1 << 18
 
 // Run is a sequence of consecutive records to append to a partition's log.
 type Run struct {
 	Partition
-	// Number is the writer's partition number. Numbers start at 0 and are never reused.
-	Number int
-	// First is the first record's sequence number. It is past the log end offset if the records in between are
-	// permanently lost.
+	// First is the first record's sequence number. It may be in a gap of the store, or past its end.
 	First uint64
+	// FollowsExpired says that retention has deleted all earlier records elsewhere.
+	FollowsExpired bool
+	// Time is when the records arrived in another store, or zero if they come from the producer.
+	Time time.Time
 	// Contents alias the slices passed to Handle.
 	Contents [][]byte
 }
@@ -47,19 +57,23 @@ type WriterEffects struct {
 	Sends []Send
 	Runs  []Run
 	Skips []Skip
+	// Forgotten are partitions without records that no node names any more. The driver removes them before it appends.
+	Forgotten []Partition
 }
 
 // Work is a copy of a writer's effects, so that the state machine can continue while they are carried out. Its
 // memory is reused.
 type Work struct {
-	Sends    []Send
-	Runs     []Run
-	contents [][]byte
+	Sends     []Send
+	Runs      []Run
+	Forgotten []Partition
+	contents  [][]byte
 }
 
 // CopyFrom copies the effects.
 func (w *Work) CopyFrom(e WriterEffects) {
 	w.Sends = append(w.Sends[:0], e.Sends...)
+	w.Forgotten = e.Forgotten
 	w.Runs, w.contents = w.Runs[:0], w.contents[:0]
 	for _, r := range e.Runs {
 		begin := len(w.contents)
@@ -88,7 +102,10 @@ func (w *Work) Clear() {
 type Writer struct {
 	opts WriterOptions
 	fetcher
-	parts         []*writerPartition // Indexed by partition number.
+	rounds    int // Counts the periodic head requests.
+	forgotten []Partition
+	// recheckAt is the time of an extra head request, or zero.
+	recheckAt     time.Time
 	known         map[Partition]*writerPartition
 	last          *writerPartition // Partition of the last message.
 	headRequestAt time.Time
@@ -104,33 +121,41 @@ type Writer struct {
 // that is in the log or in a run.
 type writerPartition struct {
 	cursor
-	number     int
-	stored     uint64 // The log end offset.
-	ackPending bool   // The partition is in Writer.pendingAcks.
-	run        int    // The index of the partition's open run in Writer.runs, or -1.
+	held       Holding
+	repair     *cursor // The cursor that fills a gap, or nil.
+	offered    Ranges  // Further gaps that other nodes can fill.
+	skipped    Ranges  // Skipped records that no record follows yet, so that they are no gap.
+	appending  bool    // Records are in runs whose outcome is not known yet.
+	expired    uint64  // The records before this one have expired on some node.
+	seen       int     // Writer.rounds at the last message.
+	ackPending bool    // The partition is in Writer.pendingAcks.
+	run        int     // The index of the partition's open run in Writer.runs, or -1.
 	// otherStoreEnd is the highest log end offset reported by another store.
 	otherStoreEnd uint64
 	// trustsProducer is set if the producer's responses are accepted because no store responded.
 	trustsProducer bool
 }
 
-// NewWriter returns the writer of a store with the given partitions and log end offsets. The partitions are
-// numbered from 0 in that order.
-func NewWriter(now time.Time, o WriterOptions, has []Partition, ends []uint64) *Writer {
-	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
-	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<18)
-	w := &Writer{opts: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
-	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 30*time.Second), o.chunk)
-	for i, p := range has {
-		w.add(p, ends[i])
+// cursorAt returns the cursor that is responsible for a record.
+func (p *writerPartition) cursorAt(sequence uint64) *cursor {
+	if r := p.repair; r != nil && sequence == r.next && sequence < r.end {
+		return r
 	}
+	return &p.cursor
+}
+
+// NewWriter returns the writer of an empty store. [Writer.Stored] adds the partitions that the store has.
+func NewWriter(now time.Time, o WriterOptions) *Writer {
+	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
+	o.MaxPartitions = orDefault(o.MaxPartitions, maxPartitions)
+	o.Store = cmp.Or(o.Store, o.Address)
+	w := &Writer{opts: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
+	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 2*time.Second), o.GapTimeout, o.Chunk)
 	return w
 }
 
-func (w *Writer) add(p Partition, end uint64) *writerPartition {
-	it := &writerPartition{cursor: newCursor(p), number: len(w.parts), stored: end, run: -1}
-	it.next, it.end = end, end
-	w.parts = append(w.parts, it)
+func (w *Writer) add(p Partition) *writerPartition {
+	it := &writerPartition{cursor: newCursor(p), run: -1, seen: w.rounds}
 	w.known[p] = it
 	return it
 }
@@ -159,7 +184,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 	switch m.Kind {
 	case Record:
 		if p := w.find(m); p != nil {
-			w.record(now, p, m.Sequence, content)
+			w.record(now, p, m.Sequence, content, 0)
 		}
 	case Head:
 		w.head(now, m)
@@ -178,25 +203,31 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 	}
 }
 
-func (w *Writer) record(now time.Time, p *writerPartition, sequence uint64, content []byte) {
-	switch {
-	case sequence < p.stored:
+func (w *Writer) record(now time.Time, p *writerPartition, sequence uint64, content []byte, age Age) {
+	switch c := p.cursorAt(sequence); {
+	case sequence == c.next:
+		var arrived time.Time
+		if age != 0 {
+			arrived = now.Add(-age.duration())
+		}
+		w.addToRun(p, sequence, content, arrived)
+		w.advance(now, c)
+	case sequence < p.held.End:
 		w.queueAck(p) // The sender may have missed the ACK.
-	case sequence < p.next:
-	case sequence == p.next:
-		w.addToRun(p, content)
-		w.advance(now, &p.cursor)
-	default:
+	case sequence > p.next:
 		p.markPublished(sequence)
 		w.fetchIfMissing(now, &p.cursor)
 	}
 }
 
-// addToRun appends content, the record with sequence number p.next, to p's run.
-func (w *Writer) addToRun(p *writerPartition, content []byte) {
-	if p.run < 0 {
-		p.run = len(w.runs)
-		w.open(Run{Partition: p.Partition, Number: p.number, First: p.next})
+// addToRun appends a record to p's open run, or to a new one if it does not continue that.
+func (w *Writer) addToRun(p *writerPartition, sequence uint64, content []byte, arrived time.Time) {
+	if p.run < 0 || w.runs[p.run].End() != sequence || !w.runs[p.run].Time.Equal(arrived) {
+		p.run, p.appending = len(w.runs), true
+		if sequence == p.next {
+			p.skipped = nil
+		}
+		w.open(Run{Partition: p.Partition, First: sequence, FollowsExpired: sequence <= p.expired, Time: arrived})
 	}
 	r := &w.runs[p.run]
 	r.Contents = append(r.Contents, content)
@@ -219,40 +250,63 @@ func (w *Writer) directRecord(now time.Time, m *Message, content []byte, from st
 	if p == nil {
 		return
 	}
-	p.trustsProducer = p.fetchEnd != 0 && (p.trustsProducer || p.tries > 1)
-	if from == p.Address && m.Sequence < p.otherStoreEnd && !p.trustsProducer {
+	c := p.cursorAt(m.Sequence)
+	p.trustsProducer = c.fetchEnd != 0 && (p.trustsProducer || c.tries > 1)
+	if from == p.Address && m.Age == 0 && m.Sequence < p.otherStoreEnd && !p.trustsProducer {
 		return
 	}
-	w.record(now, p, m.Sequence, content)
+	age := m.Age
+	if from == p.Address {
+		age = 0 // Retention counts from the arrival in a store, however long the producer has waited for one.
+	}
+	w.record(now, p, m.Sequence, content, age)
 }
 
 func (w *Writer) head(now time.Time, m *Message) {
 	p := w.find(m)
-	switch {
-	case p == nil:
-	case m.Sequence < p.stored:
+	if p == nil {
+		return
+	}
+	if m.Sequence < p.held.End {
 		w.queueAck(p)
-	default:
-		p.markPublished(m.Sequence)
-		w.fetchIfMissing(now, &p.cursor)
+	}
+	p.markPublished(m.Sequence)
+	w.fetchIfMissing(now, &p.cursor)
+	if m.Detail != nil {
+		w.noteOffer(now, p, new(m.Holding()))
 	}
 }
 
 func (w *Writer) directHead(now time.Time, m *Message, from string) {
+	h, isStore := m.Holding(), !m.isFromProducer(from)
+	if isStore && (h.Start >= h.End || w.hasExpired(m.Age)) {
+		// Stores must not keep reminding each other of a partition that has expired.
+		if p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]; p == nil || p.fetchEnd == 0 && len(p.held.Gaps) == 0 {
+			return
+		}
+	}
 	p := w.find(m)
 	if p == nil {
 		return
 	}
-	if from != p.Address {
-		p.otherStoreEnd = max(p.otherStoreEnd, m.Sequence+1)
+	if isStore {
+		p.otherStoreEnd = max(p.otherStoreEnd, h.End)
+	}
+	// Without a Detail, a store's deleted records cannot be told from those that it has missed.
+	if d := m.Detail; d != nil && (isStore || w.hasExpired(d.ReleasedAge)) {
+		p.expired = max(p.expired, h.Start)
 	}
 	p.markPublished(m.Sequence)
 	w.fetchIfMissing(now, &p.cursor)
-	if m.First > p.next {
-		w.recordDeleted(now, &p.cursor, m.First)
-	} else {
-		w.resetBackoff(&p.cursor)
+	w.noteHolding(now, &p.cursor, &h, p.expired)
+	if p.repair != nil {
+		w.noteHolding(now, p.repair, &h, p.expired)
 	}
+	w.noteOffer(now, p, &h)
+}
+
+func (w *Writer) hasExpired(age Age) bool {
+	return w.opts.Retention > 0 && age.duration() > w.opts.Retention
 }
 
 // find returns the message's partition, creating it if needed, or nil if MaxPartitions is reached.
@@ -262,44 +316,105 @@ func (w *Writer) find(m *Message) *writerPartition {
 	}
 	p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
 	if p == nil {
-		if len(w.parts) >= w.opts.MaxPartitions {
+		if len(w.known) >= w.opts.MaxPartitions {
 			w.overLimit++
 			return nil
 		}
-		p = w.add(Partition{Subject: string(m.Subject), Address: string(m.Address)}, 0)
+		p = w.add(Partition{Subject: string(m.Subject), Address: string(m.Address)})
 	}
-	w.last = p
+	w.last, p.seen = p, w.rounds
 	return p
 }
 
-// Stored reports that a partition's log holds all records before end, durably enough to acknowledge them.
-func (w *Writer) Stored(number int, end uint64) {
-	if p := w.parts[number]; end > p.stored {
-		p.stored = end
+// Stored reports what the store has of a partition, durably enough to acknowledge it. The driver calls it at the start,
+// after appends, and when retention or damage has changed the holding.
+func (w *Writer) Stored(now time.Time, of Partition, h Holding) {
+	p := w.known[of]
+	if p == nil {
+		p = w.add(of)
+	} else if h.End > p.held.End || h.Gaps.Count() < p.held.Gaps.Count() {
 		w.queueAck(p)
+		w.endProbing(now, p)
+	}
+	if len(h.Gaps.Without(p.held.Gaps)) > 0 {
+		w.RequestHeads(now)
+	}
+	p.skipped = p.skipped.Without(Span(0, h.End))
+	if p.held, p.appending = h, p.run >= 0; h.End > p.next {
+		w.moveTo(now, &p.cursor, h.End)
+	}
+	w.repairNext(now, p)
+}
+
+// AppendFailed reports that a run could not be appended, after Stored has reported what is left. The rest is fetched
+// again, but only one record at a time until an append succeeds. The driver must discard the partition's later runs that
+// it has already drained.
+func (w *Writer) AppendFailed(now time.Time, of Partition) {
+	p := w.known[of]
+	if p == nil {
+		return
+	}
+	w.abandon(p)
+	if p.next, p.probing = p.held.End, true; p.next < p.end {
+		w.scheduleFetch(now, &p.cursor) // An immediate refetch would spin on a failed disk.
 	}
 }
 
-// AppendFailed reports that a run could not be appended and that the log ends at end. Later records will be fetched
-// again. The driver must discard the partition's later runs that it has already drained, since they are no longer
-// contiguous.
-func (w *Writer) AppendFailed(now time.Time, number int, end uint64) {
-	p := w.parts[number]
-	if p.run >= 0 {
-		r := &w.runs[p.run]
-		w.discardRun(r)
-		r.Contents = r.Contents[:0]
-		p.run = -1
+func (w *Writer) endProbing(now time.Time, p *writerPartition) {
+	for _, c := range []*cursor{&p.cursor, p.repair} {
+		if c != nil && c.probing {
+			c.probing = false
+			w.moveTo(now, c, c.next)
+		}
 	}
-	p.end = max(p.end, p.next)
-	p.next, p.stored = end, min(p.stored, end)
-	w.scheduleFetch(now, &p.cursor) // An immediate refetch would spin on a failed disk.
 }
 
-func (w *Writer) discardRun(r *Run) {
-	w.records -= len(r.Contents)
-	for _, content := range r.Contents {
-		w.bytes -= len(content)
+// RequestHeads asks the other stores for their heads soon. Calls that come close together share one request.
+func (w *Writer) RequestHeads(now time.Time) { w.recheckAt = earlier(w.recheckAt, now.Add(w.retry)) }
+
+// SetFull stops all fetches while the store's disk is full.
+func (w *Writer) SetFull(full bool) { w.paused = full }
+
+// abandon ends p's fetches and discards its runs.
+func (w *Writer) abandon(p *writerPartition) {
+	for i := range p.run + 1 {
+		if r := &w.runs[i]; r.Partition == p.Partition {
+			w.records -= len(r.Contents)
+			for _, content := range r.Contents {
+				w.bytes -= len(content)
+			}
+			r.Contents = r.Contents[:0]
+		}
+	}
+	if w.stopFetch(&p.cursor); p.repair != nil {
+		w.stopFetch(p.repair)
+	}
+	p.run, p.repair, p.offered, p.skipped, p.appending = -1, nil, nil, nil, false
+}
+
+// Forget drops all that the writer knows of a partition.
+func (w *Writer) Forget(of Partition) {
+	if p := w.known[of]; p != nil {
+		w.abandon(p)
+		delete(w.known, of)
+		w.last, p.held = nil, Holding{}
+	}
+}
+
+// emptyRounds is for how many head requests a partition without records is kept after the last message about it. While
+// another node has its records, the store must remember that it has deleted them.
+const emptyRounds = 10
+
+func (w *Writer) forgetExpired() {
+	w.rounds, w.last = w.rounds+1, nil
+	for _, p := range w.known {
+		if p.held.Start == p.held.End && !p.appending && w.rounds-p.seen > emptyRounds {
+			w.forgotten = append(w.forgotten, p.Partition)
+		}
+	}
+	slices.SortFunc(w.forgotten, Partition.Compare)
+	for _, p := range w.forgotten {
+		w.Forget(p)
 	}
 }
 
@@ -316,38 +431,47 @@ func (w *Writer) Pending() (records, bytes int) { return w.records, w.bytes }
 // Tick runs the timers that are due.
 func (w *Writer) Tick(now time.Time) {
 	w.tick(now, w.skip)
-	if now.Before(w.headRequestAt) {
+	if now.Before(earlier(w.headRequestAt, w.recheckAt)) {
 		return
 	}
-	w.headRequestAt = now.Add(w.opts.HeadRequestInterval)
+	if w.recheckAt = (time.Time{}); !now.Before(w.headRequestAt) {
+		w.headRequestAt = now.Add(w.opts.HeadRequestInterval)
+		w.forgetExpired()
+	}
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 }
 
-// skip advances a partition past records that no node has any more.
+// skip reports records that no reachable node has.
 func (w *Writer) skip(c *cursor, to uint64) {
-	p := w.known[c.Partition]
-	p.run = -1 // The next run starts after the gap.
-	w.skips = append(w.skips, Skip{Partition: p.Partition, From: p.next, To: to})
-	p.next = to
+	if p := w.known[c.Partition]; c == &p.cursor {
+		p.skipped = p.skipped.Union(Span(c.next, to))
+		w.skips = append(w.skips, Skip{Partition: c.Partition, From: c.next, To: to})
+	}
 }
 
 // Deadline returns when Tick must next be called.
-func (w *Writer) Deadline() time.Time { return earlier(w.deadline(), w.headRequestAt) }
+func (w *Writer) Deadline() time.Time {
+	return earlier(w.deadline(), earlier(w.headRequestAt, w.recheckAt))
+}
 
 // Drain returns the pending effects. They are valid until the next method call.
 func (w *Writer) Drain() WriterEffects {
 	for _, p := range w.pendingAcks {
 		p.ackPending = false
-		if p.stored > 0 {
-			w.sends = append(w.sends, Send{Message: Message{Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.stored - 1}})
+		if p.held.End > 0 {
+			w.sends = append(w.sends, Send{Message: Message{
+				Kind: Ack, Topic: p.address, Subject: p.subject, Sequence: p.held.End - 1, Detail: p.held.detail(w.opts.Store),
+			}})
 		}
 	}
 	for i := range w.runs {
-		w.parts[w.runs[i].Number].run = -1
+		if p := w.known[w.runs[i].Partition]; p != nil {
+			p.run = -1
+		}
 	}
-	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Skips: w.skips}
+	out := WriterEffects{Sends: w.sends, Runs: w.nonEmptyRuns(), Skips: w.skips, Forgotten: w.forgotten}
 	w.pendingAcks, w.sends, w.runs, w.skips = w.pendingAcks[:0], w.sends[:0], w.runs[:0], w.skips[:0]
-	w.records, w.bytes = 0, 0
+	w.records, w.bytes, w.forgotten = 0, 0, nil
 	return out
 }
 
@@ -363,8 +487,8 @@ func (w *Writer) nonEmptyRuns() []Run {
 	return w.runs[:full]
 }
 
-// Partitions returns the partition count. All partition numbers are below it.
-func (w *Writer) Partitions() int { return len(w.parts) }
+// Partitions returns the partition count.
+func (w *Writer) Partitions() int { return len(w.known) }
 
 // OverLimit returns the number of messages dropped because of MaxPartitions.
 func (w *Writer) OverLimit() uint64 { return w.overLimit }

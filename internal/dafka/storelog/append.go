@@ -1,13 +1,18 @@
 package storelog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -27,104 +32,160 @@ const (
 type appender struct {
 	builder    *record.Builder
 	buf        []byte
-	out        []Outcome
-	touched    []*Partition
-	failed     map[rfc46.Partition]bool // Partitions that failed in this call.
-	createdDir bool
+	targets    []*piece                  // The log that each run went to, or nil.
+	failed     map[rfc46.Partition]error // Partitions that failed in the last call.
+	createdDir bool                      // A log's directory is not durable yet.
 	failure    failureState
 }
 
 func (a *appender) init() {
 	a.builder = record.NewBuilder(record.BuilderOptions{})
-	a.failed = map[rfc46.Partition]bool{}
-}
-
-// Outcome is the result of appending a run.
-type Outcome struct {
-	Number int // The caller's partition number, copied from the run.
-	// Partition is the run's partition, or nil if it could not be assigned a number.
-	Partition *Partition
-	// Stored is one past the last stored record, and End is the log end offset. If Err is set, either may be
-	// before, within or after the run.
-	Stored, End uint64
-	// Err is why the run, or its tail, was rejected.
-	Err error
+	a.failed = map[rfc46.Partition]error{}
 }
 
 var errFull = fmt.Errorf("storelog: the disk is full except for the reserve: %w", syscall.ENOSPC)
 
-// Append appends runs to their partitions and, with Options.Sync, makes them durable. Runs of one partition must be
-// in order; if one is rejected, so are the later ones. Run.Number is only copied to the outcome. The outcomes, one
-// per run, are valid until the next call.
-func (l *Logs) Append(runs []rfc46.Run) []Outcome {
+// Append adds runs to their partitions and, with Options.Sync, makes them durable. If a run is rejected, so are the later
+// ones of its partition. Append returns why for each such partition; the map is valid until the next call or Report.
+func (l *Logs) Append(runs []rfc46.Run) map[rfc46.Partition]error {
 	a := &l.appender
-	a.out, a.touched, a.createdDir = a.out[:0], a.touched[:0], false
 	clear(a.failed)
-	err := l.numberAll(runs)
+	a.targets = append(a.targets[:0], make([]*piece, len(runs))...)
+	fresh := l.planLogs(runs)
 	for i := range runs {
-		a.out = append(a.out, l.appendRun(&runs[i], err))
+		if r := &runs[i]; a.failed[r.Partition] == nil {
+			var err error
+			if a.targets[i], err = l.appendRun(r, fresh[i]); err != nil {
+				a.failed[r.Partition] = err
+			}
+		}
 	}
 	if cap(a.buf) > maxRetainedBuffer {
 		a.buf = nil
 	}
 	l.finish(runs)
 	l.logFailureState()
-	return a.out
+	return a.failed
 }
 
-// numberAll assigns a number to each run's partition if it has none.
-func (l *Logs) numberAll(runs []rfc46.Run) error {
-	var fresh []rfc46.Partition
-	l.mu.RLock()
-	for i := range runs {
-		p := runs[i].Partition
-		if l.mu.known[p] == nil && !l.appender.failed[p] {
-			l.appender.failed[p] = true
-			fresh = append(fresh, p)
+// Report tells a writer what has changed or failed since the last call. Only the goroutine that appends may call it.
+func (l *Logs) Report(now time.Time, w *rfc46.Writer) {
+	l.mu.Lock()
+	changed := slices.SortedFunc(maps.Keys(l.mu.unreported), rfc46.Partition.Compare)
+	if len(changed) > 0 {
+		l.mu.unreported = map[rfc46.Partition]bool{}
+	}
+	l.mu.Unlock()
+	w.SetFull(l.isFull())
+	for _, of := range changed {
+		if p := l.find(of); p != nil {
+			w.Stored(now, of, p.Holding())
 		}
 	}
-	l.mu.RUnlock()
+	for _, of := range slices.SortedFunc(maps.Keys(l.appender.failed), rfc46.Partition.Compare) {
+		w.AppendFailed(now, of)
+	}
 	clear(l.appender.failed)
-	if len(fresh) > 0 && l.dir.ReserveSpent() {
+}
+
+// planLogs rejects the runs that cannot be stored. It lists a new log for each other run that continues none, and returns
+// these entries by the index of the run.
+func (l *Logs) planLogs(runs []rfc46.Run) map[int]*entry {
+	byRun, ends, failed := map[int]*entry{}, map[rfc46.Partition]uint64{}, l.appender.failed
+	var fresh []*entry
+	for i := range runs {
+		r := &runs[i]
+		end, follows := ends[r.Partition]
+		ends[r.Partition] = r.End()
+		if err := cmp.Or(failed[r.Partition], l.checkRun(r)); err != nil {
+			failed[r.Partition] = err
+		} else if (!follows || end != r.First) && l.continuedBy(r) == nil {
+			e := &entry{Partition: r.Partition, first: model.Offset(r.First)}
+			// A store that has earlier records keeps them, whatever another store's retention has done.
+			if h := l.Holding(r.Partition); r.FollowsExpired && !follows && len(h.Held().Within(rfc46.Span(0, r.First))) == 0 {
+				e.first = 0
+			}
+			byRun[i], fresh = e, append(fresh, e)
+		}
+	}
+	if err := l.assignNumbers(fresh); err != nil {
+		for _, e := range fresh {
+			failed[e.Partition] = err
+		}
+	}
+	return byRun
+}
+
+func (l *Logs) checkRun(r *rfc46.Run) error {
+	if l.dir.ReserveSpent() {
 		return errFull
 	}
-	return l.assignNumbers(fresh)
+	p := l.find(r.Partition)
+	if p == nil {
+		return nil
+	}
+	for _, x := range p.pieces() {
+		if err := x.Err(); err != nil {
+			return err
+		}
+	}
+	if h := p.Holding(); len(rfc46.Span(r.First, min(r.End(), h.End)).Without(h.Gaps)) > 0 {
+		return fmt.Errorf("%w: %d, end %d", commitlog.ErrNotNext, r.First, h.End)
+	}
+	return nil
 }
 
-func (l *Logs) appendRun(r *rfc46.Run, unnumbered error) Outcome {
-	a := &l.appender
-	l.mu.RLock()
-	p := l.mu.known[r.Partition]
-	l.mu.RUnlock()
-	out := Outcome{Number: r.Number, Partition: p}
-	switch {
-	case p == nil:
-		out.Err = unnumbered
-	case a.failed[r.Partition]:
-		out.Err = commitlog.ErrNotNext
-	case l.dir.ReserveSpent():
-		out.Err = errFull
-	default:
-		out.Err = l.write(p, r)
+// continuedBy returns the log that ends where a run begins, or nil.
+func (l *Logs) continuedBy(r *rfc46.Run) *piece {
+	if p := l.find(r.Partition); p != nil {
+		for _, x := range p.pieces() {
+			if x.End() == model.Offset(r.First) && !x.abandoned {
+				return x
+			}
+		}
 	}
-	if out.Err != nil {
-		a.failed[r.Partition] = true
-	}
-	return out
+	return nil
 }
 
-// write puts a run into the log, in batches.
-func (l *Logs) write(p *Partition, r *rfc46.Run) error {
+// appendRun returns the log that it has written to, even after an error.
+func (l *Logs) appendRun(r *rfc46.Run, fresh *entry) (x *piece, err error) {
 	l.closeIdleIfNeeded()
-	log, err := l.prepareLog(p, model.Offset(r.First))
+	if x = l.continuedBy(r); x == nil {
+		if fresh == nil {
+			return nil, commitlog.ErrClosed // Retention has just retired the log.
+		}
+		if x, err = l.createLog(fresh, model.Offset(r.First)); err != nil {
+			return nil, err
+		}
+	}
+	l.touch(l.find(r.Partition))
+	return x, l.write(x, r)
+}
+
+func (l *Logs) createLog(e *entry, start model.Offset) (*piece, error) {
+	dir := l.dir.LogPath(e.name.String())
+	if err := l.opts.FS.MkdirAll(dir); err != nil {
+		return nil, err
+	}
+	l.appender.createdDir = true
+	log, err := commitlog.Open(l.opts.FS, dir, l.options())
+	if err == nil && start > 0 {
+		if err = log.TruncateFullyAndStartAt(start, commitlog.ReasonRequest); err != nil {
+			err = errors.Join(err, log.Close())
+		}
+	}
 	if err != nil {
-		return err
+		return nil, errors.Join(err, l.opts.FS.RemoveAll(dir)) // Each retry takes a new number.
 	}
-	l.touch(p)
-	if n := len(l.appender.touched); n == 0 || l.appender.touched[n-1] != p {
-		l.appender.touched = append(l.appender.touched, p)
-	}
-	now, atOnce := l.opts.Now().UnixMilli(), int(min(writeBytes, l.opts.SegmentBytes))
+	x := newPiece(log, e.name, e.first)
+	l.partitionOf(e).add(x)
+	return x, nil
+}
+
+// write puts a run into a log, in batches.
+func (l *Logs) write(x *piece, r *rfc46.Run) (err error) {
+	now, atOnce := cmp.Or(r.Time, l.opts.Now()).UnixMilli(), int(min(writeBytes, l.opts.SegmentBytes))
+	x.newest.Store(max(x.newest.Load(), now))
 	buf, next := l.appender.buf[:0], model.Offset(r.First)
 	for rest := r.Contents; len(rest) > 0; {
 		n, whole := batchLength(rest), len(buf)
@@ -133,37 +194,17 @@ func (l *Logs) write(p *Partition, r *rfc46.Run) error {
 		}
 		next, rest = next+model.Offset(n), rest[n:]
 		if whole > 0 && len(buf) > atOnce {
-			if err := l.appendBatches(log, buf[:whole]); err != nil {
+			if err := l.appendBatches(x.Log, buf[:whole]); err != nil {
 				return err
 			}
 			buf = append(buf[:0], buf[whole:]...)
 		}
 	}
-	if err := l.appendBatches(log, buf); err != nil {
+	if err := l.appendBatches(x.Log, buf); err != nil {
 		return err
 	}
 	l.appender.buf = buf
 	return nil
-}
-
-// prepareLog returns the partition's log, prepared for an append at offset first.
-func (l *Logs) prepareLog(p *Partition, first model.Offset) (log *commitlog.Log, err error) {
-	if log = p.log.Load(); log == nil {
-		if log, err = l.createLog(p); err != nil {
-			return nil, err
-		}
-		l.appender.createdDir = true
-	}
-	if err := log.Err(); err != nil {
-		return nil, err
-	}
-	if first < log.End() {
-		return nil, fmt.Errorf("%w: %d, end %d", commitlog.ErrNotNext, first, log.End())
-	}
-	if log.Size() == 0 && first > log.End() {
-		return log, log.TruncateFullyAndStartAt(first, commitlog.ReasonRequest) // An empty log starts at first.
-	}
-	return log, nil
 }
 
 // batchLength returns how many of contents go into the next batch.
@@ -213,80 +254,81 @@ func (l *Logs) appendBatches(log *commitlog.Log, batches []byte) error {
 	return err
 }
 
-// finish syncs the written logs if required and completes each run's outcome.
+// finish syncs the written logs if required, and makes their new records count as stored.
 func (l *Logs) finish(runs []rfc46.Run) {
 	a := &l.appender
+	var written []*piece
+	partitions := map[*piece]rfc46.Partition{}
+	for i, x := range a.targets {
+		if _, seen := partitions[x]; x != nil && !seen {
+			written, partitions[x] = append(written, x), runs[i].Partition
+		}
+	}
 	var lost error
 	if l.opts.Sync && a.createdDir {
 		lost = l.dir.SyncEntries()
+		a.createdDir = lost != nil
 	}
 	if l.opts.Sync && lost == nil {
-		l.sync(a.touched) // An error takes the log offline and leaves its stored end unchanged.
+		l.sync(written) // An error takes the log offline.
 	}
-	for _, p := range a.touched {
-		l.publish(p, lost)
+	for _, x := range written {
+		if err := cmp.Or(lost, x.Err()); err != nil {
+			a.failed[partitions[x]] = err
+		} else if err := l.checkInPlace(x.Log); err != nil {
+			a.failed[partitions[x]], x.abandoned = err, true
+		} else if l.opts.Sync {
+			x.stored.Store(int64(x.SyncedEnd()))
+		} else {
+			x.stored.Store(int64(x.End()))
+		}
+		l.changed(l.find(partitions[x]))
 	}
-	for i := range a.out {
-		o, r := &a.out[i], &runs[i]
-		if o.Partition != nil {
-			o.Stored, o.End = o.Partition.End(), o.Partition.next()
-		}
-		if o.Err == nil && o.Stored < r.End() {
-			o.Err = l.failureCause(o.Partition, lost)
-		}
-		if o.Err != nil {
-			l.stat.rejected.Add(uint64(len(r.Contents)))
-			a.failure.err = o.Err
-			continue
-		}
-		l.stat.records.Add(uint64(len(r.Contents)))
-		for _, c := range r.Contents {
-			l.stat.bytes.Add(uint64(len(c)))
-		}
+	for i, x := range a.targets {
+		l.count(&runs[i], x)
 	}
 }
 
-// next returns the log end offset, including records that do not count as stored yet.
-func (p *Partition) next() uint64 {
-	if log := p.log.Load(); log != nil {
-		return uint64(log.End())
-	}
-	return 0
-}
-
-func (l *Logs) failureCause(p *Partition, lost error) error {
-	if lost != nil {
-		return lost
-	}
-	if err := p.log.Load().Err(); err != nil {
+// checkInPlace fails if a log's active segment was deleted or replaced. Writes and syncs of the open file would still succeed.
+func (l *Logs) checkInPlace(log *commitlog.Log) error {
+	active, err := log.Active()
+	if err != nil || active.Bytes == 0 {
 		return err
 	}
-	return commitlog.ErrOffline
+	name := filepath.Join(log.Dir(), commitlog.FileName(active.Base, ".log"))
+	info, err := l.opts.FS.Stat(name)
+	if err == nil && info.Size < active.Bytes {
+		return fmt.Errorf("%s has %d of %d bytes", name, info.Size, active.Bytes)
+	}
+	return err
 }
 
-// publish advances a partition's stored end offset.
-func (l *Logs) publish(p *Partition, lost error) {
-	log := p.log.Load()
-	end := log.End()
-	if l.opts.Sync {
-		end = log.SyncedEnd()
-	}
-	if lost != nil || log.Err() != nil || int64(end) <= p.stored.Load() {
+// count takes note of whether a run was stored in x.
+func (l *Logs) count(r *rfc46.Run, x *piece) {
+	if a := &l.appender; x == nil || x.storedEnd() < model.Offset(r.End()) {
+		a.failure.err = cmp.Or(a.failed[r.Partition], commitlog.ErrOffline)
+		a.failed[r.Partition] = a.failure.err
+		l.stat.rejected.Add(uint64(len(r.Contents)))
+		l.noSpace.CompareAndSwap(false, vfs.IsNoSpace(a.failure.err))
 		return
 	}
-	p.stored.Store(int64(end))
-	l.changed(p)
+	bytes := 0
+	for _, c := range r.Contents {
+		bytes += len(c)
+	}
+	l.stat.records.Add(uint64(len(r.Contents)))
+	l.stat.bytes.Add(uint64(bytes))
 }
 
-// sync makes partitions durable, with one file system sync if there are many. A partition that fails goes offline.
-func (l *Logs) sync(parts []*Partition) (failed []error) {
+// sync makes logs durable, with one file system sync if there are many. A log that fails goes offline.
+func (l *Logs) sync(pieces []*piece) (failed []error) {
 	type syncing struct {
 		log *commitlog.Log
 		s   commitlog.PendingSync
 	}
 	var syncs []syncing
-	for _, p := range parts {
-		log := p.log.Load()
+	for _, x := range pieces {
+		log := x.Log
 		s, err := log.BeginSync()
 		if err != nil {
 			failed = append(failed, err)

@@ -20,8 +20,8 @@ func BenchmarkAppend(b *testing.B) {
 			b.ReportAllocs()
 			for done := 0; done < b.N; {
 				n := min(len(contents), b.N-done)
-				if o := l.Append([]rfc46.Run{{Partition: part("a", "P"), First: uint64(done), Contents: contents[:n]}}); o[0].Err != nil {
-					b.Fatal(o[0].Err)
+				if o := l.Append([]rfc46.Run{{Partition: part("a", "P"), First: uint64(done), Contents: contents[:n]}}); len(o) > 0 {
+					b.Fatal(o)
 				}
 				done += n
 			}
@@ -41,10 +41,8 @@ func BenchmarkPartitions(b *testing.B) {
 		for range min(1000, b.N-done) {
 			runs = append(runs, run(part("a", fmt.Sprint(done+len(runs))), 0, 1))
 		}
-		for _, o := range l.Append(runs) {
-			if o.Err != nil {
-				b.Fatal(o.Err)
-			}
+		if failed := l.Append(runs); len(failed) > 0 {
+			b.Fatal(failed)
 		}
 		done += len(runs)
 	}

@@ -87,9 +87,10 @@ func crash(t *testing.T, seed uint64) {
 				runs = append(runs, run(p, acked[p].end, 1+rng.IntN(20)))
 			}
 		}
-		for _, o := range h.logs.Append(runs) {
-			if o.Err == nil {
-				acked[o.Partition.Partition] = ackedPartition{o.Partition.Number, o.Stored}
+		failed := h.logs.Append(runs)
+		for _, r := range runs {
+			if failed[r.Partition] == nil {
+				acked[r.Partition] = ackedPartition{h.find(r.Partition).Number, r.End()}
 			}
 		}
 	}

@@ -1,5 +1,5 @@
-// Package storelog stores the partitions of Dafka producers in a data directory, with one log in Kafka's format per
-// partition. It handles numbering, appends, syncs, recovery points and retention, and must not depend on meshes,
+// Package storelog stores the partitions of Dafka producers in a data directory, in logs of Kafka's format.
+// It handles numbering, appends, reads, syncs, scrubs and retention, and must not depend on meshes,
 // messages or requesters.
 //
 //	meta.properties, .lock, barnabas-marks …   as in every data directory
@@ -8,7 +8,7 @@
 //
 // # Numbers
 //
-// A partition is assigned a number when its first record arrives. The number is the offset of its manifest record,
+// A log is assigned a number when its first record arrives. The number is the offset of its manifest record,
 // whose key is the topic and whose value is the producer's address. Manifest records are never removed, so no
 // number is reused, whatever retention deletes. The record is durable before the directory is created. Bytes that
 // Kafka does not allow in topic names are replaced in the directory name; the manifest is authoritative.
@@ -16,8 +16,13 @@
 // # Records
 //
 // Offsets are Dafka sequence numbers. A batch holds many records. They have no keys, and their timestamp is the
-// time at which the store received them. A log starts above 0, or has a gap, if records were permanently lost
-// before this store could fetch them.
+// time at which the first store received them.
+//
+// # Gaps
+//
+// A log only grows at its end, so records that continue none of a partition's logs begin a new one. That is how a store
+// both passes records that it has missed and fills them in later, and how it replaces damaged ones. No intact record is
+// ever rewritten. The partition's holding is the union of its logs.
 //
 // # Concurrency
 //

@@ -8,8 +8,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 )
 
 // harness is an in-memory data directory with a fake clock.
@@ -76,10 +74,8 @@ func run(p rfc46.Partition, first uint64, n int) rfc46.Run {
 // append appends runs that must be accepted.
 func (h *harness) append(runs ...rfc46.Run) {
 	h.Helper()
-	for i, o := range h.logs.Append(runs) {
-		if o.Err != nil || o.Stored < runs[i].End() || o.End != o.Stored {
-			h.Fatalf("run %d of %v from %d: %+v", i, runs[i].Partition, runs[i].First, o)
-		}
+	if failed := h.logs.Append(runs); len(failed) > 0 {
+		h.Fatal(failed)
 	}
 }
 
@@ -97,27 +93,20 @@ func (h *harness) find(p rfc46.Partition) *Partition {
 // contents returns a partition's sequences and checks the content of each.
 func (h *harness) contents(p *Partition) (sequences []uint64) {
 	h.Helper()
-	log := h.logs.Log(p)
-	if log == nil {
-		return nil
-	}
-	err := log.Scan(log.Start(), func(b record.Batch) error {
-		if b.CRC() != b.ComputeCRC() || b.LeaderEpoch() != model.NoEpoch {
-			h.Errorf("batch at %d", b.BaseOffset())
-		}
-		for r, err := range b.Records(0) {
-			if err != nil {
-				return err
+	holding, r := p.Holding(), h.logs.NewReader()
+	for _, held := range holding.Held() {
+		for next := held.From; next < held.To; {
+			gapEnd, err := r.Read(p.Partition, next, held.To, func(value []byte, _ int64) bool {
+				if string(value) != content(p.Partition, next) {
+					h.Errorf("%v has %q at %d", p.Partition, value, next)
+				}
+				sequences, next = append(sequences, next), next+1
+				return true
+			})
+			if next = max(next, gapEnd); err != nil {
+				h.Fatal(err)
 			}
-			if string(r.Value) != content(p.Partition, uint64(r.Offset)) || r.Key != nil {
-				h.Errorf("%v has %q at %d", p.Partition, r.Value, r.Offset)
-			}
-			sequences = append(sequences, uint64(r.Offset))
 		}
-		return nil
-	})
-	if err != nil {
-		h.Fatal(err)
 	}
 	return sequences
 }

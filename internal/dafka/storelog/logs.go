@@ -1,14 +1,17 @@
 package storelog
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,46 +66,18 @@ type Logs struct {
 	manifest *commitlog.Log
 	mu       struct {
 		lockorder.RWMutex[lockorder.Store]
-		parts    []*Partition // Indexed by partition number.
-		known    map[rfc46.Partition]*Partition
-		watchers []func(*Partition)
+		sorted     []*Partition             // The result of Partitions, or nil.
+		unreported map[rfc46.Partition]bool // Changed since the last Report.
+		known      map[rfc46.Partition]*Partition
+		watchers   []func(rfc46.Partition)
 	}
 	appender    appender
 	maintenance maintenance
 	diskLimit   diskLimit
-	stat        struct{ records, bytes, syncs, rejected, dropped atomic.Uint64 }
-}
-
-// Partition is the log of the records that one producer published on one topic.
-type Partition struct {
-	rfc46.Partition
-	// Number permanently identifies the partition in this directory.
-	Number int
-
-	name   model.Partition
-	log    atomic.Pointer[commitlog.Log] // Nil before the first record.
-	stored atomic.Int64                  // Records below this offset are stored.
-	used   atomic.Bool                   // Set if used since the last sweep.
-	due    time.Time                     // Next retention check; owned by Maintain.
-}
-
-// Start returns the log start offset.
-func (p *Partition) Start() uint64 {
-	if l := p.log.Load(); l != nil {
-		return uint64(l.Start())
-	}
-	return 0
-}
-
-// End returns one past the last stored sequence number.
-func (p *Partition) End() uint64 { return uint64(p.stored.Load()) }
-
-// Bytes returns the total size of the partition's segments.
-func (p *Partition) Bytes() int64 {
-	if l := p.log.Load(); l != nil {
-		return l.Size()
-	}
-	return 0
+	scrub       scrub
+	address     string
+	noSpace     atomic.Bool // An append has found the disk full, and no space has appeared since.
+	stat        struct{ records, bytes, syncs, rejected, dropped, damaged atomic.Uint64 }
 }
 
 // ErrManifest reports a manifest that is corrupt or does not match the log directories.
@@ -121,12 +96,16 @@ func Open(path string, o Options) (*Logs, error) {
 	}
 	l := &Logs{opts: o, dir: dir}
 	l.mu.known = map[rfc46.Partition]*Partition{}
+	l.mu.unreported = map[rfc46.Partition]bool{}
+	l.scrub.reader = l.NewReader()
 	l.appender.init()
 	l.maintenance.init()
-	l.diskLimit.holders = map[*Partition]struct{}{}
+	l.diskLimit.holders = map[*piece]struct{}{}
 	if err := l.recover(); err != nil {
 		return nil, errors.Join(err, l.closeLogs(), dir.Close())
 	}
+	l.beginScrub(o.Now())
+	l.scrub.unverified.Store(len(l.scrub.todo) > 0)
 	return l, nil
 }
 
@@ -139,10 +118,11 @@ func (l *Logs) recover() error {
 	if r.HasPoints {
 		maps.Copy(l.maintenance.recoveryPoints, r.Points)
 	}
-	if err := l.openManifest(&r); err != nil {
+	entries, err := l.openManifest(&r)
+	if err != nil {
 		return fmt.Errorf("storelog: %w", err)
 	}
-	if err := l.openAll(&r); err != nil {
+	if err := errors.Join(l.deriveAddress(), l.openAll(entries, &r)); err != nil {
 		return fmt.Errorf("storelog: %w", err)
 	}
 	if err := l.dropOrphanedRecoveryPoints(); err != nil {
@@ -152,24 +132,25 @@ func (l *Logs) recover() error {
 }
 
 // openAll opens the logs, a few at a time.
-func (l *Logs) openAll(r *datadir.Recovery) error {
-	todo := make(chan *Partition)
+func (l *Logs) openAll(entries []entry, r *datadir.Recovery) error {
+	todo := make(chan *entry)
 	var failed atomic.Pointer[error]
 	var running sync.WaitGroup
 	for range 2 * runtime.GOMAXPROCS(0) {
 		running.Go(func() {
-			for p := range todo {
-				if err := l.reopen(p, r); err != nil {
+			for e := range todo {
+				if err := l.reopen(e, r); err != nil {
 					failed.CompareAndSwap(nil, &err)
 				}
 			}
 		})
 	}
-	for _, p := range l.mu.parts {
+	for i := range entries {
 		if failed.Load() != nil {
 			break
 		}
-		todo <- p
+		l.partitionOf(&entries[i]) // The first log gives the partition its number.
+		todo <- &entries[i]
 	}
 	close(todo)
 	running.Wait()
@@ -179,23 +160,39 @@ func (l *Logs) openAll(r *datadir.Recovery) error {
 	return nil
 }
 
-// reopen opens a partition's log if it exists. A missing log is not an error: it may never have been created, or may
-// have been lost before any of its records counted as stored.
-func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
-	dir := l.dir.LogPath(p.name.String())
-	if _, err := l.opts.FS.Stat(dir); isMissing(err) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	log, err := l.openExisting(dir, r.Options(p.name, l.options()))
+// reopen opens a log and adds it to its partition.
+func (l *Logs) reopen(e *entry, r *datadir.Recovery) error {
+	log, err := l.openExisting(l.dir.LogPath(e.name.String()), r.Options(e.name, l.options()))
 	if err != nil {
 		return err
 	}
+	switch {
+	case e.first != model.NoOffset:
+		err = dropMisplacedBatch(log)
+	case l.opts.Age == 0 && l.opts.Bytes == 0 && l.opts.DiskPercent == 0:
+		e.first = log.Start() // Without retention, the store must have missed the earlier records.
+	default:
+		e.first = 0
+	}
+	p, x := l.partitionOf(e), newPiece(log, e.name, e.first)
+	p.add(x)
+	if end := log.End(); end > log.Start() {
+		if batches, _ := l.NewReader().read(p, x, uint64(end-1), uint64(end)); len(batches) > 0 {
+			x.newest.Store(batches[0].MaxTimestamp())
+		}
+	}
+	l.changed(p)
 	log.Idle()
 	log.Idle() // Idle keeps files open that were used since the previous call, so call it twice.
-	p.log.Store(log)
-	p.stored.Store(int64(log.End()))
+	return err
+}
+
+// dropMisplacedBatch sets the last batch aside if a gap precedes it. The log was written without gaps, so that batch's
+// base offset, which no checksum covers, is damaged.
+func dropMisplacedBatch(log *commitlog.Log) error {
+	if at, ok := log.UnconfirmedFrom(); ok {
+		return log.Truncate(at, commitlog.ReasonUnreachable)
+	}
 	return nil
 }
 
@@ -212,7 +209,7 @@ func (l *Logs) openExisting(dir string, o commitlog.Options) (*commitlog.Log, er
 }
 
 func (l *Logs) options() commitlog.Options {
-	o := commitlog.Options{SegmentBytes: l.opts.SegmentBytes, Events: l.logEvent}
+	o := commitlog.Options{SegmentBytes: l.opts.SegmentBytes, KeepStart: true, Events: l.logEvent}
 	if l.opts.Age > 0 {
 		// Otherwise a low-volume partition would keep its records for a week.
 		o.SegmentAge = max(l.opts.Age/8, time.Minute)
@@ -237,10 +234,10 @@ func (l *Logs) syncRecovered() error {
 	if !l.opts.Sync {
 		return nil
 	}
-	var dirty []*Partition
-	for _, p := range l.mu.parts {
-		if log := p.log.Load(); log != nil && log.SyncedEnd() < log.End() {
-			dirty = append(dirty, p)
+	var dirty []*piece
+	for _, x := range l.allPieces() {
+		if x.SyncedEnd() < x.End() {
+			dirty = append(dirty, x)
 		}
 	}
 	if err := l.dir.SyncEntries(); err != nil {
@@ -252,50 +249,76 @@ func (l *Logs) syncRecovered() error {
 	return errors.Join(l.sync(dirty)...)
 }
 
-// Directory returns the directory's permanent ID.
-func (l *Logs) Directory() model.UUID { return l.dir.Meta().Directory }
+// Address returns the store's mesh address. It is stable across restarts. A copy of the directory has another one, because
+// two stores with one address would ignore each other.
+func (l *Logs) Address() string { return l.address }
 
-// Partitions returns all partitions, indexed by number. The slice only grows.
+func (l *Logs) deriveAddress() error {
+	birth, err := l.opts.FS.Birth(l.dir.LogPath(datadir.StoreLog))
+	id := l.dir.Meta().Directory
+	l.address = fmt.Sprintf("%X%016X", id[:8], binary.BigEndian.Uint64(id[8:])^birth)
+	return err
+}
+
+// Partitions returns all partitions, sorted by number. The caller must not modify the slice.
 func (l *Logs) Partitions() []*Partition {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.mu.parts[:len(l.mu.parts):len(l.mu.parts)]
-}
-
-// Partition returns the partition with the given number, which must exist.
-func (l *Logs) Partition(number int) *Partition {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.mu.parts[number]
-}
-
-// Log returns the partition's log, or nil if it never had records. Callers may only read it, up to the partition's
-// End.
-func (l *Logs) Log(p *Partition) *commitlog.Log {
-	l.touch(p)
-	return p.log.Load()
-}
-
-// Watch registers f to be called when a partition gains records or its log start offset moves. The goroutine that
-// made the change calls f without holding the Logs lock.
-func (l *Logs) Watch(f func(*Partition)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.mu.sorted == nil {
+		l.mu.sorted = slices.SortedFunc(maps.Values(l.mu.known), byNumber)
+	}
+	return l.mu.sorted
+}
+
+func byNumber(a, b *Partition) int { return cmp.Compare(a.Number, b.Number) }
+
+func (l *Logs) allPieces() (all []*piece) {
+	for _, p := range l.Partitions() {
+		all = append(all, p.pieces()...)
+	}
+	return all
+}
+
+func (l *Logs) find(of rfc46.Partition) *Partition {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.mu.known[of]
+}
+
+// Holding returns what the store has of a partition, which is the zero Holding for an unknown one.
+func (l *Logs) Holding(of rfc46.Partition) rfc46.Holding {
+	if p := l.find(of); p != nil {
+		return p.Holding()
+	}
+	return rfc46.Holding{}
+}
+
+// Watch calls f for each partition, and from then on whenever a holding changes. The goroutine that made the change calls
+// f without holding the Logs lock.
+func (l *Logs) Watch(f func(rfc46.Partition)) {
+	l.mu.Lock()
 	l.mu.watchers = append(l.mu.watchers, f)
+	l.mu.Unlock()
+	for _, p := range l.Partitions() {
+		f(p.Partition)
+	}
 }
 
 func (l *Logs) changed(p *Partition) {
-	l.mu.RLock()
+	p.updateHolding()
+	l.mu.Lock()
+	l.mu.unreported[p.Partition] = true
 	watchers := l.mu.watchers
-	l.mu.RUnlock()
+	l.mu.Unlock()
 	for _, f := range watchers {
-		f(p)
+		f(p.Partition)
 	}
 }
 
 // Close syncs the logs, checkpoints their recovery points and releases the directory. Append and Maintain must have
 // returned.
 func (l *Logs) Close() error {
+	l.removeRetired()
 	l.sweep()
 	err := l.checkpoint()
 	err = errors.Join(err, l.closeLogs())
@@ -307,10 +330,8 @@ func (l *Logs) Close() error {
 
 func (l *Logs) closeLogs() error {
 	var errs []error
-	for _, p := range l.Partitions() {
-		if log := p.log.Load(); log != nil {
-			errs = append(errs, log.Close())
-		}
+	for _, x := range l.allPieces() {
+		errs = append(errs, x.Close())
 	}
 	if l.manifest != nil {
 		errs = append(errs, l.manifest.Close())
@@ -324,11 +345,14 @@ type Stats struct {
 	Syncs          uint64 // Group syncs.
 	Rejected       uint64 // Records that could not be appended.
 	Dropped        uint64 // Segments that retention deleted.
+	Damaged        uint64 // Records that were found damaged.
 	Full           bool   // The disk is full or nearly full, so records are rejected.
 }
 
 // Stats returns the counters.
 func (l *Logs) Stats() Stats {
 	s := &l.stat
-	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.rejected.Load(), s.dropped.Load(), l.dir.ReserveSpent()}
+	return Stats{s.records.Load(), s.bytes.Load(), s.syncs.Load(), s.rejected.Load(), s.dropped.Load(), s.damaged.Load(), l.isFull()}
 }
+
+func (l *Logs) isFull() bool { return l.noSpace.Load() || l.dir.ReserveSpent() }

@@ -48,12 +48,12 @@ func TestLogsHaveKafkaFormat(t *testing.T) {
 	for first := uint64(0); first < 500; first += 50 {
 		h.append(run(p, first, 50))
 	}
-	h.append(run(p, 700, 50))
+	h.append(run(p, 500, 50))
 	if err := h.logs.Close(); err != nil {
 		t.Fatal(err)
 	}
 	r, err := commitlog.Verify(h.mem, "/store/letters-0")
-	if err != nil || len(r.Problems) > 0 || r.Records != 550 || r.Start != 0 || r.End != 750 {
+	if err != nil || len(r.Problems) > 0 || r.Records != 550 || r.Start != 0 || r.End != 550 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -71,7 +71,7 @@ func TestLogMayHaveOffsetGaps(t *testing.T) {
 		t.Errorf("%d to %d: %d", it.Start(), it.End(), h.contents(it))
 	}
 	out := h.logs.Append([]rfc46.Run{run(p, 1024, 3)})
-	if !errors.Is(out[0].Err, commitlog.ErrNotNext) || out[0].End != 1025 || out[0].Stored != 1025 {
+	if !errors.Is(out[p], commitlog.ErrNotNext) || it.End() != 1025 {
 		t.Errorf("%+v", out)
 	}
 }
@@ -91,7 +91,7 @@ func TestOversizedRecordGetsOwnSegment(t *testing.T) {
 	h.append(r)
 	h.restart()
 	i := 0
-	err := h.logs.Log(h.find(r.Partition)).Scan(0, scanRecords(func(value []byte) {
+	err := h.find(r.Partition).oldest().Scan(0, scanRecords(func(value []byte) {
 		if value == nil || !bytes.Equal(value, r.Contents[i]) {
 			t.Errorf("record %d has %d bytes", i, len(value))
 		}
@@ -114,7 +114,7 @@ func TestSegmentsStayWithinSizeLimit(t *testing.T) {
 		}
 		h.append(r)
 		p := h.find(r.Partition)
-		dir := h.logs.Log(p).Dir()
+		dir := p.oldest().Dir()
 		files, err := h.mem.ReadDir(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -164,10 +164,14 @@ func TestDirectoryHasOneOwner(t *testing.T) {
 		t.Errorf("a broker opened a store's directory: %v", err)
 	}
 	h.open()
-	id := h.logs.Directory()
+	id := h.logs.Address()
 	h.restart()
-	if h.logs.Directory() != id {
-		t.Error("the directory id has changed")
+	if h.logs.Address() != id {
+		t.Error("the address has changed")
+	}
+	h.mem.MarkAsCopy()
+	if h.restart(); h.logs.Address() == id {
+		t.Error("a copy has the address of its original")
 	}
 }
 
@@ -218,13 +222,13 @@ func TestNewRecordsSurviveCrashAfterLoss(t *testing.T) {
 			h.open()
 			h.append(run(a, 0, 20), run(b, 0, 1))
 			h = h.reopenOn(h.mem.KillClone())
-			h.expect(a, 0, 0, 20)
-			h.expect(b, 1, 0, 1)
+			h.expect(a, h.find(a).Number, 0, 20)
+			h.expect(b, h.find(a).Number+1, 0, 1)
 		})
 	}
 }
 
-// A partition whose directory is lost starts empty, and keeps its number.
+// A partition whose directory is lost starts empty, in a new log.
 func TestLostPartitionDirectoryStartsEmpty(t *testing.T) {
 	h := newHarness(t, Options{})
 	h.append(run(part("a", "P"), 0, 5), run(part("b", "P"), 0, 5))
@@ -235,10 +239,9 @@ func TestLostPartitionDirectoryStartsEmpty(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.open()
-	h.expect(part("a", "P"), 0, 0, 0)
 	h.append(run(part("a", "P"), 0, 3))
 	h.restart()
-	h.expect(part("a", "P"), 0, 0, 3)
+	h.expect(part("a", "P"), 2, 0, 3)
 	h.expect(part("b", "P"), 1, 0, 5)
 }
 
@@ -253,10 +256,8 @@ func TestFullDiskRejectsAppends(t *testing.T) {
 			h.mem.SetCapacity(1)
 			h.logs.Tick()
 			for range 3 {
-				for _, o := range h.logs.Append([]rfc46.Run{run(a, 100, 10), run(b, 0, 10), run(a, 110, 10)}) {
-					if o.Err == nil {
-						t.Errorf("%+v", o)
-					}
+				if failed := h.logs.Append([]rfc46.Run{run(a, 100, 10), run(b, 0, 10), run(a, 110, 10)}); len(failed) != 2 || !h.logs.Stats().Full {
+					t.Errorf("%v, %+v", failed, h.logs.Stats())
 				}
 				h.now = h.now.Add(10 * time.Second)
 				h.logs.Tick()
@@ -298,7 +299,7 @@ func TestFailedSyncIsNotAcknowledged(t *testing.T) {
 	h.open()
 	for range 2 {
 		out := h.logs.Append([]rfc46.Run{run(a, 10, 10), run(b, h.find(b).End(), 10), run(a, 20, 10)})
-		if !errors.Is(out[0].Err, commitlog.ErrOffline) || out[0].Stored != 10 || out[1].Err != nil || out[2].Err == nil {
+		if !errors.Is(out[a], commitlog.ErrOffline) || h.find(a).End() != 10 || out[b] != nil {
 			t.Errorf("%+v", out)
 		}
 		failing = false
@@ -314,17 +315,14 @@ func TestRetentionAdvancesLogStartOffset(t *testing.T) {
 			h := newHarness(t, o)
 			p, q := part("a", "P"), part("b", "P")
 			starts := map[rfc46.Partition]uint64{}
-			h.logs.Watch(func(p *Partition) { starts[p.Partition] = p.Start() })
+			h.logs.Watch(func(p rfc46.Partition) { starts[p] = h.logs.Holding(p).Start })
 			if name == "percent" {
 				h.mem.SetCapacity(36 << 20) // The reserve takes 16 of 18 MiB.
 			}
 			h.append(run(q, 0, 10))
 			end := uint64(0)
 			for range 300 {
-				o := h.logs.Append([]rfc46.Run{run(p, end, 100)})
-				if o[0].Err != nil {
-					t.Fatal(o[0].Err)
-				}
+				h.append(run(p, end, 100))
 				end += 100
 				h.now = h.now.Add(time.Minute)
 				h.logs.Tick()
@@ -360,7 +358,7 @@ func TestIdleFilesAreClosed(t *testing.T) {
 	}
 	h.append(runs...)
 	for range 3 {
-		h.now = h.now.Add(time.Hour)
+		h.now = h.now.Add(checkpointInterval)
 		h.logs.Tick()
 	}
 	if n := len(h.logs.maintenance.mu.open); n != 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,7 @@ type maintenance struct {
 		lockorder.Mutex[lockorder.StoreMaintenance]
 		// dirty holds partitions that may have changed since the last checkpoint; open holds those that may have open files.
 		dirty, open map[*Partition]struct{}
+		retired     []*piece // Logs to remove.
 	}
 }
 
@@ -63,10 +65,11 @@ func (l *Logs) closeIdleIfNeeded() {
 	}
 }
 
-// Maintain checkpoints recovery points, enforces retention and closes idle files until ctx ends.
+// Maintain checkpoints recovery points, enforces retention, scrubs and closes idle files until ctx ends.
 func (l *Logs) Maintain(ctx context.Context) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
+	l.Tick()
 	for {
 		select {
 		case <-ctx.Done():
@@ -84,7 +87,12 @@ func (l *Logs) Tick() {
 	now := l.opts.Now()
 	l.retain(now)
 	l.enforceDiskLimit()
+	l.removeRetired()
 	l.dir.RestoreReserve()
+	if l.noSpace.Load() && !l.dir.RejectsAppends() {
+		l.noSpace.Store(false)
+	}
+	l.continueScrub(now)
 	if now.Before(l.maintenance.nextCheckpoint) {
 		return
 	}
@@ -94,6 +102,10 @@ func (l *Logs) Tick() {
 		l.maintenance.errorLoggedAt = now
 		l.opts.Log.Error("cannot checkpoint recovery points, the next start may take longer", "dir", l.dir.Path(), "err", err)
 	}
+	if err := l.discardRepairedDamage(now); err != nil && now.Sub(l.maintenance.errorLoggedAt) >= errorLogInterval {
+		l.maintenance.errorLoggedAt = now
+		l.opts.Log.Warn("cannot remove the damaged bytes of repaired records", "dir", l.dir.Path(), "err", err)
+	}
 }
 
 // sweep closes the files of partitions unused since the previous sweep.
@@ -102,16 +114,16 @@ func (l *Logs) sweep() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.opened.Store(0)
+	wasOpen := k.mu.open
+	k.mu.open = map[*Partition]struct{}{}
 	for _, p := range l.Partitions() {
 		if p.used.Load() && p.used.Swap(false) {
 			k.mu.open[p], k.mu.dirty[p] = struct{}{}, struct{}{}
-		} else if _, open := k.mu.open[p]; !open {
+		} else if _, open := wasOpen[p]; !open {
 			continue
-		} else {
-			delete(k.mu.open, p)
 		}
-		if log := p.log.Load(); log != nil {
-			log.Idle()
+		for _, x := range p.pieces() {
+			x.Idle()
 		}
 	}
 }
@@ -120,8 +132,8 @@ func (l *Logs) sweep() {
 // recovery would apply them to the new logs with the same names.
 func (l *Logs) dropOrphanedRecoveryPoints() error {
 	exists := map[model.Partition]bool{manifestName: true}
-	for _, p := range l.mu.parts {
-		exists[p.name] = p.log.Load() != nil
+	for _, x := range l.allPieces() {
+		exists[x.name] = true
 	}
 	points := l.maintenance.recoveryPoints
 	before := len(points)
@@ -143,7 +155,7 @@ func (l *Logs) checkpoint() error {
 	fresh := maps.Clone(k.recoveryPoints)
 	changed := false
 	take := func(name model.Partition, log *commitlog.Log) {
-		if have, ok := fresh[name]; log.Err() != nil || ok && have.Offset == log.End() && have.Start == log.Start() {
+		if have, ok := fresh[name]; log.Err() != nil || ok && log.IsCoveredBy(have) && have.Segment == log.ActiveBase() {
 			return
 		}
 		m, err := log.Checkpoint(nil)
@@ -153,12 +165,12 @@ func (l *Logs) checkpoint() error {
 		}
 		fresh[name], changed = m, true
 	}
-	for p := range dirty {
-		if log := p.log.Load(); log != nil {
-			take(p.name, log)
+	for _, p := range slices.SortedFunc(maps.Keys(dirty), byNumber) {
+		for _, x := range p.pieces() {
+			take(x.name, x.Log)
 			if len(dirty) > maxOpen { // It may have opened a file.
-				log.Idle()
-				log.Idle()
+				x.Idle()
+				x.Idle()
 			}
 		}
 	}

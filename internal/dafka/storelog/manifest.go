@@ -1,9 +1,11 @@
 package storelog
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"strconv"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
@@ -16,66 +18,79 @@ import (
 // manifestName is the manifest's key among the recovery points. No topic can have this name; see legalName.
 var manifestName = model.Partition{Topic: "__dafka_partitions"}
 
-func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+// firstHeader is the header of a manifest record that holds piece.first in decimal digits.
+const firstHeader = "first"
 
-// openManifest opens the manifest and loads the list of partitions.
-func (l *Logs) openManifest(r *datadir.Recovery) error {
-	dir := l.dir.LogPath(datadir.StoreLog)
-	o := r.Options(manifestName, l.options())
-	o.SegmentBytes = 1<<31 - 1
-	var err error
-	if l.manifest, err = l.openExisting(dir, o); err != nil {
-		return err
-	}
-	if err := l.manifest.Scan(0, l.readManifest); err != nil {
-		return err
-	}
-	if l.manifest.End() != model.Offset(len(l.mu.parts)) {
-		return fmt.Errorf("%w: %d partitions, end %d", ErrManifest, len(l.mu.parts), l.manifest.End())
-	}
-	if err := l.checkDirectories(); err != nil {
-		return err
-	}
-	return l.manifest.Sync()
+// entry is a record of the manifest, which describes one log.
+type entry struct {
+	rfc46.Partition
+	name  model.Partition
+	first model.Offset // NoOffset if an earlier release wrote the record.
 }
 
-func (l *Logs) readManifest(b record.Batch) error {
-	if b.ComputeCRC() != b.CRC() {
-		return fmt.Errorf("%w: wrong checksum at %d", ErrManifest, b.BaseOffset())
+// openManifest opens the manifest and returns the entries whose logs exist. The others were forgotten or lost, or never
+// got a record.
+func (l *Logs) openManifest(r *datadir.Recovery) (entries []entry, err error) {
+	o := r.Options(manifestName, commitlog.Options{SegmentBytes: 1<<31 - 1, Events: l.logEvent})
+	if l.manifest, err = l.openExisting(l.dir.LogPath(datadir.StoreLog), o); err != nil {
+		return nil, err
 	}
-	for r, err := range b.Records(0) {
-		switch {
-		case err != nil:
-			return fmt.Errorf("%w: %w", ErrManifest, err)
-		case r.Offset != model.Offset(len(l.mu.parts)):
-			return fmt.Errorf("%w: found partition %d, expected %d", ErrManifest, r.Offset, len(l.mu.parts))
-		}
-		l.addLocked(rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)})
-	}
-	return nil
-}
-
-// checkDirectories fails if a log has a number that is not in the manifest. The manifest has then lost records and
-// would assign that number again.
-func (l *Logs) checkDirectories() error {
-	logs, err := l.dir.Logs()
+	live, err := l.liveLogs()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, d := range logs {
-		if int(d.Partition.Index) >= len(l.mu.parts) {
-			return fmt.Errorf("%w: %s exists, but partition %d is missing", ErrManifest, d.Name, d.Partition.Index)
+	skipped := func() {} // checkUnlisted reports the logs of damaged records.
+	err = l.manifest.Replay(context.Background(), l.manifest.Start(), l.manifest.End(), skipped, func(b record.Batch) error {
+		for r, err := range b.Records(0) {
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrManifest, err)
+			}
+			if name, ok := live[int32(r.Offset)]; ok && name.Topic == legalName(string(r.Key)) {
+				entries = append(entries, entry{rfc46.Partition{Subject: string(r.Key), Address: string(r.Value)}, name, firstOf(&r)})
+				delete(live, name.Index)
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return entries, errors.Join(l.checkUnlisted(live), l.manifest.Sync())
+}
+
+func firstOf(r *record.Record) model.Offset {
+	for _, h := range r.Headers {
+		if n, err := strconv.ParseInt(string(h.Value), 10, 64); err == nil && h.Key == firstHeader {
+			return model.Offset(n)
+		}
+	}
+	return model.NoOffset
+}
+
+// checkUnlisted handles the logs whose manifest records are damaged or lost. It fails if the manifest would assign such a
+// log's number again.
+func (l *Logs) checkUnlisted(logs map[int32]model.Partition) error {
+	for number, name := range logs {
+		if model.Offset(number) >= l.manifest.End() {
+			return fmt.Errorf("%w: %s exists, but partition %d is missing", ErrManifest, name, number)
+		}
+		l.stat.damaged.Add(1)
+		l.opts.Log.Error("damaged manifest does not name a log's producer, fetching its records from other stores", "dir", l.dir.LogPath(name.String()))
 	}
 	return nil
 }
 
-func (l *Logs) addLocked(p rfc46.Partition) *Partition {
-	it := &Partition{Partition: p, Number: len(l.mu.parts)}
-	it.name = model.Partition{Topic: legalName(p.Subject), Index: int32(it.Number)}
-	l.mu.parts = append(l.mu.parts, it)
-	l.mu.known[p] = it
-	return it
+// partitionOf returns the partition of a log, and adds it if it is new.
+func (l *Logs) partitionOf(e *entry) *Partition {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.mu.known[e.Partition]
+	if p == nil {
+		p = &Partition{Partition: e.Partition, Number: int(e.name.Index)}
+		p.holding.Store(new(rfc46.Holding))
+		l.mu.known[e.Partition], l.mu.sorted = p, nil
+	}
+	return p
 }
 
 // maxTopicInDirName is the maximum number of bytes of a topic name used in a directory name. It is below Kafka's
@@ -102,15 +117,17 @@ func legalName(topic string) string {
 	}
 }
 
-// assignNumbers durably assigns numbers to new partitions.
-func (l *Logs) assignNumbers(fresh []rfc46.Partition) error {
+// assignNumbers durably lists new logs in the manifest, and sets their names.
+func (l *Logs) assignNumbers(fresh []*entry) error {
 	if len(fresh) == 0 {
 		return nil
 	}
-	now := l.opts.Now().UnixMilli()
-	b := record.NewBuilder(record.BuilderOptions{BaseOffset: l.manifest.End(), LeaderEpoch: model.NoEpoch})
-	for _, p := range fresh {
-		if err := b.Add(record.Record{Timestamp: now, Key: []byte(p.Subject), Value: []byte(p.Address)}); err != nil {
+	now, base := l.opts.Now().UnixMilli(), l.manifest.End()
+	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
+	for i, e := range fresh {
+		e.name = model.Partition{Topic: legalName(e.Subject), Index: int32(base) + int32(i)}
+		first := []record.Header{{Key: firstHeader, Value: strconv.AppendInt(nil, int64(e.first), 10)}}
+		if err := b.Add(record.Record{Timestamp: now, Key: []byte(e.Subject), Value: []byte(e.Address), Headers: first}); err != nil {
 			return err
 		}
 	}
@@ -123,27 +140,5 @@ func (l *Logs) assignNumbers(fresh []rfc46.Partition) error {
 	}
 	// An error takes the manifest offline, so this process assigns no more numbers. After a restart, the numbers just
 	// appended may or may not be in the manifest.
-	if err := l.manifest.Sync(); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, p := range fresh {
-		l.addLocked(p)
-	}
-	return nil
-}
-
-// createLog creates a partition's directory and log.
-func (l *Logs) createLog(p *Partition) (*commitlog.Log, error) {
-	dir := l.dir.LogPath(p.name.String())
-	if err := l.opts.FS.MkdirAll(dir); err != nil {
-		return nil, err
-	}
-	log, err := commitlog.Open(l.opts.FS, dir, l.options())
-	if err != nil {
-		return nil, err
-	}
-	p.log.Store(log)
-	return log, nil
+	return cmp.Or(l.manifest.Sync(), l.checkInPlace(l.manifest))
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	"github.com/barnabas-log/barnabas/model"
 )
 
 // retentionRetryInterval is the delay before a partition is checked again if retention was due but could delete
@@ -22,15 +21,29 @@ func (l *Logs) retain(now time.Time) {
 		return
 	}
 	for _, p := range l.Partitions() {
-		if log := p.log.Load(); log != nil && !now.Before(p.due) {
-			l.retainOne(now, p, log)
-			p.due = l.nextRetentionCheck(now, log)
+		if now.Before(p.due) {
+			continue
+		}
+		p.due = now.Add(retentionRetryInterval)
+		for x, done := p.oldest(), (*piece)(nil); x != nil && x != done; x, done = p.oldest(), x {
+			l.retainOne(now, p, x)
+			p.due = l.nextRetentionCheck(now, x.Log)
 		}
 	}
 }
 
-func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
-	r := commitlog.Retention{Age: l.opts.Age, Bytes: l.opts.Bytes, Limit: model.Offset(p.stored.Load())}
+// retainOne applies retention to a partition's oldest log.
+func (l *Logs) retainOne(now time.Time, p *Partition, log *piece) {
+	r := commitlog.Retention{Age: l.opts.Age, Limit: log.storedEnd()}
+	if l.opts.Bytes > 0 {
+		left := l.opts.Bytes
+		for _, later := range p.pieces() {
+			if later.Start() >= log.storedEnd() {
+				left -= later.Size()
+			}
+		}
+		r.Bytes, r.All = left, left <= 0
+	}
 	err := l.dir.WithReserve(func() error { return log.RollExpired(now, r) })
 	if err == nil {
 		err = l.delete(now, p, log, r)
@@ -54,7 +67,7 @@ func (l *Logs) nextRetentionCheck(now time.Time, log *commitlog.Log) time.Time {
 }
 
 // delete deletes segments and notifies watchers of the new log start offset.
-func (l *Logs) delete(now time.Time, p *Partition, log *commitlog.Log, r commitlog.Retention) error {
+func (l *Logs) delete(now time.Time, p *Partition, log *piece, r commitlog.Retention) error {
 	gone := 0
 	err := l.dir.WithReserve(func() (err error) { gone, err = log.Retain(now, r); return err })
 	if gone == 0 {
@@ -63,8 +76,11 @@ func (l *Logs) delete(now time.Time, p *Partition, log *commitlog.Log, r commitl
 	l.stat.dropped.Add(uint64(gone))
 	l.touch(p)
 	l.changed(p)
+	l.retireExpiredPieces(p)
+	// Without this record, the next start would take the deleted segments for lost ones, and fetch them again.
+	recorded := l.dir.WithReserve(func() error { return log.RecordDeletions(now, 0, commitlog.RecoveryPoint{}) })
 	_, err2 := log.DeleteExpired(now, 0)
-	return errors.Join(err, err2)
+	return errors.Join(err, recorded, err2)
 }
 
 // logRetentionError logs a retention error, with rate limiting. Offline logs have already been reported.
@@ -84,9 +100,9 @@ func (l *Logs) logRetentionError(err error) {
 type diskLimit struct {
 	mu       lockorder.Mutex[lockorder.StoreTrim]
 	headroom int64 // Bytes that may be written before the next check.
-	// holders are partitions with deleted segments that readers may still hold open, so that their space is not yet
+	// holders are logs with deleted segments that readers may still hold open, so that their space is not yet
 	// free.
-	holders  map[*Partition]struct{}
+	holders  map[*piece]struct{}
 	warnedAt time.Time
 	stuck    bool
 	unfreed  datadir.Unfreed
@@ -179,7 +195,7 @@ func (l *Logs) bytesOverLimit(now time.Time) (int64, error) {
 	}
 	held := int64(0)
 	for p := range l.diskLimit.holders {
-		bytes := p.log.Load().HeldBytes(now.Add(-openFileGrace))
+		bytes := p.HeldBytes(now.Add(-openFileGrace))
 		if held = max(held, bytes); bytes == 0 {
 			delete(l.diskLimit.holders, p)
 		}
@@ -222,12 +238,16 @@ func (l *Logs) dropFrom(queue *segmentHeap, now time.Time, wanted int64) (freed 
 }
 
 func (l *Logs) drop(now time.Time, p *Partition, bytes int64) int64 {
-	log, start := p.log.Load(), p.Start()
+	log := p.oldest()
+	if log == nil {
+		return 0
+	}
+	start := log.Start()
 	before, beforeErr := l.dir.Usage()
-	err := l.delete(now, p, log, commitlog.Retention{Oldest: 1, Limit: model.Offset(p.stored.Load())})
+	err := l.delete(now, p, log, commitlog.Retention{Oldest: 1, Limit: log.storedEnd()})
 	l.logRetentionError(err)
-	l.diskLimit.holders[p] = struct{}{}
-	if p.Start() == start {
+	l.diskLimit.holders[log] = struct{}{}
+	if log.Start() == start {
 		return 0
 	}
 	after, afterErr := l.dir.Usage()
@@ -240,7 +260,7 @@ func (l *Logs) drop(now time.Time, p *Partition, bytes int64) int64 {
 
 // droppable returns a partition's first segment if it can be deleted, that is, if it is sealed and stored.
 func droppable(p *Partition) (o commitlog.Oldest, ok bool) {
-	log := p.log.Load()
+	log := p.oldest()
 	if log == nil || log.Err() != nil || log.Segments() < 2 {
 		return o, false
 	}
@@ -280,10 +300,10 @@ func (l *Logs) sealed() segmentHeap {
 
 // sealLargest seals the largest active segment.
 func (l *Logs) sealLargest() bool {
-	var largest *commitlog.Log
+	var largest *piece
 	size := int64(0)
 	for _, p := range l.Partitions() {
-		if log := p.log.Load(); log != nil && log.Err() == nil && log.ActiveSize() > size && model.Offset(p.stored.Load()) == log.End() {
+		if log := p.oldest(); log != nil && log.Err() == nil && log.ActiveSize() > size && log.storedEnd() == log.End() {
 			largest, size = log, log.ActiveSize()
 		}
 	}

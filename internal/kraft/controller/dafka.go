@@ -6,13 +6,33 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // DafkaTopic lists the Dafka producers that publish on a topic.
 type DafkaTopic struct {
 	Name      string
 	Producers []string // The producers' addresses, without duplicates.
+
+	// ID is that of the topic that the other fields describe, or zero if the requester knows no such topic.
+	ID model.TopicID
+	// IsUnwritten says that a topic without Dafka producers has never had a committed record.
+	IsUnwritten bool
+	// Ends are the log end offsets of the vacant partitions that the requester leads.
+	Ends map[int]model.Offset
 }
+
+// A topic that exists before its first Dafka producer gets these entries in its list of producers. The list closes it to
+// Kafka producers. One of them may still have been faster, so a partition is assigned only on the word of its leader.
+const (
+	// DafkaVacant stands for a partition that goes to the next producer if it is empty.
+	DafkaVacant = "?"
+	// dafkaUnusable stands for one that was not.
+	dafkaUnusable = "-"
+)
+
+// IsDafkaProducer reports whether an entry in a list of producers is an address.
+func IsDafkaProducer(entry string) bool { return entry != DafkaVacant && entry != dafkaUnusable }
 
 // DafkaProducers permanently assigns each new producer the next partition of its topic, creating the topic if
 // needed. It also completes work that an earlier incarnation left unfinished. It rejects topics that Kafka producers
@@ -22,7 +42,12 @@ func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, limit 
 	remaining := limit - dafkaPartitions(image)
 	var records []metadata.Record
 	errs := make([]error, len(topics))
+	seen := map[string]bool{}
 	for i := range topics {
+		if len(topics[i].Producers) == 0 || seen[topics[i].Name] {
+			continue
+		}
+		seen[topics[i].Name] = true
 		produced, more, err := r.dafkaTopic(image, &topics[i], remaining)
 		if errs[i] = err; err == nil {
 			remaining -= more
@@ -44,16 +69,22 @@ func dafkaPartitions(image *metadata.Image) (n int) {
 func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, remaining int) (records []metadata.Record, more int, err error) {
 	resource := metadata.Resource{Type: metadata.ResourceTopic, Name: d.Name}
 	t, has := image.Topic(d.Name), config.ProducersOf(image.Config(resource))
-	if err := checkDafkaTopic(d.Name, t, has); err != nil {
+	if t != nil && t.ID != d.ID && (len(has) == 0 || slices.Contains(has, DafkaVacant)) {
+		return nil, 0, nil // The requester asks again when it knows this topic.
+	}
+	if err := r.checkDafkaTopic(d, t, image.Config(resource)); err != nil {
 		return nil, 0, err
 	}
 	all := slices.Clone(has)
+	if t != nil && len(has) == 0 {
+		all = slices.Repeat([]string{DafkaVacant}, len(t.Partitions))
+	}
 	for _, p := range d.Producers {
 		if err := checkProducer(p); err != nil {
 			return nil, 0, err
 		}
 		if !slices.Contains(all, p) {
-			all = append(all, p)
+			all = d.assign(all, p)
 		}
 	}
 	value := strings.Join(all, ",")
@@ -63,10 +94,27 @@ func (r Rules) dafkaTopic(image *metadata.Image, d *DafkaTopic, remaining int) (
 	case len(value) > maxValueLength:
 		return nil, 0, reject(ErrPolicy, "The topic '%s' has reached the maximum number of Dafka producers.", d.Name)
 	}
-	if records, err = r.dafkaPartitionsUpTo(image, t, d.Name, len(all)); err == nil && more > 0 {
+	if records, err = r.dafkaPartitionsUpTo(image, t, d.Name, len(all)); err == nil && !slices.Equal(all, has) {
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(resource, config.DafkaProducers, &value)})
 	}
 	return records, more, err
+}
+
+// assign adds a producer to a list, unless that is up to the leader of a vacant partition.
+func (d *DafkaTopic) assign(list []string, producer string) []string {
+	for i, entry := range list {
+		switch end, isKnown := d.Ends[i]; {
+		case entry != DafkaVacant:
+		case !isKnown:
+			return list
+		case end > 0:
+			list[i] = dafkaUnusable
+		default:
+			list[i] = producer
+			return list
+		}
+	}
+	return append(list, producer)
 }
 
 // dafkaPartitionsUpTo creates or expands a topic so that it has count partitions.
@@ -86,12 +134,17 @@ func (r Rules) dafkaPartitionsUpTo(image *metadata.Image, t *metadata.Topic, nam
 }
 
 // checkDafkaTopic rejects topics that Dafka producers may not write to.
-func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
+func (r Rules) checkDafkaTopic(d *DafkaTopic, t *metadata.Topic, settings map[string]string) error {
 	switch {
-	case strings.HasPrefix(name, "__"):
-		return reject(ErrInvalidName, "Topic '%s' may be internal, so Dafka producers cannot write to it.", name)
-	case t != nil && len(producers) == 0:
-		return reject(ErrTopicExists, "Topic '%s' belongs to Kafka producers; if a consumer auto-created it, delete it.", name)
+	case strings.HasPrefix(d.Name, "__"):
+		return reject(ErrInvalidName, "Topic '%s' may be internal, so Dafka producers cannot write to it.", d.Name)
+	case t == nil || settings[config.DafkaProducers] != "":
+		return nil
+	case !d.IsUnwritten:
+		return reject(ErrTopicExists, "Topic '%s' belongs to Kafka producers.", d.Name)
+	}
+	if c, err := config.ResolveTopic(r.Config, settings); err != nil || c.Compact || c.Mirror.IsReadOnly() || config.IsTiered(settings) || config.Published(settings) {
+		return reject(ErrTopicExists, "Topic '%s' is compacted, mirrored, tiered or published, so Dafka producers cannot write to it.", d.Name)
 	}
 	return nil
 }
@@ -99,7 +152,7 @@ func checkDafkaTopic(name string, t *metadata.Topic, producers []string) error {
 // checkProducer rejects an address that cannot be stored in a comma-separated list.
 func checkProducer(address string) error {
 	invalid := func(c rune) bool { return c <= ' ' || c > '~' || c == ',' || c == '"' || c == '\\' }
-	if address == "" || strings.ContainsFunc(address, invalid) {
+	if address == "" || !IsDafkaProducer(address) || strings.ContainsFunc(address, invalid) {
 		return reject(ErrInvalidName, "The address %q of a Dafka producer cannot be stored.", address)
 	}
 	return nil

@@ -16,7 +16,15 @@ import (
 // addProducers registers Dafka producers for a topic.
 func (c *testCluster) addProducers(limit int, topic string, addresses ...string) error {
 	c.t.Helper()
-	records, errs := c.rules.DafkaProducers(c.tracker.Image(), []DafkaTopic{{topic, addresses}}, limit)
+	return c.requestPartitions(limit, DafkaTopic{Name: topic, Producers: addresses})
+}
+
+func (c *testCluster) requestPartitions(limit int, d DafkaTopic) error {
+	c.t.Helper()
+	if t := c.tracker.Image().Topic(d.Name); t != nil {
+		d.ID = t.ID
+	}
+	records, errs := c.rules.DafkaProducers(c.tracker.Image(), []DafkaTopic{d}, limit)
 	c.apply(records)
 	return errs[0]
 }
@@ -82,7 +90,7 @@ func TestDafkaProducersRejected(t *testing.T) {
 	f(c.addProducers(9, "__consumer_offsets", "A"), ErrInvalidName)
 	f(c.addProducers(9, "a b", "A"), ErrInvalidName)
 	f(c.addProducers(9, "", "A"), ErrInvalidName)
-	for _, invalid := range []string{"", "A,B", "A B", "A\n", "Ä", `"`, "A\x00"} {
+	for _, invalid := range []string{"", "?", "-", "A,B", "A B", "A\n", "Ä", `"`, "A\x00"} {
 		f(c.addProducers(9, "odd", invalid), ErrInvalidName)
 	}
 	f(c.addProducers(2, "letters", "A", "B", "C"), ErrPolicy)
@@ -145,4 +153,22 @@ func TestAlterConfigsKeepsDafkaProducers(t *testing.T) {
 	if d := cmp.Diff([]string{"kafkas ", "letters A+B"}, names); d != "" {
 		t.Error(d)
 	}
+}
+
+// A partition of an existing topic is assigned only if its leader has found it empty.
+func TestDafkaProducersTakeUnwrittenTopic(t *testing.T) {
+	c, spec := newCluster(t, 1), topicSpec("letters")
+	spec.Partitions = 3
+	c.create(spec)
+	f := func(ends map[int]model.Offset, want string, partitions int) {
+		t.Helper()
+		if err := c.requestPartitions(9, DafkaTopic{Name: "letters", Producers: []string{"A", "B", "C"}, IsUnwritten: true, Ends: ends}); err != nil {
+			t.Fatal(err)
+		}
+		c.expectProducers("letters", want, partitions)
+	}
+	f(nil, "?,?,?", 3)
+	f(map[int]model.Offset{1: 0}, "?,?,?", 3)
+	f(map[int]model.Offset{0: 5, 1: 0}, "-,A,?", 3)
+	f(map[int]model.Offset{2: 0}, "-,A,B,C", 4)
 }

@@ -7,7 +7,8 @@ import (
 func bridgeMetrics() []metric {
 	return []metric{
 		{"bridge_peers", gauge, "Dafka nodes that the broker is connected to (dafka.enable). If it is 0 although nodes are running, no tower is reachable or the keys differ.", nil},
-		{"bridge_partitions", gauge, "Dafka partitions that the broker stores or publishes. At dafka.max.partitions, new producers are rejected: delete topics or raise the limit.", nil},
+		{"bridge_partitions", gauge, "Dafka partitions that the cluster stores or publishes. At dafka.max.partitions, new producers are rejected: delete topics or raise the limit.", nil},
+		{"bridge_lag_records", gauge, "Published records that this broker has yet to fetch from the mesh. If it stays above 0, a partition lacks replicas or the bridge waits for a store.", nil},
 		{"bridge_stored_records_total", counter, "Records stored from Dafka producers. If it does not rise although they publish, check bridge_peers and bridge_refused_messages_total.", nil},
 		{"bridge_stored_bytes_total", counter, "Payload bytes stored from Dafka producers. Multiply the rate by the retention time to estimate disk use.", nil},
 		{"bridge_refused_messages_total", counter, "Messages from Dafka producers that got no partition or could not be stored. If it rises, the log names the producer and the reason.", nil},
@@ -25,6 +26,7 @@ func (c *scrape) collectBridge(s sink) {
 	}
 	s.gauge("bridge_peers", int64(st.Writer.Peers))
 	s.gauge("bridge_partitions", int64(st.Partitions))
+	s.gauge("bridge_lag_records", int64(st.Lag))
 	s.counter("bridge_stored_records_total", st.Records)
 	s.counter("bridge_stored_bytes_total", st.Bytes)
 	s.counter("bridge_refused_messages_total", st.Refused)

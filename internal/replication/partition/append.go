@@ -175,6 +175,9 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	if p.Config().Mirror.IsReadOnly() {
 		return a, ErrReadOnly
 	}
+	if p.Config().Dafka && !t.numbered { // The topic has gone to Dafka producers while this batch was being validated.
+		return a, ErrWrongProducerType
+	}
 	lacksReplicas := t.acksAll && p.mu.replica.UnderMinISR()
 	if lacksReplicas || p.mu.replica.IsReadOnly() {
 		return a, ErrNotEnoughReplicas

@@ -16,14 +16,14 @@ var ErrWrongProducerType = errors.New("partition: Dafka producers and Kafka prod
 
 // AppendNumbered appends a batch that already has offsets. The batch must start at the log end offset, or above it
 // if the records in between are permanently lost. In that case an empty log restarts at the batch's base offset. In
-// other respects AppendNumbered behaves like AppendWith.
+// other respects AppendNumbered behaves like AppendInEpoch.
 //
 // In addition to the errors of Append, it returns [commitlog.ErrNotNext] for offsets that the log already has.
-func (p *Partition) AppendNumbered(b record.Batch, now time.Time) (Appended, error) {
+func (p *Partition) AppendNumbered(epoch model.Epoch, b record.Batch, now time.Time) (Appended, error) {
 	if !p.config.Load().Dafka {
 		return Appended{}, ErrWrongProducerType
 	}
-	return p.append(b, appendConditions{acksAll: true, epoch: model.NoEpoch, numbered: true}, now)
+	return p.append(b, appendConditions{acksAll: true, epoch: epoch, numbered: true}, now)
 }
 
 // appendNumberedLocked performs the log write for AppendNumbered.

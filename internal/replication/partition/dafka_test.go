@@ -21,7 +21,7 @@ func TestDafkaRecordsKeepTheirOffsets(t *testing.T) {
 	}
 	p := open(t, fs, c)
 	at := func(first model.Offset, values ...string) error {
-		a, err := p.AppendNumbered(batch(t, record.BuilderOptions{BaseOffset: first}, values...), now)
+		a, err := p.AppendNumbered(model.NoEpoch, batch(t, record.BuilderOptions{BaseOffset: first}, values...), now)
 		if err == nil && (a.Base != first || a.End != first+model.Offset(len(values))) {
 			t.Errorf("%d: %+v", first, a)
 		}
@@ -66,7 +66,7 @@ func TestDafkaRecordsKeepTheirOffsets(t *testing.T) {
 // A log that starts above offset 0 commits its first batch only when that is synced.
 func TestNumberedAppendCommitsAfterSync(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "dafka.producers", "A"))
-	a, err := p.AppendNumbered(batch(t, record.BuilderOptions{BaseOffset: 1000}, "a", "b"), now)
+	a, err := p.AppendNumbered(model.NoEpoch, batch(t, record.BuilderOptions{BaseOffset: 1000}, "a", "b"), now)
 	if err != nil {
 		t.Fatal(err)
 	}

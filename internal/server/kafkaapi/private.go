@@ -15,7 +15,7 @@ type PrivateHandler func(ctx context.Context, body []byte) ([]byte, error)
 
 // PrivateHandlers serve the private messages that belong to other components of the node.
 type PrivateHandlers struct {
-	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror, Image, Placement, Ports, History, HistoryFlush PrivateHandler
+	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror, Image, Placement, Ports, History, HistoryFlush, Dafka PrivateHandler
 	// These messages have requests for both controllers and brokers, so the body decides which listeners serve them.
 	SchemaLogRoles, MirrorRoles func(body []byte) config.Roles
 	// HTTP serves a client's serialized HTTP request.
@@ -69,6 +69,7 @@ func privateMessages(h PrivateHandlers, own *handlers, cluster *config.Cluster) 
 		{private.RemotePrefix, on(config.InterBrokerRole), asNode, unmetered, own.fetch.serveRemotePrefix},
 		{private.SchemaLog, h.SchemaLogRoles, asNode, afterStartup | unmetered, delegate(h.SchemaLog)},
 		{private.Mirror, h.MirrorRoles, asNode, afterStartup | unmetered, delegate(h.Mirror)},
+		{private.Dafka, on(config.ControllerRole), asNode, afterStartup | unmetered, delegate(h.Dafka)},
 		{private.Image, on(config.ControllerRole), asNode, afterStartup | unmetered, delegate(h.Image)},
 		{private.Placement, on(config.InterBrokerRole), asNode, afterStartup | unmetered, delegate(h.Placement)},
 		{private.Ports, on(config.NodeRoles), asNode, afterStartup, delegate(h.Ports)},

@@ -49,7 +49,7 @@ func (m *mesh) configFile() string {
 	name := filepath.Join(m.TempDir(), "mesh.zpl")
 	b := &m.config.Beacon
 	text := fmt.Sprintf("beacon\n    sub_address = %q\n    pub_address = %q\n    bind = \"tcp://127.0.0.1:*\"\n    address = \"127.0.0.1\"\n    interval = 50\n"+
-		"producer\n    head_interval = 100\n", strings.Join(b.Sub, ","), strings.Join(b.Pub, ","))
+		"producer\n    head_interval = 100\nconsumer\n    gap_timeout = %d\n", strings.Join(b.Sub, ","), strings.Join(b.Pub, ","), m.config.GapTimeout.Milliseconds())
 	if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
 		m.Fatal(err)
 	}
@@ -245,12 +245,13 @@ func TestBridgedTopicRejectsKafkaProducers(t *testing.T) {
 	b.expectInKafka(again, int32(at), 3)
 }
 
-// Dafka producers cannot write to existing Kafka topics.
+// Dafka producers cannot write to topics that have records of Kafka producers.
 func TestBridgeRejectsExistingKafkaTopics(t *testing.T) {
 	b := newBridgedMesh(t, "dafka.max.partitions=2")
 	if _, err := b.admin.CreateTopic(testContext(t), 1, 1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}
+	b.node.CLI().WithInput("one\n").Run("produce orders")
 	var rejected []*dafka.Producer
 	for _, topic := range []string{"orders", "__consumer_offsets", "no topic", "letters", "letters", "letters"} {
 		p := b.producer(topic)
@@ -272,7 +273,7 @@ func TestBridgeRejectsExistingKafkaTopics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if end, _ := ends.Lookup("orders", 0); end.Offset != 0 {
+	if end, _ := ends.Lookup("orders", 0); end.Offset != 1 {
 		t.Errorf("orders ends at %d", end.Offset)
 	}
 	for _, i := range []int{0, 1, 2, 5} {

@@ -185,6 +185,7 @@ func TestSlowFetcherDoesNotBlockStore(t *testing.T) {
 func TestConsumerSkipsGapInLog(t *testing.T) {
 	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
+	m.config.GapTimeout = time.Second
 	disk := vfs.NewMem()
 	logs, err := storelog.Open("/store", storelog.Options{FS: disk})
 	if err != nil {
@@ -192,8 +193,8 @@ func TestConsumerSkipsGapInLog(t *testing.T) {
 	}
 	p := rfc46.Partition{Subject: "letters", Address: "GONE"}
 	for _, first := range []uint64{100, 200} {
-		if o := logs.Append([]rfc46.Run{{Partition: p, First: first, Contents: make([][]byte, 10)}}); o[0].Err != nil {
-			t.Fatal(o[0].Err)
+		if o := logs.Append([]rfc46.Run{{Partition: p, First: first, Contents: make([][]byte, 10)}}); len(o) > 0 {
+			t.Fatal(o)
 		}
 	}
 	if err := logs.Close(); err != nil {

@@ -5,6 +5,7 @@ package dafka
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -58,5 +59,24 @@ func flush(t *testing.T, p *dafka.Producer) {
 	t.Helper()
 	if err := p.Flush(testContext(t)); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestGroupGetsProducerThatCameAndWent(t *testing.T) {
+	b := newBridgedMesh(t)
+	inGroup := func(c *dafka.Config) {
+		c.Consumer.Reset, c.Consumer.Group, c.Consumer.Brokers = dafka.Latest, "readers", []string{b.node.Addr}
+	}
+	// The group subscribes after the first producer, and is stopped during the second.
+	for run := range 2 {
+		p := b.producer("letters")
+		b.publish(p, 0, 10)
+		b.finish(p)
+		time.Sleep(10 * time.Millisecond) // Timestamps are in milliseconds.
+		c := b.consumer("letters", inGroup)
+		if run > 0 {
+			b.expect(c, p, 0, 10)
+		}
+		must(t, c.Close(testContext(t)))
 	}
 }

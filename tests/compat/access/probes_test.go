@@ -164,6 +164,7 @@ func (v variables) extensions(t *testing.T) []probe {
 		envelope(t, "private/placement", private.Placement, string(wire.AppendInt64(nil, 0))),
 		envelope(t, "private/ports", private.Ports, ""),
 		envelope(t, "private/history", private.History, `[]`),
+		envelope(t, "private/dafka", private.Dafka, "{}"),
 		envelope(t, "private/history-flush", private.HistoryFlush, ""),
 		envelope(t, "private/act-as", private.ActAs, "CLIENT"),
 		envelope(t, "private/http", private.HTTP, httpRequest("GET", recordsPath, "")),

@@ -5,8 +5,10 @@ package released
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +33,18 @@ func newMesh(t *testing.T, dir string) *mesh {
 	m := &mesh{t: t, dir: dir, ctx: ctx}
 	m.flags = []string{"--pub", fmt.Sprintf("tcp://127.0.0.1:%d", ports[0]), "--sub", fmt.Sprintf("tcp://127.0.0.1:%d", ports[1])}
 	m.start("tower")
+	m.adoptProducer()
 	return m
+}
+
+// adoptProducer makes an unpacked producer directory pass for the original, because a copy would take a random address.
+func (m *mesh) adoptProducer() {
+	name := filepath.Join(m.dir, "producer", "producer.json")
+	if text, err := os.ReadFile(name); err == nil {
+		if err := os.WriteFile(name, regexp.MustCompile(`,"birth":\d+`).ReplaceAll(text, nil), 0o644); err != nil {
+			m.t.Fatal(err)
+		}
+	}
 }
 
 func (m *mesh) args(own []string) []string { return slices.Concat([]string{"dafka"}, own, m.flags) }

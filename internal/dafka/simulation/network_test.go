@@ -1,4 +1,4 @@
-package rfc46
+package simulation
 
 import (
 	"bytes"
@@ -7,18 +7,19 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 )
 
 // simulation is a set of nodes that publish and subscribe as in ZeroMQ. Each connection preserves order, drops
 // messages when its queue is full, and loses all queued messages when it breaks. A tower, while it is up, announces
 // nodes to each other.
-
 type simulation struct {
-	eventCounts
-	t    testing.TB
-	seed uint64
-	rng  *rand.Rand
-	now  time.Time
+	events map[string]int // What has happened, so that a simulation in which nothing happens cannot pass.
+	t      testing.TB
+	seed   uint64
+	rng    *rand.Rand
+	now    time.Time
 
 	nodes       []*node  // The running nodes.
 	free        []string // Endpoints that stopped nodes have freed for reuse.
@@ -30,14 +31,18 @@ type simulation struct {
 	queueLimit    int // The queue limit of a connection, in messages.
 	frames        []byte
 
-	stores           []*store
-	producers        []*producer
-	consumers        []*consumer
-	publishedRecords map[Partition][]string // What was published.
-	trimmed          map[Partition]uint64   // The highest log start offset that any store has had.
-	topics           []string
-	minAcks          int
-	retention        bool
+	stores      []*store
+	producers   []*producer
+	consumers   []*consumer
+	published   map[record]bool
+	publishedAt map[string]time.Time // By content.
+	storedBy    map[record]map[string]bool
+	expired     map[rfc46.Partition]uint64 // The highest start that any store has had.
+	rolledBack  map[string]bool            // The addresses of the producers that were rolled back.
+	topics      []string
+	minAcks     int
+	retention   time.Duration
+	destroys    bool // Stores lose records.
 	// loss is the probability that a message is lost, in thousandths.
 	loss int
 }
@@ -47,15 +52,14 @@ type node struct {
 	w           *simulation
 	address     string
 	endpoint    string
-	peers       *Peers
+	peers       *rfc46.Peers
 	connections map[string]*connection // Its subscriber connections, by endpoint.
 	stalled     bool                   // The node is not reading at present.
-	prefixes    func() [][]byte
+	prefixes    [][]byte
 	// subscribed is nil for nodes that do not see subscriptions.
 	subscribed func(prefix []byte)
-	handle     func(m *Message, content []byte, from string)
+	handle     func(m *rfc46.Message, content []byte, from string)
 	tick       func()
-	deadline   func() time.Time
 	gone       func(address string)
 }
 
@@ -78,16 +82,16 @@ func (w *simulation) fatalf(format string, args ...any) {
 // shouldFail returns true one time in n, while faults are injected.
 func (w *simulation) shouldFail(n int) bool { return !w.faultsStopped && w.rng.IntN(n) == 0 }
 
-func (w *simulation) newNode(kind, address string) *node {
+func (w *simulation) newNode(kind, address string, prefixes [][]byte) *node {
 	w.nodeCount++
-	n := &node{w: w, address: address, endpoint: fmt.Sprintf("tcp://%s-%d:1", kind, w.nodeCount), connections: map[string]*connection{}}
+	n := &node{w: w, prefixes: prefixes, address: address, endpoint: fmt.Sprintf("tcp://%s-%d:1", kind, w.nodeCount), connections: map[string]*connection{}}
 	if len(w.free) > 0 && w.rng.IntN(2) == 0 {
 		at := w.rng.IntN(len(w.free))
 		n.endpoint = w.free[at]
 		w.free = slices.Delete(w.free, at, at+1)
-		w.reused++
+		w.events["reused"]++
 	}
-	n.peers = NewPeers(w.now, PeersOptions{Address: n.address})
+	n.peers = rfc46.NewPeers(w.now, rfc46.PeersOptions{Address: n.address})
 	w.nodes = append(w.nodes, n)
 	return n
 }
@@ -114,10 +118,10 @@ func (w *simulation) at(endpoint string) *node {
 }
 
 // publish sends a message to all subscribers.
-func (n *node) publish(sends []Send) {
+func (n *node) publish(sends []rfc46.Send) {
 	w := n.w
 	for i := range sends {
-		w.frames = Append(w.frames[:0], &sends[i].Message)
+		w.frames = rfc46.Append(w.frames[:0], &sends[i].Message)
 		frame := bytes.Clone(w.frames)
 		for _, l := range w.connections {
 			if l.from == n && l.to.wants(frame) {
@@ -131,20 +135,20 @@ func (w *simulation) post(l *connection, it queuedMessage) {
 	switch {
 	case w.faultsStopped:
 	case len(l.queue) >= w.queueLimit:
-		w.dropped++
+		w.events["dropped"]++
 		return
 	case w.rng.IntN(1000) < w.loss:
-		w.lost++
+		w.events["lost"]++
 		return
 	case w.rng.IntN(100) == 0:
-		w.doubled++
+		w.events["doubled"]++
 		l.queue = append(l.queue, it)
 	}
 	l.queue = append(l.queue, it)
 }
 
 func (n *node) wants(frame []byte) bool {
-	return slices.ContainsFunc(n.prefixes(), func(p []byte) bool { return bytes.HasPrefix(frame, p) })
+	return slices.ContainsFunc(n.prefixes, func(p []byte) bool { return bytes.HasPrefix(frame, p) })
 }
 
 // connect establishes a connection if a node listens at the endpoint.
@@ -152,7 +156,7 @@ func (w *simulation) connect(l *connection) {
 	if l.from = w.at(l.endpoint); l.from == nil {
 		return
 	}
-	for _, prefix := range l.to.prefixes() {
+	for _, prefix := range l.to.prefixes {
 		l.from.notifySubscription(prefix)
 	}
 }
@@ -167,20 +171,21 @@ func (n *node) notifySubscription(prefix []byte) {
 func (w *simulation) deliver(l *connection) {
 	it := l.queue[0]
 	l.queue = l.queue[1:]
-	var m Message
+	var m rfc46.Message
 	frames := [][]byte{it.frame, it.content}
-	if !Kind(it.frame[0]).HasContent() {
+	if !rfc46.Kind(it.frame[0]).HasContent() {
 		frames = frames[:1]
 	}
 	content, err := m.ParseFrames(frames)
 	if err != nil {
 		w.fatalf("%x: %v", it.frame, err)
 	}
-	if m.Kind == Fetch {
-		w.fetches++
+	if m.Kind == rfc46.Fetch {
+		w.events["fetches"]++
 	}
 	if *trace {
-		w.t.Logf("%8.3f %s <- %s: %s", w.now.Sub(startTime).Seconds(), l.to.address, l.peer, show(&Send{Message: m, Content: content}))
+		w.t.Logf("%s %s <- %s: %c %s %s %d +%d first %d age %d %+v %s",
+			w.now.Format("04:05.000"), l.to.address, l.peer, m.Kind, m.Topic, m.Address, m.Sequence, m.Count, m.First, m.Age, m.Detail, content)
 	}
 	l.to.handle(&m, content, l.peer)
 }
@@ -203,7 +208,7 @@ func (n *node) applyPeerEffects() {
 		if n.gone != nil {
 			n.gone(p.Address)
 		}
-		w.disconnects++
+		w.events["disconnects"]++
 	}
 	for _, p := range come {
 		l := &connection{to: n, endpoint: p.Endpoint, peer: p.Address}
@@ -214,12 +219,12 @@ func (n *node) applyPeerEffects() {
 		n.connections[p.Endpoint].peer = p.Address
 	}
 	if beacon && w.tower {
-		w.announce(Peer{Address: n.address, Endpoint: n.endpoint})
+		w.announce(rfc46.Peer{Address: n.address, Endpoint: n.endpoint})
 	}
 }
 
 // announce makes the tower announce a node to all nodes.
-func (w *simulation) announce(p Peer) {
+func (w *simulation) announce(p rfc46.Peer) {
 	for _, n := range slices.Clone(w.nodes) {
 		if w.at(n.endpoint) == n && !w.shouldFail(10) {
 			n.peers.Handle(w.now, p)
@@ -233,7 +238,7 @@ func (w *simulation) breakConnection() {
 	if len(w.connections) > 0 {
 		l := w.connections[w.rng.IntN(len(w.connections))]
 		l.from, l.queue = nil, nil
-		w.broken++
+		w.events["broken"]++
 	}
 }
 
@@ -247,7 +252,7 @@ func (w *simulation) step() {
 	case 7:
 		w.stepProducer()
 	case 8:
-		w.stores[w.rng.IntN(len(w.stores))].flush()
+		w.stores[w.rng.IntN(len(w.stores))].turn()
 	default:
 		w.injectFault()
 	}
@@ -283,11 +288,7 @@ func (w *simulation) runQuietly(d time.Duration) {
 	for until := w.now.Add(d); w.now.Before(until); {
 		for w.settle() {
 		}
-		next := until
-		for _, n := range w.nodes {
-			next = earlier(next, earlier(n.peers.Deadline(), n.deadline()))
-		}
-		w.advance(max(next.Sub(w.now), 0))
+		w.advance(time.Second)
 	}
 }
 
@@ -303,7 +304,7 @@ func (w *simulation) settle() (moved bool) {
 		}
 	}
 	for _, s := range w.stores {
-		if s.flush() {
+		if s.turn() {
 			moved = true
 		}
 	}

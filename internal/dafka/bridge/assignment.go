@@ -1,0 +1,88 @@
+package bridge
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// assignmentRequest asks the active controller for partitions. Every bridge of a cluster may send the same one.
+type assignmentRequest struct {
+	Topics        []controller.DafkaTopic
+	MaxPartitions int
+}
+
+type assignmentReply struct {
+	Offset   model.Offset // An image that ends here has the result.
+	Rejected []rejection
+}
+
+type rejection struct {
+	rfc46.Partition
+	Reason string
+}
+
+func requestAssignment(ctx context.Context, send func(context.Context, []byte) ([]byte, error), q assignmentRequest) (reply assignmentReply, err error) {
+	body, err := json.Marshal(q)
+	if err == nil {
+		body, err = send(ctx, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &reply)
+	}
+	return reply, err
+}
+
+// Assigner serves the requests of bridges on the active controller, which need not have a bridge itself.
+type Assigner struct {
+	Rules controller.Rules
+	// Propose commits a metadata change. Image has that change when Propose returns.
+	Propose func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
+	Image   func() *metadata.Image
+}
+
+// Serve responds to a request from [Options.ToController].
+func (s Assigner) Serve(ctx context.Context, body []byte) ([]byte, error) {
+	var q assignmentRequest
+	if json.Unmarshal(body, &q) != nil {
+		return nil, wire.InvalidRequest
+	}
+	rejected, err := s.assign(ctx, q.Topics, q.MaxPartitions)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(assignmentReply{s.Image().End(), rejected})
+}
+
+// assign retries the producers of a rejected topic one by one, so that a bad one does not get the others rejected.
+func (s Assigner) assign(ctx context.Context, topics []controller.DafkaTopic, limit int) (rejected []rejection, err error) {
+	var errs []error
+	err = s.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
+		records, errs = s.Rules.DafkaProducers(image, topics, limit)
+		return records, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range topics {
+		switch {
+		case errs[i] == nil:
+		case len(t.Producers) == 1:
+			rejected = append(rejected, rejection{rfc46.Partition{Subject: t.Name, Address: t.Producers[0]}, errs[i].Error()})
+		default:
+			for t.Producers = range slices.Chunk(topics[i].Producers, 1) {
+				more, err := s.assign(ctx, []controller.DafkaTopic{t}, limit)
+				if rejected = append(rejected, more...); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return rejected, nil
+}

@@ -1,0 +1,253 @@
+// Package outbox is the directory of a durable Dafka producer. It must not depend on sockets.
+package outbox
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// Options configure an outbox.
+type Options struct {
+	FS         vfs.FS
+	Dir, Topic string
+	Sync       bool // Records survive a power failure.
+	NewAddress func() string
+	Now        func() time.Time
+	Log        *slog.Logger
+}
+
+// Outbox is a durable producer's persistent state: its identity and a log of unacknowledged records. A record is
+// logged before it is published, so that its sequence is not reused after a restart.
+type Outbox struct {
+	opts   Options
+	id     identity
+	lock   io.Closer
+	log    *commitlog.Log
+	build  *record.Builder
+	buffer []byte
+}
+
+// identity is the content of the identity file.
+type identity struct {
+	Topic   string `json:"topic"`
+	Address string `json:"address"`
+	// First is the offset of the first record that was unacknowledged at Close. The log may start earlier, because it
+	// deletes whole segments.
+	First model.Offset `json:"first"`
+	// Base is the offset of the address's record 0.
+	Base model.Offset `json:"base,omitempty"`
+	// Birth is the [vfs.FS.Birth] of the file itself. It differs in a copy, whose original may have used later sequences.
+	Birth uint64 `json:"birth,omitempty"`
+	// PageCache is the [vfs.Capabilities.PageCache] while published records may be unsynced, and otherwise 0.
+	PageCache uint64       `json:"page_cache,omitempty"`
+	Restarts  []rfc46.Mark `json:"restarts,omitempty"`
+}
+
+const (
+	identityFile     = "producer.json"
+	maxIdentityBytes = 1 << 30
+	outboxLog        = "records"
+	outboxSegment    = 16 << 20
+	outboxBatch      = 1 << 20 // Bytes of content in a batch, unless one record is larger.
+)
+
+// Open opens or creates a directory and loads its state.
+func Open(opts Options) (*Outbox, *rfc46.ProducerState, error) {
+	if err := datadir.MakeDir(opts.FS, filepath.Join(opts.Dir, outboxLog)); err != nil {
+		return nil, nil, err
+	}
+	lock, err := opts.FS.Lock(filepath.Join(opts.Dir, ".lock"))
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot lock it, another producer may be using it: %w", err)
+	}
+	o := &Outbox{opts: opts, lock: lock, build: record.NewBuilder(record.BuilderOptions{})}
+	if o.log, err = commitlog.Open(opts.FS, filepath.Join(opts.Dir, outboxLog), commitlog.Options{SegmentBytes: outboxSegment}); err != nil {
+		return nil, nil, errors.Join(err, lock.Close())
+	}
+	state, err := o.resume()
+	if err != nil {
+		return nil, nil, errors.Join(err, o.log.Close(), lock.Close())
+	}
+	return o, state, nil
+}
+
+func (o *Outbox) resume() (*rfc46.ProducerState, error) {
+	isOriginal, err := o.readIdentity()
+	if err != nil {
+		return nil, err
+	}
+	if o.id.First = max(o.log.Start(), o.id.First); o.id.First > o.log.End() {
+		return nil, fmt.Errorf("records up to %d are missing: the log ends at %d", o.id.First, o.log.End())
+	}
+	if isOriginal {
+		o.id.Restarts = slices.DeleteFunc(o.id.Restarts, func(m rfc46.Mark) bool { return m.Sequence >= o.End() })
+		o.id.Restarts = append(o.id.Restarts, rfc46.Mark{Sequence: o.End(), Time: o.opts.Now()})
+	} else {
+		o.changeAddress()
+	}
+	if o.id.PageCache = 0; !o.opts.Sync {
+		o.id.PageCache = o.pageCache()
+	}
+	if err := o.save(); err != nil {
+		return nil, err
+	}
+	return o.load()
+}
+
+func (o *Outbox) load() (*rfc46.ProducerState, error) {
+	state := &rfc46.ProducerState{First: uint64(o.id.First - o.id.Base), Restarts: o.id.Restarts}
+	if last, err := o.log.MaxTimestamp(); err == nil && last.Timestamp > 0 {
+		state.Time = rfc46.Timestamp(last.Timestamp)
+	}
+	return state, o.log.Scan(o.id.First, func(b record.Batch) error {
+		for r, err := range b.Records(0) {
+			if err != nil {
+				return err
+			}
+			if r.Offset >= o.id.First {
+				state.Contents = append(state.Contents, append([]byte{}, r.Value...))
+			}
+		}
+		return nil
+	})
+}
+
+func (o *Outbox) identityPath() string { return filepath.Join(o.opts.Dir, identityFile) }
+
+// readIdentity reads the identity file. It reports false if there is none, or if the directory may lack published records.
+func (o *Outbox) readIdentity() (isOriginal bool, err error) {
+	text, err := vfs.ReadFile(o.opts.FS, o.identityPath(), maxIdentityBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		o.id.Topic = o.opts.Topic
+		return false, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &o.id)
+	}
+	switch id := &o.id; {
+	case err != nil:
+		return false, fmt.Errorf("%s: %w", identityFile, err)
+	case id.Address == "" || rfc46.CheckName(id.Address) != nil:
+		return false, fmt.Errorf("%s has no address", identityFile)
+	case id.Base < 0 || id.Base > id.First:
+		return false, fmt.Errorf("%s has the base %d, which is not from 0 to %d", identityFile, id.Base, id.First)
+	case id.Topic != o.opts.Topic:
+		return false, fmt.Errorf("it is a producer of topic %q", id.Topic)
+	}
+	birth, err := o.opts.FS.Birth(o.identityPath())
+	return (o.id.Birth == 0 || o.id.Birth == birth) && (o.id.PageCache == 0 || o.id.PageCache == o.pageCache()), err
+}
+
+func (o *Outbox) pageCache() uint64 { return o.opts.FS.Capabilities(o.opts.Dir).PageCache }
+
+// changeAddress makes the unacknowledged records the first ones of a new partition.
+func (o *Outbox) changeAddress() {
+	was := o.id.Address
+	o.id.First = max(o.id.First, o.log.Start())
+	o.id.Address, o.id.Base, o.id.Restarts = o.opts.NewAddress(), o.id.First, nil
+	if was != "" {
+		o.opts.Log.Warn("producer directory is a copy or was rolled back, continuing in a new partition", "dir", o.opts.Dir, "was", was, "producer", o.id.Address)
+	}
+}
+
+// save writes the identity file, which must not name records that a power failure can take.
+func (o *Outbox) save() (err error) {
+	if err := o.log.Sync(); err != nil {
+		return err
+	}
+	id := &o.id
+	id.First = max(id.First, o.log.Start())
+	id.Restarts = slices.DeleteFunc(id.Restarts, func(m rfc46.Mark) bool { return m.Sequence < uint64(id.First-id.Base) })
+	if id.Birth, err = vfs.CreateTemporary(o.opts.FS, o.identityPath()); err != nil {
+		return err
+	}
+	text, err := json.Marshal(id)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFile(o.opts.FS, o.identityPath(), append(text, '\n'))
+}
+
+// Address returns the producer's address.
+func (o *Outbox) Address() string { return o.id.Address }
+
+// End returns one past the last sequence number in the log.
+func (o *Outbox) End() uint64 { return uint64(o.log.End() - o.id.Base) }
+
+// Persist writes the new records among sends, and returns when they would survive a crash.
+func (o *Outbox) Persist(sends []rfc46.Send) error {
+	end := o.log.End()
+	for i := range sends {
+		s := &sends[i]
+		if s.Kind != rfc46.Record || s.Sequence != o.End()+uint64(o.build.Count()) {
+			continue
+		}
+		if err := o.build.Add(record.Record{Timestamp: o.opts.Now().UnixMilli(), Value: s.Content}); err != nil {
+			return err
+		}
+		if o.build.Size() >= outboxBatch {
+			if err := o.write(); err != nil {
+				return err
+			}
+		}
+	}
+	if o.build.Count() > 0 {
+		if err := o.write(); err != nil {
+			return err
+		}
+	}
+	if o.opts.Sync && o.log.End() > end {
+		return o.log.Sync()
+	}
+	return nil
+}
+
+func (o *Outbox) write() (err error) {
+	if o.buffer, _, err = o.build.Build(o.buffer[:0]); err == nil {
+		_, _, err = o.log.Append(o.buffer, 0, o.opts.Now())
+	}
+	o.build.Reset(record.BuilderOptions{})
+	return err
+}
+
+// DeleteAcked deletes acknowledged records. Only whole segments are deleted, so some are published again after a crash,
+// and stores drop the duplicates.
+func (o *Outbox) DeleteAcked(end uint64) {
+	first := o.id.Base + model.Offset(end)
+	if first < o.log.Start()+1 || first > o.log.End() {
+		return
+	}
+	err := o.log.SetStart(first)
+	if err == nil {
+		_, err = o.log.Retain(o.opts.Now(), commitlog.Retention{Limit: first})
+	}
+	if err == nil {
+		_, err = o.log.DeleteExpired(o.opts.Now(), 0)
+	}
+	if err != nil {
+		o.opts.Log.Warn("cannot delete acknowledged records from the producer's log", "err", err)
+	}
+}
+
+// Close saves the state of the producer, which has stopped. If that has found a rollback, its successor gets a new address.
+func (o *Outbox) Close(p *rfc46.Producer) error {
+	if o.DeleteAcked(p.First()); p.RolledBack() {
+		o.changeAddress()
+	}
+	o.id.PageCache = 0
+	return errors.Join(o.save(), o.log.Close(), o.lock.Close())
+}

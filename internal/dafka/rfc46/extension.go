@@ -1,0 +1,103 @@
+package rfc46
+
+import "encoding/binary"
+
+// extensionTag begins the bytes that Barnabas adds after a message's last field, where other nodes ignore them.
+const extensionTag = 0xba
+
+// maxGaps limits the gaps in a message.
+const maxGaps = 1024
+
+// Detail describes the sender of a message, and what it has of the partition.
+type Detail struct {
+	// Store identifies the sending store, and is empty if a producer sends. The nodes of a cluster are one store.
+	Store string
+	// Start and Gaps are those of a store's [Holding]. A producer's Start is its first buffered record.
+	Start uint64
+	Gaps  Ranges
+	// ReleasedAge is the age of the record before a producer's Start.
+	ReleasedAge Age
+	// Unstored says that a producer releases records without an acknowledgement.
+	Unstored bool
+	// Unverified says that a store has not read all its records since it started, so it may have unknown gaps.
+	Unverified bool
+}
+
+const (
+	flagUnstored = 1 << iota
+	flagUnverified
+)
+
+func (m *Message) isExtended() bool { return m.Age != 0 || m.Detail != nil }
+
+// isFromProducer reports whether a head is the producer's own. from is the sender according to its beacon.
+func (m *Message) isFromProducer(from string) bool {
+	if m.Detail != nil {
+		return m.Detail.Store == ""
+	}
+	return m.Kind == Head || from == string(m.Address)
+}
+
+func (m *Message) appendExtension(dst []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, extensionTag), uint64(m.Age))
+	d := m.Detail
+	if d == nil {
+		return dst
+	}
+	var flags uint64
+	if d.Unstored {
+		flags |= flagUnstored
+	}
+	if d.Unverified {
+		flags |= flagUnverified
+	}
+	dst = append(append(dst, byte(len(d.Store))), d.Store...)
+	for _, n := range [...]uint64{flags, d.Start, uint64(d.ReleasedAge), uint64(len(d.Gaps))} {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	for _, gap := range d.Gaps {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, gap.From), gap.To)
+	}
+	return dst
+}
+
+// parseExtension parses the bytes after the tag.
+func (m *Message) parseExtension(b []byte) error {
+	v := varints{rest: b}
+	if m.Age = Age(v.next(0, uint64(maxAge))); v.err != nil || len(v.rest) == 0 {
+		return v.err
+	}
+	var store []byte
+	store, v.rest, v.err = cutName(v.rest)
+	flags := v.next(0, MaxSequence)
+	d := &Detail{Store: string(store), Unstored: flags&flagUnstored != 0, Unverified: flags&flagUnverified != 0}
+	d.Start = v.next(0, m.Sequence+1)
+	d.ReleasedAge = Age(v.next(0, uint64(maxAge)))
+	for n, least := v.next(0, maxGaps), d.Start; n > 0 && v.err == nil; n-- {
+		from := v.next(least, m.Sequence)
+		to := v.next(from+1, m.Sequence+1)
+		d.Gaps, least = append(d.Gaps, Range{from, to}), to+1
+	}
+	m.Detail = d
+	return v.err
+}
+
+// varints reads numbers until the first error.
+type varints struct {
+	rest []byte
+	err  error
+}
+
+func (v *varints) next(least, most uint64) uint64 {
+	switch n, size := binary.Uvarint(v.rest); {
+	case v.err != nil:
+	case size <= 0:
+		v.err = ErrTruncated
+	case n < least || n > most:
+		v.err = ErrSequence
+	default:
+		v.rest = v.rest[size:]
+		return n
+	}
+	return 0
+}

@@ -1,0 +1,39 @@
+package rfc46
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// An extension survives a round trip, and leaves the bytes that other nodes read as they are.
+func FuzzExtension(f *testing.F) {
+	for _, kind := range []Kind{Record, Ack, Head, DirectHead, Seek, Position} {
+		m := aged(record(kind, "C", "P", "t", 99), time.Hour)
+		m.Detail = &Detail{Store: "S", Start: 3, Gaps: Ranges{{3, 5}, {70, 100}}, ReleasedAge: 9, Unstored: true, Unverified: true}
+		frame := Append(nil, m)
+		var got Message
+		if err := got.Parse(frame); err != nil || got.Age != m.Age || !cmp.Equal(got.Detail, m.Detail) {
+			f.Errorf("%c: %+v, %v", kind, got, err)
+		}
+		f.Add(frame)
+	}
+	f.Fuzz(func(t *testing.T, frame []byte) {
+		var m, again Message
+		if m.Parse(frame) != nil {
+			return
+		}
+		frame = Append(nil, &m)
+		if err := again.Parse(frame); err != nil || !cmp.Equal(m, again) {
+			t.Fatalf("%+v became %+v: %v", m, again, err)
+		}
+		if h := m.Holding(); m.Detail != nil && h.Held().Count()+h.Gaps.Count() != h.End-h.Start {
+			t.Errorf("%+v is inconsistent", h)
+		}
+		if m.Age, m.Detail = 0, nil; !bytes.HasPrefix(frame, Append(nil, &m)) {
+			t.Errorf("%x does not begin with the plain message", frame)
+		}
+	})
+}

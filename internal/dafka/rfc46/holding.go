@@ -1,0 +1,110 @@
+package rfc46
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Range holds the sequence numbers in [From, To).
+type Range struct{ From, To uint64 }
+
+// Ranges is a set of sequence numbers. Its ranges ascend, and neither touch nor are empty. No method modifies a set, so
+// sets can be shared.
+type Ranges []Range
+
+// Span returns the set [from, to).
+func Span(from, to uint64) Ranges {
+	if from >= to {
+		return nil
+	}
+	return Ranges{{from, to}}
+}
+
+// Union returns the numbers that are in s or t.
+func (s Ranges) Union(t Ranges) (out Ranges) {
+	all := slices.Concat(s, t)
+	slices.SortFunc(all, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
+	for _, r := range all {
+		if last := len(out) - 1; last >= 0 && r.From <= out[last].To {
+			out[last].To = max(out[last].To, r.To)
+		} else {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Without returns the numbers that are in s but not in t.
+func (s Ranges) Without(t Ranges) (out Ranges) {
+	for _, r := range s {
+		for len(t) > 0 && t[0].To <= r.From {
+			t = t[1:]
+		}
+		for i := 0; i < len(t) && t[i].From < r.To; i++ {
+			out, r.From = append(out, Span(r.From, t[i].From)...), t[i].To
+		}
+		out = append(out, Span(r.From, r.To)...)
+	}
+	return out
+}
+
+// Within returns the numbers that are in both s and t.
+func (s Ranges) Within(t Ranges) Ranges { return s.Without(s.Without(t)) }
+
+// Count returns the size of the set.
+func (s Ranges) Count() (n uint64) {
+	for _, r := range s {
+		n += r.To - r.From
+	}
+	return n
+}
+
+// From returns the first range of the numbers from sequence on, if there are any.
+func (s Ranges) From(sequence uint64) (Range, bool) {
+	for _, r := range s {
+		if r.To > sequence {
+			return Range{max(r.From, sequence), r.To}, true
+		}
+	}
+	return Range{}, false
+}
+
+// Holding is what a store has of a partition: the records in [Start, End), except for Gaps.
+type Holding struct {
+	// Retention has deleted the records before Start, so the store does not want them back.
+	Start, End uint64
+	// Gaps are the records that the store has missed, or that are damaged.
+	Gaps Ranges
+	// Time is when the last record arrived in the mesh's stores, or later. It is zero if that is unknown.
+	Time time.Time
+}
+
+// Held returns the records that the store can serve.
+func (h *Holding) Held() Ranges { return Span(h.Start, h.End).Without(h.Gaps) }
+
+// next returns the first record from sequence on that is neither deleted nor in a gap.
+func (h *Holding) next(sequence uint64) uint64 {
+	sequence = max(sequence, h.Start)
+	if gap, ok := h.Gaps.From(sequence); ok && gap.From == sequence {
+		return gap.To
+	}
+	return sequence
+}
+
+// detail returns the description of h for a message. With too many gaps, it claims fewer records than the store has.
+func (h *Holding) detail(store string) *Detail {
+	gaps := h.Gaps
+	if len(gaps) > maxGaps {
+		gaps = gaps.Union(Span(gaps[maxGaps-1].From, gaps[len(gaps)-1].To))
+	}
+	return &Detail{Store: store, Start: h.Start, Gaps: gaps}
+}
+
+// Holding returns what the sender of a head claims to have, without the time.
+func (m *Message) Holding() Holding {
+	if d := m.Detail; d != nil {
+		return Holding{Start: d.Start, End: m.Sequence + 1, Gaps: d.Gaps}
+	}
+	return Holding{Start: m.First, End: m.Sequence + 1}
+}

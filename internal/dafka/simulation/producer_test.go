@@ -1,0 +1,174 @@
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/outbox"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// record is a record at one place. Its content is unique, but a restored producer may publish it in a second partition.
+type record struct {
+	rfc46.Partition
+	sequence uint64
+	content  string
+}
+
+// producer is a simulated producer, which is restarted after a crash.
+type producer struct {
+	rfc46.Partition
+	w       *simulation
+	clock   func() time.Time
+	ending  bool
+	node    *node // Nil while it is down.
+	machine *rfc46.Producer
+	unacked []record
+
+	disk, backup  *vfs.Mem // Nil unless it is durable.
+	syncs         bool
+	backupAddress string
+	outbox        *outbox.Outbox
+}
+
+func (p *producer) start() {
+	w := p.w
+	o := rfc46.ProducerOptions{Topic: p.Subject, MinAcks: w.minAcks, MaxRecords: 60}
+	p.Address, p.ending, p.unacked = w.newID("P"), false, nil
+	if p.disk != nil {
+		o.Resume = p.resume()
+	}
+	o.Address = p.Address
+	p.machine = rfc46.NewProducer(p.clock(), o)
+	p.node = w.newNode("p", p.Address, rfc46.ProducerPrefixes(p.Address))
+	p.node.handle = func(m *rfc46.Message, _ []byte, from string) {
+		p.machine.Handle(p.clock(), m, from)
+		p.checkReleased()
+		p.drain()
+	}
+	if w.rng.IntN(2) == 0 { // The socket of a C producer does not report subscriptions.
+		p.node.subscribed = func(prefix []byte) { p.machine.Subscribed(p.clock(), prefix) }
+	}
+	p.node.tick = func() {
+		if isDue(p.machine.Deadline(), p.clock()) {
+			p.machine.Tick(p.clock())
+			p.drain()
+		}
+	}
+	p.node.gone = p.machine.StoreLeft
+	p.node.runTimers()
+}
+
+func (p *producer) resume() (state *rfc46.ProducerState) {
+	var err error
+	p.outbox, state, err = outbox.Open(outbox.Options{
+		FS: p.disk, Dir: "/p", Topic: p.Subject, Sync: p.syncs, NewAddress: func() string { return p.w.newID("P") }, Now: p.clock, Log: slog.New(slog.DiscardHandler),
+	})
+	p.w.must(err)
+	p.Address = p.outbox.Address()
+	for i, content := range state.Contents {
+		p.w.events["resume"]++
+		p.buffer(record{p.Partition, state.First + uint64(i), string(content)})
+	}
+	return state
+}
+
+func (p *producer) buffer(r record) {
+	p.unacked, p.w.published[r] = append(p.unacked, r), true
+}
+
+// checkReleased verifies that enough stores have stored each released record itself.
+func (p *producer) checkReleased() {
+	for ; len(p.unacked) > 0 && p.unacked[0].sequence < p.machine.First(); p.unacked = p.unacked[1:] {
+		r, need := p.unacked[0], p.w.minAcks
+		if r.sequence < p.w.expired[r.Partition] {
+			continue
+		}
+		if p.w.events["release"]++; len(p.w.storedBy[r]) < need {
+			p.w.fatalf("%v was acknowledged, but only %v have stored it", r, p.w.storedBy[r])
+		}
+	}
+}
+
+func (p *producer) publish() {
+	w := p.w
+	if p.restartIfDone(); p.ending {
+		return
+	}
+	content := fmt.Sprint("record ", len(w.publishedAt))
+	sequence, err := p.machine.Publish(p.clock(), []byte(content))
+	if errors.Is(err, rfc46.ErrFull) {
+		w.events["full buffer"]++
+		return
+	}
+	w.must(err)
+	w.publishedAt[content] = w.now
+	p.buffer(record{p.Partition, sequence, content})
+	p.drain()
+}
+
+func (p *producer) drain() {
+	for more := true; more; {
+		more = p.machine.Serve(3)
+		sends := p.machine.Drain()
+		if p.disk != nil {
+			p.w.must(p.outbox.Persist(sends))
+		}
+		if !p.machine.RolledBack() {
+			p.node.publish(sends)
+		}
+	}
+}
+
+func (p *producer) crash() {
+	if p.node == nil {
+		return
+	}
+	p.w.kill(p.node)
+	if p.node = nil; p.disk != nil {
+		p.disk = p.disk.CrashClone(p.w.rng)
+	}
+}
+
+// backUpOrRestore copies the directory of a durable producer, or returns to that copy.
+func (p *producer) backUpOrRestore() {
+	switch w := p.w; {
+	case p.disk == nil:
+	case p.backup == nil:
+		p.backup, p.backupAddress = p.disk.KillClone(), p.Address
+	default:
+		p.crash()
+		p.disk, p.backup = p.backup, nil
+		p.disk.MarkAsCopy()
+		w.events["producer backup"]++
+	}
+}
+
+// terminate shuts the producer down, after which a new one starts.
+func (p *producer) terminate() {
+	if p.node != nil {
+		p.machine.Terminate()
+		p.ending = true
+	}
+}
+
+// restartIfDone starts a new producer if this one has finished or failed.
+func (p *producer) restartIfDone() {
+	switch {
+	case p.machine.RolledBack():
+		if p.w.events["rollback"]++; !p.w.rolledBack[p.Address] {
+			p.w.fatalf("%s reports a rollback that did not happen", p.Address)
+		}
+	case p.machine.Done():
+		p.w.events["exit"]++
+	default:
+		return
+	}
+	if p.w.kill(p.node); p.disk != nil {
+		p.w.must(p.outbox.Close(p.machine))
+	}
+	p.start()
+}

@@ -1,0 +1,292 @@
+package simulation
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+var trace = flag.Bool("mesh.trace", false, "log all messages of TestMeshLosesNoRecord")
+
+const (
+	headInterval = 10 * time.Second
+	// gapTimeout outlasts the faults, so that a consumer may skip only records of which no copy is left.
+	gapTimeout = 2 * time.Minute
+)
+
+// Nodes with different clocks come and go, stall and lose messages. Their disks lose power, fill up, are damaged and are
+// restored from backups. An acknowledged record must have been stored itself. Once the faults stop, each record with an
+// intact copy reaches every store and every consumer that had subscribed, once and in order.
+//
+//test:slow
+func TestMeshLosesNoRecord(t *testing.T) {
+	const full = 340
+	events := map[string]int{}
+	for seed := range seeds.Each(t, full) {
+		w := newSimulation(t, seed, events)
+		for range 2000 {
+			w.step()
+		}
+		w.stopFaults()
+		w.await(w.checkRecords)
+		w.rollBackProducers()
+		w.await(w.checkIdle)
+		w.checkNewConsumer()
+	}
+	t.Log(events)
+	for _, event := range []string{
+		"release", "resume", "exit", "full buffer", "producer backup", "rollback", "repair", "failed write", "damage", "power cut", "replacement",
+		"store backup", "forget", "skip", "lost", "dropped", "doubled", "broken", "disconnects", "reused",
+	} {
+		if events[event] == 0 && !seeds.Single() {
+			t.Errorf("no seed had the event %q", event)
+		}
+	}
+}
+
+func newSimulation(t testing.TB, seed uint64, events map[string]int) *simulation {
+	w := &simulation{
+		t: t, seed: seed, events: events, rng: rand.New(rand.NewPCG(seed, 6)), now: time.UnixMilli(1_700_000_000_000), tower: true,
+		published: map[record]bool{}, publishedAt: map[string]time.Time{}, storedBy: map[record]map[string]bool{},
+		expired: map[rfc46.Partition]uint64{}, rolledBack: map[string]bool{},
+	}
+	w.topics = []string{"", "id", "idle", "x"}[:2+w.rng.IntN(3)]
+	w.queueLimit = 5 + w.rng.IntN(100)
+	w.loss = []int{0, 10, 100, 300}[w.rng.IntN(4)]
+	w.retention = []time.Duration{0, 0, 0, 20 * time.Second}[w.rng.IntN(4)]
+	w.destroys = w.rng.IntN(3) > 0
+	stores := 1 + w.rng.IntN(3)
+	w.minAcks = 1 + w.rng.IntN(stores)
+	for range stores {
+		s := &store{w: w, clock: w.newClock(), id: w.newID("S"), disk: newDisk()}
+		w.stores = append(w.stores, s)
+		s.start()
+	}
+	for range 1 + w.rng.IntN(3) {
+		p := &producer{w: w, clock: w.newClock()}
+		if p.Subject = pick(w, w.topics[1:]); w.rng.IntN(2) == 0 {
+			p.disk, p.syncs = vfs.NewMem(), w.rng.IntN(3) > 0
+		}
+		w.producers = append(w.producers, p)
+		p.start()
+	}
+	w.addConsumer(rfc46.Reset(w.rng.IntN(3)), pick(w, w.topics))
+	return w
+}
+
+func pick[T any](w *simulation, from []T) T { return from[w.rng.IntN(len(from))] }
+
+func isDue(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
+
+// newClock returns a clock that is wrong by up to a day.
+func (w *simulation) newClock() func() time.Time {
+	skew := time.Duration(w.rng.Int64N(int64(48*time.Hour))) - 24*time.Hour
+	return func() time.Time { return w.now.Add(skew) }
+}
+
+func (w *simulation) newID(kind string) string {
+	w.nodeCount++
+	return fmt.Sprintf("%s%04d", kind, w.nodeCount)
+}
+
+func (w *simulation) must(err error) {
+	if err != nil {
+		w.t.Helper()
+		w.fatalf("%v", err)
+	}
+}
+
+func (w *simulation) stepProducer() {
+	p := pick(w, w.producers)
+	if p.node == nil {
+		p.start()
+	}
+	for range w.rng.IntN(5) {
+		p.publish()
+	}
+}
+
+func (w *simulation) injectFault() {
+	s, p := pick(w, w.stores), pick(w, w.producers)
+	switch n := w.rng.IntN(100); {
+	case s.afterPowerCut != nil || n < 1:
+		s.stop()
+	case n < 4 && s.logs != nil:
+		s.powerFailsIn = 1 + w.rng.IntN(40)
+	case n < 6:
+		s.disk.SetCapacity(1)
+	case n < 12 && w.destroys:
+		s.destroy()
+	case n < 30:
+		if s.disk.SetCapacity(0); s.logs == nil {
+			s.start()
+		}
+	case n < 33:
+		p.crash()
+	case n < 37:
+		p.terminate()
+	case n < 41:
+		p.backUpOrRestore()
+	case n < 46:
+		pick(w, w.consumers).stopOrStart()
+	case n < 47 && len(w.consumers) < 4:
+		w.addConsumer(rfc46.Reset(w.rng.IntN(3)), pick(w, w.topics))
+	case n < 51:
+		w.tower = w.rng.IntN(3) > 0
+	case n < 55:
+		w.runQuietly(time.Second)
+	case n < 70:
+		w.breakConnection()
+	case len(w.nodes) > 0:
+		pick(w, w.nodes).stalled = w.rng.IntN(4) == 0
+	}
+}
+
+// stopFaults starts the nodes that are down.
+func (w *simulation) stopFaults() {
+	w.faultsStopped, w.tower = true, true
+	for _, s := range w.stores {
+		if s.powerFailsIn = 0; s.afterPowerCut != nil {
+			s.stop()
+		}
+		if s.disk.SetCapacity(0); s.logs == nil {
+			s.start()
+		}
+	}
+	for _, p := range w.producers {
+		if p.node == nil {
+			p.start()
+		}
+	}
+	for _, c := range w.consumers {
+		if c.node == nil {
+			c.start()
+		}
+	}
+}
+
+// await runs the mesh until a check passes. Each gap of a partition may take a consumer its whole timeout.
+func (w *simulation) await(check func() error) {
+	for limit := w.now.Add(15 * gapTimeout); ; {
+		w.runQuietly(headInterval)
+		if err := check(); err == nil || w.now.After(limit) {
+			w.must(err)
+			return
+		}
+	}
+}
+
+func (w *simulation) checkRecords() (err error) {
+	for _, p := range w.producers {
+		if p.restartIfDone(); len(p.unacked) > 0 {
+			return fmt.Errorf("%v is not acknowledged", p.unacked[0])
+		}
+	}
+	intact := w.intactRecords()
+	for _, r := range intact {
+		for _, c := range w.consumers {
+			if err := c.check(r); err != nil {
+				return err
+			}
+		}
+	}
+	for _, r := range intact {
+		for _, s := range w.stores {
+			err = cmp.Or(err, s.check(r))
+		}
+	}
+	return err
+}
+
+// intactRecords returns the records of which some store must have a copy, in order.
+func (w *simulation) intactRecords() (all []record) {
+	for r := range w.storedBy {
+		if r.sequence >= w.expired[r.Partition] && slices.ContainsFunc(w.stores, func(s *store) bool { return s.disk.intact[r] }) {
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, func(a, b record) int { return cmp.Or(a.Compare(b.Partition), cmp.Compare(a.sequence, b.sequence)) })
+	return all
+}
+
+// rollBackProducers returns durable producers to snapshots. That leaves no trace in their directories, so it takes stores
+// with the later records to notice it.
+func (w *simulation) rollBackProducers() {
+	for _, p := range w.producers {
+		if p.backup == nil || w.retention > 0 || !w.isEverywhere(p.backupAddress) {
+			continue
+		}
+		p.crash()
+		w.runQuietly(3 * time.Second)
+		p.disk, w.rolledBack[p.backupAddress] = p.backup, true
+		for range 1 + w.rng.IntN(2) {
+			p.crash()
+			p.start()
+			for range w.rng.IntN(60) {
+				p.publish()
+			}
+		}
+		w.await(w.checkRecords)
+	}
+}
+
+// checkIdle verifies that stores forget what has expired, and that no records keep moving.
+func (w *simulation) checkIdle() error {
+	for _, s := range w.stores {
+		if n := max(len(s.logs.Partitions()), s.writer.Partitions()); w.retention > 0 && n > len(w.producers) {
+			return fmt.Errorf("%s still has %d partitions", s.id, n)
+		}
+	}
+	before := w.events["fetches"]
+	w.runQuietly(headInterval + time.Second)
+	// A live producer keeps announcing its last records, even if every copy of them was destroyed.
+	if n := w.events["fetches"] - before; n > 0 && !w.destroys {
+		return fmt.Errorf("%d fetches at the end", n)
+	}
+	return nil
+}
+
+// checkNewConsumer verifies that a new consumer gets exactly the records that are published after it has subscribed.
+func (w *simulation) checkNewConsumer() {
+	c := w.addConsumer(rfc46.Latest, "")
+	for _, p := range w.producers {
+		p.publish()
+	}
+	w.await(w.checkRecords)
+	for r := range c.got {
+		if w.publishedAt[r.content].Before(c.subscribedAt) {
+			w.fatalf("a new consumer gets %v", r)
+		}
+	}
+}
+
+// noteExpired verifies that a store takes only old records for deleted by retention.
+func (w *simulation) noteExpired(p rfc46.Partition, start uint64) {
+	if start <= w.expired[p] {
+		return
+	}
+	w.expired[p] = start
+	for r := range w.published {
+		if r.Partition == p && r.sequence < start && (w.retention == 0 || w.now.Sub(w.publishedAt[r.content]) < w.retention-time.Millisecond) {
+			w.fatalf("%v has expired too early", r)
+		}
+	}
+}
+
+// isEverywhere reports whether all stores have all records of a producer.
+func (w *simulation) isEverywhere(producer string) bool {
+	for r := range w.published {
+		if r.Address == producer && slices.ContainsFunc(w.stores, func(s *store) bool { return !s.disk.intact[r] }) {
+			return false
+		}
+	}
+	return true
+}

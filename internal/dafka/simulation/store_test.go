@@ -1,0 +1,287 @@
+package simulation
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"maps"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/dafka/storelog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// disk is a store's file system, with the records that it must still have unless they have expired.
+type disk struct {
+	*vfs.Mem
+	intact map[record]bool
+}
+
+func newDisk() disk {
+	d := disk{vfs.NewMem(), map[record]bool{}}
+	d.SetLimitedFeatures() // This saves the memory of the reserve.
+	return d
+}
+
+// store is a writer and a reader on a directory.
+type store struct {
+	w            *simulation
+	clock        func() time.Time
+	id           string
+	disk, backup disk
+	logs         *storelog.Logs // Nil while it is down.
+	records      *storelog.Reader
+	writer       *rfc46.Writer
+	reader       *rfc46.Reader
+	wNode, rNode *node
+	maintainAt   time.Time
+
+	// The power fails after this many more writes and syncs, and leaves afterPowerCut.
+	powerFailsIn  int
+	afterPowerCut *vfs.Mem
+	counting      sync.Mutex
+}
+
+func (s *store) countOperation(op vfs.Op) error {
+	s.counting.Lock()
+	defer s.counting.Unlock()
+	if op.Durable() || op.Kind == vfs.OpWrite {
+		if s.powerFailsIn--; s.powerFailsIn == 0 {
+			s.afterPowerCut = s.disk.CrashClone(s.w.rng)
+		}
+	}
+	return nil
+}
+
+func (s *store) start() {
+	w, reader := s.w, s.w.newID("R")
+	s.disk.SetCapacity(0)
+	s.disk.SetClock(func() int64 { return s.clock().UnixMilli() })
+	logs, err := storelog.Open("/s", storelog.Options{
+		FS: vfs.NewFaulty(s.disk.Mem, s.countOperation), Sync: true, SegmentBytes: 1500, Age: w.retention, Now: s.clock, Log: s.log(),
+	})
+	w.must(err)
+	s.logs, s.records = logs, logs.NewReader()
+	s.writer = rfc46.NewWriter(s.clock(), rfc46.WriterOptions{Address: s.id, Reader: reader, Retention: w.retention, Chunk: 7, HeadRequestInterval: headInterval})
+	s.reader = rfc46.NewReader(rfc46.ReaderOptions{Address: reader, Writer: s.id})
+	logs.Report(s.clock(), s.writer)
+	logs.Watch(func(p rfc46.Partition) {
+		s.reader.SetHolding(p, logs.Holding(p))
+		w.noteExpired(p, logs.Holding(p).Start)
+	})
+	s.joinWriter()
+	s.rNode = w.newNode("r", reader, rfc46.ReaderPrefixes(reader))
+	s.rNode.subscribed = func(prefix []byte) { s.reader.Subscribed(prefix); s.serve() }
+	s.rNode.handle = func(m *rfc46.Message, _ []byte, _ string) { s.reader.SetTime(s.clock()); s.reader.Handle(m); s.serve() }
+	s.rNode.tick = func() {}
+	s.wNode.runTimers()
+	s.rNode.runTimers()
+}
+
+func (s *store) log() *slog.Logger {
+	if !*trace {
+		return slog.New(slog.DiscardHandler)
+	}
+	return slog.New(slog.NewTextHandler(s.w.t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("store", s.id)
+}
+
+func (s *store) joinWriter() {
+	s.wNode = s.w.newNode("w", s.id, append(rfc46.WriterPrefixes(s.id), rfc46.PublishedPrefixes()...))
+	s.wNode.subscribed = s.writer.Subscribed
+	s.wNode.handle = func(m *rfc46.Message, content []byte, from string) {
+		if s.writer.Handle(s.clock(), m, bytes.Clone(content), from); s.w.shouldFail(8) {
+			s.turn()
+		}
+	}
+	s.wNode.tick = func() {
+		if !s.w.now.Before(s.maintainAt) {
+			s.maintainAt = s.w.now.Add(3 * time.Second)
+			s.logs.Tick()
+		}
+		s.turn()
+	}
+}
+
+// turn does what a turn of a real store does, and reports whether there was anything to do.
+func (s *store) turn() bool {
+	if s.logs == nil || s.afterPowerCut != nil {
+		return false
+	}
+	s.logs.Report(s.clock(), s.writer)
+	if isDue(s.writer.Deadline(), s.clock()) {
+		s.writer.Tick(s.clock())
+	}
+	out := s.writer.Drain()
+	s.wNode.publish(out.Sends)
+	s.logs.Forget(out.Forgotten)
+	s.w.events["forget"] += len(out.Forgotten)
+	if len(out.Runs) > 0 {
+		s.append(out.Runs)
+	}
+	return len(out.Runs)+len(out.Sends) > 0
+}
+
+func (s *store) append(runs []rfc46.Run) {
+	w := s.w
+	for _, r := range runs {
+		if r.First < s.logs.Holding(r.Partition).End {
+			w.events["repair"]++
+		}
+	}
+	w.events["failed write"] += len(s.logs.Append(runs))
+	for _, run := range runs {
+		h := s.logs.Holding(run.Partition)
+		for i, content := range run.Contents {
+			r := record{run.Partition, run.First + uint64(i), string(content)}
+			if !w.published[r] {
+				w.fatalf("%s stores %v, which was not published", s.id, r)
+			}
+			if held, ok := h.Held().From(r.sequence); ok && held.From == r.sequence {
+				s.noteStored(r)
+			}
+		}
+	}
+}
+
+func (s *store) noteStored(r record) {
+	if s.w.storedBy[r] == nil {
+		s.w.storedBy[r] = map[string]bool{}
+	}
+	if s.w.storedBy[r][s.id] = true; s.afterPowerCut == nil {
+		s.disk.intact[r] = true
+	}
+}
+
+// serve serves the reader's pending requests.
+func (s *store) serve() {
+	if s.afterPowerCut != nil {
+		return
+	}
+	for _, l := range s.reader.TakeLookups() {
+		s.reader.Found(&l, s.records.Locate(l.Partition, l.Before))
+	}
+	for s.reader.ServeHeads(1 + s.w.rng.IntN(3)) {
+	}
+	for {
+		read, ok := s.reader.Next(1 + s.w.rng.IntN(9))
+		if s.rNode.publish(s.reader.Drain()); !ok {
+			return
+		}
+		next := read.First
+		gapEnd, _ := s.records.Read(read.Partition, next, next+uint64(read.Count), func(content []byte, timestamp int64) bool {
+			s.rNode.publish([]rfc46.Send{{Message: read.Message(next, rfc46.AgeOf(rfc46.Timestamp(timestamp), s.clock())), Content: bytes.Clone(content)}})
+			next++
+			return true
+		})
+		if gapEnd > 0 {
+			s.reader.Gap(read, gapEnd)
+		} else {
+			s.reader.Served(read, next)
+		}
+	}
+}
+
+func (s *store) stop() {
+	if s.logs == nil {
+		return
+	}
+	s.w.kill(s.wNode)
+	s.w.kill(s.rNode)
+	s.w.events["damage"] += int(s.logs.Stats().Damaged)
+	if s.afterPowerCut != nil {
+		s.disk.Mem = s.afterPowerCut
+		s.w.events["power cut"]++
+	} else {
+		s.disk.Mem = s.disk.KillClone()
+	}
+	s.logs, s.afterPowerCut, s.powerFailsIn = nil, nil, 0
+}
+
+// destroy takes records from the store, or prepares that with a backup.
+func (s *store) destroy() {
+	switch n := s.w.rng.IntN(10); {
+	case n < 6:
+		s.damage()
+	case n == 6:
+		s.stop()
+		s.id, s.disk, s.backup = s.w.newID("S"), newDisk(), disk{}
+		s.w.events["replacement"]++
+	case s.backup.Mem == nil:
+		s.backup = disk{s.disk.KillClone(), maps.Clone(s.disk.intact)}
+	default:
+		s.stop()
+		s.disk, s.backup = s.backup, disk{}
+		s.disk.MarkAsCopy()
+		s.w.events["store backup"]++
+	}
+}
+
+// damage flips a bit in a file of a log, shortens that file or deletes it.
+func (s *store) damage() {
+	w, files := s.w, s.logFiles()
+	if len(files) == 0 {
+		return
+	}
+	name := files[w.rng.IntN(len(files))]
+	data, err := vfs.ReadFile(s.disk, name, 1<<20)
+	if w.must(err); len(data) == 0 {
+		return
+	}
+	if strings.HasSuffix(name, ".log") {
+		s.excuse(files, name)
+	}
+	s.log().Info("damaging", "file", name)
+	f, err := s.disk.OpenWrite(name)
+	w.must(err)
+	switch at := w.rng.IntN(len(data)); w.rng.IntN(8) {
+	case 0:
+		w.must(f.Truncate(int64(at)))
+	case 1:
+		w.must(s.disk.Remove(name))
+	default:
+		_, _ = f.WriteAt([]byte{data[at] ^ 1<<w.rng.IntN(8)}, int64(at)) // A full disk may refuse that.
+	}
+	w.must(f.Close())
+}
+
+// excuse allows the store to lose the records of a segment. After a crash, recovery also sets the log's later ones aside.
+func (s *store) excuse(files []string, segment string) {
+	for _, name := range files {
+		if path.Dir(name) == path.Dir(segment) && name >= segment {
+			data, err := vfs.ReadFile(s.disk, name, 1<<20)
+			s.w.must(err)
+			maps.DeleteFunc(s.disk.intact, func(r record, _ bool) bool { return bytes.Contains(data, []byte(r.content+"\x00")) })
+		}
+	}
+}
+
+func (s *store) logFiles() (names []string) {
+	dirs, _ := s.disk.ReadDir("/s") // A new disk has no directory yet.
+	for _, dir := range dirs {
+		if log, ok := datadir.ParseLogDir(dir.Name); ok && log.Kind == datadir.Live {
+			files, err := s.disk.ReadDir("/s/" + dir.Name)
+			s.w.must(err)
+			for _, f := range files {
+				if strings.HasSuffix(f.Name, ".log") || strings.HasSuffix(f.Name, "index") {
+					names = append(names, path.Join("/s", dir.Name, f.Name))
+				}
+			}
+		}
+	}
+	return names
+}
+
+// check returns an error unless the store claims a record and serves it.
+func (s *store) check(r record) error {
+	got := ""
+	_, err := s.records.Read(r.Partition, r.sequence, r.sequence+1, func(content []byte, _ int64) bool { got = string(content); return true })
+	if got != r.content {
+		return fmt.Errorf("%s has %q for %v, holds %+v: %v", s.id, got, r, s.logs.Holding(r.Partition), err)
+	}
+	return nil
+}

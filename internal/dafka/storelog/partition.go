@@ -1,0 +1,141 @@
+package storelog
+
+import (
+	"cmp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Partition holds the records that one producer published on one topic, in one log or several.
+type Partition struct {
+	rfc46.Partition
+	// Number is that of the partition's first log.
+	Number int
+
+	holding atomic.Pointer[rfc46.Holding]
+	used    atomic.Bool // Set if used since the last sweep.
+	damaged atomic.Bool // A log may have damaged bytes.
+	due     time.Time   // Next retention check; owned by Maintain.
+	mu      struct {
+		lockorder.Mutex[lockorder.Store]
+		pieces []*piece // Replaced, never modified.
+	}
+}
+
+// piece is one log of a partition. It is written without gaps.
+type piece struct {
+	*commitlog.Log
+	name model.Partition
+	// first is where the log began. If it starts later now, retention has deleted all earlier records of the partition.
+	first     model.Offset
+	stored    atomic.Int64                 // Records below this offset are stored.
+	newest    atomic.Int64                 // The greatest timestamp, or not positive if that is unknown.
+	abandoned bool                         // Its active segment was deleted or replaced. Only Append uses this.
+	holes     atomic.Pointer[rfc46.Ranges] // The offsets at which reads have found no intact record.
+}
+
+func newPiece(log *commitlog.Log, name model.Partition, first model.Offset) *piece {
+	x := &piece{Log: log, name: name, first: first}
+	x.stored.Store(int64(log.End()))
+	x.holes.Store(new(rfc46.Ranges))
+	return x
+}
+
+func (x *piece) storedEnd() model.Offset { return model.Offset(x.stored.Load()) }
+
+func (x *piece) held() rfc46.Ranges {
+	return offsets(x.Start(), x.storedEnd()).Without(*x.holes.Load())
+}
+
+func offsets(from, to model.Offset) rfc46.Ranges { return rfc46.Span(uint64(from), uint64(to)) }
+
+// Holding returns what the store has of the partition.
+func (p *Partition) Holding() rfc46.Holding { return *p.holding.Load() }
+
+// Start returns the first stored sequence number, or End if there is none.
+func (p *Partition) Start() uint64 {
+	h := p.Holding()
+	if held := h.Held(); len(held) > 0 {
+		return held[0].From
+	}
+	return h.End
+}
+
+// End returns one past the last stored sequence number.
+func (p *Partition) End() uint64 { return p.Holding().End }
+
+// Bytes returns the total size of the partition's segments.
+func (p *Partition) Bytes() (n int64) {
+	for _, x := range p.pieces() {
+		n += x.Size()
+	}
+	return n
+}
+
+func (p *Partition) pieces() []*piece {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.pieces
+}
+
+func (p *Partition) add(x *piece) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.pieces = append(slices.Clone(p.mu.pieces), x)
+	slices.SortFunc(p.mu.pieces, func(a, b *piece) int { return cmp.Compare(a.name.Index, b.name.Index) })
+}
+
+// take removes a piece, and reports whether it was there.
+func (p *Partition) take(x *piece) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	had := slices.Contains(p.mu.pieces, x)
+	p.mu.pieces = slices.DeleteFunc(slices.Clone(p.mu.pieces), func(y *piece) bool { return x == y })
+	return had
+}
+
+// oldest returns the piece with the first records, which retention deletes next, or nil.
+func (p *Partition) oldest() (oldest *piece) {
+	for _, x := range p.pieces() {
+		if x.Start() < x.storedEnd() && (oldest == nil || x.Start() < oldest.Start()) {
+			oldest = x
+		}
+	}
+	return oldest
+}
+
+// addHoles takes note of records that a piece cannot serve, and returns how many of them are news.
+func (p *Partition) addHoles(x *piece, holes rfc46.Ranges) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	holes = holes.Within(x.held())
+	x.holes.Store(new(x.holes.Load().Union(holes)))
+	return holes.Count()
+}
+
+// updateHolding derives the holding from the pieces.
+func (p *Partition) updateHolding() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var h rfc46.Holding
+	var held rfc46.Ranges
+	for _, x := range p.mu.pieces {
+		held = held.Union(x.held()) // If retention deletes more meanwhile, Start covers that.
+		if x.Start() > x.first {
+			h.Start = max(h.Start, uint64(x.Start()))
+		}
+		if end := uint64(x.storedEnd()); end > h.End {
+			if h.End, h.Time = end, (time.Time{}); x.newest.Load() > 0 {
+				h.Time = rfc46.Timestamp(x.newest.Load())
+			}
+		}
+	}
+	h.Gaps = rfc46.Span(h.Start, h.End).Without(held)
+	p.holding.Store(&h)
+}

@@ -1,0 +1,145 @@
+package storelog
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func (h *harness) ok(err error) {
+	h.Helper()
+	if err != nil {
+		h.Fatal(err)
+	}
+}
+
+func (h *harness) wait(d time.Duration) {
+	h.now = h.now.Add(d)
+	h.logs.Tick()
+}
+
+// flip damages the first segment of a log.
+func (h *harness) flip(log string, at int64) {
+	f, err := h.mem.OpenWrite("/store/" + log + "/" + commitlog.FileName(0, ".log"))
+	h.ok(err)
+	b := []byte{0}
+	_, err = f.ReadAt(b, at)
+	h.ok(err)
+	_, err = f.WriteAt([]byte{b[0] ^ 0x40}, at)
+	h.ok(errors.Join(err, f.Close()))
+}
+
+func (h *harness) expectGaps(p rfc46.Partition, want rfc46.Ranges) {
+	h.Helper()
+	if got := h.logs.Holding(p); !slices.Equal(got.Gaps, want) {
+		h.Fatalf("holds %+v, want the gaps %v", got, want)
+	}
+}
+
+// The scrub finds damage without a reader. The damaged bytes stay until the records are stored again.
+func TestDamageBecomesGapUntilRepaired(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}), part("a", "P")
+	h.append(run(p, 0, 10), run(p, 10, 10), run(p, 20, 10))
+	h.flip("a-0", h.find(p).Bytes()/2)
+	for _, isRepaired := range []bool{false, true} {
+		h.wait(scrubPause)
+		if r, err := commitlog.Verify(h.mem, "/store/a-0"); err != nil || len(r.Problems) == 0 != isRepaired {
+			t.Fatalf("repaired %v: %v, %v", isRepaired, r.Problems, err)
+		}
+		if !isRepaired {
+			h.expectGaps(p, rfc46.Span(10, 20))
+			h.append(run(p, 10, 10))
+		}
+	}
+	h.append(run(p, 30, 10))
+	if h.restart(); !h.logs.Unverified() {
+		t.Error("verified before the scrub")
+	}
+	h.expect(p, 0, 0, 40)
+	if h.wait(0); h.logs.Unverified() || h.logs.Stats().Damaged > 0 {
+		t.Errorf("after the scrub: %+v", h.logs.Stats())
+	}
+}
+
+func TestDamagedBaseOffsetDoesNotRenumberRecords(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	h.append(run(p, 0, 10))
+	size := h.find(p).Bytes()
+	h.append(run(p, 10, 10))
+	h.flip("a-0", size+7)
+	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 10)
+}
+
+func TestDamagedManifestRecordCostsOneLog(t *testing.T) {
+	for damaged, topic := range []string{"a", "b"} {
+		h := newHarness(t, Options{Sync: true})
+		h.append(run(part("a", "P"), 0, 10))
+		h.append(run(part("b", "P"), 0, 10))
+		h.flip(datadir.StoreLog, h.logs.manifest.Size()/2*int64(damaged+1)-2)
+		h.restart()
+		h.append(run(part(topic, "P"), 0, 10))
+		h.restart()
+		for _, p := range []rfc46.Partition{part("a", "P"), part("b", "P")} {
+			h.expect(p, h.find(p).Number, 0, 10)
+		}
+	}
+}
+
+// Earlier releases kept one log for each partition, with gaps before and between its batches.
+func TestGapsOfEarlierReleaseAreFilled(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	e := &entry{Partition: p, first: model.NoOffset}
+	h.ok(h.logs.assignNumbers([]*entry{e}))
+	x, err := h.logs.createLog(e, 10)
+	h.ok(errors.Join(err, h.logs.write(x, new(run(p, 10, 10))), h.logs.write(x, new(run(p, 30, 10)))))
+	h.restart()
+	h.wait(0)
+	h.expectGaps(p, rfc46.Span(0, 10).Union(rfc46.Span(20, 30)))
+	h.append(run(p, 0, 10), run(p, 20, 10))
+	h.restart()
+	h.expect(p, 0, 0, 40)
+}
+
+// Size retention counts all logs of a partition, and what it has deleted is no gap, even after a crash.
+func TestRetentionSpansLogs(t *testing.T) {
+	h, p := newHarness(t, Options{Sync: true, Bytes: 5000}), part("a", "P")
+	h.append(run(p, 200, 100), run(p, 100, 100), run(p, 0, 50))
+	h.wait(time.Minute)
+	h = h.reopenOn(h.mem.KillClone())
+	h.wait(0)
+	h.expectGaps(p, nil)
+	h.expect(p, 0, 200, 300)
+}
+
+func TestOnlyExpiredPartitionIsForgotten(t *testing.T) {
+	h, old, young := newHarness(t, Options{Age: time.Hour}), part("a", "P"), part("a", "Q")
+	h.append(run(old, 0, 10), run(old, 20, 10))
+	h.wait(2 * time.Hour)
+	h.append(run(young, 0, 10))
+	h.logs.Forget([]rfc46.Partition{old, young})
+	h.restart()
+	if dirs, err := h.logs.dir.Logs(); err != nil || len(dirs) != 1 || len(h.logs.Partitions()) != 1 {
+		t.Errorf("%v, %v", dirs, err)
+	}
+	h.expect(young, 2, 0, 10)
+}
+
+func TestAppendToDeletedDirectoryIsNotStored(t *testing.T) {
+	for dir, want := range map[string]uint64{"/store/a-0": 20, "/store": 10} {
+		h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+		h.append(run(p, 0, 10))
+		h.ok(h.mem.RemoveAll(dir))
+		for _, end := range []uint64{10, want} { // The second attempt takes a new log.
+			if failed := h.logs.Append([]rfc46.Run{run(p, 10, 10)}); h.find(p).End() != end {
+				t.Errorf("without %s, %d records count as stored: %v", dir, h.find(p).End(), failed)
+			}
+		}
+	}
+}
