@@ -443,7 +443,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} rejects records from Dafka producers."
-          description: dafka.max.partitions is reached, or a disk is full. The log names the producer and the cause.
+          description: dafka.max.partitions is reached, an ACL is missing, or a disk is full. The log names the producer and the cause.
           runbook_url: https://github.com/barnabas-log/barnabas/blob/main/docs/operating/runbooks.md#dafka-records-are-rejected
 
       - alert: BarnabasFilesShort

@@ -116,7 +116,7 @@ func (r *release) prepare(binary string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"LICENSE", "NOTICE", "README.md", "deploy/barnabas.service"} {
+	for _, name := range []string{"LICENSE", "NOTICE", "README.md", "deploy/barnabas.service", "deploy/barnabas-tower.service", "deploy/barnabas-store.service"} {
 		data, err := os.ReadFile(filepath.Join(r.top, name))
 		if err != nil {
 			return err
@@ -203,7 +203,7 @@ func (r *release) writeZip(t target, program file) error {
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for _, f := range append([]file{program}, r.files...) {
-		if f.name == "barnabas.1" || f.name == "barnabas.service" || strings.HasPrefix(f.name, "completion/") {
+		if f.name == "barnabas.1" || strings.HasSuffix(f.name, ".service") || strings.HasPrefix(f.name, "completion/") {
 			continue
 		}
 		to, err := w.CreateHeader(&zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: r.time})

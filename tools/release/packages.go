@@ -36,6 +36,7 @@ func (r *release) buildPackages(t target, program file) error {
 	destinations := map[string]string{
 		"LICENSE": "/usr/share/doc/barnabas/copyright", "NOTICE": "/usr/share/doc/barnabas/NOTICE", "README.md": "/usr/share/doc/barnabas/README.md",
 		"barnabas.service": "/usr/lib/systemd/system/barnabas.service", "barnabas.1": "/usr/share/man/man1/barnabas.1",
+		"barnabas-tower.service": "/usr/lib/systemd/system/barnabas-tower.service", "barnabas-store.service": "/usr/lib/systemd/system/barnabas-store.service",
 		"completion/barnabas.bash": "/usr/share/bash-completion/completions/barnabas", "completion/_barnabas": "/usr/share/zsh/vendor-completions/_barnabas",
 		"completion/barnabas.fish": "/usr/share/fish/vendor_completions.d/barnabas.fish",
 	}

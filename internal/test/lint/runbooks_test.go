@@ -13,7 +13,7 @@ func TestEveryAlertLinksToItsRunbook(t *testing.T) {
 	const page = "docs/operating/runbooks.md"
 	link := regexp.MustCompile(`runbook_url: https://` + Module + `/blob/main/` + page + `#(\S+)`)
 	sections := strings.Split(read(t, "../../../"+page), "\n#")
-	for _, rule := range strings.Split(read(t, "../../../deploy/alerts.yml"), "- alert: ")[1:] {
+	for _, rule := range strings.Split(read(t, "../../../deploy/alerts.yml")+read(t, "../../../deploy/alerts-dafka.yml"), "- alert: ")[1:] {
 		name, anchor, isExplained := strings.Fields(rule)[0], link.FindStringSubmatch(rule), false
 		for _, section := range sections {
 			isExplained = isExplained || anchor != nil && hasHeading(section, anchor[1]) && strings.Contains(section, "`"+name+"`")

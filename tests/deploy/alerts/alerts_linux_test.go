@@ -34,7 +34,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	if !node.OwnNetwork(t) {
 		return
 	}
-	p := startPrometheus(t, []string{metricsAddress(1), metricsAddress(2), metricsAddress(3)})
+	p := startPrometheus(t, "alerts.yml", "barnabas", []string{metricsAddress(1), metricsAddress(2), metricsAddress(3)})
 	c := newProvoker(t)
 	c.createTopic("ordinary", 3, map[string]string{"min.insync.replicas": "2"}, 1, 2, 3)
 	outrunMirror, breakMirror := c.startMirror()

@@ -34,8 +34,8 @@ type prometheus struct {
 }
 
 // startPrometheus runs Prometheus with the shipped rules. Only durations are changed: expressions and thresholds stay.
-func startPrometheus(t *testing.T, targets []string) *prometheus {
-	shipped, err := os.ReadFile("../../../deploy/alerts.yml")
+func startPrometheus(t *testing.T, file, job string, targets []string) *prometheus {
+	shipped, err := os.ReadFile("../../../deploy/" + file)
 	must(t, err)
 	rules := regexp.MustCompile(`(?m)^(\s+for:) \w+$`).ReplaceAllString(string(shipped), "$1 1s")
 	rules = regexp.MustCompile(`\[\d+[mhd]\]`).ReplaceAllString(rules, "[4s]")
@@ -49,8 +49,8 @@ func startPrometheus(t *testing.T, targets []string) *prometheus {
 	// The scrape timeout cannot exceed the interval, and a scrape may wait a second for a node that is down.
 	config := fmt.Sprintf(`global: {scrape_interval: 1500ms, scrape_timeout: 1500ms, evaluation_interval: 500ms}
 rule_files: [alerts.yml, jmx-rules.yml]
-scrape_configs: [{job_name: barnabas, static_configs: [{targets: [%s]}]}]
-`, strings.Join(targets, ", "))
+scrape_configs: [{job_name: %s, static_configs: [{targets: [%s]}]}]
+`, job, strings.Join(targets, ", "))
 	must(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), []byte(rules), 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "jmx-rules.yml"), p.jmxRules, 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o644))

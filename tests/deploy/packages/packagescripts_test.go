@@ -95,7 +95,8 @@ func (h *packageHost) expect(what, want string, invocations ...string) {
 			h.t.Errorf("%s: %s: %v", what, invocation, err)
 		}
 		for line := range strings.Lines(string(out)) {
-			calls = append(calls, strings.TrimSuffix(strings.TrimSpace(line), " barnabas.service"))
+			line = strings.TrimSuffix(strings.TrimSpace(line), " barnabas-tower.service barnabas-store.service")
+			calls = append(calls, strings.TrimSuffix(line, " barnabas.service"))
 		}
 	}
 	if got := strings.Join(calls, "; "); got != want {
