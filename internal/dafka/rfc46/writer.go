@@ -408,7 +408,9 @@ const emptyRounds = 10
 func (w *Writer) forgetExpired() {
 	w.rounds, w.last = w.rounds+1, nil
 	for _, p := range w.known {
-		if p.held.Start == p.held.End && !p.appending && w.rounds-p.seen > emptyRounds {
+		// Without retention, a partition whose records are all lost stays as a sign of that loss.
+		isEmpty := p.held.Start == p.held.End || w.opts.Retention > 0 && len(p.held.Held()) == 0
+		if isEmpty && !p.appending && w.rounds-p.seen > emptyRounds {
 			w.forgotten = append(w.forgotten, p.Partition)
 		}
 	}

@@ -39,6 +39,7 @@ type store struct {
 	writer       *rfc46.Writer
 	reader       *rfc46.Reader
 	wNode, rNode *node
+	rejected     []record // Records of failed appends. A power failure can bring them back.
 	maintainAt   time.Time
 
 	// The power fails after this many more writes and syncs, and leaves afterPowerCut.
@@ -74,6 +75,11 @@ func (s *store) start() {
 		s.reader.SetHolding(p, logs.Holding(p))
 		w.noteExpired(p, logs.Holding(p).Start)
 	})
+	for _, r := range s.rejected {
+		if s.check(r) == nil {
+			s.noteStored(r)
+		}
+	}
 	s.joinWriter()
 	s.rNode = w.newNode("r", reader, rfc46.ReaderPrefixes(reader))
 	s.rNode.subscribed = func(prefix []byte) { s.reader.Subscribed(prefix); s.serve() }
@@ -143,6 +149,8 @@ func (s *store) append(runs []rfc46.Run) {
 			}
 			if held, ok := h.Held().From(r.sequence); ok && held.From == r.sequence {
 				s.noteStored(r)
+			} else {
+				s.rejected = append(s.rejected, r)
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Forget drops partitions whose records retention has deleted. Maintain removes their directories. Only the goroutine
+// Forget drops partitions whose logs are empty. Maintain removes their directories. Only the goroutine
 // that appends may call it.
 func (l *Logs) Forget(partitions []rfc46.Partition) {
 	for _, of := range partitions {
@@ -17,7 +17,7 @@ func (l *Logs) Forget(partitions []rfc46.Partition) {
 		if p == nil {
 			continue
 		}
-		if h := p.Holding(); h.Start == h.End {
+		if p.oldest() == nil {
 			l.mu.Lock()
 			delete(l.mu.known, of)
 			l.mu.sorted = nil

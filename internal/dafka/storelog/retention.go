@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -48,7 +49,18 @@ func (l *Logs) retainOne(now time.Time, p *Partition, log *piece) {
 	if err == nil {
 		err = l.delete(now, p, log, r)
 	}
-	l.logRetentionError(err)
+	if l.logRetentionError(err); err != nil {
+		l.expireDamaged(now, p, log)
+	}
+}
+
+// expireDamaged empties an expired log whose damaged files keep retention from doing so. They go when the log is retired.
+func (l *Logs) expireDamaged(now time.Time, p *Partition, log *piece) {
+	end := log.storedEnd() // An append raises newest first, so that covers these records.
+	if newest := log.newest.Load(); l.opts.Age > 0 && newest > 0 && log.Start() < end && now.Sub(rfc46.Timestamp(newest)) > l.opts.Age {
+		l.logRetentionError(log.SetStart(end))
+		l.changed(p)
+	}
 }
 
 // nextRetentionCheck returns the time of a log's next retention check: when its first segment expires, or soon if
