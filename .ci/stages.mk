@@ -43,13 +43,16 @@ long-combinations long-twins:
 long-model: $(REPORT)
 	@{ $(TEST) -timeout 0 ./internal/kraft/election -run '^TestModel$$' -bound 1,3,1,0 $(FAILED); } 2>&1 | $(REPORT)
 
-# The state machines that decide about records, leaders and rights, each with the percentage of its mutants that its own tests
-# must catch. The skipped tests turn off rules themselves, or are too long to run for each mutant.
-MUTATED = security/acl:93 replication/isr:89 storage/producerstate:81 kraft/nodehealth:39 \
-	kraft/election:0 kraft/controller:0 kraft/raft:0 membership/serving:0 coordinator/txn:0
+# The state machines that decide about records, leaders and rights. The skipped tests turn off rules themselves, or are too
+# long to run for each mutant. The order of a map can let a mutant through, so the score need not be 100%.
+MUTATED = security/acl replication/isr storage/producerstate kraft/nodehealth kraft/election kraft/controller kraft/raft \
+	membership/serving coordinator/txn
+MUTATE_FLAGS_kraft/controller = -only '^(acls|alterpartition|brokerchanges|elections|failover|handover|liveness|logreports|partitionupdate|restartloss|storage|verdicts)\.go'
+MUTATE_WITH_kraft/nodehealth  = internal/kraft/controller
 long-mutants:
 	@cd tools && $(GO) build -o ../bin/ ./mutate
-	@status=0; for p in $(MUTATED); do bin/mutate -skip 'IsNeeded|Week|Month' -min $${p#*:} internal/$${p%:*} || status=1; done; exit $$status
+	@status=0; $(foreach p,$(MUTATED),bin/mutate -min 99 -skip 'IsNeeded|WithoutEach|Week|Month' \
+		$(MUTATE_FLAGS_$p) internal/$p $(MUTATE_WITH_$p) || status=1;) exit $$status
 
 long-worlds: $(REPORT)
 	@{ BARNABAS_WORLDS=3 $(TEST) -count 1 $(SIMULATED) ./... $(FAILED); } 2>&1 | $(REPORT) BARNABAS_WORLDS=3

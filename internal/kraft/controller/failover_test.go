@@ -124,6 +124,8 @@ func TestFailoverIsNoWorseThanStaying(t *testing.T) {
 	f("cut from it until just now", "1 [1 2] []", two, cut(metadata.Recovering, 2))
 	f("cut from the first follower", "3 [2 3] [1]", three, cut(metadata.Unreachable, 2))
 	f("cut from both followers", "2 [2 3] [1]", three, cut(metadata.Unreachable, 2, 3))
+	f("a follower is cut from a replica outside the ISR", "1 [1 2] [2]", failoverCase{"123", "12", "", 2, 11}, well, cut(metadata.Unreachable, 3))
+	f("cut from both, which lag", "1 [1 2 3] [1] steps down waits", three, cut(metadata.Unreachable, 2, 3), lagging, lagging)
 	f("a spare follower is cut off", "1 [1 3] [2]", three, well, cut(metadata.Unreachable, 1))
 	f("a follower was cut off", "1 [1 2 3] [2]", three, well, cut(metadata.Recovering, 1))
 	f("a needed follower is cut off", "1 [1 2 3] [1 2] steps down", failoverCase{"123", "123", "", 3, 11}, well, cut(metadata.Unreachable, 1))

@@ -257,6 +257,7 @@ func TestPlannedChanges(t *testing.T) {
 	f("leader=1 isr=123 replicas=213 removing=2 demoted=1 recovering=1 handed-over", FirstComplete, "leader=3")
 	f("no-elr isr=123 removing=3", AwaitReports, "replicas=123")
 	f("leader=1 isr=12 replicas=12 removing=2 demoted=1 handed-over", FirstComplete, "leader=2 replicas=12")
+	f("leader=1 isr=123 removing=1 demoted=23 handed-over", FirstComplete, "leader=2 replicas=23")
 	// A canceled move needs one old replica.
 	f("leader=3 isr=13 adding=3 removing=3 handed-over", FirstComplete, "leader=1 replicas=12")
 	f("leader=3 isr=13 adding=3 removing=3 handed-over log1=repairing", StillLeader, "replicas=123")

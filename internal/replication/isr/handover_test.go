@@ -186,7 +186,7 @@ func TestWhatAReplicaKnowsOfItsRecords(t *testing.T) {
 		"a steady lag does not grow":                          after(acks(11), acks(12), fetches(2, 11), acks(13), acks(14), fetches(2, 13), acks(15)).AppendLags(nil)[0] == Lag{2, 2 * time.Second},
 		"nor does a lag include a pause":                      after(acks(11), fetches(2, 11), acks(12)).AppendLags(nil)[0] == Lag{2, 0},
 		"a new follower's lag begins with its first record":   len(after(acks(11), replaces).AppendLags(nil)) == 1 && after(acks(11), replaces, acks(12)).AppendLags(nil)[1] == Lag{4, 0},
-		"a follower tracks no others":                         after(elects(2, 1)).followers == nil && !New(0, Settings{}, 0).IsLeader(),
+		"a follower tracks no others":                         after(elects(2, 1)).followers == nil && !after(elects(1, model.NoEpoch)).IsLeader(),
 		"a leader outside the ISR commits nothing":            after(members(2, 3), fetches(2, 10), fetches(3, 10)).HighWatermark() == 0,
 		"and proposes nothing":                                !after(members(2), fetches(3, 10)).CanExpandISR() && after(members(2), fetches(3, 10)).proposal() == "",
 		"a replica that leads late in an epoch starts afresh": !after(elects(model.NoNode, 1), appends(11), elects(1, 1), fetches(2, 10), fetches(3, 10)).KnowsHighWatermark(),
