@@ -5,11 +5,14 @@ package registry
 import (
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
+	"net/http"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/schema"
 	"github.com/barnabas-log/barnabas/schema/avro"
 	"github.com/barnabas-log/barnabas/schema/jsonschema"
@@ -34,6 +37,13 @@ func (x crossing) writeTyped(c crossCase, theirs string) crossCase {
 	must(x.T, err)
 	kind, err := file.Types.FindMessageByName(protoreflect.FullName(c.Message))
 	must(x.T, err)
+	if c.Ours != "" {
+		// JavaScript numbers nested messages differently, which makes its schema another version. The codec must use the one
+		// that Python's descriptor and Java's generated class have.
+		s := serde.Schema{Type: c.Type, Text: c.Schema, References: []serde.Reference{{Name: "wax.proto", Subject: "wax.proto", Version: 1}}}
+		must(x.T, x.registry.Do(x.Context(), http.MethodPost, serde.Path("subjects", c.Topic+"-key", "versions"), s, &s))
+		c.Ours = fmt.Sprintf("00%08x%s", s.ID, c.Ours[10:])
+	}
 	codec, err := protobuf.New(o, kind.New().Interface())
 	must(x.T, err)
 	return rewrite(x, codec, c, theirs)
@@ -46,13 +56,16 @@ func rewrite[T any](x crossing, codec schema.Codec[T], c crossCase, theirs strin
 	must(x.T, err)
 	key, err = codec.Encode(x.Context(), c.Topic, value)
 	if must(x.T, err); c.Ours != "" && hex.EncodeToString(key) != c.Ours {
-		x.Errorf("%s: the codec writes %x, and the command line %s", c.Topic, key, c.Ours)
+		x.Errorf("%s: the codec writes %x, want %s", c.Topic, key, c.Ours)
 	}
 	c.Topic += "-typed"
 	key, err = codec.Encode(x.Context(), c.Topic, value)
 	must(x.T, err)
 	if c.Ours = hex.EncodeToString(key); x.decode(c.Ours) != x.decode(theirs) {
 		x.Errorf("%s: the codec writes %s for %s", c.Topic, x.decode(c.Ours), x.decode(theirs))
+	}
+	if c.sample == nil && c.Ours[10:] != theirs[10:] { // JavaScript reads a message that is nested after a map only in its own numbering.
+		c.Ours = ""
 	}
 	return c
 }
