@@ -227,6 +227,7 @@ func (v *partitionUpdate) node(n model.NodeID) election.Node {
 		Registered: b != nil, Unfenced: live || isLive(v.image, n), Live: live, Leaving: len(v.Demoted) > 0 && (v.condition(n).Impaired() || v.condition(n).IsStopping),
 		KeepsUp: !b.IsDemoted() || b.Demotion.Cause == metadata.Recovering, FencedEarly: b != nil && v.broker(n).FencedEarly,
 		Silent: v.isSilent(n), Starting: isStarting, Stopping: n == v.original.Leader && isStoppingLeader(v.broker(n), v.original),
+		Hung: v.original.AwaitsElection() && v.isHung(n),
 	}
 }
 

@@ -35,15 +35,22 @@ func (u *update) lacksEarlySuccessor() bool {
 	return u.ComparesLogs && u.wasWritable() && u.event.Node(u.before.Leader).FencedEarly && !slices.ContainsFunc(u.event.ISR, canSucceed)
 }
 
-// awaitingSessions turns an election by logs into a wait, if a replica that is fenced early may have more records than the
-// winner. Kafka would not have given up on that replica yet.
+// awaitingSessions turns an election by logs into a wait, if a replica that is hung or fenced early may have more records than
+// the winner. Kafka would not have given up on that replica yet.
 func (u *update) awaitingSessions(d Decision) Decision {
+	if d.Reason.IsWait() || u.event.Forced {
+		return d
+	}
+	hung := filter(u.Replicas, func(n model.NodeID) bool { return u.isEligible(n) && u.event.Node(n).Unfenced && u.event.Node(n).Hung })
+	if len(hung) > 0 && d.Reason.IsUnclean() && !u.isSynced(u.reportOf(d.Leader)) {
+		return u.await(AwaitComplete, hung) // A hang may cost acks=1 records, but no committed ones.
+	}
 	last := u.lastLeader()
 	awaited := filter(u.Replicas, func(n model.NodeID) bool {
 		mayHaveMore := n == last || last == model.NoNode || d.Reason.IsUnclean()
 		return mayHaveMore && u.isEligible(n) && u.event.Node(n).FencedEarly
 	})
-	if d.Reason.IsWait() || len(awaited) == 0 || u.event.Forced {
+	if len(awaited) == 0 {
 		return d
 	}
 	return u.await(AwaitSession, awaited)

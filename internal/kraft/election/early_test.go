@@ -15,6 +15,8 @@ type earlyFencing struct {
 	Policy
 	nodes map[model.NodeID]Node
 	lags  map[model.NodeID]time.Duration
+	// reported are the replicas that have reported their logs, although they are no longer live.
+	reported []model.NodeID
 }
 
 func TestEarlyFencing(t *testing.T) {
@@ -37,7 +39,7 @@ func TestEarlyFencing(t *testing.T) {
 			step(&x)
 			// A broker leaves the ISR when it is fenced, and again when its session expires.
 			x.Event.ISR, x.Reports = filter(x.Partition.ISR, func(n model.NodeID) bool { return isLive(n) || i > 0 && x.nodes[n].FencedEarly }), nil
-			for _, n := range filter(x.Replicas, isLive) {
+			for _, n := range slices.Concat(x.reported, filter(x.Replicas, isLive)) {
 				if i > 0 {
 					x.Reports = append(x.Reports, Report{Node: n, Condition: Condition{Conflict: model.NoEpoch}})
 				}
@@ -72,4 +74,21 @@ func TestEarlyFencing(t *testing.T) {
 	}
 	f("unclean, while a complete follower has a session", model.NoNode, AwaitSession, unclean(1, 2), expires)
 	f("unclean, while an incomplete one has", 3, UncleanAllowed, unclean(1), expires)
+
+	hangs := func(x x) { x.nodes[1] = Node{Registered: true, Unfenced: true, Hung: true} }
+	f("the leader hangs", 2, CompleteLog, same, hangs)
+	f("unclean, while the leader hangs", model.NoNode, AwaitComplete, unclean(1), hangs)
+	f("unclean and forced, while it hangs", 3, UncleanAllowed, unclean(1), hangs, func(x x) { x.Forced = true })
+	f("unclean, once the hung leader is down", 3, UncleanAllowed, unclean(1), func(x x) { x.nodes[1] = Node{Registered: true, Hung: true} })
+	f("unclean, once its directory is offline", 3, UncleanAllowed, unclean(1), func(x x) { x.nodes[1] = Node{Registered: true, Unfenced: true} })
+	f("unclean, while an incomplete replica hangs", 3, UncleanAllowed, unclean(1), func(x x) { hangs(x); x.nodes[1], x.nodes[2] = down, x.nodes[1] })
+	f("it hangs, and a replica outside the ELR extends a complete log", 3, CompleteLog, unclean(1), func(x x) { hangs(x); x.reported = ids(1) })
+	losesPower := func(loss Loss) func(x) {
+		return func(x x) {
+			hangs(x)
+			x.MinISR, x.Waited, x.nodes[3], x.Losses = 1, true, down, map[model.NodeID]Loss{2: loss}
+		}
+	}
+	f("it hangs, and the follower has lost unsynced records", model.NoNode, AwaitComplete, same, losesPower(UnsyncedLoss))
+	f("it hangs, and the follower had synced them", 2, BestLog, same, losesPower(PowerFailure))
 }

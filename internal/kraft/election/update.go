@@ -78,6 +78,8 @@ type Node struct {
 	Silent bool
 	// FencedEarly says that the broker is fenced, although its session has not expired.
 	FencedEarly bool
+	// Hung says that the broker has reported a disk that does not respond. Only an election by logs needs it.
+	Hung bool
 	// Starting says that the broker has returned recently, and may still be opening its logs.
 	Starting bool
 }
