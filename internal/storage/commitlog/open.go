@@ -114,6 +114,7 @@ func (o *opener) openSegments(ls dirListing) (err error) {
 		if s.hasPendingRecords() || o.given.WrittenByKafka {
 			s.settleRecords(sizes, o.given.WrittenByKafka)
 		}
+		s.dropRefutedRecords(o.mu.segments)
 	}); err != nil {
 		return err
 	}

@@ -125,7 +125,8 @@ func (o *opener) endOfFile(f swapFile) (model.Offset, error) {
 }
 
 // dropMergedSegments removes segments that compaction merged into an earlier segment and that have reappeared, for
-// example after a restore. They may hold records whose tombstones are gone.
+// example after a restore. They may hold records whose tombstones are gone. They are set aside, because the cleaner
+// may also have taken a missing segment for a gap.
 func (o *opener) dropMergedSegments() error {
 	for i := 1; i+1 < len(o.mu.segments); {
 		merged, s := o.mu.segments[i-1], o.mu.segments[i]
@@ -134,7 +135,7 @@ func (o *opener) dropMergedSegments() error {
 			i++
 			continue
 		}
-		if err := o.release(EventDropped, ReasonSuperseded, removal{s, 0, s.base, model.NoOffset}); err != nil {
+		if err := o.release(EventDropped, ReasonOverlap, removal{s, 0, s.base, model.NoOffset}); err != nil {
 			return err
 		}
 		if err := o.removeFiles(s.base, ""); err != nil {

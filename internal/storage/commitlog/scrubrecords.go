@@ -23,7 +23,7 @@ func (r *scrubRecords) add(x *segmentScrub) {
 	if _, _, isRecorded := l.state.Load().segment(base, x.size); isRecorded || !x.sealed {
 		return
 	}
-	record := segmentRecord{Base: base, Size: x.size, Next: x.end, OffsetSum: x.summary.offsetSum}
+	record := segmentRecord{Base: base, Size: x.size, Next: x.end, OffsetSum: x.summary.offsetSum, Assumed: true}
 	r.verified = append(r.verified, verifiedSegment{x.segment, record, x.generation})
 	// Every segment of a mirrored log may have its source's gaps, and there may be too many to record.
 	if x.summary.end < x.end || base < l.cleanedAtOpen || x.summary.compacted && !l.mirrored {
@@ -60,4 +60,16 @@ func (r *scrubRecords) store() error {
 			}
 		}
 	})
+}
+
+// dropRefutedRecords forgets what scrubs have assumed if a segment was put back into one of their gaps, where it would pass
+// for one that compaction has replaced. The next scrub records the log again.
+func (s *state) dropRefutedRecords(segments []*segment) {
+	isRefuted := func(r segmentRecord) bool {
+		base := segments[segmentIndex(segments, r.Next-1)].base
+		return r.Assumed && base > r.Base && base < r.Next
+	}
+	if len(segments) > 0 && slices.ContainsFunc(s.Segments, isRefuted) {
+		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Assumed })
+	}
 }

@@ -18,6 +18,8 @@ type segmentRecord struct {
 	OffsetSum uint32
 	// Pending is set if the file may not have replaced its original yet. Otherwise a file of another size is damaged.
 	Pending bool `json:",omitzero"`
+	// Assumed is set if a scrub has found the segment like this, and so cannot know that compaction left the gap before Next.
+	Assumed bool `json:",omitzero"`
 }
 
 // segment returns the segment record for a file with the given base offset and size. If none matches, recordedSize is

@@ -165,3 +165,35 @@ func TestLostSegmentOfInheritedLogIsRepaired(t *testing.T) {
 		}
 	}
 }
+
+// putBackAfter opens an inherited log without one segment, runs a task, and opens the log again with that segment.
+func putBackAfter(t *testing.T, task func(*Log)) *Log {
+	fs, name := inheritedLog(t, 1000), "/d/"+FileName(1000, logSuffix)
+	if err := fs.Rename(name, "/away"); err != nil {
+		t.Fatal(err)
+	}
+	l := mustOpen(t, fs, Options{WrittenByKafka: true, CleanedTo: 3000})
+	task(l)
+	s := store(t, fs, l)
+	if err := s.fs.Rename("/away", name); err != nil {
+		t.Fatal(err)
+	}
+	opts := s.asReplica()
+	opts.CleanedTo = 3000
+	return mustOpen(t, s.fs, opts)
+}
+
+func TestSegmentThatIsPutBackAfterAScrubIsServed(t *testing.T) {
+	want, _ := consume(mustOpen(t, inheritedLog(t, 1000), Options{WrittenByKafka: true, CleanedTo: 3000}), 1<<20)
+	mustEqual(t, putBackAfter(t, func(l *Log) {
+		if err := NewScrubber(l).Scrub(t.Context(), ScrubOptions{RecordGaps: true}); err != nil {
+			t.Fatal(err)
+		}
+	}), want)
+}
+
+func TestSegmentThatIsPutBackAfterACompactionIsSetAside(t *testing.T) {
+	if l := putBackAfter(t, func(l *Log) { mustClean(t, l) }); l.AsideUntil().IsZero() {
+		t.Error("nothing is set aside")
+	}
+}
