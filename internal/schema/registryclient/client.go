@@ -115,7 +115,11 @@ func (r *Client) Do(ctx context.Context, method, path string, body, result any) 
 		current := r.preferred.Load()
 		err = r.send(ctx, r.bases[int(current)%len(r.bases)], method, path, encoded, result)
 		response, responded := errors.AsType[*ResponseError](err)
-		switch _, failed := errors.AsType[*url.Error](err); {
+		_, failed := errors.AsType[*url.Error](err)
+		if failed || responded && response.Transient() { // Also if ctx has ended, or calls with a short timeout would never leave a frozen server.
+			r.preferred.CompareAndSwap(current, (current+1)%int32(len(r.bases)))
+		}
+		switch {
 		case ctx.Err() != nil:
 			return err
 		case failed && unreachable+1 < len(r.bases):
@@ -130,7 +134,6 @@ func (r *Client) Do(ctx context.Context, method, path string, body, result any) 
 		default:
 			return err
 		}
-		r.preferred.CompareAndSwap(current, (current+1)%int32(len(r.bases)))
 	}
 }
 
