@@ -55,6 +55,7 @@ type Consumer struct {
 		ends              map[model.Partition]model.Offset // Set by StopAt, or nil.
 		queuedErrors      []error                          // Errors for Poll to return; at most maxQueuedErrors.
 		member            *group.Member
+		unansweredSince   time.Time          // Since when the coordinator has not confirmed the session although asked, or zero.
 		starvingCheckAt   time.Time          // When a Poll that has records next looks for starving partitions.
 		subscribed        bool               // The subscribed topics have been looked up at least once.
 		retries           backoff.Schedule   // The retry times of failed partitions.

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -49,12 +50,7 @@ func (c *Consumer) membershipLoop(ctx context.Context) {
 			}
 		case step.Request != nil:
 			resp, err := c.sendToCoordinator(ctx, &coordinator, step)
-			c.mu.Lock()
-			c.mu.member.Answer(time.Now(), resp, err)
-			if trouble := c.mu.member.Trouble(); trouble != nil && remedyFor(trouble) == remedy.Report {
-				c.reportError(trouble)
-			}
-			c.mu.Unlock()
+			c.answerMember(resp, err)
 		default:
 			until := refreshAt
 			if !step.At.IsZero() && step.At.Before(refreshAt) {
@@ -63,6 +59,32 @@ func (c *Consumer) membershipLoop(ctx context.Context) {
 			sleep(ctx, max(time.Until(until), 0), c.wakeMembership)
 		}
 	}
+}
+
+// answerMember gives the member the result of its request.
+func (c *Consumer) answerMember(resp wire.Response, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := c.mu.member
+	m.Answer(time.Now(), resp, err)
+	switch trouble := m.Trouble(); {
+	case trouble != nil:
+		c.mu.unansweredSince = cmp.Or(c.mu.unansweredSince, time.Now())
+		if remedyFor(trouble) == remedy.Report {
+			c.reportError(trouble)
+		}
+	case len(m.Change().Lost) == 0:
+		c.mu.unansweredSince = time.Time{}
+		if w := c.workers.Load(); w != nil {
+			w.dispatchLocked()
+		}
+	}
+}
+
+// sessionInDoubtLocked reports whether other members may soon own the partitions, without this one being told. Handling
+// its buffered records would then overwrite the results of newer ones.
+func (c *Consumer) sessionInDoubtLocked() bool {
+	return !c.mu.unansweredSince.IsZero() && time.Since(c.mu.unansweredSince) > c.opts.SessionTimeout/2
 }
 
 // nextMemberStep returns the member's next step, and tells Poll about changes of the assignment.
@@ -172,6 +194,9 @@ func (c *Consumer) sendToCoordinator(ctx context.Context, l *coordinatorConn, st
 	ctx, cancel := context.WithTimeout(ctx, step.Patience)
 	defer cancel()
 	c.mu.Lock()
+	if key := step.Request.Key(); key != wire.JoinGroupKey && key != wire.SyncGroupKey { // Those wait for other members.
+		c.mu.unansweredSince = cmp.Or(c.mu.unansweredSince, time.Now())
+	}
 	if c.mu.interrupt = cancel; leavesGroup(step.Request) {
 		c.mu.interrupt = nil
 	} else if c.mu.released {

@@ -18,9 +18,26 @@ type task struct {
 	key      string // A copy, because the handler may change the record's key.
 	size     int
 	number   int64 // The position in the window's order. Offsets do not serve, because a truncation or a seek repeats them.
+	turn     int64 // The position among the tasks of all partitions. See readyTasks.
 	attempts int
 	done     bool
 	next     *task // The next task with the same key.
+}
+
+// readyTasks is a heap of the tasks that wait only for a worker. A task keeps its turn while it waits for its key.
+// Otherwise later records would overtake it in every partition, and leave more gaps than a drain has time to fill.
+type readyTasks []*task
+
+func (r readyTasks) Len() int           { return len(r) }
+func (r readyTasks) Less(i, j int) bool { return r[i].turn < r[j].turn }
+func (r readyTasks) Swap(i, j int)      { r[i], r[j] = r[j], r[i] }
+func (r *readyTasks) Push(t any)        { *r = append(*r, t.(*task)) }
+
+func (r *readyTasks) Pop() any {
+	last := len(*r) - 1
+	t := (*r)[last]
+	*r = slices.Delete(*r, last, last+1)
+	return t
 }
 
 // window holds a partition's tasks, from the first unfinished one on. The consumer's lock guards it.
@@ -46,8 +63,8 @@ func newWindow(ctx context.Context) *window {
 }
 
 // add appends a record, and reports whether it is the only unfinished one with its key.
-func (w *window) add(r cluster.Record) (t *task, ready bool) {
-	t = &task{window: w, record: r, key: string(r.Key), number: w.added}
+func (w *window) add(r cluster.Record, turn int64) (t *task, ready bool) {
+	t = &task{window: w, record: r, key: string(r.Key), number: w.added, turn: turn}
 	t.size = decodedSize(&record.Record{Key: r.Key, Value: r.Value, Headers: r.Headers})
 	w.tasks = append(w.tasks, t)
 	w.added++

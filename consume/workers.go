@@ -2,6 +2,7 @@ package consume
 
 import (
 	"cmp"
+	"container/heap"
 	"context"
 	"slices"
 	"sync"
@@ -27,7 +28,8 @@ type workers struct {
 	goroutines sync.WaitGroup
 
 	// The consumer's lock guards these fields, so that a commit sees tasks and positions at one instant.
-	ready    []*task // Tasks that wait only for a worker.
+	ready    readyTasks
+	turns    int64
 	running  int
 	progress chan struct{} // Closed when an attempt ends; nil if there is no waiter.
 	failure  error         // The error of the first record that could not be handled.
@@ -46,12 +48,17 @@ func (w *workers) admit(r cluster.Record) {
 	if p.window == nil {
 		p.window = newWindow(w.ctx)
 	}
-	if t, ready := p.window.add(r); ready {
-		w.ready = append(w.ready, t)
+	if t, ready := p.window.add(r, w.nextTurnLocked()); ready {
+		heap.Push(&w.ready, t)
 	}
 	p.window.full = w.fillLocked(p.window) >= 1
 	c.markProcessedLocked()
 	w.dispatchLocked()
+}
+
+func (w *workers) nextTurnLocked() int64 {
+	w.turns++
+	return w.turns
 }
 
 // fillLocked returns the share of its limit that a window uses, in records or in bytes.
@@ -63,9 +70,8 @@ func (w *workers) fillLocked(of *window) float64 {
 
 // dispatchLocked starts ready tasks while there are free workers.
 func (w *workers) dispatchLocked() {
-	for w.running < w.opts.Workers && len(w.ready) > 0 {
-		t := w.ready[0]
-		w.ready[0], w.ready = nil, w.ready[1:]
+	for w.running < w.opts.Workers && len(w.ready) > 0 && !w.consumer.sessionInDoubtLocked() {
+		t := heap.Pop(&w.ready).(*task)
 		if t.number >= t.window.end || t.window.ctx.Err() != nil {
 			continue
 		}
@@ -85,7 +91,8 @@ func (w *workers) run(t *task) {
 		sleep(t.window.ctx, backoff.Delay(t.attempts-1), nil)
 		w.consumer.mu.Lock()
 		defer w.consumer.mu.Unlock()
-		w.ready = append(w.ready, t)
+		t.turn = w.nextTurnLocked() // Records that keep failing must not take all workers.
+		heap.Push(&w.ready, t)
 		w.dispatchLocked()
 	}
 }
@@ -114,7 +121,7 @@ func (w *workers) settle(t *task, retry bool, err error) {
 func (w *workers) finishLocked(t *task) {
 	t.window.finish(t)
 	if t.next != nil {
-		w.ready = append(w.ready, t.next)
+		heap.Push(&w.ready, t.next)
 	}
 	if t.window.full && w.fillLocked(t.window) <= 0.5 { // Refilling in bulk spares the fetch session a change for each record.
 		t.window.full = false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -79,6 +80,74 @@ func TestHandleRepeatsNothingAcrossRebalancesAndStops(t *testing.T) {
 					t.Errorf("%d records were handled, and %d are uncommitted", handled.Load(), left)
 				}
 			})
+		})
+	}
+}
+
+func TestHandleLeavesFewGapsForAStopToFill(t *testing.T) {
+	inShop(t, 8, func(t *testing.T, s *shop) {
+		records := orders(2400, 1)
+		for i := range records {
+			records[i].Key = fmt.Append(nil, i/3)
+		}
+		must(t, s.Produce(s.ctx, records...))
+		var handled atomic.Int64
+		stop := s.handle(consume.Options{}, consume.HandleOptions{Workers: 4}, func(context.Context, barnabas.Record) error {
+			time.Sleep(100 * time.Millisecond)
+			handled.Add(1)
+			return nil
+		})
+		s.await(&handled, 600)
+		must(t, stop())
+	})
+}
+
+// lossyConn drops what is written while muted is true.
+type lossyConn struct {
+	net.Conn
+	muted *atomic.Bool
+}
+
+func (c lossyConn) Write(b []byte) (int, error) {
+	if c.muted.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func TestHandleWaitsWhileItIsCutOff(t *testing.T) {
+	for _, protocol := range []group.Protocol{group.Consumer, group.Classic} {
+		inShop(t, 1, func(t *testing.T, s *shop) {
+			must(t, s.Produce(s.ctx, orders(200, 1)...))
+			var muted atomic.Bool
+			remote := &shop{t: t, ctx: s.ctx}
+			remote.Client = dial(t, s.broker.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
+				c, err := s.broker.Dial(ctx, address)
+				return lossyConn{c, &muted}, err
+			}))
+			var byOld, byNew atomic.Int64
+			remote.handle(consume.Options{Protocol: protocol}, consume.HandleOptions{}, func(_ context.Context, r barnabas.Record) error {
+				if byOld.Add(1); byNew.Load() > 0 {
+					t.Errorf("offset %d starts after another member has taken over", r.Offset)
+				}
+				time.Sleep(time.Second)
+				return nil
+			})
+			s.await(&byOld, 1)
+			muted.Store(true)
+			time.Sleep(30 * time.Second)
+			muted.Store(false)
+			s.await(&byOld, 50)
+
+			muted.Store(true)
+			s.handle(consume.Options{Protocol: protocol}, consume.HandleOptions{}, func(context.Context, barnabas.Record) error {
+				byNew.Add(1)
+				return nil
+			})
+			s.await(&byNew, 100)
+			time.Sleep(10 * time.Second)
+			muted.Store(false)
+			time.Sleep(time.Minute)
 		})
 	}
 }
