@@ -198,7 +198,11 @@ func (p *Producer) publishOneLocked(record []byte) (uint64, error) {
 	if p.sending && p.pendingCount >= maxPendingRecords {
 		return 0, rfc46.ErrFull
 	}
-	sequence, err := p.machine.Publish(time.Now(), record)
+	var now time.Time
+	if p.machine.Next() == 0 { // Reading the clock would be a large part of a record's cost.
+		now = time.Now()
+	}
+	sequence, err := p.machine.Publish(now, record)
 	if err == nil {
 		p.pendingCount++
 	}

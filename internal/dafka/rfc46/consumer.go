@@ -225,7 +225,9 @@ func (c *Consumer) record(now time.Time, m *Message, content []byte) {
 	case m.Sequence == f.next:
 		c.out.Deliveries = append(c.out.Deliveries, Delivery{Partition: f.Partition, Sequence: m.Sequence, Content: content})
 		c.advance(now, &f.cursor)
-		c.begin(now, f)
+		if !f.since.IsZero() {
+			c.begin(now, f)
+		}
 	default:
 		f.markPublished(m.Sequence)
 		c.fetchIfMissing(now, &f.cursor)

@@ -70,6 +70,7 @@ type Producer struct {
 	acks       []*storeAck
 	restarts   []Mark // The restarts that acknowledgements have not passed yet.
 	rolledBack bool
+	dated      uint64 // The records before this one are in timeline.
 	timeline   Timeline
 	now        time.Time // The time of the last Tick or Handle.
 	headAt     time.Time
@@ -102,7 +103,8 @@ func (p *Producer) resume(now time.Time) {
 		p.unacked.push(content)
 	}
 	p.restarts = slices.Clone(p.opts.Resume.Restarts)
-	p.timeline.Add(p.Next(), earlier(now, p.opts.Resume.Time))
+	p.dated = p.Next()
+	p.timeline.Add(p.dated, earlier(now, p.opts.Resume.Time))
 	p.opts.Resume = nil
 	if p.unacked.end() > 0 {
 		p.lastHeadAt, p.headAt = now, now
@@ -110,7 +112,7 @@ func (p *Producer) resume(now time.Time) {
 }
 
 // Publish takes ownership of content and returns the record's sequence number. If it fails, with [ErrFull],
-// [ErrTooLarge] or [ErrTerminated], it has no effect.
+// [ErrTooLarge] or [ErrTerminated], it has no effect. now matters only for record 0.
 func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 	switch {
 	case p.ending:
@@ -126,7 +128,6 @@ func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 	}
 	sequence := p.unacked.end()
 	p.unacked.push(content)
-	p.timeline.Add(sequence+1, now)
 	p.sends = append(p.sends, p.record(Record, p.topic, sequence, JustNow))
 	if sequence == 0 {
 		p.lastHeadAt, p.headAt = now, now.Add(p.opts.HeadInterval)
@@ -148,7 +149,7 @@ func (p *Producer) record(kind Kind, topic []byte, sequence uint64, age Age) Sen
 // Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
 // that connection's endpoint, or "" if unknown.
 func (p *Producer) Handle(now time.Time, m *Message, from string) {
-	switch p.now = now; {
+	switch p.setTime(now); {
 	case string(m.Topic) != p.opts.Address || string(m.Subject) != p.opts.Topic || p.rolledBack:
 	case m.Kind == Ack:
 		p.ack(m, from)
@@ -241,9 +242,17 @@ func (p *Producer) head(kind Kind, topic []byte) Send {
 
 func (p *Producer) ageOf(sequence uint64) Age { return AgeOf(p.timeline.TimeOf(sequence), p.now) }
 
-// Tick sends a HEAD if one is due.
+// setTime also dates the new records, which saves reading the clock for each.
+func (p *Producer) setTime(now time.Time) {
+	if p.now = now; p.dated < p.Next() {
+		p.dated = p.Next()
+		p.timeline.Add(p.dated, now)
+	}
+}
+
+// Tick sends a HEAD if one is due. The driver also calls it soon after Publish.
 func (p *Producer) Tick(now time.Time) {
-	p.now = now
+	p.setTime(now)
 	if p.headAt.IsZero() || now.Before(p.headAt) {
 		return
 	}

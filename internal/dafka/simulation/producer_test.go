@@ -105,6 +105,7 @@ func (p *producer) publish() {
 		return
 	}
 	w.must(err)
+	p.machine.Tick(p.clock())
 	w.publishedAt[content] = w.now
 	p.buffer(record{p.Partition, sequence, content})
 	p.drain()
