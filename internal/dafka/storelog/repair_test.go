@@ -131,15 +131,14 @@ func TestOnlyExpiredPartitionIsForgotten(t *testing.T) {
 	h.expect(young, 2, 0, 10)
 }
 
-func TestAppendToDeletedDirectoryIsNotStored(t *testing.T) {
+func TestDeletedLogGetsNoAppend(t *testing.T) {
 	for dir, want := range map[string]uint64{"/store/a-0": 20, "/store": 10} {
 		h, p := newHarness(t, Options{Sync: true}), part("a", "P")
 		h.append(run(p, 0, 10))
 		h.ok(h.mem.RemoveAll(dir))
-		for _, end := range []uint64{10, want} { // The second attempt takes a new log.
-			if failed := h.logs.Append([]rfc46.Run{run(p, 10, 10)}); h.find(p).End() != end {
-				t.Errorf("without %s, %d records count as stored: %v", dir, h.find(p).End(), failed)
-			}
+		failed := h.logs.Append([]rfc46.Run{run(p, 10, 10)})
+		if it := h.find(p); it.End() != want || it.oldest().End() != 10 {
+			t.Errorf("without %s, %d records count as stored: %v", dir, it.End(), failed)
 		}
 	}
 }
